@@ -74,7 +74,8 @@ func (s *Shard) turn(a *activation, e *grains.EventType, msg proto.Message, send
 		endSpan = s.startSpan()
 	}
 	out := s.run(a, e, grains.Input{Grain: a.name, Seq: rec.Seq, Now: rec.Time, EventTime: rec.EventTime, Sender: sender,
-		Seed: rerun.Seed(s.index.Lineage(), a.keyBytes), StampToken: s.hasDeleted, Reads: s.copies}, msg)
+		Seed: rerun.Seed(s.index.Lineage(), a.keyBytes), StampToken: s.hasDeleted, Reads: s.copies,
+		Memory: s.memories.get(a)}, msg)
 	if out.Deleted && !s.supports(clusterversion.Storage) {
 		out = grains.Outcome{Err: errDeleteTooEarly}
 	}

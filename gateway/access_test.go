@@ -40,12 +40,14 @@ var permitted = map[string]string{
 	"read admin": `AppService/GetAppVersion AppService/GetFeatures AppService/PreviewEvent /apps/{app}/preview/{event}
 		AppService/ExplainDecision /apps/{app}/events/{event}/{id} ReviewService/GetCase
 		AppService/GetAppStats /apps/{app}/stats AppService/GetLists /apps/{app}/lists /apps/{app}/lists/{name}
+		AppService/GetListRows /apps/{app}/lists/{name}/rows
 		/apps/{app}/entities/{entity} /apps/{app}/entities/{entity}/{key}`,
 	"admin read publish": "AppService/GetApp",
 	// The file is invalid, so it names no app.
 	"admin admin:account admin:user admin:app/a": "AppService/ApplyApp",
 	"admin ": `TopicService/CreateTopic TopicService/DeleteTopic
 		AppService/ChangeLists POST:/apps/{app}/lists/{name}
+		AppService/EditList POST:/apps/{app}/lists/{name}/edit AppService/ReplaceList POST:/apps/{app}/lists/{name}/replace
 		AppService/DeleteApp AppService/DeleteEntity DELETE:/apps/{app}/entities/{entity}/{key}
 		SubscriptionService/CreateSubscription ViewService/CreateView ViewService/DeleteView ViewService/SkipViewRows`,
 	"admin:app/a admin admin:account admin:user": `SubscriptionService/Seek SubscriptionService/DeleteSubscription

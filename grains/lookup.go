@@ -39,12 +39,18 @@ type Lookup struct {
 	// [DefaultLookupTimeout], or [MaxLookupTimeout] for bulk events, such as streamed ones. That is also the most.
 	Timeout time.Duration
 	// Then, if set, names further grains from this one's state, such as a configuration. It is not called for a grain
-	// without a state, must return quickly, and must modify nothing. The Then of its results is ignored.
+	// without a state, must return quickly, and must modify nothing. The Then of its results can add only immutable
+	// grains, whose own Then is ignored.
 	Then func(key string, event, state proto.Message) []Lookup
 	// Seq, if not 0, asks for one record of the grain instead of its state. See [Reader.Record].
 	Seq uint64
 	// Call, if set, asks the grain's leader for a response instead of its state. See [Reader.Response].
 	Call *Call
+	// Immutable says that the grain's first state never changes. A node then reads it once, whatever MaxAge is, and
+	// keeps it in a cache that other copies do not compete for.
+	Immutable bool
+	// Prefetch starts the read for later events. This one does not wait, so its copy may be degraded.
+	Prefetch bool
 }
 
 // Further returns the result of Then for a copy. It returns none if that panics or is invalid; the turn reports it.
@@ -177,7 +183,7 @@ func Other[S proto.Message](r *Reader, grain Ref) (c Copy[S]) {
 	}
 	found, ok := copies[grain]
 	if !ok {
-		if !r.names(grain, r.reads.lookups(r.Key(), r.event), copies) {
+		if !r.names(grain, r.reads.lookups(r.Key(), r.event), copies, 0) {
 			panic(fmt.Sprintf("Other: %q is not among the event's lookups", clip(grain.String())))
 		}
 		found.Degraded = true
@@ -193,13 +199,17 @@ func Other[S proto.Message](r *Reader, grain Ref) (c Copy[S]) {
 }
 
 // names reports whether a grain is among some lookups, or among those that follow from their copies.
-func (r *Reader) names(grain Ref, lookups []Lookup, copies map[Ref]Copy[proto.Message]) bool {
+func (r *Reader) names(grain Ref, lookups []Lookup, copies map[Ref]Copy[proto.Message], depth int) bool {
 	if err := checkLookups(lookups); err != nil {
 		panic(fmt.Sprintf("Other: %v", err))
 	}
 	return slices.ContainsFunc(lookups, func(l Lookup) bool {
+		if depth == 2 {
+			return l.Grain == grain && l.Immutable
+		}
 		state := copies[l.Grain].State
-		return l.Grain == grain || l.Then != nil && state != nil && r.names(grain, l.Then(r.Key(), r.event, state), nil)
+		return l.Grain == grain ||
+			l.Then != nil && state != nil && r.names(grain, l.Then(r.Key(), r.event, state), copies, depth+1)
 	})
 }
 

@@ -48,7 +48,12 @@ type Input struct {
 	StampToken bool
 	// Reads are for a handler from [OnRead]. Only the value that it computes from them is journaled.
 	Reads *TurnReads
+	// Memory is for [Reader.Memory].
+	Memory any
 }
+
+// Memory returns what the latest call of this grain left in [Served.Memory], or nil.
+func (r *Reader) Memory() any { return r.turn.in.Memory }
 
 // EffectType says what an effect does.
 type EffectType uint8

@@ -223,3 +223,21 @@ test('a built-in state shows money and times, and its raw JSON on request', asyn
   await page.getByLabel('Raw JSON').check();
   await expect(panel(page, 'State')).toContainText('squaresLow');
 });
+
+test('edits a named list', async ({ page, demo }) => {
+  await apply(demo.client, `${appFile('tables')}\nlists: {places: {type: cidr, columns: {country: string}}}\n`);
+  await page.goto('app?name=tables&tab=lists');
+  await page.getByRole('link', { name: 'places' }).click();
+  await page.getByLabel('Key to add').fill('203.0.113.0/24');
+  await page.getByLabel('country').fill(markup);
+  await button(page, 'Add…').click();
+  await dialog(page).getByRole('button', { name: 'Add' }).click();
+  await expect(row(page, 'Rows', '203.0.113.0/24')).toContainText(markup);
+  await expectPresentable(page, 'app-named-list');
+  await page.getByLabel('Look up').fill('203.0.114.7');
+  await expect(panel(page, 'Rows')).toContainText('No row matches.');
+  await page.getByLabel('Look up').fill('203.0.113.7');
+  await button(page, 'Remove 203.0.113.0/24').click();
+  await dialog(page).getByRole('button', { name: 'Remove' }).click();
+  await expect(panel(page, 'Rows')).toContainText('0 rows');
+});

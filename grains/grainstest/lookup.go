@@ -23,6 +23,11 @@ func (c *Cluster) read(key string, event proto.Message, lookups []grains.Lookup)
 		c.lookUp(reads, l)
 		for _, further := range l.Further(key, event, reads.Copies[l.Grain]) {
 			c.lookUp(reads, further)
+			for _, last := range further.Further(key, event, reads.Copies[further.Grain]) {
+				if last.Immutable {
+					c.lookUp(reads, last)
+				}
+			}
 		}
 	}
 	return reads

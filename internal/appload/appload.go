@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/granary-dev/granary/internal/base/spelling"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/loadtest/driver"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -60,12 +61,15 @@ type eventType struct {
 	fields   []*field
 	members  []*member
 	targets  []target
+	// reader is nil unless the event has computed fields.
+	reader *plan.Event
 }
 
 // target is an entity that a type of event reaches.
 type target struct {
 	*entity
-	key []int // indexes of fields
+	role string
+	key  []int // indexes of fields
 }
 
 // Feed is an endless source of events, with the ledger of a sample of their keys.
@@ -96,9 +100,16 @@ func NewFeed(s *appv1.Spec, o Options) (*Feed, error) {
 	if len(f.windows) == 0 {
 		f.windows = []int64{time.Hour.Microseconds()}
 	}
+	readers, err := plan.Draft(&appv1.Spec{App: s.App, Edition: s.Edition, Events: s.Events})
+	if err != nil {
+		return nil, err
+	}
 	var names []string
 	for _, e := range s.Events {
 		t := f.newType(e)
+		if slices.ContainsFunc(e.Fields, func(f *appv1.Field) bool { return f.Value != "" }) {
+			t.reader = readers.Event(e.Name)
+		}
 		err := t.addMembers()
 		if err != nil {
 			return nil, err
@@ -119,15 +130,16 @@ func (f *Feed) newType(e *appv1.EventSpec) *eventType {
 		t.fields = append(t.fields, &field{Field: declared})
 	}
 	for _, entity := range f.entities {
-		if !spec.Reaches(e, entity.EntitySpec) {
-			continue
+		for _, role := range spec.Roles(e, entity.EntitySpec) {
+			reached := target{entity: entity, role: role.Name}
+			for _, part := range role.Key {
+				i := spec.Index(e.Fields, part.Name)
+				reached.key = append(reached.key, i)
+				t.fields[i].key = true
+				entity.computedKey = entity.computedKey || e.Fields[i].Value != ""
+			}
+			t.targets = append(t.targets, reached)
 		}
-		reached := target{entity: entity}
-		for _, part := range entity.Key {
-			i := spec.Index(e.Fields, part.Name)
-			reached.key, t.fields[i].key = append(reached.key, i), true
-		}
-		t.targets = append(t.targets, reached)
 		for _, feature := range entity.Features {
 			if feature.Event == e.Name && feature.Where != "" {
 				t.addLiterals(feature.Where)
@@ -150,6 +162,7 @@ func (f *Feed) Next() (*Event, error) {
 	e := &Event{kind: t, row: make([]any, len(t.fields)), seq: uint32(f.seq)}
 	for i, field := range t.fields {
 		switch {
+		case field.Value != "":
 		case i == t.id:
 			e.row[i] = f.unique(field.Type, f.seq)
 		case i == t.time:
@@ -159,7 +172,11 @@ func (f *Feed) Next() (*Event, error) {
 		}
 	}
 	if !slices.ContainsFunc(e.row, func(value any) bool { return value != nil }) { // it would be refused
-		e.row[0] = f.value(t.fields[0])
+		first := slices.IndexFunc(t.fields, func(f *field) bool { return f.Value == "" })
+		e.row[first] = f.value(t.fields[first])
+	}
+	if t.reader != nil {
+		e.row = t.reader.Read(e.json())
 	}
 	for _, target := range t.targets {
 		target.note(target.keyOf(e), e)

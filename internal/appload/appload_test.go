@@ -248,15 +248,15 @@ func TestSeedRepeatsEvents(t *testing.T) {
 
 // A key that has left the ledger must not return, because its earlier events are gone.
 func TestLedgerIsBounded(t *testing.T) {
-	n, e := newEntity(nil, 10, 8*eventOverhead), &Event{}
+	n := newEntity(nil, 10, 8*eventOverhead)
 	for _, key := range strings.Split("a b c a b c a b a c d", " ") {
-		n.note(key, e)
+		n.note(key, &Event{})
 	}
 	if !slices.Equal(n.keys, []string{"a", "b"}) || len(n.events["a"]) != 4 || len(n.events["b"]) != 3 {
 		t.Errorf("got %v", n.events)
 	}
 	for range 10 {
-		n.note("a", e)
+		n.note("a", &Event{})
 	}
 	if len(n.events) != 0 || !slices.Equal(n.dropped, []string{"a"}) {
 		t.Errorf("got %v, and dropped %v", n.events, n.dropped)

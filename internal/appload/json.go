@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 // member is a member of an event's JSON: an object with children, or else the value of a field.
@@ -21,6 +22,9 @@ type member struct {
 // addMembers puts each field at its first path. An index becomes the name of a member, which reads the same.
 func (t *eventType) addMembers() error {
 	for i, f := range t.Fields {
+		if f.Value != "" {
+			continue
+		}
 		path := spec.Paths(f)[0]
 		overlaps := func(other []string) bool {
 			n := min(len(path), len(other))
@@ -68,6 +72,8 @@ func (e *Event) appendObject(b []byte, members []*member) []byte {
 		b = append(b, m.prefix...)
 		if m.children != nil {
 			b = e.appendObject(b, m.children)
+		} else if members := e.kind.Fields[m.field].Members; members != nil {
+			b = appendObjects(b, members, value.([]any))
 		} else if n, ok := value.(int64); ok {
 			b = strconv.AppendInt(b, n, 10)
 		} else {
@@ -76,4 +82,23 @@ func (e *Event) appendObject(b []byte, members []*member) []byte {
 		}
 	}
 	return append(b, '}')
+}
+
+// appendObjects puts the members of each element at their paths.
+func appendObjects(b []byte, members []*appv1.Field, list []any) []byte {
+	element := &Event{kind: &eventType{EventSpec: &appv1.EventSpec{Fields: members}}, row: make([]any, len(members))}
+	for i, m := range members {
+		element.kind.members = addMember(element.kind.members, spec.Paths(m)[0], i)
+	}
+	b = append(b, '[')
+	for n, object := range list {
+		for i, m := range members {
+			element.row[i] = object.(map[string]any)[m.Name]
+		}
+		if n > 0 {
+			b = append(b, ',')
+		}
+		b = element.appendObject(b, element.kind.members)
+	}
+	return append(b, ']')
 }

@@ -34,10 +34,11 @@ const (
 // entity has all events of the keys that came first, which include the frequent ones.
 type entity struct {
 	*appv1.EntitySpec
-	keys    []string
-	events  map[string][]*Event
-	maxKeys int
-	room    int // in values
+	computedKey bool
+	keys        []string
+	events      map[string][]*Event
+	maxKeys     int
+	room        int // in values
 	// maxEvents keeps one key from displacing all others.
 	maxEvents int
 	dropped   []string // the keys that exceeded it
@@ -49,7 +50,8 @@ func newEntity(s *appv1.EntitySpec, maxKeys, room int) *entity {
 
 func (n *entity) note(key string, e *Event) {
 	events, known := n.events[key]
-	if key == "" || !known && len(n.keys) >= n.maxKeys {
+	inAnotherRole := known && events[len(events)-1] == e
+	if key == "" || inAnotherRole || !known && len(n.keys) >= n.maxKeys {
 		return
 	} else if !known {
 		n.keys = append(n.keys, key)
@@ -171,6 +173,9 @@ func (c *check) verifiable(n *entity, now *appv1.Spec) (features []feature, _ er
 	case !slices.ContainsFunc(n.Key, func(f *appv1.Field) bool { return f.Type != appv1.Type_TYPE_BOOL }):
 		c.skip("%s: a key of booleans cannot be unique to the run", n.Name)
 		return nil, nil
+	case n.computedKey:
+		c.skip("%s: a computed key may not be unique to the run", n.Name)
+		return nil, nil
 	case !slices.EqualFunc(n.Key, current.GetKey(), func(a, b *appv1.Field) bool { return proto.Equal(a, b) }):
 		c.skip("%s: changed during the run", n.Name)
 		return nil, nil
@@ -188,6 +193,10 @@ func (c *check) verifiable(n *entity, now *appv1.Spec) (features []feature, _ er
 		event := spec.Find(c.spec.Events, f.Event)
 		if !proto.Equal(f, spec.Find(current.Features, f.Name)) || !proto.Equal(event, spec.Find(now.Events, f.Event)) {
 			c.skip("%s.%s: changed during the run", n.Name, f.Name)
+			continue
+		}
+		if spec.OfDecisions(f) {
+			c.skip("%s.%s: depends on decisions", n.Name, f.Name)
 			continue
 		}
 		selected := feature{Feature: f, field: spec.Index(event.Fields, f.Field.GetName())}
@@ -218,7 +227,7 @@ func (c *check) compare(ctx context.Context, n *entity, features []feature, keys
 		c.Keys, c.Events, c.Values = c.Keys+1, c.Events+len(events), c.Values+len(features)
 		c.Approximate += len(row.Approximate)
 		for j, f := range features {
-			samples := f.samples(events)
+			samples := f.samples(key, events)
 			if c.spec.Edition >= 2 && f.Aggregate == appv1.Aggregate_AGGREGATE_SUM { // a sum starts at 0 instead of null
 				samples = append(samples, bruteforce.Sample{Earliest: at, Latest: at, Value: int64(0)})
 			}
@@ -233,10 +242,14 @@ func (c *check) compare(ctx context.Context, n *entity, features []feature, keys
 }
 
 // samples treats a refused event as optional, because an earlier attempt or a part of its request may be stored.
-func (f feature) samples(events []*Event) (samples []bruteforce.Sample) {
+func (f feature) samples(key string, events []*Event) (samples []bruteforce.Sample) {
 	for _, e := range events {
 		if e.kind.Name != f.Event || f.field >= 0 && e.row[f.field] == nil ||
 			f.where != nil && f.where.Evaluate(e.row) != true {
+			continue
+		}
+		inRole := func(t target) bool { return t.role == f.Role && t.keyOf(e) == key }
+		if f.Role != "" && !slices.ContainsFunc(e.kind.targets, inRole) {
 			continue
 		}
 		s := bruteforce.Sample{Earliest: e.sent - maxSkew.Microseconds(), Latest: e.acknowledged + maxSkew.Microseconds()}

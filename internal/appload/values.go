@@ -2,8 +2,10 @@ package appload
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 	"math/rand/v2"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -66,6 +68,8 @@ func (f *Feed) value(field *field) any {
 	switch {
 	case field.Type == appv1.Type_TYPE_BOOL:
 		return n%2 == 1
+	case field.Type == appv1.Type_TYPE_LIST:
+		return f.list(field)
 	case field.key:
 		return f.unique(field.Type, n)
 	case field.Type == appv1.Type_TYPE_INT:
@@ -74,8 +78,29 @@ func (f *Feed) value(field *field) any {
 		return float64(n) / 100
 	case field.Type == appv1.Type_TYPE_TIME:
 		return firstTime.Add(time.Duration(n) * time.Second)
+	case strings.Contains(strings.ToLower(field.Name), "mail"):
+		return fmt.Sprintf("v%d@d%d.example", n, n%100)
+	case slices.Contains(strings.Split(strings.ToLower(field.Name), "_"), "ip"):
+		return netip.AddrFrom4([4]byte{10, byte(n >> 16), byte(n >> 8), byte(n)}).String()
 	}
 	return "v" + strconv.FormatInt(n, 10)
+}
+
+// list returns up to three elements.
+func (f *Feed) list(of *field) []any {
+	list := make([]any, f.random.IntN(4))
+	for i := range list {
+		if of.Members == nil {
+			list[i] = f.value(&field{Field: &appv1.Field{Type: of.Element}, draw: of.draw})
+			continue
+		}
+		object := map[string]any{}
+		for _, member := range of.Members {
+			object[member.Name] = f.value(&field{Field: member, draw: of.draw})
+		}
+		list[i] = object
+	}
+	return list
 }
 
 // unique returns a string or integer that no other run has. Integers are negative, as real keys rarely are.

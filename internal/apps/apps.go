@@ -18,11 +18,13 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/apps/faultcount"
 	"github.com/granary-dev/granary/internal/base/excerpt"
+	"github.com/granary-dev/granary/internal/base/lru"
 	"github.com/granary-dev/granary/internal/base/spelling"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/sharedstate"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -65,12 +67,16 @@ type Service struct {
 
 	cache sync.Map // name to *cacheEntry, for apps that exist
 	index atomic.Pointer[pb.Index]
+	// listParts caches the parts of named lists by key. packingList is set while a call writes new ones.
+	listParts   *lru.Cache[string, *pb.ListPart]
+	packingList atomic.Bool
 }
 
 // New returns a service. Its calls fail unless the catalog has [app.Kinds].
 func New(catalog *grains.Catalog, router routing.Router, clock shardcall.Clock) *Service {
 	caller := shardcall.Caller{Router: router, Clock: clock}
-	return &Service{Grains: shardcall.Grains{Caller: caller, Catalog: catalog}, Now: clock.Now}
+	return &Service{Grains: shardcall.Grains{Caller: caller, Catalog: catalog}, Now: clock.Now,
+		listParts: lru.New[string, *pb.ListPart](listCacheBytes).ExpireIdle(sharedstate.CacheIdle)}
 }
 
 // App is a copy of an app's state. It must not be modified.

@@ -179,17 +179,11 @@ func (s *Service) EventAt(ctx context.Context, name, event string, number uint32
 	return cmp.Or(version.Event(event), &plan.Event{EventSpec: &appv1.EventSpec{Name: event}}), nil
 }
 
-// previewDecision completes an input with the current models and lists, and decides on it.
-func (s *Service) previewDecision(ctx context.Context, name string, d *plan.Decider, in plan.Input,
-) (*appv1.Decision, error) {
-	lists := &pb.Lists{}
-	trained, err := s.Models(ctx, d)
-	if err == nil {
-		err = s.Grains.Get(ctx, app.ListsGrain(name), lists)
-	}
+// previewDecision completes an input with the current models, and decides on it.
+func (s *Service) previewDecision(ctx context.Context, d *plan.Decider, in plan.Input) (_ *appv1.Decision, err error) {
+	in.Models, err = s.Models(ctx, d)
 	if err != nil {
 		return nil, err
 	}
-	in.Models, in.Lists, in.Now = trained, lists, s.Now().UnixMicro()
 	return d.Decide(in), nil
 }

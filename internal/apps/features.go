@@ -221,14 +221,20 @@ func (s *Service) Preview(ctx context.Context, req *appv1.PreviewEventRequest) (
 			return 0, err
 		}
 		event.DefaultTime(row, s.Now().UnixMicro())
-		event.DeriveWith(row, precisions)
-		for i := len(event.Fields); i < len(row); i++ {
-			res.Features = append(res.Features, event.Columns[i].Name)
-			plan.Append(res.Row, row[i], precisions[i])
+		lists, err := s.Lists(ctx, a.Active.Spec)
+		if err != nil {
+			return 0, err
+		}
+		event.DeriveWith(row, precisions, lists)
+		for i, c := range event.Columns {
+			if !event.IsRead(i) {
+				res.Features = append(res.Features, c.Name)
+				plan.Append(res.Row, row[i], precisions[i])
+			}
 		}
 		if event.Decider != nil {
-			in := plan.Input{ID: event.ID(row), Row: row, Precisions: precisions}
-			res.Decision, err = s.previewDecision(ctx, req.App, event.Decider, in)
+			in := plan.Input{ID: event.ID(row), Row: row, Precisions: precisions, Lists: lists}
+			res.Decision, err = s.previewDecision(ctx, event.Decider, in)
 		}
 		return revision, err
 	})

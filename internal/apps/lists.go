@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/gateway/answer"
@@ -63,18 +64,30 @@ func (s *Service) ChangeLists(ctx context.Context, req *appv1.ChangeListsRequest
 	slices.Sort(change.Keys)
 	change.Keys = slices.Compact(change.Keys)
 	reply := &pb.ListsChanged{}
-	if err := s.Grains.Ask(ctx, app.ListsGrain(req.App), change, reply); err != nil {
-		if refusal := answer.Of(err); refusal.Reason == answer.Rejected {
-			_, why, _ := strings.Cut(refusal.Message, ": ")
-			return nil, answer.Invalid(InvalidList, "keys", "%s", why)
-		}
+	err = s.askLists(ctx, req.App, "keys", change, reply)
+	if err != nil {
 		return nil, err
 	}
 	// A retry changes nothing, but must wait too.
-	if s.Grains.Clock.Wait(ctx, nil, app.MaxAge); ctx.Err() != nil {
-		return nil, answer.Routing(context.Cause(ctx))
+	return &appv1.ChangeListsResponse{Changed: reply.Changed}, s.pause(ctx, app.MaxAge)
+}
+
+// askLists reports a rejection as a fault in a field of the request.
+func (s *Service) askLists(ctx context.Context, name, field string, event, reply proto.Message) error {
+	err := s.Grains.Ask(ctx, app.ListsGrain(name), event, reply)
+	if err != nil && answer.Of(err).Reason == answer.Rejected {
+		_, why, _ := strings.Cut(answer.Of(err).Message, ": ")
+		return answer.Invalid(InvalidList, field, "%s", why)
 	}
-	return &appv1.ChangeListsResponse{Changed: reply.Changed}, nil
+	return err
+}
+
+func (s *Service) pause(ctx context.Context, d time.Duration) error {
+	s.Grains.Clock.Wait(ctx, nil, d)
+	if ctx.Err() != nil {
+		return answer.Routing(context.Cause(ctx))
+	}
+	return nil
 }
 
 func unknownList(cause error) error {

@@ -70,7 +70,7 @@ func (w *worker) newRefill(ctx context.Context, rows []scan.Row, r *pb.Range) (*
 		}
 		stored := record.Event
 		arrived := cmp.Or(stored.GetMark().GetArrived(), record.Arrived)
-		e := missedEvent{position: row.Position, arrived: arrived, fact: plan.FactOf(stored, record.Stopped),
+		e := missedEvent{position: row.Position, arrived: arrived, fact: plan.FactOf(stored, record.Decision),
 			targets: targets[stored.GetType()]}
 		if labels && stored != nil {
 			if err := w.addLabels(&e, stored, row); err != nil {
@@ -119,9 +119,10 @@ func newTargets(v *plan.Version, since int64) map[string][]*plan.Target {
 	targets := map[string][]*plan.Target{}
 	for _, series := range v.Series {
 		event := spec.Find(v.Entity(series.Entity).Features, series.Features[0]).Event
-		t := spec.Find(v.Event(event).Targets, series.Entity)
-		if series.Since == since && !slices.Contains(targets[event], t) {
-			targets[event] = append(targets[event], t)
+		for _, t := range v.Event(event).Targets {
+			if t.Name == series.Entity && series.Since == since && !slices.Contains(targets[event], t) {
+				targets[event] = append(targets[event], t)
+			}
 		}
 	}
 	return targets
@@ -145,7 +146,7 @@ func routedWith(routing []byte) (applied int64, provisional bool) {
 	}
 }
 
-// storedEvent returns the event of an Event or a Recheck, with its arrival and whether it was stopped.
+// storedEvent returns the event of an Event or a Recheck, with its arrival and its decision.
 func storedEvent(row *scan.Row) (_ *pb.Recheck, err error) {
 	record, routing := &pb.Recheck{}, &pb.Routing{}
 	if row.Type == app.EventType {
@@ -157,7 +158,7 @@ func storedEvent(row *scan.Row) (_ *pb.Recheck, err error) {
 	if err == nil {
 		err = routing.UnmarshalVTUnsafe(row.Value)
 	}
-	record.Stopped = app.Stopped(record, routing)
+	record.Decision = app.DecisionOf(record, routing)
 	return record, err
 }
 

@@ -128,11 +128,11 @@ func (s *AppSchema) Read(ctx context.Context, in io.ReaderAt, o Options) (*Set[A
 }
 
 func (s *AppSchema) fields() (fields []*appField, err error) {
-	for _, f := range s.declared.Fields {
-		if slices.Contains(s.Labels, f.Name) {
+	for i, f := range s.declared.Fields {
+		if slices.Contains(s.Labels, f.Name) || !s.declared.IsRead(i) {
 			continue
 		}
-		isKey := func(t *plan.Target) bool { return spec.Index(t.Key, f.Name) >= 0 }
+		isKey := func(t *plan.Target) bool { return slices.Contains(t.KeyFields, i) }
 		fields = append(fields, &appField{Field: f, isTime: f.Name == s.declared.EventSpec.Time,
 			isTruth: s.declared.Implicit && f.Name == spec.LabelValueField,
 			isID:    f.Name == s.declared.Id || slices.ContainsFunc(s.declared.Targets, isKey)})
@@ -277,7 +277,7 @@ func (a *appParser) preview(e AppEvent) (values []Value) {
 	for _, f := range a.fields {
 		value := row[spec.Index(a.declared.Fields, f.Name)]
 		switch v := value.(type) {
-		case nil, string:
+		case nil, string, []any:
 		case time.Time:
 			value = v.Format(time.RFC3339Nano)
 		default:

@@ -201,7 +201,7 @@ func (a *appParser) checkMatched(t *tabular.Table) error {
 	} else if !slices.ContainsFunc(a.fields, func(f *appField) bool { return f.column.Present() }) {
 		return fmt.Errorf("no column matches a field of %s; found: %s; wanted: %s; pass --map FIELD=COLUMN, "+
 			"or --columns if the file has no header", s.declared.Name, tabular.List(t.Header),
-			tabular.List(spec.Names(s.declared.Fields)))
+			tabular.List(spec.Names(a.fields)))
 	}
 	var spare []string
 	for _, c := range t.Kept {

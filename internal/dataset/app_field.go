@@ -1,6 +1,8 @@
 package dataset
 
 import (
+	"bytes"
+	"encoding/json"
 	"fmt"
 	"math/big"
 	"strconv"
@@ -62,6 +64,8 @@ func (f *appField) json(r *tabular.Row, c *tabular.Column) string {
 	switch f.Type {
 	case appv1.Type_TYPE_STRING:
 		return tabular.JSONString(r.Name(c))
+	case appv1.Type_TYPE_LIST:
+		return arrayJSON(r, c)
 	case appv1.Type_TYPE_BOOL:
 		return strconv.FormatBool(r.Bool(c))
 	case appv1.Type_TYPE_TIME:
@@ -70,6 +74,16 @@ func (f *appField) json(r *tabular.Row, c *tabular.Column) string {
 		return f.integer(r, c)
 	}
 	return f.double(r, c)
+}
+
+// arrayJSON leaves the elements to the reader of live events.
+func arrayJSON(r *tabular.Row, c *tabular.Column) string {
+	var compact bytes.Buffer
+	err := json.Compact(&compact, []byte(r.Text(c)))
+	if err != nil || !bytes.HasPrefix(compact.Bytes(), []byte("[")) {
+		r.Fail(c, `is not a JSON array, such as ["a", "b"]`)
+	}
+	return compact.String()
 }
 
 // scaled returns a number from Row.Number times the factor, or 0 for a bad cell.

@@ -105,7 +105,7 @@ func appSeries(file *appv1.Spec) (all []series) {
 		declare(spec.BlockList, d.Blocked)
 		declare(spec.AllowList, d.Allowed)
 		for _, r := range d.Rules {
-			if !r.Shadow {
+			if !r.Shadow && r.Then != "" {
 				declare(r.Name, r.Then)
 			}
 		}

@@ -1,6 +1,6 @@
 """Python client for Granary. Start with `granary.Client`."""
 
-from ._app import App, Contribution, Decision, Explanation, Features, Holdout, Label, Rule, SendResult, Shadow
+from ._app import App, Contribution, Decision, Explanation, Features, Holdout, Label, Lookup, Rule, SendResult, Shadow
 from ._client import Client
 from ._consumer import Message
 from ._credentials import Credentials
@@ -41,6 +41,7 @@ __all__ = [
     "Internal",
     "InvalidArgument",
     "Label",
+    "Lookup",
     "Message",
     "NotFound",
     "OutOfRange",

@@ -1,11 +1,11 @@
 """Events, decisions and features of an app."""
 
 import json
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
-from urllib.parse import quote
+from urllib.parse import quote, urlencode
 from uuid import UUID
 
 from . import _batch
@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
 Id = str | int | UUID
 Key = Id | Sequence[Id]
+ListRow = Id | Mapping[str, object]
 
 # A read may return 64,000 values, and an entity has up to 256 features.
 _MAX_KEYS = 250
@@ -53,6 +54,18 @@ class Shadow:
     rule: str
     matched: list[str]
     scores: dict[str, float | None]
+    points: int | None = None
+
+
+@dataclass(frozen=True)
+class Lookup:
+    """A key that a decision looked up in a list."""
+
+    list: str
+    key: str
+    entry: str | None
+    """The key of the row that matched."""
+    values: dict[str, Any]
 
 
 @dataclass(frozen=True)
@@ -90,6 +103,9 @@ class Decision:
     """Set if a model would have stopped the event. Act on `outcome` as usual."""
     features_unavailable: bool = False
     """True if this is a retry whose features have expired or cannot be read."""
+    points: int | None = None
+    """The sum over the rules with points that matched, or None if the event has no such rules."""
+    lookups: list[Lookup] = field(default_factory=list)
 
 
 @dataclass(frozen=True)
@@ -110,6 +126,7 @@ class Rule:
     when: str
     then: str
     shadow: bool
+    points: int | None = None
 
 
 @dataclass(frozen=True)
@@ -250,10 +267,45 @@ class App:
             arrive_time=parse_time(fields["arriveTime"]),
             owner=fields["owner"],
             decision=_decision(fields),
-            rules=[Rule(r["name"], r["when"], r["then"], r["shadow"]) for r in fields["rules"]],
+            rules=[Rule(r["name"], r["when"], r["then"], r["shadow"], r.get("points")) for r in fields["rules"]],
             labels={name: Label(label["value"], parse_time(label["time"])) for name, label in fields["labels"].items()},
             repeats=fields["repeats"],
         )
+
+    def replace_list(
+        self, name: str, rows: "Iterable[ListRow] | pandas.DataFrame", *, timeout: float | None = None
+    ) -> int:
+        """Replace a named list atomically, and return its size. A row is a key, or has "key" and columns."""
+        items = [dumps(row, protobuf=False) for row in _list_rows(rows)]
+        deadline, path = self._transport.deadlines(timeout), self._path("lists", name, "replace")
+
+        def upload(batch: range, token: str) -> Any:
+            members = _batch.join(items, batch), dumps(batch.stop < len(items)), dumps(token)
+            request = Request(path, b'{"rows":%b,"more":%b,"uploadToken":%b}' % members)
+            return self._transport.retry(lambda send: send(request), deadline())
+
+        *batches, last = list(_batch.split(items, len(items))) or [range(0)]
+        token = ""
+        for batch in batches:
+            token = upload(batch, token)["uploadToken"]
+        return int(upload(last, token)["size"])
+
+    def edit_list(
+        self, name: str, *, add: Iterable[ListRow] = (), remove: Iterable[Id] = (), timeout: float | None = None
+    ) -> int:
+        """Add and remove up to 1,000 rows of a named list atomically, and return how many changed."""
+        body = dumps({"add": _list_rows(add), "remove": _list_rows(remove)}, protobuf=False)
+        return int(self._transport.call(Request(self._path("lists", name, "edit"), body), timeout)["changed"])
+
+    def list_rows(self, name: str, *, find: Id | None = None, timeout: float | None = None) -> Iterator[dict[str, Any]]:
+        """Yield the rows of a named list, or the one that a rule finds for a key. `timeout` applies to each page."""
+        path, query = self._path("lists", name, "rows"), {} if find is None else {"find": _text(find)}
+        while True:
+            page = self._transport.call(Request(f"{path}?{urlencode(query)}"), timeout)
+            yield from page["rows"]
+            if "nextPageToken" not in page:
+                return
+            query["page_token"] = page["nextPageToken"]
 
     def _path(self, *parts: str) -> str:
         return "/apps/" + "/".join(quote(part, safe="").replace(".", "%2E") for part in (self.name, *parts))
@@ -266,6 +318,12 @@ def _rows(data: Any) -> Iterable[object]:
         return [data]
     rows: Iterable[object] = data.to_dict("records") if hasattr(data, "columns") else data
     return rows
+
+
+def _list_rows(rows: Any) -> list[object]:
+    if isinstance(rows, (str, bytes, Mapping)):
+        raise TypeError("rows and keys must be given as a list")
+    return [row if isinstance(row, Mapping) else _text(row) for row in _rows(rows)]
 
 
 def _key_text(key: Key) -> str:
@@ -308,7 +366,8 @@ def _decision(fields: Mapping[str, Any] | None) -> Decision | None:
         contributions=[
             Contribution(c["model"], c["feature"], c["value"], c["effect"]) for c in fields["contributions"]
         ],
-        shadow=shadow and Shadow(shadow["outcome"], shadow["rule"], shadow["matched"], shadow["scores"]),
+        shadow=shadow
+        and Shadow(shadow["outcome"], shadow["rule"], shadow["matched"], shadow["scores"], shadow.get("points")),
         version=fields["version"],
         degraded=fields.get("degraded", False),
         unavailable=fields.get("unavailable", []),
@@ -317,5 +376,7 @@ def _decision(fields: Mapping[str, Any] | None) -> Decision | None:
         listed=fields.get("listed"),
         stopped=fields.get("stopped", False),
         holdout=holdout and Holdout(holdout["outcome"], holdout["rule"], holdout["weight"]),
+        points=fields.get("points"),
+        lookups=[Lookup(x["list"], x["key"], x["entry"], x["values"]) for x in fields.get("lookups", [])],
         features_unavailable=fields.get("featuresUnavailable", False),
     )

@@ -33,7 +33,7 @@ def write(items: Sequence[bytes], key: str, send: Callable[[range, dict[int, Gra
     `send` records the final outcome of each item, with None for success. If it raises, no later batch is sent.
     """
     outcomes: dict[int, GranaryError | None] = {}
-    for batch in _split(items):
+    for batch in split(items):
         try:
             send(batch, outcomes)
         except GranaryError as error:
@@ -44,10 +44,11 @@ def write(items: Sequence[bytes], key: str, send: Callable[[range, dict[int, Gra
             raise _with_failures(outcome, outcomes, key)
 
 
-def _split(items: Sequence[bytes]) -> Iterator[range]:
+def split(items: Sequence[bytes], most: int = MAX_ITEMS) -> Iterator[range]:
+    """Yield the indexes of each batch."""
     start = size = 0
     for i, item in enumerate(items):
-        if i > start and (i - start == MAX_ITEMS or size + len(item) > MAX_BYTES):
+        if i > start and (i - start == most or size + len(item) > MAX_BYTES):
             yield range(start, i)
             start, size = i, 0
         size += len(item)

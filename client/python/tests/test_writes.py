@@ -81,3 +81,12 @@ class Writes(TestCase):
     def test_decide_needs_a_decision(self):
         app = self.client(self.node(accept)).app("a")
         self.assertEqual(self.failure(granary.FailedPrecondition, app.decide, "e", {}).reason, "NOT_DECIDED")
+
+    def test_a_large_list_is_one_upload(self):
+        node = self.node({"uploadToken": "u.1"}, {"size": 6000}, {"size": 0})
+        app, keys = self.client(node).app("a"), [f"{i:0200}" for i in range(6000)]
+        self.failure(TypeError, app.replace_list, "l", "key")
+        self.assertEqual([app.replace_list("l", keys), app.replace_list("l", [])], [6000, 0])
+        bodies = [call.body for call in node.calls]
+        self.assertEqual([(b["more"], b["uploadToken"]) for b in bodies], [(True, ""), (False, "u.1"), (False, "")])
+        self.assertEqual([key for body in bodies for key in body["rows"]], keys)

@@ -1,5 +1,5 @@
 // Events, decisions and features of an app.
-import { join, keyOrNew, write } from './batch.js';
+import { join, keyOrNew, split, write } from './batch.js';
 import { AlreadyExists, FailedPrecondition } from './errors.js';
 import { stringify, type Json, type JsonObject } from './json.js';
 import type { CallOptions, WriteOptions } from './options.js';
@@ -11,6 +11,8 @@ const maxKeys = 250;
 type KeyPart = string | number | bigint | boolean;
 /** The key of an entity. A composite key is an array. */
 export type Key = KeyPart | readonly KeyPart[];
+/** A row of a named list: a key, or a key with the values of columns. */
+export type ListRow = KeyPart | { key: KeyPart; [column: string]: unknown };
 
 export interface Features {
   /** Values by name. A time is RFC 3339 text. */
@@ -35,7 +37,7 @@ export interface Decision extends Features {
   /** How far the main inputs moved each model's score. */
   contributions: { model: string; feature: string; value: Json; effect: number }[];
   /** The decision if the shadow rules were live, and the scores of the shadow models. */
-  shadow: { outcome: string; rule: string; matched: string[]; scores: Record<string, number | null> } | null;
+  shadow: { outcome: string; rule: string; matched: string[]; scores: Decision['scores']; points?: number } | null;
   /** True if the things in `unavailable` could not be read in time. */
   degraded: boolean;
   unavailable: string[];
@@ -46,7 +48,11 @@ export interface Decision extends Features {
   stopped?: boolean;
   /** The stop that a model would have made, and how many such events this one stands for. Act on `outcome`. */
   holdout?: { outcome: string; rule: string; weight: number };
-  /** True if this is a retry whose features have expired or cannot be read. Otherwise absent. */
+  /** The sum over the rules with points that matched. Absent if the event has no such rules. */
+  points?: number;
+  /** The keys that were looked up in lists, if any. `entry` is the key of the row that matched. */
+  lookups?: { list: string; key: string; entry: string | null; values: JsonObject }[];
+  /** True if `features` is empty, because those of a retried event can no longer be read. Otherwise absent. */
   featuresUnavailable?: boolean;
 }
 
@@ -59,7 +65,7 @@ export interface Explanation {
   arriveTime: Date;
   owner: string;
   decision: Decision | null;
-  rules: { name: string; when: string; then: string; shadow: boolean }[];
+  rules: { name: string; when: string; then: string; shadow: boolean; points?: number }[];
   labels: Record<string, { value: boolean; time: Date }>;
   repeats: number;
 }
@@ -178,9 +184,50 @@ export class App {
     return { id: text, event: name, data, ...times, owner, decision: toDecision(decision), rules, labels, repeats };
   }
 
+  /** Replaces a named list atomically, and returns its size. */
+  async replaceList(name: string, rows: readonly ListRow[], options: CallOptions = {}): Promise<number> {
+    const call = this.#transport.start(options);
+    const items = rows.map((row) => stringify(listRow(row)));
+    const path = this.#path('lists', name, 'replace');
+    const batches = [...split(items, Infinity)];
+    for (let token = ''; ; ) {
+      const batch = join(items, batches.shift() ?? []);
+      const body = `{"rows":${batch},"more":${batches.length > 0},"uploadToken":${stringify(token)}}`;
+      const { size, uploadToken } = await call.send<{ size: number; uploadToken: string }>({ path, body });
+      if (!batches.length) return size;
+      token = uploadToken;
+    }
+  }
+
+  /** Adds and removes up to 1,000 rows of a named list atomically, and returns how many changed. */
+  async editList(
+    name: string,
+    { add = [], remove = [], ...options }: CallOptions & { add?: readonly ListRow[]; remove?: readonly KeyPart[] },
+  ): Promise<number> {
+    const path = this.#path('lists', name, 'edit');
+    const body = stringify({ add: add.map(listRow), remove: remove.map(keyText) });
+    return (await this.#transport.start(options).send<{ changed: number }>({ path, body })).changed;
+  }
+
+  /** Yields the rows of a named list, or the one that a rule finds for a key. The timeout applies to each page. */
+  async *listRows(name: string, options: CallOptions & { find?: KeyPart } = {}): AsyncGenerator<JsonObject> {
+    const query = new URLSearchParams('find' in options ? { find: keyText(options.find!) } : {});
+    for (;;) {
+      const path = `${this.#path('lists', name, 'rows')}?${query.toString()}`;
+      const page = await this.#transport.start(options).send<{ rows: JsonObject[]; nextPageToken?: string }>({ path });
+      yield* page.rows;
+      if (!page.nextPageToken) return;
+      query.set('page_token', page.nextPageToken);
+    }
+  }
+
   #path(...parts: string[]): string {
     return `/apps/${[this.name, ...parts].map((part) => encodeURIComponent(part).replaceAll('.', '%2E')).join('/')}`;
   }
+}
+
+function listRow(row: ListRow): ListRow {
+  return typeof row === 'object' ? { ...row, key: keyText(row.key) } : keyText(row);
 }
 
 function keyText(key: Key): string {

@@ -57,12 +57,13 @@ export async function write(
   if (cause) throw Object.assign(fromStatus(cause), cause, { failures, idempotencyKey: key });
 }
 
-function* split(items: string[]): Generator<number[]> {
+/** Yields the indexes of each batch. */
+export function* split(items: string[], most = maxItems): Generator<number[]> {
   let batch: number[] = [];
   let size = 0;
   for (const [i, item] of items.entries()) {
     const bytes = Buffer.byteLength(item);
-    if (batch.length === maxItems || (batch.length && size + bytes > maxBytes)) {
+    if (batch.length === most || (batch.length && size + bytes > maxBytes)) {
       yield batch;
       [batch, size] = [[], 0];
     }

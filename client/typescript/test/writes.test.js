@@ -95,3 +95,14 @@ test('decide needs a decision', async (t) => {
   const app = clientOf(await startNode(t, accept)).app('a');
   await assert.rejects(app.decide('e', {}), { reason: 'NOT_DECIDED' });
 });
+
+test('a large list is one upload', async (t) => {
+  const node = await startNode(t, { uploadToken: 'u.1' }, { size: 6000 }, { size: 0 });
+  const app = clientOf(node).app('a');
+  const keys = Array.from({ length: 6000 }, (_, i) => String(i).padStart(200, '0'));
+  assert.deepEqual([await app.replaceList('l', keys), await app.replaceList('l', [])], [6000, 0]);
+  const steps = node.calls.map(({ body }) => `${body.more} ${body.uploadToken}`);
+  const sent = node.calls.flatMap(({ body }) => body.rows);
+  assert.deepEqual(steps, ['true ', 'false u.1', 'false ']);
+  assert.deepEqual(sent, keys);
+});

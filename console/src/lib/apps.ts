@@ -31,15 +31,23 @@ export interface Feature {
 export interface EntitySpec {
   name: string;
   key: Field[];
+  roles?: { name: string; key: Field[] }[];
   features?: Feature[];
+}
+
+export interface ListSpec {
+  name: string;
+  cidr?: boolean;
+  columns?: Field[];
 }
 
 export interface Spec {
   edition?: number;
   events?: { name: string; fields?: Field[]; time?: string; implicit?: boolean }[];
   entities?: EntitySpec[];
+  lists?: ListSpec[];
   models?: { file?: string; digest?: string }[];
-  decide?: { name: string; otherwise?: string; rules?: { name: string; when: string; then: string }[] }[];
+  decide?: { name: string; otherwise?: string; rules?: { name: string; when: string; then?: string; points?: number }[] }[];
 }
 
 export interface AppVersion {
@@ -76,14 +84,14 @@ export function splitEntity(grainKey: string) {
   return { app, entity, key: rest.join('/') };
 }
 
-/** Returns the events that have all fields of an entity's key. */
+/** Returns the events that have all fields of an entity's key in any role. */
 export const eventsOf = ({ events = [] }: Spec, entity: EntitySpec) =>
-  events.filter((e) => !e.implicit && entity.key.every((k) => e.fields?.some((f) => f.name === k.name)));
+  events.filter((e) => !e.implicit && (entity.roles ?? [entity]).some(({ key }) => key.every((k) => e.fields?.some((f) => f.name === k.name))));
 
 /** Returns the entities and fields that the block and allow lists take. */
 export function listNames(spec: Spec): string[] {
   const decided = spec.events?.filter((e) => spec.decide?.some((d) => d.name === e.name));
   const entities = spec.entities?.filter((entity) => eventsOf({ events: decided }, entity).length) ?? [];
-  const fields = decided?.flatMap((e) => e.fields ?? []).filter((f) => !/DOUBLE|TIME/.test(f.type)) ?? [];
+  const fields = decided?.flatMap((e) => e.fields ?? []).filter((f) => !/DOUBLE|TIME|LIST/.test(f.type)) ?? [];
   return [...new Set([...entities, ...fields].map(({ name }) => name))];
 }

@@ -60,6 +60,12 @@ func (s *Service) Methods() []api.Method {
 		api.Unary(appv1.AppService_ChangeLists_FullMethodName, "ChangeLists", s.changeLists).
 			Needs(adminApp).HoldsShutdown().AuditedAs(withFewKeys).AlsoAt(changeListsRoute),
 		api.Unary(appv1.AppService_GetLists_FullMethodName, "GetLists", s.getLists).Needs(readApp).AlsoAt(getListsRoutes...),
+		api.Unary(appv1.AppService_EditList_FullMethodName, "EditList", s.editList).
+			Needs(adminApp).HoldsShutdown().AuditedAs(auditListEdit).AlsoAt(editListRoute),
+		api.Unary(appv1.AppService_ReplaceList_FullMethodName, "ReplaceList", s.replaceList).
+			Needs(adminApp).HoldsShutdown().AuditedAs(auditReplacement).AlsoAt(replaceListRoute),
+		api.Unary(appv1.AppService_GetListRows_FullMethodName, "GetListRows", s.getListRows).
+			Needs(readApp).AlsoAt(listRowsRoute),
 	}
 }
 

@@ -19,13 +19,11 @@ import (
 	"github.com/granary-dev/granary/internal/apps/history"
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/base/spelling"
-	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/query/scan"
 	"github.com/granary-dev/granary/internal/query/sql"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
-	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 const (
@@ -123,11 +121,12 @@ func (s *Backtests) prepare(ctx context.Context, req *appv1.BacktestAppRequest, 
 		return v.GetSpec(), err
 	}
 	q.ExpiredBefore = b.events.ExpiredBefore(q.App.Active.Version)
-	q.Reserve, q.Lists = (&sql.TempSpace{Limit: s.Limits.TempBytes}).Reserve, &pb.Lists{}
-	if q.Deleted, err = b.events.Deleted(ctx); err == nil {
-		err = s.Apps.Grains.Get(ctx, app.ListsGrain(file.Spec.App), q.Lists)
+	q.Reserve = (&sql.TempSpace{Limit: s.Limits.TempBytes}).Reserve
+	q.Deleted, err = b.events.Deleted(ctx)
+	if err != nil {
+		return err
 	}
-	q.ListsAt = s.Apps.Now().UnixMicro()
+	q.Lists, err = s.Apps.Lists(ctx, file.Spec)
 	return err
 }
 

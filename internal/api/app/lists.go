@@ -31,15 +31,20 @@ func (s *Service) changeLists(ctx context.Context, req *appv1.ChangeListsRequest
 
 // withFewKeys keeps a long list out of the audit log.
 func withFewKeys(req, res any) string {
-	const most = 10
 	in := req.(*appv1.ChangeListsRequest)
 	out, _ := res.(*appv1.ChangeListsResponse)
+	return fmt.Sprintf("app:%q action:%v name:%q duration:%v changed:%d keys:%s", excerpt.Of(in.App), in.Action,
+		excerpt.Of(in.Name), in.Duration.AsDuration(), out.GetChanged(), fewKeys(in.Keys))
+}
+
+// fewKeys returns the number of keys, and the first ones.
+func fewKeys(keys []string) string {
+	const most = 10
 	var first []string
-	for _, key := range in.Keys[:min(most, len(in.Keys))] {
+	for _, key := range keys[:min(most, len(keys))] {
 		first = append(first, excerpt.Of(key))
 	}
-	return fmt.Sprintf("app:%q action:%v name:%q duration:%v changed:%d keys:%d %q", excerpt.Of(in.App), in.Action,
-		excerpt.Of(in.Name), in.Duration.AsDuration(), out.GetChanged(), len(in.Keys), first)
+	return fmt.Sprintf("%d %q", len(keys), first)
 }
 
 func (s *Service) getLists(ctx context.Context, req *appv1.GetListsRequest) (*appv1.GetListsResponse, error) {

@@ -8,9 +8,9 @@ func forPublisher(v *appv1.AppVersion) {
 	if v == nil {
 		return
 	}
-	s := &appv1.Spec{App: v.Spec.App, Events: v.Spec.Events, Labels: v.Spec.Labels}
+	s := &appv1.Spec{App: v.Spec.App, Edition: v.Spec.Edition, Events: v.Spec.Events, Labels: v.Spec.Labels}
 	for _, e := range v.Spec.Entities {
-		s.Entities = append(s.Entities, &appv1.EntitySpec{Name: e.Name, Key: e.Key})
+		s.Entities = append(s.Entities, &appv1.EntitySpec{Name: e.Name, Key: e.Key, Roles: e.Roles})
 	}
 	for _, m := range v.Spec.Models {
 		if m.Label != "" { // an import takes the label of the first learnt model for the main one

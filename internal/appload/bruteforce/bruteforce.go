@@ -111,6 +111,8 @@ func (w window) check(f *appv1.Feature, at int64, got any) string {
 			return w.checkTop(list, n)
 		}
 		return w.checkLast(list, n)
+	case appv1.Aggregate_AGGREGATE_FIRST:
+		return w.reversed().checkLast([]any{got}, 1)
 	case appv1.Aggregate_AGGREGATE_SINCE_FIRST:
 		return w.extreme(func(s Sample) bounds { return age(s, at) }, true).widen(rounding, 0).check(got)
 	case appv1.Aggregate_AGGREGATE_SINCE_LAST:
@@ -120,6 +122,15 @@ func (w window) check(f *appv1.Feature, at int64, got any) string {
 		return w.extreme(value, f.Aggregate == appv1.Aggregate_AGGREGATE_MAX).check(got)
 	}
 	return w.numbers().bounds(f).check(got)
+}
+
+// reversed returns the window with time running backwards.
+func (w window) reversed() window {
+	w.samples = slices.Clone(w.samples)
+	for i, s := range w.samples {
+		w.samples[i].Earliest, w.samples[i].Latest = -s.Latest, -s.Earliest
+	}
+	return w
 }
 
 // number is NaN for a value that has no order.

@@ -56,12 +56,20 @@ func (o Object) withDecision(d *appv1.Decision, features []string, row *appv1.Fe
 	if h := d.Holdout; h != nil {
 		o = o.With("holdout", Object{}.With("outcome", h.Outcome).With("rule", h.Rule).With("weight", h.Weight))
 	}
+	o = o.withPoints(d.Points).withLookups(d.Lookups)
 	o = o.withAny("matched", d.Matched).withAny("failed", d.Failed).With("scores", scores).WithRow(features, row).
 		With("contributions", contributions).With("shadow", shadowOf(d)).With("version", int64(d.Version))
 	if len(d.Unavailable) > 0 {
 		o = o.With("degraded", true).With("unavailable", d.Unavailable)
 	}
 	return o
+}
+
+func (o Object) withPoints(points *int32) Object {
+	if points == nil {
+		return o
+	}
+	return o.With("points", int64(*points))
 }
 
 func (o Object) withAny(member string, list []string) Object {
@@ -82,8 +90,8 @@ func shadowOf(d *appv1.Decision) Object {
 	if shadow == nil && len(scores) == 0 {
 		return nil
 	} else if shadow == nil {
-		shadow = &appv1.Shadow{Outcome: d.Outcome, Rule: d.Rule}
+		shadow = &appv1.Shadow{Outcome: d.Outcome, Rule: d.Rule, Points: d.Points}
 	}
-	return Object{}.With("outcome", shadow.Outcome).With("rule", shadow.Rule).
+	return Object{}.With("outcome", shadow.Outcome).With("rule", shadow.Rule).withPoints(shadow.Points).
 		With("matched", append([]string{}, shadow.Matched...)).With("scores", scores)
 }

@@ -15,6 +15,9 @@ func Explanation(id string, res *appv1.ExplainDecisionResponse) Object {
 	rules, labels := make([]Object, len(res.Rules)), Object{}
 	for i, r := range res.Rules {
 		rules[i] = Object{}.With("name", r.Name).With("when", r.When).With("then", r.Then).With("shadow", r.Shadow)
+		if r.Then == "" {
+			rules[i] = rules[i].withPoints(&r.Points)
+		}
 	}
 	for _, l := range res.Labels {
 		labels = labels.With(l.Name, Object{}.With("value", l.Value).With("time", l.Time.AsTime()))

@@ -25,9 +25,8 @@ type Query struct {
 	From, To int64
 	// Models has the imported models by digest.
 	Models map[string]*treesv1.Ensemble
-	// Lists may be nil. The entries that last at the journal time ListsAt apply to all events.
-	Lists   *pb.Lists
-	ListsAt int64
+	// Lists may be nil. They apply to all events.
+	Lists *plan.Lists
 	// Journaled names the learnt models that take the score that a decision has journaled, where there is one.
 	Journaled map[string]bool
 	// SpecOf returns an earlier version, or nil if it is gone. A score counts only if its version had the same model.
@@ -56,13 +55,13 @@ type Result struct {
 func Run(ctx context.Context, q Query, events iter.Seq2[training.Event, error]) iter.Seq2[Result, error] {
 	return func(yield func(Result, error) bool) {
 		rows := training.Query{App: q.App, Event: q.Event, To: q.To, WithLabels: true, WithJSON: q.WithJSON,
-			ExpiredBefore: q.ExpiredBefore, Deleted: q.Deleted, Reserve: q.Reserve}
+			ExpiredBefore: q.ExpiredBefore, Deleted: q.Deleted, Reserve: q.Reserve, Lists: q.Lists}
 		for i := range q.Event.Columns {
 			rows.Columns = append(rows.Columns, i)
 		}
 		r := newRun(q)
 		loop := newClosedLoop(r)
-		if len(r.trainers) == 0 && !q.ClosedLoop {
+		if len(r.trainers) == 0 && len(r.outcomes.series) == 0 && !q.ClosedLoop {
 			rows.From = q.From
 		}
 		for row, err := range rows.Rows(ctx, events) {
@@ -89,6 +88,7 @@ func Run(ctx context.Context, q Query, events iter.Seq2[training.Event, error]) 
 type run struct {
 	Query
 	trainers []*trainer
+	outcomes outcomes
 	// held has, for each model, what its grain would hold.
 	held    []*pb.Models
 	trained []*pb.Model
@@ -113,6 +113,7 @@ func (r *run) compareVersion(number uint32) error {
 
 func newRun(q Query) *run {
 	r, v := &run{Query: q, trained: make([]*pb.Model, len(q.Event.Decider.Models))}, q.App.Active
+	r.outcomes = newOutcomes(q)
 	r.unchanged = map[uint32]map[string]bool{}
 	for _, m := range q.Event.Decider.Models {
 		if m.Label == "" {
@@ -131,6 +132,7 @@ func newRun(q Query) *run {
 // fork returns a run that goes on from the same models and samples.
 func (r *run) fork() *run {
 	f := newRun(r.Query)
+	f.outcomes = r.outcomes.clone()
 	for i, t := range r.trainers {
 		f.trainers[i] = t.clone()
 		for m, held := range r.held {
@@ -152,8 +154,18 @@ func (r *run) decide(row *training.Row, history bool) *appv1.Decision {
 			r.takeJournaled(i, actual.Scores)
 		}
 	}
-	return d.Decide(plan.Input{ID: row.ID, Row: row.Values, Precisions: row.Precisions, Models: r.trained,
-		Lists: r.Lists, Now: r.ListsAt, History: history})
+	lists := r.Lists.Fresh()
+	if r.outcomes.correct(row) {
+		r.Event.DeriveWith(row.Values, row.Precisions, lists)
+	}
+	decision := d.Decide(plan.Input{ID: row.ID, Row: row.Values, Precisions: row.Precisions, Models: r.trained,
+		Lists: lists, History: history})
+	if row.Time < r.From && actual != nil {
+		r.outcomes.count(row, actual)
+	} else {
+		r.outcomes.count(row, decision)
+	}
+	return decision
 }
 
 // learn offers a decided row to the trainers. Only the decision that was obeyed, if any, has stopped it or held it out.

@@ -108,7 +108,7 @@ func (l *closedLoop) withOwnFeatures(open *training.Row) *training.Row {
 			}
 		}
 	}
-	l.open.Event.DeriveWith(row.Values, row.Precisions)
+	l.open.Event.DeriveWith(row.Values, row.Precisions, l.open.Lists.Fresh())
 	return &row
 }
 
@@ -119,24 +119,25 @@ func (l *closedLoop) count(row *training.Row) {
 		if e == nil {
 			continue
 		}
-		aggregate.Of(&e.Entity).Apply(l.samples(t, row, nil))
+		aggregate.Of(&e.Entity).Apply(samplesOf(l.series, t, row, plan.Fact{}))
 		was := map[uint32]bool{}
 		for _, label := range row.Changes {
 			if label.Value != was[label.Id] {
 				i := sort.Search(len(l.pending), func(i int) bool { return l.pending[i].time > label.Time })
-				l.pending = slices.Insert(l.pending, i, mark{label.Time, e, l.samples(t, row, label)})
+				update := samplesOf(l.series, t, row, plan.Fact{Label: label})
+				l.pending = slices.Insert(l.pending, i, mark{label.Time, e, update})
 			}
 			was[label.Id] = label.Value
 		}
 	}
 }
 
-// samples returns what the features of labels take from an event, or from its label if that is not nil.
-func (l *closedLoop) samples(t *plan.Target, row *training.Row, label *pb.Label) *pb.Update {
+// samplesOf returns what some series take from a fact about a row, or nil.
+func samplesOf(wanted map[uint32]bool, t *plan.Target, row *training.Row, fact plan.Fact) *pb.Update {
 	var all, needed aggregate.Builder
-	t.Sample(&all, row.Values, plan.Fact{Label: label}, row.Time, 0)
+	t.Sample(&all, row.Values, fact, row.Time, 0)
 	aggregate.Samples(all.Update, func(series uint32, s aggregate.Sample) {
-		if l.series[series] {
+		if wanted[series] {
 			needed.Add(series, s)
 		}
 	})

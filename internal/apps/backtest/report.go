@@ -46,7 +46,10 @@ func NewReporter(q Query, label int) *Reporter {
 	r.outcome(d.Otherwise)
 	for _, declared := range d.Rules {
 		rule := r.rule(declared.Name)
-		rule.Outcome, rule.Shadow = r.outcome(declared.Then).Name, declared.Shadow
+		rule.Outcome, rule.Shadow = spec.Effect(declared), declared.Shadow
+		if declared.Then != "" {
+			r.outcome(declared.Then)
+		}
 	}
 	for _, m := range d.Models {
 		source := "trained"
@@ -127,6 +130,11 @@ func (r *Reporter) Add(result Result) *appv1.ChangedDecision {
 	} else if count(r.outcome(actual.Outcome).Actual, label); actual.Rule != "" {
 		count(r.rule(actual.Rule).Actual, label)
 	}
+	for _, declared := range r.query.Event.Decider.Rules {
+		if declared.Then == "" && slices.Contains(actual.GetMatched(), declared.Name) {
+			count(r.rule(declared.Name).Actual, label)
+		}
+	}
 	if d.Outcome == cmp.Or(actual.GetOutcome(), r.report.Otherwise) {
 		return nil
 	}
@@ -149,6 +157,9 @@ func (r *Reporter) addDecision(d *appv1.Decision, label *bool) {
 	}
 	for _, name := range slices.Concat(d.Matched, d.Shadow.GetMatched()) {
 		r.rule(name).Matched++
+		if spec.Find(r.query.Event.Decider.Rules, name).Then == "" { // points take effect with every match
+			count(r.rule(name).Tested, label)
+		}
 	}
 	for _, name := range d.Failed {
 		r.rule(name).Failed++
@@ -203,8 +214,8 @@ func (r *Reporter) Report() *appv1.BacktestReport {
 		warn("%d of the events got no decision at the time; they count as changed unless the outcome is %s", r.undecided,
 			out.Otherwise)
 	}
-	if len(r.query.Lists.GetLists()) > 0 {
-		warn("the block and allow lists are today's, so they may know of what happened after an event")
+	if !r.query.Lists.Empty() {
+		warn("the lists are today's, so they may know of what happened after an event")
 	}
 	return out
 }

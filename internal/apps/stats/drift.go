@@ -58,7 +58,8 @@ func (w *warmUp) add(event *plan.Event, column int) {
 func accumulates(q *pb.Query) bool {
 	switch q.Aggregate {
 	case appv1.Aggregate_AGGREGATE_AVG, appv1.Aggregate_AGGREGATE_STDDEV, appv1.Aggregate_AGGREGATE_QUANTILE,
-		appv1.Aggregate_AGGREGATE_TOP, appv1.Aggregate_AGGREGATE_LAST, appv1.Aggregate_AGGREGATE_SINCE_LAST:
+		appv1.Aggregate_AGGREGATE_TOP, appv1.Aggregate_AGGREGATE_LAST, appv1.Aggregate_AGGREGATE_SINCE_LAST,
+		appv1.Aggregate_AGGREGATE_FIRST:
 		return q.Labels
 	}
 	return true

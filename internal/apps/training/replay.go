@@ -54,7 +54,7 @@ func (c *computation) replayByTime(ctx context.Context) error {
 		o, life, u, e := nextOrder(&r), current.at(r.NextInt()), use(nextByte(&r)), c.entities[index]
 		state := life.take(e.layout)
 		if u.has(pastRow) {
-			err = c.addFeatures(state, index, e.pastQueries, o, o.arrived)
+			err = c.addFeatures(state, arrival{key, life.first, index, o}, e.pastQueries, o.arrived)
 		}
 		if err == nil && c.uses.has(liveRow) && u.has(liveSamples) {
 			err = c.addArrival(arrival{key, life.first, index, o}, u, r)
@@ -114,7 +114,7 @@ func (c *computation) replayByArrival(ctx context.Context) error {
 			current, state = arrival{key: key, life: life}, &pb.Entity{Layout: e.layout}
 		}
 		if isRow {
-			err = c.addFeatures(state, index, e.liveQueries, o, math.MaxInt64)
+			err = c.addFeatures(state, arrival{key, life, index, o}, e.liveQueries, math.MaxInt64)
 		}
 		if err != nil {
 			return err
@@ -125,10 +125,13 @@ func (c *computation) replayByArrival(ctx context.Context) error {
 }
 
 // addFeatures evaluates one entity for a row. Labels without a time count if they came by the journal time arrived.
-func (c *computation) addFeatures(state *pb.Entity, index int64, queries []*pb.Query, o order, arrived int64) error {
-	c.record = o.appendTo(c.record[:0]).Int(index)
+func (c *computation) addFeatures(state *pb.Entity, a arrival, queries []*pb.Query, arrived int64) error {
+	c.record = a.appendTo(c.record[:0]).Int(a.entity)
+	if len(c.entities[a.entity].roles) > 1 {
+		c.record = c.record.Text(a.key)
+	}
 	for _, q := range queries {
-		value, precision := plan.EvaluateFor(state, q, o.time, arrived)
+		value, precision := plan.EvaluateFor(state, q, a.time, arrived)
 		c.record = appendValue(append(c.record, byte(precision)), value)
 	}
 	return c.byTime.add(c.record)

@@ -28,9 +28,7 @@ func (c *computation) assemble(ctx context.Context, yield func(*Row, error) bool
 		case labelsPart:
 			err = c.setLabels(row, r)
 		default:
-			for _, i := range c.entities[part].columns {
-				row.Precisions[i], row.Values[i] = aggregate.Precision(nextByte(&r)), nextValue(&r)
-			}
+			c.entities[part].setFeatures(row, r)
 		}
 		if err != nil {
 			return err
@@ -40,6 +38,24 @@ func (c *computation) assemble(ctx context.Context, yield func(*Row, error) bool
 		yield(c.complete(row), nil)
 	}
 	return nil
+}
+
+// setFeatures reads what [computation.addFeatures] has written into each role that has the key.
+func (e *entity) setFeatures(row *Row, record extsort.Record) {
+	var key string
+	if len(e.roles) > 1 {
+		key = record.NextText()
+	}
+	for _, t := range e.roles {
+		if key != "" && key != t.GrainKey(row.Values) {
+			continue
+		}
+		r := record
+		for _, i := range e.features {
+			row.Precisions[t.FirstColumn+i] = aggregate.Precision(nextByte(&r))
+			row.Values[t.FirstColumn+i] = nextValue(&r)
+		}
+	}
 }
 
 func (c *computation) newRow(o order, r extsort.Record) (_ *Row, err error) {
@@ -84,7 +100,7 @@ func (r *Row) SeenLive(c plan.Column) bool {
 func (c *computation) complete(row *Row) *Row {
 	if slices.ContainsFunc(c.Columns, c.Event.IsDerived) {
 		c.Event.SetJournaled(row.Values, row.Precisions, row.Judgment.GetValues())
-		c.Event.DeriveWith(row.Values, row.Precisions)
+		c.Event.DeriveWith(row.Values, row.Precisions, c.Lists.Fresh())
 	}
 	c.Event.SetJournaled(row.Values, row.Precisions, row.Judgment.GetValues())
 	return row

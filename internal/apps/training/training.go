@@ -80,6 +80,8 @@ type Query struct {
 	WithLabels bool
 	// From and To select the rows by event time, from From up to but excluding To. A bound of 0 is absent.
 	From, To int64
+	// Lists are for the derived values that no decision has journaled. They may be nil.
+	Lists *plan.Lists
 
 	// ExpiredBefore, if set, returns a time before which events of a series may be missing, or 0. Windows that reach it
 	// are incomplete. It is called after the events have been read, because they may expire meanwhile.
@@ -142,18 +144,19 @@ type computation struct {
 	// byArrival has: grain key, life, arrival, rank, the seq of an own event, order, the index of the entity, whether the
 	// event is a row, and samples.
 	// byTime has: order, and eventPart with the event, labelsPart with its labels, or the index of an entity with its
-	// features.
+	// key if it has several roles, and its features.
 	// byID has: id, type of event, and the labels or the event.
 	byKey, byArrival, byTime, byID sorter
 	record                         extsort.Record
 }
 
-// entity is a target of the rows' type of event.
+// entity is one that the rows' type of event names.
 type entity struct {
-	name    string
-	layout  *pb.Layout
-	columns []int
-	// These have an element for each of columns.
+	name   string
+	layout *pb.Layout
+	roles  []*plan.Target
+	// features has the indexes of those that some role needs, and the queries an element for each.
+	features                 []int
 	pastQueries, liveQueries []*pb.Query
 }
 
@@ -168,27 +171,43 @@ func newComputation(q Query) *computation {
 		for _, input := range q.Event.Inputs(i) {
 			needed[input] = needed[input] || needed[i]
 		}
-		if needed[i] && i < len(q.Event.Fields) {
+	}
+	for _, declared := range q.App.Active.Entities {
+		c.addEntity(declared, needed)
+	}
+	for i := range q.Event.Fields {
+		if needed[i] {
 			c.fields = append(c.fields, i)
 		}
 	}
-	for _, t := range q.Event.Targets {
-		e := &entity{name: t.Name, layout: q.App.Layout(t.Name)}
-		for i, query := range t.Queries {
-			if needed[t.FirstColumn+i] {
-				e.columns, c.series[query.Series] = append(e.columns, t.FirstColumn+i), true
-				e.pastQueries = append(e.pastQueries, query)
-				e.liveQueries = append(e.liveQueries, t.QueriesFor(false)[i])
-				if query.Labels {
-					c.marked[t.Features[i].Event] = true
-				}
-			}
+	return c
+}
+
+// addEntity adds an entity if one of its columns is needed. Several roles also need their keys, to tell them apart.
+func (c *computation) addEntity(declared *plan.Entity, needed []bool) {
+	e := &entity{name: declared.Name, layout: c.App.Layout(declared.Name)}
+	e.roles = slices.DeleteFunc(slices.Clone(c.Event.Targets), func(t *plan.Target) bool { return t.Name != e.name })
+	for i, query := range declared.Queries {
+		if !slices.ContainsFunc(e.roles, func(t *plan.Target) bool { return needed[t.FirstColumn+i] }) {
+			continue
 		}
-		if e.columns != nil {
-			c.entities = append(c.entities, e)
+		c.series[query.Series] = true
+		e.features = append(e.features, i)
+		e.pastQueries = append(e.pastQueries, query)
+		e.liveQueries = append(e.liveQueries, declared.QueriesFor(false)[i])
+		if query.Labels {
+			c.marked[declared.Features[i].Event] = true
 		}
 	}
-	return c
+	if e.features == nil {
+		return
+	}
+	c.entities = append(c.entities, e)
+	for _, t := range e.roles {
+		for _, field := range t.KeyFields {
+			needed[field] = needed[field] || len(e.roles) > 1
+		}
+	}
 }
 
 // order is the place of an event in time.
@@ -218,7 +237,7 @@ func (c *computation) distribute(ctx context.Context, events iter.Seq2[Event, er
 			c.now = max(c.now, o.time)
 		}
 		from := contribution{event: o, order: o, owner: e.Owner, use: c.useOf(e, declared, o),
-			fact: plan.Fact{Stopped: e.Judgment.GetDecision().GetStopped()}}
+			fact: plan.FactOf(nil, e.Judgment.GetDecision())}
 		c.uses |= from.use
 		err = c.addToJoin(e, declared, fields, o)
 		declared.DefaultTime(fields, e.Arrived)
@@ -284,7 +303,7 @@ type contribution struct {
 func (c *computation) addSamples(t *plan.Target, fields plan.Row, from contribution) error {
 	o, arrived, u := from.order, from.event.arrived, from.use
 	index := slices.IndexFunc(c.entities, func(e *entity) bool { return e.name == t.Name })
-	if index < 0 {
+	if index < 0 || t.Repeats(fields) {
 		return nil
 	}
 	key := t.GrainKey(fields)

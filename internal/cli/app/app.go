@@ -29,7 +29,7 @@ func Commands(a *cli.App) []*cobra.Command {
 	}, initCommand(a), applyCommand(a, t), listCommand(a, t), showCommand(a, t), historyCommand(a, t),
 		rollbackCommand(a, t), removeCommand(a, t), sendCommand(a, t), getCommand(a, t), previewCommand(a, t),
 		deleteCommand(a, t), explainCommand(a, t), labelCommand(a, t), blockCommand(a, t), allowCommand(a, t),
-		unlistCommand(a, t), listsCommand(a, t), backtestCommand(a, t))}
+		unlistCommand(a, t), listsCommand(a, t), namedListCommand(a, t), backtestCommand(a, t), testCommand(a))}
 }
 
 var oneApp = cli.ExactArgs(1, "one app name, for example payments")

@@ -5,13 +5,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/granary-dev/granary/internal/apps/appjson"
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 const decisionFields = "id, outcome, rule, scores, features, contributions, shadow, version, and if they apply\n" +
-	"listed, stopped, holdout, matched, failed, approximate, incomplete, cut, degraded and unavailable"
+	"listed, stopped, holdout, points, lookups, matched, failed, approximate, incomplete, cut, degraded and unavailable"
 
 func decidingRule(d *appv1.Decision) string {
 	if d.Listed != "" {
@@ -27,9 +28,12 @@ func holdoutText(h *appv1.Holdout) string {
 	return fmt.Sprintf("instead of %s by %s, with weight %.6g", h.Outcome, h.Rule, h.Weight)
 }
 
-// notesText says whether a decision stopped its event or held it out, and which of its values were cut.
+// notesText has the points of a decision, whether it stopped its event or held it out, and which of its values were cut.
 func notesText(d *appv1.Decision) string {
 	var notes []string
+	if d.Points != nil {
+		notes = append(notes, "points: "+pointsText(d))
+	}
 	if d.Stopped {
 		notes = append(notes, "stopped")
 	}
@@ -40,6 +44,13 @@ func notesText(d *appv1.Decision) string {
 		notes = append(notes, d.Features[i]+" is cut")
 	}
 	return strings.Join(notes, ", ")
+}
+
+func pointsText(d *appv1.Decision) string {
+	if d.Points == nil {
+		return ""
+	}
+	return fmt.Sprint(*d.Points)
 }
 
 func stoppedText(d *appv1.Decision) string {
@@ -93,7 +104,7 @@ func printDecisions(a *cli.App, decisions []*appv1.Decision) error {
 
 // printDecision prints all of a decision but its features, after some other figures.
 func printDecision(a *cli.App, d *appv1.Decision, first ...cli.Figure) error {
-	figures := append(first, []cli.Figure{{"outcome", d.Outcome}, {"rule", decidingRule(d)},
+	figures := append(first, []cli.Figure{{"outcome", d.Outcome}, {"rule", decidingRule(d)}, {"points", pointsText(d)},
 		{"stopped", stoppedText(d)}, {"held out", holdoutText(d.Holdout)}, {"scores", scoresText(d)},
 		{"shadow", shadowOutcome(d)}, {"failed rules", strings.Join(d.Failed, ", ")},
 		{"unavailable", strings.Join(d.Unavailable, ", ")}}...)
@@ -111,5 +122,10 @@ func printDecision(a *cli.App, d *appv1.Decision, first ...cli.Figure) error {
 		}
 		rows = append(rows, []string{c.Model, c.Feature, value, fmt.Sprintf("%+.3f", c.Effect)})
 	}
-	return printTables(a, rows)
+	lookups := [][]string{{"LIST", "KEY", "ENTRY", "VALUES"}}
+	for _, l := range d.Lookups {
+		values := valuesText(string(appjson.LookupValues(l).Close()))
+		lookups = append(lookups, []string{l.List, l.Key, cli.Dash(l.Entry), values})
+	}
+	return printTables(a, rows, lookups)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/apps/appjson"
 	"github.com/granary-dev/granary/internal/cli"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -60,7 +61,7 @@ func printExplanation(a *cli.App, id string, r *appv1.ExplainDecisionResponse) e
 	}
 	rules := [][]string{{"RULE", "MATCHED", "THEN", "WHEN"}}
 	for _, rule := range r.Rules {
-		matched, then := "no", rule.Then
+		matched, then := "no", spec.Effect(rule)
 		if slices.Contains(d.Failed, rule.Name) {
 			matched = "failed"
 		} else if slices.Contains(d.Matched, rule.Name) || slices.Contains(d.Shadow.GetMatched(), rule.Name) {

@@ -25,6 +25,7 @@ type initView struct {
 	ImportFlags []string           `json:"importFlags"`
 	Omitted     []starter.Omission `json:"omitted"`
 	Warnings    []string           `json:"warnings"`
+	Guesses     []string           `json:"guesses"`
 }
 
 type initializer struct {
@@ -45,7 +46,7 @@ func initCommand(a *cli.App) *cobra.Command {
 starter rules. With --label, the app also learns a model. Columns that would leak the label are left out. It reads
 the files that "granary import app" reads, and needs no node.
 
-JSON output: app, event, source, importFlags, warnings, and omitted with column and reason.`,
+JSON output: app, event, source, importFlags, warnings, guesses, and omitted with column and reason.`,
 		Example: `  granary app init --from payments.csv --label is_fraud > app.yaml
   granary app init --from logins.parquet --event login --entity user --entity ip`,
 		Args: cli.NoArgs,
@@ -69,6 +70,7 @@ JSON output: app, event, source, importFlags, warnings, and omitted with column 
 	optional(&c.Time, "time", "the event time")
 	optional(&c.Amount, "amount", "the number to aggregate")
 	f.StringArrayVar(&c.Entities, "entity", nil, "key `column` of an entity; repeatable, and the first one decides")
+	f.StringSliceVar(&c.Roles, "roles", nil, "two key `columns` with the same accounts, as from,to; they precede --entity")
 	f.Func("type", "declare a column, even one that is left out, as `column=type`; repeatable", in.setType)
 	return cmd
 }
@@ -102,8 +104,10 @@ func (in *initializer) run(cmd *cobra.Command) error {
 		return cli.Usage(cmd, "--map and --set need an existing app; choose columns with --id, --time, --amount and --entity")
 	case c.App != "" && !spec.ValidApp(c.App):
 		return cli.Usage(cmd, "invalid --name %q: use up to 64 of a-z, 0-9, '-' and '_', starting with a letter", c.App)
-	case len(c.Entities) > spec.MaxEntities:
-		return cli.Usage(cmd, "--entity may be given at most %d times", spec.MaxEntities)
+	case len(c.Roles) > 0 && (len(c.Roles) != 2 || slices.Contains(c.Roles, "")):
+		return cli.Usage(cmd, "--roles takes two columns, such as sender,receiver")
+	case len(c.Entities)+2*len(c.Roles) > spec.MaxEntities:
+		return cli.Usage(cmd, "--entity may be given at most %d times", spec.MaxEntities-2*len(c.Roles))
 	}
 	in.choices.App = cmp.Or(in.choices.App, starter.AppName(filepath.Base(in.path)))
 	file, err := datafile.Open(in.app, in.path, &in.file)
@@ -138,10 +142,14 @@ func (in *initializer) print(d *starter.Draft) error {
 	load += " --history"
 	source := d.Source(load)
 	if a.JSON() {
-		return a.PrintJSON(initView{d.App, d.Event, source, orEmpty(flags), orEmpty(d.Omitted), orEmpty(d.Warnings)})
+		return a.PrintJSON(initView{d.App, d.Event, source, orEmpty(flags), orEmpty(d.Omitted), orEmpty(d.Warnings),
+			orEmpty(d.Guesses)})
 	}
 	if _, err := fmt.Fprint(a.Out, source); err != nil {
 		return err
+	}
+	for _, guess := range d.Guesses {
+		fmt.Fprintln(a.Err, "guessed", guess)
 	}
 	for _, warning := range d.Warnings {
 		fmt.Fprintln(a.Err, "warning:", cli.Plain(warning))

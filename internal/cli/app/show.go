@@ -36,10 +36,11 @@ type eventView struct {
 }
 
 type entityView struct {
-	Name     string     `json:"name"`
-	Key      []string   `json:"key"`
-	TTL      string     `json:"ttl,omitempty"`
-	Features []itemView `json:"features"`
+	Name     string              `json:"name"`
+	Key      []string            `json:"key"`
+	TTL      string              `json:"ttl,omitempty"`
+	Features []itemView          `json:"features"`
+	Roles    map[string][]string `json:"roles,omitempty"`
 }
 
 // itemView is a field, a feature or a derived value.
@@ -142,12 +143,15 @@ func describe(app *appv1.App, version *appv1.AppVersion) showView {
 			}
 		}
 		for _, f := range e.Fields {
-			event.Fields = append(event.Fields, itemView{Name: f.Name, Type: spec.TypeName(f.Type)})
+			event.Fields = append(event.Fields, itemView{f.Name, spec.FieldType(f), f.Value})
 		}
 		v.Events = append(v.Events, event)
 	}
 	for _, e := range version.Spec.Entities {
-		entity := entityView{Name: e.Name, Key: spec.Names(e.Key)}
+		entity := entityView{Name: e.Name, Key: spec.Names(e.Key), Roles: map[string][]string{}}
+		for _, role := range e.Roles {
+			entity.Roles[role.Name] = spec.Names(role.Key)
+		}
 		if e.TtlMicros > 0 {
 			entity.TTL = spec.FormatMicros(e.TtlMicros)
 		}
@@ -185,12 +189,15 @@ func printApp(a *cli.App, app *appv1.App, version *appv1.AppVersion) error {
 		var fields []string
 		for _, f := range e.Fields {
 			fields = append(fields, f.Name+": "+f.Type)
+			if f.Definition != "" {
+				derived = append(derived, []string{e.Name + "." + f.Name, f.Definition})
+			}
 		}
 		events = append(events, []string{e.Name, cli.Dash(e.ID), cli.Dash(e.Time), cli.Dash(strings.Join(e.Owners, ", ")),
 			strings.Join(fields, ", ")})
 	}
-	for _, e := range v.Entities {
-		entities = append(entities, []string{e.Name, strings.Join(e.Key, "/"), cli.Dash(e.TTL)})
+	for i, e := range v.Entities {
+		entities = append(entities, []string{e.Name, spec.DescribeKey(version.Spec.Entities[i]), cli.Dash(e.TTL)})
 		for _, f := range e.Features {
 			features = append(features, []string{e.Name + "." + f.Name, f.Type, f.Definition})
 		}

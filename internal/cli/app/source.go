@@ -34,9 +34,7 @@ func checkFile(a *cli.App, path string) (_ *File, warnings []spec.Problem, _ err
 	}
 	defer in.Close()
 	dir := filepath.Dir(path)
-	if path == "-" {
-		path = "<stdin>"
-	}
+	path = sourceName(path)
 	data, err := io.ReadAll(io.LimitReader(in, spec.MaxSourceBytes+1))
 	if err != nil {
 		return nil, nil, err
@@ -51,9 +49,21 @@ func checkFile(a *cli.App, path string) (_ *File, warnings []spec.Problem, _ err
 	if !ok {
 		return file, warnings, err
 	}
-	f := cli.Fail("", "%s has %s; nothing was applied", path, cli.Plural(len(problems), "problem"))
+	return nil, nil, reportProblems(a, path, file.Source, problems, "nothing was applied")
+}
+
+func sourceName(path string) string {
+	if path == "-" {
+		return "<stdin>"
+	}
+	return path
+}
+
+// reportProblems prints each problem with its line of the file, and returns the failure.
+func reportProblems(a *cli.App, path, source string, problems spec.Problems, consequence string) error {
+	f := cli.Fail("", "%s has %s; %s", path, cli.Plural(len(problems), "problem"), consequence)
 	f.Reason = "INVALID_APP"
-	lines := strings.Split(strings.TrimPrefix(file.Source, "\ufeff"), "\n")
+	lines := strings.Split(strings.TrimPrefix(source, "\ufeff"), "\n")
 	for _, p := range problems {
 		if a.JSON() {
 			place := fmt.Sprintf("line %d, column %d", p.Line, p.Column)
@@ -65,7 +75,7 @@ func checkFile(a *cli.App, path string) (_ *File, warnings []spec.Problem, _ err
 			fmt.Fprint(a.Err, pointAt(lines[p.Line-1], p.Column))
 		}
 	}
-	return nil, nil, f
+	return f
 }
 
 // pointAt returns the part of a line around a column, and a caret below that column.

@@ -76,11 +76,11 @@ func printDecisionStats(a *cli.App, d *appv1.DecisionStats, declared *appv1.Deci
 		if i := slices.IndexFunc(d.Rules, func(s *appv1.RuleStats) bool { return s.Rule == r.Name }); i >= 0 {
 			counts = d.Rules[i]
 		}
-		matched, failed := hitsText(counts.Matched), hitsText(counts.Failed)
+		effect, matched, failed := spec.Effect(r), hitsText(counts.Matched), hitsText(counts.Failed)
 		if r.Shadow {
-			shadowRules = append(shadowRules, []string{r.Name, r.Then, matched, failed, outcomesText(counts.Changed), r.When})
+			shadowRules = append(shadowRules, []string{r.Name, effect, matched, failed, outcomesText(counts.Changed), r.When})
 		} else {
-			rules = append(rules, []string{r.Name, r.Then, hitsText(counts.Decided), matched, failed, r.When})
+			rules = append(rules, []string{r.Name, effect, hitsText(counts.Decided), matched, failed, r.When})
 		}
 	}
 	shadow := [][]string{{"LIVE", "SHADOW", "DECISIONS"}}

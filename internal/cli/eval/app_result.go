@@ -17,7 +17,7 @@ var thresholdRule = regexp.MustCompile(`^(\w+) >=? ([0-9.]+)$`)
 func (a *App) outcomes() (names []string) {
 	d := a.Event.Decider
 	for _, r := range d.Rules {
-		if !r.Shadow && r.Then != d.Otherwise && !slices.Contains(names, r.Then) {
+		if !r.Shadow && r.Then != "" && r.Then != d.Otherwise && !slices.Contains(names, r.Then) {
 			names = append(names, r.Then)
 		}
 	}
@@ -124,7 +124,7 @@ func (p *AppPlan) marks() (marks []mark) {
 	d := p.Event.Decider
 	for _, r := range d.Rules {
 		m := thresholdRule.FindStringSubmatch(r.When)
-		if m == nil || r.Shadow || len(p.ranked) == 0 || spec.Index(d.Models, m[1]) != p.ranked[0] {
+		if m == nil || r.Shadow || r.Then == "" || len(p.ranked) == 0 || spec.Index(d.Models, m[1]) != p.ranked[0] {
 			continue
 		}
 		if probability, err := strconv.ParseFloat(m[2], 64); err == nil {

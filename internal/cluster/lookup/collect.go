@@ -30,7 +30,9 @@ type need struct {
 	caller    actors.Caller
 }
 
-func (n *need) key() cacheKey { return cacheKey{grain: n.Grain, seq: n.Seq, stale: n.Stale} }
+func (n *need) key() cacheKey {
+	return cacheKey{grain: n.Grain, seq: n.Seq, stale: n.Stale, immutable: n.Immutable}
+}
 
 func (n *need) part() grains.Part {
 	if n.request != nil {
@@ -63,6 +65,8 @@ type chain struct {
 	origin
 	key   string
 	event proto.Message
+	// nested says that another Then named it.
+	nested bool
 }
 
 // collector finds the needs of one input at a time.
@@ -170,11 +174,19 @@ func (c *collector) reset(input any) {
 }
 
 // follow sets the needs that follow from an input's copies. A grain that has a copy is not read again. The others must
-// be no older than the last change of the states that name them, which may rely on their contents.
-func (c *collector) follow(chains []chain, copies map[grains.Ref]grains.Copy[proto.Message], changed time.Duration) {
+// be no older than the last change of the states that name them, which may rely on their contents. It returns the
+// chains of the next step.
+func (c *collector) follow(chains []chain, copies map[grains.Ref]grains.Copy[proto.Message], changed time.Duration,
+) (next []chain) {
 	for i := range chains {
 		from := &chains[i]
 		for _, l := range from.Further(from.key, from.event, copies[from.Grain]) {
+			if from.nested && !l.Immutable {
+				continue
+			}
+			if !from.nested && l.Then != nil {
+				next = append(next, chain{l, from.origin, from.key, from.event, true})
+			}
 			n, ok := c.needOf(l, from.origin)
 			if _, copied := copies[l.Grain]; ok && !(copied && isState(n.part())) {
 				n.notBefore = changed
@@ -182,6 +194,7 @@ func (c *collector) follow(chains []chain, copies map[grains.Ref]grains.Copy[pro
 			}
 		}
 	}
+	return next
 }
 
 // handlersOf returns the OnRead handlers that may run an event. Versions after the running one count, because one may
@@ -226,7 +239,7 @@ func (c *collector) add(lookups []grains.Lookup, key string, event proto.Message
 			c.merge(n)
 		}
 		if l.Then != nil {
-			c.chains = append(c.chains, chain{l, o, key, event})
+			c.chains = append(c.chains, chain{l, o, key, event, false})
 		}
 	}
 }
@@ -256,6 +269,7 @@ func (c *collector) merge(add need) {
 	n := &c.needs[i]
 	n.MaxAge, n.Timeout, n.Stale = min(n.MaxAge, add.MaxAge), min(n.Timeout, add.Timeout), n.Stale && add.Stale
 	n.eventTime, n.notBefore = max(n.eventTime, add.eventTime), max(n.notBefore, add.notBefore)
+	n.Immutable, n.Prefetch = n.Immutable && add.Immutable, n.Prefetch && add.Prefetch
 	if add.Then != nil {
 		n.Then = add.Then
 	}

@@ -2,6 +2,7 @@ package lookup
 
 import (
 	"errors"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -68,7 +69,7 @@ func (r *Reader) want(n *need, now time.Duration) (*fetch, *attempt) {
 }
 
 func (r *Reader) next(f *fetch, now time.Duration) *attempt {
-	a := &attempt{freshness: freshness{now, f.eventTime}, fetch: f, known: r.cache.Get(f.key)}
+	a := &attempt{freshness: freshness{now, f.eventTime}, fetch: f, known: r.cacheOf(f.key).Get(f.key)}
 	if f.newest != nil {
 		a.number = f.newest.number + 1
 	}
@@ -149,15 +150,19 @@ func (r *Reader) succeeded(a *attempt, c *cached) {
 	f, now := a.fetch, r.cfg.Now()
 	var successor *attempt
 	r.mu.Lock()
-	switch last := r.cache.Get(f.key); {
+	switch last := r.cacheOf(f.key).Get(f.key); {
 	case last != nil && last.started > c.started:
 	case c.size > maxCached:
-		r.cache.Delete(f.key)
+		r.cacheOf(f.key).Delete(f.key)
 	default:
-		r.cache.Put(f.key, c, entryOverhead+int64(len(f.key.grain.Key))+c.size)
+		r.cacheOf(f.key).Put(f.key, c, entryOverhead+int64(len(f.key.grain.Key))+c.size)
 	}
 	f.since, f.failures = now, 0
-	complete := r.endWaits(f, a.number, c)
+	serves := a.number
+	if f.key.immutable && c.state != nil { // no later read would find anything else
+		serves = math.MaxInt
+	}
+	complete := r.endWaits(f, serves, c)
 	if f.newest == a && len(f.waits) > 0 {
 		successor = r.next(f, r.cfg.Now())
 	} else if f.newest == a {

@@ -20,6 +20,8 @@ import (
 // Bounds of the cache, in bytes of memory.
 const (
 	cacheBytes = 64 << 20
+	// immutableBytes is the size of the separate cache for immutable states.
+	immutableBytes = 256 << 20
 	// maxCached keeps one state from displacing all others.
 	maxCached = cacheBytes / 4
 	// entryOverhead is what an entry takes besides its key and state.
@@ -56,24 +58,34 @@ type Reader struct {
 	shards  Shards
 	reading map[string][]*grains.Definition // by kind, the versions with an OnRead handler, newest first
 
-	mu      sync.Mutex
-	cache   *lru.Cache[cacheKey, *cached]
-	fetches map[cacheKey]*fetch
-	lanes   map[uint64]*lane // by shard
+	mu        sync.Mutex
+	cache     *lru.Cache[cacheKey, *cached]
+	immutable *lru.Cache[cacheKey, *cached]
+	fetches   map[cacheKey]*fetch
+	lanes     map[uint64]*lane // by shard
 }
 
 // NewReader returns a reader with an empty cache.
 func NewReader(cfg Config, shards Shards) *Reader {
 	return &Reader{cfg: cfg, shards: shards, reading: readingVersions(cfg.Catalog), fetches: map[cacheKey]*fetch{},
-		lanes: map[uint64]*lane{}, cache: lru.New[cacheKey, *cached](cacheBytes).ExpireIdle(cfg.CacheIdle)}
+		lanes: map[uint64]*lane{}, cache: lru.New[cacheKey, *cached](cacheBytes).ExpireIdle(cfg.CacheIdle),
+		immutable: lru.New[cacheKey, *cached](immutableBytes).ExpireIdle(cfg.CacheIdle)}
+}
+
+func (r *Reader) cacheOf(key cacheKey) *lru.Cache[cacheKey, *cached] {
+	if key.immutable {
+		return r.immutable
+	}
+	return r.cache
 }
 
 // cacheKey keeps a deposed leader's answer from serving a linearizable lookup.
 type cacheKey struct {
-	grain grains.Ref
-	seq   uint64 // of a record
-	stale bool
-	of    subject
+	grain     grains.Ref
+	seq       uint64 // of a record
+	stale     bool
+	immutable bool
+	of        subject
 }
 
 // subject is what a cache entry holds of its grain.
@@ -183,21 +195,22 @@ func (r *Reader) acquire(req *request, needs []need) (deadline time.Duration) {
 
 // acquireCopy serves the need for a state or a record. It returns the read to send, if any.
 func (r *Reader) acquireCopy(req *request, n *need, now time.Duration) *attempt {
-	last := r.cache.Get(n.key())
-	fresh := last != nil && last.satisfies(n, now)
+	last := r.cacheOf(n.key()).Get(n.key())
+	final := n.Immutable && last != nil && last.state != nil
+	fresh := final || last != nil && last.satisfies(n, now)
 	req.set(n.part(), last, !fresh)
 	if fresh {
 		r.Hits.Add(1)
 		if n.Then != nil {
 			req.changed = max(req.changed, last.changed)
 		}
-		if now-last.started <= n.MaxAge/2 {
+		if final || now-last.started <= n.MaxAge/2 {
 			return nil
 		}
 	}
 	f, a := r.want(n, now)
 	switch timeout := max(n.Timeout, r.cfg.MinTimeout); {
-	case fresh: // the read only refreshes the copy
+	case fresh, n.Prefetch: // the read is for later events
 	case f == nil || now-f.since >= timeout: // waiting again would stall every event of an outage
 		r.Degraded.Add(1)
 	default:

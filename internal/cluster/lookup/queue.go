@@ -76,11 +76,14 @@ func (q *Queue) Admit(now int64, input any, shard Shard) any {
 
 // acquireFurther starts the lookups that follow from the copies of an input, which must have them all.
 func (q *Queue) acquireFurther(p *parked, chains []chain) {
-	first := len(q.needs) // they have their results, so follow adds no need twice
-	if q.follow(chains, p.copies, p.changed); len(q.needs) > first {
-		p.deadline = q.reader.acquire(&p.request, q.needs[first:])
+	for len(chains) > 0 && p.pending.Load() == 0 {
+		first := len(q.needs) // they have their results, so follow adds no need twice
+		chains = q.follow(chains, p.copies, p.changed)
+		if len(q.needs) > first {
+			p.deadline = q.reader.acquire(&p.request, q.needs[first:])
+		}
 	}
-	p.chains = nil
+	p.chains = chains
 }
 
 func (q *Queue) blocked(input any) (blocked bool) {
@@ -147,7 +150,7 @@ func (q *Queue) Ready() iter.Seq[*actors.Prepared] {
 				p.deadline = q.reader.expire(&p.request, now)
 			}
 			ready := p.pending.Load() == 0
-			if ready && len(p.chains) > 0 {
+			for ready && len(p.chains) > 0 {
 				q.reset(p.Input)
 				q.acquireFurther(p, p.chains)
 				ready = p.pending.Load() == 0

@@ -130,3 +130,35 @@ func TestClearDuringEitherStep(t *testing.T) {
 	r.ask("a")
 	r.want("a", 0)
 }
+
+func TestNestedThenReadsImmutableGrainsOnce(t *testing.T) {
+	naming := func(l grains.Lookup, further ...grains.Lookup) grains.Lookup {
+		l.Then = func(string, proto.Message, proto.Message) []grains.Lookup { return further }
+		return l
+	}
+	r, part := newRig(t), of("part", 0)
+	part.Immutable = true
+	c := naming(of("c", time.Hour), naming(of("head", 0), part, of("mutable", 0)))
+	r.ask("a", c)
+	r.answer("c", 1)
+	r.answer("head", 1)
+	r.ask("b", c)
+	r.answer("head", 1)
+	r.want("", 1)
+	r.answer("part", 1)
+	r.want("a c=1 head=1 part=1, b c=1 head=1 part=1", 0)
+	r.advance(time.Minute)
+	r.ask("changed", c)
+	r.answer("head", 2)
+	r.want("changed c=1 head=2 part=1", 0)
+}
+
+func TestPrefetchDoesNotWait(t *testing.T) {
+	r, early := newRig(t), of("x", time.Hour)
+	early.Prefetch = true
+	r.ask("a", early)
+	r.want("a x=0?", 1)
+	r.answer("x", 1)
+	r.ask("b", of("x", time.Hour))
+	r.want("b x=1", 0)
+}

@@ -68,6 +68,8 @@ func addsData(e actors.Event) bool {
 		return false
 	case *entityv1.ChangeLists:
 		return !m.Remove
+	case *entityv1.InstallList:
+		return m.List.GetRows() > 0
 	}
 	if kind := e.Kind.Name; kind == retention.Kind.Name || kind == auth.Kind.Name || kind == app.RegistryKind {
 		return false

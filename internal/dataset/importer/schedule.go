@@ -99,7 +99,7 @@ func (s *schedule) reserve(it *item) (round int) {
 	var own []*lane
 	for _, t := range event.Targets {
 		key := t.GrainKey(row)
-		if key == "" {
+		if key == "" || t.Repeats(row) {
 			continue
 		}
 		if !slices.ContainsFunc(s.lanes[key], func(l *lane) bool { return l.event.Name == event.Name }) {

@@ -75,4 +75,12 @@ func (d *Draft) assignNames() {
 	for _, e := range d.entities {
 		e.name = tables.add(identifier(strings.TrimSuffix(e.Field, "_id"), "entity"))
 	}
+	for _, g := range d.groups {
+		g.field = d.names.add(g.of.Field + "_" + g.group)
+		g.name = tables.add(g.field)
+	}
+	if s := d.sides; s != nil {
+		s.name, s.link = tables.add("party"), tables.add("link")
+		s.pair, s.reverse = tables.add("pair"), tables.add("reverse")
+	}
 }

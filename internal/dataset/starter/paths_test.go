@@ -35,7 +35,7 @@ func TestLiveEventsFillTheDraftedFields(t *testing.T) {
 	if app.Edition != 2 || roles(d) != want || d.Warnings != nil {
 		t.Errorf("edition %d, %s, %q; want %s", app.Edition, roles(d), d.Warnings, want)
 	}
-	checkLive(t, d, charge(1000), "[c1000 1 2023-11-14 22:13:21 +0000 UTC x ::0]")
+	checkLive(t, d, charge(1000), "[c1000 1 2023-11-14 22:13:21 +0000 UTC x ::0 ::/48]")
 
 	d, _ = draft(t, rows("userId,card.number,Größe", 20, func(i int) string { return fmt.Sprintf("u%d,c1,2.5", i%3) }),
 		Choices{})

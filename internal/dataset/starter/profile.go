@@ -66,12 +66,15 @@ type column struct {
 	// typ is the type of its field. chosen means that the user has given it a type or a role.
 	typ    string
 	chosen bool
+	// numericKey means that its numbers are taken for ids, although its name does not say so.
+	numericKey bool
 	// omitted is the reason why it is no field, and unwanted a reason that applies unless the user chooses it.
 	omitted, unwanted string
 
 	missing, present, zero tally
 	// These count the values that are not of a type.
 	notBool, notNumber, notTime int
+	notFormat                   [len(formats)]int
 	// notKey counts the values that an import refuses as keys, and prose those with line breaks or of great length.
 	notKey, prose int
 	// timeProblem says why the first value that is no time is none.
@@ -87,11 +90,13 @@ type column struct {
 	// sampled counts the values whose hash starts with level zero bits.
 	sampled map[uint64]int
 	level   int
+	// integers has the sampled values, while all are whole numbers.
+	integers map[uint64]float64
 }
 
 func newColumn(c *tabular.Column) *column {
 	return &column{Column: c, title: c.Name, words: tabular.Words(c.Name), counted: map[uint64]*tally{},
-		sampled: map[uint64]int{}}
+		sampled: map[uint64]int{}, integers: map[uint64]float64{}}
 }
 
 // profile summarizes the columns in one pass. It skips bad rows, which the second pass reports.
@@ -148,6 +153,11 @@ func (c *column) add(r *tabular.Row, positive bool) {
 	if !plan.ValidID(text) {
 		c.prose++
 	}
+	for i := range formats {
+		if c.notFormat[i] > maxMisses+c.present.rows/10 || !formats[i].matches(text) {
+			c.notFormat[i]++
+		}
+	}
 }
 
 // try counts a value that does not parse. One that only needs an option does parse: the second pass asks for it.
@@ -168,6 +178,9 @@ func (c *column) addNumber(r *tabular.Row, text string, positive bool) {
 	}
 	c.fractional = c.fractional || err != nil || x != math.Trunc(x) || math.Abs(x) >= math.MaxInt64
 	c.padded = c.padded || len(text) > 1 && text[0] == '0' && strings.Trim(text, "0123456789") == ""
+	if hash := xxhash.Sum64String(text); !c.fractional && c.sampled[hash] == 1 {
+		c.integers[hash] = x
+	}
 	if x == 0 {
 		c.zero.add(positive)
 	}
@@ -191,6 +204,7 @@ func (c *column) count(hash uint64, positive bool) {
 	if len(c.sampled) > maxSampled {
 		c.level++
 		maps.DeleteFunc(c.sampled, func(hash uint64, _ int) bool { return hash > math.MaxUint64>>c.level })
+		maps.DeleteFunc(c.integers, func(hash uint64, _ float64) bool { return c.sampled[hash] == 0 })
 	}
 }
 

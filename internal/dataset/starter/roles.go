@@ -9,6 +9,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/base/excerpt"
 	"github.com/granary-dev/granary/internal/dataset/tabular"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
 )
 
 const (
@@ -61,11 +62,19 @@ func (d *Draft) listColumns(t *tabular.Table) (err error) {
 	o := d.choices
 	d.label, d.id = choose("--label", &o.Label, typeBool), choose("--id", o.ID, typeString)
 	d.time, d.amount = choose("--time", o.Time, typeTime), choose("--amount", o.Amount, typeDouble)
-	for _, name := range o.Entities {
-		if c := choose("--entity", &name, typeString); c != nil {
-			d.entities = append(d.entities, &entity{column: c})
+	chooseKeys := func(flag string, names []string) {
+		for _, name := range names {
+			c := choose(flag, &name, typeString)
+			if c != nil {
+				d.entities = append(d.entities, &entity{column: c})
+			}
 		}
 	}
+	chooseKeys("--roles", o.Roles)
+	if len(d.entities) == 2 {
+		d.sides = &sides{first: d.entities[0], second: d.entities[1]}
+	}
+	chooseKeys("--entity", o.Entities)
 	for _, name := range slices.Sorted(maps.Keys(o.Types)) {
 		choose("--type", &name, o.Types[name])
 	}
@@ -93,6 +102,9 @@ func (d *Draft) assignRoles() error {
 		if !c.chosen && c != d.time {
 			c.omitted = cmp.Or(c.omitted, c.unwanted, d.unusable(c))
 		}
+		if !c.chosen && c.isNumericKey() {
+			c.typ, c.numericKey = typeString, true
+		}
 	}
 	if d.choices.ID == nil {
 		d.id = d.best(idRank)
@@ -105,6 +117,7 @@ func (d *Draft) assignRoles() error {
 	}
 	if len(d.entities) == 0 {
 		d.detectEntities()
+		d.detectSides()
 	}
 	if len(d.entities) == 0 {
 		return errors.New("no column looks like the key of an entity, such as a user or a card; pass --entity COLUMN")
@@ -116,6 +129,9 @@ func (d *Draft) assignRoles() error {
 		d.amount.typ = typeDouble // later events may have fractions
 	}
 	d.omitRest()
+	if !d.entities[0].chosen {
+		d.detectGroups()
+	}
 	return nil
 }
 
@@ -158,7 +174,7 @@ func (d *Draft) best(rank func(*column) float64) (best *column) {
 
 func idRank(c *column) float64 {
 	switch {
-	case c.isProse():
+	case c.isProse(), c.format() != nil && !c.endsWith(idWords):
 	case !c.complete() || !c.unique() || c.kind() != unknown || c.typ != typeString && c.typ != typeInt:
 	case c.isUsual("id"):
 		return 3
@@ -211,10 +227,12 @@ func keyRank(c *column) float64 {
 	case c.typ != typeString || !c.isShort() || c.isProse():
 	case k != unknown:
 		return float64(2 + unknown - k)
+	case c.format() != nil:
+		return 2
 	case c.unique():
 	case c.endsWith(idWords):
 		return 2
-	case c.distinct() >= minKeys && !c.endsWith(codeWords):
+	case c.distinct() >= minKeys && (!c.endsWith(codeWords) || c.endsWith(numberWords)):
 		return 1
 	}
 	return 0
@@ -264,16 +282,25 @@ func (d *Draft) detectEntities() {
 	}
 }
 
+// maxFeatures bounds the inputs that the template adds to the fields. Each role has the features of both.
+func (d *Draft) maxFeatures() int {
+	n := 50 + 8*len(d.entities)
+	if d.sides != nil {
+		n += 50 + len(d.entities)
+	}
+	return n
+}
+
 // omitRest leaves out what would mislead a model, and lists all omissions.
 func (d *Draft) omitRest() {
-	room, otherTimes := maxFields, false
+	room, otherTimes := min(maxFields, spec.MaxLearntInputs-d.maxFeatures()), false
 	for _, c := range d.free() {
 		switch {
 		case c.numbersRows():
 			c.omitted = "a row number"
 		case c.typ == typeTime, c.isNumber() && c.isUsual("time"):
 			c.omitted, otherTimes = "not the event time", true
-		case room == 0:
+		case room <= 0:
 			c.omitted = "too many columns"
 		default:
 			room--

@@ -26,21 +26,38 @@ type page struct {
 	Import, App, Event, Fields string
 	ID, Time, Label, Amount    string
 	Omitted                    []Omission
-	Entities                   []pageEntity
-	Bursting, Large            string
-	Burst                      int
+	Guesses                    []string
+	// Keys has the detected or chosen keys in order, and Entities arranges them with the computed ones.
+	Keys     []pageKey
+	Entities []pageEntity
+	// Averaged is the amount, or else another number.
+	Averaged        string
+	Bursting, Large string
+	Burst           int
 }
 
 type pageEntity struct {
-	Name, Key       string
-	Stale, Category bool
+	Name  string
+	Stale bool
+	// Roles has one element for an entity without roles.
+	Roles []pageKey
+}
+
+type pageKey struct {
+	Name, Key string
+	// Features selects a set of them in the template.
+	Features string
+	// Prefix starts the name of each feature, and As ends its definition.
+	Prefix, As string
 }
 
 // Source returns the app file. Its first comment shows the command, which must be one line of printable text.
 func (d *Draft) Source(command string) string {
 	p := page{Import: command, App: d.App, Event: d.Event, Fields: d.fieldList(), Omitted: d.omittedByReason(),
 		ID: d.id.field(), Time: d.time.field(), Label: d.label.field(), Amount: d.amount.field(),
-		Bursting: d.bursting().name, Burst: d.burst}
+		Burst: d.burst, Guesses: d.Guesses, Averaged: d.averaged().field(), Entities: d.pageEntities()}
+	bursting := d.pageKey(d.bursting())
+	p.Bursting = bursting.Name + "." + bursting.Prefix
 	if p.ID == "" && p.Label != "" { // labels need an id, which an import derives
 		p.ID = maps.Clone(d.names).add("id")
 		p.Fields = d.fieldList(p.ID + ": string")
@@ -51,8 +68,8 @@ func (d *Draft) Source(command string) string {
 			p.Large = strconv.FormatFloat(d.large, 'e', -1, 64)
 		}
 	}
-	for i, e := range d.entities {
-		p.Entities = append(p.Entities, pageEntity{e.name, e.Field, i > 0 && e.busy(), e.category})
+	for _, e := range d.entities {
+		p.Keys = append(p.Keys, d.pageKey(e))
 	}
 	t := template.Must(template.New("app").Funcs(template.FuncMap{"free": maps.Clone(d.names).add}).Parse(appTemplate))
 	var b strings.Builder
@@ -62,6 +79,57 @@ func (d *Draft) Source(command string) string {
 	return b.String()
 }
 
+func (d *Draft) pageKey(e *entity) pageKey {
+	key := pageKey{Name: e.name, Key: e.Field, Features: "other"}
+	switch {
+	case e == d.entities[0]:
+		key.Features = "owner"
+	case e.category:
+		key.Features = "category"
+	case e == d.entities[1]:
+		key.Features = "counterpart"
+	}
+	if s := d.sides; s != nil && e == s.first {
+		key.Prefix, key.As = "out_", ", as: "+e.name
+	} else if s != nil && e == s.second {
+		key.Prefix, key.As = "in_", ", as: "+e.name
+	}
+	return key
+}
+
+func (d *Draft) pageEntities() (all []pageEntity) {
+	s := d.sides
+	for i, e := range d.entities {
+		entity := pageEntity{Name: e.name, Stale: i > 0 && e.busy(), Roles: []pageKey{d.pageKey(e)}}
+		if s != nil && e == s.second {
+			continue
+		} else if s != nil && e == s.first {
+			entity.Name = s.name
+			entity.Roles = append(entity.Roles, d.pageKey(s.second))
+		}
+		all = append(all, entity)
+	}
+	if s != nil {
+		from, to := s.first.Field, s.second.Field
+		all = append(all, pageEntity{Name: s.link, Roles: []pageKey{
+			{Name: s.pair, Key: "[" + from + ", " + to + "]", Features: "pair", As: ", as: " + s.pair},
+			{Name: s.reverse, Key: "[" + to + ", " + from + "]"},
+		}})
+	}
+	for _, g := range d.groups {
+		all = append(all, pageEntity{Name: g.name, Stale: true, Roles: []pageKey{{Key: g.field, Features: "other"}}})
+	}
+	return all
+}
+
+func (d *Draft) averaged() *column {
+	free := d.free()
+	if i := slices.IndexFunc(free, (*column).isNumber); i >= 0 && d.amount == nil {
+		return free[i]
+	}
+	return d.amount
+}
+
 func (c *column) field() string {
 	if c == nil {
 		return ""
@@ -69,7 +137,7 @@ func (c *column) field() string {
 	return c.Field
 }
 
-// fieldList returns what follows "fields:". That is a line for each field if any has a from.
+// fieldList returns what follows "fields:". That is a line for each field if any has the long form.
 func (d *Draft) fieldList(items ...string) string {
 	hasFrom := false
 	for _, c := range d.declared() {
@@ -82,7 +150,10 @@ func (d *Draft) fieldList(items ...string) string {
 			items = append(items, fmt.Sprintf("%s: {type: %s, from: %s}", c.Field, c.typ, dataset.FromText(c.from)))
 		}
 	}
-	if hasFrom {
+	for _, g := range d.groups {
+		items = append(items, fmt.Sprintf("%s: {type: string, value: %q}", g.field, fmt.Sprintf(g.value, g.of.Field)))
+	}
+	if hasFrom || len(d.groups) > 0 {
 		return "\n" + fieldIndent + strings.Join(items, "\n"+fieldIndent)
 	}
 	return flowMapping(items)

@@ -28,6 +28,8 @@ type Choices struct {
 	ID, Time, Amount *string
 	// Entities has the keys. The first one decides.
 	Entities []string
+	// Roles has no keys, or two that hold the same accounts. They precede Entities.
+	Roles []string
 	// Types declares columns with a type of the app file, even those that would be left out.
 	Types map[string]string
 }
@@ -50,11 +52,15 @@ type Draft struct {
 	Omitted []Omission
 	// Warnings say what the file lacks.
 	Warnings []string
+	// Guesses say what was detected.
+	Guesses []string
 
 	choices                 Choices
 	columns                 []*column
 	id, time, label, amount *column
 	entities                []*entity
+	sides                   *sides
+	groups                  []*group
 	// names has those of the fields.
 	names names
 	// Few events exceed the amount large, or follow burst others of their key within an hour.
@@ -82,6 +88,7 @@ func (d *Draft) Read(ctx context.Context, in io.ReaderAt, o dataset.Options) (*d
 	if err := d.assignRoles(); err != nil {
 		return nil, err
 	}
+	d.listGuesses()
 	d.assignNames()
 	d.assignPaths(t)
 	schema, err := d.schema()

@@ -32,14 +32,21 @@ var (
 	}
 	// idWords end the name of an identifier, and keySuffixes that of a key.
 	idWords     = strings.Fields("id uuid guid key ref reference")
-	keySuffixes = append(strings.Fields("no nr num number code hash token name address addr"), idWords...)
+	numberWords = strings.Fields("no nr num number")
+	keySuffixes = slices.Concat(strings.Fields("code hash token name address addr"), numberWords, idWords)
 	// codeWords end the name of digits that are no quantity.
-	codeWords = append(strings.Fields("no nr num number code zip zipcode postcode bin mcc asn"), idWords...)
+	codeWords = slices.Concat(strings.Fields("code zip zipcode postcode bin mcc asn"), numberWords, idWords)
 	timeWords = strings.Fields("time timestamp datetime date ts at created epoch")
 	// plannedWords name a time that lies after the event.
 	plannedWords = strings.Fields("estimated expected planned scheduled due deadline expiry expires expiration until")
 	amountWords  = strings.Fields("amount amt cents price total")
-	outcomeWord  = regexp.MustCompile(`^(is|has)?(fraud.*|chargebacks?|chargedback|cbk|disputed?|refunded|label(l?ed)?)$`)
+	// quantityWords name a measurement or its unit.
+	quantityWords = strings.Fields("count qty quantity size length bytes weight distance duration age score balance " +
+		"limit fee cost value points ms seconds minute minutes hour hours day days week month year step")
+	// fromWords and toWords name the two sides of an event.
+	fromWords   = strings.Fields("from source src sender payer debtor orig origin originator")
+	toWords     = strings.Fields("to target dst dest destination receiver recipient payee beneficiary creditor")
+	outcomeWord = regexp.MustCompile(`^(is|has)?(fraud.*|chargebacks?|chargedback|cbk|disputed?|refunded|label(l?ed)?)$`)
 )
 
 func (c *column) isUsual(field string) bool {

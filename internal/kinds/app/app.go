@@ -37,6 +37,8 @@ const (
 	ModelKind   = "granary.model"
 	// ListsKind has a grain for each app.
 	ListsKind = "granary.lists"
+	// ListPartKind has the keys APP/LIST/ID/N.
+	ListPartKind = "granary.listpart"
 	// TallyKind has the keys APP/N.
 	TallyKind = "granary.tally"
 	// FaultsKind has a grain for each app.
@@ -63,7 +65,7 @@ const (
 func Kinds() []*grains.Definition {
 	return []*grains.Definition{registry.MustDefine(), index.MustDefine(), entity.MustDefine(), combiner.MustDefine(),
 		part.MustDefine(), deletions.MustDefine(), cases.MustDefine(), trainer.MustDefine(), models.MustDefine(),
-		lists.MustDefine(), tallies.MustDefine(), faultShares.MustDefine()}
+		lists.MustDefine(), listParts.MustDefine(), tallies.MustDefine(), faultShares.MustDefine()}
 }
 
 // Hidden reports whether a kind is one of [Kinds] that clients reach only through the app service.

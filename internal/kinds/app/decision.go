@@ -22,7 +22,6 @@ const maxIndexedBytes = 64 << 10
 
 func entityRef(key string) grains.Ref { return grains.Ref{Kind: EntityKind, Key: key} }
 func modelRef(key string) grains.Ref  { return grains.Ref{Kind: ModelKind, Key: key} }
-func listsRef(key string) grains.Ref  { return grains.Ref{Kind: ListsKind, Key: appRef(key).Key} }
 
 // copyingLookups names what the owner of an Event or a Recheck reads to decide, with the states of the other entities.
 func copyingLookups(key string, message, app proto.Message) []grains.Lookup {
@@ -40,8 +39,7 @@ func decisionLookups(key string, stored *pb.Event, app *pb.App, calling bool) []
 		return nil
 	}
 	event := p.Active.Event(stored.Type)
-	lookups := make([]grains.Lookup, 1, lookupsOf(event))
-	lookups[0] = grains.Lookup{Grain: listsRef(key), MaxAge: MaxAge, IgnoreEventTime: true}
+	lookups := slices.Grow(listLookups(key, p.Active.Spec), lookupsOf(event))
 	for _, m := range event.Decider.Models {
 		lookups = append(lookups, grains.Lookup{Grain: modelRef(m.Key), MaxAge: MaxAge, IgnoreEventTime: m.Label == ""})
 	}
@@ -54,7 +52,7 @@ func decisionLookups(key string, stored *pb.Event, app *pb.App, calling bool) []
 	token := tokenOf(key, stored, event.ID(row))
 	for _, t := range event.Targets {
 		other := t.GrainKey(row)
-		if other == "" || other == key {
+		if other == "" || other == key || t.Repeats(row) {
 			continue
 		}
 		l := grains.Lookup{Grain: entityRef(other), MaxAge: time.Duration(t.StaleMicros) * time.Microsecond, Stale: true}
@@ -169,19 +167,19 @@ func (r *router) decide(id string) *pb.Judgment {
 	for _, t := range event.Targets {
 		first, end := t.FirstColumn, t.FirstColumn+len(t.Queries)
 		degraded := r.readFeatures(t, token, columns{row[first:end], precisions[first:end]})
-		note(t.Name, degraded)
+		note(t.Role, degraded)
 	}
-	event.DeriveWith(row, precisions)
+	lists, listsDegraded := readLists(r.Reader, r.plan.Active.Spec)
+	event.DeriveWith(row, precisions, lists)
 	trained := make([]*pb.Model, len(event.Decider.Models))
 	for i, m := range event.Decider.Models {
 		held := grains.Other[*pb.Models](r.Reader, modelRef(m.Key))
 		trained[i] = m.In(held.State)
 		note(m.Name, held.Degraded)
 	}
-	listed := grains.Other[*pb.Lists](r.Reader, listsRef(r.Key()))
-	note("lists", listed.Degraded)
+	note("lists", listsDegraded)
 	decision := event.Decider.Decide(plan.Input{ID: id, Row: row, Precisions: precisions, Models: trained,
-		Lists: listed.State, Now: r.Now().UnixMicro(), History: r.event.Event.History})
+		Lists: lists, History: r.event.Event.History})
 	decision.Unavailable = unavailable
 	return &pb.Judgment{Decision: decision, Values: event.EncodeValues(row, precisions)}
 }
@@ -200,14 +198,17 @@ func (r *router) readFeatures(t *plan.Target, token uint64, into columns) (degra
 		return response.Degraded
 	}
 	other := grains.Copy[*pb.Entity]{State: r.owner}
-	if key != r.Key() {
+	var held [][]byte
+	if key == r.Key() {
+		held = heldByOwner(r.Reader, r.owner)
+	} else {
 		other = grains.Other[*pb.Entity](r.Reader, entityRef(key))
 	}
 	at, counted := r.stored.Time, r.event.Applied != 0
 	if counted {
 		at--
 	}
-	into.fromCopy(other, t.QueriesFor(r.event.Event.History || counted), at)
+	into.fromCopy(other, held, t.QueriesFor(r.event.Event.History || counted), at)
 	return other.Degraded
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/persistence/entry"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -162,9 +163,12 @@ func CasesOf(p *plan.App, r *entry.Record) (keys []string, _ error) {
 
 // OwnsCases reports whether the keys of an entity may own events that have cases.
 func OwnsCases(s *pb.App, entity string) bool {
-	for _, o := range slices.Concat(s.Active.GetOwners(), s.Pending.GetOwners()) {
-		if s.HasCases && slices.Contains(o.Entities, entity) {
-			return true
+	for _, v := range []*pb.Version{s.Active, s.Pending} {
+		isItsRole := func(role string) bool { return spec.EntityOf(v.Spec, role).GetName() == entity }
+		for _, o := range v.GetOwners() {
+			if s.HasCases && slices.ContainsFunc(o.Entities, isItsRole) {
+				return true
+			}
 		}
 	}
 	return false

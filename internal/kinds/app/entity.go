@@ -10,6 +10,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -147,7 +148,8 @@ func (v ownerVersion) recheck(t *grains.Turn, s *pb.Entity, e *pb.Recheck, routi
 		return grains.Reject("the entity has no provisional event")
 	}
 	s.Rechecks--
-	v.deliver(t, s, &pb.Recheck{Event: e.Event, Arrived: e.Arrived, Attempts: e.Attempts + 1, Stopped: e.Stopped}, routing)
+	next := &pb.Recheck{Event: e.Event, Arrived: e.Arrived, Attempts: e.Attempts + 1, Decision: e.Decision}
+	v.deliver(t, s, next, routing)
 	return nil
 }
 
@@ -164,7 +166,9 @@ func (v ownerVersion) deliver(t *grains.Turn, s *pb.Entity, next *pb.Recheck, ro
 	}
 	s.Rechecks++
 	next.Applied, next.Id, next.Undecided = routing.Applied, routing.Id, routing.Undecided
-	next.Stopped = Stopped(next, routing)
+	if d := DecisionOf(next, routing); d != nil && v >= closedLoop {
+		next.Decision = &appv1.Decision{Outcome: d.Outcome, Matched: d.Matched, Stopped: d.Stopped}
+	}
 	t.After(retry.Nth(int(next.Attempts), firstRecheck, lastRecheck), &pb.RecheckDue{Recheck: next})
 }
 

@@ -11,20 +11,25 @@ import (
 // ExpiredWithOwners returns the journal time up to which a series' events may have been deleted with an idle owner, or
 // 0. The owners are those of the active version. The series is of v, and now is a journal time.
 func ExpiredWithOwners(s *pb.App, v *pb.Version, series *pb.SeriesSpec, now int64) int64 {
-	event := spec.Find(spec.Find(v.Spec.Entities, series.Entity).Features, series.Features[0]).Event
+	entity := spec.Find(v.Spec.Entities, series.Entity)
+	feature := spec.Find(entity.Features, series.Features[0])
+	event, own := feature.Event, feature.Role
+	if len(entity.Roles) == 0 {
+		own = entity.Name
+	}
 	before := s.ExpiredBefore
 	for _, o := range s.Active.Owners {
 		// An event that reaches the entity is never stored by a later owner, and a key loses its own events anyway.
-		for i := 0; o.Event == event && i < len(o.Entities) && o.Entities[i] != series.Entity; i++ {
+		for i := 0; o.Event == event && i < len(o.Entities) && o.Entities[i] != own; i++ {
 			before = max(before, idleBefore(s, ttlOf(s.Active, o.Entities[i]), now))
 		}
 	}
 	return before
 }
 
-// ttlOf returns 0 for an entity that the version lacks.
+// ttlOf returns 0 for an entity or role that the version lacks.
 func ttlOf(v *pb.Version, entity string) int64 {
-	return spec.Find(v.Spec.Entities, entity).GetTtlMicros()
+	return spec.EntityOf(v.Spec, entity).GetTtlMicros()
 }
 
 // idleBefore returns the journal time up to which a time to live may have deleted records, or 0.

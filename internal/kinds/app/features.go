@@ -92,8 +92,8 @@ type columns struct {
 	precisions []aggregate.Precision
 }
 
-func (c columns) fromCopy(other grains.Copy[*pb.Entity], queries []*pb.Query, at int64) {
-	aggregate.Read(other.State, nil, func(view *pb.Entity) {
+func (c columns) fromCopy(other grains.Copy[*pb.Entity], held [][]byte, queries []*pb.Query, at int64) {
+	aggregate.Read(other.State, held, func(view *pb.Entity) {
 		for i, q := range queries {
 			if other.Degraded && q.Series > view.Layout.GetLastSeries() {
 				c.precisions[i] = aggregate.Incomplete

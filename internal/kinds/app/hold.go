@@ -95,6 +95,16 @@ func holdsOf(c *grains.Served, s *pb.Entity) *holds {
 	return h
 }
 
+// heldByOwner returns the samples that are on their way to the entity whose turn it is. An account thus sees a transfer
+// that it has only just received.
+func heldByOwner(r *grains.Reader, s *pb.Entity) [][]byte {
+	if r.Memory() == nil {
+		return nil
+	}
+	samples, _, _ := holdsOf(&grains.Served{Seq: r.Seq() - 1, Now: r.Now(), Memory: r.Memory()}, s).before(0)
+	return samples
+}
+
 // before returns the samples that a read counts, and the latest start of their reads. A repeated read keeps its place.
 func (h *holds) before(token uint64) (samples [][]byte, latest int64, repeated bool) {
 	for _, held := range h.list {

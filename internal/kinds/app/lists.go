@@ -6,25 +6,40 @@ import (
 	"strings"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app/table"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// Limits of an app's lists together, which keep them within what a node caches.
+// Limits of an app's block and allow lists together, which keep them within what a node caches.
 const (
 	MaxListed      = 100_000
 	MaxListedBytes = 4 << 20
 )
 
 var lists = grains.Kind[*pb.Lists]{
-	Name: ListsKind, Version: 1, Doc: "The blocked and allowed keys of an app.",
-	Handlers: grains.Handlers[*pb.Lists]{grains.On(changeLists)},
+	Name: ListsKind, Version: 2, Doc: "The block, allow and named lists of an app.",
+	Handlers: grains.Handlers[*pb.Lists]{grains.On(changeLists), grains.On(editList), grains.On(installList),
+		grains.On(announceParts), grains.On(releaseParts)},
+	Earlier: []grains.Logic[*pb.Lists]{{Version: 1, Handlers: grains.Handlers[*pb.Lists]{grains.On(changeListsV1)}}},
 }
 
 // ListsGrain returns the grain with an app's lists.
 func ListsGrain(app string) string { return ListsKind + "/" + app }
 
-// changeLists also drops the entries that have ended.
 func changeLists(t *grains.Turn, s *pb.Lists, e *pb.ChangeLists) error {
+	err := changeListsV1(t, s, e)
+	if err != nil {
+		return err
+	}
+	for _, l := range s.Lists {
+		l.PrefixLengths = table.PrefixLengths(l.Keys)
+	}
+	s.HasPrefixLengths = true
+	return nil
+}
+
+// changeListsV1 also drops the entries that have ended.
+func changeListsV1(t *grains.Turn, s *pb.Lists, e *pb.ChangeLists) error {
 	all := slices.Clone(s.Lists)
 	i, found := slices.BinarySearchFunc(all, e.Name, func(l *pb.ListedKeys, name string) int {
 		return strings.Compare(l.Name, name)

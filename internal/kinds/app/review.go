@@ -34,7 +34,7 @@ func flag(r *grains.Reader, stored *plan.Stored, d *appv1.Decision) *pb.Flag {
 		f.Entities = []string{r.Key()}
 	}
 	for _, t := range stored.Event.Targets {
-		if key := t.GrainKey(stored.Row); key != "" && key != r.Key() {
+		if key := t.GrainKey(stored.Row); key != "" && key != r.Key() && !t.Repeats(stored.Row) {
 			f.Entities = append(f.Entities, key)
 		}
 	}

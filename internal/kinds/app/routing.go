@@ -1,11 +1,13 @@
 package app
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -41,9 +43,9 @@ func (p progress) store(routing *pb.Routing) {
 	routing.Orphaned = p == orphaned
 }
 
-// Stopped reports whether the turn of a routing, or one before its recheck, has stopped the event. e may be nil.
-func Stopped(e *pb.Recheck, routing *pb.Routing) bool {
-	return e.GetStopped() || routing.Judgment.GetDecision().GetStopped()
+// DecisionOf returns the decision of a routing, or what its recheck has of an earlier one, or nil.
+func DecisionOf(e *pb.Recheck, routing *pb.Routing) *appv1.Decision {
+	return cmp.Or(routing.Judgment.GetDecision(), e.Decision)
 }
 
 // router computes the value of an owner's turn.
@@ -125,7 +127,7 @@ func (r *router) progress() progress {
 // routeSamples adds what each entity takes from the event.
 func (r *router) routeSamples() error {
 	e, routing := r.event, r.routing
-	r.stored.Stopped = Stopped(e, routing)
+	r.stored.Decision = DecisionOf(e, routing)
 	all := r.stored.Deliveries(e.Applied)
 	if mark := e.Event.Mark; mark != nil {
 		var ok bool

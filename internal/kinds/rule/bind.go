@@ -1,12 +1,16 @@
 package rule
 
 import (
+	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 
 	"cel.dev/cel-go/cel"
-	"cel.dev/cel-go/common"
 	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/decls"
 	"cel.dev/cel-go/common/operators"
+	"cel.dev/cel-go/common/overloads"
 	"cel.dev/cel-go/common/types"
 
 	"github.com/granary-dev/granary/internal/base/spelling"
@@ -18,21 +22,16 @@ type slot struct {
 	presence bool
 	// whole says that the variable is an int.
 	whole bool
+	// local says that it is the variable of a loop. The index is then the depth of that loop.
+	local bool
 }
 
-// bind resolves the names in a tree. It returns an expression without a program, and the environment of the tree.
-func bind(tree *cel.Ast, variables []Variable) (*Expression, *cel.Env, *Fault) {
-	b := binder{Expression: &Expression{slots: map[string]slot{}, variableCount: len(variables)}, variables: variables,
-		positions: tree.NativeRep().SourceInfo()}
-	b.bind(tree.NativeRep().Expr())
-	if b.fault != nil {
-		return nil, nil, b.fault
-	}
-	env, err := expressions().Extend(b.declarations...)
-	if err != nil {
-		return nil, nil, faultAt(common.NoLocation, err.Error())
-	}
-	return b.Expression, env, nil
+// bind resolves the names in a tree. [binder.check] reports its fault.
+func bind(tree *ast.AST, variables []Variable) *binder {
+	b := &binder{Expression: &Expression{slots: map[string]slot{}, variableCount: len(variables)}, variables: variables,
+		positions: tree.SourceInfo()}
+	b.bind(tree.Expr())
+	return b
 }
 
 // binder replaces the names in an expression by generated ones. A variable may therefore be named like a CEL type, or
@@ -41,8 +40,12 @@ type binder struct {
 	*Expression
 	variables    []Variable
 	positions    *ast.SourceInfo
-	declarations []cel.EnvOption
-	fault        *Fault
+	declarations []*decls.VariableDecl
+	// locals has the names of the variables of the enclosing loops.
+	locals []string
+	// hasObjects says that the expression uses a member, a list of objects or a table.
+	hasObjects bool
+	fault      *Fault
 }
 
 func (b *binder) fail(e ast.Expr, message string) {
@@ -57,7 +60,7 @@ func (b *binder) fail(e ast.Expr, message string) {
 func (b *binder) bind(e ast.Expr) {
 	switch e.Kind() {
 	case ast.IdentKind, ast.SelectKind:
-		b.replace(e, e, false)
+		b.name(e)
 	case ast.ListKind:
 		for _, element := range e.AsList().Elements() {
 			b.bind(element)
@@ -68,17 +71,7 @@ func (b *binder) bind(e ast.Expr) {
 			b.bind(entry.AsMapEntry().Value())
 		}
 	case ast.CallKind:
-		call := e.AsCall()
-		if call.FunctionName() == operators.Has && !call.IsMemberFunction() && len(call.Args()) == 1 {
-			b.replace(e, call.Args()[0], true)
-			return
-		}
-		if call.IsMemberFunction() {
-			b.bind(call.Target())
-		}
-		for _, argument := range call.Args() {
-			b.bind(argument)
-		}
+		b.call(e)
 	case ast.LiteralKind:
 		if e.AsLiteral() == types.NullValue {
 			b.fail(e, "null cannot be compared or computed with; test a value with has(NAME)")
@@ -86,32 +79,101 @@ func (b *binder) bind(e ast.Expr) {
 	}
 }
 
+func (b *binder) name(e ast.Expr) {
+	switch {
+	case b.isVariable(e):
+		b.replace(e, e, false)
+	case e.Kind() == ast.SelectKind:
+		b.hasObjects = true
+		b.bind(e.AsSelect().Operand())
+	default:
+		depth := len(b.locals) - 1
+		for b.locals[depth] != e.AsIdent() {
+			depth--
+		}
+		b.assign(e, slot{index: depth, local: true}, cel.DynType)
+	}
+}
+
+// isVariable reports whether e is a name that no loop hides. The variable need not exist.
+func (b *binder) isVariable(e ast.Expr) bool {
+	name, isName := qualifiedName(e)
+	root, _, _ := strings.Cut(name, ".")
+	return isName && !slices.Contains(b.locals, root)
+}
+
+func (b *binder) call(e ast.Expr) {
+	call := e.AsCall()
+	name, args := call.FunctionName(), call.Args()
+	isHas := name == operators.Has && !call.IsMemberFunction() && len(args) == 1
+	switch {
+	case slices.Contains(loopNames, name):
+		b.loop(e)
+		return
+	case isHas && b.isVariable(args[0]):
+		b.replace(e, args[0], true)
+		return
+	case isHas:
+		setCall(e, presentFunction, args...)
+	case call.IsMemberFunction() && b.hasNamespace(call):
+		setCall(e, call.Target().AsIdent()+"."+name, args...)
+	}
+	for _, operand := range operands(e.AsCall()) {
+		b.bind(operand)
+	}
+}
+
+// hasNamespace tells math.abs(x) from a call on a field that is named math.
+func (b *binder) hasNamespace(call ast.CallExpr) bool {
+	root, name := call.Target().AsIdent(), call.FunctionName()
+	if !slices.Contains([]string{"ip", "lists", "math", "sets", "strings"}, root) {
+		return false
+	} else if extended().HasFunction(root + "." + name) {
+		return name != overloads.Contains || len(call.Args()) != 1
+	}
+	isMisspelled := !extended().HasFunction(name)
+	return isMisspelled && b.isVariable(call.Target()) && indexOf(b.variables, root) < 0
+}
+
 func (b *binder) replace(e, named ast.Expr, presence bool) {
-	name, ok := qualifiedName(named)
-	if !ok {
-		b.fail(named, "expected the name of a field or feature")
+	name, _ := qualifiedName(named)
+	i := indexOf(b.variables, name)
+	if i < 0 {
+		if b.fault == nil {
+			b.fail(named, b.describeUnknown(name))
+			b.fault.Unknown = name
+		}
 		return
 	}
-	names := make([]string, len(b.variables))
-	for i, v := range b.variables {
-		names[i] = v.Name
-		if v.Name != name {
-			continue
-		}
-		id, typ := "v"+strconv.Itoa(len(b.slots)), v.Type
-		if presence {
-			typ = cel.BoolType
-		}
-		b.slots[id] = slot{index: i, presence: presence, whole: typ.Kind() == types.IntKind}
-		b.Uses = append(b.Uses, i)
-		b.declarations = append(b.declarations, cel.Variable(id, typ))
-		e.SetKindCase(ast.NewExprFactory().NewIdent(e.ID(), id))
-		return
+	v := b.variables[i]
+	typ := v.celType()
+	if presence {
+		typ = cel.BoolType
 	}
-	if b.fault == nil {
-		b.fail(named, spelling.Unknown("name", name, names))
-		b.fault.Unknown = name
+	b.hasObjects = b.hasObjects || len(v.Members) > 0 || v.Type == tableType
+	b.Uses = append(b.Uses, i)
+	b.assign(e, slot{index: i, presence: presence, whole: typ.Kind() == types.IntKind}, typ)
+}
+
+func (b *binder) describeUnknown(name string) string {
+	for _, v := range b.variables {
+		rest, isInside := strings.CutPrefix(name, v.Name+".")
+		switch {
+		case !isInside || indexOf(v.Members, rest) < 0:
+		case v.Type == tableType:
+			return fmt.Sprintf("%s is a table; write %[1]s[KEY].%s", v.Name, rest)
+		default:
+			return fmt.Sprintf("%s is a list; write %[1]s[0].%[2]s or %[1]s.map(x, x.%[2]s)", v.Name, rest)
+		}
 	}
+	return spelling.Unknown("name", name, slices.Concat(b.locals, namesOf(b.variables)))
+}
+
+func (b *binder) assign(e ast.Expr, s slot, typ *cel.Type) {
+	id := "v" + strconv.Itoa(len(b.slots))
+	b.slots[id] = s
+	b.declarations = append(b.declarations, decls.NewVariable(id, typ))
+	e.SetKindCase(factory.NewIdent(e.ID(), id))
 }
 
 func qualifiedName(e ast.Expr) (string, bool) {

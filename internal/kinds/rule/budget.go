@@ -3,10 +3,9 @@ package rule
 import (
 	"math"
 
-	"cel.dev/cel-go/common/operators"
-	"cel.dev/cel-go/common/overloads"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
+	"cel.dev/cel-go/common/types/traits"
 )
 
 // Work is counted in steps, so that a limit gives the same result on every node. A step takes about 10 ns.
@@ -16,8 +15,10 @@ const (
 	// maxCountedBytes is the size of the largest event. Several fields may be read from one member.
 	maxCountedBytes = 64 << 10
 	// smallSteps are always granted, so that an ordinary expression still works after a costly one. The length of the
-	// expressions bounds the number of such calls. A loop would have to stop once the budget is spent.
+	// expressions bounds the number of such calls. A loop stops once its share is spent.
 	smallSteps = 256
+	// elementSteps is the work on one element of a list, or on one node of an expression in a loop.
+	elementSteps = 8
 	// unaffordable is above every budget, and small enough to be added up.
 	unaffordable = math.MaxInt32
 
@@ -49,10 +50,26 @@ func (b *Budget) available() int64 {
 func textBytes(fields []any) int64 {
 	bytes := 0
 	for _, field := range fields {
-		text, _ := field.(string)
-		bytes += len(text)
+		bytes += fieldBytes(field)
 	}
 	return int64(min(bytes, maxCountedBytes))
+}
+
+// fieldBytes counts elements and members with the least that they take in JSON.
+func fieldBytes(field any) (bytes int) {
+	switch v := field.(type) {
+	case string:
+		return len(v)
+	case []any:
+		for _, element := range v {
+			bytes += len("0,") + fieldBytes(element)
+		}
+	case map[string]any:
+		for _, value := range v {
+			bytes += len(`"a":0,`) + fieldBytes(value)
+		}
+	}
+	return bytes
 }
 
 // EstimateSteps returns about the most steps of some expressions, with a total weight and a number of budgets.
@@ -70,90 +87,49 @@ func (b *Budget) spend(steps int64) bool {
 	return true
 }
 
-// price returns the steps of a call before it is made.
-type price func(args []ref.Val) int64
-
-// priceOf needs a case for each function that builds a large value, or that reads its arguments more than once.
-func priceOf(function string) price {
-	switch {
-	case isComparison(function), function == overloads.StartsWith, function == overloads.EndsWith:
-		return comparingPrice
-	case function == overloads.Contains:
-		return searchingPrice
-	case function == operators.Add:
-		return joiningPrice
-	case overloads.IsTypeConversionFunction(function):
-		return parsingPrice
-	}
-	return readingPrice
-}
-
-func readingPrice(args []ref.Val) (steps int64) {
-	const bytesPerStep = 4
-	for _, arg := range args {
-		steps += weigh(arg, bytesPerStep)
-	}
-	return steps
-}
-
-func comparingPrice(args []ref.Val) int64 {
-	const bytesPerStep = 64
-	a, isText := args[0].(types.String)
-	b, isOtherText := args[1].(types.String)
-	if isText && isOtherText {
-		return int64(min(len(a), len(b)) / bytesPerStep)
-	}
-	return readingPrice(args)
-}
-
-// searchingPrice grows with a long needle, which may be compared at many positions.
-func searchingPrice(args []ref.Val) int64 {
-	const bytesPerStep, longNeedle = 8, 1024
-	return weigh(args[0], bytesPerStep) * (1 + weigh(args[1], longNeedle))
-}
-
-// joiningPrice is far above the time of a copy, in order to bound the memory.
-func joiningPrice(args []ref.Val) int64 {
-	size := weigh(args[0], 1) + weigh(args[1], 1)
-	if size > maxTextBytes {
-		return unaffordable
-	}
-	return 2 * size
-}
-
-// parsingPrice covers the error, which quotes the whole text.
-func parsingPrice(args []ref.Val) int64 { return 2 * weigh(args[0], 1) }
-
-// weigh returns the steps of reading a value. An estimate or a prefix is unaffordable, which keeps it from every
-// function that would take it for exact.
-func weigh(value any, bytesPerStep int) (steps int64) {
-	const elementSteps, elementBytesPerStep = 8, 32
+// read charges for each use of a named value, and returns it unless it fails. Every element that reaches a call has
+// thus been paid for, which covers the time of weighing it even if the call is then refused.
+func (run *evaluation) read(value any) any {
 	switch v := value.(type) {
-	case types.Int, types.Double, types.Bool, types.Timestamp:
-	case types.String:
-		return int64(len(v) / bytesPerStep)
-	case string:
-		return int64(len(v) / bytesPerStep)
-	case types.Bytes:
-		return int64(len(v) / bytesPerStep)
-	case estimate, Prefix:
-		return unaffordable
+	case nil, types.Null:
+		return errNull
+	case Unusable:
+		return run.exceed()
+	case []any:
+		if !run.spend(int64(len(v))) {
+			return run.exceed()
+		}
+	}
+	if len(run.locals) == 0 {
+		return value
+	} else if run.spent > run.loopLimit {
+		return run.exceed()
+	}
+	run.spent += extent(value)
+	return value
+}
+
+// extent returns the steps of visiting the elements of a value and hashing its texts.
+func extent(value any) (steps int64) {
+	const bytesPerStep = 128
+	switch v := value.(type) {
+	case string, types.String, types.Bytes:
+		return weigh(v, bytesPerStep)
 	case []any:
 		for _, element := range v {
-			steps += elementSteps + weigh(element, elementBytesPerStep)
+			steps += extent(element)
 		}
+		return steps + int64(len(v))
 	case []ref.Val:
 		for _, element := range v {
-			steps += elementSteps + weigh(element, elementBytesPerStep)
+			steps += 2 + extent(element)
 		}
 	case map[ref.Val]ref.Val:
 		for key, element := range v {
-			steps += 2*elementSteps + weigh(key, elementBytesPerStep) + weigh(element, elementBytesPerStep)
+			steps += elementSteps + extent(key) + extent(element)
 		}
-	case ref.Val:
-		if v.Type() == types.ListType || v.Type() == types.MapType {
-			return weigh(v.Value(), bytesPerStep)
-		}
+	case traits.Lister, traits.Mapper:
+		return elementSteps + extent(v.(ref.Val).Value())
 	}
 	return steps
 }

@@ -9,12 +9,17 @@ import (
 // operator computes a call from arguments that have not failed. It may modify them, but must not keep the slice.
 type operator func(run *evaluation, args []ref.Val) ref.Val
 
+// control computes a call that decides itself when to evaluate its arguments.
+type control func(run *evaluation, frame *interpreter.ExecutionFrame) ref.Val
+
 // call replaces CEL's own calls, which cannot see the evaluation. It must not implement
 // [interpreter.InterpretableCall], or CEL's optimizer would replace it in turn.
 type call struct {
 	id    int64
 	args  []interpreter.InterpretableV2
 	apply operator
+	// control replaces args and apply if it is set.
+	control control
 	// divides says that the call fails if its second argument is 0.
 	divides bool
 }
@@ -31,6 +36,9 @@ func (c *call) Eval(variables interpreter.Activation) ref.Val {
 func (c *call) Exec(frame *interpreter.ExecutionFrame) ref.Val {
 	found, _ := frame.ResolveName(evaluationName)
 	run := found.(*evaluation)
+	if c.control != nil {
+		return c.control(run, frame)
+	}
 	base := len(run.stack)
 	result := c.exec(run, frame, base)
 	clear(run.stack[base:])

@@ -83,12 +83,15 @@ type evaluation struct {
 	exceeded bool
 	// stack has the arguments of the calls in progress.
 	stack []ref.Val
+	// locals has the current element of each loop in progress. They all stop when the spent steps pass loopLimit.
+	locals    []ref.Val
+	loopLimit int64
 }
 
 var evaluations = sync.Pool{New: func() any { return &evaluation{} }}
 
 func (run *evaluation) release() {
-	*run = evaluation{stack: run.stack[:0]}
+	*run = evaluation{stack: run.stack[:0], locals: run.locals[:0]}
 	evaluations.Put(run)
 }
 
@@ -106,6 +109,8 @@ func (run *evaluation) ResolveName(name string) (any, bool) {
 	s, found := run.slots[name]
 	if !found {
 		return nil, false
+	} else if s.local {
+		return run.read(run.locals[s.index]), true
 	}
 	value := run.values[s.index]
 	if _, isUnknown := value.(Unknown); isUnknown {
@@ -114,15 +119,14 @@ func (run *evaluation) ResolveName(name string) (any, bool) {
 		return value != nil, true
 	}
 	switch v := value.(type) {
-	case nil:
-		return errNull, true
-	case Unusable:
-		return run.exceed(), true
+	case int64, bool:
 	case float64:
 		if s.whole {
 			run.exceeded = true
 			return estimateOfOverflow(v), true
 		}
+	default:
+		return run.read(value), true
 	}
 	return value, true
 }

@@ -8,8 +8,12 @@ import (
 )
 
 func TestExpressions(t *testing.T) {
-	variables := []Variable{{"card", cel.StringType}, {"card.spend", cel.DoubleType}, {"card.home", cel.StringType},
-		{"type", cel.StringType}, {"int", cel.IntType}, {"at", cel.TimestampType}, {"list", cel.ListType(cel.IntType)}}
+	variables := []Variable{
+		{Name: "card", Type: cel.StringType}, {Name: "card.spend", Type: cel.DoubleType},
+		{Name: "card.home", Type: cel.StringType},
+		{Name: "type", Type: cel.StringType}, {Name: "int", Type: cel.IntType}, {Name: "at", Type: cel.TimestampType},
+		{Name: "list", Type: cel.ListType(cel.IntType)},
+	}
 	values := []any{"c1", 2.0, nil, "sale", int64(7), time.Unix(3600, 0), []any{int64(7)}}
 	for source, want := range map[string]any{
 		`card + type`:                           "c1sale",

@@ -37,16 +37,19 @@ var rewordings = []struct {
 	{regexp.MustCompile(`^Syntax error: \w+ input ('.*') expecting .*`), "unexpected $1"},
 	{regexp.MustCompile(`^max recursion depth exceeded`), "the expression has too many operators in a row; split it"},
 	{regexp.MustCompile(`^found no matching overload for '_\?_:_' applied to '\(bool, (\w+), (\w+)\)'`),
-		"the results of ?: have the types $1 and $2; write a double as in 0.0, or convert one with int() or double()"},
+		"the results of ?: have the types $1 and $2; convert one with int(), double() or string()"},
 	{regexp.MustCompile(`^found no matching overload for '[_@]?(.+?)_?' applied to '(.*)'`),
 		"cannot apply $1 to $2; convert a value with int(), double() or string()"},
 	{regexp.MustCompile(`^undeclared reference to ('[^']*').*`), "unknown function $1"},
 }
 
 func firstFault(issues *cel.Issues) *Fault {
-	fault := faultAt(issues.Errors()[0].Location, issues.Errors()[0].Message)
+	return faultAt(issues.Errors()[0].Location, reword(issues.Errors()[0].Message))
+}
+
+func reword(message string) string {
 	for _, r := range rewordings {
-		fault.Message = r.pattern.ReplaceAllString(fault.Message, r.text)
+		message = r.pattern.ReplaceAllString(message, r.text)
 	}
-	return fault
+	return message
 }

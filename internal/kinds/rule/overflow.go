@@ -4,12 +4,16 @@ import (
 	"errors"
 	"math"
 	"strconv"
+	"strings"
 
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/overloads"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 )
+
+// The slow cases of numbers are charged afterwards, which suffices to stop a loop.
+const bigNumberSteps, exponentSteps = 64, 1000
 
 // arithmetic continues with an [estimate] after an overflow. The divisor is not 0. Values other than numbers go to
 // other. ofDouble says that an operand has the type double, although [calculate] may have made it an integer.
@@ -28,6 +32,11 @@ func arithmetic(name string, ofDouble bool, other operator, ofIntegers builtin) 
 		}
 		x.whole = x.whole && !isQuotient
 		var result ref.Val
+		if name == operators.Modulo { // math.Mod takes a round for each bit of the quotient
+			_, high := math.Frexp(x.value)
+			_, low := math.Frexp(y.value)
+			run.spent += int64(max(0, high-low))
+		}
 		rounded := fraction(x.value, y.value)
 		isSmall := max(math.Abs(x.value), math.Abs(y.value), math.Abs(rounded)) < maxExactDouble
 		switch {
@@ -40,6 +49,7 @@ func arithmetic(name string, ofDouble bool, other operator, ofIntegers builtin) 
 		case isQuotient:
 			result = types.Double(rounded)
 		default:
+			run.spent += bigNumberSteps
 			result = calculate(name, args[0], args[1])
 		}
 		double, _ := result.(types.Double)
@@ -81,6 +91,25 @@ func negation(negate builtin) operator {
 			return run.estimated(estimate{-x.value, -x.high, -x.low, x.whole})
 		}
 		return result
+	}
+}
+
+// onBounds applies a function of one number to an estimate too. Apart from math.abs, it must not decrease.
+func onBounds(name string, compute builtin) operator {
+	ofAnyType := builtinOf(name, "")
+	at := func(x float64) float64 { return float64(ofAnyType([]ref.Val{types.Double(x)}).(types.Double)) }
+	return func(run *evaluation, args []ref.Val) ref.Val {
+		x, isNumber := estimateOf(args[0])
+		overflows := name == "math.abs" && args[0] == types.Int(math.MinInt64)
+		switch {
+		case !isNumber || name == "math.sqrt" && x.high < 0:
+			return errNull
+		case !isEstimate(args[0]) && !overflows:
+			return compute(args)
+		case name == "math.abs":
+			x.low, x.high = max(0, x.low, -x.high), max(-x.low, x.high)
+		}
+		return run.estimated(estimate{at(x.value), at(x.low), at(x.high), x.whole && name != "math.sqrt"})
 	}
 }
 
@@ -126,6 +155,9 @@ func conversion(name string, convert operator) operator {
 	toDouble, toInt := name == overloads.TypeConvertDouble, name == overloads.TypeConvertInt
 	return func(run *evaluation, args []ref.Val) ref.Val {
 		result := convert(run, args)
+		if toDouble && len(run.locals) > 0 && result != errNull && strings.ContainsAny(stringOf(args[0]), "eE") {
+			run.spent += exponentSteps
+		}
 		double, _ := result.(types.Double)
 		if !isFinite(float64(double)) { // the text "NaN" or "Inf"
 			return errNull

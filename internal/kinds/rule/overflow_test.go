@@ -26,7 +26,7 @@ func compileWith(t testing.TB, source string, named map[string]any) (_ *Expressi
 		"rule.Unusable": cel.StringType}
 	var variables []Variable
 	for name, value := range named {
-		v := Variable{name, types[fmt.Sprintf("%T", value)]}
+		v := Variable{Name: name, Type: types[fmt.Sprintf("%T", value)]}
 		if name == "sum" {
 			v.Type = cel.IntType
 		}

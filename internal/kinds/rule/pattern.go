@@ -100,7 +100,7 @@ func programSize(tree *syntax.Regexp) int {
 func (p *planner) matching(id int64, constant ref.Val) operator {
 	source, isLiteral := constant.(types.String)
 	if !isLiteral {
-		p.calls += UnknownWeight
+		p.weight += UnknownWeight
 		return matchComputed
 	}
 	compiled, err := compilePattern(string(source), func(size int) bool {

@@ -14,7 +14,6 @@ import (
 	"cel.dev/cel-go/common/overloads"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
-	"cel.dev/cel-go/common/types/traits"
 	"cel.dev/cel-go/interpreter"
 
 	"github.com/granary-dev/granary/internal/base/excerpt"
@@ -27,7 +26,7 @@ type planner struct {
 	refusal     *Fault
 	warnings    []*Fault
 	patternSize int
-	calls       int
+	weight      int64
 }
 
 func (p *planner) refuse(id int64, format string, args ...any) {
@@ -40,9 +39,9 @@ func (p *planner) warn(id int64, message string) {
 	p.warnings = append(p.warnings, faultAt(p.positions.GetStartLocation(id), message))
 }
 
-func (p *planner) plan(env *cel.Env, checked *cel.Ast) (cel.Program, *Fault) {
-	p.positions = checked.NativeRep().SourceInfo()
-	program, err := env.Program(checked, cel.EvalOptions(cel.OptOptimize), cel.CustomDecoratorV2(p.decorate))
+func (p *planner) plan(env dialect, checked *ast.AST) (cel.Program, *Fault) {
+	p.positions = checked.SourceInfo()
+	program, err := env.PlanProgram(checked, cel.EvalOptions(cel.OptOptimize), cel.CustomDecoratorV2(p.decorate))
 	switch {
 	case err == nil:
 		return program, nil
@@ -57,13 +56,27 @@ func (p *planner) decorate(i interpreter.InterpretableV2) (interpreter.Interpret
 	if !isCall || len(original.Args()) == 0 {
 		return i, nil
 	}
-	p.calls++
+	p.weight++
 	name, args := original.Function(), original.Args()
 	last := args[len(args)-1]
 	constant := constantOf(last)
-	builtin := builtinOf(original)
+	builtin := builtinOf(name, original.OverloadID())
 	c := &call{id: i.ID(), args: args, apply: metered(priceOf(name), builtin)}
 	switch {
+	case slices.Contains(loopNames, name):
+		c.control = newLoop(name, args).exec
+		p.weight += UnknownWeight
+	case name == presentFunction:
+		c.control = present(last)
+	case name == doubleFunction && constant != nil:
+		return interpreter.NewConstValue(i.ID(), new(evaluation).toDoubles(constant)), nil
+	case !basic().HasFunction(name):
+		apply, weight := extension(name, original.OverloadID(), builtin)
+		c.apply = apply
+		p.weight += weight
+		if name == "subnet" {
+			p.checkSubnet(args[1:])
+		}
 	case operations[name].whole != nil:
 		c.apply = arithmetic(name, strings.Contains(original.OverloadID(), "double"), c.apply, builtin)
 		c.divides = name == operators.Divide || name == operators.Modulo
@@ -87,7 +100,7 @@ func (p *planner) decorate(i interpreter.InterpretableV2) (interpreter.Interpret
 	case name == overloads.Matches:
 		c.apply = p.matching(last.ID(), constant)
 		if _, isNamed := args[0].(interpreter.InterpretableAttribute); !isNamed {
-			p.calls += UnknownWeight
+			p.weight += UnknownWeight
 		}
 	case takesZone(name, len(args)):
 		c.apply = inZone(name)
@@ -121,7 +134,7 @@ type builtin func(args []ref.Val) ref.Val
 // bindings has CEL's implementations by overload, or by function if one serves all overloads.
 var bindings = sync.OnceValue(func() map[string]*functions.Overload {
 	all := map[string]*functions.Overload{}
-	for _, function := range expressions().Functions() {
+	for _, function := range extended().Functions() {
 		implementations, _ := function.Bindings() // the environment has checked them
 		for _, implementation := range implementations {
 			all[implementation.Operator] = implementation
@@ -130,16 +143,16 @@ var bindings = sync.OnceValue(func() map[string]*functions.Overload {
 	return all
 })
 
-func builtinOf(c interpreter.InterpretableCall) builtin {
-	switch c.Function() {
+func builtinOf(function, overload string) builtin {
+	switch function {
 	case operators.Equals:
 		return func(args []ref.Val) ref.Val { return types.Equal(args[0], args[1]) }
 	case operators.NotEquals:
 		return func(args []ref.Val) ref.Val { return types.Bool(types.Equal(args[0], args[1]) != types.True) }
 	}
-	f := bindings()[c.OverloadID()]
+	f := bindings()[overload]
 	if f == nil {
-		f = bindings()[c.Function()]
+		f = bindings()[function]
 	}
 	return func(args []ref.Val) ref.Val {
 		switch {
@@ -163,14 +176,19 @@ func metered(steps price, compute builtin) operator {
 	}
 }
 
+func priced(steps price, apply operator) operator {
+	return func(run *evaluation, args []ref.Val) ref.Val {
+		if !run.spend(steps(args)) {
+			return run.exceed()
+		}
+		return apply(run, args)
+	}
+}
+
 // flatten copies a list. CEL joins lists lazily, so an element would cost more with each further join.
 func flatten(v ref.Val) ref.Val {
 	if v.Type() != types.ListType {
 		return v
 	}
-	var elements []ref.Val
-	for it := v.(traits.Lister).Iterator(); it.HasNext() == types.True; {
-		elements = append(elements, it.Next())
-	}
-	return types.NewRefValList(types.DefaultTypeAdapter, elements)
+	return newList(elementsOf(v))
 }

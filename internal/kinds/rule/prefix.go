@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"cel.dev/cel-go/common/operators"
-	"cel.dev/cel-go/common/overloads"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 )
@@ -45,13 +44,6 @@ func orPrefixes(function string, exact operator) operator {
 		}
 	case operators.In:
 		decide = func(args []ref.Val) ref.Val { return among(args[0].Value(), args[1].Value()) }
-	case overloads.Size:
-		decide = func(args []ref.Val) ref.Val {
-			if list, isList := args[0].Value().([]any); isList {
-				return types.Int(len(list))
-			}
-			return errNull
-		}
 	default:
 		return exact
 	}
@@ -71,7 +63,7 @@ func unlessUndecided(decided, result bool) ref.Val {
 	return types.Bool(result)
 }
 
-// among takes the list of a variable, which is short.
+// among takes the list of a variable, for whose length [evaluation.read] has charged.
 func among(text, list any) ref.Val {
 	elements, decided := list.([]any)
 	for _, element := range elements {

@@ -7,7 +7,9 @@ import (
 )
 
 func TestPrefixDecidesOnlyWhatItsRestCannotChange(t *testing.T) {
-	variables := []Variable{{"cut", cel.StringType}, {"list", cel.ListType(cel.StringType)}}
+	variables := []Variable{
+		{Name: "cut", Type: cel.StringType}, {Name: "list", Type: cel.ListType(cel.StringType)},
+	}
 	values := []any{Prefix("abc"), []any{"x", Prefix("abc")}}
 	for source, want := range map[string]any{
 		"cut == 'abd'": false, "'ab' != cut": true, "list[1] != 'x'": true, "has(cut)": true, "size(list)": int64(2),

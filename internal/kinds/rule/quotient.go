@@ -32,27 +32,26 @@ type Division struct {
 }
 
 // visitCalls calls visit for each call, after those in its arguments.
-func visitCalls(tree *cel.Ast, visit func(e ast.Expr, call ast.CallExpr)) {
-	ast.PostOrderVisit(tree.NativeRep().Expr(), ast.NewExprVisitor(func(e ast.Expr) {
+func visitCalls(tree *ast.AST, visit func(e ast.Expr, call ast.CallExpr)) {
+	ast.PostOrderVisit(tree.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
 		if e.Kind() == ast.CallKind {
 			visit(e, e.AsCall())
 		}
 	}))
 }
 
-func renameOperator(tree *cel.Ast, from, to string) {
+func renameOperator(tree *ast.AST, from, to string) {
 	visitCalls(tree, func(e ast.Expr, call ast.CallExpr) {
 		if call.FunctionName() == from {
-			e.SetKindCase(ast.NewExprFactory().NewCall(e.ID(), to, call.Args()...))
+			setCall(e, to, call.Args()...)
 		}
 	})
 }
 
 // integerDivisions includes those whose operands may be integers.
-func integerDivisions(checked *cel.Ast) (divisions []Division) {
-	tree := checked.NativeRep()
+func integerDivisions(tree *ast.AST) (divisions []Division) {
 	isDouble := func(e ast.Expr) bool { return tree.GetType(e.ID()).Kind() == types.DoubleKind }
-	visitCalls(checked, func(e ast.Expr, call ast.CallExpr) {
+	visitCalls(tree, func(e ast.Expr, call ast.CallExpr) {
 		divides := call.FunctionName() == operators.Divide || call.FunctionName() == quotientOperator
 		if divides && !slices.ContainsFunc(call.Args(), isDouble) {
 			at := faultAt(tree.SourceInfo().GetStartLocation(e.ID()), "")
@@ -63,13 +62,13 @@ func integerDivisions(checked *cel.Ast) (divisions []Division) {
 }
 
 // makeReal turns a / b into double(a) / b for some divisions.
-func makeReal(tree *cel.Ast, divisions []Division) {
-	factory, id := ast.NewExprFactory(), ast.MaxID(tree.NativeRep())
+func makeReal(tree *ast.AST, divisions []Division) {
+	id := ast.MaxID(tree)
 	visitCalls(tree, func(e ast.Expr, call ast.CallExpr) {
 		if slices.ContainsFunc(divisions, func(d Division) bool { return d.id == e.ID() }) {
 			id++
 			dividend := factory.NewCall(id, overloads.TypeConvertDouble, call.Args()[0])
-			e.SetKindCase(factory.NewCall(e.ID(), operators.Divide, dividend, call.Args()[1]))
+			setCall(e, operators.Divide, dividend, call.Args()[1])
 		}
 	})
 }

@@ -23,7 +23,7 @@ type Reviewed struct {
 
 // newSyntax parses expressions as users write them.
 var newSyntax = sync.OnceValue(func() *cel.Env {
-	return mustEnv(cel.NewEnv(cel.ClearMacros(), cel.ParserExpressionSizeLimit(maxLength)))
+	return must(cel.NewEnv(cel.ClearMacros(), cel.ParserExpressionSizeLimit(maxLength)))
 })
 
 // Review compiles a new expression. Unlike [NewExpression], it refuses one that cannot work. With realQuotients, a
@@ -36,50 +36,54 @@ func Review(source string, variables []Variable, realQuotients bool) (*Reviewed,
 	if fault != nil {
 		return nil, fault
 	}
-	e, env, fault := bind(tree, variables)
-	if fault != nil {
-		return nil, fault
-	}
-	r := &Reviewed{Expression: e}
-	if realQuotients {
-		r.Divisions, fault = useRealQuotients(env, tree)
-	}
+	b := bind(tree, variables)
+	checked, divisions, fault := b.checkDivisions(tree, realQuotients)
 	if fault != nil {
 		return nil, fault
 	}
 	var p planner
-	checked, fault := e.compile(env, tree, &p)
+	fault = b.compile(checked, &p)
 	if fault != nil {
 		return nil, fault
-	}
-	if !realQuotients {
-		r.Divisions = integerDivisions(checked)
 	}
 	p.checkZones(checked)
 	if p.refusal != nil {
 		return nil, p.refusal
-	} else if e.Evaluate(slices.Repeat([]any{Unknown{}}, len(variables))) == nil {
+	}
+	value, exceeded := b.EvaluateChecked(slices.Repeat([]any{Unknown{}}, len(variables)), &Budget{})
+	if value == nil && exceeded && b.Extended {
+		return nil, faultAt(common.NoLocation, "the expression exceeds its limits even for the smallest event; use "+
+			"shorter lists and smaller numbers")
+	} else if value == nil {
 		return nil, faultAt(common.NoLocation, "the expression is null for every event; check its divisors and constants")
 	}
-	r.Warnings, r.PatternSize = p.warnings, p.patternSize
-	return r, nil
+	return &Reviewed{Expression: b.Expression, Divisions: divisions, Warnings: p.warnings, PatternSize: p.patternSize}, nil
 }
 
-// useRealQuotients rewrites a bound expression. It finds the types of the operands under the new meaning, in which the
-// quotient of an inner division is a double.
-func useRealQuotients(env *cel.Env, tree *cel.Ast) ([]Division, *Fault) {
-	renameOperator(tree, operators.Divide, quotientOperator)
-	checked, issues := env.Check(tree)
-	if issues.Err() != nil {
-		return nil, firstFault(issues)
+// checkDivisions checks a bound tree as it will be stored. With realQuotients, it first finds the types of the operands
+// under the new meaning, in which the quotient of an inner division is a double.
+func (b *binder) checkDivisions(tree *ast.AST, realQuotients bool) (_ *ast.AST, all []Division, _ *Fault) {
+	draft := ast.Copy(tree)
+	if realQuotients {
+		renameOperator(draft, operators.Divide, quotientOperator)
 	}
-	divisions := integerDivisions(checked)
-	renameOperator(tree, quotientOperator, operators.Divide)
-	makeReal(tree, divisions)
-	return divisions, nil
+	// The stored form may fit the basic dialect although the draft did not. There, [1, 2.5][0] is still an integer.
+	for isDraft := true; ; isDraft = false {
+		checked, fault := b.check(draft)
+		if fault != nil {
+			return nil, nil, fault
+		}
+		found := integerDivisions(checked)
+		all = append(all, found...)
+		if !realQuotients || !isDraft && len(found) == 0 {
+			return checked, all, nil
+		}
+		makeReal(tree, found)
+		draft = ast.Copy(tree)
+	}
 }
 
-func (p *planner) checkZones(checked *cel.Ast) {
+func (p *planner) checkZones(checked *ast.AST) {
 	visitCalls(checked, func(_ ast.Expr, call ast.CallExpr) {
 		if !takesZone(call.FunctionName(), 1+len(call.Args())) {
 			return

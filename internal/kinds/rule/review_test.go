@@ -10,8 +10,10 @@ import (
 )
 
 var (
-	reviewVariables = []Variable{{"a", cel.IntType}, {"b", cel.IntType}, {"x", cel.DoubleType}, {"s", cel.StringType},
-		{"at", cel.TimestampType}}
+	reviewVariables = []Variable{
+		{Name: "a", Type: cel.IntType}, {Name: "b", Type: cel.IntType}, {Name: "x", Type: cel.DoubleType},
+		{Name: "s", Type: cel.StringType}, {Name: "at", Type: cel.TimestampType},
+	}
 	reviewValues = []any{int64(1), int64(2), 0.25, "UTC", time.Unix(0, 0)}
 )
 

@@ -25,8 +25,8 @@ func TestAccessorsAgreeWithCEL(t *testing.T) {
 	const at = `timestamp('2023-12-31T23:59:58.123Z').`
 	for _, accessor := range timeAccessors {
 		source := at + accessor + `('+05:45')`
-		checked, _ := expressions().Compile(source)
-		program, _ := expressions().Program(checked)
+		checked, _ := basic().Compile(source)
+		program, _ := basic().Program(checked)
 		want, _, _ := program.Eval(map[string]any{})
 		if got, _ := evaluate(t, strings.Replace(source, "+05:45", "Asia/Kathmandu", 1), nil); got != want.Value() {
 			t.Errorf("%s: got %v, want %v", accessor, got, want)

@@ -110,6 +110,13 @@ func scores(d *appv1.Decision) any {
 	return encoded(all)
 }
 
+func points(d *appv1.Decision) any {
+	if d.Points == nil {
+		return nil
+	}
+	return int64(*d.Points)
+}
+
 func scorePart(model string) decisionPart {
 	return decisionPart{column{name: model, declared: typeReal, rank: addedRank}, func(d *appv1.Decision) any {
 		for _, s := range d.Scores {
@@ -142,6 +149,9 @@ func (a App) decisionTable(e *appplan.Event) *Table {
 		if slices.Contains(m.Events, e.Name) {
 			parts = append(parts, scorePart(m.Name))
 		}
+	}
+	if e.Decider != nil && spec.HasPoints(e.Decider.DecideSpec) {
+		parts = append(parts, part("points", typeInteger, points))
 	}
 	columns := append(slices.Clip(flagColumns), ownerColumn, positionColumn, timeColumn,
 		metadata("event_time", typeTimestamp, func(r *scan.Row, b *[]byte) value {

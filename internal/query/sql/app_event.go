@@ -52,7 +52,7 @@ func (a App) owns(row *scan.Row) bool {
 func (a App) eventTable(e *appplan.Event) *Table {
 	columns := []column{jsonColumn, ownerColumn, positionColumn, timeColumn, eventTimeColumn}
 	for i, f := range e.Fields {
-		columns = append(columns, appColumn(f.Name, f.Type, false, i))
+		columns = append(columns, appColumn(f.Name, f.Type, e.Columns[i].List, i))
 	}
 	return &Table{
 		Description: fmt.Sprintf("Stored %s events of the app %s", e.Name, a.name()),

@@ -85,6 +85,12 @@ func (a App) trainingSet(ctx context.Context, r *read, e *appplan.Event, yield f
 	if q.Deleted, err = events.Deleted(ctx); err != nil {
 		return err
 	}
+	if len(a.Active.Spec.Lists) > 0 && slices.ContainsFunc(q.Columns, e.IsDerived) {
+		q.Lists, err = a.Service.Lists(ctx, a.Active.Spec)
+		if err != nil {
+			return err
+		}
+	}
 	for row, err := range q.Rows(ctx, events.Events(ctx)) {
 		if err != nil {
 			return err

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -194,6 +195,13 @@ func appendComputed(b []byte, v any) []byte {
 			b = append(appendComputed(b, element), ',')
 		}
 		return closeWith(b, ']')
+	case map[string]any:
+		b = append(b, '{')
+		for _, name := range slices.Sorted(maps.Keys(v)) {
+			b = append(appendString(b, name), ':')
+			b = append(appendComputed(b, v[name]), ',')
+		}
+		return closeWith(b, '}')
 	}
 	return fmt.Append(b, v)
 }

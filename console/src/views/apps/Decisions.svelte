@@ -75,7 +75,7 @@
         <td class="wrap name">
           {rule}
           {#if shadow}<span class="badge muted">shadow</span>{/if}
-          {#if definition}<p class="mono muted">{definition.when} → {definition.then}</p>{/if}
+          {#if definition}<p class="mono muted">{definition.when} → {definition.then ?? `${definition.points ?? 0} points`}</p>{/if}
           {#if changed}
             <p class="warn">Would change {changed.map((c) => `${integer(c.hits?.count)} × ${c.outcome}`).join(', ')}</p>
           {/if}

@@ -17,3 +17,6 @@ export interface ListChange {
 
 export const getLists = (message: object, signal: AbortSignal) =>
   callApps<Paged & { entries?: Entry[] }>('GetLists', message, signal);
+
+export const getListRows = (message: object, signal: AbortSignal) =>
+  callApps<Paged & { rows?: { key: string; json: string }[]; size?: number }>('GetListRows', message, signal);

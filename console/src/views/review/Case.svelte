@@ -59,6 +59,12 @@
           <dd class="wrap">{money(c.amountCents, c.currency)}</dd>
         </div>
       {/if}
+      {#if decision.points !== undefined}
+        <div>
+          <dt>Points</dt>
+          <dd>{decision.points}</dd>
+        </div>
+      {/if}
       {#each scores as { model, value, shadow } (model)}
         <div>
           <dt class="wrap">{app ? `Score of ${model}` : 'Probability of fraud'}{shadow ? ' (shadow)' : ''}</dt>
@@ -119,6 +125,22 @@
     </div>
   {/if}
 </Panel>
+
+{#if decision.lookups}
+  <Panel title="Lookups in lists">
+    <Table stacked rows={decision.lookups}>
+      {#snippet head()}<th>List</th><th>Key</th><th>Entry</th><th>Values</th>{/snippet}
+      {#snippet row({ list, key, entry, columns = [], values = [] })}
+        <tr>
+          <td class="mono wrap">{list}</td>
+          <td class="wrap" data-label="Key"><bdi>{key}</bdi></td>
+          <td class="wrap" data-label="Entry"><bdi>{entry ?? '–'}</bdi></td>
+          <td class="wrap"><bdi>{columns.map((column, i) => `${column}: ${valueText(values[i])}`).join(', ')}</bdi></td>
+        </tr>
+      {/snippet}
+    </Table>
+  </Panel>
+{/if}
 
 {#if c.entities}
   <Panel title="Entities">

@@ -49,6 +49,8 @@ export interface Details {
     failed?: string[];
     stopped?: boolean;
     holdout?: Holdout;
+    points?: number;
+    lookups?: { list: string; key?: string; entry?: string; columns?: string[]; values?: Value[] }[];
   };
   reasons?: string[];
   label?: string;

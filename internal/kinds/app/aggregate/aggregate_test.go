@@ -43,6 +43,7 @@ func randomStream(r *rand.Rand, count int) stream {
 	s := stream{input: appv1.Type(1 + r.IntN(5)), shape: &pb.Shape{Id: 1, AllTime: r.IntN(2) == 0, Moments: true}}
 	s.shape.Windows = [][]int64{{minute}, {10 * minute, day}, {second, 7 * day, 30 * day}}[r.IntN(3)]
 	s.shape.Doubles, s.shape.Texts = s.input == appv1.Type_TYPE_DOUBLE, s.input == appv1.Type_TYPE_STRING
+	s.shape.First = true
 	sketches := r.IntN(3) > 0
 	s.shape.Distinct, s.shape.Quantiles, s.shape.Top = sketches, sketches, sketches
 	if s.shape.AllTime {
@@ -92,6 +93,7 @@ func (s stream) queries(r *rand.Rand) (all []*pb.Query) {
 	}
 	numeric := s.input == appv1.Type_TYPE_INT || s.input == appv1.Type_TYPE_DOUBLE
 	for _, window := range windows {
+		all = append(all, &pb.Query{Series: 1, Aggregate: appv1.Aggregate_AGGREGATE_FIRST, Window: window, Input: s.input})
 		for a := appv1.Aggregate_AGGREGATE_COUNT; a <= appv1.Aggregate_AGGREGATE_SINCE_LAST; a++ {
 			applies, listed := map[appv1.Aggregate]bool{
 				appv1.Aggregate_AGGREGATE_SUM: numeric, appv1.Aggregate_AGGREGATE_AVG: numeric,
@@ -149,6 +151,8 @@ func bruteForce(q *pb.Query, events []event, at int64) any {
 		return float64(at-events[0].time) / 1e6
 	case q.Aggregate == appv1.Aggregate_AGGREGATE_SINCE_LAST:
 		return float64(at-events[n-1].time) / 1e6
+	case q.Aggregate == appv1.Aggregate_AGGREGATE_FIRST:
+		return events[0].value
 	case q.Aggregate == appv1.Aggregate_AGGREGATE_LAST:
 		var list []any
 		for i := n - 1; i >= max(0, n-3); i-- {

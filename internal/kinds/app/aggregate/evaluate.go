@@ -120,6 +120,8 @@ func (w *window) value() any {
 		return w.quantile(shape)
 	case appv1.Aggregate_AGGREGATE_TOP:
 		return w.pick(w.frequent(shape))
+	case appv1.Aggregate_AGGREGATE_FIRST:
+		return w.decode(w.earliest())
 	case appv1.Aggregate_AGGREGATE_LAST:
 		return w.pick(w.latest())
 	case appv1.Aggregate_AGGREGATE_SINCE_FIRST, appv1.Aggregate_AGGREGATE_SINCE_LAST:
@@ -274,6 +276,20 @@ func (w *window) frequent(shape *pb.Shape) []Sample {
 		samples[i] = all[i].Sample
 	}
 	return samples
+}
+
+// earliest needs a window that is not empty. Of equal times, the summarized sample has arrived first.
+func (w *window) earliest() Sample {
+	first := Sample{Time: math.MaxInt64}
+	if w.from < w.to {
+		first = sampleAt(w.series, w.from)
+	}
+	for _, t := range w.tiles {
+		if t.First <= first.Time {
+			first = firstOf(t)
+		}
+	}
+	return first
 }
 
 func (w *window) latest() (samples []Sample) {

@@ -18,6 +18,8 @@ func MaxBytes(f *appv1.Feature) int {
 		tile += 4 * maxHashes
 	case appv1.Aggregate_AGGREGATE_QUANTILE:
 		tile += (3 + varint/2) * maxBuckets
+	case appv1.Aggregate_AGGREGATE_FIRST:
+		tile += varint + text
 	case appv1.Aggregate_AGGREGATE_TOP:
 		tile += (varint + varint/2 + text) * 2 * keptFrequent
 	}

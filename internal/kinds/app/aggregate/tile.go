@@ -7,6 +7,7 @@ import (
 )
 
 func addSample(t *pb.Tile, shape *pb.Shape, s Sample) {
+	keepFirst(t, shape, s)
 	x := number(shape, s.Value)
 	mergeMoments(t, shape, &moments{first: s.Time, last: s.Time, count: 1, wholeSum: s.Value, sum: x,
 		min: s.Value, max: s.Value})
@@ -26,6 +27,7 @@ func addSample(t *pb.Tile, shape *pb.Shape, s Sample) {
 
 // mergeTile does not modify from, and shares no list with it afterwards.
 func mergeTile(t *pb.Tile, shape *pb.Shape, from *pb.Tile) {
+	keepFirst(t, shape, firstOf(from))
 	mergeMoments(t, shape, &moments{from.First, from.Last, from.Count, from.WholeSum, from.Sum, from.Squares,
 		from.Min, from.Max})
 	if shape.Labels {
@@ -46,6 +48,15 @@ func mergeTile(t *pb.Tile, shape *pb.Shape, from *pb.Tile) {
 		addFrequent(t, from.TopValues[i], textAt(from.TopTexts, i), from.TopCounts[i])
 	}
 }
+
+// keepFirst precedes the update of a tile's times. Of equal times, the earlier arrival stays.
+func keepFirst(t *pb.Tile, shape *pb.Shape, s Sample) {
+	if shape.First && (t.Count == 0 || s.Time < t.First) {
+		t.FirstValue, t.FirstText = s.Value, s.Text
+	}
+}
+
+func firstOf(t *pb.Tile) Sample { return Sample{t.First, t.FirstValue, t.FirstText} }
 
 func textAt(texts []string, i int) string {
 	if i < len(texts) {

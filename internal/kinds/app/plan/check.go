@@ -65,7 +65,7 @@ func (e *Event) Check(text string, now time.Time) (Row, *FieldError) {
 	for _, t := range e.Targets {
 		if key := t.rawKey(row); key != "" {
 			if err := t.checkKey(key); err != nil {
-				return nil, fieldError(t.Key[0].Name, "%v", err)
+				return nil, fieldError(e.Fields[t.KeyFields[0]].Name, "%v", err)
 			}
 		}
 	}
@@ -94,9 +94,9 @@ func (e *Event) checkPresence(object gjson.Result, row Row) *FieldError {
 	if fault := e.checkChangeRecord(object); fault != nil {
 		return fault
 	}
-	if !slices.ContainsFunc(row, func(value any) bool { return value != nil }) {
+	if e.isEmpty(row) {
 		var paths []string
-		for _, f := range e.Fields {
+		for _, f := range spec.ReadFields(e.EventSpec) {
 			paths = append(paths, spec.JoinPath(spec.Paths(f)[0]))
 		}
 		return fieldError("", "the event has no value for any field of %s (%s); check the names of its members, or give "+
@@ -110,6 +110,15 @@ func (e *Event) checkPresence(object gjson.Result, row Row) *FieldError {
 		}
 	}
 	return nil
+}
+
+func (e *Event) isEmpty(row Row) bool {
+	for i, value := range row {
+		if value != nil && e.IsRead(i) {
+			return false
+		}
+	}
+	return true
 }
 
 // checkChangeRecord refuses a Debezium record whose row no field reads, even if one reads ts_ms or the like.

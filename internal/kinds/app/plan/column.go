@@ -57,18 +57,23 @@ func (e *Event) identifyColumns(s *appv1.Spec) *rule.Fault {
 }
 
 // DeriveWith computes the derived values of a row of all columns. Each is as precise as its worst input.
-func (e *Event) DeriveWith(row Row, precisions []aggregate.Precision) {
+func (e *Event) DeriveWith(row Row, precisions []aggregate.Precision, lists *Lists) {
 	if len(e.derived) == 0 {
 		return
 	}
-	values := usable(row, precisions, 0)
+	tables := lists.values(e.file)
+	values := usable(row, precisions, len(tables))
 	budget := rule.NewBudget(row[:len(e.Fields)])
 	for n, expression := range e.derived {
 		i := len(row) - len(e.derived) + n
-		value, exceeded := expression.EvaluateChecked(values, &budget)
+		value, exceeded := expression.EvaluateChecked(append(values[:i], tables...), &budget)
 		precision := aggregate.Exact
 		for _, input := range expression.Uses {
-			if value == nil || precisions[input] != aggregate.Cut { // a result never depends on what was cut
+			switch {
+			case input >= i && tables[input-i] == nil:
+				precision = max(precision, aggregate.Incomplete)
+			case input >= i:
+			case value == nil || precisions[input] != aggregate.Cut: // a result never depends on what was cut
 				precision = max(precision, precisions[input])
 			}
 		}

@@ -26,7 +26,7 @@ func (e *Event) compile(text string, variables []rule.Variable) (*rule.Expressio
 
 // Steps estimates the most work of an event's expressions in the turn of its owner.
 func (e *Event) Steps(row Row) int64 {
-	const decisionBudgets = 3 // derived values, live rules and shadow rules
+	const decisionBudgets = 4 // computed fields, derived values, live rules and shadow rules
 	return rule.EstimateSteps(row, e.weight, int64(decisionBudgets+len(e.Targets)))
 }
 

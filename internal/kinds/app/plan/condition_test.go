@@ -32,7 +32,7 @@ entities: {card: {key: card, features: {spent: {sum: pay.cents}, `+features+"}}}
 func decidePayment(e *Event, text string, cents int64, spent any) (Row, []aggregate.Precision, *appv1.Decision) {
 	row, precisions := e.Widen(Row{"1", "c", text, cents}), make([]aggregate.Precision, len(e.Columns))
 	row[len(e.Fields)] = spent
-	e.DeriveWith(row, precisions)
+	e.DeriveWith(row, precisions, nil)
 	return row, precisions, e.Decider.Decide(Input{Row: row, Precisions: precisions})
 }
 

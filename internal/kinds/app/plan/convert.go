@@ -16,6 +16,7 @@ var wanted = map[appv1.Type]string{
 	appv1.Type_TYPE_INT:    "a 64-bit integer",
 	appv1.Type_TYPE_DOUBLE: "a finite number",
 	appv1.Type_TYPE_BOOL:   "true or false",
+	appv1.Type_TYPE_LIST:   "a JSON array",
 	appv1.Type_TYPE_TIME:   `a time such as "2026-03-01T12:00:00Z", or Unix seconds`,
 }
 
@@ -37,7 +38,7 @@ func Convert(value gjson.Result, to appv1.Type) (_ any, ok bool) {
 
 // convert returns nil for a value that does not fit a type. Any scalar may be written as a string, and the reverse.
 func convert(value gjson.Result, to appv1.Type) any {
-	if value.Type == gjson.JSON {
+	if value.Type == gjson.JSON || to == appv1.Type_TYPE_LIST {
 		return nil
 	}
 	text := scalarText(value)

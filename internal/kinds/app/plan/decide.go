@@ -61,7 +61,7 @@ func (v *Version) compileDecider(e *Event, variables []rule.Variable) *rule.Faul
 		}
 		d.Models = append(d.Models, model)
 	}
-	variables = slices.Concat(variables, spec.ModelVariables(v.Spec, e.Name))
+	variables = slices.Concat(variables, spec.RuleVariables(v.Spec, declared))
 	for _, r := range declared.Rules {
 		condition, fault := e.compile(r.When, variables)
 		if fault != nil {
@@ -92,9 +92,8 @@ type Input struct {
 	Precisions []aggregate.Precision
 	// Models has, for each model, what [Model.In] returns.
 	Models []*pb.Model
-	// Lists may be nil. Now is the journal time by which their entries end.
-	Lists *pb.Lists
-	Now   int64
+	// Lists may be nil.
+	Lists *Lists
 	// History says that the event took place whatever its outcome, so it is neither stopped nor held out.
 	History bool
 }
@@ -102,82 +101,16 @@ type Input struct {
 // Decide returns a decision without features.
 func (d *Decider) Decide(in Input) *appv1.Decision {
 	out := &appv1.Decision{Id: in.ID, Version: d.version}
-	values := usable(in.Row, in.Precisions, len(in.Models))
+	tables := in.Lists.values(d.event.file)
+	values := usable(in.Row, in.Precisions, len(in.Models)+len(tables)+1)
 	for i, m := range d.Models {
 		values = append(values, d.score(out, m, in.Models[i], in.Row))
 	}
-	d.applyLists(out, in.Row, in.Lists, in.Now)
-	var matched []int
-	liveBudget := rule.NewBudget(in.Row[:len(d.event.Fields)])
-	shadowBudget := liveBudget // a shadow rule must have no effect
-	for i, r := range d.Rules {
-		budget := &liveBudget
-		if r.Shadow {
-			budget = &shadowBudget
-		}
-		result, _ := d.conditions[i].EvaluateChecked(values, budget)
-		switch result {
-		case nil:
-			out.Failed = append(out.Failed, r.Name)
-		case true:
-			matched = append(matched, i)
-		}
-	}
-	shadow := &appv1.Shadow{Outcome: out.Outcome, Rule: out.Rule}
-	var live []int
-	for _, i := range matched {
-		if r := d.Rules[i]; r.Shadow {
-			shadow.Matched = append(shadow.Matched, r.Name)
-		} else {
-			live = append(live, i)
-			out.Matched = append(out.Matched, r.Name)
-		}
-	}
-	if out.Rule == "" {
-		heldOut := !in.History && d.holdsOut(in.ID)
-		out.Outcome, out.Rule, out.Holdout = d.choose(live, values, heldOut)
-		shadow.Outcome, shadow.Rule, _ = d.choose(matched, values, heldOut)
-	}
-	if d.shadowed {
-		out.Shadow = shadow
-	}
+	d.applyLists(out, in.Row, in.Lists)
+	d.applyRules(out, append(values, tables...), !in.History && d.holdsOut(in.ID))
+	out.Lookups = in.Lists.Lookups()
 	out.Stopped = !in.History && spec.Stops(d.DecideSpec, out.Outcome)
 	return out
-}
-
-// choose returns the outcome and the name of the first of some matched rules. For an event that is held out, it skips
-// the stops of models, unless a rule without a model would stop the event anyway.
-func (d *Decider) choose(matched []int, values Row, heldOut bool) (outcome, name string, _ *appv1.Holdout) {
-	first := func(rules []int) (outcome, name string) {
-		if len(rules) == 0 {
-			return d.Otherwise, ""
-		}
-		return d.Rules[rules[0]].Then, d.Rules[rules[0]].Name
-	}
-	outcome, name = first(matched)
-	if !heldOut || !spec.Stops(d.DecideSpec, outcome) {
-		return outcome, name, nil
-	}
-	others := slices.DeleteFunc(slices.Clone(matched), func(i int) bool { return d.isModelStop(i, values) })
-	spared, sparedBy := first(others)
-	if spec.Stops(d.DecideSpec, spared) {
-		return outcome, name, nil
-	}
-	return spared, sparedBy, &appv1.Holdout{Outcome: outcome, Rule: name, Weight: 1 / d.Holdout}
-}
-
-// isModelStop reports whether a matched rule stops the event, and would not without the scores.
-func (d *Decider) isModelStop(index int, values Row) bool {
-	if !spec.Stops(d.DecideSpec, d.Rules[index].Then) {
-		return false
-	}
-	unscored := slices.Clone(values)
-	for i := len(d.event.Columns); i < len(values); i++ {
-		if values[i] != nil {
-			unscored[i] = rule.Unusable{}
-		}
-	}
-	return d.conditions[index].Evaluate(unscored) != true
 }
 
 // holdsOut chooses by id, so a retry, a preview and a backtest agree. The hash differs from the trainer's.
@@ -187,32 +120,6 @@ func (d *Decider) holdsOut(id string) bool {
 	}
 	hash := xxhash.Sum64String("holdout " + CaseKey(d.event.app, d.event.Name, id))
 	return float64(hash>>11) < d.Holdout*(1<<53)
-}
-
-// applyLists lets a blocked key win over an allowed one.
-func (d *Decider) applyLists(out *appv1.Decision, row Row, lists *pb.Lists, now int64) {
-	for _, list := range lists.GetLists() {
-		i, found := slices.BinarySearch(list.Keys, d.event.ListKey(row, list.Name))
-		switch {
-		case !found || list.Until[i] != 0 && list.Until[i] <= now:
-		case list.Blocked[i]:
-			out.Outcome, out.Rule, out.Listed = d.Blocked, spec.BlockList, list.Name
-			return
-		case out.Rule == "":
-			out.Outcome, out.Rule, out.Listed = d.Allowed, spec.AllowList, list.Name
-		}
-	}
-}
-
-// ListKey returns the event's key for an entity, as clients write it, or else the text of a field, or "".
-func (e *Event) ListKey(row Row, name string) string {
-	if t := spec.Find(e.Targets, name); t != nil {
-		_, _, key := SplitKey(t.GrainKey(row))
-		return key
-	} else if i, ok := e.fields[name]; ok && row[i] != nil {
-		return keyText(row[i])
-	}
-	return ""
 }
 
 // score adds a model's score and contributions to a decision, and returns the score as rules see it.

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -55,12 +56,20 @@ func items(s *appv1.Spec) (all []*appv1.Change) {
 		}
 		add("event", e.Name, "id: "+e.Id, "time: "+e.Time, "owner: "+e.Owner)
 		for _, f := range e.Fields {
-			add("field", e.Name+"."+f.Name, spec.TypeName(f.Type), "from: "+strings.Join(f.From, " or "),
-				"required: "+textIf(f.Required, "true"))
+			add("field", e.Name+"."+f.Name, spec.FieldType(f), "from: "+strings.Join(f.From, " or "),
+				"value: "+f.Value, "required: "+textIf(f.Required, "true"))
 		}
 	}
+	for _, l := range s.GetLists() {
+		details := []string{"type: " + cmp.Or(textIf(l.Cidr, "cidr"), "string"),
+			"ignore_case: " + textIf(l.IgnoreCase, "true")}
+		for _, c := range l.Columns {
+			details = append(details, c.Name+": "+spec.FieldType(c))
+		}
+		add("list", l.Name, details...)
+	}
 	for _, e := range s.GetEntities() {
-		add("entity", e.Name, "key: "+strings.Join(spec.Names(e.Key), "/"), "ttl: "+length(e.TtlMicros),
+		add("entity", e.Name, "key: "+spec.DescribeKey(e), "ttl: "+length(e.TtlMicros),
 			"stale: "+length(e.StaleMicros))
 		for _, f := range e.Features {
 			add("feature", e.Name+"."+f.Name, spec.Describe(f))
@@ -88,7 +97,7 @@ func items(s *appv1.Spec) (all []*appv1.Change) {
 			"stops: "+textIf(d.HasStops, "["+strings.Join(d.Stops, ", ")+"]"),
 			"holdout: "+textIf(d.Holdout > 0, strconv.FormatFloat(d.Holdout, 'g', -1, 64)))
 		for _, r := range d.Rules {
-			add("rule", d.Name+"."+r.Name, "when: "+r.When, "then: "+r.Then, "shadow: "+textIf(r.Shadow, "true"))
+			add("rule", d.Name+"."+r.Name, "when: "+r.When, "then: "+spec.Effect(r), "shadow: "+textIf(r.Shadow, "true"))
 		}
 	}
 	return all

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -21,7 +22,7 @@ const (
 // Event is a type of event.
 type Event struct {
 	*appv1.EventSpec
-	// Targets are the entities whose key the event has.
+	// Targets are the entities whose key the event has, once for each role.
 	Targets []*Target
 	// Columns are the event's fields, the features of its targets, and its derived values, in that order.
 	Columns []Column
@@ -31,11 +32,14 @@ type Event struct {
 	Labels []*Label
 	Gives  []*LabelSource
 
-	byID    map[uint32]int
-	app     string
-	fields  map[string]int
-	members []*member
-	trims   bool
+	byID     map[uint32]int
+	file     *appv1.Spec
+	app      string
+	fields   map[string]int
+	members  []*member
+	objects  map[string]*Event
+	computed []computedField
+	trims    bool
 	// weight is the sum over all its expressions.
 	weight   int64
 	id, time int // indexes of fields, or -1
@@ -44,17 +48,41 @@ type Event struct {
 }
 
 // Row has a value for each field of an event, or for each of its columns. A value is nil, or of a type that
-// [aggregate.Evaluate] returns.
+// [aggregate.Evaluate] returns. A list of objects has elements of the type map[string]any.
 type Row []any
 
-// Target is an entity as one type of event sees it.
+// Target is an entity as one type of event names it in one role.
 type Target struct {
 	*Entity
+	// Role is the entity's name if it has no roles.
+	Role string
 	// FirstColumn is the index of its first feature among the event's columns.
 	FirstColumn int
+	// KeyFields has the indexes of the fields that form the key.
+	KeyFields []int
 
-	key     []int
+	// earlier has the entity's roles before this one. They all have the same sources.
+	earlier []*Target
 	sources []source
+}
+
+// Target returns the target with a role, or nil.
+func (e *Event) Target(role string) *Target {
+	for _, t := range e.Targets {
+		if t.Role == role {
+			return t
+		}
+	}
+	return nil
+}
+
+// Repeats reports whether an earlier role has the same key, as in a transfer to oneself. That role stands for both.
+func (t *Target) Repeats(row Row) bool {
+	return slices.ContainsFunc(t.earlier, func(other *Target) bool { return t.sameKey(other, row) })
+}
+
+func (t *Target) sameKey(other *Target, row Row) bool {
+	return slices.EqualFunc(t.KeyFields, other.KeyFields, func(a, b int) bool { return row[a] == row[b] })
 }
 
 // source fills a series.
@@ -62,11 +90,21 @@ type source struct {
 	*pb.SeriesSpec
 	field int // or -1
 	where *rule.Expression
-	label *Label // or nil
+	label *Label  // or nil
+	role  *Target // or nil for every role
+	// These are as in the feature.
+	outcomes []string
+	rule     string
 }
 
 // takes reports whether a fact counts in the series. Only the label of a mark has a since.
 func (s *source) takes(fact Fact) bool {
+	if len(s.outcomes) > 0 && !slices.Contains(s.outcomes, fact.Decision.GetOutcome()) {
+		return false
+	}
+	if s.rule != "" && !slices.Contains(fact.Decision.GetMatched(), s.rule) {
+		return false
+	}
 	l := fact.Label
 	if l == nil {
 		return s.label == nil || !fact.Stopped
@@ -119,18 +157,23 @@ type Fact struct {
 	// Stopped says that the event was stopped, and had no label before. A stopped event is no evidence, so it joins the
 	// series of a label only with its first value.
 	Stopped bool
+	// Decision is that of the event itself, if it has one yet.
+	Decision *appv1.Decision
 }
 
 // FactOf returns the fact of a stored event or mark. A mark itself knows whether its event was stopped.
-func FactOf(event *pb.Event, stopped bool) Fact {
+func FactOf(event *pb.Event, decision *appv1.Decision) Fact {
 	if mark := event.GetMark(); mark != nil {
 		return Fact{Label: mark.Label, Stopped: mark.Stopped}
 	}
-	return Fact{Stopped: stopped}
+	return Fact{Stopped: decision.GetStopped(), Decision: decision}
 }
 
 // Sample adds a fact about an event to the series that were added after an apply time. With 0, those are all.
 func (t *Target) Sample(b *aggregate.Builder, row Row, fact Fact, at, after int64) {
+	if t.Repeats(row) {
+		return
+	}
 	budget := rule.NewBudget(row)
 	for _, s := range t.sources {
 		var value any
@@ -140,7 +183,7 @@ func (t *Target) Sample(b *aggregate.Builder, row Row, fact Fact, at, after int6
 		if s.Since <= after || s.field >= 0 && value == nil || !s.takes(fact) {
 			continue
 		}
-		if !s.selects(row, &budget) {
+		if s.role != nil && !t.sameKey(s.role, row) || !s.selects(row, &budget) {
 			continue
 		}
 		if fact.Label == nil || fact.Stopped {

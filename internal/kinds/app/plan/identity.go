@@ -30,40 +30,53 @@ func featuresOf(s *appv1.Spec) (all []feature) {
 	for _, entity := range s.GetEntities() {
 		for _, f := range entity.Features {
 			event := spec.Find(s.Events, f.Event)
-			fields := append(slices.Clip(entity.Key), f.Field, spec.Find(event.Fields, event.Time))
-			fields = append(fields, fieldsIn(f.Where, event)...)
-			source := fmt.Sprintf("%s %d %s %q%s", entity.Name, len(entity.Key), f.Event, f.Where, describeFields(fields))
+			keys := keysOf(f, event, entity)
+			fields := append(slices.Clip(keys), f.Field, spec.Find(event.Fields, event.Time))
+			fields = spec.WithInputs(event, append(fields, spec.FieldsIn(f.Where, event)...)...)
+			source := fmt.Sprintf("%s %d %s %q%s", entity.Name, len(keys), f.Event, f.Where, describeFields(fields))
 			if f.Label != "" {
 				source += fmt.Sprintf(" label %d", labelID(s, spec.Find(s.Labels, f.Label)))
 			}
+			if len(keys) > len(entity.Key) { // two roles differ from one key of two fields
+				source += fmt.Sprint(" roles ", len(keys)/len(entity.Key))
+			}
+			if spec.OfDecisions(f) {
+				source += fmt.Sprintf(" outcome %q rule %q", f.Outcomes, f.Rule)
+			}
 			column := fmt.Sprintf("%s %d %d %v %d", source, f.Aggregate, f.WindowMicros, f.Q, f.N)
-			paths := describePaths(fields, event)
+			paths := describePaths(fields)
 			all = append(all, feature{f, entity.Name, source + paths, column + paths, column})
 		}
 	}
 	return all
 }
 
-func fieldsIn(expression string, event *appv1.EventSpec) (fields []*appv1.Field) {
-	for _, name := range spec.Words.FindAllString(expression, -1) {
-		if field := spec.Find(event.Fields, name); field != nil {
-			fields = append(fields, field)
+// keysOf returns the keys of the roles that a feature counts. A feature thus keeps its state when its entity's key
+// becomes a role.
+func keysOf(f *appv1.Feature, event *appv1.EventSpec, entity *appv1.EntitySpec) (keys []*appv1.Field) {
+	for _, role := range spec.Roles(event, entity) {
+		if f.Role == "" || f.Role == role.Name {
+			keys = append(keys, role.Key...)
 		}
 	}
-	return fields
+	return keys
 }
 
 func describeFields(fields []*appv1.Field) (text string) {
 	for _, field := range fields {
 		text += fmt.Sprintf(" %s:%d", field.GetName(), field.GetType())
+		if field.GetValue() != "" {
+			text += fmt.Sprintf("=%q", field.Value)
+		} else if field.GetType() == appv1.Type_TYPE_LIST {
+			text += spec.FieldType(field)
+		}
 	}
 	return text
 }
 
-// describePaths takes the paths from the event, because the key of an entity may lie elsewhere in each type.
-func describePaths(fields []*appv1.Field, event *appv1.EventSpec) (text string) {
+func describePaths(fields []*appv1.Field) (text string) {
 	for _, field := range fields {
-		if from := spec.Find(event.Fields, field.GetName()).GetFrom(); len(from) > 0 {
+		if from := field.GetFrom(); len(from) > 0 {
 			text += fmt.Sprintf(" %s from %q", field.Name, from)
 		}
 	}
@@ -75,7 +88,10 @@ func labelID(s *appv1.Spec, label *appv1.LabelSpec) uint32 {
 	for _, source := range label.Sources {
 		event := spec.Find(s.Events, source.Event)
 		definition += fmt.Sprintf(" %s.%s %s %q%s", source.Event, source.Field, event.Time, source.Value,
-			describeFields(fieldsIn(source.Value, event)))
+			describeFields(spec.WithInputs(event, spec.FieldsIn(source.Value, event)...)))
+		if id := spec.Find(event.Fields, source.Field); id.Value != "" {
+			definition += describeFields(spec.WithInputs(event, id))
+		}
 	}
 	return max(1, uint32(xxhash.Sum64String(definition)))
 }
@@ -87,10 +103,16 @@ var qualifiedName = regexp.MustCompile(`\w+(\.\w+)?`)
 func columnHashes(s *appv1.Spec, event *appv1.EventSpec) map[string]uint64 {
 	ids, hash := map[string]uint64{}, xxhash.Sum64String
 	for _, f := range event.Fields {
-		ids[f.Name] = hash(describeFields([]*appv1.Field{f}))
+		ids[f.Name] = hash(describeFields(spec.WithInputs(event, f)))
 	}
 	for _, f := range featuresOf(s) {
 		ids[f.entity+"."+f.Name] = hash(f.column)
+		for _, role := range spec.Find(s.Entities, f.entity).Roles {
+			ids[role.Name+"."+f.Name] = hash(f.column + " of" + describeFields(role.Key))
+			if role.Name == f.Role { // a model keeps its input when a key becomes a role
+				ids[role.Name+"."+f.Name] = hash(f.column)
+			}
+		}
 	}
 	for _, d := range s.Derived {
 		ids[d.Name] = hash(qualifiedName.ReplaceAllStringFunc(d.Expression, func(name string) string {

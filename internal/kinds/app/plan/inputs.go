@@ -1,6 +1,8 @@
 package plan
 
 import (
+	"slices"
+
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -14,7 +16,9 @@ func (e *Event) Inputs(column int) []int {
 	if !e.IsDerived(column) {
 		return nil
 	}
-	return e.derived[column-len(e.Columns)+len(e.derived)].Uses
+	uses := e.derived[column-len(e.Columns)+len(e.derived)].Uses
+	isList := func(variable int) bool { return variable >= column }
+	return slices.DeleteFunc(slices.Clone(uses), isList)
 }
 
 // MissingBefore returns a copy of a query for a series that may lack the events before a time. With 0 it lacks none.

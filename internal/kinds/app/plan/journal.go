@@ -3,7 +3,9 @@ package plan
 import (
 	"encoding/binary"
 	"iter"
+	"maps"
 	"math"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -30,6 +32,7 @@ const (
 	trueTag
 	timeTag
 	listTag
+	objectTag
 )
 
 // AppendValue encodes a value of a [Row].
@@ -51,6 +54,12 @@ func AppendValue(data []byte, value any) []byte {
 			data = AppendValue(data, element)
 		}
 		return data
+	case map[string]any:
+		var members []any
+		for _, name := range slices.Sorted(maps.Keys(v)) {
+			members = append(members, name, v[name])
+		}
+		return AppendValue(append(data, objectTag), members)
 	}
 	return append(data, nullTag)
 }
@@ -78,6 +87,13 @@ func ConsumeValue(data []byte) (value any, rest []byte) {
 			list[i], data = ConsumeValue(data)
 		}
 		return list, data
+	case objectTag:
+		members, rest := ConsumeValue(data)
+		object := map[string]any{}
+		for member := range slices.Chunk(members.([]any), 2) {
+			object[member[0].(string)] = member[1]
+		}
+		return object, rest
 	default:
 		return nil, data
 	}
@@ -87,7 +103,7 @@ func ConsumeValue(data []byte) (value any, rest []byte) {
 func (e *Event) EncodeValues(row Row, precisions []aggregate.Precision) []byte {
 	data := make([]byte, 0, 14*len(row))
 	for i, c := range e.Columns {
-		if i < len(e.Fields) && !c.sampled {
+		if e.IsRead(i) && !c.sampled {
 			continue
 		}
 		flags := byte(precisions[i])
@@ -134,7 +150,7 @@ func (e *Event) SetJournaled(row Row, precisions []aggregate.Precision, values [
 	}
 }
 
-// AddFeatures gives a decision the journaled values of the event's features and derived values.
+// AddFeatures gives a decision the journaled values of the event's computed fields, features and derived values.
 func (e *Event) AddFeatures(d *appv1.Decision, values []byte) {
 	byID := make(map[uint32]Journaled, len(e.Columns))
 	for j := range DecodeValues(values) {
@@ -142,8 +158,8 @@ func (e *Event) AddFeatures(d *appv1.Decision, values []byte) {
 	}
 	n := len(e.Columns) - len(e.Fields)
 	d.Features, d.Row = make([]string, 0, n), &appv1.FeatureRow{Values: make([]*appv1.Value, 0, n)}
-	for _, c := range e.Columns[len(e.Fields):] {
-		if j, ok := byID[c.ID]; ok {
+	for i, c := range e.Columns {
+		if j, ok := byID[c.ID]; ok && !e.IsRead(i) {
 			d.Features = append(d.Features, c.Name)
 			Append(d.Row, j.Value, j.Precision)
 		}

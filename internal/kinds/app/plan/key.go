@@ -45,7 +45,9 @@ func (e *Entity) join(part func(i int) any) string {
 	return string(key)
 }
 
-func (t *Target) rawKey(row Row) string { return t.join(func(i int) any { return row[t.key[i]] }) }
+func (t *Target) rawKey(row Row) string {
+	return t.join(func(i int) any { return row[t.KeyFields[i]] })
+}
 
 // GrainKey returns the key of the grain that an event reaches, or "" if it has no valid one.
 func (t *Target) GrainKey(row Row) string {

@@ -174,38 +174,30 @@ func Compile(version *pb.Version) (*Version, error) {
 }
 
 func (v *Version) compileEvent(declared *appv1.EventSpec) (*Event, *rule.Fault) {
-	e := &Event{EventSpec: declared, app: v.Spec.App, fields: map[string]int{},
+	e := &Event{EventSpec: declared, file: v.Spec, app: v.Spec.App, fields: map[string]int{},
 		id: spec.Index(declared.Fields, declared.Id), time: spec.Index(declared.Fields, declared.Time),
 		members: membersOf(declared.Fields), trims: meaningOf(v.Spec).trims}
 	for i, f := range declared.Fields {
 		e.fields[f.Name] = i
-		e.Columns = append(e.Columns, Column{Name: f.Name, Type: f.Type})
+		e.Columns = append(e.Columns, Column{Name: f.Name, Type: f.Type, List: f.Type == appv1.Type_TYPE_LIST})
 	}
+	e.objects = objectReaders(declared.Fields, e.trims)
+	fault := e.compileComputed()
 	for _, entity := range v.Entities {
-		if !spec.Reaches(declared, entity.EntitySpec) {
-			continue
-		}
-		t := &Target{Entity: entity, FirstColumn: len(e.Columns)}
-		for _, key := range entity.Key {
-			t.key = append(t.key, e.fields[key.Name])
-		}
-		for _, f := range entity.Features {
-			e.Columns = append(e.Columns, Column{Name: entity.Name + "." + f.Name, Type: f.Type, List: f.N > 0})
-		}
-		if fault := v.compileSeries(e, t); fault != nil {
-			return nil, fault
-		}
-		e.Targets = append(e.Targets, t)
+		fault = cmp.Or(fault, v.compileTargets(e, entity))
 	}
-	for _, name := range ownersOf(v.Version, declared.Name).GetEntities() {
-		e.owners = append(e.owners, spec.Find(e.Targets, name))
+	if fault != nil {
+		return nil, fault
+	}
+	for _, role := range ownersOf(v.Version, declared.Name).GetEntities() {
+		e.owners = append(e.owners, e.Target(role))
 	}
 	variables := spec.Variables(v.Spec, declared)
 	for _, d := range v.Spec.Derived {
 		if !slices.Contains(d.Events, declared.Name) {
 			continue
 		}
-		expression, fault := e.compile(d.Expression, variables)
+		expression, fault := e.compile(d.Expression, slices.Concat(variables, spec.ListVariables(v.Spec)))
 		if fault != nil {
 			return nil, fault
 		}
@@ -216,23 +208,45 @@ func (v *Version) compileEvent(declared *appv1.EventSpec) (*Event, *rule.Fault) 
 	return e, cmp.Or(e.identifyColumns(v.Spec), v.compileLabels(e), v.compileDecider(e, variables))
 }
 
-func (v *Version) compileSeries(e *Event, t *Target) (fault *rule.Fault) {
+// compileTargets adds a target for each role in which the event names an entity.
+func (v *Version) compileTargets(e *Event, entity *Entity) *rule.Fault {
+	var targets []*Target
+	for _, role := range spec.Roles(e.EventSpec, entity.EntitySpec) {
+		t := &Target{Entity: entity, Role: role.Name, FirstColumn: len(e.Columns), earlier: targets}
+		for _, key := range role.Key {
+			t.KeyFields = append(t.KeyFields, e.fields[key.Name])
+		}
+		for _, f := range entity.Features {
+			e.Columns = append(e.Columns, Column{Name: role.Name + "." + f.Name, Type: f.Type, List: f.N > 0})
+		}
+		targets = append(targets, t)
+	}
+	e.Targets = append(e.Targets, targets...)
+	sources, fault := v.compileSources(e, entity)
+	for _, t := range targets {
+		t.sources = sources
+	}
+	return fault
+}
+
+func (v *Version) compileSources(e *Event, entity *Entity) (sources []source, fault *rule.Fault) {
 	for _, s := range v.Series {
-		f := spec.Find(t.Features, s.Features[0])
-		if s.Entity != t.Name || f.Event != e.Name {
+		f := spec.Find(entity.Features, s.Features[0])
+		if s.Entity != entity.Name || f.Event != e.Name {
 			continue
 		}
-		source := source{SeriesSpec: s, field: spec.Index(e.Fields, f.Field.GetName())}
+		source := source{SeriesSpec: s, field: spec.Index(e.Fields, f.Field.GetName()), role: e.Target(f.Role),
+			outcomes: f.Outcomes, rule: f.Rule}
 		if f.Label != "" {
 			source.label = v.Label(f.Label)
 		}
 		if f.Where != "" {
 			source.where, fault = e.compile(f.Where, spec.FieldVariables(e.EventSpec))
 			if fault != nil {
-				return fault
+				return nil, fault
 			}
 		}
-		t.sources = append(t.sources, source)
+		sources = append(sources, source)
 	}
-	return nil
+	return sources, nil
 }

@@ -40,6 +40,10 @@ func (v *Version) AlsoRead(pending *appv1.Spec) {
 		next := spec.Find(pending.GetEvents(), e.Name)
 		fields := make([]*appv1.Field, len(e.Fields))
 		for i, f := range e.Fields {
+			if f.Value != "" {
+				fields[i] = f
+				continue
+			}
 			paths := spec.Paths(f)
 			if moved := spec.Find(next.GetFields(), f.Name); moved != nil {
 				paths = append(paths, spec.Paths(moved)...)
@@ -97,6 +101,9 @@ func (e *Event) read(object gjson.Result, mode strictness) (Row, *FieldError) {
 		}
 		r.walk(object, tree)
 	}
+	if r.fault == nil && e.computed != nil {
+		r.fault = e.compute(r.row)
+	}
 	return r.row, r.fault
 }
 
@@ -135,20 +142,43 @@ func (r *reader) set(field int, value gjson.Result) {
 	if r.fault != nil || value.Type == gjson.Null || r.preferred != nil && r.preferred[field] != nil {
 		return
 	}
-	f, original := r.event.Fields[field], value
-	if value.Type == gjson.String && (r.event.trims || f.Type != appv1.Type_TYPE_STRING) {
-		value.Str = strings.TrimSpace(value.Str)
-		if value.Str == "" {
-			return
-		}
+	f := r.event.Fields[field]
+	var converted any
+	var fault *FieldError
+	if f.Type == appv1.Type_TYPE_LIST && value.IsArray() {
+		converted, fault = r.array(f, value)
+	} else {
+		converted, fault = r.scalar(f.Name, f.Type, value)
 	}
-	converted := convert(value, f.Type)
 	switch {
+	case converted == nil && fault == nil:
+		return
 	case r.mode == lenient:
-	case converted == nil, r.mode == plainOnly && !isPlain(original, f.Type):
-		r.fault = fieldError(f.Name, "want %s, got %s", wanted[f.Type], excerpt.Of(value.Raw))
+	case fault != nil:
+		r.fault = fault
 	case r.row[field] != nil:
 		r.fault = fieldError(f.Name, "appears twice")
 	}
 	r.row[field] = converted
+}
+
+// scalar returns neither a value nor an error if the value is absent.
+func (r *reader) scalar(name string, to appv1.Type, original gjson.Result) (any, *FieldError) {
+	value := original
+	trims := value.Type == gjson.String && (r.event.trims || to != appv1.Type_TYPE_STRING)
+	if trims {
+		value.Str = strings.TrimSpace(value.Str)
+	}
+	if value.Type == gjson.Null || trims && value.Str == "" {
+		return nil, nil
+	}
+	converted := convert(value, to)
+	if converted == nil || r.mode == plainOnly && !isPlain(original, to) {
+		return nil, misfit(name, wanted[to], value)
+	}
+	return converted, nil
+}
+
+func misfit(name, want string, got gjson.Result) *FieldError {
+	return fieldError(name, "want %s, got %s", want, excerpt.Of(got.Raw))
 }

@@ -84,7 +84,7 @@ func Resolve(app *pb.App, s *appv1.Spec, now int64) Resolution {
 	}
 	for _, event := range s.Events {
 		earlier := cmp.Or(ownersOf(app.Active, event.Name), ownersOf(app.Pending, event.Name))
-		r.Version.Owners = append(r.Version.Owners, chooseOwners(s, event, earlier))
+		r.Version.Owners = append(r.Version.Owners, chooseOwners(s, event, renameOwners(earlier, app, s)))
 	}
 	return r
 }
@@ -132,6 +132,8 @@ func require(shape *pb.Shape, f *appv1.Feature) {
 		shape.Distinct = true
 	case appv1.Aggregate_AGGREGATE_TOP:
 		shape.Top = true
+	case appv1.Aggregate_AGGREGATE_FIRST:
+		shape.First = true
 	case appv1.Aggregate_AGGREGATE_LAST:
 		if f.WindowMicros == 0 {
 			shape.KeepLast = max(shape.KeepLast, f.N, 1)
@@ -152,7 +154,25 @@ func ownersOf(v *pb.Version, event string) *appv1.Ownership {
 	return nil
 }
 
+// renameOwners returns each owner as the role that has its key in a new spec, or else as its entity. The events stay
+// with their grains when a key becomes a role, or a role gets another name.
+func renameOwners(owners *appv1.Ownership, app *pb.App, s *appv1.Spec) *appv1.Ownership {
+	owners = proto.CloneOf(owners)
+	for i, name := range owners.GetEntities() {
+		before := cmp.Or(spec.EntityOf(app.Active.GetSpec(), name), spec.EntityOf(app.Pending.GetSpec(), name))
+		key := spec.Names(spec.Find(spec.RolesOf(before), name).GetKey())
+		owners.Entities[i] = before.Name
+		for _, role := range spec.Find(s.Entities, before.Name).GetRoles() {
+			if slices.Equal(spec.Names(role.Key), key) {
+				owners.Entities[i] = role.Name
+			}
+		}
+	}
+	return owners
+}
+
 // chooseOwners keeps the owners of earlier versions, because an owner is also the scope in which ids are unique.
+// It names roles. A candidate that is an entity stands for all its roles.
 func chooseOwners(s *appv1.Spec, event *appv1.EventSpec, earlier *appv1.Ownership) *appv1.Ownership {
 	candidates := earlier.GetEntities()
 	if earlier == nil {
@@ -173,9 +193,14 @@ func chooseOwners(s *appv1.Spec, event *appv1.EventSpec, earlier *appv1.Ownershi
 		o.Entities = []string{event.Owner}
 	}
 	for _, name := range candidates {
-		entity := spec.Find(s.Entities, name)
-		if entity != nil && name != event.Owner && entity.StaleMicros == 0 && spec.Reaches(event, entity) {
-			o.Entities = append(o.Entities, name)
+		entity := spec.EntityOf(s, name)
+		if entity == nil || entity.StaleMicros != 0 {
+			continue
+		}
+		for _, role := range spec.Names(spec.Roles(event, entity)) {
+			if (role == name || spec.Index(entity.Roles, name) < 0) && !slices.Contains(o.Entities, role) {
+				o.Entities = append(o.Entities, role)
+			}
 		}
 	}
 	return o

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -15,8 +16,8 @@ type Stored struct {
 	// Event is nil unless the active version declares the event. Row has its fields.
 	Event *Event
 	Row   Row
-	// Stopped is set by the caller once it knows the decision.
-	Stopped bool
+	// Decision is set by the caller, if the event has one.
+	Decision *appv1.Decision
 
 	app     *App
 	event   *pb.Event
@@ -88,7 +89,7 @@ func (s *Stored) Deliveries(after int64) (deliveries []*pb.Delivery) {
 			if i == len(all) {
 				all = append(all, collected{key: key})
 			}
-			t.Sample(&all[i].Builder, r.row, FactOf(s.event, s.Stopped), at, r.after)
+			t.Sample(&all[i].Builder, r.row, FactOf(s.event, s.Decision), at, r.after)
 		}
 	}
 	for _, c := range all {

@@ -14,7 +14,7 @@ import (
 func Warnings(app *pb.App, r Resolution) (warnings []string) {
 	for _, o := range r.Version.Owners {
 		for i, name := range o.Entities {
-			events, ttl := o.Event+" events", spec.Find(r.Version.Spec.Entities, name).TtlMicros
+			events, ttl := o.Event+" events", spec.EntityOf(r.Version.Spec, name).TtlMicros
 			if i > 0 {
 				events += " without a " + strings.Join(o.Entities[:i], " or ")
 			}
@@ -36,17 +36,17 @@ func Warnings(app *pb.App, r Resolution) (warnings []string) {
 		}
 	}
 	for _, before := range app.Active.GetSpec().GetEntities() {
-		sameField := func(a, b *appv1.Field) bool { return a.Name == b.Name && a.Type == b.Type }
 		if after := spec.Find(r.Version.Spec.Entities, before.Name); after == nil {
 			warnings = append(warnings, fmt.Sprintf("the grains of %s stay until the app is deleted, without a ttl, "+
 				"because they may store events", before.Name))
-		} else if !slices.EqualFunc(before.Key, after.Key, sameField) {
+		} else if !sharesKey(before, after) {
 			warnings = append(warnings, fmt.Sprintf("the key of %s changes, but its old keys stay with their events: "+
 				"deleting an equal new key erases those, and an event that is sent again may count twice; "+
 				"rename the entity to keep old and new keys apart", before.Name))
 		}
 	}
 	warnings = append(warnings, pathWarnings(app.Active.GetSpec(), r.Version.Spec)...)
+	warnings = append(warnings, listWarnings(app.Active.GetSpec(), r.Version.Spec)...)
 	warnings = append(warnings, labelWarnings(app.Active.GetSpec(), r.Version.Spec)...)
 	if app.Pending != nil && r.Since != app.Backfill.GetSince() {
 		warnings = append(warnings, fmt.Sprintf("this cancels the backfill of version %d", app.Pending.Number))
@@ -54,12 +54,25 @@ func Warnings(app *pb.App, r Resolution) (warnings []string) {
 	return warnings
 }
 
+// sharesKey reports whether two versions of an entity have the same key in some role.
+func sharesKey(before, after *appv1.EntitySpec) bool {
+	sameField := func(a, b *appv1.Field) bool { return a.Name == b.Name && a.Type == b.Type && a.Value == b.Value }
+	for _, old := range spec.RolesOf(before) {
+		for _, role := range spec.RolesOf(after) {
+			if slices.EqualFunc(old.Key, role.Key, sameField) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // pathWarnings takes the active spec, which may be nil, and the new one.
 func pathWarnings(before, after *appv1.Spec) (warnings []string) {
 	for _, event := range before.GetEvents() {
 		for _, old := range event.Fields {
 			field := spec.Find(spec.Find(after.Events, event.Name).GetFields(), old.Name)
-			if field == nil {
+			if field == nil || field.Value != "" {
 				continue
 			}
 			paths := spec.Paths(field)

@@ -2,6 +2,7 @@ package spec
 
 import (
 	"cmp"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,6 +17,12 @@ import (
 
 // MaxRules applies to each type of event.
 const MaxRules = 256
+
+// MaxPoints bounds the points of one rule, in both directions.
+const MaxPoints = 100_000
+
+// pointsName is the variable with the total of the points.
+const pointsName = "points"
 
 // The rules that a decision names when a list has decided.
 const (
@@ -77,34 +84,78 @@ func ModelVariables(s *appv1.Spec, event string) (variables []rule.Variable) {
 	return variables
 }
 
+// HasPoints reports whether some rule adds points, which those without an outcome do.
+func HasPoints(d *appv1.DecideSpec) bool {
+	return slices.ContainsFunc(d.Rules, func(r *appv1.RuleSpec) bool { return r.Then == "" })
+}
+
+// Effect returns the outcome of a rule, or describes its points.
+func Effect(r *appv1.RuleSpec) string {
+	if r.Then == "" {
+		return fmt.Sprintf("%+d points", r.Points)
+	}
+	return r.Then
+}
+
+// RuleVariables returns what the rules may use after an event's columns: its scores, the lists and the points.
+func RuleVariables(s *appv1.Spec, d *appv1.DecideSpec) []rule.Variable {
+	variables := append(ModelVariables(s, d.Name), ListVariables(s)...)
+	if HasPoints(d) {
+		variables = append(variables, rule.Variable{Name: pointsName, Type: cel.IntType})
+	}
+	return variables
+}
+
+// declareRule adds a rule without its condition. It returns the node of that, or nil if it adds none.
+func (p *parser) declareRule(d *appv1.DecideSpec, n *yaml.Node) *yaml.Node {
+	before := len(p.problems)
+	o := p.options(n, "a rule", "name", "when", "then", "points", "shadow")
+	if len(p.problems) > before {
+		return nil
+	} else if o["name"] == nil || o["when"] == nil || o["then"] == nil && o["points"] == nil {
+		p.fail(n, "a rule needs name, when and then or points; for example "+
+			"{name: large, when: amount > 1000, then: review}")
+		return nil
+	}
+	r := &appv1.RuleSpec{Name: p.outcome(o["name"], "a rule"), Then: p.outcome(o["then"], "an outcome"),
+		Shadow: p.flag(o["shadow"], "shadow"), Points: int32(p.number(o["points"], "points", -MaxPoints, MaxPoints, true))}
+	p.unique(o["name"], r.Name, Names(d.Rules))
+	isPoints := func(v rule.Variable) bool { return v.Name == pointsName }
+	switch {
+	case strings.EqualFold(r.Name, BlockList) || strings.EqualFold(r.Name, AllowList):
+		p.fail(o["name"], "the name %q is reserved for the decisions of lists; choose another", r.Name)
+	case o["points"] == nil:
+	case o["then"] != nil:
+		p.fail(o["then"], "a rule with points does not decide; add another rule, such as when: points >= 50")
+	case slices.ContainsFunc(p.variables[d.Name], isPoints) || Index(p.spec.Models, pointsName) >= 0:
+		p.fail(o["points"], "the total is named points, and so is a field, derived value or model; rename that")
+	}
+	d.Rules = append(d.Rules, r)
+	return o["when"]
+}
+
 func (p *parser) rules(d *appv1.DecideSpec, nodes []*yaml.Node) {
-	variables := slices.Concat(p.variables[d.Name], ModelVariables(p.spec, d.Name))
 	var conditions []expression
 	for _, n := range nodes {
-		before := len(p.problems)
-		o := p.options(n, "a rule", "name", "when", "then", "shadow")
-		if len(p.problems) > before {
-			continue
-		} else if o["name"] == nil || o["when"] == nil || o["then"] == nil {
-			p.fail(n, "a rule needs name, when and then; for example {name: large, when: amount > 1000, then: review}")
-			continue
+		when := p.declareRule(d, n)
+		if when != nil {
+			conditions = append(conditions, expression{node: when})
 		}
-		r := &appv1.RuleSpec{Name: p.outcome(o["name"], "a rule"), Then: p.outcome(o["then"], "an outcome"),
-			Shadow: p.flag(o["shadow"], "shadow")}
-		if p.unique(o["name"], r.Name, Names(d.Rules)); strings.EqualFold(r.Name, BlockList) ||
-			strings.EqualFold(r.Name, AllowList) {
-			p.fail(o["name"], "the name %q is reserved for the decisions of lists; choose another", r.Name)
-		}
-		d.Rules = append(d.Rules, r)
-		text, condition := p.condition(o["when"], "when", variables)
-		if condition == nil {
+	}
+	variables := slices.Concat(p.variables[d.Name], RuleVariables(p.spec, d))
+	for i, r := range d.Rules {
+		c := &conditions[i]
+		r.When, c.Reviewed = p.condition(c.node, "when", variables)
+		if c.Reviewed == nil {
 			continue
 		}
-		r.When, conditions = text, append(conditions, expression{condition, o["when"]})
-		for _, i := range condition.Uses {
-			if m := Find(p.spec.Models, variables[i].Name); m.GetShadow() && !r.Shadow {
-				p.fail(o["when"], "%s is a shadow model, which must have no effect; add shadow: true to the rule, or "+
-					"remove it from the model", m.Name)
+		for _, used := range c.Uses {
+			switch name := variables[used].Name; {
+			case Find(p.spec.Models, name).GetShadow() && !r.Shadow:
+				p.fail(c.node, "%s is a shadow model, which must have no effect; add shadow: true to the rule, or "+
+					"remove it from the model", name)
+			case r.Then == "" && name == pointsName:
+				p.fail(c.node, "a rule with points cannot use their total; give it an outcome with then")
 			}
 		}
 	}

@@ -3,6 +3,7 @@ package spec
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"cel.dev/cel-go/cel"
 	"go.yaml.in/yaml/v3"
@@ -28,6 +29,7 @@ func (p *parser) review(n *yaml.Node, variables []rule.Variable) (*rule.Reviewed
 	if fault != nil {
 		return nil, fault
 	}
+	p.spec.Extended = p.spec.Extended || e.Extended
 	p.patternSize += e.PatternSize
 	if e.PatternSize > 0 && p.patternSize > maxPatternSize {
 		return nil, &rule.Fault{Line: 1, Column: 1, Message: fmt.Sprintf("the patterns of the file expand to more than "+
@@ -81,7 +83,7 @@ func (p *parser) derive(pairs []pair) {
 		var furthest *rule.Fault
 		var divisions []rule.Division // a field may be an int in only some of the events
 		for _, event := range p.declaredEvents() {
-			e, fault := p.review(d.value, p.variables[event.Name])
+			e, fault := p.review(d.value, slices.Concat(p.variables[event.Name], ListVariables(p.spec)))
 			if fault == nil && TypeOf(e.Expression) == 0 {
 				fault = &rule.Fault{Line: 1, Column: 1, Message: fmt.Sprintf("the expression has the type %s; "+
 					"convert it to string, int, double, bool or timestamp", e.Type)}

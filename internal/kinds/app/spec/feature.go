@@ -35,6 +35,7 @@ const (
 	typeBool   = appv1.Type_TYPE_BOOL
 	typeTime   = appv1.Type_TYPE_TIME
 	typeString = appv1.Type_TYPE_STRING
+	typeList   = appv1.Type_TYPE_LIST
 )
 
 var (
@@ -53,6 +54,7 @@ var (
 		"distinct":     {aggregate: appv1.Aggregate_AGGREGATE_DISTINCT, inputs: anyType, result: typeInt},
 		"quantile":     {aggregate: appv1.Aggregate_AGGREGATE_QUANTILE, inputs: numbers, result: typeDouble},
 		"top":          {aggregate: appv1.Aggregate_AGGREGATE_TOP, inputs: anyType, maxN: MaxTop},
+		"first":        {aggregate: appv1.Aggregate_AGGREGATE_FIRST, inputs: anyType},
 		"last":         {aggregate: appv1.Aggregate_AGGREGATE_LAST, inputs: anyType, maxN: MaxLast},
 		"rate":         {aggregate: appv1.Aggregate_AGGREGATE_RATE, result: typeDouble, ofLabel: true},
 		"streak":       {aggregate: appv1.Aggregate_AGGREGATE_STREAK, result: typeInt, ofLabel: true},
@@ -73,7 +75,8 @@ func KeepsText(f *appv1.Feature) bool { return f.Type == typeString }
 func (p *parser) feature(entity *appv1.EntitySpec, def pair) *appv1.EventSpec {
 	before := len(p.problems)
 	name := p.name(def.key, "a feature", plainName, nil)
-	o := p.options(def.value, "a feature", append(slices.Clip(aggregateNames), "over", "where", "q", "n")...)
+	keys := append(slices.Clip(aggregateNames), "over", "where", "q", "n", "as", "outcome", "rule")
+	o := p.options(def.value, "a feature", keys...)
 	used := slices.DeleteFunc(slices.Clone(aggregateNames), func(name string) bool { return o[name] == nil })
 	if len(p.problems) > before {
 		return nil
@@ -89,6 +92,8 @@ func (p *parser) feature(entity *appv1.EntitySpec, def pair) *appv1.EventSpec {
 		return nil
 	}
 	p.parameters(f, o, s, def.key)
+	p.decisionFilter(f, o, def.key)
+	f.Role = p.featureRole(entity, event, o["as"], def.key)
 	if f.Aggregate == appv1.Aggregate_AGGREGATE_SUM {
 		p.warnOfEdition(placeOf(def.key, editionSum))
 	}
@@ -175,8 +180,10 @@ func (p *parser) addFeature(entity *appv1.EntitySpec, f *appv1.Feature, at *yaml
 	for _, f := range entity.Features {
 		windows[f.WindowMicros], bytes = true, bytes+aggregate.MaxBytes(f)
 	}
-	if p.features++; KeepsText(f) {
-		p.textFeatures++
+	columns := len(RolesOf(entity))
+	p.features += columns
+	if KeepsText(f) {
+		p.textFeatures += columns
 	}
 	switch {
 	case len(entity.Features) > MaxFeatures:
@@ -187,7 +194,7 @@ func (p *parser) addFeature(entity *appv1.EntitySpec, f *appv1.Feature, at *yaml
 		p.fail(at, "the state of a very busy %s could exceed %d MiB; remove some windows of top or quantile",
 			entity.Name, MaxStateBytes>>20)
 	case p.features > MaxAppFeatures:
-		p.fail(at, "an app may have at most %d features, counting each window; remove some", MaxAppFeatures)
+		p.fail(at, "an app may have at most %d features, counting each window and role; remove some", MaxAppFeatures)
 	case p.textFeatures > MaxTextFeatures:
 		p.fail(at, "an app may have at most %d features that return text; remove some", MaxTextFeatures)
 	}
@@ -207,6 +214,15 @@ func Describe(f *appv1.Feature) string {
 	}
 	if f.WindowMicros > 0 {
 		text += ", over: " + FormatMicros(f.WindowMicros)
+	}
+	if f.Role != "" {
+		text += ", as: " + f.Role
+	}
+	if len(f.Outcomes) > 0 {
+		text += ", outcome: [" + strings.Join(f.Outcomes, ", ") + "]"
+	}
+	if f.Rule != "" {
+		text += ", rule: " + f.Rule
 	}
 	if f.Where != "" {
 		text += ", where: " + f.Where

@@ -20,6 +20,9 @@ const (
 	MaxPathBytes = 1024
 )
 
+// MaxMembers applies to the objects of a list.
+const MaxMembers = 64
+
 var typeNames = []string{"string", "int", "double", "bool", "time"}
 
 var typeSynonyms = map[string]string{
@@ -27,19 +30,20 @@ var typeSynonyms = map[string]string{
 	"number": "double", "decimal": "double", "boolean": "bool", "timestamp": "time", "datetime": "time", "date": "time",
 }
 
-// declareField reads NAME: TYPE, or NAME: {type: TYPE, from: PATH, required: true}.
-func (p *parser) declareField(event *appv1.EventSpec, def pair) *appv1.Field {
-	f := &appv1.Field{Name: p.name(def.key, "a field", fieldName, Names(event.Fields))}
+// declareField reads NAME: TYPE, or NAME: {type: TYPE, ...} with some keys. It leaves the type and the value to the
+// caller.
+func (p *parser) declareField(def pair, earlier []*appv1.Field, keys ...string) (*appv1.Field, map[string]*yaml.Node) {
+	f := &appv1.Field{Name: p.name(def.key, "a field", fieldName, Names(earlier))}
 	if def.value.Kind != yaml.MappingNode {
-		f.Type = p.fieldType(def.value)
-		return f
+		return f, map[string]*yaml.Node{"type": def.value}
 	}
 	before := len(p.problems)
-	o := p.options(def.value, "a field", "type", "from", "required")
-	if o["type"] != nil {
-		f.Type = p.fieldType(o["type"])
-	} else if len(p.problems) == before {
+	o := p.options(def.value, "a field", keys...)
+	if o["type"] == nil && len(p.problems) == before {
 		p.fail(def.key, "the field has no type; add one, such as type: string")
+	}
+	if o["from"] != nil && o["value"] != nil {
+		p.fail(o["from"], "a field has either from or value; read the member into a field of its own")
 	}
 	f.Required = p.flag(o["required"], "required")
 	for _, n := range p.list(o["from"], "from", MaxPaths) {
@@ -48,10 +52,59 @@ func (p *parser) declareField(event *appv1.EventSpec, def pair) *appv1.Field {
 	if slices.Equal(f.From, []string{f.Name}) {
 		f.From = nil
 	}
-	return f
+	return f, o
 }
 
+// typeOfField reads TYPE, [TYPE] or [{NAME: TYPE, ...}].
+func (p *parser) typeOfField(f *appv1.Field, o map[string]*yaml.Node) {
+	n := o["type"]
+	if n == nil || n.Kind != yaml.SequenceNode {
+		f.Type = p.fieldType(n)
+		return
+	}
+	f.Type = typeList
+	switch {
+	case o["value"] != nil:
+		p.fail(o["value"], "a computed field cannot be a list; compute one value, such as its size")
+	case len(n.Content) != 1:
+		p.fail(n, "a list has one type of element, as in [string] or [{sku: string, cents: int}]")
+	case resolve(n.Content[0]).Kind != yaml.MappingNode:
+		f.Element = p.fieldType(resolve(n.Content[0]))
+	case len(resolve(n.Content[0]).Content) == 0:
+		p.fail(n, "the objects have no members; add some, as in [{sku: string, cents: int}]")
+	default:
+		for _, def := range p.pairs(n.Content[0], "an object", MaxMembers) {
+			member, o := p.declareField(def, f.Members, "type", "from", "required")
+			member.Type = p.fieldType(o["type"])
+			f.Members = append(f.Members, member)
+		}
+	}
+}
+
+// FieldType returns the type of a field as a file spells it, with the paths of its members.
+func FieldType(f *appv1.Field) string {
+	if f.Type != typeList {
+		return TypeName(f.Type)
+	}
+	if len(f.Members) == 0 {
+		return "[" + TypeName(f.Element) + "]"
+	}
+	var members []string
+	for _, m := range f.Members {
+		members = append(members, strings.Join(append([]string{m.Name + ": " + TypeName(m.Type)}, m.From...), " from "))
+	}
+	return "[{" + strings.Join(members, ", ") + "}]"
+}
+
+// fieldType reads a type that is no list.
 func (p *parser) fieldType(n *yaml.Node) appv1.Type {
+	if n == nil {
+		return 0
+	}
+	if n.Kind == yaml.SequenceNode {
+		p.fail(n, "only a field can be a list; use one of %s", strings.Join(typeNames, ", "))
+		return 0
+	}
 	name := p.text(n, "a type")
 	if synonym := typeSynonyms[strings.ToLower(name)]; synonym != "" {
 		p.fail(n, "unknown type %q; did you mean %q?", name, synonym)
@@ -132,9 +185,10 @@ func JoinPath(steps []string) string {
 	return path
 }
 
-// Paths returns the steps of each path from which a checked field is read, in order of preference.
+// Paths returns the steps of each path from which a checked field is read, in order of preference. A computed field
+// has none.
 func Paths(f *appv1.Field) (paths [][]string) {
-	if len(f.From) == 0 {
+	if len(f.From) == 0 && f.Value == "" {
 		return [][]string{{f.Name}}
 	}
 	for _, path := range f.From {

@@ -110,16 +110,23 @@ var Words = regexp.MustCompile(`\w+`)
 
 // allInputs leaves out what would teach nothing or give the label away: ids, keys, and a label among the fields.
 func (p *parser) allInputs(event *appv1.EventSpec) (names []string) {
-	excluded := append(Names(p.spec.Labels), event.Id)
-	for _, entity := range p.spec.Entities {
-		excluded = append(excluded, Names(entity.Key)...)
-	}
+	excluded := Names(p.spec.Labels)
 	for _, label := range p.spec.Labels {
 		for _, source := range label.Sources {
 			if source.Event == event.Name {
 				excluded = append(excluded, Words.FindAllString(source.Value, -1)...)
 			}
 		}
+	}
+	isLabel := func(f *appv1.Field) bool { return slices.Contains(excluded, f.Name) }
+	for _, f := range event.Fields {
+		if slices.ContainsFunc(FieldsIn(f.Value, event), isLabel) {
+			excluded = append(excluded, f.Name)
+		}
+	}
+	excluded = append(excluded, event.Id)
+	for _, role := range allRoles(p.spec) {
+		excluded = append(excluded, Names(role.Key)...)
 	}
 	for i, v := range p.variables[event.Name] {
 		if isNumeric(v) && (i >= len(event.Fields) || !slices.Contains(excluded, v.Name)) {

@@ -51,12 +51,13 @@ type parser struct {
 	derived map[string][]expression
 	// decideOptions has the keys under decide for each event.
 	decideOptions map[string]map[string]*yaml.Node
+	filters       []decisionFilter
 }
 
 // file stops after a section with problems, which would cause more in the sections that refer to it.
 func (p *parser) file(root *yaml.Node) {
 	sections := p.options(root, "the file",
-		"app", "edition", "events", "entities", "labels", "derive", "models", "decide")
+		"app", "edition", "events", "lists", "entities", "labels", "derive", "models", "decide", "tests")
 	for _, key := range []string{"app", "events", "entities"} {
 		if n := sections[key]; len(p.problems) == 0 && (n == nil || n.Kind == yaml.MappingNode && len(n.Content) == 0) {
 			p.fail(root, "%s is missing; a file needs app, events and entities", key)
@@ -90,7 +91,15 @@ func (p *parser) file(root *yaml.Node) {
 	for i, owner := range owners {
 		p.owner(p.spec.Events[i], owner)
 	}
-	if p.derive(p.pairs(sections["derive"], "derive", MaxDerived)); len(p.problems) == 0 {
+	p.lists(sections["lists"])
+	if len(p.spec.Lists) > 0 && EntityOf(p.spec, "lists") != nil {
+		p.fail(sections["lists"], "an entity or role is named lists, which would hide these; rename it")
+	}
+	if len(p.problems) > 0 {
+		return
+	}
+	p.derive(p.pairs(sections["derive"], "derive", MaxDerived))
+	if len(p.problems) == 0 {
 		p.decisions(sections, labelled)
 	}
 }
@@ -115,6 +124,12 @@ func (p *parser) decisions(sections map[string]*yaml.Node, labelled []*yaml.Node
 	for i, d := range p.spec.Decide {
 		p.rules(d, rules[i])
 	}
+	if len(p.problems) > 0 {
+		return
+	}
+	for _, filter := range p.filters {
+		p.checkFilter(filter)
+	}
 }
 
 // event returns the node of the owner, which can be checked only once the entities are known.
@@ -122,14 +137,21 @@ func (p *parser) event(e pair) *yaml.Node {
 	event := &appv1.EventSpec{Name: p.name(e.key, "an event", plainName, Names(p.spec.Events))}
 	o := p.options(e.value, "an event", "fields", "id", "time", "owner")
 	before := len(p.problems)
-	for _, f := range p.pairs(o["fields"], "fields", MaxFields) {
-		event.Fields = append(event.Fields, p.declareField(event, f))
+	var values []*yaml.Node
+	for _, def := range p.pairs(o["fields"], "fields", MaxFields) {
+		f, o := p.declareField(def, event.Fields, "type", "from", "required", "value")
+		p.typeOfField(f, o)
+		event.Fields = append(event.Fields, f)
+		values = append(values, o["value"])
 	}
 	if len(event.Fields) == 0 && len(p.problems) == 0 {
 		p.fail(e.key, "the event has no fields; add some, such as fields: {user: string, amount: double}")
 	} else if len(p.problems) == before {
 		event.Id = p.field(o["id"], event, "the id", appv1.Type_TYPE_STRING, appv1.Type_TYPE_INT).GetName()
 		event.Time = p.field(o["time"], event, "the event time", appv1.Type_TYPE_TIME).GetName()
+	}
+	if len(p.problems) == 0 {
+		p.computedFields(event, values)
 	}
 	p.spec.Events = append(p.spec.Events, event)
 	return o["owner"]
@@ -146,6 +168,11 @@ func (p *parser) field(n *yaml.Node, event *appv1.EventSpec, what string, types 
 func (p *parser) typedField(n *yaml.Node, name string, event *appv1.EventSpec, what string, types []appv1.Type,
 ) *appv1.Field {
 	f := lookup(&p.reader, n, "field of "+event.Name, name, event.Fields)
+	if f.GetType() == typeList {
+		p.fail(n, "%s.%s is a list, but %s needs one value; add a computed field, such as {type: int, value: size(%s)}",
+			event.Name, name, what, name)
+		return nil
+	}
 	if f != nil && !slices.Contains(types, f.Type) {
 		names := make([]string, len(types))
 		for i, t := range types {
@@ -160,21 +187,33 @@ func (p *parser) typedField(n *yaml.Node, name string, event *appv1.EventSpec, w
 
 func (p *parser) entity(e pair) {
 	taken := append(Names(p.spec.Entities), Names(p.spec.Events)...) // each gets a SQL table
+	taken = append(taken, Names(allRoles(p.spec))...)
 	entity := &appv1.EntitySpec{Name: p.name(e.key, "an entity", plainName, taken)}
 	p.spec.Entities = append(p.spec.Entities, entity)
 	before := len(p.problems)
-	o := p.options(e.value, "an entity", "key", "ttl", "stale", "features")
+	o := p.options(e.value, "an entity", "key", "roles", "ttl", "stale", "features")
 	entity.TtlMicros = p.duration(o["ttl"], "ttl", MinTTL, MaxWindow)
 	entity.StaleMicros = p.duration(o["stale"], "stale", time.Millisecond, MaxStale)
 	key, features := p.list(o["key"], "key", MaxKeyFields), p.pairs(o["features"], "features", MaxFeatures)
-	if len(p.problems) == before && len(key) == 0 {
+	p.roles(entity, o["roles"])
+	switch {
+	case len(p.problems) > before:
+	case len(key) == 0 && len(entity.Roles) == 0:
 		p.fail(e.key, "the entity has no key; add the field that identifies it, such as key: %s", entity.Name)
-	} else if len(p.problems) == before && len(features) == 0 {
+	case len(key) > 0 && len(entity.Roles) > 0:
+		p.fail(o["key"], "an entity has either key or roles; make the key one of its roles")
+	case len(allRoles(p.spec)) > MaxRoles:
+		p.fail(e.key, "an app may have at most %d entities, counting each role; remove some", MaxRoles)
+	case len(features) == 0:
 		p.fail(e.key, "the entity has no features; add one, such as features: {events: {count: %s, over: 1d}}",
 			p.spec.Events[0].Name)
 	}
+	if o["roles"] != nil && len(p.problems) > before {
+		return
+	}
 	for _, f := range features {
-		if event := p.feature(entity, f); event != nil {
+		event := p.feature(entity, f)
+		if event != nil && len(entity.Roles) == 0 {
 			p.key(entity, key, event, f.key)
 		}
 	}
@@ -194,20 +233,6 @@ func (p *parser) key(entity *appv1.EntitySpec, key []*yaml.Node, event *appv1.Ev
 	}
 	for _, n := range key {
 		p.unique(n, n.Value, Names(entity.Key))
-		entity.Key = append(entity.Key,
-			p.field(n, event, "a key", appv1.Type_TYPE_STRING, appv1.Type_TYPE_INT, appv1.Type_TYPE_BOOL))
-	}
-}
-
-func (p *parser) owner(event *appv1.EventSpec, n *yaml.Node) {
-	if n == nil {
-		return
-	}
-	switch entity := lookup(&p.reader, n, "entity", p.text(n, "owner"), p.spec.Entities); {
-	case entity == nil:
-	case !Reaches(event, entity):
-		p.fail(n, "%s lacks the key of %s; choose an entity whose key it has", event.Name, entity.Name)
-	default:
-		event.Owner = entity.Name
+		entity.Key = append(entity.Key, p.field(n, event, "a key", keyTypes...))
 	}
 }

@@ -4,6 +4,7 @@
 package spec
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -43,17 +44,6 @@ const (
 // LatestEdition is the edition that new files should name.
 const LatestEdition = 2
 
-// HasNewKeys reports whether a file uses a key that version 1 of the app kinds would ignore.
-func HasNewKeys(s *appv1.Spec) bool {
-	for _, e := range s.Events {
-		if slices.ContainsFunc(e.Fields, func(f *appv1.Field) bool { return f.Required || len(f.From) > 0 }) {
-			return true
-		}
-	}
-	hasKeys := func(d *appv1.DecideSpec) bool { return d.HasStops || d.Holdout > 0 }
-	return s.Edition > 1 || slices.ContainsFunc(s.Decide, hasKeys)
-}
-
 type named interface{ GetName() string }
 
 // Index returns the index of the item with a name, or -1.
@@ -86,13 +76,6 @@ func AggregateName(a appv1.Aggregate) string {
 	return strings.ToLower(strings.TrimPrefix(a.String(), "AGGREGATE_"))
 }
 
-// Reaches reports whether a type of event has the key of an entity.
-func Reaches(event *appv1.EventSpec, entity *appv1.EntitySpec) bool {
-	return !event.Implicit && !slices.ContainsFunc(entity.Key, func(key *appv1.Field) bool {
-		return Find(event.Fields, key.Name).GetType() != key.Type
-	})
-}
-
 var celTypes = map[appv1.Type]*cel.Type{
 	appv1.Type_TYPE_STRING: cel.StringType, appv1.Type_TYPE_INT: cel.IntType, appv1.Type_TYPE_DOUBLE: cel.DoubleType,
 	appv1.Type_TYPE_BOOL: cel.BoolType, appv1.Type_TYPE_TIME: cel.TimestampType,
@@ -109,27 +92,31 @@ func TypeOf(e *rule.Expression) appv1.Type {
 }
 
 // FieldVariables returns what a feature's condition may use.
-func FieldVariables(event *appv1.EventSpec) []rule.Variable {
-	variables := make([]rule.Variable, len(event.Fields))
-	for i, f := range event.Fields {
-		variables[i] = rule.Variable{Name: f.Name, Type: celTypes[f.Type]}
+func FieldVariables(event *appv1.EventSpec) []rule.Variable { return variablesOf(event.Fields) }
+
+func variablesOf(fields []*appv1.Field) (variables []rule.Variable) {
+	for _, f := range fields {
+		v := rule.Variable{Name: f.Name, Type: celTypes[f.Type], Members: variablesOf(f.Members)}
+		if f.Type == typeList {
+			v.Type = cel.ListType(cmp.Or(celTypes[f.Element], cel.DynType))
+		}
+		variables = append(variables, v)
 	}
 	return variables
 }
 
-// Variables returns an event's fields, and then the features of the entities that it reaches.
+// Variables returns an event's fields, and then the features of each role whose key it has.
 func Variables(s *appv1.Spec, event *appv1.EventSpec) []rule.Variable {
 	variables := FieldVariables(event)
 	for _, entity := range s.Entities {
-		if !Reaches(event, entity) {
-			continue
-		}
-		for _, f := range entity.Features {
-			v := rule.Variable{Name: entity.Name + "." + f.Name, Type: celTypes[f.Type]}
-			if f.N > 0 {
-				v.Type = cel.ListType(v.Type)
+		for _, role := range Roles(event, entity) {
+			for _, f := range entity.Features {
+				v := rule.Variable{Name: role.Name + "." + f.Name, Type: celTypes[f.Type]}
+				if f.N > 0 {
+					v.Type = cel.ListType(v.Type)
+				}
+				variables = append(variables, v)
 			}
-			variables = append(variables, v)
 		}
 	}
 	return variables

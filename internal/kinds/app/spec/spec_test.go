@@ -211,7 +211,7 @@ func FuzzParse(f *testing.F) {
 		for _, e := range v.Events {
 			row := e.Widen(e.Read(`{"card":"1","cents":2,"rate":0.5,"type":"t","at":5}`))
 			precisions := make([]aggregate.Precision, len(row))
-			e.DeriveWith(row, precisions)
+			e.DeriveWith(row, precisions, nil)
 			if e.Decider != nil {
 				e.Decider.Decide(plan.Input{Row: row, Precisions: precisions, Models: make([]*pb.Model, len(e.Decider.Models))})
 			}

@@ -5,7 +5,6 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/granary-dev/granary/internal/base/spelling"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -25,24 +24,13 @@ func Stops(d *appv1.DecideSpec, outcome string) bool {
 
 // stops reads stops and holdout. It needs the rules, which name the outcomes.
 func (p *parser) stops(d *appv1.DecideSpec, o map[string]*yaml.Node) {
-	outcomes := []string{d.Otherwise, d.Blocked, d.Allowed}
-	for _, r := range d.Rules {
-		outcomes = append(outcomes, r.Then)
-	}
-	slices.Sort(outcomes)
-	outcomes = slices.Compact(outcomes)
-
 	list := o["stops"]
 	d.HasStops = list != nil
 	if list != nil && list.Kind == yaml.SequenceNode && len(list.Content) == 0 {
 		list = nil
 	}
 	for _, n := range p.list(list, "stops", MaxRules) {
-		outcome := p.text(n, "an outcome")
-		if !slices.Contains(outcomes, outcome) {
-			p.fail(n, "%s", spelling.Unknown("outcome", outcome, outcomes))
-		}
-		d.Stops = append(d.Stops, outcome)
+		d.Stops = append(d.Stops, p.knownOutcome(d, n))
 	}
 
 	d.Holdout = p.number(o["holdout"], "holdout", 0, MaxHoldout, false)
@@ -59,9 +47,11 @@ func (p *parser) stops(d *appv1.DecideSpec, o map[string]*yaml.Node) {
 
 // checkHoldout takes the condition of each rule.
 func (p *parser) checkHoldout(d *appv1.DecideSpec, conditions []expression) {
-	isScore := func(variable int) bool { return variable >= len(p.variables[d.Name]) }
+	first, models := len(p.variables[d.Name]), len(ModelVariables(p.spec, d.Name))
+	isScore := func(variable int) bool { return variable >= first && variable < first+models }
 	for i, r := range d.Rules {
-		if Stops(d, r.Then) && slices.ContainsFunc(conditions[i].Uses, isScore) {
+		mayStop := Stops(d, r.Then) || r.Then == ""
+		if mayStop && slices.ContainsFunc(conditions[i].Uses, isScore) {
 			return
 		}
 	}

@@ -14,13 +14,14 @@ import (
 type trial struct {
 	variables []rule.Variable
 	derived   []expression
-	// values has one for each variable, and then for each model.
+	// values has one for each variable, and then for the models, the lists and the points.
 	values []any
 }
 
 func (p *parser) newTrial(event string) *trial {
 	variables := p.variables[event]
-	return &trial{variables, p.derived[event], slices.Repeat([]any{rule.Unknown{}}, len(variables)+MaxModels)}
+	size := len(variables) + MaxModels + len(p.spec.Lists) + 1
+	return &trial{variables, p.derived[event], slices.Repeat([]any{rule.Unknown{}}, size)}
 }
 
 // derive computes the derived values. It returns the first that exceeds a limit, or nil.
@@ -39,7 +40,7 @@ func (t *trial) derive() (first *expression) {
 // checkShortTexts finds derived texts that grow with each step, as when each joins the previous one to itself.
 func (p *parser) checkShortTexts(event *appv1.EventSpec) {
 	t := p.newTrial(event.Name)
-	for i, v := range t.variables {
+	for i, v := range t.variables[:len(t.variables)-len(t.derived)] {
 		if v.Type.IsExactType(celTypes[typeString]) {
 			t.values[i] = "x"
 		}
@@ -53,13 +54,14 @@ func (p *parser) checkShortTexts(event *appv1.EventSpec) {
 
 // checkNewKeys finds the rules that fail on the first event of every key, which is where fraud often starts.
 func (p *parser) checkNewKeys(event *appv1.EventSpec, conditions []expression) {
-	for _, entity := range p.spec.Entities {
-		if len(conditions) == 0 || !Reaches(event, entity) {
+	for _, role := range allRoles(p.spec) {
+		entity := EntityOf(p.spec, role.Name)
+		if len(conditions) == 0 || Index(Roles(event, entity), role.Name) < 0 {
 			continue
 		}
 		t := p.newTrial(event.Name)
 		first := slices.IndexFunc(t.variables, func(v rule.Variable) bool {
-			return v.Name == entity.Name+"."+entity.Features[0].Name
+			return v.Name == role.Name+"."+entity.Features[0].Name
 		})
 		for i, f := range entity.Features {
 			t.values[first+i] = p.valueOfNothing(f)
@@ -68,7 +70,7 @@ func (p *parser) checkNewKeys(event *appv1.EventSpec, conditions []expression) {
 		for _, c := range conditions {
 			if cause := t.causeOfNull(c); cause != "" {
 				p.warn(c.node, "the rule fails for every new %s, because %s, and add a rule for new keys if they need one",
-					entity.Name, cause)
+					role.Name, cause)
 			}
 		}
 	}

@@ -1827,7 +1827,7 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\x06entity\x18\x02 \x01(\tR\x06entity\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\tR\x03key\"0\n" +
 	"\x14DeleteEntityResponse\x12\x18\n" +
-	"\aexisted\x18\x01 \x01(\bR\aexisted2\xc8\t\n" +
+	"\aexisted\x18\x01 \x01(\bR\aexisted2\xc7\v\n" +
 	"\n" +
 	"AppService\x12M\n" +
 	"\bApplyApp\x12\x1f.granary.app.v1.ApplyAppRequest\x1a .granary.app.v1.ApplyAppResponse\x12M\n" +
@@ -1844,7 +1844,10 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\fDeleteEntity\x12#.granary.app.v1.DeleteEntityRequest\x1a$.granary.app.v1.DeleteEntityResponse\x12b\n" +
 	"\x0fExplainDecision\x12&.granary.app.v1.ExplainDecisionRequest\x1a'.granary.app.v1.ExplainDecisionResponse\x12V\n" +
 	"\vChangeLists\x12\".granary.app.v1.ChangeListsRequest\x1a#.granary.app.v1.ChangeListsResponse\x12M\n" +
-	"\bGetLists\x12\x1f.granary.app.v1.GetListsRequest\x1a .granary.app.v1.GetListsResponseB;Z9github.com/granary-dev/granary/proto/granary/app/v1;appv1b\x06proto3"
+	"\bGetLists\x12\x1f.granary.app.v1.GetListsRequest\x1a .granary.app.v1.GetListsResponse\x12M\n" +
+	"\bEditList\x12\x1f.granary.app.v1.EditListRequest\x1a .granary.app.v1.EditListResponse\x12V\n" +
+	"\vReplaceList\x12\".granary.app.v1.ReplaceListRequest\x1a#.granary.app.v1.ReplaceListResponse\x12V\n" +
+	"\vGetListRows\x12\".granary.app.v1.GetListRowsRequest\x1a#.granary.app.v1.GetListRowsResponseB;Z9github.com/granary-dev/granary/proto/granary/app/v1;appv1b\x06proto3"
 
 var (
 	file_granary_app_v1_app_proto_rawDescOnce sync.Once
@@ -1894,10 +1897,16 @@ var file_granary_app_v1_app_proto_goTypes = []any{
 	(*ExplainDecisionRequest)(nil),  // 31: granary.app.v1.ExplainDecisionRequest
 	(*ChangeListsRequest)(nil),      // 32: granary.app.v1.ChangeListsRequest
 	(*GetListsRequest)(nil),         // 33: granary.app.v1.GetListsRequest
-	(*GetAppStatsResponse)(nil),     // 34: granary.app.v1.GetAppStatsResponse
-	(*ExplainDecisionResponse)(nil), // 35: granary.app.v1.ExplainDecisionResponse
-	(*ChangeListsResponse)(nil),     // 36: granary.app.v1.ChangeListsResponse
-	(*GetListsResponse)(nil),        // 37: granary.app.v1.GetListsResponse
+	(*EditListRequest)(nil),         // 34: granary.app.v1.EditListRequest
+	(*ReplaceListRequest)(nil),      // 35: granary.app.v1.ReplaceListRequest
+	(*GetListRowsRequest)(nil),      // 36: granary.app.v1.GetListRowsRequest
+	(*GetAppStatsResponse)(nil),     // 37: granary.app.v1.GetAppStatsResponse
+	(*ExplainDecisionResponse)(nil), // 38: granary.app.v1.ExplainDecisionResponse
+	(*ChangeListsResponse)(nil),     // 39: granary.app.v1.ChangeListsResponse
+	(*GetListsResponse)(nil),        // 40: granary.app.v1.GetListsResponse
+	(*EditListResponse)(nil),        // 41: granary.app.v1.EditListResponse
+	(*ReplaceListResponse)(nil),     // 42: granary.app.v1.ReplaceListResponse
+	(*GetListRowsResponse)(nil),     // 43: granary.app.v1.GetListRowsResponse
 }
 var file_granary_app_v1_app_proto_depIdxs = []int32{
 	26, // 0: granary.app.v1.AppVersion.apply_time:type_name -> google.protobuf.Timestamp
@@ -1935,22 +1944,28 @@ var file_granary_app_v1_app_proto_depIdxs = []int32{
 	31, // 32: granary.app.v1.AppService.ExplainDecision:input_type -> granary.app.v1.ExplainDecisionRequest
 	32, // 33: granary.app.v1.AppService.ChangeLists:input_type -> granary.app.v1.ChangeListsRequest
 	33, // 34: granary.app.v1.AppService.GetLists:input_type -> granary.app.v1.GetListsRequest
-	7,  // 35: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
-	9,  // 36: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
-	11, // 37: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
-	13, // 38: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
-	34, // 39: granary.app.v1.AppService.GetAppStats:output_type -> granary.app.v1.GetAppStatsResponse
-	15, // 40: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
-	17, // 41: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
-	19, // 42: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
-	21, // 43: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
-	23, // 44: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
-	25, // 45: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
-	35, // 46: granary.app.v1.AppService.ExplainDecision:output_type -> granary.app.v1.ExplainDecisionResponse
-	36, // 47: granary.app.v1.AppService.ChangeLists:output_type -> granary.app.v1.ChangeListsResponse
-	37, // 48: granary.app.v1.AppService.GetLists:output_type -> granary.app.v1.GetListsResponse
-	35, // [35:49] is the sub-list for method output_type
-	21, // [21:35] is the sub-list for method input_type
+	34, // 35: granary.app.v1.AppService.EditList:input_type -> granary.app.v1.EditListRequest
+	35, // 36: granary.app.v1.AppService.ReplaceList:input_type -> granary.app.v1.ReplaceListRequest
+	36, // 37: granary.app.v1.AppService.GetListRows:input_type -> granary.app.v1.GetListRowsRequest
+	7,  // 38: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
+	9,  // 39: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
+	11, // 40: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
+	13, // 41: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
+	37, // 42: granary.app.v1.AppService.GetAppStats:output_type -> granary.app.v1.GetAppStatsResponse
+	15, // 43: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
+	17, // 44: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
+	19, // 45: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
+	21, // 46: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
+	23, // 47: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
+	25, // 48: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
+	38, // 49: granary.app.v1.AppService.ExplainDecision:output_type -> granary.app.v1.ExplainDecisionResponse
+	39, // 50: granary.app.v1.AppService.ChangeLists:output_type -> granary.app.v1.ChangeListsResponse
+	40, // 51: granary.app.v1.AppService.GetLists:output_type -> granary.app.v1.GetListsResponse
+	41, // 52: granary.app.v1.AppService.EditList:output_type -> granary.app.v1.EditListResponse
+	42, // 53: granary.app.v1.AppService.ReplaceList:output_type -> granary.app.v1.ReplaceListResponse
+	43, // 54: granary.app.v1.AppService.GetListRows:output_type -> granary.app.v1.GetListRowsResponse
+	38, // [38:55] is the sub-list for method output_type
+	21, // [21:38] is the sub-list for method input_type
 	21, // [21:21] is the sub-list for extension type_name
 	21, // [21:21] is the sub-list for extension extendee
 	0,  // [0:21] is the sub-list for field type_name

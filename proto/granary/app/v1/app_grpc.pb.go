@@ -33,6 +33,9 @@ const (
 	AppService_ExplainDecision_FullMethodName = "/granary.app.v1.AppService/ExplainDecision"
 	AppService_ChangeLists_FullMethodName     = "/granary.app.v1.AppService/ChangeLists"
 	AppService_GetLists_FullMethodName        = "/granary.app.v1.AppService/GetLists"
+	AppService_EditList_FullMethodName        = "/granary.app.v1.AppService/EditList"
+	AppService_ReplaceList_FullMethodName     = "/granary.app.v1.AppService/ReplaceList"
+	AppService_GetListRows_FullMethodName     = "/granary.app.v1.AppService/GetListRows"
 )
 
 // AppServiceClient is the client API for AppService service.
@@ -69,6 +72,12 @@ type AppServiceClient interface {
 	ChangeLists(ctx context.Context, in *ChangeListsRequest, opts ...grpc.CallOption) (*ChangeListsResponse, error)
 	// GetLists returns a page of the blocked and allowed keys.
 	GetLists(ctx context.Context, in *GetListsRequest, opts ...grpc.CallOption) (*GetListsResponse, error)
+	// EditList adds and removes rows of a named list atomically. It returns once every node uses the change.
+	EditList(ctx context.Context, in *EditListRequest, opts ...grpc.CallOption) (*EditListResponse, error)
+	// ReplaceList replaces all rows of a named list atomically, with the last request of an upload.
+	ReplaceList(ctx context.Context, in *ReplaceListRequest, opts ...grpc.CallOption) (*ReplaceListResponse, error)
+	// GetListRows returns a page of a named list.
+	GetListRows(ctx context.Context, in *GetListRowsRequest, opts ...grpc.CallOption) (*GetListRowsResponse, error)
 }
 
 type appServiceClient struct {
@@ -222,6 +231,36 @@ func (c *appServiceClient) GetLists(ctx context.Context, in *GetListsRequest, op
 	return out, nil
 }
 
+func (c *appServiceClient) EditList(ctx context.Context, in *EditListRequest, opts ...grpc.CallOption) (*EditListResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(EditListResponse)
+	err := c.cc.Invoke(ctx, AppService_EditList_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *appServiceClient) ReplaceList(ctx context.Context, in *ReplaceListRequest, opts ...grpc.CallOption) (*ReplaceListResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReplaceListResponse)
+	err := c.cc.Invoke(ctx, AppService_ReplaceList_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *appServiceClient) GetListRows(ctx context.Context, in *GetListRowsRequest, opts ...grpc.CallOption) (*GetListRowsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetListRowsResponse)
+	err := c.cc.Invoke(ctx, AppService_GetListRows_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // AppServiceServer is the server API for AppService service.
 // All implementations must embed UnimplementedAppServiceServer
 // for forward compatibility.
@@ -256,6 +295,12 @@ type AppServiceServer interface {
 	ChangeLists(context.Context, *ChangeListsRequest) (*ChangeListsResponse, error)
 	// GetLists returns a page of the blocked and allowed keys.
 	GetLists(context.Context, *GetListsRequest) (*GetListsResponse, error)
+	// EditList adds and removes rows of a named list atomically. It returns once every node uses the change.
+	EditList(context.Context, *EditListRequest) (*EditListResponse, error)
+	// ReplaceList replaces all rows of a named list atomically, with the last request of an upload.
+	ReplaceList(context.Context, *ReplaceListRequest) (*ReplaceListResponse, error)
+	// GetListRows returns a page of a named list.
+	GetListRows(context.Context, *GetListRowsRequest) (*GetListRowsResponse, error)
 	mustEmbedUnimplementedAppServiceServer()
 }
 
@@ -307,6 +352,15 @@ func (UnimplementedAppServiceServer) ChangeLists(context.Context, *ChangeListsRe
 }
 func (UnimplementedAppServiceServer) GetLists(context.Context, *GetListsRequest) (*GetListsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetLists not implemented")
+}
+func (UnimplementedAppServiceServer) EditList(context.Context, *EditListRequest) (*EditListResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method EditList not implemented")
+}
+func (UnimplementedAppServiceServer) ReplaceList(context.Context, *ReplaceListRequest) (*ReplaceListResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReplaceList not implemented")
+}
+func (UnimplementedAppServiceServer) GetListRows(context.Context, *GetListRowsRequest) (*GetListRowsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetListRows not implemented")
 }
 func (UnimplementedAppServiceServer) mustEmbedUnimplementedAppServiceServer() {}
 func (UnimplementedAppServiceServer) testEmbeddedByValue()                    {}
@@ -570,6 +624,60 @@ func _AppService_GetLists_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _AppService_EditList_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(EditListRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AppServiceServer).EditList(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AppService_EditList_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AppServiceServer).EditList(ctx, req.(*EditListRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _AppService_ReplaceList_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReplaceListRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AppServiceServer).ReplaceList(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AppService_ReplaceList_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AppServiceServer).ReplaceList(ctx, req.(*ReplaceListRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _AppService_GetListRows_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetListRowsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AppServiceServer).GetListRows(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AppService_GetListRows_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AppServiceServer).GetListRows(ctx, req.(*GetListRowsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // AppService_ServiceDesc is the grpc.ServiceDesc for AppService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -628,6 +736,18 @@ var AppService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetLists",
 			Handler:    _AppService_GetLists_Handler,
+		},
+		{
+			MethodName: "EditList",
+			Handler:    _AppService_EditList_Handler,
+		},
+		{
+			MethodName: "ReplaceList",
+			Handler:    _AppService_ReplaceList_Handler,
+		},
+		{
+			MethodName: "GetListRows",
+			Handler:    _AppService_GetListRows_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -47,14 +47,18 @@ type Decision struct {
 	Unavailable []string `protobuf:"bytes,10,rep,name=unavailable,proto3" json:"unavailable,omitempty"`
 	// With the rule of a list, the entity or field that is listed.
 	Listed string `protobuf:"bytes,11,opt,name=listed,proto3" json:"listed,omitempty"`
-	// The names of the features, as ENTITY.FEATURE, and then of the derived values.
+	// The names of the computed fields, of the features as ENTITY.FEATURE or ROLE.FEATURE, and of the derived values.
 	Features []string `protobuf:"bytes,12,rep,name=features,proto3" json:"features,omitempty"`
 	// Their values.
 	Row *FeatureRow `protobuf:"bytes,13,opt,name=row,proto3" json:"row,omitempty"`
 	// The outcome keeps the event from taking place, so the lack of a label is no evidence. It is never set for history.
 	Stopped bool `protobuf:"varint,14,opt,name=stopped,proto3" json:"stopped,omitempty"`
 	// Set if a model would have stopped the event, which was let through so that its label can be learnt.
-	Holdout       *Holdout `protobuf:"bytes,15,opt,name=holdout,proto3" json:"holdout,omitempty"`
+	Holdout *Holdout `protobuf:"bytes,15,opt,name=holdout,proto3" json:"holdout,omitempty"`
+	// The sum over the live rules with points that matched. Unset if there are no rules with points.
+	Points *int32 `protobuf:"zigzag32,16,opt,name=points,proto3,oneof" json:"points,omitempty"`
+	// What the decision looked up in named lists.
+	Lookups       []*ListLookup `protobuf:"bytes,17,rep,name=lookups,proto3" json:"lookups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -190,6 +194,20 @@ func (x *Decision) GetStopped() bool {
 func (x *Decision) GetHoldout() *Holdout {
 	if x != nil {
 		return x.Holdout
+	}
+	return nil
+}
+
+func (x *Decision) GetPoints() int32 {
+	if x != nil && x.Points != nil {
+		return *x.Points
+	}
+	return 0
+}
+
+func (x *Decision) GetLookups() []*ListLookup {
+	if x != nil {
+		return x.Lookups
 	}
 	return nil
 }
@@ -412,7 +430,9 @@ type Shadow struct {
 	// As in Decision.
 	Rule string `protobuf:"bytes,2,opt,name=rule,proto3" json:"rule,omitempty"`
 	// The shadow rules whose condition held, in order.
-	Matched       []string `protobuf:"bytes,3,rep,name=matched,proto3" json:"matched,omitempty"`
+	Matched []string `protobuf:"bytes,3,rep,name=matched,proto3" json:"matched,omitempty"`
+	// As in Decision.
+	Points        *int32 `protobuf:"zigzag32,4,opt,name=points,proto3,oneof" json:"points,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -466,6 +486,13 @@ func (x *Shadow) GetMatched() []string {
 		return x.Matched
 	}
 	return nil
+}
+
+func (x *Shadow) GetPoints() int32 {
+	if x != nil && x.Points != nil {
+		return *x.Points
+	}
+	return 0
 }
 
 // Decided is the message of the stream app.decisions.
@@ -550,11 +577,93 @@ func (x *Decided) GetDecision() *Decision {
 	return nil
 }
 
+// ListLookup is the result of looking up a key in a named list.
+type ListLookup struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The list's name.
+	List string `protobuf:"bytes,1,opt,name=list,proto3" json:"list,omitempty"`
+	// The text or address that was looked up.
+	Key string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	// The key of the entry that matched, or empty.
+	Entry string `protobuf:"bytes,3,opt,name=entry,proto3" json:"entry,omitempty"`
+	// That entry's values, in the order of the list's columns.
+	Values []*Value `protobuf:"bytes,4,rep,name=values,proto3" json:"values,omitempty"`
+	// The names of the values.
+	Columns       []string `protobuf:"bytes,5,rep,name=columns,proto3" json:"columns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListLookup) Reset() {
+	*x = ListLookup{}
+	mi := &file_granary_app_v1_decision_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListLookup) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListLookup) ProtoMessage() {}
+
+func (x *ListLookup) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_decision_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListLookup.ProtoReflect.Descriptor instead.
+func (*ListLookup) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_decision_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ListLookup) GetList() string {
+	if x != nil {
+		return x.List
+	}
+	return ""
+}
+
+func (x *ListLookup) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *ListLookup) GetEntry() string {
+	if x != nil {
+		return x.Entry
+	}
+	return ""
+}
+
+func (x *ListLookup) GetValues() []*Value {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
+func (x *ListLookup) GetColumns() []string {
+	if x != nil {
+		return x.Columns
+	}
+	return nil
+}
+
 var File_granary_app_v1_decision_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_decision_proto_rawDesc = "" +
 	"\n" +
-	"\x1dgranary/app/v1/decision.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19granary/app/v1/spec.proto\"\x88\x04\n" +
+	"\x1dgranary/app/v1/decision.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19granary/app/v1/spec.proto\"\xe6\x04\n" +
 	"\bDecision\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aoutcome\x18\x02 \x01(\tR\aoutcome\x12\x12\n" +
@@ -571,7 +680,10 @@ const file_granary_app_v1_decision_proto_rawDesc = "" +
 	"\bfeatures\x18\f \x03(\tR\bfeatures\x12,\n" +
 	"\x03row\x18\r \x01(\v2\x1a.granary.app.v1.FeatureRowR\x03row\x12\x18\n" +
 	"\astopped\x18\x0e \x01(\bR\astopped\x121\n" +
-	"\aholdout\x18\x0f \x01(\v2\x17.granary.app.v1.HoldoutR\aholdout\"O\n" +
+	"\aholdout\x18\x0f \x01(\v2\x17.granary.app.v1.HoldoutR\aholdout\x12\x1b\n" +
+	"\x06points\x18\x10 \x01(\x11H\x00R\x06points\x88\x01\x01\x124\n" +
+	"\alookups\x18\x11 \x03(\v2\x1a.granary.app.v1.ListLookupR\alookupsB\t\n" +
+	"\a_points\"O\n" +
 	"\aHoldout\x12\x18\n" +
 	"\aoutcome\x18\x01 \x01(\tR\aoutcome\x12\x12\n" +
 	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x16\n" +
@@ -586,17 +698,26 @@ const file_granary_app_v1_decision_proto_rawDesc = "" +
 	"\x05model\x18\x01 \x01(\tR\x05model\x12\x18\n" +
 	"\afeature\x18\x02 \x01(\tR\afeature\x12+\n" +
 	"\x05value\x18\x03 \x01(\v2\x15.granary.app.v1.ValueR\x05value\x12\x16\n" +
-	"\x06effect\x18\x04 \x01(\x02R\x06effect\"P\n" +
+	"\x06effect\x18\x04 \x01(\x02R\x06effect\"x\n" +
 	"\x06Shadow\x12\x18\n" +
 	"\aoutcome\x18\x01 \x01(\tR\aoutcome\x12\x12\n" +
 	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x18\n" +
-	"\amatched\x18\x03 \x03(\tR\amatched\"\xab\x01\n" +
+	"\amatched\x18\x03 \x03(\tR\amatched\x12\x1b\n" +
+	"\x06points\x18\x04 \x01(\x11H\x00R\x06points\x88\x01\x01B\t\n" +
+	"\a_points\"\xab\x01\n" +
 	"\aDecided\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x12\n" +
 	"\x04json\x18\x03 \x01(\tR\x04json\x12.\n" +
 	"\x04time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x124\n" +
-	"\bdecision\x18\x05 \x01(\v2\x18.granary.app.v1.DecisionR\bdecisionB;Z9github.com/granary-dev/granary/proto/granary/app/v1;appv1b\x06proto3"
+	"\bdecision\x18\x05 \x01(\v2\x18.granary.app.v1.DecisionR\bdecision\"\x91\x01\n" +
+	"\n" +
+	"ListLookup\x12\x12\n" +
+	"\x04list\x18\x01 \x01(\tR\x04list\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\x12\x14\n" +
+	"\x05entry\x18\x03 \x01(\tR\x05entry\x12-\n" +
+	"\x06values\x18\x04 \x03(\v2\x15.granary.app.v1.ValueR\x06values\x12\x18\n" +
+	"\acolumns\x18\x05 \x03(\tR\acolumnsB;Z9github.com/granary-dev/granary/proto/granary/app/v1;appv1b\x06proto3"
 
 var (
 	file_granary_app_v1_decision_proto_rawDescOnce sync.Once
@@ -610,7 +731,7 @@ func file_granary_app_v1_decision_proto_rawDescGZIP() []byte {
 	return file_granary_app_v1_decision_proto_rawDescData
 }
 
-var file_granary_app_v1_decision_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_granary_app_v1_decision_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_granary_app_v1_decision_proto_goTypes = []any{
 	(*Decision)(nil),              // 0: granary.app.v1.Decision
 	(*Holdout)(nil),               // 1: granary.app.v1.Holdout
@@ -618,24 +739,27 @@ var file_granary_app_v1_decision_proto_goTypes = []any{
 	(*Contribution)(nil),          // 3: granary.app.v1.Contribution
 	(*Shadow)(nil),                // 4: granary.app.v1.Shadow
 	(*Decided)(nil),               // 5: granary.app.v1.Decided
-	(*FeatureRow)(nil),            // 6: granary.app.v1.FeatureRow
-	(*Value)(nil),                 // 7: granary.app.v1.Value
-	(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
+	(*ListLookup)(nil),            // 6: granary.app.v1.ListLookup
+	(*FeatureRow)(nil),            // 7: granary.app.v1.FeatureRow
+	(*Value)(nil),                 // 8: granary.app.v1.Value
+	(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
 }
 var file_granary_app_v1_decision_proto_depIdxs = []int32{
-	2, // 0: granary.app.v1.Decision.scores:type_name -> granary.app.v1.Score
-	3, // 1: granary.app.v1.Decision.contributions:type_name -> granary.app.v1.Contribution
-	4, // 2: granary.app.v1.Decision.shadow:type_name -> granary.app.v1.Shadow
-	6, // 3: granary.app.v1.Decision.row:type_name -> granary.app.v1.FeatureRow
-	1, // 4: granary.app.v1.Decision.holdout:type_name -> granary.app.v1.Holdout
-	7, // 5: granary.app.v1.Contribution.value:type_name -> granary.app.v1.Value
-	8, // 6: granary.app.v1.Decided.time:type_name -> google.protobuf.Timestamp
-	0, // 7: granary.app.v1.Decided.decision:type_name -> granary.app.v1.Decision
-	8, // [8:8] is the sub-list for method output_type
-	8, // [8:8] is the sub-list for method input_type
-	8, // [8:8] is the sub-list for extension type_name
-	8, // [8:8] is the sub-list for extension extendee
-	0, // [0:8] is the sub-list for field type_name
+	2,  // 0: granary.app.v1.Decision.scores:type_name -> granary.app.v1.Score
+	3,  // 1: granary.app.v1.Decision.contributions:type_name -> granary.app.v1.Contribution
+	4,  // 2: granary.app.v1.Decision.shadow:type_name -> granary.app.v1.Shadow
+	7,  // 3: granary.app.v1.Decision.row:type_name -> granary.app.v1.FeatureRow
+	1,  // 4: granary.app.v1.Decision.holdout:type_name -> granary.app.v1.Holdout
+	6,  // 5: granary.app.v1.Decision.lookups:type_name -> granary.app.v1.ListLookup
+	8,  // 6: granary.app.v1.Contribution.value:type_name -> granary.app.v1.Value
+	9,  // 7: granary.app.v1.Decided.time:type_name -> google.protobuf.Timestamp
+	0,  // 8: granary.app.v1.Decided.decision:type_name -> granary.app.v1.Decision
+	8,  // 9: granary.app.v1.ListLookup.values:type_name -> granary.app.v1.Value
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_decision_proto_init() }
@@ -644,14 +768,16 @@ func file_granary_app_v1_decision_proto_init() {
 		return
 	}
 	file_granary_app_v1_spec_proto_init()
+	file_granary_app_v1_decision_proto_msgTypes[0].OneofWrappers = []any{}
 	file_granary_app_v1_decision_proto_msgTypes[2].OneofWrappers = []any{}
+	file_granary_app_v1_decision_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_decision_proto_rawDesc), len(file_granary_app_v1_decision_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

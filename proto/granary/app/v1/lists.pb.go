@@ -427,6 +427,472 @@ func (x *ListEntry) GetUnused() bool {
 	return false
 }
 
+// ListRow is a row of a named list.
+type ListRow struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A text, or an address or range such as 203.0.113.0/24.
+	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	// A JSON object with the values of some columns, or empty.
+	Json          string `protobuf:"bytes,2,opt,name=json,proto3" json:"json,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListRow) Reset() {
+	*x = ListRow{}
+	mi := &file_granary_app_v1_lists_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListRow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListRow) ProtoMessage() {}
+
+func (x *ListRow) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_lists_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListRow.ProtoReflect.Descriptor instead.
+func (*ListRow) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ListRow) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *ListRow) GetJson() string {
+	if x != nil {
+		return x.Json
+	}
+	return ""
+}
+
+// EditListRequest is the request of EditList. It has up to 1,000 rows and keys, and 128 KiB.
+type EditListRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The app's name.
+	App string `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	// The list's name.
+	List string `protobuf:"bytes,2,opt,name=list,proto3" json:"list,omitempty"`
+	// Each replaces the earlier row of its key.
+	Add []*ListRow `protobuf:"bytes,3,rep,name=add,proto3" json:"add,omitempty"`
+	// The keys to remove, unless they are also added.
+	Remove        []string `protobuf:"bytes,4,rep,name=remove,proto3" json:"remove,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EditListRequest) Reset() {
+	*x = EditListRequest{}
+	mi := &file_granary_app_v1_lists_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EditListRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EditListRequest) ProtoMessage() {}
+
+func (x *EditListRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_lists_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EditListRequest.ProtoReflect.Descriptor instead.
+func (*EditListRequest) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *EditListRequest) GetApp() string {
+	if x != nil {
+		return x.App
+	}
+	return ""
+}
+
+func (x *EditListRequest) GetList() string {
+	if x != nil {
+		return x.List
+	}
+	return ""
+}
+
+func (x *EditListRequest) GetAdd() []*ListRow {
+	if x != nil {
+		return x.Add
+	}
+	return nil
+}
+
+func (x *EditListRequest) GetRemove() []string {
+	if x != nil {
+		return x.Remove
+	}
+	return nil
+}
+
+// EditListResponse is the response of EditList.
+type EditListResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of rows that were added, changed or removed.
+	Changed uint32 `protobuf:"varint,1,opt,name=changed,proto3" json:"changed,omitempty"`
+	// The number of rows in the list.
+	Size          uint32 `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EditListResponse) Reset() {
+	*x = EditListResponse{}
+	mi := &file_granary_app_v1_lists_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EditListResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EditListResponse) ProtoMessage() {}
+
+func (x *EditListResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_lists_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EditListResponse.ProtoReflect.Descriptor instead.
+func (*EditListResponse) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *EditListResponse) GetChanged() uint32 {
+	if x != nil {
+		return x.Changed
+	}
+	return 0
+}
+
+func (x *EditListResponse) GetSize() uint32 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+// ReplaceListRequest is the request of ReplaceList. An upload has up to 1,000 requests within an hour.
+type ReplaceListRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The app's name.
+	App string `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	// The list's name.
+	List string `protobuf:"bytes,2,opt,name=list,proto3" json:"list,omitempty"`
+	// The next rows. The last row of a key wins.
+	Rows []*ListRow `protobuf:"bytes,3,rep,name=rows,proto3" json:"rows,omitempty"`
+	// Another request follows, and the list stays as it is until then.
+	More bool `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"`
+	// The token from the previous response of this upload.
+	UploadToken   string `protobuf:"bytes,5,opt,name=upload_token,json=uploadToken,proto3" json:"upload_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplaceListRequest) Reset() {
+	*x = ReplaceListRequest{}
+	mi := &file_granary_app_v1_lists_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplaceListRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplaceListRequest) ProtoMessage() {}
+
+func (x *ReplaceListRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_lists_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplaceListRequest.ProtoReflect.Descriptor instead.
+func (*ReplaceListRequest) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *ReplaceListRequest) GetApp() string {
+	if x != nil {
+		return x.App
+	}
+	return ""
+}
+
+func (x *ReplaceListRequest) GetList() string {
+	if x != nil {
+		return x.List
+	}
+	return ""
+}
+
+func (x *ReplaceListRequest) GetRows() []*ListRow {
+	if x != nil {
+		return x.Rows
+	}
+	return nil
+}
+
+func (x *ReplaceListRequest) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
+func (x *ReplaceListRequest) GetUploadToken() string {
+	if x != nil {
+		return x.UploadToken
+	}
+	return ""
+}
+
+// ReplaceListResponse is the response of ReplaceList.
+type ReplaceListResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// For the next request. Empty once the list is replaced.
+	UploadToken string `protobuf:"bytes,1,opt,name=upload_token,json=uploadToken,proto3" json:"upload_token,omitempty"`
+	// The number of rows in the list, once it is replaced.
+	Size          uint32 `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplaceListResponse) Reset() {
+	*x = ReplaceListResponse{}
+	mi := &file_granary_app_v1_lists_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplaceListResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplaceListResponse) ProtoMessage() {}
+
+func (x *ReplaceListResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_lists_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplaceListResponse.ProtoReflect.Descriptor instead.
+func (*ReplaceListResponse) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *ReplaceListResponse) GetUploadToken() string {
+	if x != nil {
+		return x.UploadToken
+	}
+	return ""
+}
+
+func (x *ReplaceListResponse) GetSize() uint32 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+// GetListRowsRequest is the request of GetListRows.
+type GetListRowsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The app's name.
+	App string `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	// The list's name.
+	List string `protobuf:"bytes,2,opt,name=list,proto3" json:"list,omitempty"`
+	// Up to 1,000. 0 means 100.
+	PageSize uint32 `protobuf:"varint,3,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
+	// The token from the previous page.
+	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// If set, only the row that a rule finds for this text or address is returned.
+	Find          string `protobuf:"bytes,5,opt,name=find,proto3" json:"find,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetListRowsRequest) Reset() {
+	*x = GetListRowsRequest{}
+	mi := &file_granary_app_v1_lists_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetListRowsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetListRowsRequest) ProtoMessage() {}
+
+func (x *GetListRowsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_lists_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetListRowsRequest.ProtoReflect.Descriptor instead.
+func (*GetListRowsRequest) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *GetListRowsRequest) GetApp() string {
+	if x != nil {
+		return x.App
+	}
+	return ""
+}
+
+func (x *GetListRowsRequest) GetList() string {
+	if x != nil {
+		return x.List
+	}
+	return ""
+}
+
+func (x *GetListRowsRequest) GetPageSize() uint32 {
+	if x != nil {
+		return x.PageSize
+	}
+	return 0
+}
+
+func (x *GetListRowsRequest) GetPageToken() string {
+	if x != nil {
+		return x.PageToken
+	}
+	return ""
+}
+
+func (x *GetListRowsRequest) GetFind() string {
+	if x != nil {
+		return x.Find
+	}
+	return ""
+}
+
+// GetListRowsResponse is the response of GetListRows.
+type GetListRowsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Ordered by text or address.
+	Rows []*ListRow `protobuf:"bytes,1,rep,name=rows,proto3" json:"rows,omitempty"`
+	// Empty on the last page.
+	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	// The number of rows in the list.
+	Size          uint32 `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetListRowsResponse) Reset() {
+	*x = GetListRowsResponse{}
+	mi := &file_granary_app_v1_lists_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetListRowsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetListRowsResponse) ProtoMessage() {}
+
+func (x *GetListRowsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_lists_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetListRowsResponse.ProtoReflect.Descriptor instead.
+func (*GetListRowsResponse) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_lists_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *GetListRowsResponse) GetRows() []*ListRow {
+	if x != nil {
+		return x.Rows
+	}
+	return nil
+}
+
+func (x *GetListRowsResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
+func (x *GetListRowsResponse) GetSize() uint32 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
 var File_granary_app_v1_lists_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_lists_proto_rawDesc = "" +
@@ -457,7 +923,38 @@ const file_granary_app_v1_lists_proto_rawDesc = "" +
 	"\ablocked\x18\x03 \x01(\bR\ablocked\x12;\n" +
 	"\vexpire_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"expireTime\x12\x16\n" +
-	"\x06unused\x18\x05 \x01(\bR\x06unused*o\n" +
+	"\x06unused\x18\x05 \x01(\bR\x06unused\"/\n" +
+	"\aListRow\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
+	"\x04json\x18\x02 \x01(\tR\x04json\"z\n" +
+	"\x0fEditListRequest\x12\x10\n" +
+	"\x03app\x18\x01 \x01(\tR\x03app\x12\x12\n" +
+	"\x04list\x18\x02 \x01(\tR\x04list\x12)\n" +
+	"\x03add\x18\x03 \x03(\v2\x17.granary.app.v1.ListRowR\x03add\x12\x16\n" +
+	"\x06remove\x18\x04 \x03(\tR\x06remove\"@\n" +
+	"\x10EditListResponse\x12\x18\n" +
+	"\achanged\x18\x01 \x01(\rR\achanged\x12\x12\n" +
+	"\x04size\x18\x02 \x01(\rR\x04size\"\x9e\x01\n" +
+	"\x12ReplaceListRequest\x12\x10\n" +
+	"\x03app\x18\x01 \x01(\tR\x03app\x12\x12\n" +
+	"\x04list\x18\x02 \x01(\tR\x04list\x12+\n" +
+	"\x04rows\x18\x03 \x03(\v2\x17.granary.app.v1.ListRowR\x04rows\x12\x12\n" +
+	"\x04more\x18\x04 \x01(\bR\x04more\x12!\n" +
+	"\fupload_token\x18\x05 \x01(\tR\vuploadToken\"L\n" +
+	"\x13ReplaceListResponse\x12!\n" +
+	"\fupload_token\x18\x01 \x01(\tR\vuploadToken\x12\x12\n" +
+	"\x04size\x18\x02 \x01(\rR\x04size\"\x8a\x01\n" +
+	"\x12GetListRowsRequest\x12\x10\n" +
+	"\x03app\x18\x01 \x01(\tR\x03app\x12\x12\n" +
+	"\x04list\x18\x02 \x01(\tR\x04list\x12\x1b\n" +
+	"\tpage_size\x18\x03 \x01(\rR\bpageSize\x12\x1d\n" +
+	"\n" +
+	"page_token\x18\x04 \x01(\tR\tpageToken\x12\x12\n" +
+	"\x04find\x18\x05 \x01(\tR\x04find\"~\n" +
+	"\x13GetListRowsResponse\x12+\n" +
+	"\x04rows\x18\x01 \x03(\v2\x17.granary.app.v1.ListRowR\x04rows\x12&\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x12\n" +
+	"\x04size\x18\x03 \x01(\rR\x04size*o\n" +
 	"\n" +
 	"ListAction\x12\x1b\n" +
 	"\x17LIST_ACTION_UNSPECIFIED\x10\x00\x12\x15\n" +
@@ -478,7 +975,7 @@ func file_granary_app_v1_lists_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_app_v1_lists_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_granary_app_v1_lists_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_granary_app_v1_lists_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_granary_app_v1_lists_proto_goTypes = []any{
 	(ListAction)(0),               // 0: granary.app.v1.ListAction
 	(*ChangeListsRequest)(nil),    // 1: granary.app.v1.ChangeListsRequest
@@ -486,19 +983,29 @@ var file_granary_app_v1_lists_proto_goTypes = []any{
 	(*GetListsRequest)(nil),       // 3: granary.app.v1.GetListsRequest
 	(*GetListsResponse)(nil),      // 4: granary.app.v1.GetListsResponse
 	(*ListEntry)(nil),             // 5: granary.app.v1.ListEntry
-	(*durationpb.Duration)(nil),   // 6: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 7: google.protobuf.Timestamp
+	(*ListRow)(nil),               // 6: granary.app.v1.ListRow
+	(*EditListRequest)(nil),       // 7: granary.app.v1.EditListRequest
+	(*EditListResponse)(nil),      // 8: granary.app.v1.EditListResponse
+	(*ReplaceListRequest)(nil),    // 9: granary.app.v1.ReplaceListRequest
+	(*ReplaceListResponse)(nil),   // 10: granary.app.v1.ReplaceListResponse
+	(*GetListRowsRequest)(nil),    // 11: granary.app.v1.GetListRowsRequest
+	(*GetListRowsResponse)(nil),   // 12: granary.app.v1.GetListRowsResponse
+	(*durationpb.Duration)(nil),   // 13: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
 }
 var file_granary_app_v1_lists_proto_depIdxs = []int32{
-	0, // 0: granary.app.v1.ChangeListsRequest.action:type_name -> granary.app.v1.ListAction
-	6, // 1: granary.app.v1.ChangeListsRequest.duration:type_name -> google.protobuf.Duration
-	5, // 2: granary.app.v1.GetListsResponse.entries:type_name -> granary.app.v1.ListEntry
-	7, // 3: granary.app.v1.ListEntry.expire_time:type_name -> google.protobuf.Timestamp
-	4, // [4:4] is the sub-list for method output_type
-	4, // [4:4] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	0,  // 0: granary.app.v1.ChangeListsRequest.action:type_name -> granary.app.v1.ListAction
+	13, // 1: granary.app.v1.ChangeListsRequest.duration:type_name -> google.protobuf.Duration
+	5,  // 2: granary.app.v1.GetListsResponse.entries:type_name -> granary.app.v1.ListEntry
+	14, // 3: granary.app.v1.ListEntry.expire_time:type_name -> google.protobuf.Timestamp
+	6,  // 4: granary.app.v1.EditListRequest.add:type_name -> granary.app.v1.ListRow
+	6,  // 5: granary.app.v1.ReplaceListRequest.rows:type_name -> granary.app.v1.ListRow
+	6,  // 6: granary.app.v1.GetListRowsResponse.rows:type_name -> granary.app.v1.ListRow
+	7,  // [7:7] is the sub-list for method output_type
+	7,  // [7:7] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_lists_proto_init() }
@@ -512,7 +1019,7 @@ func file_granary_app_v1_lists_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_lists_proto_rawDesc), len(file_granary_app_v1_lists_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   5,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -38,6 +38,8 @@ const (
 	Type_TYPE_BOOL Type = 4
 	// A time with microsecond precision.
 	Type_TYPE_TIME Type = 5
+	// A list of values or objects. Only a field has this type.
+	Type_TYPE_LIST Type = 6
 )
 
 // Enum value maps for Type.
@@ -49,6 +51,7 @@ var (
 		3: "TYPE_DOUBLE",
 		4: "TYPE_BOOL",
 		5: "TYPE_TIME",
+		6: "TYPE_LIST",
 	}
 	Type_value = map[string]int32{
 		"TYPE_UNSPECIFIED": 0,
@@ -57,6 +60,7 @@ var (
 		"TYPE_DOUBLE":      3,
 		"TYPE_BOOL":        4,
 		"TYPE_TIME":        5,
+		"TYPE_LIST":        6,
 	}
 )
 
@@ -125,6 +129,8 @@ const (
 	Aggregate_AGGREGATE_SINCE_STREAK Aggregate = 15
 	// The number of events after the streak whose label would have arrived by now, with the delay of its last label.
 	Aggregate_AGGREGATE_CLEAN Aggregate = 16
+	// The earliest value.
+	Aggregate_AGGREGATE_FIRST Aggregate = 17
 )
 
 // Enum value maps for Aggregate.
@@ -147,6 +153,7 @@ var (
 		14: "AGGREGATE_STREAK",
 		15: "AGGREGATE_SINCE_STREAK",
 		16: "AGGREGATE_CLEAN",
+		17: "AGGREGATE_FIRST",
 	}
 	Aggregate_value = map[string]int32{
 		"AGGREGATE_UNSPECIFIED":  0,
@@ -166,6 +173,7 @@ var (
 		"AGGREGATE_STREAK":       14,
 		"AGGREGATE_SINCE_STREAK": 15,
 		"AGGREGATE_CLEAN":        16,
+		"AGGREGATE_FIRST":        17,
 	}
 )
 
@@ -214,7 +222,11 @@ type Spec struct {
 	// The rules for each type of event that is decided.
 	Decide []*DecideSpec `protobuf:"bytes,7,rep,name=decide,proto3" json:"decide,omitempty"`
 	// The edition of the file, or 0 if it names none, which means 1.
-	Edition       uint32 `protobuf:"varint,8,opt,name=edition,proto3" json:"edition,omitempty"`
+	Edition uint32 `protobuf:"varint,8,opt,name=edition,proto3" json:"edition,omitempty"`
+	// The named lists.
+	Lists []*ListSpec `protobuf:"bytes,9,rep,name=lists,proto3" json:"lists,omitempty"`
+	// Whether an expression needs more than standard CEL, which is all that older releases run.
+	Extended      bool `protobuf:"varint,10,opt,name=extended,proto3" json:"extended,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -305,6 +317,20 @@ func (x *Spec) GetEdition() uint32 {
 	return 0
 }
 
+func (x *Spec) GetLists() []*ListSpec {
+	if x != nil {
+		return x.Lists
+	}
+	return nil
+}
+
+func (x *Spec) GetExtended() bool {
+	if x != nil {
+		return x.Extended
+	}
+	return false
+}
+
 // Field is a declared member of an event.
 type Field struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -316,7 +342,13 @@ type Field struct {
 	// backslash escapes the next character.
 	From []string `protobuf:"bytes,3,rep,name=from,proto3" json:"from,omitempty"`
 	// An event without a value for it is refused.
-	Required      bool `protobuf:"varint,4,opt,name=required,proto3" json:"required,omitempty"`
+	Required bool `protobuf:"varint,4,opt,name=required,proto3" json:"required,omitempty"`
+	// A CEL expression that computes it from the read fields and the earlier computed ones, in canonical form.
+	Value string `protobuf:"bytes,5,opt,name=value,proto3" json:"value,omitempty"`
+	// For a list of values, their type.
+	Element Type `protobuf:"varint,6,opt,name=element,proto3,enum=granary.app.v1.Type" json:"element,omitempty"`
+	// For a list of objects, their members.
+	Members       []*Field `protobuf:"bytes,7,rep,name=members,proto3" json:"members,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -377,6 +409,27 @@ func (x *Field) GetRequired() bool {
 		return x.Required
 	}
 	return false
+}
+
+func (x *Field) GetValue() string {
+	if x != nil {
+		return x.Value
+	}
+	return ""
+}
+
+func (x *Field) GetElement() Type {
+	if x != nil {
+		return x.Element
+	}
+	return Type_TYPE_UNSPECIFIED
+}
+
+func (x *Field) GetMembers() []*Field {
+	if x != nil {
+		return x.Members
+	}
+	return nil
 }
 
 // EventSpec declares a type of event.
@@ -482,7 +535,9 @@ type EntitySpec struct {
 	// How old a copy a decision may read. Such an entity owns no events.
 	StaleMicros int64 `protobuf:"varint,4,opt,name=stale_micros,json=staleMicros,proto3" json:"stale_micros,omitempty"`
 	// Its features, one for each window.
-	Features      []*Feature `protobuf:"bytes,5,rep,name=features,proto3" json:"features,omitempty"`
+	Features []*Feature `protobuf:"bytes,5,rep,name=features,proto3" json:"features,omitempty"`
+	// The ways in which an event can name it. With roles, key gives only the types and the names of SQL columns.
+	Roles         []*Role `protobuf:"bytes,6,rep,name=roles,proto3" json:"roles,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -552,6 +607,13 @@ func (x *EntitySpec) GetFeatures() []*Feature {
 	return nil
 }
 
+func (x *EntitySpec) GetRoles() []*Role {
+	if x != nil {
+		return x.Roles
+	}
+	return nil
+}
+
 // Feature is an aggregate over an entity's events.
 type Feature struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -574,7 +636,13 @@ type Feature struct {
 	// The type of the value, or of the list's elements.
 	Type Type `protobuf:"varint,9,opt,name=type,proto3,enum=granary.app.v1.Type" json:"type,omitempty"`
 	// If set, it covers the events for which this label is true.
-	Label         string `protobuf:"bytes,10,opt,name=label,proto3" json:"label,omitempty"`
+	Label string `protobuf:"bytes,10,opt,name=label,proto3" json:"label,omitempty"`
+	// If set, it covers the events that name the entity in this role.
+	Role string `protobuf:"bytes,11,opt,name=role,proto3" json:"role,omitempty"`
+	// If set, it covers the events that were decided with one of these outcomes.
+	Outcomes []string `protobuf:"bytes,12,rep,name=outcomes,proto3" json:"outcomes,omitempty"`
+	// If set, it covers the events that this rule matched.
+	Rule          string `protobuf:"bytes,13,opt,name=rule,proto3" json:"rule,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -675,6 +743,27 @@ func (x *Feature) GetType() Type {
 func (x *Feature) GetLabel() string {
 	if x != nil {
 		return x.Label
+	}
+	return ""
+}
+
+func (x *Feature) GetRole() string {
+	if x != nil {
+		return x.Role
+	}
+	return ""
+}
+
+func (x *Feature) GetOutcomes() []string {
+	if x != nil {
+		return x.Outcomes
+	}
+	return nil
+}
+
+func (x *Feature) GetRule() string {
+	if x != nil {
+		return x.Rule
 	}
 	return ""
 }
@@ -1117,7 +1206,9 @@ type RuleSpec struct {
 	// The outcome.
 	Then string `protobuf:"bytes,3,opt,name=then,proto3" json:"then,omitempty"`
 	// It is evaluated and journaled without effect.
-	Shadow        bool `protobuf:"varint,4,opt,name=shadow,proto3" json:"shadow,omitempty"`
+	Shadow bool `protobuf:"varint,4,opt,name=shadow,proto3" json:"shadow,omitempty"`
+	// What a match adds to the points of the decision. A rule with points has no outcome.
+	Points        int32 `protobuf:"zigzag32,5,opt,name=points,proto3" json:"points,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1178,6 +1269,13 @@ func (x *RuleSpec) GetShadow() bool {
 		return x.Shadow
 	}
 	return false
+}
+
+func (x *RuleSpec) GetPoints() int32 {
+	if x != nil {
+		return x.Points
+	}
+	return 0
 }
 
 // Value is the value of a feature. It is null if no member is set.
@@ -1454,11 +1552,139 @@ func (x *FeatureRow) GetCut() []uint32 {
 	return nil
 }
 
+// Role is one way in which an event names an entity, such as the payer among accounts.
+type Role struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its name, under which expressions see the entity's features.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The fields that form the entity's key.
+	Key           []*Field `protobuf:"bytes,2,rep,name=key,proto3" json:"key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Role) Reset() {
+	*x = Role{}
+	mi := &file_granary_app_v1_spec_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Role) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Role) ProtoMessage() {}
+
+func (x *Role) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_spec_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Role.ProtoReflect.Descriptor instead.
+func (*Role) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Role) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Role) GetKey() []*Field {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+// ListSpec declares a named list, whose entries change without a new version.
+type ListSpec struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its name.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Its keys are address ranges instead of texts.
+	Cidr bool `protobuf:"varint,2,opt,name=cidr,proto3" json:"cidr,omitempty"`
+	// Texts match whatever their case.
+	IgnoreCase bool `protobuf:"varint,3,opt,name=ignore_case,json=ignoreCase,proto3" json:"ignore_case,omitempty"`
+	// The values that each entry may have.
+	Columns       []*Field `protobuf:"bytes,4,rep,name=columns,proto3" json:"columns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListSpec) Reset() {
+	*x = ListSpec{}
+	mi := &file_granary_app_v1_spec_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListSpec) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListSpec) ProtoMessage() {}
+
+func (x *ListSpec) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_spec_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListSpec.ProtoReflect.Descriptor instead.
+func (*ListSpec) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *ListSpec) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ListSpec) GetCidr() bool {
+	if x != nil {
+		return x.Cidr
+	}
+	return false
+}
+
+func (x *ListSpec) GetIgnoreCase() bool {
+	if x != nil {
+		return x.IgnoreCase
+	}
+	return false
+}
+
+func (x *ListSpec) GetColumns() []*Field {
+	if x != nil {
+		return x.Columns
+	}
+	return nil
+}
+
 var File_granary_app_v1_spec_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\n" +
-	"\x19granary/app/v1/spec.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xea\x02\n" +
+	"\x19granary/app/v1/spec.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb6\x03\n" +
 	"\x04Spec\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x121\n" +
 	"\x06events\x18\x02 \x03(\v2\x19.granary.app.v1.EventSpecR\x06events\x126\n" +
@@ -1467,19 +1693,25 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\x06labels\x18\x05 \x03(\v2\x19.granary.app.v1.LabelSpecR\x06labels\x121\n" +
 	"\x06models\x18\x06 \x03(\v2\x19.granary.app.v1.ModelSpecR\x06models\x122\n" +
 	"\x06decide\x18\a \x03(\v2\x1a.granary.app.v1.DecideSpecR\x06decide\x12\x18\n" +
-	"\aedition\x18\b \x01(\rR\aedition\"u\n" +
+	"\aedition\x18\b \x01(\rR\aedition\x12.\n" +
+	"\x05lists\x18\t \x03(\v2\x18.granary.app.v1.ListSpecR\x05lists\x12\x1a\n" +
+	"\bextended\x18\n" +
+	" \x01(\bR\bextended\"\xec\x01\n" +
 	"\x05Field\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12(\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x14.granary.app.v1.TypeR\x04type\x12\x12\n" +
 	"\x04from\x18\x03 \x03(\tR\x04from\x12\x1a\n" +
-	"\brequired\x18\x04 \x01(\bR\brequired\"\xa4\x01\n" +
+	"\brequired\x18\x04 \x01(\bR\brequired\x12\x14\n" +
+	"\x05value\x18\x05 \x01(\tR\x05value\x12.\n" +
+	"\aelement\x18\x06 \x01(\x0e2\x14.granary.app.v1.TypeR\aelement\x12/\n" +
+	"\amembers\x18\a \x03(\v2\x15.granary.app.v1.FieldR\amembers\"\xa4\x01\n" +
 	"\tEventSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
 	"\x06fields\x18\x02 \x03(\v2\x15.granary.app.v1.FieldR\x06fields\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x12\n" +
 	"\x04time\x18\x04 \x01(\tR\x04time\x12\x14\n" +
 	"\x05owner\x18\x05 \x01(\tR\x05owner\x12\x1a\n" +
-	"\bimplicit\x18\x06 \x01(\bR\bimplicit\"\xc0\x01\n" +
+	"\bimplicit\x18\x06 \x01(\bR\bimplicit\"\xec\x01\n" +
 	"\n" +
 	"EntitySpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
@@ -1487,7 +1719,8 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\n" +
 	"ttl_micros\x18\x03 \x01(\x03R\tttlMicros\x12!\n" +
 	"\fstale_micros\x18\x04 \x01(\x03R\vstaleMicros\x123\n" +
-	"\bfeatures\x18\x05 \x03(\v2\x17.granary.app.v1.FeatureR\bfeatures\"\xb0\x02\n" +
+	"\bfeatures\x18\x05 \x03(\v2\x17.granary.app.v1.FeatureR\bfeatures\x12*\n" +
+	"\x05roles\x18\x06 \x03(\v2\x14.granary.app.v1.RoleR\x05roles\"\xf4\x02\n" +
 	"\aFeature\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x127\n" +
 	"\taggregate\x18\x02 \x01(\x0e2\x19.granary.app.v1.AggregateR\taggregate\x12\x14\n" +
@@ -1499,7 +1732,10 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\x01n\x18\b \x01(\rR\x01n\x12(\n" +
 	"\x04type\x18\t \x01(\x0e2\x14.granary.app.v1.TypeR\x04type\x12\x14\n" +
 	"\x05label\x18\n" +
-	" \x01(\tR\x05label\"U\n" +
+	" \x01(\tR\x05label\x12\x12\n" +
+	"\x04role\x18\v \x01(\tR\x04role\x12\x1a\n" +
+	"\boutcomes\x18\f \x03(\tR\boutcomes\x12\x12\n" +
+	"\x04rule\x18\r \x01(\tR\x04rule\"U\n" +
 	"\aDerived\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -1535,12 +1771,13 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\aallowed\x18\x05 \x01(\tR\aallowed\x12\x14\n" +
 	"\x05stops\x18\x06 \x03(\tR\x05stops\x12\x1b\n" +
 	"\thas_stops\x18\a \x01(\bR\bhasStops\x12\x18\n" +
-	"\aholdout\x18\b \x01(\x01R\aholdout\"^\n" +
+	"\aholdout\x18\b \x01(\x01R\aholdout\"v\n" +
 	"\bRuleSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04when\x18\x02 \x01(\tR\x04when\x12\x12\n" +
 	"\x04then\x18\x03 \x01(\tR\x04then\x12\x16\n" +
-	"\x06shadow\x18\x04 \x01(\bR\x06shadow\"\x92\x02\n" +
+	"\x06shadow\x18\x04 \x01(\bR\x06shadow\x12\x16\n" +
+	"\x06points\x18\x05 \x01(\x11R\x06points\"\x92\x02\n" +
 	"\x05Value\x12#\n" +
 	"\fstring_value\x18\x01 \x01(\tH\x00R\vstringValue\x12\x1d\n" +
 	"\tint_value\x18\x02 \x01(\x03H\x00R\bintValue\x12#\n" +
@@ -1561,14 +1798,24 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\n" +
 	"incomplete\x18\x03 \x03(\rR\n" +
 	"incomplete\x12\x10\n" +
-	"\x03cut\x18\x04 \x03(\rR\x03cut*j\n" +
+	"\x03cut\x18\x04 \x03(\rR\x03cut\"C\n" +
+	"\x04Role\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
+	"\x03key\x18\x02 \x03(\v2\x15.granary.app.v1.FieldR\x03key\"\x84\x01\n" +
+	"\bListSpec\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04cidr\x18\x02 \x01(\bR\x04cidr\x12\x1f\n" +
+	"\vignore_case\x18\x03 \x01(\bR\n" +
+	"ignoreCase\x12/\n" +
+	"\acolumns\x18\x04 \x03(\v2\x15.granary.app.v1.FieldR\acolumns*y\n" +
 	"\x04Type\x12\x14\n" +
 	"\x10TYPE_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vTYPE_STRING\x10\x01\x12\f\n" +
 	"\bTYPE_INT\x10\x02\x12\x0f\n" +
 	"\vTYPE_DOUBLE\x10\x03\x12\r\n" +
 	"\tTYPE_BOOL\x10\x04\x12\r\n" +
-	"\tTYPE_TIME\x10\x05*\x84\x03\n" +
+	"\tTYPE_TIME\x10\x05\x12\r\n" +
+	"\tTYPE_LIST\x10\x06*\x99\x03\n" +
 	"\tAggregate\x12\x19\n" +
 	"\x15AGGREGATE_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fAGGREGATE_COUNT\x10\x01\x12\x11\n" +
@@ -1587,7 +1834,8 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\x0eAGGREGATE_RATE\x10\r\x12\x14\n" +
 	"\x10AGGREGATE_STREAK\x10\x0e\x12\x1a\n" +
 	"\x16AGGREGATE_SINCE_STREAK\x10\x0f\x12\x13\n" +
-	"\x0fAGGREGATE_CLEAN\x10\x10B;Z9github.com/granary-dev/granary/proto/granary/app/v1;appv1b\x06proto3"
+	"\x0fAGGREGATE_CLEAN\x10\x10\x12\x13\n" +
+	"\x0fAGGREGATE_FIRST\x10\x11B;Z9github.com/granary-dev/granary/proto/granary/app/v1;appv1b\x06proto3"
 
 var (
 	file_granary_app_v1_spec_proto_rawDescOnce sync.Once
@@ -1602,7 +1850,7 @@ func file_granary_app_v1_spec_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_app_v1_spec_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_granary_app_v1_spec_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_granary_app_v1_spec_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_granary_app_v1_spec_proto_goTypes = []any{
 	(Type)(0),                     // 0: granary.app.v1.Type
 	(Aggregate)(0),                // 1: granary.app.v1.Aggregate
@@ -1620,7 +1868,9 @@ var file_granary_app_v1_spec_proto_goTypes = []any{
 	(*Value)(nil),                 // 13: granary.app.v1.Value
 	(*ValueList)(nil),             // 14: granary.app.v1.ValueList
 	(*FeatureRow)(nil),            // 15: granary.app.v1.FeatureRow
-	(*timestamppb.Timestamp)(nil), // 16: google.protobuf.Timestamp
+	(*Role)(nil),                  // 16: granary.app.v1.Role
+	(*ListSpec)(nil),              // 17: granary.app.v1.ListSpec
+	(*timestamppb.Timestamp)(nil), // 18: google.protobuf.Timestamp
 }
 var file_granary_app_v1_spec_proto_depIdxs = []int32{
 	4,  // 0: granary.app.v1.Spec.events:type_name -> granary.app.v1.EventSpec
@@ -1629,24 +1879,30 @@ var file_granary_app_v1_spec_proto_depIdxs = []int32{
 	8,  // 3: granary.app.v1.Spec.labels:type_name -> granary.app.v1.LabelSpec
 	10, // 4: granary.app.v1.Spec.models:type_name -> granary.app.v1.ModelSpec
 	11, // 5: granary.app.v1.Spec.decide:type_name -> granary.app.v1.DecideSpec
-	0,  // 6: granary.app.v1.Field.type:type_name -> granary.app.v1.Type
-	3,  // 7: granary.app.v1.EventSpec.fields:type_name -> granary.app.v1.Field
-	3,  // 8: granary.app.v1.EntitySpec.key:type_name -> granary.app.v1.Field
-	6,  // 9: granary.app.v1.EntitySpec.features:type_name -> granary.app.v1.Feature
-	1,  // 10: granary.app.v1.Feature.aggregate:type_name -> granary.app.v1.Aggregate
-	3,  // 11: granary.app.v1.Feature.field:type_name -> granary.app.v1.Field
-	0,  // 12: granary.app.v1.Feature.type:type_name -> granary.app.v1.Type
-	9,  // 13: granary.app.v1.LabelSpec.sources:type_name -> granary.app.v1.LabelSource
-	12, // 14: granary.app.v1.DecideSpec.rules:type_name -> granary.app.v1.RuleSpec
-	16, // 15: granary.app.v1.Value.time_value:type_name -> google.protobuf.Timestamp
-	14, // 16: granary.app.v1.Value.list_value:type_name -> granary.app.v1.ValueList
-	13, // 17: granary.app.v1.ValueList.values:type_name -> granary.app.v1.Value
-	13, // 18: granary.app.v1.FeatureRow.values:type_name -> granary.app.v1.Value
-	19, // [19:19] is the sub-list for method output_type
-	19, // [19:19] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	17, // 6: granary.app.v1.Spec.lists:type_name -> granary.app.v1.ListSpec
+	0,  // 7: granary.app.v1.Field.type:type_name -> granary.app.v1.Type
+	0,  // 8: granary.app.v1.Field.element:type_name -> granary.app.v1.Type
+	3,  // 9: granary.app.v1.Field.members:type_name -> granary.app.v1.Field
+	3,  // 10: granary.app.v1.EventSpec.fields:type_name -> granary.app.v1.Field
+	3,  // 11: granary.app.v1.EntitySpec.key:type_name -> granary.app.v1.Field
+	6,  // 12: granary.app.v1.EntitySpec.features:type_name -> granary.app.v1.Feature
+	16, // 13: granary.app.v1.EntitySpec.roles:type_name -> granary.app.v1.Role
+	1,  // 14: granary.app.v1.Feature.aggregate:type_name -> granary.app.v1.Aggregate
+	3,  // 15: granary.app.v1.Feature.field:type_name -> granary.app.v1.Field
+	0,  // 16: granary.app.v1.Feature.type:type_name -> granary.app.v1.Type
+	9,  // 17: granary.app.v1.LabelSpec.sources:type_name -> granary.app.v1.LabelSource
+	12, // 18: granary.app.v1.DecideSpec.rules:type_name -> granary.app.v1.RuleSpec
+	18, // 19: granary.app.v1.Value.time_value:type_name -> google.protobuf.Timestamp
+	14, // 20: granary.app.v1.Value.list_value:type_name -> granary.app.v1.ValueList
+	13, // 21: granary.app.v1.ValueList.values:type_name -> granary.app.v1.Value
+	13, // 22: granary.app.v1.FeatureRow.values:type_name -> granary.app.v1.Value
+	3,  // 23: granary.app.v1.Role.key:type_name -> granary.app.v1.Field
+	3,  // 24: granary.app.v1.ListSpec.columns:type_name -> granary.app.v1.Field
+	25, // [25:25] is the sub-list for method output_type
+	25, // [25:25] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_spec_proto_init() }
@@ -1668,7 +1924,7 @@ func file_granary_app_v1_spec_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_spec_proto_rawDesc), len(file_granary_app_v1_spec_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   14,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1004,8 +1004,14 @@ func (x *SetModels) GetModels() []*Model {
 // Lists is the state of granary.lists/APP.
 type Lists struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Ordered by name.
-	Lists         []*ListedKeys `protobuf:"bytes,1,rep,name=lists,proto3" json:"lists,omitempty"`
+	// The block and allow lists, ordered by name.
+	Lists []*ListedKeys `protobuf:"bytes,1,rep,name=lists,proto3" json:"lists,omitempty"`
+	// Those have their prefix lengths, which version 1 of the kind does not set.
+	HasPrefixLengths bool `protobuf:"varint,2,opt,name=has_prefix_lengths,json=hasPrefixLengths,proto3" json:"has_prefix_lengths,omitempty"`
+	// The named lists that have rows.
+	Named []*NamedList `protobuf:"bytes,3,rep,name=named,proto3" json:"named,omitempty"`
+	// The parts that a list is about to get.
+	Announced     []string `protobuf:"bytes,4,rep,name=announced,proto3" json:"announced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1047,6 +1053,27 @@ func (x *Lists) GetLists() []*ListedKeys {
 	return nil
 }
 
+func (x *Lists) GetHasPrefixLengths() bool {
+	if x != nil {
+		return x.HasPrefixLengths
+	}
+	return false
+}
+
+func (x *Lists) GetNamed() []*NamedList {
+	if x != nil {
+		return x.Named
+	}
+	return nil
+}
+
+func (x *Lists) GetAnnounced() []string {
+	if x != nil {
+		return x.Announced
+	}
+	return nil
+}
+
 // ListedKeys is the blocked and allowed keys of one entity or field. Parallel lists keep a node's copy small.
 type ListedKeys struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1057,7 +1084,9 @@ type ListedKeys struct {
 	// For each key, whether it is blocked instead of allowed.
 	Blocked []bool `protobuf:"varint,3,rep,packed,name=blocked,proto3" json:"blocked,omitempty"`
 	// For each key, the journal time at which its entry ends, or 0.
-	Until         []int64 `protobuf:"varint,4,rep,packed,name=until,proto3" json:"until,omitempty"`
+	Until []int64 `protobuf:"varint,4,rep,packed,name=until,proto3" json:"until,omitempty"`
+	// The prefix lengths of the keys that are address ranges, in ascending order.
+	PrefixLengths []uint32 `protobuf:"varint,5,rep,packed,name=prefix_lengths,json=prefixLengths,proto3" json:"prefix_lengths,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1116,6 +1145,13 @@ func (x *ListedKeys) GetBlocked() []bool {
 func (x *ListedKeys) GetUntil() []int64 {
 	if x != nil {
 		return x.Until
+	}
+	return nil
+}
+
+func (x *ListedKeys) GetPrefixLengths() []uint32 {
+	if x != nil {
+		return x.PrefixLengths
 	}
 	return nil
 }
@@ -1252,7 +1288,7 @@ var File_granary_entity_v1_decision_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\n" +
-	" granary/entity/v1/decision.proto\x12\x11granary.entity.v1\x1a\x1egranary/entity/v1/entity.proto\x1a\x1fgranary/entity/v1/fitting.proto\x1a\x1cgranary/fraud/v1/fraud.proto\x1a\x1cgranary/trees/v1/trees.proto\"\xdd\x01\n" +
+	" granary/entity/v1/decision.proto\x12\x11granary.entity.v1\x1a\x1egranary/entity/v1/entity.proto\x1a\x1fgranary/entity/v1/fitting.proto\x1a\x1cgranary/entity/v1/list.proto\x1a\x1cgranary/fraud/v1/fraud.proto\x1a\x1cgranary/trees/v1/trees.proto\"\xdd\x01\n" +
 	"\x04Case\x12/\n" +
 	"\x06opened\x18\x01 \x01(\v2\x17.granary.entity.v1.OpenR\x06opened\x126\n" +
 	"\bverdicts\x18\x02 \x03(\v2\x1a.granary.entity.v1.VerdictR\bverdicts\x12\x18\n" +
@@ -1322,15 +1358,19 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\btraining\x18\x03 \x01(\x04R\btraining\x120\n" +
 	"\x05trees\x18\x04 \x01(\v2\x1a.granary.trees.v1.EnsembleR\x05trees\"=\n" +
 	"\tSetModels\x120\n" +
-	"\x06models\x18\x01 \x03(\v2\x18.granary.entity.v1.ModelR\x06models\"<\n" +
+	"\x06models\x18\x01 \x03(\v2\x18.granary.entity.v1.ModelR\x06models\"\xbc\x01\n" +
 	"\x05Lists\x123\n" +
-	"\x05lists\x18\x01 \x03(\v2\x1d.granary.entity.v1.ListedKeysR\x05lists\"d\n" +
+	"\x05lists\x18\x01 \x03(\v2\x1d.granary.entity.v1.ListedKeysR\x05lists\x12,\n" +
+	"\x12has_prefix_lengths\x18\x02 \x01(\bR\x10hasPrefixLengths\x122\n" +
+	"\x05named\x18\x03 \x03(\v2\x1c.granary.entity.v1.NamedListR\x05named\x12\x1c\n" +
+	"\tannounced\x18\x04 \x03(\tR\tannounced\"\x8b\x01\n" +
 	"\n" +
 	"ListedKeys\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04keys\x18\x02 \x03(\tR\x04keys\x12\x18\n" +
 	"\ablocked\x18\x03 \x03(\bR\ablocked\x12\x14\n" +
-	"\x05until\x18\x04 \x03(\x03R\x05until\"}\n" +
+	"\x05until\x18\x04 \x03(\x03R\x05until\x12%\n" +
+	"\x0eprefix_lengths\x18\x05 \x03(\rR\rprefixLengths\"}\n" +
 	"\vChangeLists\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04keys\x18\x02 \x03(\tR\x04keys\x12\x16\n" +
@@ -1382,6 +1422,7 @@ var file_granary_entity_v1_decision_proto_goTypes = []any{
 	(*v1.Example)(nil),   // 25: granary.fraud.v1.Example
 	(*v1.Sampler)(nil),   // 26: granary.fraud.v1.Sampler
 	(*v11.Ensemble)(nil), // 27: granary.trees.v1.Ensemble
+	(*NamedList)(nil),    // 28: granary.entity.v1.NamedList
 }
 var file_granary_entity_v1_decision_proto_depIdxs = []int32{
 	2,  // 0: granary.entity.v1.Case.opened:type_name -> granary.entity.v1.Open
@@ -1404,11 +1445,12 @@ var file_granary_entity_v1_decision_proto_depIdxs = []int32{
 	27, // 17: granary.entity.v1.Model.trees:type_name -> granary.trees.v1.Ensemble
 	12, // 18: granary.entity.v1.SetModels.models:type_name -> granary.entity.v1.Model
 	15, // 19: granary.entity.v1.Lists.lists:type_name -> granary.entity.v1.ListedKeys
-	20, // [20:20] is the sub-list for method output_type
-	20, // [20:20] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	28, // 20: granary.entity.v1.Lists.named:type_name -> granary.entity.v1.NamedList
+	21, // [21:21] is the sub-list for method output_type
+	21, // [21:21] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_decision_proto_init() }
@@ -1418,6 +1460,7 @@ func file_granary_entity_v1_decision_proto_init() {
 	}
 	file_granary_entity_v1_entity_proto_init()
 	file_granary_entity_v1_fitting_proto_init()
+	file_granary_entity_v1_list_proto_init()
 	file_granary_entity_v1_decision_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -240,7 +240,9 @@ type Shape struct {
 	Texts bool `protobuf:"varint,10,opt,name=texts,proto3" json:"texts,omitempty"`
 	// The samples are events, with the value 0, and the marks of one label. A mark has the time of its event. Its value
 	// is the label's time times 4, plus 2 if that is a journal time, plus 1 if it withdraws an earlier mark.
-	Labels        bool `protobuf:"varint,11,opt,name=labels,proto3" json:"labels,omitempty"`
+	Labels bool `protobuf:"varint,11,opt,name=labels,proto3" json:"labels,omitempty"`
+	// Tiles keep their earliest value.
+	First         bool `protobuf:"varint,12,opt,name=first,proto3" json:"first,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -348,6 +350,13 @@ func (x *Shape) GetTexts() bool {
 func (x *Shape) GetLabels() bool {
 	if x != nil {
 		return x.Labels
+	}
+	return false
+}
+
+func (x *Shape) GetFirst() bool {
+	if x != nil {
+		return x.First
 	}
 	return false
 }
@@ -486,7 +495,11 @@ type Tile struct {
 	// Their texts, if the shape keeps them.
 	TopTexts []string `protobuf:"bytes,15,rep,name=top_texts,json=topTexts,proto3" json:"top_texts,omitempty"`
 	// The marks among the samples, if there are any.
-	Marks         *Marks `protobuf:"bytes,16,opt,name=marks,proto3" json:"marks,omitempty"`
+	Marks *Marks `protobuf:"bytes,16,opt,name=marks,proto3" json:"marks,omitempty"`
+	// The value of the earliest sample, if the shape keeps it.
+	FirstValue int64 `protobuf:"zigzag64,17,opt,name=first_value,json=firstValue,proto3" json:"first_value,omitempty"`
+	// Its text.
+	FirstText     string `protobuf:"bytes,18,opt,name=first_text,json=firstText,proto3" json:"first_text,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -631,6 +644,20 @@ func (x *Tile) GetMarks() *Marks {
 		return x.Marks
 	}
 	return nil
+}
+
+func (x *Tile) GetFirstValue() int64 {
+	if x != nil {
+		return x.FirstValue
+	}
+	return 0
+}
+
+func (x *Tile) GetFirstText() string {
+	if x != nil {
+		return x.FirstText
+	}
+	return ""
 }
 
 // Marks summarizes the marks of a label.
@@ -1579,8 +1606,8 @@ type Recheck struct {
 	Id string `protobuf:"bytes,5,opt,name=id,proto3" json:"id,omitempty"`
 	// As in the last Routing.
 	Undecided bool `protobuf:"varint,6,opt,name=undecided,proto3" json:"undecided,omitempty"`
-	// An earlier turn has decided, and stopped the event.
-	Stopped       bool `protobuf:"varint,7,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	// The outcome, the matched rules and the stop, if an earlier turn has decided.
+	Decision      *v1.Decision `protobuf:"bytes,8,opt,name=decision,proto3" json:"decision,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1657,11 +1684,11 @@ func (x *Recheck) GetUndecided() bool {
 	return false
 }
 
-func (x *Recheck) GetStopped() bool {
+func (x *Recheck) GetDecision() *v1.Decision {
 	if x != nil {
-		return x.Stopped
+		return x.Decision
 	}
-	return false
+	return nil
 }
 
 // RecheckDue is the reminder that sends a Recheck.
@@ -2657,7 +2684,7 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x1f\n" +
 	"\vlast_series\x18\x02 \x01(\rR\n" +
 	"lastSeries\x120\n" +
-	"\x06shapes\x18\x03 \x03(\v2\x18.granary.entity.v1.ShapeR\x06shapes\"\x97\x02\n" +
+	"\x06shapes\x18\x03 \x03(\v2\x18.granary.entity.v1.ShapeR\x06shapes\"\xad\x02\n" +
 	"\x05Shape\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x18\n" +
 	"\awindows\x18\x02 \x03(\x03R\awindows\x12\x19\n" +
@@ -2670,7 +2697,8 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\tkeep_last\x18\t \x01(\rR\bkeepLast\x12\x14\n" +
 	"\x05texts\x18\n" +
 	" \x01(\bR\x05texts\x12\x16\n" +
-	"\x06labels\x18\v \x01(\bR\x06labels\"\xd0\x01\n" +
+	"\x06labels\x18\v \x01(\bR\x06labels\x12\x14\n" +
+	"\x05first\x18\f \x01(\bR\x05first\"\xd0\x01\n" +
 	"\x06Series\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x14\n" +
 	"\x05times\x18\x02 \x03(\x10R\x05times\x12\x16\n" +
@@ -2678,7 +2706,7 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x05texts\x18\x04 \x03(\tR\x05texts\x12-\n" +
 	"\x05tiles\x18\x05 \x03(\v2\x17.granary.entity.v1.TileR\x05tiles\x12+\n" +
 	"\x04rest\x18\x06 \x01(\v2\x17.granary.entity.v1.TileR\x04rest\x12\x16\n" +
-	"\x06newest\x18\a \x01(\x03R\x06newest\"\xb5\x03\n" +
+	"\x06newest\x18\a \x01(\x03R\x06newest\"\xf5\x03\n" +
 	"\x04Tile\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x03R\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x03R\x04last\x12\x14\n" +
@@ -2700,7 +2728,11 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\n" +
 	"top_counts\x18\x0e \x03(\x04R\ttopCounts\x12\x1b\n" +
 	"\ttop_texts\x18\x0f \x03(\tR\btopTexts\x12.\n" +
-	"\x05marks\x18\x10 \x01(\v2\x18.granary.entity.v1.MarksR\x05marks\"\x91\x01\n" +
+	"\x05marks\x18\x10 \x01(\v2\x18.granary.entity.v1.MarksR\x05marks\x12\x1f\n" +
+	"\vfirst_value\x18\x11 \x01(\x12R\n" +
+	"firstValue\x12\x1d\n" +
+	"\n" +
+	"first_text\x18\x12 \x01(\tR\tfirstText\"\x91\x01\n" +
 	"\x05Marks\x12\x10\n" +
 	"\x03set\x18\x01 \x01(\x04R\x03set\x12\x1c\n" +
 	"\twithdrawn\x18\x02 \x01(\x04R\twithdrawn\x12\x14\n" +
@@ -2774,15 +2806,15 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x06Stored\x127\n" +
 	"\bjudgment\x18\x01 \x01(\v2\x1b.granary.entity.v1.JudgmentR\bjudgment\x12 \n" +
 	"\vprovisional\x18\x02 \x01(\bR\vprovisional\x12!\n" +
-	"\fundecided_id\x18\x03 \x01(\tR\vundecidedId\"\xd1\x01\n" +
+	"\fundecided_id\x18\x03 \x01(\tR\vundecidedId\"\xed\x01\n" +
 	"\aRecheck\x12.\n" +
 	"\x05event\x18\x01 \x01(\v2\x18.granary.entity.v1.EventR\x05event\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x03R\aapplied\x12\x18\n" +
 	"\aarrived\x18\x03 \x01(\x03R\aarrived\x12\x1a\n" +
 	"\battempts\x18\x04 \x01(\rR\battempts\x12\x0e\n" +
 	"\x02id\x18\x05 \x01(\tR\x02id\x12\x1c\n" +
-	"\tundecided\x18\x06 \x01(\bR\tundecided\x12\x18\n" +
-	"\astopped\x18\a \x01(\bR\astopped\"B\n" +
+	"\tundecided\x18\x06 \x01(\bR\tundecided\x124\n" +
+	"\bdecision\x18\b \x01(\v2\x18.granary.app.v1.DecisionR\bdecision\"B\n" +
 	"\n" +
 	"RecheckDue\x124\n" +
 	"\arecheck\x18\x01 \x01(\v2\x1a.granary.entity.v1.RecheckR\arecheck\"\xb4\x01\n" +
@@ -2917,22 +2949,23 @@ var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	10, // 14: granary.entity.v1.Routing.pending_expected:type_name -> granary.entity.v1.Expected
 	11, // 15: granary.entity.v1.Stored.judgment:type_name -> granary.entity.v1.Judgment
 	6,  // 16: granary.entity.v1.Recheck.event:type_name -> granary.entity.v1.Event
-	16, // 17: granary.entity.v1.RecheckDue.recheck:type_name -> granary.entity.v1.Recheck
-	25, // 18: granary.entity.v1.EvaluateRequest.queries:type_name -> granary.entity.v1.Query
-	18, // 19: granary.entity.v1.Delivery.update:type_name -> granary.entity.v1.Update
-	3,  // 20: granary.entity.v1.Combined.series:type_name -> granary.entity.v1.Series
-	1,  // 21: granary.entity.v1.Combined.layout:type_name -> granary.entity.v1.Layout
-	22, // 22: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
-	33, // 23: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
-	34, // 24: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
-	25, // 25: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
-	35, // 26: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
-	0,  // 27: granary.entity.v1.InspectResponse.entities:type_name -> granary.entity.v1.Entity
-	28, // [28:28] is the sub-list for method output_type
-	28, // [28:28] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	32, // 17: granary.entity.v1.Recheck.decision:type_name -> granary.app.v1.Decision
+	16, // 18: granary.entity.v1.RecheckDue.recheck:type_name -> granary.entity.v1.Recheck
+	25, // 19: granary.entity.v1.EvaluateRequest.queries:type_name -> granary.entity.v1.Query
+	18, // 20: granary.entity.v1.Delivery.update:type_name -> granary.entity.v1.Update
+	3,  // 21: granary.entity.v1.Combined.series:type_name -> granary.entity.v1.Series
+	1,  // 22: granary.entity.v1.Combined.layout:type_name -> granary.entity.v1.Layout
+	22, // 23: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
+	33, // 24: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
+	34, // 25: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
+	25, // 26: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
+	35, // 27: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
+	0,  // 28: granary.entity.v1.InspectResponse.entities:type_name -> granary.entity.v1.Entity
+	29, // [29:29] is the sub-list for method output_type
+	29, // [29:29] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_entity_proto_init() }

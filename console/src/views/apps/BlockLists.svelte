@@ -1,0 +1,82 @@
+<script lang="ts">
+  import Filter from '../../components/Filter.svelte';
+  import Load from '../../components/Load.svelte';
+  import Pager from '../../components/Pager.svelte';
+  import Panel from '../../components/Panel.svelte';
+  import Table from '../../components/Table.svelte';
+  import Time from '../../components/Time.svelte';
+  import { listNames, type Spec } from '../../lib/apps';
+  import { Resource } from '../../lib/resource.svelte';
+  import { link, param } from '../../lib/router';
+  import ChangeList from './ChangeList.svelte';
+  import { getLists, type ListChange } from './lists';
+
+  const { app, spec }: { app: string; spec: Spec } = $props();
+  const names = $derived(listNames(spec));
+  const [keyPrefix, pageToken] = $derived([param('key'), param('page')]);
+  const page = new Resource((signal) => getLists({ app, keyPrefix, pageToken }, signal), { every: 10 });
+  let change = $state.raw<ListChange>();
+
+  function add(event: SubmitEvent & { currentTarget: HTMLFormElement }) {
+    event.preventDefault();
+    change = Object.fromEntries(new FormData(event.currentTarget, event.submitter)) as unknown as ListChange;
+  }
+</script>
+
+{#if names.length}
+  <form class="row" onsubmit={add}>
+    <select name="name" aria-label="Entity or field">
+      {#each names as name (name)}<option>{name}</option>{/each}
+    </select>
+    <input name="key" aria-label="Key to list" placeholder="Key" autocomplete="off" spellcheck="false" required />
+    <button name="action" value="Block">Block…</button>
+    <button name="action" value="Allow">Allow…</button>
+  </form>
+{:else}
+  <p class="notice muted">The app decides on no event with a key, so lists have no effect.</p>
+{/if}
+<Panel title="Blocked and allowed keys">
+  {#snippet tools()}
+    <Filter label="Find" name="key" placeholder="Key prefix" />
+    <Pager next={page.value?.nextPageToken} />
+  {/snippet}
+  <Load from={page}>
+    {#snippet children({ entries = [] })}
+      <Table
+        stacked
+        rows={entries}
+        key={(e) => `${e.name}/${e.key}`}
+        empty={keyPrefix ? 'No such key is listed.' : 'No key is listed.'}
+      >
+        {#snippet head()}<th>Key</th><th>List</th><th>Ends</th><th><span class="hidden">Action</span></th>{/snippet}
+        {#snippet row({ name, key, blocked, expireTime, unused })}
+          <tr>
+            <td class="wrap">
+              <span class="muted">{name}</span>
+              {#if spec.entities?.some((e) => e.name === name)}
+                <a href={link('entity', { app, entity: name, key })}>{key}</a>
+              {:else}
+                <bdi>{key}</bdi>
+              {/if}
+              {#if unused}<p class="warn">No effect: no decided event has such a key.</p>{/if}
+            </td>
+            <td><span class={['badge', blocked ? 'bad' : 'good']}>{blocked ? 'blocked' : 'allowed'}</span></td>
+            <td class="muted" data-label="Ends">
+              {#if expireTime}<Time at={expireTime} />{:else}never{/if}
+            </td>
+            <td class="number">
+              <button
+                class="small"
+                aria-label="Unlist {name} {key}"
+                onclick={() => (change = { action: 'Unlist', name, key })}
+              >
+                Unlist…
+              </button>
+            </td>
+          </tr>
+        {/snippet}
+      </Table>
+    {/snippet}
+  </Load>
+</Panel>
+{#if change}<ChangeList {app} {change} onclose={() => ((change = undefined), page.reload())} />{/if}

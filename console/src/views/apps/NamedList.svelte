@@ -1,0 +1,80 @@
+<!-- @component Shows and edits the rows of a named list. -->
+<script lang="ts">
+  import Confirm from '../../components/Confirm.svelte';
+  import Filter from '../../components/Filter.svelte';
+  import Load from '../../components/Load.svelte';
+  import Pager from '../../components/Pager.svelte';
+  import Panel from '../../components/Panel.svelte';
+  import Table from '../../components/Table.svelte';
+  import { callApps, type ListSpec } from '../../lib/apps';
+  import { count } from '../../lib/format';
+  import { Resource } from '../../lib/resource.svelte';
+  import { param } from '../../lib/router';
+  import { fieldsOf } from '../review/cases';
+  import { getListRows } from './lists';
+
+  const { app, declared }: { app: string; declared: ListSpec } = $props();
+  const { name: list, cidr, columns = [] } = $derived(declared);
+  const [find, pageToken] = $derived([param('key'), param('page')]);
+  const page = new Resource((signal) => getListRows({ app, list, find, pageToken }, signal), { every: 10 });
+  let change = $state.raw<{ verb: string; key: string; edit: object }>();
+
+  function add(event: SubmitEvent & { currentTarget: HTMLFormElement }) {
+    event.preventDefault();
+    const { key, ...values } = Object.fromEntries(new FormData(event.currentTarget)) as Record<string, string>;
+    change = { verb: 'Add', key, edit: { add: [{ key, json: JSON.stringify(values) }] } };
+  }
+</script>
+
+<form class="row" autocomplete="off" spellcheck="false" onsubmit={add}>
+  <input name="key" aria-label="Key to add" placeholder={cidr ? 'Address or range' : 'Key'} required />
+  {#each columns as { name } (name)}<input {name} aria-label={name} placeholder={name} />{/each}
+  <button>Add…</button>
+</form>
+<Panel title="Rows">
+  {#snippet tools()}
+    {#if page.value}<span class="muted">{count(page.value.size ?? 0, 'row')}</span>{/if}
+    <Filter label="Look up" name="key" placeholder={cidr ? 'Address' : 'Whole key'} />
+    <Pager next={page.value?.nextPageToken} />
+  {/snippet}
+  <Load from={page}>
+    {#snippet children({ rows = [] })}
+      <Table stacked {rows} key={(r) => r.key} empty={find ? 'No row matches.' : 'The list is empty.'}>
+        {#snippet head()}
+          <th>Key</th>
+          {#each columns as { name } (name)}<th>{name}</th>{/each}
+          <th><span class="hidden">Action</span></th>
+        {/snippet}
+        {#snippet row({ key, json })}
+          {const values = $derived(new Map(fieldsOf(json)))}
+          <tr>
+            <td class="wrap"><bdi>{key}</bdi></td>
+            {#each columns as { name } (name)}
+              <td class="wrap" data-label={name}><bdi>{values.get(name) ?? '–'}</bdi></td>
+            {/each}
+            <td class="number">
+              <button
+                class="small"
+                aria-label="Remove {key}"
+                onclick={() => (change = { verb: 'Remove', key, edit: { remove: [key] } })}
+              >
+                Remove…
+              </button>
+            </td>
+          </tr>
+        {/snippet}
+      </Table>
+    {/snippet}
+  </Load>
+</Panel>
+<p class="muted wrap">To replace all rows, run <code>granary app list {app} {list} --from FILE</code>.</p>
+{#if change}
+  <Confirm
+    title="{change.verb} {change.key}?"
+    verb={change.verb}
+    act={() => callApps('EditList', { app, list, ...change?.edit })}
+    onclose={() => ((change = undefined), page.reload())}
+  >
+    <p>The rules that use {list} see the change at once. A key has only one row.</p>
+  </Confirm>
+{/if}

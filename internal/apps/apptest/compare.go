@@ -1,0 +1,159 @@
+package apptest
+
+import (
+	"cmp"
+	"encoding/json"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/granary-dev/granary/internal/apps/appjson"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+// Difference is an expectation that a step did not meet.
+type Difference struct {
+	Line   int             `json:"line"`
+	Column int             `json:"column"`
+	Name   string          `json:"name"`
+	Want   json.RawMessage `json:"want"`
+	Got    json.RawMessage `json:"got"`
+}
+
+// response is what a step gives.
+type response struct {
+	refusal  error
+	decision *appv1.Decision
+	// columns names the values of row.
+	columns []plan.Column
+	row     plan.Row
+}
+
+func (r response) compare(step *spec.Step) (differences []Difference) {
+	expected := step.Expect
+	if r.refusal != nil && !slices.ContainsFunc(expected, expectsRefusal) {
+		expected = []spec.Expectation{{Line: step.Line, Column: step.Column, Name: spec.ExpectRefused, Want: "false"}}
+	}
+	for _, e := range expected {
+		want, got := gjson.Parse(e.Want), r.value(e)
+		matches := equal(want, got)
+		if r.refusal != nil && expectsRefusal(e) {
+			matches = want.Type == gjson.True || strings.Contains(r.refusal.Error(), want.String())
+		}
+		if !matches {
+			text, _ := json.Marshal(got) // a row has no number that JSON lacks
+			differences = append(differences, Difference{e.Line, e.Column, e.Name, json.RawMessage(e.Want), text})
+		}
+	}
+	return differences
+}
+
+func expectsRefusal(e spec.Expectation) bool {
+	return !e.Feature && e.Name == spec.ExpectRefused && e.Want != "false"
+}
+
+func (r response) value(e spec.Expectation) any {
+	if e.Feature {
+		return r.row[spec.Index(r.columns, e.Name)]
+	}
+	d := r.decision
+	switch e.Name {
+	case "outcome":
+		return d.Outcome
+	case "rule":
+		return d.Rule
+	case "points":
+		return int64(d.GetPoints())
+	case "matched":
+		return sorted(slices.Concat(d.Matched, d.Shadow.GetMatched()))
+	case "failed":
+		return sorted(d.Failed)
+	case "shadow":
+		return cmp.Or(d.Shadow.GetOutcome(), d.Outcome)
+	}
+	if r.refusal != nil {
+		return r.refusal.Error()
+	}
+	return false
+}
+
+func sorted(names []string) []any {
+	list := []any{}
+	for _, name := range slices.Sorted(slices.Values(names)) {
+		list = append(list, name)
+	}
+	return list
+}
+
+// object returns the response in the form of expect, or nil for a refusal.
+func (r response) object() (o appjson.Object) {
+	if r.refusal != nil {
+		return nil
+	}
+	if r.decision != nil {
+		for _, name := range []string{"outcome", "rule", "points", "matched", "failed"} {
+			o = o.With(name, r.value(spec.Expectation{Name: name}))
+		}
+	}
+	features := appjson.Object{}
+	for i, c := range r.columns {
+		features = features.With(c.Name, r.row[i])
+	}
+	return o.With("features", features)
+}
+
+// equal reads the wanted value as a field of the other's type would, except that it does not trim a text.
+func equal(want gjson.Result, got any) bool {
+	as := func(t appv1.Type) any {
+		value, _ := plan.Convert(want, t)
+		return value
+	}
+	switch got := got.(type) {
+	case string:
+		return want.Type == gjson.String && want.Str == got || want.Type != gjson.String && as(appv1.Type_TYPE_STRING) == got
+	case int64:
+		return as(appv1.Type_TYPE_INT) == got
+	case bool:
+		return want.IsBool() && want.Bool() == got
+	case float64:
+		return want.Type == gjson.Number && math.Abs(want.Num-got) <= tolerance(want.Raw, got)
+	case time.Time:
+		t, ok := as(appv1.Type_TYPE_TIME).(time.Time)
+		return ok && t.Equal(got)
+	case []any:
+		return want.IsArray() && slices.EqualFunc(want.Array(), got, equal)
+	case map[string]any:
+		return want.IsObject() && equalMembers(want.Map(), got)
+	}
+	return want.Type == gjson.Null
+}
+
+// equalMembers takes an absent member for null.
+func equalMembers(want map[string]gjson.Result, got map[string]any) bool {
+	for name := range got {
+		if !equal(want[name], got[name]) {
+			return false
+		}
+	}
+	for name := range want {
+		if !equal(want[name], got[name]) {
+			return false
+		}
+	}
+	return true
+}
+
+// tolerance lets 0.33 stand for a third, but not 0.5 for 0.54. It always covers the rounding errors of a sum.
+func tolerance(want string, got float64) float64 {
+	rounding := 1e-12 * max(1, math.Abs(got))
+	_, decimals, _ := strings.Cut(want, ".")
+	if len(decimals) < 2 || strings.ContainsAny(decimals, "eE") {
+		return rounding
+	}
+	return rounding + math.Pow10(-len(decimals))/2
+}

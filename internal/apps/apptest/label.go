@@ -1,0 +1,52 @@
+package apptest
+
+import (
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+type verdictID struct {
+	caseKey string
+	label   uint32
+}
+
+// joinLabels lets events and their labels meet in either order, as their cases do.
+func (m *memory) joinLabels(r *record, stored *plan.Stored) {
+	id, expected, given := stored.Labels(0)
+	key := plan.CaseKey(m.app.Active.Spec.App, r.event.Type, id)
+	if id != "" && m.cases[key] == nil {
+		m.cases[key] = r
+		for _, l := range expected {
+			m.mark(r, nil, m.verdicts[verdictID{key, l.Label}])
+		}
+	}
+	for _, l := range given {
+		verdict := verdictID{l.Key, l.Label.Id}
+		if earlier := m.verdicts[verdict]; plan.Replaces(l.Label, earlier) {
+			m.verdicts[verdict] = l.Label
+			m.mark(m.cases[l.Key], earlier, l.Label)
+		}
+	}
+}
+
+// mark passes a change of a label to the entities that have counted its event. Each argument may be nil.
+func (m *memory) mark(r *record, earlier, label *pb.Label) {
+	expired := func(key string) bool {
+		e := m.entity(key)
+		return e.ttl != 0 && e.Born > r.arrived+e.ttl
+	}
+	if r == nil || label == nil || expired(r.owner) {
+		return
+	}
+	mark := &pb.Mark{Label: label, Arrived: r.arrived, Stopped: earlier == nil && r.decision.GetStopped()}
+	if label.Value == earlier.GetValue() && !mark.Stopped {
+		return
+	}
+	stored := m.app.Read(&pb.Event{Type: r.event.Type, Json: r.event.Json, Mark: mark}, m.now)
+	m.update(r.owner, &pb.Update{})
+	for _, d := range stored.Deliveries(0) {
+		if !expired(d.Key) {
+			m.update(d.Key, d.Update)
+		}
+	}
+}

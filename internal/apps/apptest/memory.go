@@ -1,0 +1,174 @@
+package apptest
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+	treesv1 "github.com/granary-dev/granary/proto/granary/trees/v1"
+)
+
+// deduplicationWindow is a node's default.
+const deduplicationWindow = 24 * time.Hour
+
+// memory has what the grains of an app would hold. Its times are Unix microseconds.
+type memory struct {
+	app      *plan.App
+	models   map[string]*treesv1.Ensemble
+	now      int64
+	entities map[string]*entity
+	sent     map[eventID]*record
+	// cases has the first event of each case key, and verdicts its labels, which may come earlier.
+	cases    map[string]*record
+	verdicts map[verdictID]*pb.Label
+	lists    *plan.Lists
+	// listed has the blocked and allowed keys.
+	listed pb.Lists
+}
+
+type entity struct {
+	pb.Entity
+	ttl, updated int64
+}
+
+type eventID struct{ owner, event, id string }
+
+// record is a stored event.
+type record struct {
+	response
+	event   *pb.Event
+	owner   string
+	arrived int64
+}
+
+func newMemory(app *plan.App, models map[string]*treesv1.Ensemble) *memory {
+	return &memory{app: app, models: models, entities: map[string]*entity{}, sent: map[eventID]*record{},
+		cases: map[string]*record{}, verdicts: map[verdictID]*pb.Label{}, lists: plan.NewLists()}
+}
+
+// entity returns a new one for a key that is unknown or has expired.
+func (m *memory) entity(key string) *entity {
+	if e := m.entities[key]; e != nil && (e.ttl == 0 || m.now <= e.updated+e.ttl) {
+		return e
+	}
+	_, name, _ := plan.SplitKey(key)
+	ttl := spec.Find(m.app.Active.Spec.Entities, name).GetTtlMicros()
+	return &entity{Entity: pb.Entity{Layout: m.app.Layout(name), Born: m.now}, ttl: ttl}
+}
+
+// update also renews the key's time to live.
+func (m *memory) update(key string, update *pb.Update) {
+	e := m.entity(key)
+	m.entities[key] = e
+	aggregate.Of(&e.Entity).Apply(update)
+	e.updated = m.now
+}
+
+func (m *memory) get(declared *plan.Entity, key string) (r response) {
+	grainKey, err := declared.ParseKey(key)
+	if err != nil {
+		return response{refusal: err}
+	}
+	for i, q := range declared.Queries {
+		value, _ := plan.Evaluate(&m.entity(grainKey).Entity, q, m.now)
+		r.columns = append(r.columns, plan.Column{Name: declared.Features[i].Name})
+		r.row = append(r.row, value)
+	}
+	return r
+}
+
+func (m *memory) send(event *plan.Event, json string, scores map[string]float64) response {
+	fields, fault := event.Check(json, time.UnixMicro(m.now))
+	if fault != nil {
+		return response{refusal: fault}
+	}
+	id := eventID{event.OwnerKey(fields, 0), event.Name, event.ID(fields)}
+	switch earlier := m.sent[id]; {
+	case id.id == "" || earlier == nil || m.now-earlier.arrived > deduplicationWindow.Microseconds():
+	case event.Equal(earlier.event.Json, json):
+		return earlier.response
+	default:
+		return response{refusal: fmt.Errorf("conflict: an earlier event has the id %q and other values", id.id)}
+	}
+
+	r := &record{event: &pb.Event{Type: event.Name, Json: json}, owner: id.owner, arrived: m.now}
+	stored := m.app.Read(r.event, m.now)
+	r.response = m.decide(&stored, scores)
+	stored.Decision = r.decision
+	m.sent[id] = r
+	m.update(r.owner, &pb.Update{})
+	for _, d := range stored.Deliveries(0) {
+		m.update(d.Key, d.Update)
+	}
+	m.joinLabels(r, &stored)
+	return r.response
+}
+
+// decide returns only the features for an event that is not decided.
+func (m *memory) decide(stored *plan.Stored, scores map[string]float64) response {
+	event := stored.Event
+	in := plan.Input{ID: event.ID(stored.Row), Row: event.Widen(stored.Row), Lists: m.lists.Fresh(),
+		Precisions: make([]aggregate.Precision, len(event.Columns))}
+	for _, t := range event.Targets {
+		key := t.GrainKey(stored.Row)
+		if key == "" {
+			continue
+		}
+		state := &m.entity(key).Entity
+		for i, q := range t.QueriesFor(false) {
+			column := t.FirstColumn + i
+			in.Row[column], in.Precisions[column] = plan.EvaluateFor(state, q, stored.Time, math.MaxInt64)
+		}
+	}
+	event.DeriveWith(in.Row, in.Precisions, in.Lists)
+	r := response{columns: event.Columns, row: in.Row}
+	if event.Decider == nil {
+		return r
+	}
+	for _, model := range event.Decider.Models {
+		in.Models = append(in.Models, m.trained(model, scores))
+	}
+	r.decision = event.Decider.Decide(in)
+	return r
+}
+
+// trained returns a model without trees for a given score. Otherwise a learnt model is untrained.
+func (m *memory) trained(model *plan.Model, scores map[string]float64) *pb.Model {
+	imported := m.models[model.Digest]
+	if score, given := scores[model.Name]; given {
+		return &pb.Model{Trees: &treesv1.Ensemble{Bias: score, Inputs: imported.GetInputs()}}
+	} else if imported != nil {
+		return &pb.Model{Trees: imported}
+	}
+	return nil
+}
+
+// setListed blocks or allows a key.
+func (m *memory) setListed(name, key string, blocked bool) error {
+	parse, err := m.app.Active.ListKeyParser(name)
+	if err == nil {
+		key, err = parse(key)
+	}
+	if err != nil {
+		return err
+	}
+	list := spec.Find(m.listed.Lists, name)
+	if list == nil {
+		list = &pb.ListedKeys{Name: name}
+		m.listed.Lists = append(m.listed.Lists, list)
+	}
+	i, found := slices.BinarySearch(list.Keys, key)
+	if !found {
+		list.Keys = slices.Insert(list.Keys, i, key)
+		list.Blocked = slices.Insert(list.Blocked, i, false)
+		list.Until = append(list.Until, 0)
+	}
+	list.Blocked[i] = blocked
+	m.lists.SetListed(&m.listed)
+	return nil
+}

@@ -1,0 +1,126 @@
+package apps
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/app/table"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+const listCacheBytes = 2 * app.MaxListBytes
+
+// Lists returns the current lists of an app, for decisions by a spec.
+func (s *Service) Lists(ctx context.Context, declared *appv1.Spec) (*plan.Lists, error) {
+	state := &pb.Lists{}
+	err := s.Grains.Get(ctx, app.ListsGrain(declared.App), state)
+	if err != nil {
+		return nil, err
+	}
+	view := plan.ListsAt(state, s.Now().UnixMicro())
+	for _, l := range state.Named {
+		if spec.Index(declared.Lists, l.Spec.Name) < 0 {
+			continue
+		}
+		t, err := s.loadTable(ctx, l)
+		if err != nil {
+			return nil, err
+		}
+		view.SetTable(l.Spec.Name, &t)
+	}
+	return view, nil
+}
+
+// loadTable takes nil for an empty list.
+func (s *Service) loadTable(ctx context.Context, l *pb.NamedList) (table.Table, error) {
+	t := table.Table{List: l}
+	for _, key := range l.GetParts() {
+		part := s.listParts.Get(key)
+		if part == nil {
+			part = &pb.ListPart{}
+			err := s.Grains.Get(ctx, app.ListPartGrain(key), part)
+			if err != nil {
+				return t, err
+			}
+			if part.Text == "" {
+				return t, answer.Outcome(actors.Unavailable,
+					"some rows of the list "+l.Spec.Name+" are missing; try again, and replace the list if that persists")
+			}
+			s.listParts.Put(key, part, int64(table.Parts{part}.Bytes()))
+		}
+		t.Parts = append(t.Parts, part)
+	}
+	return t, nil
+}
+
+// namedList is a list that is declared or has rows. One of the two stands in for the other in its format.
+type namedList struct {
+	plan.ListFormat
+	app   string
+	all   *pb.Lists
+	state *pb.NamedList // nil without rows
+	// deletions tells the app from a later one of the same name.
+	deletions uint32
+	// undeclared is the error for adding rows, if the app no longer has the list.
+	undeclared error
+}
+
+func (s *Service) openList(ctx context.Context, appName, name string) (*namedList, error) {
+	a, err := s.LoadFresh(ctx, appName)
+	if err != nil {
+		return nil, err
+	}
+	l := &namedList{app: appName, all: &pb.Lists{}, deletions: a.State.Deletions}
+	err = s.Grains.Get(ctx, app.ListsGrain(appName), l.all)
+	if err != nil {
+		return nil, err
+	}
+	l.state = table.Named(l.all, name)
+	declared := cmp.Or(spec.Find(a.Newest().Spec.Lists, name), spec.Find(a.Active.Spec.Lists, name))
+	if declared == nil {
+		l.undeclared = unknown(UnknownList, "list", name, spec.Names(a.Newest().Spec.Lists))
+	}
+	l.Declared, l.Stored = cmp.Or(declared, l.state.GetSpec()), cmp.Or(l.state.GetSpec(), declared)
+	if l.Declared == nil {
+		return nil, l.undeclared
+	}
+	if kind, _ := s.Grains.Catalog.Kind(app.ListsKind); s.Grains.Catalog.ActiveVersion(kind) < kind.Version {
+		return nil, shardcall.UpgradePending()
+	}
+	return l, nil
+}
+
+// ListRows returns up to limit rows that follow a cursor, and the next cursor if there are more.
+func (s *Service) ListRows(ctx context.Context, req *appv1.GetListRowsRequest, cursor string, limit int,
+) (_ *appv1.GetListRowsResponse, next string, _ error) {
+	l, err := s.openList(ctx, req.App, req.List)
+	if err != nil {
+		return nil, "", err
+	}
+	t, err := s.loadTable(ctx, l.state)
+	if err != nil {
+		return nil, "", err
+	}
+	res := &appv1.GetListRowsResponse{Size: l.state.GetRows()}
+	if req.Find != "" {
+		if row, found := t.Find(req.Find); found {
+			res.Rows = append(res.Rows, l.Format(row))
+		}
+		return res, "", nil
+	}
+	for row := range t.After(cursor) {
+		if len(res.Rows) == limit {
+			return res, cursor, nil
+		}
+		res.Rows = append(res.Rows, l.Format(row))
+		cursor = row.Key
+	}
+	return res, "", nil
+}

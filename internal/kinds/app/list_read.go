@@ -1,0 +1,67 @@
+package app
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/table"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+func listsRef(key string) grains.Ref    { return grains.Ref{Kind: ListsKind, Key: appRef(key).Key} }
+func listPartRef(key string) grains.Ref { return grains.Ref{Kind: ListPartKind, Key: key} }
+
+// listLookups returns one lookup, from which those of the parts follow.
+func listLookups(key string, s *appv1.Spec) []grains.Lookup {
+	l := grains.Lookup{Grain: listsRef(key), MaxAge: MaxAge, IgnoreEventTime: true}
+	if len(s.Lists) > 0 {
+		l.Then = func(_ string, _, state proto.Message) []grains.Lookup { return partLookups(s, state.(*pb.Lists)) }
+	}
+	return []grains.Lookup{l}
+}
+
+func partLookups(s *appv1.Spec, state *pb.Lists) (lookups []grains.Lookup) {
+	add := func(parts []string, prefetch bool) {
+		lookups = slices.Grow(lookups, len(parts))
+		for _, key := range parts {
+			lookups = append(lookups, grains.Lookup{Grain: listPartRef(key), Immutable: true, Prefetch: prefetch})
+		}
+	}
+	for _, declared := range s.Lists {
+		add(table.Named(state, declared.Name).GetParts(), false)
+	}
+	add(state.Announced, true)
+	return lookups[:min(len(lookups), grains.MaxLookups)]
+}
+
+// readLists falls back on the node's last copy. A named list without one is unavailable.
+func readLists(r *grains.Reader, s *appv1.Spec) (_ *plan.Lists, degraded bool) {
+	head := grains.Other[*pb.Lists](r, listsRef(r.Key()))
+	view, degraded := plan.ListsAt(head.State, r.Now().UnixMicro()), head.Degraded
+	for _, declared := range s.Lists {
+		if l := table.Named(head.State, declared.Name); l != nil {
+			t := readTable(r, l)
+			view.SetTable(declared.Name, t)
+			degraded = degraded || t == nil
+		} else if head.Degraded && head.Seq == 0 {
+			view.SetTable(declared.Name, nil)
+		}
+	}
+	return view, degraded
+}
+
+// readTable returns nil if a part could not be read.
+func readTable(r *grains.Reader, l *pb.NamedList) *table.Table {
+	t := &table.Table{List: l, Parts: make(table.Parts, len(l.Parts))}
+	for i, key := range l.Parts {
+		t.Parts[i] = grains.Other[*pb.ListPart](r, listPartRef(key)).State
+		if t.Parts[i].Text == "" {
+			return nil
+		}
+	}
+	return t
+}

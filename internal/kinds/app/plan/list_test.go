@@ -1,0 +1,119 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// listingApp returns the spec and the event of an app with one rule.
+func listingApp(t testing.TB, condition string) (*appv1.Spec, *Event) {
+	s, err := spec.Parse(`
+app: shop
+events:
+  sale: {fields: {ip: string, from: string, to: string}}
+lists:
+  places: {type: cidr, columns: {country: string, lat: double, lon: double}}
+entities:
+  account: {roles: {payer: from, payee: to}, features: {n: {count: sale}}}
+decide:
+  sale: {entity: payer, rules: [{name: r, when: "` + condition + `", then: review}]}
+`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	draft, err := Draft(s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s, draft.Active.Event("sale")
+}
+
+func inputWithLists(e *Event, event string, lists *Lists) Input {
+	return Input{Row: e.Widen(e.Read(event)), Precisions: make([]aggregate.Precision, len(e.Columns)), Lists: lists}
+}
+
+// The state is as version 1 of the kind has stored it.
+func TestBlockListCoversRangesAndRoles(t *testing.T) {
+	_, e := listingApp(t, "ip == 'x'")
+	lists := ListsAt(&pb.Lists{Lists: []*pb.ListedKeys{
+		{Name: "account", Keys: []string{"a"}, Blocked: []bool{true}, Until: []int64{0}},
+		{Name: "ip", Keys: []string{"10.0.0.0/8", "10.0.0.1", "11.0.0.0/8", "2001:db8::/32"},
+			Blocked: []bool{true, false, true, false}, Until: []int64{0, 0, 5, 0}},
+	}}, 5)
+	for event, want := range map[string]string{
+		`{"from":"a","to":"b"}`: spec.BlockList, `{"from":"b","to":"a"}`: spec.BlockList,
+		`{"ip":"10.0.0.1"}`: spec.BlockList, `{"ip":"11.0.0.1"}`: "", `{"ip":"2001:DB8::1"}`: spec.AllowList,
+	} {
+		if got := e.Decider.Decide(inputWithLists(e, event, lists.Fresh())).Rule; got != want {
+			t.Errorf("%s: got %q, want %q", event, got, want)
+		}
+	}
+}
+
+func TestListLookupsAreBoundedAndKeepMatches(t *testing.T) {
+	l := NewLists()
+	for i := range 100 {
+		l.record(&appv1.ListLookup{Key: fmt.Sprint(i, strings.Repeat("é", 1000))})
+	}
+	match := &appv1.ListLookup{Key: strings.Repeat("k", 256), Entry: "e"}
+	l.record(match)
+	data, err := proto.Marshal(&appv1.Decision{Lookups: l.Lookups()})
+	if err != nil || len(data) > maxLookupBytes+4*maxLookups || !slices.Contains(l.Lookups(), match) {
+		t.Errorf("got %d bytes (%v): %v", len(data), err, l.Lookups())
+	}
+}
+
+func FuzzListRow(f *testing.F) {
+	s, _ := listingApp(f, "ip == 'x'")
+	format := ListFormat{s.Lists[0], s.Lists[0]}
+	f.Add(`{"lon":"1e21","country":"<\u00e9"}`)
+	f.Add(`{"lat":null}`)
+	f.Fuzz(func(t *testing.T, values string) {
+		row, err := format.Parse(&appv1.ListRow{Key: "::1", Json: values})
+		if err != nil {
+			return
+		}
+		if again, err := format.Parse(format.Format(row)); again != row {
+			t.Errorf("%v becomes %v (%v)", row, again, err)
+		}
+	})
+}
+
+// BenchmarkListLookup decides on scattered addresses, with 500,000 ranges of three columns. Each one is in a range.
+func BenchmarkListLookup(b *testing.B) {
+	const size = 500_000
+	s, _ := listingApp(b, "ip == 'x'")
+	rows, addresses := make([]*appv1.ListRow, size), make([]any, size)
+	for i := range rows {
+		n := i * 2654435761 % (1 << 24)
+		network := fmt.Sprintf("%d.%d.%d.", n>>16, n>>8&255, n&255)
+		rows[i] = &appv1.ListRow{Key: network + "0/24", Json: `{"country":"DE","lat":52.5244,"lon":13.4105}`}
+		addresses[i] = network + "7"
+	}
+	lists := NewLists()
+	err := lists.Set(s.Lists[0], rows)
+	if err != nil {
+		b.Fatal(err)
+	}
+	for name, condition := range map[string]string{"without": "ip != 'DE'", "with": "lists.places[ip].country == 'DE'"} {
+		b.Run(name, func(b *testing.B) {
+			_, e := listingApp(b, condition)
+			in := inputWithLists(e, "{}", nil)
+			for i := 0; b.Loop(); i++ {
+				in.Row[0], in.Lists = addresses[i%size], lists.Fresh()
+				if d := e.Decider.Decide(in); d.Rule != "r" {
+					b.Fatal(d)
+				}
+			}
+		})
+	}
+}

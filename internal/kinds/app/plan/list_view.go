@@ -1,0 +1,151 @@
+package plan
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/app/table"
+	"github.com/granary-dev/granary/internal/kinds/rule"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// A decision journals its first lookups, up to these limits. Those that found a row displace the others.
+const maxLookups, maxLookupBytes = 32, 8 << 10
+
+// Lists is an app's lists as one decision sees them. It records the lookups. Nil stands for empty lists.
+type Lists struct {
+	state *pb.Lists
+	now   int64
+	// tables has nil for a list that could not be read. An empty list needs no entry.
+	tables map[string]*table.Table
+
+	lookups []*appv1.ListLookup
+	bytes   int
+}
+
+// NewLists returns empty lists.
+func NewLists() *Lists { return ListsAt(nil, 0) }
+
+// ListsAt returns the blocked and allowed keys that last at a journal time. The named lists are empty at first.
+func ListsAt(state *pb.Lists, now int64) *Lists { return &Lists{state: state, now: now} }
+
+// SetListed replaces the blocked and allowed keys.
+func (l *Lists) SetListed(state *pb.Lists) { l.state = state }
+
+// SetTable replaces a named list. Nil makes it unavailable.
+func (l *Lists) SetTable(name string, t *table.Table) {
+	if l.tables == nil {
+		l.tables = map[string]*table.Table{}
+	}
+	l.tables[name] = t
+}
+
+// Set replaces the rows of a named list. Its error is a [*RowError].
+func (l *Lists) Set(s *appv1.ListSpec, rows []*appv1.ListRow) error {
+	parsed, err := ListFormat{s, s}.ParseAll(rows)
+	if err != nil {
+		return err
+	}
+	parsed = table.Sorted(parsed)
+	list := &pb.NamedList{Spec: s, Rows: uint32(len(parsed))}
+	l.SetTable(s.Name, &table.Table{List: list, Parts: table.Pack(s, parsed)})
+	return nil
+}
+
+// Fresh returns the same lists for another decision.
+func (l *Lists) Fresh() *Lists {
+	if l == nil {
+		return nil
+	}
+	return &Lists{state: l.state, now: l.now, tables: l.tables}
+}
+
+// Empty reports whether nothing is listed.
+func (l *Lists) Empty() bool { return l == nil || len(l.state.GetLists())+len(l.tables) == 0 }
+
+// Lookups returns what has been looked up, each key once.
+func (l *Lists) Lookups() []*appv1.ListLookup {
+	if l == nil {
+		return nil
+	}
+	return l.lookups
+}
+
+func (l *Lists) record(lookup *appv1.ListLookup) {
+	if len(lookup.Key) > table.MaxKeyBytes {
+		lookup.Key = lookup.Key[:table.MaxKeyBytes]
+	}
+	lookup.Key = strings.ToValidUTF8(lookup.Key, "")
+	same := func(other *appv1.ListLookup) bool { return other.Key == lookup.Key && other.List == lookup.List }
+	if slices.ContainsFunc(l.lookups, same) {
+		return
+	}
+	size := lookup.SizeVT()
+	for len(l.lookups) == maxLookups || l.bytes+size > maxLookupBytes {
+		miss := slices.IndexFunc(l.lookups, func(other *appv1.ListLookup) bool { return other.Entry == "" })
+		if miss < 0 || lookup.Entry == "" {
+			return
+		}
+		l.bytes -= l.lookups[miss].SizeVT()
+		l.lookups = slices.Delete(l.lookups, miss, miss+1)
+	}
+	l.lookups = append(l.lookups, lookup)
+	l.bytes += size
+}
+
+// values returns those of [spec.ListVariables].
+func (l *Lists) values(s *appv1.Spec) []any {
+	if len(s.Lists) == 0 {
+		return nil
+	}
+	if l == nil {
+		l = NewLists()
+	}
+	values := make([]any, len(s.Lists))
+	for i, declared := range s.Lists {
+		switch t, ok := l.tables[declared.Name]; {
+		case !ok:
+			values[i] = &namedList{view: l, declared: declared}
+		case t != nil:
+			values[i] = &namedList{view: l, declared: declared, rows: *t}
+		}
+	}
+	return values
+}
+
+// namedList is a list as expressions use it.
+type namedList struct {
+	view     *Lists
+	declared *appv1.ListSpec
+	rows     table.Table
+}
+
+var _ rule.Table = (*namedList)(nil)
+
+func (n *namedList) Lookup(key string) (columns map[string]any, found bool) {
+	lookup := &appv1.ListLookup{List: n.declared.Name, Key: key}
+	row, found := n.rows.Find(key)
+	if found {
+		columns = ListFormat{n.declared, n.rows.List.Spec}.Values(row)
+		lookup.Entry = table.FormatKey(n.rows.List.Spec, row.Key)
+		lookup.Columns = spec.Names(n.declared.Columns)
+		lookup.Values = make([]*appv1.Value, len(lookup.Columns))
+		for i, name := range lookup.Columns {
+			lookup.Values[i] = ToProto(columns[name])
+		}
+	}
+	n.view.record(lookup)
+	return columns, found
+}
+
+func (n *namedList) Len() int { return int(n.rows.List.GetRows()) }
+
+func (n *namedList) Keys() []string {
+	keys := make([]string, 0, n.Len())
+	for row := range n.rows.After("") {
+		keys = append(keys, table.FormatKey(n.rows.List.Spec, row.Key))
+	}
+	return keys
+}

@@ -1,0 +1,59 @@
+package spec
+
+import (
+	"errors"
+	"strings"
+	"testing"
+)
+
+const testedApp = `app: shop
+events:
+  sale: {fields: {card: string, till: {type: string, from: at.till}, short: {type: bool, value: "size(card) < 4"}}}
+  visit: {fields: {card: string}}
+lists: {places: {type: cidr, columns: {country: string}}}
+entities: {card: {key: card, features: {sales: {count: sale}}}}
+decide: {sale: {rules: [{name: burst, when: card.sales > 3, then: decline}]}}
+tests:
+  one:
+`
+
+var badSteps = map[string]string{
+	"{send: sael, with: {}}": `line 10, column 12: unknown event "sael"; did you mean "sale"?`,
+	"{send: sale, with: {}}": "line 9, column 3: the test expects nothing",
+	"{send: sale}":           `send needs "with"`,
+	"{sale: {card: c}}":      "a step needs one of",
+	"sale":                   "a step must be a mapping",
+	"{send: sale, with: {}, expect: {features: {}}}":          "expects nothing",
+	"{send: sale, with: {}, expcet: {}}":                      `did you mean "expect"?`,
+	"{send: sale, with: {crad: c}}":                           `did you mean "card"?`,
+	"{send: sale, with: {till: t}}":                           "is read from at.till",
+	"{send: sale, with: {short: true}}":                       "is computed",
+	"{send: sale, with: {card: &a [*a, *a, *a]}}":             "more than 32 levels",
+	"{send: sale, with: {}, expect: {rule: brust}}":           `did you mean "burst"?`,
+	"{send: sale, with: {}, expect: {features: {sales: 1}}}":  `did you mean "card.sales"?`,
+	"{send: sale, with: {}, expect: {refused: x, points: 1}}": "expect only refused",
+	"{send: sale, with: {}, expect: {refused: ''}}":           "a part of the reason",
+	"{send: visit, with: {}, expect: {outcome: approve}}":     "visit is not decided",
+	"{send: sale, with: {}, scores: {risk: 1}}":               "unknown model",
+	"{send: sale, with: {}, every: 1m}":                       "add repeat",
+	"{send: sale, with: {}, repeat: 9999, every: 3650d}":      "between 1970 and 2200",
+	"{get: card, key: c, at: noon}":                           "at must be a time",
+	"{list: places, entries: {10.0.0.0/8: {contry: DE}}}":     `did you mean "country"?`,
+
+	"&a {send: sale, with: {}, repeat: 60000}\n  - *a":                       "more than 100000 events",
+	"{get: card, key: c}\n  - {get: card, key: c, at: 2020-01-01T00:00:00Z}": "the clock is already at",
+}
+
+func TestExampleProblems(t *testing.T) {
+	for step, want := range badSteps {
+		source := testedApp + "  - " + step
+		s, err := Parse(source)
+		if err != nil {
+			t.Fatalf("%s: an app must not depend on its tests: %v", step, err)
+		}
+		_, err = Examples(source, s)
+		if problems, _ := errors.AsType[Problems](err); len(problems) != 1 || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", step, err, want)
+		}
+	}
+}

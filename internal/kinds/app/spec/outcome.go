@@ -1,0 +1,70 @@
+package spec
+
+import (
+	"slices"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/granary-dev/granary/internal/base/spelling"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+// OfDecisions reports whether a feature selects events by their decision.
+func OfDecisions(f *appv1.Feature) bool { return len(f.Outcomes) > 0 || f.Rule != "" }
+
+// decisionFilter is the outcome and rule of a feature, which can be checked only once the rules are known.
+type decisionFilter struct {
+	event         string
+	feature, rule *yaml.Node
+	outcomes      []*yaml.Node
+}
+
+func (p *parser) decisionFilter(f *appv1.Feature, o map[string]*yaml.Node, at *yaml.Node) {
+	filter := decisionFilter{f.Event, at, o["rule"], p.list(o["outcome"], "outcome", MaxRules)}
+	for _, n := range filter.outcomes {
+		f.Outcomes = append(f.Outcomes, p.outcome(n, "an outcome"))
+	}
+	slices.Sort(f.Outcomes)
+	f.Rule = p.outcome(filter.rule, "a rule")
+	switch {
+	case !OfDecisions(f):
+	case f.Label != "":
+		p.fail(at, "outcome and rule apply to events, not to the label %s; remove them", f.Label)
+	default:
+		p.filters = append(p.filters, filter)
+	}
+}
+
+func (p *parser) checkFilter(filter decisionFilter) {
+	d := Find(p.spec.Decide, filter.event)
+	if d == nil {
+		p.fail(filter.feature, "the feature counts decisions, but %s has none; add it to decide", filter.event)
+		return
+	}
+	for _, n := range filter.outcomes {
+		p.knownOutcome(d, n)
+	}
+	if filter.rule == nil {
+		return
+	}
+	r := lookup(&p.reader, filter.rule, "rule", filter.rule.Value, d.Rules)
+	if r.GetShadow() {
+		p.fail(filter.rule, "%s is a shadow rule, which must have no effect; make it live", r.Name)
+	}
+}
+
+// knownOutcome reads a reference to an outcome.
+func (p *parser) knownOutcome(d *appv1.DecideSpec, n *yaml.Node) string {
+	outcomes := []string{d.Otherwise, d.Blocked, d.Allowed}
+	for _, r := range d.Rules {
+		if r.Then != "" {
+			outcomes = append(outcomes, r.Then)
+		}
+	}
+	slices.Sort(outcomes)
+	outcome := p.text(n, "an outcome")
+	if !slices.Contains(outcomes, outcome) {
+		p.fail(n, "%s", spelling.Unknown("outcome", outcome, slices.Compact(outcomes)))
+	}
+	return outcome
+}

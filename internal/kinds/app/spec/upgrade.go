@@ -1,0 +1,29 @@
+package spec
+
+import (
+	"slices"
+
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+// HasNewKeys reports whether a file uses something that version 1 of the app kinds would ignore or cannot run.
+func HasNewKeys(s *appv1.Spec) bool {
+	return s.Edition > 1 || s.Extended || len(s.Lists) > 0 ||
+		slices.ContainsFunc(s.Events, isNewEvent) ||
+		slices.ContainsFunc(s.Entities, isNewEntity) ||
+		slices.ContainsFunc(s.Decide, isNewDecision)
+}
+
+func isNewEvent(e *appv1.EventSpec) bool {
+	return slices.ContainsFunc(e.Fields, func(f *appv1.Field) bool {
+		return f.Required || len(f.From) > 0 || f.Value != "" || f.Type == typeList
+	})
+}
+
+func isNewEntity(e *appv1.EntitySpec) bool {
+	return len(e.Roles) > 0 || slices.ContainsFunc(e.Features, func(f *appv1.Feature) bool {
+		return OfDecisions(f) || f.Aggregate == appv1.Aggregate_AGGREGATE_FIRST
+	})
+}
+
+func isNewDecision(d *appv1.DecideSpec) bool { return d.HasStops || d.Holdout > 0 || HasPoints(d) }
