@@ -4,8 +4,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/testkit"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 // A new type of event has no backfill, so only its recheck can add an event that the owner's copy did not know.
@@ -27,4 +29,19 @@ entities:
 		r.must(err)
 		return res.Rows[0].Values[0].GetIntValue() == 1
 	})
+}
+
+func TestBackfillFindsTheDecisionOfAnOldRecheck(t *testing.T) {
+	r := newRig(t, 1, cardsOnly)
+	const owner = "a/card/ada"
+	event, arrived := &pb.Event{Type: "sale", Json: sale("ada", "x")}, r.Now().UnixMicro()
+	declined := &pb.Judgment{Decision: &appv1.Decision{Outcome: "decline"}}
+	r.must(r.Grains.Ask(t.Context(), app.CaseGrain("a/sale/1"),
+		&pb.Open{Event: event, Owner: owner, Arrived: arrived, Judgment: declined}, nil))
+	// An event of an unknown type makes the owner expect a recheck.
+	r.must(r.Grains.Ask(t.Context(), app.EntityGrain(owner), &pb.Event{Type: "other", Json: "{}"}, nil))
+	r.must(r.Grains.Ask(t.Context(), app.EntityGrain(owner), &pb.Recheck{Event: event, Arrived: arrived, Id: "1"}, nil))
+	r.apply(cardsOnly + "  shop: {key: shop, features: {n: {count: sale, outcome: decline}}}\ndecide: {sale: {rules: []}}")
+	r.fill(nil)
+	r.want("n", 1, "x")
 }

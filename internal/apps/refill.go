@@ -57,6 +57,9 @@ func (w *worker) newRefill(ctx context.Context, rows []scan.Row, r *pb.Range) (*
 	b := &refill{since: w.part.Since, now: w.Now().UnixMicro(), aged: map[string]*pb.Entity{}}
 	version, used := w.app.Pending, entry.Position{Index: r.UsedIndex, Ordinal: r.UsedOrdinal}
 	targets, labels := newTargets(version, b.since), w.app.fillsLabels()
+	needsDecisions := slices.ContainsFunc(version.Entities, func(e *plan.Entity) bool {
+		return slices.ContainsFunc(e.Features, spec.OfDecisions)
+	})
 	for i := range rows {
 		row := &rows[i]
 		applied, provisional := routedWith(row.Value)
@@ -67,6 +70,12 @@ func (w *worker) newRefill(ctx context.Context, rows []scan.Row, r *pb.Range) (*
 		record, err := storedEvent(row)
 		if err != nil {
 			return nil, fmt.Errorf("the record at index %d is not a valid event: %w", row.Position.Index, err)
+		}
+		if needsDecisions {
+			err = w.recoverDecision(ctx, record, string(row.Key))
+		}
+		if err != nil {
+			return nil, err
 		}
 		stored := record.Event
 		arrived := cmp.Or(stored.GetMark().GetArrived(), record.Arrived)
@@ -92,6 +101,19 @@ func (w *worker) newRefill(ctx context.Context, rows []scan.Row, r *pb.Range) (*
 	}
 	delete(b.aged, "")
 	return b, w.inspect(ctx, b.aged)
+}
+
+// recoverDecision completes a Recheck from its case. Version 1 of the entity kind did not pass the decision on to it.
+func (w *worker) recoverDecision(ctx context.Context, e *pb.Recheck, owner string) error {
+	if e.Decision != nil || e.Undecided || e.Id == "" {
+		return nil
+	}
+	c := &pb.Case{}
+	err := w.Grains.Get(ctx, app.CaseGrain(plan.CaseKey(w.part.App, e.Event.GetType(), e.Id)), c)
+	if c.Opened.GetOwner() == owner && c.Opened.Arrived == e.Arrived {
+		e.Decision = c.Opened.Judgment.GetDecision()
+	}
+	return err
 }
 
 // addLabels adds what the owner's turn would have sent to cases for the labels of the backfill.

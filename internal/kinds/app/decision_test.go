@@ -3,6 +3,7 @@ package app
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/grainstest"
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -136,28 +138,67 @@ func TestRecheckDecidesOnce(t *testing.T) {
 	}
 }
 
+// route runs a turn of the card a with a copy of the app.
+func (c memoryCluster) route(owner *pb.Entity, e proto.Message, app grains.Copy[proto.Message],
+) (*pb.Routing, []grains.Effect) {
+	handler, _ := entity.MustDefine().Event(string(proto.MessageName(e)))
+	reads := &grains.TurnReads{Copies: map[grains.Ref]grains.Copy[proto.Message]{appRef("shop"): app}}
+	in := grains.Input{Grain: entityRef("shop/card/a"), Seq: 1, Now: c.Now().UnixMicro(), Reads: reads}
+	out, routing := new(grains.Runner).Run(handler, in, owner, e), &pb.Routing{}
+	err := cmp.Or(out.Err, routing.UnmarshalVT(out.Value))
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return routing, out.Effects
+}
+
+func TestRechecksCountAnOutcomeOnce(t *testing.T) {
+	const decide = "decide: {sale: {otherwise: decline}}"
+	counting := strings.Replace(shop, "{n:", "{declines: {count: sale, outcome: decline}, n:", 1) + decide
+	for name, versions := range map[string][]string{
+		"counted before it is decided":  {shop, counting},
+		"decided before it is counted":  {shop + decide},
+		"decided and counted in a turn": {counting},
+	} {
+		c := newMemoryCluster(t)
+		for _, source := range versions {
+			c.apply(source)
+		}
+		old := proto.Clone(c.app())
+		since := c.apply(counting).Backfill.GetSince()
+		for part := range uint32(2) {
+			c.publish(RegistryGrain("shop"), grainstest.Event{Message: &pb.PartFilled{Since: since, Part: part}})
+		}
+		owner, got := &pb.Entity{}, map[uint32]int{}
+		var next proto.Message = &pb.Event{Type: "sale", Json: `{"card":"a"}`}
+		for _, app := range []proto.Message{old, old, c.app(), c.app()} {
+			routing, effects := c.route(owner, next, grains.Copy[proto.Message]{State: app, Seq: 1, Degraded: true})
+			aggregate.Samples(&pb.Update{Samples: routing.Own}, func(series uint32, _ aggregate.Sample) { got[series]++ })
+			due := &pb.RecheckDue{}
+			err := due.UnmarshalVT(effects[len(effects)-1].Payload)
+			if err != nil {
+				t.Fatal(err)
+			}
+			next = due.Recheck
+		}
+		if !slices.Equal(slices.Collect(maps.Values(got)), []int{1, 1}) {
+			t.Errorf("%s: the series got %v samples, want one in each of two", name, got)
+		}
+	}
+}
+
 func TestCopyFromBeforeDecideLeavesTheDecisionToARecheck(t *testing.T) {
 	c := newMemoryCluster(t)
 	old := grains.Copy[proto.Message]{State: proto.Clone(c.apply(decidingShop[:strings.Index(decidingShop, "models:")])),
 		Seq: 1, Degraded: true}
 	c.apply(decidingShop)
 	owner := &pb.Entity{}
-	run := func(e proto.Message, app grains.Copy[proto.Message]) (*pb.Routing, []grains.Effect) {
-		handler, _ := entity.MustDefine().Event(string(proto.MessageName(e)))
-		out, routing := new(grains.Runner).Run(handler, grains.Input{Grain: entityRef("shop/card/a"), Seq: 1,
-			Now: c.Now().UnixMicro(), Reads: &grains.TurnReads{Copies: map[grains.Ref]grains.Copy[proto.Message]{
-				appRef("shop"): app}}}, owner, e), &pb.Routing{}
-		if err := cmp.Or(out.Err, routing.UnmarshalVT(out.Value)); err != nil {
-			t.Fatal(err)
-		}
-		return routing, out.Effects
-	}
-	first, effects := run(&pb.Event{Type: "sale", Json: `{"id":"1","card":"a"}`}, old)
+	first, effects := c.route(owner, &pb.Event{Type: "sale", Json: `{"id":"1","card":"a"}`}, old)
 	due := &pb.RecheckDue{}
 	if !first.Undecided || len(first.Own) == 0 || len(effects) != 1 || due.UnmarshalVT(effects[0].Payload) != nil {
 		t.Fatalf("the first turn must count the event and only set a reminder, but has %v and %v", first, effects)
 	}
-	second, _ := run(due.Recheck, grains.Copy[proto.Message]{State: c.app(), Seq: 2})
+	second, _ := c.route(owner, due.Recheck, grains.Copy[proto.Message]{State: c.app(), Seq: 2})
 	if second.Judgment == nil || len(second.Own) > 0 || len(second.Expected) != 1 {
 		t.Fatalf("the recheck must only decide and open the case, but has %v", second)
 	}

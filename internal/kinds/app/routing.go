@@ -128,6 +128,7 @@ func (r *router) progress() progress {
 func (r *router) routeSamples() error {
 	e, routing := r.event, r.routing
 	r.stored.Decision = DecisionOf(e, routing)
+	r.stored.JustDecided = routing.Judgment != nil
 	all := r.stored.Deliveries(e.Applied)
 	if mark := e.Event.Mark; mark != nil {
 		var ok bool

@@ -99,6 +99,9 @@ type source struct {
 
 // takes reports whether a fact counts in the series. Only the label of a mark has a since.
 func (s *source) takes(fact Fact) bool {
+	if s.Since <= fact.counted && len(s.outcomes) == 0 && s.rule == "" {
+		return false
+	}
 	if len(s.outcomes) > 0 && !slices.Contains(s.outcomes, fact.Decision.GetOutcome()) {
 		return false
 	}
@@ -159,6 +162,8 @@ type Fact struct {
 	Stopped bool
 	// Decision is that of the event itself, if it has one yet.
 	Decision *appv1.Decision
+	// counted is the apply time up to which series have taken the event without that decision.
+	counted int64
 }
 
 // FactOf returns the fact of a stored event or mark. A mark itself knows whether its event was stopped.

@@ -18,6 +18,8 @@ type Stored struct {
 	Row   Row
 	// Decision is set by the caller, if the event has one.
 	Decision *appv1.Decision
+	// JustDecided says that no earlier delivery had the decision, so all the series of decisions lack the event.
+	JustDecided bool
 
 	app     *App
 	event   *pb.Event
@@ -74,6 +76,10 @@ func (s *Stored) Deliveries(after int64) (deliveries []*pb.Delivery) {
 		key string
 		aggregate.Builder
 	}
+	fact := FactOf(s.event, s.Decision)
+	if s.JustDecided {
+		fact.counted, after = after, 0
+	}
 	all := make([]collected, 0, 4)
 	for r := range s.readings(after) {
 		at := r.Time(r.row, s.arrived)
@@ -89,7 +95,7 @@ func (s *Stored) Deliveries(after int64) (deliveries []*pb.Delivery) {
 			if i == len(all) {
 				all = append(all, collected{key: key})
 			}
-			t.Sample(&all[i].Builder, r.row, FactOf(s.event, s.Decision), at, r.after)
+			t.Sample(&all[i].Builder, r.row, fact, at, r.after)
 		}
 	}
 	for _, c := range all {
