@@ -98,7 +98,7 @@ func (r *Row) SeenLive(c plan.Column) bool {
 // complete lets a row's decision override what was computed, before and after the derived values: a new one must follow
 // from what the decision saw, and an old one must stay as it was.
 func (c *computation) complete(row *Row) *Row {
-	if slices.ContainsFunc(c.Columns, c.Event.IsDerived) {
+	if c.computes || slices.ContainsFunc(c.Columns, c.Event.IsDerived) {
 		c.Event.SetJournaled(row.Values, row.Precisions, row.Judgment.GetValues())
 		c.Event.DeriveWith(row.Values, row.Precisions, c.Lists.Fresh())
 	}

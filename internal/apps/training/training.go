@@ -131,6 +131,8 @@ type computation struct {
 	fields   []int
 	entities []*entity
 	series   map[uint32]bool
+	// computes says that they need a computed field, whose precision depends on all fields.
+	computes bool
 	// marked has the types of events whose labels those series need.
 	marked map[string]bool
 	// now is the latest time of an event of the rows' type, or of a label for one that has a time of its own. Unlike the
@@ -172,11 +174,14 @@ func newComputation(q Query) *computation {
 			needed[input] = needed[input] || needed[i]
 		}
 	}
+	for i := range q.Event.Fields {
+		c.computes = c.computes || needed[i] && !q.Event.IsRead(i)
+	}
 	for _, declared := range q.App.Active.Entities {
 		c.addEntity(declared, needed)
 	}
 	for i := range q.Event.Fields {
-		if needed[i] {
+		if needed[i] || c.computes {
 			c.fields = append(c.fields, i)
 		}
 	}

@@ -75,7 +75,7 @@ func (a App) trainingSet(ctx context.Context, r *read, e *appplan.Event, yield f
 		q.To = max(0, r.EventTime.To/1000) + 1
 	}
 	for i := range e.Columns {
-		if flagger.all && i >= len(e.Fields) || r.uses(firstFieldSlot+i) {
+		if flagger.all && !e.IsRead(i) || r.uses(firstFieldSlot+i) {
 			q.Columns = append(q.Columns, i)
 		}
 	}

@@ -56,8 +56,10 @@ func (e *Event) identifyColumns(s *appv1.Spec) *rule.Fault {
 	return nil
 }
 
-// DeriveWith computes the derived values of a row of all columns. Each is as precise as its worst input.
+// DeriveWith computes the derived values of a row of all columns. Each is as precise as its worst input. It also
+// sets the precision of the computed fields.
 func (e *Event) DeriveWith(row Row, precisions []aggregate.Precision, lists *Lists) {
+	e.markCut(row, precisions)
 	if len(e.derived) == 0 {
 		return
 	}

@@ -1,9 +1,11 @@
 package plan
 
 import (
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/kinds/rule"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -33,20 +35,38 @@ func (e *Event) IsRead(column int) bool {
 	return column < len(e.Fields) && e.Fields[column].Value == ""
 }
 
-// compute fills the computed fields of a row. One that exceeds a limit stays absent, and is reported.
-func (e *Event) compute(row Row) (fault *FieldError) {
+// compute fills the computed fields of a row. It returns those that exceed a limit or overflow, which stay absent.
+func (e *Event) compute(row Row) (cut []int) {
 	budget := rule.NewBudget(row)
 	for _, c := range e.computed {
-		f := e.Fields[c.index]
 		value, exceeded := c.value.EvaluateChecked(row, &budget)
-		if !exceeded {
-			row[c.index] = e.asField(value, f.Type)
-		} else if fault == nil {
-			fault = fieldError(f.Name, "overflows or exceeds the limits of expressions for this event; send smaller "+
-				"values, or simplify its value")
+		if exceeded {
+			value = rule.Unusable{} // a later field must not take it for absent
+			cut = append(cut, c.index)
+		}
+		row[c.index] = e.asField(value, e.Fields[c.index].Type)
+	}
+	for _, i := range cut {
+		row[i] = nil
+	}
+	return cut
+}
+
+// markCut tells the computed fields that have exceeded a limit from the absent ones. Only an event that another version
+// has checked can have them.
+func (e *Event) markCut(row Row, precisions []aggregate.Precision) {
+	if !slices.ContainsFunc(e.computed, func(c computedField) bool { return row[c.index] == nil }) {
+		return
+	}
+	fields := slices.Clone(row[:len(e.Fields)])
+	for _, c := range e.computed { // they would add to the budget
+		fields[c.index] = nil
+	}
+	for _, i := range e.compute(fields) {
+		if row[i] == nil {
+			precisions[i] = aggregate.Cut
 		}
 	}
-	return fault
 }
 
 // asField gives the result of an expression the form of a value that was read.

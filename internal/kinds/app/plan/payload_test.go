@@ -160,3 +160,21 @@ func TestMistakesInNewKeys(t *testing.T) {
 		}
 	}
 }
+
+// The event was checked by another version, or is in a backtest.
+func TestOverflowInAComputedFieldIsNotAbsent(t *testing.T) {
+	e := compileText(t, `app: a
+events:
+  e: {fields: {k: int, twice: {type: int, value: k * 2}, safe: {type: int, value: "has(twice) ? twice : 0"}}}
+entities: {x: {key: k, features: {n: {count: e}}}}
+decide:
+  e: {rules: [{name: a, when: has(twice) && twice > 9, then: decline}, {name: b, when: safe > 9, then: decline}]}`).
+		Event("e")
+	for text, want := range map[string]string{`{"k":9223372036854775807}`: "[a b]", `{}`: "[]"} {
+		in := Input{Row: e.Widen(e.Read(text)), Precisions: make([]aggregate.Precision, len(e.Columns))}
+		e.DeriveWith(in.Row, in.Precisions, nil)
+		if got := fmt.Sprint(e.Decider.Decide(in).Failed); got != want {
+			t.Errorf("%s: the rules %s failed, want %s", text, got, want)
+		}
+	}
+}

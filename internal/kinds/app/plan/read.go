@@ -101,10 +101,15 @@ func (e *Event) read(object gjson.Result, mode strictness) (Row, *FieldError) {
 		}
 		r.walk(object, tree)
 	}
-	if r.fault == nil && e.computed != nil {
-		r.fault = e.compute(r.row)
+	if r.fault != nil || e.computed == nil {
+		return r.row, r.fault
 	}
-	return r.row, r.fault
+	cut := e.compute(r.row)
+	if len(cut) > 0 {
+		return r.row, fieldError(e.Fields[cut[0]].Name, "overflows or exceeds the limits of expressions for this event; "+
+			"send smaller values, or simplify its value")
+	}
+	return r.row, nil
 }
 
 // reader fills a row from one JSON object.
