@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/tidwall/gjson"
+
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 // Equal reports whether two checked events have the same values, whatever their order and spelling. Fields are compared
@@ -26,23 +28,41 @@ func (e *Event) undeclared(text string) (any, error) {
 	decoder := json.NewDecoder(strings.NewReader(text))
 	decoder.UseNumber()
 	err := decoder.Decode(&object)
+	return normalize(e.removeFields(object)), err
+}
+
+func (e *Event) removeFields(object any) any {
 	for _, tree := range e.members {
-		object = tree.remove(object)
+		object = e.remove(tree, object)
 	}
-	return normalize(object), err
+	return object
+}
+
+// removeElement leaves of a list's element only its undeclared members.
+func (e *Event) removeElement(f *appv1.Field, element any) any {
+	switch {
+	case f.Type != appv1.Type_TYPE_LIST:
+		return element
+	case len(f.Members) == 0:
+		return nil
+	}
+	return e.objects[f.Name].removeFields(element)
 }
 
 // remove replaces the scalars at the ends of the paths by nil.
-func (m *member) remove(value any) any {
+func (e *Event) remove(m *member, value any) any {
 	switch v := value.(type) {
 	case map[string]any:
 		for name, child := range m.children {
-			v[name] = child.remove(v[name])
+			v[name] = e.remove(child, v[name])
 		}
 	case []any:
 		for i := range v {
 			if child := m.children[strconv.Itoa(i)]; child != nil {
-				v[i] = child.remove(v[i])
+				v[i] = e.remove(child, v[i])
+			}
+			for _, field := range m.fields {
+				v[i] = e.removeElement(e.Fields[field], v[i])
 			}
 		}
 	default:

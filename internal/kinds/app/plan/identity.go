@@ -20,6 +20,7 @@ import (
 type feature struct {
 	*appv1.Feature
 	entity string
+	keys   []*appv1.Field
 	// source is equal for features of the same samples, and definition for those of the same value.
 	source, definition string
 	// column is the definition without the paths of the fields. A model keeps its input when a member moves.
@@ -45,16 +46,18 @@ func featuresOf(s *appv1.Spec) (all []feature) {
 			}
 			column := fmt.Sprintf("%s %d %d %v %d", source, f.Aggregate, f.WindowMicros, f.Q, f.N)
 			paths := describePaths(fields)
-			all = append(all, feature{f, entity.Name, source + paths, column + paths, column})
+			all = append(all, feature{f, entity.Name, keys, source + paths, column + paths, column})
 		}
 	}
 	return all
 }
 
 // keysOf returns the keys of the roles that a feature counts. A feature thus keeps its state when its entity's key
-// becomes a role.
+// becomes a role, or the roles get another order.
 func keysOf(f *appv1.Feature, event *appv1.EventSpec, entity *appv1.EntitySpec) (keys []*appv1.Field) {
-	for _, role := range spec.Roles(event, entity) {
+	roles := spec.Roles(event, entity)
+	slices.SortFunc(roles, func(a, b *appv1.Role) int { return slices.Compare(spec.Names(a.Key), spec.Names(b.Key)) })
+	for _, role := range roles {
 		if f.Role == "" || f.Role == role.Name {
 			keys = append(keys, role.Key...)
 		}
@@ -68,7 +71,7 @@ func describeFields(fields []*appv1.Field) (text string) {
 		if field.GetValue() != "" {
 			text += fmt.Sprintf("=%q", field.Value)
 		} else if field.GetType() == appv1.Type_TYPE_LIST {
-			text += spec.FieldType(field)
+			text += fmt.Sprintf("[%d%s]", field.Element, describeFields(field.Members))
 		}
 	}
 	return text
@@ -78,6 +81,9 @@ func describePaths(fields []*appv1.Field) (text string) {
 	for _, field := range fields {
 		if from := field.GetFrom(); len(from) > 0 {
 			text += fmt.Sprintf(" %s from %q", field.Name, from)
+		}
+		if members := describePaths(field.GetMembers()); members != "" {
+			text += fmt.Sprintf(" %s[%s]", field.Name, members)
 		}
 	}
 	return text
@@ -106,12 +112,13 @@ func columnHashes(s *appv1.Spec, event *appv1.EventSpec) map[string]uint64 {
 		ids[f.Name] = hash(describeFields(spec.WithInputs(event, f)))
 	}
 	for _, f := range featuresOf(s) {
-		ids[f.entity+"."+f.Name] = hash(f.column)
-		for _, role := range spec.Find(s.Entities, f.entity).Roles {
-			ids[role.Name+"."+f.Name] = hash(f.column + " of" + describeFields(role.Key))
-			if role.Name == f.Role { // a model keeps its input when a key becomes a role
-				ids[role.Name+"."+f.Name] = hash(f.column)
+		for _, role := range spec.RolesOf(spec.Find(s.Entities, f.entity)) {
+			column, key := f.column, spec.WithInputs(event, role.Key...)
+			// The feature's own key is left out, so a model keeps its input when a key becomes a role.
+			if !slices.Equal(role.Key, f.keys) || f.Event != event.Name && len(key) > len(role.Key) {
+				column += " of" + describeFields(key)
 			}
+			ids[role.Name+"."+f.Name] = hash(column)
 		}
 	}
 	for _, d := range s.Derived {

@@ -178,3 +178,63 @@ decide:
 		}
 	}
 }
+
+func TestColumnsKeepTheirIDs(t *testing.T) {
+	const source = `app: a
+events:
+  e:
+    fields: {a: string, raw: string, lower: {type: string, value: raw.lowerAscii()}, b: {type: string, value: lower},
+      items: [{n: int}], total: {type: int, value: "items.map(i, i.n).sum()"}}
+  login: {fields: {a: string, b: string}}
+  reset: {fields: {a: string}}
+entities:
+  account:
+    roles: {payer: a, payee: b}
+    features: {seen: {count: e}, sent: {sum: e.total, as: payer}, resets: {count: reset}}
+  user: {key: b, features: {logins: {count: login}}}`
+	before := compileText(t, source)
+	for _, c := range [][3]string{
+		{"payer: a, payee: b", "payee: b, payer: a", "[] []"},
+		{"n: int", "n: {type: int, from: [count, n]}", "[] [account.sent]"},
+		{"lowerAscii", "upperAscii", "[lower b payer.seen payee.seen payee.sent payee.resets user.logins] [account.seen]"},
+	} {
+		text := strings.Replace(source, c[0], c[1], 1)
+		var changed []string
+		for _, column := range compileText(t, text).Event("e").Columns {
+			if before.Event("e").ColumnByID(column.ID) < 0 {
+				changed = append(changed, column.Name)
+			}
+		}
+		r := resolve(t, &pb.App{Active: before.Version, EventTypes: []string{"e"}, LastSeries: 4}, text)
+		if got := fmt.Sprint(changed, r.Backfilled); got != c[2] {
+			t.Errorf("%s: the new columns and series are %s, want %s", c[1], got, c[2])
+		}
+	}
+	keyed := strings.NewReplacer("roles: {payer: a, payee: b}", "key: a", ", as: payer", "").Replace(source)
+	for _, name := range []string{"sent", "resets"} {
+		old := spec.Find(compileText(t, keyed).Event("e").Columns, "account."+name)
+		if spec.Find(before.Event("e").Columns, "payer."+name).ID != old.ID {
+			t.Errorf("%s gets another id when its key becomes a role", name)
+		}
+	}
+}
+
+func TestMovedMemberOfAListIsReadAtOnce(t *testing.T) {
+	v := compileText(t, bank)
+	v.AlsoRead(compileText(t, strings.Replace(bank, "product.id", "[code, product.id]", 1)).Spec)
+	if got := fmt.Sprint(v.Event("e").Read(`{"items":[{"code":"gift"}]}`)); !strings.Contains(got, "sku:gift") {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestRetryWithAListInAnotherSpelling(t *testing.T) {
+	const stored = `{"tags":["a"],"items":[{"product":{"id":"x"},"n":1,"note":"y"}]}`
+	e := compileText(t, bank).Event("e")
+	for change, want := range map[[2]string]bool{
+		{`"a"`, `" a "`}: true, {`"x"`, `"x "`}: true, {`"a"`, `"b"`}: false, {"1", "2"}: false, {`"y"`, `"z"`}: false,
+	} {
+		if e.Equal(stored, strings.Replace(stored, change[0], change[1], 1)) != want {
+			t.Errorf("%v: want equal: %v", change, want)
+		}
+	}
+}

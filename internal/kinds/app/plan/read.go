@@ -37,26 +37,28 @@ func membersOf(fields []*appv1.Field) (trees []*member) {
 // checked against that spec, so without this they would be decided on nulls until the backfill ends.
 func (v *Version) AlsoRead(pending *appv1.Spec) {
 	for _, e := range v.Events {
-		next := spec.Find(pending.GetEvents(), e.Name)
-		fields := make([]*appv1.Field, len(e.Fields))
-		for i, f := range e.Fields {
-			if f.Value != "" {
-				fields[i] = f
-				continue
-			}
-			paths := spec.Paths(f)
-			if moved := spec.Find(next.GetFields(), f.Name); moved != nil {
-				paths = append(paths, spec.Paths(moved)...)
-			}
-			fields[i] = &appv1.Field{Name: f.Name}
-			for _, steps := range paths {
-				if path := spec.JoinPath(steps); !slices.Contains(fields[i].From, path) {
-					fields[i].From = append(fields[i].From, path)
-				}
+		e.alsoRead(spec.Find(pending.GetEvents(), e.Name).GetFields())
+	}
+}
+
+func (e *Event) alsoRead(next []*appv1.Field) {
+	fields := slices.Clone(e.Fields)
+	for i, f := range e.Fields {
+		moved := spec.Find(next, f.Name)
+		if f.Value != "" || moved == nil {
+			continue
+		}
+		fields[i] = &appv1.Field{Name: f.Name}
+		for _, steps := range append(spec.Paths(f), spec.Paths(moved)...) {
+			if path := spec.JoinPath(steps); !slices.Contains(fields[i].From, path) {
+				fields[i].From = append(fields[i].From, path)
 			}
 		}
-		e.members = membersOf(fields)
+		if objects := e.objects[f.Name]; objects != nil {
+			objects.alsoRead(moved.Members)
+		}
 	}
+	e.members = membersOf(fields)
 }
 
 func (m *member) insert(path []string) *member {
