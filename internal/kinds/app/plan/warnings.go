@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -23,7 +24,8 @@ func Warnings(app *pb.App, r Resolution) (warnings []string) {
 					events, name, spec.FormatMicros(ttl)))
 			}
 		}
-		if earlier := ownersOf(app.Active, o.Event); earlier != nil && !slices.Equal(earlier.Entities, o.Entities) {
+		earlier := ownersOf(app.Active, o.Event)
+		if earlier != nil && !slices.Equal(renameOwners(earlier, app, r.Version.Spec).Entities, o.Entities) {
 			warnings = append(warnings, fmt.Sprintf("the owners of %s events change from [%s] to [%s]; an event that "+
 				"is sent both before and after that may count twice", o.Event, strings.Join(earlier.Entities, ", "),
 				strings.Join(o.Entities, ", ")))
@@ -39,7 +41,7 @@ func Warnings(app *pb.App, r Resolution) (warnings []string) {
 		if after := spec.Find(r.Version.Spec.Entities, before.Name); after == nil {
 			warnings = append(warnings, fmt.Sprintf("the grains of %s stay until the app is deleted, without a ttl, "+
 				"because they may store events", before.Name))
-		} else if !sharesKey(before, after) {
+		} else if !sharesKey(before, after) || recomputesKey(app.Active.Spec, r.Version.Spec, after) {
 			warnings = append(warnings, fmt.Sprintf("the key of %s changes, but its old keys stay with their events: "+
 				"deleting an equal new key erases those, and an event that is sent again may count twice; "+
 				"rename the entity to keep old and new keys apart", before.Name))
@@ -47,6 +49,7 @@ func Warnings(app *pb.App, r Resolution) (warnings []string) {
 	}
 	warnings = append(warnings, pathWarnings(app.Active.GetSpec(), r.Version.Spec)...)
 	warnings = append(warnings, listWarnings(app.Active.GetSpec(), r.Version.Spec)...)
+	warnings = append(warnings, outcomeWarnings(app.Active.GetSpec(), r)...)
 	warnings = append(warnings, labelWarnings(app.Active.GetSpec(), r.Version.Spec)...)
 	if app.Pending != nil && r.Since != app.Backfill.GetSince() {
 		warnings = append(warnings, fmt.Sprintf("this cancels the backfill of version %d", app.Pending.Number))
@@ -56,7 +59,7 @@ func Warnings(app *pb.App, r Resolution) (warnings []string) {
 
 // sharesKey reports whether two versions of an entity have the same key in some role.
 func sharesKey(before, after *appv1.EntitySpec) bool {
-	sameField := func(a, b *appv1.Field) bool { return a.Name == b.Name && a.Type == b.Type && a.Value == b.Value }
+	sameField := func(a, b *appv1.Field) bool { return a.Name == b.Name && a.Type == b.Type }
 	for _, old := range spec.RolesOf(before) {
 		for _, role := range spec.RolesOf(after) {
 			if slices.EqualFunc(old.Key, role.Key, sameField) {
@@ -65,6 +68,40 @@ func sharesKey(before, after *appv1.EntitySpec) bool {
 		}
 	}
 	return false
+}
+
+// recomputesKey reports whether some event computes a key of an entity in another way than before.
+func recomputesKey(before, after *appv1.Spec, entity *appv1.EntitySpec) bool {
+	for _, event := range after.Events {
+		old := spec.Find(before.Events, event.Name)
+		for _, role := range spec.Roles(event, entity) {
+			if old == nil || spec.Index(spec.Roles(old, entity), role.Name) < 0 {
+				continue
+			}
+			if describeFields(spec.WithInputs(old, role.Key...)) != describeFields(spec.WithInputs(event, role.Key...)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// outcomeWarnings finds the features that a backfill leaves empty, as after a rule was renamed.
+func outcomeWarnings(before *appv1.Spec, r Resolution) (warnings []string) {
+	for _, f := range featuresOf(r.Version.Spec) {
+		name := f.entity + "." + f.Name
+		if !spec.OfDecisions(f.Feature) || !slices.Contains(r.Backfilled, name) {
+			continue
+		}
+		d := cmp.Or(spec.Find(before.GetDecide(), f.Event), &appv1.DecideSpec{})
+		isNew := func(outcome string) bool { return !slices.Contains(spec.Outcomes(d), outcome) }
+		rule := spec.Find(d.Rules, f.Rule)
+		if f.Rule != "" && (rule == nil || rule.Shadow) || slices.ContainsFunc(f.Outcomes, isNew) {
+			warnings = append(warnings, fmt.Sprintf("%s selects a rule or outcome that the active version does not have; "+
+				"a backfill uses the stored decisions, so that one counts only from now on", name))
+		}
+	}
+	return warnings
 }
 
 // pathWarnings takes the active spec, which may be nil, and the new one.

@@ -53,8 +53,8 @@ func (p *parser) checkFilter(filter decisionFilter) {
 	}
 }
 
-// knownOutcome reads a reference to an outcome.
-func (p *parser) knownOutcome(d *appv1.DecideSpec, n *yaml.Node) string {
+// Outcomes returns those that a decision may have, in order of name.
+func Outcomes(d *appv1.DecideSpec) []string {
 	outcomes := []string{d.Otherwise, d.Blocked, d.Allowed}
 	for _, r := range d.Rules {
 		if r.Then != "" {
@@ -62,9 +62,14 @@ func (p *parser) knownOutcome(d *appv1.DecideSpec, n *yaml.Node) string {
 		}
 	}
 	slices.Sort(outcomes)
+	return slices.Compact(outcomes)
+}
+
+// knownOutcome reads a reference to an outcome.
+func (p *parser) knownOutcome(d *appv1.DecideSpec, n *yaml.Node) string {
 	outcome := p.text(n, "an outcome")
-	if !slices.Contains(outcomes, outcome) {
-		p.fail(n, "%s", spelling.Unknown("outcome", outcome, slices.Compact(outcomes)))
+	if !slices.Contains(Outcomes(d), outcome) {
+		p.fail(n, "%s", spelling.Unknown("outcome", outcome, Outcomes(d)))
 	}
 	return outcome
 }

@@ -129,8 +129,21 @@ func (p *parser) featureRole(entity *appv1.EntitySpec, event *appv1.EventSpec, a
 		return role.GetName()
 	case len(entity.Roles) > 0 && !Reaches(event, entity):
 		p.fail(feature, "%s has no key of %s (%s); add a role for it", event.Name, entity.Name, DescribeKey(entity))
+	default:
+		p.checkRoleTypes(entity, event, feature)
 	}
 	return ""
+}
+
+// checkRoleTypes finds a role that a feature of all roles would leave out, only because a field has another type.
+func (p *parser) checkRoleTypes(entity *appv1.EntitySpec, event *appv1.EventSpec, feature *yaml.Node) {
+	lacks := func(key *appv1.Field) bool { return Index(event.Fields, key.Name) < 0 }
+	for _, role := range entity.Roles {
+		if !slices.ContainsFunc(role.Key, lacks) && Index(Roles(event, entity), role.Name) < 0 {
+			p.fail(feature, "the key of %s (%s) has another type in %s; give it the same type in every event", role.Name,
+				strings.Join(Names(role.Key), "/"), event.Name)
+		}
+	}
 }
 
 func (p *parser) owner(event *appv1.EventSpec, n *yaml.Node) {
