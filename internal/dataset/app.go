@@ -128,14 +128,21 @@ func (s *AppSchema) Read(ctx context.Context, in io.ReaderAt, o Options) (*Set[A
 }
 
 func (s *AppSchema) fields() (fields []*appField, err error) {
+	var keys []*appv1.Field
+	for _, t := range s.declared.Targets {
+		for _, i := range t.KeyFields {
+			keys = append(keys, s.declared.Fields[i])
+		}
+	}
+	inputs := spec.WithInputs(s.declared.EventSpec, keys...)
 	for i, f := range s.declared.Fields {
 		if slices.Contains(s.Labels, f.Name) || !s.declared.IsRead(i) {
 			continue
 		}
-		isKey := func(t *plan.Target) bool { return slices.Contains(t.KeyFields, i) }
 		fields = append(fields, &appField{Field: f, isTime: f.Name == s.declared.EventSpec.Time,
-			isTruth: s.declared.Implicit && f.Name == spec.LabelValueField,
-			isID:    f.Name == s.declared.Id || slices.ContainsFunc(s.declared.Targets, isKey)})
+			feedsKey: slices.Contains(inputs, f),
+			isTruth:  s.declared.Implicit && f.Name == spec.LabelValueField,
+			isID:     f.Name == s.declared.Id || slices.Contains(keys, f)})
 	}
 	for name, text := range s.Multiply {
 		f := spec.Find(fields, name)

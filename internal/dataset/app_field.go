@@ -19,6 +19,8 @@ type appField struct {
 	factor *big.Rat
 	// isID marks the event's id and the keys of entities, isTime the event time, and isTruth a label's value.
 	isID, isTime, isTruth bool
+	// feedsKey marks a field from which a key is computed.
+	feedsKey bool
 	// moved means that the column is at none of the field's paths.
 	moved bool
 	// hashedByName puts the converted value into the row's hash.
@@ -56,7 +58,7 @@ func (f *appField) json(r *tabular.Row, c *tabular.Column) string {
 		return ""
 	case f.isTruth:
 		return strconv.FormatBool(isFraud(r, c))
-	case f.isID && r.Missing(c):
+	case (f.isID || f.feedsKey) && r.Missing(c):
 		r.NeedOption(c, "may mark a missing value; pass --null %s if it does, and otherwise --null ''", r.Text(c))
 	case f.isID:
 		r.ID(c, maxKeyBytes) // refuses what a spreadsheet has corrupted
