@@ -3,6 +3,7 @@ package backtest
 import (
 	"bytes"
 	"maps"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -17,21 +18,21 @@ import (
 // outcomes computes the features that count earlier decisions from those of the backtest. Until these differ from the
 // stored ones for a key, its rows keep their values, which also reflect the order of arrival.
 type outcomes struct {
-	app    *plan.App
-	event  *plan.Event
+	*Query
 	series map[uint32]bool
 	// keys has only the keys with a decision that such a feature counts.
 	keys map[string]*decidedKey
 }
 
 type decidedKey struct {
-	state       *pb.Entity
-	lastArrival int64
-	diverged    bool
+	state *pb.Entity
+	// renewed is the latest arrival among the counted rows, and life is as in [training.Row.Lives].
+	renewed, life int64
+	diverged      bool
 }
 
 func newOutcomes(q Query) outcomes {
-	o := outcomes{q.App, q.Event, map[uint32]bool{}, map[string]*decidedKey{}}
+	o := outcomes{&q, map[uint32]bool{}, map[string]*decidedKey{}}
 	for _, t := range q.Event.Targets {
 		for i, f := range t.Features {
 			if spec.OfDecisions(f) && f.Event == q.Event.Name {
@@ -45,19 +46,38 @@ func newOutcomes(q Query) outcomes {
 func (o outcomes) clone() outcomes {
 	o.keys = maps.Clone(o.keys)
 	for name, k := range o.keys {
-		o.keys[name] = &decidedKey{proto.CloneOf(k.state), k.lastArrival, k.diverged}
+		o.keys[name] = &decidedKey{proto.CloneOf(k.state), k.renewed, k.life, k.diverged}
 	}
 	return o
 }
 
-// find returns the key of a row, or nil. It applies the time to live.
+// keyOf returns "" if a row lacks a key, or if that was deleted after the row.
+func (o outcomes) keyOf(t *plan.Target, row *training.Row) string {
+	key := t.GrainKey(row.Values)
+	if o.Deleted != nil && o.Deleted(key) >= max(1, row.Arrived) {
+		return ""
+	}
+	return key
+}
+
+// find returns the key of a row, or nil. It expires unless the stored events or the backtest's decisions renew it.
 func (o outcomes) find(t *plan.Target, row *training.Row) *decidedKey {
-	k := o.keys[t.GrainKey(row.Values)]
-	if k == nil || t.TtlMicros != 0 && row.Arrived > k.lastArrival+t.TtlMicros {
+	k, life := o.keys[o.keyOf(t, row)], row.Lives[t.Role]
+	if k == nil || life > k.life && row.Arrived > k.renewed+t.TtlMicros {
 		return nil
 	}
-	k.lastArrival = max(k.lastArrival, row.Arrived)
+	k.life = max(k.life, life)
 	return k
+}
+
+// withExpiry makes a query report the history that is missing.
+func (o outcomes) withExpiry(q *pb.Query) *pb.Query {
+	if o.ExpiredBefore == nil {
+		return q
+	}
+	all := o.App.Active.Series
+	i := slices.IndexFunc(all, func(s *pb.SeriesSpec) bool { return s.Shape.Id == q.Series })
+	return plan.MissingBefore(q, o.ExpiredBefore(all[i]))
 }
 
 // correct replaces the features of a row's diverged keys, and reports whether it has any.
@@ -65,7 +85,7 @@ func (o outcomes) correct(row *training.Row) (changed bool) {
 	if len(o.keys) == 0 {
 		return false
 	}
-	for _, t := range o.event.Targets {
+	for _, t := range o.Event.Targets {
 		k := o.find(t, row)
 		if k == nil || !k.diverged {
 			continue
@@ -73,7 +93,7 @@ func (o outcomes) correct(row *training.Row) (changed bool) {
 		for i, q := range t.Queries {
 			if o.series[q.Series] {
 				column := t.FirstColumn + i
-				row.Values[column], row.Precisions[column] = plan.Evaluate(k.state, q, row.Time)
+				row.Values[column], row.Precisions[column] = plan.Evaluate(k.state, o.withExpiry(q), row.Time)
 				changed = true
 			}
 		}
@@ -86,19 +106,20 @@ func (o outcomes) count(row *training.Row, decision *appv1.Decision) {
 	if len(o.series) == 0 {
 		return
 	}
-	for _, t := range o.event.Targets {
+	for _, t := range o.Event.Targets {
 		own := samplesOf(o.series, t, row, plan.Fact{Decision: decision})
 		stored := samplesOf(o.series, t, row, plan.Fact{Decision: row.Judgment.GetDecision()})
-		name := t.GrainKey(row.Values)
+		name := o.keyOf(t, row)
 		if name == "" || own == nil && stored == nil {
 			continue
 		}
 		k := o.find(t, row)
 		if k == nil {
-			k = &decidedKey{state: &pb.Entity{Layout: o.app.Layout(t.Name)}, lastArrival: row.Arrived}
+			k = &decidedKey{state: &pb.Entity{Layout: o.App.Layout(t.Name)}, life: row.Lives[t.Role]}
 			o.keys[name] = k
 		}
 		aggregate.Of(k.state).Apply(own)
+		k.renewed = max(k.renewed, row.Arrived)
 		k.diverged = k.diverged || !bytes.Equal(own.GetSamples(), stored.GetSamples())
 	}
 }

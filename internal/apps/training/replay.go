@@ -130,6 +130,9 @@ func (c *computation) addFeatures(state *pb.Entity, a arrival, queries []*pb.Que
 	if len(c.entities[a.entity].roles) > 1 {
 		c.record = c.record.Text(a.key)
 	}
+	if c.entities[a.entity].expires() {
+		c.record = c.record.Int(a.life)
+	}
 	for _, q := range queries {
 		value, precision := plan.EvaluateFor(state, q, a.time, arrived)
 		c.record = appendValue(append(c.record, byte(precision)), value)

@@ -51,11 +51,21 @@ func (e *entity) setFeatures(row *Row, record extsort.Record) {
 			continue
 		}
 		r := record
+		if e.expires() {
+			row.setLife(t.Role, r.NextInt())
+		}
 		for _, i := range e.features {
 			row.Precisions[t.FirstColumn+i] = aggregate.Precision(nextByte(&r))
 			row.Values[t.FirstColumn+i] = nextValue(&r)
 		}
 	}
+}
+
+func (r *Row) setLife(role string, life int64) {
+	if r.Lives == nil {
+		r.Lives = map[string]int64{}
+	}
+	r.Lives[role] = life
 }
 
 func (c *computation) newRow(o order, r extsort.Record) (_ *Row, err error) {

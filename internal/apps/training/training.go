@@ -61,6 +61,8 @@ type Row struct {
 	ID string
 	// Labels has the latest value of each of [plan.Event.Labels], or nil. Changes has the values that they took, in order.
 	Labels, Changes []*pb.Label
+	// Lives has, for each role whose entity has a time to live, the journal time at which the key's life began.
+	Lives map[string]int64
 
 	now int64 // as in computation
 	// replayed is set for a live row if no window reaches expired history.
@@ -146,7 +148,7 @@ type computation struct {
 	// byArrival has: grain key, life, arrival, rank, the seq of an own event, order, the index of the entity, whether the
 	// event is a row, and samples.
 	// byTime has: order, and eventPart with the event, labelsPart with its labels, or the index of an entity with its
-	// key if it has several roles, and its features.
+	// key if it has several roles, its life if it has a time to live, and its features.
 	// byID has: id, type of event, and the labels or the event.
 	byKey, byArrival, byTime, byID sorter
 	record                         extsort.Record
@@ -161,6 +163,8 @@ type entity struct {
 	features                 []int
 	pastQueries, liveQueries []*pb.Query
 }
+
+func (e *entity) expires() bool { return e.roles[0].TtlMicros != 0 }
 
 func newComputation(q Query) *computation {
 	c := &computation{Query: q, series: map[uint32]bool{}, marked: map[string]bool{}}
