@@ -262,3 +262,35 @@ func TestLedgerIsBounded(t *testing.T) {
 		t.Errorf("got %v, and dropped %v", n.events, n.dropped)
 	}
 }
+
+func TestLedgerOfRolesAndComputedFields(t *testing.T) {
+	t.Parallel()
+	const bank = `app: bank
+edition: 2
+events:
+  transfer:
+    id: id
+    time: at
+    fields: {id: string, at: time, sender: string, receiver: string, ip: string, tags: [string],
+      items: [{cents: {type: int, from: price.cents}}], net: {type: string, value: "subnet(ip, 24)"},
+      total: {type: int, value: "items.map(i, i.cents).sum()"}}
+entities:
+  account:
+    roles: {payer: sender, payee: receiver}
+    features:
+      received: {sum: transfer.total, over: 1d, as: payee}
+      tagged: {count: transfer, where: size(tags) > 1}
+      home: {first: transfer.net, as: payer}`
+	server, c := testapp.Serve(t)
+	c.Apply(bank)
+	parsed, _ := spec.Parse(bank)
+	f, err := NewFeed(parsed, Options{Keys: 10, Verify: 100, Absent: 0.05, Duplicates: 0.05, Late: 0.3})
+	if err != nil {
+		t.Fatal(err)
+	}
+	load := send(t, f, server.Conn, 500)
+	r := verify(t, f, server.Conn, time.Minute)
+	if load.Acknowledged != 500 || r.Wrong > 0 || r.Values != 30 {
+		t.Errorf("got %+v after %+v", r, load)
+	}
+}
