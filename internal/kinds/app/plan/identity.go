@@ -115,7 +115,8 @@ func columnHashes(s *appv1.Spec, event *appv1.EventSpec) map[string]uint64 {
 		for _, role := range spec.RolesOf(spec.Find(s.Entities, f.entity)) {
 			column, key := f.column, spec.WithInputs(event, role.Key...)
 			// The feature's own key is left out, so a model keeps its input when a key becomes a role.
-			if !slices.Equal(role.Key, f.keys) || f.Event != event.Name && len(key) > len(role.Key) {
+			computedElsewhere := f.Event != event.Name && len(key) > len(role.Key)
+			if computedElsewhere || !slices.Equal(spec.Names(role.Key), spec.Names(f.keys)) {
 				column += " of" + describeFields(key)
 			}
 			ids[role.Name+"."+f.Name] = hash(column)
