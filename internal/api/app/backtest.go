@@ -3,6 +3,7 @@ package app
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -31,6 +32,7 @@ const (
 	maxBacktests          = 2
 	backtestProgressEvery = 500 * time.Millisecond
 	changedBatchBytes     = 128 << 10
+	maxOutcomeBytes       = 512 << 20
 )
 
 // Backtests serves BacktestService.
@@ -79,6 +81,9 @@ func (s *Backtests) backtestApp(req *appv1.BacktestAppRequest, srv grpc.ServerSt
 			err = ctx.Err()
 		}
 	}
+	if errors.Is(err, backtest.ErrTooManyKeys) {
+		err = answer.Invalid(apps.InvalidApp, "source", "%v", err)
+	}
 	if err != nil {
 		return answer.FromStatus(cmp.Or(context.Cause(ctx), err))
 	}
@@ -122,6 +127,7 @@ func (s *Backtests) prepare(ctx context.Context, req *appv1.BacktestAppRequest, 
 	}
 	q.ExpiredBefore = b.events.ExpiredBefore(q.App.Active.Version)
 	q.Reserve = (&sql.TempSpace{Limit: s.Limits.TempBytes}).Reserve
+	q.MaxOutcomeBytes = maxOutcomeBytes
 	q.Deleted, err = b.events.Deleted(ctx)
 	if err != nil {
 		return err

@@ -34,6 +34,8 @@ type Query struct {
 	// ClosedLoop is for events of one type that all took place, and that each arrive at their own time. It also decides
 	// on those from From on as if every decision were obeyed.
 	ClosedLoop bool
+	// MaxOutcomeBytes, unless it is 0, bounds the memory for the features of earlier decisions.
+	MaxOutcomeBytes int
 
 	// These are as in [training.Query].
 	WithJSON      bool
@@ -67,6 +69,9 @@ func Run(ctx context.Context, q Query, events iter.Seq2[training.Event, error]) 
 		for row, err := range rows.Rows(ctx, events) {
 			if err == nil {
 				err = r.compareVersion(row.Judgment.GetDecision().GetVersion())
+			}
+			if err == nil && q.MaxOutcomeBytes > 0 && r.outcomes.bytes > q.MaxOutcomeBytes {
+				err = ErrTooManyKeys
 			}
 			if err != nil {
 				yield(Result{}, err)

@@ -2,6 +2,7 @@ package backtest
 
 import (
 	"bytes"
+	"errors"
 	"maps"
 	"slices"
 
@@ -15,6 +16,13 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
+// ErrTooManyKeys says that a backtest has exceeded [Query.MaxOutcomeBytes].
+var ErrTooManyKeys = errors.New("the features with outcome or rule count too many decisions for the memory of a " +
+	"backtest; let them select fewer, end the backtest earlier, or run granary eval app on an export")
+
+// keyBytes estimates the memory of a key without its samples.
+const keyBytes = 600
+
 // outcomes computes the features that count earlier decisions from those of the backtest. Until these differ from the
 // stored ones for a key, its rows keep their values, which also reflect the order of arrival.
 type outcomes struct {
@@ -22,6 +30,8 @@ type outcomes struct {
 	series map[uint32]bool
 	// keys has only the keys with a decision that such a feature counts.
 	keys map[string]*decidedKey
+	// bytes estimates their memory.
+	bytes int
 }
 
 type decidedKey struct {
@@ -32,7 +42,7 @@ type decidedKey struct {
 }
 
 func newOutcomes(q Query) outcomes {
-	o := outcomes{&q, map[uint32]bool{}, map[string]*decidedKey{}}
+	o := outcomes{Query: &q, series: map[uint32]bool{}, keys: map[string]*decidedKey{}}
 	for _, t := range q.Event.Targets {
 		for i, f := range t.Features {
 			if spec.OfDecisions(f) && f.Event == q.Event.Name {
@@ -102,7 +112,7 @@ func (o outcomes) correct(row *training.Row) (changed bool) {
 }
 
 // count adds the decision on a row to its keys.
-func (o outcomes) count(row *training.Row, decision *appv1.Decision) {
+func (o *outcomes) count(row *training.Row, decision *appv1.Decision) {
 	if len(o.series) == 0 {
 		return
 	}
@@ -117,8 +127,10 @@ func (o outcomes) count(row *training.Row, decision *appv1.Decision) {
 		if k == nil {
 			k = &decidedKey{state: &pb.Entity{Layout: o.App.Layout(t.Name)}, life: row.Lives[t.Role]}
 			o.keys[name] = k
+			o.bytes += keyBytes
 		}
 		aggregate.Of(k.state).Apply(own)
+		o.bytes += 2 * len(own.GetSamples())
 		k.renewed = max(k.renewed, row.Arrived)
 		k.diverged = k.diverged || !bytes.Equal(own.GetSamples(), stored.GetSamples())
 	}

@@ -1,6 +1,7 @@
 package backtest
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 
@@ -38,6 +39,12 @@ decide: {e: {rules: [{name: large, when: cents > 9, then: decline}, {name: again
 		if fmt.Sprint(open) != want || fmt.Sprint(closed) != want {
 			t.Errorf("from %d: got %v and %v, want %s", from, open, closed, want)
 		}
+	}
+	for _, last := range Run(t.Context(), Query{App: a, Event: a.Event("e"), MaxOutcomeBytes: 1}, events) {
+		err = last
+	}
+	if !errors.Is(err, ErrTooManyKeys) {
+		t.Errorf("without memory: got %v", err)
 	}
 }
 
