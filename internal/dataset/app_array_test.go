@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/parquet-go/parquet-go"
+
 	"github.com/granary-dev/granary/internal/dataset/tabular"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -36,5 +38,30 @@ entities: {x: {key: k, features: {n: {count: e}}}}`)
 	}
 	if !strings.Contains(fmt.Sprint(err), "may mark a missing value") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestImportOfParquetLists(t *testing.T) {
+	type item struct {
+		Sku *string `parquet:"sku"`
+		N   int     `parquet:"n"`
+	}
+	type row struct {
+		Items []item   `parquet:"items,list"`
+		Tags  []string `parquet:"tags"`
+		K     string   `parquet:"k"`
+	}
+	var file strings.Builder
+	err := parquet.Write(&file, []row{{[]item{{nil, 1}, {new("gift"), 2}}, []string{"x"}, "a"}, {K: "b"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := fmt.Sprint(readAppEvents(t, "items: [{sku: string, n: int}], tags: [string]", file.String(), tabular.Options{}))
+	for _, want := range []string{
+		`{"items":[{"n":1,"sku":null},{"n":2,"sku":"gift"}],"k":"a","tags":["x"]}`, `{"items":[],"k":"b","tags":[]}`,
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("got %s, want %s", got, want)
+		}
 	}
 }

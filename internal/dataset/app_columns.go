@@ -17,7 +17,8 @@ import (
 
 // wanted lets a field take a column with another usual name, unless that is the name of a field too.
 func (s *AppSchema) wanted(f *appField) tabular.Field {
-	w := tabular.Field{Name: f.Name, Optional: true, Time: f.isTime, Exact: s.declared.Trims()}
+	w := tabular.Field{Name: f.Name, Optional: true, Time: f.isTime, Exact: s.declared.Trims(),
+		List: f.Type == appv1.Type_TYPE_LIST}
 	if w.Time {
 		w.Aliases = append([]string{"time"}, timeAliases...)
 	} else if f.isTruth {

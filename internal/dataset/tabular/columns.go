@@ -31,6 +31,8 @@ type Field struct {
 	Key bool
 	// Explicit fields get a column only from Options.Map.
 	Explicit bool
+	// List makes a Parquet list one column with a JSON array, also if it is empty or has objects.
+	List bool
 
 	mapped, constant string
 	inJSON           bool

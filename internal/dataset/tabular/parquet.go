@@ -8,6 +8,7 @@ import (
 	"math"
 	"math/big"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -23,6 +24,9 @@ var listItem = regexp.MustCompile(`\.(list\.(element|item)|bag\.array(_element)?
 type parquetColumn struct {
 	logical  format.LogicalTypeValue
 	repeated bool
+	// cell is its index in the header, which the leaves of a list share. list is nil unless a field takes that whole.
+	cell int
+	list *listLeaf
 }
 
 func (t Table) openParquet(in io.ReaderAt, size, stored int64) (*Table, error) {
@@ -44,7 +48,16 @@ func (t Table) openParquet(in io.ReaderAt, size, stored int64) (*Table, error) {
 			if c.repeated {
 				name, path = listItem.ReplaceAllString(name, ""), nil
 			}
-			t.Header, t.paths, columns = append(t.Header, name), append(t.paths, path), append(columns, c)
+			c.list = t.listOf(file.Root(), leaf)
+			if c.list != nil {
+				name, path = strings.Join(c.list.path, "."), c.list.path
+				c.cell = slices.Index(t.Header, name)
+			}
+			if c.list == nil || c.cell < 0 {
+				c.cell = len(t.Header)
+				t.Header, t.paths = append(t.Header, name), append(t.paths, path)
+			}
+			columns = append(columns, c)
 		}
 		return nil
 	})
@@ -108,32 +121,44 @@ func readGroup(group parquet.RowGroup, columns []parquetColumn, r *Row, yield fu
 }
 
 func (r *Row) setValues(columns []parquetColumn, row parquet.Row) {
-	size := 0
+	size, lists := 0, map[int][]any{}
 	row.Range(func(i int, values []parquet.Value) bool {
-		var items []any
-		for _, v := range values {
-			if v.IsNull() {
+		c := columns[i]
+		for n, v := range values {
+			text, typed := "", false
+			if !v.IsNull() {
+				text, typed = c.text(v)
+			} else if c.list == nil {
 				continue
 			}
-			text, typed := columns[i].text(v)
-			switch size += len(text) + 1; {
+			size += len(text) + 1
+			switch {
 			case size > maxRowBytes:
 				r.Fail(nil, "the row is longer than 1 MiB")
 				return false
-			case !columns[i].repeated:
-				r.Cells[i], r.typed[i] = text, typed
-			case typed:
-				items = append(items, json.RawMessage(text))
+			case c.list != nil:
+				lists[c.cell] = c.list.add(lists[c.cell], n, v, listValue(text, typed))
+			case c.repeated:
+				lists[c.cell] = append(lists[c.cell], listValue(text, typed))
 			default:
-				items = append(items, text)
+				r.Cells[c.cell], r.typed[c.cell] = text, typed
 			}
-		}
-		if items != nil {
-			list, _ := json.Marshal(items) // typed items are valid JSON
-			r.Cells[i], r.typed[i] = string(list), true
 		}
 		return true
 	})
+	for cell, items := range lists {
+		if items != nil {
+			list, _ := json.Marshal(items) // typed items are valid JSON
+			r.Cells[cell], r.typed[cell] = string(list), true
+		}
+	}
+}
+
+func listValue(text string, typed bool) any {
+	if typed {
+		return json.RawMessage(text)
+	}
+	return text
 }
 
 // text returns a value as a cell, and whether it is a number or a boolean.
