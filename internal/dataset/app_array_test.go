@@ -65,3 +65,13 @@ func TestImportOfParquetLists(t *testing.T) {
 		}
 	}
 }
+
+func TestDeclaringAListKeepsTheHashOfARow(t *testing.T) {
+	for _, file := range []string{"k,tags\na,\"[1, 2]\"\n", `{"k":"a","tags":[1, 2]}`} {
+		before, _ := readAppEvents(t, "other: [int]", file, tabular.Options{})
+		after, err := readAppEvents(t, "tags: [int]", file, tabular.Options{})
+		if err != nil || before[0].Content != after[0].Content {
+			t.Errorf("%s: got %v and %v, %v", file, before, after, err)
+		}
+	}
+}

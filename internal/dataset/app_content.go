@@ -11,6 +11,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/dataset/tabular"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 // The hash of a row goes into the import log, so it must never change. It covers the converted value of each field and
@@ -20,6 +21,9 @@ import (
 func (a *appParser) chooseHashed(t *tabular.Table) {
 	var counted []*tabular.Column
 	for _, f := range a.fields {
+		if f.Type == appv1.Type_TYPE_LIST && !t.IsJSON() && !t.Given(f.Name) { // the cell counts with its spacing
+			continue
+		}
 		pathless := a.wanted(f)
 		pathless.Paths = nil
 		found := t.Find(pathless)
