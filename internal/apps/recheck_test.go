@@ -39,7 +39,7 @@ func TestBackfillFindsTheDecisionOfAnOldRecheck(t *testing.T) {
 	r.must(r.Grains.Ask(t.Context(), app.CaseGrain("a/sale/1"),
 		&pb.Open{Event: event, Owner: owner, Arrived: arrived, Judgment: declined}, nil))
 	// An event of an unknown type makes the owner expect a recheck.
-	r.must(r.Grains.Ask(t.Context(), app.EntityGrain(owner), &pb.Event{Type: "other", Json: "{}"}, nil))
+	r.must(r.Grains.Ask(t.Context(), app.EntityGrain(owner), &pb.Event{Type: "other", Json: "{}"}, &pb.Stored{}))
 	r.must(r.Grains.Ask(t.Context(), app.EntityGrain(owner), &pb.Recheck{Event: event, Arrived: arrived, Id: "1"}, nil))
 	r.apply(cardsOnly + "  shop: {key: shop, features: {n: {count: sale, outcome: decline}}}\ndecide: {sale: {rules: []}}")
 	r.fill(nil)

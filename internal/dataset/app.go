@@ -284,7 +284,10 @@ func (a *appParser) preview(e AppEvent) (values []Value) {
 	for _, f := range a.fields {
 		value := row[spec.Index(a.declared.Fields, f.Name)]
 		switch v := value.(type) {
-		case nil, string, []any:
+		case nil, string:
+		case []any:
+			list, _ := json.Marshal(v) // it was read from JSON
+			value = json.RawMessage(list)
 		case time.Time:
 			value = v.Format(time.RFC3339Nano)
 		default:
