@@ -52,7 +52,7 @@ export interface Decision extends Features {
   points?: number;
   /** The keys that were looked up in lists, if any. `entry` is the key of the row that matched. */
   lookups?: { list: string; key: string; entry: string | null; values: JsonObject }[];
-  /** True if `features` is empty, because those of a retried event can no longer be read. Otherwise absent. */
+  /** True if this is a retry whose features have expired or cannot be read. Otherwise absent. */
   featuresUnavailable?: boolean;
 }
 
@@ -190,7 +190,7 @@ export class App {
     const items = rows.map((row) => stringify(listRow(row)));
     const path = this.#path('lists', name, 'replace');
     const batches = [...split(items, Infinity)];
-    for (let token = ''; ; ) {
+    for (let token = ''; ;) {
       const batch = join(items, batches.shift() ?? []);
       const body = `{"rows":${batch},"more":${batches.length > 0},"uploadToken":${stringify(token)}}`;
       const { size, uploadToken } = await call.send<{ size: number; uploadToken: string }>({ path, body });

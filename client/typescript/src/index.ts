@@ -1,4 +1,14 @@
-export type { App, Decision, Explanation, Features, Key, ListRow, ReadOptions, SendOptions, SendResult } from './app.js';
+export type {
+  App,
+  Decision,
+  Explanation,
+  Features,
+  Key,
+  ListRow,
+  ReadOptions,
+  SendOptions,
+  SendResult,
+} from './app.js';
 export { Client, type ClientOptions } from './client.js';
 export type { ConsumeOptions, Message, NackOptions } from './consumer.js';
 export { credentialsFromEnv, type Credentials } from './credentials.js';

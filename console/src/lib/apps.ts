@@ -7,6 +7,8 @@ export interface Field {
   type: string;
   /** The paths into the event's JSON, if the field is not read under its name. */
   from?: string[];
+  /** The expression of a computed field. */
+  value?: string;
 }
 
 export interface Holdout {
@@ -23,6 +25,9 @@ export interface Feature {
   label?: string;
   windowMicros?: Int64;
   where?: string;
+  role?: string;
+  outcomes?: string[];
+  rule?: string;
   q?: number;
   n?: number;
   type: string;
@@ -47,7 +52,11 @@ export interface Spec {
   entities?: EntitySpec[];
   lists?: ListSpec[];
   models?: { file?: string; digest?: string }[];
-  decide?: { name: string; otherwise?: string; rules?: { name: string; when: string; then?: string; points?: number }[] }[];
+  decide?: {
+    name: string;
+    otherwise?: string;
+    rules?: { name: string; when: string; then?: string; points?: number }[];
+  }[];
 }
 
 export interface AppVersion {
@@ -84,14 +93,20 @@ export function splitEntity(grainKey: string) {
   return { app, entity, key: rest.join('/') };
 }
 
-/** Returns the events that have all fields of an entity's key in any role. */
-export const eventsOf = ({ events = [] }: Spec, entity: EntitySpec) =>
-  events.filter((e) => !e.implicit && (entity.roles ?? [entity]).some(({ key }) => key.every((k) => e.fields?.some((f) => f.name === k.name))));
+/** Returns the keys of an entity, one for each role, whose fields an event has. */
+export const keysIn = (entity: EntitySpec, fields: Field[] = []) =>
+  (entity.roles ?? [entity])
+    .map(({ key }) => key)
+    .filter((key) => key.every((k) => fields.some((f) => f.name === k.name)));
 
-/** Returns the entities and fields that the block and allow lists take. */
+/** Returns the events that can reach an entity. */
+export const eventsOf = ({ events = [] }: Spec, entity: EntitySpec) =>
+  events.filter((e) => !e.implicit && keysIn(entity, e.fields).length);
+
+/** Returns the entities, roles and fields that the block and allow lists take. */
 export function listNames(spec: Spec): string[] {
   const decided = spec.events?.filter((e) => spec.decide?.some((d) => d.name === e.name));
   const entities = spec.entities?.filter((entity) => eventsOf({ events: decided }, entity).length) ?? [];
   const fields = decided?.flatMap((e) => e.fields ?? []).filter((f) => !/DOUBLE|TIME|LIST/.test(f.type)) ?? [];
-  return [...new Set([...entities, ...fields].map(({ name }) => name))];
+  return [...new Set([...entities, ...entities.flatMap((e) => e.roles ?? []), ...fields].map(({ name }) => name))];
 }

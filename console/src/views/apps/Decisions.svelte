@@ -71,26 +71,31 @@
     {/snippet}
     {#snippet row({ rule, shadow, decided, matched, failed, changed })}
       {const definition = $derived(defined?.rules?.find((r) => r.name === rule))}
+      {const addsPoints = $derived(definition && !definition.then)}
       <tr>
         <td class="wrap name">
           {rule}
           {#if shadow}<span class="badge muted">shadow</span>{/if}
-          {#if definition}<p class="mono muted">{definition.when} → {definition.then ?? `${definition.points ?? 0} points`}</p>{/if}
+          {#if definition}<p class="mono muted">
+              {definition.when} → {definition.then ?? `${definition.points ?? 0} points`}
+            </p>{/if}
           {#if changed}
             <p class="warn">Would change {changed.map((c) => `${integer(c.hits?.count)} × ${c.outcome}`).join(', ')}</p>
           {/if}
         </td>
-        <td class="number" data-label="Decided"><Share n={decided?.count} of={total?.count} /></td>
+        <td class="number" data-label="Decided">
+          {#if addsPoints}–{:else}<Share n={decided?.count} of={total?.count} />{/if}
+        </td>
         <td class="number" data-label="Matched">{integer((matched ?? decided)?.count)}</td>
         <td class="number" data-label="Failed">{integer(failed?.count)}</td>
-        {@render labelCells(decided)}
+        {@render labelCells(addsPoints ? matched : decided)}
       </tr>
     {/snippet}
   </Table>
   {#if rows.length}
     <p class="pad rule muted">
-      The first live rule that matches decides; a shadow rule counts as if it were live. A condition fails if it uses a
-      null.
+      The first live rule that matches decides, unless it adds points; a shadow rule counts as if it were live. A
+      condition fails if it uses a null.
     </p>
   {/if}
 </Panel>

@@ -12,11 +12,13 @@
   import { param } from '../../lib/router';
   import { fieldsOf } from '../review/cases';
   import { getListRows } from './lists';
+  import ReplaceList from './ReplaceList.svelte';
 
   const { app, declared }: { app: string; declared: ListSpec } = $props();
   const { name: list, cidr, columns = [] } = $derived(declared);
   const [find, pageToken] = $derived([param('key'), param('page')]);
   const page = new Resource((signal) => getListRows({ app, list, find, pageToken }, signal), { every: 10 });
+  let replacing = $state(false);
   let change = $state.raw<{ verb: string; key: string; edit: object }>();
 
   function add(event: SubmitEvent & { currentTarget: HTMLFormElement }) {
@@ -30,6 +32,7 @@
   <input name="key" aria-label="Key to add" placeholder={cidr ? 'Address or range' : 'Key'} required />
   {#each columns as { name } (name)}<input {name} aria-label={name} placeholder={name} />{/each}
   <button>Add…</button>
+  <button type="button" onclick={() => (replacing = true)}>Replace from a file…</button>
 </form>
 <Panel title="Rows">
   {#snippet tools()}
@@ -67,7 +70,7 @@
     {/snippet}
   </Load>
 </Panel>
-<p class="muted wrap">To replace all rows, run <code>granary app list {app} {list} --from FILE</code>.</p>
+{#if replacing}<ReplaceList {app} {declared} onclose={() => ((replacing = false), page.reload())} />{/if}
 {#if change}
   <Confirm
     title="{change.verb} {change.key}?"

@@ -1,4 +1,4 @@
-import { callApps } from '../../lib/apps';
+import { callApps, type EntitySpec } from '../../lib/apps';
 import type { Paged } from '../../lib/messages';
 
 export interface Entry {
@@ -7,6 +7,11 @@ export interface Entry {
   blocked?: boolean;
   expireTime?: string;
   unused?: boolean;
+}
+
+export interface ListRow {
+  key: string;
+  json: string;
 }
 
 export interface ListChange {
@@ -19,4 +24,28 @@ export const getLists = (message: object, signal: AbortSignal) =>
   callApps<Paged & { entries?: Entry[] }>('GetLists', message, signal);
 
 export const getListRows = (message: object, signal: AbortSignal) =>
-  callApps<Paged & { rows?: { key: string; json: string }[]; size?: number }>('GetListRows', message, signal);
+  callApps<Paged & { rows?: ListRow[]; size?: number }>('GetListRows', message, signal);
+
+/** Describes the entries of ranges and roles that match a key, as in "blocked by ip/10.0.0.0/8". */
+export async function indirectEntries(app: string, entity: EntitySpec, key: string, signal: AbortSignal) {
+  const mayBeAddress = entity.key.length === 1 && /^[\da-f]*[.:][\da-f.:/]+$/i.test(key);
+  const entries: string[] = [];
+  for (const { name } of [...(mayBeAddress ? [entity] : []), ...(entity.roles ?? [])]) {
+    for (const verb of ['block', 'allow']) {
+      const find = `${name}/${key}`;
+      const found = (await getListRows({ app, list: `${verb}_list`, find }, signal)).rows?.[0].key;
+      if (found === find ? name !== entity.name : found && mayBeAddress) entries.push(`${verb}ed by ${found}`);
+    }
+  }
+  return entries;
+}
+
+/** Replaces all rows atomically, in requests that stay below the limit of a message. */
+export async function replaceList(app: string, list: string, rows: ListRow[]) {
+  let uploadToken: string | undefined;
+  for (let start = 0, end = 0; start < rows.length; start = end) {
+    for (let size = 0; end < rows.length && size < 512 * 1024; end++) size += JSON.stringify(rows[end]).length;
+    const message = { app, list, rows: rows.slice(start, end), more: end < rows.length, uploadToken };
+    uploadToken = (await callApps<{ uploadToken?: string }>('ReplaceList', message)).uploadToken;
+  }
+}

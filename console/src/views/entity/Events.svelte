@@ -1,7 +1,7 @@
 <script lang="ts">
   import Table from '../../components/Table.svelte';
   import Time from '../../components/Time.svelte';
-  import { type EntitySpec, eventsOf, type Spec } from '../../lib/apps';
+  import { type EntitySpec, eventsOf, type Field, keysIn, type Spec } from '../../lib/apps';
   import { literal, shorten } from '../../lib/format';
   import type { JsonObject } from '../../lib/messages';
   import { link } from '../../lib/router';
@@ -12,28 +12,34 @@
 
   const { of, spec, entity, events }: { of: Key; spec: Spec; entity: EntitySpec; events: RecentEvent[] } = $props();
 
-  /** Returns an event's members, except its time and this key. Those that are another entity's key link to it. */
+  /** Returns an event's members, except its time and a key without roles. Those that are keys link to them. */
   function members({ type, json }: { type: string; json: string }) {
     const { time, fields = [] } = spec.events?.find((e) => e.name === type) ?? {};
-    const hidden = [time, entity.key.length === 1 && entity.key[0].name];
+    const hidden = [time, !entity.roles && entity.key.length === 1 && entity.key[0].name];
     return membersOf(parseJson(json) as JsonObject, fields, spec.edition === 2)
       .filter(({ name, isField }) => !isField || !hidden.includes(name))
       .map(({ name, value, isField }) => {
         const text = typeof value === 'string' ? value : literal(value);
-        const other = spec.entities?.find((e) => e.key.length === 1 && e.key[0].name === name);
+        const other = spec.entities?.find((e) =>
+          keysIn(e, fields).some((key) => key.length === 1 && key[0].name === name),
+        );
         const isKey = isField && other && value !== null && value !== '';
         return { name, text, href: isKey && link('entity', { app: of.app, entity: other.name, key: text }) };
       });
   }
 
-  function statement(event: string) {
+  function condition(key: Field[]) {
     const parts =
       entity.key.length > 1 ? of.key.split('/').map((p) => p.replace(/%2[5F]/g, decodeURIComponent)) : [of.key];
-    const conditions = entity.key.map(({ name, type }, i) => {
+    const conditions = key.map(({ name, type }, i) => {
       const isPlain = type !== 'TYPE_STRING' && /^(-?\d+|true|false)$/.test(parts[i]);
       return `"${name}" = ${isPlain ? parts[i] : `'${parts[i]?.replaceAll("'", "''")}'`}`;
     });
-    return `SELECT * FROM "app:${of.app}/${event}"\nWHERE ${conditions.join(' AND ')}\nORDER BY event_time DESC`;
+    return conditions.join(' AND ');
+  }
+
+  function statement(event: string, fields?: Field[]) {
+    return `SELECT * FROM "app:${of.app}/${event}"\nWHERE ${keysIn(entity, fields).map(condition).join(' OR ')}\nORDER BY event_time DESC`;
   }
 </script>
 
@@ -73,7 +79,9 @@
 </Table>
 <p class="pad rule muted">
   The latest arrivals come first. Find all events with this key in SQL:
-  {#each eventsOf(spec, entity) as { name }, i (name)}{i ? ', ' : ''}<a href={link('sql', { q: statement(name) })}>
+  {#each eventsOf(spec, entity) as { name, fields }, i (name)}{i ? ', ' : ''}<a
+      href={link('sql', { q: statement(name, fields) })}
+    >
       {name}
     </a>{/each}.
 </p>

@@ -11,7 +11,7 @@
   import { Resource } from '../../lib/resource.svelte';
   import { param } from '../../lib/router';
   import ChangeList from '../apps/ChangeList.svelte';
-  import { getLists, type ListChange } from '../apps/lists';
+  import { getLists, indirectEntries, type ListChange } from '../apps/lists';
   import Events from './Events.svelte';
   import { describe, formatValue, type Key, readFeatures } from './features';
   import { recentEvents } from './recent';
@@ -29,6 +29,7 @@
     const { entries } = await getLists({ app: of.app, name: of.entity, keyPrefix: of.key, pageSize: 1 }, signal);
     return entries?.find((entry) => entry.key === of.key) ?? null;
   });
+  const covered = new Resource((signal) => indirectEntries(of.app, entity, of.key, signal));
   let action = $state<ListChange['action']>();
 </script>
 
@@ -36,9 +37,10 @@
   {#if listed.value !== undefined}
     {const entry = $derived(listed.value)}
     <span class={['badge', !entry ? 'muted' : entry.blocked ? 'bad' : 'good']} role="status">
-      {!entry ? 'not listed' : entry.blocked ? 'blocked' : 'allowed'}
+      {!entry ? (covered.value?.length ? 'no entry of its own' : 'not listed') : entry.blocked ? 'blocked' : 'allowed'}
       {#if entry?.expireTime}until <Time at={entry.expireTime} />{/if}
     </span>
+    {#each covered.value ?? [] as text (text)}<span class="warn wrap">{text}</span>{/each}
     <button class="small" onclick={() => (action = entry?.blocked ? 'Unlist' : 'Block')}>
       {entry?.blocked ? 'Unlist' : 'Block'}…
     </button>
@@ -49,11 +51,12 @@
   <GrainLink name={entityGrain(of.app, of.entity, of.key)} text="Raw grain" />
 </div>
 <Problem error={listed.error} retry={listed.reload} />
+<Problem error={covered.error} retry={covered.reload} />
 {#if action}
   <ChangeList
     app={of.app}
     change={{ action, name: of.entity, key: of.key }}
-    onclose={() => ((action = undefined), listed.reload())}
+    onclose={() => ((action = undefined), listed.reload(), covered.reload())}
   />
 {/if}
 

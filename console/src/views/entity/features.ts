@@ -64,9 +64,15 @@ export function toPoint({ value, doubt }: Reading = { value: {} }) {
 }
 
 /** Describes a feature, as in "avg of payment.cents over 30d". */
-export function describe({ aggregate, event, field, label, windowMicros, where, q, n }: Feature) {
+export function describe({ aggregate, event, field, label, windowMicros, where, q, n, role, outcomes, rule }: Feature) {
   const seconds = Number(windowMicros ?? 0) / 1e6;
   const [unit, length] = Object.entries(units).find(([, length]) => seconds % length === 0) ?? ['s', 1];
   const parts = [words(aggregate, 'AGGREGATE_'), q ?? n, 'of', label ?? (field ? `${event}.${field.name}` : event)];
-  return [...parts, seconds && `over ${seconds / length}${unit}`, where && `where ${where}`].filter(Boolean).join(' ');
+  const filters = [
+    role && `as ${role}`,
+    outcomes && `with outcome ${outcomes.join(' or ')}`,
+    rule && `matching rule ${rule}`,
+    where && `where ${where}`,
+  ];
+  return [...parts, seconds && `over ${seconds / length}${unit}`, ...filters].filter(Boolean).join(' ');
 }

@@ -23,7 +23,7 @@ export function membersOf(event: JsonObject, fields: Field[], trims: boolean): M
     return value === undefined ? [] : [{ name, value, isField: true }];
   });
   const own = Object.entries(event).map(([name, value]) => {
-    const isField = fields.some((f) => f.name === name && !f.from);
+    const isField = fields.some((f) => f.name === name && !f.from && !f.value);
     return { name, value: isField ? read(value) : value, isField };
   });
   return [...nested, ...own.filter((m) => !nested.some((n) => n.name === m.name && n.value === m.value))];

@@ -144,7 +144,7 @@
 
 {#if c.entities}
   <Panel title="Entities">
-    {#each c.entities as entity, i (name + entity.name)}
+    {#each c.entities as entity, i (`${name}/${entity.name}/${entity.key}`)}
       <Related {source} {name} entity={entity.name} key={entity.key} decides={i === 0} />
     {/each}
   </Panel>

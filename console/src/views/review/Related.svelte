@@ -36,7 +36,7 @@
     return [...senders]
       .map((sender) => sender.slice(prefix.length).split('/'))
       .map(([name, ...parts]) => ({ name, key: parts.join('/') }))
-      .filter((user) => user.name !== entity);
+      .filter((user) => user.name !== entity || user.key !== key);
   });
 </script>
 
