@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/granary-dev/granary/internal/apps/appjson"
@@ -90,6 +91,9 @@ func readListRows(t *tabular.Table, s *appv1.ListSpec, onlyKeys bool, rejects *t
 		if onlyKeys && (strings.ContainsAny(row.Key, ";|") || strings.Contains(row.Key, " #")) {
 			r.Fail(t.Columns[0], "has several values or a comment; if it is one key, pass --columns key")
 		}
+		if onlyKeys && len(rows)+bad == 0 && isHeader(row.Key, s) {
+			r.Fail(t.Columns[0], "looks like a header; if it is a key, pass --columns key")
+		}
 		switch {
 		case r.Err == nil && len(rows) == app.MaxListRows:
 			err = fmt.Errorf("a list may have at most %s rows", cli.Count(app.MaxListRows))
@@ -106,6 +110,11 @@ func readListRows(t *tabular.Table, s *appv1.ListSpec, onlyKeys bool, rejects *t
 		}
 	}
 	return rows, bad, nil
+}
+
+func isHeader(key string, s *appv1.ListSpec) bool {
+	name := strings.ToLower(key)
+	return name == spec.ListKey || name != "id" && slices.Contains(keyAliases[s.Cidr], name) // ID is also a country
 }
 
 // isComment leaves a hashtag as a key.
