@@ -70,13 +70,15 @@ type Service struct {
 	// listParts caches the parts of named lists by key. packingList is set while a call writes new ones.
 	listParts   *lru.Cache[string, *pb.ListPart]
 	packingList atomic.Bool
+	listStates  *lru.Cache[string, listsState] // by app
 }
 
 // New returns a service. Its calls fail unless the catalog has [app.Kinds].
 func New(catalog *grains.Catalog, router routing.Router, clock shardcall.Clock) *Service {
 	caller := shardcall.Caller{Router: router, Clock: clock}
 	return &Service{Grains: shardcall.Grains{Caller: caller, Catalog: catalog}, Now: clock.Now,
-		listParts: lru.New[string, *pb.ListPart](listCacheBytes).ExpireIdle(sharedstate.CacheIdle)}
+		listStates: lru.New[string, listsState](listStateBytes).ExpireIdle(sharedstate.CacheIdle),
+		listParts:  lru.New[string, *pb.ListPart](listCacheBytes).ExpireIdle(sharedstate.CacheIdle)}
 }
 
 // App is a copy of an app's state. It must not be modified.

@@ -25,7 +25,7 @@ func (s *Service) EditList(ctx context.Context, req *appv1.EditListRequest) (*ap
 			maxEditRows, maxEditBytes>>10)
 	}
 	for { // a conflict means that another call has made progress
-		l, err := s.openList(ctx, req.App, req.List)
+		l, err := s.openToChange(ctx, req.App, req.List)
 		if err != nil {
 			return nil, err
 		}
@@ -40,7 +40,7 @@ func (s *Service) EditList(ctx context.Context, req *appv1.EditListRequest) (*ap
 }
 
 func (s *Service) tryEdit(ctx context.Context, l *namedList, req *appv1.EditListRequest) (*pb.ListWritten, error) {
-	edit, err := l.parseEdit(req)
+	stored, rows, err := l.parseEdit(req)
 	if err != nil {
 		return nil, err
 	}
@@ -51,34 +51,31 @@ func (s *Service) tryEdit(ctx context.Context, l *namedList, req *appv1.EditList
 	if table.NeedsCompaction(l.state) {
 		return &pb.ListWritten{Conflict: true}, s.compact(ctx, l, t)
 	}
-	for _, e := range edit.Edits {
-		edit.Stored = append(edit.Stored, t.Parts.Values(e.Key))
-	}
+	edit := &pb.EditList{Spec: stored, Generation: l.state.GetGeneration(), Edits: t.Edits(rows)}
 	reply := &pb.ListWritten{}
 	return reply, s.askLists(ctx, l.app, "add", edit, reply)
 }
 
-func (l *namedList) parseEdit(req *appv1.EditListRequest) (*pb.EditList, error) {
+func (l *namedList) parseEdit(req *appv1.EditListRequest) (stored *appv1.ListSpec, _ []table.Row, _ error) {
 	switch {
 	case len(req.Add) == 0:
 	case l.undeclared != nil:
-		return nil, l.undeclared
+		return nil, nil, l.undeclared
 	case !table.SameKeys(l.Declared, l.Stored):
-		return nil, answer.Invalid(InvalidList, "list",
+		return nil, nil, answer.Invalid(InvalidList, "list",
 			"the rows of %s were stored with another type or ignore_case; replace or clear the list first", req.List)
 	}
 	var removed []table.Row
 	for i, text := range req.Remove {
 		key, err := table.ParseKey(l.Stored, text)
 		if err != nil {
-			return nil, answer.Invalid(InvalidList, fmt.Sprintf("remove[%d]", i), "%v", err)
+			return nil, nil, answer.Invalid(InvalidList, fmt.Sprintf("remove[%d]", i), "%v", err)
 		}
 		removed = append(removed, table.Row{Key: key})
 	}
 	format := l.Extended()
 	added, err := parseRows(format, "add", req.Add)
-	edits := table.Edits(table.Sorted(slices.Concat(removed, added)))
-	return &pb.EditList{Spec: format.Stored, Generation: l.state.GetGeneration(), Edits: edits}, err
+	return format.Stored, table.Sorted(slices.Concat(removed, added)), err
 }
 
 func parseRows(format plan.ListFormat, field string, rows []*appv1.ListRow) ([]table.Row, error) {
@@ -96,9 +93,6 @@ func (s *Service) compact(ctx context.Context, l *namedList, t table.Table) erro
 	}
 	defer s.packingList.Store(false)
 	install := &pb.InstallList{List: &pb.NamedList{Spec: l.Stored, Generation: l.state.Generation}}
-	for _, e := range l.state.Edits {
-		install.Through = max(install.Through, e.Seq)
-	}
 	_, err := s.install(ctx, l, install, slices.Collect(t.After("")))
 	return err
 }

@@ -15,12 +15,39 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-const listCacheBytes = 2 * app.MaxListBytes
+// Sizes of the caches of parts and of states.
+const listCacheBytes, listStateBytes = 2 * app.MaxListBytes, 32 << 20
+
+type listsState struct {
+	*pb.Lists
+	revision actors.Revision
+}
+
+// readLists returns the current state of an app's lists, which is shared. It is transferred only if it has changed.
+func (s *Service) readLists(ctx context.Context, name string) (*pb.Lists, error) {
+	kind, err := s.Grains.Kind(app.ListsKind)
+	if err != nil {
+		return nil, err
+	}
+	known, get := s.listStates.Get(name), &actors.Get{Kind: kind, Key: name}
+	if known.Lists != nil {
+		get.Known = &known.revision
+	}
+	err = s.Grains.Fetch(ctx, s.Grains.Table().Shard("", kind.Name, name), &actors.Read{Get: get})
+	if err != nil || get.Unchanged() {
+		return known.Lists, err
+	}
+	state := &pb.Lists{}
+	err = state.UnmarshalVT(get.State)
+	if err == nil {
+		s.listStates.Put(name, listsState{state, get.Revision()}, int64(len(name)+len(get.State)))
+	}
+	return state, err
+}
 
 // Lists returns the current lists of an app, for decisions by a spec.
 func (s *Service) Lists(ctx context.Context, declared *appv1.Spec) (*plan.Lists, error) {
-	state := &pb.Lists{}
-	err := s.Grains.Get(ctx, app.ListsGrain(declared.App), state)
+	state, err := s.readLists(ctx, declared.App)
 	if err != nil {
 		return nil, err
 	}
@@ -77,19 +104,34 @@ func (s *Service) openList(ctx context.Context, appName, name string) (*namedLis
 	if err != nil {
 		return nil, err
 	}
-	l := &namedList{app: appName, all: &pb.Lists{}, deletions: a.State.Deletions}
-	err = s.Grains.Get(ctx, app.ListsGrain(appName), l.all)
+	l := &namedList{app: appName, deletions: a.State.Deletions}
+	l.all, err = s.readLists(ctx, appName)
 	if err != nil {
 		return nil, err
 	}
 	l.state = table.Named(l.all, name)
 	declared := cmp.Or(spec.Find(a.Newest().Spec.Lists, name), spec.Find(a.Active.Spec.Lists, name))
+	if table.IsBuiltIn(name) {
+		declared = table.BuiltInSpec(name)
+		l.state = table.BuiltInAt(l.all, s.Now().UnixMicro()).Unexpired(name)
+	}
 	if declared == nil {
 		l.undeclared = unknown(UnknownList, "list", name, spec.Names(a.Newest().Spec.Lists))
 	}
 	l.Declared, l.Stored = cmp.Or(declared, l.state.GetSpec()), cmp.Or(l.state.GetSpec(), declared)
 	if l.Declared == nil {
 		return nil, l.undeclared
+	}
+	return l, nil
+}
+
+func (s *Service) openToChange(ctx context.Context, appName, name string) (*namedList, error) {
+	if table.IsBuiltIn(name) {
+		return nil, answer.Invalid(InvalidList, "list", "%s is built in; change it with block, allow and unlist", name)
+	}
+	l, err := s.openList(ctx, appName, name)
+	if err != nil {
+		return nil, err
 	}
 	if kind, _ := s.Grains.Catalog.Kind(app.ListsKind); s.Grains.Catalog.ActiveVersion(kind) < kind.Version {
 		return nil, shardcall.UpgradePending()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -62,7 +63,7 @@ func (s *Service) ReplaceList(ctx context.Context, req *appv1.ReplaceListRequest
 	if err != nil {
 		return nil, err
 	}
-	l, err := s.openList(ctx, req.App, req.List)
+	l, err := s.openToChange(ctx, req.App, req.List)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +86,7 @@ func (s *Service) ReplaceList(ctx context.Context, req *appv1.ReplaceListRequest
 
 func (s *Service) storePages(ctx context.Context, l *namedList, u upload, rows []table.Row,
 ) (*appv1.ReplaceListResponse, error) {
-	for _, page := range table.Pack(l.Declared, table.Sorted(rows)) {
+	for _, page := range table.Pack(table.Sorted(rows)) {
 		if u.pages == maxUploadPages {
 			return nil, answer.Invalid(InvalidList, "rows", "an upload may have at most %d requests; send more rows in each",
 				maxUploadPages)
@@ -160,17 +161,18 @@ func (l *namedList) checkSize(rows []table.Row, parts table.Parts) error {
 // install writes sorted rows as new parts, adds them to the event, and sends that.
 func (s *Service) install(ctx context.Context, l *namedList, e *pb.InstallList, rows []table.Row,
 ) (*pb.ListWritten, error) {
-	parts, id := table.Pack(e.List.Spec, rows), rand.Text()
+	parts, id := table.Pack(rows), rand.Text()
 	if err := l.checkSize(rows, parts); err != nil {
 		return nil, err
 	}
 	e.Started, e.List.Rows, e.List.Bytes = s.Now().UnixMicro(), uint32(len(rows)), uint64(parts.Bytes())
 	for i, part := range parts {
 		e.List.Parts = append(e.List.Parts, l.partKey(id, i))
-		err := s.Grains.Ask(ctx, app.ListPartGrain(e.List.Parts[i]), part, nil)
+		stored, err := s.storePart(ctx, e.List.Parts[i], part)
 		if err != nil {
 			return nil, err
 		}
+		e.Entries = append(e.Entries, stored)
 	}
 	if e.List.Bytes >= announcedBytes {
 		err := s.Grains.Ask(ctx, app.ListsGrain(l.app), &pb.AnnounceListParts{Parts: e.List.Parts}, nil)
@@ -190,4 +192,20 @@ func (s *Service) install(ctx context.Context, l *namedList, e *pb.InstallList, 
 	}
 	reply := &pb.ListWritten{}
 	return reply, s.askLists(ctx, l.app, "rows", e, reply)
+}
+
+func (s *Service) storePart(ctx context.Context, key string, part *pb.ListPart) (*pb.EntryRef, error) {
+	e, err := s.Grains.Event(app.ListPartGrain(key), part)
+	if err != nil {
+		return nil, err
+	}
+	results, err := s.Grains.StartCommit(ctx, []actors.Event{e}, shardcall.CommitOptions{}).Wait(ctx)
+	if err != nil {
+		return nil, err
+	}
+	r := results[0]
+	if refusal := answer.Outcome(r.Outcome, r.Reason); refusal != nil {
+		return nil, refusal
+	}
+	return &pb.EntryRef{Shard: r.Position.Lineage, Index: r.Position.Index}, nil
 }

@@ -1,6 +1,7 @@
 package apps
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -15,7 +16,9 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/base/duration"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/app/table"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -41,10 +44,11 @@ func (s *Service) ChangeLists(ctx context.Context, req *appv1.ChangeListsRequest
 		parse, unknown = a.Pending.ListKeyParser(req.Name)
 	}
 	if unknown != nil {
-		lists := &pb.Lists{}
-		if err := s.Grains.Get(ctx, app.ListsGrain(req.App), lists); err != nil {
+		lists, err := s.builtInLists(ctx, req.App)
+		if err != nil {
 			return nil, err
-		} else if !change.Remove || spec.Index(lists.Lists, req.Name) < 0 {
+		}
+		if !change.Remove || !lists.Has(req.Name) {
 			return nil, unknownList(unknown)
 		}
 	}
@@ -116,41 +120,58 @@ func (s *Service) listChange(req *appv1.ChangeListsRequest) (*pb.ChangeLists, er
 
 // ListEntries returns up to limit of the requested entries that follow an entry, by name and key.
 func (s *Service) ListEntries(ctx context.Context, req *appv1.GetListsRequest, after *appv1.ListEntry, limit int,
-) (entries []*appv1.ListEntry, _ error) {
-	name, only, lists := req.App, req.Name, &pb.Lists{}
-	a, err := s.LoadFresh(ctx, name)
-	if err == nil {
-		err = s.Grains.Get(ctx, app.ListsGrain(name), lists)
-	}
+) ([]*appv1.ListEntry, error) {
+	a, err := s.LoadFresh(ctx, req.App)
 	if err != nil {
 		return nil, err
-	} else if only != "" && spec.Index(lists.Lists, only) < 0 {
-		if _, err := a.Active.ListKeyParser(only); err != nil {
+	}
+	lists, err := s.builtInLists(ctx, req.App)
+	if err != nil {
+		return nil, err
+	}
+	if req.Name != "" && !lists.Has(req.Name) {
+		if _, err := a.Active.ListKeyParser(req.Name); err != nil {
 			return nil, unknownList(err)
 		}
 	}
-	now := s.Now().UnixMicro()
-	for _, list := range lists.Lists {
-		if list.Name < after.Name || only != "" && list.Name != only {
-			continue
-		}
-		parse, _ := a.Active.ListKeyParser(list.Name)
-		for i := 0; i < len(list.Keys) && len(entries) < limit; i++ {
-			key, until := list.Keys[i], list.Until[i]
-			if list.Name == after.Name && key <= after.Key || until != 0 && until <= now ||
-				!strings.HasPrefix(key, req.KeyPrefix) {
-				continue
-			}
-			entry := &appv1.ListEntry{Name: list.Name, Key: key, Blocked: list.Blocked[i], Unused: true}
-			if parse != nil {
-				parsed, _ := parse(key)
-				entry.Unused = parsed != key
-			}
-			if until != 0 {
-				entry.ExpireTime = timestamppb.New(time.UnixMicro(until))
-			}
-			entries = append(entries, entry)
+	var entries []table.Entry
+	for e := range lists.Entries() {
+		follows := byNameAndKey(e, table.Entry{Scope: after.Name, Key: after.Key}) > 0
+		if follows && (req.Name == "" || e.Scope == req.Name) && strings.HasPrefix(e.Key, req.KeyPrefix) {
+			entries = append(entries, e)
 		}
 	}
-	return entries, nil
+	slices.SortFunc(entries, byNameAndKey)
+	return describeEntries(a.Active, entries[:min(limit, len(entries))]), nil
+}
+
+func (s *Service) builtInLists(ctx context.Context, name string) (table.BuiltIn, error) {
+	state, err := s.readLists(ctx, name)
+	if err != nil {
+		return table.BuiltIn{}, err
+	}
+	return table.BuiltInAt(state, s.Now().UnixMicro()), nil
+}
+
+func byNameAndKey(a, b table.Entry) int {
+	return cmp.Or(strings.Compare(a.Scope, b.Scope), strings.Compare(a.Key, b.Key))
+}
+
+func describeEntries(v *plan.Version, entries []table.Entry) (described []*appv1.ListEntry) {
+	var parse func(string) (string, error)
+	for i, e := range entries {
+		if i == 0 || e.Scope != entries[i-1].Scope {
+			parse, _ = v.ListKeyParser(e.Scope)
+		}
+		entry := &appv1.ListEntry{Name: e.Scope, Key: e.Key, Blocked: e.Blocked, Unused: true}
+		if parse != nil {
+			parsed, _ := parse(e.Key)
+			entry.Unused = parsed != e.Key
+		}
+		if e.Until != 0 {
+			entry.ExpireTime = timestamppb.New(time.UnixMicro(e.Until))
+		}
+		described = append(described, entry)
+	}
+	return described
 }

@@ -58,6 +58,20 @@ func TestCutHasTheModelsOfAVersion(t *testing.T) {
 	}
 }
 
+func TestCutHasThePartsOfAList(t *testing.T) {
+	for stored, restored := range map[uint64]bool{1: true, 2: false} {
+		payload, _ := (&pb.InstallList{Entries: []*pb.EntryRef{{Shard: 2, Index: stored}}}).MarshalVT()
+		install := entry.Record{Type: entry.Input, Kind: app.ListsKind, Key: []byte("pay"),
+			Event: "granary.entity.v1.InstallList", Payload: payload}
+		shards := []*Shard{{ID: 1, End: Place{Index: 1}}, {ID: 2, End: Place{Index: 1}}}
+		got, err := findCut(shards, math.MaxInt64, entriesOf(t, map[uint64][]entry.Record{1: {install}}))
+		must(t, err)
+		if got.has(entry.Position{Lineage: 1, Index: 1}) != restored {
+			t.Errorf("with the part at index %d, the cut is %v", stored, got)
+		}
+	}
+}
+
 // entriesOf gives each shard one entry with its records.
 func entriesOf(t *testing.T, tails map[uint64][]entry.Record) func(uint64, func(*entry.Reader) error) error {
 	return func(shard uint64, fn func(*entry.Reader) error) error {

@@ -64,6 +64,9 @@ func TestNamedListsDecideAtOnce(t *testing.T) {
 	equal(t, ruleFor(c, "ANN", ""), "named")
 	w.list("ip", "block", `"203.0.113.9/24"`, 1)
 	equal(t, ruleFor(c, "bob", "203.0.113.7"), "block_list")
+	w.expect("GET /lists/block_list/rows?find=ip/203.0.113.7", "", 200, `{"rows":[{"key":"ip/203.0.113.9/24"}],"size":1}`)
+	w.expect("GET /lists/allow_list/rows", "", 200, `{"rows":[],"size":0}`)
+	w.expect("POST /lists/block_list/replace", `{"rows":[]}`, 400, "change it with block, allow and unlist")
 }
 
 func TestNamedListsRefuseBadRows(t *testing.T) {

@@ -38,6 +38,7 @@ func TestListsDecideAtOnce(t *testing.T) {
 	w.expect("POST /lists/user", `{"action":"block","keys":["a"],"for":"1s"}`, 200, `{"changed":1}`)
 	expect(large, "decline large ")
 	w.expect("GET /lists", "", 200, `{"entries":[{"name":"user","key":"b","list":"allow"}]}`)
+	w.expect("GET /lists/block_list/rows", "", 200, `{"rows":[],"size":0}`)
 }
 
 func TestListsRefuseWhatCannotMatch(t *testing.T) {

@@ -3,12 +3,12 @@ package apptest
 import (
 	"fmt"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/app/table"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	treesv1 "github.com/granary-dev/granary/proto/granary/trees/v1"
 )
@@ -157,18 +157,8 @@ func (m *memory) setListed(name, key string, blocked bool) error {
 	if err != nil {
 		return err
 	}
-	list := spec.Find(m.listed.Lists, name)
-	if list == nil {
-		list = &pb.ListedKeys{Name: name}
-		m.listed.Lists = append(m.listed.Lists, list)
-	}
-	i, found := slices.BinarySearch(list.Keys, key)
-	if !found {
-		list.Keys = slices.Insert(list.Keys, i, key)
-		list.Blocked = slices.Insert(list.Blocked, i, false)
-		list.Until = append(list.Until, 0)
-	}
-	list.Blocked[i] = blocked
+	both, _ := table.BuiltInAt(&m.listed, 0).Change(&pb.ChangeLists{Name: name, Keys: []string{key}, Blocked: blocked})
+	both.StoreIn(&m.listed)
 	m.lists.SetListed(&m.listed)
 	return nil
 }

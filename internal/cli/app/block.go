@@ -20,9 +20,9 @@ import (
 
 const listHelp = `
 
-NAME is an entity of a decided event, or one of its string, int or bool fields. A key has one entry, which replaces its
-earlier one. If an event has a blocked and an allowed key, it is blocked. A key such as 203.0.113.0/24 covers the
-addresses in that range. The command returns once every node uses the change.
+NAME is an entity of a decided event in all its roles, one role, or a string, int or bool field. A key has one entry,
+which replaces its earlier one. If an event has a blocked and an allowed key, it is blocked. A key such as
+203.0.113.0/24 covers the addresses in that range. The command returns once every node uses the change.
 
 JSON output: changed, the number of keys whose entry was added, changed or removed.`
 

@@ -68,6 +68,8 @@ func addsData(e actors.Event) bool {
 		return false
 	case *entityv1.ChangeLists:
 		return !m.Remove
+	case *entityv1.EditList:
+		return slices.ContainsFunc(m.Edits, func(e *entityv1.ListEdit) bool { return e.Values != "" })
 	case *entityv1.InstallList:
 		return m.List.GetRows() > 0
 	}

@@ -121,7 +121,7 @@ func noteDeletion(t *grains.Turn, s *pb.Part, e *pb.Deletion) error {
 var advanceType, applyType = string(proto.MessageName(&pb.Advance{})), string(proto.MessageName(&pb.Apply{}))
 
 // Observed returns the ends of the entries that a consistent cut of the journals must contain with a record: those
-// that a part had read, and those that stored the models of a version.
+// that a part had read, and those that stored the models of a version or the rows of a list.
 func Observed(r *entry.Record) (ends []entry.Position, err error) {
 	var entries []*pb.EntryRef
 	if r.Kind == BackfillKind && r.Event == advanceType {
@@ -133,6 +133,10 @@ func Observed(r *entry.Record) (ends []entry.Position, err error) {
 		var e pb.Apply
 		err = e.UnmarshalVTUnsafe(r.Payload)
 		entries = e.Models
+	} else if r.Kind == ListsKind && r.Event == installListType {
+		var e pb.InstallList
+		err = e.UnmarshalVTUnsafe(r.Payload)
+		entries = e.Entries
 	}
 	for _, e := range entries {
 		ends = append(ends, entry.Position{Lineage: e.Shard, Index: e.Index, Ordinal: math.MaxUint32})

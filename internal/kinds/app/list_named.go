@@ -29,7 +29,7 @@ func CheckListSize(s *pb.Lists, l *pb.NamedList) error {
 	var others []string
 	size := l.Bytes
 	for _, other := range s.GetNamed() {
-		if other.Spec.Name != l.Spec.Name {
+		if other.Spec.Name != l.Spec.Name && !table.IsBuiltIn(other.Spec.Name) {
 			others = append(others, other.Spec.Name)
 			size += other.Bytes
 		}
@@ -54,27 +54,9 @@ func editList(t *grains.Turn, s *pb.Lists, e *pb.EditList) error {
 		return nil
 	}
 	old = cmp.Or(old, &pb.NamedList{Generation: t.Seq()})
-	l := &pb.NamedList{Spec: e.Spec, Generation: old.Generation, Parts: old.Parts, Bytes: old.Bytes, Rows: old.Rows}
-	var changes []*pb.ListEdit
-	for i, edit := range e.Edits {
-		before := ""
-		if earlier := table.EditOf(old, edit.Key); earlier != nil {
-			before = earlier.Values
-		} else if len(old.Parts) > 0 {
-			before = e.Stored[i]
-		}
-		switch {
-		case before == edit.Values:
-			continue
-		case before == "":
-			l.Rows++
-		case edit.Values == "":
-			l.Rows--
-		}
-		changes = append(changes, &pb.ListEdit{Key: edit.Key, Values: edit.Values, Seq: t.Seq()})
-	}
-	table.SetEdits(l, slices.Concat(old.Edits, changes))
-	return putList(t, s, l, len(changes))
+	l, changed := table.Table{List: old}.Edit(e.Edits)
+	l.Spec = proto.CloneOf(e.Spec)
+	return putList(t, s, l, changed)
 }
 
 // extendsColumns reports whether a declaration has the columns of an earlier one in the same places.
@@ -83,7 +65,7 @@ func extendsColumns(s, earlier *appv1.ListSpec) bool {
 	return len(s.Columns) >= len(names) && slices.Equal(spec.Names(s.Columns[:len(names)]), names)
 }
 
-// installList replaces a list, or compacts it. A compaction keeps the edits that came while its parts were written.
+// installList replaces a list, or compacts it. A compaction loses no edit, because a list that needs one takes none.
 func installList(t *grains.Turn, s *pb.Lists, e *pb.InstallList) error {
 	l, old := proto.CloneOf(e.List), table.Named(s, e.List.Spec.Name)
 	compacts := l.Generation != 0
@@ -92,11 +74,6 @@ func installList(t *grains.Turn, s *pb.Lists, e *pb.InstallList) error {
 		releaseLater(t, l.Parts)
 		t.Reply(&pb.ListWritten{Conflict: true})
 		return nil
-	}
-	if compacts {
-		merged := func(edit *pb.ListEdit) bool { return edit.Seq <= e.Through }
-		l.Spec, l.Rows = old.Spec, old.Rows
-		table.SetEdits(l, slices.DeleteFunc(slices.Clone(old.Edits), merged))
 	}
 	l.Generation = t.Seq()
 	releaseLater(t, e.Pages)
@@ -109,10 +86,7 @@ func putList(t *grains.Turn, s *pb.Lists, l *pb.NamedList, changed int) error {
 		return grains.Reject(err.Error())
 	}
 	old := table.Named(s, l.Spec.Name)
-	s.Named = slices.DeleteFunc(s.Named, func(other *pb.NamedList) bool { return other == old })
-	if l.Rows > 0 {
-		s.Named = append(s.Named, l)
-	}
+	table.Put(s, l)
 	if l.Rows == 0 || l.Generation != old.GetGeneration() {
 		releaseLater(t, old.GetParts())
 	}

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/granary-dev/granary/grains"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -15,6 +17,8 @@ const (
 	// replacedPartAge is how long a part outlasts its list, for the nodes that still have an earlier copy of that.
 	replacedPartAge = time.Minute
 )
+
+var installListType = string(proto.MessageName(&pb.InstallList{}))
 
 var listParts = grains.Kind[*pb.ListPart]{
 	Name: ListPartKind, Version: 1, OneEvent: true, Doc: "Some rows of a named list of an app.",

@@ -34,7 +34,7 @@ func rowsOf(s *appv1.ListSpec, text, values string) []table.Row {
 
 // storePart returns the event that makes a new part with one key the whole list.
 func (c memoryCluster) storePart(s *appv1.ListSpec, part, key string) *pb.InstallList {
-	c.publish(ListPartGrain(part), grainstest.Event{Message: table.Pack(s, rowsOf(s, key, "[]"))[0]})
+	c.publish(ListPartGrain(part), grainstest.Event{Message: table.Pack(rowsOf(s, key, "[]"))[0]})
 	return &pb.InstallList{List: &pb.NamedList{Spec: s, Parts: []string{part}, Rows: 1}, Started: c.Now().UnixMicro()}
 }
 
@@ -86,21 +86,21 @@ func TestUnusedListPartsAreDropped(t *testing.T) {
 	c.writeList(late, &pb.ListWritten{Conflict: true})
 }
 
-func TestListCompactionKeepsConcurrentWrites(t *testing.T) {
+func TestListCompactionLosesNoEdit(t *testing.T) {
 	c, s := newListingCluster(t)
 	edit := func(generation uint64, key, values string) *pb.EditList {
-		return &pb.EditList{Spec: s, Generation: generation, Edits: table.Edits(rowsOf(s, key, values))}
+		return &pb.EditList{Spec: s, Generation: generation, Edits: table.Table{}.Edits(rowsOf(s, key, values))}
 	}
-	c.writeList(edit(0, "::1", "[]"), &pb.ListWritten{Changed: 1, Rows: 1})
+	c.writeList(edit(0, "::1", "[]"+strings.Repeat(" ", 256<<10)), &pb.ListWritten{Changed: 1, Rows: 1})
 	compaction := c.storePart(s, "shop/a", "::1")
-	compaction.List.Generation, compaction.Through = 1, 1
-	c.writeList(edit(1, "::2", "[]"), &pb.ListWritten{Changed: 1, Rows: 2})
-	c.writeList(edit(1, "::1", ""), &pb.ListWritten{Changed: 1, Rows: 1})
+	compaction.List.Generation = 1
+	c.writeList(edit(1, "::2", "[]"), &pb.ListWritten{Conflict: true})
 	c.writeList(compaction, &pb.ListWritten{Rows: 1})
-	c.expectAt("::1", "review[] []")
-	c.expectAt("::2", "approve[] []")
-	c.writeList(edit(1, "::3", "[]"), &pb.ListWritten{Conflict: true})
+	c.writeList(edit(1, "::2", "[]"), &pb.ListWritten{Conflict: true})
+	c.writeList(edit(3, "::2", "[]"), &pb.ListWritten{Changed: 1, Rows: 2})
 	c.writeList(compaction, &pb.ListWritten{Conflict: true})
+	c.expectAt("::1", "approve[] []")
+	c.expectAt("::2", "approve[] []")
 }
 
 func TestListSizeLimits(t *testing.T) {
@@ -108,6 +108,7 @@ func TestListSizeLimits(t *testing.T) {
 	for i := range spec.MaxLists {
 		s.Named = append(s.Named, &pb.NamedList{Spec: &appv1.ListSpec{Name: fmt.Sprint(i)}, Bytes: table.PartBytes})
 	}
+	s.Named = append(s.Named, &pb.NamedList{Spec: table.BuiltInSpec(spec.BlockList)})
 	for want, l := range map[string]*pb.NamedList{
 		"<nil>":       {Spec: s.Named[0].Spec, Rows: MaxListRows, Bytes: table.PartBytes},
 		"500000 rows": {Spec: s.Named[0].Spec, Rows: MaxListRows + 1},

@@ -258,6 +258,8 @@ func includesEach(what string, got, want any) error {
 // resume continues after the upgrade what the old release began: models, lists, labels and reviews.
 func (a *checkout) resume(n *fleet.Node) {
 	a.t.Helper()
+	a.retry(n, appService+"ChangeLists", // migrates the entries of the old release
+		object{"app": "checkout", "name": "card", "keys": []string{"nobody"}, "action": "LIST_ACTION_UNLIST"})
 	a.decideAll(n, "-3", historyPayments+2)
 	frauds := a.feature(n, "shop", "s1", "frauds")
 

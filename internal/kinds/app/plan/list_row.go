@@ -112,5 +112,5 @@ func (f ListFormat) Values(row table.Row) map[string]any {
 // Format reverses [ListFormat.Parse].
 func (f ListFormat) Format(row table.Row) *appv1.ListRow {
 	values, _ := json.Marshal(f.Values(row)) // they were read from JSON
-	return &appv1.ListRow{Key: table.FormatKey(f.Stored, row.Key), Json: string(values)}
+	return &appv1.ListRow{Key: table.FormatKey(row.Key), Json: string(values)}
 }

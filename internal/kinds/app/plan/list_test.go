@@ -46,12 +46,32 @@ func TestBlockListCoversRangesAndRoles(t *testing.T) {
 	_, e := listingApp(t, "ip == 'x'")
 	lists := ListsAt(&pb.Lists{Lists: []*pb.ListedKeys{
 		{Name: "account", Keys: []string{"a"}, Blocked: []bool{true}, Until: []int64{0}},
-		{Name: "ip", Keys: []string{"10.0.0.0/8", "10.0.0.1", "11.0.0.0/8", "2001:db8::/32"},
+		{Name: "ip", Keys: []string{"10.0.0.0/8", "10.0.0.1", "11.0.0.0/8", "2001:DB8::1/32"},
 			Blocked: []bool{true, false, true, false}, Until: []int64{0, 0, 5, 0}},
+		{Name: "payer", Keys: []string{"c"}, Blocked: []bool{false}, Until: []int64{0}},
 	}}, 5)
 	for event, want := range map[string]string{
 		`{"from":"a","to":"b"}`: spec.BlockList, `{"from":"b","to":"a"}`: spec.BlockList,
+		`{"from":"c","to":"b"}`: spec.AllowList, `{"from":"b","to":"c"}`: "",
 		`{"ip":"10.0.0.1"}`: spec.BlockList, `{"ip":"11.0.0.1"}`: "", `{"ip":"2001:DB8::1"}`: spec.AllowList,
+	} {
+		if got := e.Decider.Decide(inputWithLists(e, event, lists.Fresh())).Rule; got != want {
+			t.Errorf("%s: got %q, want %q", event, got, want)
+		}
+	}
+}
+
+func TestCompositeListedKeyIsNoRange(t *testing.T) {
+	e := compileText(t, `
+app: shop
+events: {login: {fields: {ip: string, port: int}}}
+entities: {socket: {key: [ip, port], features: {n: {count: login}}}}
+decide: {login: {rules: [{name: r, when: port < 0, then: review}]}}
+`).Event("login")
+	lists := ListsAt(&pb.Lists{Lists: []*pb.ListedKeys{
+		{Name: "socket", Keys: []string{"10.0.0.0/22"}, Blocked: []bool{true}, Until: []int64{0}}}}, 0)
+	for event, want := range map[string]string{
+		`{"ip":"10.0.0.0","port":22}`: spec.BlockList, `{"ip":"10.0.0.1","port":22}`: "", `{"ip":"10.0.0.0","port":25}`: "",
 	} {
 		if got := e.Decider.Decide(inputWithLists(e, event, lists.Fresh())).Rule; got != want {
 			t.Errorf("%s: got %q, want %q", event, got, want)
@@ -114,6 +134,7 @@ func BenchmarkListLookup(b *testing.B) {
 					b.Fatal(d)
 				}
 			}
+			b.ReportMetric(float64(lists.tables["places"].Parts.Bytes())/(1<<20), "list-MiB")
 		})
 	}
 }

@@ -16,8 +16,7 @@ const maxLookups, maxLookupBytes = 32, 8 << 10
 
 // Lists is an app's lists as one decision sees them. It records the lookups. Nil stands for empty lists.
 type Lists struct {
-	state *pb.Lists
-	now   int64
+	builtIn table.BuiltIn
 	// tables has nil for a list that could not be read. An empty list needs no entry.
 	tables map[string]*table.Table
 
@@ -29,10 +28,10 @@ type Lists struct {
 func NewLists() *Lists { return ListsAt(nil, 0) }
 
 // ListsAt returns the blocked and allowed keys that last at a journal time. The named lists are empty at first.
-func ListsAt(state *pb.Lists, now int64) *Lists { return &Lists{state: state, now: now} }
+func ListsAt(state *pb.Lists, now int64) *Lists { return &Lists{builtIn: table.BuiltInAt(state, now)} }
 
 // SetListed replaces the blocked and allowed keys.
-func (l *Lists) SetListed(state *pb.Lists) { l.state = state }
+func (l *Lists) SetListed(state *pb.Lists) { l.builtIn = table.BuiltInAt(state, 0) }
 
 // SetTable replaces a named list. Nil makes it unavailable.
 func (l *Lists) SetTable(name string, t *table.Table) {
@@ -50,7 +49,7 @@ func (l *Lists) Set(s *appv1.ListSpec, rows []*appv1.ListRow) error {
 	}
 	parsed = table.Sorted(parsed)
 	list := &pb.NamedList{Spec: s, Rows: uint32(len(parsed))}
-	l.SetTable(s.Name, &table.Table{List: list, Parts: table.Pack(s, parsed)})
+	l.SetTable(s.Name, &table.Table{List: list, Parts: table.Pack(parsed)})
 	return nil
 }
 
@@ -59,11 +58,13 @@ func (l *Lists) Fresh() *Lists {
 	if l == nil {
 		return nil
 	}
-	return &Lists{state: l.state, now: l.now, tables: l.tables}
+	return &Lists{builtIn: l.builtIn, tables: l.tables}
 }
 
 // Empty reports whether nothing is listed.
-func (l *Lists) Empty() bool { return l == nil || len(l.state.GetLists())+len(l.tables) == 0 }
+func (l *Lists) Empty() bool {
+	return l == nil || l.builtIn.Block.List == nil && l.builtIn.Allow.List == nil && len(l.tables) == 0
+}
 
 // Lookups returns what has been looked up, each key once.
 func (l *Lists) Lookups() []*appv1.ListLookup {
@@ -129,7 +130,7 @@ func (n *namedList) Lookup(key string) (columns map[string]any, found bool) {
 	row, found := n.rows.Find(key)
 	if found {
 		columns = ListFormat{n.declared, n.rows.List.Spec}.Values(row)
-		lookup.Entry = table.FormatKey(n.rows.List.Spec, row.Key)
+		lookup.Entry = table.FormatKey(row.Key)
 		lookup.Columns = spec.Names(n.declared.Columns)
 		lookup.Values = make([]*appv1.Value, len(lookup.Columns))
 		for i, name := range lookup.Columns {
@@ -145,7 +146,7 @@ func (n *namedList) Len() int { return int(n.rows.List.GetRows()) }
 func (n *namedList) Keys() []string {
 	keys := make([]string, 0, n.Len())
 	for row := range n.rows.After("") {
-		keys = append(keys, table.FormatKey(n.rows.List.Spec, row.Key))
+		keys = append(keys, table.FormatKey(row.Key))
 	}
 	return keys
 }

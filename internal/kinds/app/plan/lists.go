@@ -10,12 +10,11 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/kinds/app/table"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
-	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 var listableTypes = []appv1.Type{appv1.Type_TYPE_STRING, appv1.Type_TYPE_INT, appv1.Type_TYPE_BOOL}
 
-// listable returns the entities of the decided events, and an entity for each of their fields that can be a key.
+// listable returns the entities of the decided events, and an entity for each role and each field that can be a key.
 func (v *Version) listable() (all []*Entity) {
 	for _, e := range v.Events {
 		if e.Decider == nil {
@@ -23,9 +22,12 @@ func (v *Version) listable() (all []*Entity) {
 		}
 		for _, t := range e.Targets {
 			all = append(all, t.Entity)
+			if t.Role != t.Name {
+				all = append(all, &Entity{EntitySpec: &appv1.EntitySpec{Name: t.Role, Key: t.Key}, Prefix: t.Prefix})
+			}
 		}
 		for _, f := range e.Fields {
-			if slices.Contains(listableTypes, f.Type) && spec.Index(e.Targets, f.Name) < 0 {
+			if slices.Contains(listableTypes, f.Type) && spec.Index(e.Targets, f.Name) < 0 && e.Target(f.Name) == nil {
 				all = append(all, &Entity{EntitySpec: &appv1.EntitySpec{Name: f.Name, Key: []*appv1.Field{f}}})
 			}
 		}
@@ -51,9 +53,7 @@ func (v *Version) ListKeyParser(name string) (func(key string) (string, error), 
 		}
 		for _, e := range all {
 			grainKey, err := e.ParseKey(key)
-			if err == nil && len(e.Key) == 1 {
-				return table.CanonicalRange(grainKey[len(e.Prefix):]), nil
-			} else if err == nil {
+			if err == nil {
 				return grainKey[len(e.Prefix):], nil
 			}
 			first = cmp.Or(first, err)
@@ -64,25 +64,23 @@ func (v *Version) ListKeyParser(name string) (func(key string) (string, error), 
 
 // ListKey returns the event's key for a role or entity, as clients write it, or else the text of a field, or "".
 func (e *Event) ListKey(row Row, name string) string {
-	if t := e.Target(name); t != nil {
-		_, _, key := SplitKey(t.GrainKey(row))
-		return key
-	}
-	return cmp.Or(e.listKeys(row, name)...)
+	keys, _ := e.listKeys(row, name)
+	return cmp.Or(keys...)
 }
 
-// listKeys returns the keys of an entity in all its roles, or else the text of a field.
-func (e *Event) listKeys(row Row, name string) (keys []string) {
+// listKeys returns the key of a role, those of an entity in all its roles, or else the text of a field.
+func (e *Event) listKeys(row Row, name string) (keys []string, composite bool) {
 	for _, t := range e.Targets {
-		if t.Name == name {
+		if t.Name == name || t.Role == name {
 			_, _, key := SplitKey(t.GrainKey(row))
 			keys = append(keys, key)
+			composite = len(t.KeyFields) > 1
 		}
 	}
 	if i, ok := e.fields[name]; ok && keys == nil && row[i] != nil {
-		return []string{keyText(row[i])}
+		keys = []string{keyText(row[i])}
 	}
-	return keys
+	return keys, composite
 }
 
 // applyLists lets a blocked key win over an allowed one.
@@ -90,40 +88,32 @@ func (d *Decider) applyLists(out *appv1.Decision, row Row, lists *Lists) {
 	if lists == nil {
 		return
 	}
-	for _, list := range lists.state.GetLists() {
-		for _, key := range d.event.listKeys(row, list.Name) {
-			switch rule := lists.verdict(list, key); {
-			case rule == spec.BlockList:
-				out.Outcome, out.Rule, out.Listed = d.Blocked, rule, list.Name
-				return
-			case rule == spec.AllowList && out.Rule == "":
-				out.Outcome, out.Rule, out.Listed = d.Allowed, rule, list.Name
-			}
-		}
+	out.Listed = lists.firstListed(lists.builtIn.Block, d.event, row)
+	if out.Listed != "" {
+		out.Outcome, out.Rule = d.Blocked, spec.BlockList
+		return
+	}
+	out.Listed = lists.firstListed(lists.builtIn.Allow, d.event, row)
+	if out.Listed != "" {
+		out.Outcome, out.Rule = d.Allowed, spec.AllowList
 	}
 }
 
-// verdict returns the name of the block or allow list if a key is on it, or "".
-func (l *Lists) verdict(list *pb.ListedKeys, key string) (rule string) {
-	lengths := list.PrefixLengths
-	if !l.state.HasPrefixLengths {
-		lengths = table.AllPrefixLengths
-	}
-	for entry := range table.Covering(key, lengths) {
-		i, found := slices.BinarySearch(list.Keys, entry)
-		if !found || list.Until[i] != 0 && list.Until[i] <= l.now {
-			continue
-		}
-		rule = spec.AllowList
-		if list.Blocked[i] {
-			rule = spec.BlockList
-		}
-		if entry != key { // the event does not show which range it was
-			l.record(&appv1.ListLookup{List: rule, Key: key, Entry: entry})
-		}
-		if list.Blocked[i] {
-			break
+// firstListed returns the first entity or field whose key is on a built-in list, or "".
+func (l *Lists) firstListed(list table.Table, e *Event, row Row) string {
+	for _, name := range list.List.GetScopes() {
+		keys, composite := e.listKeys(row, name)
+		for _, key := range keys {
+			match, found := list.FindIn(name, key, !composite) // an address and a port would look like a range
+			if !found {
+				continue
+			}
+			_, entry, _ := strings.Cut(table.FormatKey(match.Key), "/")
+			if entry != key || len(keys) > 1 { // the name does not show which range or role it was
+				l.record(&appv1.ListLookup{List: list.List.Spec.Name, Key: key, Entry: entry})
+			}
+			return name
 		}
 	}
-	return rule
+	return ""
 }

@@ -1,59 +1,83 @@
 package table
 
 import (
-	"cmp"
-	"slices"
-	"strings"
+	"iter"
 
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-const (
-	// compactAt is the size of a list's edits at which they must be merged into its parts.
-	compactAt = 256 << 10
-	// editOverhead is the memory that an edit takes besides its text.
-	editOverhead = 100
-)
+// compactAt is the size of a declared list's edits at which they must be merged into its parts.
+const compactAt = 256 << 10
 
-// EditOf returns the edit of a stored key, or nil.
-func EditOf(l *pb.NamedList, key string) *pb.ListEdit {
-	i, found := slices.BinarySearchFunc(l.Edits, key, func(e *pb.ListEdit, key string) int {
-		return strings.Compare(e.Key, key)
-	})
-	if !found {
-		return nil
-	}
-	return l.Edits[i]
-}
+// NeedsCompaction reports whether a declared list, which may be nil, takes no more edits.
+func NeedsCompaction(l *pb.NamedList) bool { return Parts(l.GetEdits()).Bytes() >= compactAt }
 
-// SetEdits replaces the edits of a list. It keeps the latest one of each key.
-func SetEdits(l *pb.NamedList, edits []*pb.ListEdit) {
-	slices.SortFunc(edits, func(a, b *pb.ListEdit) int {
-		return cmp.Or(strings.Compare(a.Key, b.Key), cmp.Compare(b.Seq, a.Seq))
-	})
-	l.Edits = slices.CompactFunc(edits, func(a, b *pb.ListEdit) bool { return a.Key == b.Key })
-	l.PrefixLengths = nil
-	if l.Spec.Cidr {
-		for _, e := range l.Edits {
-			l.PrefixLengths = withLength(l.PrefixLengths, rangeOf(e.Key))
-		}
-	}
-}
-
-// Edits returns those that set some rows.
-func Edits(rows []Row) []*pb.ListEdit {
+// Edits returns those that set some sorted rows.
+func (t Table) Edits(rows []Row) []*pb.ListEdit {
 	edits := make([]*pb.ListEdit, len(rows))
 	for i, row := range rows {
-		edits[i] = &pb.ListEdit{Key: row.Key, Values: row.Values}
+		edits[i] = &pb.ListEdit{Key: row.Key, Values: row.Values, Stored: t.Parts.Get(row.Key).Values}
 	}
 	return edits
 }
 
-// NeedsCompaction reports whether a list, which may be nil, takes no more edits.
-func NeedsCompaction(l *pb.NamedList) bool {
-	size := 0
-	for _, e := range l.GetEdits() {
-		size += len(e.Key) + len(e.Values) + editOverhead
+// Edit returns the list after some edits, and how many of them changed a row. It does not need the parts.
+func (t Table) Edit(edits []*pb.ListEdit) (_ *pb.NamedList, changed int) {
+	old := t.List
+	l := &pb.NamedList{Spec: old.Spec, Generation: old.Generation, Parts: old.Parts, Bytes: old.Bytes, Rows: old.Rows}
+	var changes, rows []Row
+	for _, edit := range edits {
+		switch before := t.valuesBefore(edit); {
+		case before == edit.Values:
+			continue
+		case before == "":
+			l.Rows++
+		case edit.Values == "":
+			l.Rows--
+		}
+		changes = append(changes, Row{edit.Key, edit.Values})
 	}
-	return size >= compactAt
+	for row := range merge(t.edits(), Pack(changes), "") {
+		if t.live(row) || len(l.Parts) > 0 { // a removal must hide the row of a part
+			rows = append(rows, row)
+		}
+	}
+	l.Edits = Pack(rows)
+	if t.builtIn() {
+		l.Rows, l.Scopes = uint32(len(rows)), scopesOf(rows)
+	}
+	return l, len(changes)
+}
+
+func (t Table) valuesBefore(edit *pb.ListEdit) string {
+	switch row := t.edits().Get(edit.Key); {
+	case row.Key == "":
+		return edit.Stored
+	case t.live(row):
+		return row.Values
+	}
+	return ""
+}
+
+// merge yields the rows that follow a key, in order. A newer row replaces the older one of its key.
+func merge(older, newer Parts, key string) iter.Seq[Row] {
+	return func(yield func(Row) bool) {
+		for i, j := older.floor(key)+1, newer.floor(key)+1; ; {
+			old, _ := older.at(i)
+			row, _ := newer.at(j)
+			switch {
+			case old.Key == row.Key:
+				i++
+				j++
+			case row.Key == "" || old.Key != "" && old.Key < row.Key:
+				row = old
+				i++
+			default:
+				j++
+			}
+			if row.Key == "" || !yield(row) {
+				return
+			}
+		}
+	}
 }

@@ -1,10 +1,8 @@
 package table
 
 import (
-	"encoding/hex"
 	"errors"
 	"fmt"
-	"net/netip"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -24,7 +22,7 @@ func ParseKey(s *appv1.ListSpec, text string) (string, error) {
 		if !ok || len(text) > MaxKeyBytes {
 			return "", fmt.Errorf("%q is not an address or a range such as 203.0.113.0/24", excerpt.Of(text))
 		}
-		return rangeKey(r), nil
+		return rangeKey("", r), nil
 	}
 	key := textKey(s, text)
 	switch {
@@ -38,12 +36,35 @@ func ParseKey(s *appv1.ListSpec, text string) (string, error) {
 	return key, nil
 }
 
-// FormatKey reverses [ParseKey].
-func FormatKey(s *appv1.ListSpec, key string) string {
-	if s.Cidr {
-		return rangeOf(key).String()
+// scopedKey returns the stored form of a key in a built-in list. A range keeps an unusual spelling, because the text
+// may mean something else, such as an address and a port.
+func scopedKey(scope, text string) string {
+	if !strings.Contains(text, "/") {
+		return scope + "/" + text
 	}
-	return key
+	switch r, ok := parseRange(text); {
+	case !ok:
+		return scope + "/" + text
+	case r.String() == text:
+		return rangeKey(scope, r)
+	default:
+		return rangeKey(scope, r) + text
+	}
+}
+
+// FormatKey reverses [ParseKey]. A key of a built-in list becomes NAME/KEY.
+func FormatKey(key string) string {
+	scope, r, text := splitRange(key)
+	if !r.IsValid() {
+		return key
+	}
+	if text == "" {
+		text = r.String()
+	}
+	if scope == "" {
+		return text
+	}
+	return scope + "/" + text
 }
 
 // SameKeys reports whether two declarations store a key in the same form.
@@ -58,46 +79,3 @@ func textKey(s *appv1.ListSpec, text string) string {
 
 // foldCase also joins the letters that have two lower cases, such as the Greek sigma.
 func foldCase(r rune) rune { return unicode.ToLower(unicode.ToUpper(r)) }
-
-// parseRange takes an address as a range of one, and an IPv4-mapped address as IPv4.
-func parseRange(text string) (_ netip.Prefix, ok bool) {
-	if !strings.Contains(text, "/") {
-		addr, err := netip.ParseAddr(text)
-		addr = addr.Unmap()
-		return netip.PrefixFrom(addr, addr.BitLen()), err == nil
-	}
-	r, err := netip.ParsePrefix(text)
-	r = r.Masked()
-	if r.Addr().Is4In6() {
-		r = netip.PrefixFrom(r.Addr().Unmap(), r.Bits()-96)
-	}
-	return r, err == nil
-}
-
-// rangeKey sorts a range before those within it. It has the family, the address in hexadecimal without its trailing
-// zero bytes, and the prefix length: 203.0.113.0/24 is "4cb0071/18".
-func rangeKey(r netip.Prefix) string {
-	all := r.Addr().As16()
-	family, addr := byte('6'), all[:]
-	if r.Addr().Is4() {
-		family, addr = '4', all[12:]
-	}
-	for len(addr) > 0 && addr[len(addr)-1] == 0 {
-		addr = addr[:len(addr)-1]
-	}
-	key := append(make([]byte, 0, 36), family)
-	key = append(hex.AppendEncode(key, addr), '/')
-	return string(hex.AppendEncode(key, []byte{byte(r.Bits())}))
-}
-
-// rangeOf takes only a result of rangeKey.
-func rangeOf(key string) netip.Prefix {
-	var addr [16]byte
-	var bits [1]byte
-	_, _ = hex.Decode(addr[:], []byte(key[1:len(key)-3]))
-	_, _ = hex.Decode(bits[:], []byte(key[len(key)-2:]))
-	if key[0] == '4' {
-		return netip.PrefixFrom(netip.AddrFrom4([4]byte(addr[:4])), int(bits[0]))
-	}
-	return netip.PrefixFrom(netip.AddrFrom16(addr), int(bits[0]))
-}

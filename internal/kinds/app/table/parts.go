@@ -5,7 +5,6 @@ import (
 	"sort"
 	"strings"
 
-	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -23,33 +22,40 @@ type Parts []*pb.ListPart
 
 // Sorted orders rows in place, and keeps the last one of each key.
 func Sorted(rows []Row) []Row {
-	slices.Reverse(rows)
 	slices.SortStableFunc(rows, func(a, b Row) int { return strings.Compare(a.Key, b.Key) })
-	return slices.CompactFunc(rows, func(a, b Row) bool { return a.Key == b.Key })
+	last := rows[:0]
+	for i, row := range rows {
+		if i+1 == len(rows) || rows[i+1].Key != row.Key {
+			last = append(last, row)
+		}
+	}
+	return last
 }
 
 // Pack takes sorted rows.
-func Pack(s *appv1.ListSpec, rows []Row) (parts Parts) {
+func Pack(rows []Row) (parts Parts) {
 	var text []byte
-	var enclosing []int // the indexes of the previous range and of those around it
+	var enclosing []int // the indexes of the previous row and of the ranges around it
 	part := &pb.ListPart{}
 	for i, row := range rows {
 		text = append(text, row.Key...)
 		part.Ends = append(part.Ends, uint32(len(text)), uint32(len(text)+len(row.Values)))
 		text = append(text, row.Values...)
-		if s.Cidr {
-			enclosing = slices.DeleteFunc(enclosing, func(outer int) bool {
-				return !contains(rangeOf(rows[outer].Key), rangeOf(row.Key))
-			})
-			parent := i
-			if len(enclosing) > 0 {
-				parent = enclosing[len(enclosing)-1]
-			}
-			part.Parents = append(part.Parents, uint32(i-parent))
-			enclosing = append(enclosing, i)
+		scope, r, _ := splitRange(row.Key)
+		for len(enclosing) > 0 && !encloses(rows[enclosing[len(enclosing)-1]].Key, scope, r) {
+			enclosing = enclosing[:len(enclosing)-1]
 		}
+		parent := i
+		if len(enclosing) > 0 {
+			parent = enclosing[len(enclosing)-1]
+		}
+		part.Parents = append(part.Parents, uint32(i-parent))
+		enclosing = append(enclosing, i)
 		if len(text)+rowOverhead*rowsIn(part) >= PartBytes || i == len(rows)-1 {
 			part.Text = string(text)
+			if !strings.Contains(part.Text, rangeMark) {
+				part.Parents = nil
+			}
 			parts = append(parts, part)
 			part, text = &pb.ListPart{}, text[:0]
 		}
@@ -104,10 +110,14 @@ func (ps Parts) floor(key string) int {
 	return index
 }
 
-// Values returns those of a stored key, or "".
-func (ps Parts) Values(key string) string {
+// Get returns the row of a stored key, or the zero row.
+func (ps Parts) Get(key string) Row {
 	if row, _ := ps.at(ps.floor(key)); row.Key == key {
-		return row.Values
+		return row
 	}
-	return ""
+	return Row{}
+}
+
+func (ps Parts) hasRanges() bool {
+	return slices.ContainsFunc(ps, func(p *pb.ListPart) bool { return len(p.Parents) > 0 })
 }

@@ -1,20 +1,23 @@
-// Package table stores and searches the rows of an app's lists. A named list has immutable, sorted parts and a few
-// edits on top of them, so a node that has the parts reads only the edits after a change.
+// Package table stores and searches the rows of an app's lists. A list has immutable, sorted parts and edits on top of
+// them, so a node that has the parts reads only the edits after a change. Both have the same packed form.
 //
 // Invariant: a search needs no index besides what is stored, and modifies nothing.
 package table
 
 import (
 	"iter"
-	"net/netip"
+	"slices"
+	"strings"
 
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// Table is a named list with its parts. The zero value is an empty list.
+// Table is a list with its parts. The zero value is an empty list.
 type Table struct {
 	List  *pb.NamedList
 	Parts Parts
+	// Now is the journal time by which the rows of a built-in list expire.
+	Now int64
 }
 
 // Named returns a list that has rows, or nil.
@@ -27,72 +30,76 @@ func Named(s *pb.Lists, name string) *pb.NamedList {
 	return nil
 }
 
+// Put stores a list in place of the one with its name.
+func Put(s *pb.Lists, l *pb.NamedList) {
+	s.Named = slices.DeleteFunc(s.Named, func(other *pb.NamedList) bool { return other.Spec.Name == l.Spec.Name })
+	if l.Rows > 0 {
+		s.Named = append(s.Named, l)
+	}
+}
+
+func (t Table) edits() Parts  { return t.List.GetEdits() }
+func (t Table) builtIn() bool { return IsBuiltIn(t.List.GetSpec().GetName()) }
+
+// live reports whether a row is neither removed nor expired.
+func (t Table) live(row Row) bool {
+	if row.Values == "" || !t.builtIn() {
+		return row.Values != ""
+	}
+	until := untilOf(row)
+	return until == 0 || until > t.Now
+}
+
 // Find returns the row of a text, or that of the smallest range around an address or range.
-func (t Table) Find(text string) (row Row, found bool) {
+func (t Table) Find(text string) (_ Row, found bool) {
 	switch {
+	case t.builtIn():
+		scope, key, _ := strings.Cut(text, "/")
+		return t.FindIn(scope, key, true)
 	case t.List == nil || len(text) > MaxKeyBytes:
+		return Row{}, false
 	case t.List.Spec.Cidr:
-		row = t.findRange(text)
-	default:
-		row = t.findText(textKey(t.List.Spec, text))
+		return t.findRange("", text)
 	}
-	return row, row.Values != ""
+	return t.get(textKey(t.List.Spec, text))
 }
 
-func (t Table) findText(key string) Row {
-	if e := EditOf(t.List, key); e != nil {
-		return Row{key, e.Values}
+// FindIn is [Table.Find] for a key of an entity or field in a built-in list.
+func (t Table) FindIn(scope, key string, ranges bool) (row Row, found bool) {
+	row, found = t.get(scopedKey(scope, key))
+	if !found && ranges && t.edits().hasRanges() {
+		return t.findRange(scope, key)
 	}
-	return Row{key, t.Parts.Values(key)}
+	return row, found
 }
 
-func (t Table) findRange(text string) Row {
+func (t Table) get(key string) (_ Row, found bool) {
+	row := t.edits().Get(key)
+	if row.Key == "" {
+		row = t.Parts.Get(key)
+	}
+	return row, t.live(row)
+}
+
+func (t Table) findRange(scope, text string) (_ Row, found bool) {
 	inner, ok := parseRange(text)
 	if !ok {
-		return Row{}
+		return Row{}, false
 	}
-	best, bits := t.uneditedRange(inner)
-	for r := range around(inner, t.List.PrefixLengths) {
-		if r.Bits() <= bits {
-			break
-		}
-		if e := EditOf(t.List, rangeKey(r)); e.GetValues() != "" {
-			return Row{e.Key, e.Values}
-		}
+	unedited := func(row Row) bool { return t.edits().Get(row.Key).Key == "" }
+	row := t.Parts.smallestAround(scope, inner, unedited)
+	edit := t.edits().smallestAround(scope, inner, t.live)
+	if edit.Key > row.Key { // the smaller range sorts later
+		row = edit
 	}
-	return best
-}
-
-// uneditedRange relies on the order of keys: a range around another one also contains every row between the two.
-func (t Table) uneditedRange(inner netip.Prefix) (_ Row, bits int) {
-	for i := t.Parts.floor(rangeKey(inner)); i >= 0; {
-		row, parent := t.Parts.at(i)
-		if r := rangeOf(row.Key); contains(r, inner) && EditOf(t.List, row.Key) == nil {
-			return row, r.Bits()
-		}
-		i = parent
-	}
-	return Row{}, -1
+	return row, row.Key != ""
 }
 
 // After yields the rows that follow a stored key, in order.
 func (t Table) After(key string) iter.Seq[Row] {
 	return func(yield func(Row) bool) {
-		edits := t.List.GetEdits()
-		for i := t.Parts.floor(key) + 1; ; {
-			row, _ := t.Parts.at(i)
-			switch {
-			case len(edits) > 0 && (row.Key == "" || edits[0].Key <= row.Key):
-				if edits[0].Key == row.Key {
-					i++
-				}
-				row, edits = Row{edits[0].Key, edits[0].Values}, edits[1:]
-			case row.Key == "":
-				return
-			default:
-				i++
-			}
-			if row.Values != "" && row.Key > key && !yield(row) {
+		for row := range merge(t.Parts, t.edits(), key) {
+			if t.live(row) && !yield(row) {
 				return
 			}
 		}

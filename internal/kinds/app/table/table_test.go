@@ -28,18 +28,22 @@ func TestRangesEqualBruteForce(t *testing.T) {
 		model := map[netip.Prefix]string{}
 		for i, r := range rapid.SliceOfN(anyRange, 0, 60).Draw(t, "rows") {
 			model[r] = fmt.Sprint("row ", i)
-			rows = append(rows, Row{rangeKey(r), model[r]})
+			rows = append(rows, Row{rangeKey("", r), model[r]})
 		}
-		list := Table{&pb.NamedList{Spec: ranges}, Pack(ranges, Sorted(rows))}
-		for i, r := range rapid.SliceOf(anyRange).Draw(t, "edits") {
+		rows = Sorted(rows)
+		list := Table{List: &pb.NamedList{Spec: ranges, Parts: []string{"a"}, Rows: uint32(len(rows))}, Parts: Pack(rows)}
+		for _, r := range rapid.SliceOf(anyRange).Draw(t, "edits") {
 			model[r] = rapid.SampledFrom([]string{"", "edit"}).Draw(t, "values")
-			SetEdits(list.List, append(list.List.Edits, &pb.ListEdit{Key: rangeKey(r), Values: model[r], Seq: uint64(i)}))
+			list.List, _ = list.Edit(list.Edits([]Row{{rangeKey("", r), model[r]}}))
+		}
+		if n := len(slices.Collect(list.After(""))); n != int(list.List.Rows) {
+			t.Fatalf("%d rows are counted as %d", n, list.List.Rows)
 		}
 		for _, inner := range rapid.SliceOfN(anyRange, 20, 20).Draw(t, "lookups") {
 			var want Row
 			for bits := range inner.Bits() + 1 {
 				if r, _ := inner.Addr().Prefix(bits); model[r] != "" {
-					want = Row{rangeKey(r), model[r]}
+					want = Row{rangeKey("", r), model[r]}
 				}
 			}
 			if got, _ := list.Find(inner.String()); got != want {
@@ -47,10 +51,10 @@ func TestRangesEqualBruteForce(t *testing.T) {
 			}
 		}
 		var want []Row
-		after := rangeKey(anyRange.Draw(t, "cursor"))
+		after := rangeKey("", anyRange.Draw(t, "cursor"))
 		for r, values := range model {
-			if values != "" && rangeKey(r) > after {
-				want = append(want, Row{rangeKey(r), values})
+			if values != "" && rangeKey("", r) > after {
+				want = append(want, Row{rangeKey("", r), values})
 			}
 		}
 		if got := slices.Collect(list.After(after)); !slices.Equal(got, Sorted(want)) {
@@ -62,9 +66,9 @@ func TestRangesEqualBruteForce(t *testing.T) {
 func TestRangeAroundAnotherPart(t *testing.T) {
 	var rows []Row
 	for _, text := range []string{"10.0.0.0/8", "10.1.0.0/16", "10.2.0.0/16"} {
-		rows = append(rows, Row{rangeKey(netip.MustParsePrefix(text)), strings.Repeat(" ", PartBytes)})
+		rows = append(rows, Row{rangeKey("", netip.MustParsePrefix(text)), strings.Repeat(" ", PartBytes)})
 	}
-	list := Table{&pb.NamedList{Spec: ranges}, Pack(ranges, rows)}
+	list := Table{List: &pb.NamedList{Spec: ranges}, Parts: Pack(rows)}
 	for text, i := range map[string]int{"10.3.0.1": 0, "::ffff:10.1.0.1": 1, "10.2.0.0": 2} {
 		if got, _ := list.Find(text); got != rows[i] || len(list.Parts) != 3 {
 			t.Errorf("%s finds %q in %d parts, want %q in 3", text, got.Key, len(list.Parts), rows[i].Key)
@@ -77,15 +81,18 @@ func FuzzKey(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
+		if got := scopedKey("ip", text); !strings.Contains(text, rangeMark) && FormatKey(got) != "ip/"+text {
+			t.Errorf("the listed key %q becomes %q", text, FormatKey(got))
+		}
 		for _, s := range []*appv1.ListSpec{ranges, {}, {IgnoreCase: true}} {
 			key, err := ParseKey(s, text)
 			if err != nil {
 				continue
 			}
-			if again, err := ParseKey(s, FormatKey(s, key)); again != key {
+			if again, err := ParseKey(s, FormatKey(key)); again != key {
 				t.Errorf("%q becomes %q (%v)", key, again, err)
 			}
-			list := Table{&pb.NamedList{Spec: s}, Pack(s, []Row{{key, "[]"}})}
+			list := Table{List: &pb.NamedList{Spec: s}, Parts: Pack([]Row{{key, "[]"}})}
 			if _, found := list.Find(strings.TrimSpace(text)); !found {
 				t.Errorf("%q does not find its row", text)
 			}

@@ -85,7 +85,7 @@ type ChangeListsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The app's name.
 	App string `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
-	// An entity of a decided event, or one of its string, int or bool fields.
+	// An entity or role of a decided event, or one of its string, int or bool fields.
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	// The entity's keys as in GetFeaturesRequest, or the field's values. Each replaces its earlier entry.
 	Keys []string `protobuf:"bytes,3,rep,name=keys,proto3" json:"keys,omitempty"`

@@ -1004,14 +1004,12 @@ func (x *SetModels) GetModels() []*Model {
 // Lists is the state of granary.lists/APP.
 type Lists struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The block and allow lists, ordered by name.
+	// The block and allow lists as version 1 of the kind stores them, ordered by name. Their next change moves them.
 	Lists []*ListedKeys `protobuf:"bytes,1,rep,name=lists,proto3" json:"lists,omitempty"`
-	// Those have their prefix lengths, which version 1 of the kind does not set.
-	HasPrefixLengths bool `protobuf:"varint,2,opt,name=has_prefix_lengths,json=hasPrefixLengths,proto3" json:"has_prefix_lengths,omitempty"`
-	// The named lists that have rows.
-	Named []*NamedList `protobuf:"bytes,3,rep,name=named,proto3" json:"named,omitempty"`
+	// The lists that have rows, including block_list and allow_list.
+	Named []*NamedList `protobuf:"bytes,2,rep,name=named,proto3" json:"named,omitempty"`
 	// The parts that a list is about to get.
-	Announced     []string `protobuf:"bytes,4,rep,name=announced,proto3" json:"announced,omitempty"`
+	Announced     []string `protobuf:"bytes,3,rep,name=announced,proto3" json:"announced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1053,13 +1051,6 @@ func (x *Lists) GetLists() []*ListedKeys {
 	return nil
 }
 
-func (x *Lists) GetHasPrefixLengths() bool {
-	if x != nil {
-		return x.HasPrefixLengths
-	}
-	return false
-}
-
 func (x *Lists) GetNamed() []*NamedList {
 	if x != nil {
 		return x.Named
@@ -1084,9 +1075,7 @@ type ListedKeys struct {
 	// For each key, whether it is blocked instead of allowed.
 	Blocked []bool `protobuf:"varint,3,rep,packed,name=blocked,proto3" json:"blocked,omitempty"`
 	// For each key, the journal time at which its entry ends, or 0.
-	Until []int64 `protobuf:"varint,4,rep,packed,name=until,proto3" json:"until,omitempty"`
-	// The prefix lengths of the keys that are address ranges, in ascending order.
-	PrefixLengths []uint32 `protobuf:"varint,5,rep,packed,name=prefix_lengths,json=prefixLengths,proto3" json:"prefix_lengths,omitempty"`
+	Until         []int64 `protobuf:"varint,4,rep,packed,name=until,proto3" json:"until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1145,13 +1134,6 @@ func (x *ListedKeys) GetBlocked() []bool {
 func (x *ListedKeys) GetUntil() []int64 {
 	if x != nil {
 		return x.Until
-	}
-	return nil
-}
-
-func (x *ListedKeys) GetPrefixLengths() []uint32 {
-	if x != nil {
-		return x.PrefixLengths
 	}
 	return nil
 }
@@ -1358,19 +1340,17 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\btraining\x18\x03 \x01(\x04R\btraining\x120\n" +
 	"\x05trees\x18\x04 \x01(\v2\x1a.granary.trees.v1.EnsembleR\x05trees\"=\n" +
 	"\tSetModels\x120\n" +
-	"\x06models\x18\x01 \x03(\v2\x18.granary.entity.v1.ModelR\x06models\"\xbc\x01\n" +
+	"\x06models\x18\x01 \x03(\v2\x18.granary.entity.v1.ModelR\x06models\"\x8e\x01\n" +
 	"\x05Lists\x123\n" +
-	"\x05lists\x18\x01 \x03(\v2\x1d.granary.entity.v1.ListedKeysR\x05lists\x12,\n" +
-	"\x12has_prefix_lengths\x18\x02 \x01(\bR\x10hasPrefixLengths\x122\n" +
-	"\x05named\x18\x03 \x03(\v2\x1c.granary.entity.v1.NamedListR\x05named\x12\x1c\n" +
-	"\tannounced\x18\x04 \x03(\tR\tannounced\"\x8b\x01\n" +
+	"\x05lists\x18\x01 \x03(\v2\x1d.granary.entity.v1.ListedKeysR\x05lists\x122\n" +
+	"\x05named\x18\x02 \x03(\v2\x1c.granary.entity.v1.NamedListR\x05named\x12\x1c\n" +
+	"\tannounced\x18\x03 \x03(\tR\tannounced\"d\n" +
 	"\n" +
 	"ListedKeys\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04keys\x18\x02 \x03(\tR\x04keys\x12\x18\n" +
 	"\ablocked\x18\x03 \x03(\bR\ablocked\x12\x14\n" +
-	"\x05until\x18\x04 \x03(\x03R\x05until\x12%\n" +
-	"\x0eprefix_lengths\x18\x05 \x03(\rR\rprefixLengths\"}\n" +
+	"\x05until\x18\x04 \x03(\x03R\x05until\"}\n" +
 	"\vChangeLists\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04keys\x18\x02 \x03(\tR\x04keys\x12\x16\n" +

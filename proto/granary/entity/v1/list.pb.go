@@ -35,10 +35,10 @@ type NamedList struct {
 	Bytes uint64 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	// The number of rows after the edits.
 	Rows uint32 `protobuf:"varint,5,opt,name=rows,proto3" json:"rows,omitempty"`
-	// Ordered by key.
-	Edits []*ListEdit `protobuf:"bytes,6,rep,name=edits,proto3" json:"edits,omitempty"`
-	// The prefix lengths of the edited ranges, in ascending order.
-	PrefixLengths []uint32 `protobuf:"varint,7,rep,packed,name=prefix_lengths,json=prefixLengths,proto3" json:"prefix_lengths,omitempty"`
+	// The rows that replace those of the parts. One without values removes its key.
+	Edits []*ListPart `protobuf:"bytes,6,rep,name=edits,proto3" json:"edits,omitempty"`
+	// For the block or allow list, the entities and fields that have rows, in order.
+	Scopes        []string `protobuf:"bytes,7,rep,name=scopes,proto3" json:"scopes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -108,16 +108,16 @@ func (x *NamedList) GetRows() uint32 {
 	return 0
 }
 
-func (x *NamedList) GetEdits() []*ListEdit {
+func (x *NamedList) GetEdits() []*ListPart {
 	if x != nil {
 		return x.Edits
 	}
 	return nil
 }
 
-func (x *NamedList) GetPrefixLengths() []uint32 {
+func (x *NamedList) GetScopes() []string {
 	if x != nil {
-		return x.PrefixLengths
+		return x.Scopes
 	}
 	return nil
 }
@@ -129,8 +129,8 @@ type ListEdit struct {
 	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	// A JSON array in the order of the stored columns. Empty removes the row.
 	Values string `protobuf:"bytes,2,opt,name=values,proto3" json:"values,omitempty"`
-	// The seq of the record that made the edit.
-	Seq           uint64 `protobuf:"varint,3,opt,name=seq,proto3" json:"seq,omitempty"`
+	// The values that the parts have for the key.
+	Stored        string `protobuf:"bytes,3,opt,name=stored,proto3" json:"stored,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -179,11 +179,11 @@ func (x *ListEdit) GetValues() string {
 	return ""
 }
 
-func (x *ListEdit) GetSeq() uint64 {
+func (x *ListEdit) GetStored() string {
 	if x != nil {
-		return x.Seq
+		return x.Stored
 	}
-	return 0
+	return ""
 }
 
 // ListPart is the state of granary.listpart/APP/LIST/ID/N, and the event that sets it. It is searched as it is stored.
@@ -193,7 +193,8 @@ type ListPart struct {
 	Text string `protobuf:"bytes,1,opt,name=text,proto3" json:"text,omitempty"`
 	// For each row, where its key and its values end in the text.
 	Ends []uint32 `protobuf:"fixed32,2,rep,packed,name=ends,proto3" json:"ends,omitempty"`
-	// For each range, how many rows earlier the smallest range around it is, or 0. That may be in another part.
+	// For each row, how many rows earlier the smallest range around it is, or 0. That may be in another part.
+	// Empty if no row is a range.
 	Parents []uint32 `protobuf:"varint,3,rep,packed,name=parents,proto3" json:"parents,omitempty"`
 	// For a page of an upload, the declaration by which it was read.
 	Spec          *v1.ListSpec `protobuf:"bytes,4,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -267,9 +268,7 @@ type EditList struct {
 	// The generation that the sender has read, or 0 for an empty list.
 	Generation uint64 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
 	// Ordered by key, and each key once.
-	Edits []*ListEdit `protobuf:"bytes,3,rep,name=edits,proto3" json:"edits,omitempty"`
-	// For each edit, the values that the parts have for its key. Not needed without parts.
-	Stored        []string `protobuf:"bytes,4,rep,name=stored,proto3" json:"stored,omitempty"`
+	Edits         []*ListEdit `protobuf:"bytes,3,rep,name=edits,proto3" json:"edits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -325,20 +324,13 @@ func (x *EditList) GetEdits() []*ListEdit {
 	return nil
 }
 
-func (x *EditList) GetStored() []string {
-	if x != nil {
-		return x.Stored
-	}
-	return nil
-}
-
 // InstallList gives a named list new parts. The reply is a ListWritten.
 type InstallList struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The list, without edits. Its generation is 0 for a replacement, and for a compaction the one that was read.
 	List *NamedList `protobuf:"bytes,1,opt,name=list,proto3" json:"list,omitempty"`
-	// For a compaction, the seq of the last edit in the parts.
-	Through uint64 `protobuf:"varint,2,opt,name=through,proto3" json:"through,omitempty"`
+	// The entries that stored its parts. A restore keeps this record only together with them.
+	Entries []*EntryRef `protobuf:"bytes,2,rep,name=entries,proto3" json:"entries,omitempty"`
 	// The time before the first part was written, in Unix microseconds.
 	Started int64 `protobuf:"varint,3,opt,name=started,proto3" json:"started,omitempty"`
 	// The pages of the upload, which are no longer needed.
@@ -384,11 +376,11 @@ func (x *InstallList) GetList() *NamedList {
 	return nil
 }
 
-func (x *InstallList) GetThrough() uint64 {
+func (x *InstallList) GetEntries() []*EntryRef {
 	if x != nil {
-		return x.Through
+		return x.Entries
 	}
-	return 0
+	return nil
 }
 
 func (x *InstallList) GetStarted() int64 {
@@ -602,7 +594,7 @@ var File_granary_entity_v1_list_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_list_proto_rawDesc = "" +
 	"\n" +
-	"\x1cgranary/entity/v1/list.proto\x12\x11granary.entity.v1\x1a\x19granary/app/v1/spec.proto\"\xf3\x01\n" +
+	"\x1cgranary/entity/v1/list.proto\x12\x11granary.entity.v1\x1a\x19granary/app/v1/spec.proto\x1a granary/entity/v1/registry.proto\"\xe4\x01\n" +
 	"\tNamedList\x12,\n" +
 	"\x04spec\x18\x01 \x01(\v2\x18.granary.app.v1.ListSpecR\x04spec\x12\x1e\n" +
 	"\n" +
@@ -611,27 +603,26 @@ const file_granary_entity_v1_list_proto_rawDesc = "" +
 	"\x05parts\x18\x03 \x03(\tR\x05parts\x12\x14\n" +
 	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\x12\x12\n" +
 	"\x04rows\x18\x05 \x01(\rR\x04rows\x121\n" +
-	"\x05edits\x18\x06 \x03(\v2\x1b.granary.entity.v1.ListEditR\x05edits\x12%\n" +
-	"\x0eprefix_lengths\x18\a \x03(\rR\rprefixLengths\"F\n" +
+	"\x05edits\x18\x06 \x03(\v2\x1b.granary.entity.v1.ListPartR\x05edits\x12\x16\n" +
+	"\x06scopes\x18\a \x03(\tR\x06scopes\"L\n" +
 	"\bListEdit\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x16\n" +
-	"\x06values\x18\x02 \x01(\tR\x06values\x12\x10\n" +
-	"\x03seq\x18\x03 \x01(\x04R\x03seq\"z\n" +
+	"\x06values\x18\x02 \x01(\tR\x06values\x12\x16\n" +
+	"\x06stored\x18\x03 \x01(\tR\x06stored\"z\n" +
 	"\bListPart\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x12\x12\n" +
 	"\x04ends\x18\x02 \x03(\aR\x04ends\x12\x18\n" +
 	"\aparents\x18\x03 \x03(\rR\aparents\x12,\n" +
-	"\x04spec\x18\x04 \x01(\v2\x18.granary.app.v1.ListSpecR\x04spec\"\xa3\x01\n" +
+	"\x04spec\x18\x04 \x01(\v2\x18.granary.app.v1.ListSpecR\x04spec\"\x8b\x01\n" +
 	"\bEditList\x12,\n" +
 	"\x04spec\x18\x01 \x01(\v2\x18.granary.app.v1.ListSpecR\x04spec\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x121\n" +
-	"\x05edits\x18\x03 \x03(\v2\x1b.granary.entity.v1.ListEditR\x05edits\x12\x16\n" +
-	"\x06stored\x18\x04 \x03(\tR\x06stored\"\x89\x01\n" +
+	"\x05edits\x18\x03 \x03(\v2\x1b.granary.entity.v1.ListEditR\x05edits\"\xa6\x01\n" +
 	"\vInstallList\x120\n" +
-	"\x04list\x18\x01 \x01(\v2\x1c.granary.entity.v1.NamedListR\x04list\x12\x18\n" +
-	"\athrough\x18\x02 \x01(\x04R\athrough\x12\x18\n" +
+	"\x04list\x18\x01 \x01(\v2\x1c.granary.entity.v1.NamedListR\x04list\x125\n" +
+	"\aentries\x18\x02 \x03(\v2\x1b.granary.entity.v1.EntryRefR\aentries\x12\x18\n" +
 	"\astarted\x18\x03 \x01(\x03R\astarted\x12\x14\n" +
 	"\x05pages\x18\x04 \x03(\tR\x05pages\"W\n" +
 	"\vListWritten\x12\x1a\n" +
@@ -668,19 +659,21 @@ var file_granary_entity_v1_list_proto_goTypes = []any{
 	(*ReleaseListParts)(nil),  // 7: granary.entity.v1.ReleaseListParts
 	(*DropListPart)(nil),      // 8: granary.entity.v1.DropListPart
 	(*v1.ListSpec)(nil),       // 9: granary.app.v1.ListSpec
+	(*EntryRef)(nil),          // 10: granary.entity.v1.EntryRef
 }
 var file_granary_entity_v1_list_proto_depIdxs = []int32{
-	9, // 0: granary.entity.v1.NamedList.spec:type_name -> granary.app.v1.ListSpec
-	1, // 1: granary.entity.v1.NamedList.edits:type_name -> granary.entity.v1.ListEdit
-	9, // 2: granary.entity.v1.ListPart.spec:type_name -> granary.app.v1.ListSpec
-	9, // 3: granary.entity.v1.EditList.spec:type_name -> granary.app.v1.ListSpec
-	1, // 4: granary.entity.v1.EditList.edits:type_name -> granary.entity.v1.ListEdit
-	0, // 5: granary.entity.v1.InstallList.list:type_name -> granary.entity.v1.NamedList
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	9,  // 0: granary.entity.v1.NamedList.spec:type_name -> granary.app.v1.ListSpec
+	2,  // 1: granary.entity.v1.NamedList.edits:type_name -> granary.entity.v1.ListPart
+	9,  // 2: granary.entity.v1.ListPart.spec:type_name -> granary.app.v1.ListSpec
+	9,  // 3: granary.entity.v1.EditList.spec:type_name -> granary.app.v1.ListSpec
+	1,  // 4: granary.entity.v1.EditList.edits:type_name -> granary.entity.v1.ListEdit
+	0,  // 5: granary.entity.v1.InstallList.list:type_name -> granary.entity.v1.NamedList
+	10, // 6: granary.entity.v1.InstallList.entries:type_name -> granary.entity.v1.EntryRef
+	7,  // [7:7] is the sub-list for method output_type
+	7,  // [7:7] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_list_proto_init() }
@@ -688,6 +681,7 @@ func file_granary_entity_v1_list_proto_init() {
 	if File_granary_entity_v1_list_proto != nil {
 		return
 	}
+	file_granary_entity_v1_registry_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
