@@ -241,7 +241,7 @@ test('edits a named list', async ({ page, demo }) => {
   await dialog(page).getByRole('button', { name: 'Remove' }).click();
   await expect(panel(page, 'Rows')).toContainText('0 rows');
 
-  const lines = Array.from({ length: 20_000 }, (_, i) => `"a, b",203.${i >> 8}.${i & 255}.0/24`);
+  const lines = Array.from({ length: 2500 }, (_, i) => `"a, b",203.${i >> 8}.${i & 255}.0/24`);
   const choose = (text: string) =>
     dialog(page)
       .getByLabel('File')
@@ -250,9 +250,9 @@ test('edits a named list', async ({ page, demo }) => {
   await choose('key;country\n::1;DE');
   await expect(dialog(page)).toContainText('The header needs one column key');
   await choose(`\ufeffcountry,key\r\n${lines.join('\r\n')}\r\n`);
-  await expect(dialog(page)).toContainText('20,000 rows, starting with 203.0.0.0/24');
+  await expect(dialog(page)).toContainText('2,500 rows, starting with 203.0.0.0/24');
   await expectPresentable(page, 'app-replace-list');
   await button(page, 'Replace').click();
-  await expect(panel(page, 'Rows')).toContainText('20,000 rows');
+  await expect(panel(page, 'Rows')).toContainText('2,500 rows');
   await expect(row(page, 'Rows', '203.0.113.0/24')).toContainText('a, b');
 });

@@ -40,11 +40,14 @@ export async function indirectEntries(app: string, entity: EntitySpec, key: stri
   return entries;
 }
 
-/** Replaces all rows atomically, in requests that stay below the limit of a message. */
+/** The gateway limits the objects in a JSON request. */
+const rowsPerRequest = 1000;
+
+/** Replaces all rows atomically. */
 export async function replaceList(app: string, list: string, rows: ListRow[]) {
   let uploadToken: string | undefined;
-  for (let start = 0, end = 0; start < rows.length; start = end) {
-    for (let size = 0; end < rows.length && size < 512 * 1024; end++) size += JSON.stringify(rows[end]).length;
+  for (let start = 0; start < rows.length; start += rowsPerRequest) {
+    const end = start + rowsPerRequest;
     const message = { app, list, rows: rows.slice(start, end), more: end < rows.length, uploadToken };
     uploadToken = (await callApps<{ uploadToken?: string }>('ReplaceList', message)).uploadToken;
   }
