@@ -163,6 +163,9 @@ func TestEveryRouteChecksCredentials(t *testing.T) {
 		if strings.Contains(pattern, "/apps/") {
 			text = "{}"
 		}
+		if strings.HasSuffix(pattern, "/replace") {
+			text = `{"rows":[]}`
+		}
 		check(pattern, func(c caller) failure { return c.fetch(pattern, contentType, text) })
 	}
 	t.Logf("%d RPCs and %d HTTP routes, each with %d credentials", len(rpcs), len(patterns), len(attempts))
