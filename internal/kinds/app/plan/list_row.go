@@ -102,7 +102,9 @@ func (f ListFormat) Values(row table.Row) map[string]any {
 		if column == nil {
 			continue
 		}
-		if value, _ := Convert(stored, column.Type); value != nil {
+		if stored.Type == gjson.Number && column.Type == appv1.Type_TYPE_DOUBLE { // saves parsing it again
+			values[column.Name] = stored.Num
+		} else if value, _ := Convert(stored, column.Type); value != nil {
 			values[column.Name] = value
 		}
 	}
