@@ -55,3 +55,11 @@ func TestUndigestedFirstEventIsSnapshotted(t *testing.T) {
 	r.restart(receipt(2)) // a replay would be refused
 	r.wantCount("undigested", 0, 5)
 }
+
+func TestOneLargeEventCausesNoWarning(t *testing.T) {
+	r := newRig(t, receipt(1), actors.Config{})
+	r.tell(actors.Folded, "a", "size 2000000")
+	if len(r.seen.LargeStates) > 0 {
+		t.Errorf("got the warnings %+v", r.seen.LargeStates)
+	}
+}

@@ -117,7 +117,7 @@ func (s *Shard) checkState(a *activation, e *grains.EventType, fx *Effects) erro
 		}
 	}
 	a.size(s, size)
-	if size >= largeState {
+	if size >= largeState && (!a.kind.OneEvent || rec.Seq > 1) { // a single event needs no snapshot
 		s.reportLarge(a, fx)
 	}
 	return nil
