@@ -22,7 +22,7 @@ func ParseKey(s *appv1.ListSpec, text string) (string, error) {
 		if !ok || len(text) > MaxKeyBytes {
 			return "", fmt.Errorf("%q is not an address or a range such as 203.0.113.0/24", excerpt.Of(text))
 		}
-		return rangeKey("", r), nil
+		return rangeKey("", r, ""), nil
 	}
 	key := textKey(s, text)
 	switch {
@@ -46,9 +46,9 @@ func scopedKey(scope, text string) string {
 	case !ok:
 		return scope + "/" + text
 	case r.String() == text:
-		return rangeKey(scope, r)
+		return rangeKey(scope, r, "")
 	default:
-		return rangeKey(scope, r) + text
+		return rangeKey(scope, r, text)
 	}
 }
 

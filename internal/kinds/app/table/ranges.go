@@ -30,7 +30,7 @@ func parseRange(text string) (_ netip.Prefix, ok bool) {
 
 // rangeKey sorts a range before those within it. After the scope and the mark, it has the family, the address in
 // hexadecimal without its trailing zero bytes, and the prefix length: 203.0.113.0/24 is "4cb0071/18".
-func rangeKey(scope string, r netip.Prefix) string {
+func rangeKey(scope string, r netip.Prefix, spelling string) string {
 	all := r.Addr().As16()
 	family, addr := byte('6'), all[:]
 	if r.Addr().Is4() {
@@ -41,7 +41,7 @@ func rangeKey(scope string, r netip.Prefix) string {
 	}
 	key := append(make([]byte, 0, 36), family)
 	key = append(hex.AppendEncode(key, addr), '/')
-	return scope + rangeMark + string(hex.AppendEncode(key, []byte{byte(r.Bits())}))
+	return scope + rangeMark + string(hex.AppendEncode(key, []byte{byte(r.Bits())})) + spelling
 }
 
 // splitRange takes a stored key. The range is invalid for that of a text.
@@ -73,7 +73,7 @@ func (ps Parts) smallestAround(scope string, inner netip.Prefix, counts func(Row
 	if len(ps) == 0 {
 		return Row{}
 	}
-	for i := ps.floor(rangeKey(scope, inner) + afterSpellings); i >= 0; {
+	for i := ps.floor(rangeKey(scope, inner, afterSpellings)); i >= 0; {
 		row, parent := ps.at(i)
 		if encloses(row.Key, scope, inner) && counts(row) {
 			return row

@@ -28,13 +28,13 @@ func TestRangesEqualBruteForce(t *testing.T) {
 		model := map[netip.Prefix]string{}
 		for i, r := range rapid.SliceOfN(anyRange, 0, 60).Draw(t, "rows") {
 			model[r] = fmt.Sprint("row ", i)
-			rows = append(rows, Row{rangeKey("", r), model[r]})
+			rows = append(rows, Row{rangeKey("", r, ""), model[r]})
 		}
 		rows = Sorted(rows)
 		list := Table{List: &pb.NamedList{Spec: ranges, Parts: []string{"a"}, Rows: uint32(len(rows))}, Parts: Pack(rows)}
 		for _, r := range rapid.SliceOf(anyRange).Draw(t, "edits") {
 			model[r] = rapid.SampledFrom([]string{"", "edit"}).Draw(t, "values")
-			list.List, _ = list.Edit(list.Edits([]Row{{rangeKey("", r), model[r]}}))
+			list.List, _ = list.Edit(list.Edits([]Row{{rangeKey("", r, ""), model[r]}}))
 		}
 		if n := len(slices.Collect(list.After(""))); n != int(list.List.Rows) {
 			t.Fatalf("%d rows are counted as %d", n, list.List.Rows)
@@ -43,7 +43,7 @@ func TestRangesEqualBruteForce(t *testing.T) {
 			var want Row
 			for bits := range inner.Bits() + 1 {
 				if r, _ := inner.Addr().Prefix(bits); model[r] != "" {
-					want = Row{rangeKey("", r), model[r]}
+					want = Row{rangeKey("", r, ""), model[r]}
 				}
 			}
 			if got, _ := list.Find(inner.String()); got != want {
@@ -51,10 +51,10 @@ func TestRangesEqualBruteForce(t *testing.T) {
 			}
 		}
 		var want []Row
-		after := rangeKey("", anyRange.Draw(t, "cursor"))
+		after := rangeKey("", anyRange.Draw(t, "cursor"), "")
 		for r, values := range model {
-			if values != "" && rangeKey("", r) > after {
-				want = append(want, Row{rangeKey("", r), values})
+			if values != "" && rangeKey("", r, "") > after {
+				want = append(want, Row{rangeKey("", r, ""), values})
 			}
 		}
 		if got := slices.Collect(list.After(after)); !slices.Equal(got, Sorted(want)) {
@@ -66,7 +66,7 @@ func TestRangesEqualBruteForce(t *testing.T) {
 func TestRangeAroundAnotherPart(t *testing.T) {
 	var rows []Row
 	for _, text := range []string{"10.0.0.0/8", "10.1.0.0/16", "10.2.0.0/16"} {
-		rows = append(rows, Row{rangeKey("", netip.MustParsePrefix(text)), strings.Repeat(" ", PartBytes)})
+		rows = append(rows, Row{rangeKey("", netip.MustParsePrefix(text), ""), strings.Repeat(" ", PartBytes)})
 	}
 	list := Table{List: &pb.NamedList{Spec: ranges}, Parts: Pack(rows)}
 	for text, i := range map[string]int{"10.3.0.1": 0, "::ffff:10.1.0.1": 1, "10.2.0.0": 2} {
