@@ -28,7 +28,7 @@ func holdoutText(h *appv1.Holdout) string {
 	return fmt.Sprintf("instead of %s by %s, with weight %.6g", h.Outcome, h.Rule, h.Weight)
 }
 
-// notesText has the points of a decision, whether it stopped its event or held it out, and which of its values were cut.
+// notesText has the points of a decision, whether it stopped its event or held it out, and which values were cut.
 func notesText(d *appv1.Decision) string {
 	var notes []string
 	if d.Points != nil {

@@ -7,7 +7,8 @@ import (
 )
 
 func TestListProblems(t *testing.T) {
-	const file = "app: a\nevents: {e: {fields: {k: string}}}\nentities: {x: {key: k, features: {n: {count: e}}}}\nlists:\n  "
+	const file = "app: a\nevents: {e: {fields: {k: string}}}\n" +
+		"entities: {x: {key: k, features: {n: {count: e}}}}\nlists:\n  "
 	for list, want := range map[string]string{
 		"l: {type: cdir}":                      `line 5, column 13: unknown type "cdir"; did you mean "cidr"?`,
 		"l:":                                   "the list has no type",
