@@ -2,6 +2,7 @@ package app
 
 import (
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -11,6 +12,9 @@ import (
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
+
+// partTimeout is above the default, because parts are large and no earlier copy can stand in for one.
+const partTimeout = 2 * time.Second
 
 func listsRef(key string) grains.Ref    { return grains.Ref{Kind: ListsKind, Key: appRef(key).Key} }
 func listPartRef(key string) grains.Ref { return grains.Ref{Kind: ListPartKind, Key: key} }
@@ -28,7 +32,8 @@ func partLookups(s *appv1.Spec, state *pb.Lists) (lookups []grains.Lookup) {
 	add := func(parts []string, prefetch bool) {
 		lookups = slices.Grow(lookups, len(parts))
 		for _, key := range parts {
-			lookups = append(lookups, grains.Lookup{Grain: listPartRef(key), Immutable: true, Prefetch: prefetch})
+			lookups = append(lookups, grains.Lookup{Grain: listPartRef(key), Immutable: true, Prefetch: prefetch,
+				Timeout: partTimeout})
 		}
 	}
 	for _, declared := range s.Lists {
