@@ -70,7 +70,7 @@ JSON output: app, event, source, importFlags, warnings, guesses, and omitted wit
 	optional(&c.Time, "time", "the event time")
 	optional(&c.Amount, "amount", "the number to aggregate")
 	f.StringArrayVar(&c.Entities, "entity", nil, "key `column` of an entity; repeatable, and the first one decides")
-	f.StringSliceVar(&c.Roles, "roles", nil, "two key `columns` with the same accounts, as from,to; they precede --entity")
+	f.StringSliceVar(&c.Roles, "roles", nil, "`names` of two keys with the same accounts: from,to, before any --entity")
 	f.Func("type", "declare a column, even one that is left out, as `column=type`; repeatable", in.setType)
 	return cmd
 }

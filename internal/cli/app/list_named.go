@@ -59,11 +59,11 @@ JSON output: one object per row, with key and the columns. A change prints size,
 	}
 	f := cmd.Flags()
 	f.StringVar(&l.from, "from", "", "replace all rows with those of a `file`; - is standard input")
-	f.StringArrayVar(&l.add, "add", nil, "add a `row`: a key, or a JSON object with key and columns; repeatable")
+	f.StringArrayVar(&l.add, "add", nil, "add a row: a `key`, or a JSON object with key and columns; repeatable")
 	f.StringArrayVar(&l.remove, "remove", nil, "remove the row of a `key`; repeatable")
 	f.BoolVar(&l.clear, "clear", false, "remove all rows")
-	f.StringVar(&l.find, "find", "", "show the row that a rule finds for a `text` or address")
-	f.Uint64Var(&l.limit, "limit", 0, "show at most `n` rows (default: all)")
+	f.StringVar(&l.find, "find", "", "show the row that a rule finds for a `key` or address")
+	f.Uint64Var(&l.limit, "limit", 0, "largest `number` of rows to show (default: all)")
 	l.file.AddFileFlags(cmd)
 	return cmd
 }
