@@ -71,12 +71,15 @@ type Service struct {
 	listParts   *lru.Cache[string, *pb.ListPart]
 	packingList atomic.Bool
 	listStates  *lru.Cache[string, listsState] // by app
+
+	ranking rankingCache
 }
 
 // New returns a service. Its calls fail unless the catalog has [app.Kinds].
 func New(catalog *grains.Catalog, router routing.Router, clock shardcall.Clock) *Service {
 	caller := shardcall.Caller{Router: router, Clock: clock}
 	return &Service{Grains: shardcall.Grains{Caller: caller, Catalog: catalog}, Now: clock.Now,
+		ranking:    newRankingCache(),
 		listStates: lru.New[string, listsState](listStateBytes).ExpireIdle(sharedstate.CacheIdle),
 		listParts:  lru.New[string, *pb.ListPart](listCacheBytes).ExpireIdle(sharedstate.CacheIdle)}
 }

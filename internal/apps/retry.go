@@ -24,6 +24,7 @@ func (b *Batch) resolveRetries(ctx context.Context) error {
 		if err != nil {
 			return err
 		} else if same {
+			b.events[i] = original
 			retries = append(retries, i)
 			originals = append(originals, original)
 		}

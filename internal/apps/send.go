@@ -32,6 +32,7 @@ const (
 type Batch struct {
 	service *Service
 	app     string
+	loaded  *App
 	// declared checks events, and routed finds their owners. They differ during a backfill.
 	declared, routed *plan.Event
 	// source is the scope of ids. It differs from that of a deleted app, whose ids the shards still remember.
@@ -66,12 +67,15 @@ func (s *Service) NewBatch(ctx context.Context, name, event string) (*Batch, err
 	if err != nil {
 		return nil, err
 	}
-	b := &Batch{service: s, app: name, declared: a.Newest().Event(event), routed: a.Event(event),
+	b := &Batch{service: s, app: name, loaded: a, declared: a.Newest().Event(event), routed: a.Event(event),
 		version: a.Active.Number, upgraded: app.Upgraded(s.Grains.Catalog)}
 	if b.routed == nil {
 		return nil, unknown(UnknownEvent, "event", event, spec.Names(a.Newest().Events))
 	} else if b.declared == nil {
 		b.declared = b.routed
+	}
+	if by := b.routed.ShownBy; by != "" {
+		return nil, answer.Invalid(InvalidEvent, "event", "%s cannot be sent; ranking %s makes it", event, by)
 	}
 	b.live = b.upgraded && b.routed.Decider != nil
 	if b.source = event; a.State.Deletions > 0 {

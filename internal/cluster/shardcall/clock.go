@@ -20,6 +20,11 @@ func (SystemClock) Now() time.Time { return time.Now() }
 
 // Wait implements [Clock].
 func (SystemClock) Wait(ctx context.Context, c <-chan struct{}, timeout time.Duration) bool {
+	select { // a signal that has arrived wins over a timeout of 0, and needs no timer
+	case <-c:
+		return true
+	default:
+	}
 	select {
 	case <-c:
 		return true

@@ -28,6 +28,20 @@ type Caller struct {
 	Clock Clock
 }
 
+type deadlineKey struct{}
+
+// WithDeadline limits the waits of a caller with a clock. Unlike a context's own deadline, it works in simulated time.
+func WithDeadline(ctx context.Context, deadline time.Time) context.Context {
+	return context.WithValue(ctx, deadlineKey{}, deadline)
+}
+
+func (c Caller) timeout(ctx context.Context) time.Duration {
+	if deadline, ok := ctx.Value(deadlineKey{}).(time.Time); ok {
+		return max(0, deadline.Sub(c.Clock.Now()))
+	}
+	return shardTimeout
+}
+
 // Await waits for a shard's signal.
 func (c Caller) Await(ctx context.Context, done <-chan struct{}) error {
 	if c.Clock == nil {
@@ -36,7 +50,7 @@ func (c Caller) Await(ctx context.Context, done <-chan struct{}) error {
 			return nil
 		case <-ctx.Done():
 		}
-	} else if c.Clock.Wait(ctx, done, shardTimeout) {
+	} else if c.Clock.Wait(ctx, done, c.timeout(ctx)) {
 		return nil
 	}
 	if ctx.Err() != nil {

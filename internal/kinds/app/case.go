@@ -40,8 +40,10 @@ func openLookups(key string, e *pb.Open) (lookups []grains.Lookup) {
 	if e.Preselected {
 		return nil
 	}
-	for _, l := range e.Labels {
-		lookups = append(lookups, samplerLookup(key, l.Label))
+	for i, l := range e.Labels {
+		if l.Item == 0 || i == 0 || l.Label != e.Labels[i-1].Label { // the items of a list share a sampler
+			lookups = append(lookups, samplerLookup(key, l.Label))
+		}
 	}
 	return lookups
 }
@@ -51,7 +53,7 @@ func preselect(r *grains.Reader, _ *pb.Case, e *pb.Open) (*pb.Preselection, erro
 	for _, l := range e.Labels {
 		weight := l.Weight
 		if !e.Preselected {
-			weight = evidenceOf(r.Key(), e).Preselect(samplerOf(r, l.Label), l.Probability)
+			weight = evidenceOf(exampleKey(r.Key(), l.Item), e).Preselect(samplerOf(r, l.Label), l.Probability)
 		}
 		p.Weights = append(p.Weights, weight)
 	}
@@ -62,10 +64,10 @@ func evidenceOf(key string, e *pb.Open) Evidence {
 	return Evidence{Key: key, Time: e.Time, Decision: e.Judgment.GetDecision(), Values: e.Judgment.GetValues()}
 }
 
-func verdictOf(s *pb.Case, label uint32) *pb.Verdict {
-	i := slices.IndexFunc(s.Verdicts, func(v *pb.Verdict) bool { return v.Label == label })
+func verdictOf(s *pb.Case, label uint32, item uint64) *pb.Verdict {
+	i := slices.IndexFunc(s.Verdicts, func(v *pb.Verdict) bool { return v.Label == label && v.Item == item })
 	if i < 0 {
-		i, s.Verdicts = len(s.Verdicts), append(s.Verdicts, &pb.Verdict{Label: label})
+		i, s.Verdicts = len(s.Verdicts), append(s.Verdicts, &pb.Verdict{Label: label, Item: item})
 	}
 	return s.Verdicts[i]
 }
@@ -91,7 +93,7 @@ func open(t *grains.Turn, s *pb.Case, e *pb.Open, p *pb.Preselection) error {
 		fill(t, s, e)
 	}
 	for i, l := range labels {
-		v := verdictOf(s, l.Label)
+		v := verdictOf(s, l.Label, l.Item)
 		again := l.Since > v.Since
 		if v.Since = max(v.Since, l.Since); v.Open {
 			// The label was added again, and its new series are empty.
@@ -102,9 +104,10 @@ func open(t *grains.Turn, s *pb.Case, e *pb.Open, p *pb.Preselection) error {
 		} else if v.Latest != nil {
 			countMismatch(t, v.Label, -1)
 		}
-		v.Open, v.Sampled = true, p.Weights[i] > 0 && s.Opened.Judgment != nil
+		v.Open, v.Sampled = true, p.Weights[i] > 0 && subjectOf(s, v).Judgment != nil
 		if v.Sampled {
-			offer(t, v, evidenceOf(t.Key(), s.Opened).Unlabelled(l.Probability, p.Weights[i]))
+			evidence := evidenceOf(exampleKey(t.Key(), v.Item), subjectOf(s, v))
+			offer(t, v, evidence.Unlabelled(l.Probability, p.Weights[i]))
 		}
 		applyLabel(t, s, v)
 	}
@@ -112,7 +115,10 @@ func open(t *grains.Turn, s *pb.Case, e *pb.Open, p *pb.Preselection) error {
 }
 
 func label(t *grains.Turn, s *pb.Case, e *pb.Label) error {
-	v := verdictOf(s, e.Id)
+	if e.Item != 0 && !hasRoomFor(s, e) {
+		return grains.Reject("the list has too many labels of items that it has not shown")
+	}
+	v := verdictOf(s, e.Id, e.Item)
 	if !v.Open && v.Latest == nil {
 		countMismatch(t, v.Label, 1)
 	}
@@ -133,25 +139,27 @@ func applyLabel(t *grains.Turn, s *pb.Case, v *pb.Verdict) {
 		return
 	}
 	countLabel(t, s.Opened, v)
-	opened, was, is := s.Opened, v.GetApplied(), v.Latest.Value
+	opened, was, is := subjectOf(s, v), v.GetApplied(), v.Latest.Value
 	first := v.Applied == nil
 	v.Applied = &is
 	if was != is || first && wasStopped(s) {
 		sendMark(t, s, v, first)
 	}
-	evidence := evidenceOf(t.Key(), opened)
+	evidence := evidenceOf(exampleKey(t.Key(), v.Item), opened)
 	if opened.Judgment != nil && evidence.Reports(v.Latest, v.Sampled, was) {
 		offer(t, v, evidence.Labelled(v.Latest))
 	}
 }
 
-func wasDecided(e *pb.Open) bool { return e.Judgment != nil || Indexed(e) }
+func wasDecided(e *pb.Open) bool {
+	return e.Judgment != nil || Indexed(e) || e.Event.GetRanked() != nil
+}
 
 func wasStopped(s *pb.Case) bool { return s.Opened.Judgment.GetDecision().GetStopped() }
 
 // sendMark takes whether the series of the label have had no value for the event yet.
 func sendMark(t *grains.Turn, s *pb.Case, v *pb.Verdict, first bool) {
-	opened, label := s.Opened, proto.CloneOf(v.Latest)
+	opened, label := subjectOf(s, v), proto.CloneOf(v.Latest)
 	label.Since = v.Since
 	t.Send(EntityGrain(opened.Owner), &pb.Event{Type: opened.Event.Type, Json: opened.Event.Json,
 		Mark: &pb.Mark{Label: label, Arrived: opened.Arrived, Stopped: first && wasStopped(s)}})

@@ -35,6 +35,9 @@ func callingLookups(key string, message, app proto.Message) []grains.Lookup {
 
 func decisionLookups(key string, stored *pb.Event, app *pb.App, calling bool) []grains.Lookup {
 	p, _ := plan.Of(app) // the turn reports an error
+	if p != nil && stored.Ranked != nil {
+		return rankingLookups(key, p, stored)
+	}
 	if p == nil || !p.Decides(stored.Type) {
 		return nil
 	}
@@ -92,7 +95,10 @@ func (r *router) routeCase() {
 		after = 0
 	}
 	id, routing.Expected, routing.Labels = r.stored.Labels(after)
-	if e.Undecided && event != nil && event.Decider != nil {
+	if e.Undecided && e.Event.Ranked != nil {
+		id = e.Event.Ranked.Ranking.Id
+		r.routeRanking(id)
+	} else if e.Undecided && event != nil && event.Decider != nil {
 		id = cmp.Or(event.ID(r.stored.Row), routing.Id)
 		if id == "" {
 			id = generateID(r.Reader)
@@ -231,11 +237,14 @@ func deliverCase(t *grains.Turn, e *pb.Recheck, routing *pb.Routing) {
 	if routing.Judgment != nil {
 		countDecision(t, e.Event.Type, routing.Time, routing.Judgment.Decision, nil)
 	}
+	if routing.Ranked {
+		countList(t, e.Event)
+	}
 	switch {
 	case routing.Indexed:
 		t.Send(caseOf(routing.Id), &pb.Open{Seq: t.Seq(), Arrived: e.Arrived, Labels: routing.Expected,
 			Preselected: routing.Preselected})
-	case routing.Judgment != nil || len(routing.Expected) > 0:
+	case routing.Judgment != nil || routing.Ranked || len(routing.Expected) > 0:
 		t.Send(caseOf(routing.Id), &pb.Open{Event: e.Event, Time: routing.Time, Arrived: e.Arrived, Owner: t.Key(),
 			Judgment: routing.Judgment, Labels: routing.Expected, Flag: routing.Flag, Preselected: routing.Preselected})
 	}

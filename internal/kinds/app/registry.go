@@ -74,7 +74,7 @@ func apply(t *grains.Turn, s *pb.App, e *pb.Apply) error {
 			s.EventTypes = append(s.EventTypes, event.Name)
 		}
 	}
-	s.HasCases = s.HasCases || len(v.Spec.Labels)+len(v.Spec.Decide) > 0
+	s.HasCases = s.HasCases || len(v.Spec.Labels)+len(v.Spec.Decide)+len(v.Spec.Rank) > 0
 	switch r.Since {
 	case 0:
 		activate(s, v, t.Now().UnixMicro())

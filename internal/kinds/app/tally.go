@@ -58,7 +58,7 @@ func countDecision(t *grains.Turn, event string, at int64, d *appv1.Decision, ch
 
 // countLabel precedes the turn's change of the applied value to the latest one.
 func countLabel(t *grains.Turn, opened *pb.Open, v *pb.Verdict) {
-	if opened.Judgment == nil {
+	if opened.Judgment == nil && opened.Event.Ranked == nil {
 		return
 	}
 	change := &pb.LabelCount{Label: v.Label}
@@ -71,6 +71,10 @@ func countLabel(t *grains.Turn, opened *pb.Open, v *pb.Verdict) {
 	}
 	if add(v.Latest.Value, 1); v.Applied != nil {
 		add(*v.Applied, -1)
+	}
+	if opened.Event.Ranked != nil {
+		countListLabel(t, opened.Event, change)
+		return
 	}
 	countDecision(t, opened.Event.Type, opened.Time, opened.Judgment.Decision, change)
 }

@@ -52,10 +52,12 @@ func (e *Event) Check(text string, now time.Time) (Row, *FieldError) {
 				MaxIDBytes)
 		} else if e.Implicit && (id == nil || id == "") {
 			return nil, fieldError(e.Fields[s.field].Name, "is missing; give the id of the %s", s.Event)
+		} else if e.Implicit && s.item >= 0 && row[s.item] == nil {
+			return nil, fieldError(spec.LabelItemField, "is missing; give the key of the item that was shown")
 		}
 	}
 	if e.Implicit && row[e.fields[spec.LabelValueField]] == nil {
-		if fault := checkDefaultValue(text); fault != nil {
+		if fault := e.checkDefaultValue(text); fault != nil {
 			return nil, fault
 		}
 	}
@@ -76,11 +78,11 @@ func (e *Event) Check(text string, now time.Time) (Row, *FieldError) {
 }
 
 // checkDefaultValue lets a label default to true only if no other member could be its value, as in {"fraud": false}.
-func checkDefaultValue(text string) (fault *FieldError) {
+func (e *Event) checkDefaultValue(text string) (fault *FieldError) {
 	gjson.Parse(text).ForEach(func(key, _ gjson.Result) bool {
 		if key.Str == spec.LabelValueField {
 			fault = fieldError(spec.LabelValueField, "want true or false, got null")
-		} else if key.Str != spec.LabelIDField && key.Str != spec.LabelTimeField {
+		} else if spec.Index(e.Fields, key.Str) < 0 {
 			fault = fieldError(spec.LabelValueField, "is missing; give true or false, because the member %q is not read",
 				excerpt.Of(key.Str))
 		}
@@ -94,7 +96,7 @@ func (e *Event) checkPresence(object gjson.Result, row Row) *FieldError {
 	if fault := e.checkChangeRecord(object); fault != nil {
 		return fault
 	}
-	if e.isEmpty(row) {
+	if e.isEmpty(row) && !e.isAnonymous(object) {
 		var paths []string
 		for _, f := range spec.ReadFields(e.EventSpec) {
 			paths = append(paths, spec.JoinPath(spec.Paths(f)[0]))

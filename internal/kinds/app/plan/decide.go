@@ -46,7 +46,20 @@ func (v *Version) compileDecider(e *Event, variables []rule.Variable) *rule.Faul
 	if declared == nil {
 		return nil
 	}
-	d := &Decider{DecideSpec: declared, event: e, version: v.Number}
+	d := &Decider{DecideSpec: declared, event: e, version: v.Number, Models: v.modelsOf(e)}
+	variables = slices.Concat(variables, spec.RuleVariables(v.Spec, declared))
+	for _, r := range declared.Rules {
+		condition, fault := e.compile(r.When, variables)
+		if fault != nil {
+			return fault
+		}
+		d.conditions, d.shadowed = append(d.conditions, condition), d.shadowed || r.Shadow
+	}
+	e.Decider = d
+	return nil
+}
+
+func (v *Version) modelsOf(e *Event) (models []*Model) {
 	for _, m := range v.Spec.Models {
 		if !slices.Contains(m.Events, e.Name) {
 			continue
@@ -59,18 +72,31 @@ func (v *Version) compileDecider(e *Event, variables []rule.Variable) *rule.Faul
 		for _, name := range m.Inputs {
 			model.columns = append(model.columns, spec.Index(e.Columns, name))
 		}
-		d.Models = append(d.Models, model)
+		models = append(models, model)
 	}
-	variables = slices.Concat(variables, spec.RuleVariables(v.Spec, declared))
-	for _, r := range declared.Rules {
-		condition, fault := e.compile(r.When, variables)
-		if fault != nil {
-			return fault
+	return models
+}
+
+// columnsOf returns the event's column for each input of a trained model, or -1.
+func (m *Model) columnsOf(e *Event, trained *pb.Model) []int {
+	if m.Label == "" {
+		return m.columns
+	}
+	columns := make([]int, len(trained.Columns)) // it may have been trained for an earlier version
+	for i, id := range trained.Columns {
+		columns[i] = e.ColumnByID(id)
+	}
+	return columns
+}
+
+// setInputs takes the result of [Model.columnsOf].
+func setInputs(inputs []float64, trained *pb.Model, columns []int, row Row) {
+	for i, column := range columns {
+		inputs[i] = math.NaN()
+		if column >= 0 {
+			inputs[i] = inputOf(row[column], trained.Trees.Inputs[i].Categories)
 		}
-		d.conditions, d.shadowed = append(d.conditions, condition), d.shadowed || r.Shadow
 	}
-	e.Decider = d
-	return nil
 }
 
 // In returns the model from the state of its grain, or nil if it has not been trained.
@@ -128,20 +154,10 @@ func (d *Decider) score(out *appv1.Decision, m *Model, trained *pb.Model, row Ro
 	if out.Scores = append(out.Scores, score); trained == nil {
 		return nil
 	}
-	columns := m.columns
-	if m.Label != "" { // it may have been trained for an earlier version
-		columns = make([]int, len(trained.Columns))
-		for i, id := range trained.Columns {
-			columns[i] = d.event.ColumnByID(id)
-		}
-	}
+	columns := m.columnsOf(d.event, trained)
 	both := make([]float64, 2*len(columns))
 	inputs, effects := both[:len(columns)], both[len(columns):]
-	for i, column := range columns {
-		if inputs[i] = math.NaN(); column >= 0 {
-			inputs[i] = inputOf(row[column], trained.Trees.Inputs[i].Categories)
-		}
-	}
+	setInputs(inputs, trained, columns, row)
 	value := trees.Score(trained.Trees, inputs, effects)
 	if math.IsNaN(value) || math.IsInf(value, 0) {
 		return nil

@@ -51,7 +51,7 @@ func items(s *appv1.Spec) (all []*appv1.Change) {
 		add("edition", strconv.Itoa(int(s.Edition)))
 	}
 	for _, e := range s.GetEvents() {
-		if e.Implicit {
+		if e.Implicit || e.ShownBy != "" {
 			continue
 		}
 		add("event", e.Name, "id: "+e.Id, "time: "+e.Time, "owner: "+e.Owner)
@@ -81,7 +81,7 @@ func items(s *appv1.Spec) (all []*appv1.Change) {
 	for _, l := range s.GetLabels() {
 		details := []string{"of: " + l.Event}
 		for _, source := range l.Sources[1:] {
-			details = append(details, "by: "+source.Event+"."+source.Field, "value: "+source.Value)
+			details = append(details, "by: "+source.Event+"."+source.Field, "item: "+source.Item, "value: "+source.Value)
 		}
 		add("label", l.Name, append(details, "otherwise: "+textIf(l.OtherwiseFalse, "false"),
 			"after: "+length(l.AfterMicros))...)
@@ -89,6 +89,9 @@ func items(s *appv1.Spec) (all []*appv1.Change) {
 	for _, m := range s.GetModels() {
 		add("model", m.Name, "learn: "+m.Label, "file: "+m.File, "digest: "+m.Digest,
 			"inputs: "+textIf(!m.AllInputs, strings.Join(m.Inputs, " ")), "shadow: "+textIf(m.Shadow, "true"))
+	}
+	for _, r := range s.GetRank() {
+		add("rank", r.Name, spec.DescribeRank(r)...)
 	}
 	for _, d := range s.GetDecide() {
 		add("decide", d.Name, "order: "+strings.Join(spec.Names(d.Rules), " "), "otherwise: "+d.Otherwise,

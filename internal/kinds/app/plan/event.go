@@ -28,6 +28,8 @@ type Event struct {
 	Columns []Column
 	// Decider is nil unless the event is decided.
 	Decider *Decider
+	// Ranker is nil unless the event asks for a list.
+	Ranker *Ranker
 	// Labels are those that the event can get, and Gives those that it gives.
 	Labels []*Label
 	Gives  []*LabelSource

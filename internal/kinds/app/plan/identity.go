@@ -95,6 +95,9 @@ func labelID(s *appv1.Spec, label *appv1.LabelSpec) uint32 {
 		event := spec.Find(s.Events, source.Event)
 		definition += fmt.Sprintf(" %s.%s %s %q%s", source.Event, source.Field, event.Time, source.Value,
 			describeFields(spec.WithInputs(event, spec.FieldsIn(source.Value, event)...)))
+		if source.Item != "" {
+			definition += " item" + describeFields(spec.WithInputs(event, spec.Find(event.Fields, source.Item)))
+		}
 		if id := spec.Find(event.Fields, source.Field); id.Value != "" {
 			definition += describeFields(spec.WithInputs(event, id))
 		}

@@ -106,15 +106,21 @@ func (e *Event) EncodeValues(row Row, precisions []aggregate.Precision) []byte {
 		if e.IsRead(i) && !c.sampled {
 			continue
 		}
-		flags := byte(precisions[i])
-		if c.sampled {
-			flags |= sampledFlag
-		}
-		data = binary.LittleEndian.AppendUint32(data, c.ID)
-		start := len(data)
-		if data = AppendValue(append(data, flags), row[i]); len(data) > maxValuesBytes && !c.sampled {
-			data = AppendValue(append(data[:start], byte(aggregate.Incomplete)), nil)
-		}
+		data = c.appendValue(data, row[i], precisions[i])
+	}
+	return data
+}
+
+func (c Column) appendValue(data []byte, value any, precision aggregate.Precision) []byte {
+	flags := byte(precision)
+	if c.sampled {
+		flags |= sampledFlag
+	}
+	data = binary.LittleEndian.AppendUint32(data, c.ID)
+	start := len(data)
+	data = AppendValue(append(data, flags), value)
+	if len(data) > maxValuesBytes && !c.sampled {
+		data = AppendValue(append(data[:start], byte(aggregate.Incomplete)), nil)
 	}
 	return data
 }

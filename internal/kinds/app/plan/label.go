@@ -25,6 +25,7 @@ type LabelSource struct {
 	*Label
 	event *Event
 	field int
+	item  int              // or -1
 	value *rule.Expression // nil for true
 }
 
@@ -53,7 +54,7 @@ func (v *Version) compileLabels(e *Event) (fault *rule.Fault) {
 			if s.Event != e.Name {
 				continue
 			}
-			source := &LabelSource{Label: label, event: e, field: e.fields[s.Field]}
+			source := &LabelSource{Label: label, event: e, field: e.fields[s.Field], item: spec.Index(e.Fields, s.Item)}
 			if s.Value != "" {
 				source.value, fault = e.compile(s.Value, spec.FieldVariables(e.EventSpec))
 				if fault != nil {
@@ -80,9 +81,25 @@ func (s *LabelSource) Read(json string, arrived int64) (id string, _ *pb.Label) 
 	if id == "" || value == nil || !ValidID(id) {
 		return "", nil
 	}
+	var item uint64
+	if s.item >= 0 {
+		if row[s.item] == nil {
+			return "", nil
+		}
+		item = ItemHash(keyText(row[s.item]))
+		id = shownID(id, item)
+	}
 	imported := s.event.Implicit && gjson.Get(json, spec.LabelImportedMember).Type == gjson.True
 	return id, &pb.Label{Id: s.Id, Name: s.Name, Value: value == true, Time: s.event.Time(row, arrived),
-		Untimed: s.event.Time(row, -1) < 0, Arrived: arrived, Imported: imported}
+		Untimed: s.event.Time(row, -1) < 0, Arrived: arrived, Imported: imported, Item: item}
+}
+
+// caseOf takes an id from [LabelSource.Read]. The items of a list share its case.
+func (s *LabelSource) caseOf(id string) string {
+	if s.item < 0 {
+		return CaseKey(s.event.app, s.Event, id)
+	}
+	return CaseKey(s.event.app, spec.Find(s.event.file.Events, s.Event).ShownBy, id[:len(id)-shownSuffix])
 }
 
 // Replaces reports whether a value of a label wins over an earlier one, which may be nil.

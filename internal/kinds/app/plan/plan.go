@@ -205,7 +205,8 @@ func (v *Version) compileEvent(declared *appv1.EventSpec) (*Event, *rule.Fault) 
 		variables = append(variables, rule.Variable{Name: d.Name, Type: expression.Type})
 		e.Columns = append(e.Columns, Column{Name: d.Name, Type: spec.TypeOf(expression)})
 	}
-	return e, cmp.Or(e.identifyColumns(v.Spec), v.compileLabels(e), v.compileDecider(e, variables))
+	return e, cmp.Or(e.identifyColumns(v.Spec), v.compileLabels(e), v.compileDecider(e, variables),
+		v.compileRanker(e, variables))
 }
 
 // compileTargets adds a target for each role in which the event names an entity.

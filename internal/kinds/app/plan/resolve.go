@@ -83,6 +83,11 @@ func Resolve(app *pb.App, s *appv1.Spec, now int64) Resolution {
 		r.Version.Series = append(r.Version.Series, byID[id])
 	}
 	for _, event := range s.Events {
+		if event.ShownBy != "" {
+			owners := &appv1.Ownership{Event: event.Name, Entities: ownersOf(r.Version, event.ShownBy).Entities}
+			r.Version.Owners = append(r.Version.Owners, owners)
+			continue
+		}
 		earlier := cmp.Or(ownersOf(app.Active, event.Name), ownersOf(app.Pending, event.Name))
 		r.Version.Owners = append(r.Version.Owners, chooseOwners(s, event, renameOwners(earlier, app, s)))
 	}

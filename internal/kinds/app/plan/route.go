@@ -1,10 +1,12 @@
 package plan
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -72,30 +74,11 @@ func (s *Stored) readings(after int64) iter.Seq[reading] {
 
 // Deliveries returns what each entity takes from the event, for the series that were added after an apply time.
 func (s *Stored) Deliveries(after int64) (deliveries []*pb.Delivery) {
-	type collected struct {
-		key string
-		aggregate.Builder
-	}
-	fact := FactOf(s.event, s.Decision)
-	if s.JustDecided {
-		fact.counted, after = after, 0
-	}
-	all := make([]collected, 0, 4)
-	for r := range s.readings(after) {
-		at := r.Time(r.row, s.arrived)
-		for _, t := range r.Targets {
-			key := t.GrainKey(r.row)
-			if key == "" {
-				continue
-			}
-			i := 0
-			for i < len(all) && all[i].key != key {
-				i++
-			}
-			if i == len(all) {
-				all = append(all, collected{key: key})
-			}
-			t.Sample(&all[i].Builder, r.row, fact, at, r.after)
+	all := s.collect(make([]collected, 0, 4), after)
+	if s.event.Ranked != nil && s.app.samples(spec.ShownEvent(s.event.Type)) {
+		for i := range s.event.Ranked.Ranking.Items {
+			shown := s.app.Read(Shown(s.event, i), s.arrived)
+			all = shown.collect(all, after)
 		}
 	}
 	for _, c := range all {
@@ -106,22 +89,57 @@ func (s *Stored) Deliveries(after int64) (deliveries []*pb.Delivery) {
 	return deliveries
 }
 
+// collected is the samples for one grain.
+type collected struct {
+	key string
+	aggregate.Builder
+}
+
+func (s *Stored) collect(all []collected, after int64) []collected {
+	fact := FactOf(s.event, s.Decision)
+	if s.JustDecided {
+		fact.counted, after = after, 0
+	}
+	for r := range s.readings(after) {
+		at := r.Time(r.row, s.arrived)
+		for _, t := range r.Targets {
+			key := t.GrainKey(r.row)
+			if key == "" {
+				continue
+			}
+			i := slices.IndexFunc(all, func(c collected) bool { return c.key == key })
+			if i < 0 {
+				i = len(all)
+				all = append(all, collected{key: key})
+			}
+			t.Sample(&all[i].Builder, r.row, fact, at, r.after)
+		}
+	}
+	return all
+}
+
 // Labels covers the labels that were added after an apply time. It returns the event's id, if it has one, the labels
 // that it can get, and those that it gives.
 func (s *Stored) Labels(after int64) (id string, expected []*pb.Expected, given []*pb.Labelling) {
 	if s.event.Mark != nil || s.Event.unlabelled() && s.pending.unlabelled() {
 		return "", nil, nil
 	}
+	listID := s.event.Ranked.GetRanking().GetId()
+	id = listID
 	for r := range s.readings(after) {
 		for _, label := range r.Labels {
 			// A case has one id, so the active version's labels keep a version with another id from taking effect.
-			if own := r.ID(r.row); label.Since > r.after && (expected == nil || own == id) && ValidID(own) {
+			own := cmp.Or(listID, r.ID(r.row))
+			if label.Since > r.after && (expected == nil || own == id) && ValidID(own) {
 				id, expected = own, append(expected, &pb.Expected{Label: label.Id, Since: label.Since})
 			}
 		}
+		if ranking := s.event.Ranked.GetRanking(); ranking != nil && r.Ranker != nil {
+			expected = append(expected, r.Ranker.expected(ranking, r.after)...)
+		}
 		for _, source := range r.Gives {
 			if target, label := source.Read(s.event.Json, s.arrived); label != nil && source.Since > r.after {
-				given = append(given, &pb.Labelling{Key: CaseKey(r.app, source.Event, target), Label: label})
+				given = append(given, &pb.Labelling{Key: source.caseOf(target), Label: label})
 			}
 		}
 	}
@@ -129,4 +147,6 @@ func (s *Stored) Labels(after int64) (id string, expected []*pb.Expected, given 
 }
 
 // unlabelled accepts nil.
-func (e *Event) unlabelled() bool { return e == nil || len(e.Labels) == 0 && len(e.Gives) == 0 }
+func (e *Event) unlabelled() bool {
+	return e == nil || len(e.Labels) == 0 && len(e.Gives) == 0 && e.Ranker == nil
+}

@@ -42,6 +42,9 @@ func (p *parser) decision(def pair) []*yaml.Node {
 	if event == nil {
 		return nil
 	}
+	if event.ShownBy != "" || Index(p.spec.Rank, event.Name) >= 0 {
+		p.fail(def.key, "%s is ranked, so it cannot be decided; filter its items with where", event.Name)
+	}
 	hasKey := func(entity *appv1.EntitySpec) bool { return Reaches(event, entity) }
 	if event.Time != "" && slices.ContainsFunc(p.spec.Entities, hasKey) {
 		p.warnOfEdition(placeOf(def.key, editionTime))

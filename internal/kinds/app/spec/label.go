@@ -22,6 +22,8 @@ const (
 	LabelIDField    = "id"
 	LabelValueField = "value"
 	LabelTimeField  = "at"
+	// LabelItemField exists only for a label of shown items.
+	LabelItemField = "item"
 )
 
 // LabelImportedMember is true in the implicit events that an import makes from the label column of a file.
@@ -34,7 +36,7 @@ func LabelEvent(label string) string { return label + "_label" }
 func (p *parser) label(def pair) *yaml.Node {
 	before := len(p.problems)
 	label := &appv1.LabelSpec{Name: p.name(def.key, "a label", plainName, Names(p.spec.Labels))}
-	o := p.options(def.value, "a label", "of", "by", "value", "otherwise", "after")
+	o := p.options(def.value, "a label", "of", "by", "item", "value", "otherwise", "after")
 	if len(p.problems) == before && o["of"] == nil {
 		p.fail(def.key, "the label has no event; add for example of: %s", p.spec.Events[0].Name)
 	}
@@ -48,6 +50,9 @@ func (p *parser) label(def pair) *yaml.Node {
 	label.Event, label.Sources = event.Name, []*appv1.LabelSource{p.implicitSource(def.key, event)}
 	for _, n := range p.list(o["by"], "by", MaxSources) {
 		label.Sources = append(label.Sources, p.source(n, o["value"]))
+	}
+	if len(p.problems) == before && (o["item"] != nil || event.ShownBy != "") {
+		p.itemLabel(label, event, o)
 	}
 	if o["value"] != nil && o["by"] == nil {
 		p.fail(o["value"], "value is computed from the event that by names; add by, or remove value")
@@ -90,6 +95,9 @@ func (p *parser) source(n, value *yaml.Node) *appv1.LabelSource {
 	event := lookup(&p.reader, n, "event", name, p.declaredEvents())
 	if event == nil {
 		return nil
+	} else if event.ShownBy != "" {
+		p.fail(n, "%s is made by a ranking, so it gives no label; name an event that you send, such as a click", name)
+		return nil
 	} else if !hasField {
 		p.fail(n, "by needs the field that has the id of the labelled event; write %s.FIELD", name)
 		return nil
@@ -104,7 +112,8 @@ func (p *parser) source(n, value *yaml.Node) *appv1.LabelSource {
 
 // labelledEvent checks that the events of a label can be told apart.
 func (p *parser) labelledEvent(label *appv1.LabelSpec, n *yaml.Node) {
-	if Find(p.spec.Events, label.Event).Id == "" && Index(p.spec.Decide, label.Event) < 0 {
+	getsID := Index(p.spec.Decide, label.Event) >= 0 || Index(p.spec.Rank, label.Event) >= 0
+	if Find(p.spec.Events, label.Event).Id == "" && !getsID {
 		p.fail(n, "a label names its event by id, but %s has none; add id: FIELD to the event", label.Event)
 	}
 }

@@ -63,7 +63,10 @@ func (p *parser) learnt(m *appv1.ModelSpec, n *yaml.Node, inputs []modelInput) {
 	label := lookup(&p.reader, n, "label", p.text(n, "learn"), p.spec.Labels)
 	if label == nil {
 		return
-	} else if Index(p.spec.Decide, label.Event) < 0 {
+	} else if Index(p.spec.Rank, label.Event) >= 0 {
+		p.fail(n, "%s labels a whole list, but a model scores its items; add item: EVENT.FIELD to the label", label.Name)
+		return
+	} else if !slices.Contains(p.scoredEvents(), label.Event) {
 		p.fail(n, "a model learns from the features of decisions; add %s to decide", label.Event)
 		return
 	}
@@ -124,7 +127,7 @@ func (p *parser) allInputs(event *appv1.EventSpec) (names []string) {
 			excluded = append(excluded, f.Name)
 		}
 	}
-	excluded = append(excluded, event.Id)
+	excluded = append(excluded, event.Id, Find(p.spec.Events, event.ShownBy).GetId(), ShownScore, ShownExplored)
 	for _, role := range allRoles(p.spec) {
 		excluded = append(excluded, Names(role.Key)...)
 	}
@@ -140,7 +143,16 @@ func isNumeric(v rule.Variable) bool {
 	return slices.ContainsFunc(summable, func(t appv1.Type) bool { return v.Type.IsExactType(celTypes[t]) })
 }
 
-// imported gives a model to the decided events that have all its inputs.
+// scoredEvents returns the events that journal their features.
+func (p *parser) scoredEvents() []string {
+	events := Names(p.spec.Decide)
+	for _, r := range p.spec.Rank {
+		events = append(events, ShownEvent(r.Name))
+	}
+	return events
+}
+
+// imported gives a model to the scored events that have all its inputs.
 func (p *parser) imported(m *appv1.ModelSpec, n *yaml.Node, inputs []modelInput) {
 	var own []*treesv1.Input
 	err := errors.New("the file was not sent")
@@ -151,7 +163,7 @@ func (p *parser) imported(m *appv1.ModelSpec, n *yaml.Node, inputs []modelInput)
 	case err != nil:
 		p.fail(n, "cannot use %q: %v", excerpt.Of(m.File), err)
 		return
-	case len(p.spec.Decide) == 0:
+	case len(p.scoredEvents()) == 0:
 		p.fail(n, "no event is decided, so the model would never run; add decide")
 		return
 	case inputs == nil && slices.ContainsFunc(own, func(in *treesv1.Input) bool { return in.Name == "" }):
@@ -169,10 +181,10 @@ func (p *parser) imported(m *appv1.ModelSpec, n *yaml.Node, inputs []modelInput)
 		inputs[i].text = len(in.Categories) > 0
 	}
 	var first func()
-	for _, d := range p.spec.Decide {
-		names, at, problem := bindInputs(inputs, p.variables[d.Name])
+	for _, event := range p.scoredEvents() {
+		names, at, problem := bindInputs(inputs, p.variables[event])
 		if at == nil && (m.Inputs == nil || slices.Equal(m.Inputs, names)) {
-			m.Inputs, m.Events = names, append(m.Events, d.Name)
+			m.Inputs, m.Events = names, append(m.Events, event)
 		} else if at != nil && first == nil {
 			first = func() { p.fail(at, "%s", problem) }
 		}

@@ -52,12 +52,14 @@ type parser struct {
 	// decideOptions has the keys under decide for each event.
 	decideOptions map[string]map[string]*yaml.Node
 	filters       []decisionFilter
+	// rankOptions has the keys of each entry under rank.
+	rankOptions []map[string]*yaml.Node
 }
 
 // file stops after a section with problems, which would cause more in the sections that refer to it.
 func (p *parser) file(root *yaml.Node) {
 	sections := p.options(root, "the file",
-		"app", "edition", "events", "lists", "entities", "labels", "derive", "models", "decide", "tests")
+		"app", "edition", "events", "lists", "entities", "labels", "derive", "models", "decide", "rank", "tests")
 	for _, key := range []string{"app", "events", "entities"} {
 		if n := sections[key]; len(p.problems) == 0 && (n == nil || n.Kind == yaml.MappingNode && len(n.Content) == 0) {
 			p.fail(root, "%s is missing; a file needs app, events and entities", key)
@@ -71,6 +73,12 @@ func (p *parser) file(root *yaml.Node) {
 	var owners []*yaml.Node
 	for _, e := range p.pairs(sections["events"], "events", MaxEvents) {
 		owners = append(owners, p.event(e))
+	}
+	if len(p.problems) > 0 {
+		return
+	}
+	for _, r := range p.pairs(sections["rank"], "rank", MaxRanks) {
+		p.declareRank(r, sections["entities"])
 	}
 	if len(p.problems) > 0 {
 		return
@@ -90,6 +98,9 @@ func (p *parser) file(root *yaml.Node) {
 	}
 	for i, owner := range owners {
 		p.owner(p.spec.Events[i], owner)
+	}
+	for i, r := range p.spec.Rank {
+		p.rankedEntities(r, p.rankOptions[i])
 	}
 	p.lists(sections["lists"])
 	if len(p.spec.Lists) > 0 && EntityOf(p.spec, "lists") != nil {
@@ -123,6 +134,9 @@ func (p *parser) decisions(sections map[string]*yaml.Node, labelled []*yaml.Node
 	}
 	for i, d := range p.spec.Decide {
 		p.rules(d, rules[i])
+	}
+	for i, r := range p.spec.Rank {
+		p.rank(r, p.rankOptions[i])
 	}
 	if len(p.problems) > 0 {
 		return

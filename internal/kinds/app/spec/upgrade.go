@@ -8,7 +8,7 @@ import (
 
 // HasNewKeys reports whether a file uses something that version 1 of the app kinds would ignore or cannot run.
 func HasNewKeys(s *appv1.Spec) bool {
-	return s.Edition > 1 || s.Extended || len(s.Lists) > 0 ||
+	return s.Edition > 1 || s.Extended || len(s.Lists) > 0 || len(s.Rank) > 0 ||
 		slices.ContainsFunc(s.Events, isNewEvent) ||
 		slices.ContainsFunc(s.Entities, isNewEntity) ||
 		slices.ContainsFunc(s.Decide, isNewDecision)

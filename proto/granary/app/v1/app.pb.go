@@ -1710,7 +1710,7 @@ var File_granary_app_v1_app_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\n" +
-	"\x18granary/app/v1/app.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dgranary/app/v1/decision.proto\x1a\x1cgranary/app/v1/explain.proto\x1a\x1agranary/app/v1/lists.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1agranary/app/v1/stats.proto\"\xb9\x01\n" +
+	"\x18granary/app/v1/app.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dgranary/app/v1/decision.proto\x1a\x1cgranary/app/v1/explain.proto\x1a\x1agranary/app/v1/lists.proto\x1a\x19granary/app/v1/rank.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1agranary/app/v1/stats.proto\"\xb9\x01\n" +
 	"\n" +
 	"AppVersion\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x129\n" +
@@ -1827,7 +1827,7 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\x06entity\x18\x02 \x01(\tR\x06entity\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\tR\x03key\"0\n" +
 	"\x14DeleteEntityResponse\x12\x18\n" +
-	"\aexisted\x18\x01 \x01(\bR\aexisted2\xc7\v\n" +
+	"\aexisted\x18\x01 \x01(\bR\aexisted2\x8a\f\n" +
 	"\n" +
 	"AppService\x12M\n" +
 	"\bApplyApp\x12\x1f.granary.app.v1.ApplyAppRequest\x1a .granary.app.v1.ApplyAppResponse\x12M\n" +
@@ -1847,7 +1847,8 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\bGetLists\x12\x1f.granary.app.v1.GetListsRequest\x1a .granary.app.v1.GetListsResponse\x12M\n" +
 	"\bEditList\x12\x1f.granary.app.v1.EditListRequest\x1a .granary.app.v1.EditListResponse\x12V\n" +
 	"\vReplaceList\x12\".granary.app.v1.ReplaceListRequest\x1a#.granary.app.v1.ReplaceListResponse\x12V\n" +
-	"\vGetListRows\x12\".granary.app.v1.GetListRowsRequest\x1a#.granary.app.v1.GetListRowsResponseB;Z9github.com/granary-dev/granary/proto/granary/app/v1;appv1b\x06proto3"
+	"\vGetListRows\x12\".granary.app.v1.GetListRowsRequest\x1a#.granary.app.v1.GetListRowsResponse\x12A\n" +
+	"\x04Rank\x12\x1b.granary.app.v1.RankRequest\x1a\x1c.granary.app.v1.RankResponseB;Z9github.com/granary-dev/granary/proto/granary/app/v1;appv1b\x06proto3"
 
 var (
 	file_granary_app_v1_app_proto_rawDescOnce sync.Once
@@ -1900,13 +1901,15 @@ var file_granary_app_v1_app_proto_goTypes = []any{
 	(*EditListRequest)(nil),         // 34: granary.app.v1.EditListRequest
 	(*ReplaceListRequest)(nil),      // 35: granary.app.v1.ReplaceListRequest
 	(*GetListRowsRequest)(nil),      // 36: granary.app.v1.GetListRowsRequest
-	(*GetAppStatsResponse)(nil),     // 37: granary.app.v1.GetAppStatsResponse
-	(*ExplainDecisionResponse)(nil), // 38: granary.app.v1.ExplainDecisionResponse
-	(*ChangeListsResponse)(nil),     // 39: granary.app.v1.ChangeListsResponse
-	(*GetListsResponse)(nil),        // 40: granary.app.v1.GetListsResponse
-	(*EditListResponse)(nil),        // 41: granary.app.v1.EditListResponse
-	(*ReplaceListResponse)(nil),     // 42: granary.app.v1.ReplaceListResponse
-	(*GetListRowsResponse)(nil),     // 43: granary.app.v1.GetListRowsResponse
+	(*RankRequest)(nil),             // 37: granary.app.v1.RankRequest
+	(*GetAppStatsResponse)(nil),     // 38: granary.app.v1.GetAppStatsResponse
+	(*ExplainDecisionResponse)(nil), // 39: granary.app.v1.ExplainDecisionResponse
+	(*ChangeListsResponse)(nil),     // 40: granary.app.v1.ChangeListsResponse
+	(*GetListsResponse)(nil),        // 41: granary.app.v1.GetListsResponse
+	(*EditListResponse)(nil),        // 42: granary.app.v1.EditListResponse
+	(*ReplaceListResponse)(nil),     // 43: granary.app.v1.ReplaceListResponse
+	(*GetListRowsResponse)(nil),     // 44: granary.app.v1.GetListRowsResponse
+	(*RankResponse)(nil),            // 45: granary.app.v1.RankResponse
 }
 var file_granary_app_v1_app_proto_depIdxs = []int32{
 	26, // 0: granary.app.v1.AppVersion.apply_time:type_name -> google.protobuf.Timestamp
@@ -1947,25 +1950,27 @@ var file_granary_app_v1_app_proto_depIdxs = []int32{
 	34, // 35: granary.app.v1.AppService.EditList:input_type -> granary.app.v1.EditListRequest
 	35, // 36: granary.app.v1.AppService.ReplaceList:input_type -> granary.app.v1.ReplaceListRequest
 	36, // 37: granary.app.v1.AppService.GetListRows:input_type -> granary.app.v1.GetListRowsRequest
-	7,  // 38: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
-	9,  // 39: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
-	11, // 40: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
-	13, // 41: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
-	37, // 42: granary.app.v1.AppService.GetAppStats:output_type -> granary.app.v1.GetAppStatsResponse
-	15, // 43: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
-	17, // 44: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
-	19, // 45: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
-	21, // 46: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
-	23, // 47: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
-	25, // 48: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
-	38, // 49: granary.app.v1.AppService.ExplainDecision:output_type -> granary.app.v1.ExplainDecisionResponse
-	39, // 50: granary.app.v1.AppService.ChangeLists:output_type -> granary.app.v1.ChangeListsResponse
-	40, // 51: granary.app.v1.AppService.GetLists:output_type -> granary.app.v1.GetListsResponse
-	41, // 52: granary.app.v1.AppService.EditList:output_type -> granary.app.v1.EditListResponse
-	42, // 53: granary.app.v1.AppService.ReplaceList:output_type -> granary.app.v1.ReplaceListResponse
-	43, // 54: granary.app.v1.AppService.GetListRows:output_type -> granary.app.v1.GetListRowsResponse
-	38, // [38:55] is the sub-list for method output_type
-	21, // [21:38] is the sub-list for method input_type
+	37, // 38: granary.app.v1.AppService.Rank:input_type -> granary.app.v1.RankRequest
+	7,  // 39: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
+	9,  // 40: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
+	11, // 41: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
+	13, // 42: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
+	38, // 43: granary.app.v1.AppService.GetAppStats:output_type -> granary.app.v1.GetAppStatsResponse
+	15, // 44: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
+	17, // 45: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
+	19, // 46: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
+	21, // 47: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
+	23, // 48: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
+	25, // 49: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
+	39, // 50: granary.app.v1.AppService.ExplainDecision:output_type -> granary.app.v1.ExplainDecisionResponse
+	40, // 51: granary.app.v1.AppService.ChangeLists:output_type -> granary.app.v1.ChangeListsResponse
+	41, // 52: granary.app.v1.AppService.GetLists:output_type -> granary.app.v1.GetListsResponse
+	42, // 53: granary.app.v1.AppService.EditList:output_type -> granary.app.v1.EditListResponse
+	43, // 54: granary.app.v1.AppService.ReplaceList:output_type -> granary.app.v1.ReplaceListResponse
+	44, // 55: granary.app.v1.AppService.GetListRows:output_type -> granary.app.v1.GetListRowsResponse
+	45, // 56: granary.app.v1.AppService.Rank:output_type -> granary.app.v1.RankResponse
+	39, // [39:57] is the sub-list for method output_type
+	21, // [21:39] is the sub-list for method input_type
 	21, // [21:21] is the sub-list for extension type_name
 	21, // [21:21] is the sub-list for extension extendee
 	0,  // [0:21] is the sub-list for field type_name
@@ -1979,6 +1984,7 @@ func file_granary_app_v1_app_proto_init() {
 	file_granary_app_v1_decision_proto_init()
 	file_granary_app_v1_explain_proto_init()
 	file_granary_app_v1_lists_proto_init()
+	file_granary_app_v1_rank_proto_init()
 	file_granary_app_v1_spec_proto_init()
 	file_granary_app_v1_stats_proto_init()
 	file_granary_app_v1_app_proto_msgTypes[5].OneofWrappers = []any{}

@@ -36,6 +36,7 @@ const (
 	AppService_EditList_FullMethodName        = "/granary.app.v1.AppService/EditList"
 	AppService_ReplaceList_FullMethodName     = "/granary.app.v1.AppService/ReplaceList"
 	AppService_GetListRows_FullMethodName     = "/granary.app.v1.AppService/GetListRows"
+	AppService_Rank_FullMethodName            = "/granary.app.v1.AppService/Rank"
 )
 
 // AppServiceClient is the client API for AppService service.
@@ -78,6 +79,8 @@ type AppServiceClient interface {
 	ReplaceList(ctx context.Context, in *ReplaceListRequest, opts ...grpc.CallOption) (*ReplaceListResponse, error)
 	// GetListRows returns a page of a named list.
 	GetListRows(ctx context.Context, in *GetListRowsRequest, opts ...grpc.CallOption) (*GetListRowsResponse, error)
+	// Rank returns a list of items for an event, and journals both.
+	Rank(ctx context.Context, in *RankRequest, opts ...grpc.CallOption) (*RankResponse, error)
 }
 
 type appServiceClient struct {
@@ -261,6 +264,16 @@ func (c *appServiceClient) GetListRows(ctx context.Context, in *GetListRowsReque
 	return out, nil
 }
 
+func (c *appServiceClient) Rank(ctx context.Context, in *RankRequest, opts ...grpc.CallOption) (*RankResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RankResponse)
+	err := c.cc.Invoke(ctx, AppService_Rank_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // AppServiceServer is the server API for AppService service.
 // All implementations must embed UnimplementedAppServiceServer
 // for forward compatibility.
@@ -301,6 +314,8 @@ type AppServiceServer interface {
 	ReplaceList(context.Context, *ReplaceListRequest) (*ReplaceListResponse, error)
 	// GetListRows returns a page of a named list.
 	GetListRows(context.Context, *GetListRowsRequest) (*GetListRowsResponse, error)
+	// Rank returns a list of items for an event, and journals both.
+	Rank(context.Context, *RankRequest) (*RankResponse, error)
 	mustEmbedUnimplementedAppServiceServer()
 }
 
@@ -361,6 +376,9 @@ func (UnimplementedAppServiceServer) ReplaceList(context.Context, *ReplaceListRe
 }
 func (UnimplementedAppServiceServer) GetListRows(context.Context, *GetListRowsRequest) (*GetListRowsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetListRows not implemented")
+}
+func (UnimplementedAppServiceServer) Rank(context.Context, *RankRequest) (*RankResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Rank not implemented")
 }
 func (UnimplementedAppServiceServer) mustEmbedUnimplementedAppServiceServer() {}
 func (UnimplementedAppServiceServer) testEmbeddedByValue()                    {}
@@ -678,6 +696,24 @@ func _AppService_GetListRows_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _AppService_Rank_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RankRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AppServiceServer).Rank(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AppService_Rank_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AppServiceServer).Rank(ctx, req.(*RankRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // AppService_ServiceDesc is the grpc.ServiceDesc for AppService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -748,6 +784,10 @@ var AppService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetListRows",
 			Handler:    _AppService_GetListRows_Handler,
+		},
+		{
+			MethodName: "Rank",
+			Handler:    _AppService_Rank_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -106,7 +106,9 @@ type ExplainDecisionResponse struct {
 	// The latest value of each label that has arrived.
 	Labels []*GivenLabel `protobuf:"bytes,8,rep,name=labels,proto3" json:"labels,omitempty"`
 	// The number of later events that had the same id. They were decided on their own, and labels do not apply to them.
-	Repeats       uint32 `protobuf:"varint,9,opt,name=repeats,proto3" json:"repeats,omitempty"`
+	Repeats uint32 `protobuf:"varint,9,opt,name=repeats,proto3" json:"repeats,omitempty"`
+	// The list with its features, if the event was ranked.
+	Ranking       *Ranking `protobuf:"bytes,10,opt,name=ranking,proto3" json:"ranking,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -204,6 +206,13 @@ func (x *ExplainDecisionResponse) GetRepeats() uint32 {
 	return 0
 }
 
+func (x *ExplainDecisionResponse) GetRanking() *Ranking {
+	if x != nil {
+		return x.Ranking
+	}
+	return nil
+}
+
 // GivenLabel is the value of a label for one event.
 type GivenLabel struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -212,7 +221,9 @@ type GivenLabel struct {
 	// Its value.
 	Value bool `protobuf:"varint,2,opt,name=value,proto3" json:"value,omitempty"`
 	// The event time of the event that gave it.
-	Time          *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=time,proto3" json:"time,omitempty"`
+	Time *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=time,proto3" json:"time,omitempty"`
+	// For a label of a shown item, its key.
+	Item          string `protobuf:"bytes,4,opt,name=item,proto3" json:"item,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -268,15 +279,22 @@ func (x *GivenLabel) GetTime() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *GivenLabel) GetItem() string {
+	if x != nil {
+		return x.Item
+	}
+	return ""
+}
+
 var File_granary_app_v1_explain_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_explain_proto_rawDesc = "" +
 	"\n" +
-	"\x1cgranary/app/v1/explain.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dgranary/app/v1/decision.proto\x1a\x19granary/app/v1/spec.proto\"P\n" +
+	"\x1cgranary/app/v1/explain.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dgranary/app/v1/decision.proto\x1a\x19granary/app/v1/rank.proto\x1a\x19granary/app/v1/spec.proto\"P\n" +
 	"\x16ExplainDecisionRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x0e\n" +
-	"\x02id\x18\x03 \x01(\tR\x02id\"\xfa\x02\n" +
+	"\x02id\x18\x03 \x01(\tR\x02id\"\xad\x03\n" +
 	"\x17ExplainDecisionResponse\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12\x12\n" +
 	"\x04json\x18\x02 \x01(\tR\x04json\x12.\n" +
@@ -287,12 +305,15 @@ const file_granary_app_v1_explain_proto_rawDesc = "" +
 	"\bdecision\x18\x06 \x01(\v2\x18.granary.app.v1.DecisionR\bdecision\x12.\n" +
 	"\x05rules\x18\a \x03(\v2\x18.granary.app.v1.RuleSpecR\x05rules\x122\n" +
 	"\x06labels\x18\b \x03(\v2\x1a.granary.app.v1.GivenLabelR\x06labels\x12\x18\n" +
-	"\arepeats\x18\t \x01(\rR\arepeats\"f\n" +
+	"\arepeats\x18\t \x01(\rR\arepeats\x121\n" +
+	"\aranking\x18\n" +
+	" \x01(\v2\x17.granary.app.v1.RankingR\aranking\"z\n" +
 	"\n" +
 	"GivenLabel\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\bR\x05value\x12.\n" +
-	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04timeB;Z9github.com/granary-dev/granary/proto/granary/app/v1;appv1b\x06proto3"
+	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
+	"\x04item\x18\x04 \x01(\tR\x04itemB;Z9github.com/granary-dev/granary/proto/granary/app/v1;appv1b\x06proto3"
 
 var (
 	file_granary_app_v1_explain_proto_rawDescOnce sync.Once
@@ -314,6 +335,7 @@ var file_granary_app_v1_explain_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil),   // 3: google.protobuf.Timestamp
 	(*Decision)(nil),                // 4: granary.app.v1.Decision
 	(*RuleSpec)(nil),                // 5: granary.app.v1.RuleSpec
+	(*Ranking)(nil),                 // 6: granary.app.v1.Ranking
 }
 var file_granary_app_v1_explain_proto_depIdxs = []int32{
 	3, // 0: granary.app.v1.ExplainDecisionResponse.time:type_name -> google.protobuf.Timestamp
@@ -321,12 +343,13 @@ var file_granary_app_v1_explain_proto_depIdxs = []int32{
 	4, // 2: granary.app.v1.ExplainDecisionResponse.decision:type_name -> granary.app.v1.Decision
 	5, // 3: granary.app.v1.ExplainDecisionResponse.rules:type_name -> granary.app.v1.RuleSpec
 	2, // 4: granary.app.v1.ExplainDecisionResponse.labels:type_name -> granary.app.v1.GivenLabel
-	3, // 5: granary.app.v1.GivenLabel.time:type_name -> google.protobuf.Timestamp
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	6, // 5: granary.app.v1.ExplainDecisionResponse.ranking:type_name -> granary.app.v1.Ranking
+	3, // 6: granary.app.v1.GivenLabel.time:type_name -> google.protobuf.Timestamp
+	7, // [7:7] is the sub-list for method output_type
+	7, // [7:7] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_explain_proto_init() }
@@ -335,6 +358,7 @@ func file_granary_app_v1_explain_proto_init() {
 		return
 	}
 	file_granary_app_v1_decision_proto_init()
+	file_granary_app_v1_rank_proto_init()
 	file_granary_app_v1_spec_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

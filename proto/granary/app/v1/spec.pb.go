@@ -131,6 +131,8 @@ const (
 	Aggregate_AGGREGATE_CLEAN Aggregate = 16
 	// The earliest value.
 	Aggregate_AGGREGATE_FIRST Aggregate = 17
+	// The other keys that the same visitors chose shortly before or after this one.
+	Aggregate_AGGREGATE_TOGETHER Aggregate = 18
 )
 
 // Enum value maps for Aggregate.
@@ -154,6 +156,7 @@ var (
 		15: "AGGREGATE_SINCE_STREAK",
 		16: "AGGREGATE_CLEAN",
 		17: "AGGREGATE_FIRST",
+		18: "AGGREGATE_TOGETHER",
 	}
 	Aggregate_value = map[string]int32{
 		"AGGREGATE_UNSPECIFIED":  0,
@@ -174,6 +177,7 @@ var (
 		"AGGREGATE_SINCE_STREAK": 15,
 		"AGGREGATE_CLEAN":        16,
 		"AGGREGATE_FIRST":        17,
+		"AGGREGATE_TOGETHER":     18,
 	}
 )
 
@@ -226,7 +230,9 @@ type Spec struct {
 	// The named lists.
 	Lists []*ListSpec `protobuf:"bytes,9,rep,name=lists,proto3" json:"lists,omitempty"`
 	// Whether an expression needs more than standard CEL, which is all that older releases run.
-	Extended      bool `protobuf:"varint,10,opt,name=extended,proto3" json:"extended,omitempty"`
+	Extended bool `protobuf:"varint,10,opt,name=extended,proto3" json:"extended,omitempty"`
+	// The types of events that ask for a list.
+	Rank          []*RankSpec `protobuf:"bytes,11,rep,name=rank,proto3" json:"rank,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -329,6 +335,13 @@ func (x *Spec) GetExtended() bool {
 		return x.Extended
 	}
 	return false
+}
+
+func (x *Spec) GetRank() []*RankSpec {
+	if x != nil {
+		return x.Rank
+	}
+	return nil
 }
 
 // Field is a declared member of an event.
@@ -446,7 +459,9 @@ type EventSpec struct {
 	// The entity in whose history the events are stored, if the file names one.
 	Owner string `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
 	// The file does not declare it: it is the event that every label gets.
-	Implicit      bool `protobuf:"varint,6,opt,name=implicit,proto3" json:"implicit,omitempty"`
+	Implicit bool `protobuf:"varint,6,opt,name=implicit,proto3" json:"implicit,omitempty"`
+	// If set, it stands for one item in the list of this type of event. It is neither sent nor stored on its own.
+	ShownBy       string `protobuf:"bytes,7,opt,name=shown_by,json=shownBy,proto3" json:"shown_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -521,6 +536,13 @@ func (x *EventSpec) GetImplicit() bool {
 		return x.Implicit
 	}
 	return false
+}
+
+func (x *EventSpec) GetShownBy() string {
+	if x != nil {
+		return x.ShownBy
+	}
+	return ""
 }
 
 // EntitySpec declares a type of entity.
@@ -642,7 +664,9 @@ type Feature struct {
 	// If set, it covers the events that were decided with one of these outcomes.
 	Outcomes []string `protobuf:"bytes,12,rep,name=outcomes,proto3" json:"outcomes,omitempty"`
 	// If set, it covers the events that this rule matched.
-	Rule          string `protobuf:"bytes,13,opt,name=rule,proto3" json:"rule,omitempty"`
+	Rule string `protobuf:"bytes,13,opt,name=rule,proto3" json:"rule,omitempty"`
+	// With together, the entity or role whose events are paired.
+	By            string `protobuf:"bytes,14,opt,name=by,proto3" json:"by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -764,6 +788,13 @@ func (x *Feature) GetOutcomes() []string {
 func (x *Feature) GetRule() string {
 	if x != nil {
 		return x.Rule
+	}
+	return ""
+}
+
+func (x *Feature) GetBy() string {
+	if x != nil {
+		return x.By
 	}
 	return ""
 }
@@ -922,7 +953,9 @@ type LabelSource struct {
 	// Its field with the id of the labelled event.
 	Field string `protobuf:"bytes,2,opt,name=field,proto3" json:"field,omitempty"`
 	// A CEL condition on its fields that is the label's value. Empty means true.
-	Value         string `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
+	Value string `protobuf:"bytes,3,opt,name=value,proto3" json:"value,omitempty"`
+	// For a label of shown items, its field with the item's key. The id is then that of the list.
+	Item          string `protobuf:"bytes,4,opt,name=item,proto3" json:"item,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -974,6 +1007,13 @@ func (x *LabelSource) GetField() string {
 func (x *LabelSource) GetValue() string {
 	if x != nil {
 		return x.Value
+	}
+	return ""
+}
+
+func (x *LabelSource) GetItem() string {
+	if x != nil {
+		return x.Item
 	}
 	return ""
 }
@@ -1680,11 +1720,248 @@ func (x *ListSpec) GetColumns() []*Field {
 	return nil
 }
 
+// RankSpec says how a type of event gets its list.
+type RankSpec struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The type of event.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The entity or role whose keys are ranked.
+	Each string `protobuf:"bytes,2,opt,name=each,proto3" json:"each,omitempty"`
+	// Where the candidates come from.
+	Sources []*RankSource `protobuf:"bytes,3,rep,name=sources,proto3" json:"sources,omitempty"`
+	// The fields and features with keys that are never returned.
+	Exclude []string `protobuf:"bytes,4,rep,name=exclude,proto3" json:"exclude,omitempty"`
+	// A CEL condition that every returned item meets, in canonical form. It may be empty.
+	Where string `protobuf:"bytes,5,opt,name=where,proto3" json:"where,omitempty"`
+	// At least one. The first is the control.
+	Variants []*Variant `protobuf:"bytes,6,rep,name=variants,proto3" json:"variants,omitempty"`
+	// The entity, role or field whose key chooses the variant. Without one, the id of the request does.
+	Split string `protobuf:"bytes,7,opt,name=split,proto3" json:"split,omitempty"`
+	// The share of positions for items with few impressions.
+	Explore float64 `protobuf:"fixed64,8,opt,name=explore,proto3" json:"explore,omitempty"`
+	// How old a node's copy of an item may be.
+	StaleMicros int64 `protobuf:"varint,9,opt,name=stale_micros,json=staleMicros,proto3" json:"stale_micros,omitempty"`
+	// The number of candidates that are examined at a time.
+	Candidates    uint32 `protobuf:"varint,10,opt,name=candidates,proto3" json:"candidates,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RankSpec) Reset() {
+	*x = RankSpec{}
+	mi := &file_granary_app_v1_spec_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RankSpec) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RankSpec) ProtoMessage() {}
+
+func (x *RankSpec) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_spec_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RankSpec.ProtoReflect.Descriptor instead.
+func (*RankSpec) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *RankSpec) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RankSpec) GetEach() string {
+	if x != nil {
+		return x.Each
+	}
+	return ""
+}
+
+func (x *RankSpec) GetSources() []*RankSource {
+	if x != nil {
+		return x.Sources
+	}
+	return nil
+}
+
+func (x *RankSpec) GetExclude() []string {
+	if x != nil {
+		return x.Exclude
+	}
+	return nil
+}
+
+func (x *RankSpec) GetWhere() string {
+	if x != nil {
+		return x.Where
+	}
+	return ""
+}
+
+func (x *RankSpec) GetVariants() []*Variant {
+	if x != nil {
+		return x.Variants
+	}
+	return nil
+}
+
+func (x *RankSpec) GetSplit() string {
+	if x != nil {
+		return x.Split
+	}
+	return ""
+}
+
+func (x *RankSpec) GetExplore() float64 {
+	if x != nil {
+		return x.Explore
+	}
+	return 0
+}
+
+func (x *RankSpec) GetStaleMicros() int64 {
+	if x != nil {
+		return x.StaleMicros
+	}
+	return 0
+}
+
+func (x *RankSpec) GetCandidates() uint32 {
+	if x != nil {
+		return x.Candidates
+	}
+	return 0
+}
+
+// RankSource is a source of candidates.
+type RankSource struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "request", a field, or ENTITY.FEATURE.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// If set, the feature is read for the keys in this field or feature.
+	Seeds         string `protobuf:"bytes,2,opt,name=seeds,proto3" json:"seeds,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RankSource) Reset() {
+	*x = RankSource{}
+	mi := &file_granary_app_v1_spec_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RankSource) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RankSource) ProtoMessage() {}
+
+func (x *RankSource) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_spec_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RankSource.ProtoReflect.Descriptor instead.
+func (*RankSource) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *RankSource) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RankSource) GetSeeds() string {
+	if x != nil {
+		return x.Seeds
+	}
+	return ""
+}
+
+// Variant is one way to score candidates.
+type Variant struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its name, or empty for the only expression of a file.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The CEL expression, in canonical form.
+	Score         string `protobuf:"bytes,2,opt,name=score,proto3" json:"score,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Variant) Reset() {
+	*x = Variant{}
+	mi := &file_granary_app_v1_spec_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Variant) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Variant) ProtoMessage() {}
+
+func (x *Variant) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_spec_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Variant.ProtoReflect.Descriptor instead.
+func (*Variant) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *Variant) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Variant) GetScore() string {
+	if x != nil {
+		return x.Score
+	}
+	return ""
+}
+
 var File_granary_app_v1_spec_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\n" +
-	"\x19granary/app/v1/spec.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb6\x03\n" +
+	"\x19granary/app/v1/spec.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe4\x03\n" +
 	"\x04Spec\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x121\n" +
 	"\x06events\x18\x02 \x03(\v2\x19.granary.app.v1.EventSpecR\x06events\x126\n" +
@@ -1696,7 +1973,8 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\aedition\x18\b \x01(\rR\aedition\x12.\n" +
 	"\x05lists\x18\t \x03(\v2\x18.granary.app.v1.ListSpecR\x05lists\x12\x1a\n" +
 	"\bextended\x18\n" +
-	" \x01(\bR\bextended\"\xec\x01\n" +
+	" \x01(\bR\bextended\x12,\n" +
+	"\x04rank\x18\v \x03(\v2\x18.granary.app.v1.RankSpecR\x04rank\"\xec\x01\n" +
 	"\x05Field\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12(\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x14.granary.app.v1.TypeR\x04type\x12\x12\n" +
@@ -1704,14 +1982,15 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\brequired\x18\x04 \x01(\bR\brequired\x12\x14\n" +
 	"\x05value\x18\x05 \x01(\tR\x05value\x12.\n" +
 	"\aelement\x18\x06 \x01(\x0e2\x14.granary.app.v1.TypeR\aelement\x12/\n" +
-	"\amembers\x18\a \x03(\v2\x15.granary.app.v1.FieldR\amembers\"\xa4\x01\n" +
+	"\amembers\x18\a \x03(\v2\x15.granary.app.v1.FieldR\amembers\"\xbf\x01\n" +
 	"\tEventSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
 	"\x06fields\x18\x02 \x03(\v2\x15.granary.app.v1.FieldR\x06fields\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\tR\x02id\x12\x12\n" +
 	"\x04time\x18\x04 \x01(\tR\x04time\x12\x14\n" +
 	"\x05owner\x18\x05 \x01(\tR\x05owner\x12\x1a\n" +
-	"\bimplicit\x18\x06 \x01(\bR\bimplicit\"\xec\x01\n" +
+	"\bimplicit\x18\x06 \x01(\bR\bimplicit\x12\x19\n" +
+	"\bshown_by\x18\a \x01(\tR\ashownBy\"\xec\x01\n" +
 	"\n" +
 	"EntitySpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
@@ -1720,7 +1999,7 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"ttl_micros\x18\x03 \x01(\x03R\tttlMicros\x12!\n" +
 	"\fstale_micros\x18\x04 \x01(\x03R\vstaleMicros\x123\n" +
 	"\bfeatures\x18\x05 \x03(\v2\x17.granary.app.v1.FeatureR\bfeatures\x12*\n" +
-	"\x05roles\x18\x06 \x03(\v2\x14.granary.app.v1.RoleR\x05roles\"\xf4\x02\n" +
+	"\x05roles\x18\x06 \x03(\v2\x14.granary.app.v1.RoleR\x05roles\"\x84\x03\n" +
 	"\aFeature\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x127\n" +
 	"\taggregate\x18\x02 \x01(\x0e2\x19.granary.app.v1.AggregateR\taggregate\x12\x14\n" +
@@ -1735,7 +2014,8 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	" \x01(\tR\x05label\x12\x12\n" +
 	"\x04role\x18\v \x01(\tR\x04role\x12\x1a\n" +
 	"\boutcomes\x18\f \x03(\tR\boutcomes\x12\x12\n" +
-	"\x04rule\x18\r \x01(\tR\x04rule\"U\n" +
+	"\x04rule\x18\r \x01(\tR\x04rule\x12\x0e\n" +
+	"\x02by\x18\x0e \x01(\tR\x02by\"U\n" +
 	"\aDerived\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -1747,11 +2027,12 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x125\n" +
 	"\asources\x18\x03 \x03(\v2\x1b.granary.app.v1.LabelSourceR\asources\x12'\n" +
 	"\x0fotherwise_false\x18\x04 \x01(\bR\x0eotherwiseFalse\x12!\n" +
-	"\fafter_micros\x18\x05 \x01(\x03R\vafterMicros\"O\n" +
+	"\fafter_micros\x18\x05 \x01(\x03R\vafterMicros\"c\n" +
 	"\vLabelSource\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12\x14\n" +
 	"\x05field\x18\x02 \x01(\tR\x05field\x12\x14\n" +
-	"\x05value\x18\x03 \x01(\tR\x05value\"\xc8\x01\n" +
+	"\x05value\x18\x03 \x01(\tR\x05value\x12\x12\n" +
+	"\x04item\x18\x04 \x01(\tR\x04item\"\xc8\x01\n" +
 	"\tModelSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05label\x18\x02 \x01(\tR\x05label\x12\x12\n" +
@@ -1807,7 +2088,28 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\x04cidr\x18\x02 \x01(\bR\x04cidr\x12\x1f\n" +
 	"\vignore_case\x18\x03 \x01(\bR\n" +
 	"ignoreCase\x12/\n" +
-	"\acolumns\x18\x04 \x03(\v2\x15.granary.app.v1.FieldR\acolumns*y\n" +
+	"\acolumns\x18\x04 \x03(\v2\x15.granary.app.v1.FieldR\acolumns\"\xc0\x02\n" +
+	"\bRankSpec\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04each\x18\x02 \x01(\tR\x04each\x124\n" +
+	"\asources\x18\x03 \x03(\v2\x1a.granary.app.v1.RankSourceR\asources\x12\x18\n" +
+	"\aexclude\x18\x04 \x03(\tR\aexclude\x12\x14\n" +
+	"\x05where\x18\x05 \x01(\tR\x05where\x123\n" +
+	"\bvariants\x18\x06 \x03(\v2\x17.granary.app.v1.VariantR\bvariants\x12\x14\n" +
+	"\x05split\x18\a \x01(\tR\x05split\x12\x18\n" +
+	"\aexplore\x18\b \x01(\x01R\aexplore\x12!\n" +
+	"\fstale_micros\x18\t \x01(\x03R\vstaleMicros\x12\x1e\n" +
+	"\n" +
+	"candidates\x18\n" +
+	" \x01(\rR\n" +
+	"candidates\"6\n" +
+	"\n" +
+	"RankSource\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05seeds\x18\x02 \x01(\tR\x05seeds\"3\n" +
+	"\aVariant\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
+	"\x05score\x18\x02 \x01(\tR\x05score*y\n" +
 	"\x04Type\x12\x14\n" +
 	"\x10TYPE_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vTYPE_STRING\x10\x01\x12\f\n" +
@@ -1815,7 +2117,7 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\vTYPE_DOUBLE\x10\x03\x12\r\n" +
 	"\tTYPE_BOOL\x10\x04\x12\r\n" +
 	"\tTYPE_TIME\x10\x05\x12\r\n" +
-	"\tTYPE_LIST\x10\x06*\x99\x03\n" +
+	"\tTYPE_LIST\x10\x06*\xb1\x03\n" +
 	"\tAggregate\x12\x19\n" +
 	"\x15AGGREGATE_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fAGGREGATE_COUNT\x10\x01\x12\x11\n" +
@@ -1835,7 +2137,8 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\x10AGGREGATE_STREAK\x10\x0e\x12\x1a\n" +
 	"\x16AGGREGATE_SINCE_STREAK\x10\x0f\x12\x13\n" +
 	"\x0fAGGREGATE_CLEAN\x10\x10\x12\x13\n" +
-	"\x0fAGGREGATE_FIRST\x10\x11B;Z9github.com/granary-dev/granary/proto/granary/app/v1;appv1b\x06proto3"
+	"\x0fAGGREGATE_FIRST\x10\x11\x12\x16\n" +
+	"\x12AGGREGATE_TOGETHER\x10\x12B;Z9github.com/granary-dev/granary/proto/granary/app/v1;appv1b\x06proto3"
 
 var (
 	file_granary_app_v1_spec_proto_rawDescOnce sync.Once
@@ -1850,7 +2153,7 @@ func file_granary_app_v1_spec_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_app_v1_spec_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_granary_app_v1_spec_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_granary_app_v1_spec_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_granary_app_v1_spec_proto_goTypes = []any{
 	(Type)(0),                     // 0: granary.app.v1.Type
 	(Aggregate)(0),                // 1: granary.app.v1.Aggregate
@@ -1870,7 +2173,10 @@ var file_granary_app_v1_spec_proto_goTypes = []any{
 	(*FeatureRow)(nil),            // 15: granary.app.v1.FeatureRow
 	(*Role)(nil),                  // 16: granary.app.v1.Role
 	(*ListSpec)(nil),              // 17: granary.app.v1.ListSpec
-	(*timestamppb.Timestamp)(nil), // 18: google.protobuf.Timestamp
+	(*RankSpec)(nil),              // 18: granary.app.v1.RankSpec
+	(*RankSource)(nil),            // 19: granary.app.v1.RankSource
+	(*Variant)(nil),               // 20: granary.app.v1.Variant
+	(*timestamppb.Timestamp)(nil), // 21: google.protobuf.Timestamp
 }
 var file_granary_app_v1_spec_proto_depIdxs = []int32{
 	4,  // 0: granary.app.v1.Spec.events:type_name -> granary.app.v1.EventSpec
@@ -1880,29 +2186,32 @@ var file_granary_app_v1_spec_proto_depIdxs = []int32{
 	10, // 4: granary.app.v1.Spec.models:type_name -> granary.app.v1.ModelSpec
 	11, // 5: granary.app.v1.Spec.decide:type_name -> granary.app.v1.DecideSpec
 	17, // 6: granary.app.v1.Spec.lists:type_name -> granary.app.v1.ListSpec
-	0,  // 7: granary.app.v1.Field.type:type_name -> granary.app.v1.Type
-	0,  // 8: granary.app.v1.Field.element:type_name -> granary.app.v1.Type
-	3,  // 9: granary.app.v1.Field.members:type_name -> granary.app.v1.Field
-	3,  // 10: granary.app.v1.EventSpec.fields:type_name -> granary.app.v1.Field
-	3,  // 11: granary.app.v1.EntitySpec.key:type_name -> granary.app.v1.Field
-	6,  // 12: granary.app.v1.EntitySpec.features:type_name -> granary.app.v1.Feature
-	16, // 13: granary.app.v1.EntitySpec.roles:type_name -> granary.app.v1.Role
-	1,  // 14: granary.app.v1.Feature.aggregate:type_name -> granary.app.v1.Aggregate
-	3,  // 15: granary.app.v1.Feature.field:type_name -> granary.app.v1.Field
-	0,  // 16: granary.app.v1.Feature.type:type_name -> granary.app.v1.Type
-	9,  // 17: granary.app.v1.LabelSpec.sources:type_name -> granary.app.v1.LabelSource
-	12, // 18: granary.app.v1.DecideSpec.rules:type_name -> granary.app.v1.RuleSpec
-	18, // 19: granary.app.v1.Value.time_value:type_name -> google.protobuf.Timestamp
-	14, // 20: granary.app.v1.Value.list_value:type_name -> granary.app.v1.ValueList
-	13, // 21: granary.app.v1.ValueList.values:type_name -> granary.app.v1.Value
-	13, // 22: granary.app.v1.FeatureRow.values:type_name -> granary.app.v1.Value
-	3,  // 23: granary.app.v1.Role.key:type_name -> granary.app.v1.Field
-	3,  // 24: granary.app.v1.ListSpec.columns:type_name -> granary.app.v1.Field
-	25, // [25:25] is the sub-list for method output_type
-	25, // [25:25] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	18, // 7: granary.app.v1.Spec.rank:type_name -> granary.app.v1.RankSpec
+	0,  // 8: granary.app.v1.Field.type:type_name -> granary.app.v1.Type
+	0,  // 9: granary.app.v1.Field.element:type_name -> granary.app.v1.Type
+	3,  // 10: granary.app.v1.Field.members:type_name -> granary.app.v1.Field
+	3,  // 11: granary.app.v1.EventSpec.fields:type_name -> granary.app.v1.Field
+	3,  // 12: granary.app.v1.EntitySpec.key:type_name -> granary.app.v1.Field
+	6,  // 13: granary.app.v1.EntitySpec.features:type_name -> granary.app.v1.Feature
+	16, // 14: granary.app.v1.EntitySpec.roles:type_name -> granary.app.v1.Role
+	1,  // 15: granary.app.v1.Feature.aggregate:type_name -> granary.app.v1.Aggregate
+	3,  // 16: granary.app.v1.Feature.field:type_name -> granary.app.v1.Field
+	0,  // 17: granary.app.v1.Feature.type:type_name -> granary.app.v1.Type
+	9,  // 18: granary.app.v1.LabelSpec.sources:type_name -> granary.app.v1.LabelSource
+	12, // 19: granary.app.v1.DecideSpec.rules:type_name -> granary.app.v1.RuleSpec
+	21, // 20: granary.app.v1.Value.time_value:type_name -> google.protobuf.Timestamp
+	14, // 21: granary.app.v1.Value.list_value:type_name -> granary.app.v1.ValueList
+	13, // 22: granary.app.v1.ValueList.values:type_name -> granary.app.v1.Value
+	13, // 23: granary.app.v1.FeatureRow.values:type_name -> granary.app.v1.Value
+	3,  // 24: granary.app.v1.Role.key:type_name -> granary.app.v1.Field
+	3,  // 25: granary.app.v1.ListSpec.columns:type_name -> granary.app.v1.Field
+	19, // 26: granary.app.v1.RankSpec.sources:type_name -> granary.app.v1.RankSource
+	20, // 27: granary.app.v1.RankSpec.variants:type_name -> granary.app.v1.Variant
+	28, // [28:28] is the sub-list for method output_type
+	28, // [28:28] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_spec_proto_init() }
@@ -1924,7 +2233,7 @@ func file_granary_app_v1_spec_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_spec_proto_rawDesc), len(file_granary_app_v1_spec_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   16,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

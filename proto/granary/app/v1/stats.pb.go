@@ -150,7 +150,9 @@ type GetAppStatsResponse struct {
 	// What could not be read in time, and is missing from the figures.
 	Unavailable []string `protobuf:"bytes,6,rep,name=unavailable,proto3" json:"unavailable,omitempty"`
 	// The faults of recent live events on all nodes: the raised ones first, and then by their share.
-	Faults        []*FaultStats `protobuf:"bytes,7,rep,name=faults,proto3" json:"faults,omitempty"`
+	Faults []*FaultStats `protobuf:"bytes,7,rep,name=faults,proto3" json:"faults,omitempty"`
+	// The latest experiments of each ranked event, newest first.
+	Experiments   []*Experiment `protobuf:"bytes,8,rep,name=experiments,proto3" json:"experiments,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -230,6 +232,13 @@ func (x *GetAppStatsResponse) GetUnavailable() []string {
 func (x *GetAppStatsResponse) GetFaults() []*FaultStats {
 	if x != nil {
 		return x.Faults
+	}
+	return nil
+}
+
+func (x *GetAppStatsResponse) GetExperiments() []*Experiment {
+	if x != nil {
+		return x.Experiments
 	}
 	return nil
 }
@@ -1495,10 +1504,10 @@ var File_granary_app_v1_stats_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_stats_proto_rawDesc = "" +
 	"\n" +
-	"\x1agranary/app/v1/stats.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"6\n" +
+	"\x1agranary/app/v1/stats.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19granary/app/v1/rank.proto\"6\n" +
 	"\x12GetAppStatsRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x0e\n" +
-	"\x02by\x18\x02 \x01(\tR\x02by\"\xfc\x02\n" +
+	"\x02by\x18\x02 \x01(\tR\x02by\"\xba\x03\n" +
 	"\x13GetAppStatsResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12;\n" +
 	"\tdecisions\x18\x02 \x03(\v2\x1d.granary.app.v1.DecisionStatsR\tdecisions\x122\n" +
@@ -1506,7 +1515,8 @@ const file_granary_app_v1_stats_proto_rawDesc = "" +
 	"\x10unmatched_labels\x18\x04 \x03(\v2\x1a.granary.app.v1.NamedCountR\x0funmatchedLabels\x12=\n" +
 	"\frepeated_ids\x18\x05 \x03(\v2\x1a.granary.app.v1.NamedCountR\vrepeatedIds\x12 \n" +
 	"\vunavailable\x18\x06 \x03(\tR\vunavailable\x122\n" +
-	"\x06faults\x18\a \x03(\v2\x1a.granary.app.v1.FaultStatsR\x06faults\"\xe5\x02\n" +
+	"\x06faults\x18\a \x03(\v2\x1a.granary.app.v1.FaultStatsR\x06faults\x12<\n" +
+	"\vexperiments\x18\b \x03(\v2\x1a.granary.app.v1.ExperimentR\vexperiments\"\xe5\x02\n" +
 	"\n" +
 	"FaultStats\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12+\n" +
@@ -1662,7 +1672,8 @@ var file_granary_app_v1_stats_proto_goTypes = []any{
 	(*Drift)(nil),                 // 14: granary.app.v1.Drift
 	(*TrainerStats)(nil),          // 15: granary.app.v1.TrainerStats
 	(*InputStats)(nil),            // 16: granary.app.v1.InputStats
-	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
+	(*Experiment)(nil),            // 17: granary.app.v1.Experiment
+	(*timestamppb.Timestamp)(nil), // 18: google.protobuf.Timestamp
 }
 var file_granary_app_v1_stats_proto_depIdxs = []int32{
 	7,  // 0: granary.app.v1.GetAppStatsResponse.decisions:type_name -> granary.app.v1.DecisionStats
@@ -1670,39 +1681,40 @@ var file_granary_app_v1_stats_proto_depIdxs = []int32{
 	4,  // 2: granary.app.v1.GetAppStatsResponse.unmatched_labels:type_name -> granary.app.v1.NamedCount
 	4,  // 3: granary.app.v1.GetAppStatsResponse.repeated_ids:type_name -> granary.app.v1.NamedCount
 	3,  // 4: granary.app.v1.GetAppStatsResponse.faults:type_name -> granary.app.v1.FaultStats
-	0,  // 5: granary.app.v1.FaultStats.fault:type_name -> granary.app.v1.Fault
-	17, // 6: granary.app.v1.FaultStats.start_time:type_name -> google.protobuf.Timestamp
-	17, // 7: granary.app.v1.FaultStats.end_time:type_name -> google.protobuf.Timestamp
-	6,  // 8: granary.app.v1.Hits.labels:type_name -> granary.app.v1.LabelHits
-	5,  // 9: granary.app.v1.DecisionStats.total:type_name -> granary.app.v1.Hits
-	5,  // 10: granary.app.v1.DecisionStats.degraded:type_name -> granary.app.v1.Hits
-	8,  // 11: granary.app.v1.DecisionStats.outcomes:type_name -> granary.app.v1.OutcomeStats
-	9,  // 12: granary.app.v1.DecisionStats.rules:type_name -> granary.app.v1.RuleStats
-	10, // 13: granary.app.v1.DecisionStats.lists:type_name -> granary.app.v1.ListStats
-	11, // 14: granary.app.v1.DecisionStats.shadow:type_name -> granary.app.v1.ShadowStats
-	5,  // 15: granary.app.v1.DecisionStats.stopped:type_name -> granary.app.v1.Hits
-	5,  // 16: granary.app.v1.DecisionStats.held_out:type_name -> granary.app.v1.Hits
-	5,  // 17: granary.app.v1.OutcomeStats.hits:type_name -> granary.app.v1.Hits
-	5,  // 18: granary.app.v1.RuleStats.decided:type_name -> granary.app.v1.Hits
-	5,  // 19: granary.app.v1.RuleStats.matched:type_name -> granary.app.v1.Hits
-	5,  // 20: granary.app.v1.RuleStats.failed:type_name -> granary.app.v1.Hits
-	8,  // 21: granary.app.v1.RuleStats.changed:type_name -> granary.app.v1.OutcomeStats
-	5,  // 22: granary.app.v1.ListStats.hits:type_name -> granary.app.v1.Hits
-	5,  // 23: granary.app.v1.ShadowStats.hits:type_name -> granary.app.v1.Hits
-	13, // 24: granary.app.v1.ModelStats.overall:type_name -> granary.app.v1.Period
-	13, // 25: granary.app.v1.ModelStats.recent:type_name -> granary.app.v1.Period
-	13, // 26: granary.app.v1.ModelStats.periods:type_name -> granary.app.v1.Period
-	15, // 27: granary.app.v1.ModelStats.trainer:type_name -> granary.app.v1.TrainerStats
-	16, // 28: granary.app.v1.ModelStats.inputs:type_name -> granary.app.v1.InputStats
-	14, // 29: granary.app.v1.Period.drift:type_name -> granary.app.v1.Drift
-	17, // 30: granary.app.v1.TrainerStats.train_time:type_name -> google.protobuf.Timestamp
-	17, // 31: granary.app.v1.TrainerStats.recent_time:type_name -> google.protobuf.Timestamp
-	14, // 32: granary.app.v1.InputStats.drift:type_name -> granary.app.v1.Drift
-	33, // [33:33] is the sub-list for method output_type
-	33, // [33:33] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	17, // 5: granary.app.v1.GetAppStatsResponse.experiments:type_name -> granary.app.v1.Experiment
+	0,  // 6: granary.app.v1.FaultStats.fault:type_name -> granary.app.v1.Fault
+	18, // 7: granary.app.v1.FaultStats.start_time:type_name -> google.protobuf.Timestamp
+	18, // 8: granary.app.v1.FaultStats.end_time:type_name -> google.protobuf.Timestamp
+	6,  // 9: granary.app.v1.Hits.labels:type_name -> granary.app.v1.LabelHits
+	5,  // 10: granary.app.v1.DecisionStats.total:type_name -> granary.app.v1.Hits
+	5,  // 11: granary.app.v1.DecisionStats.degraded:type_name -> granary.app.v1.Hits
+	8,  // 12: granary.app.v1.DecisionStats.outcomes:type_name -> granary.app.v1.OutcomeStats
+	9,  // 13: granary.app.v1.DecisionStats.rules:type_name -> granary.app.v1.RuleStats
+	10, // 14: granary.app.v1.DecisionStats.lists:type_name -> granary.app.v1.ListStats
+	11, // 15: granary.app.v1.DecisionStats.shadow:type_name -> granary.app.v1.ShadowStats
+	5,  // 16: granary.app.v1.DecisionStats.stopped:type_name -> granary.app.v1.Hits
+	5,  // 17: granary.app.v1.DecisionStats.held_out:type_name -> granary.app.v1.Hits
+	5,  // 18: granary.app.v1.OutcomeStats.hits:type_name -> granary.app.v1.Hits
+	5,  // 19: granary.app.v1.RuleStats.decided:type_name -> granary.app.v1.Hits
+	5,  // 20: granary.app.v1.RuleStats.matched:type_name -> granary.app.v1.Hits
+	5,  // 21: granary.app.v1.RuleStats.failed:type_name -> granary.app.v1.Hits
+	8,  // 22: granary.app.v1.RuleStats.changed:type_name -> granary.app.v1.OutcomeStats
+	5,  // 23: granary.app.v1.ListStats.hits:type_name -> granary.app.v1.Hits
+	5,  // 24: granary.app.v1.ShadowStats.hits:type_name -> granary.app.v1.Hits
+	13, // 25: granary.app.v1.ModelStats.overall:type_name -> granary.app.v1.Period
+	13, // 26: granary.app.v1.ModelStats.recent:type_name -> granary.app.v1.Period
+	13, // 27: granary.app.v1.ModelStats.periods:type_name -> granary.app.v1.Period
+	15, // 28: granary.app.v1.ModelStats.trainer:type_name -> granary.app.v1.TrainerStats
+	16, // 29: granary.app.v1.ModelStats.inputs:type_name -> granary.app.v1.InputStats
+	14, // 30: granary.app.v1.Period.drift:type_name -> granary.app.v1.Drift
+	18, // 31: granary.app.v1.TrainerStats.train_time:type_name -> google.protobuf.Timestamp
+	18, // 32: granary.app.v1.TrainerStats.recent_time:type_name -> google.protobuf.Timestamp
+	14, // 33: granary.app.v1.InputStats.drift:type_name -> granary.app.v1.Drift
+	34, // [34:34] is the sub-list for method output_type
+	34, // [34:34] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_stats_proto_init() }
@@ -1710,6 +1722,7 @@ func file_granary_app_v1_stats_proto_init() {
 	if File_granary_app_v1_stats_proto != nil {
 		return
 	}
+	file_granary_app_v1_rank_proto_init()
 	file_granary_app_v1_stats_proto_msgTypes[2].OneofWrappers = []any{}
 	file_granary_app_v1_stats_proto_msgTypes[12].OneofWrappers = []any{}
 	type x struct{}

@@ -121,7 +121,9 @@ type Verdict struct {
 	// The latest since with which the label was opened.
 	Since int64 `protobuf:"varint,6,opt,name=since,proto3" json:"since,omitempty"`
 	// The changes of the value that wait for the case to fetch its event, in order.
-	Waiting       []*Label `protobuf:"bytes,7,rep,name=waiting,proto3" json:"waiting,omitempty"`
+	Waiting []*Label `protobuf:"bytes,7,rep,name=waiting,proto3" json:"waiting,omitempty"`
+	// As in Label.
+	Item          uint64 `protobuf:"fixed64,8,opt,name=item,proto3" json:"item,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -203,6 +205,13 @@ func (x *Verdict) GetWaiting() []*Label {
 		return x.Waiting
 	}
 	return nil
+}
+
+func (x *Verdict) GetItem() uint64 {
+	if x != nil {
+		return x.Item
+	}
+	return 0
 }
 
 // Open gives a case its event. It may be repeated with further labels.
@@ -1276,7 +1285,7 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\bverdicts\x18\x02 \x03(\v2\x1a.granary.entity.v1.VerdictR\bverdicts\x12\x18\n" +
 	"\arepeats\x18\x03 \x01(\rR\arepeats\x12+\n" +
 	"\x04flag\x18\x04 \x01(\v2\x17.granary.entity.v1.FlagR\x04flag\x12%\n" +
-	"\x0efetch_reminder\x18\x05 \x01(\x04R\rfetchReminder\"\xf4\x01\n" +
+	"\x0efetch_reminder\x18\x05 \x01(\x04R\rfetchReminder\"\x88\x02\n" +
 	"\aVerdict\x12\x14\n" +
 	"\x05label\x18\x01 \x01(\aR\x05label\x120\n" +
 	"\x06latest\x18\x02 \x01(\v2\x18.granary.entity.v1.LabelR\x06latest\x12\x12\n" +
@@ -1284,7 +1293,8 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\asampled\x18\x04 \x01(\bR\asampled\x12\x1d\n" +
 	"\aapplied\x18\x05 \x01(\bH\x00R\aapplied\x88\x01\x01\x12\x14\n" +
 	"\x05since\x18\x06 \x01(\x03R\x05since\x122\n" +
-	"\awaiting\x18\a \x03(\v2\x18.granary.entity.v1.LabelR\awaitingB\n" +
+	"\awaiting\x18\a \x03(\v2\x18.granary.entity.v1.LabelR\awaiting\x12\x12\n" +
+	"\x04item\x18\b \x01(\x06R\x04itemB\n" +
 	"\n" +
 	"\b_applied\"\xe5\x02\n" +
 	"\x04Open\x12.\n" +

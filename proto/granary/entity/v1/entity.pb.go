@@ -763,7 +763,9 @@ type Event struct {
 	// If set, the record is not an event of its own: the case of a stored event reports a change of its label.
 	Mark *Mark `protobuf:"bytes,4,opt,name=mark,proto3" json:"mark,omitempty"`
 	// It was sent for a decision in its order of arrival: not as history, from a file, or in a batch with wait=all.
-	Live          bool `protobuf:"varint,5,opt,name=live,proto3" json:"live,omitempty"`
+	Live bool `protobuf:"varint,5,opt,name=live,proto3" json:"live,omitempty"`
+	// The list that the gateway has made for it.
+	Ranked        *Ranked `protobuf:"bytes,6,opt,name=ranked,proto3" json:"ranked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -833,6 +835,13 @@ func (x *Event) GetLive() bool {
 	return false
 }
 
+func (x *Event) GetRanked() *Ranked {
+	if x != nil {
+		return x.Ranked
+	}
+	return nil
+}
+
 // Label is a value of a label. It is sent to a case.
 type Label struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -851,7 +860,9 @@ type Label struct {
 	// In a mark, the since of the label. A label that is added again ignores the marks from before.
 	Since int64 `protobuf:"varint,7,opt,name=since,proto3" json:"since,omitempty"`
 	// An import took it from the row of the labelled event and made up its time. Any other label wins over it.
-	Imported      bool `protobuf:"varint,8,opt,name=imported,proto3" json:"imported,omitempty"`
+	Imported bool `protobuf:"varint,8,opt,name=imported,proto3" json:"imported,omitempty"`
+	// For a label of a shown item, the hash of the item's key.
+	Item          uint64 `protobuf:"fixed64,9,opt,name=item,proto3" json:"item,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -940,6 +951,13 @@ func (x *Label) GetImported() bool {
 		return x.Imported
 	}
 	return false
+}
+
+func (x *Label) GetItem() uint64 {
+	if x != nil {
+		return x.Item
+	}
+	return 0
 }
 
 // Mark says that an event's label has become true, or is true no longer.
@@ -1071,7 +1089,9 @@ type Expected struct {
 	// As in LabelVersion.
 	Since int64 `protobuf:"varint,3,opt,name=since,proto3" json:"since,omitempty"`
 	// If the owner has preselected the event, as in Preselection.
-	Weight        float32 `protobuf:"fixed32,4,opt,name=weight,proto3" json:"weight,omitempty"`
+	Weight float32 `protobuf:"fixed32,4,opt,name=weight,proto3" json:"weight,omitempty"`
+	// As in Label.
+	Item          uint64 `protobuf:"fixed64,5,opt,name=item,proto3" json:"item,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1130,6 +1150,13 @@ func (x *Expected) GetSince() int64 {
 func (x *Expected) GetWeight() float32 {
 	if x != nil {
 		return x.Weight
+	}
+	return 0
+}
+
+func (x *Expected) GetItem() uint64 {
+	if x != nil {
+		return x.Item
 	}
 	return 0
 }
@@ -1231,7 +1258,9 @@ type Routing struct {
 	// The turn has preselected the event for each expected label.
 	Preselected bool `protobuf:"varint,18,opt,name=preselected,proto3" json:"preselected,omitempty"`
 	// The case gets only the position of this record.
-	Indexed       bool `protobuf:"varint,19,opt,name=indexed,proto3" json:"indexed,omitempty"`
+	Indexed bool `protobuf:"varint,19,opt,name=indexed,proto3" json:"indexed,omitempty"`
+	// The turn opens the case of a ranked event, and counts its list.
+	Ranked        bool `protobuf:"varint,20,opt,name=ranked,proto3" json:"ranked,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1395,6 +1424,13 @@ func (x *Routing) GetPreselected() bool {
 func (x *Routing) GetIndexed() bool {
 	if x != nil {
 		return x.Indexed
+	}
+	return false
+}
+
+func (x *Routing) GetRanked() bool {
+	if x != nil {
+		return x.Ranked
 	}
 	return false
 }
@@ -2226,7 +2262,9 @@ type Query struct {
 	// The sum of an empty window is 0 instead of null.
 	ZeroIfEmpty bool `protobuf:"varint,9,opt,name=zero_if_empty,json=zeroIfEmpty,proto3" json:"zero_if_empty,omitempty"`
 	// The window also covers the events up to this long after its end.
-	Ahead         int64 `protobuf:"varint,10,opt,name=ahead,proto3" json:"ahead,omitempty"`
+	Ahead int64 `protobuf:"varint,10,opt,name=ahead,proto3" json:"ahead,omitempty"`
+	// With together, each key in the list is followed by its score.
+	Scores        bool `protobuf:"varint,11,opt,name=scores,proto3" json:"scores,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2329,6 +2367,13 @@ func (x *Query) GetAhead() int64 {
 		return x.Ahead
 	}
 	return 0
+}
+
+func (x *Query) GetScores() bool {
+	if x != nil {
+		return x.Scores
+	}
+	return false
 }
 
 // ReadRequest asks a shard's leader for features.
@@ -2661,11 +2706,285 @@ func (x *SentResponse) GetDelivered() uint64 {
 	return 0
 }
 
+// Ranked is a list as it is journaled.
+type Ranked struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The list, without features.
+	Ranking *v1.Ranking `protobuf:"bytes,1,opt,name=ranking,proto3" json:"ranking,omitempty"`
+	// The values that all items share, as in Judgment.
+	Values []byte `protobuf:"bytes,2,opt,name=values,proto3" json:"values,omitempty"`
+	// The other values of each item.
+	ItemValues [][]byte `protobuf:"bytes,3,rep,name=item_values,json=itemValues,proto3" json:"item_values,omitempty"`
+	// The part of an experiment in which it counts.
+	Assignment    *Assignment `protobuf:"bytes,4,opt,name=assignment,proto3" json:"assignment,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Ranked) Reset() {
+	*x = Ranked{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Ranked) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Ranked) ProtoMessage() {}
+
+func (x *Ranked) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Ranked.ProtoReflect.Descriptor instead.
+func (*Ranked) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *Ranked) GetRanking() *v1.Ranking {
+	if x != nil {
+		return x.Ranking
+	}
+	return nil
+}
+
+func (x *Ranked) GetValues() []byte {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
+func (x *Ranked) GetItemValues() [][]byte {
+	if x != nil {
+		return x.ItemValues
+	}
+	return nil
+}
+
+func (x *Ranked) GetAssignment() *Assignment {
+	if x != nil {
+		return x.Assignment
+	}
+	return nil
+}
+
+// Assignment places a list in an experiment.
+type Assignment struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A hash of the event's name, its split and its variants.
+	Experiment uint64 `protobuf:"fixed64,1,opt,name=experiment,proto3" json:"experiment,omitempty"`
+	// The index of the variant.
+	Variant uint32 `protobuf:"varint,2,opt,name=variant,proto3" json:"variant,omitempty"`
+	// One of 128 random groups of the split's units. The groups are independent samples, but the lists of a unit are not.
+	Group uint32 `protobuf:"varint,3,opt,name=group,proto3" json:"group,omitempty"`
+	// As in RankSpec.
+	Split         string `protobuf:"bytes,4,opt,name=split,proto3" json:"split,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Assignment) Reset() {
+	*x = Assignment{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Assignment) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Assignment) ProtoMessage() {}
+
+func (x *Assignment) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
+func (*Assignment) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *Assignment) GetExperiment() uint64 {
+	if x != nil {
+		return x.Experiment
+	}
+	return 0
+}
+
+func (x *Assignment) GetVariant() uint32 {
+	if x != nil {
+		return x.Variant
+	}
+	return 0
+}
+
+func (x *Assignment) GetGroup() uint32 {
+	if x != nil {
+		return x.Group
+	}
+	return 0
+}
+
+func (x *Assignment) GetSplit() string {
+	if x != nil {
+		return x.Split
+	}
+	return ""
+}
+
+// CopyRequest asks a shard's leader for the features that a ranking uses.
+type CopyRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The grain keys.
+	Keys []string `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
+	// The features.
+	Queries []*Query `protobuf:"bytes,2,rep,name=queries,proto3" json:"queries,omitempty"`
+	// The end of the windows.
+	At int64 `protobuf:"varint,3,opt,name=at,proto3" json:"at,omitempty"`
+	// As in ReadRequest.
+	Now bool `protobuf:"varint,4,opt,name=now,proto3" json:"now,omitempty"`
+	// The series that get samples without an event about the key, so they do not show that it exists.
+	Passive       []uint32 `protobuf:"varint,5,rep,packed,name=passive,proto3" json:"passive,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopyRequest) Reset() {
+	*x = CopyRequest{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopyRequest) ProtoMessage() {}
+
+func (x *CopyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
+func (*CopyRequest) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *CopyRequest) GetKeys() []string {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+func (x *CopyRequest) GetQueries() []*Query {
+	if x != nil {
+		return x.Queries
+	}
+	return nil
+}
+
+func (x *CopyRequest) GetAt() int64 {
+	if x != nil {
+		return x.At
+	}
+	return 0
+}
+
+func (x *CopyRequest) GetNow() bool {
+	if x != nil {
+		return x.Now
+	}
+	return false
+}
+
+func (x *CopyRequest) GetPassive() []uint32 {
+	if x != nil {
+		return x.Passive
+	}
+	return nil
+}
+
+// CopyResponse is the response to a CopyRequest.
+type CopyResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// For each key, a byte that is 1 if it exists, and then a precision byte and a value for each query.
+	Values        []byte `protobuf:"bytes,1,opt,name=values,proto3" json:"values,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopyResponse) Reset() {
+	*x = CopyResponse{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopyResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopyResponse) ProtoMessage() {}
+
+func (x *CopyResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
+func (*CopyResponse) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *CopyResponse) GetValues() []byte {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
 var File_granary_entity_v1_entity_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\n" +
-	"\x1egranary/entity/v1/entity.proto\x12\x11granary.entity.v1\x1a\x1dgranary/app/v1/decision.proto\x1a\x19granary/app/v1/spec.proto\"\xcb\x02\n" +
+	"\x1egranary/entity/v1/entity.proto\x12\x11granary.entity.v1\x1a\x1dgranary/app/v1/decision.proto\x1a\x19granary/app/v1/rank.proto\x1a\x19granary/app/v1/spec.proto\"\xcb\x02\n" +
 	"\x06Entity\x121\n" +
 	"\x06layout\x18\x01 \x01(\v2\x19.granary.entity.v1.LayoutR\x06layout\x121\n" +
 	"\x06series\x18\x02 \x03(\v2\x19.granary.entity.v1.SeriesR\x06series\x12\x12\n" +
@@ -2739,13 +3058,14 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x05first\x18\x03 \x01(\x03R\x05first\x12\x12\n" +
 	"\x04last\x18\x04 \x01(\x03R\x04last\x12\x14\n" +
 	"\x05timed\x18\x05 \x01(\x03R\x05timed\x12\x18\n" +
-	"\auntimed\x18\x06 \x01(\x03R\auntimed\"\x8a\x01\n" +
+	"\auntimed\x18\x06 \x01(\x03R\auntimed\"\xbd\x01\n" +
 	"\x05Event\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x12\n" +
 	"\x04json\x18\x02 \x01(\tR\x04json\x12\x18\n" +
 	"\ahistory\x18\x03 \x01(\bR\ahistory\x12+\n" +
 	"\x04mark\x18\x04 \x01(\v2\x17.granary.entity.v1.MarkR\x04mark\x12\x12\n" +
-	"\x04live\x18\x05 \x01(\bR\x04live\"\xbb\x01\n" +
+	"\x04live\x18\x05 \x01(\bR\x04live\x121\n" +
+	"\x06ranked\x18\x06 \x01(\v2\x19.granary.entity.v1.RankedR\x06ranked\"\xcf\x01\n" +
 	"\x05Label\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\aR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -2754,22 +3074,24 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\auntimed\x18\x05 \x01(\bR\auntimed\x12\x18\n" +
 	"\aarrived\x18\x06 \x01(\x03R\aarrived\x12\x14\n" +
 	"\x05since\x18\a \x01(\x03R\x05since\x12\x1a\n" +
-	"\bimported\x18\b \x01(\bR\bimported\"j\n" +
+	"\bimported\x18\b \x01(\bR\bimported\x12\x12\n" +
+	"\x04item\x18\t \x01(\x06R\x04item\"j\n" +
 	"\x04Mark\x12.\n" +
 	"\x05label\x18\x01 \x01(\v2\x18.granary.entity.v1.LabelR\x05label\x12\x18\n" +
 	"\aarrived\x18\x02 \x01(\x03R\aarrived\x12\x18\n" +
 	"\astopped\x18\x03 \x01(\bR\astopped\"M\n" +
 	"\tLabelling\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12.\n" +
-	"\x05label\x18\x02 \x01(\v2\x18.granary.entity.v1.LabelR\x05label\"p\n" +
+	"\x05label\x18\x02 \x01(\v2\x18.granary.entity.v1.LabelR\x05label\"\x84\x01\n" +
 	"\bExpected\x12\x14\n" +
 	"\x05label\x18\x01 \x01(\aR\x05label\x12 \n" +
 	"\vprobability\x18\x02 \x01(\x02R\vprobability\x12\x14\n" +
 	"\x05since\x18\x03 \x01(\x03R\x05since\x12\x16\n" +
-	"\x06weight\x18\x04 \x01(\x02R\x06weight\"X\n" +
+	"\x06weight\x18\x04 \x01(\x02R\x06weight\x12\x12\n" +
+	"\x04item\x18\x05 \x01(\x06R\x04item\"X\n" +
 	"\bJudgment\x124\n" +
 	"\bdecision\x18\x01 \x01(\v2\x18.granary.app.v1.DecisionR\bdecision\x12\x16\n" +
-	"\x06values\x18\x02 \x01(\fR\x06values\"\x95\x05\n" +
+	"\x06values\x18\x02 \x01(\fR\x06values\"\xad\x05\n" +
 	"\aRouting\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x10R\aapplied\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x10R\x04time\x12 \n" +
@@ -2793,7 +3115,8 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x10pending_expected\x18\x10 \x03(\v2\x1b.granary.entity.v1.ExpectedR\x0fpendingExpected\x12\x14\n" +
 	"\x05token\x18\x11 \x01(\x06R\x05token\x12 \n" +
 	"\vpreselected\x18\x12 \x01(\bR\vpreselected\x12\x18\n" +
-	"\aindexed\x18\x13 \x01(\bR\aindexed\"o\n" +
+	"\aindexed\x18\x13 \x01(\bR\aindexed\x12\x16\n" +
+	"\x06ranked\x18\x14 \x01(\bR\x06ranked\"o\n" +
 	"\x04Flag\x12\x16\n" +
 	"\x06review\x18\x01 \x01(\tR\x06review\x12\x1a\n" +
 	"\bentities\x18\x02 \x03(\tR\bentities\x12\x14\n" +
@@ -2848,7 +3171,7 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\bCombiner\x125\n" +
 	"\apending\x18\x01 \x03(\v2\x1b.granary.entity.v1.CombinedR\apending\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\rR\x05bytes\"\a\n" +
-	"\x05Flush\"\xb7\x02\n" +
+	"\x05Flush\"\xcf\x02\n" +
 	"\x05Query\x12\x16\n" +
 	"\x06series\x18\x01 \x01(\rR\x06series\x127\n" +
 	"\taggregate\x18\x02 \x01(\x0e2\x19.granary.app.v1.AggregateR\taggregate\x12\x16\n" +
@@ -2860,7 +3183,8 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x06labels\x18\b \x01(\bR\x06labels\x12\"\n" +
 	"\rzero_if_empty\x18\t \x01(\bR\vzeroIfEmpty\x12\x14\n" +
 	"\x05ahead\x18\n" +
-	" \x01(\x03R\x05ahead\"\x91\x01\n" +
+	" \x01(\x03R\x05ahead\x12\x16\n" +
+	"\x06scores\x18\v \x01(\bR\x06scores\"\x91\x01\n" +
 	"\vReadRequest\x12\x12\n" +
 	"\x04keys\x18\x01 \x03(\tR\x04keys\x122\n" +
 	"\aqueries\x18\x02 \x03(\v2\x18.granary.entity.v1.QueryR\aqueries\x12\x0e\n" +
@@ -2878,7 +3202,31 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\vSentRequest\"F\n" +
 	"\fSentResponse\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12\x1c\n" +
-	"\tdelivered\x18\x02 \x01(\x04R\tdeliveredBAZ?github.com/granary-dev/granary/proto/granary/entity/v1;entityv1b\x06proto3"
+	"\tdelivered\x18\x02 \x01(\x04R\tdelivered\"\xb3\x01\n" +
+	"\x06Ranked\x121\n" +
+	"\aranking\x18\x01 \x01(\v2\x17.granary.app.v1.RankingR\aranking\x12\x16\n" +
+	"\x06values\x18\x02 \x01(\fR\x06values\x12\x1f\n" +
+	"\vitem_values\x18\x03 \x03(\fR\n" +
+	"itemValues\x12=\n" +
+	"\n" +
+	"assignment\x18\x04 \x01(\v2\x1d.granary.entity.v1.AssignmentR\n" +
+	"assignment\"r\n" +
+	"\n" +
+	"Assignment\x12\x1e\n" +
+	"\n" +
+	"experiment\x18\x01 \x01(\x06R\n" +
+	"experiment\x12\x18\n" +
+	"\avariant\x18\x02 \x01(\rR\avariant\x12\x14\n" +
+	"\x05group\x18\x03 \x01(\rR\x05group\x12\x14\n" +
+	"\x05split\x18\x04 \x01(\tR\x05split\"\x91\x01\n" +
+	"\vCopyRequest\x12\x12\n" +
+	"\x04keys\x18\x01 \x03(\tR\x04keys\x122\n" +
+	"\aqueries\x18\x02 \x03(\v2\x18.granary.entity.v1.QueryR\aqueries\x12\x0e\n" +
+	"\x02at\x18\x03 \x01(\x03R\x02at\x12\x10\n" +
+	"\x03now\x18\x04 \x01(\bR\x03now\x12\x18\n" +
+	"\apassive\x18\x05 \x03(\rR\apassive\"&\n" +
+	"\fCopyResponse\x12\x16\n" +
+	"\x06values\x18\x01 \x01(\fR\x06valuesBAZ?github.com/granary-dev/granary/proto/granary/entity/v1;entityv1b\x06proto3"
 
 var (
 	file_granary_entity_v1_entity_proto_rawDescOnce sync.Once
@@ -2892,7 +3240,7 @@ func file_granary_entity_v1_entity_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_entity_proto_rawDescData
 }
 
-var file_granary_entity_v1_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_granary_entity_v1_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_granary_entity_v1_entity_proto_goTypes = []any{
 	(*Entity)(nil),           // 0: granary.entity.v1.Entity
 	(*Layout)(nil),           // 1: granary.entity.v1.Layout
@@ -2926,10 +3274,15 @@ var file_granary_entity_v1_entity_proto_goTypes = []any{
 	(*InspectResponse)(nil),  // 29: granary.entity.v1.InspectResponse
 	(*SentRequest)(nil),      // 30: granary.entity.v1.SentRequest
 	(*SentResponse)(nil),     // 31: granary.entity.v1.SentResponse
-	(*v1.Decision)(nil),      // 32: granary.app.v1.Decision
-	(v1.Aggregate)(0),        // 33: granary.app.v1.Aggregate
-	(v1.Type)(0),             // 34: granary.app.v1.Type
-	(*v1.FeatureRow)(nil),    // 35: granary.app.v1.FeatureRow
+	(*Ranked)(nil),           // 32: granary.entity.v1.Ranked
+	(*Assignment)(nil),       // 33: granary.entity.v1.Assignment
+	(*CopyRequest)(nil),      // 34: granary.entity.v1.CopyRequest
+	(*CopyResponse)(nil),     // 35: granary.entity.v1.CopyResponse
+	(*v1.Decision)(nil),      // 36: granary.app.v1.Decision
+	(v1.Aggregate)(0),        // 37: granary.app.v1.Aggregate
+	(v1.Type)(0),             // 38: granary.app.v1.Type
+	(*v1.FeatureRow)(nil),    // 39: granary.app.v1.FeatureRow
+	(*v1.Ranking)(nil),       // 40: granary.app.v1.Ranking
 }
 var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	1,  // 0: granary.entity.v1.Entity.layout:type_name -> granary.entity.v1.Layout
@@ -2939,33 +3292,37 @@ var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	4,  // 4: granary.entity.v1.Series.rest:type_name -> granary.entity.v1.Tile
 	5,  // 5: granary.entity.v1.Tile.marks:type_name -> granary.entity.v1.Marks
 	8,  // 6: granary.entity.v1.Event.mark:type_name -> granary.entity.v1.Mark
-	7,  // 7: granary.entity.v1.Mark.label:type_name -> granary.entity.v1.Label
-	7,  // 8: granary.entity.v1.Labelling.label:type_name -> granary.entity.v1.Label
-	32, // 9: granary.entity.v1.Judgment.decision:type_name -> granary.app.v1.Decision
-	11, // 10: granary.entity.v1.Routing.judgment:type_name -> granary.entity.v1.Judgment
-	10, // 11: granary.entity.v1.Routing.expected:type_name -> granary.entity.v1.Expected
-	9,  // 12: granary.entity.v1.Routing.labels:type_name -> granary.entity.v1.Labelling
-	13, // 13: granary.entity.v1.Routing.flag:type_name -> granary.entity.v1.Flag
-	10, // 14: granary.entity.v1.Routing.pending_expected:type_name -> granary.entity.v1.Expected
-	11, // 15: granary.entity.v1.Stored.judgment:type_name -> granary.entity.v1.Judgment
-	6,  // 16: granary.entity.v1.Recheck.event:type_name -> granary.entity.v1.Event
-	32, // 17: granary.entity.v1.Recheck.decision:type_name -> granary.app.v1.Decision
-	16, // 18: granary.entity.v1.RecheckDue.recheck:type_name -> granary.entity.v1.Recheck
-	25, // 19: granary.entity.v1.EvaluateRequest.queries:type_name -> granary.entity.v1.Query
-	18, // 20: granary.entity.v1.Delivery.update:type_name -> granary.entity.v1.Update
-	3,  // 21: granary.entity.v1.Combined.series:type_name -> granary.entity.v1.Series
-	1,  // 22: granary.entity.v1.Combined.layout:type_name -> granary.entity.v1.Layout
-	22, // 23: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
-	33, // 24: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
-	34, // 25: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
-	25, // 26: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
-	35, // 27: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
-	0,  // 28: granary.entity.v1.InspectResponse.entities:type_name -> granary.entity.v1.Entity
-	29, // [29:29] is the sub-list for method output_type
-	29, // [29:29] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	32, // 7: granary.entity.v1.Event.ranked:type_name -> granary.entity.v1.Ranked
+	7,  // 8: granary.entity.v1.Mark.label:type_name -> granary.entity.v1.Label
+	7,  // 9: granary.entity.v1.Labelling.label:type_name -> granary.entity.v1.Label
+	36, // 10: granary.entity.v1.Judgment.decision:type_name -> granary.app.v1.Decision
+	11, // 11: granary.entity.v1.Routing.judgment:type_name -> granary.entity.v1.Judgment
+	10, // 12: granary.entity.v1.Routing.expected:type_name -> granary.entity.v1.Expected
+	9,  // 13: granary.entity.v1.Routing.labels:type_name -> granary.entity.v1.Labelling
+	13, // 14: granary.entity.v1.Routing.flag:type_name -> granary.entity.v1.Flag
+	10, // 15: granary.entity.v1.Routing.pending_expected:type_name -> granary.entity.v1.Expected
+	11, // 16: granary.entity.v1.Stored.judgment:type_name -> granary.entity.v1.Judgment
+	6,  // 17: granary.entity.v1.Recheck.event:type_name -> granary.entity.v1.Event
+	36, // 18: granary.entity.v1.Recheck.decision:type_name -> granary.app.v1.Decision
+	16, // 19: granary.entity.v1.RecheckDue.recheck:type_name -> granary.entity.v1.Recheck
+	25, // 20: granary.entity.v1.EvaluateRequest.queries:type_name -> granary.entity.v1.Query
+	18, // 21: granary.entity.v1.Delivery.update:type_name -> granary.entity.v1.Update
+	3,  // 22: granary.entity.v1.Combined.series:type_name -> granary.entity.v1.Series
+	1,  // 23: granary.entity.v1.Combined.layout:type_name -> granary.entity.v1.Layout
+	22, // 24: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
+	37, // 25: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
+	38, // 26: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
+	25, // 27: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
+	39, // 28: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
+	0,  // 29: granary.entity.v1.InspectResponse.entities:type_name -> granary.entity.v1.Entity
+	40, // 30: granary.entity.v1.Ranked.ranking:type_name -> granary.app.v1.Ranking
+	33, // 31: granary.entity.v1.Ranked.assignment:type_name -> granary.entity.v1.Assignment
+	25, // 32: granary.entity.v1.CopyRequest.queries:type_name -> granary.entity.v1.Query
+	33, // [33:33] is the sub-list for method output_type
+	33, // [33:33] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_entity_proto_init() }
@@ -2979,7 +3336,7 @@ func file_granary_entity_v1_entity_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_entity_proto_rawDesc), len(file_granary_entity_v1_entity_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   32,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -106,7 +106,9 @@ type Tally struct {
 	// The days before this one have been dropped.
 	FirstDay int64 `protobuf:"varint,3,opt,name=first_day,json=firstDay,proto3" json:"first_day,omitempty"`
 	// Their sums, the least recently changed first.
-	Mismatches    []*Mismatch `protobuf:"bytes,4,rep,name=mismatches,proto3" json:"mismatches,omitempty"`
+	Mismatches []*Mismatch `protobuf:"bytes,4,rep,name=mismatches,proto3" json:"mismatches,omitempty"`
+	// The counts of the latest experiments.
+	Lists         []*ListCount `protobuf:"bytes,5,rep,name=lists,proto3" json:"lists,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -165,6 +167,13 @@ func (x *Tally) GetFirstDay() int64 {
 func (x *Tally) GetMismatches() []*Mismatch {
 	if x != nil {
 		return x.Mismatches
+	}
+	return nil
+}
+
+func (x *Tally) GetLists() []*ListCount {
+	if x != nil {
+		return x.Lists
 	}
 	return nil
 }
@@ -917,18 +926,155 @@ func (x *ModelsRequest) GetKey() string {
 	return ""
 }
 
+// ListCount counts the lists with one assignment. It is also the event that adds to a tally's count.
+type ListCount struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The type of event.
+	Event string `protobuf:"bytes,1,opt,name=event,proto3" json:"event,omitempty"`
+	// The assignment.
+	Assignment *Assignment `protobuf:"bytes,2,opt,name=assignment,proto3" json:"assignment,omitempty"`
+	// The name of its variant.
+	Variant string `protobuf:"bytes,3,opt,name=variant,proto3" json:"variant,omitempty"`
+	// The first version that has ranked one of the lists.
+	FirstVersion uint32 `protobuf:"varint,4,opt,name=first_version,json=firstVersion,proto3" json:"first_version,omitempty"`
+	// The last one.
+	LastVersion uint32 `protobuf:"varint,5,opt,name=last_version,json=lastVersion,proto3" json:"last_version,omitempty"`
+	// The number of lists.
+	Lists int64 `protobuf:"varint,6,opt,name=lists,proto3" json:"lists,omitempty"`
+	// As in VariantStats.
+	Items int64 `protobuf:"varint,7,opt,name=items,proto3" json:"items,omitempty"`
+	// As in VariantStats.
+	Fallbacks int64 `protobuf:"varint,8,opt,name=fallbacks,proto3" json:"fallbacks,omitempty"`
+	// As in VariantStats.
+	Degraded int64 `protobuf:"varint,9,opt,name=degraded,proto3" json:"degraded,omitempty"`
+	// As in VariantStats.
+	Failed int64 `protobuf:"varint,10,opt,name=failed,proto3" json:"failed,omitempty"`
+	// The labels of the lists and of their items.
+	Labels        []*LabelCount `protobuf:"bytes,11,rep,name=labels,proto3" json:"labels,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListCount) Reset() {
+	*x = ListCount{}
+	mi := &file_granary_entity_v1_tally_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListCount) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListCount) ProtoMessage() {}
+
+func (x *ListCount) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_tally_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListCount.ProtoReflect.Descriptor instead.
+func (*ListCount) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_tally_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ListCount) GetEvent() string {
+	if x != nil {
+		return x.Event
+	}
+	return ""
+}
+
+func (x *ListCount) GetAssignment() *Assignment {
+	if x != nil {
+		return x.Assignment
+	}
+	return nil
+}
+
+func (x *ListCount) GetVariant() string {
+	if x != nil {
+		return x.Variant
+	}
+	return ""
+}
+
+func (x *ListCount) GetFirstVersion() uint32 {
+	if x != nil {
+		return x.FirstVersion
+	}
+	return 0
+}
+
+func (x *ListCount) GetLastVersion() uint32 {
+	if x != nil {
+		return x.LastVersion
+	}
+	return 0
+}
+
+func (x *ListCount) GetLists() int64 {
+	if x != nil {
+		return x.Lists
+	}
+	return 0
+}
+
+func (x *ListCount) GetItems() int64 {
+	if x != nil {
+		return x.Items
+	}
+	return 0
+}
+
+func (x *ListCount) GetFallbacks() int64 {
+	if x != nil {
+		return x.Fallbacks
+	}
+	return 0
+}
+
+func (x *ListCount) GetDegraded() int64 {
+	if x != nil {
+		return x.Degraded
+	}
+	return 0
+}
+
+func (x *ListCount) GetFailed() int64 {
+	if x != nil {
+		return x.Failed
+	}
+	return 0
+}
+
+func (x *ListCount) GetLabels() []*LabelCount {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
 var File_granary_entity_v1_tally_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_tally_proto_rawDesc = "" +
 	"\n" +
-	"\x1dgranary/entity/v1/tally.proto\x12\x11granary.entity.v1\x1a\x1dgranary/app/v1/decision.proto\x1a\x1cgranary/fraud/v1/fraud.proto\"\xcf\x01\n" +
+	"\x1dgranary/entity/v1/tally.proto\x12\x11granary.entity.v1\x1a\x1dgranary/app/v1/decision.proto\x1a\x1egranary/entity/v1/entity.proto\x1a\x1cgranary/fraud/v1/fraud.proto\"\x83\x02\n" +
 	"\x05Tally\x12;\n" +
 	"\bversions\x18\x01 \x03(\v2\x1f.granary.entity.v1.VersionTallyR\bversions\x12/\n" +
 	"\x04days\x18\x02 \x03(\v2\x1b.granary.entity.v1.DayTallyR\x04days\x12\x1b\n" +
 	"\tfirst_day\x18\x03 \x01(\x03R\bfirstDay\x12;\n" +
 	"\n" +
 	"mismatches\x18\x04 \x03(\v2\x1b.granary.entity.v1.MismatchR\n" +
-	"mismatches\"\x9c\x01\n" +
+	"mismatches\x122\n" +
+	"\x05lists\x18\x05 \x03(\v2\x1c.granary.entity.v1.ListCountR\x05lists\"\x9c\x01\n" +
 	"\x05Count\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12\x10\n" +
 	"\x03day\x18\x02 \x01(\x03R\x03day\x124\n" +
@@ -985,7 +1131,22 @@ const file_granary_entity_v1_tally_proto_rawDesc = "" +
 	"recentTime\x12\x14\n" +
 	"\x05times\x18\a \x03(\x03R\x05times\"!\n" +
 	"\rModelsRequest\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\tR\x03key*\xbd\x01\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\"\xf7\x02\n" +
+	"\tListCount\x12\x14\n" +
+	"\x05event\x18\x01 \x01(\tR\x05event\x12=\n" +
+	"\n" +
+	"assignment\x18\x02 \x01(\v2\x1d.granary.entity.v1.AssignmentR\n" +
+	"assignment\x12\x18\n" +
+	"\avariant\x18\x03 \x01(\tR\avariant\x12#\n" +
+	"\rfirst_version\x18\x04 \x01(\rR\ffirstVersion\x12!\n" +
+	"\flast_version\x18\x05 \x01(\rR\vlastVersion\x12\x14\n" +
+	"\x05lists\x18\x06 \x01(\x03R\x05lists\x12\x14\n" +
+	"\x05items\x18\a \x01(\x03R\x05items\x12\x1c\n" +
+	"\tfallbacks\x18\b \x01(\x03R\tfallbacks\x12\x1a\n" +
+	"\bdegraded\x18\t \x01(\x03R\bdegraded\x12\x16\n" +
+	"\x06failed\x18\n" +
+	" \x01(\x03R\x06failed\x125\n" +
+	"\x06labels\x18\v \x03(\v2\x1d.granary.entity.v1.LabelCountR\x06labels*\xbd\x01\n" +
 	"\aMeasure\x12\x17\n" +
 	"\x13MEASURE_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fMEASURE_DECIDED\x10\x01\x12\x13\n" +
@@ -1009,7 +1170,7 @@ func file_granary_entity_v1_tally_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_entity_v1_tally_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_granary_entity_v1_tally_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_granary_entity_v1_tally_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_granary_entity_v1_tally_proto_goTypes = []any{
 	(Measure)(0),           // 0: granary.entity.v1.Measure
 	(*Tally)(nil),          // 1: granary.entity.v1.Tally
@@ -1023,25 +1184,30 @@ var file_granary_entity_v1_tally_proto_goTypes = []any{
 	(*SampleRequest)(nil),  // 9: granary.entity.v1.SampleRequest
 	(*SampleResponse)(nil), // 10: granary.entity.v1.SampleResponse
 	(*ModelsRequest)(nil),  // 11: granary.entity.v1.ModelsRequest
-	(*v1.Decision)(nil),    // 12: granary.app.v1.Decision
-	(*v11.Status)(nil),     // 13: granary.fraud.v1.Status
+	(*ListCount)(nil),      // 12: granary.entity.v1.ListCount
+	(*v1.Decision)(nil),    // 13: granary.app.v1.Decision
+	(*v11.Status)(nil),     // 14: granary.fraud.v1.Status
+	(*Assignment)(nil),     // 15: granary.entity.v1.Assignment
 }
 var file_granary_entity_v1_tally_proto_depIdxs = []int32{
 	5,  // 0: granary.entity.v1.Tally.versions:type_name -> granary.entity.v1.VersionTally
 	7,  // 1: granary.entity.v1.Tally.days:type_name -> granary.entity.v1.DayTally
 	4,  // 2: granary.entity.v1.Tally.mismatches:type_name -> granary.entity.v1.Mismatch
-	12, // 3: granary.entity.v1.Count.decision:type_name -> granary.app.v1.Decision
-	3,  // 4: granary.entity.v1.Count.change:type_name -> granary.entity.v1.LabelCount
-	6,  // 5: granary.entity.v1.VersionTally.cells:type_name -> granary.entity.v1.Cell
-	0,  // 6: granary.entity.v1.Cell.measure:type_name -> granary.entity.v1.Measure
-	3,  // 7: granary.entity.v1.Cell.labels:type_name -> granary.entity.v1.LabelCount
-	8,  // 8: granary.entity.v1.DayTally.histograms:type_name -> granary.entity.v1.Histogram
-	13, // 9: granary.entity.v1.SampleResponse.status:type_name -> granary.fraud.v1.Status
-	10, // [10:10] is the sub-list for method output_type
-	10, // [10:10] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	12, // 3: granary.entity.v1.Tally.lists:type_name -> granary.entity.v1.ListCount
+	13, // 4: granary.entity.v1.Count.decision:type_name -> granary.app.v1.Decision
+	3,  // 5: granary.entity.v1.Count.change:type_name -> granary.entity.v1.LabelCount
+	6,  // 6: granary.entity.v1.VersionTally.cells:type_name -> granary.entity.v1.Cell
+	0,  // 7: granary.entity.v1.Cell.measure:type_name -> granary.entity.v1.Measure
+	3,  // 8: granary.entity.v1.Cell.labels:type_name -> granary.entity.v1.LabelCount
+	8,  // 9: granary.entity.v1.DayTally.histograms:type_name -> granary.entity.v1.Histogram
+	14, // 10: granary.entity.v1.SampleResponse.status:type_name -> granary.fraud.v1.Status
+	15, // 11: granary.entity.v1.ListCount.assignment:type_name -> granary.entity.v1.Assignment
+	3,  // 12: granary.entity.v1.ListCount.labels:type_name -> granary.entity.v1.LabelCount
+	13, // [13:13] is the sub-list for method output_type
+	13, // [13:13] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_tally_proto_init() }
@@ -1049,13 +1215,14 @@ func file_granary_entity_v1_tally_proto_init() {
 	if File_granary_entity_v1_tally_proto != nil {
 		return
 	}
+	file_granary_entity_v1_entity_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_tally_proto_rawDesc), len(file_granary_entity_v1_tally_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   11,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

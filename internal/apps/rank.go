@@ -1,0 +1,97 @@
+package apps
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/cespare/xxhash/v2"
+	"google.golang.org/grpc/codes"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// maxRankedBytes bounds a list with its features, which its record and its case store.
+const maxRankedBytes = 512 << 10
+
+// Rank is AppService.Rank. This node makes the list, and the event's owner stores it.
+func (s *Service) Rank(ctx context.Context, req *appv1.RankRequest) (*appv1.RankResponse, error) {
+	if !intake.Plain(req.RequestId, maxBatchIDBytes) {
+		return nil, answer.Invalid(InvalidEvent, "request_id", "must be at most %d bytes of UTF-8 without control characters",
+			maxBatchIDBytes)
+	}
+	b, err := s.NewBatch(ctx, req.App, req.Event)
+	if err != nil {
+		return nil, err
+	}
+	ranker, err := b.loaded.rankerOf(req.Event)
+	if err != nil {
+		return nil, err
+	}
+	fault := b.Add(req.Json, req.RequestId)
+	if fault != nil {
+		return nil, invalidEvent("json", fault)
+	}
+	now, e := s.Now().UnixMicro(), &b.events[0]
+	request, fault := ranker.ReadRequest(req.Json, now)
+	if fault != nil {
+		return nil, invalidEvent("json", fault)
+	}
+	if request.ID == "" {
+		request.ID = s.generateListID(e, ranker.Request)
+	}
+
+	at := ranker.Request.Time(request.Fields, now)
+	store := &rankStore{Service: s, ctx: ctx, app: b.loaded, owner: e.Key, at: at, now: at == now, fresh: req.Fresh}
+	message := e.Message.(*pb.Event)
+	message.Ranked = ranker.Rank(request, store)
+	if store.err != nil {
+		return nil, store.err
+	} else if message.Ranked.SizeVT() > maxRankedBytes {
+		return nil, answer.Invalid(answer.RequestTooLarge, "json.limit", "the features of the list exceed %d KiB; ask for "+
+			"fewer items", maxRankedBytes>>10)
+	}
+	e.Payload, _ = message.MarshalVT() // it cannot fail
+	return b.commitRanking(ctx)
+}
+
+func (a *App) rankerOf(event string) (*plan.Ranker, error) {
+	switch e := a.Active.Event(event); {
+	case e != nil && e.Ranker != nil:
+		return e.Ranker, nil
+	case spec.Index(a.Newest().Spec.Rank, event) >= 0:
+		return nil, a.errPending(UnknownEvent, "event", event)
+	}
+	return nil, answer.InvalidCode(codes.NotFound, UnknownEvent, "event", "%s is not ranked; add it to rank in the app file",
+		event)
+}
+
+// generateListID returns an id that fits the event's id field, so that a label can name it.
+func (s *Service) generateListID(e *actors.Event, declared *plan.Event) string {
+	hash := xxhash.Sum64(fmt.Append(slices.Clip(e.Payload), e.ID, s.Now().UnixNano(), s.ranking.lists.Add(1)))
+	if spec.Find(declared.Fields, declared.Id).GetType() == appv1.Type_TYPE_INT {
+		return strconv.FormatUint(hash>>1, 10)
+	}
+	return fmt.Sprintf("%016x", hash)
+}
+
+// commitRanking returns the list that the owner has stored. For a retry, that is the first one.
+func (b *Batch) commitRanking(ctx context.Context) (*appv1.RankResponse, error) {
+	b.Start(ctx, false, false)
+	res, err := b.Wait(ctx)
+	if err != nil {
+		return nil, err
+	}
+	stored := b.events[0].Message.(*pb.Event).Ranked
+	if len(res.Conflicts) > 0 || stored == nil {
+		return nil, answer.Outcome(actors.Conflict, "the id was used for another request; send a new one")
+	}
+	return &appv1.RankResponse{Ranking: stored.Ranking, Duplicate: len(res.Duplicates) > 0}, nil
+}

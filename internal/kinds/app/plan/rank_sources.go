@@ -1,0 +1,160 @@
+package plan
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+)
+
+const (
+	// maxSeeds keys are read for a source. Each has seedDecay times the weight of the one before it.
+	maxSeeds, seedDecay = 8, 0.75
+	// listWeight is the score of the first key in a list of the request's entities, which is less personal than a
+	// seed's. The score has halved after halfRank keys.
+	listWeight, halfRank = 0.1, 10
+)
+
+// candidate is an item that a source has named.
+type candidate struct {
+	key string
+	// sourceScore is the sum over the sources, of which source has added the most, best.
+	sourceScore, best float64
+	source            string
+	// requested ones are the caller's, and listed ones are in a list of the request's entities.
+	requested, listed, excluded bool
+
+	// These are set when it is examined. The score is -Inf if its expression has failed.
+	value       any
+	copies      []*Copy
+	score       float64
+	impressions int64
+	explored    bool
+}
+
+// elementsOf takes a list, a single value or nil.
+func elementsOf(value any) []any {
+	if list, ok := value.([]any); ok || value == nil {
+		return list
+	}
+	return []any{value}
+}
+
+func scoreAt(rank int) float64 { return halfRank / float64(halfRank+rank) }
+
+// find returns the candidate with a key, which is valid until the next call.
+func (w *ranking) find(key string) *candidate {
+	i, known := w.indexes[key]
+	if !known {
+		i = len(w.candidates)
+		w.indexes[key] = i
+		w.candidates = append(w.candidates, candidate{key: key})
+	}
+	return &w.candidates[i]
+}
+
+func (c *candidate) add(source string, score float64) {
+	c.sourceScore += score
+	if score > c.best {
+		c.best, c.source = score, source
+	}
+}
+
+// gather asks all sources for their candidates.
+func (w *ranking) gather() {
+	for _, column := range w.exclude {
+		for _, key := range elementsOf(w.row[column]) {
+			w.find(keyText(key)).excluded = true
+		}
+	}
+	for _, s := range w.sources {
+		switch {
+		case s.column < 0:
+			w.addRequested()
+		case s.view != nil:
+			w.addSeeded(s)
+		default:
+			for rank, key := range wholeKeys(w.row[s.column], w.precisions[s.column]) {
+				c := w.find(keyText(key))
+				c.add(s.name, listWeight*scoreAt(rank))
+				c.listed = true
+			}
+		}
+	}
+}
+
+// wholeKeys leaves out the texts of which a feature has kept only the start.
+func wholeKeys(value any, precision aggregate.Precision) []any {
+	if precision != aggregate.Cut {
+		return elementsOf(value)
+	}
+	return slices.DeleteFunc(slices.Clone(elementsOf(value)), func(key any) bool { return aggregate.MayBeCut(keyText(key)) })
+}
+
+func (w *ranking) addRequested() {
+	for rank, key := range w.request.Items {
+		c := w.find(key)
+		if !c.requested {
+			c.add(spec.RequestSource, scoreAt(rank))
+			c.requested = true
+		}
+	}
+}
+
+func (w *ranking) addSeeded(s rankSource) {
+	var seeds []string
+	for _, seed := range elementsOf(w.row[s.column]) {
+		key, err := s.view.ParseKey(keyText(seed))
+		if err == nil && !slices.Contains(seeds, key) {
+			seeds = append(seeds, key)
+		}
+		if len(seeds) == maxSeeds {
+			break
+		}
+	}
+	weight := 1.0
+	for _, c := range w.store.Read(s.view, seeds)() {
+		switch {
+		case c == nil:
+			note(&w.out.Unavailable, s.view.Name)
+		case s.view.Features[0].Scores:
+			for pair := range slices.Chunk(elementsOf(c.Values[0]), 2) {
+				w.find(keyText(pair[0])).add(s.name, float64(weight*pair[1].(float64)))
+			}
+		default:
+			for rank, key := range wholeKeys(c.Values[0], c.Precisions[0]) {
+				w.find(keyText(key)).add(s.name, float64(weight*listWeight*scoreAt(rank)))
+			}
+		}
+		weight *= seedDecay
+	}
+}
+
+// shortlist returns the candidates in the order in which they are examined, and how many the first round takes. That
+// has the best ones and the caller's. An exploration adds the listed ones, because new items score low.
+func (w *ranking) shortlist(explores bool) (all []*candidate, first int) {
+	for i := range w.candidates {
+		if !w.candidates[i].excluded {
+			all = append(all, &w.candidates[i])
+		}
+	}
+	slices.SortFunc(all, bySourceScore)
+	first = min(len(all), max(int(w.Candidates), w.request.Limit))
+	for i := first; i < len(all); i++ {
+		if c := all[i]; c.requested || c.listed && explores {
+			copy(all[first+1:], all[first:i])
+			all[first] = c
+			first++
+		}
+	}
+	return all, first
+}
+
+func bySourceScore(a, b *candidate) int {
+	if a.sourceScore != b.sourceScore {
+		return cmp.Compare(b.sourceScore, a.sourceScore)
+	}
+	return strings.Compare(a.key, b.key)
+}

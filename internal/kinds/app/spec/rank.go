@@ -1,0 +1,211 @@
+package spec
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/granary-dev/granary/internal/base/excerpt"
+	"github.com/granary-dev/granary/internal/base/spelling"
+	"github.com/granary-dev/granary/internal/kinds/rule"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+// Limits of rankings.
+const (
+	MaxRanks      = 16
+	MaxVariants   = 8
+	MaxCandidates = 1000
+
+	defaultCandidates = 100
+	defaultItemAge    = 5 * time.Second
+)
+
+// RequestSource names the caller's own items.
+const RequestSource = "request"
+
+// RankVariables returns what a ranking may use after the columns of a shown item: its scores and the lists.
+func RankVariables(s *appv1.Spec, shown string) []rule.Variable {
+	return append(ModelVariables(s, shown), ListVariables(s)...)
+}
+
+// rank reads the keys that need the entities and the models.
+func (p *parser) rank(r *appv1.RankSpec, o map[string]*yaml.Node) {
+	r.StaleMicros = cmp.Or(p.duration(o["stale"], "stale", time.Millisecond, MaxStale),
+		EntityOf(p.spec, r.Each).StaleMicros, defaultItemAge.Microseconds())
+	r.Candidates = cmp.Or(uint32(p.number(o["candidates"], "candidates", 1, MaxCandidates, true)), defaultCandidates)
+	for _, n := range p.list(o["from"], "from", MaxSources) {
+		r.Sources = append(r.Sources, p.rankSource(r, n))
+	}
+	for _, n := range p.list(o["exclude"], "exclude", MaxSources) {
+		r.Exclude = append(r.Exclude, p.keysOfRequest(r, n))
+	}
+	if n := o["where"]; n != nil {
+		r.Where = p.rankExpression(r, n, "where", typeBool)
+	}
+	p.variants(r, o["score"])
+	p.split(r, o)
+}
+
+// rankSource reads request, KEYS or {ENTITY.FEATURE: KEYS}.
+func (p *parser) rankSource(r *appv1.RankSpec, n *yaml.Node) *appv1.RankSource {
+	if n.Value == RequestSource {
+		return &appv1.RankSource{Name: RequestSource}
+	} else if n.Kind != yaml.MappingNode {
+		return &appv1.RankSource{Name: p.keysOfRequest(r, n)}
+	}
+	pairs := p.pairs(n, "a source", 1)
+	if len(pairs) == 0 {
+		p.fail(n, "a source names one feature and the keys to read it for, as in {item.also: visitor.seen}")
+		return nil
+	}
+	var known []string
+	for _, entity := range p.spec.Entities {
+		for _, f := range entity.Features {
+			if len(entity.Key) == 1 && returnsKeys(f) {
+				known = append(known, entity.Name+"."+f.Name)
+			}
+		}
+	}
+	name := pairs[0].key.Value
+	if !slices.Contains(known, name) {
+		p.fail(pairs[0].key, "%s", spelling.Unknown("feature with keys", name, known))
+	}
+	return &appv1.RankSource{Name: name, Seeds: p.keysOfRequest(r, pairs[0].value)}
+}
+
+func canBeKey(t appv1.Type) bool { return t == typeString || t == typeInt }
+
+func returnsKeys(f *appv1.Feature) bool {
+	switch f.Aggregate {
+	case appv1.Aggregate_AGGREGATE_FIRST, appv1.Aggregate_AGGREGATE_LAST, appv1.Aggregate_AGGREGATE_TOP,
+		appv1.Aggregate_AGGREGATE_TOGETHER:
+		return canBeKey(f.Type)
+	default:
+		return false
+	}
+}
+
+// keysOfRequest reads the name of a field or feature that has a key or a list of them, and does not depend on the item.
+func (p *parser) keysOfRequest(r *appv1.RankSpec, n *yaml.Node) string {
+	var known []string
+	request := Find(p.spec.Events, r.Name)
+	for _, f := range request.Fields {
+		if canBeKey(f.Type) || canBeKey(f.Element) {
+			known = append(known, f.Name)
+		}
+	}
+	for _, entity := range p.spec.Entities {
+		for _, role := range Roles(request, entity) {
+			for _, f := range entity.Features {
+				if returnsKeys(f) {
+					known = append(known, role.Name+"."+f.Name)
+				}
+			}
+		}
+	}
+	name := p.text(n, "a field or feature")
+	role, _, isFeature := strings.Cut(name, ".")
+	switch entity := EntityOf(p.spec, role); {
+	case slices.Contains(known, name):
+	case isFeature && entity != nil && Index(Roles(request, entity), role) < 0:
+		p.fail(n, "%s has no key of %s; in from, name the keys to read it for, as in {%s: visitor.seen}", r.Name, role,
+			excerpt.Of(name))
+	default:
+		p.fail(n, "%s", spelling.Unknown("field or feature with keys", name, known))
+	}
+	return name
+}
+
+// variants reads one expression, or a mapping of them.
+func (p *parser) variants(r *appv1.RankSpec, n *yaml.Node) {
+	switch {
+	case n == nil:
+		r.Variants = []*appv1.Variant{{Score: SourceScore}}
+	case n.Kind != yaml.MappingNode:
+		r.Variants = []*appv1.Variant{{Score: p.rankExpression(r, n, "score", typeDouble, typeInt)}}
+	case len(n.Content) == 0:
+		p.fail(n, "score has no variants; add some, as in {control: source.score}")
+	default:
+		for _, def := range p.pairs(n, "score", MaxVariants) {
+			r.Variants = append(r.Variants, &appv1.Variant{Name: p.name(def.key, "a variant", plainName, Names(r.Variants)),
+				Score: p.rankExpression(r, def.value, "score", typeDouble, typeInt)})
+		}
+	}
+}
+
+// rankExpression returns an expression on a candidate, in canonical form.
+func (p *parser) rankExpression(r *appv1.RankSpec, n *yaml.Node, what string, types ...appv1.Type) string {
+	text, shown := p.expression(n, what), ShownEvent(r.Name)
+	if text == "" {
+		return ""
+	}
+	variables := slices.Concat(p.variables[shown], RankVariables(p.spec, shown))
+	e, fault := p.review(n, variables)
+	if fault != nil {
+		p.add(p.locate(n, fault))
+		return ""
+	}
+	if !slices.Contains(types, TypeOf(e.Expression)) {
+		p.fail(n, "%s has the type %s, but must be a %s", what, e.Type, TypeName(types[0]))
+	}
+	for _, i := range e.Uses {
+		name := variables[i].Name
+		switch model := Find(p.spec.Models, name); {
+		case slices.Contains([]string{Position, ShownID, ShownScore, ShownExplored}, name):
+			p.fail(n, "%s is known only once the list is made; remove it", name)
+		case model.GetShadow():
+			p.fail(n, "%s is a shadow model, which must have no effect; remove shadow, and give it a variant", name)
+		case model != nil && what == "where":
+			p.fail(n, "where runs before the models; use %s in score", name)
+		}
+	}
+	return p.canonical(text, e.Divisions)
+}
+
+func (p *parser) split(r *appv1.RankSpec, o map[string]*yaml.Node) {
+	request := Find(p.spec.Events, r.Name)
+	var known []string
+	for _, entity := range p.spec.Entities {
+		known = append(known, Names(Roles(request, entity))...)
+	}
+	for _, f := range request.Fields {
+		if canBeKey(f.Type) && !slices.Contains(known, f.Name) {
+			known = append(known, f.Name)
+		}
+	}
+	r.Split = p.text(o["split"], "split")
+	switch {
+	case o["split"] != nil && !slices.Contains(known, r.Split):
+		p.fail(o["split"], "%s", spelling.Unknown("entity or field of "+r.Name, r.Split, known))
+	case o["split"] == nil && len(r.Variants) > 1:
+		p.warn(o["score"], "each request gets a variant of its own; add split: ENTITY to give a visitor always the same")
+	}
+}
+
+// DescribeRank returns the keys of a ranking that have a value, as a file would have them.
+func DescribeRank(r *appv1.RankSpec) []string {
+	var sources, scores []string
+	for _, s := range r.Sources {
+		if s.Seeds == "" {
+			sources = append(sources, s.Name)
+		} else {
+			sources = append(sources, "{"+s.Name+": "+s.Seeds+"}")
+		}
+	}
+	for _, v := range r.Variants {
+		scores = append(scores, strings.TrimPrefix(v.Name+": "+v.Score, ": "))
+	}
+	score := strings.Join(scores, ", ")
+	if r.Variants[0].Name != "" {
+		score = "{" + score + "}"
+	}
+	keys := []string{"each: " + r.Each, "from: [" + strings.Join(sources, ", ") + "]",
+		"exclude: " + strings.Join(r.Exclude, " "), "where: " + r.Where, "score: " + score, "split: " + r.Split,
+		fmt.Sprint("explore: ", r.Explore), "stale: " + FormatMicros(r.StaleMicros), fmt.Sprint("candidates: ", r.Candidates)}
+	return slices.DeleteFunc(keys, func(key string) bool { return strings.HasSuffix(key, ": ") })
+}
