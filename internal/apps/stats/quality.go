@@ -38,10 +38,13 @@ type Model struct {
 // Models returns a learnt model with its label, and an imported one with each label of the event.
 func Models(active *plan.Version) (all []*Model) {
 	for _, e := range active.Events {
-		if e.Decider == nil {
-			continue
+		var models []*plan.Model
+		if e.Decider != nil {
+			models = e.Decider.Models
+		} else if e.ShownBy != "" {
+			models = active.Event(e.ShownBy).Ranker.Models
 		}
-		for _, m := range e.Decider.Models {
+		for _, m := range models {
 			if len(e.Labels) == 0 {
 				all = append(all, &Model{Model: m, Event: e})
 			}

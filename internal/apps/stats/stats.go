@@ -13,7 +13,7 @@ import (
 
 // Decisions reports all but the models from the merge of an app's tallies.
 func Decisions(active *plan.Version, t *pb.Tally) *appv1.GetAppStatsResponse {
-	res := &appv1.GetAppStatsResponse{Version: active.Number}
+	res := &appv1.GetAppStatsResponse{Version: active.Number, Experiments: Experiments(active, t)}
 	for _, e := range active.Events {
 		if e.Decider != nil {
 			d := decisionsOf(res, active.Number, e.Name, e.Labels)

@@ -35,6 +35,10 @@ var tallies = grains.Kind[*pb.Tally]{
 			tally.AddMismatch(s, e)
 			return nil
 		}),
+		grains.On(func(_ *grains.Turn, s *pb.Tally, e *pb.ListCount) error {
+			tally.AddList(s, e)
+			return nil
+		}),
 	},
 }
 

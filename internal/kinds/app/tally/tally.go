@@ -1,4 +1,4 @@
-// Package tally counts an app's decisions, their labels and their scores in a bounded state.
+// Package tally counts an app's decisions and lists, their labels and their scores in a bounded state.
 //
 // Invariant: the merge of any tallies has the same counts as one tally that got all their events, in any order.
 package tally
@@ -95,6 +95,10 @@ func Merge(s, other *pb.Tally) {
 	for _, m := range other.Mismatches {
 		AddMismatch(s, m)
 	}
+	for _, c := range other.Lists {
+		addList(s, c)
+	}
+	trimExperiments(s)
 	s.FirstDay = max(s.FirstDay, other.FirstDay)
 	trim(s)
 }
