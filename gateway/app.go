@@ -53,6 +53,20 @@ func (pub *publisher) sendEvents(ctx context.Context, req *appv1.SendEventsReque
 	return batch.Wait(ctx)
 }
 
+// costOfList estimates the memory of a ranking's candidates and of its journaled features.
+const costOfList = 32 << 10
+
+// rank is AppService.Rank.
+func (pub *publisher) rank(ctx context.Context, req *appv1.RankRequest) (*appv1.RankResponse, error) {
+	cost := int64(min(req.SizeVT()+costOfList, minInFlight))
+	if !pub.budget.TryAcquire(cost) {
+		return nil, answer.Overloaded()
+	}
+	defer pub.budget.Release(cost)
+	pub.metrics.events.Inc()
+	return pub.apps.Rank(ctx, req)
+}
+
 type appStreamRequest = api.Request[appv1.StreamEventsRequest]
 
 // appStream serves one StreamEvents call with three goroutines, which read, start and answer its batches in order.

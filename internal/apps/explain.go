@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/actors"
@@ -40,6 +41,10 @@ func (s *Service) Explain(ctx context.Context, req *appv1.ExplainDecisionRequest
 	if err != nil {
 		return nil, err
 	}
+	if e := a.Event(req.Event); e != nil && e.ShownBy != "" {
+		return nil, answer.Invalid(InvalidEvent, "event", "a shown item is explained with its list; use %s and the list's id",
+			e.ShownBy)
+	}
 	events := a.eventsWithCases()
 	if spec.ValidName(req.Event) {
 		events = []string{req.Event}
@@ -67,10 +72,11 @@ func (s *Service) Explain(ctx context.Context, req *appv1.ExplainDecisionRequest
 	return s.ExplainCase(ctx, a, cases[opened[0]])
 }
 
-// eventsWithCases returns the types of events that are decided or can be labelled.
+// eventsWithCases returns the types of events that are decided, ranked or labelled.
 func (a *App) eventsWithCases() (names []string) {
 	for _, e := range slices.Concat(a.Active.Events, a.Newest().Events) {
-		if (e.Decider != nil || len(e.Labels) > 0) && !slices.Contains(names, e.Name) {
+		hasCase := e.Decider != nil || e.Ranker != nil || len(e.Labels) > 0 && e.ShownBy == ""
+		if hasCase && !slices.Contains(names, e.Name) {
 			names = append(names, e.Name)
 		}
 	}
@@ -126,14 +132,25 @@ func (a *App) errNoDecision(req *appv1.ExplainDecisionRequest, cases map[string]
 	return &answer.Refusal{Code: codes.NotFound, Reason: UnknownDecision, Message: message}
 }
 
-// labelsOf leaves out the values of labels that the active version has dropped or redefined.
+// labelsOf leaves out the values of labels that the active version has dropped or redefined, and those of items that
+// the list lacks.
 func (a *App) labelsOf(c *pb.Case) (labels []*appv1.GivenLabel) {
 	for _, label := range a.Active.Labels {
 		for _, v := range c.Verdicts {
-			if v.Label == label.Id && v.Latest != nil {
-				labels = append(labels, &appv1.GivenLabel{Name: label.Name, Value: v.Latest.Value,
-					Time: timestamppb.New(time.UnixMicro(v.Latest.Time))})
+			if v.Label != label.Id || v.Latest == nil {
+				continue
 			}
+			given := &appv1.GivenLabel{Name: label.Name, Value: v.Latest.Value,
+				Time: timestamppb.New(time.UnixMicro(v.Latest.Time))}
+			if v.Item != 0 && c.Opened != nil {
+				ranking := c.Opened.Event.GetRanked().GetRanking()
+				index := plan.ShownIndex(ranking, v.Item)
+				if index < 0 {
+					continue
+				}
+				given.Item = ranking.Items[index].Key
+			}
+			labels = append(labels, given)
 		}
 	}
 	return labels
@@ -149,6 +166,13 @@ func (s *Service) ExplainCase(ctx context.Context, a *App, c *pb.Case) (*appv1.E
 	if entity != plan.Unowned {
 		res.Owner = entity + "/" + key
 	}
+	if ranked := o.Event.Ranked; ranked != nil {
+		shown, err := s.EventAt(ctx, name, spec.ShownEvent(res.Event), ranked.Ranking.Version)
+		if err != nil {
+			return nil, err
+		}
+		res.Ranking = withItemFeatures(shown, ranked)
+	}
 	if res.Decision == nil {
 		return res, nil
 	}
@@ -161,4 +185,15 @@ func (s *Service) ExplainCase(ctx context.Context, a *App, c *pb.Case) (*appv1.E
 		res.Rules = event.Decider.Rules
 	}
 	return res, nil
+}
+
+// withItemFeatures returns a list with the values that its items were ranked by. All items have the same columns.
+func withItemFeatures(shown *plan.Event, ranked *pb.Ranked) *appv1.Ranking {
+	ranking := proto.CloneOf(ranked.Ranking)
+	for i, item := range ranking.Items {
+		j := plan.ShownJudgment(ranked, i)
+		shown.AddFeatures(j.Decision, j.Values)
+		ranking.Features, item.Row = j.Decision.Features, j.Decision.Row
+	}
+	return ranking
 }

@@ -18,7 +18,7 @@ const progressTimeout = 2 * time.Second
 
 // Access rules. They never depend on whether an app exists, so a denial does not reveal that.
 var (
-	// Publish is the rule of SendEvents, which the gateway serves with the other ways to publish.
+	// Publish is the rule of SendEvents and Rank, which the gateway serves with the other ways to publish.
 	Publish  = api.Access{Action: auth.Publish, Target: appTarget}
 	readApp  = api.Access{Action: auth.Read, Target: appTarget}
 	adminApp = api.Access{Action: auth.Admin, Target: appTarget}

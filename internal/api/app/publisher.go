@@ -3,7 +3,7 @@ package app
 import appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 
 // forPublisher reduces a version to what a sender needs: the events with their labels, the keys that route them, and
-// which are decided. Rules, inputs and features would show how to evade the decisions.
+// which are decided or ranked. Rules, scores and features would show how to evade a decision or to promote an item.
 func forPublisher(v *appv1.AppVersion) {
 	if v == nil {
 		return
@@ -19,6 +19,9 @@ func forPublisher(v *appv1.AppVersion) {
 	}
 	for _, d := range v.Spec.Decide {
 		s.Decide = append(s.Decide, &appv1.DecideSpec{Name: d.Name})
+	}
+	for _, r := range v.Spec.Rank {
+		s.Rank = append(s.Rank, &appv1.RankSpec{Name: r.Name, Each: r.Each})
 	}
 	v.Source, v.Spec = "", s
 }

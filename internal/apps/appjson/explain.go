@@ -6,23 +6,33 @@ import (
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
-// Explanation returns a past event with the members of its decision, if it had one.
+// Explanation returns a past event with the members of its decision or list, if it had one.
 func Explanation(id string, res *appv1.ExplainDecisionResponse) Object {
 	o := Object{}.WithDecision(res.Decision)
-	if res.Decision == nil {
+	if res.Ranking != nil {
+		o = explainedRanking(res.Ranking, res.Labels)
+	} else if res.Decision == nil {
 		o = o.With("id", id)
 	}
-	rules, labels := make([]Object, len(res.Rules)), Object{}
+	rules, labels := make([]Object, len(res.Rules)), labelsOf(res.Labels, "")
 	for i, r := range res.Rules {
 		rules[i] = Object{}.With("name", r.Name).With("when", r.When).With("then", r.Then).With("shadow", r.Shadow)
 		if r.Then == "" {
 			rules[i] = rules[i].withPoints(&r.Points)
 		}
 	}
-	for _, l := range res.Labels {
-		labels = labels.With(l.Name, Object{}.With("value", l.Value).With("time", l.Time.AsTime()))
-	}
 	return o.With("event", res.Event).With("data", json.RawMessage(res.Json)).With("time", res.Time.AsTime()).
 		With("arriveTime", res.ArriveTime.AsTime()).With("owner", res.Owner).With("rules", rules).With("labels", labels).
 		With("repeats", res.Repeats)
+}
+
+// labelsOf returns the labels of a shown item, or for "" those of the event itself.
+func labelsOf(all []*appv1.GivenLabel, item string) Object {
+	labels := Object{}
+	for _, l := range all {
+		if l.Item == item {
+			labels = labels.With(l.Name, Object{}.With("value", l.Value).With("time", l.Time.AsTime()))
+		}
+	}
+	return labels
 }

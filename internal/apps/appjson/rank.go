@@ -1,0 +1,43 @@
+package appjson
+
+import appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+
+// Ranked returns a list as its caller gets it.
+func Ranked(res *appv1.RankResponse) Object {
+	items := make([]Object, len(res.Ranking.Items))
+	for i, item := range res.Ranking.Items {
+		items[i] = rankedItem(item)
+	}
+	return ranking(res.Ranking, items).withFlag("duplicate", res.Duplicate)
+}
+
+func explainedRanking(r *appv1.Ranking, labels []*appv1.GivenLabel) Object {
+	items := make([]Object, len(r.Items))
+	for i, item := range r.Items {
+		items[i] = rankedItem(item).With("position", i+1).With("sourceScore", item.SourceScore).
+			WithRow(r.Features, item.Row).With("labels", labelsOf(labels, item.Key))
+	}
+	return ranking(r, items).With("candidates", r.Candidates).With("filtered", r.Filtered)
+}
+
+func ranking(r *appv1.Ranking, items []Object) Object {
+	return Object{}.With("id", r.Id).With("variant", r.Variant).With("items", items).With("version", int64(r.Version)).
+		withFlag("fallback", r.Fallback).withAny("failed", r.Failed).
+		withFlag("degraded", len(r.Unavailable) > 0).withAny("unavailable", r.Unavailable)
+}
+
+func rankedItem(item *appv1.RankedItem) Object {
+	var score any
+	if item.Score != nil {
+		score = *item.Score
+	}
+	return Object{}.With("key", item.Key).With("score", score).With("source", item.Source).
+		withFlag("explored", item.Explored)
+}
+
+func (o Object) withFlag(member string, set bool) Object {
+	if !set {
+		return o
+	}
+	return o.With(member, true)
+}
