@@ -139,8 +139,11 @@ func (s *Backtests) prepare(ctx context.Context, req *appv1.BacktestAppRequest, 
 // choose selects the events and their label.
 func (b *backtestCall) choose(req *appv1.BacktestAppRequest) (err error) {
 	q := &b.query
-	decided := spec.Names(q.App.Active.Spec.Decide)
+	decided, ranked := spec.Names(q.App.Active.Spec.Decide), spec.Names(q.App.Active.Spec.Rank)
 	switch {
+	case len(decided) == 0 && len(ranked) > 0, slices.Contains(ranked, req.Event):
+		return answer.Invalid(apps.InvalidApp, "source", "a backtest covers decide but not rank, because items that were "+
+			"not shown have no labels; compare scores as variants, or run granary eval app")
 	case len(decided) == 0:
 		return answer.Invalid(apps.InvalidApp, "source", "the file decides on no event; add decide")
 	case req.Event == "" && len(decided) > 1:

@@ -49,6 +49,10 @@ func (m *memory) do(step *spec.Step, n int) response {
 		at, json := step.Event(n)
 		m.now = at.UnixMicro()
 		return m.send(m.app.Event(step.Name), json, step.Scores)
+	case spec.ActionRank:
+		at, json := step.Event(n)
+		m.now = at.UnixMicro()
+		return m.rank(m.app.Event(step.Name), json)
 	case spec.ActionGet:
 		m.now = step.At.UnixMicro()
 		return m.get(m.app.Active.Entity(step.Name), step.Key)

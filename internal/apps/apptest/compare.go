@@ -29,6 +29,7 @@ type Difference struct {
 type response struct {
 	refusal  error
 	decision *appv1.Decision
+	ranking  *appv1.Ranking
 	// columns names the values of row.
 	columns []plan.Column
 	row     plan.Row
@@ -63,6 +64,14 @@ func (r response) value(e spec.Expectation) any {
 	}
 	d := r.decision
 	switch e.Name {
+	case "items":
+		keys := []any{}
+		for _, item := range r.ranking.Items {
+			keys = append(keys, item.Key)
+		}
+		return keys
+	case "variant":
+		return r.ranking.Variant
 	case "outcome":
 		return d.Outcome
 	case "rule":
@@ -99,6 +108,10 @@ func (r response) object() (o appjson.Object) {
 		for _, name := range []string{"outcome", "rule", "points", "matched", "failed"} {
 			o = o.With(name, r.value(spec.Expectation{Name: name}))
 		}
+	}
+	if r.ranking != nil {
+		o = o.With("items", r.value(spec.Expectation{Name: "items"})).With("variant", r.ranking.Variant)
+		o = o.With("filtered", r.ranking.Filtered).With("failed", sorted(r.ranking.Failed))
 	}
 	features := appjson.Object{}
 	for i, c := range r.columns {

@@ -8,6 +8,7 @@ import (
 type verdictID struct {
 	caseKey string
 	label   uint32
+	item    uint64
 }
 
 // joinLabels lets events and their labels meet in either order, as their cases do.
@@ -17,11 +18,11 @@ func (m *memory) joinLabels(r *record, stored *plan.Stored) {
 	if id != "" && m.cases[key] == nil {
 		m.cases[key] = r
 		for _, l := range expected {
-			m.mark(r, nil, m.verdicts[verdictID{key, l.Label}])
+			m.mark(r, nil, m.verdicts[verdictID{key, l.Label, l.Item}])
 		}
 	}
 	for _, l := range given {
-		verdict := verdictID{l.Key, l.Label.Id}
+		verdict := verdictID{l.Key, l.Label.Id, l.Label.Item}
 		if earlier := m.verdicts[verdict]; plan.Replaces(l.Label, earlier) {
 			m.verdicts[verdict] = l.Label
 			m.mark(m.cases[l.Key], earlier, l.Label)
@@ -42,7 +43,15 @@ func (m *memory) mark(r *record, earlier, label *pb.Label) {
 	if label.Value == earlier.GetValue() && !mark.Stopped {
 		return
 	}
-	stored := m.app.Read(&pb.Event{Type: r.event.Type, Json: r.event.Json, Mark: mark}, m.now)
+	event := r.event
+	if label.Item != 0 {
+		index := plan.ShownIndex(r.ranking, label.Item)
+		if index < 0 {
+			return
+		}
+		event = plan.Shown(event, index)
+	}
+	stored := m.app.Read(&pb.Event{Type: event.Type, Json: event.Json, Mark: mark}, m.now)
 	m.update(r.owner, &pb.Update{})
 	for _, d := range stored.Deliveries(0) {
 		if !expired(d.Key) {

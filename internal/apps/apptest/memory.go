@@ -83,6 +83,11 @@ func (m *memory) get(declared *plan.Entity, key string) (r response) {
 }
 
 func (m *memory) send(event *plan.Event, json string, scores map[string]float64) response {
+	return m.store(event, json, func(_ *pb.Event, stored *plan.Stored) response { return m.decide(stored, scores) })
+}
+
+// store calls respond before a new event counts. A retry gets the first response.
+func (m *memory) store(event *plan.Event, json string, respond func(*pb.Event, *plan.Stored) response) response {
 	fields, fault := event.Check(json, time.UnixMicro(m.now))
 	if fault != nil {
 		return response{refusal: fault}
@@ -98,7 +103,10 @@ func (m *memory) send(event *plan.Event, json string, scores map[string]float64)
 
 	r := &record{event: &pb.Event{Type: event.Name, Json: json}, owner: id.owner, arrived: m.now}
 	stored := m.app.Read(r.event, m.now)
-	r.response = m.decide(&stored, scores)
+	r.response = respond(r.event, &stored)
+	if r.refusal != nil {
+		return r.response
+	}
 	stored.Decision = r.decision
 	m.sent[id] = r
 	m.update(r.owner, &pb.Update{})

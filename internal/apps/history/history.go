@@ -98,7 +98,7 @@ func (r *Reader) read(row *scan.Row) (e training.Event, ok bool, err error) {
 		return e, false, err
 	}
 	e = training.Event{Type: event.Type, JSON: event.Json, Arrived: row.Time, Owner: string(row.Key), Seq: row.Seq,
-		History: event.History, Live: event.Live, Judgment: routing.Judgment}
+		History: event.History, Live: event.Live || event.Ranked != nil, Judgment: routing.Judgment, Ranked: event.Ranked}
 	if routing.Undecided {
 		r.undecided[[2]string{e.Owner, strings.Clone(routing.Id)}] = e
 	}

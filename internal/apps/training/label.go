@@ -153,7 +153,7 @@ func marksOf(o order, stopped bool, changes []*pb.Label, u use) (marks []contrib
 			continue
 		}
 		// A mark joins its entity as late as possible, because a tile cannot leave out one that came too early.
-		at := order{max(o.time, label.Time), max(o.arrived, label.Arrived), o.owner, o.seq + 1 + int64(i)}
+		at := order{max(o.time, label.Time), max(o.arrived, label.Arrived), o.owner, o.seq + 1 + int64(i), o.item}
 		if label.Untimed { // its time is not comparable to the times of imported events
 			at.time = o.time + max(0, label.Arrived-o.arrived)
 		}

@@ -77,6 +77,7 @@ func (c *computation) newRow(o order, r extsort.Record) (_ *Row, err error) {
 		row.Judgment = &pb.Judgment{}
 		err = row.Judgment.UnmarshalVT([]byte(judgment))
 	}
+	row.Position = o.position()
 	row.History, row.Live = r.NextBool(), r.NextBool()
 	row.replayed = row.isLive(row.Time) && !c.missesHistory(row.Time)
 	if c.WithJSON {

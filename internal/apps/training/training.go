@@ -38,10 +38,13 @@ type Event struct {
 	Live bool
 	// Judgment is the event's decision, if it had one. Its values replace the computed ones of the same definition.
 	Judgment *pb.Judgment
+	// Ranked is the event's list, if it got one. Its items become events with a Position, from 1. A [Row] lacks it.
+	Ranked   *pb.Ranked
+	Position int
 }
 
 func (e Event) id(declared *plan.Event, fields plan.Row) string {
-	return cmp.Or(e.Judgment.GetDecision().GetId(), declared.ID(fields))
+	return cmp.Or(e.Judgment.GetDecision().GetId(), e.Ranked.GetRanking().GetId(), declared.ID(fields))
 }
 
 // isLive takes the event time. The rows of an import arrive in no useful order, and long after their time.
@@ -219,15 +222,15 @@ func (c *computation) addEntity(declared *plan.Entity, needed []bool) {
 	}
 }
 
-// order is the place of an event in time.
-type order struct{ time, arrived, owner, seq int64 }
+// order is the place of an event in time. For item, see [rowOffset].
+type order struct{ time, arrived, owner, seq, item int64 }
 
 func (o order) appendTo(r extsort.Record) extsort.Record {
-	return r.Int(o.time).Int(o.arrived).Int(o.owner).Int(o.seq)
+	return r.Int(o.time).Int(o.arrived).Int(o.owner).Int(o.seq).Int(o.item)
 }
 
 func nextOrder(r *extsort.Record) order {
-	return order{r.NextInt(), r.NextInt(), r.NextInt(), r.NextInt()}
+	return order{r.NextInt(), r.NextInt(), r.NextInt(), r.NextInt(), r.NextInt()}
 }
 
 // distribute fills byKey and byID, and adds the events of the rows to byTime.
@@ -236,31 +239,42 @@ func (c *computation) distribute(ctx context.Context, events iter.Seq2[Event, er
 		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
 			return err
 		}
-		declared := c.App.Active.Event(e.Type)
-		if declared == nil || declared != c.Event && c.entities == nil && !c.WithLabels {
-			continue
-		}
-		fields := declared.Read(e.JSON)
-		o := order{declared.Time(fields, e.Arrived), e.Arrived, int64(xxhash.Sum64String(e.Owner)), int64(e.Seq)}
-		if declared == c.Event {
-			c.now = max(c.now, o.time)
-		}
-		from := contribution{event: o, order: o, owner: e.Owner, use: c.useOf(e, declared, o),
-			fact: plan.FactOf(nil, e.Judgment.GetDecision())}
-		c.uses |= from.use
-		err = c.addToJoin(e, declared, fields, o)
-		declared.DefaultTime(fields, e.Arrived)
-		if err == nil && from.use.has(pastRow|liveRow) {
-			err = c.addEvent(e, fields, o)
-		}
-		for i := 0; err == nil && i < len(declared.Targets); i++ {
-			err = c.addSamples(declared.Targets[i], fields, from)
-		}
+		err = cmp.Or(c.add(e), c.addShown(e))
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// needs reports whether a type of event, which may be nil, can affect the rows.
+func (c *computation) needs(declared *plan.Event) bool {
+	return declared != nil && (declared == c.Event || c.entities != nil || c.WithLabels)
+}
+
+func (c *computation) add(e Event) error {
+	declared := c.App.Active.Event(e.Type)
+	if !c.needs(declared) {
+		return nil
+	}
+	fields := declared.Read(e.JSON)
+	o := order{declared.Time(fields, e.Arrived), e.Arrived, int64(xxhash.Sum64String(e.Owner)), int64(e.Seq),
+		itemAt(e.Position)}
+	if declared == c.Event {
+		c.now = max(c.now, o.time)
+	}
+	from := contribution{event: o, order: o, owner: e.Owner, use: c.useOf(e, declared, o),
+		fact: plan.FactOf(nil, e.Judgment.GetDecision())}
+	c.uses |= from.use
+	err := c.addToJoin(e, declared, fields, o)
+	declared.DefaultTime(fields, e.Arrived)
+	if err == nil && from.use.has(pastRow|liveRow) {
+		err = c.addEvent(e, fields, o)
+	}
+	for i := 0; err == nil && i < len(declared.Targets); i++ {
+		err = c.contribute(declared.Targets[i], fields, from)
+	}
+	return err
 }
 
 func (c *computation) useOf(e Event, declared *plan.Event, o order) use {
@@ -307,6 +321,8 @@ type contribution struct {
 	fact         plan.Fact
 	owner        string
 	use          use
+	// rowOnly leaves out the samples.
+	rowOnly bool
 }
 
 func (c *computation) addSamples(t *plan.Target, fields plan.Row, from contribution) error {
@@ -324,7 +340,9 @@ func (c *computation) addSamples(t *plan.Target, fields plan.Row, from contribut
 		}
 	}
 	var all, needed aggregate.Builder
-	t.Sample(&all, fields, from.fact, from.event.time, 0)
+	if !from.rowOnly {
+		t.Sample(&all, fields, from.fact, from.event.time, 0)
+	}
 	aggregate.Samples(all.Update, func(series uint32, s aggregate.Sample) {
 		if c.series[series] {
 			needed.Add(series, s)

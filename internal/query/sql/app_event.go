@@ -41,6 +41,7 @@ var (
 	jsonColumn = metadata("json", typeJSON, func(r *scan.Row, _ *[]byte) value {
 		return text(readableJSON(eventJSONField.bytesIn(eventOf(r))))
 	}).hide()
+	eventColumns = []column{jsonColumn, ownerColumn, positionColumn, timeColumn, eventTimeColumn}
 )
 
 // owns reports whether a record is of the app, and not of a deleted one with its name.
@@ -50,9 +51,15 @@ func (a App) owns(row *scan.Row) bool {
 }
 
 func (a App) eventTable(e *appplan.Event) *Table {
-	columns := []column{jsonColumn, ownerColumn, positionColumn, timeColumn, eventTimeColumn}
+	if e.ShownBy != "" {
+		return a.shownTable(e)
+	}
+	columns := slices.Clone(eventColumns)
 	for i, f := range e.Fields {
 		columns = append(columns, appColumn(f.Name, f.Type, e.Columns[i].List, i))
+	}
+	if e.Ranker != nil {
+		columns = append(columns, rankingColumns...)
 	}
 	return &Table{
 		Description: fmt.Sprintf("Stored %s events of the app %s", e.Name, a.name()),

@@ -114,7 +114,8 @@ func (a App) trainingSet(ctx context.Context, r *read, e *appplan.Event, yield f
 		}
 		values = appendStopValues(values, e, row.Event)
 		flagger.fit(values)
-		if !yield(batch{[]scan.Row{{Key: []byte(row.Owner), Seq: row.Seq, Time: row.Arrived}}, [][]any{values}}, nil) {
+		record := scan.Row{Key: []byte(row.Owner), Seq: itemSeq(row.Seq, row.Position), Time: row.Arrived}
+		if !yield(batch{[]scan.Row{record}, [][]any{values}}, nil) {
 			break
 		}
 	}

@@ -34,6 +34,7 @@ type Action string
 // The actions.
 const (
 	ActionSend  Action = "send"
+	ActionRank  Action = "rank"
 	ActionGet   Action = "get"
 	ActionList  Action = "list"
 	ActionBlock Action = "block"
@@ -43,6 +44,7 @@ const (
 // stepKeys has the other keys of each action. The first one is required.
 var stepKeys = map[Action][]string{
 	ActionSend:  {"with", "at", "after", "repeat", "every", "scores", "expect"},
+	ActionRank:  {"with", "at", "after", "repeat", "every", "expect"},
 	ActionGet:   {"key", "at", "after", "expect"},
 	ActionList:  {"entries"},
 	ActionBlock: {"key"},
@@ -147,6 +149,9 @@ func (p *exampleParser) step(n *yaml.Node) Step {
 	case ActionSend:
 		p.schedule(&s, n, o)
 		p.send(&s, o)
+	case ActionRank:
+		p.schedule(&s, n, o)
+		p.rank(&s, o)
 	case ActionGet:
 		p.schedule(&s, n, o)
 		p.get(&s, o)
@@ -222,6 +227,10 @@ func (p *exampleParser) stepTime(at, after *yaml.Node) time.Time {
 func (p *exampleParser) send(s *Step, o map[string]*yaml.Node) {
 	event := lookup(&p.reader, o["send"], "event", s.Name, p.spec.Events)
 	if event == nil {
+		return
+	}
+	if r := Find(p.spec.Rank, cmp.Or(event.ShownBy, event.Name)); r != nil {
+		p.fail(o["send"], "%s is part of a ranking; write {rank: %s, with: {...}, expect: {items: [...]}}", s.Name, r.Name)
 		return
 	}
 	s.json = p.payload(o["with"], event)

@@ -28,8 +28,8 @@ type Expectation struct {
 	Want string
 }
 
-func (p *exampleParser) eventExpectations(n *yaml.Node, event *appv1.EventSpec) (all []Expectation) {
-	o := p.options(n, "expect", slices.Concat(decisionKeys, []string{"features", ExpectRefused})...)
+// refusalExpectation takes the keys under expect.
+func (p *exampleParser) refusalExpectation(o map[string]*yaml.Node) (all []Expectation) {
 	if refused := o[ExpectRefused]; refused != nil {
 		want := p.json(refused)
 		if p.text(refused, ExpectRefused) == "" {
@@ -39,6 +39,12 @@ func (p *exampleParser) eventExpectations(n *yaml.Node, event *appv1.EventSpec) 
 		}
 		all = append(all, Expectation{Line: refused.Line, Column: refused.Column, Name: ExpectRefused, Want: want})
 	}
+	return all
+}
+
+func (p *exampleParser) eventExpectations(n *yaml.Node, event *appv1.EventSpec) (all []Expectation) {
+	o := p.options(n, "expect", slices.Concat(decisionKeys, []string{"features", ExpectRefused})...)
+	all = p.refusalExpectation(o)
 	d := Find(p.spec.Decide, event.Name)
 	for _, key := range decisionKeys {
 		switch n := o[key]; {

@@ -25,11 +25,11 @@ func (s *Step) Event(n int) (time.Time, string) {
 
 // payload reads an event. A node ignores a member that no field reads, but in a test that is most likely a typing
 // error, with which the test could pass for the wrong reason. JSON in a text is therefore the way to send one.
-func (p *exampleParser) payload(n *yaml.Node, event *appv1.EventSpec) string {
+func (p *exampleParser) payload(n *yaml.Node, event *appv1.EventSpec, otherMembers ...string) string {
 	if n.Kind == yaml.ScalarNode {
 		return p.text(n, "with")
 	}
-	var read []string
+	read := slices.Clone(otherMembers)
 	for _, f := range event.Fields {
 		for _, path := range Paths(f) {
 			if f.Value == "" && !slices.Contains(read, path[0]) {

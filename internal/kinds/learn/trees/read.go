@@ -24,7 +24,7 @@ const (
 const (
 	saveInstead = `save the model with XGBoost's save_model("model.json") or LightGBM's Booster.save_model("model.txt")`
 	trainFewer  = "train fewer or smaller trees"
-	trainSingle = "train a binary classifier or a regression with one target"
+	trainSingle = "train a binary classifier, a ranker or a regression with one target"
 )
 
 var (

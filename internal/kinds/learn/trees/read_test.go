@@ -315,7 +315,7 @@ func TestRefusals(t *testing.T) {
 		{encoder(`{"values":[9007199254740993]}`), "2^53"},
 		{encoder(`{},{}`), "more lists of categories"},
 		{l("class=1", "class=3"), "multiclass"},
-		{l("regression", "lambdarank"), `"lambdarank" is not supported`},
+		{l("regression", "unknown"), `"unknown" is not supported`},
 		{l("regression", "regression other"), `"regression other" is not supported`},
 		{l("linear=0", "linear=1"), "linear trees"},
 		{l("left_child=-1", "left_child=0"), "two parents"},

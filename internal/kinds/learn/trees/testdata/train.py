@@ -58,6 +58,7 @@ filled = np.nan_to_num(MATRIX, nan=4)
 signal = np.sin(filled[:, 0]) + (filled[:, 1] > 1.5) + (filled[:, 3] == 0) + (filled[:, [2, 5, 6]] % 3 == 0).sum(axis=1)
 REAL = signal - 2 + rng.normal(0, 0.3, len(signal))
 BINARY, POSITIVE = (REAL > 0.3).astype(int), np.exp(REAL / 2)
+GROUPS = [20] * 100
 
 
 def test_inputs(train, splits):
@@ -121,7 +122,10 @@ def xgboost_models():
     def train(name, label, data=frame, categorical=True, error=None, rounds=ROUNDS, stopping=False, **params):
         name = "xgboost-" + name.replace(":", "-")
         early = {"evals": [(matrix(data, 1 - label), "test")], "early_stopping_rounds": 3} if stopping else {}
-        model = xgb.train(base | params, matrix(data, label, categorical), rounds, verbose_eval=False, **early)
+        examples = matrix(data, label, categorical)
+        if params.get("objective", "").startswith("rank:"):
+            examples.set_group(GROUPS)
+        model = xgb.train(base | params, examples, rounds, verbose_eval=False, **early)
         model = xgb.Booster({"nthread": 1}, model_file=save(name, model))
         if error:
             return refused(name, error)
@@ -140,9 +144,13 @@ def xgboost_models():
     loaded.load_model(save("xgboost-sklearn-stopped", wrapper))
     rows = inputs(MATRIX, loaded.get_booster())
     record("xgboost-sklearn-stopped", rows, loaded.predict_proba(rows)[:, 1])
+    train("ranker", BINARY, MATRIX, objective="rank:ndcg")
     if args.small:
         return
 
+    for objective in ("rank:pairwise", "rank:ndcg", "rank:map"):
+        train(objective, BINARY, objective=objective)
+        train(objective + "-base", BINARY, MATRIX, objective=objective, base_score=0.3)
     for objective in ("binary:logistic", "binary:logitraw", "binary:hinge", "reg:logistic"):
         train(objective, BINARY, MATRIX, objective=objective)
     for objective in ("reg:squarederror", "reg:pseudohubererror", "reg:absoluteerror"):
@@ -161,7 +169,7 @@ def xgboost_models():
     train("large", BINARY, objective="binary:logistic", rounds=1000, eta=0.02, min_child_weight=0)
     train("multiclass", BINARY, objective="multi:softprob", num_class=3, rounds=1, error="multiclass")
     train("targets", np.column_stack([REAL, REAL]), rounds=1, error="multi-target")
-    train("ranking", BINARY, objective="rank:pairwise", rounds=1, error='"rank:pairwise" is not supported')
+    train("survival", POSITIVE, objective="survival:cox", rounds=1, error='"survival:cox" is not supported')
     train("linear", REAL, MATRIX, categorical=False, booster="gblinear", rounds=1, error="gblinear")
 
     booster = wrapper.get_booster()
@@ -209,9 +217,12 @@ def lightgbm_models():
     model = train("frame", BINARY, objective="binary", sigmoid=0.7)
     train("zero-missing", REAL, MATRIX, objective="regression", zero_as_missing=True, reg_sqrt=True)
     train("forest", POSITIVE, MATRIX, objective="poisson", boosting="rf", bagging_freq=1, bagging_fraction=0.6)
+    train("ranker", BINARY, MATRIX, objective="lambdarank", group=GROUPS, sigmoid=0.7)
     if args.small:
         return
 
+    for objective in ("lambdarank", "rank_xendcg"):
+        train(objective, BINARY, objective=objective, group=GROUPS)
     for objective in ("binary", "cross_entropy", "cross_entropy_lambda"):
         train(objective, BINARY, MATRIX, objective=objective)
     for objective in ("regression", "regression_l1", "huber", "fair", "quantile", "mape"):
@@ -224,7 +235,6 @@ def lightgbm_models():
     train("binary-forest", BINARY, objective="binary", boosting="rf", bagging_freq=1, bagging_fraction=0.6)
     train("leaves-only", REAL, min_gain_to_split=1e9)
     train("multiclass", BINARY, objective="multiclass", num_class=3, rounds=1, error="multiclass")
-    train("ranking", BINARY, objective="lambdarank", group=[20] * 100, rounds=1, error='"lambdarank" is not supported')
     train("linear", REAL, linear_tree=True, rounds=2, error="linear trees")
     ordered = FRAME.assign(channel=FRAME["channel"].cat.as_ordered())
     train("ordered", REAL, ordered, rounds=1, error="which features")

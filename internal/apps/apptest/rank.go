@@ -1,0 +1,48 @@
+package apptest
+
+import (
+	"cmp"
+	"math"
+	"strconv"
+
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+func (m *memory) rank(event *plan.Event, json string) response {
+	return m.store(event, json, func(e *pb.Event, stored *plan.Stored) response {
+		request, fault := event.Ranker.ReadRequest(json, m.now)
+		if fault != nil {
+			return response{refusal: fault}
+		}
+		request.ID = cmp.Or(request.ID, "generated-"+strconv.Itoa(len(m.cases)))
+		e.Ranked = event.Ranker.Rank(request, rankStore{m, stored.Time})
+		r := m.decide(stored, nil)
+		r.ranking = e.Ranked.Ranking
+		return r
+	})
+}
+
+// rankStore is a [plan.Store] whose windows end at an event time.
+type rankStore struct {
+	*memory
+	at int64
+}
+
+func (s rankStore) Read(v *plan.View, keys []string) func() []*plan.Copy {
+	var copies []*plan.Copy
+	for _, key := range keys {
+		c := &plan.Copy{}
+		for _, q := range v.Features {
+			value, precision := plan.EvaluateFor(&s.entity(key).Entity, q, s.at, math.MaxInt64)
+			c.Values = append(c.Values, value)
+			c.Precisions = append(c.Precisions, precision)
+		}
+		copies = append(copies, c)
+	}
+	return func() []*plan.Copy { return copies }
+}
+
+func (s rankStore) Model(m *plan.Model) (*pb.Model, bool) { return s.trained(m, nil), false }
+
+func (s rankStore) Lists() (*plan.Lists, bool) { return s.lists.Fresh(), false }
