@@ -9,14 +9,6 @@ import (
 	productv1 "github.com/granary-dev/granary/proto/granary/product/v1"
 )
 
-// Ages in the list of similar products, counted in pairs learned since an entry's last one.
-const (
-	// protectedAge lets a newcomer gather weight before it competes with established entries.
-	protectedAge = 16
-	// halvingAge is the age at which an entry's weight counts half against eviction.
-	halvingAge = 64
-)
-
 // together learns a pair, and answers so that the other product learns it too.
 func together(t *grains.Turn, s *productv1.Product, e *productv1.Together) error {
 	if err := checkPair(t, e); err != nil {
@@ -26,7 +18,7 @@ func together(t *grains.Turn, s *productv1.Product, e *productv1.Together) error
 	if i < 0 {
 		if len(s.Similar) == maxSimilar {
 			fillWeights(s)
-			removeSimilar(s, weakest(s))
+			removeSimilar(s, recommend.Weakest(s.SimilarWeights, s.SimilarPairedAt, s.PairCount))
 		}
 		i = addSimilar(s, e.Other)
 	}
@@ -76,19 +68,6 @@ func fillWeights(s *productv1.Product) {
 		s.SimilarWeights = append(s.SimilarWeights, recommend.Weight(s, i))
 		s.SimilarPairedAt = append(s.SimilarPairedAt, 0)
 	}
-}
-
-// weakest returns the index of the entry to evict.
-func weakest(s *productv1.Product) int {
-	index, lowest := 0, math.Inf(1)
-	for i, pairedAt := range s.SimilarPairedAt {
-		age := s.PairCount - pairedAt
-		protected := pairedAt > 0 && age < protectedAge
-		if worth := float64(s.SimilarWeights[i]) / float64(halvingAge+age); !protected && worth <= lowest {
-			index, lowest = i, worth
-		}
-	}
-	return index
 }
 
 func checkPair(t *grains.Turn, pair *productv1.Together) error {

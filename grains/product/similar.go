@@ -7,11 +7,12 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/recommend"
 	productv1 "github.com/granary-dev/granary/proto/granary/product/v1"
 )
 
 // maxSimilar is part of what [productv1.Product] promises.
-const maxSimilar = 64
+const maxSimilar = recommend.MaxSimilar
 
 // doubt is how many common fans it takes to be believed by half, so that two products with one fan, the same, are not
 // taken for twins.

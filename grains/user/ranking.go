@@ -23,11 +23,10 @@ type formula struct {
 	trending, minTrending float64
 }
 
-var currentFormula = formula{interestDecay: 0.75, freshPairBonus: 0.5, trending: 0.06, minTrending: 0.06}
+var currentFormula = formula{interestDecay: 0.75, freshPairBonus: recommend.FreshPairBonus, trending: 0.06,
+	minTrending: 0.06}
 
 const (
-	// freshPairAge is the number of later pairs that halve freshPairBonus.
-	freshPairAge = 64
 	// habitScore is what a habit with a count of 1 gains.
 	habitScore = 0.1
 	// viewScore is what the newest habit gains if it is a view. It falls by viewDecay with each older habit.
@@ -78,17 +77,15 @@ func (r *ranking) release() {
 
 // addSimilar scores the products paired with an interest. Call it for the newest interest first.
 func (r *ranking) addSimilar(interest string, s *productv1.Product) {
-	scale := r.recency / math.Sqrt(float64(max(s.Fans, 1)))
+	scale := recommend.Scale(r.recency, s.Fans)
 	r.weights += r.recency
 	r.recency = float64(r.recency * r.interestDecay)
 	r.interests = append(r.interests, interest)
 	for i, other := range s.Similar {
 		c := r.candidate(other)
-		// The power 3/4 favours products that several interests agree on.
-		root := math.Sqrt(float64(recommend.Weight(s, i)) / recommend.MaxWeight)
-		score := float64(scale * root * math.Sqrt(root))
+		score := recommend.Score(scale, recommend.Weight(s, i))
 		if i < len(s.SimilarPairedAt) { // version 1 has none
-			score += score * r.freshPairBonus * freshPairAge / float64(freshPairAge+s.PairCount-s.SimilarPairedAt[i])
+			score = recommend.WithBonus(score, r.freshPairBonus, s.PairCount-s.SimilarPairedAt[i])
 		}
 		if c.score += score; score > c.best {
 			c.because, c.best = int32(len(r.interests)), score

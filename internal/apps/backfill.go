@@ -87,7 +87,7 @@ func (w *worker) fill(ctx context.Context) error {
 		err = w.fillPage(ctx)
 	}
 	if err == nil {
-		err = w.AwaitDelivery(ctx, w.sent)
+		err = w.awaitSamples(ctx, w.sent)
 	}
 	if err == nil && len(w.app.Pending.Labels) > 0 {
 		err = w.awaitLabels(ctx)
@@ -186,5 +186,13 @@ func (w *worker) commit(ctx context.Context, e *pb.Advance) error {
 	if err != nil {
 		return err
 	}
-	return w.AwaitDelivery(ctx, earlier)
+	return w.awaitSamples(ctx, earlier)
+}
+
+// awaitSamples also waits for the pairs that the samples cause, which would otherwise pile up.
+func (w *worker) awaitSamples(ctx context.Context, sent Barrier) error {
+	if err := w.AwaitDelivery(ctx, sent); err != nil {
+		return err
+	}
+	return w.awaitPairs(ctx, w.app, "")
 }

@@ -118,6 +118,9 @@ func (b *Batch) awaitEntities(ctx context.Context, indexes []int) error {
 		barrier[g.shard] = 0
 	}
 	err := s.AwaitDelivery(ctx, barrier)
+	if err == nil {
+		err = s.awaitPairs(ctx, b.loaded, b.routed.Name)
+	}
 	marked := len(b.routed.Gives)+len(b.declared.Gives) > 0
 	if err == nil && !marked {
 		marked, err = s.anyLabelled(ctx, b.caseKeys(indexes))
@@ -132,6 +135,14 @@ func (b *Batch) awaitEntities(ctx context.Context, indexes []int) error {
 		return err
 	}
 	return s.FlushCombiners(ctx, b.app)
+}
+
+// awaitPairs returns once the items have the pairs that visitors have sent for a type of event, or for any with "".
+func (s *Service) awaitPairs(ctx context.Context, a *App, event string) error {
+	if !a.Pairs(event) {
+		return nil
+	}
+	return s.AwaitDelivery(ctx, everything(s.allShards()...))
 }
 
 // caseKeys returns the cases that a label may have reached before some events did.
@@ -150,10 +161,11 @@ func (b *Batch) reachedCases(indexes []int) map[string]bool {
 	for _, key := range b.caseKeys(indexes) {
 		keys[key] = true
 	}
-	for _, source := range slices.Concat(b.routed.Gives, b.declared.Gives) {
-		for _, i := range indexes {
-			id, _ := source.Read(b.events[i].Message.(*pb.Event).Json, 0)
-			keys[plan.CaseKey(b.app, source.Event, id)] = true
+	for _, i := range indexes {
+		stored := b.loaded.Read(b.events[i].Message.(*pb.Event), 0)
+		_, _, given := stored.Labels(0)
+		for _, label := range given {
+			keys[label.Key] = true
 		}
 	}
 	return keys

@@ -133,5 +133,8 @@ func (s *Service) drain(ctx context.Context, name string, d *pb.Deletion) error 
 	if err := s.AwaitDelivery(ctx, everything(s.allShards()...)); err != nil {
 		return err
 	}
+	if err := s.awaitPairs(ctx, a, ""); err != nil {
+		return err
+	}
 	return s.FlushCombiners(ctx, name)
 }

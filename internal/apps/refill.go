@@ -18,8 +18,12 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// An advance ends with the event that reaches maxAdvanceBytes.
-const maxAdvanceBytes = 256 << 10
+const (
+	// An advance ends with the event that reaches maxAdvanceBytes.
+	maxAdvanceBytes = 256 << 10
+	// An update ends with the event that reaches maxVisits, so that one turn can send its pairs.
+	maxVisits = grains.MaxEffects/aggregate.MaxVisitSends - spec.MaxPairings
+)
 
 // refill turns a page of the journal into the samples and labels of a backfill.
 type refill struct {
@@ -31,18 +35,45 @@ type refill struct {
 
 // missedEvent was routed without the series of the backfill.
 type missedEvent struct {
-	position    entry.Position
-	row         plan.Row
-	at, arrived int64
-	fact        plan.Fact
-	targets     []*plan.Target
+	position entry.Position
+	arrived  int64
+	fact     plan.Fact
+	// targets has those of the event, and of the items that it has shown.
+	targets []missedTarget
 	// opening is nil unless the event can get a new label. given has the new labels that it gives.
 	opening *pb.Opening
 	given   []*pb.Labelling
 }
 
-// maxSends bounds what the event adds to an advance.
-func (e *missedEvent) maxSends() int { return len(e.targets) + 1 + len(e.given) }
+// missedTarget is a grain that an event reaches.
+type missedTarget struct {
+	*plan.Target
+	key string
+	row plan.Row
+	at  int64
+}
+
+func (e *missedEvent) addTargets(v *plan.Version, targets []*plan.Target, event *pb.Event) {
+	if len(targets) == 0 {
+		return
+	}
+	declared := v.Event(event.Type)
+	row := declared.DefaultTime(declared.Read(event.Json), e.arrived)
+	for _, t := range targets {
+		if key := t.GrainKey(row); key != "" {
+			e.targets = append(e.targets, missedTarget{t, key, row, declared.Time(row, e.arrived)})
+		}
+	}
+}
+
+// maxSends bounds what the event adds to an advance. The items of a list share most of their keys.
+func (e *missedEvent) maxSends() int {
+	keys := map[string]bool{}
+	for _, t := range e.targets {
+		keys[t.key] = true
+	}
+	return len(keys) + 1 + len(e.given)
+}
 
 func sendsOf(e *pb.Advance) int { return len(e.Deliveries) + len(e.Openings) + len(e.Labels) }
 
@@ -79,27 +110,28 @@ func (w *worker) newRefill(ctx context.Context, rows []scan.Row, r *pb.Range) (*
 		}
 		stored := record.Event
 		arrived := cmp.Or(stored.GetMark().GetArrived(), record.Arrived)
-		e := missedEvent{position: row.Position, arrived: arrived, fact: plan.FactOf(stored, record.Decision),
-			targets: targets[stored.GetType()]}
+		e := missedEvent{position: row.Position, arrived: arrived, fact: plan.FactOf(stored, record.Decision)}
+		e.addTargets(version, targets[stored.GetType()], stored)
+		if shown := targets[spec.ShownEvent(stored.GetType())]; len(shown) > 0 {
+			for i := range stored.GetRanked().GetRanking().GetItems() {
+				e.addTargets(version, shown, plan.Shown(stored, i))
+			}
+		}
 		if labels && stored != nil {
 			if err := w.addLabels(&e, stored, row); err != nil {
 				return nil, fmt.Errorf("the record at index %d has no valid routing: %w", row.Position.Index, err)
 			}
 		}
-		if len(e.targets) == 0 && e.opening == nil && len(e.given) == 0 {
+		if len(e.targets)+len(targets[stored.GetType()]) == 0 && e.opening == nil && len(e.given) == 0 {
 			continue
 		}
-		declared := version.Event(stored.Type)
-		e.row = declared.DefaultTime(declared.Read(stored.Json), arrived)
-		e.at = declared.Time(e.row, arrived)
 		b.events = append(b.events, e)
 		for _, t := range e.targets {
 			if b.predatesTTL(t, arrived) {
-				b.aged[t.GrainKey(e.row)] = nil
+				b.aged[t.key] = nil
 			}
 		}
 	}
-	delete(b.aged, "")
 	return b, w.inspect(ctx, b.aged)
 }
 
@@ -140,9 +172,10 @@ func (w *worker) addLabels(e *missedEvent, event *pb.Event, row *scan.Row) error
 func newTargets(v *plan.Version, since int64) map[string][]*plan.Target {
 	targets := map[string][]*plan.Target{}
 	for _, series := range v.Series {
-		event := spec.Find(v.Entity(series.Entity).Features, series.Features[0]).Event
+		event := plan.FeatureOf(v.Spec, series).Event
+		entities := plan.EntitiesOf(v.Spec, series)
 		for _, t := range v.Event(event).Targets {
-			if t.Name == series.Entity && series.Since == since && !slices.Contains(targets[event], t) {
+			if slices.Contains(entities, t.Name) && series.Since == since && !slices.Contains(targets[event], t) {
 				targets[event] = append(targets[event], t)
 			}
 		}
@@ -184,14 +217,14 @@ func storedEvent(row *scan.Row) (_ *pb.Recheck, err error) {
 	return record, err
 }
 
-func (b *refill) predatesTTL(t *plan.Target, arrived int64) bool {
+func (b *refill) predatesTTL(t missedTarget, arrived int64) bool {
 	return t.TtlMicros > 0 && arrived <= b.now-t.TtlMicros
 }
 
 // take moves the sends of the next events into an advance, and notes the last of them in a range. It reports whether
 // no events remain.
 func (b *refill) take(e *pb.Advance, r *pb.Range, deleted map[uint64]int64) (last bool) {
-	builders := map[string]*aggregate.Builder{}
+	builders := map[string]*updateBuilder{}
 	for bytes := 0; len(b.events) > 0 && bytes < maxAdvanceBytes; {
 		event := &b.events[0]
 		if sendsOf(e)+event.maxSends() >= grains.MaxEffects { // the reply is an effect too
@@ -205,28 +238,55 @@ func (b *refill) take(e *pb.Advance, r *pb.Range, deleted map[uint64]int64) (las
 		for _, l := range event.given {
 			e.Labels, bytes = append(e.Labels, l), bytes+l.SizeVT()
 		}
-		for _, t := range event.targets {
-			key, old := t.GrainKey(event.row), b.predatesTTL(t, event.arrived)
-			// A life that the TTL ended had its last event at least that long before the next life began.
-			expired := old && event.arrived <= cmp.Or(b.aged[key].GetBorn(), b.now)-t.TtlMicros
-			if key == "" || expired || len(deleted) > 0 && event.arrived <= deleted[app.KeyHash(key)] {
-				continue
-			}
-			builder := cmp.Or(builders[key], &aggregate.Builder{})
-			before := len(builder.Update.GetSamples())
-			t.Sample(builder, event.row, event.fact, event.at, b.since-1)
-			u := builder.Update
-			if len(u.GetSamples()) == before {
-				continue
-			} else if before == 0 {
-				builders[key], bytes = builder, bytes+len(key)
-				e.Deliveries = append(e.Deliveries, &pb.Delivery{Key: key, Update: u})
-			}
-			bytes += len(u.Samples) - before
-			if u.Backfill, u.OnlyExisting = true, u.OnlyExisting || old; t.TtlMicros == 0 {
-				u.Arrived = min(cmp.Or(u.Arrived, event.arrived), event.arrived)
-			}
-		}
+		event.fact.Gone = b.goneKeys(event, deleted)
+		bytes += b.addSamples(e, event, builders)
 	}
 	return len(b.events) == 0
+}
+
+// goneKeys returns the keys of an event that were deleted or have expired since.
+func (b *refill) goneKeys(event *missedEvent, deleted map[uint64]int64) (keys []string) {
+	for _, t := range event.targets {
+		// A life that the TTL ended had its last event at least that long before the next life began.
+		expired := b.predatesTTL(t, event.arrived) && event.arrived <= cmp.Or(b.aged[t.key].GetBorn(), b.now)-t.TtlMicros
+		if expired || len(deleted) > 0 && event.arrived <= deleted[app.KeyHash(t.key)] {
+			keys = append(keys, t.key)
+		}
+	}
+	return keys
+}
+
+// updateBuilder is the update of one key that still takes samples.
+type updateBuilder struct {
+	aggregate.Builder
+	visits int
+}
+
+// addSamples returns the number of bytes that an event's samples have added to an advance.
+func (b *refill) addSamples(e *pb.Advance, event *missedEvent, builders map[string]*updateBuilder) (bytes int) {
+	for _, t := range event.targets {
+		if slices.Contains(event.fact.Gone, t.key) {
+			continue
+		}
+		builder := cmp.Or(builders[t.key], &updateBuilder{})
+		before := len(builder.Update.GetSamples())
+		t.Sample(&builder.Builder, t.row, event.fact, t.at, b.since-1)
+		u := builder.Update
+		if len(u.GetSamples()) == before {
+			continue
+		} else if before == 0 {
+			builders[t.key], bytes = builder, bytes+len(t.key)
+			e.Deliveries = append(e.Deliveries, &pb.Delivery{Key: t.key, Update: u})
+		}
+		bytes += len(u.Samples) - before
+		u.Backfill, u.OnlyExisting = true, u.OnlyExisting || b.predatesTTL(t, event.arrived)
+		if t.TtlMicros == 0 {
+			u.Arrived = min(cmp.Or(u.Arrived, event.arrived), event.arrived)
+		}
+		builder.visits += aggregate.Visits(u.Samples[before:])
+		if builder.visits >= maxVisits {
+			delete(builders, t.key)
+		}
+	}
+	return bytes
 }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/persistence/entry"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -54,6 +55,9 @@ func setBackfill(t *grains.Turn, s *pb.App, next *pb.Backfill) {
 func incompleteBefore(t *grains.Turn, s *pb.App, series *pb.SeriesSpec) int64 {
 	now := t.Now().UnixMicro()
 	before := max(s.Backfill.ExpiredBefore, ExpiredWithOwners(s, s.Pending, series, now))
+	if by := plan.FeatureOf(s.Pending.Spec, series).By; by != "" { // an expired visitor sends no pairs
+		before = max(before, idleBefore(s, ttlOf(s.Pending, by), now))
+	}
 	if spec.Find(s.Active.Spec.Entities, series.Entity) == nil {
 		// A new entity has no keys that show which older events its TTL would have kept.
 		return max(before, idleBefore(s, ttlOf(s.Pending, series.Entity), now))

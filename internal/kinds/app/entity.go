@@ -106,7 +106,12 @@ func newLayout[E proto.Message](r *grains.Reader, s *pb.Entity, _ E) (*pb.NewLay
 // add is the part of every turn that adds samples.
 func (v ownerVersion) add(t *grains.Turn, s *pb.Entity, layout, samples []byte, merged []*pb.Series) {
 	s.Born = cmp.Or(s.Born, t.Now().UnixMicro())
-	aggregate.Change(s, v >= closedLoop, layout, samples, merged)
+	pairs := aggregate.Change(s, v >= closedLoop, layout, samples, merged)
+	for _, d := range pairs {
+		sender, _ := t.Sender()
+		d.Update.Backfill = sender.Kind == BackfillKind
+		t.Send(EntityGrain(appRef(t.Key()).Key+"/"+d.Key), d.Update)
+	}
 }
 
 // Readable returns an encoded entity with its layout and series unpacked, as clients know it.

@@ -14,7 +14,9 @@ func ExpiredWithOwners(s *pb.App, v *pb.Version, series *pb.SeriesSpec, now int6
 	entity := spec.Find(v.Spec.Entities, series.Entity)
 	feature := spec.Find(entity.Features, series.Features[0])
 	event, own := feature.Event, feature.Role
-	if len(entity.Roles) == 0 {
+	if feature.By != "" {
+		own = "" // the events of one item also count in others
+	} else if len(entity.Roles) == 0 {
 		own = entity.Name
 	}
 	before := s.ExpiredBefore

@@ -163,7 +163,7 @@ func (r *router) wayOf(d *pb.Delivery) way {
 		return toExisting
 	case slices.Contains(r.holders, d.Key):
 		return toHolder
-	case isHot(r.app.State, d.Key, r.Now()):
+	case isHot(r.app.State, d.Key, r.Now()) && aggregate.Visits(d.Update.Samples) == 0: // visits cannot be merged
 		return toHotKey
 	}
 	return direct

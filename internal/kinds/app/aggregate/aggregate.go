@@ -30,6 +30,7 @@ type Sample struct {
 	Time  int64
 	Value int64
 	Text  string
+	Kind  Kind
 }
 
 // NewSample encodes the value of a field, which is nil if the series takes only times.
@@ -142,10 +143,20 @@ func (set Set) open(id uint32) (series, bool) {
 }
 
 // Add adds one sample.
-func (set Set) Add(id uint32, sample Sample) {
-	if s, ok := set.open(id); ok {
+func (set Set) Add(id uint32, sample Sample) { set.add(id, sample, nil) }
+
+// add drops the pairs of a visit if out is nil.
+func (set Set) add(id uint32, sample Sample, out *outbox) {
+	s, ok := set.open(id)
+	switch {
+	case !ok:
+	case sample.Kind == Plain:
 		s.add(sample)
 		s.trim(!set.Collecting)
+	case sample.Kind == Visit:
+		s.visit(sample, out)
+	default:
+		similar{s}.take(sample)
 	}
 }
 

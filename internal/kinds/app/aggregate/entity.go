@@ -62,12 +62,13 @@ func LayoutOf(e *pb.Entity) *pb.Layout {
 }
 
 // Change gives an entity a newer layout, the samples of an update, and what a combiner has collected. Each may be
-// empty. With pack, a small entity is left packed.
-func Change(e *pb.Entity, pack bool, layout, samples []byte, collected []*pb.Series) {
-	if pack && len(e.Packed) > 0 && len(layout)+len(collected) == 0 {
+// empty. With pack, a small entity is left packed. It returns what the visits among the samples send to items, whose
+// keys are ENTITY/KEY.
+func Change(e *pb.Entity, pack bool, layout, samples []byte, collected []*pb.Series) (pairs []*pb.Delivery) {
+	if pack && len(e.Packed) > 0 && len(layout)+len(collected) == 0 && Visits(samples) == 0 {
 		if longer := withTail(e.Packed, samples); longer != nil {
 			e.Packed = longer
-			return
+			return nil
 		}
 	}
 	w, view := scratches.Get().(*scratch), e
@@ -76,7 +77,8 @@ func Change(e *pb.Entity, pack bool, layout, samples []byte, collected []*pb.Ser
 		view = must(w.unpack(e.Packed))
 	}
 	SetLayout(view, SharedLayout(layout))
-	Of(view).Apply(&pb.Update{Samples: samples})
+	var out outbox
+	Samples(&pb.Update{Samples: samples}, func(id uint32, sample Sample) { Of(view).add(id, sample, &out) })
 	Of(view).Merge(collected, math.MaxInt64)
 	switch {
 	case pack && packable(view):
@@ -84,6 +86,7 @@ func Change(e *pb.Entity, pack bool, layout, samples []byte, collected []*pb.Ser
 	case view != e:
 		e.Packed, e.Layout, e.Series = nil, view.Layout, cloneAll(view.Series)
 	}
+	return out.deliveries
 }
 
 func cloneAll(all []*pb.Series) (cloned []*pb.Series) {
@@ -122,7 +125,7 @@ func Read(e *pb.Entity, updates [][]byte, f func(view *pb.Entity)) {
 	}
 	for _, samples := range updates {
 		Samples(&pb.Update{Samples: samples}, func(id uint32, sample Sample) {
-			if s, ok := Of(view).open(id); ok {
+			if s, ok := Of(view).open(id); ok && sample.Kind == Plain {
 				series{Series: s.Series}.add(sample) // without its shape, a series leaves the shared tiles alone
 			}
 		})

@@ -50,6 +50,9 @@ func EvaluateFor(e *pb.Entity, q *pb.Query, at, arrived int64) (any, Precision) 
 	if i, ok := Of(e).search(q.Series); ok {
 		w.series = e.Series[i]
 	}
+	if q.Aggregate == appv1.Aggregate_AGGREGATE_TOGETHER {
+		return w.together()
+	}
 	if q.Window > 0 {
 		w.start = at - q.Window
 	}

@@ -56,7 +56,7 @@ func keepFirst(t *pb.Tile, shape *pb.Shape, s Sample) {
 	}
 }
 
-func firstOf(t *pb.Tile) Sample { return Sample{t.First, t.FirstValue, t.FirstText} }
+func firstOf(t *pb.Tile) Sample { return Sample{t.First, t.FirstValue, t.FirstText, Plain} }
 
 func textAt(texts []string, i int) string {
 	if i < len(texts) {

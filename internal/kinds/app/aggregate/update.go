@@ -15,6 +15,9 @@ const (
 	flagBits = iota
 )
 
+// kindShift puts the kind of a sample above its flags and the id of its series.
+const kindShift = flagBits + 32
+
 // Builder collects samples in an update. The zero value is empty.
 type Builder struct {
 	// Update is nil until the first sample.
@@ -31,7 +34,7 @@ func (b *Builder) Add(series uint32, s Sample) {
 		}{}
 		b.Update, both.Samples = &both.Update, both.buffer[:0]
 	}
-	head := uint64(series) << flagBits
+	head := uint64(s.Kind)<<kindShift | uint64(series)<<flagBits
 	if s.Time != b.last {
 		head |= hasTime
 	}
@@ -50,21 +53,46 @@ func (b *Builder) Add(series uint32, s Sample) {
 
 // Samples calls visit for each sample of an update, which may be nil. It panics if no [Builder] made the update.
 func Samples(u *pb.Update, visit func(series uint32, s Sample)) {
-	data := u.GetSamples()
-	next := func() uint64 {
-		v, n := protowire.ConsumeVarint(data)
-		data = data[n:] // n is negative after an error
-		return v
+	for d := (decoder{data: u.GetSamples()}); len(d.data) > 0; {
+		series, text := d.next()
+		d.sample.Text = string(text)
+		visit(series, d.sample)
 	}
-	for s := (Sample{}); len(data) > 0; {
-		head := next()
-		if head&hasTime != 0 {
-			s.Time += protowire.DecodeZigZag(next())
+}
+
+// Visits counts the samples of the kind [Visit].
+func Visits(samples []byte) (n int) {
+	for d := (decoder{data: samples}); len(d.data) > 0; {
+		d.next()
+		if d.sample.Kind == Visit {
+			n++
 		}
-		if s.Value, s.Text = protowire.DecodeZigZag(next()), ""; head&hasText != 0 {
-			n := next()
-			s.Text, data = string(data[:n:len(data)]), data[n:]
-		}
-		visit(uint32(head>>flagBits), s)
 	}
+	return n
+}
+
+type decoder struct {
+	data   []byte
+	sample Sample
+}
+
+// next reads a sample, but leaves it to the caller to copy its text.
+func (d *decoder) next() (series uint32, text []byte) {
+	head := d.number()
+	if head&hasTime != 0 {
+		d.sample.Time += protowire.DecodeZigZag(d.number())
+	}
+	d.sample.Kind = Kind(head >> kindShift)
+	d.sample.Value = protowire.DecodeZigZag(d.number())
+	if head&hasText != 0 {
+		n := d.number()
+		text, d.data = d.data[:n:len(d.data)], d.data[n:]
+	}
+	return uint32(head >> flagBits), text
+}
+
+func (d *decoder) number() uint64 {
+	v, n := protowire.ConsumeVarint(d.data)
+	d.data = d.data[n:] // n is negative after an error
+	return v
 }

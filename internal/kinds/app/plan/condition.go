@@ -59,7 +59,7 @@ func (e *Event) checkConditions(row Row, now time.Time) *FieldError {
 	for _, t := range e.Targets {
 		for _, s := range t.sources {
 			if s.where != nil && t.rawKey(row) != "" && exceeds(s.where) {
-				return fieldError("", reason, "the where of", t.Name+"."+s.Features[0])
+				return fieldError("", reason, "the where of", s.Entity+"."+s.Features[0])
 			}
 		}
 	}

@@ -42,6 +42,7 @@ type Event struct {
 	objects  map[string]*Event
 	computed []computedField
 	trims    bool
+	pairs    bool
 	// weight is the sum over all its expressions.
 	weight   int64
 	id, time int // indexes of fields, or -1
@@ -94,6 +95,8 @@ type source struct {
 	where *rule.Expression
 	label *Label  // or nil
 	role  *Target // or nil for every role
+	kind  aggregate.Kind
+	item  *Target // only for a visit
 	// These are as in the feature.
 	outcomes []string
 	rule     string
@@ -164,6 +167,8 @@ type Fact struct {
 	Stopped bool
 	// Decision is that of the event itself, if it has one yet.
 	Decision *appv1.Decision
+	// Gone has the grain keys of the event that were deleted or have expired since. No visitor pairs them.
+	Gone []string
 	// counted is the apply time up to which series have taken the event without that decision.
 	counted int64
 }
@@ -193,7 +198,9 @@ func (t *Target) Sample(b *aggregate.Builder, row Row, fact Fact, at, after int6
 		if s.role != nil && !t.sameKey(s.role, row) || !s.selects(row, &budget) {
 			continue
 		}
-		if fact.Label == nil || fact.Stopped {
+		if s.kind != aggregate.Plain {
+			s.sampleTogether(b, row, fact, at)
+		} else if fact.Label == nil || fact.Stopped {
 			b.Add(s.Shape.Id, aggregate.NewSample(s.Shape, at, value))
 		}
 		if fact.Label != nil && (fact.Label.Value || !fact.Stopped) { // a first false value has nothing to withdraw

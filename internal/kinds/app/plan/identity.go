@@ -44,6 +44,15 @@ func featuresOf(s *appv1.Spec) (all []feature) {
 			if spec.OfDecisions(f) {
 				source += fmt.Sprintf(" outcome %q rule %q", f.Outcomes, f.Rule)
 			}
+			if f.By != "" {
+				visitor := spec.EntityOf(s, f.By)
+				var by []*appv1.Field
+				for _, key := range spec.Find(spec.RolesOf(visitor), f.By).Key {
+					by = append(by, spec.WithInputs(event, spec.Find(event.Fields, key.Name))...)
+				}
+				source += " by " + visitor.Name + describeFields(by)
+				fields = append(fields, by...)
+			}
 			column := fmt.Sprintf("%s %d %d %v %d", source, f.Aggregate, f.WindowMicros, f.Q, f.N)
 			paths := describePaths(fields)
 			all = append(all, feature{f, entity.Name, keys, source + paths, column + paths, column})

@@ -13,6 +13,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/kinds/rule"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -96,19 +97,27 @@ func compileApp(state *pb.App) (*App, error) {
 	}
 	a.Active.AlsoRead(state.Pending.GetSpec())
 	a.layouts[""] = &pb.Layout{Revision: state.Revision, LastSeries: state.LastSeries}
-	for _, s := range slices.Concat(state.Active.Series, state.Pending.GetSeries()) {
-		if a.layouts[s.Entity] == nil {
-			a.layouts[s.Entity] = &pb.Layout{Revision: state.Revision, LastSeries: state.LastSeries}
-		}
-		// The series that only the pending version has come last, and have the highest ids.
-		if l := a.layouts[s.Entity]; len(l.Shapes) == 0 || l.Shapes[len(l.Shapes)-1].Id < s.Shape.Id {
-			l.Shapes = append(l.Shapes, s.Shape)
+	for _, v := range []*pb.Version{state.Active, state.Pending} {
+		for _, s := range v.GetSeries() {
+			for _, entity := range EntitiesOf(v.Spec, s) {
+				a.addShape(entity, s.Shape)
+			}
 		}
 	}
 	for entity, layout := range a.layouts {
 		a.encoded[entity], _ = layout.MarshalVT() // it cannot fail
 	}
 	return a, nil
+}
+
+func (a *App) addShape(entity string, shape *pb.Shape) {
+	if a.layouts[entity] == nil {
+		a.layouts[entity] = proto.CloneOf(a.layouts[""])
+	}
+	// The series that only the pending version has come last, and have the highest ids.
+	if l := a.layouts[entity]; len(l.Shapes) == 0 || l.Shapes[len(l.Shapes)-1].Id < shape.Id {
+		l.Shapes = append(l.Shapes, shape)
+	}
 }
 
 // Newest returns the pending version, or else the active one.
@@ -189,6 +198,7 @@ func (v *Version) compileEvent(declared *appv1.EventSpec) (*Event, *rule.Fault) 
 	if fault != nil {
 		return nil, fault
 	}
+	e.compileVisits()
 	for _, role := range ownersOf(v.Version, declared.Name).GetEntities() {
 		e.owners = append(e.owners, e.Target(role))
 	}
@@ -240,6 +250,9 @@ func (v *Version) compileSources(e *Event, entity *Entity) (sources []source, fa
 			outcomes: f.Outcomes, rule: f.Rule}
 		if f.Label != "" {
 			source.label = v.Label(f.Label)
+		}
+		if f.By != "" {
+			source.kind = aggregate.Seen
 		}
 		if f.Where != "" {
 			source.where, fault = e.compile(f.Where, spec.FieldVariables(e.EventSpec))

@@ -133,6 +133,7 @@ func require(shape *pb.Shape, f *appv1.Feature) {
 	}
 	switch f.Aggregate {
 	case appv1.Aggregate_AGGREGATE_COUNT, appv1.Aggregate_AGGREGATE_SINCE_FIRST, appv1.Aggregate_AGGREGATE_SINCE_LAST:
+	case appv1.Aggregate_AGGREGATE_TOGETHER: // its samples need no shape
 	case appv1.Aggregate_AGGREGATE_DISTINCT:
 		shape.Distinct = true
 	case appv1.Aggregate_AGGREGATE_TOP:

@@ -60,6 +60,8 @@ var (
 		"streak":       {aggregate: appv1.Aggregate_AGGREGATE_STREAK, result: typeInt, ofLabel: true},
 		"since_streak": {aggregate: appv1.Aggregate_AGGREGATE_SINCE_STREAK, result: typeDouble, ofLabel: true},
 		"clean":        {aggregate: appv1.Aggregate_AGGREGATE_CLEAN, result: typeInt, ofLabel: true},
+		"together": {aggregate: appv1.Aggregate_AGGREGATE_TOGETHER, inputs: []appv1.Type{typeString, typeInt},
+			maxN: aggregate.MaxTogether},
 		"since_first": {aggregate: appv1.Aggregate_AGGREGATE_SINCE_FIRST, inputs: anyType, result: typeDouble,
 			ofEvents: true},
 		"since_last": {aggregate: appv1.Aggregate_AGGREGATE_SINCE_LAST, inputs: anyType, result: typeDouble,
@@ -75,7 +77,7 @@ func KeepsText(f *appv1.Feature) bool { return f.Type == typeString }
 func (p *parser) feature(entity *appv1.EntitySpec, def pair) *appv1.EventSpec {
 	before := len(p.problems)
 	name := p.name(def.key, "a feature", plainName, nil)
-	keys := append(slices.Clip(aggregateNames), "over", "where", "q", "n", "as", "outcome", "rule")
+	keys := append(slices.Clip(aggregateNames), "over", "where", "q", "n", "as", "outcome", "rule", "by")
 	o := p.options(def.value, "a feature", keys...)
 	used := slices.DeleteFunc(slices.Clone(aggregateNames), func(name string) bool { return o[name] == nil })
 	if len(p.problems) > before {
@@ -92,6 +94,7 @@ func (p *parser) feature(entity *appv1.EntitySpec, def pair) *appv1.EventSpec {
 		return nil
 	}
 	p.parameters(f, o, s, def.key)
+	p.together(entity, f, o)
 	p.decisionFilter(f, o, def.key)
 	f.Role = p.featureRole(entity, event, o["as"], def.key)
 	if f.Aggregate == appv1.Aggregate_AGGREGATE_SUM {
@@ -164,7 +167,7 @@ func (p *parser) parameters(f *appv1.Feature, o map[string]*yaml.Node, s signatu
 	case !quantile && o["q"] != nil:
 		p.fail(o["q"], "q applies only to quantile; remove it")
 	case s.maxN == 0 && o["n"] != nil:
-		p.fail(o["n"], "n applies only to top and last; remove it")
+		p.fail(o["n"], "n applies only to top, last and together; remove it")
 	default:
 		f.Q, f.N = p.number(o["q"], "q", 0, 1, false), uint32(p.number(o["n"], "n", 1, s.maxN, true))
 	}
@@ -208,6 +211,9 @@ func Describe(f *appv1.Feature) string {
 	}
 	if f.Aggregate == appv1.Aggregate_AGGREGATE_QUANTILE {
 		text += ", q: " + strconv.FormatFloat(f.Q, 'g', -1, 64)
+	}
+	if f.By != "" {
+		text += ", by: " + f.By
 	}
 	if f.N > 0 {
 		text += ", n: " + strconv.Itoa(int(f.N))

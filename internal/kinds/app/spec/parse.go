@@ -52,6 +52,7 @@ type parser struct {
 	// decideOptions has the keys under decide for each event.
 	decideOptions map[string]map[string]*yaml.Node
 	filters       []decisionFilter
+	pairings      []pairing
 	// rankOptions has the keys of each entry under rank.
 	rankOptions []map[string]*yaml.Node
 }
@@ -96,6 +97,7 @@ func (p *parser) file(root *yaml.Node) {
 	if len(p.problems) > 0 {
 		return
 	}
+	p.checkPairings()
 	for i, owner := range owners {
 		p.owner(p.spec.Events[i], owner)
 	}
