@@ -27,7 +27,7 @@ type Collector struct {
 
 // Describe implements [prometheus.Collector].
 func (Collector) Describe(out chan<- *prometheus.Desc) {
-	for _, m := range []*metric{appOutcomes, appRules, appDegraded,
+	for _, m := range []*metric{appOutcomes, appRules, appDegraded, appLists, appListFaults,
 		fraudOutcomes, fraudRules, fraudDegraded, fraudAlerts} {
 		out <- m.desc
 	}
@@ -110,6 +110,14 @@ func appSeries(file *appv1.Spec) (all []series) {
 			}
 		}
 		all = append(all, series{appDegraded, d.Name, ""})
+	}
+	for _, r := range file.Rank {
+		for _, v := range r.Variants {
+			all = append(all, series{appLists, r.Name, v.Name})
+		}
+		for _, fault := range listFaults {
+			all = append(all, series{appListFaults, r.Name, fault})
+		}
 	}
 	return all
 }

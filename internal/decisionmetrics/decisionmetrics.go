@@ -3,6 +3,7 @@
 package decisionmetrics
 
 import (
+	"bytes"
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -26,6 +27,9 @@ var (
 		"app", "event", "rule")
 	appDegraded = newMetric("app_degraded_decisions", "Decisions of apps that could not read an input in time.",
 		"app", "event")
+	appLists      = newMetric("app_rankings", "Lists that apps have ranked, by variant.", "app", "event", "variant")
+	appListFaults = newMetric("app_ranking_faults", "Ranked lists that lacked a model, an input or a value.",
+		"app", "event", "fault")
 	fraudOutcomes = newMetric("fraud_decisions", "Decisions on Authorize events, by outcome.", "outcome")
 	fraudRules    = newMetric("fraud_rule_decisions", "Decisions on Authorize events, by the rule or list that decided.",
 		"rule")
@@ -80,10 +84,12 @@ func (c *Counter) scope(name []byte) *scope {
 	return s
 }
 
-// Observe counts the decisions that a committed record publishes.
+// Observe counts the decisions and ranked lists of a committed record.
 func (c *Counter) Observe(r *entry.Record) {
 	for i := range r.Effects {
 		switch e := &r.Effects[i]; {
+		case e.Event == "granary.entity.v1.ListCount" && r.Kind == app.EntityKind:
+			c.countList(e)
 		case e.Stream == "":
 		case e.Stream == app.DecisionStream && r.Kind == app.EntityKind:
 			c.count(appDecision(r, e), appOutcomes, appRules, appDegraded)
@@ -94,6 +100,23 @@ func (c *Counter) Observe(r *entry.Record) {
 			c.scope(nil).add(fraudAlerts, nil, nil, 0, 1)
 			c.mu.Unlock()
 		}
+	}
+}
+
+// listFaults are the fields of a granary.entity.v1.ListCount, from number 8 on.
+var listFaults = []string{"fallback", "degraded", "failed"}
+
+// countList reads the ListCount that the owner of a list sends to a tally.
+func (c *Counter) countList(e *entry.Effect) {
+	name, _, _ := bytes.Cut(e.Key, []byte("/"))
+	f := fieldsOf(e.Payload)
+	event, variant, version := f[1].bytes, f[3].bytes, f[5].varint
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.scope(name)
+	s.add(appLists, event, variant, version, 1)
+	for i, fault := range listFaults {
+		s.add(appListFaults, event, []byte(fault), version, f[8+i].varint)
 	}
 }
 

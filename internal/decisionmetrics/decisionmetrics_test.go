@@ -77,6 +77,23 @@ decide: {e: {rules: [{name: first, when: k == 1, then: review}, {name: dark, whe
 	expect(t, s, `app_\w*decisions`)
 }
 
+func TestRankedListsAreCountedOnce(t *testing.T) {
+	t.Parallel()
+	s := testnode.Serve(t, node.ProcessOptions{Metrics: true, Options: node.Options{Catalog: testapp.Catalog()}})
+	c := testapp.New(t, s.Conn)
+	c.Apply(`
+app: a
+events: {e: {id: id, fields: {id: int}}, sale: {fields: {k: int, price: int}}}
+entities: {k: {key: k, features: {price: {last: sale.price}}}}
+rank: {e: {each: k, from: request, score: {dear: k.price + 1}}}`)
+	expect(t, s, "app_rankings", `app_rankings{variant="dear"} 0`)
+	for _, request := range []string{`{"id":1,"items":[1]}`, `{"id":1,"items":[1]}`, `{"id":2,"items":[]}`} {
+		must(c.Rank(t.Context(), &appv1.RankRequest{App: "a", Event: "e", Json: request}))
+	}
+	expect(t, s, `app_ranking\w+`, `app_ranking_faults{fault="degraded"} 0`, `app_ranking_faults{fault="failed"} 1`,
+		`app_ranking_faults{fault="fallback"} 0`, `app_rankings{variant="dear"} 2`)
+}
+
 func TestFraudSeriesFollowThePolicy(t *testing.T) {
 	t.Parallel()
 	s := testnode.Serve(t, node.ProcessOptions{Metrics: true})

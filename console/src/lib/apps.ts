@@ -46,11 +46,24 @@ export interface ListSpec {
   columns?: Field[];
 }
 
+export interface RankSpec {
+  name: string;
+  each: string;
+  sources?: { name: string; seeds?: string }[];
+  exclude?: string[];
+  where?: string;
+  variants: { name?: string; score: string }[];
+  explore?: number;
+  staleMicros: Int64;
+  candidates: number;
+}
+
 export interface Spec {
   edition?: number;
   events?: { name: string; fields?: Field[]; time?: string; implicit?: boolean }[];
   entities?: EntitySpec[];
   lists?: ListSpec[];
+  rank?: RankSpec[];
   models?: { file?: string; digest?: string }[];
   decide?: {
     name: string;

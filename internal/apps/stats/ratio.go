@@ -70,6 +70,9 @@ func (r ratio) estimate() *appv1.Estimate {
 
 // compare applies Bonferroni's correction for the number of comparisons with the control.
 func (r ratio) compare(control ratio, comparisons int) (difference *appv1.Estimate, verdict string) {
+	if r.lists == 0 || control.lists == 0 {
+		return nil, TooFew
+	}
 	e := &appv1.Estimate{Value: r.value - control.value}
 	effective := min(r.effective, control.effective)
 	if effective < minGroups || r.labelled+control.labelled < minGroups {
@@ -86,8 +89,8 @@ func (r ratio) compare(control ratio, comparisons int) (difference *appv1.Estima
 	return e, Unclear
 }
 
-// criticalT returns the two-sided critical value of Student's t, for at least 9 degrees of freedom (Abramowitz and
-// Stegun, 26.7.5).
+// criticalT returns the two-sided critical value of Student's t, within 0.1% from 9 degrees of freedom on
+// (Abramowitz and Stegun, 26.7.5).
 func criticalT(alpha, degrees float64) float64 {
 	z := math.Sqrt2 * math.Erfcinv(alpha)
 	s := z * z

@@ -137,7 +137,9 @@ func printQuality(a *cli.App, name string, s *appv1.GetAppStatsResponse) error {
 	}
 	slices.SortStableFunc(periods, func(a, b []string) int { return cmp.Compare(a[0], b[0]) })
 	figures := []cli.Figure{{"app", name}}
-	if periods == nil {
+	if len(decisionModels(s)) < len(s.Models) {
+		figures = append(figures, cli.Figure{"rankings", "their models are measured by variant: granary app show " + name})
+	} else if periods == nil {
 		figures = append(figures, cli.Figure{"models", "none has scored an event yet"})
 	}
 	if err := a.PrintFigures(figures...); err != nil {

@@ -21,6 +21,7 @@ type showView struct {
 	Events   []eventView  `json:"events"`
 	Entities []entityView `json:"entities"`
 	Derived  []itemView   `json:"derived"`
+	Rank     []rankView   `json:"rank,omitempty"`
 	Source   string       `json:"source"`
 	// One of these is set.
 	Stats      json.RawMessage `json:"stats,omitempty"`
@@ -41,6 +42,11 @@ type entityView struct {
 	TTL      string              `json:"ttl,omitempty"`
 	Features []itemView          `json:"features"`
 	Roles    map[string][]string `json:"roles,omitempty"`
+}
+
+type rankView struct {
+	Event      string   `json:"event"`
+	Definition []string `json:"definition"`
 }
 
 // itemView is a field, a feature or a derived value.
@@ -65,10 +71,13 @@ row covers its mature days: the mean score beside the observed rate, average pre
 population stability index of the latest 7 days' scores against the 30 days before. Stopped events
 without a label are left out of these figures, and held-out ones are weighted.
 
+For a ranking, it compares each variant's true labels per list with those of the first variant. A fallback list
+lacked its model, a degraded one could not read an input, and in a failed one an expression used a null.
+
 It also lists the shares of recent events that were refused, lacked a field or failed a rule, beside the usual ones.
 
-JSON output: ` + statusFields + `; of the version in shown: events, entities, derived, source; stats, which is the
-message granary.app.v1.GetAppStatsResponse, or else statsError.`,
+JSON output: ` + statusFields + `; of the version in shown: events, entities, derived, rank, source; stats, which is
+the message granary.app.v1.GetAppStatsResponse, or else statsError.`,
 		Example: `  granary app show payments
   granary app show payments --quality --by week
   granary app show payments --version 2 --source > app.yaml`,
@@ -133,7 +142,7 @@ func describe(app *appv1.App, version *appv1.AppVersion) showView {
 	v := showView{Shown: viewOfVersion(app, version), Derived: []itemView{}, Source: version.Source}
 	v.statusView, _ = statusOf(app)
 	for _, e := range version.Spec.Events {
-		if e.Implicit {
+		if e.Implicit || e.ShownBy != "" {
 			continue
 		}
 		event := eventView{Name: e.Name, ID: e.Id, Time: e.Time}
@@ -166,6 +175,9 @@ func describe(app *appv1.App, version *appv1.AppVersion) showView {
 	}
 	for _, d := range version.Spec.Derived {
 		v.Derived = append(v.Derived, itemView{Name: d.Name, Definition: d.Expression})
+	}
+	for _, r := range version.Spec.Rank {
+		v.Rank = append(v.Rank, rankView{r.Name, spec.DescribeRank(r)})
 	}
 	return v
 }
@@ -205,7 +217,13 @@ func printApp(a *cli.App, app *appv1.App, version *appv1.AppVersion) error {
 	for _, d := range v.Derived {
 		derived = append(derived, []string{d.Name, d.Definition})
 	}
-	return printTables(a, events, entities, features, derived)
+	rankings := [][]string{{"RANKING", "DEFINITION"}}
+	for _, r := range v.Rank {
+		for _, key := range r.Definition {
+			rankings = append(rankings, []string{r.Event, key})
+		}
+	}
+	return printTables(a, events, entities, features, derived, rankings)
 }
 
 // printTables takes the titles of each table from its first row.

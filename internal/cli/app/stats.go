@@ -22,14 +22,20 @@ func printStats(a *cli.App, name string, version *appv1.AppVersion, s *appv1.Get
 			others = append(others, []string{fmt.Sprint(d.Version), d.Event, hitsText(d.Total), outcomesText(d.Outcomes)})
 		}
 	}
-	if err := printTables(a, others, faultTable(s.Faults), modelTable(s.Models)); err != nil {
+	for _, e := range s.Experiments {
+		if err := printExperiment(a, e); err != nil {
+			return err
+		}
+	}
+	measured := decisionModels(s)
+	if err := printTables(a, others, faultTable(s.Faults), modelTable(measured)); err != nil {
 		return err
 	}
 	figures := coverageFigures(s.Models)
 	for _, m := range s.Models {
 		figures = append(figures, trainerFigures(m)...)
 	}
-	if len(s.Models) > 0 {
+	if len(measured) > 0 {
 		figures = append(figures, cli.Figure{}, cli.Figure{"over time", "granary app show " + name + " --quality"})
 	}
 	return a.PrintFigures(append(figures, warnings(s)...)...)

@@ -1,4 +1,6 @@
 <script lang="ts">
+  import Choice from '../../components/Choice.svelte';
+  import Filter from '../../components/Filter.svelte';
   import Load from '../../components/Load.svelte';
   import Panel from '../../components/Panel.svelte';
   import Time from '../../components/Time.svelte';
@@ -11,6 +13,7 @@
   import Editor from './Editor.svelte';
   import Lists from './Lists.svelte';
   import Overview from './Overview.svelte';
+  import RankedList from './RankedList.svelte';
   import { appVersions, type Change, checkApp, withLF } from './subject';
   import Versions from './Versions.svelte';
 
@@ -18,6 +21,7 @@
   const tab = $derived(param('tab'));
   const tabs = { '': 'Overview', edit: 'Edit', versions: 'Versions', lists: 'Lists', entities: 'Entities' };
   const app = new Resource((signal) => getApp(name, signal), { every: 2 });
+  const ranked = $derived(app.value?.active?.spec?.rank?.map((r) => r.name));
   const check = checkApp(name);
 
   function decidedEvents({ decide = [] }: Spec, changes: Change[] = []) {
@@ -36,7 +40,7 @@
   </span>
 </div>
 <nav class="tabs" aria-label="App">
-  {#each Object.entries(tabs) as [to, title] (to)}
+  {#each Object.entries(ranked ? { ...tabs, explain: 'Explain' } : tabs) as [to, title] (to)}
     <a href={link('app', { name, tab: to })} aria-current={to === tab}>{title}</a>
   {/each}
 </nav>
@@ -77,6 +81,13 @@
         <Versions versions={appVersions(status)} {newest} {check} onapplied={app.reload} />
       {:else if tab === 'lists'}
         <Lists app={name} {spec} />
+      {:else if tab === 'explain' && ranked}
+        {const event = $derived(param('event') || ranked[0])}
+        <div class="row">
+          <Choice label="Ranking" name="event" value={event} options={ranked} />
+          <Filter label="List id" name="id" size={32} />
+        </div>
+        {#if param('id')}<RankedList app={name} {spec} {event} id={param('id')} />{/if}
       {:else if tab === 'entities'}
         <Lookup app={name} {spec} />
       {:else}

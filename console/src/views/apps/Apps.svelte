@@ -18,7 +18,9 @@
   <Load from={list}>
     {#snippet children({ apps = [] })}
       <Table stacked rows={apps} key={(app) => app.name} empty="There is no app for which you have a role.">
-        {#snippet head()}<th>App</th><th>Version</th><th>Decides on</th><th>Entities</th><th>Applied</th>{/snippet}
+        {#snippet head()}<th>App</th><th>Version</th><th>Decides on</th><th>Ranks</th><th>Entities</th><th>
+            Applied
+          </th>{/snippet}
         {#snippet row({ name, active, pending, backfill })}
           <tr class="pick">
             <td class="clip"><a href={link('app', { name })}>{name}</a></td>
@@ -29,6 +31,7 @@
                 </span>{/if}
             </td>
             <td class="clip" data-label="Decides on">{names(active?.spec?.decide)}</td>
+            <td class="clip" data-label="Ranks">{names(active?.spec?.rank)}</td>
             <td class="clip" data-label="Entities">{names(active?.spec?.entities)}</td>
             <td class="muted"><Time at={active?.applyTime} /></td>
           </tr>

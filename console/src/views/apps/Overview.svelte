@@ -6,6 +6,7 @@
   import { Resource } from '../../lib/resource.svelte';
   import { amend, param } from '../../lib/router';
   import Decisions from './Decisions.svelte';
+  import Experiment from './Experiment.svelte';
   import Faults from './Faults.svelte';
   import Quality from './Quality.svelte';
   import type { Stats } from './stats';
@@ -19,6 +20,7 @@
     },
     { every: 5, keep: true },
   );
+  const rankings = $derived(active.spec?.rank ?? []);
   const version = $derived(param('version') || String(number));
 </script>
 
@@ -49,12 +51,17 @@
     {#each decisions.filter((d) => String(d.version) === version) as stats (stats.event)}
       <Decisions {stats} spec={stats.version === number ? active.spec : undefined} />
     {:else}
-      <p class="notice muted">
-        Version {version} decides on no event. See the app’s <a href={amend({ tab: 'entities' })}>entities</a>, or add
-        <code>decide</code> to <a href={amend({ tab: 'edit' })}>its file</a>.
-      </p>
+      {#if !rankings.length}<p class="notice muted">
+          Version {version} decides on no event. See the app’s <a href={amend({ tab: 'entities' })}>entities</a>, or add
+          <code>decide</code> to <a href={amend({ tab: 'edit' })}>its file</a>.
+        </p>{/if}
+    {/each}
+    {#each stats.value?.experiments ?? [] as experiment, i (i)}
+      <Experiment {experiment} defined={rankings.find((r) => experiment.active && r.name === experiment.event)} />
     {/each}
     {#if faults && !faults[0].raised}<Faults {faults} />{/if}
-    {#each models as model, i (i)}<Quality {model} />{/each}
+    {#each models as model, i (i)}
+      <Quality {model} ranks={rankings.some((r) => model.event === `${r.name}_shown`)} />
+    {/each}
   {/snippet}
 </Load>

@@ -8,7 +8,7 @@
   import { decimal, integer, percent } from '../../lib/format';
   import type { Drift, ModelStats } from './stats';
 
-  const { model }: { model: ModelStats } = $props();
+  const { model, ranks }: { model: ModelStats; ranks: boolean } = $props();
   const { overall, recent, trainer, periods = [], inputs = [] } = $derived(model);
   const measured = $derived(periods.filter((p) => p.auc !== undefined));
   const optional = (n?: number) => (n === undefined ? '–' : decimal(n));
@@ -33,6 +33,8 @@
       {integer(trainer.negatives)} of {integer(trainer.minNegatives)} false examples;
       {integer(trainer.waiting)} more wait for a label.
     </p>
+  {:else if ranks}
+    <p class="pad muted">To measure this model, compare a variant that uses it with one that does not.</p>
   {:else if !overall}
     <p class="pad muted">No decision has a score yet.</p>
   {/if}
@@ -114,7 +116,7 @@
     </details>
   {/if}
   {#if trainer?.trainings && inputs.length}
-    <details class="rule" open={inputs.some((i) => i.drift?.level === 'major')}>
+    <details class="rule" open={ranks || inputs.some((i) => i.drift?.level === 'major')}>
       <summary class="pad">Inputs</summary>
       <Table rows={inputs}>
         {#snippet head()}<th>Input</th><th colspan="2">Importance</th><th class="number">Drift</th>{/snippet}

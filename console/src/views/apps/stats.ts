@@ -69,7 +69,28 @@ export interface FaultStats {
   endTime: string;
 }
 
+export interface Estimate {
+  value?: number;
+  low?: number;
+  high?: number;
+}
+
+interface VariantStats extends Partial<Record<'lists' | 'items' | 'fallbacks' | 'degraded' | 'failed', Int64>> {
+  name?: string;
+  rates?: { label: string; positives?: Int64; rate: Estimate; difference?: Estimate; verdict?: string }[];
+}
+
+export interface Experiment {
+  event: string;
+  firstVersion: number;
+  lastVersion: number;
+  active?: boolean;
+  split?: string;
+  variants: VariantStats[];
+}
+
 export interface Stats {
+  experiments?: Experiment[];
   faults?: FaultStats[];
   decisions?: DecisionStats[];
   models?: ModelStats[];

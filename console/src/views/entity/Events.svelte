@@ -2,7 +2,7 @@
   import Table from '../../components/Table.svelte';
   import Time from '../../components/Time.svelte';
   import { type EntitySpec, eventsOf, type Field, keysIn, type Spec } from '../../lib/apps';
-  import { literal, shorten } from '../../lib/format';
+  import { count, literal, shorten } from '../../lib/format';
   import type { JsonObject } from '../../lib/messages';
   import { link } from '../../lib/router';
   import { parseJson } from '../grain/schema';
@@ -53,6 +53,11 @@
           {stored.type}
           {#if stored.mark}
             <span class="badge warn">labelled {stored.mark.label.name}: {stored.mark.label.value ?? false}</span>
+          {:else if stored.ranked}
+            {const { id, items = [] } = $derived(stored.ranked.ranking)}
+            <a href={link('app', { name: of.app, tab: 'explain', event: stored.type, id })}>
+              list of {count(items.length, 'item')}
+            </a>
           {:else if decision}
             {const isUsual = $derived(spec.decide?.find((d) => d.name === stored.type)?.otherwise === decision.outcome)}
             <span class={['badge', isUsual ? 'muted' : 'warn']}>{decision.outcome}</span>
@@ -93,7 +98,7 @@
   ul {
     gap: 0 14px;
   }
-  li a {
+  td a {
     text-decoration: underline;
   }
 </style>

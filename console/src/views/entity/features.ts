@@ -26,14 +26,20 @@ export interface Reading {
   doubt?: Doubt;
 }
 
+export type FeatureRow = { values?: Value[] } & Partial<Record<Doubt, number[]>>;
+
+export function readingsOf(features: string[], row: FeatureRow = {}) {
+  const doubt = (i: number) => doubts.find((list) => row[list]?.includes(i));
+  return new Map<string, Reading>(features.map((name, i) => [name, { value: row.values?.[i] ?? {}, doubt: doubt(i) }]));
+}
+
 /** Returns a key's features by name, now or with the windows ending at a time in Unix milliseconds. */
 export async function readFeatures({ app, entity, key }: Key, signal: AbortSignal, millis?: number) {
-  type Response = { features?: string[]; rows: ({ values: Value[] } & Partial<Record<Doubt, number[]>>)[] };
+  type Response = { features?: string[]; rows: FeatureRow[] };
   // The end of the millisecond, so that an event within it counts.
   const at = millis === undefined ? undefined : new Date(millis).toISOString().replace('Z', '999Z');
   const { features = [], rows } = await callApps<Response>('GetFeatures', { app, entity, keys: [key], at }, signal);
-  const doubt = (i: number) => doubts.find((list) => rows[0][list]?.includes(i));
-  return new Map<string, Reading>(features.map((name, i) => [name, { value: rows[0].values[i], doubt: doubt(i) }]));
+  return readingsOf(features, rows[0]);
 }
 
 const units = { d: 86_400, h: 3600, m: 60, s: 1 };
@@ -43,12 +49,12 @@ function elapsed(seconds: number) {
   return `${(seconds / length).toLocaleString('en-US', { maximumFractionDigits: 1 })} ${unit === 'm' ? 'min' : unit}`;
 }
 
-export const formatNumber = (feature: Feature, n: number) =>
-  feature.aggregate.includes('SINCE')
+export const formatNumber = (feature: Feature | undefined, n: number) =>
+  feature?.aggregate.includes('SINCE')
     ? elapsed(n)
     : n.toLocaleString('en-US', Math.abs(n) < 1 ? { maximumSignificantDigits: 3 } : { maximumFractionDigits: 2 });
 
-export function formatValue(feature: Feature, v: Value = {}): string {
+export function formatValue(feature: Feature | undefined, v: Value = {}): string {
   if (v.listValue) return v.listValue.values?.map((element) => formatValue(feature, element)).join(', ') ?? 'null';
   if (v.intValue !== undefined) return integer(v.intValue);
   if (v.doubleValue !== undefined) return formatNumber(feature, Number(v.doubleValue));

@@ -9,6 +9,7 @@ const pageSize = 25;
 interface Stored {
   type: string;
   json: string;
+  ranked?: { ranking: { id: string; items?: unknown[] } };
   mark?: { label: { name: string; value?: boolean } };
 }
 

@@ -17,9 +17,9 @@ const (
 
 // AddList counts a list, or the change of one of its labels.
 func AddList(s *pb.Tally, e *pb.ListCount) {
-	before := len(s.Lists)
+	_, known := slices.BinarySearchFunc(s.Lists, e, compareExperiments)
 	addList(s, e)
-	if len(s.Lists) > before {
+	if !known {
 		trimExperiments(s)
 	}
 }

@@ -1,0 +1,72 @@
+import { expect, expectPresentable, panel, test, url } from './fixtures';
+import { granary } from './granary';
+import { markup } from './seed';
+
+const app = 'ranked';
+const source = `
+app: ranked
+edition: 2
+events:
+  catalog: {fields: {item: string, stock: int, title: string}}
+  click: {fields: {list: string, item: string}}
+  home: {fields: {id: string, visitor: string}, id: id}
+entities:
+  visitor: {key: visitor, features: {visits: {count: home}}}
+  item: {key: item, features: {stock: {last: catalog.stock}, title: {last: catalog.title}, shown: {count: home_shown}}}
+labels:
+  clicked: {of: home, by: click.list, item: click.item}
+  bought: {of: home}
+models: {ctr: {learn: clicked}}
+rank:
+  home: {each: item, from: request, where: item.stock > 0, split: visitor, score: {control: item.stock, learnt: ctr}}`;
+
+test('variants are compared, and a list is explained', async ({ page, demo }) => {
+  const call = (method: string, message: object) => demo.client.call(`app.v1.AppService/${method}`, message);
+  const send = (event: string, events: object[]) =>
+    call('SendEvents', { app, event, events: events.map((e) => JSON.stringify(e)), waitAll: true });
+  await call('ApplyApp', { source });
+  const items = ['sold', markup, 'tea'];
+  await send(
+    'catalog',
+    items.map((item, stock) => ({ item, stock, title: item })),
+  );
+  const clicks = [];
+  for (let i = 0; i < 120; i++) {
+    const id = markup + i;
+    const { ranking } = await call('Rank', { app, event: 'home', json: JSON.stringify({ id, visitor: id, items }) });
+    if (ranking.variant === 'learnt' ? i % 5 !== 1 : i % 4 === 0) clicks.push({ list: id, item: markup });
+  }
+  await send('click', clicks);
+
+  await page.goto(url('app', { name: app }));
+  const ranking = panel(page, 'Ranking of home');
+  await expect(ranking).toContainText('item.stock > 0');
+  await expect(ranking.getByRole('row', { name: 'clicked in learnt' })).toContainText('Higher than control');
+  await expect(ranking.getByRole('row', { name: 'bought in learnt' })).toContainText('Too little data');
+  await expect(panel(page, 'Model ctr on home_shown')).toContainText('Not trained yet');
+  await expect(page.getByText('decides on no event')).toHaveCount(0);
+  await expectPresentable(page, 'app-ranking');
+  const shown = await granary('app', 'show', app, '--target', demo.nodes[0].listen);
+  console.log(
+    shown,
+    await granary('app', 'show', app, '--quality', '--target', demo.nodes[0].listen),
+    (await (await fetch(demo.client.origin + '/apps/ranked/stats')).text()).slice(-1200),
+  ); // TMP
+  expect(shown).toContain('learnt has a higher rate than control');
+
+  await page.goto(url('entity', { app, entity: 'visitor', key: markup + 0 }));
+  await page.getByRole('link', { name: 'list of 2 items' }).click();
+  const list = panel(page, 'List');
+  await expect(list).toContainText('3 candidates, 1 filtered out');
+  await expect(list.getByRole('row').filter({ hasText: markup })).toContainText(/clicked: true.*item.stock 1/s);
+  await expectPresentable(page, 'app-ranked-list');
+  await list.getByRole('link', { name: markup }).click();
+  await expect(page.getByRole('link', { name: 'list of 2 items' }).first()).toBeVisible();
+
+  await call('ApplyApp', { source: source.replace(/score: .*/, 'score: item.stock}') });
+  await page.goto(url('app', { name: app }));
+  await expect(panel(page, 'Ranking of home until version 1')).toContainText('Higher than control');
+  await expectPresentable(page, 'app-ranking-ended');
+  await page.goto('apps');
+  await call('DeleteApp', { app });
+});
