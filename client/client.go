@@ -46,7 +46,8 @@ const (
 // see [Credentials]. Options override what Dial sets.
 //
 // Calls that fail for a while are repeated, see [RetryConfig]; Publish and Ask only if every event has an id,
-// and SendEvents only with a batch id or fallback ids. Frequent calls share a stream; see [Multiplex].
+// SendEvents only with a batch id or fallback ids, and Rank only with a request id. Frequent calls share a stream;
+// see [Multiplex].
 func Dial(target string, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 	if !strings.Contains(target, ",") {
 		return dial(target, options)
@@ -108,6 +109,8 @@ func repeatable(req any) bool {
 		return r.GetEvent().GetId() != ""
 	case *messagingv1.PublishRequest:
 		return deduplicated(r)
+	case *appv1.RankRequest:
+		return r.GetRequestId() != ""
 	case *appv1.SendEventsRequest: // only the node knows which field is the id
 		return r.GetBatchId() != "" || len(r.GetFallbackIds()) > 0 && !slices.Contains(r.GetFallbackIds(), "")
 	}

@@ -125,7 +125,7 @@ func (f *failover) intercept(ctx context.Context, method string, req, reply any,
 // reachesGrains reports whether a request reads or writes particular grains, which a node with a quorum can do.
 func reachesGrains(req any) bool {
 	switch req.(type) {
-	case *appv1.SendEventsRequest, *appv1.PreviewEventRequest:
+	case *appv1.SendEventsRequest, *appv1.PreviewEventRequest, *appv1.RankRequest:
 		return true
 	}
 	return grainOf(req) != ""

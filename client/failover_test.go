@@ -119,6 +119,8 @@ func TestFailoverOfAppCalls(t *testing.T) {
 		{send, &appv1.SendEventsRequest{FallbackIds: []string{"1"}}, true},
 		{send, &appv1.SendEventsRequest{FallbackIds: []string{"1", ""}}, false},
 		{send, &appv1.SendEventsRequest{}, false},
+		{appv1.AppService_Rank_FullMethodName, &appv1.RankRequest{RequestId: "1"}, true},
+		{appv1.AppService_Rank_FullMethodName, &appv1.RankRequest{}, false},
 	} {
 		bad := &cannedNode{reason: "SHARD_UNAVAILABLE", notReady: true}
 		err := dialCanned(t, bad, bad, &cannedNode{}).Invoke(t.Context(), c.method, c.req, &appv1.SendEventsResponse{})

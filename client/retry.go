@@ -6,8 +6,8 @@ import "strings"
 // file. It makes five attempts over about four seconds, for idempotent methods only, and on another node where the
 // target resolves to several. A node may ask for another delay with the trailer grpc-retry-pushback-ms.
 //
-// Publish, Ask and SendEvents are idempotent only if every event has an id: a stock client that sends events without
-// ids must remove them from the list. [Dial] does that by itself. gRPC does not retry streams; [Producer] and
+// Publish, Ask, SendEvents and Rank are idempotent only if every event has an id: a stock client that sends events
+// without ids must remove them from the list. [Dial] does that by itself. gRPC does not retry streams; [Producer] and
 // [Subscription] do.
 func RetryConfig() string { return withLaterMethods(RetryServiceConfig) }
 
@@ -31,6 +31,7 @@ const laterMethods = `      {"service": "granary.app.v1.AppService", "method": "
       {"service": "granary.app.v1.AppService", "method": "EditList"},
       {"service": "granary.app.v1.AppService", "method": "ReplaceList"},
       {"service": "granary.app.v1.AppService", "method": "GetListRows"},
+      {"service": "granary.app.v1.AppService", "method": "Rank"},
       {"service": "granary.review.v1.ReviewService", "method": "ListCases"},
       {"service": "granary.review.v1.ReviewService", "method": "GetCase"},
       {"service": "granary.review.v1.ReviewService", "method": "MarkCase"},

@@ -262,6 +262,7 @@ func TestAppRoles(t *testing.T) {
 		batch.App = app
 		return []call{
 			{"publish", sendEvents, batch},
+			{"publish", appv1.AppService_Rank_FullMethodName, &appv1.RankRequest{App: app}},
 			{"publish", streamEvents, &appv1.StreamEventsRequest{Batch: batch}},
 			{"any", appv1.AppService_GetApp_FullMethodName, &appv1.GetAppRequest{App: app}},
 			{"read", getFeatures, readVisits(app)},

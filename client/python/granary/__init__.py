@@ -1,6 +1,20 @@
 """Python client for Granary. Start with `granary.Client`."""
 
-from ._app import App, Contribution, Decision, Explanation, Features, Holdout, Label, Lookup, Rule, SendResult, Shadow
+from ._app import (
+    App,
+    Contribution,
+    Decision,
+    Explanation,
+    Features,
+    Holdout,
+    Label,
+    Lookup,
+    RankedItem,
+    Ranking,
+    Rule,
+    SendResult,
+    Shadow,
+)
 from ._client import Client
 from ._consumer import Message
 from ._credentials import Credentials
@@ -46,6 +60,8 @@ __all__ = [
     "NotFound",
     "OutOfRange",
     "PermissionDenied",
+    "RankedItem",
+    "Ranking",
     "ResourceExhausted",
     "Result",
     "Rule",

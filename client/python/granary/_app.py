@@ -1,4 +1,4 @@
-"""Events, decisions and features of an app."""
+"""Events, decisions, rankings and features of an app."""
 
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -138,8 +138,39 @@ class Label:
 
 
 @dataclass(frozen=True)
+class RankedItem:
+    """One position of a list. Only an explanation has its features and labels."""
+
+    key: str
+    score: float | None
+    """None if the expression failed."""
+    source: str
+    explored: bool
+    """True if the item has its position because it had few impressions."""
+    features: Features
+    labels: dict[str, Label]
+
+
+@dataclass(frozen=True)
+class Ranking:
+    """A list of items, best first. `label` and `explain` take its id."""
+
+    id: str
+    variant: str
+    items: list[RankedItem]
+    version: int
+    degraded: bool
+    """True if the things in `unavailable` could not be read in time, so that items may be missing."""
+    unavailable: list[str]
+    failed: list[str]
+    """Has "where" or "score" if that expression failed for a candidate."""
+    fallback: bool
+    """True if the items are ranked by source.score, because a model is untrained or unavailable."""
+
+
+@dataclass(frozen=True)
 class Explanation:
-    """A past event with its decision and labels."""
+    """A past event with its decision or list, and its labels."""
 
     id: str
     event: str
@@ -151,6 +182,7 @@ class Explanation:
     rules: list[Rule]
     labels: dict[str, Label]
     repeats: int
+    ranking: Ranking | None = None
 
 
 class App:
@@ -215,11 +247,46 @@ class App:
         _batch.write(items, key, send_batch)
         return SendResult(sum(r["accepted"] for r in responses), sum(r["duplicates"] for r in responses), decided)
 
+    def rank(
+        self,
+        event: str,
+        data: Mapping[str, object],
+        *,
+        items: Iterable[Id] | None = None,
+        limit: int | None = None,
+        idempotency_key: str | None = None,
+        timeout: float | None = None,
+    ) -> Ranking:
+        """Store one event, and return its list. `items` are your own candidates. A retry gets the same list."""
+        if isinstance(items, (str, bytes)):
+            raise TypeError("items must be a list of keys")
+        key, body = _batch.key_or_new(idempotency_key), {**data}
+        if items is not None:
+            body["items"] = [_text(item) for item in items]
+        if limit is not None:
+            body["limit"] = limit
+        request = Request(self._path("rank", event), dumps(body, protobuf=False), key)
+        try:
+            return _ranking(self._transport.call(request, timeout))
+        except GranaryError as error:
+            error.idempotency_key = key
+            raise
+
     def label(
-        self, name: str, id: Id, value: bool = True, *, at: datetime | None = None, timeout: float | None = None
+        self,
+        name: str,
+        id: Id,
+        value: bool = True,
+        *,
+        item: Id | None = None,
+        at: datetime | None = None,
+        timeout: float | None = None,
     ) -> None:
-        """Report the truth about the event with this id. The value with the latest time wins."""
-        self.send(f"{name}_label", {"id": _text(id), "value": value, "at": at}, timeout=timeout)
+        """Report the truth about the event with this id, or about an item of its list. The latest value wins."""
+        event = {"id": _text(id), "value": value, "at": at}
+        if item is not None:
+            event["item"] = _text(item)
+        self.send(f"{name}_label", event, timeout=timeout)
 
     def features(
         self,
@@ -257,7 +324,7 @@ class App:
         return [row for i in range(0, len(texts), _MAX_KEYS) for row in read(texts[i : i + _MAX_KEYS])]
 
     def explain(self, event: str, id: Id, *, timeout: float | None = None) -> Explanation:
-        """Return a past event with its decision and labels."""
+        """Return a past event with its decision or list, and its labels."""
         fields = self._transport.call(Request(self._path("events", event, _text(id))), timeout)
         return Explanation(
             id=fields["id"],
@@ -268,8 +335,9 @@ class App:
             owner=fields["owner"],
             decision=_decision(fields),
             rules=[Rule(r["name"], r["when"], r["then"], r["shadow"], r.get("points")) for r in fields["rules"]],
-            labels={name: Label(label["value"], parse_time(label["time"])) for name, label in fields["labels"].items()},
+            labels=_labels(fields),
             repeats=fields["repeats"],
+            ranking=_ranking(fields) if "items" in fields else None,
         )
 
     def replace_list(
@@ -346,11 +414,32 @@ def _text(value: Any) -> str:
 
 
 def _features(fields: Mapping[str, Any], version: int) -> Features:
-    features = Features(fields["features"])
+    features = Features(fields.get("features", {}))
     features.version = version
     features.approximate, features.incomplete = fields.get("approximate", []), fields.get("incomplete", [])
     features.cut = fields.get("cut", [])
     return features
+
+
+def _labels(fields: Mapping[str, Any]) -> dict[str, Label]:
+    return {name: Label(label["value"], parse_time(label["time"])) for name, label in fields.get("labels", {}).items()}
+
+
+def _ranking(fields: Mapping[str, Any]) -> Ranking:
+    version = fields["version"]
+    return Ranking(
+        id=fields["id"],
+        variant=fields["variant"],
+        items=[
+            RankedItem(i["key"], i["score"], i["source"], i.get("explored", False), _features(i, version), _labels(i))
+            for i in fields["items"]
+        ],
+        version=version,
+        degraded=fields.get("degraded", False),
+        unavailable=fields.get("unavailable", []),
+        failed=fields.get("failed", []),
+        fallback=fields.get("fallback", False),
+    )
 
 
 def _decision(fields: Mapping[str, Any] | None) -> Decision | None:

@@ -7,6 +7,7 @@ from mock_node import DROP, TestCase, refusal
 import granary
 
 OK = {"seq": "1"}
+LIST = {"id": "l", "variant": "", "items": [{"key": "7", "score": 1, "source": "request"}], "version": 1}
 
 
 def status(code, reason):
@@ -25,6 +26,7 @@ class Writes(TestCase):
             (lambda client: client.ask(event), {}),
             (lambda client: client.publish_messages("t", [granary.TopicMessage("x")]), {}),
             (lambda client: client.app("a").send("e", {}), accept),
+            (lambda client: client.app("a").rank("e", {}), LIST),
         ):
             lost, live = self.node(DROP), self.node(reply)
             client = self.client(lost, live)
@@ -33,6 +35,17 @@ class Writes(TestCase):
             first, retry, second = ((call.body, call.headers["Idempotency-Key"]) for call in lost.calls + live.calls)
             self.assertEqual(first, retry)
             self.assertNotEqual(first, second)
+
+    def test_rank_and_label_an_item(self):
+        node = self.node(LIST, accept, refusal("invalid_argument", "INVALID_EVENT"))
+        app = self.client(node).app("a")
+        ranking = app.rank("home", {"user": "u"}, items=numpy.array([7, 8]), limit=1)
+        app.label("clicked", ranking.id, item=ranking.items[0].key)
+        self.assertEqual(node.calls[0].body, {"user": "u", "items": ["7", "8"], "limit": 1})
+        self.assertEqual(node.calls[1].body, [{"id": "l", "item": "7", "value": True, "at": None}])
+        error = self.failure(granary.InvalidArgument, app.rank, "home", {})
+        self.assertEqual(error.idempotency_key, node.calls[2].headers["Idempotency-Key"])
+        self.failure(TypeError, app.rank, "home", {}, items="78")
 
     def test_publish_retries_only_temporary_failures_and_reports_the_others(self):
         node = self.node({"results": [OK, status(14, "NO_LEADER"), status(9, "REJECTED")]}, {"results": [OK]})

@@ -1,6 +1,6 @@
-// Events, decisions and features of an app.
+// Events, decisions, rankings and features of an app.
 import { join, keyOrNew, split, write } from './batch.js';
-import { AlreadyExists, FailedPrecondition } from './errors.js';
+import { AlreadyExists, FailedPrecondition, GranaryError } from './errors.js';
 import { stringify, type Json, type JsonObject } from './json.js';
 import type { CallOptions, WriteOptions } from './options.js';
 import type { Transport } from './transport.js';
@@ -8,7 +8,8 @@ import type { Transport } from './transport.js';
 /** A read may return 64,000 values, and an entity has up to 256 features. */
 const maxKeys = 250;
 
-type KeyPart = string | number | bigint | boolean;
+type Id = string | number | bigint;
+type KeyPart = Id | boolean;
 /** The key of an entity. A composite key is an array. */
 export type Key = KeyPart | readonly KeyPart[];
 /** A row of a named list: a key, or a key with the values of columns. */
@@ -56,7 +57,40 @@ export interface Decision extends Features {
   featuresUnavailable?: boolean;
 }
 
-/** A past event with its decision and labels. */
+/** One position of a list. Only an explanation has its features and labels. */
+export interface RankedItem extends Partial<Omit<Features, 'version'>> {
+  key: string;
+  /** Null if the expression failed. */
+  score: number | null;
+  source: string;
+  /** True if the item has its position because it had few impressions. Otherwise absent. */
+  explored?: boolean;
+  labels?: Explanation['labels'];
+}
+
+/** A list of items, best first. `label` and `explain` take its id. */
+export interface Ranking {
+  id: string;
+  variant: string;
+  items: RankedItem[];
+  version: number;
+  /** True if the things in `unavailable` could not be read in time, so that items may be missing. */
+  degraded: boolean;
+  unavailable: string[];
+  /** Has "where" or "score" if that expression failed for a candidate. */
+  failed: string[];
+  /** True if the items are ranked by source.score, because a model is untrained or unavailable. */
+  fallback: boolean;
+}
+
+export interface RankOptions extends WriteOptions {
+  /** Your own candidates. */
+  items?: readonly Id[];
+  /** The most items to return. */
+  limit?: number;
+}
+
+/** A past event with its decision or list, and its labels. */
 export interface Explanation {
   id: string;
   event: string;
@@ -65,6 +99,8 @@ export interface Explanation {
   arriveTime: Date;
   owner: string;
   decision: Decision | null;
+  /** Absent unless the event was ranked. */
+  ranking?: Ranking;
   rules: { name: string; when: string; then: string; shadow: boolean; points?: number }[];
   labels: Record<string, { value: boolean; time: Date }>;
   repeats: number;
@@ -146,10 +182,34 @@ export class App {
     return result;
   }
 
-  /** Reports the truth about the event with this id. `value` defaults to true, and the latest one wins. */
-  async label(name: string, id: string | number | bigint, options: CallOptions & { value?: boolean; at?: Date } = {}) {
-    const { value = true, at, ...rest } = options;
-    await this.send(`${name}_label`, { id: keyText(id), value, at }, rest);
+  /** Stores one event, and returns its list. A retry gets the same list. */
+  async rank(event: string, data: object, options: RankOptions = {}): Promise<Ranking> {
+    const fields = data instanceof Map ? Object.fromEntries(data as Map<string, unknown>) : data;
+    if (typeof fields !== 'object' || Symbol.iterator in fields || fields instanceof Promise) {
+      throw new TypeError('the data must be one object; give candidates in the option items');
+    }
+    const { items, limit } = options;
+    const body = { ...fields, ...(items && { items: items.map(keyText) }), ...(limit !== undefined && { limit }) };
+    const request = { path: this.#path('rank', event), body: stringify(body), idempotencyKey: keyOrNew(options) };
+    try {
+      return toRanking(await this.#transport.start(options).send<Ranking>(request));
+    } catch (error) {
+      if (error instanceof GranaryError) error.idempotencyKey = request.idempotencyKey;
+      throw error;
+    }
+  }
+
+  /**
+   * Reports the truth about the event with this id, or about an `item` of its list. `value` defaults to true, and the
+   * latest one wins.
+   */
+  async label(name: string, id: Id, options: CallOptions & { value?: boolean; item?: Id; at?: Date } = {}) {
+    const { value = true, item, at, ...rest } = options;
+    await this.send(
+      `${name}_label`,
+      { id: keyText(id), value, at, item: item === undefined ? item : keyText(item) },
+      rest,
+    );
   }
 
   /** Reads the features of a key. */
@@ -173,15 +233,17 @@ export class App {
     return rows;
   }
 
-  /** Returns a past event with its decision and labels. */
-  async explain(event: string, id: string | number | bigint, options: CallOptions = {}): Promise<Explanation> {
+  /** Returns a past event with its decision or list, and its labels. */
+  async explain(event: string, id: Id, options: CallOptions = {}): Promise<Explanation> {
     const path = this.#path('events', event, keyText(id));
-    const response = await this.#transport.start(options).send<Explanation & Partial<Decision>>({ path });
+    const response = await this.#transport.start(options).send<Explanation & Partial<Decision & Ranking>>({ path });
     const { event: name, data, time, arriveTime, owner, rules, labels, repeats, ...decision } = response;
-    for (const label of Object.values(labels)) label.time = new Date(label.time);
+    for (const labelled of [response, ...(response.items ?? [])]) {
+      for (const label of Object.values(labelled.labels ?? {})) label.time = new Date(label.time);
+    }
     const times = { time: new Date(time), arriveTime: new Date(arriveTime) };
-    const { id: text } = decision;
-    return { id: text, event: name, data, ...times, owner, decision: toDecision(decision), rules, labels, repeats };
+    const result = { decision: toDecision(decision), ...(decision.items && { ranking: toRanking(decision) }) };
+    return { id: decision.id, event: name, data, ...times, owner, ...result, rules, labels, repeats };
   }
 
   /** Replaces a named list atomically, and returns its size. */
@@ -245,4 +307,9 @@ function toDecision(fields?: Partial<Decision> | null): Decision | null {
   if (!fields?.outcome) return null;
   const { approximate = [], incomplete = [], degraded = false, unavailable = [], matched = [], failed = [] } = fields;
   return { ...(fields as Decision), approximate, incomplete, degraded, unavailable, matched, failed };
+}
+
+function toRanking(fields: Partial<Ranking>): Ranking {
+  const { degraded = false, unavailable = [], failed = [], fallback = false } = fields;
+  return { ...(fields as Ranking), degraded, unavailable, failed, fallback };
 }

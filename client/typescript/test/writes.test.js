@@ -4,6 +4,7 @@ import { AlreadyExists, FailedPrecondition } from '../dist/index.js';
 import { clientOf, drop, failure, refusal, startNode } from './mock-node.js';
 
 const ok = { seq: '1' };
+const list = { id: 'l', variant: '', items: [{ key: '7', score: 1, source: 'request' }], version: 1 };
 const status = (code, reason) => ({ status: { code, details: [{ reason }] } });
 const accept = (call) => ({ accepted: call.body.length, duplicates: 0 });
 const empty = (n) => Array(n).fill({});
@@ -16,6 +17,7 @@ test('a retry repeats the generated ids', async (t) => {
     [(client) => client.ask(event), {}],
     [(client) => client.publishMessages('t', [{ data: 'x' }]), {}],
     [(client) => client.app('a').send('e', {}), accept],
+    [(client) => client.app('a').rank('e', {}), list],
   ]) {
     const nodes = [await startNode(t, drop), await startNode(t, reply)];
     const client = clientOf(...nodes);
@@ -25,6 +27,18 @@ test('a retry repeats the generated ids', async (t) => {
     assert.equal(first, retry);
     assert.notEqual(first, second);
   }
+});
+
+test('rank, and label an item', async (t) => {
+  const node = await startNode(t, list, accept, refusal('invalid_argument', 'INVALID_EVENT'));
+  const app = clientOf(node).app('a');
+  const ranking = await app.rank('home', { user: 'u' }, { items: [7, 8n], limit: 1 });
+  assert.deepEqual(ranking, { ...list, degraded: false, unavailable: [], failed: [], fallback: false });
+  await app.label('clicked', ranking.id, { item: ranking.items[0].key });
+  assert.deepEqual(node.calls[0].body, { user: 'u', items: ['7', '8'], limit: 1 });
+  assert.deepEqual(node.calls[1].body, [{ id: 'l', item: '7', value: true }]);
+  assert.equal((await failure(app.rank('home', {}))).idempotencyKey, keyOf(node.calls[2]));
+  await assert.rejects(app.rank('home', ['7']), TypeError);
 });
 
 test('publish retries only temporary failures, and reports the others', async (t) => {

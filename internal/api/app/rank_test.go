@@ -1,0 +1,102 @@
+package app_test
+
+import (
+	"context"
+	"testing"
+
+	"github.com/tidwall/gjson"
+	"google.golang.org/grpc"
+
+	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/internal/apps/appjson"
+	"github.com/granary-dev/granary/internal/testkit"
+	"github.com/granary-dev/granary/internal/testkit/testapp"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+const rankedShop = `
+app: shop
+edition: 2
+events:
+  catalog: {fields: {item: string, stock: int}}
+  home: {fields: {id: string, user: string}, id: id}
+entities:
+  user: {key: user, features: {lists: {count: home}}}
+  item: {key: item, features: {stock: {last: catalog.stock}}}
+labels:
+  clicked: {of: home_shown}
+  bought: {of: home}
+rank:
+  home: {each: item, from: request, where: item.stock > 0, score: {most: item.stock}}
+`
+
+func serveRankedShop(t *testing.T) (web, *testapp.Client) {
+	t.Parallel()
+	s, c := testapp.Serve(t)
+	c.Apply(rankedShop)
+	c.Send("catalog", `{"item":"a","stock":1}`, `{"item":"b","stock":2}`, `{"item":"c","stock":0}`)
+	return web{t, s.Addr(), s.Conn}, c
+}
+
+func TestRankOverHTTP(t *testing.T) {
+	w, c := serveRankedShop(t)
+	const rank, request = "POST /rank/home?fresh=true", `{"id":"1","user":"u","items":["a","b","c"],"limit":1}`
+	const list = `{"id":"1","variant":"most","items":[{"key":"b","score":2,"source":"request"}],"version":1`
+	w.expect(rank, request, 200, list+"}")
+	c.Send("catalog", `{"item":"b","stock":0}`)
+	w.expect(rank, request, 200, list+`,"duplicate":true}`)
+	w.expect(rank, `{"id":"1","user":"u","items":["a"]}`, 409, "another request")
+	w.expect(rank, `{"id":"2","items":["b","x"]}`, 200,
+		`{"id":"2","variant":"most","items":[],"version":1,"failed":["where"]}`)
+
+	w.expect(rank, "", 400, "INVALID_EVENT")
+	w.expect(rank, "["+request+"]", 400, "INVALID_EVENT")
+	w.expect(rank, `{"items":["a"],"limit":0}`, 400, "limit")
+	w.expect("POST /rank/home?fresh=1", request, 400, "fresh")
+	w.expect("POST /rank/home?limit=1", request, 400, "limit")
+	w.expect("POST /rank/catalog", request, 404, "is not ranked")
+	w.expect("POST /events/home_shown", request, 400, "cannot be sent")
+	w.expect("GET /events/home_shown/1", "", 400, "explained with its list")
+
+	const anonymous = `{"user":"u","items":[]}`
+	first, err := client.Rank(t.Context(), w.conn,
+		&appv1.RankRequest{App: "shop", Event: "home", Json: anonymous, RequestId: "k", Fresh: true})
+	equal(t, err, nil)
+	w.expect(rank, anonymous, 200, `{"id":"`+first.GetId()+`","variant":"most","items":[],"version":1,"duplicate":true}`,
+		"Idempotency-Key", "k")
+}
+
+// twice repeats each call, as a connection does after a lost response.
+type twice struct{ grpc.ClientConnInterface }
+
+func (c twice) Invoke(ctx context.Context, method string, req, res any, options ...grpc.CallOption) error {
+	_ = c.ClientConnInterface.Invoke(ctx, method, req, res, options...)
+	return c.ClientConnInterface.Invoke(ctx, method, req, res, options...)
+}
+
+func TestExplainAList(t *testing.T) {
+	w, c := serveRankedShop(t)
+	req := &appv1.RankRequest{App: "shop", Event: "home", Json: `{"user":"u","items":["a","b","c"]}`, Fresh: true}
+	list, err := client.Rank(t.Context(), twice{w.conn}, req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.Send("bought_label", `{"id":"`+list.Id+`"}`)
+	c.Send("clicked_label", `{"id":"`+list.Id+`","item":"unshown"}`)
+	click := client.ItemLabel{List: list.Id, Item: "a", Value: true}
+	equal(t, client.LabelItem(t.Context(), twice{w.conn}, "shop", "clicked", click), nil)
+	c.Send("catalog", `{"item":"a","stock":9}`)
+
+	var res *appv1.ExplainDecisionResponse
+	testkit.Eventually(t, "the click arrives", func() bool {
+		res, _ = c.ExplainDecision(t.Context(), &appv1.ExplainDecisionRequest{App: "shop", Id: list.Id})
+		return len(res.GetLabels()) == 2
+	})
+	text := appjson.Explanation(list.Id, res).Close()
+	for path, want := range map[string]string{
+		"items.#.key": `["b","a"]`, "items.#.position": "[1,2]", "items.0.labels": "{}", "labels.@keys": `["bought"]`,
+		"items.1.labels.clicked.value": "true", "items.1.features": `{"user.lists":0,"item.stock":1}`, "filtered": "1",
+	} {
+		equal(t, gjson.GetBytes(text, path).Raw, want)
+	}
+}
