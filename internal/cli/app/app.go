@@ -29,7 +29,8 @@ func Commands(a *cli.App) []*cobra.Command {
 	}, initCommand(a), applyCommand(a, t), listCommand(a, t), showCommand(a, t), historyCommand(a, t),
 		rollbackCommand(a, t), removeCommand(a, t), sendCommand(a, t), getCommand(a, t), previewCommand(a, t),
 		deleteCommand(a, t), explainCommand(a, t), labelCommand(a, t), blockCommand(a, t), allowCommand(a, t),
-		unlistCommand(a, t), listsCommand(a, t), namedListCommand(a, t), backtestCommand(a, t), testCommand(a))}
+		unlistCommand(a, t), listsCommand(a, t), namedListCommand(a, t), backtestCommand(a, t), testCommand(a),
+		rankCommand(a, t))}
 }
 
 var oneApp = cli.ExactArgs(1, "one app name, for example payments")
@@ -67,8 +68,11 @@ func Complete(t *cli.Target, second func(*appv1.Spec) []string) cobra.Completion
 	}
 }
 
-// EventNames returns an app's types of events.
-func EventNames(s *appv1.Spec) []string { return spec.Names(s.GetEvents()) }
+// EventNames returns the types of events that can be sent to an app.
+func EventNames(s *appv1.Spec) []string {
+	isShown := func(e *appv1.EventSpec) bool { return e.ShownBy != "" }
+	return spec.Names(slices.DeleteFunc(slices.Clone(s.GetEvents()), isShown))
+}
 
 func entityNames(s *appv1.Spec) []string { return spec.Names(s.GetEntities()) }
 

@@ -108,10 +108,8 @@ func printDecision(a *cli.App, d *appv1.Decision, first ...cli.Figure) error {
 		{"stopped", stoppedText(d)}, {"held out", holdoutText(d.Holdout)}, {"scores", scoresText(d)},
 		{"shadow", shadowOutcome(d)}, {"failed rules", strings.Join(d.Failed, ", ")},
 		{"unavailable", strings.Join(d.Unavailable, ", ")}}...)
-	for i := range figures {
-		figures[i][1] = cli.Plain(figures[i][1])
-	}
-	if err := a.PrintFigures(slices.DeleteFunc(figures, func(f cli.Figure) bool { return f[1] == "" })...); err != nil {
+	err := printFigures(a, figures)
+	if err != nil {
 		return err
 	}
 	rows := [][]string{{"MODEL", "INPUT", "VALUE", ">EFFECT"}}
@@ -128,4 +126,12 @@ func printDecision(a *cli.App, d *appv1.Decision, first ...cli.Figure) error {
 		lookups = append(lookups, []string{l.List, l.Key, cli.Dash(l.Entry), values})
 	}
 	return printTables(a, rows, lookups)
+}
+
+// printFigures escapes the values, and leaves out the empty ones.
+func printFigures(a *cli.App, figures []cli.Figure) error {
+	for i := range figures {
+		figures[i][1] = cli.Plain(figures[i][1])
+	}
+	return a.PrintFigures(slices.DeleteFunc(figures, func(f cli.Figure) bool { return f[1] == "" })...)
 }

@@ -17,12 +17,13 @@ func explainCommand(a *cli.App, t *cli.Target) *cobra.Command {
 	var event string
 	cmd := &cobra.Command{
 		Use:   "explain APP ID",
-		Short: "Show a past decision with its rules, features and labels",
+		Short: "Show a past decision or list with its features and labels",
 		Long: `Shows the decision on an event as it was made, with the rules and features of its version, and the labels that
-have arrived since. ID is the event's id, or for an event without one, the id of its decision.
+have arrived since. ID is the event's id, or for an event without one, the id of its decision or list.
 
 JSON output: the members of a decision, as in "granary app send", and event, data, time, arriveTime, owner, rules,
-labels and repeats.`,
+labels and repeats. A list has the members of "granary app rank", candidates and filtered, and each of its items also
+position, sourceScore, features and labels.`,
 		Example:           "  granary app explain payments p17",
 		Args:              cli.ExactArgs(2, "an app and the id of an event"),
 		ValidArgsFunction: Complete(t, nil),
@@ -42,16 +43,15 @@ labels and repeats.`,
 }
 
 func printExplanation(a *cli.App, id string, r *appv1.ExplainDecisionResponse) error {
-	var labels []string
-	for _, l := range r.Labels {
-		labels = append(labels, fmt.Sprintf("%s is %t since %s", l.Name, l.Value, cli.TimeText(l.Time)))
-	}
 	data := strings.NewReplacer("\n", " ", "\r", "", "\t", " ").Replace(r.Json)
 	figures := []cli.Figure{{"event", r.Event + " " + id}, {"time", cli.TimeText(r.Time)}, {"owner", r.Owner},
-		{"data", data}, {"labels", strings.Join(labels, ", ")}}
+		{"data", data}, {"labels", labelsText(r.Labels, "")}}
 	if r.Repeats > 0 {
 		figures = append(figures,
 			cli.Figure{"note", cli.Plural(r.Repeats, "later event") + " had the same id; this is the first"})
+	}
+	if r.Ranking != nil {
+		return printRanking(a, r.Ranking, r.Labels, figures)
 	}
 	d := r.Decision
 	if d == nil {
@@ -77,4 +77,15 @@ func printExplanation(a *cli.App, id string, r *appv1.ExplainDecisionResponse) e
 	}
 	fmt.Fprintln(a.Out)
 	return printFeatures(a, d.Features, d.Row)
+}
+
+// labelsText describes the labels of a shown item, or for "" those of the event itself.
+func labelsText(labels []*appv1.GivenLabel, item string) string {
+	var texts []string
+	for _, l := range labels {
+		if l.Item == item {
+			texts = append(texts, fmt.Sprintf("%s is %t since %s", l.Name, l.Value, cli.TimeText(l.Time)))
+		}
+	}
+	return strings.Join(texts, ", ")
 }

@@ -120,13 +120,11 @@ as in "granary app send".`,
 		Args:              cli.ExactArgs(3, "an app, a type of event and one JSON object"),
 		ValidArgsFunction: Complete(t, EventNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			events, err := readEvents(cmd, a, args[2])
+			event, err := readEvent(cmd, a, args[2])
 			if err != nil {
 				return err
-			} else if len(events) != 1 {
-				return cli.Usage(cmd, "%s takes one event, but got %d", cmd.CommandPath(), len(events))
 			}
-			req := &appv1.PreviewEventRequest{App: args[0], Event: args[1], Json: events[0]}
+			req := &appv1.PreviewEventRequest{App: args[0], Event: args[1], Json: event}
 			r, err := appv1.NewAppServiceClient(t.For(cmd)).PreviewEvent(cmd.Context(), req)
 			if err != nil {
 				return err

@@ -72,6 +72,16 @@ func reportSent(a *cli.App, r *appv1.SendEventsResponse) error {
 	return f
 }
 
+func readEvent(cmd *cobra.Command, a *cli.App, arg string) (string, error) {
+	events, err := readEvents(cmd, a, arg)
+	if err != nil {
+		return "", err
+	} else if len(events) != 1 {
+		return "", cli.Usage(cmd, "%s takes one event, but got %d", cmd.CommandPath(), len(events))
+	}
+	return events[0], nil
+}
+
 // readEvents splits an argument, or standard input for "-", into events.
 func readEvents(cmd *cobra.Command, a *cli.App, arg string) (events []string, err error) {
 	data := []byte(arg)
