@@ -32,6 +32,12 @@ func TestTakeoverExample(t *testing.T) {
 		`allow -> challenge`)
 }
 
+func TestStoreExample(t *testing.T) {
+	t.Parallel()
+	wantMatches(t, followAppExample(t, "store"), `4 examined, 1 filtered out`, ` stove .* clicked is true`,
+		` hammock .* shelf.fresh`, ` lantern .* item.also`, `3 examined, 1 filtered out`, `\n1 +kettle .*\n2 +pan `)
+}
+
 func TestDecisionsPage(t *testing.T) {
 	t.Parallel()
 	wantMatches(t, newPageShell(t).run(shellBlocks(t, "docs/decisions.md")), `\nx2 +decline +high_risk `)

@@ -3,7 +3,8 @@
 # Usage: scripts/demo.sh [duration of the load during the crash] [binary]. `make demo` builds bin/granary first.
 set -euo pipefail
 run_for=${1:-3s}
-binary=${2:-$(cd "$(dirname "$0")/.." && pwd)/bin/granary}
+root=$(cd "$(dirname "$0")/.." && pwd)
+binary=${2:-$root/bin/granary}
 now=$(date +%s)
 target=127.0.0.1:0
 bold= normal=
@@ -62,16 +63,6 @@ payments() {
 	done
 }
 
-# ratings prints today's ratings by people who like either science fiction or romance.
-ratings() {
-	local films=(alien amelie blade-runner casablanca dune notting-hill solaris titanic)
-	echo time,user,product,rating
-	for ((i = 0; i < 120; i++)); do
-		echo "$((now - (120 - i) * 60)),viewer-$((i % 40)),${films[RANDOM % 4 * 2 + i % 2]},5"
-	done
-	echo "$now,alice,alien,5"
-}
-
 step "Start a node and learn from a month of simulated card payments"
 start_node
 payments >payments.csv
@@ -122,11 +113,22 @@ show granary app apply app.yaml --wait
 pay d | tee decision.txt
 grep -q 'decline.*ring' decision.txt
 
-step "A recommendation: Alice has just liked Alien"
-ratings >ratings.csv
-show granary import ratings ratings.csv
-await '"because": "alien"' granary grain query user/alice Recommend -o json
-show granary grain query user/alice Recommend '{"limit":2}'
+step "A recommendation from another app: Ada has viewed a tent, and will spend up to 100"
+cp -R "$root/examples/apps/store" store
+awk -v now="$now" -f store/views.awk >store/views.csv
+granary app apply store/app.yaml >/dev/null
+granary import app store catalog store/catalog.csv >import.log 2>&1 &&
+	granary import app store view store/views.csv >import.log 2>&1 || { cat import.log; exit 1; }
+await stove granary app get store item tent
+show grep -A8 ^rank: store/app.yaml
+rank() { show granary app rank store home '{"visitor":"ada","category":"camping","max_price":100}' --fresh; }
+rank | tee list.txt
+grep -q 'stove.*item.also' list.txt
+
+step "The stove sells out, and leaves the list"
+show granary app send store catalog '{"item":"stove","stock":0}' --wait
+rank | tee list.txt
+[[ $(<list.txt) == *lantern* && $(<list.txt) != *stove* ]] || exit 1
 
 step "A crash: kill the node under load, restart it, and count every acknowledged event"
 before=$(granary fraud explain account/42 tv)
