@@ -28,7 +28,7 @@ const resendable = 1024
 
 // Options shape the events of a run.
 type Options struct {
-	// Run makes keys and ids unique. Seed decides everything else but the event times.
+	// Run makes keys and ids unique. Seed decides everything else but the event times and the clicked items.
 	Run  uint32
 	Seed uint64
 	// Keys is the number of values of a key field. Cardinality overrides it, or that of another field, by name.
@@ -49,6 +49,8 @@ type Event struct {
 	kind *eventType
 	row  []any // a value or nil for each field
 	seq  uint32
+	// items are the candidates of a ranked event.
+	items []any
 
 	mu sync.Mutex
 	// sent and acknowledged are the times of the first attempt and the first success, in Unix microseconds, or 0.
@@ -61,8 +63,10 @@ type eventType struct {
 	fields   []*field
 	members  []*member
 	targets  []target
-	// reader is nil unless the event has computed fields.
+	// reader is nil unless the event has computed fields, or is that of a shown item.
 	reader *plan.Event
+	ranker *ranker // or nil
+	clicks []click
 }
 
 // target is an entity that a type of event reaches.
@@ -84,6 +88,9 @@ type Feed struct {
 	recent   []*Event
 	seq      int64
 	clock    int64 // the latest event time
+
+	// mu guards the ledger and the rankers during the run, because producers add the lists that they receive.
+	mu sync.Mutex
 }
 
 // NewFeed fails if the options name a field that the app lacks, or if two fields read one member.
@@ -106,6 +113,9 @@ func NewFeed(s *appv1.Spec, o Options) (*Feed, error) {
 	}
 	var names []string
 	for _, e := range s.Events {
+		if e.ShownBy != "" {
+			continue
+		}
 		t := f.newType(e)
 		if slices.ContainsFunc(e.Fields, func(f *appv1.Field) bool { return f.Value != "" }) {
 			t.reader = readers.Event(e.Name)
@@ -115,6 +125,9 @@ func NewFeed(s *appv1.Spec, o Options) (*Feed, error) {
 			return nil, err
 		}
 		f.types, names = append(f.types, t), append(names, spec.Names(e.Fields)...)
+	}
+	for _, r := range s.Rank {
+		f.addRanker(r, readers)
 	}
 	for _, name := range slices.Concat(slices.Sorted(maps.Keys(o.Cardinality)), slices.Sorted(maps.Keys(o.Hot))) {
 		if !slices.Contains(names, name) {
@@ -154,6 +167,8 @@ func (f *Feed) newType(e *appv1.EventSpec) *eventType {
 
 // Next returns the next event. It never fails.
 func (f *Feed) Next() (*Event, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	if f.chance(f.o.Duplicates) && len(f.recent) > 0 {
 		return f.recent[f.random.IntN(len(f.recent))], nil
 	}
@@ -167,13 +182,19 @@ func (f *Feed) Next() (*Event, error) {
 			e.row[i] = f.unique(field.Type, f.seq)
 		case i == t.time:
 			e.row[i] = f.eventTime()
-		case !f.chance(f.o.Absent) || field.Required:
+		case !f.chance(f.o.Absent) || field.Required || t.Implicit:
 			e.row[i] = f.value(field)
 		}
 	}
 	if !slices.ContainsFunc(e.row, func(value any) bool { return value != nil }) { // it would be refused
 		first := slices.IndexFunc(t.fields, func(f *field) bool { return f.Value == "" })
 		e.row[first] = f.value(t.fields[first])
+	}
+	if t.ranker != nil {
+		f.completeRequest(e)
+	}
+	for _, c := range t.clicks {
+		f.addClick(e, c)
 	}
 	if t.reader != nil {
 		e.row = t.reader.Read(e.json())
@@ -223,7 +244,7 @@ func (f *Feed) Workload() driver.Workload[*Event] {
 		Feed:  f,
 		Owner: func(e *Event) uint32 { return e.seq },
 		Connect: func(conn grpc.ClientConnInterface, o driver.Options) driver.Producer[*Event] {
-			return newProducer(conn, f.spec.App, o)
+			return newProducer(conn, f, o)
 		},
 		Read: f.read,
 	}

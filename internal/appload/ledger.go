@@ -195,8 +195,8 @@ func (c *check) verifiable(n *entity, now *appv1.Spec) (features []feature, _ er
 			c.skip("%s.%s: changed during the run", n.Name, f.Name)
 			continue
 		}
-		if spec.OfDecisions(f) {
-			c.skip("%s.%s: depends on decisions", n.Name, f.Name)
+		if reason := c.unverifiable(f); reason != "" {
+			c.skip("%s.%s: %s", n.Name, f.Name, reason)
 			continue
 		}
 		selected := feature{Feature: f, field: spec.Index(event.Fields, f.Field.GetName())}
@@ -209,6 +209,24 @@ func (c *check) verifiable(n *entity, now *appv1.Spec) (features []feature, _ er
 		features = append(features, selected)
 	}
 	return features, nil
+}
+
+// unverifiable says why the ledger does not determine a feature, or returns "".
+func (c *check) unverifiable(f *appv1.Feature) string {
+	request := spec.Find(c.types, spec.Find(c.spec.Events, f.Event).GetShownBy())
+	switch {
+	case spec.OfDecisions(f):
+		return "depends on decisions"
+	case f.Label != "":
+		return "depends on labels"
+	case f.Aggregate == appv1.Aggregate_AGGREGATE_TOGETHER:
+		return "depends on the events of other keys"
+	case request != nil && request.ranker.unanswered > 0:
+		return "a request without a response may have shown any item"
+	case request != nil && request.ranker.foreign:
+		return "the lists have items from outside the run"
+	}
+	return ""
 }
 
 func (c *check) compare(ctx context.Context, n *entity, features []feature, keys []string) error {

@@ -24,18 +24,24 @@ import (
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
+// maxRanks is the number of Rank calls that a producer runs at once.
+const maxRanks = 32
+
 var errConflict = status.Error(codes.AlreadyExists, "the event's id was used with another body")
 
 // producer sends batches over StreamEvents. After a failure it sends the unanswered requests again, and their ids or
-// batch ids make them count once.
+// batch ids make them count once. Each ranked event takes a Rank call instead.
 type producer struct {
 	service    appv1.AppServiceClient
-	app, id    string
+	feed       *Feed
+	id         string
 	giveUp     time.Duration
 	ctx        context.Context
 	stop       context.CancelCauseFunc
 	running    sync.WaitGroup
 	window     chan struct{} // a token for each unanswered batch
+	ranks      chan struct{} // a token for each running Rank call
+	finishing  sync.Mutex    // guards the results of batches
 	requests   int
 	reconnects atomic.Uint64
 
@@ -60,9 +66,9 @@ type request struct {
 	indexes []int // in the batch
 }
 
-func newProducer(conn grpc.ClientConnInterface, app string, o driver.Options) *producer {
-	p := &producer{service: appv1.NewAppServiceClient(conn), app: app, id: rand.Text(), giveUp: o.GiveUp,
-		window: make(chan struct{}, o.Window), added: make(chan struct{}, 1)}
+func newProducer(conn grpc.ClientConnInterface, feed *Feed, o driver.Options) *producer {
+	p := &producer{service: appv1.NewAppServiceClient(conn), feed: feed, id: rand.Text(), giveUp: o.GiveUp,
+		window: make(chan struct{}, o.Window), ranks: make(chan struct{}, maxRanks), added: make(chan struct{}, 1)}
 	p.ctx, p.stop = context.WithCancelCause(context.Background())
 	p.running.Go(p.run)
 	return p
@@ -75,12 +81,17 @@ func (p *producer) Send(ctx context.Context, events []*Event, done func(client.B
 	}
 	b := &batch{events: events, result: client.BatchResult{Events: len(events)}, done: done}
 	var requests []*request
+	var ranked []int
 	byType, now := map[*eventType]*request{}, time.Now().UnixMicro()
 	for i, e := range events {
+		if e.kind.ranker != nil {
+			ranked = append(ranked, i)
+			continue
+		}
 		r := byType[e.kind]
 		if r == nil {
 			p.requests++
-			r = &request{batch: b, message: &appv1.SendEventsRequest{App: p.app, Event: e.kind.Name}}
+			r = &request{batch: b, message: &appv1.SendEventsRequest{App: p.feed.spec.App, Event: e.kind.Name}}
 			if e.kind.id < 0 {
 				r.message.BatchId = p.id + "-" + strconv.Itoa(p.requests)
 			}
@@ -89,8 +100,11 @@ func (p *producer) Send(ctx context.Context, events []*Event, done func(client.B
 		r.indexes, r.message.Events = append(r.indexes, i), append(r.message.Events, e.json())
 		e.stamp(&e.sent, now)
 	}
-	b.waiting = len(requests)
+	b.waiting = len(requests) + len(ranked)
 	b.timeout = time.AfterFunc(p.giveUp, func() { p.stop(client.ErrGaveUp) })
+	for _, i := range ranked {
+		p.running.Go(func() { p.rank(b, i) })
+	}
 	p.mu.Lock()
 	p.pending = append(p.pending, requests...)
 	p.mu.Unlock()
@@ -101,11 +115,38 @@ func (p *producer) Send(ctx context.Context, events []*Event, done func(client.B
 	return nil
 }
 
+// rank gets the list of the event with an index in a batch.
+func (p *producer) rank(b *batch, index int) {
+	p.ranks <- struct{}{}
+	defer func() { <-p.ranks }()
+	e := b.events[index]
+	req := &appv1.RankRequest{App: p.feed.spec.App, Event: e.kind.Name, Json: e.rankJSON(),
+		RequestId: fmt.Sprint(p.id, "-rank-", e.seq)}
+	p.feed.noteRequest(e)
+	var res *appv1.RankResponse
+	err := rpcretry.Call(p.ctx, p.giveUp, func() (err error) {
+		res, err = p.service.Rank(p.ctx, req)
+		return err
+	})
+	if err == nil {
+		p.feed.noteList(e, res.Ranking)
+	} else if p.ctx.Err() != nil || rpcretry.Allowed(status.Code(err)) {
+		err = client.ErrUnknown
+	}
+	response := &appv1.SendEventsResponse{}
+	if res.GetDuplicate() {
+		response.Duplicates = []uint32{0}
+	}
+	p.finish(&request{batch: b, indexes: []int{index}}, response, err)
+}
+
 // stamp sets one of the event's times, unless a copy has done so.
-func (e *Event) stamp(field *int64, now int64) {
+func (e *Event) stamp(field *int64, now int64) (first bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	first = *field == 0
 	*field = cmp.Or(*field, now)
+	return first
 }
 
 func (p *producer) acquire(ctx context.Context) error {
@@ -217,6 +258,13 @@ func (p *producer) answer(response *appv1.SendEventsResponse, err error) {
 	r := p.pending[0]
 	p.pending, p.answered = p.pending[1:], p.answered+1
 	p.mu.Unlock()
+	p.finish(r, response, err)
+}
+
+// finish records the outcome of a request, and ends its batch after the last one.
+func (p *producer) finish(r *request, response *appv1.SendEventsResponse, err error) {
+	p.finishing.Lock()
+	defer p.finishing.Unlock()
 	now := time.Now().UnixMicro()
 	for n, i := range r.indexes {
 		if err != nil || slices.Contains(response.GetConflicts(), uint32(n)) {

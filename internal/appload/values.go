@@ -91,7 +91,7 @@ func (f *Feed) list(of *field) []any {
 	list := make([]any, f.random.IntN(4))
 	for i := range list {
 		if of.Members == nil {
-			list[i] = f.value(&field{Field: &appv1.Field{Type: of.Element}, draw: of.draw})
+			list[i] = f.value(&field{Field: &appv1.Field{Type: of.Element}, key: of.key, draw: of.draw})
 			continue
 		}
 		object := map[string]any{}

@@ -40,7 +40,7 @@ func loadAppCommand(a *cli.App) *cobra.Command {
 		Use:   "app APP",
 		Short: "Send generated events to an app and verify its features",
 		Long: `Sends events of every type that APP declares, with keys and ids that are unique to the run. They stay in
-the app. --reads reads features.
+the app. Ranked events get their lists, and some labels name the returned items. --reads reads features.
 
 Afterwards it recomputes the features of a sample of keys by brute force, and exits 1 if a value is wrong.
 
