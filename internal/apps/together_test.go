@@ -28,14 +28,16 @@ entities:
 	paired = unpaired + "      also: {together: sale.shop, by: card, where: shop >= 0}\n"
 )
 
-func ownedByShops(source string) string { return strings.Replace(source, "owner: card", "owner: shop", 1) }
+func ownedByShops(source string) string {
+	return strings.Replace(source, "owner: card", "owner: shop", 1)
+}
 
 func visit(card string, shop, second int) string {
 	return fmt.Sprintf(`{"card":%q,"shop":%d,"at":%d}`, card, shop, 1_700_000_000+second)
 }
 
 func TestWaitAllCoversPairs(t *testing.T) {
-	r := newRig(t, 3, ownedByShops(paired))
+	r := newRig(t, 4, ownedByShops(paired))
 	for i := 0; i < 30; i += 3 {
 		card := fmt.Sprint(i)
 		r.send(visit(card, i, 1), visit(card, -1, 2), visit(card, i+1, 3), visit(card, i+2, 4), visit(card, i, 5))

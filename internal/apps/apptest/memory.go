@@ -65,8 +65,14 @@ func (m *memory) entity(key string) *entity {
 func (m *memory) update(key string, update *pb.Update) {
 	e := m.entity(key)
 	m.entities[key] = e
-	aggregate.Of(&e.Entity).Apply(update)
 	e.updated = m.now
+	pairs := aggregate.Change(&e.Entity, false, nil, update.GetSamples(), nil)
+	for _, d := range pairs {
+		item := m.app.Active.Spec.App + "/" + d.Key
+		if exists := m.entity(item) == m.entities[item]; exists || !d.Update.OnlyExisting {
+			m.update(item, d.Update)
+		}
+	}
 }
 
 func (m *memory) get(declared *plan.Entity, key string) (r response) {

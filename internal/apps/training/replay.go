@@ -25,13 +25,15 @@ const (
 	// decided marks an event with a decision, and owned one that the key stores.
 	decided
 	owned
+	// paired marks the pairs that an event causes. It is the highest bit, so they follow the row of that event.
+	paired
 )
 
 func (u use) has(any use) bool { return u&any != 0 }
 
 // These order the records of one key and journal time. An owner takes its events one by one. Other entities get them
 // only after the commit, so no decision of that commit sees them there.
-const foreignDecision, ownEvent, foreignEvent = 0, 1, 2
+const foreignDecision, ownEvent, foreignEvent, foreignPairs = 0, 1, 2, 3
 
 // replayByTime adds the features of the past rows to byTime, and fills byArrival if there are live rows.
 func (c *computation) replayByTime(ctx context.Context) error {
@@ -86,6 +88,8 @@ func (c *computation) addArrival(a arrival, u use, samples []byte) error {
 		return c.byArrival.add(c.record)
 	}
 	switch {
+	case u.has(paired):
+		return add(foreignPairs, false, samples)
 	case u.has(owned):
 		return add(ownEvent, u.has(liveRow), samples)
 	case u.has(liveRow) && u.has(decided):

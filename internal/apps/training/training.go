@@ -21,6 +21,7 @@ import (
 	"github.com/granary-dev/granary/internal/base/extsort"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -105,7 +106,11 @@ func (q Query) Rows(ctx context.Context, events iter.Seq2[Event, error]) iter.Se
 		defer c.byTime.close()
 		defer c.byID.close()
 		defer c.byArrival.close()
+		defer c.byVisitor.close()
 		err := c.distribute(ctx, events)
+		if err == nil {
+			err = c.replayVisitors(ctx)
+		}
 		if err == nil {
 			err = c.join(ctx)
 		}
@@ -140,6 +145,8 @@ type computation struct {
 	computes bool
 	// marked has the types of events whose labels those series need.
 	marked map[string]bool
+	// visitors has the entities by which they pair.
+	visitors map[string]bool
 	// now is the latest time of an event of the rows' type, or of a label for one that has a time of its own. Unlike the
 	// wall clock, it leaves the end of an imported history immature.
 	now int64
@@ -153,8 +160,8 @@ type computation struct {
 	// byTime has: order, and eventPart with the event, labelsPart with its labels, or the index of an entity with its
 	// key if it has several roles, its life if it has a time to live, and its features.
 	// byID has: id, type of event, and the labels or the event.
-	byKey, byArrival, byTime, byID sorter
-	record                         extsort.Record
+	byKey, byArrival, byTime, byID, byVisitor sorter
+	record                                    extsort.Record
 }
 
 // entity is one that the rows' type of event names.
@@ -170,7 +177,8 @@ type entity struct {
 func (e *entity) expires() bool { return e.roles[0].TtlMicros != 0 }
 
 func newComputation(q Query) *computation {
-	c := &computation{Query: q, series: map[uint32]bool{}, marked: map[string]bool{}}
+	c := &computation{Query: q, series: map[uint32]bool{}, marked: map[string]bool{}, visitors: map[string]bool{}}
+	c.byVisitor.reserve = q.Reserve
 	c.byKey.reserve, c.byArrival.reserve, c.byTime.reserve, c.byID.reserve = q.Reserve, q.Reserve, q.Reserve, q.Reserve
 	needed := make([]bool, len(q.Event.Columns))
 	for _, i := range q.Columns {
@@ -207,6 +215,9 @@ func (c *computation) addEntity(declared *plan.Entity, needed []bool) {
 		e.features = append(e.features, i)
 		e.pastQueries = append(e.pastQueries, query)
 		e.liveQueries = append(e.liveQueries, declared.QueriesFor(false)[i])
+		if by := declared.Features[i].By; by != "" {
+			c.visitors[spec.EntityOf(c.App.Active.Spec, by).Name] = true
+		}
 		if query.Labels {
 			c.marked[declared.Features[i].Event] = true
 		}
@@ -272,7 +283,7 @@ func (c *computation) add(e Event) error {
 		err = c.addEvent(e, fields, o)
 	}
 	for i := 0; err == nil && i < len(declared.Targets); i++ {
-		err = c.contribute(declared.Targets[i], fields, from)
+		err = cmp.Or(c.contribute(declared.Targets[i], fields, from), c.addVisits(declared.Targets[i], fields, from))
 	}
 	return err
 }
@@ -332,12 +343,8 @@ func (c *computation) addSamples(t *plan.Target, fields plan.Row, from contribut
 		return nil
 	}
 	key := t.GrainKey(fields)
-	if key == "" {
+	if key == "" || c.deletedSince(key, arrived) {
 		return nil
-	} else if c.Deleted != nil {
-		if deleted := c.Deleted(key); deleted != 0 && arrived <= deleted {
-			return nil
-		}
 	}
 	var all, needed aggregate.Builder
 	if !from.rowOnly {

@@ -35,7 +35,7 @@ func Weakest[N int64 | uint64](weights, pairedAt []N, pairs N) int {
 // Scale returns the factor of the scores that an interest in a product gives.
 func Scale(recency float64, fans uint64) float64 { return recency / math.Sqrt(float64(max(fans, 1))) }
 
-// Score returns what an interest adds to a similar product. The power 3/4 favours those that several interests agree on.
+// Score returns what an interest adds to a product. The power 3/4 favours those that several interests agree on.
 func Score(scale float64, weight uint64) float64 {
 	root := math.Sqrt(float64(weight) / MaxWeight)
 	return float64(scale * root * math.Sqrt(root))

@@ -54,6 +54,8 @@ func (e *Event) Check(text string, now time.Time) (Row, *FieldError) {
 			return nil, fieldError(e.Fields[s.field].Name, "is missing; give the id of the %s", s.Event)
 		} else if e.Implicit && s.item >= 0 && row[s.item] == nil {
 			return nil, fieldError(spec.LabelItemField, "is missing; give the key of the item that was shown")
+		} else if e.Implicit && spec.Index(e.file.Rank, s.Event) >= 0 && object.Get(spec.LabelItemField).Type != gjson.Null {
+			return nil, fieldError(spec.LabelItemField, "%s is a label of the whole list; leave out the item", s.Name)
 		}
 	}
 	if e.Implicit && row[e.fields[spec.LabelValueField]] == nil {

@@ -16,6 +16,10 @@ import (
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
+// shortList is the largest n of version 1 of the app kinds. Each such part of a longer list counts as a text feature,
+// which keeps the bound on the size of a row.
+const shortList = 100
+
 // signature is what an aggregate takes and returns.
 type signature struct {
 	aggregate appv1.Aggregate
@@ -185,7 +189,9 @@ func (p *parser) addFeature(entity *appv1.EntitySpec, f *appv1.Feature, at *yaml
 	}
 	columns := len(RolesOf(entity))
 	p.features += columns
-	if KeepsText(f) {
+	if f.N > shortList {
+		p.textFeatures += columns * int((f.N+shortList-1)/shortList)
+	} else if KeepsText(f) {
 		p.textFeatures += columns
 	}
 	switch {
@@ -198,6 +204,9 @@ func (p *parser) addFeature(entity *appv1.EntitySpec, f *appv1.Feature, at *yaml
 			entity.Name, MaxStateBytes>>20)
 	case p.features > MaxAppFeatures:
 		p.fail(at, "an app may have at most %d features, counting each window and role; remove some", MaxAppFeatures)
+	case p.textFeatures > MaxTextFeatures && f.N > shortList:
+		p.fail(at, "an app may have at most %d features that return text, and a list counts once for each %d of n; lower n",
+			MaxTextFeatures, shortList)
 	case p.textFeatures > MaxTextFeatures:
 		p.fail(at, "an app may have at most %d features that return text; remove some", MaxTextFeatures)
 	}

@@ -1,0 +1,39 @@
+package spec
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestTogetherNamesItsProblem(t *testing.T) {
+	const file = `
+app: shop
+events:
+  view: {fields: {visitor: string, item: string, price: double}}
+  stock: {fields: {item: string}}
+  home: {fields: {visitor: string}}
+rank: {home: {each: item, from: request}}
+entities:
+  item: {key: item, features: {also: {FEATURE}}}
+  visitor: {key: visitor, features: {n: {count: view}}}
+`
+	for feature, want := range map[string]string{
+		"together: view.item":                        "add for example by: visitor",
+		"count: view, by: visitor":                   "by applies only to together",
+		"together: view.item, by: visiter":           `did you mean "visitor"`,
+		"together: view.item, by: ''":                "line 9",
+		"together: view.item, by: [visitor]":         "line 9",
+		"together: view.item, by: item":              "an entity other than item",
+		"together: view.visitor, by: visitor":        "the key of item",
+		"together: view.price, by: visitor":          "needs string or int",
+		"together: stock.item, by: visitor":          "stock lacks the key of visitor",
+		"together: home_shown.item, by: visitor":     "cannot pair shown items",
+		"together: view.item, by: visitor, over: 1d": "takes no over",
+		"together: view.item, by: visitor, n: 65":    "64",
+	} {
+		_, err := Parse(strings.Replace(file, "FEATURE", feature, 1))
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", feature, err, want)
+		}
+	}
+}
