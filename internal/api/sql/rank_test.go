@@ -81,13 +81,26 @@ func TestRankingTrainingSets(t *testing.T) {
 	f.expect("SELECT (SELECT count(*) FROM store_home_shown), count(*) FROM store_home_shown_features", "0 0")
 }
 
-func TestBacktestRefusesRanking(t *testing.T) {
-	f := start(t, ranked)
+func TestBacktestOfRankingApp(t *testing.T) {
+	f, _, _ := startRanked(t)
 	backtests := appv1.NewBacktestServiceClient(f.server.Conn)
-	stream, err := backtests.BacktestApp(t.Context(), &appv1.BacktestAppRequest{Source: ranked})
-	f.must(stream, err)
-	_, err = stream.Recv()
+	run := func(source string) (*appv1.BacktestReport, error) {
+		stream, err := backtests.BacktestApp(t.Context(), &appv1.BacktestAppRequest{Source: source})
+		var res *appv1.BacktestAppResponse
+		for err == nil && res.GetReport() == nil {
+			res, err = stream.Recv()
+		}
+		return res.GetReport(), err
+	}
+	_, err := run(ranked)
 	if !strings.Contains(fmt.Sprint(err), "covers decide but not rank") {
 		t.Errorf("got %v", err)
+	}
+	report, err := run(strings.Replace(ranked, "price: {", "shows: {count: home_shown}, price: {", 1) +
+		"decide: {click: {rules: [{name: once, when: item.shows == 1, then: review}]}}")
+	f.must(report, err)
+	matched := slices.ContainsFunc(report.Rules, func(r *appv1.BacktestRule) bool { return r.Matched == 1 })
+	if !matched || !strings.Contains(fmt.Sprint(report.Warnings), "rank is not tested") {
+		t.Errorf("got %v", report)
 	}
 }

@@ -214,6 +214,9 @@ func (r *Reporter) Report() *appv1.BacktestReport {
 		warn("%d of the events got no decision at the time; they count as changed unless the outcome is %s", r.undecided,
 			out.Otherwise)
 	}
+	if len(r.query.App.Active.Spec.Rank) > 0 {
+		warn("rank is not tested; features of shown items count the items that were returned at the time")
+	}
 	if !r.query.Lists.Empty() {
 		warn("the lists are today's, so they may know of what happened after an event")
 	}
