@@ -30,11 +30,13 @@ test('variants are compared, and a list is explained', async ({ page, demo }) =>
     'catalog',
     items.map((item, stock) => ({ item, stock, title: item })),
   );
-  const clicks = [];
-  for (let i = 0; i < 120; i++) {
+  const [clicks, misses]: object[][] = [[], []];
+  for (let i = 0; i < 160; i++) {
     const id = markup + i;
     const { ranking } = await call('Rank', { app, event: 'home', json: JSON.stringify({ id, visitor: id, items }) });
     if (ranking.variant === 'learnt' ? i % 5 !== 1 : i % 4 === 0) clicks.push({ list: id, item: markup });
+    else misses.push({ id, item: markup, value: false });
+    misses.push({ id, item: 'tea', value: false });
   }
   await send('click', clicks);
 
@@ -47,11 +49,6 @@ test('variants are compared, and a list is explained', async ({ page, demo }) =>
   await expect(page.getByText('decides on no event')).toHaveCount(0);
   await expectPresentable(page, 'app-ranking');
   const shown = await granary('app', 'show', app, '--target', demo.nodes[0].listen);
-  console.log(
-    shown,
-    await granary('app', 'show', app, '--quality', '--target', demo.nodes[0].listen),
-    (await (await fetch(demo.client.origin + '/apps/ranked/stats')).text()).slice(-1200),
-  ); // TMP
   expect(shown).toContain('learnt has a higher rate than control');
 
   await page.goto(url('entity', { app, entity: 'visitor', key: markup + 0 }));
@@ -60,12 +57,17 @@ test('variants are compared, and a list is explained', async ({ page, demo }) =>
   await expect(list).toContainText('3 candidates, 1 filtered out');
   await expect(list.getByRole('row').filter({ hasText: markup })).toContainText(/clicked: true.*item.stock 1/s);
   await expectPresentable(page, 'app-ranked-list');
-  await list.getByRole('link', { name: markup }).click();
+  await list.getByRole('link', { name: 'tea' }).click();
   await expect(page.getByRole('link', { name: 'list of 2 items' }).first()).toBeVisible();
+  await page.getByRole('link', { name: 'home_shown' }).click();
+  await expect(page.getByText('160 rows').first()).toBeVisible();
+
+  await send('clicked_label', misses);
 
   await call('ApplyApp', { source: source.replace(/score: .*/, 'score: item.stock}') });
   await page.goto(url('app', { name: app }));
   await expect(panel(page, 'Ranking of home until version 1')).toContainText('Higher than control');
+  await expect(panel(page, 'Model ctr on home_shown').getByRole('row', { name: 'position' })).toBeVisible();
   await expectPresentable(page, 'app-ranking-ended');
   await page.goto('apps');
   await call('DeleteApp', { app });

@@ -26,6 +26,7 @@ export interface Feature {
   windowMicros?: Int64;
   where?: string;
   role?: string;
+  by?: string;
   outcomes?: string[];
   rule?: string;
   q?: number;

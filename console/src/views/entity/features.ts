@@ -70,11 +70,13 @@ export function toPoint({ value, doubt }: Reading = { value: {} }) {
 }
 
 /** Describes a feature, as in "avg of payment.cents over 30d". */
-export function describe({ aggregate, event, field, label, windowMicros, where, q, n, role, outcomes, rule }: Feature) {
+export function describe(feature: Feature) {
+  const { aggregate, event, field, label, windowMicros, where, q, n, role, outcomes, rule, by } = feature;
   const seconds = Number(windowMicros ?? 0) / 1e6;
   const [unit, length] = Object.entries(units).find(([, length]) => seconds % length === 0) ?? ['s', 1];
   const parts = [words(aggregate, 'AGGREGATE_'), q ?? n, 'of', label ?? (field ? `${event}.${field.name}` : event)];
   const filters = [
+    by && `by ${by}`,
     role && `as ${role}`,
     outcomes && `with outcome ${outcomes.join(' or ')}`,
     rule && `matching rule ${rule}`,

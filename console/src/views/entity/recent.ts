@@ -67,7 +67,10 @@ export async function recentEvents({ app, entity, key }: Key, pageToken: string,
     }
     if (isType(r, 'Combined')) return { ...place, origin: 'A batch of events of this hot key' };
     if (r.payload?.backfill) return { ...place, origin: 'Earlier events, added by a backfill' };
-    return { ...place, origin: 'An event that was deleted or has expired', ...storedIn(await causeOf(r)) };
+    const cause = await causeOf(r);
+    if (cause && (isType(cause, 'Update') || isType(cause, 'Combined')))
+      return { ...place, origin: 'A pair of a together feature' };
+    return { ...place, origin: 'An event that was deleted or has expired', ...storedIn(cause) };
   }
 
   const wanted = applied.filter((r) => ['Event', 'Update', 'Combined'].some((name) => isType(r, name)));
