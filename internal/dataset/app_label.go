@@ -99,7 +99,7 @@ func (a *appParser) deriveID(e *AppEvent) {
 	if field.Type == appv1.Type_TYPE_STRING {
 		value = `"` + value + `"`
 	}
-	e.JSON = withValue(e.JSON, spec.Paths(field)[0], value)
+	e.JSON = WithValue(e.JSON, spec.Paths(field)[0], value)
 }
 
 // labelledIDs returns the ids of the events to which a row gives labels.

@@ -114,8 +114,8 @@ func (n *jsonNode) append(b []byte) []byte {
 	return append(b, brackets[1])
 }
 
-// withValue returns an object with a value at a path.
-func withValue(object string, path []string, value string) string {
+// WithValue returns an object with a value at a path.
+func WithValue(object string, path []string, value string) string {
 	n := jsonNode{text: object}
 	n.set(path, value)
 	return string(n.append(nil))

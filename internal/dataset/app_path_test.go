@@ -244,7 +244,7 @@ func FuzzObjectEdits(f *testing.F) {
 		}
 		n := jsonNode{text: strings.TrimSpace(object)}
 		n.remove(steps)
-		edited := withValue(string(n.append(nil)), steps, `"new"`)
+		edited := WithValue(string(n.append(nil)), steps, `"new"`)
 		if !gjson.Valid(edited) || gjson.Get(edited, path).Str != "new" {
 			t.Errorf("%s with %s is %s", object, path, edited)
 		}

@@ -46,6 +46,8 @@ type Rating struct {
 	Action        Action
 	// HalfStars is 0 for a view or purchase.
 	HalfStars uint32
+	// JSON is the app's event, in a result of [AppEvent.AsRating].
+	JSON string
 }
 
 // Event returns the Rated, Viewed or Purchased event, without an event id.
@@ -60,9 +62,9 @@ func (r Rating) Event() *granaryv1.Event {
 	return newEvent("user/"+r.User, r.Time, m)
 }
 
-// ratingFields returns the fields of a file with or without ratings. Beside ratings, a column such as "type" is likely
+// RatingFields returns the fields of a file with or without ratings. Beside ratings, a column such as "type" is likely
 // to mean something else than the event.
-func ratingFields(rated bool) []tabular.Field {
+func RatingFields(rated bool) []tabular.Field {
 	eventAliases := []string{"eventtype"}
 	if !rated {
 		eventAliases = append(eventAliases, "eventname", "action", "actiontype", "behavior", "behaviour", "behaviortype",
@@ -79,9 +81,9 @@ func ratingFields(rated bool) []tabular.Field {
 
 // ReadRatings reads ratings, views and purchases, ordered by time and line.
 func ReadRatings(ctx context.Context, in io.ReaderAt, o Options) (*Set[Rating], error) {
-	t, err := tabular.Open(ctx, in, ratingFields(true), o.Options)
+	t, err := tabular.Open(ctx, in, RatingFields(true), o.Options)
 	if err != nil {
-		t, err = tabular.Open(ctx, in, ratingFields(false), o.Options)
+		t, err = tabular.Open(ctx, in, RatingFields(false), o.Options)
 	}
 	if err != nil {
 		return nil, err
@@ -114,7 +116,7 @@ func ReadRatings(ctx context.Context, in io.ReaderAt, o Options) (*Set[Rating], 
 			return true
 		},
 		decode: func(at position, r extsort.Record) Rating {
-			return Rating{at.line, at.time, r.NextText(), r.NextText(), Action(r.NextInt()), uint32(r.NextInt())}
+			return Rating{at.line, at.time, r.NextText(), r.NextText(), Action(r.NextInt()), uint32(r.NextInt()), ""}
 		},
 		preview: func(r Rating) []Value {
 			values := []Value{{"time", r.Time}, {"user", r.User}, {"product", r.Product}}

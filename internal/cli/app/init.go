@@ -2,6 +2,7 @@ package app
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/cli/datafile"
+	"github.com/granary-dev/granary/internal/dataset"
 	"github.com/granary-dev/granary/internal/dataset/starter"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 )
@@ -26,6 +28,7 @@ type initView struct {
 	Omitted     []starter.Omission `json:"omitted"`
 	Warnings    []string           `json:"warnings"`
 	Guesses     []string           `json:"guesses"`
+	Imports     []string           `json:"imports"`
 }
 
 type initializer struct {
@@ -35,20 +38,26 @@ type initializer struct {
 	file    datafile.Flags
 	// fileFlags has the arguments that describe the file, which an import needs too.
 	fileFlags []string
+	recommend bool
+	catalog   string
 }
 
 func initCommand(a *cli.App) *cobra.Command {
 	in := &initializer{app: a, choices: starter.Choices{Types: map[string]string{}}}
 	cmd := &cobra.Command{
-		Use:   "init --from FILE [--label COLUMN]",
+		Use:   "init --from FILE [--label COLUMN | --recommend [--catalog FILE]]",
 		Short: "Print an app that fits a data file",
 		Long: `Finds the id, time, entity and numeric columns of a file, and prints a commented app with standard features and
 starter rules. With --label, the app also learns a model. Columns that would leak the label are left out. It reads
 the files that "granary import app" reads, and needs no node.
 
-JSON output: app, event, source, importFlags, warnings, guesses, and omitted with column and reason.`,
+With --recommend, the file has views, purchases or ratings, and the app ranks products. --map FIELD=COLUMN chooses
+its user, product, time or rating, and --map catalog:FIELD=COLUMN the catalogue's product, stock or time.
+
+JSON output: app, event, source, imports, importFlags, warnings, guesses, and omitted with column and reason.`,
 		Example: `  granary app init --from payments.csv --label is_fraud > app.yaml
-  granary app init --from logins.parquet --event login --entity user --entity ip`,
+  granary app init --from logins.parquet --event login --entity user --entity ip
+  granary app init --recommend --from views.csv --catalog products.csv`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return in.run(cmd) },
 	}
@@ -66,6 +75,9 @@ JSON output: app, event, source, importFlags, warnings, guesses, and omitted wit
 	f.StringVar(&c.Label, "label", "", "`column` with the yes or no that a model should learn")
 	f.StringVar(&c.App, "name", "", "`name` of the app (default: that of the file)")
 	f.StringVar(&c.Event, "event", "", "`name` of the event (default: payment or event)")
+	f.BoolVar(&in.recommend, "recommend", false, "print an app that ranks products")
+	f.StringVar(&in.catalog, "catalog", "", "`file` with a row for each product, for --recommend")
+	in.file.AddScaleFlag(cmd)
 	optional(&c.ID, "id", "the event's id")
 	optional(&c.Time, "time", "the event time")
 	optional(&c.Amount, "amount", "the number to aggregate")
@@ -100,7 +112,7 @@ func (in *initializer) run(cmd *cobra.Command) error {
 	switch c := in.choices; {
 	case in.path == "":
 		return cli.Usage(cmd, "%s needs --from FILE", cmd.CommandPath())
-	case len(in.file.Map)+len(in.file.Set) > 0:
+	case len(in.file.Map)+len(in.file.Set) > 0 && !in.recommend:
 		return cli.Usage(cmd, "--map and --set need an existing app; choose columns with --id, --time, --amount and --entity")
 	case c.App != "" && !spec.ValidApp(c.App):
 		return cli.Usage(cmd, "invalid --name %q: use up to 64 of a-z, 0-9, '-' and '_', starting with a letter", c.App)
@@ -110,13 +122,29 @@ func (in *initializer) run(cmd *cobra.Command) error {
 		return cli.Usage(cmd, "--entity may be given at most %d times", spec.MaxEntities-2*len(c.Roles))
 	}
 	in.choices.App = cmp.Or(in.choices.App, starter.AppName(filepath.Base(in.path)))
+	err := in.checkRecommend(cmd)
+	if err != nil {
+		return err
+	} else if in.recommend {
+		return in.runRecommend(cmd.Context())
+	}
+	d := starter.New(in.choices)
+	err = in.read(cmd.Context(), d, d.Read)
+	if err != nil {
+		return err
+	}
+	flags := importFlags(d, in.fileFlags)
+	load := importCommand(d, in.path, flags)
+	return in.print(d, d.Source(load), flags, load)
+}
+
+func (in *initializer) read(ctx context.Context, d *starter.Draft, read dataset.Reader[dataset.AppEvent]) error {
 	file, err := datafile.Open(in.app, in.path, &in.file)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	d := starter.New(in.choices)
-	events, err := datafile.ReadSet(cmd.Context(), file, d.Read)
+	events, err := datafile.ReadSet(ctx, file, read)
 	if err != nil {
 		return err
 	}
@@ -124,26 +152,32 @@ func (in *initializer) run(cmd *cobra.Command) error {
 	if events.Bad > 0 {
 		d.Warnings = append(d.Warnings, fmt.Sprintf("skipped %s; see %s", cli.Plural(events.Bad, "bad row"), in.file.Rejects))
 	}
-	return in.print(d)
+	return nil
 }
 
-func (in *initializer) print(d *starter.Draft) error {
-	a, flags := in.app, in.fileFlags
+func importFlags(d *starter.Draft, flags []string) []string {
 	if d.Member != "" {
 		flags = append(flags, "--member", d.Member)
 	}
 	for _, field := range slices.Sorted(maps.Keys(d.Map)) {
 		flags = append(flags, "--map", field+"="+d.Map[field])
 	}
+	return flags
+}
+
+func importCommand(d *starter.Draft, path string, flags []string) string {
 	load := "granary import app " + d.App + " " + d.Event
-	for _, argument := range append([]string{in.path}, flags...) {
+	for _, argument := range append([]string{path}, flags...) {
 		load += " " + cli.Plain(cli.ShellQuote(argument))
 	}
-	load += " --history"
-	source := d.Source(load)
+	return load + " --history"
+}
+
+func (in *initializer) print(d *starter.Draft, source string, flags []string, imports ...string) error {
+	a := in.app
 	if a.JSON() {
 		return a.PrintJSON(initView{d.App, d.Event, source, orEmpty(flags), orEmpty(d.Omitted), orEmpty(d.Warnings),
-			orEmpty(d.Guesses)})
+			orEmpty(d.Guesses), imports})
 	}
 	if _, err := fmt.Fprint(a.Out, source); err != nil {
 		return err
@@ -158,6 +192,7 @@ func (in *initializer) print(d *starter.Draft) error {
 		fmt.Fprintf(a.Err, "left out %s; the app's comments say why, and --type COLUMN=TYPE declares one\n",
 			cli.Plural(len(d.Omitted), "column"))
 	}
-	fmt.Fprintf(a.Err, "next: save the app as app.yaml, and run\n  granary app apply app.yaml\n  %s\n", load)
+	fmt.Fprintf(a.Err, "next: save the app as app.yaml, and run\n  granary app apply app.yaml\n  %s\n",
+		strings.Join(imports, "\n  "))
 	return nil
 }

@@ -201,6 +201,11 @@ func (in *Flags) AddTransactionFlags(cmd *cobra.Command) {
 // AddRatingFlags adds the flags for a file of ratings.
 func (in *Flags) AddRatingFlags(cmd *cobra.Command) {
 	in.AddFileFlags(cmd)
+	in.AddScaleFlag(cmd)
+}
+
+// AddScaleFlag adds the flag for the range of ratings.
+func (in *Flags) AddScaleFlag(cmd *cobra.Command) {
 	cmd.Flags().UintVar(&in.Scale, "scale", 5, "highest possible `rating`")
 }
 

@@ -30,6 +30,8 @@ type RecommendPlan struct {
 	data   Data[dataset.Rating]
 	result RecommendResult
 	cases  []ratingCase
+	// For an app, earlier has the rows that would be eligible before the test period, and fresh those of new products.
+	earlier, fresh []ratingCase
 }
 
 // ratingCase is a tested row with its product's position in each method's list.
@@ -52,12 +54,18 @@ func PlanRecommend(ctx context.Context, data Data[dataset.Rating], protocol Reco
 		return nil, fmt.Errorf("nothing to test: of %d views, purchases and ratings with at least %g stars, none in the "+
 			"test period has a user and a product that appeared before", p.result.Replayed, protocol.MinRating)
 	}
-	tested := min(n, cmp.Or(protocol.Sample, n))
-	for i := range tested {
-		p.cases[i] = p.cases[i*n/tested]
-	}
-	p.cases, p.result.Eligible, p.result.Tested = p.cases[:tested], n, tested
+	p.cases = spaced(p.cases, cmp.Or(protocol.Sample, n))
+	p.result.Eligible, p.result.Tested = n, len(p.cases)
 	return p, nil
+}
+
+// spaced returns at most n evenly spaced cases.
+func spaced(cases []ratingCase, n int) []ratingCase {
+	sample := make([]ratingCase, min(n, len(cases)))
+	for i := range sample {
+		sample[i] = cases[i*len(cases)/len(sample)]
+	}
+	return sample
 }
 
 // each visits the replayed ratings.
@@ -83,6 +91,9 @@ func (p *RecommendPlan) selectCases(ctx context.Context) error {
 	popular, recent := popularity{index: map[string]int{}}, recency{}
 	return p.each(ctx, func(row int, r dataset.Rating) error {
 		p.result.Replayed++
+		if r.User == "" || r.Product == "" {
+			return nil
+		}
 		own, knownUser := users[r.User]
 		if !knownUser {
 			own = &favorites{counts: map[string]int{}}
@@ -92,7 +103,14 @@ func (p *RecommendPlan) selectCases(ctx context.Context) error {
 		if repeat && !p.result.IncludeSeen {
 			return nil
 		}
-		if _, known := popular.index[r.Product]; known && knownUser && !r.Time.Before(p.result.From) {
+		_, known := popular.index[r.Product]
+		switch early := r.Time.Before(p.result.From); {
+		case !knownUser, early && (!known || r.JSON == ""):
+		case early:
+			p.earlier = append(p.earlier, ratingCase{row: row})
+		case !known:
+			p.fresh = append(p.fresh, ratingCase{row: row, user: r.User})
+		default:
 			excluded := func(product string) bool { return !p.result.IncludeSeen && own.counts[product] > 0 }
 			p.cases = append(p.cases, ratingCase{row: row, user: r.User, repeat: repeat,
 				popular: position(r.Product, popular.order, excluded), recent: position(r.Product, recent, excluded),
@@ -115,36 +133,74 @@ func (p *RecommendPlan) Run(ctx context.Context, conn grpc.ClientConnInterface,
 		return nil, err
 	}
 	defer pub.close()
-	var batch []*granaryv1.Event
-	cases := p.cases
-	err = p.each(ctx, func(row int, r dataset.Rating) (err error) {
-		tested := len(cases) > 0 && cases[0].row == row
-		if tested || len(batch) == client.MaxBatchEvents {
-			if err := pub.publish(batch); err != nil {
-				return err
-			}
-			batch = nil
-			progress(row, p.result.Replayed)
-		}
-		if tested {
-			cases[0].granary, err = p.recommended(ctx, conn, r)
-			cases = cases[1:]
-		}
-		batch = append(batch, r.Event())
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	p.result.measure(p.cases)
-	return &p.result, pub.publish(batch)
+	err = p.replay(ctx, &builtIn{publisher: pub, includeSeen: p.result.IncludeSeen}, progress)
+	return &p.result, err
 }
 
-// recommended returns the position of the rated product in the user's current list, or 0.
-func (p *RecommendPlan) recommended(ctx context.Context, conn grpc.ClientConnInterface, r dataset.Rating) (int, error) {
+// recommender is what a replay measures.
+type recommender interface {
+	// add may keep a row until the next call of another method.
+	add(dataset.Rating) error
+	flush() error
+	// position returns that of the row's product in its user's current list, or 0.
+	position(dataset.Rating) (int, error)
+}
+
+// replay measures the tested cases. It also finds the positions of some others.
+func (p *RecommendPlan) replay(ctx context.Context, to recommender, progress Progress, others ...[]ratingCase) error {
+	byRow := map[int]*ratingCase{}
+	for _, cases := range append(others, p.cases) {
+		for i, c := range cases {
+			byRow[c.row] = &cases[i]
+		}
+	}
+	err := p.each(ctx, func(row int, r dataset.Rating) (err error) {
+		progress(row, p.result.Replayed)
+		if c := byRow[row]; c != nil {
+			c.granary, err = to.position(r)
+		}
+		if err != nil {
+			return err
+		}
+		return to.add(r)
+	})
+	if err != nil {
+		return err
+	}
+	p.result.measure(p.cases)
+	return to.flush()
+}
+
+// builtIn is the recommender of the kinds user and product.
+type builtIn struct {
+	*publisher
+	includeSeen bool
+	batch       []*granaryv1.Event
+}
+
+func (b *builtIn) add(r dataset.Rating) error {
+	b.batch = append(b.batch, r.Event())
+	if len(b.batch) < client.MaxBatchEvents {
+		return nil
+	}
+	return b.flush()
+}
+
+func (b *builtIn) flush() error {
+	batch := b.batch
+	b.batch = nil
+	return b.publish(batch)
+}
+
+func (b *builtIn) position(r dataset.Rating) (int, error) {
+	err := b.flush()
+	if err != nil {
+		return 0, err
+	}
 	var list userv1.Recommendations
-	query := &userv1.Recommend{Limit: listLength, IncludeSeen: p.result.IncludeSeen}
-	if _, err := client.Query(ctx, conn, "user/"+r.User, query, &list); err != nil {
+	query := &userv1.Recommend{Limit: listLength, IncludeSeen: b.includeSeen}
+	_, err = client.Query(b.ctx, b.conn, "user/"+r.User, query, &list)
+	if err != nil {
 		return 0, fmt.Errorf("query user/%s: %w", r.User, err)
 	}
 	rated := func(p *userv1.Recommendation) bool { return p.GetProduct() == r.Product }

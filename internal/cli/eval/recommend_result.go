@@ -19,6 +19,8 @@ type RecommendResult struct {
 	// Comparison is in Recall@10.
 	Comparison Comparison  `json:"comparison"`
 	Rankings   []Retrieval `json:"rankings"`
+	// App is nil for the built-in recommender.
+	App *RankResult `json:"app,omitempty"`
 }
 
 func (r *RecommendResult) measure(cases []ratingCase) {
@@ -28,7 +30,7 @@ func (r *RecommendResult) measure(cases []ratingCase) {
 		own = append(own, c.own)
 		r.Repeats += indicator(c.repeat)
 	}
-	users := groupBy(cases, func(c ratingCase) string { return c.user })
+	users := groupByUser(cases)
 	r.Rankings = []Retrieval{
 		retrieve("granary", granary, users), retrieve("most liked", popular, users), retrieve("last liked", recent, users),
 	}
@@ -63,8 +65,7 @@ func (r *RecommendResult) Report() Report {
 		}
 	}
 	for _, m := range r.Rankings {
-		table.add(m.Method, withInterval(m.RecallAt1, m.RecallAt1Interval), withInterval(m.RecallAt5, m.RecallAt5Interval),
-			withInterval(m.RecallAt10, m.RecallAt10Interval), withInterval(m.MRR, m.MRRInterval))
+		table.add(m.cells()...)
 		add(&length, m.Method, m.byLength)
 		add(&learning, m.Method, m.overTime)
 	}
@@ -72,7 +73,7 @@ func (r *RecommendResult) Report() Report {
 	if r.IncludeSeen {
 		repeats = english.Sprintf("%d of the tested rows", r.Repeats)
 	}
-	return Report{
+	report := Report{
 		Title:   "Recommendation evaluation",
 		Verdict: r.Verdict,
 		Facts: []Fact{
@@ -87,4 +88,18 @@ func (r *RecommendResult) Report() Report {
 		Notes: append(r.rejections(), "Ranges are 95% intervals from resampling users.",
 			"Recall@k is how often a user's next product was among the first k recommended."),
 	}
+	if r.App != nil {
+		r.App.addTo(&report)
+	}
+	return report
+}
+
+func (m *Retrieval) cells() []string {
+	return []string{m.Method,
+		withInterval(m.RecallAt1, m.RecallAt1Interval), withInterval(m.RecallAt5, m.RecallAt5Interval),
+		withInterval(m.RecallAt10, m.RecallAt10Interval), withInterval(m.MRR, m.MRRInterval)}
+}
+
+func groupByUser(cases []ratingCase) grouping {
+	return groupBy(cases, func(c ratingCase) string { return c.user })
 }

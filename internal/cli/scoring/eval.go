@@ -30,7 +30,7 @@ changed. Files are read as by "granary import".`,
 		Example: `  granary eval app app.yaml payments.csv
   granary eval fraud transactions.csv --report fraud.html
   granary eval recommend ratings.csv`,
-	}, evalAppCommand(a), evalFraudCommand(a, h), evalRecommendCommand(a, h))
+	}, evalAppCommand(a, h), evalFraudCommand(a, h), evalRecommendCommand(a, h))
 }
 
 // evalResult is also the JSON output.

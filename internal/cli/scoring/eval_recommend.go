@@ -31,13 +31,8 @@ difference, interval) and rankings (method, recallAt1, recallAt5, recallAt10, mr
   granary eval recommend orders.csv --set event=purchase --include-seen
   granary eval recommend --seed 1`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			switch {
-			case !(protocol.MinRating >= 0 && protocol.MinRating <= 5):
-				return cli.Usage(cmd, "%s: --min-rating must be from 0 to 5 stars", cmd.CommandPath())
-			case protocol.Sample < 0:
-				return cli.Usage(cmd, "%s: --sample must not be negative", cmd.CommandPath())
-			}
-			if err := cmp.Or(a.RequireKinds(cmd, "user", "product"), e.checkOutputs(a, args)); err != nil {
+			err := cmp.Or(checkRecommendFlags(cmd, protocol), a.RequireKinds(cmd, "user", "product"), e.checkOutputs(a, args))
+			if err != nil {
 				return err
 			}
 			protocol.Period = e.period
@@ -47,11 +42,27 @@ difference, interval) and rankings (method, recallAt1, recallAt5, recallAt10, mr
 	e.addTo(cmd, "the start")
 	e.addSeed(cmd)
 	e.input.AddRatingFlags(cmd)
+	addRecommendFlags(cmd, &protocol)
+	return cmd
+}
+
+const otherRatings = "use more data, or change --min-rating, --test-from or --test-until"
+
+func addRecommendFlags(cmd *cobra.Command, protocol *eval.RecommendProtocol) {
 	f := cmd.Flags()
 	f.Float64Var(&protocol.MinRating, "min-rating", 4, "replay only ratings with at least this `number` of stars out of 5")
 	f.BoolVar(&protocol.IncludeSeen, "include-seen", false, "also test and recommend products that the user has seen")
 	f.IntVar(&protocol.Sample, "sample", 10_000, "test at most this `number` of rows, evenly spaced; 0 for all")
-	return cmd
+}
+
+func checkRecommendFlags(cmd *cobra.Command, protocol eval.RecommendProtocol) error {
+	switch {
+	case !(protocol.MinRating >= 0 && protocol.MinRating <= 5):
+		return cli.Usage(cmd, "%s: --min-rating must be from 0 to 5 stars", cmd.CommandPath())
+	case protocol.Sample < 0:
+		return cli.Usage(cmd, "%s: --sample must not be negative", cmd.CommandPath())
+	}
+	return nil
 }
 
 func evalRecommend(ctx context.Context, a *cli.App, h *run.Host, e *evalFlags, protocol eval.RecommendProtocol,
@@ -69,8 +80,7 @@ func evalRecommend(ctx context.Context, a *cli.App, h *run.Host, e *evalFlags, p
 	}
 	plan, err := eval.PlanRecommend(ctx, data, protocol)
 	if err != nil {
-		return cmp.Or[error](ctx.Err(),
-			cli.Fail("use more data, or change --min-rating, --test-from or --test-until", "eval recommend: %w", err))
+		return cmp.Or[error](ctx.Err(), cli.Fail(otherRatings, "eval recommend: %w", err))
 	}
 	return evaluate(ctx, a, h, recommendShards, e.report, func(ctx context.Context, _ *cli.Target, conn *cli.Conn,
 		progress eval.Progress) (evalResult, error) {

@@ -71,9 +71,13 @@ func (d *Draft) Source(command string) string {
 	for _, e := range d.entities {
 		p.Keys = append(p.Keys, d.pageKey(e))
 	}
-	t := template.Must(template.New("app").Funcs(template.FuncMap{"free": maps.Clone(d.names).add}).Parse(appTemplate))
+	return render(template.New("app").Funcs(template.FuncMap{"free": maps.Clone(d.names).add}), appTemplate, p)
+}
+
+func render(t *template.Template, text string, data any) string {
 	var b strings.Builder
-	if err := t.Execute(&b, p); err != nil {
+	err := template.Must(t.Parse(text)).Execute(&b, data)
+	if err != nil {
 		panic(err) // the template is a constant
 	}
 	return b.String()

@@ -91,7 +91,7 @@ func (d *Draft) Read(ctx context.Context, in io.ReaderAt, o dataset.Options) (*d
 	d.listGuesses()
 	d.assignNames()
 	d.assignPaths(t)
-	schema, err := d.schema()
+	schema, err := d.schema(d.Source(""), d.Event)
 	if err != nil {
 		return nil, err
 	}
@@ -111,14 +111,17 @@ func (d *Draft) Read(ctx context.Context, in io.ReaderAt, o dataset.Options) (*d
 	return events, nil
 }
 
-func (d *Draft) schema() (*dataset.AppSchema, error) {
-	parsed, err := spec.Parse(d.Source(""))
+func (d *Draft) schema(source, event string) (*dataset.AppSchema, error) {
+	parsed, err := spec.Parse(source)
 	if err != nil {
 		return nil, fmt.Errorf("the generated app is invalid: %w", err)
 	}
 	warn := func(text string) { d.Warnings = append(d.Warnings, text) }
-	schema := &dataset.AppSchema{Labels: spec.Names(parsed.Labels), Warn: warn}
-	return schema, schema.Use(&appv1.App{Active: &appv1.AppVersion{Spec: parsed}}, d.Event)
+	schema := &dataset.AppSchema{Warn: warn}
+	if d.label != nil {
+		schema.Labels = spec.Names(parsed.Labels)
+	}
+	return schema, schema.Use(&appv1.App{Active: &appv1.AppVersion{Spec: parsed}}, event)
 }
 
 func (d *Draft) mapColumns(t *tabular.Table, schema *dataset.AppSchema) {

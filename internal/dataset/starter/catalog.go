@@ -1,0 +1,121 @@
+package starter
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/granary-dev/granary/internal/dataset"
+	"github.com/granary-dev/granary/internal/dataset/tabular"
+)
+
+// maxCatalogFeatures bounds what a ranking reads and journals for each product.
+const maxCatalogFeatures = 16
+
+var (
+	catalogFields = []tabular.Field{
+		{Name: "product"},
+		{Name: "stock", Aliases: strings.Fields("instock stocklevel stockquantity stockqty unitsinstock quantityinstock " +
+			"inventory inventoryquantity variantinventoryqty onhand available availability")},
+		{Name: "time", Aliases: strings.Fields("added addedat dateadded created createdat listedat")},
+	}
+	categoryWords = strings.Fields("category brand genre genres type department")
+)
+
+type catalogPage struct {
+	Fields   string
+	Features []string
+	Timed    bool
+	// InStock is a condition, or empty.
+	InStock string
+}
+
+// ReadCatalog follows [Recommender.Read], and adds a file with one row for each product.
+func (r *Recommender) ReadCatalog(ctx context.Context, in io.ReaderAt, o dataset.Options,
+) (*dataset.Set[dataset.AppEvent], error) {
+	d := New(Choices{})
+	d.App, d.Event = r.App, "catalog"
+	t, err := d.examine(ctx, in, slices.Clone(catalogFields), o.Options)
+	if err != nil {
+		return nil, err
+	}
+	key := d.assign("product", r.catalogKeyRank)
+	if key == nil {
+		return nil, fmt.Errorf("no column for product; found: %s; pass --map catalog:product=COLUMN", tabular.List(t.Header))
+	} else if r.knownProducts(key) == 0 {
+		r.Warnings = append(r.Warnings, fmt.Sprintf("the catalogue's %q seems to have none of the products in %q; "+
+			"pass --map catalog:product=COLUMN", key.Name, r.product.Name))
+	}
+	r.Catalog, r.page.Catalog = d, &catalogPage{}
+	for _, name := range []string{"user", "also", "count", "total", "age", "idle", "ctr", "home_impressions",
+		"count_" + r.page.Short, "count_" + r.page.Long} {
+		d.names.add(name)
+	}
+	for _, c := range d.columns {
+		if c.Field != "" {
+			r.guess("the catalogue's "+c.Field, "--map catalog:"+c.Field+"=COLUMN", c)
+		}
+		r.addCatalogColumn(c)
+	}
+	if r.page.Catalog.InStock == "" {
+		r.Warnings = append(r.Warnings, "no product is filtered, because the catalogue has no stock as a number or as yes "+
+			"and no; pass --map catalog:stock=COLUMN, or add a where to the ranking")
+	}
+	d.assignPaths(t)
+	r.page.Catalog.Fields = d.fieldList(siteField)
+	return r.readEvents(ctx, in, t, o, d)
+}
+
+// knownProducts counts the sampled values of a column that are products of the first file.
+func (r *Recommender) knownProducts(c *column) (n int) {
+	for hash := range c.sampled {
+		n += min(1, r.product.sampled[hash])
+	}
+	return n
+}
+
+// catalogKeyRank goes by the values first, because a catalogue often has both an id and an SKU.
+func (r *Recommender) catalogKeyRank(c *column) float64 {
+	byName := productRank(c)
+	if tabular.Normalize(c.title) == tabular.Normalize(r.product.title) {
+		byName = 3
+	} else if byName == 0 && (c.namesCode() || c.typ == typeString && r.knownProducts(c) > 0) {
+		byName = 0.5
+	}
+	return byName * float64(1+10*r.knownProducts(c))
+}
+
+func (r *Recommender) addCatalogColumn(c *column) {
+	p := r.page.Catalog
+	switch {
+	case c.Field == "product":
+		c.typ = typeString
+	case c.present.rows == 0:
+		r.leaveOut(c, "empty")
+	case c.Field == "time":
+		c.typ, p.Timed = typeTime, true
+	case c.Field == "stock":
+		p.addStock(c)
+	case c.composite, c.typ == typeTime, c.typ == typeString && (c.isProse() || c.unique() && !c.hasWord(categoryWords)):
+		r.leaveOut(c, "not a number or a category")
+	case len(p.Features) == maxCatalogFeatures:
+		r.leaveOut(c, "too many columns")
+	default:
+		c.Field = r.Catalog.names.add(identifier(c.title, "column"))
+		if c.typ == typeInt {
+			c.typ = typeDouble // later events may have fractions
+		}
+		p.Features = append(p.Features, c.Field)
+	}
+}
+
+func (p *catalogPage) addStock(c *column) {
+	p.Features = append(p.Features, c.Field)
+	if c.fits(c.notNumber) {
+		c.typ, p.InStock = typeDouble, "product.stock > 0"
+	} else if c.fits(c.notBool) {
+		c.typ, p.InStock = typeBool, "product.stock"
+	}
+}
