@@ -37,7 +37,8 @@ func (r *Recommender) ReadCatalog(ctx context.Context, in io.ReaderAt, o dataset
 ) (*dataset.Set[dataset.AppEvent], error) {
 	d := New(Choices{})
 	d.App, d.Event = r.App, "catalog"
-	t, err := d.examine(ctx, in, slices.Clone(catalogFields), o.Options)
+	hint := tabular.Field{Name: "title", Hint: true, Aliases: append([]string{r.product.Name, "id"}, productWords...)}
+	t, err := d.examine(ctx, in, append(slices.Clone(catalogFields), hint), o.Options)
 	if err != nil {
 		return nil, err
 	}

@@ -102,7 +102,7 @@ func (d *Draft) examine(ctx context.Context, in io.ReaderAt, fields []tabular.Fi
 	d.names = names{"site": true}
 	for i := range fields {
 		fields[i].Optional = true
-		d.names.add(fields[i].Name)
+		d.names[fields[i].Name] = !fields[i].Hint
 	}
 	t, err := tabular.Open(ctx, in, fields, o)
 	if err != nil {

@@ -31,6 +31,8 @@ type Field struct {
 	Key bool
 	// Explicit fields get a column only from Options.Map.
 	Explicit bool
+	// Hint makes an optional field only help to find the header. It gets no column.
+	Hint bool
 	// List makes a Parquet list one column with a JSON array, also if it is empty or has objects.
 	List bool
 
@@ -229,6 +231,9 @@ func (t *Table) bindFields(fields []Field, header nameIndex) error {
 	var missing []Field
 	for _, f := range fields {
 		found, join := f.find(header)
+		if f.Hint {
+			found = nil
+		}
 		var names []string
 		for _, i := range found {
 			names = append(names, t.Header[i])

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// maxSeeds keys are read for a source. Each has seedDecay times the weight of the one before it.
-	maxSeeds, seedDecay = 8, 0.75
+	// maxSeeds keys are read for a source. Their weights are 1, 1/2, 1/3 and so on.
+	maxSeeds = 8
 	// listWeight is the score of the first key in a list of the request's entities, which is less personal than a
 	// seed's. The score has halved after halfRank keys.
 	listWeight, halfRank = 0.1, 10
@@ -114,8 +114,8 @@ func (w *ranking) addSeeded(s rankSource) {
 			break
 		}
 	}
-	weight := 1.0
-	for _, c := range w.store.Read(s.view, seeds)() {
+	for i, c := range w.store.Read(s.view, seeds)() {
+		weight := 1 / float64(1+i)
 		switch {
 		case c == nil:
 			note(&w.out.Unavailable, s.view.Name)
@@ -128,7 +128,6 @@ func (w *ranking) addSeeded(s rankSource) {
 				w.find(keyText(key)).add(s.name, float64(weight*listWeight*scoreAt(rank)))
 			}
 		}
-		weight *= seedDecay
 	}
 }
 

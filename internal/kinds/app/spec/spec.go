@@ -32,7 +32,7 @@ const (
 	// MaxAppFeatures applies to the app. MaxTextFeatures of them may be the top or last of a string.
 	MaxAppFeatures  = 1024
 	MaxTextFeatures = 128
-	MaxLast         = 100
+	MaxLast         = 1000
 	MaxTop          = 32
 
 	MinWindow = time.Second
