@@ -188,7 +188,7 @@ func (in *initializer) print(d *starter.Draft, source string, flags []string, im
 	for _, warning := range d.Warnings {
 		fmt.Fprintln(a.Err, "warning:", cli.Plain(warning))
 	}
-	if len(d.Omitted) > 0 {
+	if len(d.Omitted) > 0 && !in.recommend {
 		fmt.Fprintf(a.Err, "left out %s; the app's comments say why, and --type COLUMN=TYPE declares one\n",
 			cli.Plural(len(d.Omitted), "column"))
 	}

@@ -79,6 +79,13 @@ func TestRankWithCatalog(t *testing.T) {
 	}
 }
 
+func TestUpdatesDoNotPromoteAnItem(t *testing.T) {
+	r := measureGenerated(t, sequels(1), "id,stock\n"+strings.Repeat("other,1\n", 5)+"sequel0,1\n", "", epoch)
+	if r.App.NewItems.RecallAt1 != 1 {
+		t.Errorf("%+v", r.Report().Tables)
+	}
+}
+
 func TestRankLearnsBeforeTheTestPeriod(t *testing.T) {
 	r := measureGenerated(t, sequels(70), "", "learnt", epoch.Add(60*time.Hour))
 	if a := r.App; a.TrainingLists != 60 || a.Fallbacks < 30 || a.Fallbacks > 60 || r.Rankings[0].RecallAt1 != 1 {

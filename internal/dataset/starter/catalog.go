@@ -90,6 +90,10 @@ func (r *Recommender) catalogKeyRank(c *column) float64 {
 
 func (r *Recommender) addCatalogColumn(c *column) {
 	p := r.page.Catalog
+	if c.Field == "" && !c.namesCode() && !c.fits(c.notNumber) && 2*c.notNumber < c.present.rows {
+		r.Warnings = append(r.Warnings, fmt.Sprintf("the catalogue's %q is taken as text, because not all its values are "+
+			"numbers; fix them, or name them with --null", c.Name))
+	}
 	switch {
 	case c.Field == "product":
 		c.typ = typeString

@@ -15,7 +15,7 @@ func objects(n int, object func(i int) string) string { return rows("", n, objec
 // checkLive reads an event as a node with the drafted app would.
 func checkLive(t *testing.T, d *Draft, event, want string) {
 	t.Helper()
-	schema, err := d.schema()
+	schema, err := d.schema(d.Source(""), d.Event)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -25,6 +25,8 @@ type candidate struct {
 	source            string
 	// requested ones are the caller's, and listed ones are in a list of the request's entities.
 	requested, listed, excluded bool
+	// list is the last source whose list has named it. A repeat there, such as an update of an item, adds nothing.
+	list string
 
 	// These are set when it is examined. The score is -Inf if its expression has failed.
 	value       any
@@ -78,8 +80,10 @@ func (w *ranking) gather() {
 		default:
 			for rank, key := range wholeKeys(w.row[s.column], w.precisions[s.column]) {
 				c := w.find(keyText(key))
-				c.add(s.name, listWeight*scoreAt(rank))
-				c.listed = true
+				if c.list != s.name {
+					c.add(s.name, listWeight*scoreAt(rank))
+				}
+				c.listed, c.list = true, s.name
 			}
 		}
 	}
