@@ -94,7 +94,8 @@ func wholeKeys(value any, precision aggregate.Precision) []any {
 	if precision != aggregate.Cut {
 		return elementsOf(value)
 	}
-	return slices.DeleteFunc(slices.Clone(elementsOf(value)), func(key any) bool { return aggregate.MayBeCut(keyText(key)) })
+	mayBeCut := func(key any) bool { return aggregate.MayBeCut(keyText(key)) }
+	return slices.DeleteFunc(slices.Clone(elementsOf(value)), mayBeCut)
 }
 
 func (w *ranking) addRequested() {
