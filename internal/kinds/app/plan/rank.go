@@ -91,6 +91,7 @@ func (r *Ranker) Rank(req *RankRequest, store Store) *pb.Ranked {
 	ranked := &pb.Ranked{Ranking: w.out, Assignment: assignment}
 	w.readContext()
 	if slices.ContainsFunc(r.exclude, w.isUnread) {
+		note(&w.out.Failed, "exclude")
 		return ranked
 	}
 	w.readModels()
@@ -187,6 +188,12 @@ func (w *ranking) readModels() {
 func (w *ranking) readItems(batch []*candidate) (valid []*candidate) {
 	copies := slices.Repeat([]*Copy{noKey}, len(batch)*len(w.items))
 	for _, c := range batch {
+		if len(c.key) > aggregate.MaxTextBytes { // a feature of exclude has only its start
+			i, known := w.indexes[aggregate.Truncate(c.key)]
+			if known && w.candidates[i].excluded {
+				continue
+			}
+		}
 		values, err := w.each.KeyValues(c.key)
 		if err == nil && keyText(values[0]) == c.key && w.each.checkKey(w.each.Prefix+c.key) == nil {
 			c.value, c.copies = values[0], copies[len(valid)*len(w.items):][:len(w.items)]
