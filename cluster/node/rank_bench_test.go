@@ -53,7 +53,8 @@ func BenchmarkRank(b *testing.B) {
 	}
 	send := func(event string, all []string) {
 		for events := range slices.Chunk(all, 1000) {
-			check(api.SendEvents(b.Context(), &appv1.SendEventsRequest{App: "store", Event: event, Events: events, WaitAll: true}))
+			check(api.SendEvents(b.Context(),
+				&appv1.SendEventsRequest{App: "store", Event: event, Events: events, WaitAll: true}))
 		}
 	}
 	check(api.ApplyApp(b.Context(), &appv1.ApplyAppRequest{Source: rankedApp}))

@@ -69,8 +69,8 @@ func (a *App) rankerOf(event string) (*plan.Ranker, error) {
 	case spec.Index(a.Newest().Spec.Rank, event) >= 0:
 		return nil, a.errPending(UnknownEvent, "event", event)
 	}
-	return nil, answer.InvalidCode(codes.NotFound, UnknownEvent, "event", "%s is not ranked; add it to rank in the app file",
-		event)
+	return nil, answer.InvalidCode(codes.NotFound, UnknownEvent, "event",
+		"%s is not ranked; add it to rank in the app file", event)
 }
 
 // generateListID returns an id that fits the event's id field, so that a label can name it.

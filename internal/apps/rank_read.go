@@ -52,7 +52,9 @@ var deletedMethod = shardcall.NewPeek("granary.entity.v1/Deleted",
 	})
 
 func appendCopy(data []byte, e *pb.Entity, req *pb.CopyRequest, at int64) []byte {
-	exists := slices.ContainsFunc(e.Series, func(s *pb.Series) bool { return !slices.Contains(req.Passive, s.Id) })
+	exists := slices.ContainsFunc(e.Series, func(s *pb.Series) bool {
+		return !slices.Contains(req.Passive, s.Id) && !aggregate.OnlyPaired(s)
+	})
 	data = append(data, byte(protowire.EncodeBool(exists)))
 	for _, q := range req.Queries {
 		value, precision := plan.EvaluateFor(e, q, at, math.MaxInt64)

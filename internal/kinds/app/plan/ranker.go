@@ -135,7 +135,7 @@ func (r *Ranker) compileViews() {
 				view.Features = append(view.Features, t.liveQueries[i])
 				view.columns = append(view.columns, t.FirstColumn+i)
 			}
-			if f.Aggregate == appv1.Aggregate_AGGREGATE_TOGETHER || spec.Find(r.Shown.file.Events, f.Event).ShownBy != "" {
+			if spec.Find(r.Shown.file.Events, f.Event).ShownBy != "" {
 				view.Passive = append(view.Passive, t.Queries[i].Series)
 			}
 		}
