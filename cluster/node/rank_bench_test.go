@@ -12,6 +12,10 @@ import (
 
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/cluster/node"
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/grains/product"
+	"github.com/granary-dev/granary/grains/user"
+	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/testkit/testnode"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	userv1 "github.com/granary-dev/granary/proto/granary/user/v1"
@@ -44,7 +48,11 @@ rank:
 // BenchmarkRank gives an app and the built-in recommender the same views of 100,000 items, on one node.
 func BenchmarkRank(b *testing.B) {
 	const items, visitors, views = 100_000, 10_000, 100_000
-	conn := testnode.Serve(b, node.ProcessOptions{Options: node.Options{Shards: 4}}).Conn
+	kinds, err := grains.NewCatalog(append(app.Kinds(), user.Kind.MustDefine(), product.Kind.MustDefine())...)
+	if err != nil {
+		b.Fatal(err)
+	}
+	conn := testnode.Serve(b, node.ProcessOptions{Options: node.Options{Shards: 4, Catalog: kinds}}).Conn
 	api := appv1.NewAppServiceClient(conn)
 	check := func(_ any, err error) {
 		if err != nil {
@@ -91,8 +99,8 @@ func BenchmarkRank(b *testing.B) {
 	}
 	b.Run("builtin", func(b *testing.B) {
 		runOpenLoop(b, func(int) error {
-			user := fmt.Sprint("user/", next.Add(1)%visitors)
-			_, err := client.Query(b.Context(), conn, user, &userv1.Recommend{}, &userv1.Recommendations{})
+			grain := fmt.Sprint("user/", next.Add(1)%visitors)
+			_, err := client.Query(b.Context(), conn, grain, &userv1.Recommend{}, &userv1.Recommendations{})
 			return err
 		}, nil)
 	})
