@@ -92,6 +92,10 @@ func open(t *grains.Turn, s *pb.Case, e *pb.Open, p *pb.Preselection) error {
 	case Indexed(s.Opened) && !Indexed(e): // a backfill has read the record
 		fill(t, s, e)
 	}
+	if len(s.Verdicts) > 0 {
+		matchItems(t, s, labels)
+	}
+	early := 0
 	for i, l := range labels {
 		v := verdictOf(s, l.Label, l.Item)
 		again := l.Since > v.Since
@@ -101,15 +105,23 @@ func open(t *grains.Turn, s *pb.Case, e *pb.Open, p *pb.Preselection) error {
 				sendMark(t, s, v, true)
 			}
 			continue
-		} else if v.Latest != nil {
+		} else if v.Latest != nil && v.Item == 0 {
 			countMismatch(t, v.Label, -1)
 		}
-		v.Open, v.Sampled = true, p.Weights[i] > 0 && subjectOf(s, v).Judgment != nil
+		v.Open, v.Sampled = true, p.Weights[i] > 0 && i < maxItemLabels && subjectOf(s, v).Judgment != nil
 		if v.Sampled {
 			evidence := evidenceOf(exampleKey(t.Key(), v.Item), subjectOf(s, v))
 			offer(t, v, evidence.Unlabelled(l.Probability, p.Weights[i]))
 		}
-		applyLabel(t, s, v)
+		if v.Latest == nil {
+			continue
+		}
+		early++
+		if early > labelsPerTurn {
+			awaitEvent(t, s, v)
+		} else {
+			applyLabel(t, s, v)
+		}
 	}
 	return nil
 }
@@ -134,7 +146,7 @@ func label(t *grains.Turn, s *pb.Case, e *pb.Label) error {
 func applyLabel(t *grains.Turn, s *pb.Case, v *pb.Verdict) {
 	if !v.Open || v.Latest == nil || v.Applied != nil && *v.Applied == v.Latest.Value {
 		return
-	} else if Indexed(s.Opened) {
+	} else if Indexed(s.Opened) || len(v.Waiting) > 0 {
 		awaitEvent(t, s, v)
 		return
 	}

@@ -119,6 +119,8 @@ func restoreCase(t *grains.Turn, s, e *pb.Case) error {
 		for _, v := range s.Verdicts {
 			applyLabel(t, s, v)
 		}
+	} else {
+		applyWaiting(t, s)
 	}
 	for _, v := range later {
 		countMismatch(t, v.Label, -1)

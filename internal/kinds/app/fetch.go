@@ -50,8 +50,10 @@ func awaitEvent(t *grains.Turn, s *pb.Case, v *pb.Verdict) {
 	if n := len(v.Waiting); n == 0 || v.Waiting[n-1].Value != v.Latest.Value {
 		v.Waiting = append(v.Waiting[max(0, n-maxWaiting+1):], v.Latest)
 	}
-	if s.FetchReminder == 0 {
+	if s.FetchReminder == 0 && Indexed(s.Opened) {
 		sendFetch(t, s, 0)
+	} else if s.FetchReminder == 0 {
+		s.FetchReminder = t.After(0, &pb.FetchDue{})
 	}
 }
 
@@ -63,8 +65,10 @@ func sendFetch(t *grains.Turn, s *pb.Case, attempts uint32) {
 }
 
 func fetchDue(t *grains.Turn, s *pb.Case, e *pb.FetchDue) error {
-	if s.FetchReminder != 0 {
+	if s.FetchReminder != 0 && Indexed(s.Opened) {
 		sendFetch(t, s, e.Attempts)
+	} else if s.FetchReminder != 0 {
+		applyWaiting(t, s)
 	}
 	return nil
 }
@@ -131,16 +135,28 @@ func IndexedCase(r *entry.Record) (key string, _ *pb.Open, _ error) {
 func fill(t *grains.Turn, s *pb.Case, e *pb.Open) {
 	s.Opened.Event, s.Opened.Time, s.Opened.Judgment = e.Event, e.Time, e.Judgment
 	s.Opened.Seq = 0
+	applyWaiting(t, s)
+}
+
+// applyWaiting takes several turns for a list with many labels.
+func applyWaiting(t *grains.Turn, s *pb.Case) {
 	if s.FetchReminder != 0 {
 		t.Cancel(s.FetchReminder)
 		s.FetchReminder = 0
 	}
+	applied := 0
 	for _, v := range s.Verdicts {
-		latest := v.Latest
-		for _, change := range v.Waiting {
+		latest, waiting := v.Latest, v.Waiting
+		applied += len(waiting)
+		if applied > labelsPerTurn && s.Opened.Event.GetRanked() != nil {
+			s.FetchReminder = t.After(0, &pb.FetchDue{})
+			return
+		}
+		v.Waiting = nil
+		for _, change := range waiting {
 			v.Latest = change
 			applyLabel(t, s, v)
 		}
-		v.Latest, v.Waiting = latest, nil
+		v.Latest = latest
 	}
 }

@@ -1,6 +1,8 @@
 package app
 
 import (
+	"maps"
+	"slices"
 	"strconv"
 
 	"github.com/granary-dev/granary/grains"
@@ -11,8 +13,13 @@ import (
 
 // A gateway makes a list and sends it with its event, so no turn reads the items. All its items share one case.
 
-// maxUnshown bounds the labels that a case keeps for items that its list lacks, or that precede the list.
-const maxUnshown = 128
+const (
+	// maxItemLabels is how many labels one version expects for a list. It bounds the offers of a case, and the labels that
+	// it keeps for items that its list lacks, or that precede the list.
+	maxItemLabels = spec.MaxLabels * plan.MaxLimit
+	// labelsPerTurn of a list's labels fit in a turn's effects, beside those offers.
+	labelsPerTurn = 24
+)
 
 // rankingLookups names the samplers of the items' labels.
 func rankingLookups(key string, p *plan.App, stored *pb.Event) (lookups []grains.Lookup) {
@@ -72,7 +79,21 @@ func hasRoomFor(s *pb.Case, label *pb.Label) bool {
 			unshown++
 		}
 	}
-	return unshown < maxUnshown
+	return unshown < maxItemLabels
+}
+
+// matchItems takes the items' labels that have preceded their list out of the mismatches, with one send per label.
+func matchItems(t *grains.Turn, s *pb.Case, expected []*pb.Expected) {
+	counts := map[uint32]int64{}
+	for _, v := range s.Verdicts {
+		opens := func(l *pb.Expected) bool { return l.Label == v.Label && l.Item == v.Item }
+		if v.Item != 0 && !v.Open && slices.ContainsFunc(expected, opens) {
+			counts[v.Label]++
+		}
+	}
+	for _, label := range slices.Sorted(maps.Keys(counts)) {
+		countMismatch(t, label, -counts[label])
+	}
 }
 
 func listCount(e *pb.Event) *pb.ListCount {
