@@ -18,8 +18,12 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// maxRankedBytes bounds a list with its features, which its record and its case store.
-const maxRankedBytes = 512 << 10
+const (
+	// maxRankedBytes bounds a list with its features, which its record and its case store.
+	maxRankedBytes = 512 << 10
+	// maxSampleBytes leaves room for the labels and the layout in the value of the owner's turn.
+	maxSampleBytes = 160 << 10
+)
 
 // Rank is AppService.Rank. This node makes the list, and the event's owner stores it.
 func (s *Service) Rank(ctx context.Context, req *appv1.RankRequest) (*appv1.RankResponse, error) {
@@ -57,6 +61,9 @@ func (s *Service) Rank(ctx context.Context, req *appv1.RankRequest) (*appv1.Rank
 	} else if message.Ranked.SizeVT() > maxRankedBytes {
 		return nil, answer.Invalid(answer.RequestTooLarge, "json.limit", "the features of the list exceed %d KiB; ask for "+
 			"fewer items", maxRankedBytes>>10)
+	} else if !b.loaded.SamplesFit(message, now, maxSampleBytes) {
+		return nil, answer.Invalid(answer.RequestTooLarge, "json.limit", "the list would add more than %d KiB to the "+
+			"features of %s; ask for fewer items", maxSampleBytes>>10, ranker.Shown.Name)
 	}
 	e.Payload, _ = message.MarshalVT() // it cannot fail
 	return b.commitRanking(ctx)

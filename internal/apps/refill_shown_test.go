@@ -56,3 +56,27 @@ func TestBackfillOfShownItems(t *testing.T) {
 		r.want("sales", i+1, "x")
 	}
 }
+
+func TestRankingThatIsAddedAgainCountsOnce(t *testing.T) {
+	full := strings.ReplaceAll(listsOfShops, "#", "")
+	unranked, _, _ := strings.Cut(listsOfShops, "rank:")
+	r := newRig(t, 2, full)
+	r.settles = true
+	var shops, sales []string
+	for i := range 100 {
+		shops = append(shops, fmt.Sprint(i))
+		sales = append(sales, fmt.Sprintf(`{"list":"1","shop":%d}`, i))
+	}
+	r.send(sales[:80]...)
+	_, err := r.tryRank(`{"id":"1","card":"ada","limit":100,"items":[` + strings.Join(shops, ",") + `]}`)
+	r.must(err)
+	r.must(r.AwaitDelivery(t.Context(), map[uint64]uint64{1: 0, 2: 0}))
+	r.send(sales[80])
+	r.want("sales", 1, shops[:81]...)
+	r.apply(unranked)
+	r.send(sales[81:]...)
+	r.apply(full)
+	r.fill(nil)
+	r.want("sales", 1, shops...)
+	r.want("home_impressions", 1, shops...)
+}

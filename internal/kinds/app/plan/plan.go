@@ -96,6 +96,7 @@ func compileApp(state *pb.App) (*App, error) {
 		return nil, err
 	}
 	a.Active.AlsoRead(state.Pending.GetSpec())
+	a.Active.ignoreOtherSeries(state.LastSeries)
 	a.layouts[""] = &pb.Layout{Revision: state.Revision, LastSeries: state.LastSeries}
 	for _, v := range []*pb.Version{state.Active, state.Pending} {
 		for _, s := range v.GetSeries() {

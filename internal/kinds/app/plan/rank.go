@@ -203,7 +203,7 @@ func (w *ranking) readItems(batch []*candidate) (valid []*candidate) {
 	for i, v := range w.items {
 		keys, readers := make([]string, 0, len(valid)), make([]*candidate, 0, len(valid))
 		for _, c := range valid {
-			w.row[w.key] = c.value
+			w.row[w.key], w.row[w.sourceName] = c.value, c.source
 			if key := v.target.GrainKey(w.row); key != "" {
 				keys = append(keys, key)
 				readers = append(readers, c)

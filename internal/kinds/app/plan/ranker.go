@@ -152,6 +152,19 @@ func (r *Ranker) compileViews() {
 	}
 }
 
+// ignoreOtherSeries makes the retired and pending series passive. They may have the impressions of a deleted item.
+func (v *Version) ignoreOtherSeries(last uint32) {
+	for _, r := range v.Spec.Rank {
+		for _, view := range v.Event(r.Name).Ranker.items {
+			for id := uint32(1); view.OfCandidates && id <= last; id++ {
+				if !slices.ContainsFunc(v.Series, func(s *pb.SeriesSpec) bool { return s.Shape.Id == id }) {
+					view.Passive = append(view.Passive, id)
+				}
+			}
+		}
+	}
+}
+
 func (r *Ranker) chooseJournaled() {
 	for i, c := range r.Shown.Columns {
 		switch {

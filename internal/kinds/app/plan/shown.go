@@ -9,6 +9,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -60,6 +62,28 @@ func (a *App) samples(event string) bool {
 		}
 	}
 	return false
+}
+
+// SamplesFit reports whether what a ranked event sends to its entities has at most a size. It makes the samples only if
+// they could exceed it.
+func (a *App) SamplesFit(event *pb.Event, arrived int64, bytes int) bool {
+	const overhead = 32 // of a sample or a delivery
+	perItem, shown := 0, spec.ShownEvent(event.Type)
+	for _, e := range [...]*Event{a.Active.Event(shown), a.Pending.Event(shown)} {
+		for i := 0; e != nil && i < len(e.Targets); i++ {
+			if n := len(e.Targets[i].sources); n > 0 {
+				perItem += grains.MaxKeyBytes + n*(aggregate.MaxTextBytes+overhead)
+			}
+		}
+	}
+	if perItem*len(event.Ranked.Ranking.Items) <= bytes {
+		return true
+	}
+	stored := a.Read(event, arrived)
+	for _, d := range stored.Deliveries(0) {
+		bytes -= len(d.Key) + len(d.Update.Samples) + overhead
+	}
+	return bytes >= 0
 }
 
 // expected returns the labels of a list's items that were added after an apply time, label by label.

@@ -47,6 +47,12 @@ func Warnings(app *pb.App, r Resolution) (warnings []string) {
 				"rename the entity to keep old and new keys apart", before.Name))
 		}
 	}
+	for _, before := range app.Active.GetSpec().GetRank() {
+		if after := spec.Find(r.Version.Spec.Rank, before.Name); after != nil && after.Each != before.Each {
+			warnings = append(warnings, fmt.Sprintf("the items in the stored lists of %s were keys of %s, and will count as "+
+				"keys of %s; if those are different things, rank a new event instead", before.Name, before.Each, after.Each))
+		}
+	}
 	warnings = append(warnings, pathWarnings(app.Active.GetSpec(), r.Version.Spec)...)
 	warnings = append(warnings, listWarnings(app.Active.GetSpec(), r.Version.Spec)...)
 	warnings = append(warnings, outcomeWarnings(app.Active.GetSpec(), r)...)

@@ -49,6 +49,21 @@ func (p *parser) rank(r *appv1.RankSpec, o map[string]*yaml.Node) {
 	}
 	p.variants(r, o["score"])
 	p.split(r, o)
+	p.checkLateInputs(ShownEvent(r.Name), o["each"])
+}
+
+// lateFields have no value yet when the derived values and scores of a candidate are computed.
+var lateFields = []string{ShownID, ShownScore, ShownExplored}
+
+func (p *parser) checkLateInputs(shown string, at *yaml.Node) {
+	for _, name := range lateFields {
+		column := Index(Find(p.spec.Events, shown).Fields, name)
+		derives := func(e expression) bool { return slices.Contains(e.Uses, column) }
+		takes := func(m *appv1.ModelSpec) bool { return slices.Contains(m.Inputs, name) }
+		if slices.ContainsFunc(p.derived[shown], derives) || slices.ContainsFunc(p.spec.Models, takes) {
+			p.fail(at, "%s is known only once the list is made; remove it from derive and from the inputs of models", name)
+		}
+	}
 }
 
 // rankSource reads request, KEYS or {ENTITY.FEATURE: KEYS}.
@@ -156,7 +171,7 @@ func (p *parser) rankExpression(r *appv1.RankSpec, n *yaml.Node, what string, ty
 	for _, i := range e.Uses {
 		name := variables[i].Name
 		switch model := Find(p.spec.Models, name); {
-		case slices.Contains([]string{Position, ShownID, ShownScore, ShownExplored}, name):
+		case name == Position || slices.Contains(lateFields, name):
 			p.fail(n, "%s is known only once the list is made; remove it", name)
 		case model.GetShadow():
 			p.fail(n, "%s is a shadow model, which must have no effect; remove shadow, and give it a variant", name)

@@ -102,6 +102,9 @@ func (p *parser) itemKey(each, entities *yaml.Node) *appv1.Field {
 	if len(key) != 1 || key[0].Type == typeBool {
 		p.fail(each, "the key of %s must be one string or int to be ranked; join its parts in a computed field", name)
 		return nil
+	} else if Index(shownFields(key[0])[1:], key[0].Name) >= 0 {
+		p.fail(each, "the key of %s is %s, which the ranking sets for each item; rename the field", name, key[0].Name)
+		return nil
 	}
 	return key[0]
 }
