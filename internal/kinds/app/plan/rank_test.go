@@ -60,7 +60,7 @@ var shopValues = map[string]map[string]any{
 	"visitor/ada": {"seen": []any{"a", "b"}},
 	"shelf/x":     {"fresh": []any{"e", "a"}},
 	"item/a":      {"price": int64(1), "also": []any{"b", 2.0, "c", 1.0, "d", 0.5}, "home_impressions": int64(100)},
-	"item/b":      {"price": int64(2), "also": []any{"d", 1.0}, "home_impressions": int64(100)},
+	"item/b":      {"price": int64(2), "also": []any{"d", 1.5}, "home_impressions": int64(100)},
 	"item/c":      {"price": int64(3), "home_impressions": int64(100)},
 	"item/d":      {"price": int64(4), "home_impressions": int64(100)},
 }
