@@ -26,15 +26,15 @@ const maxParts = 256
 // Apply journals a file from [Service.Parse], which it takes ownership of. It returns once every node uses the version.
 func (s *Service) Apply(ctx context.Context, f *File, dryRun bool, author string) (*appv1.ApplyAppResponse, error) {
 	parsed := f.Spec
-	if spec.HasNewKeys(parsed) && !app.Upgraded(s.Grains.Catalog) {
-		return nil, shardcall.UpgradePending()
-	}
 	a, err := s.Read(ctx, parsed.App)
 	if err == nil {
 		err = s.checkRoom(ctx, a)
 	}
 	if err != nil {
 		return nil, err
+	}
+	if spec.HasNewKeys(parsed) && !app.Upgraded(s.Grains.Catalog) {
+		return nil, shardcall.UpgradePending()
 	}
 	e := &pb.Apply{Source: f.Source, Spec: parsed, Author: author, Bounds: s.partBounds(), ExpectedVersion: f.Replaces}
 	res, r := app.Outcome(a.State, e, s.Now().UnixMicro())

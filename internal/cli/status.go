@@ -71,7 +71,7 @@ var ReasonHints = map[string]string{
 	"UNKNOWN_EVENT":         appHint,
 	"UNKNOWN_ENTITY":        appHint,
 	"UNKNOWN_LIST":          appHint,
-	"UNKNOWN_DECISION":      "list the decisions with: granary sql 'SELECT * FROM APP_EVENT_decisions'",
+	"UNKNOWN_DECISION":      "find ids with: granary sql 'SELECT * FROM APP_EVENT_decisions' (or APP_EVENT for lists)",
 	"APP_DELETING":          "wait for the deletion with: granary app rm APP --yes",
 	"TOO_MANY_APPS":         "list the apps with: granary app ls",
 	"NAME_TAKEN":            "choose another name",
