@@ -86,6 +86,22 @@ func TestUpdatesDoNotPromoteAnItem(t *testing.T) {
 	}
 }
 
+func TestStockUpdateIsNoNewItem(t *testing.T) {
+	r := measureGenerated(t, sequels(1), "id,stock,price\nother,1,5\nsequel0,1,7\nother,2,\n", "", epoch)
+	if r.App.NewItems.RecallAt1 != 1 {
+		t.Errorf("%+v", r.Report().Tables)
+	}
+}
+
+func TestJSONCatalogAlsoReadsProduct(t *testing.T) {
+	draft := starter.NewRecommender(starter.Choices{})
+	readEvents(t, sequels(1), draft.Read)
+	readEvents(t, `[{"id":"book0","stock":1}]`, draft.ReadCatalog)
+	if !strings.Contains(draft.Source(), "from: [id, product]") {
+		t.Error(draft.Source())
+	}
+}
+
 func TestRankLearnsBeforeTheTestPeriod(t *testing.T) {
 	r := measureGenerated(t, sequels(70), "", "learnt", epoch.Add(60*time.Hour))
 	if a := r.App; a.TrainingLists != 60 || a.Fallbacks < 30 || a.Fallbacks > 60 || r.Rankings[0].RecallAt1 != 1 {

@@ -30,6 +30,8 @@ type catalogPage struct {
 	Timed    bool
 	// InStock is a condition, or empty.
 	InStock string
+	// Described is a condition that a mere update of the stock does not meet, or empty.
+	Described string
 }
 
 // ReadCatalog follows [Recommender.Read], and adds a file with one row for each product.
@@ -65,6 +67,9 @@ func (r *Recommender) ReadCatalog(ctx context.Context, in io.ReaderAt, o dataset
 			"and no; pass --map catalog:stock=COLUMN, or add a where to the ranking")
 	}
 	d.assignPaths(t)
+	if len(key.from) == 1 && !slices.Contains(t.Header, key.Field) { // an update may name the product as a click does
+		key.from = append(key.from, key.Field)
+	}
 	r.page.Catalog.Fields = d.fieldList(siteField)
 	return r.readEvents(ctx, in, t, o, d)
 }
@@ -113,6 +118,7 @@ func (r *Recommender) addCatalogColumn(c *column) {
 			c.typ = typeDouble // later events may have fractions
 		}
 		p.Features = append(p.Features, c.Field)
+		p.Described = strings.TrimPrefix(p.Described+" || has("+c.Field+")", " || ")
 	}
 }
 
