@@ -21,9 +21,9 @@ const (
 	copyCacheBytes, sharedCacheBytes = 128 << 20, 64 << 20
 	copyOverhead, valueOverhead      = 256, 32
 
-	// rankTimeout is how long a ranking waits for a shard. After a timeout, rankings wait only for probeTimeout, until
-	// the shard responds or goes unasked for suspectFor.
-	rankTimeout, probeTimeout = 500 * time.Millisecond, 20 * time.Millisecond
+	// A ranking waits for rankTimeout at most once, and then for probeTimeout in each round of reads. Only one ranking
+	// in suspectFor gives an unresponsive shard the full time.
+	rankTimeout, probeTimeout = 500 * time.Millisecond, 50 * time.Millisecond
 	suspectFor                = 2 * time.Second
 )
 
@@ -32,7 +32,7 @@ type rankingCache struct {
 	copies *lru.Cache[copyKey, *aged[*plan.Copy]]
 	// shared has the last models and lists, by grain.
 	shared *lru.Cache[grains.Ref, *aged[any]]
-	// timeouts has the time of each unresponsive shard's last full timeout.
+	// timeouts has the time at which each unresponsive shard last got the full timeout.
 	timeouts sync.Map
 	// lists counts the generated ids.
 	lists atomic.Uint64
@@ -65,6 +65,8 @@ type rankStore struct {
 	// at and now are as in [pb.CopyRequest].
 	at         int64
 	now, fresh bool
+	// delayed says that a read with the full timeout has failed.
+	delayed bool
 	// err is that of the owner's read.
 	err error
 }
@@ -73,18 +75,21 @@ type rankStore struct {
 func (r *rankStore) await(shard uint64, started time.Time, wait func(context.Context) error) error {
 	timeout := rankTimeout
 	last, failed := r.ranking.timeouts.Load(shard)
-	if failed && started.Sub(last.(time.Time)) < suspectFor {
-		timeout = probeTimeout
-	}
-	if r.fresh {
+	switch {
+	case r.fresh:
 		timeout = grains.MaxLookupTimeout
+	case r.delayed, failed && started.Sub(last.(time.Time)) < suspectFor:
+		timeout = probeTimeout
+	case failed:
+		r.ranking.timeouts.Store(shard, started)
 	}
 	err := wait(shardcall.WithDeadline(r.ctx, started.Add(timeout)))
 	switch {
 	case err == nil && failed:
 		r.ranking.timeouts.Delete(shard)
-	case err != nil && r.ctx.Err() == nil && timeout != probeTimeout:
-		r.ranking.timeouts.Store(shard, r.Grains.Clock.Now())
+	case err != nil && r.ctx.Err() == nil:
+		r.delayed = r.delayed || timeout == rankTimeout
+		r.ranking.timeouts.LoadOrStore(shard, started)
 	}
 	return err
 }
