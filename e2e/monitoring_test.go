@@ -41,8 +41,9 @@ until granary topic create t; do sleep 0.2; done
 granary subscription create s --stream t
 granary view create v "SELECT hex(zeroblob(2000000)) FROM t"
 echo x | granary topic publish t
-echo "{app: a, events: {e: {fields: {k: int, v: int}}}, entities: {k: {key: k, features: {n: {count: e}}}},
-  decide: {e: {otherwise: approve}}}" >app.yaml
+echo "{app: a, events: {e: {fields: {k: int, v: int}}, r: {fields: {v: int}}},
+  entities: {k: {key: k, features: {n: {count: e}}}},
+  decide: {e: {otherwise: approve}}, rank: {r: {each: k, from: request}}}" >app.yaml
 until granary app apply app.yaml; do sleep 0.2; done
 granary app send a e '{"k": 1}'`)
 
