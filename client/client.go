@@ -16,6 +16,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -48,9 +49,12 @@ const (
 // Calls that fail for a while are repeated, see [RetryConfig]; Publish and Ask only if every event has an id,
 // SendEvents only with a batch id or fallback ids, and Rank only with a request id. Frequent calls share a stream;
 // see [Multiplex].
+//
+// A node that answers neither a call nor a health check for a quarter of the call's timeout, or 1 s at most, is left.
+// Waiting reads of grains and writes with ids are then also sent to the next node, and the earlier answer counts.
 func Dial(target string, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 	if !strings.Contains(target, ",") {
-		return dial(target, options)
+		return dial(target, new(atomic.Int64), options)
 	}
 	list, err := splitTargets(target)
 	if err != nil {
@@ -63,14 +67,19 @@ func Dial(target string, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 func dialOne(a *addresses, options []grpc.DialOption) (*grpc.ClientConn, error) {
 	f := &failover{addresses: a}
 	var err error
-	f.conn, err = dial(listScheme+":///nodes", append(own(
+	f.conn, err = dial(listScheme+":///nodes", &a.generation, append(own(
 		grpc.WithResolvers(a), grpc.WithStatsHandler(f),
 		grpc.WithChainUnaryInterceptor(f.intercept), grpc.WithChainStreamInterceptor(f.interceptStream),
 	), options...))
+	f.watchdog = &watchdog{
+		conn: f.conn, generation: &a.generation,
+		leave: func(generation int64, _ <-chan struct{}) { a.rotate(generation) },
+	}
 	return f.conn, err
 }
 
-func dial(target string, options []grpc.DialOption) (*grpc.ClientConn, error) {
+// dial makes a connection. The generation changes whenever the connection moves to another node.
+func dial(target string, generation *atomic.Int64, options []grpc.DialOption) (*grpc.ClientConn, error) {
 	return grpc.NewClient(target, append([]grpc.DialOption{
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithDefaultServiceConfig(ownConfig),
@@ -84,7 +93,7 @@ func dial(target string, options []grpc.DialOption) (*grpc.ClientConn, error) {
 			Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 2 * time.Second},
 			MinConnectTimeout: 5 * time.Second,
 		}),
-	}, withMultiplexer(options)...)...)
+	}, withMultiplexer(options, generation)...)...)
 }
 
 // onceWithoutID sends a call once if repeating it might publish an event twice.

@@ -73,8 +73,27 @@ type Cluster struct {
 
 // link is a connection to a node that leads shards.
 type link struct {
-	conn  *grpc.ClientConn
-	calls int // under way
+	conn     *grpc.ClientConn
+	calls    int // under way
+	watchdog *watchdog
+	silent   atomic.Bool
+}
+
+// newLink returns a link that is not used while its node is silent.
+func (c *Cluster) newLink(conn *grpc.ClientConn) *link {
+	l := &link{conn: conn}
+	generation := new(atomic.Int64)
+	leave := func(_ int64, answered <-chan struct{}) {
+		l.silent.Store(true)
+		generation.Add(1)
+		c.poke()
+		go func() {
+			<-answered
+			l.silent.Store(false)
+		}()
+	}
+	l.watchdog = &watchdog{conn: conn, generation: generation, leave: leave}
+	return l
 }
 
 // ErrNoTargets refuses a cluster of no nodes.
@@ -156,7 +175,14 @@ func (s *producerStream) SendMsg(m any) error {
 // Invoke is part of [grpc.ClientConnInterface].
 func (c *Cluster) Invoke(ctx context.Context, method string, args, reply any, options ...grpc.CallOption) error {
 	if l := c.linkTo(grainOf(args)); l != nil {
-		err := l.conn.Invoke(ctx, method, args, reply, options...)
+		via := func(conn *grpc.ClientConn) attemptFunc {
+			return func(ctx context.Context, reply any) error { return conn.Invoke(ctx, method, args, reply, options...) }
+		}
+		var second attemptFunc
+		if hedgeable(args, reply, options) {
+			second = via(c.home)
+		}
+		err := l.watchdog.hedge(ctx, reply, via(l.conn), second)
 		c.leave(l)
 		if err == nil || ctx.Err() != nil || !c.mayAskHome(err, args) {
 			return err
@@ -254,7 +280,7 @@ func (c *Cluster) linkTo(grain string) *link {
 
 // stands tells whether there is a link that can be used at once. What does not stand is not waited for, as home is there, but connected.
 func (l *link) stands() bool {
-	if l == nil {
+	if l == nil || l.silent.Load() {
 		return false
 	}
 	s := l.conn.GetState()
@@ -428,7 +454,7 @@ func (c *Cluster) take(t *granaryv1.TableResponse, nodes []string) error {
 			return err
 		}
 		conn.Connect()
-		c.links[address] = &link{conn: conn}
+		c.links[address] = c.newLink(conn)
 	}
 	return nil
 }

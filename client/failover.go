@@ -22,13 +22,14 @@ const (
 	healthInterval = time.Second
 )
 
-// failover moves a connection to its next address when the node is starting or has lost its quorum. gRPC alone would
-// stay, because the connection works. No node is ever excluded, so calls still get through when none is ready.
+// failover moves a connection to its next address when the node is starting, silent or without a quorum. gRPC alone
+// would stay, because the connection is open. No node is ever excluded, so calls still get through when none is ready.
 //
 // It is a stats.Handler so that it sees streams and every attempt of a retried call.
 type failover struct {
 	addresses *addresses
 	conn      *grpc.ClientConn
+	watchdog  *watchdog
 
 	mu      sync.Mutex
 	checked time.Time
@@ -76,7 +77,7 @@ func (f *failover) checkDue() bool {
 		return false
 	}
 	f.checked = time.Now()
-	return len(f.addresses.all()) > 1
+	return f.addresses.count() > 1
 }
 
 // check leaves the current node if it is not ready, and reports whether the connection has moved since generation.
@@ -106,10 +107,18 @@ func (f *failover) interceptStream(ctx context.Context, desc *grpc.StreamDesc, c
 func (f *failover) intercept(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn,
 	invoke grpc.UnaryInvoker, options ...grpc.CallOption,
 ) error {
+	if method == healthpb.Health_Check_FullMethodName || f.addresses.count() < 2 {
+		return invoke(ctx, method, req, reply, conn, options...)
+	}
+	attempt := func(ctx context.Context, reply any) error { return invoke(ctx, method, req, reply, conn, options...) }
+	var second attemptFunc
+	if hedgeable(req, reply, options) {
+		second = attempt
+	}
 	for tries := 1; ; tries++ {
 		generation := f.addresses.generation.Load()
-		err := invoke(ctx, method, req, reply, conn, options...)
-		if status.Code(err) != codes.Unavailable || tries >= len(f.addresses.all()) {
+		err := f.watchdog.hedge(ctx, reply, attempt, second)
+		if status.Code(err) != codes.Unavailable || tries >= f.addresses.count() {
 			return err
 		}
 		if reasonOf(err) == reasonStarting {

@@ -55,8 +55,8 @@ func own(options ...grpc.DialOption) []grpc.DialOption {
 }
 
 // withMultiplexer adds a multiplexer as the innermost interceptor, if the options allow it.
-func withMultiplexer(options []grpc.DialOption) []grpc.DialOption {
-	m, enabled, explicit := &multiplexer{}, true, false
+func withMultiplexer(options []grpc.DialOption, generation *atomic.Int64) []grpc.DialOption {
+	m, enabled, explicit := &multiplexer{generation: generation}, true, false
 	for _, o := range options {
 		switch o := o.(type) {
 		case multiplexOption:
@@ -77,9 +77,10 @@ func withMultiplexer(options []grpc.DialOption) []grpc.DialOption {
 // multiplexer moves a connection's calls to a stream while one is open. No call waits for a stream: without one, and
 // for anything that a stream cannot express, it is an ordinary unary call.
 type multiplexer struct {
-	noRetries bool
-	current   atomic.Pointer[callStream]
-	missed    atomic.Int64 // calls that found no stream
+	noRetries  bool
+	generation *atomic.Int64
+	current    atomic.Pointer[callStream]
+	missed     atomic.Int64 // calls that found no stream
 }
 
 func (m *multiplexer) intercept(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn,
@@ -91,6 +92,9 @@ func (m *multiplexer) intercept(ctx context.Context, method string, req, reply a
 			go m.run(conn) //nolint:contextcheck // outlives the call
 		}
 		return invoke(ctx, method, req, reply, conn, options...)
+	}
+	if s.generation != m.generation.Load() { // the stream is on a node that the connection has left
+		s.retire()
 	}
 	res, decodable := reply.(fastUnmarshaler)
 	call := newCall(ctx, method, req, options)
@@ -116,7 +120,7 @@ func (m *multiplexer) intercept(ctx context.Context, method string, req, reply a
 
 // run opens a stream and offers it to calls for its lifetime.
 func (m *multiplexer) run(conn *grpc.ClientConn) {
-	s, err := openCallStream(conn)
+	s, err := openCallStream(conn, m.generation.Load())
 	if err != nil {
 		time.AfterFunc(reopenPause, func() { m.missed.Store(0) })
 		return

@@ -20,10 +20,11 @@ const callsPerMessage = 128
 
 // callStream is one Multiplex stream. It ends once it is retired and its calls are answered.
 type callStream struct {
-	stream   granaryv1.MultiplexService_MultiplexClient
-	maxCalls int
-	wake     chan struct{} // to the sender
-	retired  chan struct{}
+	stream     granaryv1.MultiplexService_MultiplexClient
+	generation int64 // of the connection when the stream was opened
+	maxCalls   int
+	wake       chan struct{} // to the sender
+	retired    chan struct{}
 
 	mu      sync.Mutex
 	closed  bool // retired is closed
@@ -38,7 +39,7 @@ type outcome struct {
 	err      error
 }
 
-func openCallStream(conn *grpc.ClientConn) (*callStream, error) {
+func openCallStream(conn *grpc.ClientConn, generation int64) (*callStream, error) {
 	stream, err := granaryv1.NewMultiplexServiceClient(conn).Multiplex(context.Background())
 	if err != nil {
 		return nil, err
@@ -50,7 +51,7 @@ func openCallStream(conn *grpc.ClientConn) (*callStream, error) {
 	}
 	s := &callStream{
 		stream: stream, maxCalls: int(first.GetMaxCalls()), wake: make(chan struct{}, 1), retired: make(chan struct{}),
-		waiting: map[uint64]chan outcome{},
+		waiting: map[uint64]chan outcome{}, generation: generation,
 	}
 	go s.send()
 	go s.receive()

@@ -117,6 +117,12 @@ func (a *addresses) all() []string {
 	return slices.Clone(a.list)
 }
 
+func (a *addresses) count() int {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return len(a.list)
+}
+
 func (a *addresses) state(generation int64) resolver.State {
 	var s resolver.State
 	// gRPC keeps a connection while its address stays in the list; another attribute makes it another address.
