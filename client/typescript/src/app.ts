@@ -255,7 +255,10 @@ export class App {
     for (let token = ''; ;) {
       const batch = join(items, batches.shift() ?? []);
       const body = `{"rows":${batch},"more":${batches.length > 0},"uploadToken":${stringify(token)}}`;
-      const { size, uploadToken } = await call.send<{ size: number; uploadToken: string }>({ path, body });
+      const { size, uploadToken } = await call.send<{ size: number; uploadToken: string }>(
+        { path, body },
+        { hedge: false },
+      );
       if (!batches.length) return size;
       token = uploadToken;
     }
@@ -268,7 +271,8 @@ export class App {
   ): Promise<number> {
     const path = this.#path('lists', name, 'edit');
     const body = stringify({ add: add.map(listRow), remove: remove.map(keyText) });
-    return (await this.#transport.start(options).send<{ changed: number }>({ path, body })).changed;
+    const call = this.#transport.start(options);
+    return (await call.send<{ changed: number }>({ path, body }, { hedge: false })).changed;
   }
 
   /** Yields the rows of a named list, or the one that a rule finds for a key. The timeout applies to each page. */

@@ -150,7 +150,7 @@ class Lease {
   async #call(method: string, fields: object, options: CallOptions): Promise<boolean> {
     const lease = { subscription: this.subscription, lease: this.pulled.lease };
     try {
-      await this.transport.start(options).send(request(method, { ...lease, ...fields }));
+      await this.transport.start(options).send(request(method, { ...lease, ...fields }), { hedge: method !== 'Nack' });
       return true;
     } catch (error) {
       if (!(error instanceof FailedPrecondition && ['LEASE_EXPIRED', 'NOT_LEASED'].includes(error.reason))) throw error;
@@ -177,7 +177,7 @@ export async function* consume(transport: Transport, subscription: string, optio
 
   try {
     while (!signal?.aborted) {
-      const pulled = await transport.start({ signal }).retry(pull, pullWaitMs);
+      const pulled = await transport.start({ signal }).retry(pull, { waitMs: pullWaitMs, hedge: false });
       if (pulled.messages?.length) {
         holding = yield* new Lease(transport, subscription, pulled).deliver(signal);
         idleAt = performance.now() + idleTimeoutMs;
@@ -189,6 +189,6 @@ export async function* consume(transport: Transport, subscription: string, optio
   } catch (error) {
     if (!signal?.aborted) throw error;
   } finally {
-    await transport.start(whileClosing).send(release).catch(ignore); // otherwise the leases expire
+    await transport.start(whileClosing).send(release, { hedge: false }).catch(ignore); // otherwise the leases expire
   }
 }

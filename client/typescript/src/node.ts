@@ -4,6 +4,9 @@ import { connect, isIP, isIPv4 } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { loadTls, type Credentials } from './credentials.js';
 
+/** A longer timer would fire at once. */
+const maxTimerMs = 2 ** 30;
+
 export interface Response {
   status: number;
   retryAfter: string;
@@ -33,6 +36,8 @@ export class ConnectionError extends Error {
 export class Node {
   /** Calls go to the node with the lowest rank. */
   rank = 0;
+  /** The time of the last response. */
+  answeredAt = 0;
   readonly #host: string;
   readonly #port: number;
   readonly #agent = new Agent({ keepAlive: true });
@@ -71,6 +76,7 @@ export class Node {
           const { statusCode: status = 0, headers } = incoming;
           const chunks: Buffer[] = [];
           reused = false;
+          this.answeredAt = performance.now();
           incoming.on('data', (chunk: Buffer) => chunks.push(chunk)).on('data', restartTimer);
           incoming.on('end', () =>
             resolve({ status, retryAfter: headers['retry-after'] ?? '', body: Buffer.concat(chunks) }),
@@ -79,7 +85,7 @@ export class Node {
         });
         const restartTimer = () => {
           clearTimeout(timer);
-          const ms = Math.ceil(Math.min(limits.silenceMs, limits.deadline - performance.now()));
+          const ms = Math.ceil(Math.min(limits.silenceMs, limits.deadline - performance.now(), maxTimerMs));
           timer = setTimeout(
             () => outgoing.destroy(new ConnectionError('timed out', 'ETIMEDOUT')),
             Math.max(1, ms + 2), // timers use a coarser clock, and must not end before the deadline

@@ -58,13 +58,14 @@ export async function query(call: Call, sql: string, parameters: SqlParameters, 
   }));
   const fields = { sql, parameters: bound, at };
   try {
-    return await call.send({ path: `${service}/StreamQuery`, body: stringifyProto(fields), parse: parseEvents });
+    const stream = { path: `${service}/StreamQuery`, body: stringifyProto(fields), parse: parseEvents };
+    return await call.send(stream, { hedge: false });
   } catch (error) {
     if (!(error instanceof GranaryError && error.reason === 'STREAM_NEEDS_HTTP2')) throw error;
   }
   // A node of an earlier release returns only the first rows, and is silent until then.
   const request = { path: `${service}/Query`, body: stringifyProto({ ...fields, maxRows: 100_000 }) };
-  const response = await call.retry((send) => send<QueryResponse>(request), defaultTimeoutMs);
+  const response = await call.send<QueryResponse>(request, { waitMs: defaultTimeoutMs, hedge: false });
   if (!response.truncated) return extend(new Table([], []), response);
   const message = 'this node returns at most 100,000 rows and 3 MiB; narrow the query, or upgrade the node';
   throw new ResourceExhausted(message, 'RESULT_TOO_LARGE');

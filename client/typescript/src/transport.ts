@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { loadTls, tokenSource, type Credentials } from './credentials.js';
 import { DeadlineExceeded, GranaryError, Unauthenticated, Unavailable } from './errors.js';
+import { HedgeBudget, hedgeDelayMs } from './hedge.js';
 import { parseObject } from './json.js';
 import { ConnectionError, Node, type Limits } from './node.js';
 import type { CallOptions } from './options.js';
@@ -23,12 +24,25 @@ export interface Request {
 
 export type Send = <T>(request: Request) => Promise<T>;
 
+interface RetryOptions {
+  /** How much longer than usual a healthy node may take. */
+  waitMs?: number;
+  /** False if the request must not run on two nodes at once: it is costly, or a late copy would undo later calls. */
+  hedge?: boolean;
+}
+
+/** An attempt to repeat. A hedge shares the count of failures. */
+interface Work<T> {
+  attempt: (send: Send) => Promise<T>;
+  failures: number;
+}
+
 /** The requests of one call, which share its deadline if it has one. */
 export interface Call {
-  /** Repeats an attempt under the retry policy. A healthy node may take `waitMs` longer than usual. */
-  retry<T>(attempt: (send: Send) => Promise<T>, waitMs?: number): Promise<T>;
+  /** Repeats an attempt under the retry policy. */
+  retry<T>(attempt: (send: Send) => Promise<T>, options?: RetryOptions): Promise<T>;
   /** Sends a request under the retry policy. */
-  send: Send;
+  send<T>(request: Request, options?: RetryOptions): Promise<T>;
 }
 
 /** Sends idempotent requests to one node until it fails, and then to the node whose failure is the oldest. */
@@ -37,6 +51,7 @@ export class Transport {
   readonly #token: () => string;
   readonly #timeoutMs: number;
   readonly #maxAttempts: number;
+  readonly #budget = new HedgeBudget();
   #answered = false;
 
   constructor(targets: readonly string[], credentials: Credentials, timeoutMs: number, maxAttempts: number) {
@@ -54,10 +69,15 @@ export class Transport {
   }
 
   start({ timeoutMs, signal }: CallOptions): Call {
-    const deadline = timeoutMs === undefined ? undefined : performance.now() + checkTimeout(timeoutMs);
-    const retry: Call['retry'] = (attempt, waitMs = 0) =>
-      this.#retry(attempt, deadline ?? performance.now() + this.#timeoutMs + waitMs, waitMs, signal);
-    return { retry, send: (request) => retry((send) => send(request)) };
+    const callDeadline = timeoutMs === undefined ? undefined : performance.now() + checkTimeout(timeoutMs);
+    const retry: Call['retry'] = (attempt, { waitMs = 0, hedge = true } = {}) => {
+      const deadline = callDeadline ?? performance.now() + this.#timeoutMs + waitMs;
+      // A silent node gets only a part of a long timeout. That part doubles, so a slow call still completes.
+      const silenceMs = Math.min(Math.max(1000, (deadline - performance.now()) / 3), 10_000) + waitMs;
+      const hedged = hedge && this.#nodes.length > 1;
+      return this.#retry({ attempt, failures: 0 }, this.#nodes, { deadline, silenceMs, signal }, hedged);
+    };
+    return { retry, send: (request, options) => retry((send) => send(request), options) };
   }
 
   /** Closes the idle connections. */
@@ -65,43 +85,89 @@ export class Transport {
     for (const node of this.#nodes) node.close();
   }
 
-  async #retry<T>(attempt: (send: Send) => Promise<T>, deadline: number, waitMs: number, signal?: AbortSignal) {
-    // A silent node gets only a part of a long timeout. That part doubles, so a slow call still completes.
-    let silenceMs = Math.min(Math.max(1000, (deadline - performance.now()) / 3), 10_000);
+  async #retry<T>(work: Work<T>, nodes: Node[], limits: Limits, hedged: boolean): Promise<T> {
+    const { deadline, signal } = limits;
     const unreachable = new Set<Node>();
-    for (let attempts = 0; ;) {
-      const node = this.#bestNode();
+    for (;;) {
+      const node = bestOf(nodes);
       if (performance.now() >= deadline) {
         throw new DeadlineExceeded('the timeout passed before the call completed', 'DEADLINE_EXCEEDED');
       }
       let error: GranaryError;
       try {
-        const result = await attempt(this.#sender(node, { deadline, silenceMs: silenceMs + waitMs, signal }));
-        node.rank = 0;
-        return result;
+        return await (hedged ? this.#race(work, node, limits) : this.#attempt(work, node, limits));
       } catch (cause) {
         if (cause instanceof ConnectionError) {
           if (cause.code === 'STALE') continue;
           node.rank = performance.now() + quarantineMs;
           error = this.#connectionError(node, cause, deadline);
           if (!isRetryable(error)) throw error;
-          if (cause.code === 'ETIMEDOUT') silenceMs *= 2;
+          if (cause.code === 'ETIMEDOUT') limits = { ...limits, silenceMs: 2 * limits.silenceMs };
           // As in gRPC, passing over a node that is down is not an attempt.
-          if (!unreachable.add(node).has(this.#bestNode())) continue;
+          if (!unreachable.add(node).has(bestOf(nodes))) continue;
         } else if (cause instanceof GranaryError && isRetryable(cause)) {
           node.rank = performance.now();
           error = cause;
         } else throw cause;
       }
-      const pause = backoff(++attempts, error.retryAfterMs);
-      if (attempts >= this.#maxAttempts || performance.now() + pause >= deadline) throw error;
+      const pause = backoff(++work.failures, error.retryAfterMs);
+      if (work.failures >= this.#maxAttempts || performance.now() + pause >= deadline) throw error;
       await sleep(pause, undefined, { signal }).catch(() => signal?.throwIfAborted());
       unreachable.clear();
     }
   }
 
-  #bestNode(): Node {
-    return this.#nodes.reduce((best, node) => (node.rank < best.rank ? node : best));
+  async #attempt<T>(work: Work<T>, node: Node, limits: Limits): Promise<T> {
+    const result = await work.attempt(this.#sender(node, limits));
+    node.rank = 0;
+    return result;
+  }
+
+  /** Makes an attempt that lasts until the deadline, because its node may only be slow, and hedges it. */
+  async #race<T>(work: Work<T>, node: Node, limits: Limits): Promise<T> {
+    limits.signal?.throwIfAborted();
+    const ended = new AbortController();
+    const { signal } = ended;
+    const abort = () => ended.abort(limits.signal?.reason);
+    limits.signal?.addEventListener('abort', abort);
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    try {
+      return await new Promise<T>((resolve, reject) => {
+        const started = performance.now();
+        const delayMs = hedgeDelayMs(limits.deadline - started);
+        const check = () => {
+          const now = performance.now();
+          // A node that answers other calls is not paused.
+          const silentMs = now - Math.max(started, node.answeredAt);
+          if (now - started >= limits.silenceMs || (silentMs >= delayMs && this.#budget.allows(now))) {
+            this.#hedge(work, node, { ...limits, signal }).then(resolve, reject);
+          } else timer = setTimeout(check, silentMs < delayMs ? delayMs - silentMs : delayMs);
+        };
+        timer = setTimeout(check, delayMs);
+        this.#attempt(work, node, { ...limits, silenceMs: Infinity, signal }).then(resolve, reject);
+      });
+    } finally {
+      clearTimeout(timer);
+      limits.signal?.removeEventListener('abort', abort);
+      ended.abort('the race has ended');
+    }
+  }
+
+  /** Gets an answer from the other nodes. If they have none, it never settles, and the first attempt decides. */
+  async #hedge<T>(work: Work<T>, silent: Node, limits: Limits): Promise<T> {
+    const others = this.#nodes.filter((node) => node !== silent);
+    try {
+      // The first attempt reports the deadline, so that its node gets the blame.
+      const result = await this.#retry(work, others, { ...limits, deadline: limits.deadline + 1000 }, false);
+      silent.rank = performance.now() + quarantineMs;
+      return result;
+    } catch (error) {
+      if (!(error instanceof GranaryError) || isRetryable(error) || error.reason === 'TLS_HANDSHAKE_FAILED') {
+        return new Promise(() => {});
+      }
+      silent.rank = performance.now() + quarantineMs;
+      throw error;
+    }
   }
 
   #sender(node: Node, limits: Limits): Send {
@@ -133,6 +199,10 @@ export class Transport {
     }
     return new Unavailable(`cannot reach ${target}: ${message}`, 'NODE_UNREACHABLE');
   }
+}
+
+function bestOf(nodes: Node[]): Node {
+  return nodes.reduce((best, node) => (node.rank < best.rank ? node : best));
 }
 
 /** Returns the pause after so many attempts. A node's own delay grows as in its grpc-retry-pushback-ms trailer. */

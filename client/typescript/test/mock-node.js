@@ -21,7 +21,7 @@ export async function startNode(t, ...replies) {
     const call = { method: url.split('/').pop(), headers, raw, body: JSON.parse(raw), peer: socket.remotePort };
     calls.push(call);
     let reply = replies.length > 1 ? replies.shift() : replies[0];
-    if (typeof reply === 'function') reply = reply(call);
+    if (typeof reply === 'function') reply = await reply(call);
     if (reply === drop) socket.destroy();
     if (reply === drop || reply === hang) return;
     const [status, content, extra] = Array.isArray(reply) ? reply : [200, reply];

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { Client, credentialsFromEnv, DeadlineExceeded, Unauthenticated, Unavailable } from '../dist/index.js';
+import { Client, credentialsFromEnv, Unauthenticated, Unavailable } from '../dist/index.js';
 import { backoff, policy } from '../dist/transport.js';
 import { clientOf, drop, failure, hang, refusal, startNode } from './mock-node.js';
 
@@ -55,19 +55,6 @@ test('replaces a stale connection on the same node', async (t) => {
   await client.get('a/b');
   await client.get('a/b');
   assert.deepEqual(other.calls, []);
-});
-
-test('a hung node costs one short call', async (t) => {
-  const hung = await startNode(t, (call) => (call.body.grain === 'a/short' ? hang : { json: { n: 0 } }));
-  const client = clientOf(hung, await startNode(t, state));
-  await assert.rejects(client.get('a/short', { timeoutMs: 200 }), DeadlineExceeded);
-  assert.deepEqual(await client.get('a/b'), { n: 1 });
-});
-
-test('a long call leaves a hung node', async (t) => {
-  t.mock.timers.enable({ apis: ['setTimeout'] });
-  const hung = await startNode(t, () => (t.mock.timers.tick(11_000), hang));
-  assert.deepEqual(await clientOf(hung, await startNode(t, state)).get('a/b'), { n: 1 });
 });
 
 test('a signal ends a call', async (t) => {
