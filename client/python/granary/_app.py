@@ -1,7 +1,7 @@
 """Events, decisions, rankings and features of an app."""
 
 import json
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
@@ -9,6 +9,7 @@ from urllib.parse import quote, urlencode
 from uuid import UUID
 
 from . import _batch
+from ._blocking import blocking, iterate
 from ._errors import AlreadyExists, FailedPrecondition, GranaryError
 from ._json import dumps, parse_time
 from ._transport import Request, Transport
@@ -185,14 +186,14 @@ class Explanation:
     ranking: Ranking | None = None
 
 
-class App:
+class AsyncApp:
     """An app of the cluster. Get one from `Client.app`."""
 
     def __init__(self, transport: Transport, name: str) -> None:
         self.name = name
         self._transport = transport
 
-    def decide(
+    async def decide(
         self,
         event: str,
         data: Mapping[str, object],
@@ -202,7 +203,7 @@ class App:
         timeout: float | None = None,
     ) -> Decision:
         """Store one event, and return the decision on it."""
-        result = self.send(
+        result = await self.send(
             event, [data], wait_all=wait_all, decisions=True, idempotency_key=idempotency_key, timeout=timeout
         )
         if result.decisions[0] is None:
@@ -210,7 +211,7 @@ class App:
             raise FailedPrecondition(message, "NOT_DECIDED")
         return result.decisions[0]
 
-    def send(
+    async def send(
         self,
         event: str,
         data: "Mapping[str, object] | Iterable[Mapping[str, object]] | pandas.DataFrame",
@@ -233,9 +234,9 @@ class App:
         responses = []
         decided: list[Decision | None] = []
 
-        def send_batch(batch: range, outcomes: dict[int, GranaryError | None]) -> None:
+        async def send_batch(batch: range, outcomes: dict[int, GranaryError | None]) -> None:
             request = Request(path, _batch.join(items, batch), f"{key}-{batch.start}")
-            response = self._transport.retry(lambda send: send(request), deadline())
+            response = await self._transport.call(request, deadline())
             responses.append(response)
             if decisions:
                 decided.extend(_decision(fields) for fields in response.get("decisions", [None] * len(batch)))
@@ -244,10 +245,10 @@ class App:
                 message = f"events[{i}] was not stored: its id was used before with another body"
                 outcomes[i] = AlreadyExists(message, response["reason"])
 
-        _batch.write(items, key, send_batch)
+        await _batch.write(items, key, send_batch)
         return SendResult(sum(r["accepted"] for r in responses), sum(r["duplicates"] for r in responses), decided)
 
-    def rank(
+    async def rank(
         self,
         event: str,
         data: Mapping[str, object],
@@ -267,12 +268,12 @@ class App:
             body["limit"] = limit
         request = Request(self._path("rank", event), dumps(body, protobuf=False), key)
         try:
-            return _ranking(self._transport.call(request, timeout))
+            return _ranking(await self._call(request, timeout))
         except GranaryError as error:
             error.idempotency_key = key
             raise
 
-    def label(
+    async def label(
         self,
         name: str,
         id: Id,
@@ -286,9 +287,9 @@ class App:
         event = {"id": _text(id), "value": value, "at": at}
         if item is not None:
             event["item"] = _text(item)
-        self.send(f"{name}_label", event, timeout=timeout)
+        await self.send(f"{name}_label", event, timeout=timeout)
 
-    def features(
+    async def features(
         self,
         entity: str,
         key: Key,
@@ -298,9 +299,10 @@ class App:
         timeout: float | None = None,
     ) -> Features:
         """Read the features of a key, now or at a past time. Give a composite key as a tuple."""
-        return self.features_many(entity, [key], at=at, names=names, timeout=timeout)[0]
+        rows = await self.features_many(entity, [key], at=at, names=names, timeout=timeout)
+        return rows[0]
 
-    def features_many(
+    async def features_many(
         self,
         entity: str,
         keys: Iterable[Key],
@@ -316,16 +318,16 @@ class App:
             raise TypeError("names must be a list")
         deadline, texts = self._transport.deadlines(timeout), [_key_text(key) for key in keys]
 
-        def read(batch: list[str]) -> list[Features]:
+        async def read(batch: list[str]) -> list[Features]:
             request = Request(self._path("entities", entity), dumps({"keys": batch, "at": at, "features": names}))
-            response = self._transport.retry(lambda send: send(request), deadline())
+            response = await self._transport.call(request, deadline())
             return [_features(fields, response["version"]) for fields in response["entities"]]
 
-        return [row for i in range(0, len(texts), _MAX_KEYS) for row in read(texts[i : i + _MAX_KEYS])]
+        return [row for i in range(0, len(texts), _MAX_KEYS) for row in await read(texts[i : i + _MAX_KEYS])]
 
-    def explain(self, event: str, id: Id, *, timeout: float | None = None) -> Explanation:
+    async def explain(self, event: str, id: Id, *, timeout: float | None = None) -> Explanation:
         """Return a past event with its decision or list, and its labels."""
-        fields = self._transport.call(Request(self._path("events", event, _text(id))), timeout)
+        fields = await self._call(Request(self._path("events", event, _text(id))), timeout)
         return Explanation(
             id=fields["id"],
             event=fields["event"],
@@ -340,43 +342,72 @@ class App:
             ranking=_ranking(fields) if "items" in fields else None,
         )
 
-    def replace_list(
+    async def replace_list(
         self, name: str, rows: "Iterable[ListRow] | pandas.DataFrame", *, timeout: float | None = None
     ) -> int:
         """Replace a named list atomically, and return its size. A row is a key, or has "key" and columns."""
         items = [dumps(row, protobuf=False) for row in _list_rows(rows)]
         deadline, path = self._transport.deadlines(timeout), self._path("lists", name, "replace")
 
-        def upload(batch: range, token: str) -> Any:
+        async def upload(batch: range, token: str) -> Any:
             members = _batch.join(items, batch), dumps(batch.stop < len(items)), dumps(token)
             request = Request(path, b'{"rows":%b,"more":%b,"uploadToken":%b}' % members)
-            return self._transport.retry(lambda send: send(request), deadline())
+            return await self._transport.call(request, deadline(), hedge=False)
 
         *batches, last = list(_batch.split(items, len(items))) or [range(0)]
         token = ""
         for batch in batches:
-            token = upload(batch, token)["uploadToken"]
-        return int(upload(last, token)["size"])
+            token = (await upload(batch, token))["uploadToken"]
+        return int((await upload(last, token))["size"])
 
-    def edit_list(
+    async def edit_list(
         self, name: str, *, add: Iterable[ListRow] = (), remove: Iterable[Id] = (), timeout: float | None = None
     ) -> int:
         """Add and remove up to 1,000 rows of a named list atomically, and return how many changed."""
         body = dumps({"add": _list_rows(add), "remove": _list_rows(remove)}, protobuf=False)
-        return int(self._transport.call(Request(self._path("lists", name, "edit"), body), timeout)["changed"])
+        response = await self._call(Request(self._path("lists", name, "edit"), body), timeout, hedge=False)
+        return int(response["changed"])
 
-    def list_rows(self, name: str, *, find: Id | None = None, timeout: float | None = None) -> Iterator[dict[str, Any]]:
+    async def list_rows(
+        self, name: str, *, find: Id | None = None, timeout: float | None = None
+    ) -> AsyncIterator[dict[str, Any]]:
         """Yield the rows of a named list, or the one that a rule finds for a key. `timeout` applies to each page."""
         path, query = self._path("lists", name, "rows"), {} if find is None else {"find": _text(find)}
         while True:
-            page = self._transport.call(Request(f"{path}?{urlencode(query)}"), timeout)
-            yield from page["rows"]
+            page = await self._call(Request(f"{path}?{urlencode(query)}"), timeout)
+            for row in page["rows"]:
+                yield row
             if "nextPageToken" not in page:
                 return
             query["page_token"] = page["nextPageToken"]
 
+    async def _call(self, request: Request, timeout: float | None, *, hedge: bool = True) -> Any:
+        return await self._transport.call(request, self._transport.deadline(timeout), hedge=hedge)
+
     def _path(self, *parts: str) -> str:
         return "/apps/" + "/".join(quote(part, safe="").replace(".", "%2E") for part in (self.name, *parts))
+
+
+class App:
+    """An app of the cluster. Get one from `Client.app`."""
+
+    def __init__(self, app: AsyncApp) -> None:
+        self.name = app.name
+        self._async = app
+
+    decide = blocking(AsyncApp.decide)
+    send = blocking(AsyncApp.send)
+    rank = blocking(AsyncApp.rank)
+    label = blocking(AsyncApp.label)
+    features = blocking(AsyncApp.features)
+    features_many = blocking(AsyncApp.features_many)
+    explain = blocking(AsyncApp.explain)
+    replace_list = blocking(AsyncApp.replace_list)
+    edit_list = blocking(AsyncApp.edit_list)
+
+    def list_rows(self, name: str, *, find: Id | None = None, timeout: float | None = None) -> Iterator[dict[str, Any]]:
+        """Yield the rows of a named list, or the one that a rule finds for a key. `timeout` applies to each page."""
+        return iterate(self._async.list_rows(name, find=find, timeout=timeout))
 
 
 def _rows(data: Any) -> Iterable[object]:

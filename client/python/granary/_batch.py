@@ -3,7 +3,7 @@
 import copy
 import re
 import uuid
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 
 from ._errors import GranaryError
 
@@ -27,7 +27,9 @@ def join(items: Sequence[bytes], indexes: Sequence[int]) -> bytes:
     return b"[" + b",".join(items[i] for i in indexes) + b"]"
 
 
-def write(items: Sequence[bytes], key: str, send: Callable[[range, dict[int, GranaryError | None]], None]) -> None:
+async def write(
+    items: Sequence[bytes], key: str, send: Callable[[range, dict[int, GranaryError | None]], Awaitable[None]]
+) -> None:
     """Call `send` for each batch, in order, and raise the first failure, if any.
 
     `send` records the final outcome of each item, with None for success. If it raises, no later batch is sent.
@@ -35,7 +37,7 @@ def write(items: Sequence[bytes], key: str, send: Callable[[range, dict[int, Gra
     outcomes: dict[int, GranaryError | None] = {}
     for batch in split(items):
         try:
-            send(batch, outcomes)
+            await send(batch, outcomes)
         except GranaryError as error:
             _renumber(error, batch.start)
             raise _with_failures(error, {i: outcomes.get(i, error) for i in range(len(items))}, key) from None

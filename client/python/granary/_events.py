@@ -55,16 +55,17 @@ def encode_event(event: Event, default_id: str) -> bytes:
     return dumps(fields | {"source": event.source, "time": event.time, "headers": event.headers})
 
 
-def publish(transport: Transport, events: Iterable[Event], key: str, timeout: float | None) -> list[Result]:
+async def publish(transport: Transport, events: Iterable[Event], key: str, timeout: float | None) -> list[Result]:
     """Publish in batches. A retry has only the events that have no final outcome."""
     deadline = transport.deadlines(timeout)
     items = [encode_event(event, f"{key}/{i}") for i, event in enumerate(events)]
     results: dict[int, Result] = {}
 
-    def send_batch(batch: range, outcomes: dict[int, GranaryError | None]) -> None:
-        def attempt(send: Send) -> None:
+    async def send_batch(batch: range, outcomes: dict[int, GranaryError | None]) -> None:
+        async def attempt(send: Send) -> None:
             pending = [i for i in batch if i not in outcomes]
-            response = send(Request("/granary.v1.EventService/Publish", b'{"events":%s}' % _batch.join(items, pending)))
+            body = b'{"events":%s}' % _batch.join(items, pending)
+            response = await send(Request("/granary.v1.EventService/Publish", body))
             temporary = []
             for i, result in zip(pending, response["results"], strict=True):
                 if not result.get("status", {}).get("code"):
@@ -76,40 +77,39 @@ def publish(transport: Transport, events: Iterable[Event], key: str, timeout: fl
             if temporary:
                 raise max(temporary, key=lambda error: error.retry_after or 0)
 
-        transport.retry(attempt, deadline())
+        await transport.retry(attempt, deadline())
 
-    _batch.write(items, key, send_batch)
+    await _batch.write(items, key, send_batch)
     return [results[i] for i in range(len(items))]
 
 
-def ask(transport: Transport, event: Event, key: str, timeout: float | None) -> dict[str, Any] | None:
+async def ask(transport: Transport, event: Event, key: str, timeout: float | None) -> dict[str, Any] | None:
     """Publish one event, and return its reply."""
     # The client's deadline ends the wait, so the node gets its longest one.
     body = b'{"event":%s,"wait":"300s","format":"STATE_FORMAT_JSON"}' % encode_event(event, f"{key}/0")
     try:
-        reply: dict[str, Any] | None = transport.call(Request("/granary.v1.EventService/Ask", body), timeout).get(
-            "json"
-        )
+        response = await transport.call(Request("/granary.v1.EventService/Ask", body), transport.deadline(timeout))
     except GranaryError as error:
         error.idempotency_key = key
         raise
+    reply: dict[str, Any] | None = response.get("json")
     return reply
 
 
-def publish_messages(
+async def publish_messages(
     transport: Transport, topic: str, messages: Iterable[TopicMessage], key: str, timeout: float | None
 ) -> None:
     """Publish to a topic in batches."""
     deadline = transport.deadlines(timeout)
     items = [_encode_message(message) for message in messages]
 
-    def send_batch(batch: range, outcomes: dict[int, GranaryError | None]) -> None:
+    async def send_batch(batch: range, outcomes: dict[int, GranaryError | None]) -> None:
         fields = dumps(topic), dumps(f"{key}/{batch.start}"), _batch.join(items, batch)
         body = b'{"topic":%s,"batchId":%s,"messages":%s}' % fields
-        transport.retry(lambda send: send(Request("/granary.messaging.v1.TopicService/Publish", body)), deadline())
+        await transport.call(Request("/granary.messaging.v1.TopicService/Publish", body), deadline())
         outcomes.update(dict.fromkeys(batch))
 
-    _batch.write(items, key, send_batch)
+    await _batch.write(items, key, send_batch)
 
 
 def _encode_message(message: TopicMessage) -> bytes:

@@ -65,23 +65,23 @@ class Table:
         return pandas.DataFrame(series).set_axis([column.name for column in self.columns], axis="columns")
 
 
-def query(transport: Transport, sql: str, parameters: Parameters, at: datetime | None, timeout: float) -> Table:
+async def query(transport: Transport, sql: str, parameters: Parameters, at: datetime | None, timeout: float) -> Table:
     """Run a statement."""
     if isinstance(parameters, (str, bytes)):
         raise TypeError("parameters must be a list or a mapping")
     named = parameters.items() if isinstance(parameters, Mapping) else [("", value) for value in parameters]
     bound = [{"name": name, "value": _encode(value)} for name, value in named]
-    fields, deadline = {"sql": sql, "parameters": bound, "at": at}, transport.deadlines(timeout)()
+    fields, deadline = {"sql": sql, "parameters": bound, "at": at}, transport.deadline(timeout)
     try:
         stream = Request(f"{_SERVICE}/StreamQuery", dumps(fields), parse=_parse_events)
-        table: Table = transport.retry(lambda send: send(stream), deadline)
+        table: Table = await transport.call(stream, deadline, hedge=False)
         return table
     except GranaryError as error:
         if error.reason != "STREAM_NEEDS_HTTP2":
             raise
     # A node of an earlier release returns only the first rows.
     unary = Request(f"{_SERVICE}/Query", dumps({**fields, "maxRows": 100_000}))
-    response = transport.retry(lambda send: send(unary), deadline, wait=timeout)
+    response = await transport.call(unary, deadline, wait=timeout, hedge=False)
     if response.get("truncated"):
         message = "this node returns at most 100,000 rows and 3 MiB; narrow the query, or upgrade the node"
         raise ResourceExhausted(message, "RESULT_TOO_LARGE")

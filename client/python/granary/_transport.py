@@ -1,17 +1,19 @@
-"""Deadlines, retries and failover."""
+"""Deadlines, retries, hedges and failover."""
 
-import http.client
 import json
+import math
 import random
 import ssl
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any, Generic, TypeVar
 
 from ._credentials import Credentials, Token, load_tls
 from ._errors import DeadlineExceeded, GranaryError, Unauthenticated, Unavailable, from_response, is_retryable
+from ._hedge import HedgeBudget, hedge_delay
 from ._node import Limits, Node, StaleConnection
+from ._runtime import Runtime
 
 T = TypeVar("T")
 
@@ -34,25 +36,37 @@ class Request:
     """Reads a successful response that is not one JSON object."""
 
 
-Send = Callable[[Request], Any]
+Send = Callable[[Request], Awaitable[Any]]
+
+
+@dataclass
+class _Work(Generic[T]):
+    """An attempt to repeat. A hedge shares the count of failures."""
+
+    attempt: Callable[[Send], Awaitable[T]]
+    failures: int = 0
 
 
 class Transport:
     """Sends idempotent requests to one node until it fails, and then to the node whose failure is the oldest."""
 
-    def __init__(self, targets: Sequence[str], credentials: Credentials, timeout: float, max_attempts: int) -> None:
-        self._nodes = [Node(target.strip(), credentials) for target in targets]
+    def __init__(
+        self, runtime: Runtime, targets: Sequence[str], credentials: Credentials, timeout: float, max_attempts: int
+    ) -> None:
+        tls = load_tls(credentials) is not None
+        self.runtime = runtime
+        self._nodes = [Node(target.strip(), credentials, tls, runtime) for target in targets]
         if not self._nodes:
             raise ValueError("no target is given; pass HOST:PORT, such as 127.0.0.1:7080")
         self._token = Token(credentials)
-        if load_tls(credentials) is None and self._token.get() and not all(n.is_loopback() for n in self._nodes):
+        if not tls and self._token.get() and not all(n.is_loopback() for n in self._nodes):
             raise Unauthenticated(
                 "refusing to send the token without TLS to an address other than loopback; set the cluster's CA file",
                 "TLS_REQUIRED",
             )
         self.timeout = _check_timeout(timeout)
         self._max_attempts = max_attempts
-        self._answered = False
+        self._budget = HedgeBudget()
 
     def deadlines(self, timeout: float | None) -> Callable[[], float]:
         """Return the deadline of each request of a call: the call's own, or else the default for each request."""
@@ -61,62 +75,105 @@ class Transport:
         deadline = time.monotonic() + _check_timeout(timeout)
         return lambda: deadline
 
-    def call(self, request: Request, timeout: float | None = None) -> Any:
-        """Return the JSON of the response."""
-        return self.retry(lambda send: send(request), self.deadlines(timeout)())
+    def deadline(self, timeout: float | None) -> float:
+        """Return the deadline of a call that has one request."""
+        return self.deadlines(timeout)()
 
-    def retry(self, attempt: Callable[[Send], T], deadline: float, *, wait: float = 0) -> T:
-        """Repeat an attempt under the retry policy. A healthy node may take `wait` seconds longer than usual."""
+    async def call(self, request: Request, deadline: float, *, wait: float = 0, hedge: bool = True) -> Any:
+        """Send a request under the retry policy, and return the JSON of the response."""
+        return await self.retry(lambda send: send(request), deadline, wait=wait, hedge=hedge)
+
+    async def retry(
+        self, attempt: Callable[[Send], Awaitable[T]], deadline: float, *, wait: float = 0, hedge: bool = True
+    ) -> T:
+        """Repeat an attempt under the retry policy. A healthy node may take `wait` seconds longer than usual.
+
+        `hedge` is False if it must not run on two nodes at once: it is costly, or a late copy would undo later calls.
+        """
         # A silent node gets only a part of a long timeout. That part doubles, so a slow call still completes.
         silence = min(max(1.0, (deadline - time.monotonic()) / 3), 10.0)
-        attempts = 0
-        unreachable: set[Node] = set()
-        while True:
-            node = min(self._nodes, key=lambda node: node.rank)
-            if time.monotonic() >= deadline:
-                raise DeadlineExceeded("the timeout passed before the call completed", "DEADLINE_EXCEEDED")
-            try:
-                result = attempt(self._sender(node, Limits(deadline, silence + wait)))
-            except StaleConnection:
-                continue
-            except GranaryError as refusal:
-                if not is_retryable(refusal):
-                    raise
-                error, node.rank = refusal, time.monotonic()
-            except (OSError, http.client.HTTPException) as cause:
-                node.rank = time.monotonic() + _QUARANTINE
-                error = self._connection_error(node, cause, deadline)
-                if not is_retryable(error):
-                    raise error from None
-                if isinstance(cause, TimeoutError):
-                    silence *= 2
-                unreachable.add(node)
-                if min(self._nodes, key=lambda node: node.rank) not in unreachable:
-                    continue  # as in gRPC, passing over a node that is down is not an attempt
-            else:
-                node.rank = 0
-                return result
-            attempts += 1
-            pause = backoff(attempts, error.retry_after)
-            if attempts >= self._max_attempts or time.monotonic() + pause >= deadline:
-                raise error
-            time.sleep(pause)
-            unreachable.clear()
+        limits = Limits(deadline, silence + wait)
+        return await self._repeat(_Work(attempt), self._nodes, limits, hedge and len(self._nodes) > 1)
 
     def close(self) -> None:
         """Close the idle connections."""
         for node in self._nodes:
             node.close()
 
+    async def _repeat(self, work: _Work[T], nodes: Sequence[Node], limits: Limits, hedge: bool) -> T:
+        unreachable: set[Node] = set()
+        while True:
+            node = _best(nodes)
+            if time.monotonic() >= limits.deadline:
+                raise DeadlineExceeded("the timeout passed before the call completed", "DEADLINE_EXCEEDED")
+            try:
+                if not hedge:
+                    return await self._attempt(work, node, limits)
+                # The first attempt lasts until the deadline, because its node may only be slow.
+                first = self._attempt(work, node, Limits(limits.deadline, math.inf))
+                return await self.runtime.race(first, self._hedge(work, node, limits))
+            except StaleConnection:
+                continue
+            except GranaryError as refusal:
+                if not is_retryable(refusal):
+                    raise
+                error, node.rank = refusal, time.monotonic()
+            except OSError as cause:
+                node.rank = time.monotonic() + _QUARANTINE
+                error = self._connection_error(node, cause, limits.deadline)
+                if not is_retryable(error):
+                    raise error from None
+                if isinstance(cause, TimeoutError):
+                    limits = Limits(limits.deadline, 2 * limits.silence)
+                unreachable.add(node)
+                if _best(nodes) not in unreachable:
+                    continue  # as in gRPC, passing over a node that is down is not an attempt
+            work.failures += 1
+            pause = backoff(work.failures, error.retry_after)
+            if work.failures >= self._max_attempts or time.monotonic() + pause >= limits.deadline:
+                raise error
+            await self.runtime.sleep(pause)
+            unreachable.clear()
+
+    async def _attempt(self, work: _Work[T], node: Node, limits: Limits) -> T:
+        result = await work.attempt(self._sender(node, limits))
+        node.rank = 0
+        return result
+
+    async def _hedge(self, work: _Work[T], node: Node, limits: Limits) -> T:
+        """Get an answer from the other nodes once this one is silent. If they have none, wait for ever."""
+        await self._await_silence(node, limits)
+        others = [other for other in self._nodes if other is not node]
+        try:
+            # The first attempt reports the deadline, so that its node gets the blame.
+            result = await self._repeat(work, others, Limits(limits.deadline + 1, limits.silence), hedge=False)
+        except GranaryError as error:
+            if is_retryable(error) or error.reason == "TLS_HANDSHAKE_FAILED":
+                await self.runtime.sleep(math.inf)
+            node.rank = time.monotonic() + _QUARANTINE
+            raise
+        node.rank = time.monotonic() + _QUARANTINE
+        return result
+
+    async def _await_silence(self, node: Node, limits: Limits) -> None:
+        started = time.monotonic()
+        pause = delay = hedge_delay(limits.deadline - started)
+        while True:
+            await self.runtime.sleep(pause)
+            now = time.monotonic()
+            silent = now - max(started, node.answered_at)  # a node that answers other calls is not paused
+            if now - started >= limits.silence or (silent >= delay and self._budget.allows(now)):
+                return
+            pause = delay - silent if silent < delay else delay
+
     def _sender(self, node: Node, limits: Limits) -> Send:
-        def send(request: Request) -> Any:
+        async def send(request: Request) -> Any:
             headers = {"Content-Type": "application/json", "User-Agent": "granary-python"}
             if token := self._token.get():
                 headers["Authorization"] = f"Bearer {token}"
             if request.idempotency_key:
                 headers["Idempotency-Key"] = request.idempotency_key
-            status, retry_after, body = node.request(request.path, request.body, headers, limits)
-            self._answered = True
+            status, retry_after, body, _ = await node.request(request.path, request.body, headers, limits)
             if status == 200 and request.parse:
                 return request.parse(body)
             try:
@@ -134,10 +191,14 @@ class Transport:
             return DeadlineExceeded(f"{node.target} did not answer in time", "DEADLINE_EXCEEDED")
         # Once a node has answered, the settings are right, and one misconfigured node must not fail calls.
         rejected = type(cause) in (ssl.SSLError, ssl.SSLCertVerificationError) and "EOF" not in str(cause)
-        if rejected and not self._answered:
+        if rejected and not any(other.answered_at for other in self._nodes):
             advice = "check that the node uses TLS, and the CA file and the client certificate"
             return Unauthenticated(f"TLS with {node.target} failed: {cause}; {advice}", "TLS_HANDSHAKE_FAILED")
         return Unavailable(f"cannot reach {node.target}: {cause}", "NODE_UNREACHABLE")
+
+
+def _best(nodes: Sequence[Node]) -> Node:
+    return min(nodes, key=lambda node: node.rank)
 
 
 def backoff(attempts: int, retry_after: float | None) -> float:
