@@ -39,7 +39,7 @@ def write_wheel(directory: str, version: str) -> str:
     sources = [*sorted(ROOT.glob("granary/*.py")), ROOT / "granary/py.typed"]
     files = {f"granary/{path.name}": path.read_bytes() for path in sources}
     files[f"{info}/METADATA"] = METADATA.format(version=version).encode() + (ROOT / "README.md").read_bytes()
-    files[f"{info}/LICENSE"] = (ROOT.parent.parent / "LICENSE").read_bytes()
+    files[f"{info}/LICENSE"] = (ROOT / "LICENSE").read_bytes()
     files[f"{info}/WHEEL"] = WHEEL.encode()
     record = ""
     for path, data in files.items():
