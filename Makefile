@@ -46,6 +46,10 @@ build: ## Build bin/granary with profile-guided optimization, as for a release
 quick-build: ## Build bin/granary from the same compiled packages as the tests
 	go build -o bin/granary ./cmd/granary
 
+.PHONY: install
+install: ## Put a quick build on PATH with go install
+	go install ./cmd/granary
+
 .PHONY: demo
 demo: quick-build ## Show a declined payment, an alert, a changed app, a recommendation and crash recovery
 	scripts/demo.sh
