@@ -35,7 +35,7 @@ func (w *watchdog) hedge(ctx context.Context, reply any, first, second attemptFu
 	var answer proto.Message // set if the second attempt ended the call
 	var answerErr error
 	done := make(chan struct{})
-	timer := time.AfterFunc(step, func() { //nolint:contextcheck // a probe outlives the call
+	timer := time.AfterFunc(step, func() {
 		if second == nil {
 			w.leaveIfSilent(generation, step)
 			return
@@ -55,7 +55,7 @@ func (w *watchdog) hedge(ctx context.Context, reply any, first, second attemptFu
 	cancel()
 	if timer.Stop() {
 		if status.Code(err) == codes.DeadlineExceeded { // too short to hedge, but later calls should move
-			go w.leaveIfSilent(generation, step) //nolint:contextcheck // outlives the call
+			go w.leaveIfSilent(generation, step)
 		}
 		return err
 	}
@@ -75,7 +75,7 @@ func (w *watchdog) hedge(ctx context.Context, reply any, first, second attemptFu
 func (w *watchdog) awaitSilence(ctx context.Context, generation int64, step time.Duration) bool {
 	for {
 		left := make(chan bool, 1)
-		go func() { left <- w.leaveIfSilent(generation, step) }() //nolint:contextcheck // outlives the call
+		go func() { left <- w.leaveIfSilent(generation, step) }()
 		select {
 		case <-ctx.Done():
 			return false

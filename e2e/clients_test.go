@@ -28,6 +28,7 @@ declare -A clients
 start() { # NAME COMMAND...
   retry topic create $1 >&2
   retry subscription create $1 --stream $1 >&2
+  retry subscription create $1_decisions --stream app.decisions/tally --filter "data.json.contains('\"$1\"')" >&2
   touch $1.rounds
   GRANARY_TARGET=$all env "${@:2}" $1 >>$1.rounds &
   clients[$1]=$!
@@ -42,6 +43,8 @@ granary cert init certs >&2
 for n in 0 1 2; do launch $n --certs-dir certs; done
 for n in 0 1 2; do await $n --certs-dir certs; done
 retry app apply app.yaml >&2
+printf 'key,rank,share,note\n*,9007199254740993,0.5,\n' >sites.csv
+retry app list tally sites --from sites.csv >&2
 retry app apply "$root"/examples/apps/card-fraud/app.yaml >&2
 retry auth key create clients --role publish --role read >token
 GRANARY_TARGET=$all GRANARY_CERTS_DIR=certs venv/bin/python client.py
@@ -49,6 +52,7 @@ GRANARY_TARGET=$all GRANARY_CERTS_DIR=certs node client.mjs
 
 start python_certificate GRANARY_CERTS_DIR=certs venv/bin/python failover.py
 start python_token GRANARY_CA_FILE=certs/ca.crt GRANARY_TOKEN_FILE=token venv/bin/python failover.py
+start python_aio GRANARY_CERTS_DIR=certs venv/bin/python failover_aio.py
 start node_certificate GRANARY_CERTS_DIR=certs node failover.mjs
 start node_token GRANARY_CA_FILE=certs/ca.crt GRANARY_TOKEN=$(<token) node failover.mjs
 progress

@@ -10,6 +10,8 @@ from collections import deque
 from collections.abc import Mapping
 from typing import Any, Generic, Protocol, TypeVar
 
+from . import _decided
+from ._app import Decision
 from ._blocking import run
 from ._errors import FailedPrecondition, GranaryError
 from ._json import dumps, format_duration, parse_time
@@ -88,6 +90,12 @@ class Delivery:
         """Parse the payload."""
         return json.loads(self.data)
 
+    def decision(self) -> Decision:
+        """Return the decision in a message of app.decisions, as `decide` did but without its features."""
+        if self.type != _decided.TYPE:
+            raise TypeError(f"the message {self.id} is not a decision; subscribe to app.decisions")
+        return _decided.read_decision(self.json()["decision"])
+
     async def _nack(self, reason: str, delay: float | None, dead_letter: bool, timeout: float | None) -> None:
         duration = None if delay is None else format_duration(delay)
         await self._settle("Nack", timeout, reason=reason, delay=duration, deadLetter=dead_letter)
@@ -139,7 +147,7 @@ class Consumer(Generic[M]):
         self._holding = False  # whether a lost response or an abandoned batch may have left messages leased
         self._lease: _Lease | None = None
         self._current: M | None = None
-        self._closed = False
+        self._closed = self._released = False
 
     async def next(self) -> M | None:
         """Return the next message, or None once `stop` is set or none has arrived for `idle_timeout` seconds."""
@@ -160,15 +168,17 @@ class Consumer(Generic[M]):
         return None
 
     async def close(self) -> None:
-        """Nack the current message, and release the others."""
+        """Nack the current message, and release the others. It may be called again."""
         self._closed = True
         try:
             with contextlib.suppress(GranaryError):  # counting the attempt moves a poison message to the dead letters
                 await self._finish_current("the consumer stopped while handling the message", _CLOSE_TIMEOUT)
         finally:
             self._end_lease()
-        with contextlib.suppress(GranaryError):  # otherwise the leases expire
-            await self._transport.call(self._release, self._transport.deadline(_CLOSE_TIMEOUT), hedge=False)
+        if not self._released:
+            self._released = True
+            with contextlib.suppress(GranaryError):  # otherwise the leases expire
+                await self._transport.call(self._release, self._transport.deadline(_CLOSE_TIMEOUT), hedge=False)
 
     async def _finish_current(self, reason: str, timeout: float | None) -> None:
         message, self._current = self._current, None
@@ -195,7 +205,10 @@ class Consumer(Generic[M]):
             return await send(_request("Pull", self._subscription, **fields))
 
         deadline = time.monotonic() + self._transport.timeout + _PULL_WAIT
-        return await self._transport.retry(attempt, deadline, wait=_PULL_WAIT, hedge=False)
+        try:
+            return await self._transport.retry(attempt, deadline, wait=_PULL_WAIT, hedge=False)
+        finally:
+            self._released = False  # another task may have closed the consumer during the pull
 
 
 def _payload(fields: Mapping[str, Any]) -> bytes:

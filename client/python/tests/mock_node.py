@@ -1,5 +1,6 @@
 """A scripted node on loopback."""
 
+import contextlib
 import json
 import threading
 import unittest
@@ -38,8 +39,9 @@ class Handler(BaseHTTPRequestHandler):
         self.send_response(status)
         for name, value in {"Content-Length": len(data), **dict(headers)}.items():
             self.send_header(name, value)
-        self.end_headers()
-        self.wfile.write(data)
+        with contextlib.suppress(ConnectionError):  # the client may have given up
+            self.end_headers()
+            self.wfile.write(data)
 
     def log_message(self, *_):
         pass

@@ -1,7 +1,12 @@
+import dataclasses
+import json
+import signal
 import threading
+import time
+from pathlib import Path
 from unittest.mock import patch
 
-from mock_node import DROP, TestCase, refusal
+from mock_node import DROP, HANG, TestCase, refusal
 
 
 def batch(keys, duration="3600s"):
@@ -27,6 +32,27 @@ class Consumer(TestCase):
         for _ in self.client(node).consume("s"):
             break
         self.assertEqual(calls(node), "Pull Nack0 Release")
+
+    def test_a_consumed_decision_is_that_of_decide_without_its_features(self):
+        for case in json.loads(Path(__file__).parents[2].joinpath("testdata/decisions.json").read_text()):
+            pulled = batch("ab")
+            pulled["messages"][0] |= {"type": "granary.app.v1.Decided", "json": {"decision": case["stream"]}}
+            client = self.client(self.node({"accepted": 1, "duplicates": 0, "decisions": [case["decide"]]}, pulled, {}))
+            want = dataclasses.replace(client.app("a").decide("e", {}), features={}, features_unavailable=True)
+            decided, other = client.consume("s", idle_timeout=0)
+            self.assertEqual(decided.decision(), want)
+            self.failure(TypeError, other.decision)
+
+    def test_an_interrupt_releases_the_messages(self):
+        def interrupt(_):
+            time.sleep(0.2)  # until the client waits for the response
+            signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
+            return HANG
+
+        self.addCleanup(signal.signal, signal.SIGUSR1, signal.signal(signal.SIGUSR1, signal.default_int_handler))
+        node = self.node(interrupt, {})
+        self.failure(KeyboardInterrupt, next, self.client(node).consume("s"))
+        self.assertEqual(calls(node), "Pull Release")
 
     def test_stop(self):
         node, stop = self.node(batch("ab"), {}), threading.Event()

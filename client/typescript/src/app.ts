@@ -53,7 +53,7 @@ export interface Decision extends Features {
   points?: number;
   /** The keys that were looked up in lists, if any. `entry` is the key of the row that matched. */
   lookups?: { list: string; key: string; entry: string | null; values: JsonObject }[];
-  /** True if this is a retry whose features have expired or cannot be read. Otherwise absent. */
+  /** True in a consumed message, and in a retry whose features have expired or cannot be read. Otherwise absent. */
   featuresUnavailable?: boolean;
 }
 

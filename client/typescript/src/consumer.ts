@@ -1,6 +1,8 @@
 // Consuming a subscription.
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Decision } from './app.js';
+import { decidedType, readDecision } from './decided.js';
 import { FailedPrecondition } from './errors.js';
 import { formatDuration, parse, parseDuration, stringify, stringifyProto, type Json } from './json.js';
 import type { CallOptions } from './options.js';
@@ -43,6 +45,8 @@ export interface Message {
   text(): string;
   /** Parses the payload. */
   json(): Json;
+  /** Returns the decision in a message of app.decisions, as `decide` did but without its features. */
+  decision(): Decision;
   /** Acknowledges durably. False means that the lease was lost, so the message is delivered again. */
   ack(options?: CallOptions): Promise<boolean>;
   /** Reports a failed attempt. */
@@ -116,6 +120,11 @@ class Lease {
       ...{ id, key, data, headers, type, grain, time: new Date(fields.time), attempt, tombstone },
       text: () => data.toString(),
       json: () => parse(data.toString()),
+      decision: () => {
+        if (type !== decidedType)
+          throw new TypeError(`the message ${id} is not a decision; subscribe to app.decisions`);
+        return readDecision(parse(data.toString()));
+      },
       ack: (options = {}) => this.#settle(fields, 'Ack', {}, options),
       nack: async (reason = '', { delayMs, deadLetter, ...options } = {}) => {
         const delay = delayMs === undefined ? undefined : formatDuration(delayMs);

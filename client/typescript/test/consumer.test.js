@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { parse, stringify } from '../dist/json.js';
 import { whileClosing } from '../dist/consumer.js';
 import { clientOf, drop, refusal, startNode } from './mock-node.js';
 
@@ -50,5 +52,21 @@ test('the lease is extended during slow work', { timeout: 60_000 }, async (t) =>
   for await (const message of clientOf(node).consume('s', untilEmpty)) {
     for (let i = 0; i < 2; i++) assert.equal((await once(received, 'Extend'))[0].lease, '7');
     await message.ack();
+  }
+});
+
+test('a consumed decision is that of decide without its features', async (t) => {
+  for (const { decide, stream } of parse(
+    readFileSync(new URL('../../testdata/decisions.json', import.meta.url), 'utf8'),
+  )) {
+    const pulled = batch('ab');
+    Object.assign(pulled.messages[0], { type: 'granary.app.v1.Decided', json: { decision: stream } });
+    const decided = stringify({ accepted: 1, duplicates: 0, decisions: [decide] });
+    const client = clientOf(await startNode(t, decided, pulled, {}));
+    const want = { ...(await client.app('a').decide('e', {})), features: {}, featuresUnavailable: true };
+    const messages = [];
+    for await (const message of client.consume('s', { idleTimeoutMs: 0 })) messages.push(message);
+    assert.deepEqual(messages[0].decision(), want);
+    assert.throws(messages[1].decision, /not a decision/);
   }
 });

@@ -16,8 +16,14 @@ entities:
     features:
       hits: {count: hit}
       largest: {max: hit.n}
+lists:
+  sites: {type: string, columns: {rank: int, share: double, note: string}}
+models:
+  risk: {learn: bad, shadow: true}
 decide:
   hit:
     entity: user
     rules:
       - {name: large, when: n > 9007199254740992, then: review}
+      - {name: listed, when: "lists.sites['*'].rank > 0", points: 3}
+      - {name: unknown, when: site in lists.sites, then: decline, shadow: true}

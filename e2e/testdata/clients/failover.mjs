@@ -43,6 +43,12 @@ assert.equal((await sql('SELECT zeroblob(1000) FROM generate_series(1, 5000)')).
 await app.label('bad', decision.id);
 const explanation = await app.explain('hit', decision.id);
 assert.deepEqual([explanation.decision, explanation.data.n], [decision, large]);
+for await (const message of client.consume(`${name}_decisions`)) {
+  await message.ack();
+  if (message.decision().id !== decision.id) continue;
+  assert.deepEqual(message.decision(), { ...decision, features: {}, featuresUnavailable: true });
+  break;
+}
 const charge = { transactionId: 't', merchant: 'm', amountCents: 5 };
 await client.publish({ grain: `account/${name}`, type: 'Charged', data: charge });
 assert.equal((await client.query(`account/${name}`, 'Profile')).count, '1');

@@ -1,5 +1,6 @@
 """Write until the file `stop` exists, print a line for each round, and check that everything counted once."""
 
+import dataclasses
 import sys
 from datetime import datetime, timezone
 from pathlib import Path
@@ -46,6 +47,12 @@ assert len(client.sql("SELECT zeroblob(1000) FROM generate_series(1, 5000)")) ==
 app.label("bad", decision.id)
 explanation = app.explain("hit", decision.id)
 assert (explanation.decision, explanation.data["n"]) == (decision, LARGE), explanation
+for message in client.consume(f"{name}_decisions"):
+    message.ack()
+    if message.decision().id == decision.id:
+        assert message.decision() == dataclasses.replace(decision, features={}, features_unavailable=True), message
+        break
+assert decision.lookups and decision.shadow and decision.points, decision
 client.publish(granary.Event(f"account/{name}", "Charged", {"transactionId": "t", "merchant": "m", "amountCents": 5}))
 assert client.query(f"account/{name}", "Profile")["count"] == "1"
 

@@ -1,0 +1,19 @@
+import shutil
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+ROOT = Path(__file__).parents[1]
+
+
+class Package(unittest.TestCase):
+    def test_pip_installs_a_copy_of_the_directory(self):
+        with tempfile.TemporaryDirectory() as directory:
+            copy, site = shutil.copytree(ROOT, Path(directory, "a/b/copy")), Path(directory, "site")
+            pip = [sys.executable, "-m", "pip", "install", "--quiet", "--no-index", "--no-cache-dir"]
+            subprocess.run([*pip, "--root-user-action=ignore", "--target", site, copy], check=True)
+            subprocess.run([sys.executable, "-E", "-c", "import granary.aio"], cwd=site, check=True)
+            installed = next(site.glob("*.dist-info/LICENSE")).read_text()
+        self.assertEqual(installed, ROOT.parents[1].joinpath("LICENSE").read_text())
