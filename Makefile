@@ -272,6 +272,10 @@ scale: build ## Scale from three nodes to five and back, then restart each, unde
 moves: build ## Measure how long manual moves and splits pause a shard under load
 	scripts/moves.sh
 
+.PHONY: elections
+elections: build ## Count the elections of three nodes in 10 minutes on saturated CPUs
+	scripts/elections.sh
+
 .PHONY: catch-up
 catch-up: build ## Measure catch-up after 10 minutes of downtime, and from an empty data directory
 	scripts/catch-up.sh

@@ -317,6 +317,17 @@ func (o *outbox) tick(now int64) {
 	}
 }
 
+// Resend makes a shard repeat its unconfirmed sends without waiting for their timeout, because a link was lost.
+type Resend struct{}
+
+func (o *outbox) resend(now int64) {
+	for _, t := range o.targets {
+		if len(t.flying) > 0 {
+			o.back(t, after(t.flying[0].first-1), now)
+		}
+	}
+}
+
 // due tells whether a target may be tried again. A moment further off than any pause means that the clock was set back.
 func (t *target) due(now int64) bool { return now >= t.retry || t.retry-now > retryMost }
 

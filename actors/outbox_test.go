@@ -192,6 +192,23 @@ func TestLostMessagesWithClockSetBack(t *testing.T) {
 	w.checkSends()
 }
 
+func TestLostLinkRepeatsSendsWithoutTheirTimeout(t *testing.T) {
+	w := sender(t, 100)
+	defer w.close()
+	r := w.shards[0]
+	w.net = nil
+	r.step(actors.Resend{})
+	w.now += 100_000
+	r.step(actors.Tick{})
+	r.idle()
+	if w.under() == 0 {
+		t.Error("nothing was sent again")
+	}
+	r.step(actors.Resend{}) // now they arrive twice
+	w.settle()
+	w.checkSends()
+}
+
 // TestNewLeaderKnowsWhatWasTakenIn: a replica that followed and was told how far the sends were taken in hands none of those
 // over again when it leads, and reads none of their entries.
 func TestNewLeaderKnowsWhatWasTakenIn(t *testing.T) {

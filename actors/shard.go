@@ -335,7 +335,7 @@ func (s *Shard) Activations() (n int, bytes int64) { return s.residents.count, s
 
 // Step lets the machine take one input at a time (Unix microseconds) and appends what it wants done to fx. Inputs are
 // *Batch, GiveUp, *Read, GiveUpRead, *Settle, *Inbound, *Prepared, *Ack, TakenIn, *Committed, Lead, Lost, Confirmed,
-// Reconfigure, Split, Reroute, Deliver, ChangeManifest, Truncate, Checkpoint, Idle and Tick.
+// Reconfigure, Split, Reroute, Resend, Deliver, ChangeManifest, Truncate, Checkpoint, Idle and Tick.
 // An error ends the shard: it can neither lead nor follow any more.
 func (s *Shard) Step(now int64, input any, fx *Effects) error {
 	s.journal = journalClock{wall: now, time: s.clock(now)}
@@ -393,6 +393,8 @@ func (s *Shard) Step(now int64, input any, fx *Effects) error {
 		return s.index.Truncate(in.Index)
 	case Reroute:
 		s.reroute(now, in)
+	case Resend:
+		s.outbox.resend(now)
 	case Deliver:
 		return s.deliver(fx)
 	case *Ack:

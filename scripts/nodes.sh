@@ -41,11 +41,12 @@ quotas() {
 	done
 }
 
-api() { echo "127.0.0.1:$((7100 + $1))"; }
+address() { echo "127.0.0.1:$(($1 + ${PORT_OFFSET:-0}))"; }
+api() { address $((7100 + $1)); }
 begin() { # NUMBER [FLAG…]
 	local n=$1
 	shift
-	"$granary" start --data-dir "$folder/data$n" --listen "$(api "$n")" --listen-peer "127.0.0.1:$((7200 + n))" --listen-gossip "127.0.0.1:$((7300 + n))" \
+	"$granary" start --data-dir "$folder/data$n" --listen "$(api "$n")" --listen-peer "$(address $((7200 + n)))" --listen-gossip "$(address $((7300 + n)))" \
 		--join "$seeds" "$@" --node-name "n$n" --insecure --supervise=false --log-level debug >>"$folder/node$n.log" 2>&1 </dev/null &
 	pid[$n]=$!
 	[ -z "${QUOTA:-}" ] || hold "${pid[$n]}" "$n"
@@ -142,7 +143,7 @@ most() {
 }
 # three nodes that are level
 three() {
-	seeds=127.0.0.1:7301,127.0.0.1:7302,127.0.0.1:7303
+	seeds=$(address 7301),$(address 7302),$(address 7303)
 	last=3
 	for n in 1 2 3; do begin "$n" --bootstrap-expect 3 ${FLAGS:-}; done # several words
 	level 3

@@ -128,6 +128,7 @@ type group struct {
 	beats        bool // it leads, and its heartbeats leave together with those of the others
 	// answered is the tick in which a replica answered this leader last.
 	answered map[uint64]int
+	early    earlyElection
 }
 
 // Host runs the Raft groups of one node.
@@ -145,6 +146,7 @@ type Host struct {
 	logged map[string]*logWindow // by format string
 
 	leaderEpoch uint64
+	held        map[uint64]bool // nodes whose followers' election timers are stopped
 
 	// Logger receives Raft's warnings and errors. By default they are discarded.
 	Logger *slog.Logger
@@ -155,7 +157,7 @@ type Host struct {
 
 // NewHost returns a host without groups, of a node.
 func NewHost(node uint64) *Host {
-	return &Host{node: node, groups: map[uint64]*group{}, MaxInflight: maxInflight,
+	return &Host{node: node, groups: map[uint64]*group{}, MaxInflight: maxInflight, held: map[uint64]bool{},
 		logged: map[string]*logWindow{}, Logger: slog.New(slog.DiscardHandler)}
 }
 
@@ -272,6 +274,9 @@ func (h *Host) Tick() error {
 		if g.paused || g.leader == 0 && (g.collected || g.appending) {
 			return nil
 		}
+		if h.held[NodeOf(g.leader)] {
+			return nil
+		}
 		g.node.Tick()
 		// A new leader's clock goes on faster once, so that the heartbeats of all groups leave in the same tick, in one frame for
 		// each node. An idle cluster does little else than sending and reading frames.
@@ -328,6 +333,9 @@ func (h *Host) Step(shard uint64, m *raftpb.Message) error {
 		return nil
 	}
 	h.touch(g)
+	if h.outranks(g, m) {
+		return h.try(g, (*group).forgetAndCampaign)
+	}
 	return h.try(g, func(g *group) error { return step(g, m) })
 }
 

@@ -52,6 +52,7 @@ type peer struct {
 	fell    bool // it was linked in both directions, and then was not
 	told    bool // the receiver knows it as up
 	dropped bool // messages of Raft
+	refused bool // a connection
 	silent  time.Time
 	clock   peerClock
 }
@@ -239,7 +240,7 @@ func (t *Transport) dial(addr string, options ...grpc.DialOption) (*grpc.ClientC
 // link dials the node, and sends it what waits until one of the two ends it. linked tells whether it stood.
 func (p *peer) link(addr string) (linked bool, err error) {
 	t, l := p.t, p.t.limits
-	conn, err := t.dial(addr)
+	conn, err := t.dial(addr, grpc.WithContextDialer(p.connect))
 	if err != nil {
 		return false, err
 	}

@@ -58,6 +58,8 @@ func (p *peer) tell() (later bool) {
 	if drop {
 		p.dropped, p.silent = false, now
 	}
+	gone := p.refused && p.in == nil
+	p.refused = false
 	later = p.dropped
 	p.news = later
 	p.mu.Unlock()
@@ -70,6 +72,9 @@ func (p *peer) tell() (later bool) {
 	}
 	if drop {
 		r.Unreachable(p.node)
+	}
+	if r, ok := r.(RefusalReceiver); ok && gone {
+		r.Refused(p.node)
 	}
 	return later
 }

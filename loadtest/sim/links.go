@@ -130,6 +130,11 @@ func (x *wire) lose() {
 		x.told = true
 		x.from.router.Lost(x.to.self)
 		x.from.toRaft(multiraft.Unreachable{Node: x.to.self})
+		x.from.replicas.LinkLost()
+		// A dead host refuses nothing, and a firewall may refuse for a live process.
+		if w.chance(0.2) == x.to.alive {
+			x.from.toRaft(multiraft.Refused{Node: x.to.self})
+		}
 	})
 }
 

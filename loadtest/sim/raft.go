@@ -42,6 +42,12 @@ func (n *node) runRaft() {
 	if len(fx.Messages) > 0 {
 		n.send(fx.Messages)
 	}
+	for _, node := range fx.Replaced {
+		w.count("silent leader replaced")
+		if x := n.wires[node]; x != nil {
+			x.lose()
+		}
+	}
 	for _, e := range fx.Events {
 		n.observe(e)
 	}

@@ -15,8 +15,9 @@ type Directory struct {
 	// Now returns the time in Unix microseconds.
 	Now func() int64
 
-	table  atomic.Pointer[placement.Table]
-	groups atomic.Pointer[multiraft.View]
+	table    atomic.Pointer[placement.Table]
+	groups   atomic.Pointer[multiraft.View]
+	linkLost atomic.Int64 // when last
 
 	mu     sync.Mutex
 	shards map[uint64]Report

@@ -17,6 +17,8 @@ const (
 	// ReportInterval is how often a node reports to the meta leader.
 	ReportInterval = time.Second
 	reportTTL      = 10 * time.Second
+	// failoverTime covers the elections after a lost link, and the reports of their results.
+	failoverTime = 2 * time.Second
 	// maxAge, in microseconds, keeps a peer's value from overflowing.
 	maxAge = uint64(time.Hour / time.Microsecond)
 )
@@ -104,6 +106,16 @@ func (d *Directory) Merge(r *peerv1.ReportResponse) {
 		}
 		d.nodes[in.GetNode()] = n
 	}
+}
+
+// LinkLost records that a peer may have failed.
+func (d *Directory) LinkLost() { d.linkLost.Store(d.Now()) }
+
+// FailingOver reports whether leaders may just have changed. Nodes without a replica learn that only from reports.
+func (d *Directory) FailingOver() bool {
+	at := d.linkLost.Load()
+	age := d.Now() - at
+	return at != 0 && age >= 0 && age < failoverTime.Microseconds()
 }
 
 // SetDegraded records why a node should not lead, or "" if it may.

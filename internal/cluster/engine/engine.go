@@ -59,6 +59,8 @@ type Peers interface {
 	SendSnapshot(context.Context, replica.Snapshot) bool
 	// RoutesChanged means that waiting requests may have a destination now.
 	RoutesChanged()
+	// Disconnect closes the links to a node, which ends the wait for its responses.
+	Disconnect(node uint64)
 }
 
 // Engine runs the replicas of a node. It is the [routing.Router] of the local shards.

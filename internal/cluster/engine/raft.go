@@ -131,8 +131,8 @@ func (e *Engine) runRaft(ctx context.Context) (err error) {
 			if err == nil {
 				err = e.process(appends, multiraft.Appended{})
 			}
-		case <-ticker.C:
-			inputs = append(e.queue.take(inputs), multiraft.Tick{})
+		case due := <-ticker.C:
+			inputs = append(e.queue.take(inputs), multiraft.Tick{Late: time.Since(due)})
 			err = e.process(appends, inputs...)
 			e.tickReplicas(ticks)
 			ticks++
@@ -179,6 +179,9 @@ func (e *Engine) flush(appends chan<- *replication.Append) error {
 		e.peers.SendRaft(fx.Messages)
 		if fx.LeadersChanged {
 			e.peers.RoutesChanged()
+		}
+		for _, node := range fx.Replaced {
+			e.peers.Disconnect(node)
 		}
 	}
 	if fx.Append != nil {

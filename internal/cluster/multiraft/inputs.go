@@ -1,6 +1,8 @@
 package multiraft
 
 import (
+	"time"
+
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/granary-dev/granary/actors"
@@ -10,8 +12,8 @@ import (
 
 // Inputs of [Scheduler.Step].
 type (
-	// Tick advances the clock of every group by [TickInterval].
-	Tick struct{}
+	// Tick advances the clock of every group by [TickInterval]. Late is how long ago it was due.
+	Tick struct{ Late time.Duration }
 	// Message is a Raft message from a peer.
 	Message struct {
 		Shard uint64
@@ -19,6 +21,8 @@ type (
 	}
 	// Unreachable reports that messages to a node may have been lost.
 	Unreachable struct{ Node uint64 }
+	// Refused reports that a node refuses connections and has none open, so its process has ended.
+	Refused struct{ Node uint64 }
 	// Propose appends entries and, if Confirm is set, asks a quorum to confirm the leadership.
 	Propose struct {
 		Shard   uint64
@@ -87,6 +91,8 @@ type Effects struct {
 	LeadersChanged bool
 	Messages       []replication.Message
 	Events         []replication.Event
+	// Replaced has the silent nodes that have just lost an election. Requests should stop waiting for them.
+	Replaced []uint64
 	// Append, if set, must be committed and then reported with [Appended].
 	Append *replication.Append
 }

@@ -51,8 +51,10 @@ type Scheduler struct {
 	installing  map[uint64]bool
 	early       map[uint64]*raftpb.Message // this tick's last message for a replica that is not open
 	snapshots   snapshotQueue
+	detector    detector
 
 	view        *View
+	lastLeaders map[uint64]uint64 // replica by shard, also while none is known
 	leaderEpoch uint64
 	refresh     bool
 }
@@ -66,6 +68,7 @@ type afterSync struct {
 // New returns the scheduler of an empty host.
 func New(node uint64, host *replication.Host, store *persistence.Store) *Scheduler {
 	return &Scheduler{node: node, host: host, loop: replication.NewLoop(host, store), view: &View{},
+		detector: detector{host: host}, lastLeaders: map[uint64]uint64{},
 		withdrawing: map[uint64]int{}, installing: map[uint64]bool{}, early: map[uint64]*raftpb.Message{}}
 }
 
@@ -73,7 +76,7 @@ func New(node uint64, host *replication.Host, store *persistence.Store) *Schedul
 func (s *Scheduler) Step(input any) error {
 	switch in := input.(type) {
 	case Tick:
-		return s.tick()
+		return s.tick(in.Late)
 	case Message:
 		return s.Receive(in)
 	case Propose:
@@ -88,6 +91,8 @@ func (s *Scheduler) Step(input any) error {
 		return s.openGroup(in)
 	case Unreachable:
 		s.host.NodeUnreachable(in.Node)
+	case Refused:
+		return s.detector.refused(in.Node)
 	case Transfer:
 		in.Done(s.host.Transfer(in.Shard, in.To))
 	case Withdraw:
@@ -130,6 +135,9 @@ func (s *Scheduler) Flush() (Effects, error) {
 		fx.Append = s.inFlight
 	}
 	s.updateView(&fx)
+	if fx.LeadersChanged {
+		fx.Replaced = s.detector.newlyReplaced(s.view)
+	}
 	return fx, err
 }
 
@@ -146,6 +154,7 @@ func (s *Scheduler) muted() bool { return s.appendTicks >= muteTicks }
 
 // Receive is Step for a message, without an allocation.
 func (s *Scheduler) Receive(in Message) error {
+	s.detector.receive(replication.NodeOf(in.M.GetFrom()))
 	switch to := in.M.GetTo(); {
 	case s.muted() || replication.NodeOf(to) != s.node:
 	case s.host.Replica(in.Shard) == to:
@@ -201,7 +210,7 @@ func (s *Scheduler) resume(shard uint64) error {
 	return nil
 }
 
-func (s *Scheduler) tick() error {
+func (s *Scheduler) tick(late time.Duration) error {
 	s.ticks++
 	s.refresh = s.refresh || s.ticks%viewTicks == 0
 	clear(s.early)
@@ -224,6 +233,10 @@ func (s *Scheduler) tick() error {
 		if err := s.resume(shard); err != nil {
 			return err
 		}
+	}
+	err := s.detector.tick(late, s.view)
+	if err != nil {
+		return err
 	}
 	return s.host.Tick()
 }

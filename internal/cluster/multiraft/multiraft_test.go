@@ -19,6 +19,8 @@ const testShard = 1
 type testNode struct {
 	*Scheduler
 	stalled   bool
+	paused    bool // it gets neither ticks nor messages
+	replaced  []uint64
 	pending   *replication.Append
 	lead      actors.Lead
 	committed uint64
@@ -58,12 +60,19 @@ func newTestCluster(t *testing.T) *testCluster {
 
 func (c *testCluster) run(d time.Duration) {
 	for range d / TickInterval {
-		for i := range 20 * len(c.nodes) { // enough round trips for an election
-			c.flush(c.nodes[i%len(c.nodes)])
-		}
+		c.settle()
 		for _, n := range c.nodes {
-			c.must(n.Step(Tick{}))
+			if !n.paused {
+				c.must(n.Step(Tick{}))
+			}
 		}
+	}
+	c.settle()
+}
+
+func (c *testCluster) settle() {
+	for i := range 20 * len(c.nodes) { // enough round trips for an election
+		c.flush(c.nodes[i%len(c.nodes)])
 	}
 }
 
@@ -71,8 +80,11 @@ func (c *testCluster) flush(n *testNode) {
 	fx, err := n.Flush()
 	c.must(err)
 	for _, m := range fx.Messages {
-		c.must(c.nodes[m.To-1].Step(Message{m.Shard, m.M}))
+		if to := c.nodes[m.To-1]; !to.paused {
+			c.must(to.Step(Message{m.Shard, m.M}))
+		}
 	}
+	n.replaced = append(n.replaced, fx.Replaced...)
 	for _, e := range fx.Events {
 		switch in := e.Input.(type) {
 		case actors.Lead:

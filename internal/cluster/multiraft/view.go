@@ -37,6 +37,15 @@ func (v *View) Group(shard uint64) *Group {
 	return nil
 }
 
+func (v *View) follows(node uint64) bool {
+	for _, leader := range v.Leaders {
+		if placement.NodeOf(leader.Replica) == node {
+			return true
+		}
+	}
+	return false
+}
+
 func (s *Scheduler) updateView(fx *Effects) {
 	fx.LeadersChanged = s.leaderEpoch != s.host.LeaderEpoch()
 	if !fx.LeadersChanged && !s.refresh {
@@ -60,7 +69,8 @@ func (s *Scheduler) leaders() map[uint64]Leader {
 			continue
 		}
 		leaders[shard] = Leader{id, term}
-		if s.view.Leaders[shard].Replica != id {
+		if s.lastLeaders[shard] != id {
+			s.lastLeaders[shard] = id
 			s.LeaderChanges.Add(1)
 			if placement.NodeOf(id) == s.node {
 				s.host.Logger.Debug("became leader", "shard", ShardName(shard), "term", term)

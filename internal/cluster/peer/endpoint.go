@@ -36,6 +36,8 @@ type Endpoint struct {
 	snapshots sync.Map                           // snapshotKey to SnapshotProgress
 }
 
+var _ transport.RefusalReceiver = (*Endpoint)(nil)
+
 // NewEndpoint joins an engine to a network.
 func NewEndpoint(n *Network, e *engine.Engine) *Endpoint {
 	return &Endpoint{net: n, engine: e, rerouted: tasks.NewSignal(), outgoing: map[uint64][]transport.RaftMessage{}}
@@ -99,6 +101,9 @@ func (l routerLink) Request(node, id uint64, data []byte) error {
 // RoutesChanged implements [engine.Peers].
 func (p *Endpoint) RoutesChanged() { p.rerouted.Notify() }
 
+// Disconnect implements [engine.Peers].
+func (p *Endpoint) Disconnect(node uint64) { p.net.Links.Disconnect(node) }
+
 // SendRaft implements [engine.Peers].
 func (p *Endpoint) SendRaft(messages []replication.Message) {
 	for _, m := range messages {
@@ -159,6 +164,14 @@ func (p *Endpoint) Down(node uint64) {
 	if p.engine.Running() {
 		p.Router.Lost(node)
 		p.Unreachable(node)
+		p.engine.LinkLost()
+	}
+}
+
+// Refused implements [transport.RefusalReceiver].
+func (p *Endpoint) Refused(node uint64) {
+	if p.engine.Running() {
+		p.engine.Submit(multiraft.Refused{Node: node})
 	}
 }
 

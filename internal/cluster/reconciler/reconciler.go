@@ -116,6 +116,8 @@ func (r *Reconciler) Step(in Input) (fx Effects) {
 		r.reported, r.reportedDegraded = in.Now, in.Degraded
 		r.reconcileReplicas(in.Replicas, &fx)
 		fx.Report, fx.Plan = r.report(&in), in.Now.Sub(r.leadsMetaSince) >= reportsArrive
+	} else if r.dir.FailingOver() {
+		fx.Report = r.report(&in)
 	}
 	return fx
 }

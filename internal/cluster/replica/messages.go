@@ -46,6 +46,14 @@ func (s *Set) Ack(a *actors.Ack) {
 	}
 }
 
+// LinkLost repeats the sends that a lost link may have carried, and hastens the search for new leaders.
+func (s *Set) LinkLost() {
+	s.cfg.Directory.LinkLost()
+	for _, r := range s.All() {
+		r.Post(actors.Resend{})
+	}
+}
+
 func refusal(in *actors.Inbound) *actors.Ack {
 	return &actors.Ack{From: in.To, To: in.From, Lineage: in.Lineage, Refused: true}
 }
