@@ -659,6 +659,124 @@ func (x *ListLookup) GetColumns() []string {
 	return nil
 }
 
+// Labelled is the message of the stream app.labels: a reviewer's verdict, or a new value of an event's label.
+type Labelled struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The app's name.
+	App string `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	// The type of the labelled event.
+	Event string `protobuf:"bytes,2,opt,name=event,proto3" json:"event,omitempty"`
+	// Its id, as in Decision.
+	Id string `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
+	// The label's name. Empty for a verdict that sends no label.
+	Label string `protobuf:"bytes,4,opt,name=label,proto3" json:"label,omitempty"`
+	// The label's value. For a verdict, true is fraud and false is genuine. It is always set.
+	Value *bool `protobuf:"varint,5,opt,name=value,proto3,oneof" json:"value,omitempty"`
+	// The event time of the label or verdict. The latest one counts.
+	Time *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=time,proto3" json:"time,omitempty"`
+	// For a verdict, the principal that marked the case, or "anonymous". Empty for any other label.
+	Reviewer string `protobuf:"bytes,7,opt,name=reviewer,proto3" json:"reviewer,omitempty"`
+	// The reviewer's note, if any.
+	Note string `protobuf:"bytes,8,opt,name=note,proto3" json:"note,omitempty"`
+	// For a verdict, the name of its case in ReviewService.
+	Case          string `protobuf:"bytes,9,opt,name=case,proto3" json:"case,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Labelled) Reset() {
+	*x = Labelled{}
+	mi := &file_granary_app_v1_decision_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Labelled) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Labelled) ProtoMessage() {}
+
+func (x *Labelled) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_decision_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Labelled.ProtoReflect.Descriptor instead.
+func (*Labelled) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_decision_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Labelled) GetApp() string {
+	if x != nil {
+		return x.App
+	}
+	return ""
+}
+
+func (x *Labelled) GetEvent() string {
+	if x != nil {
+		return x.Event
+	}
+	return ""
+}
+
+func (x *Labelled) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Labelled) GetLabel() string {
+	if x != nil {
+		return x.Label
+	}
+	return ""
+}
+
+func (x *Labelled) GetValue() bool {
+	if x != nil && x.Value != nil {
+		return *x.Value
+	}
+	return false
+}
+
+func (x *Labelled) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
+func (x *Labelled) GetReviewer() string {
+	if x != nil {
+		return x.Reviewer
+	}
+	return ""
+}
+
+func (x *Labelled) GetNote() string {
+	if x != nil {
+		return x.Note
+	}
+	return ""
+}
+
+func (x *Labelled) GetCase() string {
+	if x != nil {
+		return x.Case
+	}
+	return ""
+}
+
 var File_granary_app_v1_decision_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_decision_proto_rawDesc = "" +
@@ -717,7 +835,18 @@ const file_granary_app_v1_decision_proto_rawDesc = "" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x14\n" +
 	"\x05entry\x18\x03 \x01(\tR\x05entry\x12-\n" +
 	"\x06values\x18\x04 \x03(\v2\x15.granary.app.v1.ValueR\x06values\x12\x18\n" +
-	"\acolumns\x18\x05 \x03(\tR\acolumnsB;Z9github.com/granary-dev/granary/proto/granary/app/v1;appv1b\x06proto3"
+	"\acolumns\x18\x05 \x03(\tR\acolumns\"\xf1\x01\n" +
+	"\bLabelled\x12\x10\n" +
+	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
+	"\x05event\x18\x02 \x01(\tR\x05event\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\tR\x02id\x12\x14\n" +
+	"\x05label\x18\x04 \x01(\tR\x05label\x12\x19\n" +
+	"\x05value\x18\x05 \x01(\bH\x00R\x05value\x88\x01\x01\x12.\n" +
+	"\x04time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x1a\n" +
+	"\breviewer\x18\a \x01(\tR\breviewer\x12\x12\n" +
+	"\x04note\x18\b \x01(\tR\x04note\x12\x12\n" +
+	"\x04case\x18\t \x01(\tR\x04caseB\b\n" +
+	"\x06_valueB;Z9github.com/granary-dev/granary/proto/granary/app/v1;appv1b\x06proto3"
 
 var (
 	file_granary_app_v1_decision_proto_rawDescOnce sync.Once
@@ -731,7 +860,7 @@ func file_granary_app_v1_decision_proto_rawDescGZIP() []byte {
 	return file_granary_app_v1_decision_proto_rawDescData
 }
 
-var file_granary_app_v1_decision_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_granary_app_v1_decision_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_granary_app_v1_decision_proto_goTypes = []any{
 	(*Decision)(nil),              // 0: granary.app.v1.Decision
 	(*Holdout)(nil),               // 1: granary.app.v1.Holdout
@@ -740,26 +869,28 @@ var file_granary_app_v1_decision_proto_goTypes = []any{
 	(*Shadow)(nil),                // 4: granary.app.v1.Shadow
 	(*Decided)(nil),               // 5: granary.app.v1.Decided
 	(*ListLookup)(nil),            // 6: granary.app.v1.ListLookup
-	(*FeatureRow)(nil),            // 7: granary.app.v1.FeatureRow
-	(*Value)(nil),                 // 8: granary.app.v1.Value
-	(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
+	(*Labelled)(nil),              // 7: granary.app.v1.Labelled
+	(*FeatureRow)(nil),            // 8: granary.app.v1.FeatureRow
+	(*Value)(nil),                 // 9: granary.app.v1.Value
+	(*timestamppb.Timestamp)(nil), // 10: google.protobuf.Timestamp
 }
 var file_granary_app_v1_decision_proto_depIdxs = []int32{
 	2,  // 0: granary.app.v1.Decision.scores:type_name -> granary.app.v1.Score
 	3,  // 1: granary.app.v1.Decision.contributions:type_name -> granary.app.v1.Contribution
 	4,  // 2: granary.app.v1.Decision.shadow:type_name -> granary.app.v1.Shadow
-	7,  // 3: granary.app.v1.Decision.row:type_name -> granary.app.v1.FeatureRow
+	8,  // 3: granary.app.v1.Decision.row:type_name -> granary.app.v1.FeatureRow
 	1,  // 4: granary.app.v1.Decision.holdout:type_name -> granary.app.v1.Holdout
 	6,  // 5: granary.app.v1.Decision.lookups:type_name -> granary.app.v1.ListLookup
-	8,  // 6: granary.app.v1.Contribution.value:type_name -> granary.app.v1.Value
-	9,  // 7: granary.app.v1.Decided.time:type_name -> google.protobuf.Timestamp
+	9,  // 6: granary.app.v1.Contribution.value:type_name -> granary.app.v1.Value
+	10, // 7: granary.app.v1.Decided.time:type_name -> google.protobuf.Timestamp
 	0,  // 8: granary.app.v1.Decided.decision:type_name -> granary.app.v1.Decision
-	8,  // 9: granary.app.v1.ListLookup.values:type_name -> granary.app.v1.Value
-	10, // [10:10] is the sub-list for method output_type
-	10, // [10:10] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	9,  // 9: granary.app.v1.ListLookup.values:type_name -> granary.app.v1.Value
+	10, // 10: granary.app.v1.Labelled.time:type_name -> google.protobuf.Timestamp
+	11, // [11:11] is the sub-list for method output_type
+	11, // [11:11] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_decision_proto_init() }
@@ -771,13 +902,14 @@ func file_granary_app_v1_decision_proto_init() {
 	file_granary_app_v1_decision_proto_msgTypes[0].OneofWrappers = []any{}
 	file_granary_app_v1_decision_proto_msgTypes[2].OneofWrappers = []any{}
 	file_granary_app_v1_decision_proto_msgTypes[4].OneofWrappers = []any{}
+	file_granary_app_v1_decision_proto_msgTypes[7].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_decision_proto_rawDesc), len(file_granary_app_v1_decision_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

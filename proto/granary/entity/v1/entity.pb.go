@@ -758,14 +758,16 @@ type Event struct {
 	Type string `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
 	// The JSON object.
 	Json string `protobuf:"bytes,2,opt,name=json,proto3" json:"json,omitempty"`
-	// Its decision is not published.
+	// Its decision and the labels that it gives are not published.
 	History bool `protobuf:"varint,3,opt,name=history,proto3" json:"history,omitempty"`
 	// If set, the record is not an event of its own: the case of a stored event reports a change of its label.
 	Mark *Mark `protobuf:"bytes,4,opt,name=mark,proto3" json:"mark,omitempty"`
 	// It was sent for a decision in its order of arrival: not as history, from a file, or in a batch with wait=all.
 	Live bool `protobuf:"varint,5,opt,name=live,proto3" json:"live,omitempty"`
 	// The list that the gateway has made for it.
-	Ranked        *Ranked `protobuf:"bytes,6,opt,name=ranked,proto3" json:"ranked,omitempty"`
+	Ranked *Ranked `protobuf:"bytes,6,opt,name=ranked,proto3" json:"ranked,omitempty"`
+	// It gives the label of a reviewer's verdict, which the review has published.
+	Verdict       bool `protobuf:"varint,7,opt,name=verdict,proto3" json:"verdict,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -842,6 +844,13 @@ func (x *Event) GetRanked() *Ranked {
 	return nil
 }
 
+func (x *Event) GetVerdict() bool {
+	if x != nil {
+		return x.Verdict
+	}
+	return false
+}
+
 // Label is a value of a label. It is sent to a case.
 type Label struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -862,7 +871,9 @@ type Label struct {
 	// An import took it from the row of the labelled event and made up its time. Any other label wins over it.
 	Imported bool `protobuf:"varint,8,opt,name=imported,proto3" json:"imported,omitempty"`
 	// For a label of a shown item, the hash of the item's key.
-	Item          uint64 `protobuf:"fixed64,9,opt,name=item,proto3" json:"item,omitempty"`
+	Item uint64 `protobuf:"fixed64,9,opt,name=item,proto3" json:"item,omitempty"`
+	// The case publishes the label if its value is new.
+	Publish       bool `protobuf:"varint,10,opt,name=publish,proto3" json:"publish,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -958,6 +969,13 @@ func (x *Label) GetItem() uint64 {
 		return x.Item
 	}
 	return 0
+}
+
+func (x *Label) GetPublish() bool {
+	if x != nil {
+		return x.Publish
+	}
+	return false
 }
 
 // Mark says that an event's label has become true, or is true no longer.
@@ -3058,14 +3076,15 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x05first\x18\x03 \x01(\x03R\x05first\x12\x12\n" +
 	"\x04last\x18\x04 \x01(\x03R\x04last\x12\x14\n" +
 	"\x05timed\x18\x05 \x01(\x03R\x05timed\x12\x18\n" +
-	"\auntimed\x18\x06 \x01(\x03R\auntimed\"\xbd\x01\n" +
+	"\auntimed\x18\x06 \x01(\x03R\auntimed\"\xd7\x01\n" +
 	"\x05Event\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x12\n" +
 	"\x04json\x18\x02 \x01(\tR\x04json\x12\x18\n" +
 	"\ahistory\x18\x03 \x01(\bR\ahistory\x12+\n" +
 	"\x04mark\x18\x04 \x01(\v2\x17.granary.entity.v1.MarkR\x04mark\x12\x12\n" +
 	"\x04live\x18\x05 \x01(\bR\x04live\x121\n" +
-	"\x06ranked\x18\x06 \x01(\v2\x19.granary.entity.v1.RankedR\x06ranked\"\xcf\x01\n" +
+	"\x06ranked\x18\x06 \x01(\v2\x19.granary.entity.v1.RankedR\x06ranked\x12\x18\n" +
+	"\averdict\x18\a \x01(\bR\averdict\"\xe9\x01\n" +
 	"\x05Label\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\aR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -3075,7 +3094,9 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\aarrived\x18\x06 \x01(\x03R\aarrived\x12\x14\n" +
 	"\x05since\x18\a \x01(\x03R\x05since\x12\x1a\n" +
 	"\bimported\x18\b \x01(\bR\bimported\x12\x12\n" +
-	"\x04item\x18\t \x01(\x06R\x04item\"j\n" +
+	"\x04item\x18\t \x01(\x06R\x04item\x12\x18\n" +
+	"\apublish\x18\n" +
+	" \x01(\bR\apublish\"j\n" +
 	"\x04Mark\x12.\n" +
 	"\x05label\x18\x01 \x01(\v2\x18.granary.entity.v1.LabelR\x05label\x12\x18\n" +
 	"\aarrived\x18\x02 \x01(\x03R\aarrived\x12\x18\n" +

@@ -176,7 +176,9 @@ type MarkReview struct {
 	// The event time of the label.
 	Time int64 `protobuf:"varint,2,opt,name=time,proto3" json:"time,omitempty"`
 	// Empty for a label that did not come from the review queue.
-	Reviewer      string `protobuf:"bytes,3,opt,name=reviewer,proto3" json:"reviewer,omitempty"`
+	Reviewer string `protobuf:"bytes,3,opt,name=reviewer,proto3" json:"reviewer,omitempty"`
+	// The reviewer's note.
+	Note          string `protobuf:"bytes,4,opt,name=note,proto3" json:"note,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -232,6 +234,86 @@ func (x *MarkReview) GetReviewer() string {
 	return ""
 }
 
+func (x *MarkReview) GetNote() string {
+	if x != nil {
+		return x.Note
+	}
+	return ""
+}
+
+// ResolveReview is a reviewer's verdict on an app's event. One turn stores it, publishes it and sends its label.
+type ResolveReview struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The verdict.
+	Mark *MarkReview `protobuf:"bytes,1,opt,name=mark,proto3" json:"mark,omitempty"`
+	// The name of the label. Empty if the verdict sends none.
+	Label string `protobuf:"bytes,2,opt,name=label,proto3" json:"label,omitempty"`
+	// The event that gives the label.
+	Event *Event `protobuf:"bytes,3,opt,name=event,proto3" json:"event,omitempty"`
+	// The grain that stores that event, as KIND/KEY.
+	Owner         string `protobuf:"bytes,4,opt,name=owner,proto3" json:"owner,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResolveReview) Reset() {
+	*x = ResolveReview{}
+	mi := &file_granary_entity_v1_review_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResolveReview) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResolveReview) ProtoMessage() {}
+
+func (x *ResolveReview) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_review_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResolveReview.ProtoReflect.Descriptor instead.
+func (*ResolveReview) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_review_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ResolveReview) GetMark() *MarkReview {
+	if x != nil {
+		return x.Mark
+	}
+	return nil
+}
+
+func (x *ResolveReview) GetLabel() string {
+	if x != nil {
+		return x.Label
+	}
+	return ""
+}
+
+func (x *ResolveReview) GetEvent() *Event {
+	if x != nil {
+		return x.Event
+	}
+	return nil
+}
+
+func (x *ResolveReview) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
 // RemoveReview deletes a review.
 type RemoveReview struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -241,7 +323,7 @@ type RemoveReview struct {
 
 func (x *RemoveReview) Reset() {
 	*x = RemoveReview{}
-	mi := &file_granary_entity_v1_review_proto_msgTypes[3]
+	mi := &file_granary_entity_v1_review_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -253,7 +335,7 @@ func (x *RemoveReview) String() string {
 func (*RemoveReview) ProtoMessage() {}
 
 func (x *RemoveReview) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_review_proto_msgTypes[3]
+	mi := &file_granary_entity_v1_review_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -266,14 +348,14 @@ func (x *RemoveReview) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReview.ProtoReflect.Descriptor instead.
 func (*RemoveReview) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_review_proto_rawDescGZIP(), []int{3}
+	return file_granary_entity_v1_review_proto_rawDescGZIP(), []int{4}
 }
 
 var File_granary_entity_v1_review_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_review_proto_rawDesc = "" +
 	"\n" +
-	"\x1egranary/entity/v1/review.proto\x12\x11granary.entity.v1\x1a granary/account/v1/account.proto\x1a granary/entity/v1/decision.proto\"\x8a\x01\n" +
+	"\x1egranary/entity/v1/review.proto\x12\x11granary.entity.v1\x1a granary/account/v1/account.proto\x1a granary/entity/v1/decision.proto\x1a\x1egranary/entity/v1/entity.proto\"\x8a\x01\n" +
 	"\x06Review\x125\n" +
 	"\x06opened\x18\x01 \x01(\v2\x1d.granary.entity.v1.OpenReviewR\x06opened\x121\n" +
 	"\x04mark\x18\x02 \x01(\v2\x1d.granary.entity.v1.MarkReviewR\x04mark\x12\x16\n" +
@@ -284,12 +366,18 @@ const file_granary_entity_v1_review_proto_rawDesc = "" +
 	"\acharged\x18\x02 \x01(\bR\acharged\x12\x1a\n" +
 	"\bfeatures\x18\x03 \x03(\x02R\bfeatures\x12-\n" +
 	"\x05event\x18\x04 \x01(\v2\x17.granary.entity.v1.OpenR\x05event\x12\x16\n" +
-	"\x06repeat\x18\x05 \x01(\bR\x06repeat\"R\n" +
+	"\x06repeat\x18\x05 \x01(\bR\x06repeat\"f\n" +
 	"\n" +
 	"MarkReview\x12\x14\n" +
 	"\x05fraud\x18\x01 \x01(\bR\x05fraud\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x1a\n" +
-	"\breviewer\x18\x03 \x01(\tR\breviewer\"\x0e\n" +
+	"\breviewer\x18\x03 \x01(\tR\breviewer\x12\x12\n" +
+	"\x04note\x18\x04 \x01(\tR\x04note\"\x9e\x01\n" +
+	"\rResolveReview\x121\n" +
+	"\x04mark\x18\x01 \x01(\v2\x1d.granary.entity.v1.MarkReviewR\x04mark\x12\x14\n" +
+	"\x05label\x18\x02 \x01(\tR\x05label\x12.\n" +
+	"\x05event\x18\x03 \x01(\v2\x18.granary.entity.v1.EventR\x05event\x12\x14\n" +
+	"\x05owner\x18\x04 \x01(\tR\x05owner\"\x0e\n" +
 	"\fRemoveReviewBAZ?github.com/granary-dev/granary/proto/granary/entity/v1;entityv1b\x06proto3"
 
 var (
@@ -304,25 +392,29 @@ func file_granary_entity_v1_review_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_review_proto_rawDescData
 }
 
-var file_granary_entity_v1_review_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_granary_entity_v1_review_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_granary_entity_v1_review_proto_goTypes = []any{
-	(*Review)(nil),       // 0: granary.entity.v1.Review
-	(*OpenReview)(nil),   // 1: granary.entity.v1.OpenReview
-	(*MarkReview)(nil),   // 2: granary.entity.v1.MarkReview
-	(*RemoveReview)(nil), // 3: granary.entity.v1.RemoveReview
-	(*v1.Decided)(nil),   // 4: granary.account.v1.Decided
-	(*Open)(nil),         // 5: granary.entity.v1.Open
+	(*Review)(nil),        // 0: granary.entity.v1.Review
+	(*OpenReview)(nil),    // 1: granary.entity.v1.OpenReview
+	(*MarkReview)(nil),    // 2: granary.entity.v1.MarkReview
+	(*ResolveReview)(nil), // 3: granary.entity.v1.ResolveReview
+	(*RemoveReview)(nil),  // 4: granary.entity.v1.RemoveReview
+	(*v1.Decided)(nil),    // 5: granary.account.v1.Decided
+	(*Open)(nil),          // 6: granary.entity.v1.Open
+	(*Event)(nil),         // 7: granary.entity.v1.Event
 }
 var file_granary_entity_v1_review_proto_depIdxs = []int32{
 	1, // 0: granary.entity.v1.Review.opened:type_name -> granary.entity.v1.OpenReview
 	2, // 1: granary.entity.v1.Review.mark:type_name -> granary.entity.v1.MarkReview
-	4, // 2: granary.entity.v1.OpenReview.payment:type_name -> granary.account.v1.Decided
-	5, // 3: granary.entity.v1.OpenReview.event:type_name -> granary.entity.v1.Open
-	4, // [4:4] is the sub-list for method output_type
-	4, // [4:4] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	5, // 2: granary.entity.v1.OpenReview.payment:type_name -> granary.account.v1.Decided
+	6, // 3: granary.entity.v1.OpenReview.event:type_name -> granary.entity.v1.Open
+	2, // 4: granary.entity.v1.ResolveReview.mark:type_name -> granary.entity.v1.MarkReview
+	7, // 5: granary.entity.v1.ResolveReview.event:type_name -> granary.entity.v1.Event
+	6, // [6:6] is the sub-list for method output_type
+	6, // [6:6] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_review_proto_init() }
@@ -331,13 +423,14 @@ func file_granary_entity_v1_review_proto_init() {
 		return
 	}
 	file_granary_entity_v1_decision_proto_init()
+	file_granary_entity_v1_entity_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_review_proto_rawDesc), len(file_granary_entity_v1_review_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

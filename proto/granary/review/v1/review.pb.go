@@ -82,6 +82,63 @@ func (State) EnumDescriptor() ([]byte, []int) {
 	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{0}
 }
 
+// Order is what a listing is sorted by. Cases without that value come last, and equal ones newest first.
+type Order int32
+
+const (
+	// The event time.
+	Order_ORDER_UNSPECIFIED Order = 0
+	// The amount.
+	Order_ORDER_AMOUNT Order = 1
+	// The score.
+	Order_ORDER_SCORE Order = 2
+	// The points.
+	Order_ORDER_POINTS Order = 3
+)
+
+// Enum value maps for Order.
+var (
+	Order_name = map[int32]string{
+		0: "ORDER_UNSPECIFIED",
+		1: "ORDER_AMOUNT",
+		2: "ORDER_SCORE",
+		3: "ORDER_POINTS",
+	}
+	Order_value = map[string]int32{
+		"ORDER_UNSPECIFIED": 0,
+		"ORDER_AMOUNT":      1,
+		"ORDER_SCORE":       2,
+		"ORDER_POINTS":      3,
+	}
+)
+
+func (x Order) Enum() *Order {
+	p := new(Order)
+	*p = x
+	return p
+}
+
+func (x Order) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Order) Descriptor() protoreflect.EnumDescriptor {
+	return file_granary_review_v1_review_proto_enumTypes[1].Descriptor()
+}
+
+func (Order) Type() protoreflect.EnumType {
+	return &file_granary_review_v1_review_proto_enumTypes[1]
+}
+
+func (x Order) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Order.Descriptor instead.
+func (Order) EnumDescriptor() ([]byte, []int) {
+	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{1}
+}
+
 // Case is a decision in the queue.
 type Case struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -103,14 +160,26 @@ type Case struct {
 	Entities []*Entity `protobuf:"bytes,8,rep,name=entities,proto3" json:"entities,omitempty"`
 	// For an account, the amount in the currency's minor unit.
 	AmountCents *int64 `protobuf:"varint,9,opt,name=amount_cents,json=amountCents,proto3,oneof" json:"amount_cents,omitempty"`
-	// For an account, the currency.
+	// The currency. An app's event has one if a field such as "currency" has a code of three letters.
 	Currency string `protobuf:"bytes,10,opt,name=currency,proto3" json:"currency,omitempty"`
 	// The state.
 	State State `protobuf:"varint,11,opt,name=state,proto3,enum=granary.review.v1.State" json:"state,omitempty"`
 	// The principal that marked the case, or "anonymous" without authentication. Empty if a label set the state.
 	Reviewer string `protobuf:"bytes,12,opt,name=reviewer,proto3" json:"reviewer,omitempty"`
 	// When the state was set. Unset while the case is open.
-	MarkTime      *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=mark_time,json=markTime,proto3" json:"mark_time,omitempty"`
+	MarkTime *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=mark_time,json=markTime,proto3" json:"mark_time,omitempty"`
+	// The reviewer's note.
+	Note string `protobuf:"bytes,14,opt,name=note,proto3" json:"note,omitempty"`
+	// The amount in the unit of its field. Unset if the event has none.
+	Amount *float64 `protobuf:"fixed64,15,opt,name=amount,proto3,oneof" json:"amount,omitempty"`
+	// The name of that field in the app's active version. An account's is "amount_cents".
+	AmountField string `protobuf:"bytes,16,opt,name=amount_field,json=amountField,proto3" json:"amount_field,omitempty"`
+	// The score of the first live model that gave one.
+	Score *float64 `protobuf:"fixed64,17,opt,name=score,proto3,oneof" json:"score,omitempty"`
+	// The decision's total of points, if its rules have any.
+	Points *int32 `protobuf:"zigzag32,18,opt,name=points,proto3,oneof" json:"points,omitempty"`
+	// What the app's active version lists under show.
+	Shown         []*Shown `protobuf:"bytes,19,rep,name=shown,proto3" json:"shown,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -236,6 +305,203 @@ func (x *Case) GetMarkTime() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Case) GetNote() string {
+	if x != nil {
+		return x.Note
+	}
+	return ""
+}
+
+func (x *Case) GetAmount() float64 {
+	if x != nil && x.Amount != nil {
+		return *x.Amount
+	}
+	return 0
+}
+
+func (x *Case) GetAmountField() string {
+	if x != nil {
+		return x.AmountField
+	}
+	return ""
+}
+
+func (x *Case) GetScore() float64 {
+	if x != nil && x.Score != nil {
+		return *x.Score
+	}
+	return 0
+}
+
+func (x *Case) GetPoints() int32 {
+	if x != nil && x.Points != nil {
+		return *x.Points
+	}
+	return 0
+}
+
+func (x *Case) GetShown() []*Shown {
+	if x != nil {
+		return x.Shown
+	}
+	return nil
+}
+
+// Shown is a field, feature or derived value as it was at the decision.
+type Shown struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its name.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Null if the event lacks it, or if it was defined after the decision.
+	Value         *v1.Value `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Shown) Reset() {
+	*x = Shown{}
+	mi := &file_granary_review_v1_review_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Shown) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Shown) ProtoMessage() {}
+
+func (x *Shown) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_review_v1_review_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Shown.ProtoReflect.Descriptor instead.
+func (*Shown) Descriptor() ([]byte, []int) {
+	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Shown) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Shown) GetValue() *v1.Value {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
+// Total sums up the cases that share a source, an amount field and a currency.
+type Total struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in Case.
+	Source string `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
+	// As in Case.
+	AmountField string `protobuf:"bytes,2,opt,name=amount_field,json=amountField,proto3" json:"amount_field,omitempty"`
+	// As in Case.
+	Currency string `protobuf:"bytes,3,opt,name=currency,proto3" json:"currency,omitempty"`
+	// The number of cases.
+	Cases uint32 `protobuf:"varint,4,opt,name=cases,proto3" json:"cases,omitempty"`
+	// The sum of their amounts. Unset if none has one.
+	Amount *float64 `protobuf:"fixed64,5,opt,name=amount,proto3,oneof" json:"amount,omitempty"`
+	// The number of cases that have no amount.
+	WithoutAmount uint32 `protobuf:"varint,6,opt,name=without_amount,json=withoutAmount,proto3" json:"without_amount,omitempty"`
+	// The sum of their points. Unset if none has any.
+	Points        *int64 `protobuf:"zigzag64,7,opt,name=points,proto3,oneof" json:"points,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Total) Reset() {
+	*x = Total{}
+	mi := &file_granary_review_v1_review_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Total) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Total) ProtoMessage() {}
+
+func (x *Total) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_review_v1_review_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Total.ProtoReflect.Descriptor instead.
+func (*Total) Descriptor() ([]byte, []int) {
+	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Total) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *Total) GetAmountField() string {
+	if x != nil {
+		return x.AmountField
+	}
+	return ""
+}
+
+func (x *Total) GetCurrency() string {
+	if x != nil {
+		return x.Currency
+	}
+	return ""
+}
+
+func (x *Total) GetCases() uint32 {
+	if x != nil {
+		return x.Cases
+	}
+	return 0
+}
+
+func (x *Total) GetAmount() float64 {
+	if x != nil && x.Amount != nil {
+		return *x.Amount
+	}
+	return 0
+}
+
+func (x *Total) GetWithoutAmount() uint32 {
+	if x != nil {
+		return x.WithoutAmount
+	}
+	return 0
+}
+
+func (x *Total) GetPoints() int64 {
+	if x != nil && x.Points != nil {
+		return *x.Points
+	}
+	return 0
+}
+
 // Entity is an account, a merchant, or an entity of an app.
 type Entity struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -249,7 +515,7 @@ type Entity struct {
 
 func (x *Entity) Reset() {
 	*x = Entity{}
-	mi := &file_granary_review_v1_review_proto_msgTypes[1]
+	mi := &file_granary_review_v1_review_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -261,7 +527,7 @@ func (x *Entity) String() string {
 func (*Entity) ProtoMessage() {}
 
 func (x *Entity) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_review_v1_review_proto_msgTypes[1]
+	mi := &file_granary_review_v1_review_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -274,7 +540,7 @@ func (x *Entity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entity.ProtoReflect.Descriptor instead.
 func (*Entity) Descriptor() ([]byte, []int) {
-	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{1}
+	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Entity) GetName() string {
@@ -309,14 +575,20 @@ type ListCasesRequest struct {
 	// 100 by default, and at most 1,000.
 	PageSize uint32 `protobuf:"varint,7,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// The next_page_token of the previous page.
-	PageToken     string `protobuf:"bytes,8,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	PageToken string `protobuf:"bytes,8,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// The order, from the largest value down. With any order but newest first, each page reads all matching cases.
+	Order Order `protobuf:"varint,9,opt,name=order,proto3,enum=granary.review.v1.Order" json:"order,omitempty"`
+	// Starts with the smallest value or the oldest case.
+	Ascending bool `protobuf:"varint,10,opt,name=ascending,proto3" json:"ascending,omitempty"`
+	// Asks for the totals, which also reads all matching cases.
+	Totals        bool `protobuf:"varint,11,opt,name=totals,proto3" json:"totals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListCasesRequest) Reset() {
 	*x = ListCasesRequest{}
-	mi := &file_granary_review_v1_review_proto_msgTypes[2]
+	mi := &file_granary_review_v1_review_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -328,7 +600,7 @@ func (x *ListCasesRequest) String() string {
 func (*ListCasesRequest) ProtoMessage() {}
 
 func (x *ListCasesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_review_v1_review_proto_msgTypes[2]
+	mi := &file_granary_review_v1_review_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -341,7 +613,7 @@ func (x *ListCasesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCasesRequest.ProtoReflect.Descriptor instead.
 func (*ListCasesRequest) Descriptor() ([]byte, []int) {
-	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{2}
+	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ListCasesRequest) GetSource() string {
@@ -400,22 +672,45 @@ func (x *ListCasesRequest) GetPageToken() string {
 	return ""
 }
 
+func (x *ListCasesRequest) GetOrder() Order {
+	if x != nil {
+		return x.Order
+	}
+	return Order_ORDER_UNSPECIFIED
+}
+
+func (x *ListCasesRequest) GetAscending() bool {
+	if x != nil {
+		return x.Ascending
+	}
+	return false
+}
+
+func (x *ListCasesRequest) GetTotals() bool {
+	if x != nil {
+		return x.Totals
+	}
+	return false
+}
+
 // ListCasesResponse is the response of ListCases.
 type ListCasesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A page examines about 100,000 cases at most, so it may be short or empty before the end.
+	// Unless it reads all cases, a page examines about 100,000 at most, so it may be short or empty before the end.
 	Cases []*Case `protobuf:"bytes,1,rep,name=cases,proto3" json:"cases,omitempty"`
 	// Empty at the end.
 	NextPageToken string `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	// The sources that were searched.
-	Sources       []string `protobuf:"bytes,3,rep,name=sources,proto3" json:"sources,omitempty"`
+	Sources []string `protobuf:"bytes,3,rep,name=sources,proto3" json:"sources,omitempty"`
+	// On request, the totals of the matching cases of all pages.
+	Totals        []*Total `protobuf:"bytes,4,rep,name=totals,proto3" json:"totals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListCasesResponse) Reset() {
 	*x = ListCasesResponse{}
-	mi := &file_granary_review_v1_review_proto_msgTypes[3]
+	mi := &file_granary_review_v1_review_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -427,7 +722,7 @@ func (x *ListCasesResponse) String() string {
 func (*ListCasesResponse) ProtoMessage() {}
 
 func (x *ListCasesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_review_v1_review_proto_msgTypes[3]
+	mi := &file_granary_review_v1_review_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -440,7 +735,7 @@ func (x *ListCasesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCasesResponse.ProtoReflect.Descriptor instead.
 func (*ListCasesResponse) Descriptor() ([]byte, []int) {
-	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{3}
+	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ListCasesResponse) GetCases() []*Case {
@@ -464,6 +759,13 @@ func (x *ListCasesResponse) GetSources() []string {
 	return nil
 }
 
+func (x *ListCasesResponse) GetTotals() []*Total {
+	if x != nil {
+		return x.Totals
+	}
+	return nil
+}
+
 // GetCaseRequest is the request of GetCase.
 type GetCaseRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -475,7 +777,7 @@ type GetCaseRequest struct {
 
 func (x *GetCaseRequest) Reset() {
 	*x = GetCaseRequest{}
-	mi := &file_granary_review_v1_review_proto_msgTypes[4]
+	mi := &file_granary_review_v1_review_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -487,7 +789,7 @@ func (x *GetCaseRequest) String() string {
 func (*GetCaseRequest) ProtoMessage() {}
 
 func (x *GetCaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_review_v1_review_proto_msgTypes[4]
+	mi := &file_granary_review_v1_review_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -500,7 +802,7 @@ func (x *GetCaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCaseRequest.ProtoReflect.Descriptor instead.
 func (*GetCaseRequest) Descriptor() ([]byte, []int) {
-	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{4}
+	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *GetCaseRequest) GetName() string {
@@ -529,7 +831,7 @@ type GetCaseResponse struct {
 
 func (x *GetCaseResponse) Reset() {
 	*x = GetCaseResponse{}
-	mi := &file_granary_review_v1_review_proto_msgTypes[5]
+	mi := &file_granary_review_v1_review_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -541,7 +843,7 @@ func (x *GetCaseResponse) String() string {
 func (*GetCaseResponse) ProtoMessage() {}
 
 func (x *GetCaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_review_v1_review_proto_msgTypes[5]
+	mi := &file_granary_review_v1_review_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -554,7 +856,7 @@ func (x *GetCaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCaseResponse.ProtoReflect.Descriptor instead.
 func (*GetCaseResponse) Descriptor() ([]byte, []int) {
-	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{5}
+	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GetCaseResponse) GetCase() *Case {
@@ -598,14 +900,16 @@ type MarkCaseRequest struct {
 	// The case's name.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// STATE_FRAUD or STATE_GENUINE.
-	State         State `protobuf:"varint,2,opt,name=state,proto3,enum=granary.review.v1.State" json:"state,omitempty"`
+	State State `protobuf:"varint,2,opt,name=state,proto3,enum=granary.review.v1.State" json:"state,omitempty"`
+	// An optional text of up to 2,000 characters. It replaces the note of an earlier mark.
+	Note          string `protobuf:"bytes,3,opt,name=note,proto3" json:"note,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MarkCaseRequest) Reset() {
 	*x = MarkCaseRequest{}
-	mi := &file_granary_review_v1_review_proto_msgTypes[6]
+	mi := &file_granary_review_v1_review_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -617,7 +921,7 @@ func (x *MarkCaseRequest) String() string {
 func (*MarkCaseRequest) ProtoMessage() {}
 
 func (x *MarkCaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_review_v1_review_proto_msgTypes[6]
+	mi := &file_granary_review_v1_review_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -630,7 +934,7 @@ func (x *MarkCaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkCaseRequest.ProtoReflect.Descriptor instead.
 func (*MarkCaseRequest) Descriptor() ([]byte, []int) {
-	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{6}
+	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *MarkCaseRequest) GetName() string {
@@ -647,6 +951,13 @@ func (x *MarkCaseRequest) GetState() State {
 	return State_STATE_UNSPECIFIED
 }
 
+func (x *MarkCaseRequest) GetNote() string {
+	if x != nil {
+		return x.Note
+	}
+	return ""
+}
+
 // MarkCaseResponse is the response of MarkCase.
 type MarkCaseResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -656,7 +967,7 @@ type MarkCaseResponse struct {
 
 func (x *MarkCaseResponse) Reset() {
 	*x = MarkCaseResponse{}
-	mi := &file_granary_review_v1_review_proto_msgTypes[7]
+	mi := &file_granary_review_v1_review_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -668,7 +979,7 @@ func (x *MarkCaseResponse) String() string {
 func (*MarkCaseResponse) ProtoMessage() {}
 
 func (x *MarkCaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_review_v1_review_proto_msgTypes[7]
+	mi := &file_granary_review_v1_review_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -681,14 +992,14 @@ func (x *MarkCaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkCaseResponse.ProtoReflect.Descriptor instead.
 func (*MarkCaseResponse) Descriptor() ([]byte, []int) {
-	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{7}
+	return file_granary_review_v1_review_proto_rawDescGZIP(), []int{9}
 }
 
 var File_granary_review_v1_review_proto protoreflect.FileDescriptor
 
 const file_granary_review_v1_review_proto_rawDesc = "" +
 	"\n" +
-	"\x1egranary/review/v1/review.proto\x12\x11granary.review.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dgranary/app/v1/decision.proto\"\xc7\x03\n" +
+	"\x1egranary/review/v1/review.proto\x12\x11granary.review.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dgranary/app/v1/decision.proto\x1a\x19granary/app/v1/spec.proto\"\xa3\x05\n" +
 	"\x04Case\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x12\x14\n" +
@@ -703,11 +1014,33 @@ const file_granary_review_v1_review_proto_rawDesc = "" +
 	" \x01(\tR\bcurrency\x12.\n" +
 	"\x05state\x18\v \x01(\x0e2\x18.granary.review.v1.StateR\x05state\x12\x1a\n" +
 	"\breviewer\x18\f \x01(\tR\breviewer\x127\n" +
-	"\tmark_time\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\bmarkTimeB\x0f\n" +
-	"\r_amount_cents\".\n" +
+	"\tmark_time\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\bmarkTime\x12\x12\n" +
+	"\x04note\x18\x0e \x01(\tR\x04note\x12\x1b\n" +
+	"\x06amount\x18\x0f \x01(\x01H\x01R\x06amount\x88\x01\x01\x12!\n" +
+	"\famount_field\x18\x10 \x01(\tR\vamountField\x12\x19\n" +
+	"\x05score\x18\x11 \x01(\x01H\x02R\x05score\x88\x01\x01\x12\x1b\n" +
+	"\x06points\x18\x12 \x01(\x11H\x03R\x06points\x88\x01\x01\x12.\n" +
+	"\x05shown\x18\x13 \x03(\v2\x18.granary.review.v1.ShownR\x05shownB\x0f\n" +
+	"\r_amount_centsB\t\n" +
+	"\a_amountB\b\n" +
+	"\x06_scoreB\t\n" +
+	"\a_points\"H\n" +
+	"\x05Shown\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12+\n" +
+	"\x05value\x18\x02 \x01(\v2\x15.granary.app.v1.ValueR\x05value\"\xeb\x01\n" +
+	"\x05Total\x12\x16\n" +
+	"\x06source\x18\x01 \x01(\tR\x06source\x12!\n" +
+	"\famount_field\x18\x02 \x01(\tR\vamountField\x12\x1a\n" +
+	"\bcurrency\x18\x03 \x01(\tR\bcurrency\x12\x14\n" +
+	"\x05cases\x18\x04 \x01(\rR\x05cases\x12\x1b\n" +
+	"\x06amount\x18\x05 \x01(\x01H\x00R\x06amount\x88\x01\x01\x12%\n" +
+	"\x0ewithout_amount\x18\x06 \x01(\rR\rwithoutAmount\x12\x1b\n" +
+	"\x06points\x18\a \x01(\x12H\x01R\x06points\x88\x01\x01B\t\n" +
+	"\a_amountB\t\n" +
+	"\a_points\".\n" +
 	"\x06Entity\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
-	"\x03key\x18\x02 \x01(\tR\x03key\"\xee\x01\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\"\xd4\x02\n" +
 	"\x10ListCasesRequest\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12.\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x18.granary.review.v1.StateR\x05state\x12\x12\n" +
@@ -717,11 +1050,16 @@ const file_granary_review_v1_review_proto_rawDesc = "" +
 	"\x06entity\x18\x06 \x01(\tR\x06entity\x12\x1b\n" +
 	"\tpage_size\x18\a \x01(\rR\bpageSize\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\b \x01(\tR\tpageToken\"\x84\x01\n" +
+	"page_token\x18\b \x01(\tR\tpageToken\x12.\n" +
+	"\x05order\x18\t \x01(\x0e2\x18.granary.review.v1.OrderR\x05order\x12\x1c\n" +
+	"\tascending\x18\n" +
+	" \x01(\bR\tascending\x12\x16\n" +
+	"\x06totals\x18\v \x01(\bR\x06totals\"\xb6\x01\n" +
 	"\x11ListCasesResponse\x12-\n" +
 	"\x05cases\x18\x01 \x03(\v2\x17.granary.review.v1.CaseR\x05cases\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x18\n" +
-	"\asources\x18\x03 \x03(\tR\asources\"$\n" +
+	"\asources\x18\x03 \x03(\tR\asources\x120\n" +
+	"\x06totals\x18\x04 \x03(\v2\x18.granary.review.v1.TotalR\x06totals\"$\n" +
 	"\x0eGetCaseRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\xb8\x01\n" +
 	"\x0fGetCaseResponse\x12+\n" +
@@ -729,17 +1067,23 @@ const file_granary_review_v1_review_proto_rawDesc = "" +
 	"\x04json\x18\x02 \x01(\tR\x04json\x124\n" +
 	"\bdecision\x18\x03 \x01(\v2\x18.granary.app.v1.DecisionR\bdecision\x12\x18\n" +
 	"\areasons\x18\x04 \x03(\tR\areasons\x12\x14\n" +
-	"\x05label\x18\x05 \x01(\tR\x05label\"U\n" +
+	"\x05label\x18\x05 \x01(\tR\x05label\"i\n" +
 	"\x0fMarkCaseRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
-	"\x05state\x18\x02 \x01(\x0e2\x18.granary.review.v1.StateR\x05state\"\x12\n" +
+	"\x05state\x18\x02 \x01(\x0e2\x18.granary.review.v1.StateR\x05state\x12\x12\n" +
+	"\x04note\x18\x03 \x01(\tR\x04note\"\x12\n" +
 	"\x10MarkCaseResponse*R\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
 	"STATE_OPEN\x10\x01\x12\x0f\n" +
 	"\vSTATE_FRAUD\x10\x02\x12\x11\n" +
-	"\rSTATE_GENUINE\x10\x032\x8e\x02\n" +
+	"\rSTATE_GENUINE\x10\x03*S\n" +
+	"\x05Order\x12\x15\n" +
+	"\x11ORDER_UNSPECIFIED\x10\x00\x12\x10\n" +
+	"\fORDER_AMOUNT\x10\x01\x12\x0f\n" +
+	"\vORDER_SCORE\x10\x02\x12\x10\n" +
+	"\fORDER_POINTS\x10\x032\x8e\x02\n" +
 	"\rReviewService\x12V\n" +
 	"\tListCases\x12#.granary.review.v1.ListCasesRequest\x1a$.granary.review.v1.ListCasesResponse\x12P\n" +
 	"\aGetCase\x12!.granary.review.v1.GetCaseRequest\x1a\".granary.review.v1.GetCaseResponse\x12S\n" +
@@ -757,42 +1101,50 @@ func file_granary_review_v1_review_proto_rawDescGZIP() []byte {
 	return file_granary_review_v1_review_proto_rawDescData
 }
 
-var file_granary_review_v1_review_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_granary_review_v1_review_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_granary_review_v1_review_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_granary_review_v1_review_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_granary_review_v1_review_proto_goTypes = []any{
 	(State)(0),                    // 0: granary.review.v1.State
-	(*Case)(nil),                  // 1: granary.review.v1.Case
-	(*Entity)(nil),                // 2: granary.review.v1.Entity
-	(*ListCasesRequest)(nil),      // 3: granary.review.v1.ListCasesRequest
-	(*ListCasesResponse)(nil),     // 4: granary.review.v1.ListCasesResponse
-	(*GetCaseRequest)(nil),        // 5: granary.review.v1.GetCaseRequest
-	(*GetCaseResponse)(nil),       // 6: granary.review.v1.GetCaseResponse
-	(*MarkCaseRequest)(nil),       // 7: granary.review.v1.MarkCaseRequest
-	(*MarkCaseResponse)(nil),      // 8: granary.review.v1.MarkCaseResponse
-	(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
-	(*v1.Decision)(nil),           // 10: granary.app.v1.Decision
+	(Order)(0),                    // 1: granary.review.v1.Order
+	(*Case)(nil),                  // 2: granary.review.v1.Case
+	(*Shown)(nil),                 // 3: granary.review.v1.Shown
+	(*Total)(nil),                 // 4: granary.review.v1.Total
+	(*Entity)(nil),                // 5: granary.review.v1.Entity
+	(*ListCasesRequest)(nil),      // 6: granary.review.v1.ListCasesRequest
+	(*ListCasesResponse)(nil),     // 7: granary.review.v1.ListCasesResponse
+	(*GetCaseRequest)(nil),        // 8: granary.review.v1.GetCaseRequest
+	(*GetCaseResponse)(nil),       // 9: granary.review.v1.GetCaseResponse
+	(*MarkCaseRequest)(nil),       // 10: granary.review.v1.MarkCaseRequest
+	(*MarkCaseResponse)(nil),      // 11: granary.review.v1.MarkCaseResponse
+	(*timestamppb.Timestamp)(nil), // 12: google.protobuf.Timestamp
+	(*v1.Value)(nil),              // 13: granary.app.v1.Value
+	(*v1.Decision)(nil),           // 14: granary.app.v1.Decision
 }
 var file_granary_review_v1_review_proto_depIdxs = []int32{
-	9,  // 0: granary.review.v1.Case.time:type_name -> google.protobuf.Timestamp
-	2,  // 1: granary.review.v1.Case.entities:type_name -> granary.review.v1.Entity
+	12, // 0: granary.review.v1.Case.time:type_name -> google.protobuf.Timestamp
+	5,  // 1: granary.review.v1.Case.entities:type_name -> granary.review.v1.Entity
 	0,  // 2: granary.review.v1.Case.state:type_name -> granary.review.v1.State
-	9,  // 3: granary.review.v1.Case.mark_time:type_name -> google.protobuf.Timestamp
-	0,  // 4: granary.review.v1.ListCasesRequest.state:type_name -> granary.review.v1.State
-	1,  // 5: granary.review.v1.ListCasesResponse.cases:type_name -> granary.review.v1.Case
-	1,  // 6: granary.review.v1.GetCaseResponse.case:type_name -> granary.review.v1.Case
-	10, // 7: granary.review.v1.GetCaseResponse.decision:type_name -> granary.app.v1.Decision
-	0,  // 8: granary.review.v1.MarkCaseRequest.state:type_name -> granary.review.v1.State
-	3,  // 9: granary.review.v1.ReviewService.ListCases:input_type -> granary.review.v1.ListCasesRequest
-	5,  // 10: granary.review.v1.ReviewService.GetCase:input_type -> granary.review.v1.GetCaseRequest
-	7,  // 11: granary.review.v1.ReviewService.MarkCase:input_type -> granary.review.v1.MarkCaseRequest
-	4,  // 12: granary.review.v1.ReviewService.ListCases:output_type -> granary.review.v1.ListCasesResponse
-	6,  // 13: granary.review.v1.ReviewService.GetCase:output_type -> granary.review.v1.GetCaseResponse
-	8,  // 14: granary.review.v1.ReviewService.MarkCase:output_type -> granary.review.v1.MarkCaseResponse
-	12, // [12:15] is the sub-list for method output_type
-	9,  // [9:12] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	12, // 3: granary.review.v1.Case.mark_time:type_name -> google.protobuf.Timestamp
+	3,  // 4: granary.review.v1.Case.shown:type_name -> granary.review.v1.Shown
+	13, // 5: granary.review.v1.Shown.value:type_name -> granary.app.v1.Value
+	0,  // 6: granary.review.v1.ListCasesRequest.state:type_name -> granary.review.v1.State
+	1,  // 7: granary.review.v1.ListCasesRequest.order:type_name -> granary.review.v1.Order
+	2,  // 8: granary.review.v1.ListCasesResponse.cases:type_name -> granary.review.v1.Case
+	4,  // 9: granary.review.v1.ListCasesResponse.totals:type_name -> granary.review.v1.Total
+	2,  // 10: granary.review.v1.GetCaseResponse.case:type_name -> granary.review.v1.Case
+	14, // 11: granary.review.v1.GetCaseResponse.decision:type_name -> granary.app.v1.Decision
+	0,  // 12: granary.review.v1.MarkCaseRequest.state:type_name -> granary.review.v1.State
+	6,  // 13: granary.review.v1.ReviewService.ListCases:input_type -> granary.review.v1.ListCasesRequest
+	8,  // 14: granary.review.v1.ReviewService.GetCase:input_type -> granary.review.v1.GetCaseRequest
+	10, // 15: granary.review.v1.ReviewService.MarkCase:input_type -> granary.review.v1.MarkCaseRequest
+	7,  // 16: granary.review.v1.ReviewService.ListCases:output_type -> granary.review.v1.ListCasesResponse
+	9,  // 17: granary.review.v1.ReviewService.GetCase:output_type -> granary.review.v1.GetCaseResponse
+	11, // 18: granary.review.v1.ReviewService.MarkCase:output_type -> granary.review.v1.MarkCaseResponse
+	16, // [16:19] is the sub-list for method output_type
+	13, // [13:16] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_granary_review_v1_review_proto_init() }
@@ -801,13 +1153,14 @@ func file_granary_review_v1_review_proto_init() {
 		return
 	}
 	file_granary_review_v1_review_proto_msgTypes[0].OneofWrappers = []any{}
+	file_granary_review_v1_review_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_review_v1_review_proto_rawDesc), len(file_granary_review_v1_review_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   8,
+			NumEnums:      2,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

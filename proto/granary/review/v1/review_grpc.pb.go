@@ -33,11 +33,12 @@ const (
 // ReviewService lists and resolves cases. A case's source is "account" or "app/NAME". Reading it needs the role
 // read:SOURCE, and marking it publish:SOURCE.
 type ReviewServiceClient interface {
-	// ListCases returns cases by event time, newest first.
+	// ListCases returns cases, by default newest first.
 	ListCases(ctx context.Context, in *ListCasesRequest, opts ...grpc.CallOption) (*ListCasesResponse, error)
 	// GetCase returns a case with its event and decision.
 	GetCase(ctx context.Context, in *GetCaseRequest, opts ...grpc.CallOption) (*GetCaseResponse, error)
-	// MarkCase sets or corrects the state of a case, and sends its label. It is safe to repeat.
+	// MarkCase sets or corrects the state of a case, and sends its label. An app's verdict is published to the stream
+	// app.labels. It is safe to repeat.
 	MarkCase(ctx context.Context, in *MarkCaseRequest, opts ...grpc.CallOption) (*MarkCaseResponse, error)
 }
 
@@ -86,11 +87,12 @@ func (c *reviewServiceClient) MarkCase(ctx context.Context, in *MarkCaseRequest,
 // ReviewService lists and resolves cases. A case's source is "account" or "app/NAME". Reading it needs the role
 // read:SOURCE, and marking it publish:SOURCE.
 type ReviewServiceServer interface {
-	// ListCases returns cases by event time, newest first.
+	// ListCases returns cases, by default newest first.
 	ListCases(context.Context, *ListCasesRequest) (*ListCasesResponse, error)
 	// GetCase returns a case with its event and decision.
 	GetCase(context.Context, *GetCaseRequest) (*GetCaseResponse, error)
-	// MarkCase sets or corrects the state of a case, and sends its label. It is safe to repeat.
+	// MarkCase sets or corrects the state of a case, and sends its label. An app's verdict is published to the stream
+	// app.labels. It is safe to repeat.
 	MarkCase(context.Context, *MarkCaseRequest) (*MarkCaseResponse, error)
 	mustEmbedUnimplementedReviewServiceServer()
 }
