@@ -6,6 +6,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/dataset/tabular"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -18,27 +19,23 @@ type PaymentView struct {
 	Account, Merchant, Amount string
 
 	event    *plan.Event
-	amount   int
+	amount   plan.Amount
 	minor    bool
 	currency string
 }
 
 // NewPaymentView takes the entity that decides on the events for their account.
 func NewPaymentView(v *plan.Version, e *plan.Event) *PaymentView {
-	find := func(names []string, types ...appv1.Type) (int, string) {
-		for i, f := range e.Fields {
-			if slices.Contains(names, tabular.Normalize(f.Name)) && slices.Contains(types, f.Type) {
-				return i, f.Name
-			}
+	p := &PaymentView{event: e, amount: e.Amount(), currency: spec.CurrencyField(e.EventSpec)}
+	p.Amount, p.minor = p.amount.Field, inMinorUnits(p.amount.Field, "")
+	merchants := append(UsualNames("merchant"), "shop", "shopid", "store", "storeid", "seller", "sellerid")
+	for _, f := range e.Fields {
+		isKey := f.Type == appv1.Type_TYPE_STRING || f.Type == appv1.Type_TYPE_INT
+		if isKey && slices.Contains(merchants, tabular.Normalize(f.Name)) {
+			p.Merchant = f.Name
+			break
 		}
-		return -1, ""
 	}
-	p := &PaymentView{event: e}
-	p.amount, p.Amount = find(append(UsualNames("amount"), "price", "total"), appv1.Type_TYPE_INT, appv1.Type_TYPE_DOUBLE)
-	p.minor = inMinorUnits(p.Amount, "")
-	_, p.currency = find(UsualNames("currency"), appv1.Type_TYPE_STRING)
-	_, p.Merchant = find(append(UsualNames("merchant"), "shop", "shopid", "store", "storeid", "seller", "sellerid"),
-		appv1.Type_TYPE_STRING, appv1.Type_TYPE_INT)
 	for _, o := range v.Owners {
 		if o.Event == e.Name && len(o.Entities) > 0 {
 			p.Account = o.Entities[0]
@@ -56,13 +53,7 @@ func (p *PaymentView) Transaction(e AppEvent) Transaction {
 	t := Transaction{Line: e.Line, Time: e.Time, ID: e.CaseID, Account: p.event.ListKey(row, p.Account),
 		Merchant: p.event.ListKey(row, p.Merchant), Currency: p.event.ListKey(row, p.currency),
 		Labelled: e.Truth(0) != Unknown, Fraud: e.Truth(0) == True}
-	if p.amount < 0 {
-		return t
-	}
-	amount, _ := row[p.amount].(float64)
-	if n, ok := row[p.amount].(int64); ok {
-		amount = float64(n)
-	}
+	amount, _ := p.amount.Of(row)
 	if !p.minor {
 		amount *= math.Pow10(minorDigits(t.Currency))
 	}

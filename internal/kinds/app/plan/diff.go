@@ -98,7 +98,8 @@ func items(s *appv1.Spec) (all []*appv1.Change) {
 			"blocked: "+textIf(d.Blocked != spec.DefaultBlocked, d.Blocked),
 			"allowed: "+textIf(d.Allowed != d.Otherwise, d.Allowed),
 			"stops: "+textIf(d.HasStops, "["+strings.Join(d.Stops, ", ")+"]"),
-			"holdout: "+textIf(d.Holdout > 0, strconv.FormatFloat(d.Holdout, 'g', -1, 64)))
+			"holdout: "+textIf(d.Holdout > 0, strconv.FormatFloat(d.Holdout, 'g', -1, 64)),
+			"amount: "+d.Amount, "show: "+strings.Join(d.Show, " "))
 		for _, r := range d.Rules {
 			add("rule", d.Name+"."+r.Name, "when: "+r.When, "then: "+spec.Effect(r), "shadow: "+textIf(r.Shadow, "true"))
 		}

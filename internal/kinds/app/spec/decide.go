@@ -38,7 +38,8 @@ var outcomeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$`)
 // decision returns the nodes of the rules, which can be checked only once the models are known.
 func (p *parser) decision(def pair) []*yaml.Node {
 	event := lookup(&p.reader, def.key, "event", def.key.Value, p.declaredEvents())
-	o := p.options(def.value, "a decision", "entity", "rules", "otherwise", "blocked", "allowed", "stops", "holdout")
+	o := p.options(def.value, "a decision", "entity", "rules", "otherwise", "blocked", "allowed", "stops", "holdout",
+		"amount", "show")
 	if event == nil {
 		return nil
 	}
@@ -57,6 +58,7 @@ func (p *parser) decision(def pair) []*yaml.Node {
 	d := &appv1.DecideSpec{Name: event.Name, Otherwise: cmp.Or(p.outcome(o["otherwise"], "an outcome"), "approve")}
 	d.Blocked = cmp.Or(p.outcome(o["blocked"], "an outcome"), DefaultBlocked)
 	d.Allowed = cmp.Or(p.outcome(o["allowed"], "an outcome"), d.Otherwise)
+	p.display(d, event, o)
 	p.spec.Decide = append(p.spec.Decide, d)
 	p.decideOptions[d.Name] = o
 	if n := o["rules"]; n != nil && n.Kind == yaml.SequenceNode && len(n.Content) == 0 {

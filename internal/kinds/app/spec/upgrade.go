@@ -26,4 +26,6 @@ func isNewEntity(e *appv1.EntitySpec) bool {
 	})
 }
 
-func isNewDecision(d *appv1.DecideSpec) bool { return d.HasStops || d.Holdout > 0 || HasPoints(d) }
+func isNewDecision(d *appv1.DecideSpec) bool {
+	return d.HasStops || d.Holdout > 0 || HasPoints(d) || d.Amount != "" || len(d.Show) > 0
+}

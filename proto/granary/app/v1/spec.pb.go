@@ -1145,7 +1145,11 @@ type DecideSpec struct {
 	// The file lists the stops. Otherwise they are "decline" and the outcome for a blocked key.
 	HasStops bool `protobuf:"varint,7,opt,name=has_stops,json=hasStops,proto3" json:"has_stops,omitempty"`
 	// The share of the models' stops that is let through.
-	Holdout       float64 `protobuf:"fixed64,8,opt,name=holdout,proto3" json:"holdout,omitempty"`
+	Holdout float64 `protobuf:"fixed64,8,opt,name=holdout,proto3" json:"holdout,omitempty"`
+	// The numeric field that is money. Empty if the file names none.
+	Amount string `protobuf:"bytes,9,opt,name=amount,proto3" json:"amount,omitempty"`
+	// The fields, features and derived values that the review queue shows.
+	Show          []string `protobuf:"bytes,10,rep,name=show,proto3" json:"show,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1234,6 +1238,20 @@ func (x *DecideSpec) GetHoldout() float64 {
 		return x.Holdout
 	}
 	return 0
+}
+
+func (x *DecideSpec) GetAmount() string {
+	if x != nil {
+		return x.Amount
+	}
+	return ""
+}
+
+func (x *DecideSpec) GetShow() []string {
+	if x != nil {
+		return x.Show
+	}
+	return nil
 }
 
 // RuleSpec declares a rule.
@@ -2042,7 +2060,7 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\x06shadow\x18\x06 \x01(\bR\x06shadow\x12\x16\n" +
 	"\x06events\x18\a \x03(\tR\x06events\x12\x1d\n" +
 	"\n" +
-	"all_inputs\x18\b \x01(\bR\tallInputs\"\xef\x01\n" +
+	"all_inputs\x18\b \x01(\bR\tallInputs\"\x9b\x02\n" +
 	"\n" +
 	"DecideSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
@@ -2052,7 +2070,10 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\aallowed\x18\x05 \x01(\tR\aallowed\x12\x14\n" +
 	"\x05stops\x18\x06 \x03(\tR\x05stops\x12\x1b\n" +
 	"\thas_stops\x18\a \x01(\bR\bhasStops\x12\x18\n" +
-	"\aholdout\x18\b \x01(\x01R\aholdout\"v\n" +
+	"\aholdout\x18\b \x01(\x01R\aholdout\x12\x16\n" +
+	"\x06amount\x18\t \x01(\tR\x06amount\x12\x12\n" +
+	"\x04show\x18\n" +
+	" \x03(\tR\x04show\"v\n" +
 	"\bRuleSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04when\x18\x02 \x01(\tR\x04when\x12\x12\n" +
