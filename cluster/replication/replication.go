@@ -333,8 +333,8 @@ func (h *Host) Step(shard uint64, m *raftpb.Message) error {
 		return nil
 	}
 	h.touch(g)
-	if h.outranks(g, m) {
-		return h.try(g, (*group).forgetAndCampaign)
+	if h.ticks < g.early.until {
+		return h.try(g, func(g *group) error { return h.stepEarly(g, m) })
 	}
 	return h.try(g, func(g *group) error { return step(g, m) })
 }

@@ -1,6 +1,7 @@
 package multiraft
 
 import (
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -66,6 +67,50 @@ func TestRefusedConnectionsElectALeaderWithoutATick(t *testing.T) {
 			}
 		})
 	}
+}
+
+// deliverRandomly lets the links overtake each other.
+func (c *testCluster) deliverRandomly(random *rand.Rand) {
+	for range 3000 {
+		from, to := c.nodes[random.IntN(len(c.nodes))], c.nodes[random.IntN(len(c.nodes))]
+		c.flush(from)
+		link := [2]uint64{from.node, to.node}
+		if waiting := c.links[link]; len(waiting) > 0 {
+			c.links[link] = waiting[1:]
+			c.must(to.Step(waiting[0]))
+		}
+	}
+}
+
+func TestFiveVotersRarelySplitTheVote(t *testing.T) {
+	splits := 0
+	for seed := range uint64(50) {
+		c := newTestClusterOf(t, 1, 2, 3, 4, 5)
+		c.pauseLeader()
+		c.links = map[[2]uint64][]Message{}
+		for _, n := range c.nodes[1:] {
+			c.must(n.Step(Refused{Node: 1}))
+		}
+		c.deliverRandomly(rand.New(rand.NewPCG(seed, 0)))
+		if c.successor() == nil {
+			splits++
+		}
+	}
+	if splits > 3 {
+		t.Errorf("%d of 50 elections had to wait for Raft's timeout", splits)
+	}
+}
+
+func TestLaggingFollowerWithALongTimeoutEndsTheWait(t *testing.T) {
+	c := newTestCluster(t)
+	lagging := c.nodes[2]
+	c.must(lagging.Step(Tick{Late: time.Second}))
+	c.propose()
+	c.settle()
+	lagging.paused = true
+	c.pauseLeader()
+	lagging.paused = false
+	c.expectSuccessorAfter(2 * time.Second)
 }
 
 func TestOneFollowerCannotReplaceTheLeader(t *testing.T) {

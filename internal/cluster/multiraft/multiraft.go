@@ -154,7 +154,9 @@ func (s *Scheduler) muted() bool { return s.appendTicks >= muteTicks }
 
 // Receive is Step for a message, without an allocation.
 func (s *Scheduler) Receive(in Message) error {
-	s.detector.receive(replication.NodeOf(in.M.GetFrom()))
+	if in.M.GetType() != raftpb.MsgPreVote { // a restarted leader sends these without leading
+		s.detector.receive(replication.NodeOf(in.M.GetFrom()))
+	}
 	switch to := in.M.GetTo(); {
 	case s.muted() || replication.NodeOf(to) != s.node:
 	case s.host.Replica(in.Shard) == to:

@@ -31,6 +31,7 @@ type testNode struct {
 type testCluster struct {
 	*testing.T
 	nodes []*testNode
+	links map[[2]uint64][]Message // if set, messages wait here, by sender and receiver
 }
 
 func (c *testCluster) must(err error) {
@@ -40,8 +41,10 @@ func (c *testCluster) must(err error) {
 	}
 }
 
-func newTestCluster(t *testing.T) *testCluster {
-	c, voters := &testCluster{T: t}, []uint64{1, 2, 3}
+func newTestCluster(t *testing.T) *testCluster { return newTestClusterOf(t, 1, 2, 3) }
+
+func newTestClusterOf(t *testing.T, voters ...uint64) *testCluster {
+	c := &testCluster{T: t}
 	for _, id := range voters {
 		store, err := persistence.Open(persistence.Options{Dir: "data", FS: vfs.NewMem(), Shards: 1,
 			CacheBytes: 1 << 20, GatherBytes: 1 << 20})
@@ -80,7 +83,12 @@ func (c *testCluster) flush(n *testNode) {
 	fx, err := n.Flush()
 	c.must(err)
 	for _, m := range fx.Messages {
-		if to := c.nodes[m.To-1]; !to.paused {
+		to, link := c.nodes[m.To-1], [2]uint64{n.node, m.To}
+		switch {
+		case to.paused:
+		case c.links != nil:
+			c.links[link] = append(c.links[link], Message{m.Shard, m.M})
+		default:
 			c.must(to.Step(Message{m.Shard, m.M}))
 		}
 	}
