@@ -126,6 +126,7 @@ func (s *AppSchema) Read(ctx context.Context, in io.ReaderAt, o Options) (*Set[A
 		return nil, err
 	}
 	p.warnOfMovedMembers(t)
+	p.warnOfUnits(t)
 	return read(ctx, t, o,
 		format[AppEvent]{idName: "id", parse: p.parse, preview: p.preview, decode: p.decode, same: p.same})
 }
@@ -201,7 +202,7 @@ func (a *appParser) convert(r *tabular.Row) bool {
 		}
 		a.values = append(a.values, sent)
 		if f.hashedByName && s.column == f.column {
-			a.hashed = append(a.hashed, tabular.Member{Name: f.Name, JSON: converted})
+			a.hashed = append(a.hashed, tabular.Member{Name: f.Name, JSON: r.Hashed(s.column, converted)})
 		}
 	}
 	return true
@@ -209,8 +210,7 @@ func (a *appParser) convert(r *tabular.Row) bool {
 
 // assemble returns the event of a converted row.
 func (a *appParser) assemble(r *tabular.Row) string {
-	a.members = r.Kept(a.members[:0])
-	a.hashed = append(a.hashed, a.members...)
+	a.members, a.hashed = r.Kept(a.members, a.hashed)
 	if a.whole {
 		a.members = r.Unkept(a.members)
 	}

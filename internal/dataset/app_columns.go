@@ -164,6 +164,16 @@ func (a *appParser) warnOfMovedMembers(t *tabular.Table) {
 	}
 }
 
+// warnOfUnits names the unit of each duration that becomes a number, because the file's writer chose it.
+func (a *appParser) warnOfUnits(t *tabular.Table) {
+	for _, f := range a.fields {
+		if unit := t.Unit(f.column); unit != 0 && f.Type != appv1.Type_TYPE_STRING && f.factor == nil {
+			a.Warn(fmt.Sprintf("the field %s gets the durations in %q as multiples of %s; for another unit, or to accept "+
+				"this one, pass --multiply %[1]s=FACTOR", f.Name, excerpt.Of(f.column.Name), unit))
+		}
+	}
+}
+
 // suggestPaths also lists the paths of the events that are stored already, so that a backfill finds their values.
 func (a *appParser) suggestPaths(f *appField, member []string) []string {
 	paths := []string{spec.JoinPath(member)}

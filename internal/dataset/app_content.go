@@ -44,7 +44,7 @@ func (a *appParser) chooseHashed(t *tabular.Table) {
 // content hashes the members that parse has collected.
 func (a *appParser) content(r *tabular.Row) (sum int64) {
 	for _, c := range a.hashedAsKept {
-		a.hashed = append(a.hashed, tabular.Member{Name: c.Name, JSON: r.JSON(c)})
+		a.hashed = append(a.hashed, tabular.Member{Name: c.Name, JSON: r.Hashed(c, r.JSON(c))})
 	}
 	for _, m := range a.hashed {
 		if value := gjson.Parse(m.JSON); value.Type != gjson.Null && m.JSON != `""` {

@@ -30,6 +30,9 @@ type appSource struct {
 // read returns the JSON value to send, and the value as the rules for files convert it. A missing one is "".
 func (s *appSource) read(r *tabular.Row, warn func(string)) (sent, converted string) {
 	converted = s.field.json(r, s.column)
+	if seconds := r.Seconds(s.column); seconds != "" && converted != "" && s.field.Type == appv1.Type_TYPE_STRING {
+		return tabular.JSONString(seconds), converted
+	}
 	if !s.live || r.DeclaredMissing(s.column) || s.field.Type == appv1.Type_TYPE_LIST {
 		return converted, converted
 	}

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -128,11 +127,7 @@ func (f *field) message(r *tabular.Row, text string) any {
 	case "google.protobuf.StringValue":
 		return text
 	case "google.protobuf.Duration":
-		d, err := time.ParseDuration(text)
-		if err != nil {
-			r.Fail(f.column, "is not a duration such as 90s or 1h30m")
-		}
-		return big.NewRat(int64(d), 1e9).FloatString(9) + "s"
+		return big.NewRat(int64(r.Duration(f.column)), 1e9).FloatString(9) + "s"
 	}
 	return json.RawMessage(text)
 }

@@ -33,7 +33,7 @@ type Field struct {
 	Explicit bool
 	// Hint makes an optional field only help to find the header. It gets no column.
 	Hint bool
-	// List makes a Parquet list one column with a JSON array, also if it is empty or has objects.
+	// List makes a Parquet list one column, with its nulls and objects. Naming it in Options.Map can do that too.
 	List bool
 
 	mapped, constant string
@@ -51,6 +51,8 @@ type Column struct {
 	// keptName and keptPath are those of its [Member].
 	keptName string
 	keptPath []string
+	// list is set for a kept column that merges the leaves of a Parquet list.
+	list *parquetList
 	// These are inferred from the whole column when a value first needs them.
 	decimal, dateOrder   *string
 	floatIDs, unixMillis *bool

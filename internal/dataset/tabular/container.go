@@ -167,30 +167,34 @@ func (t Table) openZIP(in io.ReaderAt, size, stored int64, nested bool) (*Table,
 	if err != nil && !errors.Is(err, zip.ErrInsecurePath) { // no file is written
 		return nil, unreadable(0, err)
 	}
-	files := map[string]source{}
+	files, parts := map[string]source{}, map[string]source{}
 	var names []string
 	for _, f := range archive.File {
-		files[f.Name] = unzip(f, stored)
+		f.Name = withSlashes(f.Name)
+		files[f.Name], parts[partKey(f.Name)] = unzip(f, stored), unzip(f, stored)
 		if !f.FileInfo().IsDir() && !strings.HasPrefix(path.Base(f.Name), ".") {
 			names = append(names, f.Name)
 		}
 	}
 	switch {
-	case files[workbookPart] != nil:
-		return t.openWorkbook(files)
-	case files["xl/workbook.bin"] != nil, files["content.xml"] != nil && files["mimetype"] != nil:
+	case parts[workbookPart] != nil:
+		return t.openWorkbook(parts)
+	case parts["xl/workbook.bin"] != nil, files["content.xml"] != nil && files["mimetype"] != nil:
 		return nil, errors.New("the file is an xlsb or OpenDocument workbook; save it as xlsx or CSV")
 	case nested:
 		return nil, errors.New("the file is a ZIP archive within another; extract it first")
 	case len(files) < len(archive.File):
 		return nil, errors.New("the ZIP archive has several files with the same name; extract the one to read")
 	}
-	wanted := t.options.Member
+	wanted := withSlashes(t.options.Member)
 	t.options.Member = ""
 	return t.choose("--member", wanted, names, func(t Table, name string) (*Table, error) {
 		return t.openExtracted(files[name], stored)
 	})
 }
+
+// withSlashes undoes the backslashes that some Windows programs write into ZIP names.
+func withSlashes(name string) string { return strings.ReplaceAll(name, `\`, "/") }
 
 // unzip relies on archive/zip to stop at the declared size.
 func unzip(f *zip.File, stored int64) source {

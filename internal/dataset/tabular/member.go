@@ -22,6 +22,12 @@ type Member struct {
 // fields and the other columns. Except in JSON, one such as "Card Type" becomes card_type. With nested, a nested
 // column of a Parquet file keeps its path.
 func (t *Table) Keep(nested bool) {
+	t.hashed, t.Kept = t.Spare(), t.mergeLists(t.Spare())
+	t.nameKept(t.hashed, nested)
+	t.nameKept(t.Kept, nested)
+}
+
+func (t *Table) nameKept(spare []*Column, nested bool) {
 	t.keptByName = map[string]*Column{}
 	plain, roots, taken := map[string]bool{}, map[string]bool{}, map[string]bool{}
 	for _, f := range t.fields {
@@ -33,10 +39,10 @@ func (t *Table) Keep(nested bool) {
 			taken[path[0]] = taken[path[0]] || !t.isJSON && len(path) > 1 // a cell cannot also be an object
 		}
 	}
-	spare := t.Spare()
 	var renamed []*Column
 	for _, c := range spare {
-		if c.Field = c.Name; taken[c.Name] || !t.isJSON && strings.ContainsFunc(c.Name, isNotInName) {
+		c.Field = c.Name
+		if taken[c.Name] || t.hasPathInto(c.list) || !t.isJSON && strings.ContainsFunc(c.Name, isNotInName) {
 			renamed = append(renamed, c)
 		} else {
 			taken[c.Name] = true
@@ -56,11 +62,10 @@ func (t *Table) Keep(nested bool) {
 	}
 	for _, c := range spare {
 		c.keptName = c.Field
-		if path := t.Path(c); nested && !t.isJSON && len(path) > 1 && !plain[path[0]] {
+		if path := t.Path(c); nested && !t.isJSON && len(path) > 1 && !plain[path[0]] && !t.hasPathInto(c.list) {
 			c.Field, c.keptPath = c.Name, path
 		}
 	}
-	t.Kept = spare
 }
 
 func isNotInName(r rune) bool {
@@ -82,13 +87,23 @@ func (r *Row) JSON(c *Column) string {
 	return JSONString(text)
 }
 
-// Kept appends the values of [Table.Kept], as [Row.JSON] gives them.
-func (r *Row) Kept(to []Member) []Member {
-	if r.table.isJSON {
-		return r.members(to, true)
+// Kept returns the values of [Table.Kept] in a buffer, and appends to hashed what stands for them in the row's hash.
+func (r *Row) Kept(buffer, hashed []Member) (_, _ []Member) {
+	kept := buffer[:0]
+	switch {
+	case r.values != nil:
+		return appendCells(kept, r.table.Kept, r.keptJSON), appendCells(hashed, r.table.hashed, r.hashedJSON)
+	case r.table.isJSON:
+		kept = r.members(kept, true)
+	default:
+		kept = appendCells(kept, r.table.Kept, r.JSON)
 	}
-	for _, c := range r.table.Kept {
-		if value := r.JSON(c); value != "" {
+	return kept, append(hashed, kept...)
+}
+
+func appendCells(to []Member, columns []*Column, asJSON func(*Column) string) []Member {
+	for _, c := range columns {
+		if value := asJSON(c); value != "" {
 			to = append(to, Member{c.keptName, value, c.keptPath})
 		}
 	}
@@ -128,4 +143,4 @@ func JSONString(text string) string {
 	return string(quoted)
 }
 
-func (t *Table) isKept(c *Column) bool { return slices.ContainsFunc(t.Kept, c.Is) }
+func (t *Table) isKept(c *Column) bool { return slices.ContainsFunc(t.hashed, c.Is) }

@@ -1,64 +1,40 @@
 package tabular
 
 import (
+	"bytes"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"math"
-	"math/big"
-	"regexp"
 	"slices"
-	"strconv"
-	"strings"
-	"time"
+	"unicode/utf8"
 
 	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/encoding/thrift"
 	"github.com/parquet-go/parquet-go/format"
 )
 
-// listItem matches the levels that Parquet writers put between a list and its items.
-var listItem = regexp.MustCompile(`\.(list\.(element|item)|bag\.array(_element)?|array)$`)
-
-// parquetColumn converts the values of a leaf column to text.
-type parquetColumn struct {
-	logical  format.LogicalTypeValue
-	repeated bool
-	// cell is its index in the header, which the leaves of a list share. list is nil unless a field takes that whole.
-	cell int
-	list *listLeaf
+// parquetFile gives the library a footer without codecs, and each page after decompressing it; see [pageStream].
+type parquetFile struct {
+	in     io.ReaderAt
+	footer *format.FileMetaData
+	plain  *parquet.File
+	leaves []*parquetLeaf
+	lists  []*parquetList
 }
 
 func (t Table) openParquet(in io.ReaderAt, size, stored int64) (*Table, error) {
-	var file *parquet.File
-	var columns []parquetColumn
+	file := &parquetFile{in: in}
 	err := catchPanic(func() (err error) {
-		if err := checkParquet(t.ctx, in, size, stored); err != nil {
+		if file.footer, err = checkParquet(t.ctx, in, size, stored); err != nil {
 			return err
 		}
-		if file, err = parquet.OpenFile(in, size, parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true)); err != nil {
+		if file.plain, err = openPlain(file.footer); err != nil {
 			return unreadable(0, err)
 		}
-		for _, leaf := range leaves(nil, file.Root()) {
-			c, name := parquetColumn{repeated: leaf.MaxRepetitionLevel() > 0}, strings.Join(leaf.Path(), ".")
-			if logical := leaf.Type().LogicalType(); logical != nil {
-				c.logical = logical.Value
-			}
-			path := leaf.Path()
-			if c.repeated {
-				name, path = listItem.ReplaceAllString(name, ""), nil
-			}
-			c.list = t.listOf(file.Root(), leaf)
-			if c.list != nil {
-				name, path = strings.Join(c.list.path, "."), c.list.path
-				c.cell = slices.Index(t.Header, name)
-			}
-			if c.list == nil || c.cell < 0 {
-				c.cell = len(t.Header)
-				t.Header, t.paths = append(t.Header, name), append(t.paths, path)
-			}
-			columns = append(columns, c)
-		}
+		t.readSchema(file)
 		return nil
 	})
 	if err != nil {
@@ -66,8 +42,9 @@ func (t Table) openParquet(in io.ReaderAt, size, stored int64) (*Table, error) {
 	}
 	t.read = func(yield func(*Row) bool) error {
 		r, more := t.newTypedRow(), true
-		for _, group := range file.RowGroups() {
-			if err := readGroup(group, columns, r, func() bool { more = yield(r); return more }); err != nil || !more {
+		r.values = make([][]parquet.Value, len(file.leaves))
+		for i := range file.footer.RowGroups {
+			if err := file.readGroup(i, r, func() bool { more = yield(r); return more }); err != nil || !more {
 				return err
 			}
 		}
@@ -86,31 +63,66 @@ func catchPanic(call func() error) (err error) {
 	return call()
 }
 
-func leaves(found []*parquet.Column, parent *parquet.Column) []*parquet.Column {
-	for _, c := range parent.Columns() {
-		if c.Leaf() {
-			found = append(found, c)
-		}
-		found = leaves(found, c)
+// openPlain opens a file that has only a footer. Its column chunks start at 0 and are not compressed.
+func openPlain(footer *format.FileMetaData) (*parquet.File, error) {
+	plain := format.FileMetaData{Schema: footer.Schema}
+	for _, group := range footer.RowGroups {
+		chunk := format.ColumnChunk{MetaData: format.ColumnMetaData{TotalCompressedSize: math.MaxInt64}}
+		plain.RowGroups = append(plain.RowGroups,
+			format.RowGroup{NumRows: group.NumRows, Columns: slices.Repeat([]format.ColumnChunk{chunk}, len(group.Columns))})
 	}
-	return found
+	encoded, err := thrift.Marshal(new(thrift.CompactProtocol), &plain)
+	if err != nil {
+		return nil, err
+	}
+	data := append(binary.LittleEndian.AppendUint32(encoded, uint32(len(encoded))), "PAR1"...)
+	return parquet.OpenFile(bytes.NewReader(data), int64(len(data)),
+		parquet.SkipMagicBytes(true), parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true))
 }
 
+type plainChunk struct {
+	*parquet.FileColumnChunk
+	pages pageCursor
+}
+
+func (c plainChunk) Pages() parquet.Pages { return c.PagesFrom(&pageStream{pages: c.pages}) }
+
+func (f *parquetFile) chunk(group, leaf int) parquet.ColumnChunk {
+	chunk := f.plain.RowGroups()[group].ColumnChunks()[leaf].(*parquet.FileColumnChunk)
+	return plainChunk{chunk, pagesOf(f.in, &f.footer.RowGroups[group].Columns[leaf].MetaData)}
+}
+
+type plainGroup struct {
+	parquet.RowGroup
+	chunks []parquet.ColumnChunk
+}
+
+func (g plainGroup) ColumnChunks() []parquet.ColumnChunk { return g.chunks }
+
 // readGroup fills r with each row of a row group.
-func readGroup(group parquet.RowGroup, columns []parquetColumn, r *Row, yield func() bool) error {
+func (f *parquetFile) readGroup(index int, r *Row, yield func() bool) error {
+	group := plainGroup{RowGroup: f.plain.RowGroups()[index]}
 	var rows parquet.Rows
-	if err := catchPanic(func() error { rows = group.Rows(); return nil }); err != nil {
+	err := catchPanic(func() error {
+		for leaf := range f.leaves {
+			group.chunks = append(group.chunks, f.chunk(index, leaf))
+		}
+		rows = parquet.NewRowGroupRowReader(group)
+		return nil
+	})
+	if err != nil {
 		return err
 	}
 	defer rows.Close()
 	buffer := make([]parquet.Row, 1)
 	for range group.NumRows() {
 		err := catchPanic(func() error {
-			if n, err := rows.ReadRows(buffer); n == 0 || err != nil && !errors.Is(err, io.EOF) {
+			n, err := rows.ReadRows(buffer)
+			if n == 0 || err != nil && !errors.Is(err, io.EOF) || !r.takeValues(f.leaves, buffer[0]) {
 				return unreadable(r.Line, errors.Join(err, errors.New("corrupt Parquet data")))
 			}
 			r.reset(r.Line + 1)
-			r.setValues(columns, buffer[0])
+			r.setCells(f)
 			return nil
 		})
 		if err != nil || !yield() {
@@ -120,120 +132,68 @@ func readGroup(group parquet.RowGroup, columns []parquetColumn, r *Row, yield fu
 	return nil
 }
 
-func (r *Row) setValues(columns []parquetColumn, row parquet.Row) {
-	size, lists := 0, map[int][]any{}
-	row.Range(func(i int, values []parquet.Value) bool {
-		c := columns[i]
-		for n, v := range values {
-			text, typed := "", false
-			if !v.IsNull() {
-				text, typed = c.text(v)
-			} else if c.list == nil {
+// takeValues reports false if a leaf has no value, or one that repeats at a level that the leaf lacks.
+func (r *Row) takeValues(leaves []*parquetLeaf, row parquet.Row) bool {
+	for i, leaf := range leaves {
+		n := 0
+		for n < len(row) && row[n].Column() == i && row[n].RepetitionLevel() <= leaf.depth {
+			n++
+		}
+		if n == 0 {
+			return false
+		}
+		r.values[i], row = row[:n], row[n:]
+	}
+	return len(row) == 0
+}
+
+func (r *Row) setCells(f *parquetFile) {
+	size := 0
+	for i, leaf := range f.leaves {
+		var items []any
+		for _, v := range r.values[i] {
+			if v.IsNull() {
 				continue
 			}
+			text, typed := leaf.text(v)
 			size += len(text) + 1
 			switch {
 			case size > maxRowBytes:
-				r.Fail(nil, "the row is longer than 1 MiB")
-				return false
-			case c.list != nil:
-				lists[c.cell] = c.list.add(lists[c.cell], n, v, listValue(text, typed))
-			case c.repeated:
-				lists[c.cell] = append(lists[c.cell], listValue(text, typed))
-			default:
-				r.Cells[c.cell], r.typed[c.cell] = text, typed
+				r.Fail(nil, rowTooLong)
+				return
+			case leaf.list == nil:
+				r.Cells[leaf.cell], r.typed[leaf.cell] = text, typed
+			case !leaf.onlyInList:
+				items = append(items, leaf.plain(v))
 			}
 		}
-		return true
-	})
-	for cell, items := range lists {
 		if items != nil {
 			list, _ := json.Marshal(items) // typed items are valid JSON
-			r.Cells[cell], r.typed[cell] = string(list), true
+			r.Cells[leaf.cell], r.typed[leaf.cell] = string(list), true
+		}
+	}
+	for _, list := range f.lists {
+		if list.isColumn {
+			r.Cells[list.cell], r.typed[list.cell] = r.listJSON(r.table.usableLeaves(list), (*parquetLeaf).declared), true
 		}
 	}
 }
 
-func listValue(text string, typed bool) any {
-	if typed {
-		return json.RawMessage(text)
+// hasBinary reports whether any value of a leaf is not UTF-8. Errors are left to the main pass over the file.
+func (t *Table) hasBinary(f *parquetFile, leaf int) (found bool) {
+	isBinary := func(v parquet.Value) bool { return !v.IsNull() && !utf8.Valid(v.ByteArray()) }
+	buffer := make([]parquet.Value, 256)
+	for group := range f.footer.RowGroups {
+		_ = catchPanic(func() (err error) {
+			values := parquet.NewColumnChunkValueReader(f.chunk(group, leaf))
+			defer values.Close()
+			for !found && err == nil && t.ctx.Err() == nil {
+				var n int
+				n, err = values.ReadValues(buffer)
+				found = slices.ContainsFunc(buffer[:n], isBinary)
+			}
+			return nil
+		})
 	}
-	return text
-}
-
-// text returns a value as a cell, and whether it is a number or a boolean.
-func (c parquetColumn) text(v parquet.Value) (text string, typed bool) {
-	switch logical := c.logical.(type) {
-	case *format.TimestampType:
-		perSecond := int64(time.Second / logical.Unit.Value.Duration())
-		at := time.Unix(v.Int64()/perSecond, v.Int64()%perSecond*int64(logical.Unit.Value.Duration())).UTC()
-		if logical.IsAdjustedToUTC {
-			return at.Format(time.RFC3339Nano), false
-		}
-		return at.Format("2006-01-02 15:04:05.999999999"), false
-	case *format.DateType:
-		return time.Unix(int64(v.Int32())*24*3600, 0).UTC().Format(time.DateOnly), false
-	case *format.TimeType:
-		return time.Time{}.Add(time.Duration(v.Int64()) * logical.Unit.Value.Duration()).Format("15:04:05.999999999"), false
-	case *format.DecimalType:
-		return decimalText(v, logical.Scale)
-	case *format.UUIDType:
-		b := v.ByteArray()
-		return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:]), false
-	case *format.IntType:
-		if !logical.IsSigned && v.Kind() == parquet.Int32 {
-			return strconv.FormatUint(uint64(v.Uint32()), 10), true
-		} else if !logical.IsSigned {
-			return strconv.FormatUint(v.Uint64(), 10), true
-		}
-	}
-	switch v.Kind() {
-	case parquet.Boolean:
-		return strconv.FormatBool(v.Boolean()), true
-	case parquet.Int32:
-		return strconv.Itoa(int(v.Int32())), true
-	case parquet.Int64:
-		return strconv.FormatInt(v.Int64(), 10), true
-	case parquet.Int96: // Spark's timestamp: nanoseconds of the day, then the Julian day
-		const unixEpoch = 2440588
-		n := v.Int96()
-		return time.Unix((int64(n[2])-unixEpoch)*24*3600, int64(n[1])<<32|int64(n[0])).UTC().Format(time.RFC3339Nano), false
-	case parquet.Float:
-		return floatText(float64(v.Float()), 32, 1<<24)
-	case parquet.Double:
-		return floatText(v.Double(), 64, 1<<53)
-	}
-	return strings.TrimSpace(string(v.ByteArray())), false
-}
-
-// floatText uses an exponent above the exact integers, so that Row.ID refuses a rounded id.
-func floatText(f float64, bits int, exact float64) (text string, typed bool) {
-	switch {
-	case math.IsNaN(f):
-		return "", false
-	case math.Abs(f) > exact:
-		return strconv.FormatFloat(f, 'e', -1, bits), !math.IsInf(f, 0)
-	}
-	return strconv.FormatFloat(f, 'f', -1, bits), true
-}
-
-func decimalText(v parquet.Value, scale int32) (text string, typed bool) {
-	const maxScale, maxBytes = 76, 32 // of a 256-bit decimal
-	n := new(big.Int)
-	switch v.Kind() {
-	case parquet.Int32:
-		n.SetInt64(int64(v.Int32()))
-	case parquet.Int64:
-		n.SetInt64(v.Int64())
-	default: // big-endian two's complement
-		b := v.ByteArray()
-		if n.SetBytes(b); len(b) > 0 && b[0] >= 0x80 {
-			n.Sub(n, new(big.Int).Lsh(big.NewInt(1), uint(8*len(b))))
-		}
-	}
-	if scale < 0 || scale > maxScale || n.BitLen() > 8*maxBytes {
-		return "#NUM!", false
-	}
-	unit := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(scale)), nil)
-	return new(big.Rat).SetFrac(n, unit).FloatString(int(scale)), true
+	return found
 }

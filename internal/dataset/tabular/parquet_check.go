@@ -18,65 +18,56 @@ const (
 	maxPageValues      = 1 << 24
 	// maxOpenBytes limits the largest pages and the dictionaries of all columns, which a reader holds at once.
 	maxOpenBytes   = 1 << 30
+	maxSchemaDepth = 100
 	maxThriftDepth = 32
 	maxThriftItems = 1 << 20
 )
 
 var errCorruptParquet = unreadable(0, errors.New("corrupt or encrypted Parquet metadata"))
 
-// checkParquet checks the sizes that a file declares, because the library allocates them unchecked.
-func checkParquet(ctx context.Context, in io.ReaderAt, size, stored int64) error {
+// checkParquet returns the footer. It checks the sizes that a file declares, which the library allocates unchecked.
+func checkParquet(ctx context.Context, in io.ReaderAt, size, stored int64) (*format.FileMetaData, error) {
 	var trailer [8]byte
 	_, err := in.ReadAt(trailer[:], size-8)
 	length := int64(binary.LittleEndian.Uint32(trailer[:]))
 	if err != nil || string(trailer[4:]) != "PAR1" || length > size-8 {
-		return unreadable(0, errors.New("the Parquet footer is missing"))
+		return nil, unreadable(0, errors.New("the Parquet footer is missing"))
 	}
 	if length > maxFooterBytes {
-		return errors.New("the Parquet footer is larger than 64 MiB; write the file with fewer row groups")
+		return nil, errors.New("the Parquet footer is larger than 64 MiB; write the file with fewer row groups")
 	}
 	var footer format.FileMetaData
 	if _, err := decodeThrift(in, size-8-length, length, &footer); err != nil {
-		return err
+		return nil, err
 	}
-	if columns, ok := countLeaves(footer.Schema); !ok {
-		return errCorruptParquet
+	if columns, ok := countLeaves(footer.Schema); !ok || footer.EncryptionAlgorithm.Value != nil {
+		return nil, errCorruptParquet
 	} else if columns > maxColumns {
-		return errors.New("the file has more than 16,384 columns; remove unused ones")
+		return nil, errors.New("the file has more than 16,384 columns; remove unused ones")
 	}
 	var expanded uint64
-	pages := pageChecker{ctx: ctx, in: in}
-	defer pages.close()
 	for _, group := range footer.RowGroups {
 		var open int64
 		for _, chunk := range group.Columns {
-			total, held, err := checkChunk(in, &chunk.MetaData, nil)
+			total, held, err := checkChunk(pagesOf(in, &chunk.MetaData))
 			if err = cmp.Or(err, ctx.Err()); err != nil {
-				return err
+				return nil, err
 			}
 			expanded, open = expanded+uint64(total), open+held
 		}
 		if open > maxOpenBytes {
-			return errors.New("the Parquet pages need more than 1 GiB of memory; write the file with smaller pages")
+			return nil, errors.New("the Parquet pages need more than 1 GiB of memory; write the file with smaller pages")
 		}
 		// Run-length encoding makes rows free, so they count too.
 		if expanded += uint64(max(group.NumRows, 0)); expandsTooMuch(expanded, uint64(stored)) {
-			return errExpands
-		}
-		// The library uses the codec of a column's first chunk for all of them.
-		for i, first := range footer.RowGroups[0].Columns[:min(len(footer.RowGroups[0].Columns), len(group.Columns))] {
-			pages.codec = first.MetaData.Codec
-			if _, _, err := checkChunk(in, &group.Columns[i].MetaData, pages.check); err != nil {
-				return err
-			}
+			return nil, errExpands
 		}
 	}
-	return nil
+	return &footer, nil
 }
 
 // countLeaves reports false for a schema that is too deep, or that declares more elements than it has.
 func countLeaves(schema []format.SchemaElement) (leaves int, ok bool) {
-	const maxSchemaDepth = 100
 	var pending []int32 // children still to come, for each open group
 	for i, e := range schema {
 		for len(pending) > 0 && pending[len(pending)-1] == 0 {
@@ -98,33 +89,20 @@ func countLeaves(schema []format.SchemaElement) (leaves int, ok bool) {
 }
 
 // checkChunk returns the decompressed size of a column's pages in one row group, and how much of it is held at once.
-// It calls visit, if set, with each page and the offset of its end.
-func checkChunk(
-	in io.ReaderAt, chunk *format.ColumnMetaData, visit func(*format.PageHeader, int64) error,
-) (total, held int64, err error) {
-	at := cmp.Or(chunk.DictionaryPageOffset, chunk.DataPageOffset)
+func checkChunk(pages pageCursor) (total, held int64, err error) {
+	if codec := pages.codec; codec == format.LZO || codec < 0 || codec > format.Lz4Raw {
+		return 0, 0, fmt.Errorf("the Parquet codec %s is not supported; write the file with Snappy or zstd", codec)
+	}
 	var dictionary, largest int64
-	for end := at + chunk.TotalCompressedSize; at < end; {
-		var h format.PageHeader
-		var n int64
-		// Most headers are short, but their statistics may hold whole values.
-		for limit := int64(256); n == 0; limit *= 16 {
-			if n, err = decodeThrift(in, at, min(end-at, limit), &h); err != nil && limit >= min(end-at, maxPageHeaderBytes) {
-				return 0, 0, err
-			}
+	for pages.more() {
+		h, err := pages.next()
+		if err != nil {
+			return 0, 0, err
 		}
 		values := max(h.DataPageHeader.V.NumValues, h.DataPageHeaderV2.V.NumValues, h.DictionaryPageHeader.V.NumValues)
 		size := int64(max(h.UncompressedPageSize, h.CompressedPageSize))
-		if at += n + int64(h.CompressedPageSize); h.CompressedPageSize < 0 || at > end {
-			return 0, 0, errCorruptParquet
-		}
 		if values > maxPageValues {
 			return 0, 0, fmt.Errorf("a Parquet page has %d values; write the file with smaller pages", values)
-		}
-		if visit != nil {
-			if err := visit(&h, at); err != nil {
-				return 0, 0, err
-			}
 		}
 		if total += size; h.Type == format.DictionaryPage {
 			dictionary += size

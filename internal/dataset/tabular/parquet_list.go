@@ -1,77 +1,106 @@
 package tabular
 
 import (
+	"encoding/json"
 	"slices"
-	"strings"
-
-	"github.com/parquet-go/parquet-go"
 )
 
-// listLeaf is a leaf column within a list. Parquet stores each member of the elements as a column of its own.
-type listLeaf struct {
-	// path leads to the list, and member from an element to the leaf.
-	path, member []string
-	// These are the definition levels from which the list has an element, and from which that is not null.
-	filled, present int
+// step leads from a value to one of its members, or to its items.
+type step struct {
+	name            string
+	repeated, isMap bool
+	// level is the definition level below which the value is null.
+	level int
 }
 
-// listOf returns nil unless a leaf is in the list of a field with [Field.List], and in no further list.
-func (t *Table) listOf(root, leaf *parquet.Column) *listLeaf {
-	if leaf.MaxRepetitionLevel() != 1 {
-		return nil
-	}
-	path, node, depth := leaf.Path(), root, 0
-	for ; node.MaxRepetitionLevel() == 0; depth++ {
-		node = node.Column(path[depth])
-	}
-	l := &listLeaf{path: path[:depth], filled: node.MaxDefinitionLevel()}
-	isItem := func(depth int) bool { return listItem.MatchString(strings.Join(path[:depth], ".")) }
-	switch {
-	case depth > 1 && depth < len(path) && isItem(depth+1):
-		l.path, node = path[:depth-1], node.Column(path[depth])
-		depth++
-	case depth > 1 && isItem(depth):
-		l.path = path[:depth-1]
-	}
-	l.member, l.present = path[depth:], node.MaxDefinitionLevel()
-	isList := func(path []string) bool {
-		return Normalize(strings.Join(path, ".")) == Normalize(strings.Join(l.path, "."))
-	}
-	for _, f := range t.fields {
-		if f.List && slices.ContainsFunc(append([][]string{{f.Name}, {f.mapped}}, f.Paths...), isList) {
-			return l
+// mapEntries has objects with a key and a value.
+type mapEntries []any
+
+// MarshalJSON writes one object, unless the keys were left out.
+func (m mapEntries) MarshalJSON() ([]byte, error) {
+	object := map[string]any{}
+	for _, item := range m {
+		entry, _ := item.(map[string]any)
+		switch key := entry["key"].(type) {
+		case string:
+			object[key] = entry["value"]
+		case json.RawMessage:
+			object[string(key)] = entry["value"]
+		default:
+			return json.Marshal([]any(m))
 		}
 	}
-	return nil
+	return json.Marshal(object)
 }
 
-// add puts a converted value into the element with an index. The list stays nil if it is null.
-func (l *listLeaf) add(list []any, index int, v parquet.Value, converted any) []any {
-	switch level := v.DefinitionLevel(); {
-	case level < l.filled-1:
-		return nil
-	case level < l.filled:
-		return []any{}
-	case index == len(list):
-		list = append(list, nil)
-	}
-	if v.IsNull() {
-		converted = nil
-	}
-	if v.DefinitionLevel() >= l.present {
-		list[index] = withMember(list[index], l.member, converted)
-	}
-	return list
-}
-
-func withMember(parent any, path []string, value any) any {
-	if len(path) == 0 {
+// put adds a leaf's value with a definition level to a tree. at has its index in each list on the way.
+func put(tree any, steps []step, at []int, level int, value any) any {
+	if len(steps) == 0 {
 		return value
 	}
-	object, ok := parent.(map[string]any)
-	if !ok {
-		object = map[string]any{}
+	s := steps[0]
+	if level < s.level {
+		return nil
 	}
-	object[path[0]] = withMember(object[path[0]], path[1:], value)
-	return object
+	if !s.repeated {
+		object, ok := tree.(map[string]any)
+		if !ok {
+			object = map[string]any{}
+		}
+		object[s.name] = put(object[s.name], steps[1:], at, level, value)
+		return object
+	}
+	items := []any{}
+	switch list := tree.(type) {
+	case []any:
+		items = list
+	case mapEntries:
+		items = list
+	}
+	if level > s.level {
+		items = append(items, make([]any, max(0, at[0]+1-len(items)))...)
+		items[at[0]] = put(items[at[0]], steps[1:], at[1:], level, value)
+	}
+	if s.isMap {
+		return mapEntries(items)
+	}
+	return items
+}
+
+// listJSON puts leaves of one list together, with its nulls and nesting. It returns "" for a null list.
+func (r *Row) listJSON(leaves []*parquetLeaf, form valueForm) string {
+	var tree any
+	size := 0
+	for _, leaf := range leaves {
+		at := make([]int, leaf.depth)
+		for _, v := range r.values[leaf.index] {
+			size += len(leaf.name) + 1 // about what the names of its members take, also for a null
+			if size > 16*maxRowBytes {
+				r.Fail(nil, rowTooLong)
+			}
+			if r.Err != nil {
+				return ""
+			}
+			if repeats := v.RepetitionLevel(); repeats > 0 {
+				at[repeats-1]++
+				clear(at[repeats:])
+			}
+			var value any
+			if !v.IsNull() {
+				value = form(leaf, v)
+			}
+			tree = put(tree, leaf.steps, at, v.DefinitionLevel(), value)
+		}
+	}
+	if tree == nil {
+		return ""
+	}
+	text, _ := json.Marshal(tree) // typed values are valid JSON
+	return string(text)
+}
+
+// usableLeaves leaves out those in Options.Ignore.
+func (t *Table) usableLeaves(list *parquetList) []*parquetLeaf {
+	isIgnored := func(leaf *parquetLeaf) bool { return !leaf.onlyInList && t.usable[leaf.cell] == "" }
+	return slices.DeleteFunc(slices.Clone(list.leaves), isIgnored)
 }

@@ -27,8 +27,11 @@ func (x nameIndex) findPaths(paths ...[]string) []int {
 func (t *Table) IsJSON() bool { return t.isJSON }
 
 // Path returns the members and indexes that lead to a column of a JSON or Parquet file. It returns nil for other
-// formats, for joined columns, and for a list in Parquet.
+// formats, for joined columns, and for a leaf of a list in Parquet.
 func (t *Table) Path(c *Column) []string {
+	if c.list != nil {
+		return c.list.path
+	}
 	if t.paths == nil || len(c.indexes) != 1 {
 		return nil
 	}

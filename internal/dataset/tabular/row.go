@@ -9,6 +9,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/parquet-go/parquet-go"
+
 	"github.com/granary-dev/granary/internal/base/excerpt"
 )
 
@@ -22,7 +24,10 @@ var (
 	totalLabel    = regexp.MustCompile(`(?i)^((grand |sub-?)?totals?|sum|summe|gesamt)( ?[:(].*)?$`)
 )
 
-const notUTF8 = "is not UTF-8; pass the file's encoding, such as --encoding windows-1252"
+const (
+	notUTF8    = "is not UTF-8; pass the file's encoding, such as --encoding windows-1252"
+	rowTooLong = "the row is longer than 1 MiB"
+)
 
 // Row is one data row. Its methods parse cells and record the first problem in Err.
 type Row struct {
@@ -35,6 +40,8 @@ type Row struct {
 	typed  []bool   // values that the format marks as other than text
 	object []byte   // the text of a JSON row
 	raw    [][]byte // the text of its members
+	// values has those of each leaf of a Parquet row.
+	values [][]parquet.Value
 }
 
 func (t *Table) newTypedRow() *Row {
@@ -128,7 +135,11 @@ func (r *Row) DeclaredMissing(c *Column) bool {
 // Text returns a cell without surrounding space.
 func (r *Row) Text(c *Column) string {
 	text := r.cell(c)
-	if !utf8.ValidString(text) {
+	switch {
+	case utf8.ValidString(text):
+	case r.values != nil: // Parquet has no other encoding
+		r.NeedOption(c, "is not UTF-8; write the column as text, such as hex, or pass --ignore %s", Quote(c.Name))
+	default:
 		r.NeedOption(c, notUTF8)
 	}
 	return text

@@ -78,6 +78,10 @@ type Table struct {
 	keptByName map[string]*Column
 	// paths has the path of each column of a JSON or Parquet file.
 	paths [][]string
+	// leaves has the leaf of each column of a Parquet file. For a list that is one column, it is the first.
+	leaves []*parquetLeaf
+	// hashed has the spare columns before [Table.Keep] merges the leaves of each Parquet list.
+	hashed []*Column
 	// usable is Header with the names of Options.Ignore left empty.
 	usable []string
 	names  nameIndex // of usable

@@ -32,7 +32,7 @@ var (
 // binary, and returns either rounded text or numbers without their type.
 type workbook struct {
 	table *Table
-	files map[string]source
+	files map[string]source // by partKey
 	// shared holds all shared strings, which end at the offsets in ends.
 	shared   []byte
 	ends     []uint32
@@ -40,14 +40,18 @@ type workbook struct {
 	from1904 bool
 }
 
+// partKey makes the spellings of a part's name equal. Names ignore case, and some writers start them with a slash.
+func partKey(name string) string { return strings.ToLower(strings.TrimPrefix(path.Clean(name), "/")) }
+
 func (t Table) openWorkbook(files map[string]source) (*Table, error) {
 	b := &workbook{table: &t, files: files}
 	targets, byType := map[string]string{}, map[string]string{}
 	err := b.definitions("xl/_rels/workbook.xml.rels", func(e xml.StartElement) {
-		target, absolute := strings.CutPrefix(attribute(e, "Target"), "/")
-		if !absolute {
+		target := withSlashes(attribute(e, "Target"))
+		if !path.IsAbs(target) {
 			target = path.Join("xl", target)
 		}
+		target = partKey(target)
 		targets[attribute(e, "Id")], byType[path.Base(attribute(e, "Type"))] = target, target
 	}, "Relationship")
 	sheets := map[string]string{}
@@ -62,7 +66,7 @@ func (t Table) openWorkbook(files map[string]source) (*Table, error) {
 	if name := cmp.Or(byType["styles"], "xl/styles.xml"); err == nil && files[name] != nil {
 		err = b.readStyles(name)
 	}
-	if name := cmp.Or(byType["sharedStrings"], "xl/sharedStrings.xml"); err == nil && files[name] != nil {
+	if name := cmp.Or(byType["sharedStrings"], "xl/sharedstrings.xml"); err == nil && files[name] != nil {
 		err = b.readShared(name)
 	}
 	if err != nil {
@@ -84,10 +88,20 @@ func attribute(e xml.StartElement, name string) string {
 	return ""
 }
 
-// scan visits the start and end tags of a part. An end tag gets the text of the values (v) and strings (t) since the
-// latest cell (c) or shared string (si) began. A visitor may return errStopped.
+// cellText has the text of the values (v) and strings (t) since the latest cell (c) or shared string (si) began.
+type cellText struct{ value, inline []byte }
+
+// of picks the text that a cell's type names, because some writers give both.
+func (c cellText) of(kind string) []byte {
+	if len(c.value) == 0 || kind == "inlineStr" && len(c.inline) > 0 {
+		return c.inline
+	}
+	return c.value
+}
+
+// scan visits the start and end tags of a part. A visitor may return errStopped.
 func (b *workbook) scan(
-	name string, start func(xml.StartElement) error, end func(tag string, text []byte) error,
+	name string, start func(xml.StartElement) error, end func(tag string, text cellText) error,
 ) error {
 	if b.files[name] == nil {
 		return unreadable(0, fmt.Errorf("the workbook lacks its part %.64q", name))
@@ -98,29 +112,31 @@ func (b *workbook) scan(
 	}
 	in := &io.LimitedReader{R: cancelable{b.table.ctx, content}}
 	decoder := xml.NewDecoder(in)
-	var text []byte
-	inValue, phonetic, depth := false, false, 0
+	var text cellText
+	tag, phonetic, depth := "", false, 0
 	for err == nil {
 		in.N = 2 * maxRowBytes // the decoder buffers a whole token
 		token, readErr := decoder.RawToken()
 		switch token := token.(type) {
 		case xml.StartElement:
-			tag := token.Name.Local
+			tag = token.Name.Local
 			if tag == "c" || tag == "si" {
-				text = text[:0]
+				text = cellText{text.value[:0], text.inline[:0]}
 			}
-			inValue, phonetic, depth = tag == "v" || tag == "t", phonetic || tag == "rPh", depth+1
+			phonetic, depth = phonetic || tag == "rPh", depth+1
 			err = start(token)
 		case xml.EndElement:
-			inValue, phonetic, depth = false, phonetic && token.Name.Local != "rPh", depth-1
+			tag, phonetic, depth = "", phonetic && token.Name.Local != "rPh", depth-1
 			err = end(token.Name.Local, text)
 		case xml.CharData:
-			if inValue && !phonetic {
-				text = append(text, token...)
+			if tag == "v" {
+				text.value = append(text.value, token...)
+			} else if tag == "t" && !phonetic {
+				text.inline = append(text.inline, token...)
 			}
 		}
 		switch {
-		case in.N == 0 || len(text) > maxRowBytes:
+		case in.N == 0 || max(len(text.value), len(text.inline)) > maxRowBytes:
 			return errLongRow
 		case errors.Is(readErr, io.EOF) && depth == 0:
 			return nil
@@ -146,14 +162,15 @@ func (b *workbook) definitions(name string, visit func(xml.StartElement), tags .
 		}
 		visit(e)
 		return nil
-	}, func(string, []byte) error { return nil })
+	}, func(string, cellText) error { return nil })
 }
 
 func (b *workbook) readShared(name string) error {
-	return b.scan(name, func(xml.StartElement) error { return nil }, func(tag string, text []byte) error {
+	return b.scan(name, func(xml.StartElement) error { return nil }, func(tag string, item cellText) error {
 		if tag != "si" {
 			return nil
 		}
+		text := item.of("inlineStr")
 		if len(b.shared)+len(text)+4*len(b.ends) > maxSharedBytes {
 			return errors.New("the workbook has more than 256 MiB of distinct text; save the sheet as CSV")
 		}
@@ -227,8 +244,8 @@ func (b *workbook) rows(name string, r *Row, yield func() bool) error {
 			}
 		}
 		return nil
-	}, func(tag string, text []byte) (err error) {
-		switch {
+	}, func(tag string, cell cellText) (err error) {
+		switch text := cell.of(kind); {
 		case tag == "c" && len(text) > 0 && column >= 0 && column < len(r.Cells):
 			r.Cells[column], r.typed[column], err = b.value(kind, style, text)
 			if size += len(r.Cells[column]); size > maxRowBytes {

@@ -12,14 +12,17 @@ import (
 var (
 	// formatLiteral matches what a number format shows as written, and its colors, conditions and locales.
 	formatLiteral  = regexp.MustCompile(`"[^"]*"|\[[^\]]*\]|[\\_*].|(?i:general)`)
+	formatElapsed  = regexp.MustCompile(`(?i)\[(h+|m+|s+)\]`)
 	formatPadding  = regexp.MustCompile(`[_*].`)
 	formatCurrency = regexp.MustCompile(`\[\$([^-\]]*)[^\]]*\]|" *([^"]*?) *"|([A-Z]{0,2}\p{Sc})`)
 )
 
 // cellStyle is what a number format adds to the meaning of a number.
 type cellStyle struct {
-	date     bool
-	currency string
+	date bool
+	// clock marks a date format that shows only hours, minutes or seconds, and elapsed one whose hours exceed 24.
+	clock, elapsed bool
+	currency       string
 	// digits is the width to which an id is padded with zeros.
 	digits int
 }
@@ -34,6 +37,7 @@ func (b *workbook) readStyles(name string) error {
 			style, ok := custom[id]
 			if !ok { // the built-in formats of dates and times, with the East Asian ones
 				style.date = id >= 14 && id <= 22 || id >= 27 && id <= 36 || id >= 45 && id <= 47 || id >= 50 && id <= 58
+				style.clock, style.elapsed = id >= 18 && id <= 21 || id >= 45 && id <= 47, id == 46
 			}
 			if inCellStyles {
 				b.styles = append(b.styles, style)
@@ -51,7 +55,10 @@ func parseFormat(code string) (s cellStyle) {
 	if strings.Trim(code, "0") == "" {
 		return cellStyle{digits: len(code)}
 	}
-	s.date = strings.ContainsAny(strings.ToLower(formatLiteral.ReplaceAllString(code, "")), "ymdhs")
+	letters := strings.ToLower(formatLiteral.ReplaceAllString(code, ""))
+	s.date = strings.ContainsAny(letters, "ymdhs")
+	s.clock = strings.ContainsAny(letters, "hs") && !strings.ContainsAny(letters, "yd")
+	s.elapsed = s.date && formatElapsed.MatchString(code)
 	for _, m := range formatCurrency.FindAllStringSubmatch(formatPadding.ReplaceAllString(code, ""), -1) {
 		if mark := m[1] + m[2] + m[3]; currencyMark.MatchString(mark) {
 			s.currency = mark
@@ -66,6 +73,9 @@ func (s cellStyle) format(raw string, from1904 bool) (text string, typed bool) {
 	value, err := strconv.ParseFloat(raw, 64)
 	if err != nil || math.IsNaN(value) || math.IsInf(value, 0) {
 		return raw, false
+	}
+	if s.isDuration(value) {
+		return clockText(time.Duration(math.Round(value*24*3600*1000)) * time.Millisecond), false
 	}
 	if s.date && value >= 0 && value <= lastDay {
 		return formatSerial(value, from1904), false
@@ -83,6 +93,12 @@ func (s cellStyle) format(raw string, from1904 bool) (text string, typed bool) {
 		return strings.Repeat("0", max(s.digits-len(text), 0)) + text, true
 	}
 	return text, true
+}
+
+// isDuration also holds for a sum of times with the format of a clock, which would be a date in the year 1900.
+func (s cellStyle) isDuration(days float64) bool {
+	const maxDays = 100_000 // fits a time.Duration
+	return s.elapsed && math.Abs(days) < maxDays || s.clock && (days < 0 || days >= 1) && math.Abs(days) < 366
 }
 
 // formatSerial returns a date, a time of day, or both.

@@ -1,7 +1,9 @@
 package tabular
 
 import (
+	"archive/zip"
 	"fmt"
+	"io/fs"
 	"strings"
 	"testing"
 )
@@ -22,9 +24,11 @@ func workbookOf(properties string, sheets ...string) string {
 			`<rPh><t>phonetic</t></rPh></si></sst>`,
 		"xl/styles.xml", `<styleSheet><numFmts><numFmt numFmtId="164" formatCode="dd\.mm\.yyyy\ hh:mm"/>` +
 			`<numFmt numFmtId="165" formatCode="[$¥-411]#,##0;[Red]\-0"/><numFmt numFmtId="166" formatCode="0000"/>` +
-			`<numFmt numFmtId="167" formatCode="0.0&quot; days&quot;"/></numFmts>` +
+			`<numFmt numFmtId="167" formatCode="0.0&quot; days&quot;"/>` +
+			`<numFmt numFmtId="168" formatCode="[mm]:ss"/><numFmt numFmtId="169" formatCode="hh:mm"/></numFmts>` +
 			`<cellStyleXfs><xf numFmtId="14"/></cellStyleXfs><cellXfs><xf numFmtId="0"/><xf numFmtId="14"/>` +
-			`<xf numFmtId="164"/><xf numFmtId="165"/><xf numFmtId="166"/><xf numFmtId="167"/></cellXfs></styleSheet>`,
+			`<xf numFmtId="164"/><xf numFmtId="165"/><xf numFmtId="166"/><xf numFmtId="167"/>` +
+			`<xf numFmtId="46"/><xf numFmtId="168"/><xf numFmtId="169"/><xf numFmtId="21"/></cellXfs></styleSheet>`,
 	}
 	for i, rows := range sheets {
 		state := map[bool]string{true: "hidden", false: "visible"}[strings.HasPrefix(rows, " ")]
@@ -57,6 +61,48 @@ func TestWorkbookCells(t *testing.T) {
 		return r.ID(c, 32)
 	}, "!rounded")
 	check(t, workbookOf("", cellSheet(`><v>1.234</v>`)), Options{Decimal: "comma"}, asAmount, "1.234")
+}
+
+func TestCellWithValueAndInlineText(t *testing.T) {
+	for cell, want := range map[string]string{
+		`t="inlineStr"><v>bob</v><is><t>bob</t></is>`: "bob", `t="inlineStr"><is><t>bob</t></is><v>0</v>`: "bob",
+		`t="inlineStr"><v>bob</v>`: "bob", `t="str"><is><t>bob</t></is>`: "bob", `><v>12</v><is><t>12</t></is>`: "12",
+		`t="s"><v>0</v><is><t>007</t></is>`: "007", `t="inlineStr"><v>ab</v><is><r><t>a</t></r><r><t>b</t></r></is>`: "ab",
+	} {
+		check(t, workbookOf("", cellSheet(cell)), Options{}, asID, want)
+	}
+}
+
+func TestWorkbookDurations(t *testing.T) {
+	for cell, want := range map[string]string{
+		`s="6"><v>1.5</v>`: "36:00:00", `s="6"><v>2</v>`: "48:00:00", `s="6"><v>0.0625</v>`: "01:30:00",
+		`s="6"><v>-0.0625</v>`: "-01:30:00", `s="7"><v>400.00001736111</v>`: "9600:00:01.5",
+		`s="8"><v>1.25</v>`: "30:00:00", `s="9"><v>1.25</v>`: "30:00:00", `s="9"><v>0.25</v>`: "06:00:00",
+	} {
+		for _, properties := range []string{"", `date1904="1"`} {
+			check(t, workbookOf(properties, cellSheet(cell)), Options{}, asID, want)
+		}
+	}
+	check(t, workbookOf("", cellSheet(`s="8"><v>45063.5</v>`)), Options{}, asTime, "2023-05-17 12:00:00")
+}
+
+func TestSpellingsOfPartNames(t *testing.T) {
+	book := workbookOf("", cellSheet(`t="s"><v>0</v>`))
+	archive, _ := zip.NewReader(strings.NewReader(book), int64(len(book)))
+	backslashes := strings.NewReplacer("/", `\`).Replace
+	for _, respell := range []func(string) string{backslashes, strings.ToUpper, func(s string) string { return "/" + s }} {
+		var files []string
+		for _, f := range archive.File {
+			content, _ := fs.ReadFile(archive, f.Name)
+			files = append(files, respell(f.Name), strings.Replace(string(content), "/xl/worksheets/", `Worksheets\`, 1))
+		}
+		check(t, zipOf(files...), Options{}, asID, "007")
+	}
+	const a, b = "k,v\n1,a\n", "k,v\n1,b\n"
+	check(t, zipOf(`d\a.csv`, a, `__MACOSX\d\._a.csv`, b), Options{}, asID, "a")
+	for _, member := range []string{"b.csv", "d/b.csv", `d\b.csv`} {
+		check(t, zipOf(`d\a.csv`, a, `d\b.csv`, b), Options{Member: member}, asID, "b")
+	}
 }
 
 func TestSheetChoice(t *testing.T) {
