@@ -24,4 +24,13 @@ func TestFeastRoles(t *testing.T) {
 			t.Errorf("%s reads %s: %+v, want %q", c.role, c.view, f, c.reason)
 		}
 	}
+	for name, reason := range map[string]string{
+		"a": "", "a_user": "", "ab": "UNKNOWN_FEATURE_SERVICE", "ab_user": "UNKNOWN_FEATURE_SERVICE", "ab.*": denied,
+	} {
+		body := `{"feature_service":"` + name + `","entities":{"user":["u"]}}`
+		f := s.admin.withToken(s.key("k", "read:app/a")).fetch("POST /get-online-features", "application/json", body)
+		if f.reason != reason {
+			t.Errorf("the service %s: %+v, want %q", name, f, reason)
+		}
+	}
 }

@@ -3,6 +3,7 @@ package apps
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
@@ -28,7 +29,8 @@ const (
 // readMethod computes features where the states are, which saves encoding and copying them.
 var readMethod = shardcall.NewPeek("granary.entity.v1/Read",
 	func(p actors.Peeker, req *pb.ReadRequest) (*pb.ReadResponse, error) {
-		res := &pb.ReadResponse{Rows: make([]*appv1.FeatureRow, len(req.Keys)), Replay: make([]uint64, len(req.Keys))}
+		res := &pb.ReadResponse{Rows: make([]*appv1.FeatureRow, len(req.Keys)), Replay: make([]uint64, len(req.Keys)),
+			Newest: make([]int64, len(req.Keys))}
 		for i, key := range req.Keys {
 			state, seq, last, err := p.State(app.EntityKind, key)
 			if err != nil {
@@ -42,6 +44,9 @@ var readMethod = shardcall.NewPeek("granary.entity.v1/Read",
 				row := evaluate(e, req, at)
 				if !req.Now && len(row.Approximate)+len(row.Incomplete) > 0 && aggregate.Superseded(e, at) {
 					res.Replay[i] = seq
+				}
+				for _, series := range e.Series {
+					res.Newest[i] = max(res.Newest[i], series.Newest)
 				}
 				res.Rows[i], res.Revision = row, max(res.Revision, e.Layout.GetRevision())
 			})
@@ -60,10 +65,17 @@ func evaluate(e *pb.Entity, req *pb.ReadRequest, at int64) *appv1.FeatureRow {
 
 // Features is AppService.GetFeatures.
 func (s *Service) Features(ctx context.Context, req *appv1.GetFeaturesRequest) (*appv1.GetFeaturesResponse, error) {
+	res, _, err := s.DatedFeatures(ctx, req)
+	return res, err
+}
+
+// DatedFeatures also returns each key's latest event time in Unix microseconds, which is 0 if it has no events.
+func (s *Service) DatedFeatures(ctx context.Context, req *appv1.GetFeaturesRequest,
+) (_ *appv1.GetFeaturesResponse, newest []int64, _ error) {
 	if len(req.Keys) == 0 || len(req.Keys) > MaxKeys {
-		return nil, answer.Invalid(InvalidKey, "keys", "has %d keys; give 1 to %d", len(req.Keys), MaxKeys)
+		return nil, nil, answer.Invalid(InvalidKey, "keys", "has %d keys; give 1 to %d", len(req.Keys), MaxKeys)
 	} else if req.At != nil && (!req.At.IsValid() || req.At.Seconds < 0) {
-		return nil, answer.Invalid(answer.InvalidTime, "at", "must be a valid time from 1970 on")
+		return nil, nil, answer.Invalid(answer.InvalidTime, "at", "must be a valid time from 1970 on")
 	}
 	res := &appv1.GetFeaturesResponse{}
 	err := s.withApp(ctx, req.App, func(a *App) (revision uint64, err error) {
@@ -85,14 +97,14 @@ func (s *Service) Features(ctx context.Context, req *appv1.GetFeaturesRequest) (
 				return 0, answer.Invalid(InvalidKey, fmt.Sprintf("keys[%d]", i), "%v", err)
 			}
 		}
-		res.Version = a.Active.Number
-		res.Rows, revision, err = s.startRead(a.Layout(entity.Name), read)(ctx)
-		return revision, err
+		found, err := s.startRead(a.Layout(entity.Name), read)(ctx)
+		res.Version, res.Rows, newest = a.Active.Number, found.GetRows(), found.GetNewest()
+		return found.GetRevision(), err
 	})
 	if err == nil {
 		s.count(req.App, reads, len(req.Keys))
 	}
-	return res, err
+	return res, newest, err
 }
 
 // withApp runs read again if it meets an entity that knows a newer revision, which may have dropped series.
@@ -128,13 +140,12 @@ func (a *App) selectFeatures(entity *plan.Entity, names []string) ([]string, []*
 	return names, queries, nil
 }
 
-// startRead returns a function that waits for a row for each key, and for the newest revision among the entities.
-func (s *Service) startRead(layout *pb.Layout, req *pb.ReadRequest,
-) func(context.Context) ([]*appv1.FeatureRow, uint64, error) {
-	keys, rows := make([]string, 0, len(req.Keys)), make(map[string]*appv1.FeatureRow, len(req.Keys))
-	for _, key := range req.Keys {
-		if _, seen := rows[key]; !seen {
-			keys, rows[key] = append(keys, key), nil
+// startRead returns a function that waits for the joint response of all shards, in which nothing is left to replay.
+func (s *Service) startRead(layout *pb.Layout, req *pb.ReadRequest) func(context.Context) (*pb.ReadResponse, error) {
+	keys, first := make([]string, 0, len(req.Keys)), make(map[string]int, len(req.Keys))
+	for i, key := range req.Keys {
+		if _, seen := first[key]; !seen {
+			keys, first[key] = append(keys, key), i
 		}
 	}
 	type call struct {
@@ -151,27 +162,32 @@ func (s *Service) startRead(layout *pb.Layout, req *pb.ReadRequest,
 	for _, g := range s.groupByShard(app.EntityKind, keys) {
 		calls = append(calls, start(g))
 	}
-	return func(ctx context.Context) (_ []*appv1.FeatureRow, revision uint64, _ error) {
+	return func(ctx context.Context) (*pb.ReadResponse, error) {
+		all := &pb.ReadResponse{Rows: make([]*appv1.FeatureRow, len(req.Keys)), Newest: make([]int64, len(req.Keys))}
 		for i := 0; i < len(calls); i++ {
 			c := calls[i]
 			res, err := c.wait(ctx)
 			if err != nil {
-				return nil, 0, err
+				return nil, err
 			} else if len(c.keys) > size {
 				calls = append(calls, start(shardKeys{c.shard, c.keys[size:]}))
 			}
-			revision = max(revision, res.Revision)
+			all.Revision = max(all.Revision, res.Revision)
+			if len(res.Newest) == 0 { // the leader runs an older release
+				res.Newest = slices.Repeat([]int64{req.At}, len(res.Rows))
+			}
 			for j, row := range res.Rows {
-				if rows[c.keys[j]], err = s.replay(ctx, c.keys[j], res.Replay[j], layout, req, row); err != nil {
-					return nil, 0, err
+				at := first[c.keys[j]]
+				all.Newest[at] = res.Newest[j]
+				if all.Rows[at], err = s.replay(ctx, c.keys[j], res.Replay[j], layout, req, row); err != nil {
+					return nil, err
 				}
 			}
 		}
-		ordered := make([]*appv1.FeatureRow, len(req.Keys))
 		for i, key := range req.Keys {
-			ordered[i] = rows[key]
+			all.Rows[i], all.Newest[i] = all.Rows[first[key]], all.Newest[first[key]]
 		}
-		return ordered, revision, nil
+		return all, nil
 	}
 }
 
@@ -247,7 +263,7 @@ func (s *Service) readTargets(ctx context.Context, a *App, event *plan.Event, ro
 ) (newest uint64, _ error) {
 	now := s.Now().UnixMicro()
 	at := event.Time(row, now)
-	waits := make([]func(context.Context) ([]*appv1.FeatureRow, uint64, error), len(event.Targets))
+	waits := make([]func(context.Context) (*pb.ReadResponse, error), len(event.Targets))
 	for i, t := range event.Targets {
 		if key := t.GrainKey(row); key != "" {
 			read := &pb.ReadRequest{Keys: []string{key}, Queries: t.QueriesFor(false), At: at, Now: at == now,
@@ -259,11 +275,12 @@ func (s *Service) readTargets(ctx context.Context, a *App, event *plan.Event, ro
 		if waits[i] == nil {
 			continue
 		}
-		rows, revision, err := waits[i](ctx)
+		res, err := waits[i](ctx)
 		if err != nil {
 			return 0, err
 		}
-		newest = max(newest, revision)
+		rows := res.Rows
+		newest = max(newest, res.Revision)
 		for j, value := range rows[0].Values {
 			row[t.FirstColumn+j] = plan.FromProto(value)
 		}

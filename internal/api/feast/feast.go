@@ -7,8 +7,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
-	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/gateway/answer"
@@ -16,7 +16,6 @@ import (
 	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/base/excerpt"
-	"github.com/granary-dev/granary/internal/base/spelling"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -25,8 +24,9 @@ import (
 
 // Error reasons, in addition to those of package apps. They are part of the public API.
 const (
-	UnknownView   = "UNKNOWN_FEATURE_VIEW"
-	AmbiguousName = "AMBIGUOUS_NAME"
+	UnknownView    = "UNKNOWN_FEATURE_VIEW"
+	UnknownService = "UNKNOWN_FEATURE_SERVICE"
+	AmbiguousName  = "AMBIGUOUS_NAME"
 )
 
 // Service serves FeastService.
@@ -47,25 +47,28 @@ func (s *Service) Methods() []api.Method {
 type view struct {
 	name              string
 	features, results []string
+	// entity is the name, or APP.ENTITY once that is known.
+	entity string
 }
 
 func (s *Service) getOnlineFeatures(ctx context.Context, req *pb.GetOnlineFeaturesRequest,
 ) (*pb.GetOnlineFeaturesResponse, error) {
-	if err := checkSize(req); err != nil {
-		return nil, err
-	}
-	views, err := viewsOf(req)
+	views, err := s.viewsOf(ctx, req)
 	if err != nil {
+		return nil, err
+	} else if err := checkSize(req.Entities, views); err != nil {
+		return nil, err
+	} else if err := nameResults(views, req.FullFeatureNames); err != nil {
 		return nil, err
 	}
 	res := &pb.GetOnlineFeaturesResponse{Time: timestamppb.New(s.Apps.Now())}
 	for _, v := range views {
-		rows, err := s.read(ctx, v, req.Entities)
+		rows, times, err := s.read(ctx, v, req.Entities)
 		if err != nil {
 			return nil, err
 		}
 		for i, name := range v.results {
-			column := &pb.Column{Name: name, Values: make([]*appv1.Value, len(rows))}
+			column := &pb.Column{Name: name, Values: make([]*appv1.Value, len(rows)), EventTimes: times}
 			for j, row := range rows {
 				column.Values[j] = row.Values[i]
 				if slices.Contains(row.Cut, uint32(i)) {
@@ -83,129 +86,122 @@ func errTooLarge() error {
 		"keys; send several requests", apps.MaxKeys, apps.MaxValues)
 }
 
-func checkSize(req *pb.GetOnlineFeaturesRequest) error {
-	if len(req.Features) == 0 {
-		return answer.Invalid(answer.MalformedRequest, "features", "is empty; list them as VIEW:FEATURE")
-	} else if len(req.Entities) == 0 || len(req.Entities[0].Values) == 0 {
+func checkSize(keys []*pb.Column, views []*view) error {
+	if len(keys) == 0 || len(keys[0].Values) == 0 {
 		return answer.Invalid(apps.InvalidKey, "entities", "is empty; give a list of values for each join key")
 	}
-	rows := len(req.Entities[0].Values)
-	if slices.ContainsFunc(req.Entities, func(c *pb.Column) bool { return len(c.Values) != rows }) {
+	rows, columns := len(keys[0].Values), len(keys)
+	for _, v := range views {
+		columns += len(v.features)
+	}
+	if slices.ContainsFunc(keys, func(c *pb.Column) bool { return len(c.Values) != rows }) {
 		return answer.Invalid(apps.InvalidKey, "entities", "the lists of all join keys must have the same length")
-	} else if rows > apps.MaxKeys || rows*(len(req.Entities)+len(req.Features)) > apps.MaxValues {
+	} else if rows > apps.MaxKeys || rows*columns > apps.MaxValues {
 		return errTooLarge()
 	}
 	return nil
 }
 
-func viewsOf(req *pb.GetOnlineFeaturesRequest) (views []*view, _ error) {
-	byName, results := map[string]*view{}, map[string]bool{}
+func (s *Service) viewsOf(ctx context.Context, req *pb.GetOnlineFeaturesRequest) (views []*view, _ error) {
+	switch {
+	case req.FeatureService != "": // as in Feast, it wins over a list
+		return s.viewsOfService(ctx, req.FeatureService, req.Entities)
+	case len(req.Features) == 0:
+		return nil, answer.Invalid(answer.MalformedRequest, "features",
+			"is empty; list them as VIEW:FEATURE, or name a feature_service")
+	case len(req.Features) > apps.MaxValues:
+		return nil, errTooLarge()
+	}
+	byName := map[string]*view{}
 	for _, reference := range req.Features {
 		name, feature, ok := strings.Cut(reference, ":")
 		if !ok {
 			return nil, answer.Invalid(answer.MalformedRequest, "features", "want VIEW:FEATURE, got %q", excerpt.Of(reference))
 		}
-		result := feature
-		if req.FullFeatureNames {
-			result = name + "__" + feature
-		}
-		if results[result] {
-			return nil, answer.Invalid(AmbiguousName, "features", "two would be named %q; list each once, and set "+
-				"full_feature_names if they are of different views", excerpt.Of(result))
-		}
 		v := byName[name]
 		if v == nil {
-			v = &view{name: name}
+			v = &view{name: name, entity: name}
 			byName[name], views = v, append(views, v)
 		}
-		v.features, v.results, results[result] = append(v.features, feature), append(v.results, result), true
+		v.features = append(v.features, feature)
 	}
 	return views, nil
 }
 
-func (s *Service) read(ctx context.Context, v *view, columns []*pb.Column) ([]*appv1.FeatureRow, error) {
-	app, name, err := s.resolve(ctx, v.name)
-	if err != nil {
-		return nil, err
-	} else if err := s.Guard.Authorize(ctx, auth.Read, api.Target{App: app}); err != nil {
+func nameResults(views []*view, full bool) error {
+	taken := map[string]bool{}
+	for _, v := range views {
+		for _, result := range v.features {
+			if full {
+				result = v.name + "__" + result
+			}
+			if taken[result] {
+				return answer.Invalid(AmbiguousName, "features", "two would be named %q; list each once, and set "+
+					"full_feature_names if they are of different views", excerpt.Of(result))
+			}
+			v.results, taken[result] = append(v.results, result), true
+		}
+	}
+	return nil
+}
+
+func (s *Service) load(ctx context.Context, app string) (*apps.App, error) {
+	if err := s.Guard.Authorize(ctx, auth.Read, api.Target{App: app}); err != nil {
 		return nil, err
 	}
-	a, err := s.Apps.Load(ctx, app)
+	return s.Apps.Load(ctx, app)
+}
+
+// read returns a view's rows, and the latest event time of each.
+func (s *Service) read(ctx context.Context, v *view, columns []*pb.Column,
+) (_ []*appv1.FeatureRow, times []*timestamppb.Timestamp, _ error) {
+	app, name, err := s.resolve(ctx, viewNames, v.entity)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
+	}
+	a, err := s.load(ctx, app)
+	if err != nil {
+		return nil, nil, err
 	}
 	entity, err := a.EntityNamed(name)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	keys, err := keysOf(entity, columns)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	res, err := s.Apps.Features(ctx, &appv1.GetFeaturesRequest{App: app, Entity: name, Keys: keys, Features: v.features})
-	return res.GetRows(), err
+	req := &appv1.GetFeaturesRequest{App: app, Entity: name, Keys: keys, Features: v.features}
+	res, newest, err := s.Apps.DatedFeatures(ctx, req)
+	for _, at := range newest {
+		times = append(times, timestamppb.New(time.UnixMicro(at)))
+	}
+	return res.GetRows(), times, err
 }
 
-// shortName spells a name as SQL spells that of a table.
-func shortName(name string) string { return strings.ToLower(strings.ReplaceAll(name, "-", "_")) }
-
-// resolve finds the entity of a view. It ignores the apps that the caller may not read, so it does not reveal them.
-func (s *Service) resolve(ctx context.Context, view string) (app, entity string, _ error) {
-	if app, entity, qualified := strings.Cut(view, "."); qualified {
-		return app, entity, nil
-	}
-	index, err := s.Apps.LoadIndex(ctx)
-	if err != nil {
-		return "", "", err
-	}
-	var known, matches []string
-	for _, listing := range index {
-		prefix := shortName(listing.Name) + "_"
-		if !strings.HasPrefix(shortName(view), prefix) || !s.Guard.Visible(ctx, api.Target{App: listing.Name}) {
-			continue
-		}
-		a, err := s.Apps.Load(ctx, listing.Name)
-		if err != nil && answer.Of(err).Reason == apps.UnknownApp { // it is being deleted
-			continue
-		} else if err != nil {
-			return "", "", err
-		}
-		for _, name := range slices.Concat(spec.Names(a.Active.Entities), spec.Names(a.Newest().Entities)) {
-			short, qualified := prefix+shortName(name), listing.Name+"."+name
-			if known = append(known, short); short == shortName(view) && !slices.Contains(matches, qualified) {
-				matches = append(matches, qualified)
-			}
+// joinKeys returns the names of the columns with an entity's key, or nil.
+func joinKeys(entity *plan.Entity, columns []*pb.Column) []string {
+	isAbsent := func(name string) bool { return spec.Index(columns, name) < 0 }
+	// Before 0.64, Feast's remote online store sends only one join key.
+	for _, names := range [][]string{spec.Names(entity.Key), {entity.Name + "_key"}} {
+		if !slices.ContainsFunc(names, isAbsent) {
+			return names
 		}
 	}
-	if len(matches) > 1 {
-		return "", "", answer.Invalid(AmbiguousName, "features", "the feature view %q could be %s; use one of these names",
-			excerpt.Of(view), strings.Join(matches, " or "))
-	} else if len(matches) == 1 {
-		return s.resolve(ctx, matches[0])
-	}
-	slices.Sort(known)
-	message := spelling.Unknown("feature view", view, slices.Compact(known))
-	if known == nil {
-		message += "; name it APP_ENTITY, after an app that you may read"
-	}
-	return "", "", answer.InvalidCode(codes.NotFound, UnknownView, "features", "%s", message)
+	return nil
 }
 
 // keysOf returns an entity's key for each row.
 func keysOf(entity *plan.Entity, columns []*pb.Column) ([]string, error) {
-	fields, whole := spec.Names(entity.Key), entity.Name+"_key"
-	names := fields
-	if slices.ContainsFunc(fields, func(name string) bool { return spec.Index(columns, name) < 0 }) {
-		names = []string{whole} // Feast's remote online store sends only one join key
+	names := joinKeys(entity, columns)
+	if names == nil {
+		fields := spec.Names(entity.Key)
+		return nil, answer.Invalid(apps.InvalidKey, "entities", "%s needs the join key %s, or %[1]s_key with keys as %[3]s",
+			entity.Name, strings.Join(fields, " and "), strings.ToUpper(strings.Join(fields, "/")))
 	}
 	keys := make([]string, len(columns[0].Values))
 	for n, name := range names {
-		column := spec.Find(columns, name)
-		if column == nil {
-			return nil, answer.Invalid(apps.InvalidKey, "entities", "%s needs the join key %s, or %s with keys as %s",
-				entity.Name, strings.Join(fields, " and "), whole, strings.ToUpper(strings.Join(fields, "/")))
-		}
-		for i, value := range column.Values {
+		for i, value := range spec.Find(columns, name).Values {
 			part := plan.FromProto(value)
 			switch part.(type) {
 			case string, int64, bool:

@@ -2,6 +2,7 @@ package feast_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 	"regexp"
@@ -33,7 +34,7 @@ events: {e: {fields: {k: string}}}
 entities: {shop_pair: {key: k, features: {n: {count: e}}}}
 `
 
-var timestamps = regexp.MustCompile(`,"event_timestamps":\[("20[-\dT:]+Z",?)+\]`)
+var timestamps = regexp.MustCompile(`,"event_timestamps":\[("[-\dT:]+Z",?)+\]`)
 
 func TestOnlineFeatures(t *testing.T) {
 	s, c := testapp.Serve(t)
@@ -58,7 +59,10 @@ func TestOnlineFeatures(t *testing.T) {
 		_ = json.Unmarshal(text, &failure)
 		ok := strings.Contains(failure.Message, want)
 		if status == 200 {
-			ok = timestamps.ReplaceAllString(string(text), "") == strings.Join(strings.Fields(want), "")+"\n"
+			if !strings.Contains(want, "event_timestamps") {
+				text = timestamps.ReplaceAll(text, nil)
+			}
+			ok = string(text) == strings.Join(strings.Fields(want), "")+"\n"
 		}
 		if res.StatusCode != status || !ok {
 			t.Errorf("%.200s: got %d %s, want %d %s", body, res.StatusCode, text, status, want)
@@ -84,6 +88,41 @@ func TestOnlineFeatures(t *testing.T) {
 	expect(request("web_shop_pair:sales", `"pair_key":["2/c"]`), 200, `
 		{"metadata": {"feature_names": ["pair_key", "sales"]}, "results": [
 			{"values": ["2/c"], "statuses": ["PRESENT"]}, {"values": [1], "statuses": ["PRESENT"]}]}`)
+
+	c.Send("sale", `{"at":250,"user":2,"item":"late","price":7}`)
+	const never = `"1970-01-01T00:00:00Z"`
+	expect(request("web_shop_user:sales", `"user":[2,3,2]`), 200, `
+		{"metadata": {"feature_names": ["user", "sales"]}, "results": [
+			{"values": [2, 3, 2], "statuses": ["PRESENT", "PRESENT", "PRESENT"],
+				"event_timestamps": [`+never+`,`+never+`,`+never+`]},
+			{"values": [2, 0, 2], "statuses": ["PRESENT", "PRESENT", "PRESENT"],
+				"event_timestamps": ["1970-01-01T00:05:00Z", `+never+`, "1970-01-01T00:05:00Z"]}]}`)
+
+	service := func(name, entities string, full bool) string {
+		return fmt.Sprintf(`{"feature_service":%q,"entities":{%s},"full_feature_names":%t,`+
+			`"include_feature_view_version_metadata":false}`, name, entities, full)
+	}
+	present := func(values ...string) (results string) {
+		for _, value := range values {
+			results += `,{"values": [` + value + `], "statuses": ["PRESENT"]}`
+		}
+		return `"results": [` + results[1:] + `]}`
+	}
+	for _, name := range []string{"web-shop", "web_shop", "web-shop.*", "web_shop_user", "web-shop.user"} {
+		expect(service(name, `"user":[2]`, false), 200, `
+			{"metadata": {"feature_names": ["user", "sales", "spend", "prices", "latest"]},`+
+			present("2", "2", "7.0", "[7.0, 7.0]", "300"))
+	}
+	const pair = `"item":["c"],"user":[2]`
+	expect(service("web-shop", pair, true), 200, `
+		{"metadata": {"feature_names": ["item", "user", "web_shop_user__sales", "web_shop_user__spend",
+			"web_shop_user__prices", "web_shop_user__latest", "web_shop_pair__sales"]},`+
+		present(`"c"`, "2", "2", "7.0", "[7.0, 7.0]", "300", "1"))
+	expect(service("web-shop", pair, false), 400, "set full_feature_names")
+	expect(service("web-shop", `"usr":[2]`, false), 400, "wanted: user, or user and item")
+	expect(service("web-shop", `"user":[]`, false), 400, "is empty")
+	expect(service("web_shop_pair", `"user":[2]`, false), 400, "pair needs the join key")
+	expect(service("scoring_v1", pair, false), 404, "name it APP or APP_ENTITY")
 
 	huge := `{"at":400,"user":4,"item":"c","price":1.7e308,"more":` +
 		strings.Repeat("[", 30_000) + strings.Repeat("]", 30_000) + "}"
@@ -111,11 +150,12 @@ func TestOnlineFeatures(t *testing.T) {
 	for _, rows := range []int{1001, 100_000} {
 		expect(request(sales, `"user":[1`+strings.Repeat(",1", rows-1)+`]`), 400, "at most 1000 rows")
 	}
-	expect(`{"feature_service":"s","entities":{"user":[1]}}`, 400, "list features")
 	expect(`{"entities":{"user":[1]}}`, 400, "features")
 	expect(`[`, 400, `want {"features"`)
 	expect(request(sales, ada), 403, "trusted_origins", "Origin", "http://other.test")
 
 	c.Apply(other)
 	expect(request("web_shop_pair:sales", ada), 400, "could be web.shop_pair or web-shop.pair")
+	c.Apply(strings.Replace(other, "app: web", "app: web_shop_user", 1))
+	expect(service("web_shop_user", ada, false), 400, "could be web-shop.user or web_shop_user.*")
 }

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/apps"
@@ -33,10 +35,8 @@ func parse(_ *http.Request, body []byte, req *pb.GetOnlineFeaturesRequest) error
 	if err := json.Unmarshal(body, &in); err != nil {
 		return answer.Invalid(answer.MalformedRequest, "body",
 			`want {"features": ["VIEW:FEATURE"], "entities": {"JOIN_KEY": [VALUE]}}: %s`, excerpt.Message(err.Error(), 256))
-	} else if in.FeatureService != "" {
-		return answer.Invalid(answer.MalformedRequest, "feature_service", "is known only to Feast's registry; list features")
 	}
-	req.Features, req.FullFeatureNames = in.Features, in.FullFeatureNames
+	req.Features, req.FeatureService, req.FullFeatureNames = in.Features, in.FeatureService, in.FullFeatureNames
 	room := apps.MaxValues
 	for _, name := range slices.Sorted(maps.Keys(in.Entities)) {
 		column, err := parseColumn(name, in.Entities[name], room)
@@ -91,10 +91,12 @@ func render(req *pb.GetOnlineFeaturesRequest, res *pb.GetOnlineFeaturesResponse)
 		} `json:"metadata"`
 		Results []result `json:"results"`
 	}
-	// Python before 3.11 cannot parse every fraction of a second.
-	times := slices.Repeat([]string{res.Time.AsTime().Format(time.RFC3339)}, len(req.Entities[0].Values))
+	never := timestampText(nil)
 	for _, column := range slices.Concat(req.Entities, res.Features) {
-		r := result{Timestamps: times}
+		r := result{Timestamps: slices.Repeat([]string{never}, len(column.Values))} // as Feast dates a join key
+		for row, at := range column.EventTimes {
+			r.Timestamps[row] = timestampText(at)
+		}
 		for row, value := range column.Values {
 			v, status := feastValue(plan.FromProto(value)), "PRESENT"
 			if v == nil && slices.Contains(column.Cut, uint32(row)) {
@@ -109,6 +111,9 @@ func render(req *pb.GetOnlineFeaturesRequest, res *pb.GetOnlineFeaturesResponse)
 	text, _ := json.Marshal(out) // feastValue returns only what JSON can hold
 	return http.StatusOK, text
 }
+
+// timestampText has whole seconds, because Python before 3.11 cannot parse every fraction.
+func timestampText(at *timestamppb.Timestamp) string { return at.AsTime().Format(time.RFC3339) }
 
 // feastValue suits Feast's client, which infers a type from each value: it fails on an empty list, and takes a number
 // without a fraction for an integer.

@@ -2484,7 +2484,9 @@ type ReadResponse struct {
 	// The newest revision in the entities' layouts.
 	Revision uint64 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
 	// For each key, its seq if replaying its history may give better values, or else 0.
-	Replay        []uint64 `protobuf:"varint,3,rep,packed,name=replay,proto3" json:"replay,omitempty"`
+	Replay []uint64 `protobuf:"varint,3,rep,packed,name=replay,proto3" json:"replay,omitempty"`
+	// For each key, the latest event time, or 0 if it has no events. An older release leaves it empty.
+	Newest        []int64 `protobuf:"varint,4,rep,packed,name=newest,proto3" json:"newest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2536,6 +2538,13 @@ func (x *ReadResponse) GetRevision() uint64 {
 func (x *ReadResponse) GetReplay() []uint64 {
 	if x != nil {
 		return x.Replay
+	}
+	return nil
+}
+
+func (x *ReadResponse) GetNewest() []int64 {
+	if x != nil {
+		return x.Newest
 	}
 	return nil
 }
@@ -3211,11 +3220,12 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\aqueries\x18\x02 \x03(\v2\x18.granary.entity.v1.QueryR\aqueries\x12\x0e\n" +
 	"\x02at\x18\x03 \x01(\x03R\x02at\x12\x10\n" +
 	"\x03now\x18\x04 \x01(\bR\x03now\x12\x18\n" +
-	"\aarrived\x18\x05 \x01(\x03R\aarrived\"r\n" +
+	"\aarrived\x18\x05 \x01(\x03R\aarrived\"\x8a\x01\n" +
 	"\fReadResponse\x12.\n" +
 	"\x04rows\x18\x01 \x03(\v2\x1a.granary.app.v1.FeatureRowR\x04rows\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x16\n" +
-	"\x06replay\x18\x03 \x03(\x04R\x06replay\"$\n" +
+	"\x06replay\x18\x03 \x03(\x04R\x06replay\x12\x16\n" +
+	"\x06newest\x18\x04 \x03(\x03R\x06newest\"$\n" +
 	"\x0eInspectRequest\x12\x12\n" +
 	"\x04keys\x18\x01 \x03(\tR\x04keys\"H\n" +
 	"\x0fInspectResponse\x125\n" +

@@ -32,8 +32,10 @@ type GetOnlineFeaturesRequest struct {
 	Entities []*Column `protobuf:"bytes,2,rep,name=entities,proto3" json:"entities,omitempty"`
 	// Name the results VIEW__FEATURE.
 	FullFeatureNames bool `protobuf:"varint,3,opt,name=full_feature_names,json=fullFeatureNames,proto3" json:"full_feature_names,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Instead of features: a VIEW for all its features, or an app for those of the entities whose join keys are given.
+	FeatureService string `protobuf:"bytes,4,opt,name=feature_service,json=featureService,proto3" json:"feature_service,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *GetOnlineFeaturesRequest) Reset() {
@@ -85,6 +87,13 @@ func (x *GetOnlineFeaturesRequest) GetFullFeatureNames() bool {
 		return x.FullFeatureNames
 	}
 	return false
+}
+
+func (x *GetOnlineFeaturesRequest) GetFeatureService() string {
+	if x != nil {
+		return x.FeatureService
+	}
+	return ""
 }
 
 // GetOnlineFeaturesResponse is the response of GetOnlineFeatures.
@@ -150,7 +159,9 @@ type Column struct {
 	// The values. One without a member is null.
 	Values []*v1.Value `protobuf:"bytes,2,rep,name=values,proto3" json:"values,omitempty"`
 	// In a response, the rows whose value is a text that was cut, or a null that stands for an overflow.
-	Cut           []uint32 `protobuf:"varint,3,rep,packed,name=cut,proto3" json:"cut,omitempty"`
+	Cut []uint32 `protobuf:"varint,3,rep,packed,name=cut,proto3" json:"cut,omitempty"`
+	// In a response, the time of each row's latest event, or the Unix epoch if it has none.
+	EventTimes    []*timestamppb.Timestamp `protobuf:"bytes,4,rep,name=event_times,json=eventTimes,proto3" json:"event_times,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -206,22 +217,32 @@ func (x *Column) GetCut() []uint32 {
 	return nil
 }
 
+func (x *Column) GetEventTimes() []*timestamppb.Timestamp {
+	if x != nil {
+		return x.EventTimes
+	}
+	return nil
+}
+
 var File_granary_feast_v1_feast_proto protoreflect.FileDescriptor
 
 const file_granary_feast_v1_feast_proto_rawDesc = "" +
 	"\n" +
-	"\x1cgranary/feast/v1/feast.proto\x12\x10granary.feast.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19granary/app/v1/spec.proto\"\x9a\x01\n" +
+	"\x1cgranary/feast/v1/feast.proto\x12\x10granary.feast.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19granary/app/v1/spec.proto\"\xc3\x01\n" +
 	"\x18GetOnlineFeaturesRequest\x12\x1a\n" +
 	"\bfeatures\x18\x01 \x03(\tR\bfeatures\x124\n" +
 	"\bentities\x18\x02 \x03(\v2\x18.granary.feast.v1.ColumnR\bentities\x12,\n" +
-	"\x12full_feature_names\x18\x03 \x01(\bR\x10fullFeatureNames\"\x81\x01\n" +
+	"\x12full_feature_names\x18\x03 \x01(\bR\x10fullFeatureNames\x12'\n" +
+	"\x0ffeature_service\x18\x04 \x01(\tR\x0efeatureService\"\x81\x01\n" +
 	"\x19GetOnlineFeaturesResponse\x124\n" +
 	"\bfeatures\x18\x01 \x03(\v2\x18.granary.feast.v1.ColumnR\bfeatures\x12.\n" +
-	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"]\n" +
+	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\x9a\x01\n" +
 	"\x06Column\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
 	"\x06values\x18\x02 \x03(\v2\x15.granary.app.v1.ValueR\x06values\x12\x10\n" +
-	"\x03cut\x18\x03 \x03(\rR\x03cut2|\n" +
+	"\x03cut\x18\x03 \x03(\rR\x03cut\x12;\n" +
+	"\vevent_times\x18\x04 \x03(\v2\x1a.google.protobuf.TimestampR\n" +
+	"eventTimes2|\n" +
 	"\fFeastService\x12l\n" +
 	"\x11GetOnlineFeatures\x12*.granary.feast.v1.GetOnlineFeaturesRequest\x1a+.granary.feast.v1.GetOnlineFeaturesResponseB?Z=github.com/granary-dev/granary/proto/granary/feast/v1;feastv1b\x06proto3"
 
@@ -250,13 +271,14 @@ var file_granary_feast_v1_feast_proto_depIdxs = []int32{
 	2, // 1: granary.feast.v1.GetOnlineFeaturesResponse.features:type_name -> granary.feast.v1.Column
 	3, // 2: granary.feast.v1.GetOnlineFeaturesResponse.time:type_name -> google.protobuf.Timestamp
 	4, // 3: granary.feast.v1.Column.values:type_name -> granary.app.v1.Value
-	0, // 4: granary.feast.v1.FeastService.GetOnlineFeatures:input_type -> granary.feast.v1.GetOnlineFeaturesRequest
-	1, // 5: granary.feast.v1.FeastService.GetOnlineFeatures:output_type -> granary.feast.v1.GetOnlineFeaturesResponse
-	5, // [5:6] is the sub-list for method output_type
-	4, // [4:5] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	3, // 4: granary.feast.v1.Column.event_times:type_name -> google.protobuf.Timestamp
+	0, // 5: granary.feast.v1.FeastService.GetOnlineFeatures:input_type -> granary.feast.v1.GetOnlineFeaturesRequest
+	1, // 6: granary.feast.v1.FeastService.GetOnlineFeatures:output_type -> granary.feast.v1.GetOnlineFeaturesResponse
+	6, // [6:7] is the sub-list for method output_type
+	5, // [5:6] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_granary_feast_v1_feast_proto_init() }
