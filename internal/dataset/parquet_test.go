@@ -15,7 +15,9 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/granary-dev/granary/internal/dataset/tabular"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 // durationsSchema is how pyarrow describes k: string, v: duration[us], w: list<duration[ms]>.
@@ -102,6 +104,22 @@ func TestParquetValues(t *testing.T) {
 		}
 		if got := events[0].Content; c.hash != 0 && got != c.hash {
 			t.Errorf("%s: the hash is %d, want %d", name, got, c.hash)
+		}
+	}
+}
+
+func TestNumericFieldWarnsOfTheUnit(t *testing.T) {
+	parsed, _ := spec.Parse("{app: a, events: {e: {fields: {k: string, v: int}}}, " +
+		"entities: {x: {key: k, features: {n: {count: e}}}}}")
+	for want, factors := range map[bool]map[string]string{true: nil, false: {"v": "0.001"}} {
+		var warnings string
+		schema := &AppSchema{Multiply: factors, Warn: func(text string) { warnings += text }}
+		if err := schema.Use(&appv1.App{Active: &appv1.AppVersion{Spec: parsed}}, "e"); err != nil {
+			t.Fatal(err)
+		}
+		describe(t, schema.Read, durationsFile, Options{}, func(AppEvent) string { return "" })
+		if strings.Contains(warnings, "multiples of 1µs") != want {
+			t.Errorf("%v: got %q", factors, warnings)
 		}
 	}
 }

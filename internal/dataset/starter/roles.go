@@ -39,6 +39,8 @@ func (d *Draft) listColumns(t *tabular.Table) (err error) {
 		d.columns = append(d.columns, newColumn(c))
 		if found := t.Named(c.Name); found == nil || !found.Is(c) {
 			d.columns[len(d.columns)-1].omitted = "another column has the same name"
+		} else if t.IsBinary(c) {
+			d.columns[len(d.columns)-1].unwanted = "binary data"
 		}
 	}
 	d.describeNested(t)

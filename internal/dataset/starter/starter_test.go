@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/parquet-go/parquet-go"
+
 	"github.com/granary-dev/granary/internal/dataset"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -226,4 +228,23 @@ func FuzzHeader(f *testing.F) {
 			t.Fatal(err)
 		}
 	})
+}
+
+func TestBinaryColumnIsLeftOut(t *testing.T) {
+	type row struct {
+		Card   string `parquet:"card"`
+		Digest []byte `parquet:"digest"`
+	}
+	var rows []row
+	for i := range 40 {
+		rows = append(rows, row{fmt.Sprint("c", i%5), []byte{0xff, byte(i)}})
+	}
+	var file strings.Builder
+	if err := parquet.Write(&file, rows); err != nil {
+		t.Fatal(err)
+	}
+	d, _ := draft(t, file.String(), Choices{})
+	if source := d.Source("import"); !strings.Contains(source, `(binary data): "digest"`) {
+		t.Errorf("got %s", source)
+	}
 }

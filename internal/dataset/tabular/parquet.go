@@ -164,7 +164,7 @@ func (r *Row) setCells(f *parquetFile) {
 			case leaf.list == nil:
 				r.Cells[leaf.cell], r.typed[leaf.cell] = text, typed
 			case !leaf.onlyInList:
-				items = append(items, leaf.plain(v))
+				items = append(items, jsonValue(text, typed))
 			}
 		}
 		if items != nil {

@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 )
 
-// A row's hash must never change, so it covers the cells of a Parquet row and not the values that are kept.
+// A row's hash must never change, so it covers the cells of a Parquet row instead of the values that are kept.
 
 // scalarLeaf returns nil unless a column is a Parquet leaf outside of lists.
 func (t *Table) scalarLeaf(c *Column) *parquetLeaf {
@@ -14,6 +14,12 @@ func (t *Table) scalarLeaf(c *Column) *parquetLeaf {
 		return nil
 	}
 	return t.leaves[c.indexes[0]]
+}
+
+// IsBinary reports whether a column of a Parquet file has bytes that are not text, and is kept as base64.
+func (t *Table) IsBinary(c *Column) bool {
+	leaf := t.scalarLeaf(c)
+	return leaf != nil && leaf.isBinary()
 }
 
 // mergeLists replaces the leaves of each list with one column, or with none if a field reads the whole list.

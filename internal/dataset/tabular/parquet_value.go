@@ -19,8 +19,9 @@ import (
 type valueForm func(*parquetLeaf, parquet.Value) any
 
 // plain is the form of a cell, in which NaN is an empty text.
-func (l *parquetLeaf) plain(v parquet.Value) any {
-	text, typed := l.text(v)
+func (l *parquetLeaf) plain(v parquet.Value) any { return jsonValue(l.text(v)) }
+
+func jsonValue(text string, typed bool) any {
 	if typed {
 		return json.RawMessage(text)
 	}
@@ -39,7 +40,7 @@ func (l *parquetLeaf) declared(v parquet.Value) any {
 	return value
 }
 
-// kept is the form in a column without a field, whose name may be all that is known of it.
+// kept is the form in a column without a field.
 func (l *parquetLeaf) kept(v parquet.Value) any {
 	if l.unit != 0 {
 		return secondsText(v.Int64(), l.unit)
