@@ -19,6 +19,11 @@ import (
 func (s *AppSchema) wanted(f *appField) tabular.Field {
 	w := tabular.Field{Name: f.Name, Optional: true, Time: f.isTime, Exact: s.declared.Trims(),
 		List: f.Type == appv1.Type_TYPE_LIST}
+	for _, member := range f.Members {
+		for _, path := range spec.Paths(member) {
+			w.Members = append(w.Members, path[0])
+		}
+	}
 	if w.Time {
 		w.Aliases = append([]string{"time"}, timeAliases...)
 	} else if f.isTruth {

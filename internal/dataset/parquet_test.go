@@ -67,6 +67,8 @@ func TestParquetValues(t *testing.T) {
 			want: `"v":[{"m":[2,3],"n":null},{"m":[],"n":1}]`, hash: 1601507972504335652},
 
 		"declared objects": {file: ordersFile, fields: "v: [{n: int}]", want: `"v":` + orders, hash: 3900278745986334767},
+		"list for a single value": {file: ordersFile, fields: "v: [{tags: string}]", hash: 3900278745986334767,
+			want: `"v":[{"n":null,"o":null},null,{"n":5,"o":{"p":6}}],"v_2":[{"tags":["x","y"]},null,{"tags":[]}]`},
 		"declared two levels": {file: fileOf("?v:list. *element:int", "021 122"), fields: "v: [int]", want: `"v":[1,2]`,
 			hash: 419306883357399481},
 		"path into a list": {file: ordersFile, fields: "f: {type: int, from: v.2.o}",

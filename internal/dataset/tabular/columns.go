@@ -35,6 +35,8 @@ type Field struct {
 	Hint bool
 	// List makes a Parquet list one column, with its nulls and objects. Naming it in Options.Map can do that too.
 	List bool
+	// Members names those that a List field reads from each object as single values.
+	Members []string
 
 	mapped, constant string
 	inJSON           bool

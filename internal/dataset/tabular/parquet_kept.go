@@ -28,10 +28,11 @@ func (t *Table) mergeLists(spare []*Column) (merged []*Column) {
 		return spare
 	}
 	for _, c := range spare {
-		switch list, n := t.leaves[c.indexes[0]].list, len(merged); {
+		leaf := t.leaves[c.indexes[0]]
+		switch list, n := leaf.list, len(merged); {
 		case list == nil:
 			merged = append(merged, c)
-		case list.isColumn && t.isBound(list.cell):
+		case list.isColumn && t.isBound(list.cell) && !leaf.apart:
 		case n > 0 && merged[n-1].list == list:
 			merged[n-1].indexes = append(merged[n-1].indexes, c.indexes...)
 		default:
@@ -53,7 +54,7 @@ func (t *Table) hasPathInto(list *parquetList) bool {
 // keptJSON is like [Row.JSON], but gives lists their nulls and nesting, durations their unit, and bytes as base64.
 func (r *Row) keptJSON(c *Column) string {
 	if c.list != nil {
-		isLeftOut := func(leaf *parquetLeaf) bool { return !leaf.onlyInList && !slices.Contains(c.indexes, leaf.cell) }
+		isLeftOut := func(leaf *parquetLeaf) bool { return !slices.Contains(c.indexes, leaf.cell) }
 		return r.listJSON(slices.DeleteFunc(slices.Clone(c.list.leaves), isLeftOut), (*parquetLeaf).kept)
 	}
 	leaf := r.table.scalarLeaf(c)

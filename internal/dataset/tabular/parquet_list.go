@@ -99,8 +99,8 @@ func (r *Row) listJSON(leaves []*parquetLeaf, form valueForm) string {
 	return string(text)
 }
 
-// usableLeaves leaves out those in Options.Ignore.
+// usableLeaves returns those of a list's column.
 func (t *Table) usableLeaves(list *parquetList) []*parquetLeaf {
-	isIgnored := func(leaf *parquetLeaf) bool { return !leaf.onlyInList && t.usable[leaf.cell] == "" }
-	return slices.DeleteFunc(slices.Clone(list.leaves), isIgnored)
+	isLeftOut := func(leaf *parquetLeaf) bool { return leaf.apart || t.usable[leaf.cell] == "" }
+	return slices.DeleteFunc(slices.Clone(list.leaves), isLeftOut)
 }

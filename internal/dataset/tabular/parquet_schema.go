@@ -33,8 +33,10 @@ type parquetLeaf struct {
 	list  *parquetList
 	steps []step
 	depth int
-	// onlyInList means that the leaf has no cell, because the list's column replaces it.
+	// onlyInList means that the leaf's cell is that of the whole list.
 	onlyInList bool
+	// apart means that the list's column lacks the leaf, because its field would refuse a further list there.
+	apart bool
 }
 
 func (l *parquetLeaf) isText() bool {
@@ -143,7 +145,7 @@ func (s schemaReader) value(c *parquet.Column, list *parquetList, steps []step) 
 	isMap = isMap || s.hasType(c, deprecated.Map) || s.hasType(c, deprecated.MapKeyValue)
 	usual := listItem.MatchString(pathName(item.Path()[len(c.Path())-1:]))
 	switch {
-	case !usual && (!isList && !isMap || list == nil && s.table.hasListField(repeated.Path())):
+	case !usual && (!isList && !isMap || list == nil && s.table.listField(repeated.Path()) != nil):
 		s.members(c, list, steps)
 	case isMap && len(fields) == 2 && fields[0].Leaf() && !fields[0].Repeated() && !fields[1].Repeated():
 		list, steps = s.enter(repeated, list, steps, parquetList{path: c.Path(), isMap: true})
@@ -183,12 +185,15 @@ func (s schemaReader) leaf(c *parquet.Column, list *parquetList, steps []step) {
 
 func isSameName(x, y string) bool { return Normalize(x) == Normalize(y) }
 
-// hasListField reports whether a field with [Field.List] reads a path.
-func (t *Table) hasListField(path []string) bool {
+// listField returns the field with [Field.List] that reads a path, or nil.
+func (t *Table) listField(path []string) *Field {
 	isPath := func(other []string) bool { return isSameName(pathName(other), pathName(path)) }
-	return slices.ContainsFunc(t.fields, func(f Field) bool {
-		return f.List && slices.ContainsFunc(append([][]string{{f.Name}, {f.mapped}}, f.Paths...), isPath)
-	})
+	for _, f := range t.fields {
+		if f.List && slices.ContainsFunc(append([][]string{{f.Name}, {f.mapped}}, f.Paths...), isPath) {
+			return &f
+		}
+	}
+	return nil
 }
 
 // addLeaf gives a leaf its column, and also its list if a field reads that.
@@ -206,14 +211,15 @@ func (t *Table) addLeaf(leaf *parquetLeaf) {
 		leaf.cell = add(leaf.name, path)
 		return
 	}
-	name := pathName(list.path)
-	isDeclared := leaf.depth == 1 && !list.isMap && t.hasListField(list.path)
+	name, field := pathName(list.path), t.listField(list.path)
+	leaf.apart = leaf.depth > 1 && field != nil && slices.Contains(field.Members, leaf.steps[1].name)
+	isDeclared := leaf.depth == 1 && !list.isMap && field != nil
 	isMapped := !isSameName(leaf.name, name) &&
 		slices.ContainsFunc(t.fields, func(f Field) bool { return strings.EqualFold(f.mapped, name) })
 	if !list.isColumn && (isDeclared || isMapped) {
 		list.isColumn, list.cell = true, add(name, list.path)
 	}
-	leaf.onlyInList = isDeclared && list.usual
+	leaf.onlyInList, leaf.cell = isDeclared && list.usual, list.cell
 	if !leaf.onlyInList {
 		leaf.cell = add(leaf.name, nil)
 	}
