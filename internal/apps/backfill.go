@@ -9,11 +9,13 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/query/scan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
 
 // reloadPause is how long a worker waits before it reads its part again.
@@ -122,6 +124,12 @@ func (w *worker) fillPage(ctx context.Context) error {
 		return errStale
 	}
 	clock, r, others := w.Grains.Clock, proto.CloneOf(w.state.Ranges[0]), w.state.Ranges[1:]
+	// A shard knows only where it was split, so it would take the hashes of later initial shards for its own.
+	initial := routing.NewTable(w.Grains.Table().Beginning())
+	if _, last := initial.Range(initial.Of(r.Cursor.FirstHash)); last < r.Cursor.LastHash {
+		unread := &pb.Range{Cursor: &scanv1.Cursor{FirstHash: last + 1, LastHash: r.Cursor.LastHash}}
+		r.Cursor.LastHash, others = last, append(slices.Clip(others), unread)
+	}
 	if !r.Final {
 		r.Cursor.End = 0
 	}

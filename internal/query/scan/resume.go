@@ -19,7 +19,8 @@ type Page struct {
 	ExpiredBefore int64
 }
 
-// ReadPage reads the journal at a cursor, which it does not modify. It waits only through the caller's clock.
+// ReadPage reads the journal at a cursor, which it does not modify. It waits only through the caller's clock. The
+// cursor's hashes must be within one initial shard.
 func ReadPage(ctx context.Context, shards shardcall.Caller, r Request, cursor *scanv1.Cursor) (*Page, error) {
 	request, p := r.toProto(), &Page{}
 	request.Cursor, request.ReportExpired = cursor, true
