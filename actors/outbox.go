@@ -3,6 +3,7 @@ package actors
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/storage/journal"
@@ -387,12 +388,15 @@ func (o *outbox) catchUp(s *Shard, now int64, fx *Effects) error {
 }
 
 // cursor is the index up to which all sends were taken in by their targets.
-func (o *outbox) cursor(applied uint64) uint64 {
+func (o *outbox) cursor(applied uint64, ignored ...uint64) uint64 {
 	if o.held != 0 {
 		return o.held
 	}
 	c := applied
-	for _, t := range o.targets {
+	for shard, t := range o.targets {
+		if slices.Contains(ignored, shard) {
+			continue
+		}
 		if len(t.flying) > 0 {
 			c = min(c, t.flying[0].first-1)
 		}
@@ -405,11 +409,14 @@ func (o *outbox) cursor(applied uint64) uint64 {
 
 // Delivered returns the last applied index, and the index up to which the targets have committed the shard's sends.
 // The latter is 0 while a new shard waits for the sends from before its split.
-func (s *Shard) Delivered() (applied, delivered uint64) {
+func (s *Shard) Delivered() (applied, delivered uint64) { return s.DeliveredExcept(nil) }
+
+// DeliveredExcept is [Shard.Delivered] without the sends to some shards.
+func (s *Shard) DeliveredExcept(ignored []uint64) (applied, delivered uint64) {
 	if applied = s.Applied(); s.outbox.held != 0 {
 		return applied, 0
 	}
-	return applied, s.outbox.cursor(applied)
+	return applied, s.outbox.cursor(applied, ignored...)
 }
 
 // quiet tells whether all sends were taken in.

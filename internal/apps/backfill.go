@@ -92,30 +92,12 @@ func (w *worker) fill(ctx context.Context) error {
 		err = w.awaitSamples(ctx, w.sent)
 	}
 	if err == nil && len(w.app.Pending.Labels) > 0 {
-		err = w.awaitLabels(ctx)
+		err = w.awaitLabels(ctx, w.part.App)
 	}
 	if err != nil {
 		return err
 	}
 	return w.commit(ctx, &pb.Advance{})
-}
-
-// awaitLabels returns once the entities have the marks of the labels that have been stored so far.
-func (w *worker) awaitLabels(ctx context.Context) error {
-	const hops = 3 // from an owner to the case, to the labelled event's owner, and to the entities
-	for range hops {
-		err := w.awaitProvisional(ctx, w.part.App, func(*pb.Event) bool { return true })
-		if err == nil {
-			err = w.awaitFetches(ctx, w.part.App, nil)
-		}
-		if err == nil {
-			err = w.AwaitDelivery(ctx, everything(w.allShards()...))
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return w.FlushCombiners(ctx, w.part.App)
 }
 
 // fillPage reads the next page of the first range, and commits its samples in as many turns as they need.
@@ -202,5 +184,5 @@ func (w *worker) awaitSamples(ctx context.Context, sent Barrier) error {
 	if err := w.AwaitDelivery(ctx, sent); err != nil {
 		return err
 	}
-	return w.awaitPairs(ctx, w.app, "")
+	return w.awaitPairs(ctx, w.app)
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
-	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -27,9 +26,9 @@ const (
 )
 
 var sentMethod = shardcall.NewRead("granary.entity.v1/Sent", shardcall.Bare,
-	func(s *actors.Shard, _ *pb.SentRequest) (*pb.SentResponse, error) {
+	func(s *actors.Shard, req *pb.SentRequest) (*pb.SentResponse, error) {
 		s.Hurry()
-		applied, delivered := s.Delivered()
+		applied, delivered := s.DeliveredExcept(req.Ignored)
 		return &pb.SentResponse{Applied: applied, Delivered: delivered}, nil
 	})
 
@@ -76,113 +75,56 @@ func (b Barrier) Add(results ...actors.Result) Barrier {
 
 // AwaitDelivery returns once the targets have committed every send up to a barrier, which it empties.
 func (s *Service) AwaitDelivery(ctx context.Context, b Barrier) error {
-	return s.poll(ctx, func() (_ bool, failed error) {
-		shards := slices.Sorted(maps.Keys(b))
-		waits := make([]func(context.Context) (*pb.SentResponse, error), len(shards))
-		for i, shard := range shards {
-			waits[i] = sentMethod.Start(s.Grains.Caller, shard, &pb.SentRequest{})
-		}
-		for i, shard := range shards {
-			sent, err := waits[i](ctx)
-			if err != nil {
-				failed = err
-				continue
-			}
-			if b[shard] == 0 {
-				b[shard] = sent.Applied
-			}
-			if sent.Delivered >= b[shard] {
-				delete(b, shard)
-			}
-		}
-		return len(b) == 0, failed
-	})
+	return s.poll(ctx, func() (bool, error) { return s.checkDelivery(ctx, b, nil) })
 }
 
-// awaitEntities follows some events through rechecks, sends and combiners, and their labels through cases and owners.
-func (b *Batch) awaitEntities(ctx context.Context, indexes []int) error {
-	s, barrier := b.service, Barrier{}
-	var owners []string
-	for _, i := range indexes {
-		barrier.Add(b.results[i])
-		if stored, err := storedOf(b.results[i]); err != nil {
-			return err
-		} else if stored.Provisional {
-			owners = append(owners, b.events[i].Key)
+// checkDelivery removes the shards from a barrier whose sends have arrived, except for those to the ignored shards.
+func (s *Service) checkDelivery(ctx context.Context, b Barrier, ignored []uint64) (empty bool, failed error) {
+	shards := slices.Sorted(maps.Keys(b))
+	waits := make([]func(context.Context) (*pb.SentResponse, error), len(shards))
+	for i, shard := range shards {
+		waits[i] = sentMethod.Start(s.Grains.Caller, shard, &pb.SentRequest{Ignored: ignored})
+	}
+	for i, shard := range shards {
+		sent, err := waits[i](ctx)
+		if err != nil {
+			failed = err
+			continue
+		}
+		if b[shard] == 0 {
+			b[shard] = sent.Applied
+		}
+		if sent.Delivered >= b[shard] {
+			delete(b, shard)
 		}
 	}
-	if err := s.awaitRechecks(ctx, owners); err != nil {
-		return err
-	}
-	for _, g := range s.groupByShard(app.EntityKind, owners) {
-		barrier[g.shard] = 0
-	}
-	err := s.AwaitDelivery(ctx, barrier)
-	if err == nil {
-		err = s.awaitPairs(ctx, b.loaded, b.routed.Name)
-	}
-	marked := len(b.routed.Gives)+len(b.declared.Gives) > 0
-	if err == nil && !marked {
-		marked, err = s.anyLabelled(ctx, b.caseKeys(indexes))
-	}
-	if err == nil && marked {
-		err = s.awaitMarks(ctx, b.app, b.reachedCases(indexes))
-	}
-	if err == nil && marked && b.history {
-		err = s.awaitFirstModels(ctx, b.app)
-	}
-	if err != nil {
-		return err
-	}
-	return s.FlushCombiners(ctx, b.app)
+	return len(b) == 0, failed
 }
 
-// awaitPairs returns once the items have the pairs that visitors have sent for a type of event, or for any with "".
-func (s *Service) awaitPairs(ctx context.Context, a *App, event string) error {
-	if !a.Pairs(event) {
+// awaitPairs returns once the items have all pairs that visitors have sent.
+func (s *Service) awaitPairs(ctx context.Context, a *App) error {
+	if !a.Pairs("") {
 		return nil
 	}
 	return s.AwaitDelivery(ctx, everything(s.allShards()...))
 }
 
-// caseKeys returns the cases that a label may have reached before some events did.
-func (b *Batch) caseKeys(indexes []int) (keys []string) {
-	for _, i := range indexes {
-		if e := &b.events[i]; len(b.routed.Labels)+len(b.declared.Labels) > 0 && e.Source == b.source {
-			keys = append(keys, plan.CaseKey(b.app, b.routed.Name, e.ID))
+// awaitLabels returns once the entities have the marks of the labels that have been stored so far.
+func (s *Service) awaitLabels(ctx context.Context, name string) error {
+	const hops = 3 // from an owner to the case, to the labelled event's owner, and to the entities
+	for range hops {
+		err := s.awaitProvisional(ctx, name, s.allShards(), func(string, *pb.Event) bool { return true })
+		if err == nil {
+			err = s.awaitFetches(ctx, name, s.allShards(), nil)
+		}
+		if err == nil {
+			err = s.AwaitDelivery(ctx, everything(s.allShards()...))
+		}
+		if err != nil {
+			return err
 		}
 	}
-	return keys
-}
-
-// reachedCases returns the cases of some events, and those to which they give labels.
-func (b *Batch) reachedCases(indexes []int) map[string]bool {
-	keys := map[string]bool{}
-	for _, key := range b.caseKeys(indexes) {
-		keys[key] = true
-	}
-	for _, i := range indexes {
-		stored := b.loaded.Read(b.events[i].Message.(*pb.Event), 0)
-		_, _, given := stored.Labels(0)
-		for _, label := range given {
-			keys[label.Key] = true
-		}
-	}
-	return keys
-}
-
-// awaitMarks follows the marks that cases have sent to their owners, and on to the entities.
-func (s *Service) awaitMarks(ctx context.Context, name string, cases map[string]bool) error {
-	if err := s.awaitFetches(ctx, name, cases); err != nil {
-		return err
-	}
-	if err := s.AwaitDelivery(ctx, everything(s.allShards()...)); err != nil {
-		return err
-	}
-	if err := s.awaitProvisional(ctx, name, func(e *pb.Event) bool { return e.GetMark() != nil }); err != nil {
-		return err
-	}
-	return s.AwaitDelivery(ctx, everything(s.allShards()...))
+	return s.FlushCombiners(ctx, name)
 }
 
 // awaitRechecks returns once some owners have no provisional event.
@@ -201,8 +143,10 @@ func (s *Service) awaitRechecks(ctx context.Context, keys []string) error {
 }
 
 // awaitProvisional returns once some of an app's provisional events have had their rechecks.
-func (s *Service) awaitProvisional(ctx context.Context, name string, selects func(*pb.Event) bool) error {
-	pending, err := s.reminders(ctx, app.EntityKind, name)
+func (s *Service) awaitProvisional(ctx context.Context, name string, shards []uint64,
+	selects func(owner string, e *pb.Event) bool,
+) error {
+	pending, err := s.reminders(ctx, app.EntityKind, name, shards)
 	if err != nil {
 		return err
 	}
@@ -211,7 +155,7 @@ func (s *Service) awaitProvisional(ctx context.Context, name string, selects fun
 		due := &pb.RecheckDue{}
 		if err := due.UnmarshalVTUnsafe(reminder.Payload); err != nil {
 			return err
-		} else if selects(due.Recheck.GetEvent()) {
+		} else if selects(reminder.Key, due.Recheck.GetEvent()) {
 			owners = append(owners, reminder.Key)
 		}
 	}
@@ -220,10 +164,10 @@ func (s *Service) awaitProvisional(ctx context.Context, name string, selects fun
 
 // awaitFetches returns once some cases are no longer fetching their events. nil stands for all that are doing so now,
 // each for up to maxFetchAttempts.
-func (s *Service) awaitFetches(ctx context.Context, name string, waiting map[string]bool) error {
+func (s *Service) awaitFetches(ctx context.Context, name string, shards []uint64, waiting map[string]bool) error {
 	bounded := waiting == nil
 	return s.poll(ctx, func() (bool, error) {
-		pending, err := s.reminders(ctx, app.CaseKind, name)
+		pending, err := s.reminders(ctx, app.CaseKind, name, shards)
 		if err != nil {
 			return false, err
 		}
@@ -246,8 +190,9 @@ func (s *Service) awaitFetches(ctx context.Context, name string, waiting map[str
 }
 
 // reminders lists those of an app's grains of one kind.
-func (s *Service) reminders(ctx context.Context, kind, name string) (all []actors.PendingReminder, _ error) {
-	for _, shard := range s.allShards() {
+func (s *Service) reminders(ctx context.Context, kind, name string, shards []uint64,
+) (all []actors.PendingReminder, _ error) {
+	for _, shard := range shards {
 		for after, more := (actors.PendingReminder{}), true; more; {
 			page := &actors.Reminders{Kind: kind, Prefix: name + "/", AfterKey: after.Key, AfterID: after.ID,
 				Limit: 1000, Bytes: 1 << 20}

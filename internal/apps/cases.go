@@ -2,8 +2,12 @@ package apps
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains"
@@ -14,14 +18,16 @@ import (
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
-// Cases hold copies of their owner's events, and only its history lists them. They are deleted before the owner, so
-// that a deletion that fails can be repeated.
+// Cases hold copies of their owner's events, other entities hold values from them, and only its history lists both.
+// They are erased before the owner, so that a deletion that fails can be repeated.
 
 const (
 	// deleteAttempts bounds how often a deletion continues because its key got another record.
 	deleteAttempts = 8
 	// idlePage is the number of keys that [actors.Writer.DeleteIdleUnder] examines.
 	idlePage = 256
+	// forgetSource is the scope of the ids of Forget events. No type of event can have that name.
+	forgetSource = "#forget"
 )
 
 // The field names of these requests and responses are part of the peer protocol.
@@ -72,9 +78,19 @@ var idleMethod = shardcall.NewWrite("granary.entity.v1/DeleteIdle", shardcall.JS
 		return &struct{}{}, err
 	})
 
-// deleteOwner deletes an entity with its cases. A key that is never quiet leaves those of its last milliseconds.
-func (s *Service) deleteOwner(ctx context.Context, p *plan.App, key string) (*v1.DeleteGrainResponse, error) {
-	c, grain, from := &closer{Service: s, plan: p}, grains.Ref{Kind: app.EntityKind, Key: key}, uint64(0)
+// deleteOwner deletes an entity with its copies. A key that is never quiet leaves those of its last milliseconds.
+func (s *Service) deleteOwner(ctx context.Context, name, key string) (*v1.DeleteGrainResponse, error) {
+	a, err := s.Read(ctx, name) // a later backfill knows of the deletion
+	if err != nil {
+		return nil, err
+	}
+	c, grain, from := &closer{Service: s, app: a}, grains.Ref{Kind: app.EntityKind, Key: key}, uint64(0)
+	if a.App != nil && app.Upgraded(s.Grains.Catalog) {
+		c.quoting = a.Quoting()
+	}
+	if !a.State.HasCases && len(c.quoting) == 0 {
+		return s.Grains.DeleteGrain(ctx, grain)
+	}
 	for range deleteAttempts {
 		c.shard = s.Grains.Table().Shard("", grain.Kind, key)
 		sent, err := sentMethod.OnShard(ctx, s.Grains.Caller, c.shard, &pb.SentRequest{})
@@ -112,7 +128,7 @@ func (s *Service) deleteIdleOwners(ctx context.Context, name string, shard uint6
 			q.Last = page.Grains[idlePage-1].Key
 		}
 		idle := slices.DeleteFunc(page.Grains, func(g actors.ListedGrain) bool { return g.Time >= before })
-		c := &closer{Service: s, plan: a.App, shard: shard}
+		c := &closer{Service: s, app: a, shard: shard}
 		for _, g := range idle {
 			if _, err := c.add(ctx, g.Key, 0, g.Seq); err != nil {
 				return err
@@ -127,48 +143,83 @@ func (s *Service) deleteIdleOwners(ctx context.Context, name string, shard uint6
 	}
 }
 
-// closer deletes the cases of one shard's owners in batches.
+// closer erases the copies of the events of one shard's owners, in batches.
 type closer struct {
 	*Service
-	plan   *plan.App
-	shard  uint64
-	closes []actors.Event
+	app   *App
+	shard uint64
+	// quoting has the series that must forget the events.
+	quoting []uint32
+	closes  []actors.Event
 }
 
 // add covers a range of an owner's seqs, in which 0 is no bound. It returns the seq to continue from.
 func (c *closer) add(ctx context.Context, owner string, from, to uint64) (next uint64, _ error) {
-	kind, err := c.Grains.Kind(app.EntityKind)
-	for more := true; more && err == nil; {
-		h := &actors.History{Kind: kind, Key: owner, From: from, To: to, Limit: MaxEvents}
-		err = c.Grains.Fetch(ctx, c.shard, &actors.Read{History: h})
-		for i := 0; i < len(h.Records) && err == nil; i++ {
-			from, err = h.Records[i].Seq+1, c.addRecord(ctx, owner, &h.Records[i])
+	for r, err := range c.records(ctx, c.shard, actors.History{Key: owner, From: from, To: to}) {
+		if err == nil && c.app.State.HasCases {
+			err = c.closeCases(ctx, owner, r)
 		}
-		more = h.More
+		if err == nil && len(c.quoting) > 0 {
+			err = c.forget(ctx, owner, r)
+		}
+		if err != nil {
+			return from, err
+		}
+		from = r.Seq + 1
 	}
-	return from, err
+	return from, nil
 }
 
-func (c *closer) addRecord(ctx context.Context, owner string, r *actors.HistoryRecord) error {
+func (c *closer) closeCases(ctx context.Context, owner string, r *actors.HistoryRecord) error {
 	review, err := app.ReviewOf(&r.Record)
 	if err != nil {
 		return err
 	}
-	keys, err := app.CasesOf(c.plan, &r.Record)
+	keys, err := app.CasesOf(c.app.App, &r.Record)
 	for i := 0; i < len(keys) && err == nil; i++ {
-		var e actors.Event
-		e, err = c.Grains.Event(app.CaseGrain(keys[i]), &pb.Close{Owner: app.KeyHash(owner), Through: r.Time, Review: review})
-		if c.closes = append(c.closes, e); err == nil && len(c.closes) == MaxEvents {
-			err = c.flush(ctx)
+		err = c.queue(ctx, app.CaseGrain(keys[i]), "", &pb.Close{Owner: app.KeyHash(owner), Through: r.Time, Review: review})
+	}
+	return err
+}
+
+// forget gives each event an id, because a repeated one would take an equal value of another owner.
+func (c *closer) forget(ctx context.Context, owner string, r *actors.HistoryRecord) error {
+	deliveries, err := app.DeliveriesOf(c.app.App, &r.Record)
+	for i := 0; i < len(deliveries) && err == nil; i++ {
+		d := deliveries[i]
+		if e := plan.ForgetOf(d.Update, c.quoting); e != nil && d.Key != owner {
+			id := fmt.Sprintf("%x/%x/%x/%x", app.KeyHash(owner), r.Time, r.Seq, xxhash.Sum64(e.Samples))
+			err = c.queue(ctx, app.EntityGrain(d.Key), id, e)
 		}
 	}
 	return err
 }
 
+func (c *closer) queue(ctx context.Context, grain, id string, message proto.Message) error {
+	e, err := c.Grains.Event(grain, message)
+	if err != nil {
+		return err
+	}
+	if id != "" {
+		e.Source, e.ID = forgetSource, id
+	}
+	c.closes = append(c.closes, e)
+	if len(c.closes) < MaxEvents {
+		return nil
+	}
+	return c.flush(ctx)
+}
+
 func (c *closer) flush(ctx context.Context) error {
 	if len(c.closes) == 0 {
 		return nil
-	} else if err := c.AwaitDelivery(ctx, everything(c.shard)); err != nil { // a Close must not overtake its Open
+	}
+	// A Close must not overtake its Open, nor a Forget its Update.
+	err := c.AwaitDelivery(ctx, everything(c.shard))
+	if err == nil && len(c.quoting) > 0 {
+		err = c.FlushCombiners(ctx, c.app.Active.Spec.App)
+	}
+	if err != nil {
 		return err
 	}
 	results, err := c.commitAll(ctx, c.closes)

@@ -3,6 +3,8 @@ package apps
 import (
 	"cmp"
 	"context"
+	"slices"
+	"strings"
 
 	"google.golang.org/grpc/codes"
 
@@ -70,11 +72,48 @@ func (s *Service) DeleteEntity(ctx context.Context, req *appv1.DeleteEntityReque
 	if err != nil {
 		return nil, answer.Invalid(InvalidKey, "key", "%v; %s", err, earlier)
 	}
-	res, err := s.DeleteGrain(ctx, key)
-	return &appv1.DeleteEntityResponse{Existed: res.GetRecords() > 0}, err
+	existed := false
+	for _, prefix := range plan.Prefixes(a.State, entity.Name) {
+		res, err := s.deleteInGeneration(ctx, a, key, prefix+key[len(entity.Prefix):])
+		if err != nil {
+			return nil, err
+		}
+		existed = existed || res.GetRecords() > 0
+	}
+	return &appv1.DeleteEntityResponse{Existed: existed}, nil
 }
 
-// DeleteGrain deletes the entity with a grain key and the cases of its events, so that no backfill or label restores
+// deleteInGeneration deletes the grain that equals a key in some generation, unless it stores an event of someone else.
+func (s *Service) deleteInGeneration(ctx context.Context, a *App, key, equal string) (*v1.DeleteGrainResponse, error) {
+	if equal == key {
+		return s.DeleteGrain(ctx, key)
+	}
+	owns := false
+	for r, err := range s.records(ctx, s.Grains.Table().Shard("", app.EntityKind, equal), actors.History{Key: equal}) {
+		if err != nil {
+			return nil, err
+		}
+		stored, err := app.StoredIn(a.App, &r.Record)
+		if err != nil {
+			return nil, err
+		} else if stored == nil {
+			continue
+		}
+		keys, _ := stored.Keys()
+		if !slices.Contains(keys, key) {
+			return nil, nil
+		}
+		owns = true
+	}
+	isFilled := func(e *plan.Entity) bool { return strings.HasPrefix(equal, e.Prefix) }
+	if owns || slices.ContainsFunc(a.Newest().Entities, isFilled) {
+		return s.DeleteGrain(ctx, equal)
+	}
+	// The grain may be someone else's, so it gets no marker: a rollback fills it again.
+	return s.Grains.DeleteGrain(ctx, grains.Ref{Kind: app.EntityKind, Key: equal})
+}
+
+// DeleteGrain deletes the entity with a grain key and the copies of its events, so that no backfill or label restores
 // it. After an error, call it again.
 func (s *Service) DeleteGrain(ctx context.Context, key string) (*v1.DeleteGrainResponse, error) {
 	name, _, _ := plan.SplitKey(key)
@@ -97,10 +136,8 @@ func (s *Service) DeleteGrain(ctx context.Context, key string) (*v1.DeleteGrainR
 		err = s.drain(ctx, name, &pb.Deletion{Hash: app.KeyHash(key), Seq: marked[0].Seq})
 	}
 	var res *v1.DeleteGrainResponse
-	if err == nil && a.State.HasCases {
-		res, err = s.deleteOwner(ctx, a.App, key)
-	} else if err == nil {
-		res, err = s.Grains.DeleteGrain(ctx, grain)
+	if err == nil {
+		res, err = s.deleteOwner(ctx, name, key)
 	}
 	if err != nil && answer.Of(err).RetryAfter > 0 {
 		return nil, answer.Outcome(actors.Unavailable, "the key may not be deleted yet, because a shard is unavailable or "+
@@ -133,7 +170,7 @@ func (s *Service) drain(ctx context.Context, name string, d *pb.Deletion) error 
 	if err := s.AwaitDelivery(ctx, everything(s.allShards()...)); err != nil {
 		return err
 	}
-	if err := s.awaitPairs(ctx, a, ""); err != nil {
+	if err := s.awaitPairs(ctx, a); err != nil {
 		return err
 	}
 	return s.FlushCombiners(ctx, name)

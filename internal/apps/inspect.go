@@ -63,21 +63,55 @@ var labelledMethod = shardcall.NewPeek("granary.entity.v1/Labelled",
 	})
 
 // anyLabelled reports whether one of some cases has sent a mark to its owner.
-func (s *Service) anyLabelled(ctx context.Context, cases []string) (found bool, _ error) {
+func (s *Service) anyLabelled(ctx context.Context, cases []string) (bool, error) {
+	responses, err := peekCases(ctx, s, labelledMethod, cases)
+	return slices.ContainsFunc(responses, (*pb.Verdict).GetApplied), err
+}
+
+// peekCases runs a method on all the shards of some cases at once.
+func peekCases[Res any](ctx context.Context, s *Service, m shardcall.Method[pb.InspectRequest, Res], cases []string,
+) (responses []*Res, _ error) {
 	err := s.poll(ctx, func() (_ bool, failed error) {
-		var waits []func(context.Context) (*pb.Verdict, error)
+		var waits []func(context.Context) (*Res, error)
 		for _, g := range s.groupByShard(app.CaseKind, cases) {
 			for keys := range slices.Chunk(g.keys, peekKeys) {
-				waits = append(waits, labelledMethod.Start(s.Grains.Caller, g.shard, &pb.InspectRequest{Keys: keys}))
+				waits = append(waits, m.Start(s.Grains.Caller, g.shard, &pb.InspectRequest{Keys: keys}))
 			}
 		}
+		responses = nil
 		for _, wait := range waits {
 			res, err := wait(ctx)
-			found, failed = found || res.GetApplied(), cmp.Or(failed, err)
+			responses, failed = append(responses, res), cmp.Or(failed, err)
 		}
 		return true, failed
 	})
-	return found, err
+	return responses, err
+}
+
+// ownersMethod returns the keys of the owners to which some cases may have sent marks.
+var ownersMethod = shardcall.NewPeek("granary.entity.v1/Owners",
+	func(p actors.Peeker, req *pb.InspectRequest) (*pb.InspectRequest, error) {
+		owners := &pb.InspectRequest{}
+		for _, key := range req.Keys {
+			state, _, _, err := p.State(app.CaseKind, key)
+			if err != nil {
+				return nil, err
+			}
+			if c := state.(*pb.Case); c.Opened != nil {
+				owners.Keys = append(owners.Keys, c.Opened.Owner)
+			}
+		}
+		return owners, nil
+	})
+
+// ownersOf returns the owners of the events of some cases, in order.
+func (s *Service) ownersOf(ctx context.Context, cases []string) (owners []string, _ error) {
+	responses, err := peekCases(ctx, s, ownersMethod, cases)
+	for _, res := range responses {
+		owners = append(owners, res.GetKeys()...)
+	}
+	slices.Sort(owners)
+	return slices.Compact(owners), err
 }
 
 // firstTrainingMethod sets only an empty Fitting, if a trainer is in its first training.
@@ -94,14 +128,13 @@ var firstTrainingMethod = shardcall.NewPeek("granary.entity.v1/FirstTraining",
 func (s *Service) awaitFirstModels(ctx context.Context, name string) error {
 	a, err := s.Load(ctx, name)
 	for i := 0; err == nil && i < len(a.Active.Labels); i++ {
-		trainer, waited := grains.Ref{Kind: app.LearnerKind, Key: plan.LabelKey(name, a.Active.Labels[i].Id)}, false
+		trainer := grains.Ref{Kind: app.LearnerKind, Key: plan.LabelKey(name, a.Active.Labels[i].Id)}
 		err = s.poll(ctx, func() (bool, error) {
 			res, err := firstTrainingMethod.OnGrain(ctx, s.Grains.Caller, trainer, &pb.ModelsRequest{Key: trainer.Key})
-			waited = waited || res.GetFitting() != nil
 			return res.GetFitting() == nil, err
 		})
-		if err == nil && waited {
-			err = s.AwaitDelivery(ctx, everything(s.Grains.Table().Shard("", trainer.Kind, trainer.Key)))
+		if err == nil {
+			err = s.awaitGrains(ctx, trainer.Kind, []string{trainer.Key}, nil)
 		}
 	}
 	return err

@@ -31,12 +31,15 @@ type refill struct {
 	events     []missedEvent
 	// aged has each key with a TTL that an event older than the TTL reaches.
 	aged map[string]*pb.Entity
+	// quoting says that some samples would outlive an owner that is deleted before they arrive.
+	quoting bool
 }
 
 // missedEvent was routed without the series of the backfill.
 type missedEvent struct {
 	position entry.Position
 	arrived  int64
+	owner    uint64 // the hash of its grain key
 	fact     plan.Fact
 	// targets has those of the event, and of the items that it has shown.
 	targets []missedTarget
@@ -86,6 +89,7 @@ func (a *App) fillsLabels() bool {
 // newRefill parses the rows that a range has not used yet.
 func (w *worker) newRefill(ctx context.Context, rows []scan.Row, r *pb.Range) (*refill, error) {
 	b := &refill{since: w.part.Since, now: w.Now().UnixMicro(), aged: map[string]*pb.Entity{}}
+	b.quoting = app.Upgraded(w.Grains.Catalog) && len(w.app.Quoting()) > 0
 	version, used := w.app.Pending, entry.Position{Index: r.UsedIndex, Ordinal: r.UsedOrdinal}
 	targets, labels := newTargets(version, b.since), w.app.fillsLabels()
 	needsDecisions := slices.ContainsFunc(version.Entities, func(e *plan.Entity) bool {
@@ -110,7 +114,8 @@ func (w *worker) newRefill(ctx context.Context, rows []scan.Row, r *pb.Range) (*
 		}
 		stored := record.Event
 		arrived := cmp.Or(stored.GetMark().GetArrived(), record.Arrived)
-		e := missedEvent{position: row.Position, arrived: arrived, fact: plan.FactOf(stored, record.Decision)}
+		e := missedEvent{position: row.Position, arrived: arrived, owner: app.KeyHash(string(row.Key)),
+			fact: plan.FactOf(stored, record.Decision)}
 		e.addTargets(version, targets[stored.GetType()], stored)
 		if shown := targets[spec.ShownEvent(stored.GetType())]; len(shown) > 0 {
 			for i := range stored.GetRanked().GetRanking().GetItems() {
@@ -224,7 +229,7 @@ func (b *refill) predatesTTL(t missedTarget, arrived int64) bool {
 // take moves the sends of the next events into an advance, and notes the last of them in a range. It reports whether
 // no events remain.
 func (b *refill) take(e *pb.Advance, r *pb.Range, deleted map[uint64]int64) (last bool) {
-	builders := map[string]*updateBuilder{}
+	builders, owners := map[string]*updateBuilder{}, map[uint64]bool{}
 	for bytes := 0; len(b.events) > 0 && bytes < maxAdvanceBytes; {
 		event := &b.events[0]
 		if sendsOf(e)+event.maxSends() >= grains.MaxEffects { // the reply is an effect too
@@ -232,11 +237,19 @@ func (b *refill) take(e *pb.Advance, r *pb.Range, deleted map[uint64]int64) (las
 		}
 		b.events, e.Events = b.events[1:], e.Events+1
 		r.UsedIndex, r.UsedOrdinal = event.position.Index, event.position.Ordinal
-		if o := event.opening; o != nil && event.arrived > deleted[app.KeyHash(o.Open.Owner)] {
+		erased := event.arrived <= deleted[event.owner]
+		if o := event.opening; o != nil && !erased {
 			e.Openings, bytes = append(e.Openings, o), bytes+o.SizeVT()
 		}
 		for _, l := range event.given {
 			e.Labels, bytes = append(e.Labels, l), bytes+l.SizeVT()
+		}
+		if b.quoting && erased {
+			continue
+		}
+		if b.quoting && !owners[event.owner] {
+			owners[event.owner] = true
+			e.Owners, bytes = append(e.Owners, event.owner), bytes+8
 		}
 		event.fact.Gone = b.goneKeys(event, deleted)
 		bytes += b.addSamples(e, event, builders)

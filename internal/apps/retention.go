@@ -11,6 +11,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/cluster/expiry"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/storage/retention"
 )
@@ -116,14 +117,16 @@ func (c Cleaner) deleteIdle(ctx context.Context, name string, shards []uint64, n
 		if names != nil && !slices.Contains(names, e.Name) {
 			continue
 		}
-		for _, shard := range shards {
-			if prefix := name + "/" + e.Name + "/"; app.OwnsCases(a.State, e.Name) {
-				err = c.deleteIdleOwners(ctx, name, shard, prefix, now-e.TtlMicros)
-			} else {
-				_, err = expiry.DeleteIdleUnder(ctx, c.Grains.Caller, shard, app.EntityKind, prefix,
-					time.Duration(e.TtlMicros)*time.Microsecond, now)
+		for _, prefix := range plan.Prefixes(a.State, e.Name) {
+			for _, shard := range shards {
+				if app.OwnsCases(a.State, e.Name) {
+					err = c.deleteIdleOwners(ctx, name, shard, prefix, now-e.TtlMicros)
+				} else {
+					_, err = expiry.DeleteIdleUnder(ctx, c.Grains.Caller, shard, app.EntityKind, prefix,
+						time.Duration(e.TtlMicros)*time.Microsecond, now)
+				}
+				failed = cmp.Or(failed, err)
 			}
-			failed = cmp.Or(failed, err)
 		}
 	}
 	return failed

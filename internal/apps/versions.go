@@ -33,10 +33,12 @@ func (s *Service) Apply(ctx context.Context, f *File, dryRun bool, author string
 	if err != nil {
 		return nil, err
 	}
-	if spec.HasNewKeys(parsed) && !app.Upgraded(s.Grains.Catalog) {
+	upgraded := app.Upgraded(s.Grains.Catalog)
+	if !upgraded && spec.HasNewKeys(plan.WithGenerations(a.State, parsed)) {
 		return nil, shardcall.UpgradePending()
 	}
-	e := &pb.Apply{Source: f.Source, Spec: parsed, Author: author, Bounds: s.partBounds(), ExpectedVersion: f.Replaces}
+	e := &pb.Apply{Source: f.Source, Spec: parsed, Author: author, Bounds: s.partBounds(), ExpectedVersion: f.Replaces,
+		SeparateKeys: upgraded}
 	res, r := app.Outcome(a.State, e, s.Now().UnixMicro())
 	if err := checkVersion(a, e); err != nil && !res.Unchanged {
 		return nil, err

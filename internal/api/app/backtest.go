@@ -106,14 +106,14 @@ func (s *Backtests) prepare(ctx context.Context, req *appv1.BacktestAppRequest, 
 	if err != nil {
 		return err
 	}
-	q := &b.query
-	if q.App, err = plan.Draft(file.Spec); err != nil {
-		return answer.Invalid(apps.InvalidApp, "source", "%v", err)
-	} else if err := b.choose(req); err != nil {
-		return err
-	}
 	a, err := s.Apps.LoadFresh(ctx, file.Spec.App)
 	if err != nil {
+		return err
+	}
+	q := &b.query
+	if q.App, err = plan.Draft(plan.WithGenerations(a.State, file.Spec)); err != nil {
+		return answer.Invalid(apps.InvalidApp, "source", "%v", err)
+	} else if err := b.choose(req); err != nil {
 		return err
 	}
 	b.events = &history.Reader{App: a, Service: s.Apps, Scanner: s.Scanner, Scanned: &b.read}

@@ -50,8 +50,8 @@ func deleteCommand(a *cli.App, t *cli.Target) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete APP ENTITY KEY",
 		Short: "Delete one key of an entity",
-		Long: `Deletes the features of one key, and the events that are stored with it. This cannot be undone. What those
-events added to other entities stays.
+		Long: `Deletes the features of one key, and the events that are stored with it. This cannot be undone. Those events
+leave first, last and top of other entities, but stay in their other features.
 
 JSON output: app, entity, key, existed.`,
 		Example:           "  granary app delete payments card c1 --yes",

@@ -78,9 +78,9 @@ func startPart(_ *grains.Turn, s *pb.Part, e *pb.StartPart) error {
 func advance(t *grains.Turn, s *pb.Part, e *pb.Advance) error {
 	loaded := func(d *pb.Deletion) bool { return d.Seq <= e.Deletions }
 	restored := func(d *pb.Deletion) bool {
-		return !loaded(d) &&
-			(slices.ContainsFunc(e.Deliveries, func(to *pb.Delivery) bool { return KeyHash(to.Key) == d.Hash }) ||
-				slices.ContainsFunc(e.Openings, func(o *pb.Opening) bool { return KeyHash(o.Open.Owner) == d.Hash }))
+		return !loaded(d) && (slices.Contains(e.Owners, d.Hash) ||
+			slices.ContainsFunc(e.Deliveries, func(to *pb.Delivery) bool { return KeyHash(to.Key) == d.Hash }) ||
+			slices.ContainsFunc(e.Openings, func(o *pb.Opening) bool { return KeyHash(o.Open.Owner) == d.Hash }))
 	}
 	switch {
 	case s.Revision == 0: // the backfill has ended, and the event must not create the grain again

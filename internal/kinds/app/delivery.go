@@ -64,7 +64,7 @@ func (d delivery) send(t *grains.Turn, token uint64) {
 	update := &pb.Update{Samples: d.samples}
 	switch d.way {
 	case toHotKey:
-		t.Send(combinerOf(t), &pb.Delivery{Key: d.key, Update: update})
+		t.Send(CombinerKind+"/"+CombinerKey(t.Key()), &pb.Delivery{Key: d.key, Update: update})
 		return
 	case toExisting:
 		update.OnlyExisting, update.BornBefore = true, d.bornBefore

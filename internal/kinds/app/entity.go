@@ -34,7 +34,7 @@ const (
 	openLoop ownerVersion = 1
 	// closedLoop marks stopped events and imported labels. With it, files may use the keys of [spec.HasNewKeys], and
 	// events the forms that [plan.Event.CheckPlain] refuses. It also asks other entities for their features, packs small
-	// states, and journals a decision only in the turn's value.
+	// states, journals a decision only in the turn's value, and takes a Forget.
 	closedLoop ownerVersion = 2
 )
 
@@ -46,16 +46,18 @@ func Upgraded(catalog *grains.Catalog) bool {
 
 func (v ownerVersion) handlers() grains.Handlers[*pb.Entity] {
 	event := grains.OnRead(v.eventLookups, v.routeEvent, v.event)
+	var added grains.Handlers[*pb.Entity]
 	if v >= closedLoop {
 		event = event.ReplyWithValue()
+		added = append(added, grains.On(forget))
 	}
-	return grains.Handlers[*pb.Entity]{
+	return append(grains.Handlers[*pb.Entity]{
 		event,
 		grains.OnRead(v.recheckLookups, v.routeRecheck, v.recheck),
 		grains.On(recheckDue), grains.On(returnCase),
 		grains.OnRead(readApp[*pb.Update], newLayout[*pb.Update], v.update),
 		grains.OnRead(readApp[*pb.Combined], newLayout[*pb.Combined], v.combined),
-	}
+	}, added...)
 }
 
 func appRef(key string) grains.Ref {

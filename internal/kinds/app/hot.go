@@ -57,6 +57,12 @@ func isHot(s *pb.App, key string, now time.Time) bool {
 	})
 }
 
+// WasHot reports whether an app still lists a key as hot, even if that report has ended.
+func WasHot(s *pb.App, key string) bool {
+	hash := KeyHash(key)
+	return slices.ContainsFunc(s.Hot, func(k *pb.HotKey) bool { return k.Hash == hash })
+}
+
 // MayCombine reports whether updates may be waiting in an app's combiners.
 func MayCombine(s *pb.App, now time.Time) bool {
 	return len(s.Hot) > 0 && now.UnixMicro()-s.Hot[len(s.Hot)-1].Reported < 2*hotFor.Microseconds()
@@ -65,9 +71,9 @@ func MayCombine(s *pb.App, now time.Time) bool {
 // CombinerGrain returns one of an app's combiners.
 func CombinerGrain(app string, n int) string { return CombinerKind + "/" + app + "/" + strconv.Itoa(n) }
 
-// combinerOf is the same for all events of an owner, which keeps their order.
-func combinerOf(t *grains.Turn) string {
-	return CombinerGrain(appRef(t.Key()).Key, int(KeyHash(t.Key())%Combiners))
+// CombinerKey is the same for all events of an owner, which keeps their order.
+func CombinerKey(owner string) string {
+	return appRef(owner).Key + "/" + strconv.Itoa(int(KeyHash(owner)%Combiners))
 }
 
 var combiner = grains.Kind[*pb.Combiner]{

@@ -13,6 +13,7 @@ var (
 	RecheckType  = string(proto.MessageName(&pb.Recheck{}))
 	UpdateType   = string(proto.MessageName(&pb.Update{}))
 	CombinedType = string(proto.MessageName(&pb.Combined{}))
+	forgetType   = string(proto.MessageName(&pb.Forget{}))
 )
 
 // ReplayUntil adds the samples of an entity's applied record to a state, except those after an event time. A
@@ -30,6 +31,11 @@ func ReplayUntil(s *pb.Entity, until, arrived int64, messageType string, payload
 		c := &pb.Combined{}
 		if err = c.UnmarshalVT(payload); err == nil {
 			aggregate.Of(s).Merge(c.Series, until)
+		}
+	case forgetType:
+		f := &pb.Forget{}
+		if err = f.UnmarshalVT(payload); err == nil {
+			aggregate.Forget(s, f.Samples, until)
 		}
 	}
 	if err != nil {

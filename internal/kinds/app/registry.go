@@ -30,9 +30,13 @@ func Newest(s *pb.App) *pb.Version { return cmp.Or(s.Pending, s.Active) }
 
 // Outcome returns what applying a file at a journal time does, without its changes and warnings.
 func Outcome(s *pb.App, e *pb.Apply, now int64) (*appv1.ApplyAppResponse, plan.Resolution) {
-	r := plan.Resolve(s, e.Spec, now)
+	applied := e.Spec
+	if e.SeparateKeys {
+		applied = plan.WithGenerations(s, applied)
+	}
+	r := plan.Resolve(s, applied, now)
 	res := &appv1.ApplyAppResponse{App: e.Spec.App, Version: Newest(s).GetNumber() + 1, Backfill: r.Since != 0}
-	if newest := Newest(s); newest != nil && newest.Source == e.Source && proto.Equal(newest.Spec, e.Spec) {
+	if newest := Newest(s); newest != nil && newest.Source == e.Source && proto.Equal(newest.Spec, applied) {
 		res.Version, res.Unchanged = newest.Number, true
 	}
 	return res, r
@@ -63,6 +67,9 @@ func apply(t *grains.Turn, s *pb.App, e *pb.Apply) error {
 	}
 	if t.Reply(res); res.Unchanged {
 		return nil
+	}
+	if e.SeparateKeys {
+		s.Generations = plan.Generations(s)
 	}
 	v := r.Version
 	v.Number, v.Source = res.Version, e.Source

@@ -124,7 +124,7 @@ func (w *window) value() any {
 	case appv1.Aggregate_AGGREGATE_TOP:
 		return w.pick(w.frequent(shape))
 	case appv1.Aggregate_AGGREGATE_FIRST:
-		return w.decode(w.earliest())
+		return w.first()
 	case appv1.Aggregate_AGGREGATE_LAST:
 		return w.pick(w.latest())
 	case appv1.Aggregate_AGGREGATE_SINCE_FIRST, appv1.Aggregate_AGGREGATE_SINCE_LAST:
@@ -264,6 +264,9 @@ func (w *window) frequent(shape *pb.Shape) []Sample {
 		index := map[int64]int{}
 		for i := w.from; i < w.to; i++ {
 			s := sampleAt(w.series, i)
+			if s.isForgotten() {
+				continue
+			}
 			j, ok := index[s.Value]
 			if !ok {
 				j, index[s.Value], all = len(all), len(all), append(all, counted{Sample: s})
@@ -281,8 +284,8 @@ func (w *window) frequent(shape *pb.Shape) []Sample {
 	return samples
 }
 
-// earliest needs a window that is not empty. Of equal times, the summarized sample has arrived first.
-func (w *window) earliest() Sample {
+// first needs a window that is not empty. Of equal times, the summarized sample has arrived first.
+func (w *window) first() any {
 	first := Sample{Time: math.MaxInt64}
 	if w.from < w.to {
 		first = sampleAt(w.series, w.from)
@@ -292,13 +295,19 @@ func (w *window) earliest() Sample {
 			first = firstOf(t)
 		}
 	}
-	return first
+	if first.isForgotten() { // a tile does not know the next one
+		w.precision = max(w.precision, Incomplete)
+		return nil
+	}
+	return w.decode(first)
 }
 
 func (w *window) latest() (samples []Sample) {
 	n := max(1, int(w.query.N))
-	for i := w.to - 1; i >= max(w.from, w.to-n); i-- {
-		samples = append(samples, sampleAt(w.series, i))
+	for i := w.to - 1; i >= w.from && len(samples) < n; i-- {
+		if s := sampleAt(w.series, i); !s.isForgotten() {
+			samples = append(samples, s)
+		}
 	}
 	if len(samples) == n && w.summarizedUntil() <= samples[n-1].Time {
 		w.precision = Exact

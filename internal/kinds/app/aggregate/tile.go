@@ -20,7 +20,7 @@ func addSample(t *pb.Tile, shape *pb.Shape, s Sample) {
 	if shape.Quantiles {
 		addBucket(t, bucketOf(x, t.Coarseness), 1)
 	}
-	if shape.Top {
+	if shape.Top && !s.isForgotten() {
 		addFrequent(t, s.Value, s.Text, 1)
 	}
 }

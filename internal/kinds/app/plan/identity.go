@@ -54,7 +54,7 @@ func featuresOf(s *appv1.Spec) (all []feature) {
 				fields = append(fields, by...)
 			}
 			column := fmt.Sprintf("%s %d %d %v %d", source, f.Aggregate, f.WindowMicros, f.Q, f.N)
-			paths := describePaths(fields)
+			paths := describePaths(fields) + describeGenerations(entity, spec.EntityOf(s, f.By))
 			all = append(all, feature{f, entity.Name, keys, source + paths, column + paths, column})
 		}
 	}
@@ -96,6 +96,14 @@ func describePaths(fields []*appv1.Field) (text string) {
 		}
 	}
 	return text
+}
+
+// describeGenerations keeps a series from moving to other grains. The visitor may be nil.
+func describeGenerations(entity, visitor *appv1.EntitySpec) string {
+	if entity.Generation == 0 && visitor.GetGeneration() == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" generations %d %d", entity.Generation, visitor.GetGeneration())
 }
 
 func labelID(s *appv1.Spec, label *appv1.LabelSpec) uint32 {

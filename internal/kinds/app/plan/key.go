@@ -105,9 +105,10 @@ func (e *Entity) ParseKey(key string) (string, error) {
 	return grainKey, e.checkKey(grainKey)
 }
 
-// SplitKey returns the parts of a grain key.
+// SplitKey returns the parts of a grain key, except for the entity's generation.
 func SplitKey(grainKey string) (app, entity, key string) {
 	app, rest, _ := strings.Cut(grainKey, "/")
 	entity, key, _ = strings.Cut(rest, "/")
+	entity, _, _ = strings.Cut(entity, generationMark)
 	return app, entity, key
 }

@@ -156,7 +156,7 @@ func Compile(version *pb.Version) (*Version, error) {
 		v.Labels = append(v.Labels, &Label{l, version.Labels[i]})
 	}
 	for _, e := range version.Spec.Entities {
-		entity := &Entity{EntitySpec: e, Prefix: version.Spec.App + "/" + e.Name + "/",
+		entity := &Entity{EntitySpec: e, Prefix: Prefix(version.Spec.App, e.Name, e.Generation),
 			Queries: make([]*pb.Query, len(e.Features)), liveQueries: make([]*pb.Query, len(e.Features))}
 		v.Entities = append(v.Entities, entity)
 	}

@@ -29,7 +29,7 @@ func resolve(t testing.TB, app *pb.App, text string) Resolution {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return Resolve(app, s, app.Changed+10)
+	return Resolve(app, WithGenerations(app, s), app.Changed+10)
 }
 
 func compileSource(t testing.TB) *Version {
@@ -216,7 +216,9 @@ func TestWarningsAboutStoredEvents(t *testing.T) {
 		{"total:", "renamed:", ""},
 		{"id: id,", "id: n,", "the id of e events changes"},
 		{"key: user,", "key: id,", "the key of user changes"},
-		{"user: string", "user: int", "the key of user changes"},
+		{"user: string", "user: int", ""},
+		{"user: string", "user: {type: string, from: [login, user]}", ""},
+		{"user: string", "user: {type: string, from: login}", "the key of user changes"},
 		{"[user, n]", "[n, user]", "the key of pair changes"},
 		{"  pair:", "  couple:", "the grains of pair stay"},
 	} {

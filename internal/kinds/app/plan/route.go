@@ -89,6 +89,23 @@ func (s *Stored) Deliveries(after int64) (deliveries []*pb.Delivery) {
 	return deliveries
 }
 
+// Keys returns the grain keys that the event names in either version, and those among them that send pairs.
+func (s *Stored) Keys() (all, visitors []string) {
+	for r := range s.readings(0) {
+		for _, t := range r.Targets {
+			key := t.GrainKey(r.row)
+			if key == "" {
+				continue
+			}
+			all = append(all, key)
+			if slices.ContainsFunc(t.sources, func(s source) bool { return s.kind == aggregate.Visit }) {
+				visitors = append(visitors, key)
+			}
+		}
+	}
+	return all, visitors
+}
+
 // collected is the samples for one grain.
 type collected struct {
 	key string

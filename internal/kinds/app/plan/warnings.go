@@ -41,10 +41,10 @@ func Warnings(app *pb.App, r Resolution) (warnings []string) {
 		if after := spec.Find(r.Version.Spec.Entities, before.Name); after == nil {
 			warnings = append(warnings, fmt.Sprintf("the grains of %s stay until the app is deleted, without a ttl, "+
 				"because they may store events", before.Name))
-		} else if !sharesKey(before, after) || recomputesKey(app.Active.Spec, r.Version.Spec, after) {
-			warnings = append(warnings, fmt.Sprintf("the key of %s changes, but its old keys stay with their events: "+
-				"deleting an equal new key erases those, and an event that is sent again may count twice; "+
-				"rename the entity to keep old and new keys apart", before.Name))
+		} else if after.Generation != before.Generation {
+			warnings = append(warnings, fmt.Sprintf("the key of %s changes: its old keys stay with their events in the "+
+				"grains under %s, and an event that is sent again may count twice", before.Name,
+				Prefix(r.Version.Spec.App, before.Name, before.Generation)))
 		}
 	}
 	for _, before := range app.Active.GetSpec().GetRank() {
@@ -61,35 +61,6 @@ func Warnings(app *pb.App, r Resolution) (warnings []string) {
 		warnings = append(warnings, fmt.Sprintf("this cancels the backfill of version %d", app.Pending.Number))
 	}
 	return warnings
-}
-
-// sharesKey reports whether two versions of an entity have the same key in some role.
-func sharesKey(before, after *appv1.EntitySpec) bool {
-	sameField := func(a, b *appv1.Field) bool { return a.Name == b.Name && a.Type == b.Type }
-	for _, old := range spec.RolesOf(before) {
-		for _, role := range spec.RolesOf(after) {
-			if slices.EqualFunc(old.Key, role.Key, sameField) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// recomputesKey reports whether some event computes a key of an entity in another way than before.
-func recomputesKey(before, after *appv1.Spec, entity *appv1.EntitySpec) bool {
-	for _, event := range after.Events {
-		old := spec.Find(before.Events, event.Name)
-		for _, role := range spec.Roles(event, entity) {
-			if old == nil || spec.Index(spec.Roles(old, entity), role.Name) < 0 {
-				continue
-			}
-			if describeFields(spec.WithInputs(old, role.Key...)) != describeFields(spec.WithInputs(event, role.Key...)) {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // outcomeWarnings finds the features that a backfill leaves empty, as after a rule was renamed.

@@ -21,7 +21,7 @@ func isNewEvent(e *appv1.EventSpec) bool {
 }
 
 func isNewEntity(e *appv1.EntitySpec) bool {
-	return len(e.Roles) > 0 || slices.ContainsFunc(e.Features, func(f *appv1.Feature) bool {
+	return len(e.Roles) > 0 || e.Generation > 0 || slices.ContainsFunc(e.Features, func(f *appv1.Feature) bool {
 		return OfDecisions(f) || f.By != "" || f.N > shortList || f.Aggregate == appv1.Aggregate_AGGREGATE_FIRST
 	})
 }

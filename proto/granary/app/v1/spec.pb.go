@@ -559,7 +559,10 @@ type EntitySpec struct {
 	// Its features, one for each window.
 	Features []*Feature `protobuf:"bytes,5,rep,name=features,proto3" json:"features,omitempty"`
 	// The ways in which an event can name it. With roles, key gives only the types and the names of SQL columns.
-	Roles         []*Role `protobuf:"bytes,6,rep,name=roles,proto3" json:"roles,omitempty"`
+	Roles []*Role `protobuf:"bytes,6,rep,name=roles,proto3" json:"roles,omitempty"`
+	// The number of its key among those that the entity has had, from 0. Applying a file sets it. From 1 on, the
+	// entity's grains have the keys APP/ENTITY@GENERATION/KEY.
+	Generation    uint32 `protobuf:"varint,7,opt,name=generation,proto3" json:"generation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -634,6 +637,13 @@ func (x *EntitySpec) GetRoles() []*Role {
 		return x.Roles
 	}
 	return nil
+}
+
+func (x *EntitySpec) GetGeneration() uint32 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
 }
 
 // Feature is an aggregate over an entity's events.
@@ -2008,7 +2018,7 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\x04time\x18\x04 \x01(\tR\x04time\x12\x14\n" +
 	"\x05owner\x18\x05 \x01(\tR\x05owner\x12\x1a\n" +
 	"\bimplicit\x18\x06 \x01(\bR\bimplicit\x12\x19\n" +
-	"\bshown_by\x18\a \x01(\tR\ashownBy\"\xec\x01\n" +
+	"\bshown_by\x18\a \x01(\tR\ashownBy\"\x8c\x02\n" +
 	"\n" +
 	"EntitySpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
@@ -2017,7 +2027,10 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"ttl_micros\x18\x03 \x01(\x03R\tttlMicros\x12!\n" +
 	"\fstale_micros\x18\x04 \x01(\x03R\vstaleMicros\x123\n" +
 	"\bfeatures\x18\x05 \x03(\v2\x17.granary.app.v1.FeatureR\bfeatures\x12*\n" +
-	"\x05roles\x18\x06 \x03(\v2\x14.granary.app.v1.RoleR\x05roles\"\x84\x03\n" +
+	"\x05roles\x18\x06 \x03(\v2\x14.granary.app.v1.RoleR\x05roles\x12\x1e\n" +
+	"\n" +
+	"generation\x18\a \x01(\rR\n" +
+	"generation\"\x84\x03\n" +
 	"\aFeature\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x127\n" +
 	"\taggregate\x18\x02 \x01(\x0e2\x19.granary.app.v1.AggregateR\taggregate\x12\x14\n" +

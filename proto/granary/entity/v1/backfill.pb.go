@@ -264,7 +264,9 @@ type Advance struct {
 	// The events that can get a new label.
 	Openings []*Opening `protobuf:"bytes,9,rep,name=openings,proto3" json:"openings,omitempty"`
 	// The values of new labels.
-	Labels        []*Labelling `protobuf:"bytes,10,rep,name=labels,proto3" json:"labels,omitempty"`
+	Labels []*Labelling `protobuf:"bytes,10,rep,name=labels,proto3" json:"labels,omitempty"`
+	// The hashes of the events' owners, if a Forget would have to remove some of the samples.
+	Owners        []uint64 `protobuf:"fixed64,11,rep,packed,name=owners,proto3" json:"owners,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -365,6 +367,13 @@ func (x *Advance) GetOpenings() []*Opening {
 func (x *Advance) GetLabels() []*Labelling {
 	if x != nil {
 		return x.Labels
+	}
+	return nil
+}
+
+func (x *Advance) GetOwners() []uint64 {
+	if x != nil {
+		return x.Owners
 	}
 	return nil
 }
@@ -584,7 +593,7 @@ const file_granary_entity_v1_backfill_proto_rawDesc = "" +
 	"\tStartPart\x12\x1d\n" +
 	"\n" +
 	"first_hash\x18\x01 \x01(\x06R\tfirstHash\x12\x1b\n" +
-	"\tlast_hash\x18\x02 \x01(\x06R\blastHash\"\x8b\x03\n" +
+	"\tlast_hash\x18\x02 \x01(\x06R\blastHash\"\xa3\x03\n" +
 	"\aAdvance\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x120\n" +
 	"\x06ranges\x18\x02 \x03(\v2\x18.granary.entity.v1.RangeR\x06ranges\x12\x16\n" +
@@ -598,7 +607,8 @@ const file_granary_entity_v1_backfill_proto_rawDesc = "" +
 	"deliveries\x126\n" +
 	"\bopenings\x18\t \x03(\v2\x1a.granary.entity.v1.OpeningR\bopenings\x124\n" +
 	"\x06labels\x18\n" +
-	" \x03(\v2\x1c.granary.entity.v1.LabellingR\x06labels\"H\n" +
+	" \x03(\v2\x1c.granary.entity.v1.LabellingR\x06labels\x12\x16\n" +
+	"\x06owners\x18\v \x03(\x06R\x06owners\"H\n" +
 	"\aOpening\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12+\n" +
 	"\x04open\x18\x02 \x01(\v2\x17.granary.entity.v1.OpenR\x04open\"0\n" +

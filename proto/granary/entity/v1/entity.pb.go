@@ -370,7 +370,7 @@ type Series struct {
 	Times []int64 `protobuf:"fixed64,2,rep,packed,name=times,proto3" json:"times,omitempty"`
 	// Their values: an integer, time or bool, the ordered bits of a double, or the hash of a text.
 	Values []int64 `protobuf:"zigzag64,3,rep,packed,name=values,proto3" json:"values,omitempty"`
-	// Their texts, if the shape keeps them.
+	// Their texts, if the shape keeps them. A Forget replaces that of a sample of any type with a NUL.
 	Texts []string `protobuf:"bytes,4,rep,name=texts,proto3" json:"texts,omitempty"`
 	// Summaries of older samples, ordered by their first time.
 	Tiles []*Tile `protobuf:"bytes,5,rep,name=tiles,proto3" json:"tiles,omitempty"`
@@ -1883,6 +1883,52 @@ func (x *Update) GetToken() uint64 {
 	return 0
 }
 
+// Forget removes the samples of an erased event from the features first, last and top.
+type Forget struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in Update, but without texts.
+	Samples       []byte `protobuf:"bytes,1,opt,name=samples,proto3" json:"samples,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Forget) Reset() {
+	*x = Forget{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Forget) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Forget) ProtoMessage() {}
+
+func (x *Forget) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Forget.ProtoReflect.Descriptor instead.
+func (*Forget) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *Forget) GetSamples() []byte {
+	if x != nil {
+		return x.Samples
+	}
+	return nil
+}
+
 // EvaluateRequest asks an entity's leader for the features of a decision, and to hold the event's samples.
 type EvaluateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1904,7 +1950,7 @@ type EvaluateRequest struct {
 
 func (x *EvaluateRequest) Reset() {
 	*x = EvaluateRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1916,7 +1962,7 @@ func (x *EvaluateRequest) String() string {
 func (*EvaluateRequest) ProtoMessage() {}
 
 func (x *EvaluateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1929,7 +1975,7 @@ func (x *EvaluateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvaluateRequest.ProtoReflect.Descriptor instead.
 func (*EvaluateRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{19}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *EvaluateRequest) GetQueries() []*Query {
@@ -1989,7 +2035,7 @@ type EvaluateResponse struct {
 
 func (x *EvaluateResponse) Reset() {
 	*x = EvaluateResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2001,7 +2047,7 @@ func (x *EvaluateResponse) String() string {
 func (*EvaluateResponse) ProtoMessage() {}
 
 func (x *EvaluateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2014,7 +2060,7 @@ func (x *EvaluateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvaluateResponse.ProtoReflect.Descriptor instead.
 func (*EvaluateResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{20}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *EvaluateResponse) GetValues() []byte {
@@ -2051,7 +2097,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2063,7 +2109,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2076,7 +2122,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{21}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Delivery) GetKey() string {
@@ -2110,7 +2156,7 @@ type Combined struct {
 
 func (x *Combined) Reset() {
 	*x = Combined{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2122,7 +2168,7 @@ func (x *Combined) String() string {
 func (*Combined) ProtoMessage() {}
 
 func (x *Combined) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2135,7 +2181,7 @@ func (x *Combined) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Combined.ProtoReflect.Descriptor instead.
 func (*Combined) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{22}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Combined) GetKey() string {
@@ -2179,7 +2225,7 @@ type Combiner struct {
 
 func (x *Combiner) Reset() {
 	*x = Combiner{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2191,7 +2237,7 @@ func (x *Combiner) String() string {
 func (*Combiner) ProtoMessage() {}
 
 func (x *Combiner) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2204,7 +2250,7 @@ func (x *Combiner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Combiner.ProtoReflect.Descriptor instead.
 func (*Combiner) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{23}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Combiner) GetPending() []*Combined {
@@ -2230,7 +2276,7 @@ type Flush struct {
 
 func (x *Flush) Reset() {
 	*x = Flush{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2242,7 +2288,7 @@ func (x *Flush) String() string {
 func (*Flush) ProtoMessage() {}
 
 func (x *Flush) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2255,7 +2301,7 @@ func (x *Flush) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flush.ProtoReflect.Descriptor instead.
 func (*Flush) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{24}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{25}
 }
 
 // Query is a feature with its series.
@@ -2289,7 +2335,7 @@ type Query struct {
 
 func (x *Query) Reset() {
 	*x = Query{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2301,7 +2347,7 @@ func (x *Query) String() string {
 func (*Query) ProtoMessage() {}
 
 func (x *Query) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2314,7 +2360,7 @@ func (x *Query) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Query.ProtoReflect.Descriptor instead.
 func (*Query) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{25}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Query) GetSeries() uint32 {
@@ -2413,7 +2459,7 @@ type ReadRequest struct {
 
 func (x *ReadRequest) Reset() {
 	*x = ReadRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2425,7 +2471,7 @@ func (x *ReadRequest) String() string {
 func (*ReadRequest) ProtoMessage() {}
 
 func (x *ReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2438,7 +2484,7 @@ func (x *ReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRequest.ProtoReflect.Descriptor instead.
 func (*ReadRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{26}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ReadRequest) GetKeys() []string {
@@ -2493,7 +2539,7 @@ type ReadResponse struct {
 
 func (x *ReadResponse) Reset() {
 	*x = ReadResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2505,7 +2551,7 @@ func (x *ReadResponse) String() string {
 func (*ReadResponse) ProtoMessage() {}
 
 func (x *ReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2518,7 +2564,7 @@ func (x *ReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadResponse.ProtoReflect.Descriptor instead.
 func (*ReadResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{27}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReadResponse) GetRows() []*v1.FeatureRow {
@@ -2560,7 +2606,7 @@ type InspectRequest struct {
 
 func (x *InspectRequest) Reset() {
 	*x = InspectRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2572,7 +2618,7 @@ func (x *InspectRequest) String() string {
 func (*InspectRequest) ProtoMessage() {}
 
 func (x *InspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2585,7 +2631,7 @@ func (x *InspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectRequest.ProtoReflect.Descriptor instead.
 func (*InspectRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{28}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *InspectRequest) GetKeys() []string {
@@ -2606,7 +2652,7 @@ type InspectResponse struct {
 
 func (x *InspectResponse) Reset() {
 	*x = InspectResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2618,7 +2664,7 @@ func (x *InspectResponse) String() string {
 func (*InspectResponse) ProtoMessage() {}
 
 func (x *InspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2631,7 +2677,7 @@ func (x *InspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectResponse.ProtoReflect.Descriptor instead.
 func (*InspectResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{29}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *InspectResponse) GetEntities() []*Entity {
@@ -2643,14 +2689,16 @@ func (x *InspectResponse) GetEntities() []*Entity {
 
 // SentRequest asks a shard's leader how far its sends have been delivered.
 type SentRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The target shards whose sends do not count.
+	Ignored       []uint64 `protobuf:"varint,1,rep,packed,name=ignored,proto3" json:"ignored,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SentRequest) Reset() {
 	*x = SentRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2662,7 +2710,7 @@ func (x *SentRequest) String() string {
 func (*SentRequest) ProtoMessage() {}
 
 func (x *SentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2675,7 +2723,14 @@ func (x *SentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SentRequest.ProtoReflect.Descriptor instead.
 func (*SentRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{30}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *SentRequest) GetIgnored() []uint64 {
+	if x != nil {
+		return x.Ignored
+	}
+	return nil
 }
 
 // SentResponse is the response to a SentRequest.
@@ -2691,7 +2746,7 @@ type SentResponse struct {
 
 func (x *SentResponse) Reset() {
 	*x = SentResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2703,7 +2758,7 @@ func (x *SentResponse) String() string {
 func (*SentResponse) ProtoMessage() {}
 
 func (x *SentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2716,7 +2771,7 @@ func (x *SentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SentResponse.ProtoReflect.Descriptor instead.
 func (*SentResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{31}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SentResponse) GetApplied() uint64 {
@@ -2750,7 +2805,7 @@ type Ranked struct {
 
 func (x *Ranked) Reset() {
 	*x = Ranked{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2762,7 +2817,7 @@ func (x *Ranked) String() string {
 func (*Ranked) ProtoMessage() {}
 
 func (x *Ranked) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2775,7 +2830,7 @@ func (x *Ranked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ranked.ProtoReflect.Descriptor instead.
 func (*Ranked) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{32}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Ranked) GetRanking() *v1.Ranking {
@@ -2823,7 +2878,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2835,7 +2890,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2848,7 +2903,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{33}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Assignment) GetExperiment() uint64 {
@@ -2898,7 +2953,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2910,7 +2965,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2923,7 +2978,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{34}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CopyRequest) GetKeys() []string {
@@ -2972,7 +3027,7 @@ type CopyResponse struct {
 
 func (x *CopyResponse) Reset() {
 	*x = CopyResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2984,7 +3039,7 @@ func (x *CopyResponse) String() string {
 func (*CopyResponse) ProtoMessage() {}
 
 func (x *CopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2997,7 +3052,7 @@ func (x *CopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
 func (*CopyResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{35}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CopyResponse) GetValues() []byte {
@@ -3178,7 +3233,9 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\ronly_existing\x18\x04 \x01(\bR\fonlyExisting\x12\x1f\n" +
 	"\vborn_before\x18\x05 \x01(\x03R\n" +
 	"bornBefore\x12\x14\n" +
-	"\x05token\x18\x06 \x01(\x06R\x05token\"\xb5\x01\n" +
+	"\x05token\x18\x06 \x01(\x06R\x05token\"\"\n" +
+	"\x06Forget\x12\x18\n" +
+	"\asamples\x18\x01 \x01(\fR\asamples\"\xb5\x01\n" +
 	"\x0fEvaluateRequest\x122\n" +
 	"\aqueries\x18\x01 \x03(\v2\x18.granary.entity.v1.QueryR\aqueries\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\x10R\x02at\x12\x18\n" +
@@ -3229,8 +3286,9 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x0eInspectRequest\x12\x12\n" +
 	"\x04keys\x18\x01 \x03(\tR\x04keys\"H\n" +
 	"\x0fInspectResponse\x125\n" +
-	"\bentities\x18\x01 \x03(\v2\x19.granary.entity.v1.EntityR\bentities\"\r\n" +
-	"\vSentRequest\"F\n" +
+	"\bentities\x18\x01 \x03(\v2\x19.granary.entity.v1.EntityR\bentities\"'\n" +
+	"\vSentRequest\x12\x18\n" +
+	"\aignored\x18\x01 \x03(\x04R\aignored\"F\n" +
 	"\fSentResponse\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12\x1c\n" +
 	"\tdelivered\x18\x02 \x01(\x04R\tdelivered\"\xb3\x01\n" +
@@ -3271,7 +3329,7 @@ func file_granary_entity_v1_entity_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_entity_proto_rawDescData
 }
 
-var file_granary_entity_v1_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_granary_entity_v1_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_granary_entity_v1_entity_proto_goTypes = []any{
 	(*Entity)(nil),           // 0: granary.entity.v1.Entity
 	(*Layout)(nil),           // 1: granary.entity.v1.Layout
@@ -3292,28 +3350,29 @@ var file_granary_entity_v1_entity_proto_goTypes = []any{
 	(*Recheck)(nil),          // 16: granary.entity.v1.Recheck
 	(*RecheckDue)(nil),       // 17: granary.entity.v1.RecheckDue
 	(*Update)(nil),           // 18: granary.entity.v1.Update
-	(*EvaluateRequest)(nil),  // 19: granary.entity.v1.EvaluateRequest
-	(*EvaluateResponse)(nil), // 20: granary.entity.v1.EvaluateResponse
-	(*Delivery)(nil),         // 21: granary.entity.v1.Delivery
-	(*Combined)(nil),         // 22: granary.entity.v1.Combined
-	(*Combiner)(nil),         // 23: granary.entity.v1.Combiner
-	(*Flush)(nil),            // 24: granary.entity.v1.Flush
-	(*Query)(nil),            // 25: granary.entity.v1.Query
-	(*ReadRequest)(nil),      // 26: granary.entity.v1.ReadRequest
-	(*ReadResponse)(nil),     // 27: granary.entity.v1.ReadResponse
-	(*InspectRequest)(nil),   // 28: granary.entity.v1.InspectRequest
-	(*InspectResponse)(nil),  // 29: granary.entity.v1.InspectResponse
-	(*SentRequest)(nil),      // 30: granary.entity.v1.SentRequest
-	(*SentResponse)(nil),     // 31: granary.entity.v1.SentResponse
-	(*Ranked)(nil),           // 32: granary.entity.v1.Ranked
-	(*Assignment)(nil),       // 33: granary.entity.v1.Assignment
-	(*CopyRequest)(nil),      // 34: granary.entity.v1.CopyRequest
-	(*CopyResponse)(nil),     // 35: granary.entity.v1.CopyResponse
-	(*v1.Decision)(nil),      // 36: granary.app.v1.Decision
-	(v1.Aggregate)(0),        // 37: granary.app.v1.Aggregate
-	(v1.Type)(0),             // 38: granary.app.v1.Type
-	(*v1.FeatureRow)(nil),    // 39: granary.app.v1.FeatureRow
-	(*v1.Ranking)(nil),       // 40: granary.app.v1.Ranking
+	(*Forget)(nil),           // 19: granary.entity.v1.Forget
+	(*EvaluateRequest)(nil),  // 20: granary.entity.v1.EvaluateRequest
+	(*EvaluateResponse)(nil), // 21: granary.entity.v1.EvaluateResponse
+	(*Delivery)(nil),         // 22: granary.entity.v1.Delivery
+	(*Combined)(nil),         // 23: granary.entity.v1.Combined
+	(*Combiner)(nil),         // 24: granary.entity.v1.Combiner
+	(*Flush)(nil),            // 25: granary.entity.v1.Flush
+	(*Query)(nil),            // 26: granary.entity.v1.Query
+	(*ReadRequest)(nil),      // 27: granary.entity.v1.ReadRequest
+	(*ReadResponse)(nil),     // 28: granary.entity.v1.ReadResponse
+	(*InspectRequest)(nil),   // 29: granary.entity.v1.InspectRequest
+	(*InspectResponse)(nil),  // 30: granary.entity.v1.InspectResponse
+	(*SentRequest)(nil),      // 31: granary.entity.v1.SentRequest
+	(*SentResponse)(nil),     // 32: granary.entity.v1.SentResponse
+	(*Ranked)(nil),           // 33: granary.entity.v1.Ranked
+	(*Assignment)(nil),       // 34: granary.entity.v1.Assignment
+	(*CopyRequest)(nil),      // 35: granary.entity.v1.CopyRequest
+	(*CopyResponse)(nil),     // 36: granary.entity.v1.CopyResponse
+	(*v1.Decision)(nil),      // 37: granary.app.v1.Decision
+	(v1.Aggregate)(0),        // 38: granary.app.v1.Aggregate
+	(v1.Type)(0),             // 39: granary.app.v1.Type
+	(*v1.FeatureRow)(nil),    // 40: granary.app.v1.FeatureRow
+	(*v1.Ranking)(nil),       // 41: granary.app.v1.Ranking
 }
 var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	1,  // 0: granary.entity.v1.Entity.layout:type_name -> granary.entity.v1.Layout
@@ -3323,10 +3382,10 @@ var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	4,  // 4: granary.entity.v1.Series.rest:type_name -> granary.entity.v1.Tile
 	5,  // 5: granary.entity.v1.Tile.marks:type_name -> granary.entity.v1.Marks
 	8,  // 6: granary.entity.v1.Event.mark:type_name -> granary.entity.v1.Mark
-	32, // 7: granary.entity.v1.Event.ranked:type_name -> granary.entity.v1.Ranked
+	33, // 7: granary.entity.v1.Event.ranked:type_name -> granary.entity.v1.Ranked
 	7,  // 8: granary.entity.v1.Mark.label:type_name -> granary.entity.v1.Label
 	7,  // 9: granary.entity.v1.Labelling.label:type_name -> granary.entity.v1.Label
-	36, // 10: granary.entity.v1.Judgment.decision:type_name -> granary.app.v1.Decision
+	37, // 10: granary.entity.v1.Judgment.decision:type_name -> granary.app.v1.Decision
 	11, // 11: granary.entity.v1.Routing.judgment:type_name -> granary.entity.v1.Judgment
 	10, // 12: granary.entity.v1.Routing.expected:type_name -> granary.entity.v1.Expected
 	9,  // 13: granary.entity.v1.Routing.labels:type_name -> granary.entity.v1.Labelling
@@ -3334,21 +3393,21 @@ var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	10, // 15: granary.entity.v1.Routing.pending_expected:type_name -> granary.entity.v1.Expected
 	11, // 16: granary.entity.v1.Stored.judgment:type_name -> granary.entity.v1.Judgment
 	6,  // 17: granary.entity.v1.Recheck.event:type_name -> granary.entity.v1.Event
-	36, // 18: granary.entity.v1.Recheck.decision:type_name -> granary.app.v1.Decision
+	37, // 18: granary.entity.v1.Recheck.decision:type_name -> granary.app.v1.Decision
 	16, // 19: granary.entity.v1.RecheckDue.recheck:type_name -> granary.entity.v1.Recheck
-	25, // 20: granary.entity.v1.EvaluateRequest.queries:type_name -> granary.entity.v1.Query
+	26, // 20: granary.entity.v1.EvaluateRequest.queries:type_name -> granary.entity.v1.Query
 	18, // 21: granary.entity.v1.Delivery.update:type_name -> granary.entity.v1.Update
 	3,  // 22: granary.entity.v1.Combined.series:type_name -> granary.entity.v1.Series
 	1,  // 23: granary.entity.v1.Combined.layout:type_name -> granary.entity.v1.Layout
-	22, // 24: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
-	37, // 25: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
-	38, // 26: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
-	25, // 27: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
-	39, // 28: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
+	23, // 24: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
+	38, // 25: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
+	39, // 26: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
+	26, // 27: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
+	40, // 28: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
 	0,  // 29: granary.entity.v1.InspectResponse.entities:type_name -> granary.entity.v1.Entity
-	40, // 30: granary.entity.v1.Ranked.ranking:type_name -> granary.app.v1.Ranking
-	33, // 31: granary.entity.v1.Ranked.assignment:type_name -> granary.entity.v1.Assignment
-	25, // 32: granary.entity.v1.CopyRequest.queries:type_name -> granary.entity.v1.Query
+	41, // 30: granary.entity.v1.Ranked.ranking:type_name -> granary.app.v1.Ranking
+	34, // 31: granary.entity.v1.Ranked.assignment:type_name -> granary.entity.v1.Assignment
+	26, // 32: granary.entity.v1.CopyRequest.queries:type_name -> granary.entity.v1.Query
 	33, // [33:33] is the sub-list for method output_type
 	33, // [33:33] is the sub-list for method input_type
 	33, // [33:33] is the sub-list for extension type_name
@@ -3367,7 +3426,7 @@ func file_granary_entity_v1_entity_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_entity_proto_rawDesc), len(file_granary_entity_v1_entity_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   36,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -56,7 +56,10 @@ type App struct {
 	// An owner's time to live that has since changed may have deleted the events up to this journal time.
 	ExpiredBefore int64 `protobuf:"varint,15,opt,name=expired_before,json=expiredBefore,proto3" json:"expired_before,omitempty"`
 	// A version since created has had a label or a decision.
-	HasCases      bool `protobuf:"varint,16,opt,name=has_cases,json=hasCases,proto3" json:"has_cases,omitempty"`
+	HasCases bool `protobuf:"varint,16,opt,name=has_cases,json=hasCases,proto3" json:"has_cases,omitempty"`
+	// The latest keys of each generation of an entity, in the versions before the newest. Each has only its name, its
+	// generation, and a role for each way in which an event has named it.
+	Generations   []*v1.EntitySpec `protobuf:"bytes,17,rep,name=generations,proto3" json:"generations,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -201,6 +204,13 @@ func (x *App) GetHasCases() bool {
 		return x.HasCases
 	}
 	return false
+}
+
+func (x *App) GetGenerations() []*v1.EntitySpec {
+	if x != nil {
+		return x.Generations
+	}
+	return nil
 }
 
 // Version is a file with the series that serve its features.
@@ -656,8 +666,10 @@ type Apply struct {
 	Models []*EntryRef `protobuf:"bytes,5,rep,name=models,proto3" json:"models,omitempty"`
 	// As in ApplyAppRequest.
 	ExpectedVersion *uint32 `protobuf:"varint,6,opt,name=expected_version,json=expectedVersion,proto3,oneof" json:"expected_version,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// An entity whose key changes gets a new generation. Earlier releases kept its grains.
+	SeparateKeys  bool `protobuf:"varint,7,opt,name=separate_keys,json=separateKeys,proto3" json:"separate_keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Apply) Reset() {
@@ -730,6 +742,13 @@ func (x *Apply) GetExpectedVersion() uint32 {
 		return *x.ExpectedVersion
 	}
 	return 0
+}
+
+func (x *Apply) GetSeparateKeys() bool {
+	if x != nil {
+		return x.SeparateKeys
+	}
+	return false
 }
 
 // EntryRef locates a journal entry.
@@ -1121,7 +1140,7 @@ var File_granary_entity_v1_registry_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\n" +
-	" granary/entity/v1/registry.proto\x12\x11granary.entity.v1\x1a\x18granary/app/v1/app.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1egranary/entity/v1/entity.proto\"\xcd\x04\n" +
+	" granary/entity/v1/registry.proto\x12\x11granary.entity.v1\x1a\x18granary/app/v1/app.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1egranary/entity/v1/entity.proto\"\x8b\x05\n" +
 	"\x03App\x122\n" +
 	"\x06active\x18\x01 \x01(\v2\x1a.granary.entity.v1.VersionR\x06active\x124\n" +
 	"\apending\x18\x02 \x01(\v2\x1a.granary.entity.v1.VersionR\apending\x127\n" +
@@ -1141,7 +1160,8 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\tdeletions\x18\r \x01(\rR\tdeletions\x12\x18\n" +
 	"\arevised\x18\x0e \x01(\x03R\arevised\x12%\n" +
 	"\x0eexpired_before\x18\x0f \x01(\x03R\rexpiredBefore\x12\x1b\n" +
-	"\thas_cases\x18\x10 \x01(\bR\bhasCases\"\xa0\x02\n" +
+	"\thas_cases\x18\x10 \x01(\bR\bhasCases\x12<\n" +
+	"\vgenerations\x18\x11 \x03(\v2\x1a.granary.app.v1.EntitySpecR\vgenerations\"\xa0\x02\n" +
 	"\aVersion\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x03R\aapplied\x12\x16\n" +
@@ -1172,14 +1192,15 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\x0eexpired_before\x18\x04 \x01(\x03R\rexpiredBefore\"8\n" +
 	"\x06HotKey\x12\x12\n" +
 	"\x04hash\x18\x01 \x01(\x06R\x04hash\x12\x1a\n" +
-	"\breported\x18\x02 \x01(\x03R\breported\"\xf3\x01\n" +
+	"\breported\x18\x02 \x01(\x03R\breported\"\x98\x02\n" +
 	"\x05Apply\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12(\n" +
 	"\x04spec\x18\x02 \x01(\v2\x14.granary.app.v1.SpecR\x04spec\x12\x16\n" +
 	"\x06author\x18\x03 \x01(\tR\x06author\x12\x16\n" +
 	"\x06bounds\x18\x04 \x03(\x06R\x06bounds\x123\n" +
 	"\x06models\x18\x05 \x03(\v2\x1b.granary.entity.v1.EntryRefR\x06models\x12.\n" +
-	"\x10expected_version\x18\x06 \x01(\rH\x00R\x0fexpectedVersion\x88\x01\x01B\x13\n" +
+	"\x10expected_version\x18\x06 \x01(\rH\x00R\x0fexpectedVersion\x88\x01\x01\x12#\n" +
+	"\rseparate_keys\x18\a \x01(\bR\fseparateKeysB\x13\n" +
 	"\x11_expected_version\"6\n" +
 	"\bEntryRef\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x14\n" +
@@ -1218,24 +1239,25 @@ func file_granary_entity_v1_registry_proto_rawDescGZIP() []byte {
 
 var file_granary_entity_v1_registry_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_granary_entity_v1_registry_proto_goTypes = []any{
-	(*App)(nil),          // 0: granary.entity.v1.App
-	(*Version)(nil),      // 1: granary.entity.v1.Version
-	(*LabelVersion)(nil), // 2: granary.entity.v1.LabelVersion
-	(*SeriesSpec)(nil),   // 3: granary.entity.v1.SeriesSpec
-	(*Applied)(nil),      // 4: granary.entity.v1.Applied
-	(*Backfill)(nil),     // 5: granary.entity.v1.Backfill
-	(*HotKey)(nil),       // 6: granary.entity.v1.HotKey
-	(*Apply)(nil),        // 7: granary.entity.v1.Apply
-	(*EntryRef)(nil),     // 8: granary.entity.v1.EntryRef
-	(*PartFilled)(nil),   // 9: granary.entity.v1.PartFilled
-	(*ReportHot)(nil),    // 10: granary.entity.v1.ReportHot
-	(*Remove)(nil),       // 11: granary.entity.v1.Remove
-	(*Removed)(nil),      // 12: granary.entity.v1.Removed
-	(*Index)(nil),        // 13: granary.entity.v1.Index
-	(*Listing)(nil),      // 14: granary.entity.v1.Listing
-	(*v1.Spec)(nil),      // 15: granary.app.v1.Spec
-	(*v1.Ownership)(nil), // 16: granary.app.v1.Ownership
-	(*Shape)(nil),        // 17: granary.entity.v1.Shape
+	(*App)(nil),           // 0: granary.entity.v1.App
+	(*Version)(nil),       // 1: granary.entity.v1.Version
+	(*LabelVersion)(nil),  // 2: granary.entity.v1.LabelVersion
+	(*SeriesSpec)(nil),    // 3: granary.entity.v1.SeriesSpec
+	(*Applied)(nil),       // 4: granary.entity.v1.Applied
+	(*Backfill)(nil),      // 5: granary.entity.v1.Backfill
+	(*HotKey)(nil),        // 6: granary.entity.v1.HotKey
+	(*Apply)(nil),         // 7: granary.entity.v1.Apply
+	(*EntryRef)(nil),      // 8: granary.entity.v1.EntryRef
+	(*PartFilled)(nil),    // 9: granary.entity.v1.PartFilled
+	(*ReportHot)(nil),     // 10: granary.entity.v1.ReportHot
+	(*Remove)(nil),        // 11: granary.entity.v1.Remove
+	(*Removed)(nil),       // 12: granary.entity.v1.Removed
+	(*Index)(nil),         // 13: granary.entity.v1.Index
+	(*Listing)(nil),       // 14: granary.entity.v1.Listing
+	(*v1.EntitySpec)(nil), // 15: granary.app.v1.EntitySpec
+	(*v1.Spec)(nil),       // 16: granary.app.v1.Spec
+	(*v1.Ownership)(nil),  // 17: granary.app.v1.Ownership
+	(*Shape)(nil),         // 18: granary.entity.v1.Shape
 }
 var file_granary_entity_v1_registry_proto_depIdxs = []int32{
 	1,  // 0: granary.entity.v1.App.active:type_name -> granary.entity.v1.Version
@@ -1243,19 +1265,20 @@ var file_granary_entity_v1_registry_proto_depIdxs = []int32{
 	5,  // 2: granary.entity.v1.App.backfill:type_name -> granary.entity.v1.Backfill
 	4,  // 3: granary.entity.v1.App.history:type_name -> granary.entity.v1.Applied
 	6,  // 4: granary.entity.v1.App.hot:type_name -> granary.entity.v1.HotKey
-	15, // 5: granary.entity.v1.Version.spec:type_name -> granary.app.v1.Spec
-	3,  // 6: granary.entity.v1.Version.series:type_name -> granary.entity.v1.SeriesSpec
-	16, // 7: granary.entity.v1.Version.owners:type_name -> granary.app.v1.Ownership
-	2,  // 8: granary.entity.v1.Version.labels:type_name -> granary.entity.v1.LabelVersion
-	17, // 9: granary.entity.v1.SeriesSpec.shape:type_name -> granary.entity.v1.Shape
-	15, // 10: granary.entity.v1.Apply.spec:type_name -> granary.app.v1.Spec
-	8,  // 11: granary.entity.v1.Apply.models:type_name -> granary.entity.v1.EntryRef
-	14, // 12: granary.entity.v1.Index.apps:type_name -> granary.entity.v1.Listing
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	15, // 5: granary.entity.v1.App.generations:type_name -> granary.app.v1.EntitySpec
+	16, // 6: granary.entity.v1.Version.spec:type_name -> granary.app.v1.Spec
+	3,  // 7: granary.entity.v1.Version.series:type_name -> granary.entity.v1.SeriesSpec
+	17, // 8: granary.entity.v1.Version.owners:type_name -> granary.app.v1.Ownership
+	2,  // 9: granary.entity.v1.Version.labels:type_name -> granary.entity.v1.LabelVersion
+	18, // 10: granary.entity.v1.SeriesSpec.shape:type_name -> granary.entity.v1.Shape
+	16, // 11: granary.entity.v1.Apply.spec:type_name -> granary.app.v1.Spec
+	8,  // 12: granary.entity.v1.Apply.models:type_name -> granary.entity.v1.EntryRef
+	14, // 13: granary.entity.v1.Index.apps:type_name -> granary.entity.v1.Listing
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_registry_proto_init() }

@@ -1,0 +1,64 @@
+package app
+
+import (
+	"math"
+
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/persistence/entry"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+func forget(t *grains.Turn, s *pb.Entity, e *pb.Forget) error {
+	if s.Born == 0 { // the event must not create the entity
+		t.Delete()
+		return nil
+	}
+	if err := aggregate.Unpack(s); err != nil {
+		return err
+	}
+	aggregate.Forget(s, e.Samples, math.MaxInt64)
+	aggregate.Change(s, true, nil, nil, nil) // packs it again
+	return nil
+}
+
+// StoredIn returns the event that a record of its owner stores, without its decision, or nil. A mark is no event.
+func StoredIn(p *plan.App, r *entry.Record) (*plan.Stored, error) {
+	if r.Type != entry.Input || r.Event != EventType {
+		return nil, nil
+	}
+	e := &pb.Event{}
+	if err := e.UnmarshalVT(r.Payload); err != nil || e.Mark != nil {
+		return nil, err
+	}
+	return new(p.Read(e, r.Time)), nil
+}
+
+// DeliveriesOf returns what the series of an app have taken from a record of an owner, live or in a backfill.
+func DeliveriesOf(p *plan.App, r *entry.Record) ([]*pb.Delivery, error) {
+	if r.Type != entry.Input || r.Event != EventType && r.Event != RecheckType {
+		return nil, nil
+	}
+	routing := &pb.Routing{}
+	if err := routing.UnmarshalVT(r.Value()); err != nil {
+		return nil, err
+	}
+	decision := routing.Judgment.GetDecision()
+	if r.Event == EventType {
+		stored, err := StoredIn(p, r)
+		if stored == nil {
+			return nil, err
+		}
+		stored.Decision = decision
+		return stored.Deliveries(0), nil
+	}
+	recheck := &pb.Recheck{}
+	if err := recheck.UnmarshalVT(r.Payload); err != nil || decision == nil {
+		return nil, err
+	}
+	// The record of the event covers all series but those of its late decision.
+	stored := p.Read(recheck.Event, recheck.Arrived)
+	stored.Decision, stored.JustDecided = decision, true
+	return stored.Deliveries(math.MaxInt64), nil
+}

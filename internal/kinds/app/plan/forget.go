@@ -1,0 +1,41 @@
+package plan
+
+import (
+	"slices"
+
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// quotes reports whether a feature returns values as events had them.
+func quotes(q *pb.Query) bool {
+	return q.Aggregate == appv1.Aggregate_AGGREGATE_FIRST || q.Aggregate == appv1.Aggregate_AGGREGATE_LAST ||
+		q.Aggregate == appv1.Aggregate_AGGREGATE_TOP
+}
+
+// Quoting returns the ids of the series from which a feature of either version returns values as events had them.
+func (a *App) Quoting() (series []uint32) {
+	for _, e := range slices.Concat(a.Active.Entities, a.Newest().Entities) {
+		for _, q := range e.Queries {
+			if quotes(q) && !q.Labels && !slices.Contains(series, q.Series) {
+				series = append(series, q.Series)
+			}
+		}
+	}
+	return series
+}
+
+// ForgetOf returns the event that takes an update back from some series, or nil if it has no sample of them.
+func ForgetOf(u *pb.Update, series []uint32) *pb.Forget {
+	var b aggregate.Builder
+	aggregate.Samples(u, func(id uint32, s aggregate.Sample) {
+		if slices.Contains(series, id) {
+			b.Add(id, aggregate.Sample{Time: s.Time, Value: s.Value})
+		}
+	})
+	if b.Update == nil {
+		return nil
+	}
+	return &pb.Forget{Samples: b.Update.Samples}
+}
