@@ -39,6 +39,7 @@ export interface EntitySpec {
   key: Field[];
   roles?: { name: string; key: Field[] }[];
   features?: Feature[];
+  generation?: number;
 }
 
 export interface ListSpec {
@@ -99,12 +100,13 @@ export const getApp = async (app: string, signal: AbortSignal) =>
   (await callApps<{ app: App }>('GetApp', { app }, signal)).app;
 
 export const entityKind = 'granary.entity';
-export const entityGrain = (app: string, entity: string, key: string) => `${entityKind}/${app}/${entity}/${key}`;
+export const entityGrain = (app: string, entity: string, key: string, generation = 0) =>
+  `${entityKind}/${app}/${entity}${generation ? `@${generation}` : ''}/${key}`;
 
-/** Splits the key of an entity's grain. */
+/** Splits the key of an entity's grain, without its generation. */
 export function splitEntity(grainKey: string) {
   const [app, entity, ...rest] = grainKey.split('/');
-  return { app, entity, key: rest.join('/') };
+  return { app, entity: entity?.replace(/@\d+$/, ''), key: rest.join('/') };
 }
 
 /** Returns the keys of an entity, one for each role, whose fields an event has. */

@@ -8,7 +8,7 @@
   import Table from '../../components/Table.svelte';
   import Time from '../../components/Time.svelte';
   import { call } from '../../lib/api';
-  import { entityKind, type Spec, splitEntity } from '../../lib/apps';
+  import { entityGrain, entityKind, type Spec, splitEntity } from '../../lib/apps';
   import { integer } from '../../lib/format';
   import { splitGrain } from '../../lib/kinds';
   import type { Int64, Paged } from '../../lib/messages';
@@ -21,7 +21,8 @@
   const names = $derived(spec.entities?.map((e) => e.name) ?? []);
   const entity = $derived(param('entity') || names[0]);
   const format = $derived(spec.entities?.find((e) => e.name === entity)?.key.map((field) => field.name) ?? []);
-  const prefix = $derived(`${app}/${entity}/${param('key')}`);
+  const generation = $derived(spec.entities?.find((e) => e.name === entity)?.generation);
+  const prefix = $derived(splitGrain(entityGrain(app, entity, param('key'), generation)).key);
   const pageToken = $derived(param('page'));
   const page = new Resource((signal) =>
     call<Page>('GrainService/List', { kind: entityKind, prefix, pageToken, pageSize: 50 }, signal),

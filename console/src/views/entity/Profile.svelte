@@ -20,10 +20,11 @@
   const { of, spec, entity }: { of: Key; spec: Spec; entity: EntitySpec } = $props();
   const features = $derived(entity.features ?? []);
   const listable = $derived(listNames(spec).includes(entity.name));
+  const grain = $derived(entityGrain(of.app, of.entity, of.key, entity.generation));
   const pageToken = $derived(param('page'));
 
   const current = new Resource((signal) => readFeatures(of, signal), { every: 5 });
-  const recent = new Resource((signal) => recentEvents(of, pageToken, signal));
+  const recent = new Resource((signal) => recentEvents(of.app, grain, pageToken, signal));
   const listed = new Resource(async (signal) => {
     if (!listable) return undefined;
     const { entries } = await getLists({ app: of.app, name: of.entity, keyPrefix: of.key, pageSize: 1 }, signal);
@@ -48,7 +49,7 @@
       {entry && !entry.blocked ? 'Unlist' : 'Allow'}…
     </button>
   {/if}
-  <GrainLink name={entityGrain(of.app, of.entity, of.key)} text="Raw grain" />
+  <GrainLink name={grain} text="Raw grain" />
 </div>
 <Problem error={listed.error} retry={listed.reload} />
 <Problem error={covered.error} retry={covered.reload} />

@@ -2,7 +2,6 @@
 import { entityGrain, type Holdout } from '../../lib/apps';
 import { history, search } from '../../lib/journal';
 import type { HistoryRecord } from '../../lib/messages';
-import type { Key } from './features';
 
 const pageSize = 25;
 
@@ -43,8 +42,8 @@ function storedIn(r?: HistoryRecord) {
 }
 
 /** Returns a page of a key's events, the latest arrival first, and the number of its records. */
-export async function recentEvents({ app, entity, key }: Key, pageToken: string, signal: AbortSignal) {
-  const page = await history(entityGrain(app, entity, key), { newestFirst: true, pageSize, pageToken }, signal);
+export async function recentEvents(app: string, grain: string, pageToken: string, signal: AbortSignal) {
+  const page = await history(grain, { newestFirst: true, pageSize, pageToken }, signal);
   const applied = page.records.filter((r) => r.outcome === 'RECORD_OUTCOME_FOLDED');
 
   const latest = new Map<string, Promise<{ records: HistoryRecord[] }>>();

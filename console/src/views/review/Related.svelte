@@ -1,6 +1,7 @@
 <!-- @component An entity of a case, with its other cases and the keys that have recently used it. -->
 <script lang="ts">
   import Problem from '../../components/Problem.svelte';
+  import { entityGrain, getApp, splitEntity } from '../../lib/apps';
   import { count } from '../../lib/format';
   import { history } from '../../lib/journal';
   import { Resource } from '../../lib/resource.svelte';
@@ -29,13 +30,17 @@
   });
 
   const users = new Resource(async (signal) => {
-    const prefix = `granary.entity/${appOf(source)}/`;
-    if (decides || !appOf(source)) return [];
-    const { records } = await history(`${prefix}${entity}/${key}`, { newestFirst: true, pageSize: 200 }, signal);
+    const app = appOf(source);
+    if (decides || !app) return [];
+    const prefix = `granary.entity/${app}/`;
+    const { active } = await getApp(app, signal);
+    const generation = active?.spec?.entities?.find((e) => e.name === entity)?.generation;
+    const grain = entityGrain(app, entity, key, generation);
+    const { records } = await history(grain, { newestFirst: true, pageSize: 200 }, signal);
     const senders = new Set(records.flatMap(({ sender }) => (sender?.startsWith(prefix) ? sender : [])));
     return [...senders]
-      .map((sender) => sender.slice(prefix.length).split('/'))
-      .map(([name, ...parts]) => ({ name, key: parts.join('/') }))
+      .map((sender) => splitEntity(sender.slice(sender.indexOf('/') + 1)))
+      .map((user) => ({ name: user.entity, key: user.key }))
       .filter((user) => user.name !== entity || user.key !== key);
   });
 </script>
