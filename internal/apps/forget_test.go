@@ -10,6 +10,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -122,4 +124,24 @@ func TestDeletionErasesValuesOfDecisions(t *testing.T) {
 	if r.exists(app.EntityGrain("a/shop/gone")) {
 		t.Error("the deletion restored a shop")
 	}
+}
+
+// failingDeletion lets a deletion send its events, but not delete the owner.
+type failingDeletion struct{ routing.Router }
+
+func (failingDeletion) Settle(uint64, *actors.Settle) error { return routing.ErrStopping }
+
+func TestRepeatedDeletionSparesEqualValues(t *testing.T) {
+	r := newLabelRig(t, 1, named)
+	r.send(saleIn("bob", "Rome", 1), saleIn(deleted, "Rome", 1))
+	router := r.Grains.Router
+	r.Grains.Router = failingDeletion{router}
+	_, err := r.DeleteEntity(t.Context(), &appv1.DeleteEntityRequest{App: "a", Entity: "card", Key: deleted})
+	if err == nil {
+		t.Fatal("the deletion succeeded")
+	}
+	r.want("latest", "[bob]", "x")
+	r.Grains.Router = router
+	r.delete("card", deleted)
+	r.want("city", "Rome", "x")
 }

@@ -10,7 +10,7 @@ import (
 
 // A forgotten sample still counts in its series, but first, last and top no longer return it.
 
-// forgottenText replaces the text of such a sample. The same text from an event differs in having its hash as the value.
+// forgottenText replaces the text of such a sample. In a sample from an event, that text has its hash as the value.
 const forgottenText = "\x00"
 
 var forgottenHash = int64(xxhash.Sum64String(forgottenText))
