@@ -50,7 +50,7 @@ func (a *appWorkload) noteDecisions(events []*appEvent, res *appv1.SendEventsRes
 	decisions := res.Decisions
 	for i, d := range decisions {
 		e := events[i]
-		if d.Row == nil {
+		if d.Row == nil && d.Outcome != "" { // an event whose type only a pending version has gets no decision
 			// Only a retry reads the archive, and only a fault keeps it from doing so.
 			if a.faultless() || !slices.Contains(res.Duplicates, uint32(i)) {
 				return fmt.Errorf("event %d got a decision without features", e.number)
