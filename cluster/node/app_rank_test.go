@@ -137,8 +137,8 @@ func TestAppRankingAndDeletion(t *testing.T) {
 	}
 	c.expect(fmt.Sprint(c.storedKeys(app.CaseKind)), "[]")
 	c.expect(rankedKeys(c.rankHome("2", `{"category":"x","items":["new"]}`)), "newca")
-	c.sendToStore("catalog", `{"item":"b","stock":1}`)
-	c.expect(rankedKeys(c.rankHome("3", `{"category":"x"}`)), "cba")
+	c.sendToStore("catalog", `{"item":"b","category":"x","stock":1}`)
+	c.expect(rankedKeys(c.rankHome("3", `{"category":"x"}`)), "bca")
 }
 
 // silentShard never responds to the reads of one shard.
