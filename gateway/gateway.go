@@ -49,6 +49,7 @@ import (
 	"github.com/granary-dev/granary/gateway/session"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/base/defaults"
 	"github.com/granary-dev/granary/internal/cluster/flow"
 )
@@ -201,7 +202,8 @@ type Gateway struct {
 	attached  chan struct{}
 	holdUntil time.Time
 	wiring    wiring
-	exporter  Exporter // may be nil
+	exporter  Exporter      // may be nil
+	lastCopy  apps.LastCopy // may be nil
 
 	publisher   *publisher
 	idleWorkers atomic.Int64 // of all Multiplex streams

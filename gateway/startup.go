@@ -31,12 +31,17 @@ func NewStarting(opts Options, hold time.Duration) *Gateway {
 	return g
 }
 
+// SetLastCopy lets the gateway use its node's copy of an app whose shard is unavailable. Call it before
+// [Gateway.Attach].
+func (g *Gateway) SetLastCopy(last apps.LastCopy) { g.lastCopy = last }
+
 // Attach opens the API of a gateway from [NewStarting], also on existing connections. It must be called at most once.
 func (g *Gateway) Attach(all *grains.Catalog, router routing.Router, cluster Cluster) {
 	b := &g.wiring.backend
 	*b = backend{all: all, catalog: publicCatalog(all), shards: shardcall.Caller{Router: router}, cluster: cluster,
 		broker: broker.New(all, router, shardcall.SystemClock{}), apps: apps.New(all, router, shardcall.SystemClock{})}
 	b.apps.Now, b.apps.StartClock, b.broker.Apps = g.opts.Now, b.broker.StartClock, b.apps
+	b.apps.LastCopy = g.lastCopy
 	b.intake = intake.New(b.catalog, router.Table)
 	b.scanner = &scan.Cluster{Catalog: all, Router: router, Now: g.opts.Now, ExpiredBefore: b.broker.ExpiredBefore}
 	pub := g.publisher

@@ -28,6 +28,8 @@ type Definition struct {
 	SnapshotLimit int
 	// IgnoreUnknownJSON, OneEvent and SmallUpdates as in [Kind].
 	IgnoreUnknownJSON, OneEvent, SmallUpdates bool
+	// KeptKey as in [Kind].
+	KeptKey string
 
 	state   messageType
 	events  []*EventType

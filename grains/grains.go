@@ -67,6 +67,9 @@ type Kind[S proto.Message] struct {
 	// SmallUpdates lets sealing keep a few small events of a large state instead of taking a snapshot. They are replayed
 	// without a state digest, so a handler that changes without a new version may go unnoticed.
 	SmallUpdates bool
+	// KeptKey, if set, names a grain, such as a configuration, that every node rereads more than once per second. A
+	// [Lookup] without Stale then has a recent copy during a failover, also on a node that was idle or has restarted.
+	KeptKey string
 	// IDWindow is how long event ids are remembered, in journal time. 0 means [DefaultIDWindow].
 	IDWindow time.Duration
 	// Handlers, one for each type of event or query.
@@ -143,12 +146,15 @@ func (k Kind[S]) Define() (*Definition, error) {
 	if k.SnapshotEvery < 0 || k.IDWindow < 0 {
 		return nil, fmt.Errorf("kind %q: SnapshotEvery and IDWindow must not be negative", k.Name)
 	}
+	if err := CheckKey(k.KeptKey); err != nil && k.KeptKey != "" {
+		return nil, fmt.Errorf("kind %q: KeptKey: %w", k.Name, err)
+	}
 	var s S
 	d := &Definition{
 		Name: k.Name, Version: k.Version, Doc: k.Doc,
 		SnapshotEvery: k.SnapshotEvery, SnapshotLimit: k.SnapshotEvery, IDWindow: k.IDWindow, requires: k.Requires,
 		IgnoreUnknownJSON: k.IgnoreUnknownJSON, OneEvent: k.OneEvent, SmallUpdates: k.SmallUpdates,
-		state: newMessageType(s.ProtoReflect().Type()),
+		KeptKey: k.KeptKey, state: newMessageType(s.ProtoReflect().Type()),
 	}
 	if k.Serve != nil {
 		d.serve = func(c *Served, state proto.Message, request []byte) ([]byte, error) {

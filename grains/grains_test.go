@@ -64,6 +64,7 @@ func TestDefineRefuses(t *testing.T) {
 	for want, k := range map[string]grains.Kind[*number]{
 		"Version must be at least 1":             {Name: "sum", Handlers: one},
 		"no handlers":                            {Name: "sum", Version: 1},
+		"KeptKey: the key has a control":         {Name: "sum", Version: 1, Handlers: one, KeptKey: "\n"},
 		"duplicate handler for google.protobuf.": {Name: "sum", Version: 1, Handlers: handlers(by(1), by(2))},
 		"earlier version 0": {
 			Name: "sum", Version: 2, Handlers: one, Earlier: earlier(grains.Logic[*number]{Handlers: one}),

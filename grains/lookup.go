@@ -51,6 +51,10 @@ type Lookup struct {
 	Immutable bool
 	// Prefetch starts the read for later events. This one does not wait, so its copy may be degraded.
 	Prefetch bool
+	// Required keeps the turn from running with the empty state in place of a copy. If the grain cannot be read in time
+	// and the node has no earlier copy, a call fails with UNAVAILABLE and stores nothing, and a send is delivered later.
+	// It has no effect on a lookup with Seq, Call or Prefetch.
+	Required bool
 }
 
 // Further returns the result of Then for a copy. It returns none if that panics or is invalid; the turn reports it.

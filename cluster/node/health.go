@@ -15,16 +15,22 @@ import (
 )
 
 // Ready returns why the node should receive no traffic, or nil. A node is ready while it reaches the leader of at
-// least one shard: requiring every shard would take all nodes out of a load balancer when one shard fails.
+// least one shard: requiring every shard would take all nodes out of a load balancer when one shard fails. A
+// starting member first loads the rules and lists of decisions.
 func (n *Node) Ready() error {
 	if n.engine.Stopping.Load() {
 		return routing.ErrStopping
 	}
-	if !slices.ContainsFunc(n.engine.All(), n.reachesLeader) {
+	if !n.reachesAnyLeader() {
 		return errors.New("no shard has a leader that this node can reach: see granary status")
+	}
+	if loading := n.loadingRules.Load(); loading != nil {
+		return *loading
 	}
 	return nil
 }
+
+func (n *Node) reachesAnyLeader() bool { return slices.ContainsFunc(n.engine.All(), n.reachesLeader) }
 
 func (n *Node) reachesLeader(r *replica.Replica) bool {
 	leader, known := n.engine.Leader(r.Shard)

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/asynkron/protoactor-go/actor"
@@ -53,6 +54,8 @@ type Node struct {
 	cluster *cluster // nil on a standalone node
 
 	decisions decisionmetrics.Counter
+	// loadingRules is why a starting node is not ready yet, or nil.
+	loadingRules atomic.Pointer[error]
 
 	closed, corruptionLogged sync.Once
 }
@@ -149,6 +152,10 @@ func (n *Node) run() {
 	}
 	n.tasks.Every(time.Second, n.checkHealth)
 	n.tasks.Go(n.reclaimSpace)
+	if n.cluster != nil {
+		n.loadingRules.Store(&errLoadingRules)
+	}
+	n.tasks.Go(n.keepRules)
 }
 
 func (n *Node) await(ctx context.Context, ready <-chan struct{}) error {

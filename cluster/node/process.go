@@ -119,6 +119,7 @@ func Serve(ctx context.Context, o ProcessOptions) (*Process, error) {
 	p.node = n
 	p.started.Store(true)
 	p.gate.SetExporter(exporter.Exporter{Engine: n.engine, Segments: n.engine.Archiver.Store()})
+	p.gate.SetLastCopy(n.engine.Lookups.Last)
 	if o.Metrics {
 		registry.MustRegister(n.Collector())
 	}

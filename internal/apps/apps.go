@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
@@ -57,6 +58,9 @@ const (
 // refreshTimeout is how long a call waits for an app's grain before it uses an old copy.
 const refreshTimeout = 500 * time.Millisecond
 
+// LastCopy returns the newest state of a grain that the node has, or nil.
+type LastCopy func(grains.Ref) (proto.Message, actors.Revision)
+
 // Service is safe for concurrent use.
 type Service struct {
 	Grains shardcall.Grains
@@ -64,6 +68,8 @@ type Service struct {
 	Now func() time.Time
 	// StartClock, if set, is called before a time to live is stored, so that retention can detect gaps in time.
 	StartClock func(context.Context) error
+	// LastCopy, if set, supplies the apps that this service has not read lately and cannot read now.
+	LastCopy LastCopy
 
 	cache sync.Map // name to *cacheEntry, for apps that exist
 	index atomic.Pointer[pb.Index]
@@ -108,6 +114,12 @@ type cacheEntry struct {
 func (s *Service) Load(ctx context.Context, name string) (*App, error) {
 	found, ok := s.cache.Load(name)
 	if !ok {
+		if last := s.newest(name, &App{}); last.App != nil {
+			s.remember(name, last)
+			found, ok = s.cache.Load(name)
+		}
+	}
+	if !ok {
 		return s.LoadFresh(ctx, name)
 	}
 	entry, now := found.(*cacheEntry), s.Grains.Clock.Now()
@@ -122,15 +134,32 @@ func (s *Service) Load(ctx context.Context, name string) (*App, error) {
 		return a, nil
 	}
 	if failed != nil && failed.After(a.read) && now.Sub(*failed) < app.MaxAge {
-		return a, nil
+		return existing(name, s.newest(name, a), nil)
 	}
 	fresh, err := s.read(ctx, name, refreshTimeout)
 	if err != nil && ctx.Err() == nil {
 		now = s.Grains.Clock.Now()
 		entry.failed.Store(&now)
-		return a, nil
+		return existing(name, s.newest(name, a), nil)
 	}
 	return existing(name, fresh, err)
+}
+
+// newest returns the node's copy of an app if that is newer than the service's own. It counts as read long ago.
+func (s *Service) newest(name string, own *App) *App {
+	if s.LastCopy == nil {
+		return own
+	}
+	last, revision := s.LastCopy(grains.Ref{Kind: app.RegistryKind, Key: name})
+	state, _ := last.(*pb.App)
+	if state.GetRevision() <= own.State.GetRevision() {
+		return own
+	}
+	compiled, err := plan.Of(state)
+	if err != nil {
+		return own
+	}
+	return &App{State: state, App: compiled, revision: revision}
 }
 
 // LoadFresh returns the current state of an app that exists.

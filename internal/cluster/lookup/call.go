@@ -64,7 +64,7 @@ func (r *Reader) laneOf(grain grains.Ref, now time.Duration) *lane {
 func (r *Reader) prefersCopy(n *need, now time.Duration) bool {
 	if n.MaxAge == 0 {
 		return false
-	} else if last := r.cache.Get(n.key()); last != nil && last.satisfies(n, now) {
+	} else if last := r.cacheOf(n.key()).Get(n.key()); last != nil && last.satisfies(n, now) {
 		return true
 	}
 	key := cacheKey{grain: n.Grain, of: recentCalls}

@@ -251,6 +251,7 @@ func (c *collector) needOf(l grains.Lookup, o origin) (need, bool) {
 	if n.Timeout <= 0 {
 		n.Timeout = c.timeout
 	}
+	n.Required = l.Required && o.calls == makeCalls && l.Seq == 0 && l.Call == nil && !l.Prefetch
 	if l.IgnoreEventTime {
 		n.eventTime = 0
 	}
@@ -270,6 +271,7 @@ func (c *collector) merge(add need) {
 	n.MaxAge, n.Timeout, n.Stale = min(n.MaxAge, add.MaxAge), min(n.Timeout, add.Timeout), n.Stale && add.Stale
 	n.eventTime, n.notBefore = max(n.eventTime, add.eventTime), max(n.notBefore, add.notBefore)
 	n.Immutable, n.Prefetch = n.Immutable && add.Immutable, n.Prefetch && add.Prefetch
+	n.Required = n.Required || add.Required
 	if add.Then != nil {
 		n.Then = add.Then
 	}

@@ -74,6 +74,7 @@ func (r *Reader) next(f *fetch, now time.Duration) *attempt {
 		a.number = f.newest.number + 1
 	}
 	f.newest = a
+	f.waits = slices.DeleteFunc(f.waits, func(w *wait) bool { return w.ended }) // they pile up in an outage
 	return a
 }
 
@@ -155,7 +156,7 @@ func (r *Reader) succeeded(a *attempt, c *cached) {
 	case c.size > maxCached:
 		r.cacheOf(f.key).Delete(f.key)
 	default:
-		r.cacheOf(f.key).Put(f.key, c, entryOverhead+int64(len(f.key.grain.Key))+c.size)
+		r.store(f.key, c)
 	}
 	f.since, f.failures = now, 0
 	serves := a.number

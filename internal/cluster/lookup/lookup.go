@@ -5,6 +5,7 @@
 package lookup
 
 import (
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -22,6 +23,8 @@ const (
 	cacheBytes = 64 << 20
 	// immutableBytes is the size of the separate cache for immutable states.
 	immutableBytes = 256 << 20
+	// keptBytes is the size of the separate cache for the mutable states of [Reader.Keep].
+	keptBytes = 256 << 20
 	// maxCached keeps one state from displacing all others.
 	maxCached = cacheBytes / 4
 	// entryOverhead is what an entry takes besides its key and state.
@@ -58,25 +61,35 @@ type Reader struct {
 	shards  Shards
 	reading map[string][]*grains.Definition // by kind, the versions with an OnRead handler, newest first
 
-	mu        sync.Mutex
-	cache     *lru.Cache[cacheKey, *cached]
-	immutable *lru.Cache[cacheKey, *cached]
-	fetches   map[cacheKey]*fetch
-	lanes     map[uint64]*lane // by shard
+	mu         sync.Mutex
+	kept       map[cacheKey]*keptGrain
+	keptCopies *lru.Cache[cacheKey, *cached]
+	cache      *lru.Cache[cacheKey, *cached]
+	immutable  *lru.Cache[cacheKey, *cached]
+	fetches    map[cacheKey]*fetch
+	lanes      map[uint64]*lane // by shard
 }
 
 // NewReader returns a reader with an empty cache.
 func NewReader(cfg Config, shards Shards) *Reader {
 	return &Reader{cfg: cfg, shards: shards, reading: readingVersions(cfg.Catalog), fetches: map[cacheKey]*fetch{},
 		lanes: map[uint64]*lane{}, cache: lru.New[cacheKey, *cached](cacheBytes).ExpireIdle(cfg.CacheIdle),
-		immutable: lru.New[cacheKey, *cached](immutableBytes).ExpireIdle(cfg.CacheIdle)}
+		immutable: lru.New[cacheKey, *cached](immutableBytes).ExpireIdle(cfg.CacheIdle),
+		kept:      map[cacheKey]*keptGrain{}, keptCopies: lru.New[cacheKey, *cached](keptBytes)}
 }
 
 func (r *Reader) cacheOf(key cacheKey) *lru.Cache[cacheKey, *cached] {
-	if key.immutable {
+	switch {
+	case key.immutable:
 		return r.immutable
+	case r.kept[key] != nil:
+		return r.keptCopies
 	}
 	return r.cache
+}
+
+func (r *Reader) store(key cacheKey, c *cached) {
+	r.cacheOf(key).Put(key, c, entryOverhead+int64(len(key.grain.Key))+c.size)
 }
 
 // cacheKey keeps a deposed leader's answer from serving a linearizable lookup.
@@ -127,6 +140,19 @@ type request struct {
 	changed time.Duration // the latest of the copies that have a Then
 	pending atomic.Int32
 	wake    func()
+	// uncopied are the required grains of which the node had no copy.
+	uncopied []grains.Ref
+}
+
+// missing returns an error if a required grain has no copy. The request must be complete.
+func (req *request) missing() error {
+	for _, grain := range req.uncopied {
+		if req.copies[grain].Degraded {
+			return fmt.Errorf("the event needs %s, which cannot be read, and the node has no earlier copy of it; "+
+				"retry, or see granary status", grain)
+		}
+	}
+	return nil
 }
 
 // set takes nil for no result.
@@ -209,9 +235,13 @@ func (r *Reader) acquireCopy(req *request, n *need, now time.Duration) *attempt 
 		}
 	}
 	f, a := r.want(n, now)
+	uncopied := n.Required && last == nil && f != nil
+	if uncopied {
+		req.uncopied = append(req.uncopied, n.Grain)
+	}
 	switch timeout := max(n.Timeout, r.cfg.MinTimeout); {
 	case fresh, n.Prefetch: // the read is for later events
-	case f == nil || now-f.since >= timeout: // waiting again would stall every event of an outage
+	case f == nil || now-f.since >= timeout && !uncopied: // waiting again would stall every event of an outage
 		r.Degraded.Add(1)
 	default:
 		w := &wait{request: req, part: n.part(), chained: n.Then != nil, attempt: f.newest.number, deadline: now + timeout}

@@ -66,7 +66,7 @@ func (q *Queue) Admit(now int64, input any, shard Shard) any {
 	} else {
 		p.chains = slices.Clone(q.chains)
 	}
-	if !blocked && p.pending.Load() == 0 && len(p.chains) == 0 {
+	if !blocked && p.pending.Load() == 0 && len(p.chains) == 0 && p.missing() == nil {
 		p.Reads.Copies, p.Reads.Parts = p.copies, p.parts
 		return &p.Prepared
 	}
@@ -141,9 +141,9 @@ func orderKeys(input any, decoded []actors.Decoded, visit func(key uint64, holds
 }
 
 // Ready removes and yields the inputs that need not wait any longer, in order. It must follow the calls of Admit,
-// because it also schedules the timeouts.
-func (q *Queue) Ready() iter.Seq[*actors.Prepared] {
-	return func(yield func(*actors.Prepared) bool) {
+// because it also schedules the timeouts. An input that comes with an error lacks a required copy and must run no turn.
+func (q *Queue) Ready() iter.Seq2[*actors.Prepared, error] {
+	return func(yield func(*actors.Prepared, error) bool) {
 		now, next, more := q.reader.cfg.Now(), time.Duration(math.MaxInt64), true
 		for _, p := range q.parked {
 			if p.pending.Load() > 0 && now >= p.deadline {
@@ -159,7 +159,7 @@ func (q *Queue) Ready() iter.Seq[*actors.Prepared] {
 				next = min(next, p.deadline)
 			} else if p.predecessors == 0 && more {
 				p.Reads.Waited = now - p.admitted
-				more = yield(q.release(p))
+				more = yield(q.release(p), p.missing())
 			}
 		}
 		q.parked = slices.DeleteFunc(q.parked, func(p *parked) bool { return p.Input == nil })

@@ -174,7 +174,10 @@ func (r *rig) advance(d time.Duration) {
 	for until := r.now + d; ; {
 		if r.woken {
 			r.woken = false
-			for p := range r.queue.Ready() {
+			for p, err := range r.queue.Ready() {
+				if err != nil {
+					r.names[p.Input] += " refused"
+				}
 				r.step(p)
 			}
 		}

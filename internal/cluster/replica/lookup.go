@@ -42,14 +42,35 @@ func (r *Replica) resumeParked(now int64) {
 	if r.parked.Empty() {
 		return
 	}
-	for p := range r.parked.Ready() {
-		if r.current = []any{p.Input}; r.machine != nil {
-			r.step(now, p)
-		} else {
+	for p, missing := range r.parked.Ready() {
+		r.current = []any{p.Input}
+		switch {
+		case r.machine == nil:
 			r.reject(p.Input)
+		case missing != nil && r.leading() && !r.onlyRepeats(now, p.Input):
+			r.postpone(p.Input, missing)
+		default:
+			r.step(now, p)
 		}
 	}
 	r.current = nil
+}
+
+// onlyRepeats reports whether an input is a batch that runs no turn, such as the retry of a stored event.
+func (r *Replica) onlyRepeats(now int64, in any) bool {
+	b, ok := in.(*actors.Batch)
+	for i := 0; ok && i < len(b.Events); i++ {
+		ok = r.machine.Repeats(now, b, i)
+	}
+	return ok
+}
+
+// postpone refuses an input so that its client or its sending shard tries again.
+func (r *Replica) postpone(in any, cause error) {
+	r.refuse(in, actors.Unavailable, cause.Error())
+	if sends, ok := in.(*actors.Inbound); ok {
+		r.fx.Acks = append(r.fx.Acks, refusal(sends))
+	}
 }
 
 // refuseParked answers the parked inputs once the replica no longer leads, before any later input is answered.

@@ -43,6 +43,12 @@ func newLeader(t *testing.T) *leader {
 	kind := mirror.Kind
 	kind.Handlers = append(slices.Clone(kind.Handlers), // stands for a turn that the watchdog abandons
 		grains.On(func(*grains.Turn, *probev1.Probe, *probev1.Forget) error { runtime.Goexit(); return nil }))
+	kind.Handlers = append(kind.Handlers, grains.OnRead(
+		func(_ string, e *probev1.Reply) []grains.Lookup {
+			return []grains.Lookup{{Grain: grains.Ref{Kind: kind.Name, Key: e.By}, Required: true}}
+		},
+		func(_ *grains.Reader, _ *probev1.Probe, e *probev1.Reply) (*probev1.Reply, error) { return e, nil },
+		func(*grains.Turn, *probev1.Probe, *probev1.Reply, *probev1.Reply) error { return nil }))
 	kind.Serve = func(_ *grains.Served, _ *probev1.Probe, request []byte) ([]byte, error) { return request, nil }
 	l, system := &leader{t: t, kind: kind.MustDefine()}, actorsystem.New()
 	catalog, err := grains.NewCatalog(l.kind)
@@ -146,6 +152,20 @@ func TestUnavailableShardDegradesAndKeepsOrder(t *testing.T) {
 	l.wantDone(actors.Folded, parked, same)
 	if reply := parked.Results[0].Reply; !bytes.Contains(reply, []byte(mirror.Degraded)) || same.Results[0].Seq != 2 {
 		t.Errorf("reply %q; the later event has seq %d", reply, same.Results[0].Seq)
+	}
+}
+
+func TestMissingRequiredCopyPostponesCallsAndSends(t *testing.T) {
+	l := newLeader(t)
+	call := l.batch(0, &probev1.Reply{By: l.key(2, 0)})
+	e := call.Events[0]
+	l.run(call, &actors.Inbound{From: 2, To: 1, Lineage: 2, Sends: []actors.Sent{{Mark: persistence.Mark{Index: 1},
+		Kind: e.Kind.Name, Key: []byte(e.Key), Event: e.Type.Name, Payload: e.Payload}}})
+	before := l.last
+	l.timeOut()
+	l.wantDone(actors.Unavailable, call)
+	if l.last != before || l.Busy() || len(l.acks) != 1 || !l.acks[0].Refused {
+		t.Errorf("%d new entries; busy: %v; acknowledgements: %v", l.last-before, l.Busy(), l.acks)
 	}
 }
 

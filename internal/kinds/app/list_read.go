@@ -21,7 +21,7 @@ func listPartRef(key string) grains.Ref { return grains.Ref{Kind: ListPartKind, 
 
 // listLookups returns one lookup, from which those of the parts follow.
 func listLookups(key string, s *appv1.Spec) []grains.Lookup {
-	l := grains.Lookup{Grain: listsRef(key), MaxAge: MaxAge, IgnoreEventTime: true}
+	l := grains.Lookup{Grain: listsRef(key), MaxAge: MaxAge, IgnoreEventTime: true, Required: true}
 	if len(s.Lists) > 0 {
 		l.Then = func(_ string, _, state proto.Message) []grains.Lookup { return partLookups(s, state.(*pb.Lists)) }
 	}
@@ -33,7 +33,7 @@ func partLookups(s *appv1.Spec, state *pb.Lists) (lookups []grains.Lookup) {
 		lookups = slices.Grow(lookups, len(parts))
 		for _, key := range parts {
 			lookups = append(lookups, grains.Lookup{Grain: listPartRef(key), Immutable: true, Prefetch: prefetch,
-				Timeout: partTimeout})
+				Required: true, Timeout: partTimeout})
 		}
 	}
 	for _, declared := range s.Lists {
@@ -43,7 +43,7 @@ func partLookups(s *appv1.Spec, state *pb.Lists) (lookups []grains.Lookup) {
 	return lookups[:min(len(lookups), grains.MaxLookups)]
 }
 
-// readLists falls back on the node's last copy. A named list without one is unavailable.
+// readLists falls back on the node's last copy. A named list is unavailable if a part of it no longer exists.
 func readLists(r *grains.Reader, s *appv1.Spec) (_ *plan.Lists, degraded bool) {
 	head := grains.Other[*pb.Lists](r, listsRef(r.Key()))
 	view, degraded := plan.ListsAt(head.State, r.Now().UnixMicro()), head.Degraded

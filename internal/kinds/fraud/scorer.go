@@ -19,6 +19,7 @@ var scorer = grains.Kind[*fraudv1.Scorer]{
 	Version:       2,
 	Doc:           "helper: holds the fraud model and policy, which accounts and merchants read",
 	SnapshotEvery: 1024,
+	KeptKey:       scorerRef.Key,
 	Handlers: grains.Handlers[*fraudv1.Scorer]{
 		OnSent(adoptModel), OnSent(adoptSampler), OnSent(adoptPolicy), grains.On(policySpread).AdminOnly(),
 		grains.Query(explain).ReadOnly(),

@@ -17,10 +17,10 @@ var scorerRef = grains.Ref{Kind: ScorerKind, Key: "0"}
 func merchantRef(key string) grains.Ref { return grains.Ref{Kind: "merchant", Key: key} }
 
 // AuthorizeLookups names what an account reads to decide. The scorer's read is linearizable, so that a policy applies
-// everywhere after spreadDelay.
+// everywhere after spreadDelay. It is required, because the empty state blocks nothing.
 func AuthorizeLookups(_ string, e *accountv1.Authorize) []grains.Lookup {
 	return []grains.Lookup{
-		{Grain: scorerRef, MaxAge: copyAge}, {Grain: merchantRef(e.Merchant), MaxAge: copyAge, Stale: true},
+		{Grain: scorerRef, MaxAge: copyAge, Required: true}, {Grain: merchantRef(e.Merchant), MaxAge: copyAge, Stale: true},
 	}
 }
 
