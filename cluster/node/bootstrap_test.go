@@ -1,9 +1,13 @@
 package node
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -68,6 +72,80 @@ func TestWipedBootstrapNodeStops(t *testing.T) {
 	if got := c.total(0); got != 100 {
 		t.Errorf("%d of 100 acknowledged events after rejoining", got)
 	}
+}
+
+// newGrown returns a cluster of two whose first node has no join addresses and keeps its peer address.
+func newGrown(t *testing.T) *three {
+	t.Parallel()
+	c, address := newThree(t, 2, 2), ""
+	c.change = func(i int, o *ProcessOptions) {
+		o.Cluster.Expect = 0
+		if i == 0 {
+			o.Cluster.Seeds, o.Cluster.ListenPeer = nil, cmp.Or(address, o.Cluster.ListenPeer)
+		}
+	}
+	c.start(0, 1)
+	c.await("linked", func(n *Node) bool { return n.cluster.net.Linked(3 - n.engine.Node) })
+	address = c.procs[0].node.cluster.net.Gossip.PeerAddress
+	return c
+}
+
+// expectDuplicate fails if the node serves even for a moment.
+func expectDuplicate(t *testing.T, o ProcessOptions) {
+	t.Helper()
+	p, err := Serve(t.Context(), o)
+	if err == nil {
+		t.Fatalf("the second cluster served clients (shutdown: %v)", p.Shutdown(t.Context()))
+	}
+	says(t, err.Error(), "bootstrapped a second cluster")
+}
+
+func TestWipedNodeOutwaitsAHangingDial(t *testing.T) {
+	c := newGrown(t)
+	c.kill(0)
+	c.dirs[0] = t.TempDir()
+	o := c.options(0)
+	deadHost, err := net.Listen("tcp", o.Cluster.ListenPeer)
+	c.must(err)
+	c.must(deadHost.(*net.TCPListener).SetDeadline(time.Now().Add(hang)))
+	// The loop ends just after a dial has begun, once the member's other calls have given up.
+	for until := time.Now().Add(5 * time.Second); time.Now().Before(until); {
+		conn, err := deadHost.Accept()
+		c.must(err)
+		t.Cleanup(func() { _ = conn.Close() })
+	}
+	c.must(deadHost.Close())
+	expectDuplicate(t, o)
+}
+
+func TestWipedNodeWaitsAgainAfterARestart(t *testing.T) {
+	c := newGrown(t)
+	c.kill(0)
+	c.dirs[0] = t.TempDir()
+	hidden := c.options(0)
+	host, _, _ := net.SplitHostPort(hidden.Cluster.ListenPeer)
+	hidden.Cluster.ListenPeer, hidden.Cluster.ListenGossip = host+":0", host+":0"
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	hidden.Waiting = func(reason string) {
+		if strings.Contains(reason, "no existing cluster") {
+			interrupt()
+		}
+	}
+	if _, err := Serve(ctx, hidden); !errors.Is(err, context.Canceled) {
+		t.Fatalf("the interrupted start returned %v", err)
+	}
+	expectDuplicate(t, c.options(0))
+}
+
+func TestStatusWarnsOfAMemberWithoutJoin(t *testing.T) {
+	c := newGrown(t)
+	warns := func(n *Node) bool { return strings.Contains(healthOf(n).Sentence, "join missing") }
+	c.await("a warning on every node", warns)
+	c.kill(0)
+	c.change = func(_ int, o *ProcessOptions) { o.Cluster.Expect = 0 }
+	c.start(0)
+	c.await("healthy without a warning", func(n *Node) bool { return !healthOf(n).Degraded && !warns(n) })
 }
 
 func TestWrongClockAtStartStaysOutOfTheJournal(t *testing.T) {

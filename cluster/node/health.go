@@ -52,9 +52,22 @@ func (n *Node) checkHealth() {
 	if c := n.cluster; c != nil {
 		c.net.CompareClocks()
 		c.control.CheckHealth()
+		n.checkJoin()
 		roundTrip = c.net.RoundTrip()
 	}
 	n.meter.SampleFlow(roundTrip)
+}
+
+// checkJoin warns while the node still has its data: an empty directory cannot show that it belonged to a cluster.
+func (n *Node) checkJoin() {
+	const condition = "join_missing"
+	if n.opts.Cluster.Several() || n.dir.Size() <= 1 {
+		n.engine.Problems.Clear(condition, "")
+		return
+	}
+	n.engine.Problems.Set(problem.Problem{Condition: condition,
+		Message: "node " + n.cluster.net.NodeName + " has no join setting, so a disk loss would start a second cluster",
+		Remedy:  "set join to the gossip addresses of the members, and restart the node"})
 }
 
 func (n *Node) checkSpace() {

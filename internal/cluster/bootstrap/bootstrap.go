@@ -46,11 +46,11 @@ type Config struct {
 
 // Bootstrapper handles this node's membership, and serves the same calls for other nodes.
 type Bootstrapper struct {
-	cfg         Config
-	store       *persistence.Store
-	dir         *directory.Directory
-	net         *peer.Network
-	formedAlone time.Time
+	cfg     Config
+	store   *persistence.Store
+	dir     *directory.Directory
+	net     *peer.Network
+	entered time.Time // when Enter was called, which is after the ports were opened
 
 	mu       sync.Mutex       // serializes votes and becoming a member
 	election *placement.Birth // nil for a member and for a node that forms a cluster alone
@@ -78,7 +78,7 @@ func (b *Bootstrapper) seeds() string { return strings.Join(b.net.Gossip.Seeds, 
 func (b *Bootstrapper) AwaitReady(ctx context.Context, leadsMeta func() bool, supported placement.Versions) bool {
 	warned := time.Now()
 	return tasks.Poll(ctx, readyPoll, func() bool {
-		if b.dir.Placement() == nil && leadsMeta() {
+		if b.dir.Placement() == nil && leadsMeta() && !b.mayBeDuplicate() {
 			b.initialize(ctx, supported)
 		}
 		reason := b.notReady()
@@ -95,14 +95,14 @@ func (b *Bootstrapper) AwaitReady(ctx context.Context, leadsMeta func() bool, su
 
 func (b *Bootstrapper) notReady() string {
 	switch t := b.dir.Placement(); {
+	case b.mayBeDuplicate():
+		return "checking that no existing cluster expects a member at this address"
 	case t == nil:
 		return "waiting for the shard table"
 	case b.Superseded():
 		return "the cluster was replaced by granary recover"
 	case t.BootstrapVoters > 0:
 		return fmt.Sprintf("waiting until every shard has %d voters", t.BootstrapVoters)
-	case time.Since(b.formedAlone) < redialWindow || b.Duplicated():
-		return "checking that no existing cluster expects a member at this address"
 	}
 	return ""
 }

@@ -14,8 +14,9 @@ import (
 // A first node has no join addresses, so after losing its disk it bootstraps a duplicate of its own cluster. It finds
 // out only when the surviving members contact it.
 const (
-	// redialWindow is how long such a node waits before serving. Members redial a lost peer at least every second.
-	redialWindow = 1500 * time.Millisecond
+	// redialWindow is how long such a node listens before it writes its first placement table. A member's dial to a dead
+	// host takes 2 s to fail, and the next follows within a second.
+	redialWindow = 3500 * time.Millisecond
 	// youngCluster is the age until which a link attempt alone is proof. An established node also needs gossip, which
 	// requires its key, so an unrelated cluster that dials a reused address cannot stop it.
 	youngCluster = 10 * time.Minute
@@ -23,23 +24,42 @@ const (
 	duplicateMarker = "DUPLICATE-CLUSTER"
 )
 
+func (b *Bootstrapper) formedAlone() bool {
+	return !b.net.ExpectsPeers && b.net.Self().Node == 1 && !b.store.Identity().Restored
+}
+
+// listening reports whether the node has no placement table and has not waited for redialWindow yet. Without a table it
+// admits neither clients nor members, and a restart makes it wait again.
+func (b *Bootstrapper) listening() bool {
+	return b.formedAlone() && b.dir.Placement() == nil && time.Since(b.entered) < redialWindow
+}
+
+func (b *Bootstrapper) mayBeDuplicate() bool { return b.listening() || b.Duplicated() }
+
 // Duplicated reports whether this bootstrap node has taken the address of another cluster's member.
 func (b *Bootstrapper) Duplicated() bool {
-	t := b.dir.Placement()
-	if t == nil || b.net.ExpectsPeers || b.net.Self().Node != 1 || b.store.Identity().Restored {
+	if !b.formedAlone() || b.listening() { // an established node may still be replaying its table
 		return false
 	}
-	young := b.dir.Now()-t.Node(1).Joined < youngCluster.Microseconds()
-	if !young && !b.net.SoleMember() {
-		return false
+	t, linked, foreign := b.dir.Placement(), b.net.ForeignLink.Load(), b.foreignMembers()
+	switch {
+	case t == nil:
+		return linked || foreign > 0
+	case b.dir.Now()-t.Node(1).Joined < youngCluster.Microseconds():
+		return linked || foreign > 1
 	}
-	foreign := 0
+	return b.net.SoleMember() && (foreign > 1 || linked && foreign > 0)
+}
+
+// foreignMembers counts the live nodes of other clusters in gossip.
+func (b *Bootstrapper) foreignMembers() (n int) {
+	own := b.net.Self().ClusterID
 	for _, m := range b.net.Members.Members() {
-		if m.Status == membership.Alive && m.Cluster != 0 && m.Cluster != t.Cluster.ID {
-			foreign++
+		if m.Status == membership.Alive && m.Cluster != 0 && m.Cluster != own {
+			n++
 		}
 	}
-	return foreign > 1 || b.net.ForeignLink.Load() && (foreign > 0 || young)
+	return n
 }
 
 // MarkDuplicate records that the node is duplicated, and returns the error to stop it with.

@@ -23,11 +23,11 @@ const joinWarnAfter = 2 * time.Second
 
 // Enter returns when the node has an id. If it has none, it forms or joins a cluster.
 func (b *Bootstrapper) Enter(ctx context.Context) error {
+	b.entered = time.Now()
 	if b.member() {
 		return nil
 	}
 	if b.election == nil {
-		b.formedAlone = time.Now()
 		return b.form()
 	}
 	var warning debounce
