@@ -90,12 +90,16 @@ func (h *Host) ready(g *group, b *pebble.Batch) (sync bool, err error) {
 			g.change = g.last + 1                  // there may be a change among what is not committed yet
 		}
 		if g.leading != leads {
-			g.leading, g.barrier, g.beats = leads, false, false
+			g.leading, g.barrier, g.beats, g.unconfirmed = leads, false, false, 0
 		}
 	}
 	for _, r := range rd.ReadStates {
+		token := binary.BigEndian.Uint64(r.RequestCtx)
+		if token == g.unconfirmed {
+			g.unconfirmed = 0
+		}
 		if g.leading {
-			h.events = append(h.events, Event{g.shard, actors.Confirmed{Token: binary.BigEndian.Uint64(r.RequestCtx)}})
+			h.events = append(h.events, Event{g.shard, actors.Confirmed{Token: token}})
 		}
 	}
 	for _, m := range rd.Messages {
@@ -239,6 +243,10 @@ func (h *Host) reconfigure(g *group, c *actors.Committed) error {
 		g.conf = g.node.ApplyConfChange(change)
 		g.log.SetConf(g.conf)
 		c.Confs[e.GetIndex()] = g.conf
+	}
+	// Raft completes a read only on a heartbeat's response, which the last voter no longer gets.
+	if g.unconfirmed != 0 && len(g.conf.GetVoters()) == 1 && len(g.conf.GetVotersOutgoing()) == 0 {
+		g.confirm(g.unconfirmed)
 	}
 	return nil
 }

@@ -69,6 +69,31 @@ func TestLeaderThatIsToGo(t *testing.T) {
 	}
 }
 
+func TestReadIsConfirmedWhenTheOtherVotersLeave(t *testing.T) {
+	c := three(t)
+	l, last := c.leader(), c.other()
+	var removals []*raftpb.ConfChangeSingle
+	for _, n := range c.nodes {
+		if n != last {
+			removals = append(removals, &raftpb.ConfChangeSingle{Type: raftpb.ConfChangeRemoveNode.Enum(), NodeId: &n.replica})
+		}
+	}
+	l.machine.change(encode(removals))
+	c.settle()
+	c.must(l.host.Transfer(1, last.replica))
+	for c.goOn() || len(c.network) > 0 {
+		if last.machine.leading && len(last.machine.asks) == 0 && len(c.network) > 0 {
+			last.machine.confirm()
+		}
+		if len(c.network) > 0 {
+			c.deliver(0, false)
+		}
+	}
+	if c.seen["confirmed"] == 0 || len(last.machine.asks) > 0 {
+		t.Errorf("%d reads were confirmed, and %d still wait", c.seen["confirmed"], len(last.machine.asks))
+	}
+}
+
 // TestTransfer: with nothing under way a hand-over loses nothing. What is proposed all the same is lost and said to be.
 func TestTransfer(t *testing.T) {
 	c := three(t)

@@ -125,7 +125,8 @@ type group struct {
 	stands    int // for how many ticks more this replica wants to be elected
 	// beatAnswered tells that a replica answered a heartbeat since the last round.
 	beatAnswered bool
-	beats        bool // it leads, and its heartbeats leave together with those of the others
+	unconfirmed  uint64 // the token of the last Confirm until it is answered, or 0
+	beats        bool   // it leads, and its heartbeats leave together with those of the others
 	// answered is the tick in which a replica answered this leader last.
 	answered map[uint64]int
 	early    earlyElection
@@ -506,9 +507,14 @@ func (h *Host) change(g *group, data []byte) error {
 // Confirm asks a shard's group whether this node still leads; actors.Confirmed is the answer.
 func (h *Host) Confirm(shard, token uint64) {
 	if g := h.at(shard); g != nil && g.leading {
-		g.node.ReadIndex(binary.BigEndian.AppendUint64(nil, token))
+		g.confirm(token)
 		h.touch(g)
 	}
+}
+
+func (g *group) confirm(token uint64) {
+	g.unconfirmed = token
+	g.node.ReadIndex(binary.BigEndian.AppendUint64(nil, token))
 }
 
 // Busy tells whether Collect has something to do.
