@@ -78,6 +78,7 @@ func (s *Shard) tombstone(a *activation, reason string) Result {
 	maps.DeleteFunc(s.asks.uncommitted, func(at asked, _ uint64) bool { return at.grain() == a.name })
 	if s.suspended[a.name] != nil {
 		delete(s.suspended, a.name)
+		s.reminders.rescan = true
 		s.retryCut(a.name.Kind)
 	}
 	return Result{Seq: rec.Seq, Position: at}

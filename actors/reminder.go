@@ -15,8 +15,8 @@ const (
 	// firePending is how many bytes may be uncommitted for more to fire while others that fired are not committed: so a
 	// great many that are due at once do not keep clients waiting, and busy clients do not keep reminders from firing.
 	firePending = 1 << 20
-	// maxStuck reminders may be held back because their grains cannot be loaded.
-	maxStuck = 4 << 10
+	// maxHeldBack bounds the held-back reminders that one leader reports.
+	maxHeldBack = 1 << 10
 )
 
 // reminders is what a leading shard knows of the firing of reminders beside the index, which has the committed ones. A
@@ -27,10 +27,12 @@ type reminders struct {
 	claimed map[string]uint64
 	// flying is the number of uncommitted firings.
 	flying int
-	// stuck are those whose grain cannot be loaded. They are tried again by the next leader.
-	stuck map[string]bool
-	// full: there are so many of them that no more fire until somebody else leads.
-	full bool
+	// skipped is set once the scan has passed a reminder that cannot fire. It then continues instead of restarting, so
+	// that any number of those cost neither memory nor time. The next leader tries them again.
+	skipped bool
+	// rescan makes the next scan restart anyway, because a suspension has ended.
+	rescan   bool
+	reported int
 	// due: some may be, and are looked for at the next Idle, behind the last one that was met.
 	due    bool
 	behind *persistence.Timer
@@ -44,12 +46,18 @@ type claim struct {
 
 // tickReminders looks whether any may be due. Where none is, it costs nothing.
 func (s *Shard) tickReminders(now int64) {
-	if s.reminders.due && len(s.suspended) > 0 {
-		return // their reminders stay due, so a scan that kept restarting might never get past them
+	r := &s.reminders
+	if !s.leading || r.due && r.skipped || s.index.NextDue() > s.clock(now) {
+		return // a scan that kept restarting might never get past the skipped reminders
 	}
-	if s.leading && !s.reminders.full && s.index.NextDue() <= s.clock(now) {
-		s.reminders.due, s.reminders.behind = true, nil
+	earliest := s.index.TakeEarliestSet()
+	switch {
+	case !r.skipped || r.rescan:
+		r.behind, r.skipped, r.rescan = nil, false, false
+	case r.behind != nil && earliest <= r.behind.Due:
+		r.behind = &persistence.Timer{Due: earliest}
 	}
+	r.due = true
 }
 
 // fireSome fires some of the reminders that are due, in their order. Only committed ones do, and none that a turn before
@@ -68,16 +76,12 @@ func (s *Shard) fireSome(now int64, fx *Effects) error {
 	}
 	for i := range page {
 		t := &page[i]
-		if _, claimed := r.claimed[t.Name()]; !claimed && !r.stuck[t.Name()] {
+		if _, claimed := r.claimed[t.Name()]; !claimed {
 			if s.fullOfReminders() {
 				return nil
 			}
 			if err := s.fire(now, t, fx); err != nil {
 				return err
-			}
-			if r.full {
-				r.due = false
-				return nil
 			}
 		}
 		r.behind = t
@@ -104,9 +108,7 @@ func (s *Shard) fire(now int64, t *persistence.Timer, fx *Effects) error {
 	if known {
 		var err error
 		if a, err = s.activate(kind, key); err != nil {
-			if !kindFault(err) { // the reminders of a suspended grain fire at the first tick after its repair
-				s.holdBack(t, err, fx)
-			}
+			s.holdBack(t, err, fx)
 			return nil
 		}
 	}
@@ -141,16 +143,17 @@ func (s *Shard) fire(now int64, t *persistence.Timer, fx *Effects) error {
 	return nil
 }
 
-// holdBack leaves a reminder pending until somebody else leads; where too many are, all that are due.
+// holdBack leaves a reminder pending. That of a suspended grain fires after the repair.
 func (s *Shard) holdBack(t *persistence.Timer, why error, fx *Effects) {
-	if len(s.reminders.stuck) >= maxStuck {
-		s.reminders.full = true
-		why = fmt.Errorf("all reminders of this shard are paused because more than %d cannot fire: %w", maxStuck, why)
+	r := &s.reminders
+	r.skipped = true
+	if kindFault(why) || r.reported == maxHeldBack {
+		return
 	}
-	if s.reminders.stuck == nil {
-		s.reminders.stuck = map[string]bool{}
+	r.reported++
+	if r.reported == maxHeldBack {
+		why = fmt.Errorf("%w; further reminders of this shard that cannot fire are not reported", why)
 	}
-	s.reminders.stuck[t.Name()] = true
 	kind, key := persistence.CutGrain(t.Grain)
 	fx.HeldBack = append(fx.HeldBack, HeldBack{Kind: kind, Key: key, Reminder: t.ID, Due: t.Due, Why: why})
 }

@@ -171,8 +171,66 @@ func TestManyRemindersAtOnce(t *testing.T) {
 	w.checkReminders()
 }
 
-// TestTooManyAreHeldBack: a grain that cannot be loaded and has more reminders than are kept note of costs the shard its
-// reminders, until somebody else leads, and nothing else.
+func TestUnreadableRemindersDelayNoOthers(t *testing.T) {
+	const turns, each = 7, 700
+	w := newWorld(t, 1, 1, 1000)
+	defer w.close()
+	r := w.shards[0]
+	r.lead()
+	var entries []uint64
+	for range turns {
+		w.publish(&actors.Batch{Events: []actors.Event{w.event("corrupt", "+a"+strings.Repeat(" in:10:!", each), "")}})
+		r.idle()
+		r.commit(1)
+		entries = append(entries, r.committed)
+	}
+	w.setReminders(1, "+a in:20:+x")
+	r.checkpoint(t)
+	r.forgetStates(t)
+	r.crash(0)
+	r.lead()
+	var mend []func()
+	for _, index := range entries {
+		mend = append(mend, r.flip(t, index))
+	}
+	reported := 0
+	w.trace = func(format string, args ...any) {
+		reported += strings.Count(fmt.Sprintf(format, args...), "holds reminder")
+	}
+	expectRecords := func(when string, want uint64) {
+		t.Helper()
+		w.now += 100_000
+		r.step(actors.Tick{})
+		for range 2 * turns * each / 256 {
+			r.idle()
+			r.commit(len(r.proposed))
+		}
+		if got := r.model.seq("book/k0"); r.failed != nil || got != want {
+			t.Fatalf("%s: the intact grain has %d records, want %d; %v", when, got, want, r.failed)
+		}
+	}
+	expectRecords("due after the unreadable ones", 2)
+	w.setReminders(1, "+b in:20:+y")
+	expectRecords("set later", 4)
+	w.setReminders(1, "+c at:5:+z")
+	expectRecords("due before the unreadable ones", 6)
+	if reported == 0 || reported >= turns*each {
+		t.Errorf("%d of %d unreadable reminders were reported, want a bounded number", reported, turns*each)
+	}
+
+	for _, m := range mend {
+		m()
+	}
+	r.crash(0)
+	r.lead()
+	w.settle()
+	if got := r.model.seq("book/corrupt"); got != turns+turns*each {
+		t.Errorf("after the repair the grain has %d records", got)
+	}
+	w.checkReminders()
+}
+
+// TestTooManyAreHeldBack: the reminders of a suspended grain stay pending, and the shard keeps taking events.
 func TestTooManyAreHeldBack(t *testing.T) {
 	const turns, each = 6, 700
 	w := newWorld(t, 1, 1<<20, 1000, 100)

@@ -68,6 +68,7 @@ func (w Writer) replace(a *activation, state proto.Message, data []byte, reason 
 	a.state, a.fault = state, nil
 	s.appendSnapshot(a, data)
 	delete(s.suspended, a.name)
+	s.reminders.rescan = true
 	s.retryCut(a.kind.Name)
 	return Result{Seq: a.seq, Position: entry.Position{Lineage: s.index.Lineage(), Index: s.next, Ordinal: ordinal}}
 }

@@ -85,6 +85,20 @@ type timers struct {
 	changed map[string]*timerSlot // by name
 	// from is a time before which none is due. It spares the search, and the search the keys that were deleted before it.
 	from int64
+	// earliestSet is for [Index.TakeEarliestSet].
+	earliestSet int64
+}
+
+func (t *timers) noteDue(due int64) {
+	t.from, t.earliestSet = min(t.from, due), min(t.earliestSet, due)
+}
+
+// TakeEarliestSet returns a time before which none of the reminders that were set or repeated since the last call is
+// due. A scan that continues after a timer must go back that far.
+func (x *Index) TakeEarliestSet() int64 {
+	earliest := x.timers.earliestSet
+	x.timers.earliestSet = math.MaxInt64
+	return earliest
 }
 
 // timerSlot is a timer that changed since the last checkpoint.
@@ -112,7 +126,7 @@ func (x *Index) noteTimers(h *entry.Header, r *entry.Record, grain []byte) error
 			}
 			// its id is new: the seq of the record is part of it
 			x.timers.changed[t.Name()] = &timerSlot{Timer: t}
-			x.timers.from = min(x.timers.from, t.Due)
+			x.timers.noteDue(t.Due)
 		case entry.Cancel:
 			slot, err := x.timerSlot(grain, e.Timer)
 			if err != nil {
@@ -136,7 +150,7 @@ func (x *Index) consumeTimer(grain []byte, id uint64, now int64) error {
 		return nil
 	}
 	slot.Due += (max(now-slot.Due, 0)/slot.Every + 1) * slot.Every
-	x.timers.from = min(x.timers.from, slot.Due)
+	x.timers.noteDue(slot.Due)
 	return nil
 }
 
