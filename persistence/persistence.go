@@ -95,7 +95,8 @@ type Store struct {
 	total   atomic.Uint64
 	found   *damageFound
 
-	borrowed atomic.Int64 // bytes of files that are being written
+	borrowed atomic.Int64  // bytes of files that are being written
+	claimed  atomic.Uint64 // see [Store.ClaimAppend]
 
 	imageTable uint64        // size from which on a table of an image is closed
 	imageRead  time.Duration // for which an image is read through one iterator
@@ -105,6 +106,9 @@ type Store struct {
 
 	excising    sync.Mutex // see excise
 	compactions *compactionScheduler
+
+	manifest *atomic.Uint64 // file number of Pebble's current MANIFEST
+	filling  sync.Mutex     // see replaceManifest
 
 	logs  sync.Map // *logStart by shard
 	walFS *purgingFS
@@ -212,6 +216,12 @@ func Open(o Options) (*Store, error) {
 		room: func(bytes uint64) error { return fits(o.FS, o.Dir, bytes, o.ReserveBytes/8*leftByCompaction) }}
 	walFS, spans := &purgingFS{FS: throttle}, &logSpans{}
 	p.FS, p.Experimental.SpanPolicyFunc = walFS, spans.policy
+	manifest := new(atomic.Uint64)
+	p.EventListener.ManifestCreated = func(i pebble.ManifestCreateInfo) {
+		if i.Err == nil {
+			manifest.Store(uint64(i.FileNum))
+		}
+	}
 	p.EnsureDefaults()
 	db, err := pebble.Open(o.Dir, p)
 	if err != nil {
@@ -224,7 +234,7 @@ func Open(o Options) (*Store, error) {
 		db: db, cache: cache, lock: lock, tracker: tracker, dir: o.Dir, fs: o.FS, found: found, walFS: walFS,
 		tail: o.TailBytes, inline: o.InlineBytes, reserve: o.ReserveBytes, imageTable: imageTable, imageRead: imageRead,
 		opened:      &room{limit: o.OpenedBytes, of: map[uint64]int{}},
-		compactions: throttle.compactions, spans: spans,
+		compactions: throttle.compactions, spans: spans, manifest: manifest,
 	}
 	s.tables, s.reads = p.MakeWriterOptions(len(p.Levels)-1, db.TableFormat()), p.MakeReaderOptions()
 	s.tables.Compression = snapshotCompression()
@@ -305,7 +315,7 @@ func pebbleOptions(o Options, cache *pebble.Cache, lock *pebble.Lock, found *dam
 		p.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 		p.Levels[i].BlockSize, p.Levels[i].IndexBlockSize = blockBytes, indexBlockBytes
 	}
-	p.MaxManifestFileSize = 1 << 20 // it grows with history, is read at every start, and quotes keys
+	p.MaxManifestFileSize = maxManifestBytes
 	// Most bytes are log entries, which are read twice and deleted within minutes.
 	p.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionNone })
 	p.Experimental.CompactionScheduler = &compactionScheduler{found: found}

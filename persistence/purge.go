@@ -47,8 +47,8 @@ func (fs *purgingFS) ReuseForWrite(old, name string, category vfs.DiskWriteCateg
 	return fs.Create(name, category)
 }
 
-// Purge removes the deleted and overwritten data of some shards, or of all if none is named, from the store's tables
-// and WAL files. It rewrites all of their tables, and may run while the store is in use.
+// Purge removes the deleted and overwritten data of some shards, or of all if none is named, from the store's tables,
+// WAL files and MANIFEST. It rewrites all of their tables, and may run while the store is in use.
 func (s *Store) Purge(ctx context.Context, shards ...uint64) error {
 	if err := s.compactions.paused(); err != nil {
 		return err
@@ -64,6 +64,9 @@ func (s *Store) Purge(ctx context.Context, shards ...uint64) error {
 	}
 	if err := s.rewriteVirtual(ctx); err != nil {
 		return damage(err)
+	}
+	if err := s.replaceManifest(ctx); err != nil {
+		return err
 	}
 	tables, err := s.files(".sst")
 	if err != nil {

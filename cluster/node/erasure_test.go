@@ -173,21 +173,12 @@ func testErasure(c *retaining, splits int) {
 		c.expectErased(dir, ".sst")
 		c.expectErased(cmp.Or(c.urls[0], filepath.Join(dir, "segments")), ".seg")
 	}
-	if splits == 0 {
-		for range 2 {
-			c.start(0)
-			c.kill(0)
-		}
-		c.expect(strings.Join(c.find(c.dirs[0], erasedKey), " "), "")
-	}
 }
 
 // expectErased also checks that the search does find the surviving grain in a type of file.
 func (c *retaining) expectErased(dir, extension string) {
 	c.t.Helper()
-	// Pebble's manifest quotes the first and last key of former tables until it is replaced.
-	left := slices.DeleteFunc(c.find(dir, erasedKey), func(f string) bool { return strings.Contains(f, "MANIFEST-") })
-	if left = append(left, c.find(dir, erasedText)...); len(left) > 0 {
+	if left := slices.Concat(c.find(dir, erasedKey), c.find(dir, erasedText)); len(left) > 0 {
 		c.t.Errorf("deleted grains remain in %q", left)
 	}
 	if kept := c.find(dir, keptText); !strings.Contains(fmt.Sprint(kept), extension+" decoded") {
