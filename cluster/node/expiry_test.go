@@ -165,7 +165,8 @@ func TestExpiryEndsWhenOnlyTheLocalClockEndsALease(t *testing.T) {
 	defer cancel()
 	n := c.procs[0].node
 	b := broker.New(n.opts.Catalog, n.Router(), aheadClock{})
-	c.must(b.SkipExpired(ctx, 1, nil, c.now().Add(2*messageAge).UnixMicro()))
+	_, _, err := b.Retention(ctx, 1, nil, c.now().Add(2*messageAge).UnixMicro())
+	c.must(err)
 	c.expect(c.backlog("billing"), "lag 1, acked 0, expired 0")
 }
 

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -44,10 +45,8 @@ func connectRetention(cfg *archiver.Config, b *broker.Broker, shards shardcall.C
 		ctx, cancel := context.WithTimeout(ctx, enforceTimeout)
 		defer cancel()
 		p = slices.Concat(p, apps.CasePolicies(p, now))
-		if _, err := expiry.DeleteIdle(ctx, shards, shard, p, now); err != nil {
-			return err
-		}
-		return errors.Join(cleaner.Sweep(ctx, shard), reviews.Service{Apps: cleaner.Service}.Expire(ctx, shard, p, now))
+		_, err := expiry.DeleteIdle(ctx, shards, shard, p, now)
+		return errors.Join(err, cleaner.Sweep(ctx, shard), reviews.Service{Apps: cleaner.Service}.Expire(ctx, shard, p, now))
 	}
 	cfg.Preserve = func(ctx context.Context, shard uint64, r *retention.Rewrite) error {
 		ctx, cancel := context.WithTimeout(ctx, enforceTimeout)
@@ -64,21 +63,12 @@ func connectRetention(cfg *archiver.Config, b *broker.Broker, shards shardcall.C
 	cfg.Messaging = func(
 		ctx context.Context, shard uint64, p retention.Policies, now int64,
 	) (retention.Policies, map[string]retention.Filter, error) {
-		counting, stop := context.WithTimeout(ctx, enforceTimeout)
-		defer stop()
-		if err := b.SkipExpired(counting, shard, p, now); err != nil {
-			return nil, nil, err
-		}
-		readCtx, cancelRead := context.WithTimeout(ctx, policyTimeout)
-		defer cancelRead()
-		ofApps, err := cleaner.Policies(readCtx)
-		if err != nil {
-			return nil, nil, err
-		}
-		policies, filters, err := b.Retention(readCtx, shard, now)
 		ctx, cancel := context.WithTimeout(ctx, enforceTimeout)
 		defer cancel()
-		return append(policies, ofApps...), filters, errors.Join(err, expiry.DeleteOrphans(ctx, shards, shard, filters))
+		ofApps, appsErr := cleaner.Policies(ctx)
+		policies, filters, err := b.Retention(ctx, shard, p, now)
+		orphansErr := expiry.DeleteOrphans(ctx, shards, shard, filters)
+		return append(ofApps, policies...), filters, cmp.Or(appsErr, err, orphansErr)
 	}
 	cfg.Topics = func(ctx context.Context, grains []string) []string {
 		ctx, cancel := context.WithTimeout(ctx, policyTimeout)

@@ -3,6 +3,7 @@ package apps
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -64,16 +65,30 @@ func (c Cleaner) Sweep(ctx context.Context, shard uint64) error {
 	if _, err := c.Grains.Kind(app.IndexKind); err != nil {
 		return nil
 	}
-	index, err := c.Index(ctx)
+	return errors.Join(c.sweepIdle(ctx, shard), c.sweepDeleted(ctx, shard))
+}
+
+// sweepIdle can use an old list of apps, because it reads each app's time to live anew.
+func (c Cleaner) sweepIdle(ctx context.Context, shard uint64) (failed error) {
+	index, err := c.LoadIndex(ctx)
 	if err != nil {
 		return fmt.Errorf("cannot list the apps: %w", err)
 	}
 	for _, listing := range index {
-		if listing.Ttl != 0 {
-			if err := c.deleteIdle(ctx, listing.Name, []uint64{shard}, nil); err != nil {
-				return fmt.Errorf("app %s: %w", listing.Name, err)
-			}
+		if listing.Ttl == 0 {
+			continue
 		}
+		if err := c.deleteIdle(ctx, listing.Name, []uint64{shard}, nil); err != nil {
+			failed = cmp.Or(failed, fmt.Errorf("app %s: %w", listing.Name, err))
+		}
+	}
+	return failed
+}
+
+func (c Cleaner) sweepDeleted(ctx context.Context, shard uint64) error {
+	index, err := c.Index(ctx)
+	if err != nil {
+		return fmt.Errorf("cannot list the apps: %w", err)
 	}
 	listed := spec.Names(index)
 	for _, kind := range app.OwnedKinds() {

@@ -34,6 +34,9 @@ func (b *Broker) acknowledged(ctx context.Context, r *brokerv1.Registry, t *pb.T
 	}
 	// Views are read last, so that one created in the meantime starts after the cursors above.
 	views, err := b.Views(ctx)
+	if err != nil {
+		return 0, err
+	}
 	for _, d := range views {
 		if d.Input.GetId() != t.Id {
 			continue
@@ -44,7 +47,7 @@ func (b *Broker) acknowledged(ctx context.Context, r *brokerv1.Registry, t *pb.T
 		}
 		needed = append(needed, oldestOfView(d, state, b.router.Table(), shard))
 	}
-	return slices.Min(needed), err
+	return slices.Min(needed), nil
 }
 
 // oldestOfView includes the open windows, whose rows a view reads again after a restart.

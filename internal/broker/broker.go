@@ -59,8 +59,9 @@ type Broker struct {
 	intake   func() *intake.Intake
 	appFeeds sync.Map // subscription to appFeed
 
-	registry atomic.Pointer[cachedRegistry]
-	limits   atomic.Pointer[cachedLimits]
+	registry  atomic.Pointer[cachedRegistry]
+	limits    atomic.Pointer[cachedLimits]
+	confirmed atomic.Int64 // the confirmed time as last read
 
 	mu      sync.Mutex
 	readers map[uint64]*reader // by subscription id

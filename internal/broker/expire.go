@@ -15,28 +15,29 @@ import (
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 )
 
-// SkipExpired moves all subscriptions past the messages of a shard that have expired at a retention time. It must
-// succeed before they are removed, because they cannot be counted afterwards.
-func (b *Broker) SkipExpired(ctx context.Context, shard uint64, policies retention.Policies, now int64) error {
-	if !b.hasClock() || !b.Available() {
-		return nil
+// skipExpired moves all subscriptions past the messages of a shard that have expired at a retention time. It returns
+// the streams and topics for which that failed. Their messages must stay, because they cannot be counted afterwards.
+func (b *Broker) skipExpired(
+	ctx context.Context, registry *brokerv1.Registry, shard uint64, policies retention.Policies, now int64,
+) (uncounted map[string]bool, failed error) {
+	if !b.hasClock() {
+		return nil, nil
 	}
-	registry, err := b.Registry(ctx)
-	if err != nil {
-		return err
-	}
+	uncounted = map[string]bool{}
 	byName := messagePolicies(&Limits{Policies: policies, topics: registry.Topics})
 	for _, r := range registry.Subscriptions {
 		source := NewSource(r.Stream, queue.Find(registry.Topics, r.Stream))
 		before := retention.ExpiredBefore(byName[cmp.Or(source.Stream, source.Prefix)], now)
-		for more := before > 0; more; {
+		var err error
+		for more := before > 0; more && err == nil; {
 			more, err = b.skipSome(ctx, r, shard, before)
-			if err != nil && answer.Of(err).Reason != queue.UnknownSubscription {
-				return fmt.Errorf("cannot count the expired messages of subscription %q: %w", r.Name, err)
-			}
+		}
+		if err != nil && answer.Of(err).Reason != queue.UnknownSubscription {
+			uncounted[r.Stream] = true
+			failed = cmp.Or(failed, fmt.Errorf("cannot count the expired messages of subscription %q: %w", r.Name, err))
 		}
 	}
-	return nil
+	return uncounted, failed
 }
 
 // skipSome reports whether to call it again, which also repeats a step that lost a race with a pull.

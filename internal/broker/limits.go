@@ -41,6 +41,7 @@ func (b *Broker) Limits(ctx context.Context) (*Limits, error) {
 			return nil, err
 		}
 		l.Policies, l.changed = registry.Policies, get.Time
+		b.confirmed.Store(registry.Confirmed)
 		if err := b.addTopics(ctx, l); err != nil {
 			return nil, err
 		}
@@ -85,13 +86,21 @@ func (b *Broker) addApps(ctx context.Context, l *Limits) error {
 	return err
 }
 
-// RetentionTime returns [Limits.Time] of the current limits.
+// RetentionTime returns [Limits.Time] of the current limits. If some cannot be read, it goes by the last confirmed time
+// that this broker has seen, which can only make it pause sooner.
 func (b *Broker) RetentionTime(ctx context.Context) (int64, error) {
 	l, err := b.Limits(ctx)
-	if err != nil {
-		return 0, err
+	if err == nil {
+		return l.Time(), nil
 	}
-	return l.Time(), nil
+	if clock := b.lastClock(); clock.Confirmed != 0 {
+		return clock.Time(), nil
+	}
+	return 0, err
+}
+
+func (b *Broker) lastClock() retention.Clock {
+	return retention.Clock{Confirmed: b.confirmed.Load(), Now: b.Now().UnixMicro()}
 }
 
 func (b *Broker) addTopics(ctx context.Context, l *Limits) error {

@@ -1,8 +1,11 @@
 package broker
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -23,39 +26,54 @@ const (
 	bookkeepingAge = time.Hour
 )
 
-// Retention returns the rules that remove messages and bookkeeping from a shard at a retention time. They stay
-// valid as time passes.
+// Retention prepares the subscriptions for a shard's expiry at a retention time. It returns the given policies together
+// with the rules that remove messages and bookkeeping. They stay valid as time passes. After an error they are valid
+// too, but lack the limits that depend on what could not be read.
 func (b *Broker) Retention(
-	ctx context.Context, shard uint64, now int64,
+	ctx context.Context, shard uint64, policies retention.Policies, now int64,
 ) (retention.Policies, map[string]retention.Filter, error) {
 	if !b.Available() {
-		return nil, nil, nil
+		return policies, nil, nil
 	}
 	registry, err := b.Registry(ctx)
-	if err != nil || registry.LastId == 0 {
-		return nil, nil, err
+	if err != nil {
+		err = fmt.Errorf("cannot list the topics and subscriptions: %w", err)
+		return withoutAges(policies, now, func(string) bool { return true }), nil, err
 	}
+	if registry.LastId == 0 {
+		return policies, nil, nil
+	}
+	uncounted, failed := b.skipExpired(ctx, registry, shard, policies, now)
 	e := expiry{now: now, lastID: registry.LastId, rules: map[uint64]topicRule{}}
 	for _, topic := range registry.Topics {
 		r := topicRule{compacted: compacted(topic)}
-		if topic.MaxAge != nil {
+		if topic.MaxAge != nil && !uncounted[topic.Name] {
 			r.before = e.now - topic.MaxAge.AsDuration().Microseconds()
 		}
 		if topic.Retention == pb.Retention_RETENTION_UNTIL_ACKED {
-			if r.through, err = b.acknowledged(ctx, registry, topic, shard); err != nil {
-				return nil, nil, err
+			r.through, err = b.acknowledged(ctx, registry, topic, shard)
+			if err != nil {
+				failed = cmp.Or(failed, fmt.Errorf("cannot read the acknowledgements of topic %q: %w", topic.Name, err))
 			}
 		}
 		e.rules[topic.Id] = r
 	}
 	age := durationpb.New(bookkeepingAge)
-	policies := retention.Policies{
+	bookkeeping := retention.Policies{
 		{Kind: queue.SubscriptionKind, MaxAge: age}, {Kind: queue.ProducerKind, MaxAge: age},
 		{Kind: queue.ViewKind, MaxAge: age},
 	}
+	policies = withoutAges(policies, now, func(stream string) bool { return uncounted[stream] })
 	filter := retention.Filter{Applies: e.applies, Drop: e.drops, Tombstone: isTombstone}
 	filters, err := b.withRemovals(ctx, registry, e, filter)
-	return policies, filters, err
+	return append(bookkeeping, policies...), filters, cmp.Or(failed, err)
+}
+
+// withoutAges leaves out the policies by which some streams expire by age.
+func withoutAges(policies retention.Policies, now int64, selects func(stream string) bool) retention.Policies {
+	return slices.DeleteFunc(slices.Clone(policies), func(p *retention.Policy) bool {
+		return p.Stream != "" && selects(p.Stream) && retention.ExpiredBefore(p, now) > 0
+	})
 }
 
 // TopicsOf returns the topics whose messages some grains hold, or none if the registry cannot be read.

@@ -38,6 +38,13 @@ func (k *Timekeeper) Step(ctx context.Context, leading bool) error {
 		return nil
 	}
 	l, err := b.Limits(ctx)
+	if clock := b.lastClock(); err != nil && clock.Confirmed != 0 {
+		// Otherwise an outage of the topics or apps would pause all retention.
+		if !clock.Due() {
+			return nil
+		}
+		return b.confirm(ctx, &Limits{clock: clock}, clock.Now)
+	}
 	if err != nil {
 		return err
 	}

@@ -180,10 +180,10 @@ func (a archiverClock) Wait(_ context.Context, c <-chan struct{}, _ time.Duratio
 
 // topicRetention starts once all subscriptions exist, because they are expected to get every message.
 func (n *node) topicRetention(
-	ctx context.Context, shard uint64, _ retention.Policies, now int64,
+	ctx context.Context, shard uint64, p retention.Policies, now int64,
 ) (retention.Policies, map[string]retention.Filter, error) {
 	if !n.world.subscribed {
-		return nil, nil, nil
+		return p, nil, nil
 	}
-	return broker.New(n.world.catalog, n.requests, archiverClock{brokerHost{node: n}}).Retention(ctx, shard, now)
+	return broker.New(n.world.catalog, n.requests, archiverClock{brokerHost{node: n}}).Retention(ctx, shard, p, now)
 }

@@ -92,7 +92,8 @@ type Config struct {
 	Policies   func(context.Context) (retention.Policies, error)
 	DeleteIdle func(ctx context.Context, shard uint64, p retention.Policies, now int64) error
 	Forward    func(ctx context.Context, shard uint64, due []retention.Erasure) error
-	// Messaging prepares subscriptions for the expiry, and returns the rules for them and for topics. It may be nil.
+	// Messaging prepares subscriptions for the expiry, and returns all rules of the pass: those of p that may be applied,
+	// and the built-in ones. They are valid even after an error. It may be nil.
 	Messaging func(
 		ctx context.Context, shard uint64, p retention.Policies, now int64,
 	) (retention.Policies, map[string]retention.Filter, error)

@@ -1,15 +1,18 @@
 package archiver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math"
 	"slices"
 	"sort"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/internal/storage/retention"
 	"github.com/granary-dev/granary/persistence"
@@ -23,6 +26,8 @@ const (
 	coverBatch = 128
 	// openCost is what admission is charged for reading a segment's index.
 	openCost = 256 << 10
+	// ruleTimeout is how long a pass waits for each shard that stores a limit.
+	ruleTimeout = 5 * time.Second
 )
 
 // pass is one round of retention, erasure and reorganization on a shard.
@@ -33,6 +38,7 @@ type pass struct {
 	loadedAt   int64
 	now        int64 // retention time
 	filters    map[string]retention.Filter
+	incomplete error           // why some limits or erasures are left out
 	lost       []entry.Segment // are skipped
 	after      uint64          // the erasures up to here wait only for them
 	// floor must be reached before planning. The erasures up to eraseThrough are carried out.
@@ -79,6 +85,9 @@ func (l *leader) maintain(ctx context.Context) error {
 		return err
 	}
 	l.pass, l.maintainedAt = nil, l.now()
+	if p.compaction != 0 && p.incomplete != nil {
+		return p.incomplete // a compaction must apply every limit
+	}
 	l.shardCompacted(l.Shard, p.compaction)
 	return nil
 }
@@ -134,26 +143,27 @@ func (l *leader) rewritable() uint64 {
 	return l.Floor
 }
 
-// loadRules also deletes idle grains. After an error, the pass has no policies.
-func (l *leader) loadRules(ctx context.Context, p *pass) (err error) {
-	now := l.now()
+// loadRules also deletes idle grains. After an error, the pass has the rules that do not depend on what failed.
+func (l *leader) loadRules(ctx context.Context, p *pass) error {
+	ctx = shardcall.SkipUnavailable(ctx, ruleTimeout)
+	var timeErr, policyErr, idleErr, messagingErr error
+	p.now = l.now()
 	if l.cfg.Time != nil { // first, because an operator may raise a limit and then resume
-		now, err = l.cfg.Time(ctx)
+		p.now, timeErr = l.cfg.Time(ctx)
 	}
-	var policies, builtin retention.Policies
-	if err == nil && l.cfg.Policies != nil {
-		policies, err = l.cfg.Policies(ctx)
+	if l.cfg.Policies != nil {
+		p.policies, policyErr = l.cfg.Policies(ctx)
 	}
-	if err == nil && l.cfg.DeleteIdle != nil {
-		err = l.cfg.DeleteIdle(ctx, l.Shard, policies, now)
+	if l.cfg.DeleteIdle != nil {
+		idleErr = l.cfg.DeleteIdle(ctx, l.Shard, p.policies, p.now)
 	}
-	if err == nil && l.cfg.Messaging != nil {
-		builtin, p.filters, err = l.cfg.Messaging(ctx, l.Shard, policies, now)
+	if l.cfg.Messaging != nil {
+		p.policies, p.filters, messagingErr = l.cfg.Messaging(ctx, l.Shard, p.policies, p.now)
 	}
-	if err == nil {
-		p.policies, p.now = append(builtin, policies...), now
+	if policyErr != nil {
+		p.policies = nil // a stored policy may override a built-in one
 	}
-	return err
+	return cmp.Or(policyErr, timeErr, idleErr, messagingErr)
 }
 
 func (l *leader) beginPass(ctx context.Context, forced uint64) error {
@@ -161,10 +171,12 @@ func (l *leader) beginPass(ctx context.Context, forced uint64) error {
 	if len(p.lost) > 0 && slices.Equal(p.lost, l.skipped) {
 		p.after = l.ErasedIntact()
 	}
-	if err := l.loadRules(ctx, p); err != nil && forced != 0 {
-		return err
-	} else if err != nil && ctx.Err() == nil {
-		l.cfg.Logger.Warn("cannot apply retention policies in this pass", "shard", l.Shard, "error", err)
+	p.incomplete = l.loadRules(ctx, p)
+	if p.incomplete != nil && forced != 0 && !l.due(l.maintainedAt, l.cfg.RewriteInterval) {
+		return p.incomplete
+	}
+	if p.incomplete != nil && ctx.Err() == nil {
+		l.cfg.Logger.Warn("cannot apply all retention limits in this pass", "shard", l.Shard, "error", p.incomplete)
 	}
 	due, err := l.cfg.Store.Erasures(l.Shard, math.MaxInt)
 	if err != nil {
@@ -185,11 +197,29 @@ func (l *leader) beginPass(ctx context.Context, forced uint64) error {
 	return nil
 }
 
+// forward passes the due erasures to the shards that share this one's history. Once that has delayed expiry by a whole
+// period, the pass leaves them to the next one.
+func (l *leader) forward(ctx context.Context, p *pass) error {
+	if p.eraseThrough == 0 || l.cfg.Forward == nil {
+		return nil
+	}
+	err := l.cfg.Forward(ctx, l.Shard, erasuresAfter(p.due, l.ErasedIntact()))
+	if err == nil {
+		return nil
+	}
+	err = fmt.Errorf("passing deletions to the other halves of splits: %w", err)
+	deferred := l.ErasedIntact() > l.ErasedThrough // a finished pass counts as an attempt at those
+	if deferred || !l.due(l.maintainedAt, 2*l.cfg.RewriteInterval) {
+		return err
+	}
+	l.cfg.Logger.Warn("cannot erase in this pass", "shard", l.Shard, "error", err)
+	p.due, p.eraseThrough, p.incomplete = nil, 0, err
+	return nil
+}
+
 func (l *leader) plan(ctx context.Context, p *pass) (err error) {
-	if p.eraseThrough != 0 && l.cfg.Forward != nil {
-		if err := l.cfg.Forward(ctx, l.Shard, erasuresAfter(p.due, l.ErasedIntact())); err != nil {
-			return fmt.Errorf("passing deletions to the other halves of splits: %w", err)
-		}
+	if err := l.forward(ctx, p); err != nil {
+		return err
 	}
 	in := retention.Input{Now: p.now, Policies: p.policies, Catalog: l.cfg.Catalog, Open: l.open,
 		Manifest: l.Manifest, Lost: p.lost, Floor: l.Floor, Filters: p.filters,

@@ -62,6 +62,8 @@ func (c Caller) Await(ctx context.Context, done <-chan struct{}) error {
 // Pending is a read that has been started.
 type Pending struct {
 	caller Caller
+	shard  uint64
+	isGet  bool
 	read   *actors.Read
 	done   chan struct{}
 	err    error
@@ -71,11 +73,19 @@ type Pending struct {
 func (c Caller) Start(shard uint64, r *actors.Read) Pending {
 	done := make(chan struct{})
 	r.Done = func(*actors.Read) { close(done) }
-	return Pending{c, r, done, c.Router.Read(shard, r)}
+	isGet := r.Get != nil
+	return Pending{c, shard, isGet, r, done, c.Router.Read(shard, r)}
 }
 
 // Wait returns when the read has its result.
 func (p Pending) Wait(ctx context.Context) error {
+	if o, ok := ctx.Value(outagesKey{}).(*outages); ok {
+		return o.wait(ctx, p)
+	}
+	return p.wait(ctx)
+}
+
+func (p Pending) wait(ctx context.Context) error {
 	if p.err != nil {
 		return answer.Routing(p.err)
 	}
