@@ -192,7 +192,7 @@ func (in *Incoming) room(bytes uint64) error {
 
 func (in *Incoming) data(body []byte) error {
 	if in.file == nil {
-		if err := in.room(imageTable); err != nil {
+		if err := in.room(min(imageTable, in.meta.Bytes)); err != nil {
 			return err
 		}
 		if err := in.create(fmt.Sprintf("%06d.sst", len(in.paths)+1)); err != nil {

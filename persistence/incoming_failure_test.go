@@ -202,15 +202,17 @@ func TestImageRoom(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	d.free = 90 << 20
-	if _, err := receive(s, 1, all); !errors.Is(err, ErrNoRoom) ||
-		!strings.Contains(err.Error(), ": 31 MiB are needed") {
+	in, err := receive(s, 1, all[:1])
+	noError(t, err)
+	d.free = 64 << 20
+	if err := in.Write(all[1]); !errors.Is(err, ErrNoRoom) {
 		t.Errorf("%v", err)
 	}
 	if names := leftovers(t, s); len(names) != 0 {
 		t.Errorf("left: %v", names)
 	}
-	d.free = 95 << 20
-	in, err := receive(s, 1, all)
+	d.free = 65 << 20
+	in, err = receive(s, 1, all)
 	if err == nil {
 		err = in.Install(0, 0)
 	}

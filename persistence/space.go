@@ -33,6 +33,7 @@ func (s *Store) CheckSpace() (free uint64, err error) {
 		return 0, err
 	}
 	s.free.Store(u.AvailBytes)
+	s.claimed.Store(0)
 	s.total.Store(u.TotalBytes)
 	s.full.Store(u.AvailBytes < s.reserve)
 	return u.AvailBytes, nil
@@ -48,7 +49,10 @@ func (s *Store) Space() (free, total, reserve uint64) {
 func (s *Store) Full() bool { return s.full.Load() }
 
 // Exhausted reports whether even the requests that lead to free space must be refused.
-func (s *Store) Exhausted() bool { return s.Full() && s.free.Load() < s.eighths(leftByRequests) }
+func (s *Store) Exhausted() bool { return s.Full() && Exhausted(s.free.Load(), s.reserve) }
+
+// Exhausted is [Store.Exhausted] for the disk of any node.
+func Exhausted(free, reserve uint64) bool { return free < reserve/8*leftByRequests }
 
 // CanRaiseFloor reports whether there is room for the snapshots that log truncation needs.
 func (s *Store) CanRaiseFloor() bool {

@@ -87,6 +87,9 @@ func (n *Node) checkSpace() {
 	if n.store.Exhausted() {
 		p.Message, p.Remedy = p.Message+", with too little left even to acknowledge or delete", reserve.ExhaustedAdvice
 	}
+	if n.store.Low() && n.dir.Size() > 1 {
+		p.Message += "; its replicas lag unless a quorum needs them, which lowers the fault tolerance"
+	}
 	if n.store.Full() {
 		n.engine.Problems.Set(p)
 	} else {

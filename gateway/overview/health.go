@@ -5,6 +5,8 @@ import (
 	"math"
 	"strconv"
 	"strings"
+
+	"github.com/granary-dev/granary/persistence"
 )
 
 // MaxLag is how many entries a replica may be behind and still count: it would catch up within moments.
@@ -91,6 +93,11 @@ func (v *View) Health() Health {
 	up := v.up()
 	for _, is := range up {
 		h.Up += int(one(is))
+	}
+	for _, n := range v.Nodes {
+		if l := n.Load; l != nil && l.DiskTotal > 0 && persistence.Low(l.DiskFree, l.DiskReserve) {
+			up[n.ID] = false // it may lack the room to catch up
+		}
 	}
 	for i := range v.Shards {
 		s := &v.Shards[i]

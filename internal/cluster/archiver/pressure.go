@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/internal/archive/layout"
+	"github.com/granary-dev/granary/internal/cluster/replica"
 	"github.com/granary-dev/granary/internal/segment"
 )
 
@@ -29,6 +30,30 @@ func (a *Archiver) due(since int64, period time.Duration) bool {
 func (l *leader) sealsEarly() bool {
 	return l.UnsealedBytes >= uint64(l.cfg.SealBytes/pressureSealShare) &&
 		l.elapsed(l.sealedAt, l.cfg.RewriteInterval/pressureSpeedup) && l.underPressure()
+}
+
+// stoppedAppending reports whether a follower refuses entries for lack of room. Keeping the log for it would fill this
+// disk too, and only a Raft snapshot brings it the deletions that free its space.
+func (a *Archiver) stoppedAppending(h replica.History, node uint64) bool {
+	low, _ := a.cfg.Directory.DiskLow(node)
+	return low && a.cfg.Directory.CommitsWithout(h.Conf, node)
+}
+
+// roomForCopy keeps the copies that no quorum needs out of the room for Raft snapshots.
+func (a *Archiver) roomForCopy(info segment.Info) error {
+	name, _ := layout.Parse(info.Name)
+	var h replica.History
+	if r := a.cfg.Replicas.Get(name.Shard); r != nil {
+		if r.NeededWhileFull() {
+			return nil
+		}
+		h, _ = r.History()
+	}
+	offered := info.Last == 0 // an offer has no indexes; it is about to replace log or another segment
+	if offered && !a.cfg.Store.Low() || info.Last > h.Truncated {
+		return nil // it frees more than it takes
+	}
+	return a.cfg.Store.FitsOptionalCopy(info.Size)
 }
 
 // store writes a segment. A local one may use part of the reserve, because it replaces log or a larger segment.

@@ -87,6 +87,9 @@ func (a *Archiver) read(ctx context.Context, q *peerv1.SegmentRange) (*peerv1.Ar
 
 // fetch copies a segment from a peer. Only an intact copy is stored.
 func (a *Archiver) fetch(ctx context.Context, node uint64, info segment.Info) error {
+	if err := a.roomForCopy(info); err != nil {
+		return err
+	}
 	src, err := a.readPeer(ctx, node, info.Name, 0, -1)
 	if err != nil {
 		return err

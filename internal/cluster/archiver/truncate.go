@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/internal/cluster/replica"
 )
 
@@ -47,7 +48,7 @@ func (r *repairer) neededByFollowers(h replica.History) uint64 {
 	index := h.Floor
 	if g := r.cfg.Directory.Groups().Group(h.Shard); g != nil {
 		for id, p := range g.Progress {
-			if p.Active && id != g.Self {
+			if p.Active && id != g.Self && !r.stoppedAppending(h, placement.NodeOf(id)) {
 				index = min(index, p.Match)
 			}
 		}

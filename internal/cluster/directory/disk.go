@@ -1,6 +1,12 @@
 package directory
 
-import granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+import (
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/granary-dev/granary/cluster/placement"
+	"github.com/granary-dev/granary/persistence"
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+)
 
 func diskFull(l *granaryv1.NodeLoad) bool {
 	return l.GetRefusesEvents() && l.GetDiskFreeBytes() < l.GetDiskReserveBytes()
@@ -10,6 +16,29 @@ func diskFull(l *granaryv1.NodeLoad) bool {
 func (d *Directory) DiskFull(node uint64) (full, known bool) {
 	l, known := d.NodeLoad(node)
 	return diskFull(l), known
+}
+
+// DiskLow is like [Directory.DiskFull] for a node that appends only what a quorum needs it for.
+func (d *Directory) DiskLow(node uint64) (low, known bool) {
+	l, known := d.NodeLoad(node)
+	return diskFull(l) && persistence.Low(l.GetDiskFreeBytes(), l.GetDiskReserveBytes()), known
+}
+
+// CommitsWithout reports whether the voters on other nodes that are known to append everything are a quorum.
+func (d *Directory) CommitsWithout(conf *raftpb.ConfState, node uint64) bool {
+	for _, voters := range [][]uint64{conf.GetVoters(), conf.GetVotersOutgoing()} {
+		appending := 0
+		for _, id := range voters {
+			other := placement.NodeOf(id)
+			if low, known := d.DiskLow(other); other != node && known && !low {
+				appending++
+			}
+		}
+		if len(voters) > 0 && appending <= len(voters)/2 {
+			return false
+		}
+	}
+	return true
 }
 
 // AnyDiskFull reports whether a node has recently reported that its disk is down to its reserve.

@@ -157,6 +157,9 @@ func (e *Engine) step(input any, appends chan<- *replication.Append) error {
 		return e.flush(appends)
 	case []transport.RaftMessage:
 		for _, m := range in {
+			if !e.HasRoomFor(m.Shard, m.M) {
+				continue
+			}
 			if err := e.Scheduler.Receive(multiraft.Message(m)); err != nil {
 				return err
 			}

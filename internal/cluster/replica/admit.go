@@ -4,9 +4,9 @@ import (
 	"fmt"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/internal/cluster/reserve"
+	"github.com/granary-dev/granary/persistence"
 )
 
 // admit returns why the shard refuses an *actors.Batch or *actors.Settle, or nil.
@@ -33,9 +33,13 @@ func (r *Replica) admit(write any) error {
 
 // admitToReserve applies [reserve.Withholds] to this node's disk, and to that of a needed follower unless it is 0.
 func (r *Replica) admitToReserve(write any, follower uint64) error {
+	load, _ := r.cfg.Directory.NodeLoad(follower)
+	if persistence.Exhausted(load.GetDiskFreeBytes(), load.GetDiskReserveBytes()) {
+		return fmt.Errorf("%w on node %d, which shard %d needs for a quorum, and too little of the reserve is left even "+
+			"to acknowledge or delete; %s", routing.ErrDiskFull, follower, r.Shard, reserve.ExhaustedAdvice)
+	}
 	node := r.cfg.Node
 	if free, _, size := r.cfg.Store.Space(); !r.cfg.Store.Full() || !reserve.Withholds(write, free, size) {
-		load, _ := r.cfg.Directory.NodeLoad(follower)
 		if !reserve.Withholds(write, load.GetDiskFreeBytes(), load.GetDiskReserveBytes()) {
 			return nil
 		}
@@ -53,36 +57,4 @@ func (r *Replica) idle() actors.Idle {
 	}
 	full := store.Full() || r.fullVoter.Load() != 0
 	return actors.Idle{Hold: full, Reclaim: full && store.CanRaiseFloor()}
-}
-
-// CheckDisks makes a shard refuse new events while it has no quorum without a full disk. Followers append whatever
-// they are sent, so they would use up their reserves and stop. Call it about once per second.
-func (s *Set) CheckDisks() {
-	anyFull := s.cfg.Directory.AnyDiskFull()
-	for _, r := range s.All() {
-		var node uint64
-		if anyFull {
-			node = r.neededFullVoter()
-		}
-		r.fullVoter.Store(node)
-	}
-}
-
-// neededFullVoter returns another node with a full disk, unless the voters that are known to have room are a quorum.
-func (r *Replica) neededFullVoter() (needed uint64) {
-	h, _ := r.History()
-	voters, withRoom := h.Conf.GetVoters(), 0
-	for _, id := range voters {
-		node := placement.NodeOf(id)
-		switch full, known := r.cfg.Directory.DiskFull(node); {
-		case node == r.cfg.Node || known && !full:
-			withRoom++
-		case full:
-			needed = node
-		}
-	}
-	if withRoom > len(voters)/2 {
-		return 0
-	}
-	return needed
 }

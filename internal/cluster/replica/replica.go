@@ -85,9 +85,13 @@ type Replica struct {
 	removal    *removal
 	splitSince int64
 
+	lowSnapshotAt map[uint64]int64 // by replica; see [Replica.snapshotDue]
+
 	pendingCopy      atomic.Pointer[split.Copy]
 	accepting, awake atomic.Bool
 	fullVoter        atomic.Uint64 // see [Set.CheckDisks]
+	needed           atomic.Bool   // see [Replica.NeededWhileFull]
+	credit           atomic.Int64  // what is left of snapshotCredit
 	started          chan struct{}
 	startOnce        sync.Once
 

@@ -18,7 +18,7 @@ type Snapshot struct {
 // snapshot declines while the transport is busy. Raft asks again, and a checkpoint each time would be wasted.
 func (r *Replica) snapshot(now int64, to uint64) {
 	lagging := r.restart != nil && !r.restart.caughtUp
-	ready := !lagging && r.cfg.CanSendSnapshot() && r.step(now, actors.Checkpoint{})
+	ready := !lagging && r.cfg.CanSendSnapshot() && r.snapshotDue(now, to) && r.step(now, actors.Checkpoint{})
 	r.fx.sendSnapshot(r.cfg.Store, r.Shard, to, ready, r.log)
 }
 
@@ -42,6 +42,7 @@ func (r *Replica) install(in multiraft.Install) {
 	r.stopMachine()
 	if r.fx.installSnapshot(in, r.log, func() error { return r.load(in.Replica, false) }) {
 		r.update(func(s *Status) { s.Err = nil })
+		r.credit.Store(snapshotCredit)
 	}
 }
 
