@@ -73,7 +73,10 @@ func dialOne(a *addresses, options []grpc.DialOption) (*grpc.ClientConn, error) 
 	), options...))
 	f.watchdog = &watchdog{
 		conn: f.conn, generation: &a.generation,
-		leave: func(generation int64, _ <-chan struct{}) { a.rotate(generation) },
+		leave: func(generation int64, _ <-chan struct{}) func() {
+			a.rotate(generation)
+			return func() { a.move(generation+1, -1) }
+		},
 	}
 	return f.conn, err
 }

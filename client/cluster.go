@@ -83,7 +83,7 @@ type link struct {
 func (c *Cluster) newLink(conn *grpc.ClientConn) *link {
 	l := &link{conn: conn}
 	generation := new(atomic.Int64)
-	leave := func(_ int64, answered <-chan struct{}) {
+	leave := func(_ int64, answered <-chan struct{}) func() {
 		l.silent.Store(true)
 		generation.Add(1)
 		c.poke()
@@ -91,6 +91,7 @@ func (c *Cluster) newLink(conn *grpc.ClientConn) *link {
 			<-answered
 			l.silent.Store(false)
 		}()
+		return nil // the answer to the probe brings the calls back
 	}
 	l.watchdog = &watchdog{conn: conn, generation: generation, leave: leave}
 	return l

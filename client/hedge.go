@@ -9,10 +9,12 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/granary-dev/granary/internal/base/retry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 // A node is left after a quarter of a call's timeout, within these bounds.
@@ -24,16 +26,22 @@ const (
 // attemptFunc sends a call's request and decodes the response into reply.
 type attemptFunc func(ctx context.Context, reply any) error
 
-// hedge runs first. If the watchdog leaves the node meanwhile, it also runs second, unless that is nil, and returns the
-// earlier answer. The first attempt is kept alive, because its node may only be slow.
+// hedge runs first. If the watchdog leaves the node meanwhile, it also runs second, unless that is nil. The first
+// attempt is kept alive, because its node may only be slow. A failure of the second counts only if the first times out,
+// because the other node may lack a token or a release.
 func (w *watchdog) hedge(ctx context.Context, reply any, first, second attemptFunc) error {
-	generation := w.generation.Load()
+	generation, started := w.generation.Load(), time.Now()
 	step := hedgeDelay(ctx) / 2 // once before the probe, and once for its answer
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
-	var answer proto.Message // set if the second attempt ended the call
+	var replyType protoreflect.MessageType // taken now, because the first attempt writes to reply
+	if second != nil {
+		replyType = reply.(proto.Message).ProtoReflect().Type()
+	}
+	var answer proto.Message // set if the second attempt was answered
 	var answerErr error
+	var won bool
 	done := make(chan struct{})
 	timer := time.AfterFunc(step, func() {
 		if second == nil {
@@ -44,17 +52,25 @@ func (w *watchdog) hedge(ctx context.Context, reply any, first, second attemptFu
 		if !w.awaitSilence(ctx, generation, step) {
 			return
 		}
-		own := reply.(proto.Message).ProtoReflect().New().Interface()
-		if err := second(ctx, own); isAnswer(err) {
+		own := replyType.New().Interface()
+		err := second(ctx, own)
+		if isAnswer(err) {
 			answer, answerErr = own, err
+		}
+		won = err == nil && !hasRefusedEvent(own)
+		if won {
 			cancel()
 		}
 	})
 
 	err := first(ctx, reply)
 	cancel()
+	if isAnswer(err) {
+		w.recordAnswer(generation, started)
+	}
+	timedOut := status.Code(err) == codes.DeadlineExceeded
 	if timer.Stop() {
-		if status.Code(err) == codes.DeadlineExceeded { // too short to hedge, but later calls should move
+		if timedOut { // too short to hedge, but later calls should move
 			go w.leaveIfSilent(generation, step)
 		}
 		return err
@@ -63,7 +79,7 @@ func (w *watchdog) hedge(ctx context.Context, reply any, first, second attemptFu
 		return err
 	}
 	<-done // the caller may change the request after the call
-	if err == nil || answer == nil {
+	if err == nil || answer == nil || !won && !timedOut {
 		return err
 	}
 	proto.Reset(reply.(proto.Message))
@@ -105,6 +121,15 @@ func isAnswer(err error) bool {
 		return false
 	}
 	return true
+}
+
+// hasRefusedEvent reports whether a successful response holds the final error of an event.
+func hasRefusedEvent(reply proto.Message) bool {
+	response, _ := reply.(*granaryv1.PublishResponse)
+	return slices.ContainsFunc(response.GetResults(), func(r *granaryv1.Result) bool {
+		err := status.ErrorProto(r.GetStatus())
+		return err != nil && isAnswer(err)
+	})
 }
 
 // hedgeable reports whether a call may run on two nodes at once. That takes more than a retry does: the call must be

@@ -14,7 +14,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
@@ -207,6 +209,140 @@ func TestFirstAttemptOutlivesAFailedHedge(t *testing.T) {
 	}
 	if publishVia(t, conn) != slow.seq || other.calls.Load() == 0 {
 		t.Errorf("want the response of the first node after a hedge; the other got %d calls", other.calls.Load())
+	}
+}
+
+func TestErrorOfAHedgeNeitherEndsTheCallNorMovesLaterOnes(t *testing.T) {
+	t.Parallel()
+	conn, slow, other := dialPausable(t)
+	slow.pause()
+	other.before = func() error {
+		time.AfterFunc(300*time.Millisecond, slow.resume)
+		return status.Error(codes.Unauthenticated, "unknown token")
+	}
+	for range 2 {
+		if publishVia(t, conn) != slow.seq {
+			t.Error("the first node did not answer")
+		}
+	}
+	if n := other.calls.Load(); n != 1 {
+		t.Errorf("the other node got %d calls, want only the hedge", n)
+	}
+}
+
+func TestErrorOfAHedgeCountsIfTheFirstAttemptTimesOut(t *testing.T) {
+	t.Parallel()
+	conn, paused, other := dialPausable(t)
+	paused.pause()
+	other.before = func() error { return status.Error(codes.NotFound, "unknown kind") }
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+	defer cancel()
+	_, err := granaryv1.NewGrainServiceClient(conn).Get(ctx, &granaryv1.GetRequest{Grain: "a/1"})
+	if status.Code(err) != codes.NotFound {
+		t.Errorf("got %v, want the error of the hedge", err)
+	}
+}
+
+// leftWatchdog returns a watchdog that hedges a call of generation 0 without a probe, once leave is called.
+func leftWatchdog() (w *watchdog, leave func()) {
+	w = &watchdog{generation: new(atomic.Int64)}
+	return w, func() { w.generation.Add(1) }
+}
+
+func TestRefusedEventOfAHedgeDoesNotEndTheCall(t *testing.T) {
+	t.Parallel()
+	w, leave := leftWatchdog()
+	hedged := make(chan struct{})
+	first := func(ctx context.Context, _ any) error {
+		leave()
+		<-hedged
+		retry.Sleep(ctx, 100*time.Millisecond)
+		return status.FromContextError(ctx.Err()).Err()
+	}
+	second := func(_ context.Context, reply any) error {
+		refused := &granaryv1.Result{Status: status.New(codes.NotFound, "unknown kind").Proto()}
+		reply.(*granaryv1.PublishResponse).Results = []*granaryv1.Result{refused}
+		close(hedged)
+		return nil
+	}
+	reply := &granaryv1.PublishResponse{}
+	err := w.hedge(t.Context(), reply, first, second)
+	if err != nil || len(reply.GetResults()) != 0 {
+		t.Errorf("got %v, %v; want the empty response of the first attempt", reply, err)
+	}
+}
+
+// guardedReply reports a use while an attempt decodes into it.
+type guardedReply struct {
+	granaryv1.PublishResponse
+	decoding, raced atomic.Bool
+}
+
+func (r *guardedReply) ProtoReflect() protoreflect.Message {
+	if r.decoding.Load() {
+		r.raced.Store(true)
+	}
+	return r.PublishResponse.ProtoReflect()
+}
+
+func TestHedgeDoesNotTouchTheReplyOfTheFirstAttempt(t *testing.T) {
+	t.Parallel()
+	w, leave := leftWatchdog()
+	reply := &guardedReply{}
+	first := func(ctx context.Context, _ any) error {
+		reply.decoding.Store(true)
+		defer reply.decoding.Store(false)
+		leave()
+		<-ctx.Done()
+		return status.FromContextError(ctx.Err()).Err()
+	}
+	err := w.hedge(t.Context(), reply, first, func(context.Context, any) error { return nil })
+	if err != nil || reply.raced.Load() {
+		t.Errorf("error: %v; used while decoding: %t", err, reply.raced.Load())
+	}
+}
+
+func TestWatchdogStaysWithANodeThatAnswersAfterTheProbeStarted(t *testing.T) {
+	t.Parallel()
+	conn, node, _ := dialPausable(t)
+	node.pause() // the probe gets no answer
+	left := make(chan struct{})
+	w := &watchdog{conn: conn, generation: new(atomic.Int64)}
+	w.leave = func(int64, <-chan struct{}) func() {
+		close(left)
+		return nil
+	}
+	answerAfterProbe := func(context.Context, any) error {
+		for probing := false; !probing; time.Sleep(time.Millisecond) {
+			w.mu.Lock()
+			probing = w.probe != nil
+			w.mu.Unlock()
+		}
+		return nil
+	}
+	if err := w.hedge(t.Context(), nil, answerAfterProbe, nil); err != nil {
+		t.Fatal(err)
+	}
+	select {
+	case <-left:
+		t.Error("the watchdog left the node")
+	case <-time.After(maxHedgeDelay):
+	}
+}
+
+func TestWatchdogReturnsOnceAndOnlyForACallThatTheSilentNodeHad(t *testing.T) {
+	w, leave := leftWatchdog()
+	probedAt, returns := time.Now(), 0
+	w.left = departure{0, probedAt, func() { returns++ }}
+	leave()
+	for _, c := range []struct {
+		started time.Duration
+		want    int
+	}{{time.Second, 0}, {-time.Second, 1}, {-time.Second, 1}} {
+		w.recordAnswer(0, probedAt.Add(c.started))
+		if returns != c.want {
+			t.Errorf("%d returns after a call that started at %v, want %d", returns, c.started, c.want)
+		}
 	}
 }
 

@@ -100,13 +100,16 @@ func (a *addresses) set(list []string) {
 }
 
 // rotate reconnects, starting one address later. Calls that fail on the same generation cause one rotation.
-func (a *addresses) rotate(generation int64) {
+func (a *addresses) rotate(generation int64) { a.move(generation, 1) }
+
+// move reconnects, starting one address later (1) or earlier (-1), unless the generation has ended.
+func (a *addresses) move(generation int64, direction int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.list) < 2 || a.conn == nil || a.generation.Load() != generation {
 		return
 	}
-	a.first = (a.first + 1) % len(a.list)
+	a.first = (a.first + direction + len(a.list)) % len(a.list)
 	_ = a.conn.UpdateState(a.state(generation + 1)) // an error shows at the next call
 	a.generation.Add(1)                             // last, so that a call that reads it uses the new connection
 }

@@ -26,11 +26,22 @@ type watchdog struct {
 	// generation changes when calls start to go elsewhere.
 	generation *atomic.Int64
 	// leave advances the generation. The channel is closed when the node answers again or its connection ends.
-	leave func(generation int64, answered <-chan struct{})
+	// The result, if not nil, sends calls to that node again.
+	leave func(generation int64, answered <-chan struct{}) (undo func())
+	// answers counts the calls that the current node has answered.
+	answers atomic.Int64
 
 	mu         sync.Mutex
+	left       departure
 	probe      *probe
 	refilledAt time.Time // when the whole burst is available again
+}
+
+// departure is the last move away from a silent node.
+type departure struct {
+	generation int64
+	probedAt   time.Time // calls that started later may have gone to the next node
+	undo       func()
 }
 
 // probe is a health check that all calls of one generation share.
@@ -39,12 +50,14 @@ type probe struct {
 	answered   chan struct{}
 }
 
-// leaveIfSilent leaves the node unless it answers a probe in time. It reports whether the generation has ended.
+// leaveIfSilent leaves the node unless it answers a probe or a call in time. It reports whether the generation has
+// ended.
 func (w *watchdog) leaveIfSilent(generation int64, timeout time.Duration) bool {
 	// While gRPC connects, it passes over a silent address by itself.
 	if w.generation.Load() != generation || w.conn.GetState() != connectivity.Ready {
 		return w.generation.Load() != generation
 	}
+	answers, probedAt := w.answers.Load(), time.Now()
 	answered := w.startProbe(generation)
 	select {
 	case <-answered:
@@ -53,10 +66,25 @@ func (w *watchdog) leaveIfSilent(generation int64, timeout time.Duration) bool {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.generation.Load() == generation && w.spend(time.Now()) {
-		w.leave(generation, answered)
+	if w.generation.Load() == generation && w.answers.Load() == answers && w.spend(time.Now()) {
+		w.left = departure{generation, probedAt, w.leave(generation, answered)}
 	}
 	return w.generation.Load() != generation
+}
+
+// recordAnswer notes that the node of a generation has answered a call. If it was left, it was only slow, and gets the
+// calls back: the next node may be unable to serve them.
+func (w *watchdog) recordAnswer(generation int64, started time.Time) {
+	if w.generation.Load() == generation {
+		w.answers.Add(1)
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.left.undo != nil && w.left.generation == generation && started.Before(w.left.probedAt) {
+		w.left.undo()
+		w.left = departure{}
+	}
 }
 
 func (w *watchdog) startProbe(generation int64) <-chan struct{} {
