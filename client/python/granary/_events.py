@@ -62,22 +62,35 @@ async def publish(transport: Transport, events: Iterable[Event], key: str, timeo
     results: dict[int, Result] = {}
 
     async def send_batch(batch: range, outcomes: dict[int, GranaryError | None]) -> None:
+        # A hedge runs beside the first attempt, so each of them may find outcomes that the other has recorded.
         async def attempt(send: Send) -> None:
             pending = [i for i in batch if i not in outcomes]
+            if not pending:
+                return
             body = b'{"events":%s}' % _batch.join(items, pending)
             response = await send(Request("/granary.v1.EventService/Publish", body))
             temporary = []
             for i, result in zip(pending, response["results"], strict=True):
-                if not result.get("status", {}).get("code"):
+                error = from_status(result["status"]) if result.get("status", {}).get("code") else None
+                if not error:
                     outcomes[i], results[i] = None, _result(result)
-                elif is_retryable(error := from_status(result["status"])):
+                elif i in outcomes:
+                    continue
+                elif is_retryable(error):
                     temporary.append(error)
                 else:
                     outcomes[i] = error
             if temporary:
                 raise max(temporary, key=lambda error: error.retry_after or 0)
+            for i in batch:
+                if refusal := outcomes[i]:
+                    raise refusal  # so that a hedge does not win with it
 
-        await transport.retry(attempt, deadline())
+        try:
+            await transport.retry(attempt, deadline())
+        except GranaryError:
+            if any(i not in outcomes for i in batch):
+                raise
 
     await _batch.write(items, key, send_batch)
     return [results[i] for i in range(len(items))]

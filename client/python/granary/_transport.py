@@ -45,6 +45,8 @@ class _Work(Generic[T]):
 
     attempt: Callable[[Send], Awaitable[T]]
     failures: int = 0
+    hedge_error: GranaryError | None = None
+    """It counts only if the first attempt times out, because the hedge's node may lack a token or a release."""
 
 
 class Transport:
@@ -122,7 +124,7 @@ class Transport:
                 node.rank = time.monotonic() + _QUARANTINE
                 error = self._connection_error(node, cause, limits.deadline)
                 if not is_retryable(error):
-                    raise error from None
+                    raise work.hedge_error or error from None
                 if isinstance(cause, TimeoutError):
                     limits = Limits(limits.deadline, 2 * limits.silence)
                 unreachable.add(node)
@@ -141,16 +143,16 @@ class Transport:
         return result
 
     async def _hedge(self, work: _Work[T], node: Node, limits: Limits) -> T:
-        """Get an answer from the other nodes once this one is silent. If they have none, wait for ever."""
+        """Get a result from the other nodes once this one is silent. If they fail, wait for ever."""
         await self._await_silence(node, limits)
         others = [other for other in self._nodes if other is not node]
         try:
             # The first attempt reports the deadline, so that its node gets the blame.
             result = await self._repeat(work, others, Limits(limits.deadline + 1, limits.silence), hedge=False)
         except GranaryError as error:
-            if is_retryable(error) or error.reason == "TLS_HANDSHAKE_FAILED":
-                await self.runtime.sleep(math.inf)
-            node.rank = time.monotonic() + _QUARANTINE
+            if not is_retryable(error) and error.reason != "TLS_HANDSHAKE_FAILED":
+                work.hedge_error = error
+            await self.runtime.sleep(math.inf)
             raise
         node.rank = time.monotonic() + _QUARANTINE
         return result

@@ -4,9 +4,11 @@ from concurrent.futures import ThreadPoolExecutor
 from unittest.mock import patch
 
 from mock_node import HANG, TestCase, refusal
+from test_writes import OK, status
 
 import granary
 
+EVENT = granary.Event("a/b", "T")
 STATE = {"json": {"n": 1}}
 SHORT = 0.99  # below the second after which a silent node is left even without a hedge
 
@@ -14,6 +16,15 @@ SHORT = 0.99  # below the second after which a silent node is left even without 
 def after(seconds, reply):
     time.sleep(seconds)
     return reply
+
+
+def after_call_to(node, reply):
+    def answer(_):
+        while not node.calls and not node.stopped.wait(0.01):
+            pass
+        return after(0.2, reply)
+
+    return answer
 
 
 class Hedges(TestCase):
@@ -25,12 +36,33 @@ class Hedges(TestCase):
         client.get("a/later")
         self.assertEqual({call.body["grain"] for call in paused.calls}, {"a/b"})
 
-    def test_a_hedge_has_the_same_key_is_retried_and_can_end_the_call_with_an_error(self):
+    def test_a_hedge_has_the_same_key_is_retried_and_its_error_counts_if_the_first_attempt_times_out(self):
         paused = self.node(HANG)
         other = self.node(refusal("unavailable", "NO_LEADER"), refusal("not_found", "UNKNOWN_APP"))
-        self.failure(granary.NotFound, self.client(paused, other).app("a").send, "e", {})
+        self.failure(granary.NotFound, self.client(paused, other).app("a").send, "e", {}, timeout=3)
         keys = [call.headers["Idempotency-Key"] for call in paused.calls + other.calls]
         self.assertEqual(keys, keys[:1] * 3)
+
+    def test_the_error_of_a_hedge_neither_ends_the_call_nor_moves_later_ones(self):
+        for error in (refusal("unauthenticated", "BAD_TOKEN"), refusal("unimplemented", "")):
+            other = self.node(error)
+            client = self.client(self.node(after_call_to(other, STATE), STATE), other)
+            self.assertEqual([client.get("a/b"), client.get("a/b")], [{"n": 1}] * 2)
+            self.assertEqual(len(other.calls), 1)
+
+    def test_an_event_that_a_hedge_refuses_fails_only_if_the_first_node_stays_silent(self):
+        other = self.node({"results": [status(5, "UNKNOWN_KIND")]})
+        slow = self.node(after_call_to(other, {"results": [OK]}))
+        self.assertEqual(self.client(slow, other).publish(EVENT).seq, 1)
+        self.failure(granary.NotFound, self.client(self.node(HANG), other).publish, EVENT, timeout=3)
+        self.assertEqual(len(other.calls), 2)
+
+    def test_a_publish_ends_when_its_two_attempts_have_stored_every_event(self):
+        other = self.node({"results": [status(14, "NO_LEADER"), OK]}, HANG)
+        slow = self.node(after_call_to(other, {"results": [OK, status(14, "NO_LEADER")]}))
+        results = self.client(slow, other).publish_many([EVENT, EVENT], timeout=8)
+        self.assertEqual([result.seq for result in results], [1, 1])
+        self.assertTrue(all(call.body["events"] for call in slow.calls + other.calls))
 
     def test_a_slow_node_still_answers_after_its_hedge_has_failed(self):
         hedged = threading.Event()

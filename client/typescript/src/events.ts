@@ -3,7 +3,7 @@ import { join, write } from './batch.js';
 import { GranaryError } from './errors.js';
 import { parseInteger, stringify, stringifyProto, type JsonObject } from './json.js';
 import { fromStatus, isRetryable, type Status } from './status.js';
-import type { Call } from './transport.js';
+import type { Call, Send } from './transport.js';
 
 /** An event for a grain. */
 export interface Event {
@@ -54,22 +54,32 @@ function encodeEvent({ data = {}, id, ...rest }: Event, defaultId: string): stri
 export async function publish(call: Call, events: Iterable<Event>, key: string): Promise<Result[]> {
   const items = Array.from(events, (event, i) => encodeEvent(event, `${key}/${i}`));
   const results: Result[] = [];
-  await write(items, key, (batch, outcomes) =>
-    call.retry(async (send) => {
+  await write(items, key, async (batch, outcomes) => {
+    // A hedge runs beside the first attempt, so each of them may find outcomes that the other has recorded.
+    const attempt = async (send: Send) => {
       const pending = batch.filter((i) => !outcomes.has(i));
+      if (!pending.length) return;
       const body = `{"events":${join(items, pending)}}`;
       const response = await send<PublishResponse>({ path: '/granary.v1.EventService/Publish', body });
       let temporary: GranaryError | undefined;
       for (const [n, i] of pending.entries()) {
         const { status, seq = '0', position = '', duplicate = false } = response.results[n]!;
         const error = status?.code ? fromStatus(status) : null;
+        if (error && outcomes.has(i)) continue;
         if (!error) results[i] = { seq: parseInteger(seq), position, duplicate };
         if (!error || !isRetryable(error)) outcomes.set(i, error);
         else if (!temporary || (error.retryAfterMs ?? 0) > (temporary.retryAfterMs ?? 0)) temporary = error;
       }
       if (temporary) throw temporary;
-    }),
-  );
+      const refusal = batch.map((i) => outcomes.get(i)).find(Boolean);
+      if (refusal) throw refusal; // so that a hedge does not win with it
+    };
+    try {
+      await call.retry(attempt);
+    } catch (error) {
+      if (!(error instanceof GranaryError) || batch.some((i) => !outcomes.has(i))) throw error;
+    }
+  });
   return results;
 }
 

@@ -35,6 +35,8 @@ interface RetryOptions {
 interface Work<T> {
   attempt: (send: Send) => Promise<T>;
   failures: number;
+  /** It counts only if the first attempt times out, because the hedge's node may lack a token or a release. */
+  hedgeError?: GranaryError;
 }
 
 /** The requests of one call, which share its deadline if it has one. */
@@ -101,7 +103,7 @@ export class Transport {
           if (cause.code === 'STALE') continue;
           node.rank = performance.now() + quarantineMs;
           error = this.#connectionError(node, cause, deadline);
-          if (!isRetryable(error)) throw error;
+          if (!isRetryable(error)) throw work.hedgeError ?? error;
           if (cause.code === 'ETIMEDOUT') limits = { ...limits, silenceMs: 2 * limits.silenceMs };
           // As in gRPC, passing over a node that is down is not an attempt.
           if (!unreachable.add(node).has(bestOf(nodes))) continue;
@@ -153,7 +155,7 @@ export class Transport {
     }
   }
 
-  /** Gets an answer from the other nodes. If they have none, it never settles, and the first attempt decides. */
+  /** Gets a result from the other nodes. If they fail, it never settles, and the first attempt decides. */
   async #hedge<T>(work: Work<T>, silent: Node, limits: Limits): Promise<T> {
     const others = this.#nodes.filter((node) => node !== silent);
     try {
@@ -162,11 +164,10 @@ export class Transport {
       silent.rank = performance.now() + quarantineMs;
       return result;
     } catch (error) {
-      if (!(error instanceof GranaryError) || isRetryable(error) || error.reason === 'TLS_HANDSHAKE_FAILED') {
-        return new Promise(() => {});
+      if (error instanceof GranaryError && !isRetryable(error) && error.reason !== 'TLS_HANDSHAKE_FAILED') {
+        work.hedgeError = error;
       }
-      silent.rank = performance.now() + quarantineMs;
-      throw error;
+      return new Promise(() => {});
     }
   }
 

@@ -8,6 +8,15 @@ import { clientOf, hang, refusal, startNode } from './mock-node.js';
 const state = { json: { n: 1 } };
 /** Below the second after which a silent node is left even without a hedge. */
 const short = { timeoutMs: 990 };
+const event = { grain: 'a/b', type: 'T' };
+const stored = { seq: '1' };
+
+function afterCallTo(node, reply) {
+  return async () => {
+    while (!node.calls.length) await sleep(10, undefined, { ref: false });
+    return sleep(200, reply);
+  };
+}
 
 test('all waiting calls leave a paused node within their deadline, and later ones avoid it', async (t) => {
   const paused = await startNode(t, hang);
@@ -18,12 +27,38 @@ test('all waiting calls leave a paused node within their deadline, and later one
   assert.ok(paused.calls.every((call) => call.body.grain === 'a/b'));
 });
 
-test('a hedge has the same idempotency key, is retried, and can end the call with an error', async (t) => {
+test('a hedge has the same key, is retried, and its error counts if the first attempt times out', async (t) => {
   const paused = await startNode(t, hang);
   const other = await startNode(t, refusal('unavailable', 'NO_LEADER'), refusal('not_found', 'UNKNOWN_APP'));
-  await assert.rejects(clientOf(paused, other).app('a').send('e', {}), NotFound);
+  await assert.rejects(clientOf(paused, other).app('a').send('e', {}, { timeoutMs: 3000 }), NotFound);
   const keys = [...paused.calls, ...other.calls].map((call) => call.headers['idempotency-key']);
   assert.deepEqual(keys, Array(3).fill(keys[0]));
+});
+
+test('the error of a hedge neither ends the call nor moves later ones', async (t) => {
+  for (const error of [refusal('unauthenticated', 'BAD_TOKEN'), refusal('unimplemented', '')]) {
+    const other = await startNode(t, error);
+    const client = clientOf(await startNode(t, afterCallTo(other, state), state), other);
+    assert.deepEqual([await client.get('a/b'), await client.get('a/b')], [{ n: 1 }, { n: 1 }]);
+    assert.equal(other.calls.length, 1);
+  }
+});
+
+test('an event that a hedge refuses fails only if the first node stays silent', async (t) => {
+  const other = await startNode(t, { results: [{ status: { code: 5 } }] });
+  const slow = await startNode(t, afterCallTo(other, { results: [stored] }));
+  assert.equal((await clientOf(slow, other).publish(event)).seq, 1);
+  await assert.rejects(clientOf(await startNode(t, hang), other).publish(event, { timeoutMs: 3000 }), NotFound);
+  assert.equal(other.calls.length, 2);
+});
+
+test('a publish ends when its two attempts have stored every event', async (t) => {
+  const unavailable = { status: { code: 14 } };
+  const other = await startNode(t, { results: [unavailable, stored] }, hang);
+  const slow = await startNode(t, afterCallTo(other, { results: [stored, unavailable] }));
+  const results = await clientOf(slow, other).publishMany([event, event], { timeoutMs: 8000 });
+  assert.deepEqual([results[0].seq, results[1].seq], [1, 1]);
+  assert.ok([...slow.calls, ...other.calls].every((call) => call.body.events.length));
 });
 
 test('a slow node still answers after its hedge has failed', async (t) => {
