@@ -3,11 +3,14 @@
 import asyncio
 import contextlib
 from collections.abc import Callable
-from typing import TypeVar
+from typing import Any, TypeVar
 
-from ._runtime import Connection, LoadTls, Step
+from ._runtime import NEXT_ADDRESS_DELAY, Connection, LoadTls, Step
 
 T = TypeVar("T")
+
+# A burst of calls would otherwise spend its time in handshakes, instead of sharing the first connections.
+_MAX_CONNECTING = 8
 
 
 class AsyncioRuntime:
@@ -15,8 +18,14 @@ class AsyncioRuntime:
 
     async def connect(self, host: str, port: int, load_tls: LoadTls | None) -> Connection:
         tls = await asyncio.to_thread(load_tls) if load_tls else None
-        reader, writer = await asyncio.open_connection(host, port, ssl=tls)
+        options: dict[str, Any] = {}
+        if isinstance(asyncio.get_running_loop(), asyncio.BaseEventLoop):  # uvloop refuses the option
+            options["happy_eyeballs_delay"] = NEXT_ADDRESS_DELAY
+        reader, writer = await asyncio.open_connection(host, port, ssl=tls, **options)
         return _Stream(reader, writer)
+
+    def connect_limit(self) -> asyncio.Semaphore:
+        return asyncio.Semaphore(_MAX_CONNECTING)
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(min(seconds, 1e9))  # some event loops refuse infinity

@@ -16,7 +16,7 @@ import time
 from collections.abc import AsyncIterator, Callable, Generator, Iterator
 from typing import Any, Concatenate, NamedTuple, ParamSpec, TypeVar
 
-from ._runtime import Connection, LoadTls, Step
+from ._runtime import NEXT_ADDRESS_DELAY, Connection, LoadTls, Step
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -86,16 +86,13 @@ class BlockingRuntime:
 
     async def connect(self, host: str, port: int, load_tls: LoadTls | None) -> Connection:
         tls = load_tls() if load_tls else None
-        *preferred, last = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
-        for family, _, _, _, address in preferred:
-            with contextlib.suppress(OSError):
-                connection = await _connect(family, address)
-                break
-        else:
-            connection = await _connect(last[0], last[4])
+        connection = await _connect_to_any(host, port)
         if tls:
             await connection.start_tls(tls, host)
         return connection
+
+    def connect_limit(self) -> contextlib.nullcontext[None]:
+        return contextlib.nullcontext()  # the number of threads is the limit
 
     async def sleep(self, seconds: float) -> None:
         until = time.monotonic() + seconds
@@ -163,6 +160,33 @@ class _Socket:
             except ssl.SSLWantWriteError:
                 needed = selectors.EVENT_WRITE
             await _Suspend([_Wait(self._sock, needed)])
+
+
+async def _connect_to_any(host: str, port: int) -> _Socket:
+    """Return the first connection to one of a host's addresses. A silent address only delays the next."""
+    addresses = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+    attempts: list[Step[_Socket]] = []
+    next_start = 0.0
+    with contextlib.ExitStack() as cleanup:
+        while True:
+            if addresses and time.monotonic() >= next_start:
+                family, _, _, _, address = addresses.pop(0)
+                attempts.append(_connect(family, address))
+                cleanup.callback(attempts[-1].close)
+                next_start = time.monotonic() + NEXT_ADDRESS_DELAY
+            waits: list[_Wait] = []
+            for attempt in attempts.copy():
+                try:
+                    waits += attempt.send(None)
+                except StopIteration as end:
+                    connection: _Socket = end.value
+                    return connection
+                except OSError:
+                    attempts.remove(attempt)
+                    next_start = 0
+                    if not attempts and not addresses:
+                        raise
+            await _Suspend([*waits, _Wait(until=next_start if addresses else math.inf)])
 
 
 async def _connect(family: int, address: Any) -> _Socket:

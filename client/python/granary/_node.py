@@ -62,6 +62,7 @@ class Node:
         self._runtime = runtime
         self._idle: deque[Connection] = deque()
         self._owner: object = None
+        self._connect_limit = runtime.connect_limit()
 
     def is_loopback(self) -> bool:
         """Judge by the target and not the socket, which may lead to a local proxy."""
@@ -86,10 +87,7 @@ class Node:
                 self._idle.pop().close()
 
     async def _exchange(self, message: bytes, timer: _Timer) -> Response:
-        pooled = self._take()
-        connection = pooled or await self._runtime.connect(
-            self._host, self._port, self._load_tls if self._tls else None
-        )
+        connection, pooled = await self._acquire()
 
         async def receive() -> bytes:
             timer.restart()
@@ -111,11 +109,21 @@ class Node:
             connection.close()
         return response
 
+    async def _acquire(self) -> tuple[Connection, bool]:
+        """Return a connection, and whether it comes from the pool. Open ones are not limited, as pulls hold them."""
+        if pooled := self._take():
+            return pooled, True
+        async with self._connect_limit:
+            if pooled := self._take():  # another call has ended meanwhile
+                return pooled, True
+            return await self._runtime.connect(self._host, self._port, self._load_tls if self._tls else None), False
+
     def _take(self) -> Connection | None:
         owner = self._runtime.owner()
         if self._owner != owner:  # after a fork, two processes would read each other's responses
             self.close()
             self._owner = owner
+            self._connect_limit = self._runtime.connect_limit()
         try:
             return self._idle.pop()
         except IndexError:

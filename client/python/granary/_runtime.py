@@ -6,12 +6,16 @@ thread, and `granary.aio.Client` on an event loop.
 
 import ssl
 from collections.abc import Callable, Coroutine
+from contextlib import AbstractAsyncContextManager
 from typing import Any, Protocol, TypeVar
 
 T = TypeVar("T")
 
 Step = Coroutine[Any, Any, T]
 LoadTls = Callable[[], ssl.SSLContext | None]
+
+# Seconds after which a host's next address is tried beside the earlier ones (RFC 8305).
+NEXT_ADDRESS_DELAY = 0.25
 
 
 class Connection(Protocol):
@@ -28,6 +32,9 @@ class Connection(Protocol):
 class Runtime(Protocol):
     async def connect(self, host: str, port: int, load_tls: LoadTls | None) -> Connection:
         """Open a connection. `load_tls` reads files, and is None for plaintext."""
+
+    def connect_limit(self) -> AbstractAsyncContextManager[object]:
+        """Return a new limit on the connections that are being opened at once, for the current owner."""
 
     async def sleep(self, seconds: float) -> None:
         """Wait. The duration may be infinite."""

@@ -2,10 +2,12 @@
 
 import contextlib
 import json
+import socket
 import threading
 import unittest
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from types import SimpleNamespace
+from unittest.mock import patch
 
 import granary
 
@@ -47,10 +49,14 @@ class Handler(BaseHTTPRequestHandler):
         pass
 
 
+class Server(ThreadingHTTPServer):
+    request_queue_size = 128
+
+
 class TestCase(unittest.TestCase):
     def node(self, *replies):
         """Start a node that gives the replies in order, and repeats the last. A reply may be a function of the call."""
-        server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+        server = Server(("127.0.0.1", 0), Handler)
         server.calls, server.stopped, queue = [], threading.Event(), list(replies)
         server.target = f"127.0.0.1:{server.server_port}"
 
@@ -63,6 +69,17 @@ class TestCase(unittest.TestCase):
         for cleanup in (server.server_close, server.shutdown, server.stopped.set):
             self.addCleanup(cleanup)
         return server
+
+    def behind_silent_address(self, node):
+        """Give a node a name whose first address drops SYNs, as a listener with a full backlog does."""
+        full = socket.create_server(("127.0.0.1", 0), backlog=0)
+        self.addCleanup(full.close)
+        self.addCleanup(socket.create_connection(full.getsockname()).close)
+        addresses = [(socket.AF_INET, socket.SOCK_STREAM, 0, "", s.getsockname()) for s in (full, node.socket)]
+        patcher = patch("socket.getaddrinfo", return_value=addresses)
+        patcher.start()
+        self.addCleanup(patcher.stop)
+        return SimpleNamespace(target="localhost:1")
 
     def client(self, *nodes, **credentials):
         client = granary.Client([node.target for node in nodes], granary.Credentials(**credentials), timeout=120)

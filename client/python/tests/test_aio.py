@@ -4,6 +4,7 @@ import inspect
 import threading
 import unittest
 import warnings
+from unittest.mock import patch
 
 from mock_node import DROP, HANG, TestCase, refusal
 from test_consumer import batch, calls
@@ -46,6 +47,27 @@ class Aio(TestCase, unittest.IsolatedAsyncioTestCase):
         async with connect(self.node(lambda call: (together.wait(), {"json": call.body})[1])) as client:
             states = await asyncio.gather(*(client.get(f"a/{i}") for i in range(4)))
         self.assertEqual([state["grain"] for state in states], ["a/0", "a/1", "a/2", "a/3"])
+
+    async def test_a_burst_opens_few_connections_at_once_and_long_calls_block_no_others(self):
+        opening, counts, open_connection = set(), [], asyncio.open_connection
+
+        async def count(*args, **kwargs):
+            opening.add(asyncio.current_task())
+            counts.append(len(opening))
+            try:
+                return await open_connection(*args, **kwargs)
+            finally:
+                opening.remove(asyncio.current_task())
+
+        together = threading.Barrier(40, timeout=60)
+        with patch("asyncio.open_connection", count):
+            async with connect(self.node(lambda _: (together.wait(), STATE)[1])) as client:
+                await asyncio.gather(*(client.get("a/b") for _ in range(40)))
+        self.assertLessEqual(max(counts), 8)
+
+    async def test_passes_over_a_silent_address_of_a_host(self):
+        async with connect(self.behind_silent_address(self.node(STATE))) as client:
+            self.assertEqual(await client.get("a/b", timeout=5), {"n": 1})
 
     async def test_retries_with_the_same_key_and_replaces_a_stale_connection(self):
         stored = {"accepted": 1, "duplicates": 0}

@@ -68,6 +68,10 @@ class Retries(TestCase):
         self.assertEqual(live.calls[0].peer, live.calls[1].peer)
         self.assert_pauses()
 
+    def test_passes_over_a_silent_address_of_a_host(self):
+        client = self.client(self.behind_silent_address(self.node(STATE)))
+        self.assertEqual(client.get("a/b", timeout=5), {"n": 1})
+
     def test_replaces_a_stale_connection_on_the_same_node(self):
         client = self.client(self.node(STATE, DROP, STATE), other := self.node(STATE))
         client.get("a/b")
