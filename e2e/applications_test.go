@@ -26,7 +26,7 @@ import (
 	windowv1 "github.com/granary-dev/granary/proto/granary/window/v1"
 )
 
-func TestApplicationsPage(t *testing.T) { followPage(t, "docs/applications.md") }
+func TestApplicationsPage(t *testing.T) { followPage(t, "docs/built-in-kinds.md") }
 
 // TestApplications publishes shuffled events of four kinds, kills the node twice on the way, and compares streams and
 // queries with direct computations.
