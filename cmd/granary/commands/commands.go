@@ -115,23 +115,34 @@ func execute(ctx context.Context, a *cli.App, env Environment) int {
 	return f.Exit
 }
 
+// Titles of sections in the help of several commands.
+const (
+	appsTitle    = "APPS"
+	builtInTitle = "BUILT-IN KINDS"
+)
+
 // newRoot builds the command tree. A command group is a package under internal/cli and one line here.
 func newRoot(a *cli.App, env Environment) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "granary",
-		Short: "Durable virtual actors in one binary",
-		Long: `Granary runs event-sourced virtual actors, replicated with Raft. An actor is called a grain and is
-addressed as KIND/KEY, where the kind is its type. A grain handles one event at a time (a turn) and records it in
-a journal, so you can read its current state or any past state.`,
+		Short: "Real-time features and decisions in one binary",
+		Long: `Granary decides whether to trust a payment, a sign-up or a login, from what that card, account or device
+did before. An app is one YAML file with your events, features, rules and models. Each card or device is a grain: a
+virtual actor whose events are journaled and replicated with Raft.
+
+Start with an app. The built-in kinds of grain are ready-made alternatives with fixed events, for card fraud,
+recommendations and other jobs; see docs/built-in-kinds.md.`,
 		Example: `  # Try the demo, a local cluster with sample traffic:
   granary demo
   # Or run a node of your own:
   granary dev
-  # Send it an event, from another terminal:
-  granary ask account/42 Charged '{"transactionId":"1","merchant":"7","amountCents":"1250"}'
-  # Look at the grain:
-  granary grain get account/42
-  granary grain history account/42`,
+  # In another terminal, make an app from a file of yours, and load the file:
+  granary app init --from payments.csv --label fraud --name shop --event payment > app.yaml
+  granary app apply app.yaml
+  granary import app shop payment payments.csv --history
+  # Get a decision on a new event with the same columns, and its reasons:
+  granary app send shop payment '{"id":"x1","card":"c1","amount":25}'
+  granary app explain shop x1`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Args:          cli.NoSubcommand,
@@ -151,12 +162,17 @@ a journal, so you can read its current state or any past state.`,
 	for _, l := range env.Limits {
 		host.Limits = append(host.Limits, config.Limit(l))
 	}
+	imports, eval := grain.ImportCommand(a), scoring.EvalCommand(a, host)
+	listUnder(imports, appsTitle, "app")
+	listUnder(imports, builtInTitle, "ratings", "transactions")
+	listUnder(eval, appsTitle, "app")
+	listUnder(eval, builtInTitle, "fraud", "recommend")
+	addSection(root, appsTitle, append(app.Commands(a), eval, imports))
 	addSection(root, "RUN NODES", run.Commands(a, host))
-	addSection(root, "APPS AND FEATURES", app.Commands(a))
-	addSection(root, "WORK WITH GRAINS", grain.Commands(a))
 	addSection(root, "ANALYZE", sql.Commands(a))
 	addSection(root, "MESSAGING", topic.Commands(a))
-	addSection(root, "FRAUD AND RECOMMENDATIONS", scoring.Commands(a, host))
+	addSection(root, "WORK WITH GRAINS", grain.Commands(a))
+	addSection(root, builtInTitle, []*cobra.Command{scoring.FraudCommand(a)})
 	addSection(root, "OPERATE A CLUSTER", admin.Commands(a))
 	addSection(root, "BACK UP AND RECOVER", backup.Commands(a, env.Verify))
 	root.AddCommand(load.Command(a), grain.ProtoCommand(a), versionCommand(a))

@@ -3,6 +3,7 @@ package commands
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -98,6 +99,16 @@ func addSection(parent *cobra.Command, title string, commands []*cobra.Command) 
 		c.GroupID = title
 	}
 	parent.AddCommand(commands...)
+}
+
+// listUnder lists the named commands that the parent already has under one title.
+func listUnder(parent *cobra.Command, title string, names ...string) {
+	parent.AddGroup(&cobra.Group{ID: title, Title: title})
+	for _, c := range parent.Commands() {
+		if slices.Contains(names, c.Name()) {
+			c.GroupID = title
+		}
+	}
 }
 
 func commandList(cmd *cobra.Command, group string) string {

@@ -1,8 +1,10 @@
 package commands
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,8 +15,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/granary-dev/granary/cluster/node"
-	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/internal/cli"
+	"github.com/granary-dev/granary/internal/kinds/importlog"
+	"github.com/granary-dev/granary/internal/testkit/testapp"
 )
 
 // documented returns cmd and its visible descendants, except the per-shell completion commands that cobra writes.
@@ -43,7 +46,7 @@ func TestHelp(t *testing.T) {
 	}
 	datadriven.RunTest(t, "testdata/help.txt", func(*testing.T, *datadriven.TestData) string {
 		var out strings.Builder
-		for _, command := range []string{"", "start", "grain", "grain get"} {
+		for _, command := range []string{"", "import", "eval", "start", "grain", "grain get"} {
 			fmt.Fprintf(&out, "==== granary %s\n%s", command, s.granary(command+" --help", ""))
 		}
 		return out.String()
@@ -173,17 +176,43 @@ func TestHelpTerms(t *testing.T) {
 
 func TestGetStartedWorks(t *testing.T) {
 	p, err := node.Serve(t.Context(), node.ProcessOptions{Listen: "127.0.0.1:0",
-		Options: node.Options{DataDir: t.TempDir(), Catalog: catalog.Builtin(), Shards: 1}})
+		Options: node.Options{DataDir: t.TempDir(), Catalog: testapp.Catalog(importlog.Kind.MustDefine()), Shards: 1}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = p.Shutdown(context.Background()) }()
-	s := &session{t: t, target: p.Addr(), dir: "none"}
-	_, steps, _ := strings.Cut(newRoot(new(cli.App), Environment{}).Example, "granary dev\n")
-	for line := range strings.Lines(steps) {
-		if command, ok := strings.CutPrefix(line, "  granary "); ok {
-			s.expect(command, "", "\nexit 0\n")
+	dir := t.TempDir()
+	rows := "id,time,card,amount,fraud\n"
+	for i := range 60 {
+		rows += fmt.Sprintf("p%d,%d,c%d,%d.50,%t\n", i, 1_750_000_000+3600*i, i%7, 20+i%9, i%11 == 0)
+	}
+	save := func(path string, content []byte) {
+		if err := os.WriteFile(path, content, 0o600); err != nil {
+			t.Fatal(err)
 		}
 	}
-	s.expect("grain get account/42", "", "1250")
+	save(dir+"/payments.csv", []byte(rows))
+	inDir := strings.NewReplacer("payments.csv", dir+"/payments.csv", "app.yaml", dir+"/app.yaml")
+	env := map[string]string{"GRANARY_TARGET": p.Addr()}
+	_, steps, _ := strings.Cut(newRoot(new(cli.App), Environment{}).Example, "granary dev\n")
+	var out, errs bytes.Buffer
+	for line := range strings.SplitSeq(inDir.Replace(steps), "\n") {
+		command, ok := strings.CutPrefix(line, "  granary ")
+		if !ok {
+			continue
+		}
+		command, file, redirected := strings.Cut(command, " > ")
+		out.Reset()
+		code := Run(t.Context(), Environment{Args: fields(t, command), Out: &out, Err: &errs,
+			Getenv: func(name string) string { return env[name] }})
+		if code != ExitDone {
+			t.Fatalf("granary %s: exit %d\n%s", command, code, &errs)
+		}
+		if redirected {
+			save(file, out.Bytes())
+		}
+	}
+	if !strings.Contains(out.String(), "approve") {
+		t.Errorf("the last step shows no decision:\n%s", &out)
+	}
 }

@@ -20,7 +20,7 @@ func Commands(a *cli.App) []*cobra.Command {
 	t := &cli.Target{}
 	return []*cobra.Command{t.Group(&cobra.Command{
 		Use:   "app",
-		Short: "Define entities and windowed features in a YAML file",
+		Short: "Define features, rules and models, and get decisions",
 		Long: `An app declares types of events, the entities that they concern, and features such as "payments per card in
 10 minutes". Granary keeps the features current as events arrive.`,
 		Example: `  granary app apply app.yaml

@@ -16,7 +16,7 @@ import (
 
 // Commands returns the top-level commands of this group.
 func Commands(a *cli.App) []*cobra.Command {
-	return []*cobra.Command{publishCommand(a), importCommand(a), askCommand(a), grainCommand(a),
+	return []*cobra.Command{publishCommand(a), askCommand(a), grainCommand(a),
 		kindCommand(a), tailCommand(a), reminderCommand(a), deadLetterCommand(a), retentionCommand(a)}
 }
 

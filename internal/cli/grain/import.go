@@ -30,11 +30,12 @@ to run the command again.
 JSON output: file, part, otherParts, dryRun, columns, ignoredColumns, first, last, firstRows, totals; in rows: rows,
 duplicates, invalid, skipped, filtered, unpaid, unpaidBy; in events: published, alreadyImported, refused.`
 
-func importCommand(a *cli.App) *cobra.Command {
+// ImportCommand is `granary import`.
+func ImportCommand(a *cli.App) *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:     "import",
 		Short:   "Import a CSV, JSON, Excel or Parquet file",
-		Example: "  granary import transactions payments.csv --dry-run",
+		Example: "  granary import app payments payment payments.csv --dry-run",
 	}, importTransactionsCommand(a), importRatingsCommand(a), importEventsCommand(a), importAppCommand(a))
 }
 

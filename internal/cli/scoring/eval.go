@@ -21,7 +21,8 @@ import (
 // A single shard applies a batch in time order, also at the grains that its events send to.
 const fraudShards, recommendShards = 1, 1
 
-func evalCommand(a *cli.App, h *run.Host) *cobra.Command {
+// EvalCommand is `granary eval`.
+func EvalCommand(a *cli.App, h *run.Host) *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "eval",
 		Short: "Measure an app, fraud detection or recommendations on your data",

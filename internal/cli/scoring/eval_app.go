@@ -33,7 +33,7 @@ func evalAppCommand(a *cli.App, h *run.Host) *cobra.Command {
 delay. It needs no node. The file is read as by "granary import app". The label's column is never passed as a field.
 
 The report and the JSON output are those of "granary eval fraud". The rankings have the app's model first, then its
-other models and the baselines. The detections have each outcome and rule. The verdict and the JSON member
+other models and the baselines. The detections have each outcome and rule. The conclusion and the JSON member
 closedLoop are of a second run, in which the tested events that the app stops get no label.
 
 A ranking is measured on views, purchases or ratings, with the protocol, flags and output of "granary eval

@@ -33,13 +33,13 @@ func evalFraudCommand(a *cli.App, h *run.Host) *cobra.Command {
 tested charge is first sent as Authorize and ranked by the probability in the reply. No label reaches the node before
 a decision that precedes it. The file is read as by "granary import transactions" and needs the field fraud.
 
-The report opens with a verdict. It then has the metrics with 95% intervals, the frauds caught and the genuine
+The report opens with a conclusion. It then has the metrics with 95% intervals, the frauds caught and the genuine
 charges refused at each threshold, and the calibration of the probabilities.
 
 JSON output: verdict, the protocol and counts (tested, frauds, degraded, ...), comparison, rankings (method,
 averagePrecision, auc, cardPrecisionAt100), detections (method, flagged, caught, precision, recall, refused, money),
 thresholds and calibration. A metric's interval is the member with the suffix Interval. With --closed-loop,
-closedLoop has the same figures for the second replay, on which the verdict is then based.`,
+closedLoop has the same figures for the second replay, on which the conclusion is then based.`,
 		Example: `  granary eval fraud transactions.csv --report fraud.html
   granary eval fraud transactions.csv --labels frauds --policy policy.yaml
   granary eval fraud transactions.csv --scores scores.csv

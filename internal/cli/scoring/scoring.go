@@ -15,19 +15,14 @@ import (
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/cli/fraudclient"
-	"github.com/granary-dev/granary/internal/cli/run"
 	"github.com/granary-dev/granary/internal/kinds/fraud"
 	"github.com/granary-dev/granary/internal/kinds/fraud/feature"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
-// Commands returns the top-level commands of this group.
-func Commands(a *cli.App, h *run.Host) []*cobra.Command {
-	return []*cobra.Command{fraudCommand(a), evalCommand(a, h)}
-}
-
-func fraudCommand(a *cli.App) *cobra.Command {
+// FraudCommand is `granary fraud`.
+func FraudCommand(a *cli.App) *cobra.Command {
 	t := &cli.Target{}
 	return t.Group(&cobra.Command{
 		Use:   "fraud",
