@@ -4,7 +4,7 @@ package e2e
 
 import (
 	"fmt"
-	"regexp"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -14,9 +14,11 @@ import (
 
 const sqlPage = "docs/sql.md"
 
-// trainingQuery returns the documented statement.
+// trainingQuery returns the statement that the page tells its reader to copy.
 func trainingQuery(t *testing.T) string {
-	return regexp.MustCompile(`(?s)training\.sql <<'EOF'\n(.*?)\nEOF`).FindStringSubmatch(shellBlocks(t, sqlPage))[1]
+	query, err := os.ReadFile("../examples/fraud-training.sql")
+	must(t, err)
+	return string(query)
 }
 
 func TestTrainingQueryNamesEveryFeature(t *testing.T) {
@@ -27,7 +29,7 @@ func TestTrainingQueryNamesEveryFeature(t *testing.T) {
 			want = fmt.Sprintf("ifnull(m ->> %d, 0.0) AS %s,", i, f.Name)
 		}
 		if !strings.Contains(query, want) {
-			t.Errorf("%s lacks %s", sqlPage, want)
+			t.Errorf("the query lacks %s", want)
 		}
 	}
 }
@@ -36,11 +38,12 @@ func TestTrainingQueryNamesEveryFeature(t *testing.T) {
 func TestSQLPage(t *testing.T) {
 	t.Parallel()
 	const stop = "kill $! && wait\n"
-	out := newPageShell(t).run(strings.Replace(shellBlocks(t, sqlPage), stop, `
+	copyQuery := "printf %s " + shellQuote(trainingQuery(t)) + " >fraud-training.sql\n"
+	out := newPageShell(t).run(copyQuery + strings.Replace(shellBlocks(t, sqlPage), stop, `
 scored() { until [[ $(granary sql -o csv 'SELECT count(*) FROM merchant_seen') == *$1 ]]; do sleep 0.1; done; }
 training() {
   granary sql -o csv -p until:timestamp=$1 "SELECT printf('%s:%d:%d:%d:%d', transaction_id, amount_cents,
-    charges_30d, frauds_30d, fraud) AS r FROM ($(cat training.sql)) ORDER BY 1" |
+    charges_30d, frauds_30d, fraud) AS r FROM ($(cat fraud-training.sql)) ORDER BY 1" |
     tail -n +2 | xargs
 }
 scored 5
