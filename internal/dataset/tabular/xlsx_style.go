@@ -4,6 +4,7 @@ import (
 	"encoding/xml"
 	"math"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -12,7 +13,7 @@ import (
 var (
 	// formatLiteral matches what a number format shows as written, and its colors, conditions and locales.
 	formatLiteral  = regexp.MustCompile(`"[^"]*"|\[[^\]]*\]|[\\_*].|(?i:general)`)
-	formatElapsed  = regexp.MustCompile(`(?i)\[(h+|m+|s+)\]`)
+	formatElapsed  = regexp.MustCompile(`(?i)^\[(h+|m+|s+)\]$`)
 	formatPadding  = regexp.MustCompile(`[_*].`)
 	formatCurrency = regexp.MustCompile(`\[\$([^-\]]*)[^\]]*\]|" *([^"]*?) *"|([A-Z]{0,2}\p{Sc})`)
 )
@@ -56,9 +57,9 @@ func parseFormat(code string) (s cellStyle) {
 		return cellStyle{digits: len(code)}
 	}
 	letters := strings.ToLower(formatLiteral.ReplaceAllString(code, ""))
-	s.date = strings.ContainsAny(letters, "ymdhs")
+	s.elapsed = slices.ContainsFunc(formatLiteral.FindAllString(code, -1), formatElapsed.MatchString)
+	s.date = s.elapsed || strings.ContainsAny(letters, "ymdhs")
 	s.clock = strings.ContainsAny(letters, "hs") && !strings.ContainsAny(letters, "yd")
-	s.elapsed = s.date && formatElapsed.MatchString(code)
 	for _, m := range formatCurrency.FindAllStringSubmatch(formatPadding.ReplaceAllString(code, ""), -1) {
 		if mark := m[1] + m[2] + m[3]; currencyMark.MatchString(mark) {
 			s.currency = mark

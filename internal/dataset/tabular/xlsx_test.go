@@ -86,6 +86,17 @@ func TestWorkbookDurations(t *testing.T) {
 	check(t, workbookOf("", cellSheet(`s="8"><v>45063.5</v>`)), Options{}, asTime, "2023-05-17 12:00:00")
 }
 
+func TestElapsedFormats(t *testing.T) {
+	for code, want := range map[string]string{
+		`[h]`: "36:00:00", `[MM]`: "36:00:00", `[s].00`: "36:00:00", `[Red][h]" hours"`: "36:00:00",
+		`0.0" [h]"`: "1.5", `[Magenta]0.0`: "1.5",
+	} {
+		if got, _ := parseFormat(code).format("1.5", false); got != want {
+			t.Errorf("%s: got %s, want %s", code, got, want)
+		}
+	}
+}
+
 func TestSpellingsOfPartNames(t *testing.T) {
 	book := workbookOf("", cellSheet(`t="s"><v>0</v>`))
 	archive, _ := zip.NewReader(strings.NewReader(book), int64(len(book)))
