@@ -87,7 +87,7 @@ func (c *cluster) run(e *engine.Engine) <-chan struct{} {
 	})
 	if !c.net.ExpectsPeers {
 		e.Tasks.Every(peer.RetryInterval, func() {
-			if c.boot.Duplicated() && !e.Stopping.Swap(true) {
+			if c.boot.Duplicated(e.Meta.Leading()) && !e.Stopping.Swap(true) {
 				e.Tasks.Fail(c.boot.MarkDuplicate())
 			}
 		})

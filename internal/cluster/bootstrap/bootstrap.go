@@ -78,10 +78,11 @@ func (b *Bootstrapper) seeds() string { return strings.Join(b.net.Gossip.Seeds, 
 func (b *Bootstrapper) AwaitReady(ctx context.Context, leadsMeta func() bool, supported placement.Versions) bool {
 	warned := time.Now()
 	return tasks.Poll(ctx, readyPoll, func() bool {
-		if b.dir.Placement() == nil && leadsMeta() && !b.mayBeDuplicate() {
+		leads := leadsMeta()
+		if leads && b.dir.Placement() == nil && !b.mayBeDuplicate(leads) {
 			b.initialize(ctx, supported)
 		}
-		reason := b.notReady()
+		reason := b.notReady(leads)
 		if reason == "" {
 			return true
 		}
@@ -93,9 +94,9 @@ func (b *Bootstrapper) AwaitReady(ctx context.Context, leadsMeta func() bool, su
 	})
 }
 
-func (b *Bootstrapper) notReady() string {
+func (b *Bootstrapper) notReady(leadsMeta bool) string {
 	switch t := b.dir.Placement(); {
-	case b.mayBeDuplicate():
+	case b.mayBeDuplicate(leadsMeta):
 		return "checking that no existing cluster expects a member at this address"
 	case t == nil:
 		return "waiting for the shard table"

@@ -34,17 +34,19 @@ func (b *Bootstrapper) listening() bool {
 	return b.formedAlone() && b.dir.Placement() == nil && time.Since(b.entered) < redialWindow
 }
 
-func (b *Bootstrapper) mayBeDuplicate() bool { return b.listening() || b.Duplicated() }
+func (b *Bootstrapper) mayBeDuplicate(leadsMeta bool) bool {
+	return b.listening() || b.Duplicated(leadsMeta)
+}
 
 // Duplicated reports whether this bootstrap node has taken the address of another cluster's member.
-func (b *Bootstrapper) Duplicated() bool {
-	if !b.formedAlone() || b.listening() { // an established node may still be replaying its table
+func (b *Bootstrapper) Duplicated(leadsMeta bool) bool {
+	if !b.formedAlone() || b.listening() {
 		return false
 	}
 	t, linked, foreign := b.dir.Placement(), b.net.ForeignLink.Load(), b.foreignMembers()
 	switch {
-	case t == nil:
-		return linked || foreign > 0
+	case t == nil: // only a leader has applied the whole log, and so knows that there never was a table or a member
+		return leadsMeta && (linked || foreign > 0)
 	case b.dir.Now()-t.Node(1).Joined < youngCluster.Microseconds():
 		return linked || foreign > 1
 	}

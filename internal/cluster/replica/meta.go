@@ -135,7 +135,6 @@ func (m *Meta) Run(now int64) *Effects {
 			rejectCommand(in)
 		}
 	}
-	m.leading.Store(m.machine != nil && m.machine.Leading())
 	if m.machine != nil && m.fx.Fatal == nil {
 		if len(m.out.Proposals) > 0 {
 			m.fx.raft(multiraft.Propose{Shard: persistence.MetaShard, Entries: slices.Clone(m.out.Proposals)})
@@ -147,6 +146,7 @@ func (m *Meta) Run(now int64) *Effects {
 			m.fx.Fatal = m.checkpoint()
 		}
 	}
+	m.leading.Store(m.machine != nil && m.machine.Leading()) // after publish, so that a leader's table is current
 	m.reply()
 	fx := m.fx
 	m.fx = Effects{}
