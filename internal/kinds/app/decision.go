@@ -25,15 +25,16 @@ func modelRef(key string) grains.Ref  { return grains.Ref{Kind: ModelKind, Key: 
 
 // copyingLookups names what the owner of an Event or a Recheck reads to decide, with the states of the other entities.
 func copyingLookups(key string, message, app proto.Message) []grains.Lookup {
-	return decisionLookups(key, eventOf(message), app.(*pb.App), false)
+	return decisionLookups(key, message, app.(*pb.App), false)
 }
 
 // callingLookups asks the other entities for their features instead, except for the hot ones.
 func callingLookups(key string, message, app proto.Message) []grains.Lookup {
-	return decisionLookups(key, eventOf(message), app.(*pb.App), true)
+	return decisionLookups(key, message, app.(*pb.App), true)
 }
 
-func decisionLookups(key string, stored *pb.Event, app *pb.App, calling bool) []grains.Lookup {
+func decisionLookups(key string, message proto.Message, app *pb.App, calling bool) []grains.Lookup {
+	stored := eventOf(message)
 	p, _ := plan.Of(app) // the turn reports an error
 	if p != nil && stored.Ranked != nil {
 		return rankingLookups(key, p, stored)
@@ -42,7 +43,9 @@ func decisionLookups(key string, stored *pb.Event, app *pb.App, calling bool) []
 		return nil
 	}
 	event := p.Active.Event(stored.Type)
-	lookups := slices.Grow(listLookups(key, p.Active.Spec), lookupsOf(event))
+	// Refusing a Recheck would block all later sends of its shard, so its turn checks for the lists itself.
+	_, isRecheck := message.(*pb.Recheck)
+	lookups := slices.Grow(listLookups(key, p.Active.Spec, !isRecheck), lookupsOf(event))
 	for _, m := range event.Decider.Models {
 		lookups = append(lookups, grains.Lookup{Grain: modelRef(m.Key), MaxAge: MaxAge, IgnoreEventTime: m.Label == ""})
 	}

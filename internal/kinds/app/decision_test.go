@@ -142,7 +142,8 @@ func TestRecheckDecidesOnce(t *testing.T) {
 func (c memoryCluster) route(owner *pb.Entity, e proto.Message, app grains.Copy[proto.Message],
 ) (*pb.Routing, []grains.Effect) {
 	handler, _ := entity.MustDefine().Event(string(proto.MessageName(e)))
-	reads := &grains.TurnReads{Copies: map[grains.Ref]grains.Copy[proto.Message]{appRef("shop"): app}}
+	reads := &grains.TurnReads{Copies: map[grains.Ref]grains.Copy[proto.Message]{appRef("shop"): app,
+		listsRef("shop"): {}}}
 	in := grains.Input{Grain: entityRef("shop/card/a"), Seq: 1, Now: c.Now().UnixMicro(), Reads: reads}
 	out, routing := new(grains.Runner).Run(handler, in, owner, e), &pb.Routing{}
 	err := cmp.Or(out.Err, routing.UnmarshalVT(out.Value))
@@ -202,7 +203,7 @@ func TestCopyFromBeforeDecideLeavesTheDecisionToARecheck(t *testing.T) {
 	if second.Judgment == nil || len(second.Own) > 0 || len(second.Expected) != 1 {
 		t.Fatalf("the recheck must only decide and open the case, but has %v", second)
 	}
-	if got := summary(c.saleType(), second.Judgment); got != "approve [app own lists] [0 <nil> <nil>] incomplete []" {
+	if got := summary(c.saleType(), second.Judgment); got != "approve [app own] [0 <nil> <nil>] incomplete []" {
 		t.Errorf("got %s", got)
 	}
 }

@@ -20,20 +20,22 @@ func listsRef(key string) grains.Ref    { return grains.Ref{Kind: ListsKind, Key
 func listPartRef(key string) grains.Ref { return grains.Ref{Kind: ListPartKind, Key: key} }
 
 // listLookups returns one lookup, from which those of the parts follow.
-func listLookups(key string, s *appv1.Spec) []grains.Lookup {
-	l := grains.Lookup{Grain: listsRef(key), MaxAge: MaxAge, IgnoreEventTime: true, Required: true}
+func listLookups(key string, s *appv1.Spec, required bool) []grains.Lookup {
+	l := grains.Lookup{Grain: listsRef(key), MaxAge: MaxAge, IgnoreEventTime: true, Required: required}
 	if len(s.Lists) > 0 {
-		l.Then = func(_ string, _, state proto.Message) []grains.Lookup { return partLookups(s, state.(*pb.Lists)) }
+		l.Then = func(_ string, _, state proto.Message) []grains.Lookup {
+			return partLookups(s, state.(*pb.Lists), required)
+		}
 	}
 	return []grains.Lookup{l}
 }
 
-func partLookups(s *appv1.Spec, state *pb.Lists) (lookups []grains.Lookup) {
+func partLookups(s *appv1.Spec, state *pb.Lists, required bool) (lookups []grains.Lookup) {
 	add := func(parts []string, prefetch bool) {
 		lookups = slices.Grow(lookups, len(parts))
 		for _, key := range parts {
 			lookups = append(lookups, grains.Lookup{Grain: listPartRef(key), Immutable: true, Prefetch: prefetch,
-				Required: true, Timeout: partTimeout})
+				Required: required, Timeout: partTimeout})
 		}
 	}
 	for _, declared := range s.Lists {
@@ -41,6 +43,19 @@ func partLookups(s *appv1.Spec, state *pb.Lists) (lookups []grains.Lookup) {
 	}
 	add(state.Announced, true)
 	return lookups[:min(len(lookups), grains.MaxLookups)]
+}
+
+// lacksLists reports whether the empty state may stand in for an app's lists, or for a part of one.
+func lacksLists(r *grains.Reader, s *appv1.Spec) bool {
+	head := grains.Other[*pb.Lists](r, listsRef(r.Key()))
+	for _, declared := range s.Lists {
+		for _, key := range table.Named(head.State, declared.Name).GetParts() {
+			if part := grains.Other[*pb.ListPart](r, listPartRef(key)); part.Degraded && part.Seq == 0 {
+				return true
+			}
+		}
+	}
+	return head.Degraded && head.Seq == 0
 }
 
 // readLists falls back on the node's last copy. A named list is unavailable if a part of it no longer exists.

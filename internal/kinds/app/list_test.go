@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -62,6 +63,44 @@ func TestUnreadableListFailsItsRules(t *testing.T) {
 	for _, grain := range []string{ListsGrain("shop"), ListPartGrain("shop/a")} {
 		c.SetUnavailable(grain)
 		c.expectAt("11.0.0.1", "approve[unknown] [lists]")
+	}
+}
+
+func TestRecheckWaitsForTheLists(t *testing.T) {
+	for _, grain := range []string{ListsGrain("shop"), ListPartGrain("shop/a")} {
+		c, s := newListingCluster(t)
+		c.writeList(c.storePart(s, "shop/a", "10.0.0.0/8"), &pb.ListWritten{Rows: 1})
+		c.SetUnavailable(RegistryGrain("shop"))
+		c.store("card/a", "sale", `{"card":"a","till":"11.0.0.1"}`)
+		c.SetUnavailable(grain)
+		c.Advance(time.Hour)
+		if early := c.Stream(DecisionStream); len(early) > 0 {
+			t.Fatalf("decided without %s: %v", grain, early)
+		}
+		c.SetUnavailable()
+		c.Advance(time.Hour)
+		published := c.Stream(DecisionStream)
+		if len(published) != 1 {
+			t.Fatalf("the stream has %v", published)
+		}
+		d := published[0].(*appv1.Decided).Decision
+		if got := fmt.Sprint(d.Outcome, d.Failed, d.Unavailable); got != "review[] []" {
+			t.Errorf("got %s", got)
+		}
+		c.expect("card", "a", "[1]")
+	}
+}
+
+func TestOnlyAnEventRequiresTheLists(t *testing.T) {
+	c, s := newListingCluster(t)
+	c.writeList(c.storePart(s, "shop/a", "10.0.0.0/8"), &pb.ListWritten{Rows: 1})
+	event := &pb.Event{Type: "sale", Json: `{"card":"a"}`}
+	for message, want := range map[proto.Message]bool{event: true, &pb.Recheck{Event: event, Undecided: true}: false} {
+		head := copyingLookups("shop/card/a", message, c.app())[0]
+		part := head.Then("shop/card/a", message, c.State(ListsGrain("shop")))[0]
+		if head.Required != want || part.Required != want {
+			t.Errorf("%T requires the lists: %t, and their part: %t", message, head.Required, part.Required)
+		}
 	}
 }
 

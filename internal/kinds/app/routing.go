@@ -88,6 +88,10 @@ func (r *router) route() (_ *pb.Routing, err error) {
 		return nil, err
 	}
 	r.routing = &pb.Routing{Applied: e.Applied, Time: e.Arrived, Id: e.Id}
+	if r.awaitsLists() {
+		undecided.store(r.routing)
+		return r.routing, nil
+	}
 	progress := r.progress()
 	progress.store(r.routing)
 	if progress == undecided && r.routing.Id == "" {
@@ -106,6 +110,15 @@ func (r *router) route() (_ *pb.Routing, err error) {
 
 func (r *router) ofDeletedApp() bool {
 	return r.plan != nil && r.event.Applied != 0 && r.event.Applied < r.app.State.Created
+}
+
+// awaitsLists reports whether a Recheck must leave its decision to the next one, because it could miss a block.
+func (r *router) awaitsLists() bool {
+	e := r.event
+	if r.first || !e.Undecided || r.plan == nil || r.ofDeletedApp() {
+		return false
+	}
+	return e.Event.Ranked == nil && r.plan.Decides(e.Event.Type) && lacksLists(r.Reader, r.plan.Active.Spec)
 }
 
 // progress says how far the turn can get with its copy of the app.
