@@ -173,11 +173,12 @@ func (c *collector) reset(input any) {
 	c.needs, c.chains, c.kind = c.needs[:0], c.chains[:0], ""
 }
 
-// follow sets the needs that follow from an input's copies. A grain that has a copy is not read again. The others must
-// be no older than the last change of the states that name them, which may rely on their contents. It returns the
-// chains of the next step.
+// follow sets the needs that follow from an input's copies. A grain is read again only if it is required now and got
+// no state. The copies must be no older than the last change of the states that name them, which may rely on their
+// contents. It returns the chains of the next step.
 func (c *collector) follow(chains []chain, copies map[grains.Ref]grains.Copy[proto.Message], changed time.Duration,
 ) (next []chain) {
+	acquired := len(c.needs)
 	for i := range chains {
 		from := &chains[i]
 		for _, l := range from.Further(from.key, from.event, copies[from.Grain]) {
@@ -188,7 +189,12 @@ func (c *collector) follow(chains []chain, copies map[grains.Ref]grains.Copy[pro
 				next = append(next, chain{l, from.origin, from.key, from.event, true})
 			}
 			n, ok := c.needOf(l, from.origin)
-			if _, copied := copies[l.Grain]; ok && !(copied && isState(n.part())) {
+			held, copied := copies[l.Grain]
+			again := n.Required && held.Degraded && held.State == nil
+			if again && c.index[n.part()] < acquired {
+				delete(c.index, n.part())
+			}
+			if ok && (again || !copied || !isState(n.part())) {
 				n.notBefore = changed
 				c.merge(n)
 			}

@@ -1,6 +1,7 @@
 package lookup
 
 import (
+	"cmp"
 	"errors"
 	"math"
 	"slices"
@@ -35,6 +36,12 @@ type fetch struct {
 	since     time.Duration // when it began or last succeeded
 	wanted    time.Duration // the last lookup
 	failures  int
+	failure   string // why a read has failed since the last success, if one has
+}
+
+// failing tells an outage from a slow read.
+func (f *fetch) failing(now time.Duration) bool {
+	return f.failure != "" || now-f.since >= grains.MaxLookupTimeout
 }
 
 // attempt is one read.
@@ -95,7 +102,7 @@ func (r *Reader) send(a *attempt) {
 		a.read.History = &actors.History{Kind: a.fetch.kind, Key: key.grain.Key, From: key.seq, To: key.seq, Limit: 1}
 	}
 	if err := r.shards.Read(r.shards.Table().Shard("", key.grain.Kind, key.grain.Key), &a.read); err != nil {
-		r.failed(a, errors.Is(err, routing.ErrOverloaded))
+		r.failed(a, err.Error(), errors.Is(err, routing.ErrOverloaded))
 	}
 }
 
@@ -106,7 +113,7 @@ func (r *Reader) answered(a *attempt) {
 		c.record, c.size = recordOf(a.read.History)
 		r.succeeded(a, c)
 	case a.read.Failed != actors.Folded:
-		r.failed(a, transient(a.read.Failed))
+		r.failed(a, cmp.Or(a.read.Why, a.read.Failed.String()), transient(a.read.Failed))
 	case a.get.Unchanged():
 		c.state, c.size, c.changed = a.known.state, a.known.size, a.known.changed
 		r.succeeded(a, c)
@@ -133,7 +140,7 @@ func recordOf(h *actors.History) (_ *grains.Record, size int64) {
 func (r *Reader) decode(a *attempt, c *cached) {
 	var err error
 	if c.state, c.size, err = sharedstate.Decode(a.fetch.kind, slices.Clone(a.get.State)); err != nil {
-		r.failed(a, false)
+		r.failed(a, err.Error(), false)
 	} else {
 		r.succeeded(a, c)
 	}
@@ -158,7 +165,7 @@ func (r *Reader) succeeded(a *attempt, c *cached) {
 	default:
 		r.store(f.key, c)
 	}
-	f.since, f.failures = now, 0
+	f.since, f.failures, f.failure = now, 0, ""
 	serves := a.number
 	if f.key.immutable && c.state != nil { // no later read would find anything else
 		serves = math.MaxInt
@@ -176,10 +183,11 @@ func (r *Reader) succeeded(a *attempt, c *cached) {
 
 // failed retries for as long as the grain is wanted, also after every wait has timed out. An outage thus keeps its
 // fetch overdue, and its end is noticed without an event having to wait.
-func (r *Reader) failed(a *attempt, again bool) {
+func (r *Reader) failed(a *attempt, why string, again bool) {
 	f := a.fetch
 	var complete []*request
 	r.mu.Lock()
+	f.failure = why
 	switch {
 	case f.newest != a:
 	case again && r.cfg.Now()-f.wanted < grains.MaxLookupTimeout:

@@ -27,6 +27,10 @@ type keptGrain struct {
 	sweep   *sweep // the last one that named it
 	asked   bool
 	askedAt time.Duration
+	// spilled says that its copy did not fit among the kept ones, and is in the ordinary cache.
+	spilled bool
+	// further is the last result of its Then. It outlasts the copy, whose loss must not drop those grains too.
+	further []grains.Lookup
 }
 
 // sweep is one call of [Reader.Keep].
@@ -36,8 +40,8 @@ type sweep struct {
 }
 
 // Keep refreshes the copies of some grains, and of all that follow from their Then, which gets no event. These copies
-// do not expire, and those of other grains cannot displace them. The copies that an earlier call kept and this one does
-// not are dropped.
+// do not expire, and a mutable one is not displaced unless it was too large for the space left. The copies that an
+// earlier call kept and this one does not are dropped.
 //
 // It returns the grains that still await their first copy. A grain that cannot get one, because its read fails for
 // good or the cache is full, is not among them. Calls must not overlap.
@@ -45,31 +49,36 @@ func (r *Reader) Keep(roots []grains.Lookup) (unread []grains.Ref) {
 	s := &sweep{}
 	for queue := slices.Clone(roots); len(queue) > 0; queue = queue[1:] {
 		l := queue[0]
-		last, a := r.keep(s, &need{Lookup: l})
+		k, last, a := r.keep(s, &need{Lookup: l})
 		r.send(a)
-		if l.Then != nil && last != nil && last.state != nil {
-			queue = append(queue, l.Then(l.Grain.Key, nil, last.state)...)
+		switch {
+		case l.Then == nil, last != nil && last.state == nil:
+			k.further = nil
+		case last != nil:
+			k.further = l.Then(l.Grain.Key, nil, last.state)
 		}
+		queue = append(queue, k.further...)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	maps.DeleteFunc(r.kept, func(key cacheKey, k *keptGrain) bool {
 		if k.sweep != s {
-			r.keptCopies.Delete(key)
+			r.cacheOf(key).Delete(key)
 		}
 		return k.sweep != s
 	})
 	return s.unread
 }
 
-// keep returns a grain's copy and the read to send. Either may be nil.
-func (r *Reader) keep(s *sweep, n *need) (*cached, *attempt) {
+// keep returns a grain's note, its copy and the read to send. The last two may be nil.
+func (r *Reader) keep(s *sweep, n *need) (*keptGrain, *cached, *attempt) {
 	key, now := n.key(), r.cfg.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	k := r.startKeeping(key)
 	k.sweep = s
 	last := r.cacheOf(key).Get(key)
+	k.spilled = k.spilled && last != nil
 	due := !k.asked || now-k.askedAt >= keepAge
 	switch {
 	case last != nil:
@@ -86,11 +95,11 @@ func (r *Reader) keep(s *sweep, n *need) (*cached, *attempt) {
 		due = s.loads <= loadsPerSweep
 	}
 	if !due {
-		return last, nil
+		return k, last, nil
 	}
 	k.asked, k.askedAt = true, now
 	_, a := r.want(n, now)
-	return last, a
+	return k, last, a
 }
 
 // startKeeping moves the copy of a grain that is not kept yet to the cache of the kept ones.

@@ -2,6 +2,7 @@ package lookup
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -129,4 +130,115 @@ func TestKeepDoesNotAwaitWhatCannotBeCopied(t *testing.T) {
 	r.reader.keptCopies.Put(cacheKey{}, &cached{}, keptBytes-maxCached/2)
 	r.keep(of("y", 0), 0)
 	r.want("", 0)
+}
+
+func (r *rig) wantRefusal(cause string) {
+	r.t.Helper()
+	if r.refusal == nil || !strings.Contains(r.refusal.Error(), cause) {
+		r.t.Errorf("the refusal %v does not name %q", r.refusal, cause)
+	}
+}
+
+func TestOutageOfARequiredGrainParksNothing(t *testing.T) {
+	r := newRig(t)
+	r.ask("first", required("x"))
+	r.advance(hedgeAfter)
+	r.want("first refused x=0?", 1)
+	r.ask("second", required("x"))
+	r.fail("x", actors.NoLeader) // this read has a successor already
+	r.ask("third", required("x"))
+	r.want("third refused x=0?", 1)
+	r.wantRefusal("no leader")
+	r.answer("x", 1)
+	r.want("second x=1", 0)
+}
+
+func TestUnansweredRequiredGrainParksOnlyTheFirstBulkBatch(t *testing.T) {
+	r := newRig(t)
+	bulk := func(name string) {
+		b := batch(r.event(name, required("x")))
+		b.Bulk = true
+		r.admit(name, b)
+	}
+	bulk("first")
+	r.advance(grains.MaxLookupTimeout)
+	bulk("second")
+	r.want("first refused x=0?, second refused x=0?", 2)
+}
+
+func TestRefusalSaysWhyTheReadFailed(t *testing.T) {
+	r := newRig(t)
+	r.ask("e", required("x"))
+	r.reads[0].Why = "bad checksum at seq 7"
+	r.fail("x", actors.Corrupt)
+	r.wantRefusal("bad checksum at seq 7")
+}
+
+func TestGrainThatIsRequiredInALaterStep(t *testing.T) {
+	r := newRig(t)
+	head := of("head", time.Hour)
+	head.Then = func(string, proto.Message, proto.Message) []grains.Lookup { return []grains.Lookup{required("x")} }
+	r.ask("parked", head, of("x", 0))
+	r.answer("head", 1)
+	r.fail("x", actors.NoLeader)
+	r.advance(grains.DefaultLookupTimeout)
+	r.want("parked refused head=1 x=0?", 1)
+	r.ask("direct", head, of("x", 0))
+	r.want("direct refused head=1 x=0?", 1)
+}
+
+func (r *rig) hasCopy(key string) bool {
+	state, _ := r.reader.Last(of(key, 0).Grain)
+	return state != nil
+}
+
+func TestOverflowDisplacesNoKeptCopy(t *testing.T) {
+	r := newRig(t)
+	r.keep(keptIndex(), 1)
+	r.answer("index", 3)
+	r.keep(keptIndex(), 2)
+	r.answer("a0", 1)
+	r.reader.keptCopies.Put(cacheKey{}, &cached{}, r.reader.keptCopies.Free())
+	r.answer("a1", 1)
+	r.keep(keptIndex(), 0)
+	if !r.hasCopy("index") || !r.hasCopy("a0") || !r.hasCopy("a1") {
+		t.Fatal("the overflow lost a copy")
+	}
+
+	r.reader.keptCopies.Delete(cacheKey{})
+	r.advance(keepAge)
+	r.keep(keptIndex(), 0)
+	r.answer("a1", 1)
+	r.reader.cache.DeleteFunc(func(cacheKey) bool { return true })
+	if !r.hasCopy("a1") {
+		t.Error("the copy did not return to the kept ones")
+	}
+}
+
+func TestKeepFollowsAGrainThatLostItsCopy(t *testing.T) {
+	r := newRig(t)
+	r.keep(keptIndex(), 1)
+	r.answer("index", 2)
+	r.keep(keptIndex(), 1)
+	r.answer("a0", 1)
+	r.reader.keptCopies.Delete(cacheKey{grain: keptIndex().Grain})
+	r.advance(keepAge)
+	r.keep(keptIndex(), 0)
+	if !r.hasCopy("a0") {
+		t.Fatal("the copy was dropped")
+	}
+	r.want("", 2)
+}
+
+func TestKeepDropsReplacedImmutableGrains(t *testing.T) {
+	r := newRig(t)
+	for _, key := range []string{"replaced", "current"} {
+		part := grains.Lookup{Grain: of(key, 0).Grain, Immutable: true}
+		r.keep(part, 1)
+		r.answer(key, 1)
+	}
+	r.reader.Keep(nil)
+	if free := r.reader.immutable.Free(); free != immutableBytes {
+		t.Errorf("%d bytes are still in use", immutableBytes-free)
+	}
 }

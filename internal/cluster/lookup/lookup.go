@@ -5,7 +5,9 @@
 package lookup
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -79,17 +81,23 @@ func NewReader(cfg Config, shards Shards) *Reader {
 }
 
 func (r *Reader) cacheOf(key cacheKey) *lru.Cache[cacheKey, *cached] {
-	switch {
+	switch k := r.kept[key]; {
 	case key.immutable:
 		return r.immutable
-	case r.kept[key] != nil:
+	case k != nil && !k.spilled:
 		return r.keptCopies
 	}
 	return r.cache
 }
 
+// store never evicts from keptCopies.
 func (r *Reader) store(key cacheKey, c *cached) {
-	r.cacheOf(key).Put(key, c, entryOverhead+int64(len(key.grain.Key))+c.size)
+	size := entryOverhead + int64(len(key.grain.Key)) + c.size
+	if k := r.kept[key]; k != nil && !key.immutable {
+		r.cacheOf(key).Delete(key)
+		k.spilled = size > r.keptCopies.Free()
+	}
+	r.cacheOf(key).Put(key, c, size)
 }
 
 // cacheKey keeps a deposed leader's answer from serving a linearizable lookup.
@@ -140,19 +148,21 @@ type request struct {
 	changed time.Duration // the latest of the copies that have a Then
 	pending atomic.Int32
 	wake    func()
-	// uncopied are the required grains of which the node had no copy.
-	uncopied []grains.Ref
+	// uncopied are the fetches of the required grains of which the node had no copy.
+	uncopied []*fetch
 }
 
 // missing returns an error if a required grain has no copy. The request must be complete.
-func (req *request) missing() error {
-	for _, grain := range req.uncopied {
-		if req.copies[grain].Degraded {
-			return fmt.Errorf("the event needs %s, which cannot be read, and the node has no earlier copy of it; "+
-				"retry, or see granary status", grain)
-		}
+func (r *Reader) missing(req *request) error {
+	i := slices.IndexFunc(req.uncopied, func(f *fetch) bool { return req.copies[f.key.grain].Degraded })
+	if i < 0 {
+		return nil
 	}
-	return nil
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	f := req.uncopied[i]
+	return fmt.Errorf("the event needs %s, which cannot be read (%s), and the node has no earlier copy of it; "+
+		"retry, or see granary status", f.key.grain, cmp.Or(f.failure, "no answer in time"))
 }
 
 // set takes nil for no result.
@@ -237,11 +247,12 @@ func (r *Reader) acquireCopy(req *request, n *need, now time.Duration) *attempt 
 	f, a := r.want(n, now)
 	uncopied := n.Required && last == nil && f != nil
 	if uncopied {
-		req.uncopied = append(req.uncopied, n.Grain)
+		req.uncopied = append(req.uncopied, f)
 	}
 	switch timeout := max(n.Timeout, r.cfg.MinTimeout); {
 	case fresh, n.Prefetch: // the read is for later events
-	case f == nil || now-f.since >= timeout && !uncopied: // waiting again would stall every event of an outage
+	case f == nil, now-f.since >= timeout && (!uncopied || f.failing(now)):
+		// Waiting again would stall every event of an outage.
 		r.Degraded.Add(1)
 	default:
 		w := &wait{request: req, part: n.part(), chained: n.Then != nil, attempt: f.newest.number, deadline: now + timeout}

@@ -66,7 +66,7 @@ func (q *Queue) Admit(now int64, input any, shard Shard) any {
 	} else {
 		p.chains = slices.Clone(q.chains)
 	}
-	if !blocked && p.pending.Load() == 0 && len(p.chains) == 0 && p.missing() == nil {
+	if !blocked && p.pending.Load() == 0 && len(p.chains) == 0 && q.reader.missing(&p.request) == nil {
 		p.Reads.Copies, p.Reads.Parts = p.copies, p.parts
 		return &p.Prepared
 	}
@@ -77,7 +77,7 @@ func (q *Queue) Admit(now int64, input any, shard Shard) any {
 // acquireFurther starts the lookups that follow from the copies of an input, which must have them all.
 func (q *Queue) acquireFurther(p *parked, chains []chain) {
 	for len(chains) > 0 && p.pending.Load() == 0 {
-		first := len(q.needs) // they have their results, so follow adds no need twice
+		first := len(q.needs) // these have their results
 		chains = q.follow(chains, p.copies, p.changed)
 		if len(q.needs) > first {
 			p.deadline = q.reader.acquire(&p.request, q.needs[first:])
@@ -159,7 +159,7 @@ func (q *Queue) Ready() iter.Seq2[*actors.Prepared, error] {
 				next = min(next, p.deadline)
 			} else if p.predecessors == 0 && more {
 				p.Reads.Waited = now - p.admitted
-				more = yield(q.release(p), p.missing())
+				more = yield(q.release(p), q.reader.missing(&p.request))
 			}
 		}
 		q.parked = slices.DeleteFunc(q.parked, func(p *parked) bool { return p.Input == nil })

@@ -27,6 +27,7 @@ const epoch = 1_700_000_000_000_000
 // when that is woken, as a replica does.
 type rig struct {
 	waited  time.Duration // of the last input
+	refusal error         // the last one
 	t       *testing.T
 	kind    *grains.Definition
 	reader  *Reader
@@ -177,6 +178,7 @@ func (r *rig) advance(d time.Duration) {
 			for p, err := range r.queue.Ready() {
 				if err != nil {
 					r.names[p.Input] += " refused"
+					r.refusal = err
 				}
 				r.step(p)
 			}
