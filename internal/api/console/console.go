@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
+	"net/url"
 	"path"
 	"strings"
 	"sync"
@@ -57,6 +58,11 @@ func Serve(w http.ResponseWriter, r *http.Request) {
 	h.Set("Content-Security-Policy", contentSecurityPolicy)
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	h.Set("Referrer-Policy", "same-origin")
+	if location, ok := decisionLocation(r.URL); ok {
+		h.Set("Location", location)
+		w.WriteHeader(http.StatusFound)
+		return
+	}
 	name := strings.TrimPrefix(r.URL.Path, Path)
 	if !strings.ContainsAny(name, "./") {
 		name = "index.html"
@@ -76,4 +82,20 @@ func Serve(w http.ResponseWriter, r *http.Request) {
 		body = a.compressed
 	}
 	http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(body))
+}
+
+// decisionLocation returns the view for decision/APP/EVENT/ID. The page loads its assets by relative URLs, so it only
+// works directly below [Path]. The location is relative too, because a proxy may mount the node under a path.
+func decisionLocation(u *url.URL) (string, bool) {
+	rest, ok := strings.CutPrefix(u.EscapedPath(), Path+"decision/")
+	parts := strings.Split(rest, "/")
+	if !ok || len(parts) != 3 {
+		return "", false
+	}
+	query := url.Values{}
+	for i, name := range []string{"app", "event", "id"} {
+		value, _ := url.PathUnescape(parts[i]) // EscapedPath returns only valid escapes
+		query.Set(name, value)
+	}
+	return "../../../decision?" + query.Encode(), true
 }

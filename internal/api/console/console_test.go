@@ -29,10 +29,18 @@ func TestViewsGetThePage(t *testing.T) {
 			t.Errorf("%q has the policy %q", name, policy)
 		}
 	}
-	for _, name := range []string{"missing.js", "grain/1", "../console.go"} {
+	for _, name := range []string{"missing.js", "grain/1", "decision/shop/payment", "../console.go"} {
 		if w := get(t, name, nil); w.Code != http.StatusNotFound {
 			t.Errorf("%q: status %d", name, w.Code)
 		}
+	}
+}
+
+func TestDecisionPathRedirectsToItsView(t *testing.T) {
+	w := get(t, "decision/shop/payment/a%2Fb.c%20%26+", nil)
+	want := "../../../decision?app=shop&event=payment&id=a%2Fb.c+%26%2B"
+	if got := w.Header().Get("Location"); w.Code != http.StatusFound || got != want {
+		t.Errorf("status %d, location %q; want %q", w.Code, got, want)
 	}
 }
 
