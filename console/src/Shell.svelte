@@ -14,10 +14,13 @@
   import Model from './views/decisions/Model.svelte';
   import Recommendations from './views/decisions/Recommendations.svelte';
   import Entity from './views/entity/Entity.svelte';
+  import Decision from './views/explain/Decision.svelte';
   import Follow from './views/grain/Follow.svelte';
   import Grain from './views/grain/Grain.svelte';
   import Grains from './views/grain/Grains.svelte';
   import Queue from './views/review/Queue.svelte';
+  import Box from './views/search/Box.svelte';
+  import Search from './views/search/Search.svelte';
   import Sql from './views/sql/Sql.svelte';
   import DeadLetters from './views/streams/DeadLetters.svelte';
   import LiveTail from './views/streams/LiveTail.svelte';
@@ -36,6 +39,8 @@
     { name: 'new-app', title: 'New app', View: NewApp, under: 'apps' },
     { name: 'policy', title: 'Fraud policy', View: Policy, under: 'apps' },
     { name: 'entity', title: 'Entity', View: Entity, under: 'apps' },
+    { name: 'decision', title: 'Decision', View: Decision, under: 'apps' },
+    { name: 'search', title: 'Search', View: Search, under: 'apps' },
     { name: 'model', title: 'Model quality', View: Model },
     { name: 'recommendations', title: 'Recommendations', View: Recommendations },
     { name: 'tail', title: 'Live feed', View: LiveTail, heading: 'Streams' },
@@ -45,7 +50,9 @@
 
   const cluster = new Cluster();
   const current = $derived(views.find((v) => v.name === view()));
-  const subject = $derived(view() === 'entity' ? `${param('entity')}/${param('key')}` : param('name'));
+  /** The parameters that name what a view shows, if not "name". */
+  const subjects = new Map(Object.entries({ entity: ['entity', 'key'], decision: ['event', 'id'], search: ['q'] }));
+  const subject = $derived((subjects.get(view()) ?? ['name']).map(param).join('/'));
   const page = $derived(`${view()} ${subject}`);
   const lost = $derived(isTransient(cluster.nodes.error));
   const status = $derived(cluster.status.value);
@@ -70,6 +77,7 @@
   <header>
     <button class="skip" onclick={() => main.focus()}>Skip to content</button>
     <a class="brand row" href="cluster"><img src="icon.svg" alt="" width="22" height="22" /> Granary</a>
+    <Box />
     <nav aria-label="Views">
       {#each views.filter((v) => !v.under) as { name, title, heading } (name)}
         {#if heading}<span class="heading">{heading}</span>{/if}

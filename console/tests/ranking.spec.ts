@@ -57,6 +57,7 @@ test('variants are compared, and a list is explained', async ({ page, demo }) =>
   await expect(list).toContainText('3 candidates, 1 filtered out');
   await expect(list.getByRole('row').filter({ hasText: markup })).toContainText(/clicked: true.*item.stock 1/s);
   await expectPresentable(page, 'app-ranked-list');
+  await page.goto(url('decision', { app, event: 'home', id: markup + 0 }));
   await list.getByRole('link', { name: 'tea' }).click();
   await expect(page.getByRole('link', { name: 'list of 2 items' }).first()).toBeVisible();
   await page.getByRole('link', { name: 'home_shown' }).click();

@@ -93,7 +93,7 @@ test('two reviewers work the cases of an app by keyboard', async ({ page, contex
   await page.keyboard.press('j');
   await expect(decision(page)).toContainText('cents >= 100000');
   await expect(panel(page, 'Event')).toContainText(markup);
-  const entities = panel(page, 'Entities');
+  const entities = panel(page, 'Neighbourhood');
   await expect(entities.getByRole('link', { name: 'approved' })).toHaveAttribute(
     'href',
     'entity?app=desk&entity=card&key=approved',

@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { button, expect, expectAccessible, panel, screenshot, test as base, url } from './fixtures';
 import { granary, start } from './granary';
+import { appFile } from './seed-app';
 
 const test = base.extend<{ otherSite: string; secured: { ui: string; auth: (...args: string[]) => Promise<string> } }>({
   // eslint-disable-next-line no-empty-pattern
@@ -144,4 +145,39 @@ test('a key signs in with its roles until it is revoked', async ({ page, secured
   await secured.auth('key', 'revoke', id);
   await expect(page.getByRole('alert')).toContainText(/Signed out.*revoked/);
   expect(await stored()).not.toContain(token);
+});
+
+test('the search and the neighbourhood need only the role to read an app', async ({
+  page,
+  secured,
+  expectedFailures,
+}) => {
+  expectedFailures.push(/^40[13] |^404 .*ExplainDecision/);
+  const denied: string[] = [];
+  page.on('response', (response) => response.status() === 403 && denied.push(response.url()));
+  const createKey = async (name: string, ...roles: string[]) =>
+    (await secured.auth('key', 'create', name, ...roles.flatMap((role) => ['--role', role]))).trim();
+  const headers = { Authorization: `Bearer ${await createKey('root', 'admin')}` };
+  const post = (method: string, data: object) =>
+    page.request.post(`${secured.ui}../granary.app.v1.AppService/${method}`, { headers, data, failOnStatusCode: true });
+  const events = ['ann', 'bob'].map((card) => JSON.stringify({ id: `by-${card}`, card, device: 'phone', cents: 5 }));
+  for (const app of ['mine', 'sending', 'secret']) {
+    await post('ApplyApp', { source: appFile(app) });
+    await post('SendEvents', { app, event: 'payment', events, waitAll: true });
+  }
+
+  await page.goto(secured.ui + url('search', { q: 'nobody' }));
+  await page.getByLabel('API key or token').fill(await createKey('analyst', 'read:app/mine', 'publish:app/sending'));
+  await page.keyboard.press('Enter');
+  await expect(panel(page, 'Matches')).toContainText('no entity has this key in 1 app.');
+  await expect(page.getByRole('main')).toContainText('Not searched, because you may only send events: sending.');
+  await expect(page.getByRole('main')).not.toContainText('secret');
+
+  await page.goto(secured.ui + url('search', { q: 'by-ann' }));
+  await expect(page.getByRole('heading', { level: 1 })).toHaveText('mine/payment/by-ann');
+  await expect(panel(page, 'Neighbourhood').getByRole('link', { name: 'bob' })).toBeVisible();
+
+  expect(denied.filter((address) => !address.endsWith('ClusterService/Status'))).toEqual([]);
+  await page.goto(secured.ui + url('decision', { app: 'secret', event: 'payment', id: 'by-ann' }));
+  await expect(page.getByRole('alert')).toContainText('lacks the role read:app/secret');
 });

@@ -57,3 +57,9 @@ export async function seedApp(client: Client, app: string) {
     await client.call('app.v1.AppService/SendEvents', message);
   }
 }
+
+/** Sends events, and returns once every entity has them. */
+export function send(client: Client, app: string, event: string, events: object[]) {
+  const batch = { events: events.map((e) => JSON.stringify(e)), waitAll: true, batchId: crypto.randomUUID() };
+  return client.call('app.v1.AppService/SendEvents', { app, event, ...batch });
+}

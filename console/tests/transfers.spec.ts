@@ -53,7 +53,7 @@ test('shows roles, points, list fields and computed fields', async ({ page, demo
   await expect(panel(page, 'Features at the decision')).toContainText('10.1.2.0/24');
   await expectPresentable(page, 'case-with-roles');
 
-  await panel(page, 'Entities').getByRole('link', { name: 'bob' }).click();
+  await panel(page, 'Neighbourhood').getByRole('link', { name: 'bob' }).click();
   for (const text of ['sum of transfer.cents as payee', 'with outcome review', 'matching rule abroad']) {
     await expect(panel(page, 'Features now')).toContainText(text);
   }
@@ -65,4 +65,8 @@ test('shows roles, points, list fields and computed fields', async ({ page, demo
 
   await page.goto(url('entity', { app, entity: 'network', key: '10.1.2.0/24' }));
   await expect(page.getByText('blocked by network/10.1.0.0/16')).toBeVisible();
+
+  await panel(page, 'Recent events').getByRole('link', { name: 't1' }).click();
+  await expect(panel(page, 'Neighbourhood').getByRole('link')).toHaveText(['ann', 'bob', '10.1.2.0/24']);
+  await expect(panel(page, 'Rules of version 1')).toContainText(/30 points\s*matched/);
 });

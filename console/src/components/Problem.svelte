@@ -1,5 +1,5 @@
 <script lang="ts">
-  import { hasCode } from '../lib/api';
+  import { hasCode, messageOf } from '../lib/api';
 
   const { error, retry }: { error: unknown; retry?: () => void } = $props();
   const denied = $derived(hasCode(error, 'permission_denied'));
@@ -9,7 +9,7 @@
   <div class={['notice row', denied ? 'warn' : 'bad']} role="alert">
     <p class="grow">
       {#if denied}<strong>Permission denied:</strong>{/if}
-      {error instanceof Error ? error.message : error}
+      {messageOf(error)}
     </p>
     {#if retry && !denied}<button class="small" onclick={retry}>Try again</button>{/if}
   </div>

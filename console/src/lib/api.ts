@@ -20,6 +20,7 @@ export class ApiError extends Error {
 
 export const hasCode = (error: unknown, code: string) => error instanceof ApiError && error.code === code;
 export const isTransient = (error: unknown) => transientCodes.some((code) => hasCode(error, code));
+export const messageOf = (error: unknown) => (error instanceof Error ? error.message : String(error));
 export const disconnected = () => new ApiError('disconnected', 'The node does not respond.');
 
 const apiURL = (path: string) => new URL(`../${path}`, location.href).href;

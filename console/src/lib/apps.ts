@@ -1,6 +1,7 @@
 // The messages and calls of AppService that several views share.
 import { call } from './api';
 import type { Int64 } from './messages';
+import { link } from './router';
 
 export interface Field {
   name: string;
@@ -62,8 +63,9 @@ export interface RankSpec {
 
 export interface Spec {
   edition?: number;
-  events?: { name: string; fields?: Field[]; time?: string; implicit?: boolean }[];
+  events?: { name: string; fields?: Field[]; id?: string; time?: string; implicit?: boolean; shownBy?: string }[];
   entities?: EntitySpec[];
+  labels?: { name: string; event: string }[];
   lists?: ListSpec[];
   rank?: RankSpec[];
   models?: { file?: string; digest?: string }[];
@@ -90,6 +92,8 @@ export interface App {
   pending?: AppVersion;
   backfill?: { features?: string[]; events?: Int64; fraction?: number; startTime: string };
   history?: AppVersion[];
+  /** For each type of event, the entities that may store it, in order. */
+  owners?: { event: string; entities?: string[] }[];
   incomplete?: string[];
 }
 
@@ -98,6 +102,8 @@ export const callApps = <T>(method: string, message: object, signal?: AbortSigna
 
 export const getApp = async (app: string, signal: AbortSignal) =>
   (await callApps<{ app: App }>('GetApp', { app }, signal)).app;
+
+export const decisionLink = (app: string, event: string, id: string) => link('decision', { app, event, id });
 
 export const entityKind = 'granary.entity';
 export const entityGrain = (app: string, entity: string, key: string, generation = 0) =>

@@ -14,29 +14,15 @@
     if (!app) go('apps', 'replaceState');
     else if (!entity || !key) go(link('app', { name: app, tab: 'entities', entity }), 'replaceState');
   });
-
-  function open(event: SubmitEvent & { currentTarget: HTMLFormElement }) {
-    event.preventDefault();
-    go(link('entity', { app, ...Object.fromEntries(new FormData(event.currentTarget)) }));
-  }
 </script>
 
-<div class="row">
-  <h1>
-    <a href={link('app', { name: app })}>{app}</a><span class="muted">/</span><a
-      href={link('app', { name: app, tab: 'entities', entity })}
-    >
-      {entity}
-    </a><span class="muted">/</span><bdi>{key}</bdi>
-  </h1>
-  <form class="row" role="search" onsubmit={open}>
-    <select name="entity" aria-label="Entity" value={entity}>
-      {#each status.value?.active?.spec?.entities ?? [] as { name } (name)}<option>{name}</option>{/each}
-    </select>
-    <input name="key" aria-label="Key" placeholder="Another key" autocomplete="off" spellcheck="false" required />
-    <button>Open</button>
-  </form>
-</div>
+<h1>
+  <a href={link('app', { name: app })}>{app}</a><span class="muted">/</span><a
+    href={link('app', { name: app, tab: 'entities', entity })}
+  >
+    {entity}
+  </a><span class="muted">/</span><bdi>{key}</bdi>
+</h1>
 <Load from={status}>
   {#snippet children({ active, pending })}
     {const found = $derived(active?.spec?.entities?.find((e) => e.name === entity))}
@@ -49,10 +35,3 @@
     {/if}
   {/snippet}
 </Load>
-
-<style>
-  form {
-    margin-left: auto;
-    gap: 8px;
-  }
-</style>

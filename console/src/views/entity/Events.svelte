@@ -1,13 +1,13 @@
 <script lang="ts">
   import Table from '../../components/Table.svelte';
   import Time from '../../components/Time.svelte';
-  import { type EntitySpec, eventsOf, type Field, keysIn, type Spec } from '../../lib/apps';
+  import { decisionLink, type EntitySpec, eventsOf, type Field, keysIn, type Spec } from '../../lib/apps';
   import { count, literal, shorten } from '../../lib/format';
   import type { JsonObject } from '../../lib/messages';
   import { link } from '../../lib/router';
   import { parseJson } from '../grain/schema';
   import type { Key } from './features';
-  import { membersOf } from './members';
+  import { idOfEvent, membersOf } from './members';
   import type { RecentEvent } from './recent';
 
   const { of, spec, entity, events }: { of: Key; spec: Spec; entity: EntitySpec; events: RecentEvent[] } = $props();
@@ -49,13 +49,15 @@
     <tr>
       <td class="muted"><Time at={time} /></td>
       {#if stored}
+        {const id = $derived(stored.mark ? idOfEvent(spec, stored.type, stored.json) : decision?.id)}
         <td class="wrap">
           {stored.type}
+          {#if id && !stored.ranked}<a href={decisionLink(of.app, stored.type, id)}>{id}</a>{/if}
           {#if stored.mark}
             <span class="badge warn">labelled {stored.mark.label.name}: {stored.mark.label.value ?? false}</span>
           {:else if stored.ranked}
-            {const { id, items = [] } = $derived(stored.ranked.ranking)}
-            <a href={link('app', { name: of.app, tab: 'explain', event: stored.type, id })}>
+            {const { id: list, items = [] } = $derived(stored.ranked.ranking)}
+            <a href={link('app', { name: of.app, tab: 'explain', event: stored.type, id: list })}>
               list of {count(items.length, 'item')}
             </a>
           {:else if decision}

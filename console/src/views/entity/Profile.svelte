@@ -82,10 +82,6 @@
   </Load>
 </Panel>
 
-{#if recent.value?.events.length && current.value}
-  <Trends {of} {features} events={recent.value.events} records={recent.value.records} />
-{/if}
-
 <Panel title="Recent events">
   {#snippet tools()}
     <button class="small" onclick={recent.reload}>Refresh</button>
@@ -95,3 +91,7 @@
     {#snippet children({ events })}<Events {of} {spec} {entity} {events} />{/snippet}
   </Load>
 </Panel>
+
+{#if recent.value?.events.length && current.value}
+  <Trends {of} {features} events={recent.value.events} records={recent.value.records} />
+{/if}

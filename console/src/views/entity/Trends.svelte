@@ -17,7 +17,7 @@
   const steps = 24;
   const parallel = 3;
   const periods: Record<string, string> = {
-    '': 'Around the events below',
+    '': 'Around the events above',
     1: 'Last day',
     7: 'Last 7 days',
     30: 'Last 30 days',

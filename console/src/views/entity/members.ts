@@ -1,5 +1,6 @@
-import type { Field } from '../../lib/apps';
+import { type Field, keysIn, type Spec } from '../../lib/apps';
 import type { JsonObject } from '../../lib/messages';
+import { parseJson } from '../grain/schema';
 
 export interface Member {
   name: string;
@@ -27,4 +28,30 @@ export function membersOf(event: JsonObject, fields: Field[], trims: boolean): M
     return { name, value: isField ? read(value) : value, isField };
   });
   return [...nested, ...own.filter((m) => !nested.some((n) => n.name === m.name && n.value === m.value))];
+}
+
+/** Returns the text of each field that has a value. A computed field has one only if `computed` has. */
+function fieldTexts(spec: Spec, fields: Field[], json: string, computed = new Map<string, unknown>()) {
+  const read = membersOf(parseJson(json) as JsonObject, fields, spec.edition === 2).filter((m) => m.isField);
+  const all = [...computed, ...read.map(({ name, value }) => [name, value] as const)];
+  return new Map(all.map(([name, value]) => [name, String(value ?? '')]));
+}
+
+/** Returns an event's own id, if it has one. */
+export function idOfEvent(spec: Spec, type: string, json: string) {
+  const { id = '', fields = [] } = spec.events?.find((e) => e.name === type) ?? {};
+  return fieldTexts(spec, fields, json).get(id) || undefined;
+}
+
+/** Returns the keys that an event names, as ENTITY/KEY. */
+export function keysOfEvent(spec: Spec, type: string, json: string, computed?: Map<string, unknown>) {
+  const { fields = [] } = spec.events?.find((e) => e.name === type) ?? {};
+  const texts = fieldTexts(spec, fields, json, computed);
+  return (spec.entities ?? []).flatMap((entity) =>
+    keysIn(entity, fields).flatMap((key) => {
+      const parts = key.map(({ name }) => texts.get(name) ?? '');
+      const escaped = key.length > 1 ? parts.map((part) => part.replace(/[%/]/g, encodeURIComponent)) : parts;
+      return parts.includes('') ? [] : [entity.name, ...escaped].join('/');
+    }),
+  );
 }

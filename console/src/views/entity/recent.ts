@@ -13,6 +13,7 @@ interface Stored {
 }
 
 interface Decision {
+  id: string;
   outcome: string;
   rule?: string;
   stopped?: boolean;
@@ -33,9 +34,9 @@ export interface RecentEvent {
   decision?: Decision;
 }
 
-const isType = (r: HistoryRecord, name: string) => r.type === `granary.entity.v1.${name}`;
+export const isType = (r: HistoryRecord, name: string) => r.type === `granary.entity.v1.${name}`;
 
-function storedIn(r?: HistoryRecord) {
+export function storedIn(r?: HistoryRecord) {
   const stored = (r && isType(r, 'Recheck') ? r.payload?.event : r?.payload) as Stored | undefined;
   const routing = r?.value?.payload as Routing | undefined;
   return stored?.json === undefined ? undefined : { stored, decision: routing?.judgment?.decision };

@@ -5,10 +5,10 @@
   import Time from '../../components/Time.svelte';
   import { decimal, money, sentence } from '../../lib/format';
   import { link } from '../../lib/router';
+  import Neighbourhood from '../neighbourhood/Neighbourhood.svelte';
   import { appOf, type Details, fieldsOf, valueText } from './cases';
   import Outcome from './Outcome.svelte';
   import Payments from './Payments.svelte';
-  import Related from './Related.svelte';
   import State from './State.svelte';
 
   const { details }: { details: Details } = $props();
@@ -24,7 +24,7 @@
   } = $derived(decision);
   const featureText = (i: number) =>
     valueText(decision.row?.values?.[i]) + (decision.row?.cut?.includes(i) ? ' (cut)' : '');
-  const [app, source, name] = $derived([appOf(c.source), c.source, c.name]);
+  const app = $derived(appOf(c.source));
   const largest = $derived(Math.max(...contributions.map(({ effect = 0 }) => Math.abs(effect))));
   const model = $derived(Number(scores[0]?.training) ? `Model ${scores[0].training}` : 'The starter rules');
 </script>
@@ -42,7 +42,7 @@
 
 <Panel title="Decision">
   {#snippet tools()}
-    <State state={c.state} />
+    {#if c.state}<State state={c.state} />{/if}
     {#if c.markTime}
       <span class="muted wrap">by <bdi>{c.reviewer ?? 'a label'}</bdi> at <Time at={c.markTime} /></span>
     {/if}
@@ -78,8 +78,9 @@
       <dt>Decided by</dt>
       <dd>
         {#if c.rule === 'block_list'}The block list{decision.listed ? ` of ${decision.listed}` : ''}
+        {:else if c.rule === 'allow_list'}The allow list{decision.listed ? ` of ${decision.listed}` : ''}
         {:else if c.rule}The rule <bdi>{c.rule}</bdi>
-        {:else}{model}{/if}
+        {:else}{app ? 'The default outcome' : model}{/if}
         {#if app}in <a href={link('app', { name: app })}>{app}</a>, version {decision.version}{/if}
       </dd>
       {#if reasons.length}
@@ -102,8 +103,10 @@
         <dt>Degraded</dt>
         <dd><bdi>{unavailable.join(' and ')}</bdi> could not be read in time</dd>
       {/if}
-      <dt>Marking</dt>
-      <dd>{label ? `Sends the label ${label}, from which models learn` : 'Sends no label for this event'}</dd>
+      {#if c.state}
+        <dt>Marking</dt>
+        <dd>{label ? `Sends the label ${label}, from which models learn` : 'Sends no label for this event'}</dd>
+      {/if}
     </dl>
   </div>
   {#if contributions.length}
@@ -142,13 +145,7 @@
   </Panel>
 {/if}
 
-{#if c.entities}
-  <Panel title="Entities">
-    {#each c.entities as entity, i (`${name}/${entity.name}/${entity.key}`)}
-      <Related {source} {name} entity={entity.name} key={entity.key} decides={i === 0} />
-    {/each}
-  </Panel>
-{/if}
+{#if c.entities?.length}<Neighbourhood of={c} />{/if}
 
 {#if app}
   <Panel title="Event">{@render pairs(fieldsOf(details.json))}</Panel>

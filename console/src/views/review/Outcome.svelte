@@ -1,5 +1,8 @@
 <script lang="ts">
   const { outcome }: { outcome: string } = $props();
+  const tone = $derived(
+    /^(decline|block|deny|reject)/.test(outcome) ? 'bad' : /^(approve|allow|accept)/.test(outcome) ? 'good' : 'warn',
+  );
 </script>
 
-<span class={['badge', /^(decline|block|deny|reject)/.test(outcome) ? 'bad' : 'warn']}>{outcome}</span>
+<span class={['badge', tone]}>{outcome}</span>

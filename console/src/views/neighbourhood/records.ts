@@ -1,0 +1,75 @@
+// Finds the links and frauds in a key's latest records.
+import { entityGrain, entityKind, type Spec, splitEntity } from '../../lib/apps';
+import { history } from '../../lib/journal';
+import { splitGrain } from '../../lib/kinds';
+import type { HistoryRecord } from '../../lib/messages';
+import { idOfEvent, keysOfEvent } from '../entity/members';
+import { isType, storedIn } from '../entity/recent';
+import { entityOf, type KnownEvent, type Records, splitKey } from './graph';
+
+const pageSize = 100;
+
+export const eventId = (owner: string, event: string, id: string) => `${owner}\n${event}\n${id}`;
+
+/** Returns the label that a mark in the review queue would send. */
+function fraudLabel({ labels = [], decide = [] }: Spec, event: string) {
+  const names = labels.filter((label) => label.event === event).map(({ name }) => name);
+  return names.includes('fraud') || !decide.some(({ name }) => name === event) ? 'fraud' : names[0];
+}
+
+/** Returns the ENTITY/KEY of a grain, in a list that is empty unless the grain is one of the app's entities. */
+function asKey({ entities = [] }: Spec, grain = '') {
+  const { kind, key: grainKey } = splitGrain(grain);
+  const { entity, key } = splitEntity(grainKey);
+  return kind === entityKind && entities.some(({ name }) => name === entity) ? [`${entity}/${key}`] : [];
+}
+
+/** Joins each event with its rechecks and with the marks of its label, which repeat its JSON. */
+function eventsIn(spec: Spec, owner: string, newestFirst: HistoryRecord[]): KnownEvent[] {
+  const events = new Map<string, { type: string; id?: string; keys: string[]; fraud?: boolean }>();
+  for (const record of newestFirst) {
+    const { stored, decision } = storedIn(record) ?? {};
+    if (!stored || stored.ranked) continue; // showing an item does not link it
+    const { type, json, mark } = stored;
+    const event = events.get(type + json) ?? { type, keys: [owner, ...keysOfEvent(spec, type, json)] };
+    // The JSON lacks computed keys.
+    event.keys.push(...(record.effects ?? []).flatMap(({ send }) => asKey(spec, send?.grain)));
+    event.id ??= decision?.id ?? idOfEvent(spec, type, json);
+    if (mark && mark.label.name === fraudLabel(spec, type)) event.fraud ??= mark.label.value ?? false;
+    events.set(type + json, event);
+  }
+  return [...events].map(([text, { type, id, keys, fraud }]) => ({
+    id: eventId(owner, type, id ?? text),
+    keys,
+    fraud,
+  }));
+}
+
+function gapIn(newestFirst: HistoryRecord[], hasMore: boolean) {
+  if (newestFirst.some((record) => isType(record, 'Combined') || record.payload?.backfill))
+    return 'The records of a backfill or a hot key do not name their events';
+  if (hasMore) return `At most the latest ${pageSize} records were read`;
+  if (Number(newestFirst.at(-1)?.seq) > 1) return 'Older records have expired or were deleted';
+  return undefined;
+}
+
+export async function readRecords(app: string, spec: Spec, key: string, signal: AbortSignal): Promise<Records> {
+  const entity = splitKey(key);
+  const generation = spec.entities?.find(({ name }) => name === entity.name)?.generation;
+  const grain = entityGrain(app, entity.name, entity.key, generation);
+  const page = await history(grain, { newestFirst: true, pageSize }, signal);
+  const applied = page.records.filter(({ outcome }) => outcome === 'RECORD_OUTCOME_FOLDED');
+  return {
+    events: eventsIn(spec, key, applied),
+    owners: applied.flatMap(({ sender }) => asKey(spec, sender)),
+    empty: !page.records.length,
+    gap: gapIn(page.records, !!page.nextPageToken),
+  };
+}
+
+/** Reports whether a key only combines those of other entities, such as a card with a merchant. */
+export function isCombination({ entities = [] }: Spec, key: string) {
+  const fields = entities.find(({ name }) => name === entityOf(key))?.key ?? [];
+  const singles = entities.flatMap((entity) => entity.roles ?? [entity]).filter(({ key }) => key.length === 1);
+  return fields.length > 1 && fields.every(({ name }) => singles.some(({ key }) => key[0].name === name));
+}

@@ -1,0 +1,100 @@
+// Looks a text up as an id of each type of event, and as a key of each entity, in every app.
+import { ApiError, call, hasCode } from '../../lib/api';
+import { type App, callApps, decisionLink, entityGrain, type EntitySpec, getApp, type Spec } from '../../lib/apps';
+import type { Int64 } from '../../lib/messages';
+import { mapPooled } from '../../lib/pool';
+import { link } from '../../lib/router';
+import type { Explanation } from '../explain/explanation';
+
+/** A lookup on an unavailable shard would otherwise hold up the others for half a minute. */
+const lookupSeconds = 10;
+
+export interface Match {
+  app: string;
+  /** The type of event, or the entity. */
+  name: string;
+  /** The id or key. */
+  text: string;
+  what: 'decision' | 'list' | 'event' | 'entity';
+  outcome?: string;
+  time?: string;
+  href: string;
+}
+
+export interface Results {
+  matches: Match[];
+  /** The apps that the user may read. */
+  searched: string[];
+  /** The apps to which the user may only send events. */
+  denied: string[];
+  /** The first error of each app in which a lookup failed. */
+  failures: Map<string, unknown>;
+}
+
+interface Lookup {
+  app: string;
+  run: () => Promise<Match | undefined>;
+}
+
+/** Reports whether an error says that there is no match, or that the text cannot be an id or key. */
+const isMiss = (error: unknown) =>
+  hasCode(error, 'not_found') ||
+  (error instanceof ApiError && ['INVALID_ID', 'INVALID_GRAIN'].includes(error.details.reason ?? ''));
+
+async function findEvent(app: string, event: string, id: string, signal: AbortSignal): Promise<Match> {
+  const found = await call<Explanation>('app.v1.AppService/ExplainDecision', { app, event, id }, signal, lookupSeconds);
+  const what = found.ranking ? 'list' : found.decision ? 'decision' : 'event';
+  const href = decisionLink(app, event, id);
+  return { app, name: event, text: id, what, outcome: found.decision?.outcome, time: found.time, href };
+}
+
+async function findKey(app: string, spec: EntitySpec, key: string, signal: AbortSignal): Promise<Match | undefined> {
+  const { name: entity, generation } = spec;
+  const message = { grain: entityGrain(app, entity, key, generation), format: 'STATE_FORMAT_PROTOBUF' };
+  const { seq, time } = await call<{ seq?: Int64; time?: string }>('GrainService/Get', message, signal, lookupSeconds);
+  if (!seq) return undefined;
+  return { app, name: entity, text: key, what: 'entity', time, href: link('entity', { app, entity, key }) };
+}
+
+/** Every type of event is tried, because an earlier version may have decided on it. */
+function lookupsIn(app: string, { entities = [], events = [] }: Spec, text: string, signal: AbortSignal): Lookup[] {
+  const stored = events.filter((event) => !event.implicit && !event.shownBy);
+  return [
+    ...entities.map((entity) => ({ app, run: () => findKey(app, entity, text, signal) })),
+    ...stored.map(({ name }) => ({ app, run: () => findEvent(app, name, text, signal) })),
+  ];
+}
+
+/** Searches for a text with and without the spaces around it. `report` gets the matches so far. */
+export async function searchApps(query: string, signal: AbortSignal, report: (matches: Match[]) => void) {
+  const results: Results = { matches: [], searched: [], denied: [], failures: new Map() };
+  const texts = [...new Set([query.trim(), query])].filter(Boolean);
+  function failed(app: string, error: unknown) {
+    signal.throwIfAborted();
+    if (!isMiss(error) && !results.failures.has(app)) results.failures.set(app, error);
+    return undefined;
+  }
+
+  const { apps = [] } = await callApps<{ apps?: App[] }>('ListApps', {}, signal);
+  // The list does not tell a reader from a publisher. Asking anyway would put denials into the audit log.
+  const statuses = await mapPooled(apps, ({ name }) => getApp(name, signal).catch((error) => failed(name, error)));
+  const lookups: Lookup[] = [];
+  for (const status of statuses) {
+    if (!status?.active) continue;
+    const { name, active } = status;
+    if (active.source === undefined) {
+      results.denied.push(name);
+      continue;
+    }
+    results.searched.push(name);
+    lookups.push(...texts.flatMap((text) => lookupsIn(name, active.spec ?? {}, text, signal)));
+  }
+
+  const found: (Match | undefined)[] = [];
+  await mapPooled([...lookups.entries()], async ([i, { app, run }]) => {
+    found[i] = await run().catch((error) => failed(app, error));
+    results.matches = found.filter((match) => match !== undefined);
+    report(results.matches);
+  });
+  return results;
+}
