@@ -36,7 +36,7 @@ func (l *leader) sealsEarly() bool {
 // disk too, and only a Raft snapshot brings it the deletions that free its space.
 func (a *Archiver) stoppedAppending(h replica.History, node uint64) bool {
 	low, _ := a.cfg.Directory.DiskLow(node)
-	return low && a.cfg.Directory.CommitsWithout(h.Conf, node)
+	return low && a.cfg.Directory.CommitsWithout(h.Shard, h.Conf, node)
 }
 
 // roomForCopy keeps the copies that no quorum needs out of the room for Raft snapshots.

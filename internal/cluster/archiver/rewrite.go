@@ -121,8 +121,11 @@ func nextErased(due []retention.Erasure, done uint64) uint64 {
 
 // policiesChanged keeps a pass that an outage has delayed from applying a policy that was withdrawn since.
 func (l *leader) policiesChanged(ctx context.Context, p *pass) bool {
-	if len(p.policies) == 0 || !l.elapsed(p.loadedAt, l.cfg.RewriteInterval) {
+	if !l.elapsed(p.loadedAt, l.cfg.RewriteInterval) {
 		return false
+	}
+	if len(p.policies) == 0 {
+		return len(p.filters) > 0 // a topic's limit may have been raised
 	}
 	current, err := l.cfg.Policies(ctx)
 	same := func(a, b *retention.Policy) bool { return proto.Equal(a, b) }

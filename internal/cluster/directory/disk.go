@@ -24,13 +24,24 @@ func (d *Directory) DiskLow(node uint64) (low, known bool) {
 	return diskFull(l) && persistence.Low(l.GetDiskFreeBytes(), l.GetDiskReserveBytes()), known
 }
 
+// Responds reports whether a replica is known to take part in its group. A node's load stays known for long after it
+// has failed, and says nothing about a single replica.
+func (d *Directory) Responds(shard, replica uint64) bool {
+	r, fresh := d.group(shard)
+	deposed := replica == r.Leader && d.Groups().Leaders[shard].Replica != replica
+	if deposed && d.FailingOver() {
+		return false // its successor has not reported yet
+	}
+	return fresh && r.Progress[replica].Active
+}
+
 // CommitsWithout reports whether the voters on other nodes that are known to append everything are a quorum.
-func (d *Directory) CommitsWithout(conf *raftpb.ConfState, node uint64) bool {
+func (d *Directory) CommitsWithout(shard uint64, conf *raftpb.ConfState, node uint64) bool {
 	for _, voters := range [][]uint64{conf.GetVoters(), conf.GetVotersOutgoing()} {
 		appending := 0
 		for _, id := range voters {
 			other := placement.NodeOf(id)
-			if low, known := d.DiskLow(other); other != node && known && !low {
+			if low, known := d.DiskLow(other); other != node && known && !low && d.Responds(shard, id) {
 				appending++
 			}
 		}

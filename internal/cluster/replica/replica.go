@@ -87,6 +87,10 @@ type Replica struct {
 
 	lowSnapshotAt map[uint64]int64 // by replica; see [Replica.snapshotDue]
 
+	// Owned by the Raft loop; see [Set.HasRoomFor].
+	dropping    bool
+	heartbeatAt int64
+
 	pendingCopy      atomic.Pointer[split.Copy]
 	accepting, awake atomic.Bool
 	fullVoter        atomic.Uint64 // see [Set.CheckDisks]

@@ -18,6 +18,9 @@ const snapshotCredit = 1 << 20
 // lowSnapshotPause is for [Replica.snapshotDue].
 const lowSnapshotPause = 5 * time.Second
 
+// lowHeartbeatPause is for [Replica.heartbeatDue].
+const lowHeartbeatPause = 150 * time.Millisecond
+
 // CheckDisks updates which full disks each shard's quorum depends on. Call it about once per second.
 func (s *Set) CheckDisks() {
 	full, anyFull := s.cfg.Store.Full(), s.cfg.Directory.AnyDiskFull()
@@ -41,7 +44,7 @@ func (r *Replica) neededFullVoter() uint64 {
 	for _, id := range voters {
 		node := placement.NodeOf(id)
 		switch full, known := r.cfg.Directory.DiskFull(node); {
-		case node == r.cfg.Node || known && !full:
+		case node == r.cfg.Node || known && !full && r.cfg.Directory.Responds(r.Shard, id):
 			missing--
 		case full:
 			fullNodes = append(fullNodes, node)
@@ -61,7 +64,7 @@ func (r *Replica) freeBytes(node uint64) uint64 {
 
 func (r *Replica) quorumNeedsNode() bool {
 	h, ok := r.History()
-	return ok && !r.cfg.Directory.CommitsWithout(h.Conf, r.cfg.Node)
+	return ok && !r.cfg.Directory.CommitsWithout(r.Shard, h.Conf, r.cfg.Node)
 }
 
 // NeededWhileFull reports whether this node's disk is full, and the shard cannot commit without it.
@@ -92,13 +95,28 @@ func (s *Set) HasRoomFor(shard uint64, m *raftpb.Message) bool {
 		}
 	}
 	r := s.Get(shard)
+	if r != nil && r.dropping && m.GetType() == raftpb.MsgHeartbeat {
+		return r.heartbeatDue(s.cfg.Directory.Now())
+	}
 	if bytes == 0 || r == nil { // elections, drains and the meta group write little, and must always work
 		return true
 	}
-	if !s.cfg.Store.ClaimAppend(bytes, r.needOf(m)) {
+	r.dropping = !s.cfg.Store.ClaimAppend(bytes, r.needOf(m))
+	if r.dropping {
 		return false
 	}
 	r.credit.Add(-int64(bytes))
+	return true
+}
+
+// heartbeatDue spaces out the heartbeats of a replica that drops appends. Each read sends one, and each response makes
+// the leader repeat the dropped append.
+func (r *Replica) heartbeatDue(now int64) bool {
+	since := now - r.heartbeatAt
+	if r.cfg.Store.Low() && since >= 0 && since < lowHeartbeatPause.Microseconds() {
+		return false
+	}
+	r.heartbeatAt = now
 	return true
 }
 
