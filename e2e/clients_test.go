@@ -29,6 +29,7 @@ start() { # NAME COMMAND...
   retry topic create $1 >&2
   retry subscription create $1 --stream $1 >&2
   retry subscription create $1_decisions --stream app.decisions/tally --filter "data.json.contains('\"$1\"')" >&2
+  retry subscription create $1_labels --stream app.labels/tally >&2
   touch $1.rounds
   GRANARY_TARGET=$all env "${@:2}" $1 >>$1.rounds &
   clients[$1]=$!

@@ -4,8 +4,12 @@ import (
 	"fmt"
 	"testing"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/review"
 	"github.com/granary-dev/granary/internal/testkit"
+	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -54,5 +58,20 @@ func TestReviewRoles(t *testing.T) {
 	as("publish:app/a").expect("", mark, marking)
 	if c := listed(reader).Cases[0]; c.Reviewer != "key:kim" {
 		t.Errorf("the case is %v", c)
+	}
+
+	const subscriptions = "/granary.messaging.v1.SubscriptionService/"
+	create := func(stream string) *pb.CreateSubscriptionRequest {
+		return &pb.CreateSubscriptionRequest{Start: &pb.Start{Beginning: true}, Subscription: &pb.Subscription{
+			Name: "verdicts", Stream: stream, Filter: `data.value && data.reviewer == "key:kim" && data.note == ""`}}
+	}
+	reader.expect(denied, subscriptions+"CreateSubscription", create(app.LabelStream))
+	reader.expect(denied, subscriptions+"CreateSubscription", create(app.LabelStream+"/account"))
+	reader.expect("", subscriptions+"CreateSubscription", create(app.LabelStream+"/a"))
+	pull, pulled := &pb.PullRequest{Subscription: "verdicts", Wait: durationpb.New(testkit.Timeout)}, &pb.PullResponse{}
+	as("read:app/account").expect(denied, subscriptions+"Pull", pull)
+	orPanic(0, reader.open(subscriptions+"Pull", pull).RecvMsg(pulled))
+	if m := pulled.Messages; len(m) != 1 || m[0].Type != "granary.app.v1.Labelled" {
+		t.Errorf("the reader pulls %v", m)
 	}
 }

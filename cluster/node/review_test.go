@@ -59,11 +59,21 @@ func TestReviewQueueSurvivesAFailover(t *testing.T) {
 	c := newAppCluster(t, 3, nil)
 	c.applySource("pay", decliningSource)
 	c.send("pay", declinedPayments(10)...)
-	c.markFraud(c.awaitQueue(10, 0)[0])
+	first := c.awaitQueue(10, 0)[0]
+	c.markFraud(first)
 	c.kill(max(1, c.leader(1), c.leader(2))) // the client uses node 0
+	c.markFraud(first)                       // a retry
 	c.send("pay", declinedPayments(20)...)
 	c.markFraud(c.awaitQueue(19, 1)[0])
 	c.awaitQueue(18, 2)
+	c.expectPublished(2)
+}
+
+func (c appCluster) expectPublished(verdicts int) {
+	c.t.Helper()
+	if messages, _, _ := c.tail(app.LabelStream, ""); messages != verdicts {
+		c.t.Errorf("%s has %d messages, want %d", app.LabelStream, messages, verdicts)
+	}
 }
 
 func TestReviewQueueSurvivesASplitAndARestore(t *testing.T) {
@@ -78,6 +88,7 @@ func TestReviewQueueSurvivesASplitAndARestore(t *testing.T) {
 	c.dirs[0] = b.restore(r, backup.RestoreOptions{})
 	c.restartAfter(0)
 	c.awaitQueue(18, 2)
+	c.expectPublished(2)
 
 	c.remove("pay")
 	c.awaitGone("pay")
@@ -90,7 +101,13 @@ func TestReviewsAreErasedAndExpire(t *testing.T) {
 	c.applySource("pay", decliningSource)
 	c.send("pay", fmt.Sprintf(`{"id":"x","card":%q,"note":%q}`, erasedKey, erasedText), appPayment(keptText, "ada", "s"),
 		appPayment("marked", "bob", "s"))
-	c.awaitQueue(3, 0)
+	for _, open := range c.awaitQueue(3, 0) {
+		if open.Id == "x" {
+			c.must(errorOf(c.reviews().MarkCase(t.Context(),
+				&reviewv1.MarkCaseRequest{Name: open.Name, State: reviewv1.State_STATE_GENUINE, Note: erasedText})))
+		}
+	}
+	c.expectPublished(1)
 	c.compact()
 	deletion := &appv1.DeleteEntityRequest{App: "pay", Entity: "card", Key: erasedKey}
 	c.must(errorOf(c.api().DeleteEntity(t.Context(), deletion)))
@@ -99,6 +116,7 @@ func TestReviewsAreErasedAndExpire(t *testing.T) {
 	c.pass(1000 * oneDay)
 	c.compact()
 	c.expectErased(c.dirs[0], ".seg")
+	c.expectPublished(0)
 
 	c.awaitQueue(2, 0) // without a policy, a gap in time deletes nothing
 	c.label("marked")

@@ -33,10 +33,10 @@ type Access struct {
 // Target is a stream, an app, or the grains of a kind whose keys have a prefix. The zero value is everything.
 type Target struct{ Kind, Prefix, Stream, App string }
 
-// role returns the narrowest role for an action. The entities and decisions of an app belong to the app.
+// role returns the narrowest role for an action. The entities and streams of an app belong to the app.
 func (t Target) role(action auth.Action) auth.Role {
 	name, _, ok := strings.Cut(t.Prefix, "/")
-	if ok && (t.Kind == app.EntityKind || t.Stream == app.DecisionStream) {
+	if ok && (t.Kind == app.EntityKind || app.IsStream(t.Stream)) {
 		return auth.Role{Action: action, App: name}
 	}
 	return auth.Role{Action: action, Kind: t.Kind, Stream: t.Stream, App: t.App}

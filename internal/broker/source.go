@@ -43,11 +43,11 @@ type Source struct {
 	topic                *pb.Topic
 }
 
-// SplitStream takes a subscription's stream. For the decisions of one app, it returns their stream and the prefix of
-// the grains that publish them.
+// SplitStream takes a subscription's stream. For the decisions or labels of one app, it returns their stream and the
+// prefix of the grains that publish them.
 func SplitStream(name string) (stream, prefix string) {
-	if one, ok := strings.CutPrefix(name, app.DecisionStream+"/"); ok {
-		return app.DecisionStream, one + "/"
+	if stream, one, ok := strings.Cut(name, "/"); ok && app.IsStream(stream) {
+		return stream, one + "/"
 	}
 	return name, ""
 }

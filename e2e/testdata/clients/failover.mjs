@@ -49,6 +49,13 @@ for await (const message of client.consume(`${name}_decisions`)) {
   assert.deepEqual(message.decision(), { ...decision, features: {}, featuresUnavailable: true });
   break;
 }
+for await (const message of client.consume(`${name}_labels`)) {
+  await message.ack();
+  const { id, label, value } = message.json();
+  if (id !== decision.id) continue;
+  assert.deepEqual([label, value], ['bad', true]);
+  break;
+}
 const charge = { transactionId: 't', merchant: 'm', amountCents: 5 };
 await client.publish({ grain: `account/${name}`, type: 'Charged', data: charge });
 assert.equal((await client.query(`account/${name}`, 'Profile')).count, '1');

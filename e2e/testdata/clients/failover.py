@@ -52,6 +52,11 @@ for message in client.consume(f"{name}_decisions"):
     if message.decision().id == decision.id:
         assert message.decision() == dataclasses.replace(decision, features={}, features_unavailable=True), message
         break
+for message in client.consume(f"{name}_labels"):
+    message.ack()
+    if message.json()["id"] == decision.id:
+        assert (message.json()["label"], message.json()["value"]) == ("bad", True), message
+        break
 assert decision.lookups and decision.shadow and decision.points, decision
 client.publish(granary.Event(f"account/{name}", "Charged", {"transactionId": "t", "merchant": "m", "amountCents": 5}))
 assert client.query(f"account/{name}", "Profile")["count"] == "1"

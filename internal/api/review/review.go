@@ -55,8 +55,14 @@ func (s *Service) listCases(ctx context.Context, req *reviewv1.ListCasesRequest)
 	if reviewv1.State_name[int32(req.State)] == "" {
 		return nil, answer.Invalid(reviews.InvalidState, "state", "%d is not a state", req.State)
 	}
+	if reviewv1.Order_name[int32(req.Order)] == "" {
+		return nil, answer.Invalid(reviews.InvalidOrder, "order", "%d is not an order", req.Order)
+	}
 	var after string
 	scope := fmt.Sprintf("cases %d %q", req.State, []string{req.Source, req.Rule, req.Outcome, req.Key, req.Entity})
+	if req.Order != 0 || req.Ascending { // other tokens stay valid on nodes of earlier releases
+		scope += fmt.Sprint(req.Order, req.Ascending)
+	}
 	page, err := api.OpenPage(req, api.ListToken, scope, api.KeyCursor(&after))
 	if err != nil {
 		return nil, err
@@ -67,12 +73,17 @@ func (s *Service) listCases(ctx context.Context, req *reviewv1.ListCasesRequest)
 	} else if _, err := s.Reviews.Apps.Grains.Kind(review.KindName); err != nil {
 		return nil, err
 	}
-	if res.Cases, after, err = s.Reviews.List(ctx, res.Sources, req, after, page.Limit); err != nil {
+	if reviews.ReadsAll(req) {
+		res.Cases, after, res.Totals, err = s.Reviews.ListSorted(ctx, res.Sources, req, after, page.Limit)
+	} else {
+		res.Cases, after, err = s.Reviews.List(ctx, res.Sources, req, after, page.Limit)
+	}
+	if err != nil {
 		return nil, err
 	}
 	for i, size := 0, 0; i < len(res.Cases); i++ {
 		if size += proto.Size(res.Cases[i]); size > api.MaxPageBytes {
-			res.Cases, after = res.Cases[:i], reviews.PositionOf(res.Cases[i-1].Name)
+			res.Cases, after = res.Cases[:i], reviews.PositionIn(req, res.Cases[i-1])
 		}
 	}
 	if after != "" {

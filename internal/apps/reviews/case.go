@@ -17,8 +17,11 @@ import (
 	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
 )
 
-// accountLabel names the label and the model of the built-in fraud kinds.
-const accountLabel = "fraud"
+const (
+	// accountLabel names the label and the model of the built-in fraud kinds.
+	accountLabel  = "fraud"
+	accountAmount = "amount_cents"
+)
 
 func timestamp(micros int64) *timestamppb.Timestamp { return timestamppb.New(time.UnixMicro(micros)) }
 
@@ -26,6 +29,7 @@ func summarize(name string, r *pb.Review) *reviewv1.Case {
 	c := &reviewv1.Case{Name: name, Source: SourceOf(name), State: reviewv1.State_STATE_OPEN}
 	if r.Mark != nil {
 		c.State, c.Reviewer, c.MarkTime = reviewv1.State_STATE_GENUINE, r.Mark.Reviewer, timestamp(r.Marked)
+		c.Note = r.Mark.Note
 		if r.Mark.Fraud {
 			c.State = reviewv1.State_STATE_FRAUD
 		}
@@ -35,6 +39,8 @@ func summarize(name string, r *pb.Review) *reviewv1.Case {
 			c.Event = "Charged"
 		}
 		c.Id, c.Time, c.AmountCents, c.Currency = p.TransactionId, timestamp(p.AtMicros), &p.AmountCents, p.Currency
+		c.Amount, c.AmountField = new(float64(p.AmountCents)), accountAmount
+		c.Score = new(p.Decision.GetProbability())
 		c.Outcome, c.Rule = review.Verdict(p.Decision)
 		c.Entities = []*reviewv1.Entity{{Name: "account", Key: p.Account}, {Name: "merchant", Key: p.Merchant}}
 		return c
@@ -42,6 +48,7 @@ func summarize(name string, r *pb.Review) *reviewv1.Case {
 	e := r.Opened.Event
 	d := e.Judgment.Decision
 	c.Event, c.Id, c.Time, c.Outcome, c.Rule = e.Event.Type, d.Id, timestamp(e.Time), d.Outcome, d.Rule
+	c.Score, c.Points = liveScore(d), d.Points
 	for _, grainKey := range e.Flag.Entities {
 		_, entity, key := plan.SplitKey(grainKey)
 		c.Entities = append(c.Entities, &reviewv1.Entity{Name: entity, Key: key})
@@ -64,6 +71,7 @@ func (s Service) Get(ctx context.Context, name string) (*reviewv1.GetCaseRespons
 	if err != nil {
 		return nil, err
 	}
+	addColumns(res.Case, a, r.Opened.Event)
 	explained, err := s.Apps.ExplainCase(ctx, a, &pb.Case{Opened: r.Opened.Event})
 	if err != nil {
 		return nil, err

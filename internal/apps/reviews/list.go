@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/kinds/review"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
@@ -28,16 +30,22 @@ type search struct {
 	after   string
 	done    bool
 	cost    int
+	// loaded has the apps of the cases so far, by source.
+	loaded map[string]*apps.App
+}
+
+func (s Service) newSearch(sources []string, filter *reviewv1.ListCasesRequest, after string) *search {
+	return &search{Service: s, sources: sources, filter: filter, after: after, loaded: map[string]*apps.App{}}
 }
 
 // PositionOf returns the position of a case in a listing.
 func PositionOf(key string) string { return key[strings.IndexByte(key, '/')+1:] }
 
 // List returns up to limit cases of some sources after a position. next is the position to continue from, or empty at
-// the end. It ignores the filter's source and page.
+// the end. It ignores the filter's source, order and page.
 func (s Service) List(ctx context.Context, sources []string, filter *reviewv1.ListCasesRequest, after string, limit int,
 ) (cases []*reviewv1.Case, next string, _ error) {
-	q := &search{Service: s, sources: sources, filter: filter, after: after}
+	q := s.newSearch(sources, filter, after)
 	for n := min(limit+1, keyPage); !q.done && len(cases) < limit && q.cost < pageBudget; n = keyPage {
 		keys, err := q.nextKeys(ctx, n)
 		for err == nil && len(keys) > 0 {
@@ -110,11 +118,30 @@ func (q *search) read(ctx context.Context, keys []string) (cases []*reviewv1.Cas
 		} else if q.cost += stateCost; r.Opened == nil {
 			continue
 		}
-		if c := summarize(keys[i], r); matches(q.filter, c) {
-			cases = append(cases, c)
+		c := summarize(keys[i], r)
+		if !matches(q.filter, c) {
+			continue
 		}
+		if e := r.Opened.Event; e != nil {
+			a, err := q.appOf(ctx, c.Source)
+			if err != nil && answer.Of(err).Reason == apps.UnknownApp { // it is being deleted
+				continue
+			} else if err != nil {
+				return nil, err
+			}
+			addColumns(c, a, e)
+		}
+		cases = append(cases, c)
 	}
 	return cases, nil
+}
+
+// appOf gives all cases of a listing the same version of their app.
+func (q *search) appOf(ctx context.Context, source string) (_ *apps.App, err error) {
+	if q.loaded[source] == nil {
+		q.loaded[source], err = q.Apps.Load(ctx, strings.TrimPrefix(source, AppPrefix))
+	}
+	return q.loaded[source], err
 }
 
 func matches(f *reviewv1.ListCasesRequest, c *reviewv1.Case) bool {

@@ -4,9 +4,13 @@ import (
 	"context"
 	"strings"
 	"time"
+	"unicode/utf8"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/kinds/review"
@@ -16,24 +20,46 @@ import (
 	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
 )
 
-// Mark is ReviewService.MarkCase. The label goes first and also resolves the case, so a failure loses only the
-// reviewer's name. Both carry one time, so the case agrees with the labels even if two reviewers mark it at once.
-func (s Service) Mark(ctx context.Context, req *reviewv1.MarkCaseRequest, reviewer string) error {
-	if req.State != reviewv1.State_STATE_FRAUD && req.State != reviewv1.State_STATE_GENUINE {
+const (
+	// MaxNote is the number of characters that a note may have.
+	MaxNote = 2000
+	// markAttempts bounds how often a verdict starts over because another one has overtaken it.
+	markAttempts = 8
+)
+
+// Mark is ReviewService.MarkCase.
+func (s Service) Mark(ctx context.Context, req *reviewv1.MarkCaseRequest, reviewer string) (err error) {
+	switch length := utf8.RuneCountInString(req.Note); {
+	case req.State != reviewv1.State_STATE_FRAUD && req.State != reviewv1.State_STATE_GENUINE:
 		return answer.Invalid(InvalidState, "state", "must be STATE_FRAUD or STATE_GENUINE")
+	case length > MaxNote:
+		return answer.Invalid(InvalidNote, "note", "has %d characters; at most %d are allowed", length, MaxNote)
+	case length > 0 && !review.Upgraded(s.Apps.Grains.Catalog):
+		return shardcall.UpgradePending()
 	}
+	for range markAttempts {
+		err = s.markOnce(ctx, req, reviewer)
+		if err == nil || answer.Of(err).Reason != answer.Rejected {
+			break
+		}
+	}
+	return err
+}
+
+func (s Service) markOnce(ctx context.Context, req *reviewv1.MarkCaseRequest, reviewer string) error {
 	r, err := s.read(ctx, req.Name)
 	if err != nil {
 		return err
 	}
 	// Event times may be ahead of the clock, and the mark must follow the event and its last label.
-	m := &pb.MarkReview{Fraud: req.State == reviewv1.State_STATE_FRAUD, Reviewer: reviewer,
+	m := &pb.MarkReview{Fraud: req.State == reviewv1.State_STATE_FRAUD, Reviewer: reviewer, Note: req.Note,
 		Time: max(s.Apps.Now().UnixMicro(), r.Opened.Payment.GetAtMicros(), r.Mark.GetTime()+1)}
-	if r.Opened.Payment != nil {
-		err = s.labelPayment(ctx, r.Opened, m)
-	} else {
-		err = s.labelEvent(ctx, strings.TrimPrefix(SourceOf(req.Name), AppPrefix), r.Opened, m)
+	if r.Opened.Payment == nil {
+		return s.markEvent(ctx, req.Name, r.Opened, m)
 	}
+	// The label goes first and also resolves the case, so a failure loses only the reviewer's name and note. Both carry
+	// one time, so the case agrees with the labels even if two reviewers mark it at once.
+	err = s.labelPayment(ctx, r.Opened, m)
 	if err != nil {
 		return err
 	}
@@ -60,14 +86,28 @@ func labelOf(a *apps.App, o *pb.OpenReview) string {
 	return ""
 }
 
-func (s Service) labelEvent(ctx context.Context, name string, o *pb.OpenReview, m *pb.MarkReview) error {
-	a, err := s.Apps.LoadFresh(ctx, name)
-	if err != nil || labelOf(a, o) == "" {
+func (s Service) markEvent(ctx context.Context, name string, o *pb.OpenReview, m *pb.MarkReview) error {
+	a, err := s.Apps.LoadFresh(ctx, strings.TrimPrefix(SourceOf(name), AppPrefix))
+	if err != nil {
 		return err
 	}
-	event := toJSON(map[string]any{spec.LabelIDField: o.Event.Judgment.Decision.Id, spec.LabelValueField: m.Fraud,
-		spec.LabelTimeField: time.UnixMicro(m.Time).UTC().Format(time.RFC3339Nano)})
-	_, err = s.Apps.Send(ctx, &appv1.SendEventsRequest{App: name, Event: spec.LabelEvent(labelOf(a, o)),
-		Events: []string{event}})
-	return err
+	verdict := &pb.ResolveReview{Mark: m, Label: labelOf(a, o)}
+	if verdict.Label != "" {
+		event := a.Active.Event(spec.LabelEvent(verdict.Label))
+		json := toJSON(map[string]any{spec.LabelIDField: o.Event.Judgment.Decision.Id, spec.LabelValueField: m.Fraud,
+			spec.LabelTimeField: time.UnixMicro(m.Time).UTC().Format(time.RFC3339Nano)})
+		verdict.Event = &pb.Event{Type: event.Name, Json: json, Verdict: true}
+		verdict.Owner = app.EntityGrain(event.OwnerKey(event.Read(json), xxhash.Sum64String(name)))
+	}
+	if review.Upgraded(s.Apps.Grains.Catalog) {
+		return s.commit(ctx, verdict, m.Time, review.Grain(name))
+	}
+	// Version 1 of the kind neither publishes nor sends, so the label goes first, as an account's does.
+	if e := verdict.Event; e != nil {
+		_, err = s.Apps.Send(ctx, &appv1.SendEventsRequest{App: a.Active.Spec.App, Event: e.Type, Events: []string{e.Json}})
+	}
+	if err != nil {
+		return err
+	}
+	return s.commit(ctx, m, m.Time, review.Grain(name))
 }

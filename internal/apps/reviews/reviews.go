@@ -22,6 +22,8 @@ import (
 
 // Error reasons. They are part of the public API.
 const (
+	InvalidNote   = "INVALID_NOTE"
+	InvalidOrder  = "INVALID_ORDER"
 	InvalidSource = "INVALID_SOURCE"
 	InvalidState  = "INVALID_STATE"
 	UnknownCase   = "UNKNOWN_CASE"

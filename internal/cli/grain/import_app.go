@@ -71,7 +71,7 @@ FILE:. The JSON output is then a list named files, in which each element also na
 		},
 	})
 	r.addFileOptions(cmd)
-	cmd.Flags().BoolVar(&r.options.History, "history", false, "decide and train without publishing the decisions")
+	cmd.Flags().BoolVar(&r.options.History, "history", false, "decide and train without publishing decisions or labels")
 	return cmd
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/app/decided"
+	"github.com/granary-dev/granary/internal/kinds/review"
 )
 
 // Names of the kinds.
@@ -46,6 +47,8 @@ const (
 
 	// DecisionStream has the decisions of all apps.
 	DecisionStream = decided.Stream
+	// LabelStream has the verdicts and labels of all apps.
+	LabelStream = review.LabelStream
 
 	// IndexGrain, with the key IndexKey, is the only grain of IndexKind.
 	IndexGrain = IndexKind + "/" + IndexKey
@@ -72,6 +75,9 @@ func Kinds() []*grains.Definition {
 func Hidden(kind string) bool {
 	return kind == RegistryKind || kind == IndexKind || kind != EntityKind && slices.Contains(OwnedKinds(), kind)
 }
+
+// IsStream reports whether apps share a stream. The keys of the grains that publish to it start with APP/.
+func IsStream(name string) bool { return name == DecisionStream || name == LabelStream }
 
 // RegistryGrain returns the grain of an app.
 func RegistryGrain(app string) string { return RegistryKind + "/" + app }

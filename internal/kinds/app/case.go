@@ -16,6 +16,7 @@ import (
 // repeated without effect, which lets a backfill send them again.
 var cases = grains.Kind[*pb.Case]{
 	Name: CaseKind, Version: 1, Doc: "An event of an app with its decision and labels.", OneEvent: true,
+	Streams:  []string{LabelStream},
 	Requires: []*grains.Definition{review.Kind.MustDefine()},
 	Handlers: grains.Handlers[*pb.Case]{
 		grains.OnRead(openLookups, preselect, open), grains.On(label), grains.On(closeCase), grains.On(restoreCase),
@@ -134,7 +135,12 @@ func label(t *grains.Turn, s *pb.Case, e *pb.Label) error {
 	if !v.Open && v.Latest == nil {
 		countMismatch(t, v.Label, 1)
 	}
+	publish := e.Publish && (v.Latest == nil || v.Latest.Value != e.Value)
+	e.Publish = false // a stored label may be applied again
 	if plan.Replaces(e, v.Latest) {
+		if publish {
+			publishLabel(t, e)
+		}
 		v.Latest = e
 		markReview(t, s.Flag, e)
 		applyLabel(t, s, v)

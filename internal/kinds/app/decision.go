@@ -120,6 +120,7 @@ func (r *router) routeCase() {
 	}
 	for _, l := range routing.Labels {
 		l.Label.Imported = l.Label.Imported && r.version >= closedLoop
+		l.Label.Publish = r.publishes(l.Label)
 	}
 	routing.Id = cmp.Or(id, routing.Id)
 	if routing.Id == "" {

@@ -20,7 +20,7 @@ const firstRecheck, lastRecheck = 2 * MaxAge, 10 * time.Minute
 var entity = grains.Kind[*pb.Entity]{
 	Name: EntityKind, Version: uint32(closedLoop), SmallUpdates: true,
 	Doc:      "An entity of an app, with the key APP/ENTITY/KEY. See granary app.",
-	Streams:  []string{DecisionStream},
+	Streams:  []string{DecisionStream, LabelStream}, // the kinds that publish labels are hidden from clients
 	Handlers: closedLoop.handlers(),
 	Earlier:  []grains.Logic[*pb.Entity]{{Version: uint32(openLoop), Handlers: openLoop.handlers()}},
 	Serve:    serveFeatures,

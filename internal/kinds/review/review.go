@@ -31,8 +31,12 @@ const (
 
 // Kind is the declaration of the kind.
 var Kind = grains.Kind[*pb.Review]{
-	Name: KindName, Version: 1, Doc: "A case of the review queue.", OneEvent: true,
-	Handlers: grains.Handlers[*pb.Review]{grains.On(open), grains.On(mark), grains.On(remove)},
+	Name: KindName, Version: 2, Doc: "A case of the review queue.", OneEvent: true,
+	Streams:  []string{LabelStream},
+	Handlers: grains.Handlers[*pb.Review]{grains.On(open), grains.On(mark), grains.On(remove), grains.On(resolve)},
+	Earlier: []grains.Logic[*pb.Review]{
+		{Version: 1, Handlers: grains.Handlers[*pb.Review]{grains.On(open), grains.On(mark), grains.On(remove)}},
+	},
 }
 
 // Grain returns the grain with a key.

@@ -1,0 +1,51 @@
+package reviews
+
+import (
+	"regexp"
+	"strings"
+
+	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
+)
+
+// currencyCode also bounds the number of totals.
+var currencyCode = regexp.MustCompile(`^[A-Za-z]{3}$`)
+
+func liveScore(d *appv1.Decision) *float64 {
+	for _, score := range d.Scores {
+		if !score.Shadow && score.Value != nil {
+			return score.Value
+		}
+	}
+	return nil
+}
+
+// addColumns reads an event as the app's active version does, so a change of amount or show applies to all cases.
+func addColumns(c *reviewv1.Case, a *apps.App, o *pb.Open) {
+	event := a.Active.Event(o.Event.Type)
+	if event == nil {
+		return
+	}
+	row := event.DefaultTime(event.Read(o.Event.Json), o.Time)
+	field := event.Amount()
+	c.AmountField = field.Field
+	if amount, ok := field.Of(row); ok {
+		c.Amount = &amount
+	}
+	if code := event.ListKey(row, spec.CurrencyField(event.EventSpec)); currencyCode.MatchString(code) {
+		c.Currency = strings.ToUpper(code)
+	}
+	if event.Decider == nil || len(event.Decider.Show) == 0 {
+		return
+	}
+	row = event.Widen(row)
+	event.SetJournaled(row, make([]aggregate.Precision, len(row)), o.Judgment.Values)
+	for _, name := range event.Decider.Show {
+		c.Shown = append(c.Shown, &reviewv1.Shown{Name: name, Value: plan.ToProto(row[spec.Index(event.Columns, name)])})
+	}
+}
