@@ -1,5 +1,5 @@
 import type { Page } from '@playwright/test';
-import { button, expect, expectAccessible, panel, screenshot, test, url } from './fixtures';
+import { button, expect, expectAccessible, expectPresentable, panel, screenshot, test, url } from './fixtures';
 import { markup } from './seed';
 
 const rows = (page: Page) => panel(page, 'Cases').locator('tbody tr');
@@ -132,4 +132,71 @@ test('two reviewers work the cases of an app by keyboard', async ({ page, contex
   await expect(rows(page)).toHaveCount(1);
   await expect(rows(page).getByText('decline')).toBeInViewport({ ratio: 1 });
   await screenshot(page, 'queue-list-narrow');
+});
+
+test('a reviewer sorts the whole queue and marks several cases with a note', async ({
+  page,
+  demo,
+  expectedFailures,
+}) => {
+  const options = 'show: [device, card.tries]\n    rules:\n      - {name: odd, when: cents % 2 == 1, points: 3}';
+  await demo.client.call('app.v1.AppService/ApplyApp', {
+    source: source.replace('desk', 'held').replace('rules:', options),
+  });
+  await demo.client.call('messaging.v1.SubscriptionService/CreateSubscription', {
+    subscription: { name: 'held', stream: 'app.labels/held' },
+  });
+  // The largest amounts are the oldest, so they are not on the first page.
+  const events = Array.from({ length: 60 }, (_, i) =>
+    JSON.stringify({ id: `p-${i}`, at: 1_700_000_000 - i, card: `card-${i}`, device: markup, cents: 1000 + i }),
+  );
+  await demo.client.call('app.v1.AppService/SendEvents', { app: 'held', event: 'payment', events, waitAll: true });
+  const [cases, links] = [panel(page, 'Cases'), rows(page).getByRole('link')];
+  await page.goto(url('review', { source: 'app/held' }));
+  await expect(cases).toContainText(/60 cases in total\s*61,770 cents · 90 points/);
+  await expect(links.first()).toHaveText('card-0');
+  await expect(rows(page).nth(1)).toContainText(`device ${markup}`);
+
+  await cases.getByRole('link', { name: 'Points' }).click();
+  await expect(links.first()).toHaveText('card-1');
+  await cases.getByRole('link', { name: 'Event time' }).click();
+  await cases.getByRole('link', { name: 'Event time' }).click();
+  await expect(cases.getByRole('columnheader', { name: 'Event time' })).toHaveAttribute('aria-sort', 'ascending');
+  await expect(links.first()).toHaveText('card-59');
+  await cases.getByRole('link', { name: 'Amount' }).click();
+  await button(page, 'Next').click();
+  await expect(links).toHaveText(Array.from({ length: 10 }, (_, i) => `card-${9 - i}`));
+  await page.getByLabel('Select all cases on this page').check();
+  await expect(button(page, 'Mark 10 as fraud')).toBeVisible();
+  await button(page, 'Previous').click();
+  await expect(links.first()).toHaveText('card-59');
+
+  await page.keyboard.press('j');
+  await expect(decision(page)).toContainText('p-59 at');
+  await page.keyboard.press('x');
+  await page.getByLabel('Note').fill(markup);
+  await page.getByLabel('Select p-58').check();
+  await page.getByLabel('Select p-56').check();
+  await expectPresentable(page, 'queue-several');
+
+  expectedFailures.push(/400 .*MarkCase/);
+  const refusal = { status: 400, json: { code: 'failed_precondition', message: 'refused once' } };
+  await page.route('**/MarkCase', (route) => route.fulfill(refusal), { times: 1 });
+  await page.keyboard.press('g');
+  await expect(page.getByRole('alert')).toContainText('Marked 2 cases as genuine. The others stay selected: refused');
+  await button(page, 'Mark 1 as genuine').click();
+  await expect(cases).toContainText(/57 cases in total\s*58,597 cents/);
+  await expect(decision(page)).toContainText(`Note ${markup}`);
+  await expect(page.getByLabel('Note')).toHaveValue('');
+  await screenshot(page, 'queue-note');
+
+  const verdicts: string[] = [];
+  await expect(async () => {
+    const { messages = [] } = await demo.client.call('messaging.v1.SubscriptionService/Pull', {
+      subscription: 'held',
+      json: true,
+    });
+    for (const { json } of messages) verdicts.push(`${json.id} ${json.value} ${json.note}`);
+    expect(verdicts.sort()).toEqual([56, 58, 59].map((i) => `p-${i} false ${markup}`));
+  }).toPass({ timeout: 60_000 });
 });

@@ -3,10 +3,10 @@
   import Panel from '../../components/Panel.svelte';
   import Table from '../../components/Table.svelte';
   import Time from '../../components/Time.svelte';
-  import { decimal, money, sentence } from '../../lib/format';
+  import { decimal, sentence } from '../../lib/format';
   import { link } from '../../lib/router';
   import Neighbourhood from '../neighbourhood/Neighbourhood.svelte';
-  import { appOf, type Details, fieldsOf, valueText } from './cases';
+  import { amountText, appOf, type Details, fieldsOf, valueText } from './cases';
   import Outcome from './Outcome.svelte';
   import Payments from './Payments.svelte';
   import State from './State.svelte';
@@ -53,10 +53,10 @@
         <dt>Outcome</dt>
         <dd class="outcome"><Outcome outcome={c.outcome} /></dd>
       </div>
-      {#if c.amountCents}
+      {#if c.amount !== undefined}
         <div>
           <dt>Amount</dt>
-          <dd class="wrap">{money(c.amountCents, c.currency)}</dd>
+          <dd class="wrap">{amountText(c).join(' ')}</dd>
         </div>
       {/if}
       {#if decision.points !== undefined}
@@ -102,6 +102,10 @@
       {#if unavailable.length}
         <dt>Degraded</dt>
         <dd><bdi>{unavailable.join(' and ')}</bdi> could not be read in time</dd>
+      {/if}
+      {#if c.note}
+        <dt>Note</dt>
+        <dd><bdi>{c.note}</bdi></dd>
       {/if}
       {#if c.state}
         <dt>Marking</dt>

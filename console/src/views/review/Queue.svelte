@@ -1,18 +1,20 @@
 <script lang="ts">
-  import { tick } from 'svelte';
-  import { SvelteMap } from 'svelte/reactivity';
+  import { tick, untrack } from 'svelte';
+  import { SvelteMap, SvelteSet } from 'svelte/reactivity';
   import Choice from '../../components/Choice.svelte';
   import Filter from '../../components/Filter.svelte';
   import Load from '../../components/Load.svelte';
   import Pager from '../../components/Pager.svelte';
   import Panel from '../../components/Panel.svelte';
   import Problem from '../../components/Problem.svelte';
-  import { sentence } from '../../lib/format';
+  import { count, sentence } from '../../lib/format';
   import { Action, Resource } from '../../lib/resource.svelte';
   import { amend, go, param, replace } from '../../lib/router';
   import Case from './Case.svelte';
   import * as api from './cases';
+  import { compareCases, orderRequest } from './order';
   import Rows from './Rows.svelte';
+  import Totals from './Totals.svelte';
 
   /** Selects the first case once the page has loaded. */
   let wantsFirst = $state(!!param('transaction'));
@@ -26,25 +28,43 @@
   const wanted = $derived(param('state') || 'open');
   const filter = $derived({ source, rule, outcome, key, entity, state: wanted === 'any' ? 0 : api.toState(wanted) });
 
+  // A text keeps its identity when another parameter changes, so selecting a case does not load the list again.
+  const orderText = $derived(JSON.stringify(orderRequest()));
+  const order: ReturnType<typeof orderRequest> = $derived(JSON.parse(orderText));
+
   let partial = $state.raw<api.Page>();
   const list = new Resource(
-    (signal) => api.fillPage(filter, page, signal, (found) => signal.aborted || (partial = found)),
+    (signal) => api.fillPage({ ...filter, ...order }, page, signal, (found) => signal.aborted || (partial = found)),
     { every: 3, pausePerLoad: 5 },
   );
+  // The totals read every case, so the newest ones do not wait for them, and a failure is not retried at once.
+  const separateTotals = new Resource(
+    async (signal) => {
+      if (order.totals) return undefined;
+      return api.listCases({ ...filter, totals: true, pageSize: 1 }, signal).catch(() => null);
+    },
+    { every: 3, pausePerLoad: 10 },
+  );
+  const totals = $derived.by(() => {
+    const response = order.totals ? list.value : separateTotals.value;
+    return response && (response.totals ?? []);
+  });
   const sources = new Resource(async (signal) => (await api.listCases({ pageSize: 1 }, signal)).sources);
   const details = new Resource(async (signal) => (name ? api.getCase(name, signal) : null), { every: 3 });
   const current = $derived(details.value?.case.name === name ? details.value.case : undefined);
 
   /** The cases that this reviewer has marked stay in the list, so that a mistake can be corrected. */
   const marked = new SvelteMap<string, api.Case>();
+  const checked = new SvelteSet<string>();
   $effect(() => {
-    void [filter, page];
+    void [filter, order, page];
     partial = undefined;
     marked.clear();
+    checked.clear();
   });
   const rows = $derived.by(() => {
     const found = new Map([...marked.values(), ...((list.value ?? partial)?.cases ?? [])].map((c) => [c.name, c]));
-    return [...found.values()].map((c) => (c.name === current?.name ? current : c)).sort(api.newestFirst);
+    return [...found.values()].map((c) => (c.name === current?.name ? current : c)).sort(compareCases);
   });
 
   $effect(() => {
@@ -64,7 +84,7 @@
   /** Another reviewer's mark may have taken the selected case out of the list. */
   function neighbours(of = rows.find((c) => c.name === name) ?? current) {
     const others = rows.filter((c) => c.name !== of?.name);
-    const before = others.filter((c) => of && api.newestFirst(c, of) < 0);
+    const before = others.filter((c) => of && compareCases(c, of) < 0);
     return { before, after: others.slice(before.length) };
   }
 
@@ -78,22 +98,52 @@
 
   const marking = new Action();
   let announcement = $state('');
-  const mark = (as: api.Mark, c = current) =>
-    c &&
-    marking.run(async () => {
-      await api.markCase(c.name, as);
-      marked.set(c.name, { ...c, state: api.toState(as) });
-      announcement = `Marked ${c.id} as ${as}.`;
-      if (c.name === name) next(neighbours(c).after.filter((other) => wanted !== 'open' || api.isOpen(other)));
-      if (c.name === name) details.reload();
+  /** A case that has left the list is not marked, because someone else has resolved it. */
+  const chosen = $derived(rows.filter((c) => checked.has(c.name)));
+  const subject = $derived(chosen.length ? ` ${chosen.length}` : '');
+
+  let note = $state('');
+  $effect(() => {
+    void name;
+    if (!untrack(() => chosen.length)) note = ''; // it was meant for the previous case
+  });
+
+  async function send(c: api.Case, as: api.Mark) {
+    await api.markCase(c.name, as, note);
+    marked.set(c.name, { ...c, state: api.toState(as) });
+    checked.delete(c.name);
+  }
+
+  async function markOne(c: api.Case, as: api.Mark) {
+    await send(c, as);
+    announcement = `Marked ${c.id} as ${as}.`;
+    if (c.name === name) next(neighbours(c).after.filter((other) => wanted !== 'open' || api.isOpen(other)));
+  }
+
+  async function markSeveral(cases: api.Case[], as: api.Mark) {
+    const results = await Promise.allSettled(cases.map((c) => send(c, as)));
+    const errors = results.flatMap((result) => (result.status === 'rejected' ? (result.reason as Error) : []));
+    announcement = `Marked ${count(cases.length - errors.length, 'case')} as ${as}.`;
+    if (errors.length) throw new Error(`${announcement} The others stay selected: ${errors[0].message}`);
+  }
+
+  function mark(as: api.Mark) {
+    if (!chosen.length && !current) return;
+    return marking.run(async () => {
+      const shown = name;
+      await (chosen.length ? markSeveral(chosen, as) : markOne(current!, as));
+      note = '';
+      if (shown === name) details.reload();
       list.reload();
     });
+  }
 
   function onkeydown(event: KeyboardEvent) {
-    const typing = (event.target as Element).closest('input, select, textarea');
+    const typing = (event.target as Element).closest('input:not([type=checkbox]), select, textarea');
     if (typing || event.ctrlKey || event.metaKey || event.altKey) return;
     if (event.key === 'j') next();
     else if (event.key === 'k') void previous();
+    else if (event.key === 'x' && name) checked[checked.has(name) ? 'delete' : 'add'](name);
     else if (event.key === 'f' && !event.repeat) void mark('fraud');
     else if (event.key === 'g' && !event.repeat) void mark('genuine');
   }
@@ -129,26 +179,40 @@
   </datalist>
 </div>
 
-<div class="split" style:--columns="5fr 6fr">
+<div class="split" style:--columns="7fr 6fr">
   <div class="list">
     <Panel title="Cases">
       {#snippet tools()}<Pager next={list.value?.nextPageToken} />{/snippet}
+      {#if !list.error}<Totals {totals} />{/if}
       {#if partial && !list.value && !list.error}
-        <Rows {rows} selected={name} empty="" />
+        <Rows {rows} selected={name} {checked} empty="" />
         <p class="empty" role="status">Searching older cases…</p>
       {:else}
-        <Load from={list}><Rows {rows} selected={name} {empty} /></Load>
+        <Load from={list}><Rows {rows} selected={name} {checked} {empty} /></Load>
       {/if}
     </Panel>
   </div>
   <div class={['stack', { selected: name }]}>
     <div class="row actions">
-      <button class="bad" aria-disabled={!current} aria-keyshortcuts="f" onclick={() => mark('fraud')}>
-        Mark as fraud <kbd aria-hidden="true">F</kbd>
+      <button
+        class="bad"
+        aria-disabled={!current && !chosen.length}
+        aria-keyshortcuts="f"
+        onclick={() => mark('fraud')}
+      >
+        Mark{subject} as fraud <kbd aria-hidden="true">F</kbd>
       </button>
-      <button class="good" aria-disabled={!current} aria-keyshortcuts="g" onclick={() => mark('genuine')}>
-        Mark as genuine <kbd aria-hidden="true">G</kbd>
+      <button
+        class="good"
+        aria-disabled={!current && !chosen.length}
+        aria-keyshortcuts="g"
+        onclick={() => mark('genuine')}
+      >
+        Mark{subject} as genuine <kbd aria-hidden="true">G</kbd>
       </button>
+    </div>
+    <div class="row actions">
+      <input aria-label="Note" placeholder="Note for the verdict (optional)" maxlength="2000" bind:value={note} />
       <span class="row steps">
         <button aria-keyshortcuts="k" onclick={previous}>Previous case <kbd aria-hidden="true">K</kbd></button>
         <button aria-keyshortcuts="j" onclick={() => next()}>Next case <kbd aria-hidden="true">J</kbd></button>
@@ -174,8 +238,10 @@
   .steps {
     gap: 6px;
   }
-  .steps {
-    margin-left: auto;
+  .actions > button,
+  .actions > input {
+    flex: 1 1 160px;
+    min-width: 0;
   }
   kbd {
     margin-left: 2px;
@@ -187,7 +253,7 @@
   }
   @media (width >= 1000px) {
     .list {
-      --table-height: calc(100vh - 170px);
+      --table-height: calc(100vh - 204px);
       position: sticky;
       top: 14px;
     }
@@ -195,9 +261,6 @@
   @media (width < 1000px) {
     .selected {
       order: -1;
-    }
-    .steps {
-      margin-left: 0;
     }
     kbd {
       display: none;

@@ -1,25 +1,69 @@
 <script lang="ts">
+  import type { SvelteSet } from 'svelte/reactivity';
   import Table from '../../components/Table.svelte';
   import Time from '../../components/Time.svelte';
-  import { money } from '../../lib/format';
+  import { decimal } from '../../lib/format';
   import { amend } from '../../lib/router';
-  import { appOf, type Case } from './cases';
+  import { amountText, appOf, type Case, valueText } from './cases';
+  import { type Column, isAscending, sortColumn, sortLink } from './order';
   import Outcome from './Outcome.svelte';
   import State from './State.svelte';
 
-  const { rows, selected, empty }: { rows: Case[]; selected: string; empty: string } = $props();
+  interface Props {
+    rows: Case[];
+    selected: string;
+    /** The names of the cases to mark together. */
+    checked: SvelteSet<string>;
+    empty: string;
+  }
+  const { rows, selected, checked, empty }: Props = $props();
+  const hasPoints = $derived(sortColumn() === 'points' || rows.some((c) => c.points !== undefined));
+  const checkedRows = $derived(rows.filter((c) => checked.has(c.name)).length);
+
+  function check(cases: Case[], on: boolean) {
+    for (const { name } of cases) checked[on ? 'add' : 'delete'](name);
+  }
 
   /** A narrow screen shows the case above the list. */
   const reveal = () => matchMedia('(width < 1000px)').matches && scrollTo(0, 0);
 </script>
 
+{#snippet sortable(column: Column, title: string)}
+  {const direction = $derived(isAscending() ? 'ascending' : 'descending')}
+  <th class={['number', column]} aria-sort={column === sortColumn() ? direction : undefined}>
+    <a href={sortLink(column)}>{title}</a>
+  </th>
+{/snippet}
+
 <div>
   <Table {rows} {empty} key={(c) => c.name}>
     {#snippet head()}
-      <th class="outcome">Outcome</th><th>Case</th><th class="time number">Event time</th><th class="state">State</th>
+      <td class="check">
+        <input
+          type="checkbox"
+          aria-label="Select all cases on this page"
+          checked={checkedRows === rows.length}
+          indeterminate={checkedRows > 0 && checkedRows < rows.length}
+          onchange={(e) => check(rows, e.currentTarget.checked)}
+        />
+      </td>
+      <th class="outcome">Outcome</th><th>Case</th>
+      {@render sortable('amount', 'Amount')}
+      {@render sortable('score', 'Score')}
+      {#if hasPoints}{@render sortable('points', 'Points')}{/if}
+      {@render sortable('time', 'Event time')}
     {/snippet}
     {#snippet row(c)}
+      {const [amount, unit] = $derived(amountText(c))}
       <tr class={['pick', { selected: c.name === selected }]}>
+        <td>
+          <input
+            type="checkbox"
+            aria-label="Select {c.id}"
+            checked={checked.has(c.name)}
+            onchange={(e) => check([c], e.currentTarget.checked)}
+          />
+        </td>
         <td>
           <p class="clip"><Outcome outcome={c.outcome} /></p>
           <p class="clip muted"><bdi>{c.rule ?? 'score'}</bdi></p>
@@ -30,34 +74,95 @@
               {c.entities?.[0].key ?? c.id}
             </a>
           </p>
-          <p class="clip muted">{c.amountCents ? money(c.amountCents, c.currency) : appOf(c.source)}</p>
+          <p class="clip muted">{appOf(c.source) || 'account'}</p>
         </td>
-        <td class="time number muted"><Time at={c.time} /></td>
-        <td><State state={c.state} /></td>
+        <td class="number">
+          <p class="wrap">{amount}</p>
+          <p class="clip muted">{unit}</p>
+        </td>
+        <td class="number">{c.score === undefined ? '–' : decimal(Number(c.score.toFixed(3)))}</td>
+        {#if hasPoints}<td class="number">{c.points ?? '–'}</td>{/if}
+        <td class="time number">
+          <p class="muted"><Time at={c.time} /></p>
+          <p><State state={c.state} /></p>
+        </td>
       </tr>
+      {#if c.shown}
+        <tr class={['shown', { selected: c.name === selected }]}>
+          <td></td>
+          <td colspan={hasPoints ? 6 : 5}>
+            <dl>
+              {#each c.shown as { name, value } (name)}
+                <div class="clip">
+                  <dt class="muted">{name}</dt>
+                  <dd><bdi>{valueText(value)}</bdi></dd>
+                </div>
+              {/each}
+            </dl>
+          </td>
+        </tr>
+      {/if}
     {/snippet}
   </Table>
 </div>
 
 <style>
   div :global(table) {
+    min-width: 520px;
     table-layout: fixed;
   }
   tr {
-    scroll-margin-top: 34px;
+    scroll-margin: 34px;
+  }
+  /* The row's link must not cover its checkbox. */
+  tr.pick a::after {
+    left: 36px;
+  }
+  th a {
+    color: inherit;
+  }
+  th[aria-sort='descending'] a::before {
+    content: '↓ ' / '';
+  }
+  th[aria-sort='ascending'] a::before {
+    content: '↑ ' / '';
+  }
+  .check {
+    width: 36px;
+    border: 0;
   }
   .outcome {
-    width: 27%;
+    width: 17%;
+  }
+  .amount {
+    width: 108px;
+  }
+  .score,
+  .points {
+    width: 62px;
   }
   .time {
     width: 98px;
     white-space: normal;
   }
-  .state {
-    width: 82px;
-  }
   .time :global(time) {
     display: inline-block;
     word-break: keep-all;
+  }
+  .pick:hover:not(.selected) + .shown {
+    background: var(--subtle);
+  }
+  .shown td {
+    padding-top: 0;
+    border: 0;
+  }
+  dl {
+    display: flex;
+    flex-wrap: wrap;
+    gap: 0 14px;
+  }
+  dt,
+  dd {
+    display: inline;
   }
 </style>

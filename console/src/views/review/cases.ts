@@ -1,7 +1,7 @@
 // The messages and calls of ReviewService.
 import { call } from '../../lib/api';
 import type { Holdout } from '../../lib/apps';
-import { clock, decimal, integer } from '../../lib/format';
+import { clock, decimal, integer, money } from '../../lib/format';
 import type { Int64, Paged } from '../../lib/messages';
 import { link } from '../../lib/router';
 
@@ -19,11 +19,22 @@ export interface Case {
   outcome: string;
   rule?: string;
   entities?: Entity[];
-  amountCents?: Int64;
   currency?: string;
   state: string;
   reviewer?: string;
   markTime?: string;
+  note?: string;
+  amount?: number;
+  amountField?: string;
+  score?: number;
+  points?: number;
+  shown?: { name: string; value?: Value }[];
+}
+
+export interface Total extends Pick<Case, 'source' | 'amount' | 'amountField' | 'currency'> {
+  cases: number;
+  withoutAmount?: number;
+  points?: Int64;
 }
 
 interface Value {
@@ -56,7 +67,7 @@ export interface Details {
   label?: string;
 }
 
-export type Page = Paged & { cases?: Case[]; sources?: string[] };
+export type Page = Paged & { cases?: Case[]; sources?: string[]; totals?: Total[] };
 export type Mark = 'fraud' | 'genuine';
 
 const callReviews = <T>(method: string, message: object, signal?: AbortSignal) =>
@@ -67,7 +78,8 @@ export const isOpen = (c: Case) => c.state === toState('open');
 
 export const listCases = (filter: object, signal: AbortSignal) => callReviews<Page>('ListCases', filter, signal);
 export const getCase = (name: string, signal?: AbortSignal) => callReviews<Details>('GetCase', { name }, signal);
-export const markCase = (name: string, mark: Mark) => callReviews('MarkCase', { name, state: toState(mark) });
+export const markCase = (name: string, mark: Mark, note: string) =>
+  callReviews('MarkCase', { name, state: toState(mark), note });
 
 /** Fills a page, which a node cuts short when few cases match. Reports what it has after each such request. */
 export async function fillPage(filter: object, pageToken: string, signal: AbortSignal, report: (page: Page) => void) {
@@ -84,7 +96,14 @@ export async function fillPage(filter: object, pageToken: string, signal: AbortS
   }
 }
 
-export const newestFirst = (a: Case, b: Case) => Date.parse(b.time) - Date.parse(a.time) || (a.name < b.name ? -1 : 1);
+/** Returns an amount as a number and its unit. Only its name tells the unit of an app's field, such as cents. */
+export function amountText({ source, amount, amountField = '', currency = '' }: Case | Total): [string, string] {
+  if (amount === undefined) return ['–', ''];
+  if (!appOf(source)) return [money(BigInt(amount).toString(), currency), ''];
+  const digits = Number.isInteger(amount) ? 0 : 2;
+  const text = amount.toLocaleString('en-US', { minimumFractionDigits: digits, maximumFractionDigits: 3 });
+  return [text, [amountField === 'amount' ? '' : amountField, currency].filter(Boolean).join(' ')];
+}
 
 /** Returns the name of a source's app, or '' for the accounts. */
 export const appOf = (source: string) => source.split('/')[1] ?? '';
