@@ -78,6 +78,7 @@ func (s *Service) Stats(ctx context.Context, req *appv1.GetAppStatsRequest) (*ap
 	}
 	res := stats.Decisions(a.Active, merged)
 	res.Unavailable = unavailable
+	res.Days = stats.Days(a.Active, merged, req.Days)
 	res.Faults = stats.Faults(a.App, faults, s.Now())
 	for _, m := range models {
 		res.Models = append(res.Models, m.Report(merged, req.By, s.Now()))

@@ -3,7 +3,9 @@ package app
 import (
 	"context"
 	"net/http"
+	"strconv"
 
+	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/apps/stats"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -12,9 +14,17 @@ import (
 var statsRoute = api.NewRoute("GET /apps/{app}/stats", parseStats, renderStats)
 
 func parseStats(r *http.Request, _ []byte, req *appv1.GetAppStatsRequest) error {
-	query, err := parseQuery(r.URL.RawQuery, "by")
+	query, err := parseQuery(r.URL.RawQuery, "by", "days")
 	req.App, req.By = r.PathValue("app"), query.Get("by")
-	return err
+	if err != nil || !query.Has("days") {
+		return err
+	}
+	days, err := strconv.ParseUint(query.Get("days"), 10, 32)
+	if err != nil {
+		return answer.Invalid(answer.MalformedRequest, "days", "must be a number of days, such as 30")
+	}
+	req.Days = uint32(days)
+	return nil
 }
 
 func renderStats(_ *appv1.GetAppStatsRequest, res *appv1.GetAppStatsResponse) (int, []byte) {

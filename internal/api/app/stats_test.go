@@ -12,9 +12,9 @@ import (
 func TestStatsRoute(t *testing.T) {
 	w := serveShop(t)
 	const want = `{"version":1,"decisions":[],"models":[],"unmatchedLabels":[],"repeatedIds":[],"unavailable":[],` +
-		`"faults":[],"experiments":[]}`
+		`"faults":[],"experiments":[],"days":[]}`
 	testkit.SucceedsSoon(t, func() error { // a slow shard is reported as unavailable
-		res, err := http.Get("http://" + w.addr + "/apps/shop/stats?by=week")
+		res, err := http.Get("http://" + w.addr + "/apps/shop/stats?by=week&days=7")
 		if err != nil {
 			return err
 		}
@@ -25,5 +25,6 @@ func TestStatsRoute(t *testing.T) {
 		return nil
 	})
 	w.expect("GET /stats?by=weak", "", http.StatusBadRequest, "did you mean")
+	w.expect("GET /stats?days=-1", "", http.StatusBadRequest, "must be a number of days")
 	w.expect("GET /stats?since=1", "", http.StatusBadRequest, "unknown parameter")
 }

@@ -24,11 +24,8 @@ func Decisions(active *plan.Version, t *pb.Tally) *appv1.GetAppStatsResponse {
 	}
 	for _, v := range t.Versions {
 		for _, c := range v.Cells {
-			var labels []*plan.Label
-			if e := active.Event(c.Event); e != nil {
-				labels = e.Labels
-			}
-			decisionsOf(res, v.Number, c.Event, labels).add(c)
+			d := decisionsOf(res, v.Number, c.Event, labelsOf(active, c.Event))
+			d.add(c, d.hitsOf(c)...)
 		}
 	}
 	slices.SortStableFunc(res.Decisions, func(a, b *appv1.DecisionStats) int { return cmp.Compare(b.Version, a.Version) })
@@ -49,6 +46,13 @@ func Decisions(active *plan.Version, t *pb.Tally) *appv1.GetAppStatsResponse {
 		slices.SortFunc(counts, func(a, b *appv1.NamedCount) int { return cmp.Compare(a.Name, b.Name) })
 	}
 	return res
+}
+
+func labelsOf(active *plan.Version, event string) []*plan.Label {
+	if e := active.Event(event); e != nil {
+		return e.Labels
+	}
+	return nil
 }
 
 // findOrAdd returns the first element that matches, or else appends fresh.
@@ -93,8 +97,8 @@ func (d decisions) outcome(list *[]*appv1.OutcomeStats, name string) *appv1.Hits
 		func(o *appv1.OutcomeStats) bool { return o.Outcome == name }).Hits
 }
 
-func (d decisions) add(c *pb.Cell) {
-	for _, h := range d.hitsOf(c) {
+func (d decisions) add(c *pb.Cell, to ...*appv1.Hits) {
+	for _, h := range to {
 		h.Count += c.Decisions
 		for _, count := range c.Labels {
 			for i, l := range d.labels {

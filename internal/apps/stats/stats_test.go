@@ -115,6 +115,7 @@ func (w *world) report(by string, now time.Time) *appv1.GetAppStatsResponse {
 		tally.Merge(merged, w.State(app.TallyKind+"/"+app.TallyKey("pay", n)).(*pb.Tally))
 	}
 	res := Decisions(p.Active, merged)
+	res.Days = Days(p.Active, merged, 7)
 	for _, m := range Models(p.Active) {
 		m.Held = w.State(app.ModelGrain(m.Key)).(*pb.Models)
 		m.Sample, _ = Sample(w.State(app.LearnerKind+"/"+m.Key).(*pb.Trainer), &pb.SampleRequest{Columns: m.Columns()})
@@ -232,6 +233,36 @@ func TestCountsMatchBruteForce(t *testing.T) {
 	}
 	if err := json.Unmarshal(JSON(res), &plain); err != nil || fmt.Sprint(plain) != "{[{fraud 2}] [{payment 1}]}" {
 		t.Errorf("got the unmatched labels and repeated ids %v, %v", plain, err)
+	}
+}
+
+func TestDaysOutliveTheirVersions(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, source)
+	for i := range tally.MaxVersions + 3 {
+		w.apply(strings.Replace(source, "900", fmt.Sprint(900-50*i), 1))
+		w.pay(1, 0)
+	}
+	got, want := counts{}, counts{}
+	for _, r := range w.decided[150:] { // the first day is not requested
+		d := r.Judgment.Decision
+		key := time.UnixMicro(r.Time).UTC().Format(time.DateOnly) + " " + d.Outcome
+		n := want[key]
+		n[0]++
+		if fraud, labelled := w.labels[d.Id]; fraud {
+			n[1]++
+		} else if labelled {
+			n[2]++
+		}
+		want[key] = n
+	}
+	for _, day := range w.report("", start).Days {
+		for _, o := range day.Outcomes {
+			got[day.Day+" "+o.Outcome] = [3]int64{o.Hits.Count, o.Hits.Labels[0].Positives, o.Hits.Labels[0].Negatives}
+		}
+	}
+	if !maps.Equal(got, want) {
+		t.Errorf("\n got %v\nwant %v", got, want)
 	}
 }
 

@@ -23,10 +23,16 @@ const (
 )
 
 var tallies = grains.Kind[*pb.Tally]{
-	Name: TallyKind, Version: 1, Doc: "Counts a part of an app's decisions.", SnapshotEvery: tallySnapshotEvery,
-	Handlers: grains.Handlers[*pb.Tally]{
+	Name: TallyKind, Version: 2, Doc: "Counts a part of an app's decisions.", SnapshotEvery: tallySnapshotEvery,
+	Handlers: tallyHandlers(tally.Add),
+	Earlier:  []grains.Logic[*pb.Tally]{{Version: 1, Handlers: tallyHandlers(tally.AddV1)}},
+}
+
+func tallyHandlers(add func(*pb.Tally, *pb.Count)) grains.Handlers[*pb.Tally] {
+	return grains.Handlers[*pb.Tally]{
 		grains.On(func(t *grains.Turn, s *pb.Tally, e *pb.Count) error {
-			if tally.Add(s, e); t.Seq()%(tallySnapshotEvery/2) == 0 {
+			add(s, e)
+			if t.Seq()%(tallySnapshotEvery/2) == 0 {
 				tally.Shrink(s, maxTallyBytes)
 			}
 			return nil
@@ -39,7 +45,7 @@ var tallies = grains.Kind[*pb.Tally]{
 			tally.AddList(s, e)
 			return nil
 		}),
-	},
+	}
 }
 
 // TallyKey returns the key of one of an app's tallies.

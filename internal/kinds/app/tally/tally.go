@@ -25,10 +25,22 @@ const DayMicros = 86_400_000_000
 
 // Add counts a decision, or the change of its label.
 func Add(s *pb.Tally, e *pb.Count) {
-	d, decisions, labels := e.Decision, int64(1), []*pb.LabelCount(nil)
+	decisions, labels := countsOf(e)
+	addToCell(outcomeOf(dayOf(s, e.Day), e.Event, e.Decision.Outcome), decisions, labels)
+	AddV1(s, e)
+}
+
+func countsOf(e *pb.Count) (decisions int64, labels []*pb.LabelCount) {
 	if e.Change != nil {
-		decisions, labels = 0, []*pb.LabelCount{e.Change}
+		return 0, []*pb.LabelCount{e.Change}
 	}
+	return 1, nil
+}
+
+// AddV1 is [Add] in version 1 of the kind, whose days have no outcomes.
+func AddV1(s *pb.Tally, e *pb.Count) {
+	d := e.Decision
+	decisions, labels := countsOf(e)
 	v := versionOf(s, d.Version)
 	addCell(v, &pb.Cell{Event: e.Event, Measure: pb.Measure_MEASURE_DECIDED, Rule: d.Rule, Outcome: d.Outcome,
 		Listed: d.Listed, ShadowRule: d.Shadow.GetRule(), ShadowOutcome: d.Shadow.GetOutcome(), Decisions: decisions,
@@ -91,6 +103,9 @@ func Merge(s, other *pb.Tally) {
 		for _, h := range from.Histograms {
 			MergeHistogram(histogramOf(day, h), h)
 		}
+		for _, c := range from.Outcomes {
+			addToCell(outcomeOf(day, c.Event, c.Outcome), c.Decisions, c.Labels)
+		}
 	}
 	for _, m := range other.Mismatches {
 		AddMismatch(s, m)
@@ -132,8 +147,17 @@ func versionOf(s *pb.Tally, number uint32) *pb.VersionTally {
 }
 
 func dayOf(s *pb.Tally, day int64) *pb.DayTally {
+	if n := len(s.Days); n > 0 && s.Days[n-1].Day == day { // every live event
+		return s.Days[n-1]
+	}
 	return element(&s.Days, func(d *pb.DayTally) int { return cmp.Compare(d.Day, day) },
 		func() *pb.DayTally { return &pb.DayTally{Day: day} })
+}
+
+func outcomeOf(d *pb.DayTally, event, outcome string) *pb.Cell {
+	return element(&d.Outcomes, func(c *pb.Cell) int {
+		return cmp.Or(strings.Compare(c.Event, event), strings.Compare(c.Outcome, outcome))
+	}, func() *pb.Cell { return &pb.Cell{Event: event, Measure: pb.Measure_MEASURE_DECIDED, Outcome: outcome} })
 }
 
 // histogramOf returns the histogram that covers the same events as another.
@@ -170,8 +194,12 @@ func addCell(v *pb.VersionTally, from *pb.Cell) {
 		return &pb.Cell{Event: from.Event, Measure: from.Measure, Rule: from.Rule, Outcome: from.Outcome,
 			Listed: from.Listed, ShadowRule: from.ShadowRule, ShadowOutcome: from.ShadowOutcome}
 	})
-	c.Decisions += from.Decisions
-	for _, change := range from.Labels {
+	addToCell(c, from.Decisions, from.Labels)
+}
+
+func addToCell(c *pb.Cell, decisions int64, labels []*pb.LabelCount) {
+	c.Decisions += decisions
+	for _, change := range labels {
 		l := element(&c.Labels, func(l *pb.LabelCount) int { return cmp.Compare(l.Label, change.Label) },
 			func() *pb.LabelCount { return &pb.LabelCount{Label: change.Label} })
 		l.Positives, l.Negatives = l.Positives+change.Positives, l.Negatives+change.Negatives

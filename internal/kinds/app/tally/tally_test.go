@@ -37,6 +37,34 @@ func TestMergeEqualsOneTallyBeyondTheLimits(t *testing.T) {
 	}
 }
 
+func TestOnlyVersion2CountsOutcomesByDay(t *testing.T) {
+	s := &pb.Tally{}
+	AddV1(s, count(1, 7, 0.5))
+	if s.Days[0].Outcomes != nil {
+		t.Errorf("version 1 would no longer replay: %v", s)
+	}
+	e := count(2, 7, 0.5)
+	Add(s, e)
+	if n := s.Days[0].Outcomes[0].Decisions; n != 1 {
+		t.Errorf("got %d decisions, want 1", n)
+	}
+	got, before := testing.AllocsPerRun(10, func() { Add(s, e) }), testing.AllocsPerRun(10, func() { AddV1(s, e) })
+	if got > before {
+		t.Errorf("a decision takes %v allocations, and %v in version 1", got, before)
+	}
+}
+
+func BenchmarkAdd(b *testing.B) {
+	s := &pb.Tally{}
+	for day := range int64(MaxDays) {
+		Add(s, count(1, day, 0.5))
+	}
+	e := count(1, MaxDays-1, 0.5)
+	for b.Loop() {
+		Add(s, e)
+	}
+}
+
 func TestMisdatedEventDisplacesOneDay(t *testing.T) {
 	s := &pb.Tally{}
 	for day := range int64(MaxDays) {

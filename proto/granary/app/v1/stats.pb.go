@@ -85,7 +85,9 @@ type GetAppStatsRequest struct {
 	// The app's name.
 	App string `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
 	// The length of the models' periods: "day", "week" or "month". By default, the shortest that gives at most 31.
-	By            string `protobuf:"bytes,2,opt,name=by,proto3" json:"by,omitempty"`
+	By string `protobuf:"bytes,2,opt,name=by,proto3" json:"by,omitempty"`
+	// Also return the outcomes of this many of the latest days with decisions. At most 400 are kept.
+	Days          uint32 `protobuf:"varint,3,opt,name=days,proto3" json:"days,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -134,6 +136,13 @@ func (x *GetAppStatsRequest) GetBy() string {
 	return ""
 }
 
+func (x *GetAppStatsRequest) GetDays() uint32 {
+	if x != nil {
+		return x.Days
+	}
+	return 0
+}
+
 // GetAppStatsResponse is the response of GetAppStats.
 type GetAppStatsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -152,7 +161,9 @@ type GetAppStatsResponse struct {
 	// The faults of recent live events on all nodes: the raised ones first, and then by their share.
 	Faults []*FaultStats `protobuf:"bytes,7,rep,name=faults,proto3" json:"faults,omitempty"`
 	// The latest experiments of each ranked event, newest first.
-	Experiments   []*Experiment `protobuf:"bytes,8,rep,name=experiments,proto3" json:"experiments,omitempty"`
+	Experiments []*Experiment `protobuf:"bytes,8,rep,name=experiments,proto3" json:"experiments,omitempty"`
+	// The requested days, oldest first, with an element for each type of event that was decided.
+	Days          []*DayStats `protobuf:"bytes,9,rep,name=days,proto3" json:"days,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -243,6 +254,77 @@ func (x *GetAppStatsResponse) GetExperiments() []*Experiment {
 	return nil
 }
 
+func (x *GetAppStatsResponse) GetDays() []*DayStats {
+	if x != nil {
+		return x.Days
+	}
+	return nil
+}
+
+// DayStats counts the decisions of all versions on the events of one type and day.
+type DayStats struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The day of the event time, in UTC, such as 2026-03-01.
+	Day string `protobuf:"bytes,1,opt,name=day,proto3" json:"day,omitempty"`
+	// The type of event.
+	Event string `protobuf:"bytes,2,opt,name=event,proto3" json:"event,omitempty"`
+	// The outcomes that occurred.
+	Outcomes      []*OutcomeStats `protobuf:"bytes,3,rep,name=outcomes,proto3" json:"outcomes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DayStats) Reset() {
+	*x = DayStats{}
+	mi := &file_granary_app_v1_stats_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DayStats) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DayStats) ProtoMessage() {}
+
+func (x *DayStats) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_stats_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DayStats.ProtoReflect.Descriptor instead.
+func (*DayStats) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *DayStats) GetDay() string {
+	if x != nil {
+		return x.Day
+	}
+	return ""
+}
+
+func (x *DayStats) GetEvent() string {
+	if x != nil {
+		return x.Event
+	}
+	return ""
+}
+
+func (x *DayStats) GetOutcomes() []*OutcomeStats {
+	if x != nil {
+		return x.Outcomes
+	}
+	return nil
+}
+
 // FaultStats has the share of a fault in about the last five minutes with traffic, and at least the last 100 events.
 type FaultStats struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -272,7 +354,7 @@ type FaultStats struct {
 
 func (x *FaultStats) Reset() {
 	*x = FaultStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[2]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -284,7 +366,7 @@ func (x *FaultStats) String() string {
 func (*FaultStats) ProtoMessage() {}
 
 func (x *FaultStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[2]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -297,7 +379,7 @@ func (x *FaultStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FaultStats.ProtoReflect.Descriptor instead.
 func (*FaultStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{2}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *FaultStats) GetEvent() string {
@@ -383,7 +465,7 @@ type NamedCount struct {
 
 func (x *NamedCount) Reset() {
 	*x = NamedCount{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[3]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -395,7 +477,7 @@ func (x *NamedCount) String() string {
 func (*NamedCount) ProtoMessage() {}
 
 func (x *NamedCount) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[3]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -408,7 +490,7 @@ func (x *NamedCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamedCount.ProtoReflect.Descriptor instead.
 func (*NamedCount) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{3}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *NamedCount) GetName() string {
@@ -438,7 +520,7 @@ type Hits struct {
 
 func (x *Hits) Reset() {
 	*x = Hits{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[4]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -450,7 +532,7 @@ func (x *Hits) String() string {
 func (*Hits) ProtoMessage() {}
 
 func (x *Hits) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[4]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -463,7 +545,7 @@ func (x *Hits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hits.ProtoReflect.Descriptor instead.
 func (*Hits) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{4}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Hits) GetCount() int64 {
@@ -495,7 +577,7 @@ type LabelHits struct {
 
 func (x *LabelHits) Reset() {
 	*x = LabelHits{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[5]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -507,7 +589,7 @@ func (x *LabelHits) String() string {
 func (*LabelHits) ProtoMessage() {}
 
 func (x *LabelHits) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[5]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -520,7 +602,7 @@ func (x *LabelHits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelHits.ProtoReflect.Descriptor instead.
 func (*LabelHits) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{5}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *LabelHits) GetLabel() string {
@@ -573,7 +655,7 @@ type DecisionStats struct {
 
 func (x *DecisionStats) Reset() {
 	*x = DecisionStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[6]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -585,7 +667,7 @@ func (x *DecisionStats) String() string {
 func (*DecisionStats) ProtoMessage() {}
 
 func (x *DecisionStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[6]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -598,7 +680,7 @@ func (x *DecisionStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecisionStats.ProtoReflect.Descriptor instead.
 func (*DecisionStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{6}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DecisionStats) GetVersion() uint32 {
@@ -684,7 +766,7 @@ type OutcomeStats struct {
 
 func (x *OutcomeStats) Reset() {
 	*x = OutcomeStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[7]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -696,7 +778,7 @@ func (x *OutcomeStats) String() string {
 func (*OutcomeStats) ProtoMessage() {}
 
 func (x *OutcomeStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[7]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -709,7 +791,7 @@ func (x *OutcomeStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutcomeStats.ProtoReflect.Descriptor instead.
 func (*OutcomeStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{7}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *OutcomeStats) GetOutcome() string {
@@ -747,7 +829,7 @@ type RuleStats struct {
 
 func (x *RuleStats) Reset() {
 	*x = RuleStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[8]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -759,7 +841,7 @@ func (x *RuleStats) String() string {
 func (*RuleStats) ProtoMessage() {}
 
 func (x *RuleStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[8]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -772,7 +854,7 @@ func (x *RuleStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleStats.ProtoReflect.Descriptor instead.
 func (*RuleStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{8}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RuleStats) GetRule() string {
@@ -832,7 +914,7 @@ type ListStats struct {
 
 func (x *ListStats) Reset() {
 	*x = ListStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[9]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -844,7 +926,7 @@ func (x *ListStats) String() string {
 func (*ListStats) ProtoMessage() {}
 
 func (x *ListStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[9]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -857,7 +939,7 @@ func (x *ListStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStats.ProtoReflect.Descriptor instead.
 func (*ListStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{9}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListStats) GetRule() string {
@@ -896,7 +978,7 @@ type ShadowStats struct {
 
 func (x *ShadowStats) Reset() {
 	*x = ShadowStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[10]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -908,7 +990,7 @@ func (x *ShadowStats) String() string {
 func (*ShadowStats) ProtoMessage() {}
 
 func (x *ShadowStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[10]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -921,7 +1003,7 @@ func (x *ShadowStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShadowStats.ProtoReflect.Descriptor instead.
 func (*ShadowStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{10}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ShadowStats) GetLive() string {
@@ -978,7 +1060,7 @@ type ModelStats struct {
 
 func (x *ModelStats) Reset() {
 	*x = ModelStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[11]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -990,7 +1072,7 @@ func (x *ModelStats) String() string {
 func (*ModelStats) ProtoMessage() {}
 
 func (x *ModelStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[11]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1003,7 +1085,7 @@ func (x *ModelStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelStats.ProtoReflect.Descriptor instead.
 func (*ModelStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{11}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ModelStats) GetModel() string {
@@ -1128,7 +1210,7 @@ type Period struct {
 
 func (x *Period) Reset() {
 	*x = Period{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[12]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1140,7 +1222,7 @@ func (x *Period) String() string {
 func (*Period) ProtoMessage() {}
 
 func (x *Period) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[12]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1153,7 +1235,7 @@ func (x *Period) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Period.ProtoReflect.Descriptor instead.
 func (*Period) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{12}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Period) GetFirstDay() string {
@@ -1267,7 +1349,7 @@ type Drift struct {
 
 func (x *Drift) Reset() {
 	*x = Drift{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[13]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1279,7 +1361,7 @@ func (x *Drift) String() string {
 func (*Drift) ProtoMessage() {}
 
 func (x *Drift) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[13]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1292,7 +1374,7 @@ func (x *Drift) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drift.ProtoReflect.Descriptor instead.
 func (*Drift) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{13}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Drift) GetPsi() float64 {
@@ -1338,7 +1420,7 @@ type TrainerStats struct {
 
 func (x *TrainerStats) Reset() {
 	*x = TrainerStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[14]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1350,7 +1432,7 @@ func (x *TrainerStats) String() string {
 func (*TrainerStats) ProtoMessage() {}
 
 func (x *TrainerStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[14]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1363,7 +1445,7 @@ func (x *TrainerStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrainerStats.ProtoReflect.Descriptor instead.
 func (*TrainerStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{14}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *TrainerStats) GetTrainings() int64 {
@@ -1451,7 +1533,7 @@ type InputStats struct {
 
 func (x *InputStats) Reset() {
 	*x = InputStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[15]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1463,7 +1545,7 @@ func (x *InputStats) String() string {
 func (*InputStats) ProtoMessage() {}
 
 func (x *InputStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[15]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1476,7 +1558,7 @@ func (x *InputStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputStats.ProtoReflect.Descriptor instead.
 func (*InputStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{15}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *InputStats) GetInput() string {
@@ -1504,10 +1586,11 @@ var File_granary_app_v1_stats_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_stats_proto_rawDesc = "" +
 	"\n" +
-	"\x1agranary/app/v1/stats.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19granary/app/v1/rank.proto\"6\n" +
+	"\x1agranary/app/v1/stats.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19granary/app/v1/rank.proto\"J\n" +
 	"\x12GetAppStatsRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x0e\n" +
-	"\x02by\x18\x02 \x01(\tR\x02by\"\xba\x03\n" +
+	"\x02by\x18\x02 \x01(\tR\x02by\x12\x12\n" +
+	"\x04days\x18\x03 \x01(\rR\x04days\"\xe8\x03\n" +
 	"\x13GetAppStatsResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12;\n" +
 	"\tdecisions\x18\x02 \x03(\v2\x1d.granary.app.v1.DecisionStatsR\tdecisions\x122\n" +
@@ -1516,7 +1599,12 @@ const file_granary_app_v1_stats_proto_rawDesc = "" +
 	"\frepeated_ids\x18\x05 \x03(\v2\x1a.granary.app.v1.NamedCountR\vrepeatedIds\x12 \n" +
 	"\vunavailable\x18\x06 \x03(\tR\vunavailable\x122\n" +
 	"\x06faults\x18\a \x03(\v2\x1a.granary.app.v1.FaultStatsR\x06faults\x12<\n" +
-	"\vexperiments\x18\b \x03(\v2\x1a.granary.app.v1.ExperimentR\vexperiments\"\xe5\x02\n" +
+	"\vexperiments\x18\b \x03(\v2\x1a.granary.app.v1.ExperimentR\vexperiments\x12,\n" +
+	"\x04days\x18\t \x03(\v2\x18.granary.app.v1.DayStatsR\x04days\"l\n" +
+	"\bDayStats\x12\x10\n" +
+	"\x03day\x18\x01 \x01(\tR\x03day\x12\x14\n" +
+	"\x05event\x18\x02 \x01(\tR\x05event\x128\n" +
+	"\boutcomes\x18\x03 \x03(\v2\x1c.granary.app.v1.OutcomeStatsR\boutcomes\"\xe5\x02\n" +
 	"\n" +
 	"FaultStats\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12+\n" +
@@ -1653,68 +1741,71 @@ func file_granary_app_v1_stats_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_app_v1_stats_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_granary_app_v1_stats_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_granary_app_v1_stats_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_granary_app_v1_stats_proto_goTypes = []any{
 	(Fault)(0),                    // 0: granary.app.v1.Fault
 	(*GetAppStatsRequest)(nil),    // 1: granary.app.v1.GetAppStatsRequest
 	(*GetAppStatsResponse)(nil),   // 2: granary.app.v1.GetAppStatsResponse
-	(*FaultStats)(nil),            // 3: granary.app.v1.FaultStats
-	(*NamedCount)(nil),            // 4: granary.app.v1.NamedCount
-	(*Hits)(nil),                  // 5: granary.app.v1.Hits
-	(*LabelHits)(nil),             // 6: granary.app.v1.LabelHits
-	(*DecisionStats)(nil),         // 7: granary.app.v1.DecisionStats
-	(*OutcomeStats)(nil),          // 8: granary.app.v1.OutcomeStats
-	(*RuleStats)(nil),             // 9: granary.app.v1.RuleStats
-	(*ListStats)(nil),             // 10: granary.app.v1.ListStats
-	(*ShadowStats)(nil),           // 11: granary.app.v1.ShadowStats
-	(*ModelStats)(nil),            // 12: granary.app.v1.ModelStats
-	(*Period)(nil),                // 13: granary.app.v1.Period
-	(*Drift)(nil),                 // 14: granary.app.v1.Drift
-	(*TrainerStats)(nil),          // 15: granary.app.v1.TrainerStats
-	(*InputStats)(nil),            // 16: granary.app.v1.InputStats
-	(*Experiment)(nil),            // 17: granary.app.v1.Experiment
-	(*timestamppb.Timestamp)(nil), // 18: google.protobuf.Timestamp
+	(*DayStats)(nil),              // 3: granary.app.v1.DayStats
+	(*FaultStats)(nil),            // 4: granary.app.v1.FaultStats
+	(*NamedCount)(nil),            // 5: granary.app.v1.NamedCount
+	(*Hits)(nil),                  // 6: granary.app.v1.Hits
+	(*LabelHits)(nil),             // 7: granary.app.v1.LabelHits
+	(*DecisionStats)(nil),         // 8: granary.app.v1.DecisionStats
+	(*OutcomeStats)(nil),          // 9: granary.app.v1.OutcomeStats
+	(*RuleStats)(nil),             // 10: granary.app.v1.RuleStats
+	(*ListStats)(nil),             // 11: granary.app.v1.ListStats
+	(*ShadowStats)(nil),           // 12: granary.app.v1.ShadowStats
+	(*ModelStats)(nil),            // 13: granary.app.v1.ModelStats
+	(*Period)(nil),                // 14: granary.app.v1.Period
+	(*Drift)(nil),                 // 15: granary.app.v1.Drift
+	(*TrainerStats)(nil),          // 16: granary.app.v1.TrainerStats
+	(*InputStats)(nil),            // 17: granary.app.v1.InputStats
+	(*Experiment)(nil),            // 18: granary.app.v1.Experiment
+	(*timestamppb.Timestamp)(nil), // 19: google.protobuf.Timestamp
 }
 var file_granary_app_v1_stats_proto_depIdxs = []int32{
-	7,  // 0: granary.app.v1.GetAppStatsResponse.decisions:type_name -> granary.app.v1.DecisionStats
-	12, // 1: granary.app.v1.GetAppStatsResponse.models:type_name -> granary.app.v1.ModelStats
-	4,  // 2: granary.app.v1.GetAppStatsResponse.unmatched_labels:type_name -> granary.app.v1.NamedCount
-	4,  // 3: granary.app.v1.GetAppStatsResponse.repeated_ids:type_name -> granary.app.v1.NamedCount
-	3,  // 4: granary.app.v1.GetAppStatsResponse.faults:type_name -> granary.app.v1.FaultStats
-	17, // 5: granary.app.v1.GetAppStatsResponse.experiments:type_name -> granary.app.v1.Experiment
-	0,  // 6: granary.app.v1.FaultStats.fault:type_name -> granary.app.v1.Fault
-	18, // 7: granary.app.v1.FaultStats.start_time:type_name -> google.protobuf.Timestamp
-	18, // 8: granary.app.v1.FaultStats.end_time:type_name -> google.protobuf.Timestamp
-	6,  // 9: granary.app.v1.Hits.labels:type_name -> granary.app.v1.LabelHits
-	5,  // 10: granary.app.v1.DecisionStats.total:type_name -> granary.app.v1.Hits
-	5,  // 11: granary.app.v1.DecisionStats.degraded:type_name -> granary.app.v1.Hits
-	8,  // 12: granary.app.v1.DecisionStats.outcomes:type_name -> granary.app.v1.OutcomeStats
-	9,  // 13: granary.app.v1.DecisionStats.rules:type_name -> granary.app.v1.RuleStats
-	10, // 14: granary.app.v1.DecisionStats.lists:type_name -> granary.app.v1.ListStats
-	11, // 15: granary.app.v1.DecisionStats.shadow:type_name -> granary.app.v1.ShadowStats
-	5,  // 16: granary.app.v1.DecisionStats.stopped:type_name -> granary.app.v1.Hits
-	5,  // 17: granary.app.v1.DecisionStats.held_out:type_name -> granary.app.v1.Hits
-	5,  // 18: granary.app.v1.OutcomeStats.hits:type_name -> granary.app.v1.Hits
-	5,  // 19: granary.app.v1.RuleStats.decided:type_name -> granary.app.v1.Hits
-	5,  // 20: granary.app.v1.RuleStats.matched:type_name -> granary.app.v1.Hits
-	5,  // 21: granary.app.v1.RuleStats.failed:type_name -> granary.app.v1.Hits
-	8,  // 22: granary.app.v1.RuleStats.changed:type_name -> granary.app.v1.OutcomeStats
-	5,  // 23: granary.app.v1.ListStats.hits:type_name -> granary.app.v1.Hits
-	5,  // 24: granary.app.v1.ShadowStats.hits:type_name -> granary.app.v1.Hits
-	13, // 25: granary.app.v1.ModelStats.overall:type_name -> granary.app.v1.Period
-	13, // 26: granary.app.v1.ModelStats.recent:type_name -> granary.app.v1.Period
-	13, // 27: granary.app.v1.ModelStats.periods:type_name -> granary.app.v1.Period
-	15, // 28: granary.app.v1.ModelStats.trainer:type_name -> granary.app.v1.TrainerStats
-	16, // 29: granary.app.v1.ModelStats.inputs:type_name -> granary.app.v1.InputStats
-	14, // 30: granary.app.v1.Period.drift:type_name -> granary.app.v1.Drift
-	18, // 31: granary.app.v1.TrainerStats.train_time:type_name -> google.protobuf.Timestamp
-	18, // 32: granary.app.v1.TrainerStats.recent_time:type_name -> google.protobuf.Timestamp
-	14, // 33: granary.app.v1.InputStats.drift:type_name -> granary.app.v1.Drift
-	34, // [34:34] is the sub-list for method output_type
-	34, // [34:34] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	8,  // 0: granary.app.v1.GetAppStatsResponse.decisions:type_name -> granary.app.v1.DecisionStats
+	13, // 1: granary.app.v1.GetAppStatsResponse.models:type_name -> granary.app.v1.ModelStats
+	5,  // 2: granary.app.v1.GetAppStatsResponse.unmatched_labels:type_name -> granary.app.v1.NamedCount
+	5,  // 3: granary.app.v1.GetAppStatsResponse.repeated_ids:type_name -> granary.app.v1.NamedCount
+	4,  // 4: granary.app.v1.GetAppStatsResponse.faults:type_name -> granary.app.v1.FaultStats
+	18, // 5: granary.app.v1.GetAppStatsResponse.experiments:type_name -> granary.app.v1.Experiment
+	3,  // 6: granary.app.v1.GetAppStatsResponse.days:type_name -> granary.app.v1.DayStats
+	9,  // 7: granary.app.v1.DayStats.outcomes:type_name -> granary.app.v1.OutcomeStats
+	0,  // 8: granary.app.v1.FaultStats.fault:type_name -> granary.app.v1.Fault
+	19, // 9: granary.app.v1.FaultStats.start_time:type_name -> google.protobuf.Timestamp
+	19, // 10: granary.app.v1.FaultStats.end_time:type_name -> google.protobuf.Timestamp
+	7,  // 11: granary.app.v1.Hits.labels:type_name -> granary.app.v1.LabelHits
+	6,  // 12: granary.app.v1.DecisionStats.total:type_name -> granary.app.v1.Hits
+	6,  // 13: granary.app.v1.DecisionStats.degraded:type_name -> granary.app.v1.Hits
+	9,  // 14: granary.app.v1.DecisionStats.outcomes:type_name -> granary.app.v1.OutcomeStats
+	10, // 15: granary.app.v1.DecisionStats.rules:type_name -> granary.app.v1.RuleStats
+	11, // 16: granary.app.v1.DecisionStats.lists:type_name -> granary.app.v1.ListStats
+	12, // 17: granary.app.v1.DecisionStats.shadow:type_name -> granary.app.v1.ShadowStats
+	6,  // 18: granary.app.v1.DecisionStats.stopped:type_name -> granary.app.v1.Hits
+	6,  // 19: granary.app.v1.DecisionStats.held_out:type_name -> granary.app.v1.Hits
+	6,  // 20: granary.app.v1.OutcomeStats.hits:type_name -> granary.app.v1.Hits
+	6,  // 21: granary.app.v1.RuleStats.decided:type_name -> granary.app.v1.Hits
+	6,  // 22: granary.app.v1.RuleStats.matched:type_name -> granary.app.v1.Hits
+	6,  // 23: granary.app.v1.RuleStats.failed:type_name -> granary.app.v1.Hits
+	9,  // 24: granary.app.v1.RuleStats.changed:type_name -> granary.app.v1.OutcomeStats
+	6,  // 25: granary.app.v1.ListStats.hits:type_name -> granary.app.v1.Hits
+	6,  // 26: granary.app.v1.ShadowStats.hits:type_name -> granary.app.v1.Hits
+	14, // 27: granary.app.v1.ModelStats.overall:type_name -> granary.app.v1.Period
+	14, // 28: granary.app.v1.ModelStats.recent:type_name -> granary.app.v1.Period
+	14, // 29: granary.app.v1.ModelStats.periods:type_name -> granary.app.v1.Period
+	16, // 30: granary.app.v1.ModelStats.trainer:type_name -> granary.app.v1.TrainerStats
+	17, // 31: granary.app.v1.ModelStats.inputs:type_name -> granary.app.v1.InputStats
+	15, // 32: granary.app.v1.Period.drift:type_name -> granary.app.v1.Drift
+	19, // 33: granary.app.v1.TrainerStats.train_time:type_name -> google.protobuf.Timestamp
+	19, // 34: granary.app.v1.TrainerStats.recent_time:type_name -> google.protobuf.Timestamp
+	15, // 35: granary.app.v1.InputStats.drift:type_name -> granary.app.v1.Drift
+	36, // [36:36] is the sub-list for method output_type
+	36, // [36:36] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_stats_proto_init() }
@@ -1723,15 +1814,15 @@ func file_granary_app_v1_stats_proto_init() {
 		return
 	}
 	file_granary_app_v1_rank_proto_init()
-	file_granary_app_v1_stats_proto_msgTypes[2].OneofWrappers = []any{}
-	file_granary_app_v1_stats_proto_msgTypes[12].OneofWrappers = []any{}
+	file_granary_app_v1_stats_proto_msgTypes[3].OneofWrappers = []any{}
+	file_granary_app_v1_stats_proto_msgTypes[13].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_stats_proto_rawDesc), len(file_granary_app_v1_stats_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   16,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -101,7 +101,7 @@ type Tally struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The latest versions that have decided, oldest first.
 	Versions []*VersionTally `protobuf:"bytes,1,rep,name=versions,proto3" json:"versions,omitempty"`
-	// The latest days that have scores, oldest first.
+	// The latest days that have decisions, oldest first.
 	Days []*DayTally `protobuf:"bytes,2,rep,name=days,proto3" json:"days,omitempty"`
 	// The days before this one have been dropped.
 	FirstDay int64 `protobuf:"varint,3,opt,name=first_day,json=firstDay,proto3" json:"first_day,omitempty"`
@@ -552,13 +552,15 @@ func (x *Cell) GetLabels() []*LabelCount {
 	return nil
 }
 
-// DayTally has the scores of the events of one day.
+// DayTally has the outcomes and scores of the events of one day.
 type DayTally struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The day in UTC, counted from 1970.
 	Day int64 `protobuf:"varint,1,opt,name=day,proto3" json:"day,omitempty"`
 	// Ordered by their other fields.
-	Histograms    []*Histogram `protobuf:"bytes,2,rep,name=histograms,proto3" json:"histograms,omitempty"`
+	Histograms []*Histogram `protobuf:"bytes,2,rep,name=histograms,proto3" json:"histograms,omitempty"`
+	// Cells of MEASURE_DECIDED with only an event and an outcome, ordered by those. Version 1 of the kind has none.
+	Outcomes      []*Cell `protobuf:"bytes,3,rep,name=outcomes,proto3" json:"outcomes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -603,6 +605,13 @@ func (x *DayTally) GetDay() int64 {
 func (x *DayTally) GetHistograms() []*Histogram {
 	if x != nil {
 		return x.Histograms
+	}
+	return nil
+}
+
+func (x *DayTally) GetOutcomes() []*Cell {
+	if x != nil {
+		return x.Outcomes
 	}
 	return nil
 }
@@ -1102,12 +1111,13 @@ const file_granary_entity_v1_tally_proto_rawDesc = "" +
 	"shadowRule\x12%\n" +
 	"\x0eshadow_outcome\x18\a \x01(\tR\rshadowOutcome\x12\x1c\n" +
 	"\tdecisions\x18\b \x01(\x03R\tdecisions\x125\n" +
-	"\x06labels\x18\t \x03(\v2\x1d.granary.entity.v1.LabelCountR\x06labels\"Z\n" +
+	"\x06labels\x18\t \x03(\v2\x1d.granary.entity.v1.LabelCountR\x06labels\"\x8f\x01\n" +
 	"\bDayTally\x12\x10\n" +
 	"\x03day\x18\x01 \x01(\x03R\x03day\x12<\n" +
 	"\n" +
 	"histograms\x18\x02 \x03(\v2\x1c.granary.entity.v1.HistogramR\n" +
-	"histograms\"\xd9\x01\n" +
+	"histograms\x123\n" +
+	"\boutcomes\x18\x03 \x03(\v2\x17.granary.entity.v1.CellR\boutcomes\"\xd9\x01\n" +
 	"\tHistogram\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12\x14\n" +
 	"\x05model\x18\x02 \x01(\tR\x05model\x12\x14\n" +
@@ -1200,14 +1210,15 @@ var file_granary_entity_v1_tally_proto_depIdxs = []int32{
 	0,  // 7: granary.entity.v1.Cell.measure:type_name -> granary.entity.v1.Measure
 	3,  // 8: granary.entity.v1.Cell.labels:type_name -> granary.entity.v1.LabelCount
 	8,  // 9: granary.entity.v1.DayTally.histograms:type_name -> granary.entity.v1.Histogram
-	14, // 10: granary.entity.v1.SampleResponse.status:type_name -> granary.fraud.v1.Status
-	15, // 11: granary.entity.v1.ListCount.assignment:type_name -> granary.entity.v1.Assignment
-	3,  // 12: granary.entity.v1.ListCount.labels:type_name -> granary.entity.v1.LabelCount
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	6,  // 10: granary.entity.v1.DayTally.outcomes:type_name -> granary.entity.v1.Cell
+	14, // 11: granary.entity.v1.SampleResponse.status:type_name -> granary.fraud.v1.Status
+	15, // 12: granary.entity.v1.ListCount.assignment:type_name -> granary.entity.v1.Assignment
+	3,  // 13: granary.entity.v1.ListCount.labels:type_name -> granary.entity.v1.LabelCount
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_tally_proto_init() }
