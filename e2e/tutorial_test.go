@@ -27,7 +27,7 @@ func TestTutorial(t *testing.T) {
 		"kill $(jobs -p)", "until grep t5 hook.log; do sleep 0.2; done\nkill $(jobs -p) && wait",
 	).Replace(shellBlocks(t, "docs/tutorial.md"))
 	wantMatches(t, s.run(tutorial), `Granary is better than the best baseline`, `t1: approve`,
-		`t2: decline, rule high_risk`, `cards_7d +[4-9]`, `shared_device`,
+		`t2: decline, rule high_risk`, `cards_7d +[4-9]`, `shared_device`, `the edit changes no live outcome`,
 		`t4: \w+, rule (none|\w+_risk)`, // its score depends on when the model was last trained
 		`webhook: t5 declined by high_risk`)
 

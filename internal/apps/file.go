@@ -145,6 +145,21 @@ func (s *Service) storedModel(ctx context.Context, name, path, digest string) (s
 	return digest, held.Models[0].Trees, nil
 }
 
+// AddModels adds the imported models of an applied version to a file's.
+func (s *Service) AddModels(ctx context.Context, f *File, applied *appv1.Spec) error {
+	for _, m := range applied.Models {
+		if m.Digest == "" || f.Models[m.Digest] != nil {
+			continue
+		}
+		_, stored, err := s.storedModel(ctx, applied.App, m.File, m.Digest)
+		if err != nil {
+			return err
+		}
+		f.Models[m.Digest] = stored
+	}
+	return nil
+}
+
 // storeModels journals the models that came with a file, and returns their entries. It skips those of the newest
 // version. Any other may be left from a failed apply, which a retention pass or a restore can take away.
 func (s *Service) storeModels(ctx context.Context, a *App, f *File) (entries []*pb.EntryRef, _ error) {

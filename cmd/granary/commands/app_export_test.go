@@ -146,8 +146,10 @@ func TestBacktestWritesChangedDecisions(t *testing.T) {
 	s.expect("app backtest - --to DIR/changed.csv",
 		exportedApp+"decide: {payment: {rules: [{name: large, when: cents > 5, then: decline}]}}", "approve -> decline")
 	got, err := os.ReadFile(filepath.Join(s.dir, "changed.csv"))
-	want := `id,event_time,actual_outcome,actual_rule,outcome,rule,label,event
-"'=1+1",1970-01-01T00:01:00Z,"approve","","decline","large",true,"{""id"":""=1+1"",""at"":60,""cents"":9}"
+	want := `id,event_time,actual_outcome,actual_rule,outcome,rule,label,event,` +
+		`active_outcome,active_rule,edit_cause,other_cause
+"'=1+1",1970-01-01T00:01:00Z,"approve","","decline","large",true,` +
+		`"{""id"":""=1+1"",""at"":60,""cents"":9}","approve","","the rule large was added",""
 `
 	if string(got) != want {
 		t.Errorf("got %s (%v), want %s", got, err, want)

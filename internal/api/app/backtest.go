@@ -94,6 +94,7 @@ func (s *Backtests) backtestApp(req *appv1.BacktestAppRequest, srv grpc.ServerSt
 type backtestCall struct {
 	query        backtest.Query
 	label        int
+	withEdited   bool
 	events       *history.Reader
 	read, tested atomic.Uint64
 	responses    chan *appv1.BacktestAppResponse
@@ -116,6 +117,11 @@ func (s *Backtests) prepare(ctx context.Context, req *appv1.BacktestAppRequest, 
 	} else if err := b.choose(req); err != nil {
 		return err
 	}
+	err = s.Apps.AddModels(ctx, file, a.Active.Spec)
+	if err != nil {
+		return err
+	}
+	b.withEdited = req.WithEdited
 	b.events = &history.Reader{App: a, Service: s.Apps, Scanner: s.Scanner, Scanned: &b.read}
 	q.Models, q.Journaled, q.WithJSON = file.Models, backtest.Unchanged(a.Active, q.App.Active), req.WithChanged
 	q.SpecOf = func(number uint32) (*appv1.Spec, error) {
@@ -126,13 +132,15 @@ func (s *Backtests) prepare(ctx context.Context, req *appv1.BacktestAppRequest, 
 		return v.GetSpec(), err
 	}
 	q.ExpiredBefore = b.events.ExpiredBefore(q.App.Active.Version)
+	q.Active, q.ExpiredBeforeIn = a.Active, b.events.ExpiredBefore
 	q.Reserve = (&sql.TempSpace{Limit: s.Limits.TempBytes}).Reserve
 	q.MaxOutcomeBytes = maxOutcomeBytes
 	q.Deleted, err = b.events.Deleted(ctx)
 	if err != nil {
 		return err
 	}
-	q.Lists, err = s.Apps.Lists(ctx, file.Spec)
+	both := &appv1.Spec{App: file.Spec.App, Lists: slices.Concat(file.Spec.Lists, a.Active.Spec.Lists)}
+	q.Lists, err = s.Apps.Lists(ctx, both)
 	return err
 }
 
@@ -185,15 +193,18 @@ func (b *backtestCall) run(ctx context.Context) error {
 		}
 		next, size = &appv1.BacktestAppResponse{}, 0
 	}
-	for result, err := range backtest.Run(ctx, b.query, b.events.Events(ctx)) {
+	for result, err := range backtest.Compare(ctx, b.query, b.events.Events(ctx)) {
 		if err != nil {
 			return err
 		}
 		b.tested.Add(1)
-		if changed := reporter.Add(result); changed != nil && b.query.WithJSON {
-			if next.Changed, size = append(next.Changed, changed), size+changed.SizeVT(); size >= changedBatchBytes {
-				flush()
-			}
+		decision, changed := reporter.Add(result)
+		if b.query.WithJSON && (changed || decision != nil && b.withEdited) {
+			next.Changed = append(next.Changed, decision)
+			size += decision.SizeVT()
+		}
+		if size >= changedBatchBytes {
+			flush()
 		}
 	}
 	next.Report = reporter.Report()

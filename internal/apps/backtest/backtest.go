@@ -7,6 +7,7 @@ package backtest
 import (
 	"context"
 	"iter"
+	"maps"
 	"slices"
 
 	"github.com/granary-dev/granary/internal/apps/training"
@@ -31,6 +32,10 @@ type Query struct {
 	Journaled map[string]bool
 	// SpecOf returns an earlier version, or nil if it is gone. A score counts only if its version had the same model.
 	SpecOf func(version uint32) (*appv1.Spec, error)
+	// Active is the version that [Compare] tests too. Models and Lists must cover it.
+	Active *plan.Version
+	// ExpiredBeforeIn, if set, returns ExpiredBefore for that test.
+	ExpiredBeforeIn func(*pb.Version) func(*pb.SeriesSpec) int64
 	// ClosedLoop is for events of one type that all took place, and that each arrive at their own time. It also decides
 	// on those from From on as if every decision were obeyed.
 	ClosedLoop bool
@@ -51,6 +56,12 @@ type Result struct {
 	Decision *appv1.Decision
 	// Obeyed is the decision of the closed loop, in which stopped events get no label. It needs [Query.ClosedLoop].
 	Obeyed *appv1.Decision
+
+	// journaled has the models whose scores are those of the decision at the time.
+	journaled map[string]bool
+	// [Compare] sets these. A cause is nil unless the outcomes differ.
+	active                verdict
+	editCause, otherCause *appv1.Cause
 }
 
 // Run reads the app's events of all types, and then yields the results in order of event time.
@@ -77,7 +88,7 @@ func Run(ctx context.Context, q Query, events iter.Seq2[training.Event, error]) 
 				yield(Result{}, err)
 				return
 			}
-			result := Result{Row: row}
+			result := Result{Row: row, journaled: r.unchanged[row.Judgment.GetDecision().GetVersion()]}
 			if q.ClosedLoop {
 				result.Obeyed = loop.decide(row)
 			}
@@ -97,7 +108,7 @@ type run struct {
 	// held has, for each model, what its grain would hold.
 	held    []*pb.Models
 	trained []*pb.Model
-	// unchanged has the result of [Unchanged] for each version that has decided.
+	// unchanged has, for each version that has decided, the models that take its scores.
 	unchanged map[uint32]map[string]bool
 }
 
@@ -112,6 +123,7 @@ func (r *run) compareVersion(number uint32) error {
 	draft, err := plan.Draft(earlier)
 	if err == nil {
 		r.unchanged[number] = Unchanged(draft.Active, r.App.Active)
+		maps.DeleteFunc(r.unchanged[number], func(name string, _ bool) bool { return !r.Journaled[name] })
 	}
 	return err
 }
@@ -155,7 +167,8 @@ func (r *run) decide(row *training.Row, history bool) *appv1.Decision {
 	}
 	d, actual := r.Event.Decider, row.Judgment.GetDecision()
 	for i, m := range d.Models {
-		if r.trained[i] = m.In(r.held[i]); r.Journaled[m.Name] && r.unchanged[actual.GetVersion()][m.Name] {
+		r.trained[i] = m.In(r.held[i])
+		if r.unchanged[actual.GetVersion()][m.Name] {
 			r.takeJournaled(i, actual.Scores)
 		}
 	}

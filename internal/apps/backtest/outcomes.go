@@ -42,15 +42,20 @@ type decidedKey struct {
 }
 
 func newOutcomes(q Query) outcomes {
-	o := outcomes{Query: &q, series: map[uint32]bool{}, keys: map[string]*decidedKey{}}
-	for _, t := range q.Event.Targets {
+	return outcomes{Query: &q, series: decisionSeries(q.Event), keys: map[string]*decidedKey{}}
+}
+
+// decisionSeries returns the ids of the series that count the decisions on a type of event.
+func decisionSeries(e *plan.Event) map[uint32]bool {
+	series := map[uint32]bool{}
+	for _, t := range e.Targets {
 		for i, f := range t.Features {
-			if spec.OfDecisions(f) && f.Event == q.Event.Name {
-				o.series[t.Queries[i].Series] = true
+			if spec.OfDecisions(f) && f.Event == e.Name {
+				series[t.Queries[i].Series] = true
 			}
 		}
 	}
-	return o
+	return series
 }
 
 func (o outcomes) clone() outcomes {

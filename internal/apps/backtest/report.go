@@ -14,6 +14,7 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/kinds/learn/metric"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	treesv1 "github.com/granary-dev/granary/proto/granary/trees/v1"
 )
 
 const maxExamples, maxWarnedColumns = 3, 10
@@ -24,6 +25,9 @@ type Reporter struct {
 	// label is an index of the event's labels, or -1.
 	label  int
 	report *appv1.BacktestReport
+	// active is the decider of the active version, or nil.
+	active *plan.Decider
+	money  ledger
 
 	first, last int64
 	undecided   uint64
@@ -43,6 +47,11 @@ func NewReporter(q Query, label int) *Reporter {
 	if label >= 0 {
 		r.report.Label = q.Event.Labels[label].Name
 	}
+	if q.Active != nil {
+		r.report.ActiveVersion = q.Active.Number
+		r.active = deciderOf(q.Active.Event(q.Event.Name))
+	}
+	r.money = newLedger(q.Event)
 	r.outcome(d.Otherwise)
 	for _, declared := range d.Rules {
 		rule := r.rule(declared.Name)
@@ -58,8 +67,12 @@ func NewReporter(q Query, label int) *Reporter {
 		} else if q.Journaled[m.Name] {
 			source = "journal"
 		}
-		r.report.Models = append(r.report.Models,
-			&appv1.BacktestModel{Name: m.Name, Source: source, Measured: &appv1.Tally{}})
+		model := &appv1.BacktestModel{Name: m.Name, Source: source, Measured: &appv1.Tally{}}
+		sigmoid := q.Models[m.Digest].GetTransform() == treesv1.Transform_TRANSFORM_SIGMOID
+		if m.Label == "" && sigmoid || m.Label != "" && m.Label == r.report.Label {
+			model.Thresholds = Thresholds(d, m.Name)
+		}
+		r.report.Models = append(r.report.Models, model)
 	}
 	return r
 }
@@ -67,7 +80,7 @@ func NewReporter(q Query, label int) *Reporter {
 func (r *Reporter) outcome(name string) *appv1.BacktestOutcome {
 	o := spec.Find(r.report.Outcomes, name)
 	if o == nil {
-		o = &appv1.BacktestOutcome{Name: name, Tested: &appv1.Tally{}, Actual: &appv1.Tally{}}
+		o = &appv1.BacktestOutcome{Name: name, Tested: &appv1.Tally{}, Actual: &appv1.Tally{}, Active: &appv1.Tally{}}
 		if slices.ContainsFunc(r.query.Event.Decider.Rules, (*appv1.RuleSpec).GetShadow) {
 			o.Shadow = &appv1.Tally{}
 		}
@@ -79,86 +92,134 @@ func (r *Reporter) outcome(name string) *appv1.BacktestOutcome {
 func (r *Reporter) rule(name string) *appv1.BacktestRule {
 	rule := spec.Find(r.report.Rules, name)
 	if rule == nil {
-		rule = &appv1.BacktestRule{Name: name, Tested: &appv1.Tally{}, Actual: &appv1.Tally{}}
+		rule = &appv1.BacktestRule{Name: name, Tested: &appv1.Tally{}, Actual: &appv1.Tally{}, Active: &appv1.Tally{}}
 		r.report.Rules = append(r.report.Rules, rule)
 	}
 	return rule
 }
 
-func count(t *appv1.Tally, label *bool) {
-	switch t.Events++; {
-	case label == nil:
+// item is an event as tallies count it.
+type item struct {
+	label *bool
+	price
+}
+
+func (e item) countIn(t *appv1.Tally) {
+	t.Events++
+	switch {
+	case e.label == nil:
 		t.Unlabelled++
-	case *label:
+	case *e.label:
 		t.Positive++
 	default:
 		t.Negative++
 	}
+	e.addMoney(t)
 }
 
-// Add counts the next result. It returns nil unless the outcome has changed.
-func (r *Reporter) Add(result Result) *appv1.ChangedDecision {
-	stopped := result.Stopped(r.query.Event)
-	var label *bool
+// Add counts the next result. It returns nil unless the outcome differs from the active version's or that at the time.
+// changed reports the latter.
+func (r *Reporter) Add(result Result) (_ *appv1.ChangedDecision, changed bool) {
+	e := r.addEvent(result)
+	d, actual := result.Decision, result.Judgment.GetDecision()
+	r.addDecision(d, e)
+	r.addScores(result, e)
+	r.addEarlier(result, e)
+	r.money.add(result, e, r.query.Event.Decider, r.active)
+
+	example := ""
+	if actual != nil { // only a stored decision can be looked up
+		example = d.Id
+	}
+	addDifference(&r.report.EditChanges, result.active.outcome, d.Outcome, result.editCause, e, example)
+	addDifference(&r.report.OtherChanges, actual.GetOutcome(), result.active.outcome, result.otherCause, e, example)
+	changed = d.Outcome != cmp.Or(actual.GetOutcome(), r.report.Otherwise)
+	if !changed && result.editCause == nil {
+		return nil, false
+	}
+	decision := &appv1.ChangedDecision{Id: d.Id, Time: timestamppb.New(time.UnixMicro(result.Time)), Json: result.JSON,
+		ActualOutcome: actual.GetOutcome(), ActualRule: actual.GetRule(), Outcome: d.Outcome, Rule: d.Rule, Label: e.label,
+		ActiveOutcome: result.active.outcome, ActiveRule: result.active.rule, EditCause: result.editCause,
+		OtherCause: result.otherCause}
+	if changed {
+		r.addChange(decision, e)
+	}
+	return decision, changed
+}
+
+// addEvent counts what does not depend on the tested decision.
+func (r *Reporter) addEvent(result Result) item {
+	e, stopped := item{price: r.money.priceOf(result.Values)}, result.Stopped(r.query.Event)
 	if r.label >= 0 {
 		if value, known := result.Truth(r.query.Event, r.label); known {
-			label = &value
+			e.label = &value
 		} else if r.query.Event.Labels[r.label].OtherwiseFalse && !stopped {
 			r.immature = true
 		}
 	}
 	if stopped {
-		count(r.report.Stopped, label)
+		e.countIn(r.report.Stopped)
 	}
 	if result.Judgment.GetDecision().GetHoldout() != nil {
-		count(r.report.HeldOut, label)
+		e.countIn(r.report.HeldOut)
 	}
-	if r.last = result.Time; r.report.Tested.Events == 0 {
+	if r.report.Tested.Events == 0 {
 		r.first = result.Time
 	}
-	count(r.report.Tested, label)
+	r.last = result.Time
+	e.countIn(r.report.Tested)
 	for i, precision := range result.Precisions {
 		if precision == aggregate.Incomplete {
 			r.incomplete[i]++
 		}
 	}
-	d, actual := result.Decision, result.Judgment.GetDecision()
-	r.addDecision(d, label)
-	r.addScores(d.Scores, label, result.Weight())
+	return e
+}
+
+// addEarlier counts the decision at the time, and the active version's.
+func (r *Reporter) addEarlier(result Result, e item) {
+	actual, active := result.Judgment.GetDecision(), result.active
 	if actual == nil {
 		r.undecided++
-	} else if count(r.outcome(actual.Outcome).Actual, label); actual.Rule != "" {
-		count(r.rule(actual.Rule).Actual, label)
+	} else {
+		e.countIn(r.outcome(actual.Outcome).Actual)
+	}
+	if actual.GetRule() != "" {
+		e.countIn(r.rule(actual.Rule).Actual)
+	}
+	if active.outcome != "" {
+		e.countIn(r.outcome(active.outcome).Active)
+	}
+	if active.rule != "" {
+		e.countIn(r.rule(active.rule).Active)
 	}
 	for _, declared := range r.query.Event.Decider.Rules {
 		if declared.Then == "" && slices.Contains(actual.GetMatched(), declared.Name) {
-			count(r.rule(declared.Name).Actual, label)
+			e.countIn(r.rule(declared.Name).Actual)
+		}
+		if declared.Then == "" && active.matches(declared.Name) {
+			e.countIn(r.rule(declared.Name).Active)
 		}
 	}
-	if d.Outcome == cmp.Or(actual.GetOutcome(), r.report.Otherwise) {
-		return nil
-	}
-	changed := &appv1.ChangedDecision{Id: d.Id, Time: timestamppb.New(time.UnixMicro(result.Time)), Json: result.JSON,
-		ActualOutcome: actual.GetOutcome(), ActualRule: actual.GetRule(), Outcome: d.Outcome, Rule: d.Rule, Label: label}
-	r.addChange(changed)
-	return changed
 }
 
-func (r *Reporter) addDecision(d *appv1.Decision, label *bool) {
-	if count(r.outcome(d.Outcome).Tested, label); d.Rule != "" {
+func (r *Reporter) addDecision(d *appv1.Decision, e item) {
+	e.countIn(r.outcome(d.Outcome).Tested)
+	if d.Rule != "" {
 		rule := r.rule(d.Rule)
-		count(rule.Tested, label)
+		e.countIn(rule.Tested)
 		rule.Outcome = d.Outcome // a list's is not declared as a rule
 	}
 	if s := d.Shadow; s != nil {
-		if count(r.outcome(s.Outcome).Shadow, label); s.Rule != d.Rule {
-			count(r.rule(s.Rule).Tested, label)
+		e.countIn(r.outcome(s.Outcome).Shadow)
+		if s.Rule != d.Rule {
+			e.countIn(r.rule(s.Rule).Tested)
 		}
 	}
 	for _, name := range slices.Concat(d.Matched, d.Shadow.GetMatched()) {
 		r.rule(name).Matched++
 		if spec.Find(r.query.Event.Decider.Rules, name).Then == "" { // points take effect with every match
-			count(r.rule(name).Tested, label)
+			e.countIn(r.rule(name).Tested)
 		}
 	}
 	for _, name := range d.Failed {
@@ -166,20 +227,29 @@ func (r *Reporter) addDecision(d *appv1.Decision, label *bool) {
 	}
 }
 
-func (r *Reporter) addScores(scores []*appv1.Score, label *bool, weight float64) {
-	for i, score := range scores {
+func (r *Reporter) addScores(result Result, e item) {
+	for i, score := range result.Decision.Scores {
 		if score.Value == nil {
 			continue
 		}
 		m := r.report.Models[i]
-		if m.Scored++; label != nil && !r.immature {
-			count(m.Measured, label)
-			r.rankings[i] = append(r.rankings[i], scored{*score.Value, *label, weight})
+		m.Scored++
+		if m.Source != "file" && !result.journaled[m.Name] {
+			m.Trained++
+		}
+		for _, t := range m.Thresholds {
+			if *score.Value >= t.Probability {
+				e.countIn(t.Events)
+			}
+		}
+		if e.label != nil && !r.immature {
+			e.countIn(m.Measured)
+			r.rankings[i] = append(r.rankings[i], scored{*score.Value, *e.label, result.Weight()})
 		}
 	}
 }
 
-func (r *Reporter) addChange(d *appv1.ChangedDecision) {
+func (r *Reporter) addChange(d *appv1.ChangedDecision, e item) {
 	i := slices.IndexFunc(r.report.Changes, func(c *appv1.BacktestChange) bool {
 		return c.ActualOutcome == d.ActualOutcome && c.Outcome == d.Outcome
 	})
@@ -188,9 +258,33 @@ func (r *Reporter) addChange(d *appv1.ChangedDecision) {
 			&appv1.BacktestChange{ActualOutcome: d.ActualOutcome, Outcome: d.Outcome, Events: &appv1.Tally{}})
 	}
 	c := r.report.Changes[i]
-	if count(c.Events, d.Label); d.Id != "" && len(c.Examples) < maxExamples {
-		c.Examples = append(c.Examples, d.Id)
+	e.countIn(c.Events)
+	c.Examples = withExample(c.Examples, d.Id)
+}
+
+// addDifference does nothing without a cause.
+func addDifference(all *[]*appv1.BacktestDifference, from, to string, cause *appv1.Cause, e item, id string) {
+	if cause == nil {
+		return
 	}
+	i := slices.IndexFunc(*all, func(d *appv1.BacktestDifference) bool {
+		return d.FromOutcome == from && d.ToOutcome == to && d.Cause.Reason == cause.Reason
+	})
+	if i < 0 {
+		i = len(*all)
+		*all = append(*all,
+			&appv1.BacktestDifference{FromOutcome: from, ToOutcome: to, Cause: cause, Events: &appv1.Tally{}})
+	}
+	d := (*all)[i]
+	e.countIn(d.Events)
+	d.Examples = withExample(d.Examples, id)
+}
+
+func withExample(examples []string, id string) []string {
+	if id == "" || len(examples) == maxExamples {
+		return examples
+	}
+	return append(examples, id)
 }
 
 // Report returns the report. Call it once, after the last result.
@@ -203,10 +297,15 @@ func (r *Reporter) Report() *appv1.BacktestReport {
 	}
 	out.FirstTime, out.LastTime = timestamppb.New(time.UnixMicro(r.first)), timestamppb.New(time.UnixMicro(r.last))
 	for i, m := range out.Models {
-		if m.AveragePrecision = r.rankings[i].averagePrecision(); m.Scored == 0 {
+		m.AveragePrecision = r.rankings[i].averagePrecision()
+		if m.Scored == 0 {
+			m.Thresholds = nil
 			warn("%s scored no event, because it had too few labels to learn from", m.Name)
+		} else if m.Trained == m.Scored {
+			m.Source = "trained"
 		}
 	}
+	r.money.finish(out)
 	if names := r.incompleteColumns(); names != "" {
 		warn("some values are incomplete, because their windows reach events that are not available: %s", names)
 	}

@@ -31,16 +31,17 @@ func backtestCommand(a *cli.App, t *cli.Target) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "backtest FILE",
 		Short: "Report what an app file would have decided on past events",
-		Long: `Decides on the stored events as a file would have, and compares that with the decisions at the time. It
-changes nothing. Features that did not exist then are computed from the events before each one.
+		Long: `Decides on the stored events as a file would have, and as the active version would have. It changes nothing.
+Features that did not exist then are computed from the events before each one.
 
-An unchanged learnt model keeps its journaled scores. A new or changed one is trained as the labels arrived. The block
-and allow lists are today's. Counts are split by a label: true, false (or mature), and unlabelled.
+The report separates the outcomes that the edit changes from those in which the active version already differs from
+the decisions at the time, and gives the cause of each. An unchanged learnt model keeps its journaled scores. A new or
+changed one is trained as the labels arrived. The lists are today's. Counts and money are split by a label: true, false
+(or mature), and unlabelled.
 
-JSON output: app, event, label, otherwise, firstTime, lastTime, tested, outcomes (name, tested, actual, shadow), rules
-(name, outcome, shadow, tested, actual, matched, failed), changes (actualOutcome, outcome, events, examples), models
-(name, source, scored, measured, averagePrecision), warnings. A count of events by label has events, positive, negative
-and unlabelled.`,
+JSON output: the message granary.app.v1.BacktestReport, with counts as numbers. It has app, event, label, otherwise,
+firstTime, lastTime, activeVersion, tested, editChanges and otherChanges (fromOutcome, toOutcome, cause, events,
+examples), changes (from the decisions at the time to the file's), money, outcomes, rules, models and warnings.`,
 		Example: `  granary app backtest app.yaml
   granary app backtest app.yaml --from 30d --to changed.csv`,
 		Args: cli.ExactArgs(1, "one app file, or - for standard input"),
@@ -87,7 +88,7 @@ func (b *backtester) prepare(cmd *cobra.Command, path string) (err error) {
 	if err != nil {
 		return err
 	}
-	req.Source = file.Source
+	req.Source, req.WithEdited = file.Source, true
 	req.Files, err = file.ModelFiles(cmd.Context(), b.target.For(cmd))
 	return err
 }
@@ -125,7 +126,8 @@ func (b *backtester) receive(cmd *cobra.Command, changed *bufio.Writer) (*appv1.
 	defer conn.Close()
 	line := b.app.NewLiveLine()
 	defer line.Clear()
-	fmt.Fprintln(changed, "id,event_time,actual_outcome,actual_rule,outcome,rule,label,event")
+	fmt.Fprintln(changed, "id,event_time,actual_outcome,actual_rule,outcome,rule,label,event,"+
+		"active_outcome,active_rule,edit_cause,other_cause")
 	stream, err := appv1.NewBacktestServiceClient(conn).BacktestApp(cmd.Context(), &b.request)
 	for err == nil {
 		var res *appv1.BacktestAppResponse
@@ -157,6 +159,7 @@ func writeChanged(w io.Writer, d *appv1.ChangedDecision) {
 	if d.Label != nil {
 		label = strconv.FormatBool(*d.Label)
 	}
-	fmt.Fprintf(w, "%s,%s,%s,%s,%s,%s,%s,%s\n", text(d.Id), cli.JSONTime(d.Time), text(d.ActualOutcome),
-		text(d.ActualRule), text(d.Outcome), text(d.Rule), label, text(d.Json))
+	fmt.Fprintf(w, "%s,%s,%s,%s,%s,%s,%s,%s,%s,%s,%s,%s\n", text(d.Id), cli.JSONTime(d.Time), text(d.ActualOutcome),
+		text(d.ActualRule), text(d.Outcome), text(d.Rule), label, text(d.Json), text(d.ActiveOutcome),
+		text(d.ActiveRule), text(d.EditCause.GetReason()), text(d.OtherCause.GetReason()))
 }

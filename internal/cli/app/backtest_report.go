@@ -36,55 +36,148 @@ func (p backtestPrinter) print() error {
 	if p.Label != "" {
 		p.printSummary()
 	}
-	var outcomes, shadow, rules, changes, models [][]string
-	for _, o := range p.Outcomes {
-		outcomes = append(outcomes, append([]string{o.Name}, p.cells(o.Tested, o.Actual)...))
-		if o.Shadow != nil {
-			shadow = append(shadow, append([]string{o.Name}, p.cells(o.Shadow, o.Actual)...))
+	fmt.Fprintf(p.app.Out, "\"was\" is %s\n", p.baseline())
+	return cmp.Or(p.printChanges(), p.printMoney(), p.printOutcomes(), p.printRules(), p.printModels())
+}
+
+// A node of an earlier release does not test the active version.
+func (p backtestPrinter) baseline() string {
+	if p.ActiveVersion == 0 {
+		return "the count at the time"
+	}
+	return fmt.Sprintf("the count of the active version %d in the same backtest", p.ActiveVersion)
+}
+
+func (p backtestPrinter) countTitles() []string {
+	return []string{">EVENTS", ">TRUE", ">FALSE", ">UNLABELLED"}[:len(p.cells(nil, nil))]
+}
+
+func (p backtestPrinter) printChanges() error {
+	if p.ActiveVersion == 0 {
+		var all []*appv1.BacktestDifference
+		for _, c := range p.Changes {
+			all = append(all, &appv1.BacktestDifference{FromOutcome: c.ActualOutcome, ToOutcome: c.Outcome,
+				Events: c.Events, Examples: c.Examples})
+		}
+		return p.printDifferences("the file changes "+changedOutcomes(all), all)
+	}
+	err := p.printDifferences("the edit changes "+changedOutcomes(p.EditChanges), p.EditChanges)
+	if err != nil || len(p.OtherChanges) == 0 {
+		return err
+	}
+	return p.printDifferences(fmt.Sprintf("even without the edit, version %d changes %s from those at the time",
+		p.ActiveVersion, changedOutcomes(p.OtherChanges)), p.OtherChanges)
+}
+
+func changedOutcomes(all []*appv1.BacktestDifference) string {
+	var n uint64
+	for _, d := range all {
+		n += d.Events.GetEvents()
+	}
+	if n == 0 {
+		return "no live outcome"
+	}
+	return cli.Plural(n, "live outcome")
+}
+
+// printDifferences prints a table for each cause.
+func (p backtestPrinter) printDifferences(heading string, all []*appv1.BacktestDifference) error {
+	fmt.Fprintf(p.app.Out, "\n%s\n", heading)
+	var reasons []string
+	rows := map[string][][]string{}
+	for _, d := range all {
+		reason := d.Cause.GetReason()
+		if rows[reason] == nil {
+			reasons = append(reasons, reason)
+		}
+		change := cmp.Or(d.FromOutcome, "(none)") + " -> " + cmp.Or(d.ToOutcome, "(none)")
+		rows[reason] = append(rows[reason], slices.Concat([]string{change}, p.cells(d.Events, d.Events),
+			p.moneyCells(d.Events), []string{cli.Clip(cli.Plain(strings.Join(d.Examples, ", ")), 60)}))
+	}
+	for _, reason := range reasons {
+		err := p.titled(because(reason), rows[reason], []string{"CHANGE"}, p.countTitles(),
+			p.moneyTitles("MONEY TRUE", "MONEY FALSE"), []string{"?EXAMPLES"})
+		if err != nil {
+			return err
 		}
 	}
+	return nil
+}
+
+func because(reason string) string {
+	if reason == "" {
+		return ""
+	}
+	return "cause: " + cli.Plain(reason)
+}
+
+func (p backtestPrinter) printOutcomes() error {
+	var outcomes, shadow [][]string
+	for _, o := range p.Outcomes {
+		was := cmp.Or(o.Active, o.Actual)
+		outcomes = append(outcomes,
+			slices.Concat([]string{o.Name}, p.cells(o.Tested, was), []string{cli.Count(o.Actual.GetEvents())}))
+		if o.Shadow != nil {
+			shadow = append(shadow, append([]string{o.Name}, p.cells(o.Shadow, was)...))
+		}
+	}
+	return cmp.Or(p.table(outcomes, []string{"OUTCOME"}, p.countTitles(), []string{">AT THE TIME"}),
+		p.table(shadow, []string{"WITH SHADOW RULES"}, p.countTitles()))
+}
+
+func (p backtestPrinter) printRules() error {
+	var rules [][]string
 	for _, r := range p.Rules {
 		outcome := cmp.Or(r.Outcome, "(removed)")
 		if r.Shadow {
 			outcome += " (shadow)"
 		}
-		rules = append(rules, slices.Concat([]string{r.Name, outcome}, p.cells(r.Tested, r.Actual),
+		rules = append(rules, slices.Concat([]string{r.Name, outcome}, p.cells(r.Tested, cmp.Or(r.Active, r.Actual)),
 			[]string{cli.Count(r.Matched), cli.Count(r.Failed)}))
 	}
-	for _, c := range p.Changes {
-		changes = append(changes, slices.Concat([]string{cmp.Or(c.ActualOutcome, "(none)") + " -> " + c.Outcome},
-			p.cells(c.Events, c.Events), []string{cli.Clip(cli.Plain(strings.Join(c.Examples, ", ")), 60)}))
-	}
+	return p.table(rules, []string{"RULE", "OUTCOME"}, p.countTitles(), []string{">MATCHED", ">FAILED"})
+}
+
+func (p backtestPrinter) printModels() error {
+	var models [][]string
 	for _, m := range p.Models {
-		precision := "-"
+		precision, source := "-", m.Source
 		if m.AveragePrecision != nil {
 			precision = fmt.Sprintf("%.3f", *m.AveragePrecision)
 		}
-		models = append(models,
-			[]string{m.Name, m.Source, cli.Count(m.Scored), cli.Count(m.Measured.GetEvents()), precision})
+		if source == "journal" && m.Trained > 0 {
+			source += ", " + cli.Count(m.Trained) + " trained"
+		}
+		models = append(models, []string{m.Name, source, cli.Count(m.Scored), cli.Count(m.Measured.GetEvents()), precision})
 	}
-	counts := []string{">EVENTS", ">TRUE", ">FALSE", ">UNLABELLED"}[:len(p.cells(nil, nil))]
-	err := cmp.Or(p.table(outcomes, []string{"OUTCOME"}, counts), p.table(shadow, []string{"WITH SHADOW RULES"}, counts),
-		p.table(rules, []string{"RULE", "OUTCOME"}, counts, []string{">MATCHED", ">FAILED"}),
-		p.table(changes, []string{"CHANGE"}, counts, []string{"EXAMPLES"}),
-		p.table(models, []string{"MODEL", "SCORES", ">SCORED", ">MEASURED", ">AVERAGE PRECISION"}))
-	if len(changes) == 0 {
-		fmt.Fprintln(p.app.Out, "\nno outcome changes")
+	err := p.table(models, []string{"MODEL", "SCORES", ">SCORED", ">MEASURED", ">AVERAGE PRECISION"})
+	for _, m := range p.Models {
+		err = cmp.Or(err, p.printThresholds(m))
 	}
 	return err
 }
 
+func (p backtestPrinter) printThresholds(m *appv1.BacktestModel) error {
+	var rows [][]string
+	for _, t := range m.Thresholds {
+		name := strings.Join(append([]string{fmt.Sprint(t.Probability)}, t.Outcomes...), " ")
+		rows = append(rows, slices.Concat([]string{name}, p.cells(t.Events, t.Events), p.moneyCells(t.Events)))
+	}
+	return p.titled("stopping every event with "+m.Name+" from a threshold on, without lists or rules", rows,
+		[]string{"THRESHOLD"}, p.countTitles(), p.moneyTitles("MONEY CAUGHT", "MONEY REFUSED"))
+}
+
 func (p backtestPrinter) printSummary() {
-	var tested, actual appv1.Tally
+	var tested, before appv1.Tally
 	for _, o := range p.Outcomes {
-		if o.Name != p.Otherwise {
+		if was := cmp.Or(o.Active, o.Actual); o.Name != p.Otherwise {
 			tested.Positive, tested.Negative = tested.Positive+o.Tested.Positive, tested.Negative+o.Tested.Negative
-			actual.Positive, actual.Negative = actual.Positive+o.Actual.Positive, actual.Negative+o.Actual.Negative
+			before.Positive, before.Negative = before.Positive+was.Positive, before.Negative+was.Negative
 		}
 	}
 	fmt.Fprintf(p.app.Out, "outcomes other than %s catch %s of %s with %s true, and hit %s of %s with it false\n",
-		p.Otherwise, beside(tested.Positive, actual.Positive), cli.Count(p.Tested.Positive), p.Label,
-		beside(tested.Negative, actual.Negative), cli.Count(p.Tested.Negative))
+		p.Otherwise, beside(tested.Positive, before.Positive), cli.Count(p.Tested.Positive), p.Label,
+		beside(tested.Negative, before.Negative), cli.Count(p.Tested.Negative))
 	if p.Stopped.GetEvents() > 0 {
 		fmt.Fprintf(p.app.Out, "stopped at the time: %s, of which %s without a label, and so neither true nor false\n",
 			cli.Count(p.Stopped.Events), cli.Count(p.Stopped.Unlabelled))
@@ -94,7 +187,7 @@ func (p backtestPrinter) printSummary() {
 	}
 }
 
-// beside adds the count at the time where it differs.
+// beside adds the earlier count where it differs.
 func beside(tested, actual uint64) string {
 	if tested == actual {
 		return cli.Count(tested)
@@ -112,10 +205,17 @@ func (p backtestPrinter) cells(tested, actual *appv1.Tally) []string {
 }
 
 func (p backtestPrinter) table(rows [][]string, titles ...[]string) error {
+	return p.titled("", rows, titles...)
+}
+
+func (p backtestPrinter) titled(heading string, rows [][]string, titles ...[]string) error {
 	if len(rows) == 0 {
 		return nil
 	}
 	fmt.Fprintln(p.app.Out)
+	if heading != "" {
+		fmt.Fprintln(p.app.Out, heading)
+	}
 	table := p.app.NewTable(slices.Concat(titles...)...)
 	for _, row := range rows {
 		if err := table.Row(row...); err != nil {
@@ -139,20 +239,40 @@ func tallyView(t *appv1.Tally) object {
 	if t == nil {
 		return nil
 	}
-	return object{"events": t.Events, "positive": t.Positive, "negative": t.Negative, "unlabelled": t.Unlabelled}
+	return object{"events": t.Events, "positive": t.Positive, "negative": t.Negative, "unlabelled": t.Unlabelled,
+		"money": viewsOf(t.Money, func(m *appv1.TallyMoney) object {
+			return object{"currency": m.Currency, "events": m.Events, "positive": m.Positive, "negative": m.Negative,
+				"unlabelled": m.Unlabelled}
+		})}
+}
+
+func differenceView(d *appv1.BacktestDifference) object {
+	return object{"fromOutcome": d.FromOutcome, "toOutcome": d.ToOutcome, "events": tallyView(d.Events),
+		"examples": orEmpty(d.Examples),
+		"cause":    object{"kind": d.Cause.GetKind(), "name": d.Cause.GetName(), "reason": d.Cause.GetReason()}}
+}
+
+func thresholdView(t *appv1.BacktestThreshold) object {
+	return object{"probability": t.Probability, "outcomes": orEmpty(t.Outcomes), "events": tallyView(t.Events)}
 }
 
 func backtestView(r *appv1.BacktestReport) object {
 	return object{"app": r.App, "event": r.Event, "label": r.Label, "otherwise": r.Otherwise,
 		"firstTime": cli.JSONTime(r.FirstTime), "lastTime": cli.JSONTime(r.LastTime), "tested": tallyView(r.Tested),
 		"stopped": tallyView(r.Stopped), "heldOut": tallyView(r.HeldOut), "warnings": orEmpty(r.Warnings),
+		"activeVersion": r.ActiveVersion, "amountField": r.AmountField, "currencyField": r.CurrencyField,
+		"editChanges": viewsOf(r.EditChanges, differenceView), "otherChanges": viewsOf(r.OtherChanges, differenceView),
+		"money": viewsOf(r.Money, func(m *appv1.BacktestMoney) object {
+			return object{"decisions": m.Decisions, "currency": m.Currency, "caught": m.Caught, "missed": m.Missed,
+				"refused": m.Refused, "reviewed": m.Reviewed, "unlabelled": m.Unlabelled}
+		}),
 		"outcomes": viewsOf(r.Outcomes, func(o *appv1.BacktestOutcome) object {
 			return object{"name": o.Name, "tested": tallyView(o.Tested), "actual": tallyView(o.Actual),
-				"shadow": tallyView(o.Shadow)}
+				"active": tallyView(o.Active), "shadow": tallyView(o.Shadow)}
 		}),
 		"rules": viewsOf(r.Rules, func(r *appv1.BacktestRule) object {
 			return object{"name": r.Name, "outcome": r.Outcome, "shadow": r.Shadow, "tested": tallyView(r.Tested),
-				"actual": tallyView(r.Actual), "matched": r.Matched, "failed": r.Failed}
+				"actual": tallyView(r.Actual), "active": tallyView(r.Active), "matched": r.Matched, "failed": r.Failed}
 		}),
 		"changes": viewsOf(r.Changes, func(c *appv1.BacktestChange) object {
 			return object{"actualOutcome": c.ActualOutcome, "outcome": c.Outcome, "events": tallyView(c.Events),
@@ -160,7 +280,8 @@ func backtestView(r *appv1.BacktestReport) object {
 		}),
 		"models": viewsOf(r.Models, func(m *appv1.BacktestModel) object {
 			return object{"name": m.Name, "source": m.Source, "scored": m.Scored, "measured": tallyView(m.Measured),
-				"averagePrecision": m.AveragePrecision}
+				"averagePrecision": m.AveragePrecision, "trained": m.Trained,
+				"thresholds": viewsOf(m.Thresholds, thresholdView)}
 		}),
 	}
 }

@@ -2,16 +2,13 @@ package eval
 
 import (
 	"math"
-	"regexp"
 	"slices"
 	"strconv"
 
+	"github.com/granary-dev/granary/internal/apps/backtest"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
-
-// thresholdRule matches a condition such as "risk >= 0.8".
-var thresholdRule = regexp.MustCompile(`^(\w+) >=? ([0-9.]+)$`)
 
 // outcomes returns the outcomes of the live rules, and then that of no rule.
 func (a *App) outcomes() (names []string) {
@@ -56,9 +53,21 @@ func (p *AppPlan) measure(open, closed []*appv1.Decision) {
 	r.setVerdict()
 	r.notes = append(r.notes, "The positives are the events whose label "+p.Labels[0]+" is true. A rule flags every "+
 		"event that meets its condition, even if an earlier rule decides.")
+	r.notes = append(r.notes, p.moneyNote())
 	if n := p.selection.unlabelled; n > 0 {
 		r.notes = append(r.notes, "Events that are not tested because they have no label: "+strconv.Itoa(n)+
 			". With \"otherwise: false\", they count as negatives.")
+	}
+}
+
+func (p *AppPlan) moneyNote() string {
+	switch currency := spec.CurrencyField(p.Event.EventSpec); {
+	case p.view.Amount == "":
+		return "To see money, name its field in decide." + p.Event.Name + ".amount."
+	case currency == "":
+		return "Money comes from the field " + p.view.Amount + ", taken as one currency because there is no field currency."
+	default:
+		return "Money comes from the field " + p.view.Amount + ", summed for each value of " + currency + "."
 	}
 }
 
@@ -121,14 +130,13 @@ func (p *AppPlan) detectors(decisions []*appv1.Decision) (detectors []detector) 
 
 // marks returns the thresholds that the live rules set on the first model.
 func (p *AppPlan) marks() (marks []mark) {
+	if len(p.ranked) == 0 {
+		return nil
+	}
 	d := p.Event.Decider
-	for _, r := range d.Rules {
-		m := thresholdRule.FindStringSubmatch(r.When)
-		if m == nil || r.Shadow || r.Then == "" || len(p.ranked) == 0 || spec.Index(d.Models, m[1]) != p.ranked[0] {
-			continue
-		}
-		if probability, err := strconv.ParseFloat(m[2], 64); err == nil {
-			marks = append(marks, mark{probability, outcome(r.Then)})
+	for _, t := range backtest.Thresholds(d, d.Models[p.ranked[0]].Name) {
+		for _, name := range t.Outcomes {
+			marks = append(marks, mark{t.Probability, outcome(name)})
 		}
 	}
 	return marks

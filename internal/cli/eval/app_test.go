@@ -99,6 +99,25 @@ func TestUnlabelledRowsAreNegativeOnlyWithOtherwise(t *testing.T) {
 	}
 }
 
+func TestThresholdsSumTheNamedAmountForEachCurrency(t *testing.T) {
+	source := strings.NewReplacer("tries: int,", "tries: int, currency: string,", "    entity: user\n",
+		"    entity: user\n    amount: tries\n").Replace(loginsApp)
+	lines := strings.Split(loginsFile(800), "\n")
+	lines[0] += ",currency"
+	for i := range lines[1:] {
+		lines[i+1] += []string{",JPY", ",EUR"}[i%2]
+	}
+	result, err := planApp(t, source, strings.Join(lines, "\n"), FraudProtocol{Period: Period{From: epoch}}).
+		Run(t.Context(), noProgress)
+	check(t, err)
+	table := result.thresholdTable()
+	first, second := table.Rows[0], table.Rows[1]
+	if fmt.Sprint(table.Header[3:]) != "[Money caught Money refused]" || !strings.HasSuffix(first[3], " EUR") ||
+		!strings.HasSuffix(second[4], " JPY") || result.Thresholds[0].Money[0].SavedCents == 0 {
+		t.Errorf("got %v", table)
+	}
+}
+
 func TestImportMatchesEvaluation(t *testing.T) {
 	t.Parallel()
 	const imported, rows = 600, 800

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+
+	"github.com/granary-dev/granary/internal/apps/backtest"
 )
 
 // Effect is what declining the flagged cases would do.
@@ -49,7 +51,7 @@ type Threshold struct {
 
 // detect returns the effects of the detectors, and of round thresholds and the policy's.
 func (s *scoredSet) detect() (detections []Detection, thresholds []Threshold) {
-	probabilities := []float64{0.01, 0.02, 0.05, 0.1, 0.2, 0.3, 0.5, 0.7, 0.9}
+	probabilities := slices.Clone(backtest.RoundThresholds)
 	marked := map[float64][]outcome{}
 	for _, m := range s.marks {
 		probabilities, marked[m.probability] = append(probabilities, m.probability), append(marked[m.probability], m.outcome)

@@ -113,7 +113,7 @@ func (q *Quality) thresholdTable() Table {
 		Header: []string{"Threshold", capital(t.positives) + " caught", capital(t.negatives) + " " + t.refused},
 	}
 	if q.set.priced {
-		table.Header = append(table.Header, "Money saved", "Money "+t.refused)
+		table.Header = append(table.Header, "Money caught", "Money refused")
 	}
 	for _, m := range q.Thresholds {
 		name := fmt.Sprint(m.Probability)

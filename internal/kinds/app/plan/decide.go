@@ -59,6 +59,31 @@ func (v *Version) compileDecider(e *Event, variables []rule.Variable) *rule.Faul
 	return nil
 }
 
+// Reads is what the condition of a rule reads.
+type Reads struct {
+	Columns       []Column
+	Models        []*Model
+	Lists, Points bool
+}
+
+// Reads takes the index of a rule.
+func (d *Decider) Reads(index int) (reads Reads) {
+	columns := d.event.Columns
+	for _, variable := range d.conditions[index].Uses {
+		switch model := variable - len(columns); {
+		case model < 0:
+			reads.Columns = append(reads.Columns, columns[variable])
+		case model < len(d.Models):
+			reads.Models = append(reads.Models, d.Models[model])
+		case model < len(d.Models)+len(d.event.file.Lists):
+			reads.Lists = true
+		default:
+			reads.Points = true
+		}
+	}
+	return reads
+}
+
 func (v *Version) modelsOf(e *Event) (models []*Model) {
 	for _, m := range v.Spec.Models {
 		if !slices.Contains(m.Events, e.Name) {

@@ -38,7 +38,9 @@ type BacktestAppRequest struct {
 	// The event time before which the test ends.
 	Until *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=until,proto3" json:"until,omitempty"`
 	// Also return each changed decision.
-	WithChanged   bool `protobuf:"varint,7,opt,name=with_changed,json=withChanged,proto3" json:"with_changed,omitempty"`
+	WithChanged bool `protobuf:"varint,7,opt,name=with_changed,json=withChanged,proto3" json:"with_changed,omitempty"`
+	// With with_changed, also return those that differ only from the active version.
+	WithEdited    bool `protobuf:"varint,8,opt,name=with_edited,json=withEdited,proto3" json:"with_edited,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -118,6 +120,13 @@ func (x *BacktestAppRequest) GetUntil() *timestamppb.Timestamp {
 func (x *BacktestAppRequest) GetWithChanged() bool {
 	if x != nil {
 		return x.WithChanged
+	}
+	return false
+}
+
+func (x *BacktestAppRequest) GetWithEdited() bool {
+	if x != nil {
+		return x.WithEdited
 	}
 	return false
 }
@@ -214,7 +223,15 @@ type ChangedDecision struct {
 	// The event's label, if it is known.
 	Label *bool `protobuf:"varint,7,opt,name=label,proto3,oneof" json:"label,omitempty"`
 	// The event as it came.
-	Json          string `protobuf:"bytes,8,opt,name=json,proto3" json:"json,omitempty"`
+	Json string `protobuf:"bytes,8,opt,name=json,proto3" json:"json,omitempty"`
+	// The active version's outcome in the backtest, if any.
+	ActiveOutcome string `protobuf:"bytes,9,opt,name=active_outcome,json=activeOutcome,proto3" json:"active_outcome,omitempty"`
+	// The active version's rule, if any.
+	ActiveRule string `protobuf:"bytes,10,opt,name=active_rule,json=activeRule,proto3" json:"active_rule,omitempty"`
+	// Why the file's outcome differs from the active version's. Unset if it does not.
+	EditCause *Cause `protobuf:"bytes,11,opt,name=edit_cause,json=editCause,proto3" json:"edit_cause,omitempty"`
+	// Why the active version's outcome differs from that at the time. Unset if it does not.
+	OtherCause    *Cause `protobuf:"bytes,12,opt,name=other_cause,json=otherCause,proto3" json:"other_cause,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -305,6 +322,34 @@ func (x *ChangedDecision) GetJson() string {
 	return ""
 }
 
+func (x *ChangedDecision) GetActiveOutcome() string {
+	if x != nil {
+		return x.ActiveOutcome
+	}
+	return ""
+}
+
+func (x *ChangedDecision) GetActiveRule() string {
+	if x != nil {
+		return x.ActiveRule
+	}
+	return ""
+}
+
+func (x *ChangedDecision) GetEditCause() *Cause {
+	if x != nil {
+		return x.EditCause
+	}
+	return nil
+}
+
+func (x *ChangedDecision) GetOtherCause() *Cause {
+	if x != nil {
+		return x.OtherCause
+	}
+	return nil
+}
+
 // Tally counts events by their label.
 type Tally struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -315,7 +360,9 @@ type Tally struct {
 	// Those that are labelled false, or are mature.
 	Negative uint64 `protobuf:"varint,3,opt,name=negative,proto3" json:"negative,omitempty"`
 	// The others.
-	Unlabelled    uint64 `protobuf:"varint,4,opt,name=unlabelled,proto3" json:"unlabelled,omitempty"`
+	Unlabelled uint64 `protobuf:"varint,4,opt,name=unlabelled,proto3" json:"unlabelled,omitempty"`
+	// Their money in each currency, the most frequent first.
+	Money         []*TallyMoney `protobuf:"bytes,5,rep,name=money,proto3" json:"money,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -378,7 +425,160 @@ func (x *Tally) GetUnlabelled() uint64 {
 	return 0
 }
 
-// BacktestReport compares a file's decisions with those that were made at the time.
+func (x *Tally) GetMoney() []*TallyMoney {
+	if x != nil {
+		return x.Money
+	}
+	return nil
+}
+
+// TallyMoney sums the amounts of one currency, in the unit of the amount's field.
+type TallyMoney struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As the events spell it. Empty for those without one.
+	Currency string `protobuf:"bytes,1,opt,name=currency,proto3" json:"currency,omitempty"`
+	// The events that are summed.
+	Events uint64 `protobuf:"varint,2,opt,name=events,proto3" json:"events,omitempty"`
+	// The amounts of the positives.
+	Positive float64 `protobuf:"fixed64,3,opt,name=positive,proto3" json:"positive,omitempty"`
+	// Those of the negatives.
+	Negative float64 `protobuf:"fixed64,4,opt,name=negative,proto3" json:"negative,omitempty"`
+	// Those of the others.
+	Unlabelled    float64 `protobuf:"fixed64,5,opt,name=unlabelled,proto3" json:"unlabelled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TallyMoney) Reset() {
+	*x = TallyMoney{}
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TallyMoney) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TallyMoney) ProtoMessage() {}
+
+func (x *TallyMoney) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TallyMoney.ProtoReflect.Descriptor instead.
+func (*TallyMoney) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *TallyMoney) GetCurrency() string {
+	if x != nil {
+		return x.Currency
+	}
+	return ""
+}
+
+func (x *TallyMoney) GetEvents() uint64 {
+	if x != nil {
+		return x.Events
+	}
+	return 0
+}
+
+func (x *TallyMoney) GetPositive() float64 {
+	if x != nil {
+		return x.Positive
+	}
+	return 0
+}
+
+func (x *TallyMoney) GetNegative() float64 {
+	if x != nil {
+		return x.Negative
+	}
+	return 0
+}
+
+func (x *TallyMoney) GetUnlabelled() float64 {
+	if x != nil {
+		return x.Unlabelled
+	}
+	return 0
+}
+
+// Cause says why two decisions on an event have different outcomes.
+type Cause struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "rule", "feature", "model", "lists", "decisions", "input", "degraded", "undecided" or "version".
+	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	// The name of the rule, feature or model, if any.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// The explanation for a person.
+	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Cause) Reset() {
+	*x = Cause{}
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Cause) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Cause) ProtoMessage() {}
+
+func (x *Cause) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Cause.ProtoReflect.Descriptor instead.
+func (*Cause) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Cause) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *Cause) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Cause) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+// BacktestReport compares a file's decisions with the active version's, and with those that were made at the time.
 type BacktestReport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The app's name.
@@ -399,7 +599,7 @@ type BacktestReport struct {
 	Outcomes []*BacktestOutcome `protobuf:"bytes,8,rep,name=outcomes,proto3" json:"outcomes,omitempty"`
 	// Those of the file, then the lists and earlier rules that decided.
 	Rules []*BacktestRule `protobuf:"bytes,9,rep,name=rules,proto3" json:"rules,omitempty"`
-	// In order of their first event.
+	// From the decisions at the time to the file's, in order of their first event.
 	Changes []*BacktestChange `protobuf:"bytes,10,rep,name=changes,proto3" json:"changes,omitempty"`
 	// In the order of the file.
 	Models []*BacktestModel `protobuf:"bytes,11,rep,name=models,proto3" json:"models,omitempty"`
@@ -408,14 +608,26 @@ type BacktestReport struct {
 	// The tested events that were stopped at the time. Without a label, they are unlabelled at any age.
 	Stopped *Tally `protobuf:"bytes,13,opt,name=stopped,proto3" json:"stopped,omitempty"`
 	// Those that a holdout let through at the time. Each has its weight in the average precision.
-	HeldOut       *Tally `protobuf:"bytes,14,opt,name=held_out,json=heldOut,proto3" json:"held_out,omitempty"`
+	HeldOut *Tally `protobuf:"bytes,14,opt,name=held_out,json=heldOut,proto3" json:"held_out,omitempty"`
+	// The active version, which is tested on the same events as the file.
+	ActiveVersion uint32 `protobuf:"varint,15,opt,name=active_version,json=activeVersion,proto3" json:"active_version,omitempty"`
+	// What the edit changes: from the active version's decisions to the file's.
+	EditChanges []*BacktestDifference `protobuf:"bytes,16,rep,name=edit_changes,json=editChanges,proto3" json:"edit_changes,omitempty"`
+	// What differs without the edit: from the decisions at the time to the active version's.
+	OtherChanges []*BacktestDifference `protobuf:"bytes,17,rep,name=other_changes,json=otherChanges,proto3" json:"other_changes,omitempty"`
+	// The field that is money, if the event has one.
+	AmountField string `protobuf:"bytes,18,opt,name=amount_field,json=amountField,proto3" json:"amount_field,omitempty"`
+	// The field with its currency. Without one, all amounts are added.
+	CurrencyField string `protobuf:"bytes,19,opt,name=currency_field,json=currencyField,proto3" json:"currency_field,omitempty"`
+	// The most frequent currency first.
+	Money         []*BacktestMoney `protobuf:"bytes,20,rep,name=money,proto3" json:"money,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BacktestReport) Reset() {
 	*x = BacktestReport{}
-	mi := &file_granary_app_v1_backtest_proto_msgTypes[4]
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -427,7 +639,7 @@ func (x *BacktestReport) String() string {
 func (*BacktestReport) ProtoMessage() {}
 
 func (x *BacktestReport) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_backtest_proto_msgTypes[4]
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -440,7 +652,7 @@ func (x *BacktestReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BacktestReport.ProtoReflect.Descriptor instead.
 func (*BacktestReport) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{4}
+	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *BacktestReport) GetApp() string {
@@ -541,6 +753,295 @@ func (x *BacktestReport) GetHeldOut() *Tally {
 	return nil
 }
 
+func (x *BacktestReport) GetActiveVersion() uint32 {
+	if x != nil {
+		return x.ActiveVersion
+	}
+	return 0
+}
+
+func (x *BacktestReport) GetEditChanges() []*BacktestDifference {
+	if x != nil {
+		return x.EditChanges
+	}
+	return nil
+}
+
+func (x *BacktestReport) GetOtherChanges() []*BacktestDifference {
+	if x != nil {
+		return x.OtherChanges
+	}
+	return nil
+}
+
+func (x *BacktestReport) GetAmountField() string {
+	if x != nil {
+		return x.AmountField
+	}
+	return ""
+}
+
+func (x *BacktestReport) GetCurrencyField() string {
+	if x != nil {
+		return x.CurrencyField
+	}
+	return ""
+}
+
+func (x *BacktestReport) GetMoney() []*BacktestMoney {
+	if x != nil {
+		return x.Money
+	}
+	return nil
+}
+
+// BacktestMoney sums the amounts of one currency by what became of them. An event passes if its outcome is no stop, and
+// is that of otherwise or of the allow list.
+type BacktestMoney struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Whose decisions: "actual" for those at the time, "active", "tested" or "shadow".
+	Decisions string `protobuf:"bytes,1,opt,name=decisions,proto3" json:"decisions,omitempty"`
+	// As in TallyMoney.
+	Currency string `protobuf:"bytes,2,opt,name=currency,proto3" json:"currency,omitempty"`
+	// The positives that do not pass.
+	Caught float64 `protobuf:"fixed64,3,opt,name=caught,proto3" json:"caught,omitempty"`
+	// The positives that pass.
+	Missed float64 `protobuf:"fixed64,4,opt,name=missed,proto3" json:"missed,omitempty"`
+	// The negatives that are stopped.
+	Refused float64 `protobuf:"fixed64,5,opt,name=refused,proto3" json:"refused,omitempty"`
+	// The negatives that neither pass nor are stopped, such as reviews.
+	Reviewed float64 `protobuf:"fixed64,6,opt,name=reviewed,proto3" json:"reviewed,omitempty"`
+	// The unlabelled events that do not pass.
+	Unlabelled    float64 `protobuf:"fixed64,7,opt,name=unlabelled,proto3" json:"unlabelled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BacktestMoney) Reset() {
+	*x = BacktestMoney{}
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BacktestMoney) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BacktestMoney) ProtoMessage() {}
+
+func (x *BacktestMoney) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BacktestMoney.ProtoReflect.Descriptor instead.
+func (*BacktestMoney) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *BacktestMoney) GetDecisions() string {
+	if x != nil {
+		return x.Decisions
+	}
+	return ""
+}
+
+func (x *BacktestMoney) GetCurrency() string {
+	if x != nil {
+		return x.Currency
+	}
+	return ""
+}
+
+func (x *BacktestMoney) GetCaught() float64 {
+	if x != nil {
+		return x.Caught
+	}
+	return 0
+}
+
+func (x *BacktestMoney) GetMissed() float64 {
+	if x != nil {
+		return x.Missed
+	}
+	return 0
+}
+
+func (x *BacktestMoney) GetRefused() float64 {
+	if x != nil {
+		return x.Refused
+	}
+	return 0
+}
+
+func (x *BacktestMoney) GetReviewed() float64 {
+	if x != nil {
+		return x.Reviewed
+	}
+	return 0
+}
+
+func (x *BacktestMoney) GetUnlabelled() float64 {
+	if x != nil {
+		return x.Unlabelled
+	}
+	return 0
+}
+
+// BacktestDifference counts the changed decisions with the same two outcomes and the same cause.
+type BacktestDifference struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The earlier outcome, if any.
+	FromOutcome string `protobuf:"bytes,1,opt,name=from_outcome,json=fromOutcome,proto3" json:"from_outcome,omitempty"`
+	// The later outcome, if any.
+	ToOutcome string `protobuf:"bytes,2,opt,name=to_outcome,json=toOutcome,proto3" json:"to_outcome,omitempty"`
+	// Why they differ.
+	Cause *Cause `protobuf:"bytes,3,opt,name=cause,proto3" json:"cause,omitempty"`
+	// The events.
+	Events *Tally `protobuf:"bytes,4,opt,name=events,proto3" json:"events,omitempty"`
+	// The first few ids of events that got a decision at the time.
+	Examples      []string `protobuf:"bytes,5,rep,name=examples,proto3" json:"examples,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BacktestDifference) Reset() {
+	*x = BacktestDifference{}
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BacktestDifference) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BacktestDifference) ProtoMessage() {}
+
+func (x *BacktestDifference) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BacktestDifference.ProtoReflect.Descriptor instead.
+func (*BacktestDifference) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *BacktestDifference) GetFromOutcome() string {
+	if x != nil {
+		return x.FromOutcome
+	}
+	return ""
+}
+
+func (x *BacktestDifference) GetToOutcome() string {
+	if x != nil {
+		return x.ToOutcome
+	}
+	return ""
+}
+
+func (x *BacktestDifference) GetCause() *Cause {
+	if x != nil {
+		return x.Cause
+	}
+	return nil
+}
+
+func (x *BacktestDifference) GetEvents() *Tally {
+	if x != nil {
+		return x.Events
+	}
+	return nil
+}
+
+func (x *BacktestDifference) GetExamples() []string {
+	if x != nil {
+		return x.Examples
+	}
+	return nil
+}
+
+// BacktestThreshold counts the events that a model scores at or above a probability, whatever the lists and rules say.
+type BacktestThreshold struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The probability.
+	Probability float64 `protobuf:"fixed64,1,opt,name=probability,proto3" json:"probability,omitempty"`
+	// The outcomes of the file's live rules that have this threshold.
+	Outcomes []string `protobuf:"bytes,2,rep,name=outcomes,proto3" json:"outcomes,omitempty"`
+	// The events.
+	Events        *Tally `protobuf:"bytes,3,opt,name=events,proto3" json:"events,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BacktestThreshold) Reset() {
+	*x = BacktestThreshold{}
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BacktestThreshold) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BacktestThreshold) ProtoMessage() {}
+
+func (x *BacktestThreshold) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BacktestThreshold.ProtoReflect.Descriptor instead.
+func (*BacktestThreshold) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *BacktestThreshold) GetProbability() float64 {
+	if x != nil {
+		return x.Probability
+	}
+	return 0
+}
+
+func (x *BacktestThreshold) GetOutcomes() []string {
+	if x != nil {
+		return x.Outcomes
+	}
+	return nil
+}
+
+func (x *BacktestThreshold) GetEvents() *Tally {
+	if x != nil {
+		return x.Events
+	}
+	return nil
+}
+
 // BacktestOutcome counts the events with one outcome.
 type BacktestOutcome struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -551,14 +1052,16 @@ type BacktestOutcome struct {
 	// As they were decided at the time.
 	Actual *Tally `protobuf:"bytes,3,opt,name=actual,proto3" json:"actual,omitempty"`
 	// As the file decides with its shadow rules. Unset if it has none.
-	Shadow        *Tally `protobuf:"bytes,4,opt,name=shadow,proto3" json:"shadow,omitempty"`
+	Shadow *Tally `protobuf:"bytes,4,opt,name=shadow,proto3" json:"shadow,omitempty"`
+	// As the active version decides.
+	Active        *Tally `protobuf:"bytes,5,opt,name=active,proto3" json:"active,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BacktestOutcome) Reset() {
 	*x = BacktestOutcome{}
-	mi := &file_granary_app_v1_backtest_proto_msgTypes[5]
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -570,7 +1073,7 @@ func (x *BacktestOutcome) String() string {
 func (*BacktestOutcome) ProtoMessage() {}
 
 func (x *BacktestOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_backtest_proto_msgTypes[5]
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -583,7 +1086,7 @@ func (x *BacktestOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BacktestOutcome.ProtoReflect.Descriptor instead.
 func (*BacktestOutcome) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{5}
+	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *BacktestOutcome) GetName() string {
@@ -614,6 +1117,13 @@ func (x *BacktestOutcome) GetShadow() *Tally {
 	return nil
 }
 
+func (x *BacktestOutcome) GetActive() *Tally {
+	if x != nil {
+		return x.Active
+	}
+	return nil
+}
+
 // BacktestRule counts the events that one rule decides.
 type BacktestRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -630,14 +1140,16 @@ type BacktestRule struct {
 	// The events for which its condition held, even after an earlier rule's.
 	Matched uint64 `protobuf:"varint,6,opt,name=matched,proto3" json:"matched,omitempty"`
 	// The events on which its condition failed, usually on a null.
-	Failed        uint64 `protobuf:"varint,7,opt,name=failed,proto3" json:"failed,omitempty"`
+	Failed uint64 `protobuf:"varint,7,opt,name=failed,proto3" json:"failed,omitempty"`
+	// The events that the active version's live rule of its name decides.
+	Active        *Tally `protobuf:"bytes,8,opt,name=active,proto3" json:"active,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BacktestRule) Reset() {
 	*x = BacktestRule{}
-	mi := &file_granary_app_v1_backtest_proto_msgTypes[6]
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -649,7 +1161,7 @@ func (x *BacktestRule) String() string {
 func (*BacktestRule) ProtoMessage() {}
 
 func (x *BacktestRule) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_backtest_proto_msgTypes[6]
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -662,7 +1174,7 @@ func (x *BacktestRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BacktestRule.ProtoReflect.Descriptor instead.
 func (*BacktestRule) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{6}
+	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *BacktestRule) GetName() string {
@@ -714,6 +1226,13 @@ func (x *BacktestRule) GetFailed() uint64 {
 	return 0
 }
 
+func (x *BacktestRule) GetActive() *Tally {
+	if x != nil {
+		return x.Active
+	}
+	return nil
+}
+
 // BacktestChange counts the changed decisions with the same two outcomes.
 type BacktestChange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -731,7 +1250,7 @@ type BacktestChange struct {
 
 func (x *BacktestChange) Reset() {
 	*x = BacktestChange{}
-	mi := &file_granary_app_v1_backtest_proto_msgTypes[7]
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -743,7 +1262,7 @@ func (x *BacktestChange) String() string {
 func (*BacktestChange) ProtoMessage() {}
 
 func (x *BacktestChange) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_backtest_proto_msgTypes[7]
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -756,7 +1275,7 @@ func (x *BacktestChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BacktestChange.ProtoReflect.Descriptor instead.
 func (*BacktestChange) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{7}
+	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *BacktestChange) GetActualOutcome() string {
@@ -800,13 +1319,17 @@ type BacktestModel struct {
 	Measured *Tally `protobuf:"bytes,4,opt,name=measured,proto3" json:"measured,omitempty"`
 	// Unset unless those include both values of the label.
 	AveragePrecision *float64 `protobuf:"fixed64,5,opt,name=average_precision,json=averagePrecision,proto3,oneof" json:"average_precision,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The scores that come from training in the backtest. With "journal", these events were decided by another model.
+	Trained uint64 `protobuf:"varint,6,opt,name=trained,proto3" json:"trained,omitempty"`
+	// Ascending. Empty unless the scores are probabilities of the label.
+	Thresholds    []*BacktestThreshold `protobuf:"bytes,7,rep,name=thresholds,proto3" json:"thresholds,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BacktestModel) Reset() {
 	*x = BacktestModel{}
-	mi := &file_granary_app_v1_backtest_proto_msgTypes[8]
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -818,7 +1341,7 @@ func (x *BacktestModel) String() string {
 func (*BacktestModel) ProtoMessage() {}
 
 func (x *BacktestModel) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_backtest_proto_msgTypes[8]
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -831,7 +1354,7 @@ func (x *BacktestModel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BacktestModel.ProtoReflect.Descriptor instead.
 func (*BacktestModel) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{8}
+	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *BacktestModel) GetName() string {
@@ -869,11 +1392,25 @@ func (x *BacktestModel) GetAveragePrecision() float64 {
 	return 0
 }
 
+func (x *BacktestModel) GetTrained() uint64 {
+	if x != nil {
+		return x.Trained
+	}
+	return 0
+}
+
+func (x *BacktestModel) GetThresholds() []*BacktestThreshold {
+	if x != nil {
+		return x.Thresholds
+	}
+	return nil
+}
+
 var File_granary_app_v1_backtest_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_backtest_proto_rawDesc = "" +
 	"\n" +
-	"\x1dgranary/app/v1/backtest.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18granary/app/v1/app.proto\"\x8e\x02\n" +
+	"\x1dgranary/app/v1/backtest.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18granary/app/v1/app.proto\"\xaf\x02\n" +
 	"\x12BacktestAppRequest\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12/\n" +
 	"\x05files\x18\x02 \x03(\v2\x19.granary.app.v1.ModelFileR\x05files\x12\x14\n" +
@@ -881,12 +1418,14 @@ const file_granary_app_v1_backtest_proto_rawDesc = "" +
 	"\x05label\x18\x04 \x01(\tR\x05label\x12.\n" +
 	"\x04from\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x04from\x120\n" +
 	"\x05until\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12!\n" +
-	"\fwith_changed\x18\a \x01(\bR\vwithChanged\"\xb4\x01\n" +
+	"\fwith_changed\x18\a \x01(\bR\vwithChanged\x12\x1f\n" +
+	"\vwith_edited\x18\b \x01(\bR\n" +
+	"withEdited\"\xb4\x01\n" +
 	"\x13BacktestAppResponse\x12\x12\n" +
 	"\x04read\x18\x01 \x01(\x04R\x04read\x12\x16\n" +
 	"\x06tested\x18\x02 \x01(\x04R\x06tested\x129\n" +
 	"\achanged\x18\x03 \x03(\v2\x1f.granary.app.v1.ChangedDecisionR\achanged\x126\n" +
-	"\x06report\x18\x04 \x01(\v2\x1e.granary.app.v1.BacktestReportR\x06report\"\x80\x02\n" +
+	"\x06report\x18\x04 \x01(\v2\x1e.granary.app.v1.BacktestReportR\x06report\"\xb6\x03\n" +
 	"\x0fChangedDecision\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12%\n" +
@@ -896,15 +1435,37 @@ const file_granary_app_v1_backtest_proto_rawDesc = "" +
 	"\aoutcome\x18\x05 \x01(\tR\aoutcome\x12\x12\n" +
 	"\x04rule\x18\x06 \x01(\tR\x04rule\x12\x19\n" +
 	"\x05label\x18\a \x01(\bH\x00R\x05label\x88\x01\x01\x12\x12\n" +
-	"\x04json\x18\b \x01(\tR\x04jsonB\b\n" +
-	"\x06_label\"w\n" +
+	"\x04json\x18\b \x01(\tR\x04json\x12%\n" +
+	"\x0eactive_outcome\x18\t \x01(\tR\ractiveOutcome\x12\x1f\n" +
+	"\vactive_rule\x18\n" +
+	" \x01(\tR\n" +
+	"activeRule\x124\n" +
+	"\n" +
+	"edit_cause\x18\v \x01(\v2\x15.granary.app.v1.CauseR\teditCause\x126\n" +
+	"\vother_cause\x18\f \x01(\v2\x15.granary.app.v1.CauseR\n" +
+	"otherCauseB\b\n" +
+	"\x06_label\"\xa9\x01\n" +
 	"\x05Tally\x12\x16\n" +
 	"\x06events\x18\x01 \x01(\x04R\x06events\x12\x1a\n" +
 	"\bpositive\x18\x02 \x01(\x04R\bpositive\x12\x1a\n" +
 	"\bnegative\x18\x03 \x01(\x04R\bnegative\x12\x1e\n" +
 	"\n" +
 	"unlabelled\x18\x04 \x01(\x04R\n" +
-	"unlabelled\"\xf0\x04\n" +
+	"unlabelled\x120\n" +
+	"\x05money\x18\x05 \x03(\v2\x1a.granary.app.v1.TallyMoneyR\x05money\"\x98\x01\n" +
+	"\n" +
+	"TallyMoney\x12\x1a\n" +
+	"\bcurrency\x18\x01 \x01(\tR\bcurrency\x12\x16\n" +
+	"\x06events\x18\x02 \x01(\x04R\x06events\x12\x1a\n" +
+	"\bpositive\x18\x03 \x01(\x01R\bpositive\x12\x1a\n" +
+	"\bnegative\x18\x04 \x01(\x01R\bnegative\x12\x1e\n" +
+	"\n" +
+	"unlabelled\x18\x05 \x01(\x01R\n" +
+	"unlabelled\"G\n" +
+	"\x05Cause\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xa6\a\n" +
 	"\x0eBacktestReport\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x14\n" +
@@ -921,12 +1482,40 @@ const file_granary_app_v1_backtest_proto_rawDesc = "" +
 	"\x06models\x18\v \x03(\v2\x1d.granary.app.v1.BacktestModelR\x06models\x12\x1a\n" +
 	"\bwarnings\x18\f \x03(\tR\bwarnings\x12/\n" +
 	"\astopped\x18\r \x01(\v2\x15.granary.app.v1.TallyR\astopped\x120\n" +
-	"\bheld_out\x18\x0e \x01(\v2\x15.granary.app.v1.TallyR\aheldOut\"\xb2\x01\n" +
+	"\bheld_out\x18\x0e \x01(\v2\x15.granary.app.v1.TallyR\aheldOut\x12%\n" +
+	"\x0eactive_version\x18\x0f \x01(\rR\ractiveVersion\x12E\n" +
+	"\fedit_changes\x18\x10 \x03(\v2\".granary.app.v1.BacktestDifferenceR\veditChanges\x12G\n" +
+	"\rother_changes\x18\x11 \x03(\v2\".granary.app.v1.BacktestDifferenceR\fotherChanges\x12!\n" +
+	"\famount_field\x18\x12 \x01(\tR\vamountField\x12%\n" +
+	"\x0ecurrency_field\x18\x13 \x01(\tR\rcurrencyField\x123\n" +
+	"\x05money\x18\x14 \x03(\v2\x1d.granary.app.v1.BacktestMoneyR\x05money\"\xcf\x01\n" +
+	"\rBacktestMoney\x12\x1c\n" +
+	"\tdecisions\x18\x01 \x01(\tR\tdecisions\x12\x1a\n" +
+	"\bcurrency\x18\x02 \x01(\tR\bcurrency\x12\x16\n" +
+	"\x06caught\x18\x03 \x01(\x01R\x06caught\x12\x16\n" +
+	"\x06missed\x18\x04 \x01(\x01R\x06missed\x12\x18\n" +
+	"\arefused\x18\x05 \x01(\x01R\arefused\x12\x1a\n" +
+	"\breviewed\x18\x06 \x01(\x01R\breviewed\x12\x1e\n" +
+	"\n" +
+	"unlabelled\x18\a \x01(\x01R\n" +
+	"unlabelled\"\xce\x01\n" +
+	"\x12BacktestDifference\x12!\n" +
+	"\ffrom_outcome\x18\x01 \x01(\tR\vfromOutcome\x12\x1d\n" +
+	"\n" +
+	"to_outcome\x18\x02 \x01(\tR\ttoOutcome\x12+\n" +
+	"\x05cause\x18\x03 \x01(\v2\x15.granary.app.v1.CauseR\x05cause\x12-\n" +
+	"\x06events\x18\x04 \x01(\v2\x15.granary.app.v1.TallyR\x06events\x12\x1a\n" +
+	"\bexamples\x18\x05 \x03(\tR\bexamples\"\x80\x01\n" +
+	"\x11BacktestThreshold\x12 \n" +
+	"\vprobability\x18\x01 \x01(\x01R\vprobability\x12\x1a\n" +
+	"\boutcomes\x18\x02 \x03(\tR\boutcomes\x12-\n" +
+	"\x06events\x18\x03 \x01(\v2\x15.granary.app.v1.TallyR\x06events\"\xe1\x01\n" +
 	"\x0fBacktestOutcome\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
 	"\x06tested\x18\x02 \x01(\v2\x15.granary.app.v1.TallyR\x06tested\x12-\n" +
 	"\x06actual\x18\x03 \x01(\v2\x15.granary.app.v1.TallyR\x06actual\x12-\n" +
-	"\x06shadow\x18\x04 \x01(\v2\x15.granary.app.v1.TallyR\x06shadow\"\xe4\x01\n" +
+	"\x06shadow\x18\x04 \x01(\v2\x15.granary.app.v1.TallyR\x06shadow\x12-\n" +
+	"\x06active\x18\x05 \x01(\v2\x15.granary.app.v1.TallyR\x06active\"\x93\x02\n" +
 	"\fBacktestRule\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aoutcome\x18\x02 \x01(\tR\aoutcome\x12\x16\n" +
@@ -934,18 +1523,23 @@ const file_granary_app_v1_backtest_proto_rawDesc = "" +
 	"\x06tested\x18\x04 \x01(\v2\x15.granary.app.v1.TallyR\x06tested\x12-\n" +
 	"\x06actual\x18\x05 \x01(\v2\x15.granary.app.v1.TallyR\x06actual\x12\x18\n" +
 	"\amatched\x18\x06 \x01(\x04R\amatched\x12\x16\n" +
-	"\x06failed\x18\a \x01(\x04R\x06failed\"\x9c\x01\n" +
+	"\x06failed\x18\a \x01(\x04R\x06failed\x12-\n" +
+	"\x06active\x18\b \x01(\v2\x15.granary.app.v1.TallyR\x06active\"\x9c\x01\n" +
 	"\x0eBacktestChange\x12%\n" +
 	"\x0eactual_outcome\x18\x01 \x01(\tR\ractualOutcome\x12\x18\n" +
 	"\aoutcome\x18\x02 \x01(\tR\aoutcome\x12-\n" +
 	"\x06events\x18\x03 \x01(\v2\x15.granary.app.v1.TallyR\x06events\x12\x1a\n" +
-	"\bexamples\x18\x04 \x03(\tR\bexamples\"\xce\x01\n" +
+	"\bexamples\x18\x04 \x03(\tR\bexamples\"\xab\x02\n" +
 	"\rBacktestModel\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x12\x16\n" +
 	"\x06scored\x18\x03 \x01(\x04R\x06scored\x121\n" +
 	"\bmeasured\x18\x04 \x01(\v2\x15.granary.app.v1.TallyR\bmeasured\x120\n" +
-	"\x11average_precision\x18\x05 \x01(\x01H\x00R\x10averagePrecision\x88\x01\x01B\x14\n" +
+	"\x11average_precision\x18\x05 \x01(\x01H\x00R\x10averagePrecision\x88\x01\x01\x12\x18\n" +
+	"\atrained\x18\x06 \x01(\x04R\atrained\x12A\n" +
+	"\n" +
+	"thresholds\x18\a \x03(\v2!.granary.app.v1.BacktestThresholdR\n" +
+	"thresholdsB\x14\n" +
 	"\x12_average_precision2k\n" +
 	"\x0fBacktestService\x12X\n" +
 	"\vBacktestApp\x12\".granary.app.v1.BacktestAppRequest\x1a#.granary.app.v1.BacktestAppResponse0\x01B;Z9github.com/granary-dev/granary/proto/granary/app/v1;appv1b\x06proto3"
@@ -962,50 +1556,67 @@ func file_granary_app_v1_backtest_proto_rawDescGZIP() []byte {
 	return file_granary_app_v1_backtest_proto_rawDescData
 }
 
-var file_granary_app_v1_backtest_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_granary_app_v1_backtest_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_granary_app_v1_backtest_proto_goTypes = []any{
 	(*BacktestAppRequest)(nil),    // 0: granary.app.v1.BacktestAppRequest
 	(*BacktestAppResponse)(nil),   // 1: granary.app.v1.BacktestAppResponse
 	(*ChangedDecision)(nil),       // 2: granary.app.v1.ChangedDecision
 	(*Tally)(nil),                 // 3: granary.app.v1.Tally
-	(*BacktestReport)(nil),        // 4: granary.app.v1.BacktestReport
-	(*BacktestOutcome)(nil),       // 5: granary.app.v1.BacktestOutcome
-	(*BacktestRule)(nil),          // 6: granary.app.v1.BacktestRule
-	(*BacktestChange)(nil),        // 7: granary.app.v1.BacktestChange
-	(*BacktestModel)(nil),         // 8: granary.app.v1.BacktestModel
-	(*ModelFile)(nil),             // 9: granary.app.v1.ModelFile
-	(*timestamppb.Timestamp)(nil), // 10: google.protobuf.Timestamp
+	(*TallyMoney)(nil),            // 4: granary.app.v1.TallyMoney
+	(*Cause)(nil),                 // 5: granary.app.v1.Cause
+	(*BacktestReport)(nil),        // 6: granary.app.v1.BacktestReport
+	(*BacktestMoney)(nil),         // 7: granary.app.v1.BacktestMoney
+	(*BacktestDifference)(nil),    // 8: granary.app.v1.BacktestDifference
+	(*BacktestThreshold)(nil),     // 9: granary.app.v1.BacktestThreshold
+	(*BacktestOutcome)(nil),       // 10: granary.app.v1.BacktestOutcome
+	(*BacktestRule)(nil),          // 11: granary.app.v1.BacktestRule
+	(*BacktestChange)(nil),        // 12: granary.app.v1.BacktestChange
+	(*BacktestModel)(nil),         // 13: granary.app.v1.BacktestModel
+	(*ModelFile)(nil),             // 14: granary.app.v1.ModelFile
+	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
 }
 var file_granary_app_v1_backtest_proto_depIdxs = []int32{
-	9,  // 0: granary.app.v1.BacktestAppRequest.files:type_name -> granary.app.v1.ModelFile
-	10, // 1: granary.app.v1.BacktestAppRequest.from:type_name -> google.protobuf.Timestamp
-	10, // 2: granary.app.v1.BacktestAppRequest.until:type_name -> google.protobuf.Timestamp
+	14, // 0: granary.app.v1.BacktestAppRequest.files:type_name -> granary.app.v1.ModelFile
+	15, // 1: granary.app.v1.BacktestAppRequest.from:type_name -> google.protobuf.Timestamp
+	15, // 2: granary.app.v1.BacktestAppRequest.until:type_name -> google.protobuf.Timestamp
 	2,  // 3: granary.app.v1.BacktestAppResponse.changed:type_name -> granary.app.v1.ChangedDecision
-	4,  // 4: granary.app.v1.BacktestAppResponse.report:type_name -> granary.app.v1.BacktestReport
-	10, // 5: granary.app.v1.ChangedDecision.time:type_name -> google.protobuf.Timestamp
-	10, // 6: granary.app.v1.BacktestReport.first_time:type_name -> google.protobuf.Timestamp
-	10, // 7: granary.app.v1.BacktestReport.last_time:type_name -> google.protobuf.Timestamp
-	3,  // 8: granary.app.v1.BacktestReport.tested:type_name -> granary.app.v1.Tally
-	5,  // 9: granary.app.v1.BacktestReport.outcomes:type_name -> granary.app.v1.BacktestOutcome
-	6,  // 10: granary.app.v1.BacktestReport.rules:type_name -> granary.app.v1.BacktestRule
-	7,  // 11: granary.app.v1.BacktestReport.changes:type_name -> granary.app.v1.BacktestChange
-	8,  // 12: granary.app.v1.BacktestReport.models:type_name -> granary.app.v1.BacktestModel
-	3,  // 13: granary.app.v1.BacktestReport.stopped:type_name -> granary.app.v1.Tally
-	3,  // 14: granary.app.v1.BacktestReport.held_out:type_name -> granary.app.v1.Tally
-	3,  // 15: granary.app.v1.BacktestOutcome.tested:type_name -> granary.app.v1.Tally
-	3,  // 16: granary.app.v1.BacktestOutcome.actual:type_name -> granary.app.v1.Tally
-	3,  // 17: granary.app.v1.BacktestOutcome.shadow:type_name -> granary.app.v1.Tally
-	3,  // 18: granary.app.v1.BacktestRule.tested:type_name -> granary.app.v1.Tally
-	3,  // 19: granary.app.v1.BacktestRule.actual:type_name -> granary.app.v1.Tally
-	3,  // 20: granary.app.v1.BacktestChange.events:type_name -> granary.app.v1.Tally
-	3,  // 21: granary.app.v1.BacktestModel.measured:type_name -> granary.app.v1.Tally
-	0,  // 22: granary.app.v1.BacktestService.BacktestApp:input_type -> granary.app.v1.BacktestAppRequest
-	1,  // 23: granary.app.v1.BacktestService.BacktestApp:output_type -> granary.app.v1.BacktestAppResponse
-	23, // [23:24] is the sub-list for method output_type
-	22, // [22:23] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	6,  // 4: granary.app.v1.BacktestAppResponse.report:type_name -> granary.app.v1.BacktestReport
+	15, // 5: granary.app.v1.ChangedDecision.time:type_name -> google.protobuf.Timestamp
+	5,  // 6: granary.app.v1.ChangedDecision.edit_cause:type_name -> granary.app.v1.Cause
+	5,  // 7: granary.app.v1.ChangedDecision.other_cause:type_name -> granary.app.v1.Cause
+	4,  // 8: granary.app.v1.Tally.money:type_name -> granary.app.v1.TallyMoney
+	15, // 9: granary.app.v1.BacktestReport.first_time:type_name -> google.protobuf.Timestamp
+	15, // 10: granary.app.v1.BacktestReport.last_time:type_name -> google.protobuf.Timestamp
+	3,  // 11: granary.app.v1.BacktestReport.tested:type_name -> granary.app.v1.Tally
+	10, // 12: granary.app.v1.BacktestReport.outcomes:type_name -> granary.app.v1.BacktestOutcome
+	11, // 13: granary.app.v1.BacktestReport.rules:type_name -> granary.app.v1.BacktestRule
+	12, // 14: granary.app.v1.BacktestReport.changes:type_name -> granary.app.v1.BacktestChange
+	13, // 15: granary.app.v1.BacktestReport.models:type_name -> granary.app.v1.BacktestModel
+	3,  // 16: granary.app.v1.BacktestReport.stopped:type_name -> granary.app.v1.Tally
+	3,  // 17: granary.app.v1.BacktestReport.held_out:type_name -> granary.app.v1.Tally
+	8,  // 18: granary.app.v1.BacktestReport.edit_changes:type_name -> granary.app.v1.BacktestDifference
+	8,  // 19: granary.app.v1.BacktestReport.other_changes:type_name -> granary.app.v1.BacktestDifference
+	7,  // 20: granary.app.v1.BacktestReport.money:type_name -> granary.app.v1.BacktestMoney
+	5,  // 21: granary.app.v1.BacktestDifference.cause:type_name -> granary.app.v1.Cause
+	3,  // 22: granary.app.v1.BacktestDifference.events:type_name -> granary.app.v1.Tally
+	3,  // 23: granary.app.v1.BacktestThreshold.events:type_name -> granary.app.v1.Tally
+	3,  // 24: granary.app.v1.BacktestOutcome.tested:type_name -> granary.app.v1.Tally
+	3,  // 25: granary.app.v1.BacktestOutcome.actual:type_name -> granary.app.v1.Tally
+	3,  // 26: granary.app.v1.BacktestOutcome.shadow:type_name -> granary.app.v1.Tally
+	3,  // 27: granary.app.v1.BacktestOutcome.active:type_name -> granary.app.v1.Tally
+	3,  // 28: granary.app.v1.BacktestRule.tested:type_name -> granary.app.v1.Tally
+	3,  // 29: granary.app.v1.BacktestRule.actual:type_name -> granary.app.v1.Tally
+	3,  // 30: granary.app.v1.BacktestRule.active:type_name -> granary.app.v1.Tally
+	3,  // 31: granary.app.v1.BacktestChange.events:type_name -> granary.app.v1.Tally
+	3,  // 32: granary.app.v1.BacktestModel.measured:type_name -> granary.app.v1.Tally
+	9,  // 33: granary.app.v1.BacktestModel.thresholds:type_name -> granary.app.v1.BacktestThreshold
+	0,  // 34: granary.app.v1.BacktestService.BacktestApp:input_type -> granary.app.v1.BacktestAppRequest
+	1,  // 35: granary.app.v1.BacktestService.BacktestApp:output_type -> granary.app.v1.BacktestAppResponse
+	35, // [35:36] is the sub-list for method output_type
+	34, // [34:35] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_backtest_proto_init() }
@@ -1015,14 +1626,14 @@ func file_granary_app_v1_backtest_proto_init() {
 	}
 	file_granary_app_v1_app_proto_init()
 	file_granary_app_v1_backtest_proto_msgTypes[2].OneofWrappers = []any{}
-	file_granary_app_v1_backtest_proto_msgTypes[8].OneofWrappers = []any{}
+	file_granary_app_v1_backtest_proto_msgTypes[13].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_backtest_proto_rawDesc), len(file_granary_app_v1_backtest_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

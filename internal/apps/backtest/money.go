@@ -1,0 +1,136 @@
+package backtest
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+// These bound the size of a report, and keep its sums finite.
+const (
+	maxCurrencies    = 200
+	maxCurrencyBytes = 32
+	maxAmount        = 1e18
+)
+
+// price is the money of an event. It is zero unless priced is set.
+type price struct {
+	priced   bool
+	amount   float64
+	currency string
+}
+
+// addMoney keeps the most frequent currency first.
+func (e item) addMoney(t *appv1.Tally) {
+	if !e.priced {
+		return
+	}
+	i := slices.IndexFunc(t.Money, func(m *appv1.TallyMoney) bool { return m.Currency == e.currency })
+	if i < 0 {
+		i = len(t.Money)
+		t.Money = append(t.Money, &appv1.TallyMoney{Currency: e.currency})
+	}
+	m := t.Money[i]
+	m.Events++
+	switch {
+	case e.label == nil:
+		m.Unlabelled += e.amount
+	case *e.label:
+		m.Positive += e.amount
+	default:
+		m.Negative += e.amount
+	}
+	for ; i > 0 && t.Money[i-1].Events < m.Events; i-- {
+		t.Money[i-1], t.Money[i] = m, t.Money[i-1]
+	}
+}
+
+// ledger sums the money of the tested events by what became of it.
+type ledger struct {
+	event    *plan.Event
+	amount   plan.Amount
+	currency string
+	// sums has, for each currency, an element for each set of decisions.
+	sums map[string][]*appv1.BacktestMoney
+	// unpriced counts the events whose amount or currency is unusable.
+	unpriced uint64
+}
+
+func newLedger(e *plan.Event) ledger {
+	return ledger{event: e, amount: e.Amount(), currency: spec.CurrencyField(e.EventSpec),
+		sums: map[string][]*appv1.BacktestMoney{}}
+}
+
+// priceOf leaves out negative amounts, because a refund would offset the fraud that was caught.
+func (l *ledger) priceOf(row plan.Row) price {
+	if l.amount.Field == "" {
+		return price{}
+	}
+	amount, known := l.amount.Of(row)
+	currency := l.event.ListKey(row, l.currency)
+	fits := l.sums[currency] != nil || len(l.sums) < maxCurrencies && len(currency) <= maxCurrencyBytes
+	if known && fits && amount >= 0 && amount <= maxAmount {
+		return price{true, amount, currency}
+	}
+	l.unpriced++
+	return price{}
+}
+
+// add takes the deciders of the file and of the active version, which may be nil.
+func (l *ledger) add(result Result, e item, tested, active *plan.Decider) {
+	if !e.priced {
+		return
+	}
+	active = cmp.Or(active, tested)
+	l.book("actual", e, active, result.Judgment.GetDecision().GetOutcome())
+	l.book("active", e, active, result.active.outcome)
+	l.book("tested", e, tested, result.Decision.Outcome)
+	if shadow := result.Decision.Shadow; shadow != nil {
+		l.book("shadow", e, tested, shadow.Outcome)
+	}
+}
+
+// book lets an event without an outcome pass.
+func (l *ledger) book(decisions string, e item, d *plan.Decider, outcome string) {
+	sums := l.sums[e.currency]
+	i := slices.IndexFunc(sums, func(m *appv1.BacktestMoney) bool { return m.Decisions == decisions })
+	if i < 0 {
+		i = len(sums)
+		sums = append(sums, &appv1.BacktestMoney{Decisions: decisions, Currency: e.currency})
+		l.sums[e.currency] = sums
+	}
+	stops := spec.Stops(d.DecideSpec, outcome)
+	passes := !stops && (outcome == "" || outcome == d.Otherwise || outcome == d.Allowed)
+	positive := e.label != nil && *e.label
+	switch m := sums[i]; {
+	case passes && positive:
+		m.Missed += e.amount
+	case passes:
+	case e.label == nil:
+		m.Unlabelled += e.amount
+	case positive:
+		m.Caught += e.amount
+	case stops:
+		m.Refused += e.amount
+	default:
+		m.Reviewed += e.amount
+	}
+}
+
+func (l *ledger) finish(out *appv1.BacktestReport) {
+	if l.amount.Field == "" {
+		return
+	}
+	out.AmountField, out.CurrencyField = l.amount.Field, l.currency
+	for _, m := range out.Tested.Money {
+		out.Money = append(out.Money, l.sums[m.Currency]...)
+	}
+	if l.unpriced > 0 {
+		out.Warnings = append(out.Warnings, fmt.Sprintf("the money leaves out %d of the events: %s is missing, negative "+
+			"or too large, or the currency is too long or not among the first %d", l.unpriced, l.amount.Field, maxCurrencies))
+	}
+}
