@@ -9,6 +9,7 @@
   import App from './views/apps/App.svelte';
   import Apps from './views/apps/Apps.svelte';
   import NewApp from './views/apps/NewApp.svelte';
+  import Outcomes from './views/apps/Outcomes.svelte';
   import Policy from './views/apps/Policy.svelte';
   import Overview from './views/cluster/Overview.svelte';
   import Model from './views/decisions/Model.svelte';
@@ -18,6 +19,7 @@
   import Follow from './views/grain/Follow.svelte';
   import Grain from './views/grain/Grain.svelte';
   import Grains from './views/grain/Grains.svelte';
+  import Home from './views/Home.svelte';
   import Queue from './views/review/Queue.svelte';
   import Box from './views/search/Box.svelte';
   import Search from './views/search/Search.svelte';
@@ -27,12 +29,14 @@
   import Subscriptions from './views/streams/Subscriptions.svelte';
 
   const views: { name: string; title: string; View?: Component; heading?: string; under?: string }[] = [
+    { name: '', title: 'Home', View: Home, under: 'none' },
     { name: 'cluster', title: 'Cluster' },
     { name: 'grains', title: 'Grains', View: Grains },
     { name: 'grain', title: 'Grain', View: Grain, under: 'grains' },
     { name: 'follow', title: 'Follow a send', View: Follow, under: 'grains' },
     { name: 'sql', title: 'SQL', View: Sql },
-    { name: 'review', title: 'Review queue', View: Queue, heading: 'Decisions' },
+    { name: 'outcomes', title: 'Outcomes', View: Outcomes, heading: 'Decisions' },
+    { name: 'review', title: 'Review queue', View: Queue },
     { name: 'alerts', title: 'Review queue', View: Queue, under: 'review' }, // its address in earlier releases
     { name: 'apps', title: 'Rules and apps', View: Apps },
     { name: 'app', title: 'App', View: App, under: 'apps' },
@@ -76,7 +80,7 @@
 <div class="shell">
   <header>
     <button class="skip" onclick={() => main.focus()}>Skip to content</button>
-    <a class="brand row" href="cluster"><img src="icon.svg" alt="" width="22" height="22" /> Granary</a>
+    <a class="brand row" href="./"><img src="icon.svg" alt="" width="22" height="22" /> Granary</a>
     <Box />
     <nav aria-label="Views">
       {#each views.filter((v) => !v.under) as { name, title, heading } (name)}

@@ -76,7 +76,7 @@ test('an edit is checked, backtested, kept as a draft, applied and rolled back',
   await button(page, 'Cancel backtest').click();
   await expect(panel(page, 'Backtest')).toContainText('was canceled');
   await button(page, 'Run backtest').click();
-  await expect(row(page, 'Backtest', 'approve → decline')).toHaveText(/decline\s*1\s*12.5%.*p6/);
+  await expect(row(page, 'Backtest', 'approve → decline')).toHaveText(/large was changed.\s*1\s*12.5%.*p6/s);
   await expectPresentable(page, 'app-edit');
 
   await edit(page, '      shops: {last: payment.shop, n: 2}\n', '');

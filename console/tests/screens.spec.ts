@@ -22,7 +22,7 @@ const screens: [name: string, address: string, text: string | RegExp, step?: (pa
     'Latest payments',
     (page) => page.getByRole('link', { name: markup }).first().click(),
   ],
-  ['model', 'model', 'Mean probability'],
+  ['model', 'model?source=account', 'Mean probability'],
   ['recommendations', 'recommendations?user=ben', markup],
   [
     'tail',
@@ -52,7 +52,7 @@ const scrolling = (boxes: Element[]) =>
 test('every screen is accessible in both themes and fits a phone', async ({ page, viewport }) => {
   test.slow();
   await alwaysLoadEarlier(page);
-  await page.goto('./');
+  await page.goto('cluster');
   for (const [name, address, text, step] of screens) {
     await test.step(name, async () => {
       await page.emulateMedia({ colorScheme: 'light' });

@@ -103,6 +103,15 @@ export const callApps = <T>(method: string, message: object, signal?: AbortSigna
 export const getApp = async (app: string, signal: AbortSignal) =>
   (await callApps<{ app: App }>('GetApp', { app }, signal)).app;
 
+/** Lists the deciding or ranking apps whose figures the caller may read. A publisher gets no outcome or variant. */
+export async function readableApps(signal: AbortSignal) {
+  const { apps = [] } = await callApps<{ apps?: App[] }>('ListApps', {}, signal);
+  return apps.filter((app): app is App & { active: AppVersion } => {
+    const { decide, rank } = app.active?.spec ?? {};
+    return Boolean(decide?.[0].otherwise ?? rank?.[0].variants);
+  });
+}
+
 export const decisionLink = (app: string, event: string, id: string) => link('decision', { app, event, id });
 
 export const entityKind = 'granary.entity';

@@ -6,7 +6,7 @@ type Params = Record<string, string | bigint | undefined>;
 const url = new SvelteURL(location.href);
 const directory = (path: string) => path.slice(0, path.lastIndexOf('/') + 1);
 
-export const view = () => url.pathname.slice(directory(url.pathname).length) || 'cluster';
+export const view = () => url.pathname.slice(directory(url.pathname).length);
 export const param = (name: string) => new URLSearchParams(url.search).get(name) ?? '';
 
 export function link(to: string, params: Params = {}): string {

@@ -2,20 +2,25 @@
   import Table from '../../components/Table.svelte';
   import Time from '../../components/Time.svelte';
   import { count, decimal, integer } from '../../lib/format';
-  import type { Report, Tally } from './backtest';
-  import Share from './Share.svelte';
+  import type { Counted, Report } from './backtest';
+  import BacktestMoney from './BacktestMoney.svelte';
+  import Differences from './Differences.svelte';
+  import Tally from './Tally.svelte';
+  import Thresholds from './Thresholds.svelte';
 
   const { report }: { report: Report } = $props();
-  const { label, tested, outcomes = [], rules = [], changes = [], models = [], warnings = [] } = $derived(report);
+  const { label, tested, outcomes = [], rules = [], models = [], warnings = [] } = $derived(report);
   const hasShadow = $derived(outcomes.some((o) => o.shadow));
   const sources: Record<string, string> = { file: 'imported', journal: 'as journaled', trained: 'trained again' };
 </script>
 
-{#snippet tally(t?: Tally)}
-  <td class="number">
-    <Share n={t?.events} of={tested?.events} />
-    {#if label}<p class="muted labels">{integer(t?.positive)}&nbsp;true, {integer(t?.negative)}&nbsp;false</p>{/if}
-  </td>
+{#snippet heads()}
+  <th class="number">At the time</th><th class="number">Version {report.activeVersion}</th><th class="number">
+    This file
+  </th>
+{/snippet}
+{#snippet cells({ actual, active, tested }: Counted)}
+  {#each [actual, active, tested] as tally, i (i)}<Tally {report} {tally} />{/each}
 {/snippet}
 
 <div class="pad stack tight">
@@ -29,8 +34,9 @@
   </p>
   {#each models as model (model.name)}
     <p class="muted">
-      Model {model.name} ({sources[model.source]}) scored {count(model.scored ?? 0, 'event')}{model.averagePrecision ===
-      undefined
+      Model {model.name} ({sources[model.source]}{model.source === 'journal' && model.trained
+        ? `, and trained again for ${integer(model.trained)}`
+        : ''}) scored {count(model.scored ?? 0, 'event')}{model.averagePrecision === undefined
         ? ''
         : `, with an average precision of ${decimal(model.averagePrecision)}`}.
     </p>
@@ -38,35 +44,33 @@
   {#each warnings as warning, i (i)}<p class="notice warn">{warning}</p>{/each}
 </div>
 {#if tested?.events}
+  <Differences {report} rows={report.editChanges ?? []} title={(n) => `The edit changes ${n}`} />
+  {#if report.otherChanges}
+    <Differences
+      {report}
+      rows={report.otherChanges}
+      title={(n) => `Even without the edit, version ${report.activeVersion} changes ${n} from those at the time`}
+    />
+  {/if}
+  <BacktestMoney {report} />
   <div class="rule">
-    <Table rows={changes} empty="No decision changes.">
-      {#snippet head()}<th>Changed decisions</th><th class="number">Events</th><th>Examples</th>{/snippet}
-      {#snippet row(change)}
-        <tr>
-          <td class="wrap">{change.actualOutcome ?? 'undecided'} → {change.outcome}</td>
-          {@render tally(change.events)}
-          <td class="wrap mono muted">{change.examples?.join(', ')}</td>
-        </tr>
-      {/snippet}
-    </Table>
-  </div>
-  <div class="split rule">
     <Table rows={outcomes}>
       {#snippet head()}
-        <th>Outcome</th><th class="number">At the time</th><th class="number">This file</th>
+        <th>Outcome</th>{@render heads()}
         {#if hasShadow}<th class="number">With shadow rules</th>{/if}
       {/snippet}
       {#snippet row(outcome)}
         <tr>
           <td class="clip" title={outcome.name}>{outcome.name}</td>
-          {@render tally(outcome.actual)}
-          {@render tally(outcome.tested)}
-          {#if hasShadow}{@render tally(outcome.shadow)}{/if}
+          {@render cells(outcome)}
+          {#if hasShadow}<Tally {report} tally={outcome.shadow} />{/if}
         </tr>
       {/snippet}
     </Table>
+  </div>
+  <div class="rule">
     <Table rows={rules} empty="The file has no rules.">
-      {#snippet head()}<th>Rule</th><th class="number">At the time</th><th class="number">This file</th>{/snippet}
+      {#snippet head()}<th>Rule</th>{@render heads()}{/snippet}
       {#snippet row(rule)}
         <tr>
           <td class="wrap">
@@ -74,18 +78,12 @@
             {#if rule.shadow}<span class="badge muted">shadow</span>{/if}
             {#if rule.failed}<p class="muted">failed on {integer(rule.failed)}</p>{/if}
           </td>
-          {@render tally(rule.actual)}
-          {@render tally(rule.tested)}
+          {@render cells(rule)}
         </tr>
       {/snippet}
     </Table>
   </div>
+  {#each models as { name, thresholds } (name)}
+    {#if thresholds}<Thresholds {report} model={name} rows={thresholds} />{/if}
+  {/each}
 {/if}
-
-<style>
-  @media (width < 600px) {
-    .labels {
-      white-space: normal;
-    }
-  }
-</style>

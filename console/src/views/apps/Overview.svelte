@@ -4,12 +4,13 @@
   import { type AppVersion, callApps } from '../../lib/apps';
   import { count } from '../../lib/format';
   import { Resource } from '../../lib/resource.svelte';
-  import { amend, param } from '../../lib/router';
+  import { amend, link, param } from '../../lib/router';
   import Decisions from './Decisions.svelte';
   import Experiment from './Experiment.svelte';
   import Faults from './Faults.svelte';
   import Quality from './Quality.svelte';
   import type { Stats } from './stats';
+  import Unavailable from './Unavailable.svelte';
 
   const { name, active }: { name: string; active: AppVersion } = $props();
   const number = $derived(active.number);
@@ -25,11 +26,9 @@
 </script>
 
 <Load from={stats}>
-  {#snippet children({ decisions = [], models = [], unmatchedLabels = [], repeatedIds = [], faults, unavailable })}
+  {#snippet children({ decisions = [], models = [], unmatchedLabels = [], repeatedIds = [], faults })}
     {const versions = $derived([...new Set(decisions.map((d) => String(d.version)))])}
-    {#if unavailable}
-      <p class="notice warn">These figures lack {unavailable.join(', ')}, which could not be read in time.</p>
-    {/if}
+    <Unavailable stats={stats.value} />
     {#each unmatchedLabels as label (label.name)}
       <p class="notice warn">No event has arrived for {count(label.count, `${label.name} label`)}. Check their ids.</p>
     {/each}
@@ -40,13 +39,15 @@
     {/each}
     {#if faults?.[0].raised}<Faults {faults} />{/if}
     {#if versions.length > 1}
-      <Choice
-        label="Decisions of"
-        name="version"
-        value={version}
-        options={versions}
-        text={(v) => `version ${v}${v === String(number) ? ' (active)' : ''}`}
-      />
+      <div class="row">
+        <Choice
+          label="Decisions of"
+          name="version"
+          value={version}
+          options={versions}
+          text={(v) => `version ${v}${v === String(number) ? ' (active)' : ''}`}
+        /><a href={link('outcomes', { app: name })}>All versions over time</a>
+      </div>
     {/if}
     {#each decisions.filter((d) => String(d.version) === version) as stats (stats.event)}
       <Decisions {stats} spec={stats.version === number ? active.spec : undefined} />

@@ -2,19 +2,78 @@ import { disconnected, request } from '../../lib/api';
 import { serverEvents } from '../../lib/events';
 import type { Int64 } from '../../lib/messages';
 
-export type Tally = Partial<Record<'events' | 'positive' | 'negative' | 'unlabelled', Int64>>;
+type Part = 'positive' | 'negative' | 'unlabelled';
+
+export type Tally = Partial<Record<'events' | Part, Int64>> & {
+  money?: ({ currency?: string } & Partial<Record<Part, number>>)[];
+};
+
+export interface Difference {
+  fromOutcome?: string;
+  toOutcome?: string;
+  cause: { reason: string };
+  events?: Tally;
+  examples?: string[];
+}
+
+export interface Threshold {
+  probability?: number;
+  outcomes?: string[];
+  events?: Tally;
+}
+
+interface Money extends Partial<Record<'caught' | 'missed' | 'refused' | 'reviewed' | 'unlabelled', number>> {
+  decisions: 'actual' | 'active' | 'tested' | 'shadow';
+  currency?: string;
+}
+
+export type Counted = { name: string } & Partial<Record<'tested' | 'active' | 'actual', Tally>>;
 
 export interface Report {
+  app: string;
   event: string;
   label?: string;
+  activeVersion: number;
+  amountField?: string;
+  currencyField?: string;
   firstTime?: string;
   lastTime?: string;
   tested?: Tally;
-  outcomes?: { name: string; tested?: Tally; actual?: Tally; shadow?: Tally }[];
-  rules?: { name: string; outcome?: string; shadow?: boolean; tested?: Tally; actual?: Tally; failed?: Int64 }[];
-  changes?: { actualOutcome?: string; outcome: string; events?: Tally; examples?: string[] }[];
-  models?: { name: string; source: string; scored?: Int64; averagePrecision?: number }[];
+  money?: Money[];
+  outcomes?: (Counted & { shadow?: Tally })[];
+  rules?: (Counted & { outcome?: string; shadow?: boolean; failed?: Int64 })[];
+  editChanges?: Difference[];
+  otherChanges?: Difference[];
+  models?: {
+    name: string;
+    source: string;
+    scored?: Int64;
+    trained?: Int64;
+    averagePrecision?: number;
+    thresholds?: Threshold[];
+  }[];
   warnings?: string[];
+}
+
+/** Formats a sum in the unit of the amount's field. */
+export function amount({ currencyField, tested }: Report, sum = 0, currency = '(no currency)') {
+  // Amounts in cents would look like a larger unit with decimals.
+  const totals = tested?.money?.flatMap((m) => [m.positive ?? 0, m.negative ?? 0, m.unlabelled ?? 0]) ?? [];
+  const decimals = [sum, ...totals].every(Number.isInteger) ? 0 : 2;
+  const digits =
+    sum > 0 && sum < 0.01
+      ? { maximumSignificantDigits: 3 }
+      : { minimumFractionDigits: decimals, maximumFractionDigits: decimals };
+  return sum.toLocaleString('en-US', digits) + (currencyField ? `\u00a0${currency}` : '');
+}
+
+const shownCurrencies = 3;
+
+/** Formats the money of a part of a tally, with a term for each of the most frequent currencies. */
+export function sums(report: Report, tally: Tally | undefined, part: Part) {
+  const terms = tally?.money?.filter((m) => m[part]).map((m) => amount(report, m[part], m.currency)) ?? [];
+  const more = terms.splice(shownCurrencies).length;
+  return [...terms, ...(more ? [`${more} more`] : [])].join(' + ') || '0';
 }
 
 export interface Progress {

@@ -89,7 +89,14 @@ export interface Experiment {
   variants: VariantStats[];
 }
 
+export interface DayStats {
+  day: string;
+  event: string;
+  outcomes: Outcomes;
+}
+
 export interface Stats {
+  days?: DayStats[];
   experiments?: Experiment[];
   faults?: FaultStats[];
   decisions?: DecisionStats[];

@@ -1,0 +1,42 @@
+<script lang="ts">
+  import Table from '../../components/Table.svelte';
+  import { sentence } from '../../lib/format';
+  import { amount, type Report } from './backtest';
+
+  const { report }: { report: Report } = $props();
+  const columns = ['caught', 'missed', 'refused', 'reviewed', 'unlabelled'] as const;
+  const names = $derived({
+    actual: 'At the time',
+    active: `Version ${report.activeVersion}`,
+    tested: 'This file',
+    shadow: 'With shadow rules',
+  });
+</script>
+
+{#if report.amountField}
+  <div class="rule">
+    <Table stacked rows={report.money ?? []} empty="No event has an amount.">
+      {#snippet head()}
+        <th>Money</th>
+        {#each columns as column (column)}<th class="number">{sentence(column)}</th>{/each}
+      {/snippet}
+      {#snippet row(money)}
+        <tr>
+          <td>{names[money.decisions]}</td>
+          {#each columns as column (column)}
+            <td class="number" data-label={sentence(column)}>{amount(report, money[column], money.currency)}</td>
+          {/each}
+        </tr>
+      {/snippet}
+    </Table>
+  </div>
+  <p class="pad rule muted">
+    Money is the field {report.amountField},
+    {report.currencyField
+      ? `summed for each value of ${report.currencyField}`
+      : 'taken as one currency because there is no field currency'}. Caught and missed events are labelled true; refused
+    and reviewed ones are false. Unlabelled ones were stopped or reviewed.
+  </p>
+{:else}
+  <p class="pad rule muted">To see money, name its field in <code>decide.{report.event}.amount</code>.</p>
+{/if}

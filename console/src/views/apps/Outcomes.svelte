@@ -1,0 +1,54 @@
+<script lang="ts">
+  import Choice from '../../components/Choice.svelte';
+  import Load from '../../components/Load.svelte';
+  import { callApps, getApp, readableApps } from '../../lib/apps';
+  import { Resource } from '../../lib/resource.svelte';
+  import { link, param } from '../../lib/router';
+  import Daily from './Daily.svelte';
+  import Faults from './Faults.svelte';
+  import type { Stats } from './stats';
+  import Unavailable from './Unavailable.svelte';
+
+  const periods = ['7', '30', '90', '400'];
+  const days = $derived(periods.includes(param('days')) ? param('days') : '30');
+  const apps = new Resource(
+    async (signal) => (await readableApps(signal)).filter((a) => a.active.spec?.decide).map((a) => a.name),
+    { every: 10 },
+  );
+  const name = $derived(param('app') || apps.value?.[0]);
+  const figures = new Resource(
+    async (signal) => {
+      if (!name) return;
+      const message = { app: name, days: Number(days) };
+      const [app, stats] = await Promise.all([getApp(name, signal), callApps<Stats>('GetAppStats', message, signal)]);
+      return { app, stats };
+    },
+    { every: 10 },
+  );
+</script>
+
+<h1>Outcomes</h1>
+<Load from={apps}>
+  {#snippet children(names)}
+    {#if name}
+      <div class="row">
+        <Choice label="App" name="app" value={name} options={names} />
+        <Choice label="Period" name="days" value={days} options={periods} text={(n) => `${n} days`} />
+        <a href={link('app', { name })}>Hit rates and rules</a>
+      </div>
+      <Load from={figures}>
+        {#snippet children({ app, stats })}
+          <Unavailable {stats} />
+          {#if stats.faults?.[0].raised}<Faults faults={stats.faults} />{/if}
+          {#each [...new Set(stats.days?.map((d) => d.event))].sort() as event (event)}
+            <Daily {app} {event} stats={stats.days!.filter((d) => d.event === event)} length={Number(days)} />
+          {:else}
+            <p class="notice muted">No decision of {name} has been counted by day yet.</p>
+          {/each}
+        {/snippet}
+      </Load>
+    {:else}
+      <p class="notice muted">You can read no <a href="apps">app</a> that decides on events.</p>
+    {/if}
+  {/snippet}
+</Load>

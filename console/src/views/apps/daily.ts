@@ -1,0 +1,46 @@
+// Arranges the days of GetAppStats for a chart.
+import type { DayStats } from './stats';
+
+const dayMillis = 86_400_000;
+const dayNumber = (date: string) => Date.parse(date) / dayMillis;
+const sum = (numbers: number[]) => numbers.reduce((a, b) => a + b, 0);
+
+export interface Day {
+  date: string;
+  total: number;
+  /** One for each outcome. */
+  counts: number[];
+}
+
+/**
+ * Returns up to `length` consecutive days of one type of event, with zeros for those without decisions. They end today,
+ * or with the last decision if that would leave none, as after an import of old events.
+ */
+export function arrange(stats: DayStats[], length: number, now = Date.now()) {
+  const [oldest, newest] = [dayNumber(stats[0].day), dayNumber(stats.at(-1)!.day)];
+  const today = Math.floor(now / dayMillis);
+  const last = today - newest < length ? Math.max(today, newest) : newest;
+  const first = Math.max(oldest, last - length + 1);
+  const byDay = new Map(stats.map((d) => [dayNumber(d.day), d.outcomes]));
+  const shown = [...byDay].filter(([day]) => day >= first).flatMap(([, outcomes]) => outcomes);
+
+  const outcomes = [...new Set(shown.map((o) => o.outcome))]
+    .map((name) => shown.filter((o) => o.outcome === name))
+    .map((all) => ({
+      name: all[0].outcome,
+      count: sum(all.map((o) => Number(o.hits?.count ?? 0))),
+      labels: (all[0].hits?.labels ?? []).map(({ label }, i) => ({
+        label,
+        positives: sum(all.map((o) => Number(o.hits?.labels?.[i].positives ?? 0))),
+      })),
+    }))
+    .sort((a, b) => b.count - a.count);
+
+  const days = Array.from({ length: last - first + 1 }, (_, i): Day => {
+    const counts = outcomes.map(({ name }) =>
+      Number(byDay.get(first + i)?.find((o) => o.outcome === name)?.hits?.count ?? 0),
+    );
+    return { date: new Date((first + i) * dayMillis).toISOString().slice(0, 10), total: sum(counts), counts };
+  });
+  return { outcomes, days, total: sum(outcomes.map((o) => o.count)) };
+}
