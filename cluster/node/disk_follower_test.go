@@ -74,16 +74,15 @@ func TestFullFollowerKeepsItsReserve(t *testing.T) {
 		})
 	})
 	t.Run("commits a deletion when a quorum needs it", func(t *testing.T) {
-		c := newFullFollower(t)
-		lost := c.procs[1].node.engine.Node
+		c := newFilling(t, 3, nil) // without a backlog, so that the follower has the room to catch up
+		c.write("deleted", erasedText)
+		c.leave(volumeReserve/2 - 4*jobSize)
+		c.await("the full node leads nothing", func(*Node) bool { return c.procs[0].node.led() == 0 })
+		c.write("late", keptText)
 		c.kill(1)
-		c.await("the leader has noticed the loss", func(n *Node) bool {
-			_, known := n.dir.DiskFull(lost)
-			return !known
-		})
-		c.awaitRefusal("needs for a quorum")
 		c.delete("deleted")
 		c.expect(c.state("deleted", 0, codes.OK), "")
+		c.awaitRefusal()
 
 		c.leave(volumeReserve / 16)
 		c.await("settings are refused too", func(*Node) bool {

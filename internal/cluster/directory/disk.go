@@ -24,9 +24,9 @@ func (d *Directory) DiskLow(node uint64) (low, known bool) {
 	return diskFull(l) && persistence.Low(l.GetDiskFreeBytes(), l.GetDiskReserveBytes()), known
 }
 
-// Responds reports whether a replica is known to take part in its group. A node's load stays known for long after it
+// responds reports whether a replica is known to take part in its group. A node's load stays known for long after it
 // has failed, and says nothing about a single replica.
-func (d *Directory) Responds(shard, replica uint64) bool {
+func (d *Directory) responds(shard, replica uint64) bool {
 	r, fresh := d.group(shard)
 	deposed := replica == r.Leader && d.Groups().Leaders[shard].Replica != replica
 	if deposed && d.FailingOver() {
@@ -41,7 +41,7 @@ func (d *Directory) CommitsWithout(shard uint64, conf *raftpb.ConfState, node ui
 		appending := 0
 		for _, id := range voters {
 			other := placement.NodeOf(id)
-			if low, known := d.DiskLow(other); other != node && known && !low && d.Responds(shard, id) {
+			if low, known := d.DiskLow(other); other != node && known && !low && d.responds(shard, id) {
 				appending++
 			}
 		}

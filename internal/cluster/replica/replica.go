@@ -87,6 +87,8 @@ type Replica struct {
 
 	lowSnapshotAt map[uint64]int64 // by replica; see [Replica.snapshotDue]
 
+	neededSince int // in calls of [Set.CheckDisks]
+
 	// Owned by the Raft loop; see [Set.HasRoomFor].
 	dropping    bool
 	heartbeatAt int64

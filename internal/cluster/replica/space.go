@@ -18,6 +18,9 @@ const snapshotCredit = 1 << 20
 // lowSnapshotPause is for [Replica.snapshotDue].
 const lowSnapshotPause = 5 * time.Second
 
+// neededChecks is for [Replica.checkNeeded].
+const neededChecks = 3
+
 // lowHeartbeatPause is for [Replica.heartbeatDue].
 const lowHeartbeatPause = 150 * time.Millisecond
 
@@ -30,7 +33,21 @@ func (s *Set) CheckDisks() {
 			node = r.neededFullVoter()
 		}
 		r.fullVoter.Store(node)
-		r.needed.Store(full && r.quorumNeedsNode())
+		r.checkNeeded(full)
+	}
+}
+
+// checkNeeded waits neededChecks unless a node may have failed. A busy voter misses a second now and then, and catching
+// up for that would use up the reserve.
+func (r *Replica) checkNeeded(full bool) {
+	if !full || !r.quorumNeedsNode() {
+		r.neededSince = 0
+		r.needed.Store(false)
+		return
+	}
+	r.neededSince++
+	if r.neededSince >= neededChecks || !r.cfg.Store.Low() || r.cfg.Directory.FailingOver() {
+		r.needed.Store(true)
 	}
 }
 
@@ -44,7 +61,7 @@ func (r *Replica) neededFullVoter() uint64 {
 	for _, id := range voters {
 		node := placement.NodeOf(id)
 		switch full, known := r.cfg.Directory.DiskFull(node); {
-		case node == r.cfg.Node || known && !full && r.cfg.Directory.Responds(r.Shard, id):
+		case node == r.cfg.Node || known && !full:
 			missing--
 		case full:
 			fullNodes = append(fullNodes, node)
