@@ -43,6 +43,8 @@ const (
 	TooManyApps    = "TOO_MANY_APPS"
 	// VersionConflict refuses an apply whose expected version is not the newest.
 	VersionConflict = "VERSION_CONFLICT"
+	// KeyChanging refuses a deletion while the pending version changes the entity's key.
+	KeyChanging = "KEY_CHANGING"
 )
 
 // Limits of a request and of a cluster.

@@ -134,3 +134,20 @@ func TestWaitAllIgnoresOtherCombiners(t *testing.T) {
 	o.succeeds("sale", sale(cardWithCombinerOn(o.down), cold))
 	o.want("n", 1, fmt.Sprint(near), fmt.Sprint(cold))
 }
+
+func TestWaitAllFlushesForAnEvictedHotKey(t *testing.T) {
+	r := newRig(t, 1, withShops)
+	report := func(shop any) {
+		hot := &pb.ReportHot{Hash: app.KeyHash(fmt.Sprint("a/shop/", shop))}
+		r.must(r.Grains.Ask(t.Context(), app.RegistryGrain("a"), hot, nil))
+	}
+	report("evicted")
+	for shop := range 64 {
+		report(shop)
+	}
+	combiner := app.CombinerKind + "/" + app.CombinerKey("a/card/c")
+	r.send(sale("c", "evicted"))
+	if !r.exists(combiner) {
+		t.Error("the owner's combiner was not flushed, although an older copy of the app routes to it")
+	}
+}

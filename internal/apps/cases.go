@@ -2,18 +2,14 @@ package apps
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"slices"
 	"time"
-
-	"github.com/cespare/xxhash/v2"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
-	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -26,8 +22,6 @@ const (
 	deleteAttempts = 8
 	// idlePage is the number of keys that [actors.Writer.DeleteIdleUnder] examines.
 	idlePage = 256
-	// forgetSource is the scope of the ids of Forget events. No type of event can have that name.
-	forgetSource = "#forget"
 )
 
 // The field names of these requests and responses are part of the peer protocol.
@@ -84,18 +78,32 @@ func (s *Service) deleteOwner(ctx context.Context, name, key string) (*v1.Delete
 	if err != nil {
 		return nil, err
 	}
-	c, grain, from := &closer{Service: s, app: a}, grains.Ref{Kind: app.EntityKind, Key: key}, uint64(0)
-	if a.App != nil && app.Upgraded(s.Grains.Catalog) {
-		c.quoting = a.Quoting()
-	}
-	if !a.State.HasCases && len(c.quoting) == 0 {
+	grain := grains.Ref{Kind: app.EntityKind, Key: key}
+	if a.App == nil || !a.State.HasCases && len(a.Quoting()) == 0 {
 		return s.Grains.DeleteGrain(ctx, grain)
 	}
+	for {
+		res, err := s.closeAndDelete(ctx, a, grain)
+		if !errors.Is(err, errStale) { // otherwise another deletion has made progress
+			return res, err
+		}
+	}
+}
+
+func (s *Service) closeAndDelete(ctx context.Context, a *App, grain grains.Ref) (*v1.DeleteGrainResponse, error) {
+	retraction, err := s.newRetraction(ctx, a, grain.Key)
+	if err != nil {
+		return nil, err
+	}
+	c := &closer{Service: s, app: a, retraction: retraction}
+	if retraction != nil {
+		c.next = retraction.from
+	}
 	for range deleteAttempts {
-		c.shard = s.Grains.Table().Shard("", grain.Kind, key)
+		c.shard = s.Grains.Table().Shard("", grain.Kind, grain.Key)
 		sent, err := sentMethod.OnShard(ctx, s.Grains.Caller, c.shard, &pb.SentRequest{})
 		if err == nil {
-			from, err = c.add(ctx, key, from, 0)
+			err = c.add(ctx, grain.Key, c.next, 0)
 		}
 		if err == nil {
 			err = c.flush(ctx)
@@ -103,7 +111,8 @@ func (s *Service) deleteOwner(ctx context.Context, name, key string) (*v1.Delete
 		if err != nil {
 			return nil, err
 		}
-		if res, err := deleteMethod.OnGrain(ctx, s.Grains.Caller, grain, &deleteRequest{key, sent.Applied}); err != nil {
+		res, err := deleteMethod.OnGrain(ctx, s.Grains.Caller, grain, &deleteRequest{grain.Key, sent.Applied})
+		if err != nil {
 			return nil, err
 		} else if res.Result != nil {
 			return res.Result, nil
@@ -130,7 +139,7 @@ func (s *Service) deleteIdleOwners(ctx context.Context, name string, shard uint6
 		idle := slices.DeleteFunc(page.Grains, func(g actors.ListedGrain) bool { return g.Time >= before })
 		c := &closer{Service: s, app: a, shard: shard}
 		for _, g := range idle {
-			if _, err := c.add(ctx, g.Key, 0, g.Seq); err != nil {
+			if err := c.add(ctx, g.Key, 0, g.Seq); err != nil {
 				return err
 			}
 		}
@@ -148,82 +157,84 @@ type closer struct {
 	*Service
 	app   *App
 	shard uint64
-	// quoting has the series that must forget the events.
-	quoting []uint32
-	closes  []actors.Event
+	// retraction is nil if the other entities keep their values.
+	retraction *retraction
+	// next is the seq after the last record that was added.
+	next   uint64
+	closes []actors.Event
 }
 
-// add covers a range of an owner's seqs, in which 0 is no bound. It returns the seq to continue from.
-func (c *closer) add(ctx context.Context, owner string, from, to uint64) (next uint64, _ error) {
+// add covers a range of an owner's seqs, in which 0 is no bound.
+func (c *closer) add(ctx context.Context, owner string, from, to uint64) error {
 	for r, err := range c.records(ctx, c.shard, actors.History{Key: owner, From: from, To: to}) {
-		if err == nil && c.app.State.HasCases {
-			err = c.closeCases(ctx, owner, r)
-		}
-		if err == nil && len(c.quoting) > 0 {
-			err = c.forget(ctx, owner, r)
+		if err == nil {
+			err = c.addRecord(ctx, owner, r)
 		}
 		if err != nil {
-			return from, err
+			return err
 		}
-		from = r.Seq + 1
+		c.next = r.Seq + 1
 	}
-	return from, nil
+	return nil
 }
 
-func (c *closer) closeCases(ctx context.Context, owner string, r *actors.HistoryRecord) error {
+func (c *closer) addRecord(ctx context.Context, owner string, r *actors.HistoryRecord) error {
+	quotes, err := c.retraction.quotesOf(r)
+	if err == nil && (len(c.closes) >= MaxEvents || !c.retraction.hasRoom(quotes)) {
+		err = c.flush(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	for _, q := range quotes {
+		c.retraction.add(q)
+	}
+	if !c.app.State.HasCases {
+		return nil
+	}
+	return c.closeCases(owner, r)
+}
+
+func (c *closer) closeCases(owner string, r *actors.HistoryRecord) error {
 	review, err := app.ReviewOf(&r.Record)
 	if err != nil {
 		return err
 	}
 	keys, err := app.CasesOf(c.app.App, &r.Record)
-	for i := 0; i < len(keys) && err == nil; i++ {
-		err = c.queue(ctx, app.CaseGrain(keys[i]), "", &pb.Close{Owner: app.KeyHash(owner), Through: r.Time, Review: review})
-	}
-	return err
-}
-
-// forget gives each event an id, because a repeated one would take an equal value of another owner.
-func (c *closer) forget(ctx context.Context, owner string, r *actors.HistoryRecord) error {
-	deliveries, err := app.DeliveriesOf(c.app.App, &r.Record)
-	for i := 0; i < len(deliveries) && err == nil; i++ {
-		d := deliveries[i]
-		if e := plan.ForgetOf(d.Update, c.quoting); e != nil && d.Key != owner {
-			id := fmt.Sprintf("%x/%x/%x/%x", app.KeyHash(owner), r.Time, r.Seq, xxhash.Sum64(e.Samples))
-			err = c.queue(ctx, app.EntityGrain(d.Key), id, e)
-		}
-	}
-	return err
-}
-
-func (c *closer) queue(ctx context.Context, grain, id string, message proto.Message) error {
-	e, err := c.Grains.Event(grain, message)
 	if err != nil {
 		return err
 	}
-	if id != "" {
-		e.Source, e.ID = forgetSource, id
+	for _, key := range keys {
+		e, err := c.Grains.Event(app.CaseGrain(key), &pb.Close{Owner: app.KeyHash(owner), Through: r.Time, Review: review})
+		if err != nil {
+			return err
+		}
+		c.closes = append(c.closes, e)
 	}
-	c.closes = append(c.closes, e)
-	if len(c.closes) < MaxEvents {
-		return nil
-	}
-	return c.flush(ctx)
+	return nil
 }
 
 func (c *closer) flush(ctx context.Context) error {
-	if len(c.closes) == 0 {
+	// A full batch of cases also moves the owner's cursor, so that a repeated deletion continues after it.
+	retracts := c.retraction != nil && (len(c.retraction.quotes) > 0 || len(c.closes) >= MaxEvents)
+	if len(c.closes) == 0 && !retracts {
 		return nil
 	}
 	// A Close must not overtake its Open, nor a Forget its Update.
 	err := c.AwaitDelivery(ctx, everything(c.shard))
-	if err == nil && len(c.quoting) > 0 {
-		err = c.FlushCombiners(ctx, c.app.Active.Spec.App)
+	if err == nil && len(c.closes) > 0 {
+		err = c.commitCloses(ctx)
 	}
-	if err != nil {
+	if err != nil || !retracts {
 		return err
 	}
+	return c.retraction.commit(ctx, c.next)
+}
+
+func (c *closer) commitCloses(ctx context.Context) error {
 	results, err := c.commitAll(ctx, c.closes)
-	if c.closes = nil; err != nil {
+	c.closes = nil
+	if err != nil {
 		return err
 	}
 	return c.AwaitDelivery(ctx, Barrier{}.Add(results...)) // the cases delete their reviews

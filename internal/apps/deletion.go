@@ -3,6 +3,7 @@ package apps
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -63,54 +64,71 @@ func (s *Service) DeleteEntity(ctx context.Context, req *appv1.DeleteEntityReque
 	}
 	// The grains of an earlier version may store events that have to be erased.
 	const earlier = "to delete a key of an earlier version, use granary grain delete " + app.EntityKind + "/APP/ENTITY/KEY"
-	entity := cmp.Or(a.Active.Entity(req.Entity), a.Newest().Entity(req.Entity))
+	active, newest := a.Active.Entity(req.Entity), a.Newest().Entity(req.Entity)
+	entity := cmp.Or(active, newest, plan.FindGeneration(a.State, req.Entity))
 	if entity == nil {
 		return nil, answer.InvalidCode(codes.NotFound, UnknownEntity, "entity", "%s; %s",
 			spelling.Unknown("entity", req.Entity, spec.Names(a.Active.Entities)), earlier)
+	}
+	if active != nil && newest != nil && active.Generation != newest.Generation {
+		return nil, &answer.Refusal{Code: codes.FailedPrecondition, Reason: KeyChanging, Message: fmt.Sprintf(
+			"version %d changes the key of %s, so the key may stand for two people; repeat the deletion with the new key "+
+				"once that version is active, or roll it back", a.Pending.Number, entity.Name)}
 	}
 	key, err := entity.ParseKey(req.Key)
 	if err != nil {
 		return nil, answer.Invalid(InvalidKey, "key", "%v; %s", err, earlier)
 	}
-	existed := false
-	for _, prefix := range plan.Prefixes(a.State, entity.Name) {
-		res, err := s.deleteInGeneration(ctx, a, key, prefix+key[len(entity.Prefix):])
+	deleted, err := s.DeleteGrain(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+	res := &appv1.DeleteEntityResponse{Existed: deleted.GetRecords() > 0}
+	// A name with a generation has no others.
+	for _, g := range plan.GenerationsOf(a.State, req.Entity) {
+		if g.Generation == entity.Generation {
+			continue
+		}
+		deleted, spared, err := s.deleteEqualKey(ctx, a, entity, key, g.Prefix+key[len(entity.Prefix):])
 		if err != nil {
 			return nil, err
 		}
-		existed = existed || res.GetRecords() > 0
+		if spared {
+			res.Spared = append(res.Spared, g.GenerationName())
+		}
+		res.Existed = res.Existed || deleted.GetRecords() > 0
 	}
-	return &appv1.DeleteEntityResponse{Existed: existed}, nil
+	return res, nil
 }
 
-// deleteInGeneration deletes the grain that equals a key in some generation, unless it stores an event of someone else.
-func (s *Service) deleteInGeneration(ctx context.Context, a *App, key, equal string) (*v1.DeleteGrainResponse, error) {
-	if equal == key {
-		return s.DeleteGrain(ctx, key)
-	}
+// deleteEqualKey deletes the grain that equals a key in another generation, unless it stores an event that now names
+// only other keys of the entity.
+func (s *Service) deleteEqualKey(ctx context.Context, a *App, entity *plan.Entity, key, equal string,
+) (res *v1.DeleteGrainResponse, spared bool, err error) {
 	owns := false
+	ofEntity := func(named string) bool { return strings.HasPrefix(named, entity.Prefix) }
 	for r, err := range s.records(ctx, s.Grains.Table().Shard("", app.EntityKind, equal), actors.History{Key: equal}) {
 		if err != nil {
-			return nil, err
+			return nil, false, err
 		}
 		stored, err := app.StoredIn(a.App, &r.Record)
 		if err != nil {
-			return nil, err
+			return nil, false, err
 		} else if stored == nil {
 			continue
 		}
 		keys, _ := stored.Keys()
-		if !slices.Contains(keys, key) {
-			return nil, nil
+		if slices.ContainsFunc(keys, ofEntity) && !slices.Contains(keys, key) {
+			return nil, true, nil
 		}
 		owns = true
 	}
-	isFilled := func(e *plan.Entity) bool { return strings.HasPrefix(equal, e.Prefix) }
-	if owns || slices.ContainsFunc(a.Newest().Entities, isFilled) {
-		return s.DeleteGrain(ctx, equal)
+	if owns {
+		res, err = s.DeleteGrain(ctx, equal)
+	} else { // the grain may be someone else's, so it gets no marker: a rollback fills it again
+		res, err = s.Grains.DeleteGrain(ctx, grains.Ref{Kind: app.EntityKind, Key: equal})
 	}
-	// The grain may be someone else's, so it gets no marker: a rollback fills it again.
-	return s.Grains.DeleteGrain(ctx, grains.Ref{Kind: app.EntityKind, Key: equal})
+	return res, false, err
 }
 
 // DeleteGrain deletes the entity with a grain key and the copies of its events, so that no backfill or label restores

@@ -145,3 +145,74 @@ func TestRepeatedDeletionSparesEqualValues(t *testing.T) {
 	r.delete("card", deleted)
 	r.want("city", "Rome", "x")
 }
+
+func TestDeletionSparesEqualValuesOfARecreatedKey(t *testing.T) {
+	for name, end := range map[string]func(*rig){
+		"deleted": func(r *rig) { r.delete("shop", "x") },
+		"expired": func(r *rig) { r.sweepAfter(2 * day) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newLabelRig(t, 1, strings.Replace(named, "key: shop", "key: shop\n    ttl: 1d", 1))
+			r.send(saleIn(deleted, "Rome", 1))
+			end(r)
+			r.send(saleIn("bob", "Rome", 1))
+			r.delete("card", deleted)
+			r.want("city", "Rome", "x")
+		})
+	}
+}
+
+func TestDeletionSparesEqualValuesOfAPendingFeature(t *testing.T) {
+	r := newLabelRig(t, 1, nameless)
+	r.send(saleIn(deleted, "Rome", 1))
+	r.apply(named)
+	r.send(saleIn("bob", "Rome", 1), saleIn(deleted, "Oslo", 2))
+	r.delete("card", deleted)
+	r.fill(nil)
+	r.want("city", "Rome", "x")
+	r.want("latest", "[bob]", "x")
+}
+
+func TestDeletionErasesValuesOfAHalfFilledFeature(t *testing.T) {
+	r := newLabelRig(t, 1, nameless)
+	r.send(saleIn(deleted, "Rome", 1))
+	r.sendToMany()
+	r.apply(named)
+	r.commitOnce()
+	r.delete("card", deleted)
+	r.fill(nil)
+	r.wantNoTrace()
+}
+
+func (r *rig) seqOf(key string) uint64 {
+	r.t.Helper()
+	get, err := r.Grains.StartGet(r.t.Context(), app.EntityGrain(key))()
+	r.must(err)
+	return get.Seq
+}
+
+func TestDeletionOfALargeOwnerMergesAndResumes(t *testing.T) {
+	r := newLabelRig(t, 1, named)
+	var sales []string
+	for i := range manyShops {
+		sales = append(sales, saleIn(deleted, "Rome", i), sale(deleted, i))
+	}
+	r.send(append(sales, saleIn("bob", "Rome", manyShops-1))...)
+	before, router := r.seqOf("a/shop/x"), r.Grains.Router
+	r.Grains.Router = failingDeletion{router}
+	_, err := r.DeleteEntity(t.Context(), &appv1.DeleteEntityRequest{App: "a", Entity: "card", Key: deleted})
+	if err == nil {
+		t.Fatal("the deletion succeeded")
+	}
+	r.Grains.Router = router
+
+	// Not even the end of the deduplication window makes a repeat send them again.
+	r.sweepAfter(2 * day)
+	r.delete("card", deleted)
+	if forgets := r.seqOf("a/shop/x") - before; forgets > 3 {
+		t.Errorf("the shop got %d records", forgets)
+	}
+	r.want("city", "Rome", "x")
+	r.wantMany("n", 1)
+	r.want("earliest", nil, "0", fmt.Sprint(manyShops-1))
+}

@@ -43,6 +43,7 @@ type missedEvent struct {
 	fact     plan.Fact
 	// targets has those of the event, and of the items that it has shown.
 	targets []missedTarget
+	aliases []plan.Alias
 	// opening is nil unless the event can get a new label. given has the new labels that it gives.
 	opening *pb.Opening
 	given   []*pb.Labelling
@@ -62,6 +63,7 @@ func (e *missedEvent) addTargets(v *plan.Version, targets []*plan.Target, event 
 	}
 	declared := v.Event(event.Type)
 	row := declared.DefaultTime(declared.Read(event.Json), e.arrived)
+	e.aliases = append(e.aliases, declared.Aliases(event.Json, row)...)
 	for _, t := range targets {
 		if key := t.GrainKey(row); key != "" {
 			e.targets = append(e.targets, missedTarget{t, key, row, declared.Time(row, e.arrived)})
@@ -258,16 +260,22 @@ func (b *refill) take(e *pb.Advance, r *pb.Range, deleted map[uint64]int64) (las
 }
 
 // goneKeys returns the keys of an event that were deleted or have expired since.
-func (b *refill) goneKeys(event *missedEvent, deleted map[uint64]int64) (keys []string) {
+func (b *refill) goneKeys(event *missedEvent, deleted map[uint64]int64) []string {
+	isDeleted := func(key string) bool { return len(deleted) > 0 && event.arrived <= deleted[app.KeyHash(key)] }
+	keys := plan.DeletedByAlias(event.aliases, isDeleted)
 	for _, t := range event.targets {
-		// A life that the TTL ended had its last event at least that long before the next life began.
-		expired := b.predatesTTL(t, event.arrived) && event.arrived <= cmp.Or(b.aged[t.key].GetBorn(), b.now)-t.TtlMicros
-		if expired || len(deleted) > 0 && event.arrived <= deleted[app.KeyHash(t.key)] {
+		expired := b.predatesTTL(t, event.arrived) &&
+			predatesLife(event.arrived, cmp.Or(b.aged[t.key].GetBorn(), b.now), t.TtlMicros)
+		if expired || isDeleted(t.key) {
 			keys = append(keys, t.key)
 		}
 	}
 	return keys
 }
+
+// predatesLife reports whether an event belongs to an earlier life of a key. A life that the TTL ended had its last
+// event at least that long before the next life began.
+func predatesLife(arrived, born, ttl int64) bool { return ttl > 0 && arrived <= born-ttl }
 
 // updateBuilder is the update of one key that still takes samples.
 type updateBuilder struct {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/granary-dev/granary/internal/cluster/expiry"
 	"github.com/granary-dev/granary/internal/kinds/app"
-	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/storage/retention"
 )
@@ -132,16 +131,16 @@ func (c Cleaner) deleteIdle(ctx context.Context, name string, shards []uint64, n
 		if names != nil && !slices.Contains(names, e.Name) {
 			continue
 		}
-		for _, prefix := range plan.Prefixes(a.State, e.Name) {
-			for _, shard := range shards {
-				if app.OwnsCases(a.State, e.Name) {
-					err = c.deleteIdleOwners(ctx, name, shard, prefix, now-e.TtlMicros)
-				} else {
-					_, err = expiry.DeleteIdleUnder(ctx, c.Grains.Caller, shard, app.EntityKind, prefix,
-						time.Duration(e.TtlMicros)*time.Microsecond, now)
-				}
-				failed = cmp.Or(failed, err)
+		// Another generation gets no events, so it looks idle while its events still count for active keys.
+		prefix := cmp.Or(a.Active.Entity(e.Name), a.Newest().Entity(e.Name)).Prefix
+		for _, shard := range shards {
+			if app.OwnsCases(a.State, e.Name) {
+				err = c.deleteIdleOwners(ctx, name, shard, prefix, now-e.TtlMicros)
+			} else {
+				_, err = expiry.DeleteIdleUnder(ctx, c.Grains.Caller, shard, app.EntityKind, prefix,
+					time.Duration(e.TtlMicros)*time.Microsecond, now)
 			}
+			failed = cmp.Or(failed, err)
 		}
 	}
 	return failed

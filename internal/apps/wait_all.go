@@ -145,7 +145,7 @@ func (b *Batch) awaitCombiners(ctx context.Context, indexes []int, markedOwners 
 	for _, i := range indexes {
 		keys, _ := b.stored(i).Keys()
 		for _, key := range keys {
-			if app.WasHot(a.State, key) {
+			if app.MayBeHot(a.State, key) {
 				hot[key] = true
 				combiners[app.CombinerKey(b.events[i].Key)] = true
 			}

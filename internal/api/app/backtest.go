@@ -112,7 +112,7 @@ func (s *Backtests) prepare(ctx context.Context, req *appv1.BacktestAppRequest, 
 		return err
 	}
 	q := &b.query
-	if q.App, err = plan.Draft(plan.WithGenerations(a.State, file.Spec)); err != nil {
+	if q.App, err = plan.DraftIn(a.State, file.Spec); err != nil {
 		return answer.Invalid(apps.InvalidApp, "source", "%v", err)
 	} else if err := b.choose(req); err != nil {
 		return err

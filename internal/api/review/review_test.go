@@ -199,6 +199,20 @@ func TestReviewAsTheDefaultOutcome(t *testing.T) {
 	d.await("default:open by rule:open")
 }
 
+func TestCaseNamesAnOldGeneration(t *testing.T) {
+	d := start(t)
+	d.Apply(labelled)
+	d.Send("payment", payment("a", 1, "ada", "x", 100))
+	d.Apply(strings.Replace(labelled, "key: card", "key: id", 1))
+	testkit.SucceedsSoon(t, func() error {
+		entities := d.await("a:open")[0].Entities
+		if entities[0].Name != "card@0" || entities[1].Name != "device" {
+			return fmt.Errorf("the case has the entities %v", entities)
+		}
+		return nil
+	})
+}
+
 func TestMarkOfAnIntegerID(t *testing.T) {
 	d := start(t)
 	d.Apply(strings.Replace(labelled, "id: string", "id: int", 1))

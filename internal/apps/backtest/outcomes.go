@@ -69,7 +69,7 @@ func (o outcomes) clone() outcomes {
 // keyOf returns "" if a row lacks a key, or if that was deleted after the row.
 func (o outcomes) keyOf(t *plan.Target, row *training.Row) string {
 	key := t.GrainKey(row.Values)
-	if o.Deleted != nil && o.Deleted(key) >= max(1, row.Arrived) {
+	if o.Deleted != nil && o.Deleted(key) >= max(1, row.Arrived) || slices.Contains(row.Gone, key) {
 		return ""
 	}
 	return key

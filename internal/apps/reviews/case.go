@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/kinds/review"
@@ -49,11 +50,14 @@ func summarize(name string, r *pb.Review) *reviewv1.Case {
 	d := e.Judgment.Decision
 	c.Event, c.Id, c.Time, c.Outcome, c.Rule = e.Event.Type, d.Id, timestamp(e.Time), d.Outcome, d.Rule
 	c.Score, c.Points = liveScore(d), d.Points
-	for _, grainKey := range e.Flag.Entities {
-		_, entity, key := plan.SplitKey(grainKey)
+	return c
+}
+
+func addEntities(c *reviewv1.Case, a *apps.App, o *pb.Open) {
+	for _, grainKey := range o.Flag.Entities {
+		entity, key := a.NameOf(grainKey)
 		c.Entities = append(c.Entities, &reviewv1.Entity{Name: entity, Key: key})
 	}
-	return c
 }
 
 // Get is ReviewService.GetCase.
@@ -71,6 +75,7 @@ func (s Service) Get(ctx context.Context, name string) (*reviewv1.GetCaseRespons
 	if err != nil {
 		return nil, err
 	}
+	addEntities(res.Case, a, r.Opened.Event)
 	addColumns(res.Case, a, r.Opened.Event)
 	explained, err := s.Apps.ExplainCase(ctx, a, &pb.Case{Opened: r.Opened.Event})
 	if err != nil {

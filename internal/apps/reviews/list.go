@@ -118,17 +118,21 @@ func (q *search) read(ctx context.Context, keys []string) (cases []*reviewv1.Cas
 		} else if q.cost += stateCost; r.Opened == nil {
 			continue
 		}
-		c := summarize(keys[i], r)
-		if !matches(q.filter, c) {
-			continue
-		}
-		if e := r.Opened.Event; e != nil {
-			a, err := q.appOf(ctx, c.Source)
+		c, e := summarize(keys[i], r), r.Opened.Event
+		var a *apps.App
+		if e != nil {
+			a, err = q.appOf(ctx, c.Source)
 			if err != nil && answer.Of(err).Reason == apps.UnknownApp { // it is being deleted
 				continue
 			} else if err != nil {
 				return nil, err
 			}
+			addEntities(c, a, e)
+		}
+		if !matches(q.filter, c) {
+			continue
+		}
+		if e != nil {
 			addColumns(c, a, e)
 		}
 		cases = append(cases, c)

@@ -133,8 +133,11 @@ func (c *computation) addLabels(declared *plan.Event, o order, r extsort.Record,
 	if marks == nil {
 		return nil
 	}
-	fields := declared.DefaultTime(declared.Read(r.NextText()), o.arrived)
+	json := r.NextText()
+	fields := declared.DefaultTime(declared.Read(json), o.arrived)
+	gone := c.deletedByAlias(declared, json, fields, o.arrived)
 	for _, mark := range marks {
+		mark.fact.Gone = gone
 		for _, t := range declared.Targets {
 			err := c.addSamples(t, fields, mark)
 			if err != nil {

@@ -24,13 +24,19 @@ func (c *computation) deletedSince(key string, arrived int64) bool {
 	return deleted != 0 && arrived <= deleted
 }
 
+// deletedByAlias returns the keys of an event that were since deleted in another generation.
+func (c *computation) deletedByAlias(declared *plan.Event, json string, fields plan.Row, arrived int64) []string {
+	deleted := func(key string) bool { return c.deletedSince(key, arrived) }
+	return plan.DeletedByAlias(declared.Aliases(json, fields), deleted)
+}
+
 // addVisits adds an event to byVisitor if a selected feature pairs by the target.
 func (c *computation) addVisits(t *plan.Target, fields plan.Row, from contribution) (err error) {
 	if !c.visitors[t.Name] {
 		return nil
 	}
 	key, o := t.GrainKey(fields), from.order
-	if key == "" || c.deletedSince(key, o.arrived) {
+	if key == "" || c.deletedSince(key, o.arrived) || slices.Contains(from.fact.Gone, key) {
 		return nil
 	}
 	var all, visits aggregate.Builder

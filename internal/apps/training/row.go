@@ -79,6 +79,9 @@ func (c *computation) newRow(o order, r extsort.Record) (_ *Row, err error) {
 	}
 	row.Position = o.position()
 	row.History, row.Live = r.NextBool(), r.NextBool()
+	for range r.NextInt() {
+		row.Gone = append(row.Gone, r.NextText())
+	}
 	row.replayed = row.isLive(row.Time) && !c.missesHistory(row.Time)
 	if c.WithJSON {
 		row.JSON = r.NextText()

@@ -67,6 +67,8 @@ type Row struct {
 	Labels, Changes []*pb.Label
 	// Lives has, for each role whose entity has a time to live, the journal time at which the key's life began.
 	Lives map[string]int64
+	// Gone has the grain keys of the event that were since deleted in another generation.
+	Gone []string
 
 	now int64 // as in computation
 	// replayed is set for a live row if no window reaches expired history.
@@ -276,11 +278,12 @@ func (c *computation) add(e Event) error {
 	}
 	from := contribution{event: o, order: o, owner: e.Owner, use: c.useOf(e, declared, o),
 		fact: plan.FactOf(nil, e.Judgment.GetDecision())}
+	from.fact.Gone = c.deletedByAlias(declared, e.JSON, fields, e.Arrived)
 	c.uses |= from.use
 	err := c.addToJoin(e, declared, fields, o)
 	declared.DefaultTime(fields, e.Arrived)
 	if err == nil && from.use.has(pastRow|liveRow) {
-		err = c.addEvent(e, fields, o)
+		err = c.addEvent(e, fields, o, from.fact.Gone)
 	}
 	for i := 0; err == nil && i < len(declared.Targets); i++ {
 		err = cmp.Or(c.contribute(declared.Targets[i], fields, from), c.addVisits(declared.Targets[i], fields, from))
@@ -312,10 +315,13 @@ func (c *computation) isRow(declared *plan.Event, o order) bool {
 // late reports whether an event follows all rows.
 func (c *computation) late(o order) bool { return c.To != 0 && o.time >= c.To }
 
-func (c *computation) addEvent(e Event, fields plan.Row, o order) error {
+func (c *computation) addEvent(e Event, fields plan.Row, o order, gone []string) error {
 	judgment, _ := e.Judgment.MarshalVT() // it cannot fail
 	c.record = o.appendTo(c.record[:0]).Int(eventPart).Text(e.Owner).Text(e.id(c.Event, fields)).Text(string(judgment)).
-		Bool(e.History).Bool(e.Live)
+		Bool(e.History).Bool(e.Live).Int(int64(len(gone)))
+	for _, key := range gone {
+		c.record = c.record.Text(key)
+	}
 	if c.WithJSON {
 		c.record = c.record.Text(e.JSON)
 	}
@@ -343,7 +349,7 @@ func (c *computation) addSamples(t *plan.Target, fields plan.Row, from contribut
 		return nil
 	}
 	key := t.GrainKey(fields)
-	if key == "" || c.deletedSince(key, arrived) {
+	if key == "" || c.deletedSince(key, arrived) || slices.Contains(from.fact.Gone, key) {
 		return nil
 	}
 	var all, needed aggregate.Builder

@@ -1,6 +1,9 @@
 package app
 
 import (
+	"fmt"
+	"strings"
+
 	"github.com/spf13/cobra"
 
 	"github.com/granary-dev/granary/internal/cli"
@@ -51,9 +54,10 @@ func deleteCommand(a *cli.App, t *cli.Target) *cobra.Command {
 		Use:   "delete APP ENTITY KEY",
 		Short: "Delete one key of an entity",
 		Long: `Deletes the features of one key, and the events that are stored with it. This cannot be undone. Those events
-leave first, last and top of other entities, but stay in their other features.
+leave first, last and top of other entities, but stay in their other features. After an entity's key has changed,
+ENTITY@0 names its first keys.
 
-JSON output: app, entity, key, existed.`,
+JSON output: app, entity, key, existed, spared (the generations that keep an equal key).`,
 		Example:           "  granary app delete payments card c1 --yes",
 		Args:              cli.ExactArgs(3, `an app, an entity and a key; "granary app rm" deletes an app`),
 		ValidArgsFunction: Complete(t, entityNames),
@@ -71,7 +75,13 @@ JSON output: app, entity, key, existed.`,
 			if !r.Existed {
 				text = what + " does not exist"
 			}
-			return a.Result(map[string]any{"app": req.App, "entity": req.Entity, "key": req.Key, "existed": r.Existed}, text)
+			for _, generation := range r.Spared {
+				text += "\n" + cli.Plain(fmt.Sprintf("kept the equal key of %s, whose events now have another key; to delete "+
+					"it, run: granary app delete --yes -- %s %[1]s '%[3]s'", generation, req.App,
+					strings.ReplaceAll(req.Key, "'", `'\''`)))
+			}
+			return a.Result(map[string]any{"app": req.App, "entity": req.Entity, "key": req.Key, "existed": r.Existed,
+				"spared": append([]string{}, r.Spared...)}, text)
 		},
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "confirm the deletion; required")

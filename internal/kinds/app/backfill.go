@@ -11,7 +11,6 @@ import (
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
-	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/persistence/entry"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
@@ -58,8 +57,8 @@ func incompleteBefore(t *grains.Turn, s *pb.App, series *pb.SeriesSpec) int64 {
 	if by := plan.FeatureOf(s.Pending.Spec, series).By; by != "" { // an expired visitor sends no pairs
 		before = max(before, idleBefore(s, ttlOf(s.Pending, by), now))
 	}
-	if spec.Find(s.Active.Spec.Entities, series.Entity) == nil {
-		// A new entity has no keys that show which older events its TTL would have kept.
+	if hasNewGrains(s, s.Pending, series.Entity) {
+		// A new entity or generation has no keys that show which older events its TTL would have kept.
 		return max(before, idleBefore(s, ttlOf(s.Pending, series.Entity), now))
 	}
 	return before

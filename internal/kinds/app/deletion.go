@@ -42,13 +42,39 @@ func markLookups(key string, message, app proto.Message) (lookups []grains.Looku
 			lookups = append(lookups, grains.Lookup{Grain: DeletionRef(d.Key)})
 		}
 	}
+	for _, alias := range markAliases(&stored) {
+		ref := DeletionRef(alias.Other)
+		if !slices.ContainsFunc(lookups, func(l grains.Lookup) bool { return l.Grain == ref }) {
+			lookups = append(lookups, grains.Lookup{Grain: ref})
+		}
+	}
 	return lookups
+}
+
+// markAliases returns as many aliases as a turn can look up beside the mark's own keys.
+func markAliases(mark *plan.Stored) []plan.Alias {
+	keys, _ := mark.Keys()
+	aliases := mark.Aliases()
+	return aliases[:min(len(aliases), max(0, grains.MaxLookups-len(keys)))]
 }
 
 // toSameLife keeps a mark from keys that were deleted or have expired since its event, because it would bring them back
 // or count in their next life. It reports false if it cannot tell yet.
-func toSameLife(r *grains.Reader, p *plan.App, mark *pb.Mark, all []*pb.Delivery) (kept []*pb.Delivery, ok bool) {
+func toSameLife(r *grains.Reader, p *plan.App, mark *pb.Mark, aliases []plan.Alias, all []*pb.Delivery,
+) (kept []*pb.Delivery, ok bool) {
+	degraded := false
+	gone := plan.DeletedByAlias(aliases, func(key string) bool {
+		deleted := grains.Other[*pb.Deleted](r, DeletionRef(key))
+		degraded = degraded || deleted.Degraded
+		return mark.Arrived <= deleted.State.GetTime()
+	})
+	if degraded {
+		return nil, false
+	}
 	for _, d := range all {
+		if slices.Contains(gone, d.Key) {
+			continue
+		}
 		if d.Key != r.Key() {
 			if deleted := grains.Other[*pb.Deleted](r, DeletionRef(d.Key)); deleted.Degraded {
 				return nil, false

@@ -34,7 +34,7 @@ const (
 	openLoop ownerVersion = 1
 	// closedLoop marks stopped events and imported labels. With it, files may use the keys of [spec.HasNewKeys], and
 	// events the forms that [plan.Event.CheckPlain] refuses. It also asks other entities for their features, packs small
-	// states, journals a decision only in the turn's value, and takes a Forget.
+	// states, journals a decision only in the turn's value, and takes a Retract and a Forget.
 	closedLoop ownerVersion = 2
 )
 
@@ -49,7 +49,7 @@ func (v ownerVersion) handlers() grains.Handlers[*pb.Entity] {
 	var added grains.Handlers[*pb.Entity]
 	if v >= closedLoop {
 		event = event.ReplyWithValue()
-		added = append(added, grains.On(forget))
+		added = append(added, grains.On(retract), grains.On(forget))
 	}
 	return append(grains.Handlers[*pb.Entity]{
 		event,

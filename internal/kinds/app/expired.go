@@ -14,8 +14,8 @@ func ExpiredWithOwners(s *pb.App, v *pb.Version, series *pb.SeriesSpec, now int6
 	entity := spec.Find(v.Spec.Entities, series.Entity)
 	feature := spec.Find(entity.Features, series.Features[0])
 	event, own := feature.Event, feature.Role
-	if feature.By != "" {
-		own = "" // the events of one item also count in others
+	if feature.By != "" || hasNewGrains(s, v, entity.Name) {
+		own = "" // the events of one item, or of an old key, also count in others
 	} else if len(entity.Roles) == 0 {
 		own = entity.Name
 	}
@@ -27,6 +27,12 @@ func ExpiredWithOwners(s *pb.App, v *pb.Version, series *pb.SeriesSpec, now int6
 		}
 	}
 	return before
+}
+
+// hasNewGrains reports whether an entity of a version is not in the active one, or in another generation.
+func hasNewGrains(s *pb.App, v *pb.Version, entity string) bool {
+	active := spec.Find(s.Active.Spec.Entities, entity)
+	return active == nil || active.Generation != spec.Find(v.Spec.Entities, entity).Generation
 }
 
 // ttlOf returns 0 for an entity or role that the version lacks.

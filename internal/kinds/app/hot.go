@@ -57,10 +57,11 @@ func isHot(s *pb.App, key string, now time.Time) bool {
 	})
 }
 
-// WasHot reports whether an app still lists a key as hot, even if that report has ended.
-func WasHot(s *pb.App, key string) bool {
+// MayBeHot reports whether a copy of an app may still route a key to combiners. Its report may have ended, and a full
+// list may have evicted it.
+func MayBeHot(s *pb.App, key string) bool {
 	hash := KeyHash(key)
-	return slices.ContainsFunc(s.Hot, func(k *pb.HotKey) bool { return k.Hash == hash })
+	return len(s.Hot) >= maxHotKeys || slices.ContainsFunc(s.Hot, func(k *pb.HotKey) bool { return k.Hash == hash })
 }
 
 // MayCombine reports whether updates may be waiting in an app's combiners.

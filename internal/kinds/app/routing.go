@@ -145,7 +145,7 @@ func (r *router) routeSamples() error {
 	all := r.stored.Deliveries(e.Applied)
 	if mark := e.Event.Mark; mark != nil {
 		var ok bool
-		all, ok = toSameLife(r.Reader, r.plan, mark, all)
+		all, ok = toSameLife(r.Reader, r.plan, mark, markAliases(&r.stored), all)
 		if !ok {
 			provisional.store(routing)
 			return nil

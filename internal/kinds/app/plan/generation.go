@@ -3,6 +3,7 @@ package plan
 import (
 	"slices"
 	"strconv"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -25,27 +26,60 @@ func Prefix(app, entity string, generation uint32) string {
 	return app + "/" + entity + "/"
 }
 
-// Prefixes returns the [Prefix] of each generation that an entity of an existing app has had.
-func Prefixes(app *pb.App, entity string) (prefixes []string) {
+// GenerationName returns ENTITY@GENERATION.
+func (e *Entity) GenerationName() string {
+	return e.Name + generationMark + strconv.FormatUint(uint64(e.Generation), 10)
+}
+
+// GenerationsOf returns each generation that an entity has had, with only its key.
+func GenerationsOf(app *pb.App, entity string) (all []*Entity) {
 	for _, g := range Generations(app) {
-		if g.Name == entity {
-			prefixes = append(prefixes, Prefix(app.Active.Spec.App, entity, g.Generation))
+		if e := g.Entities[0]; e.Name == entity {
+			all = append(all, &Entity{EntitySpec: e, Prefix: Prefix(g.App, entity, e.Generation)})
 		}
 	}
-	return prefixes
+	return all
+}
+
+// FindGeneration returns the entity with a [Entity.GenerationName], or nil.
+func FindGeneration(app *pb.App, name string) *Entity {
+	entity, _, _ := strings.Cut(name, generationMark)
+	for _, e := range GenerationsOf(app, entity) {
+		if e.GenerationName() == name {
+			return e
+		}
+	}
+	return nil
+}
+
+// NameOf returns the entity and the key of a grain key as clients write them. The entity has its generation unless that
+// is the active one, because an equal active key may be someone else.
+func (a *App) NameOf(grainKey string) (entity, key string) {
+	app, entity, key := SplitKey(grainKey)
+	spelled, _, _ := strings.Cut(strings.TrimPrefix(grainKey, app+"/"), "/")
+	switch active := a.Active.Entity(entity); {
+	case active != nil && strings.HasPrefix(grainKey, active.Prefix):
+		return entity, key
+	case active != nil && spelled == entity:
+		return entity + generationMark + "0", key
+	}
+	return spelled, key
 }
 
 // Generations returns all that an app knows, in the form of [pb.App.Generations]. The active ones come first.
-func Generations(app *pb.App) (all []*appv1.EntitySpec) {
-	add := func(g *appv1.EntitySpec) {
-		same := func(other *appv1.EntitySpec) bool { return other.Name == g.Name && other.Generation == g.Generation }
+func Generations(app *pb.App) (all []*appv1.Spec) {
+	add := func(g *appv1.Spec) {
+		same := func(other *appv1.Spec) bool {
+			a, b := other.Entities[0], g.Entities[0]
+			return a.Name == b.Name && a.Generation == b.Generation
+		}
 		if !slices.ContainsFunc(all, same) {
 			all = append(all, g)
 		}
 	}
 	for _, s := range []*appv1.Spec{app.Active.GetSpec(), app.Pending.GetSpec()} {
 		for _, e := range s.GetEntities() {
-			add(&appv1.EntitySpec{Name: e.Name, Generation: e.Generation, Roles: namings(s, e)})
+			add(keySpec(s, e))
 		}
 	}
 	for _, g := range app.Generations {
@@ -54,44 +88,75 @@ func Generations(app *pb.App) (all []*appv1.EntitySpec) {
 	return all
 }
 
+// keySpec returns the part of a spec that computes the keys of an entity.
+func keySpec(s *appv1.Spec, e *appv1.EntitySpec) *appv1.Spec {
+	part := &appv1.Spec{App: s.App, Edition: s.Edition,
+		Entities: []*appv1.EntitySpec{{Name: e.Name, Key: e.Key, Roles: e.Roles, Generation: e.Generation}}}
+	for _, event := range s.Events {
+		used := slices.Concat(namings(event, e)...)
+		isUnused := func(f *appv1.Field) bool { return !slices.Contains(used, f) }
+		fields := slices.DeleteFunc(slices.Clone(event.Fields), isUnused)
+		if len(fields) > 0 {
+			part.Events = append(part.Events, &appv1.EventSpec{Name: event.Name, ShownBy: event.ShownBy, Fields: fields})
+		}
+	}
+	return part
+}
+
 // WithGenerations returns a copy of a spec in which each entity has the generation of its key. It keeps one as long as
 // some event names it as before.
 func WithGenerations(app *pb.App, s *appv1.Spec) *appv1.Spec {
 	s = proto.CloneOf(s)
 	known := Generations(app)
 	for _, e := range s.Entities {
-		e.Generation = generationOf(e.Name, namings(s, e), known)
+		e.Generation = generationOf(keySpec(s, e), known)
 	}
 	return s
 }
 
-func generationOf(entity string, keys []*appv1.Role, known []*appv1.EntitySpec) (unused uint32) {
-	isKept := func(old *appv1.Role) bool {
-		return slices.ContainsFunc(keys, func(r *appv1.Role) bool { return slices.EqualFunc(old.Key, r.Key, sameSource) })
-	}
+func generationOf(next *appv1.Spec, known []*appv1.Spec) (unused uint32) {
 	for _, g := range known {
-		if g.Name != entity {
+		e := g.Entities[0]
+		if e.Name != next.Entities[0].Name {
 			continue
 		}
-		if slices.ContainsFunc(g.Roles, isKept) {
-			return g.Generation
+		if sharesNaming(g, next) {
+			return e.Generation
 		}
-		unused = max(unused, g.Generation+1)
+		unused = max(unused, e.Generation+1)
 	}
 	return unused
 }
 
-// namings returns each different key by which an event names an entity, with the fields that it is computed from.
-func namings(s *appv1.Spec, entity *appv1.EntitySpec) (all []*appv1.Role) {
-	for _, event := range s.Events {
-		for _, role := range spec.Roles(event, entity) {
-			naming := &appv1.Role{Key: spec.WithInputs(event, role.Key...)}
-			if !slices.ContainsFunc(all, func(r *appv1.Role) bool { return proto.Equal(r, naming) }) {
-				all = append(all, naming)
-			}
+// sharesNaming compares two results of [keySpec]. A shown item has the same path whatever its key is, so it counts only
+// for an entity that no other event names.
+func sharesNaming(before, after *appv1.Spec) bool {
+	old, next := allNamings(before, false), allNamings(after, false)
+	if len(old) == 0 || len(next) == 0 {
+		old, next = allNamings(before, true), allNamings(after, true)
+	}
+	return slices.ContainsFunc(old, func(naming []*appv1.Field) bool { return hasNaming(next, naming, sameSource) })
+}
+
+func allNamings(g *appv1.Spec, withShown bool) (all [][]*appv1.Field) {
+	for _, event := range g.Events {
+		if withShown || event.ShownBy == "" {
+			all = append(all, namings(event, g.Entities[0])...)
 		}
 	}
 	return all
+}
+
+// namings returns each key by which an event names an entity, followed by the fields that it is computed from.
+func namings(event *appv1.EventSpec, entity *appv1.EntitySpec) (all [][]*appv1.Field) {
+	for _, role := range spec.Roles(event, entity) {
+		all = append(all, spec.WithInputs(event, role.Key...))
+	}
+	return all
+}
+
+func hasNaming(all [][]*appv1.Field, naming []*appv1.Field, same func(a, b *appv1.Field) bool) bool {
+	return slices.ContainsFunc(all, func(other []*appv1.Field) bool { return slices.EqualFunc(naming, other, same) })
 }
 
 // sameSource ignores names and types, which do not change whom a key stands for.

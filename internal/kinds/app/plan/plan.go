@@ -48,6 +48,8 @@ type Entity struct {
 	Queries []*pb.Query
 	// liveQueries are those of a decision on an event that is not history.
 	liveQueries []*pb.Query
+	// others compute the keys of its other generations.
+	others []*Version
 }
 
 // QueriesFor returns the queries of a decision. History comes in order, so its decisions never look ahead.
@@ -86,11 +88,20 @@ func Draft(s *appv1.Spec) (*App, error) {
 	return compileApp(&pb.App{Active: Resolve(&pb.App{}, s, 1).Version})
 }
 
+// DraftIn is [Draft] for a further version of an app, whose entities continue their generations.
+func DraftIn(app *pb.App, s *appv1.Spec) (*App, error) {
+	version := Resolve(&pb.App{}, WithGenerations(app, s), 1).Version
+	return compileApp(&pb.App{Active: version, Generations: Generations(app)})
+}
+
 func compileApp(state *pb.App) (*App, error) {
 	a := &App{layouts: map[string]*pb.Layout{}, encoded: map[string][]byte{}}
 	var err error
 	if a.Active, err = Compile(state.Active); err == nil && state.Pending != nil {
 		a.Pending, err = Compile(state.Pending)
+	}
+	if err == nil {
+		err = a.compileGenerations(state)
 	}
 	if err != nil {
 		return nil, err

@@ -216,7 +216,7 @@ func TestWarningsAboutStoredEvents(t *testing.T) {
 		{"total:", "renamed:", ""},
 		{"id: id,", "id: n,", "the id of e events changes"},
 		{"key: user,", "key: id,", "the key of user changes"},
-		{"user: string", "user: int", ""},
+		{"user: string", "user: int", "the key of user changes in e events"},
 		{"user: string", "user: {type: string, from: [login, user]}", ""},
 		{"user: string", "user: {type: string, from: login}", "the key of user changes"},
 		{"[user, n]", "[n, user]", "the key of pair changes"},

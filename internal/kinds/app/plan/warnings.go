@@ -43,14 +43,21 @@ func Warnings(app *pb.App, r Resolution) (warnings []string) {
 				"because they may store events", before.Name))
 		} else if after.Generation != before.Generation {
 			warnings = append(warnings, fmt.Sprintf("the key of %s changes: its old keys stay with their events in the "+
-				"grains under %s, and an event that is sent again may count twice", before.Name,
+				"grains under %s, without a ttl, and an event that is sent again may count twice", before.Name,
 				Prefix(r.Version.Spec.App, before.Name, before.Generation)))
+		} else {
+			warnings = append(warnings, namingWarnings(keySpec(app.Active.Spec, before), keySpec(r.Version.Spec, after))...)
 		}
 	}
 	for _, before := range app.Active.GetSpec().GetRank() {
-		if after := spec.Find(r.Version.Spec.Rank, before.Name); after != nil && after.Each != before.Each {
+		switch after := spec.Find(r.Version.Spec.Rank, before.Name); {
+		case after == nil:
+		case after.Each != before.Each:
 			warnings = append(warnings, fmt.Sprintf("the items in the stored lists of %s were keys of %s, and will count as "+
 				"keys of %s; if those are different things, rank a new event instead", before.Name, before.Each, after.Each))
+		case spec.EntityOf(app.Active.Spec, before.Each).Generation != spec.EntityOf(r.Version.Spec, after.Each).Generation:
+			warnings = append(warnings, fmt.Sprintf("the items in the stored lists of %s were old keys of %s, and will "+
+				"count as new ones; if those are different things, rank a new event instead", before.Name, before.Each))
 		}
 	}
 	warnings = append(warnings, pathWarnings(app.Active.GetSpec(), r.Version.Spec)...)
@@ -59,6 +66,26 @@ func Warnings(app *pb.App, r Resolution) (warnings []string) {
 	warnings = append(warnings, labelWarnings(app.Active.GetSpec(), r.Version.Spec)...)
 	if app.Pending != nil && r.Since != app.Backfill.GetSince() {
 		warnings = append(warnings, fmt.Sprintf("this cancels the backfill of version %d", app.Pending.Number))
+	}
+	return warnings
+}
+
+// namingWarnings takes two results of [keySpec] that have the same generation.
+func namingWarnings(before, after *appv1.Spec) (warnings []string) {
+	same := func(a, b *appv1.Field) bool { return a.Type == b.Type && sameSource(a, b) }
+	for _, old := range before.Events {
+		event := spec.Find(after.Events, old.Name)
+		if event == nil || old.ShownBy != "" {
+			continue
+		}
+		was, is := namings(old, before.Entities[0]), namings(event, after.Entities[0])
+		dropped := slices.ContainsFunc(was, func(naming []*appv1.Field) bool { return !hasNaming(is, naming, same) })
+		added := slices.ContainsFunc(is, func(naming []*appv1.Field) bool { return !hasNaming(was, naming, same) })
+		if dropped && added {
+			warnings = append(warnings, fmt.Sprintf("the key of %s changes in %s events, but an equal old key shares its "+
+				"grain: deleting the new key erases its events too, and an event that is sent again may count twice; "+
+				"rename the entity to keep old and new keys apart", before.Entities[0].Name, old.Name))
+		}
 	}
 	return warnings
 }

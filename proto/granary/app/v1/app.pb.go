@@ -1601,7 +1601,7 @@ type DeleteEntityRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The app's name.
 	App string `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
-	// The entity's name.
+	// The entity's name, or ENTITY@GENERATION for only that generation of its key.
 	Entity string `protobuf:"bytes,2,opt,name=entity,proto3" json:"entity,omitempty"`
 	// The key, as in GetFeaturesRequest.
 	Key           string `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
@@ -1664,7 +1664,9 @@ func (x *DeleteEntityRequest) GetKey() string {
 type DeleteEntityResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The key had a state.
-	Existed       bool `protobuf:"varint,1,opt,name=existed,proto3" json:"existed,omitempty"`
+	Existed bool `protobuf:"varint,1,opt,name=existed,proto3" json:"existed,omitempty"`
+	// Each ENTITY@GENERATION whose equal key was kept, because it stores an event that now has another key.
+	Spared        []string `protobuf:"bytes,2,rep,name=spared,proto3" json:"spared,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1704,6 +1706,13 @@ func (x *DeleteEntityResponse) GetExisted() bool {
 		return x.Existed
 	}
 	return false
+}
+
+func (x *DeleteEntityResponse) GetSpared() []string {
+	if x != nil {
+		return x.Spared
+	}
+	return nil
 }
 
 var File_granary_app_v1_app_proto protoreflect.FileDescriptor
@@ -1825,9 +1834,10 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\x13DeleteEntityRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x16\n" +
 	"\x06entity\x18\x02 \x01(\tR\x06entity\x12\x10\n" +
-	"\x03key\x18\x03 \x01(\tR\x03key\"0\n" +
+	"\x03key\x18\x03 \x01(\tR\x03key\"H\n" +
 	"\x14DeleteEntityResponse\x12\x18\n" +
-	"\aexisted\x18\x01 \x01(\bR\aexisted2\x8a\f\n" +
+	"\aexisted\x18\x01 \x01(\bR\aexisted\x12\x16\n" +
+	"\x06spared\x18\x02 \x03(\tR\x06spared2\x8a\f\n" +
 	"\n" +
 	"AppService\x12M\n" +
 	"\bApplyApp\x12\x1f.granary.app.v1.ApplyAppRequest\x1a .granary.app.v1.ApplyAppResponse\x12M\n" +

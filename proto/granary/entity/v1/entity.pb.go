@@ -46,7 +46,9 @@ type Entity struct {
 	// The latest updates that had a token, oldest first. Each is the token and its journal time, in 8 bytes each.
 	Arrivals []byte `protobuf:"bytes,9,opt,name=arrivals,proto3" json:"arrivals,omitempty"`
 	// The journal time of the latest update that arrivals no longer lists.
-	Forgotten     int64 `protobuf:"varint,10,opt,name=forgotten,proto3" json:"forgotten,omitempty"`
+	Forgotten int64 `protobuf:"varint,10,opt,name=forgotten,proto3" json:"forgotten,omitempty"`
+	// A deletion has erased the copies of the records before this seq.
+	Retracted     uint64 `protobuf:"varint,11,opt,name=retracted,proto3" json:"retracted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -147,6 +149,13 @@ func (x *Entity) GetArrivals() []byte {
 func (x *Entity) GetForgotten() int64 {
 	if x != nil {
 		return x.Forgotten
+	}
+	return 0
+}
+
+func (x *Entity) GetRetracted() uint64 {
+	if x != nil {
+		return x.Retracted
 	}
 	return 0
 }
@@ -1883,6 +1892,79 @@ func (x *Update) GetToken() uint64 {
 	return 0
 }
 
+// Retract makes an owner that is being deleted send each Forget for a range of its records, exactly once.
+type Retract struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The owner's born, as the deletion has read it.
+	Born int64 `protobuf:"varint,1,opt,name=born,proto3" json:"born,omitempty"`
+	// The first seq, which must equal the owner's retracted.
+	From uint64 `protobuf:"varint,2,opt,name=from,proto3" json:"from,omitempty"`
+	// The seq after the last one.
+	Next uint64 `protobuf:"varint,3,opt,name=next,proto3" json:"next,omitempty"`
+	// The samples that each entity must forget.
+	Deliveries    []*Delivery `protobuf:"bytes,4,rep,name=deliveries,proto3" json:"deliveries,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Retract) Reset() {
+	*x = Retract{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Retract) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Retract) ProtoMessage() {}
+
+func (x *Retract) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Retract.ProtoReflect.Descriptor instead.
+func (*Retract) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *Retract) GetBorn() int64 {
+	if x != nil {
+		return x.Born
+	}
+	return 0
+}
+
+func (x *Retract) GetFrom() uint64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *Retract) GetNext() uint64 {
+	if x != nil {
+		return x.Next
+	}
+	return 0
+}
+
+func (x *Retract) GetDeliveries() []*Delivery {
+	if x != nil {
+		return x.Deliveries
+	}
+	return nil
+}
+
 // Forget removes the samples of an erased event from the features first, last and top.
 type Forget struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1894,7 +1976,7 @@ type Forget struct {
 
 func (x *Forget) Reset() {
 	*x = Forget{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1906,7 +1988,7 @@ func (x *Forget) String() string {
 func (*Forget) ProtoMessage() {}
 
 func (x *Forget) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1919,7 +2001,7 @@ func (x *Forget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forget.ProtoReflect.Descriptor instead.
 func (*Forget) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{19}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Forget) GetSamples() []byte {
@@ -1950,7 +2032,7 @@ type EvaluateRequest struct {
 
 func (x *EvaluateRequest) Reset() {
 	*x = EvaluateRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1962,7 +2044,7 @@ func (x *EvaluateRequest) String() string {
 func (*EvaluateRequest) ProtoMessage() {}
 
 func (x *EvaluateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1975,7 +2057,7 @@ func (x *EvaluateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvaluateRequest.ProtoReflect.Descriptor instead.
 func (*EvaluateRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{20}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *EvaluateRequest) GetQueries() []*Query {
@@ -2035,7 +2117,7 @@ type EvaluateResponse struct {
 
 func (x *EvaluateResponse) Reset() {
 	*x = EvaluateResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2047,7 +2129,7 @@ func (x *EvaluateResponse) String() string {
 func (*EvaluateResponse) ProtoMessage() {}
 
 func (x *EvaluateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2060,7 +2142,7 @@ func (x *EvaluateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvaluateResponse.ProtoReflect.Descriptor instead.
 func (*EvaluateResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{21}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *EvaluateResponse) GetValues() []byte {
@@ -2097,7 +2179,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2109,7 +2191,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2122,7 +2204,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{22}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Delivery) GetKey() string {
@@ -2156,7 +2238,7 @@ type Combined struct {
 
 func (x *Combined) Reset() {
 	*x = Combined{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2168,7 +2250,7 @@ func (x *Combined) String() string {
 func (*Combined) ProtoMessage() {}
 
 func (x *Combined) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2181,7 +2263,7 @@ func (x *Combined) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Combined.ProtoReflect.Descriptor instead.
 func (*Combined) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{23}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Combined) GetKey() string {
@@ -2225,7 +2307,7 @@ type Combiner struct {
 
 func (x *Combiner) Reset() {
 	*x = Combiner{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2237,7 +2319,7 @@ func (x *Combiner) String() string {
 func (*Combiner) ProtoMessage() {}
 
 func (x *Combiner) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2250,7 +2332,7 @@ func (x *Combiner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Combiner.ProtoReflect.Descriptor instead.
 func (*Combiner) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{24}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Combiner) GetPending() []*Combined {
@@ -2276,7 +2358,7 @@ type Flush struct {
 
 func (x *Flush) Reset() {
 	*x = Flush{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2288,7 +2370,7 @@ func (x *Flush) String() string {
 func (*Flush) ProtoMessage() {}
 
 func (x *Flush) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2301,7 +2383,7 @@ func (x *Flush) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flush.ProtoReflect.Descriptor instead.
 func (*Flush) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{25}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{26}
 }
 
 // Query is a feature with its series.
@@ -2335,7 +2417,7 @@ type Query struct {
 
 func (x *Query) Reset() {
 	*x = Query{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2347,7 +2429,7 @@ func (x *Query) String() string {
 func (*Query) ProtoMessage() {}
 
 func (x *Query) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2360,7 +2442,7 @@ func (x *Query) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Query.ProtoReflect.Descriptor instead.
 func (*Query) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{26}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Query) GetSeries() uint32 {
@@ -2459,7 +2541,7 @@ type ReadRequest struct {
 
 func (x *ReadRequest) Reset() {
 	*x = ReadRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2471,7 +2553,7 @@ func (x *ReadRequest) String() string {
 func (*ReadRequest) ProtoMessage() {}
 
 func (x *ReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2484,7 +2566,7 @@ func (x *ReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRequest.ProtoReflect.Descriptor instead.
 func (*ReadRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{27}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReadRequest) GetKeys() []string {
@@ -2539,7 +2621,7 @@ type ReadResponse struct {
 
 func (x *ReadResponse) Reset() {
 	*x = ReadResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2551,7 +2633,7 @@ func (x *ReadResponse) String() string {
 func (*ReadResponse) ProtoMessage() {}
 
 func (x *ReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2564,7 +2646,7 @@ func (x *ReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadResponse.ProtoReflect.Descriptor instead.
 func (*ReadResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{28}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ReadResponse) GetRows() []*v1.FeatureRow {
@@ -2606,7 +2688,7 @@ type InspectRequest struct {
 
 func (x *InspectRequest) Reset() {
 	*x = InspectRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2618,7 +2700,7 @@ func (x *InspectRequest) String() string {
 func (*InspectRequest) ProtoMessage() {}
 
 func (x *InspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2631,7 +2713,7 @@ func (x *InspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectRequest.ProtoReflect.Descriptor instead.
 func (*InspectRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{29}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *InspectRequest) GetKeys() []string {
@@ -2652,7 +2734,7 @@ type InspectResponse struct {
 
 func (x *InspectResponse) Reset() {
 	*x = InspectResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2664,7 +2746,7 @@ func (x *InspectResponse) String() string {
 func (*InspectResponse) ProtoMessage() {}
 
 func (x *InspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2677,7 +2759,7 @@ func (x *InspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectResponse.ProtoReflect.Descriptor instead.
 func (*InspectResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{30}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *InspectResponse) GetEntities() []*Entity {
@@ -2698,7 +2780,7 @@ type SentRequest struct {
 
 func (x *SentRequest) Reset() {
 	*x = SentRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2710,7 +2792,7 @@ func (x *SentRequest) String() string {
 func (*SentRequest) ProtoMessage() {}
 
 func (x *SentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2723,7 +2805,7 @@ func (x *SentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SentRequest.ProtoReflect.Descriptor instead.
 func (*SentRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{31}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SentRequest) GetIgnored() []uint64 {
@@ -2746,7 +2828,7 @@ type SentResponse struct {
 
 func (x *SentResponse) Reset() {
 	*x = SentResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2758,7 +2840,7 @@ func (x *SentResponse) String() string {
 func (*SentResponse) ProtoMessage() {}
 
 func (x *SentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2771,7 +2853,7 @@ func (x *SentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SentResponse.ProtoReflect.Descriptor instead.
 func (*SentResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{32}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SentResponse) GetApplied() uint64 {
@@ -2805,7 +2887,7 @@ type Ranked struct {
 
 func (x *Ranked) Reset() {
 	*x = Ranked{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2817,7 +2899,7 @@ func (x *Ranked) String() string {
 func (*Ranked) ProtoMessage() {}
 
 func (x *Ranked) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2830,7 +2912,7 @@ func (x *Ranked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ranked.ProtoReflect.Descriptor instead.
 func (*Ranked) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{33}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Ranked) GetRanking() *v1.Ranking {
@@ -2878,7 +2960,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2890,7 +2972,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2903,7 +2985,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{34}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Assignment) GetExperiment() uint64 {
@@ -2953,7 +3035,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2965,7 +3047,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2978,7 +3060,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{35}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CopyRequest) GetKeys() []string {
@@ -3027,7 +3109,7 @@ type CopyResponse struct {
 
 func (x *CopyResponse) Reset() {
 	*x = CopyResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3039,7 +3121,7 @@ func (x *CopyResponse) String() string {
 func (*CopyResponse) ProtoMessage() {}
 
 func (x *CopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3052,7 +3134,7 @@ func (x *CopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
 func (*CopyResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{36}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CopyResponse) GetValues() []byte {
@@ -3066,7 +3148,7 @@ var File_granary_entity_v1_entity_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\n" +
-	"\x1egranary/entity/v1/entity.proto\x12\x11granary.entity.v1\x1a\x1dgranary/app/v1/decision.proto\x1a\x19granary/app/v1/rank.proto\x1a\x19granary/app/v1/spec.proto\"\xcb\x02\n" +
+	"\x1egranary/entity/v1/entity.proto\x12\x11granary.entity.v1\x1a\x1dgranary/app/v1/decision.proto\x1a\x19granary/app/v1/rank.proto\x1a\x19granary/app/v1/spec.proto\"\xe9\x02\n" +
 	"\x06Entity\x121\n" +
 	"\x06layout\x18\x01 \x01(\v2\x19.granary.entity.v1.LayoutR\x06layout\x121\n" +
 	"\x06series\x18\x02 \x03(\v2\x19.granary.entity.v1.SeriesR\x06series\x12\x12\n" +
@@ -3080,7 +3162,8 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x06packed\x18\b \x01(\fR\x06packed\x12\x1a\n" +
 	"\barrivals\x18\t \x01(\fR\barrivals\x12\x1c\n" +
 	"\tforgotten\x18\n" +
-	" \x01(\x03R\tforgotten\"w\n" +
+	" \x01(\x03R\tforgotten\x12\x1c\n" +
+	"\tretracted\x18\v \x01(\x04R\tretracted\"w\n" +
 	"\x06Layout\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x12\x1f\n" +
 	"\vlast_series\x18\x02 \x01(\rR\n" +
@@ -3233,7 +3316,14 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\ronly_existing\x18\x04 \x01(\bR\fonlyExisting\x12\x1f\n" +
 	"\vborn_before\x18\x05 \x01(\x03R\n" +
 	"bornBefore\x12\x14\n" +
-	"\x05token\x18\x06 \x01(\x06R\x05token\"\"\n" +
+	"\x05token\x18\x06 \x01(\x06R\x05token\"\x82\x01\n" +
+	"\aRetract\x12\x12\n" +
+	"\x04born\x18\x01 \x01(\x03R\x04born\x12\x12\n" +
+	"\x04from\x18\x02 \x01(\x04R\x04from\x12\x12\n" +
+	"\x04next\x18\x03 \x01(\x04R\x04next\x12;\n" +
+	"\n" +
+	"deliveries\x18\x04 \x03(\v2\x1b.granary.entity.v1.DeliveryR\n" +
+	"deliveries\"\"\n" +
 	"\x06Forget\x12\x18\n" +
 	"\asamples\x18\x01 \x01(\fR\asamples\"\xb5\x01\n" +
 	"\x0fEvaluateRequest\x122\n" +
@@ -3329,7 +3419,7 @@ func file_granary_entity_v1_entity_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_entity_proto_rawDescData
 }
 
-var file_granary_entity_v1_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+var file_granary_entity_v1_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
 var file_granary_entity_v1_entity_proto_goTypes = []any{
 	(*Entity)(nil),           // 0: granary.entity.v1.Entity
 	(*Layout)(nil),           // 1: granary.entity.v1.Layout
@@ -3350,29 +3440,30 @@ var file_granary_entity_v1_entity_proto_goTypes = []any{
 	(*Recheck)(nil),          // 16: granary.entity.v1.Recheck
 	(*RecheckDue)(nil),       // 17: granary.entity.v1.RecheckDue
 	(*Update)(nil),           // 18: granary.entity.v1.Update
-	(*Forget)(nil),           // 19: granary.entity.v1.Forget
-	(*EvaluateRequest)(nil),  // 20: granary.entity.v1.EvaluateRequest
-	(*EvaluateResponse)(nil), // 21: granary.entity.v1.EvaluateResponse
-	(*Delivery)(nil),         // 22: granary.entity.v1.Delivery
-	(*Combined)(nil),         // 23: granary.entity.v1.Combined
-	(*Combiner)(nil),         // 24: granary.entity.v1.Combiner
-	(*Flush)(nil),            // 25: granary.entity.v1.Flush
-	(*Query)(nil),            // 26: granary.entity.v1.Query
-	(*ReadRequest)(nil),      // 27: granary.entity.v1.ReadRequest
-	(*ReadResponse)(nil),     // 28: granary.entity.v1.ReadResponse
-	(*InspectRequest)(nil),   // 29: granary.entity.v1.InspectRequest
-	(*InspectResponse)(nil),  // 30: granary.entity.v1.InspectResponse
-	(*SentRequest)(nil),      // 31: granary.entity.v1.SentRequest
-	(*SentResponse)(nil),     // 32: granary.entity.v1.SentResponse
-	(*Ranked)(nil),           // 33: granary.entity.v1.Ranked
-	(*Assignment)(nil),       // 34: granary.entity.v1.Assignment
-	(*CopyRequest)(nil),      // 35: granary.entity.v1.CopyRequest
-	(*CopyResponse)(nil),     // 36: granary.entity.v1.CopyResponse
-	(*v1.Decision)(nil),      // 37: granary.app.v1.Decision
-	(v1.Aggregate)(0),        // 38: granary.app.v1.Aggregate
-	(v1.Type)(0),             // 39: granary.app.v1.Type
-	(*v1.FeatureRow)(nil),    // 40: granary.app.v1.FeatureRow
-	(*v1.Ranking)(nil),       // 41: granary.app.v1.Ranking
+	(*Retract)(nil),          // 19: granary.entity.v1.Retract
+	(*Forget)(nil),           // 20: granary.entity.v1.Forget
+	(*EvaluateRequest)(nil),  // 21: granary.entity.v1.EvaluateRequest
+	(*EvaluateResponse)(nil), // 22: granary.entity.v1.EvaluateResponse
+	(*Delivery)(nil),         // 23: granary.entity.v1.Delivery
+	(*Combined)(nil),         // 24: granary.entity.v1.Combined
+	(*Combiner)(nil),         // 25: granary.entity.v1.Combiner
+	(*Flush)(nil),            // 26: granary.entity.v1.Flush
+	(*Query)(nil),            // 27: granary.entity.v1.Query
+	(*ReadRequest)(nil),      // 28: granary.entity.v1.ReadRequest
+	(*ReadResponse)(nil),     // 29: granary.entity.v1.ReadResponse
+	(*InspectRequest)(nil),   // 30: granary.entity.v1.InspectRequest
+	(*InspectResponse)(nil),  // 31: granary.entity.v1.InspectResponse
+	(*SentRequest)(nil),      // 32: granary.entity.v1.SentRequest
+	(*SentResponse)(nil),     // 33: granary.entity.v1.SentResponse
+	(*Ranked)(nil),           // 34: granary.entity.v1.Ranked
+	(*Assignment)(nil),       // 35: granary.entity.v1.Assignment
+	(*CopyRequest)(nil),      // 36: granary.entity.v1.CopyRequest
+	(*CopyResponse)(nil),     // 37: granary.entity.v1.CopyResponse
+	(*v1.Decision)(nil),      // 38: granary.app.v1.Decision
+	(v1.Aggregate)(0),        // 39: granary.app.v1.Aggregate
+	(v1.Type)(0),             // 40: granary.app.v1.Type
+	(*v1.FeatureRow)(nil),    // 41: granary.app.v1.FeatureRow
+	(*v1.Ranking)(nil),       // 42: granary.app.v1.Ranking
 }
 var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	1,  // 0: granary.entity.v1.Entity.layout:type_name -> granary.entity.v1.Layout
@@ -3382,10 +3473,10 @@ var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	4,  // 4: granary.entity.v1.Series.rest:type_name -> granary.entity.v1.Tile
 	5,  // 5: granary.entity.v1.Tile.marks:type_name -> granary.entity.v1.Marks
 	8,  // 6: granary.entity.v1.Event.mark:type_name -> granary.entity.v1.Mark
-	33, // 7: granary.entity.v1.Event.ranked:type_name -> granary.entity.v1.Ranked
+	34, // 7: granary.entity.v1.Event.ranked:type_name -> granary.entity.v1.Ranked
 	7,  // 8: granary.entity.v1.Mark.label:type_name -> granary.entity.v1.Label
 	7,  // 9: granary.entity.v1.Labelling.label:type_name -> granary.entity.v1.Label
-	37, // 10: granary.entity.v1.Judgment.decision:type_name -> granary.app.v1.Decision
+	38, // 10: granary.entity.v1.Judgment.decision:type_name -> granary.app.v1.Decision
 	11, // 11: granary.entity.v1.Routing.judgment:type_name -> granary.entity.v1.Judgment
 	10, // 12: granary.entity.v1.Routing.expected:type_name -> granary.entity.v1.Expected
 	9,  // 13: granary.entity.v1.Routing.labels:type_name -> granary.entity.v1.Labelling
@@ -3393,26 +3484,27 @@ var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	10, // 15: granary.entity.v1.Routing.pending_expected:type_name -> granary.entity.v1.Expected
 	11, // 16: granary.entity.v1.Stored.judgment:type_name -> granary.entity.v1.Judgment
 	6,  // 17: granary.entity.v1.Recheck.event:type_name -> granary.entity.v1.Event
-	37, // 18: granary.entity.v1.Recheck.decision:type_name -> granary.app.v1.Decision
+	38, // 18: granary.entity.v1.Recheck.decision:type_name -> granary.app.v1.Decision
 	16, // 19: granary.entity.v1.RecheckDue.recheck:type_name -> granary.entity.v1.Recheck
-	26, // 20: granary.entity.v1.EvaluateRequest.queries:type_name -> granary.entity.v1.Query
-	18, // 21: granary.entity.v1.Delivery.update:type_name -> granary.entity.v1.Update
-	3,  // 22: granary.entity.v1.Combined.series:type_name -> granary.entity.v1.Series
-	1,  // 23: granary.entity.v1.Combined.layout:type_name -> granary.entity.v1.Layout
-	23, // 24: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
-	38, // 25: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
-	39, // 26: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
-	26, // 27: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
-	40, // 28: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
-	0,  // 29: granary.entity.v1.InspectResponse.entities:type_name -> granary.entity.v1.Entity
-	41, // 30: granary.entity.v1.Ranked.ranking:type_name -> granary.app.v1.Ranking
-	34, // 31: granary.entity.v1.Ranked.assignment:type_name -> granary.entity.v1.Assignment
-	26, // 32: granary.entity.v1.CopyRequest.queries:type_name -> granary.entity.v1.Query
-	33, // [33:33] is the sub-list for method output_type
-	33, // [33:33] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	23, // 20: granary.entity.v1.Retract.deliveries:type_name -> granary.entity.v1.Delivery
+	27, // 21: granary.entity.v1.EvaluateRequest.queries:type_name -> granary.entity.v1.Query
+	18, // 22: granary.entity.v1.Delivery.update:type_name -> granary.entity.v1.Update
+	3,  // 23: granary.entity.v1.Combined.series:type_name -> granary.entity.v1.Series
+	1,  // 24: granary.entity.v1.Combined.layout:type_name -> granary.entity.v1.Layout
+	24, // 25: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
+	39, // 26: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
+	40, // 27: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
+	27, // 28: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
+	41, // 29: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
+	0,  // 30: granary.entity.v1.InspectResponse.entities:type_name -> granary.entity.v1.Entity
+	42, // 31: granary.entity.v1.Ranked.ranking:type_name -> granary.app.v1.Ranking
+	35, // 32: granary.entity.v1.Ranked.assignment:type_name -> granary.entity.v1.Assignment
+	27, // 33: granary.entity.v1.CopyRequest.queries:type_name -> granary.entity.v1.Query
+	34, // [34:34] is the sub-list for method output_type
+	34, // [34:34] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_entity_proto_init() }
@@ -3426,7 +3518,7 @@ func file_granary_entity_v1_entity_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_entity_proto_rawDesc), len(file_granary_entity_v1_entity_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   37,
+			NumMessages:   38,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -57,9 +57,9 @@ type App struct {
 	ExpiredBefore int64 `protobuf:"varint,15,opt,name=expired_before,json=expiredBefore,proto3" json:"expired_before,omitempty"`
 	// A version since created has had a label or a decision.
 	HasCases bool `protobuf:"varint,16,opt,name=has_cases,json=hasCases,proto3" json:"has_cases,omitempty"`
-	// The latest keys of each generation of an entity, in the versions before the newest. Each has only its name, its
-	// generation, and a role for each way in which an event has named it.
-	Generations   []*v1.EntitySpec `protobuf:"bytes,17,rep,name=generations,proto3" json:"generations,omitempty"`
+	// Each generation of an entity, as the latest version before the newest had it. Each spec has only that entity,
+	// without features, and the fields of events that its keys come from.
+	Generations   []*v1.Spec `protobuf:"bytes,17,rep,name=generations,proto3" json:"generations,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -206,7 +206,7 @@ func (x *App) GetHasCases() bool {
 	return false
 }
 
-func (x *App) GetGenerations() []*v1.EntitySpec {
+func (x *App) GetGenerations() []*v1.Spec {
 	if x != nil {
 		return x.Generations
 	}
@@ -1140,7 +1140,7 @@ var File_granary_entity_v1_registry_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\n" +
-	" granary/entity/v1/registry.proto\x12\x11granary.entity.v1\x1a\x18granary/app/v1/app.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1egranary/entity/v1/entity.proto\"\x8b\x05\n" +
+	" granary/entity/v1/registry.proto\x12\x11granary.entity.v1\x1a\x18granary/app/v1/app.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1egranary/entity/v1/entity.proto\"\x85\x05\n" +
 	"\x03App\x122\n" +
 	"\x06active\x18\x01 \x01(\v2\x1a.granary.entity.v1.VersionR\x06active\x124\n" +
 	"\apending\x18\x02 \x01(\v2\x1a.granary.entity.v1.VersionR\apending\x127\n" +
@@ -1160,8 +1160,8 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\tdeletions\x18\r \x01(\rR\tdeletions\x12\x18\n" +
 	"\arevised\x18\x0e \x01(\x03R\arevised\x12%\n" +
 	"\x0eexpired_before\x18\x0f \x01(\x03R\rexpiredBefore\x12\x1b\n" +
-	"\thas_cases\x18\x10 \x01(\bR\bhasCases\x12<\n" +
-	"\vgenerations\x18\x11 \x03(\v2\x1a.granary.app.v1.EntitySpecR\vgenerations\"\xa0\x02\n" +
+	"\thas_cases\x18\x10 \x01(\bR\bhasCases\x126\n" +
+	"\vgenerations\x18\x11 \x03(\v2\x14.granary.app.v1.SpecR\vgenerations\"\xa0\x02\n" +
 	"\aVersion\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x03R\aapplied\x12\x16\n" +
@@ -1239,25 +1239,24 @@ func file_granary_entity_v1_registry_proto_rawDescGZIP() []byte {
 
 var file_granary_entity_v1_registry_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_granary_entity_v1_registry_proto_goTypes = []any{
-	(*App)(nil),           // 0: granary.entity.v1.App
-	(*Version)(nil),       // 1: granary.entity.v1.Version
-	(*LabelVersion)(nil),  // 2: granary.entity.v1.LabelVersion
-	(*SeriesSpec)(nil),    // 3: granary.entity.v1.SeriesSpec
-	(*Applied)(nil),       // 4: granary.entity.v1.Applied
-	(*Backfill)(nil),      // 5: granary.entity.v1.Backfill
-	(*HotKey)(nil),        // 6: granary.entity.v1.HotKey
-	(*Apply)(nil),         // 7: granary.entity.v1.Apply
-	(*EntryRef)(nil),      // 8: granary.entity.v1.EntryRef
-	(*PartFilled)(nil),    // 9: granary.entity.v1.PartFilled
-	(*ReportHot)(nil),     // 10: granary.entity.v1.ReportHot
-	(*Remove)(nil),        // 11: granary.entity.v1.Remove
-	(*Removed)(nil),       // 12: granary.entity.v1.Removed
-	(*Index)(nil),         // 13: granary.entity.v1.Index
-	(*Listing)(nil),       // 14: granary.entity.v1.Listing
-	(*v1.EntitySpec)(nil), // 15: granary.app.v1.EntitySpec
-	(*v1.Spec)(nil),       // 16: granary.app.v1.Spec
-	(*v1.Ownership)(nil),  // 17: granary.app.v1.Ownership
-	(*Shape)(nil),         // 18: granary.entity.v1.Shape
+	(*App)(nil),          // 0: granary.entity.v1.App
+	(*Version)(nil),      // 1: granary.entity.v1.Version
+	(*LabelVersion)(nil), // 2: granary.entity.v1.LabelVersion
+	(*SeriesSpec)(nil),   // 3: granary.entity.v1.SeriesSpec
+	(*Applied)(nil),      // 4: granary.entity.v1.Applied
+	(*Backfill)(nil),     // 5: granary.entity.v1.Backfill
+	(*HotKey)(nil),       // 6: granary.entity.v1.HotKey
+	(*Apply)(nil),        // 7: granary.entity.v1.Apply
+	(*EntryRef)(nil),     // 8: granary.entity.v1.EntryRef
+	(*PartFilled)(nil),   // 9: granary.entity.v1.PartFilled
+	(*ReportHot)(nil),    // 10: granary.entity.v1.ReportHot
+	(*Remove)(nil),       // 11: granary.entity.v1.Remove
+	(*Removed)(nil),      // 12: granary.entity.v1.Removed
+	(*Index)(nil),        // 13: granary.entity.v1.Index
+	(*Listing)(nil),      // 14: granary.entity.v1.Listing
+	(*v1.Spec)(nil),      // 15: granary.app.v1.Spec
+	(*v1.Ownership)(nil), // 16: granary.app.v1.Ownership
+	(*Shape)(nil),        // 17: granary.entity.v1.Shape
 }
 var file_granary_entity_v1_registry_proto_depIdxs = []int32{
 	1,  // 0: granary.entity.v1.App.active:type_name -> granary.entity.v1.Version
@@ -1265,13 +1264,13 @@ var file_granary_entity_v1_registry_proto_depIdxs = []int32{
 	5,  // 2: granary.entity.v1.App.backfill:type_name -> granary.entity.v1.Backfill
 	4,  // 3: granary.entity.v1.App.history:type_name -> granary.entity.v1.Applied
 	6,  // 4: granary.entity.v1.App.hot:type_name -> granary.entity.v1.HotKey
-	15, // 5: granary.entity.v1.App.generations:type_name -> granary.app.v1.EntitySpec
-	16, // 6: granary.entity.v1.Version.spec:type_name -> granary.app.v1.Spec
+	15, // 5: granary.entity.v1.App.generations:type_name -> granary.app.v1.Spec
+	15, // 6: granary.entity.v1.Version.spec:type_name -> granary.app.v1.Spec
 	3,  // 7: granary.entity.v1.Version.series:type_name -> granary.entity.v1.SeriesSpec
-	17, // 8: granary.entity.v1.Version.owners:type_name -> granary.app.v1.Ownership
+	16, // 8: granary.entity.v1.Version.owners:type_name -> granary.app.v1.Ownership
 	2,  // 9: granary.entity.v1.Version.labels:type_name -> granary.entity.v1.LabelVersion
-	18, // 10: granary.entity.v1.SeriesSpec.shape:type_name -> granary.entity.v1.Shape
-	16, // 11: granary.entity.v1.Apply.spec:type_name -> granary.app.v1.Spec
+	17, // 10: granary.entity.v1.SeriesSpec.shape:type_name -> granary.entity.v1.Shape
+	15, // 11: granary.entity.v1.Apply.spec:type_name -> granary.app.v1.Spec
 	8,  // 12: granary.entity.v1.Apply.models:type_name -> granary.entity.v1.EntryRef
 	14, // 13: granary.entity.v1.Index.apps:type_name -> granary.entity.v1.Listing
 	14, // [14:14] is the sub-list for method output_type

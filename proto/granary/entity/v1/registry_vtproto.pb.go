@@ -1813,7 +1813,7 @@ func (m *App) UnmarshalVT(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.Generations = append(m.Generations, &v1.EntitySpec{})
+			m.Generations = append(m.Generations, &v1.Spec{})
 			if err := m.Generations[len(m.Generations)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
@@ -4174,7 +4174,7 @@ func (m *App) UnmarshalVTUnsafe(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.Generations = append(m.Generations, &v1.EntitySpec{})
+			m.Generations = append(m.Generations, &v1.Spec{})
 			if err := m.Generations[len(m.Generations)-1].UnmarshalVTUnsafe(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
