@@ -10,6 +10,16 @@ import (
 	"testing"
 )
 
+// markInTheConsole makes the console's calls for the tutorial's last step.
+const markInTheConsole = `until grep 't5 declined' hook.log; do sleep 0.2; done
+review() { curl -fsS -H 'Content-Type: application/json' "127.0.0.1:7080/granary.review.v1.ReviewService/$1" -d "$2"; }
+until name=$(review ListCases '{"key":"d106"}' | python3 -c '
+import json, sys
+print(next(c["name"] for c in json.load(sys.stdin)["cases"] if c["id"] == "t5"))'); do sleep 0.2; done
+review MarkCase '{"name":"'$name'","state":"STATE_GENUINE","note":"known customer"}'
+until grep 't5 is' hook.log; do sleep 0.2; done
+`
+
 // TestTutorial follows the tutorial, and then runs the checkout guide's code with and without the node.
 func TestTutorial(t *testing.T) {
 	t.Parallel()
@@ -24,12 +34,12 @@ func TestTutorial(t *testing.T) {
 		"python3 hook.py &", "python3 hook.py >hook.log &",
 		"granary app show payments",
 		"until granary app show payments | grep -E '^shared_device +decline +1 '; do sleep 1; done",
-		"kill $(jobs -p)", "until grep t5 hook.log; do sleep 0.2; done\nkill $(jobs -p) && wait",
+		"kill $(jobs -p)", markInTheConsole+"kill $(jobs -p) && wait",
 	).Replace(shellBlocks(t, "docs/tutorial.md"))
 	wantMatches(t, s.run(tutorial), `Granary is better than the best baseline`, `t1: approve`,
 		`t2: decline, rule high_risk`, `cards_7d +[4-9]`, `shared_device`, `the edit changes no live outcome`,
 		`t4: \w+, rule (none|\w+_risk)`, // its score depends on when the model was last trained
-		`webhook: t5 declined by high_risk`)
+		`webhook: t5 declined by high_risk`, `webhook: t5 is genuine: known customer`)
 
 	// The guide's timeout is too short for a loaded machine.
 	checkout := strings.Replace(shellBlocks(t, "docs/checkout.md"), "timeout=0.8", "timeout=30", 1)
