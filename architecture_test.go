@@ -22,7 +22,7 @@ import (
 
 const module = "github.com/granary-dev/granary"
 
-// goPackage is what `go list` tells of a package. Imports leaves out what only tests import.
+// goPackage is what `go list` tells of a package. Imports and Deps leave out what only tests import.
 type goPackage struct {
 	ImportPath string
 	Name       string
@@ -30,6 +30,7 @@ type goPackage struct {
 	Standard   bool
 	GoFiles    []string
 	Imports    []string
+	Deps       []string // direct and indirect imports
 }
 
 // path is the package's folder below the module, "." for the root, or "" for packages from elsewhere.
@@ -49,7 +50,8 @@ func modulePath(importPath string) string {
 func listPackages(t *testing.T, args ...string) []goPackage {
 	t.Helper()
 	// -e: what does not compile yet is for the compiler to tell.
-	args = append([]string{"list", "-e", "-pgo=off", "-json=ImportPath,Name,Dir,Standard,GoFiles,Imports"}, args...)
+	args = append([]string{"list", "-e", "-pgo=off", "-json=ImportPath,Name,Dir,Standard,GoFiles,Imports,Deps"},
+		args...)
 	cmd := exec.CommandContext(t.Context(), "go", args...)
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
@@ -111,6 +113,9 @@ func (l layers) of(pkg string) int {
 
 // builtinKind reports whether a package holds the logic of a built-in application.
 func builtinKind(pkg string) bool {
+	if pkg == "grains/portable" { // the SDK's math library
+		return false
+	}
 	return strings.HasPrefix(pkg, "grains/") || within(pkg, "internal/kinds/fraud") || pkg == "internal/kinds/recommend"
 }
 
@@ -122,14 +127,21 @@ var confined = map[string][]string{
 		"internal/storage/datadir"},
 	// Users' programs link these.
 	"client": {"internal/base", "proto"},
-	"grains": {"internal/kinds/fraud", "internal/kinds/recommend", "internal/kinds/review", "proto"},
-	"proto":  {},
+	"grains": {"internal/kinds/affinity", "internal/kinds/fraud", "internal/kinds/recommend", "internal/kinds/review",
+		"proto"},
+	"proto": {},
 }
 
 func (l layers) violations(p goPackage) (found []string) {
 	from := p.path()
 	if l.of(from) == 0 {
 		return []string{from + " is in no layer: add it to a group in ARCHITECTURE.md"}
+	}
+	// Layer 2 may import built-in kinds, so only this rule can be broken through another package.
+	for _, dep := range p.Deps {
+		if to := modulePath(dep); builtinKind(to) && l.of(from) >= 3 && l.of(from) <= 7 {
+			found = append(found, fmt.Sprintf("%s links the built-in kind %s: take it from a grains.Catalog", from, to))
+		}
 	}
 	for _, imported := range p.Imports {
 		to := modulePath(imported)
@@ -138,9 +150,6 @@ func (l layers) violations(p goPackage) (found []string) {
 		}
 		if l.of(to) > l.of(from) {
 			found = append(found, fmt.Sprintf("%s (layer %d) imports %s (layer %d)", from, l.of(from), to, l.of(to)))
-		}
-		if builtinKind(to) && l.of(from) >= 3 && l.of(from) <= 7 {
-			found = append(found, fmt.Sprintf("%s imports the built-in kind %s: take it from a grains.Catalog", from, to))
 		}
 		for dir, allowed := range confined {
 			covers := func(dir string) bool { return within(to, dir) }
@@ -183,15 +192,25 @@ func TestLayersFindViolations(t *testing.T) {
 		{"internal/attic", "proto", "is in no layer"},
 		{"internal/cluster/engine", "internal/broker", "(layer 5) imports internal/broker (layer 6)"},
 		{"cluster/routing", "cluster/node", "(layer 5) imports cluster/node (layer 7)"},
-		{"actors", "grains/account", "imports the built-in kind"},
-		{"internal/api/grain", "internal/kinds/fraud/feature", "imports the built-in kind"},
+		{"actors", "grains/account", "links the built-in kind"},
+		{"internal/api/grain", "internal/kinds/fraud/feature", "links the built-in kind"},
 		{"persistence/verify", "persistence/entry", "may import only"},
 		{"loadtest/judge", "actors", "may import only"},
 	} {
 		p := goPackage{ImportPath: module + "/" + c.from, Imports: []string{"fmt", module + "/" + c.to}}
+		p.Deps = p.Imports
 		if got := strings.Join(l.violations(p), "; "); !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%s -> %s: got %q, want %q", c.from, c.to, got, c.want)
 		}
+	}
+}
+
+func TestLayersFindIndirectImports(t *testing.T) {
+	p := listPackages(t, "./grains/catalog")[0]
+	p.ImportPath, p.Imports = module+"/internal/broker", nil
+	got := strings.Join(readLayers(t).violations(p), "; ")
+	if want := "links the built-in kind internal/kinds/fraud/feature"; !strings.Contains(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

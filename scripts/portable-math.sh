@@ -3,7 +3,8 @@
 # fuses x*y + z. Arguments are package patterns; the default is all built-in kinds.
 set -eu
 [ $# -gt 0 ] || set -- ./grains/... ./internal/kinds/app/... ./internal/kinds/fraud/... ./internal/kinds/learn \
-	./internal/kinds/learn/boost ./internal/kinds/learn/trees ./internal/kinds/recommend ./internal/kinds/rule
+	./internal/kinds/learn/boost ./internal/kinds/learn/trees ./internal/kinds/recommend ./internal/kinds/rule \
+	./internal/kinds/affinity
 
 assembly=$(mktemp)
 trap 'rm -f "$assembly"' EXIT

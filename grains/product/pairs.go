@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/affinity"
 	"github.com/granary-dev/granary/internal/kinds/recommend"
 	productv1 "github.com/granary-dev/granary/proto/granary/product/v1"
 )
@@ -18,7 +19,7 @@ func together(t *grains.Turn, s *productv1.Product, e *productv1.Together) error
 	if i < 0 {
 		if len(s.Similar) == maxSimilar {
 			fillWeights(s)
-			removeSimilar(s, recommend.Weakest(s.SimilarWeights, s.SimilarPairedAt, s.PairCount))
+			removeSimilar(s, affinity.Weakest(s.SimilarWeights, s.SimilarPairedAt, s.PairCount))
 		}
 		i = addSimilar(s, e.Other)
 	}

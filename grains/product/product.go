@@ -10,6 +10,7 @@ package product
 import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/window"
+	"github.com/granary-dev/granary/internal/kinds/affinity"
 	"github.com/granary-dev/granary/internal/kinds/recommend"
 	productv1 "github.com/granary-dev/granary/proto/granary/product/v1"
 )
@@ -18,7 +19,7 @@ const (
 	maxProductBytes = recommend.MaxNameBytes
 	maxHalfStars    = 10
 	// maxOthers is part of what [productv1.Interested] promises.
-	maxOthers = recommend.MaxDistance
+	maxOthers = affinity.MaxDistance
 	// maxSuggestions is how many similar products a user is told of.
 	maxSuggestions = 20
 )

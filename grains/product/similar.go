@@ -7,12 +7,12 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/kinds/recommend"
+	"github.com/granary-dev/granary/internal/kinds/affinity"
 	productv1 "github.com/granary-dev/granary/proto/granary/product/v1"
 )
 
 // maxSimilar is part of what [productv1.Product] promises.
-const maxSimilar = recommend.MaxSimilar
+const maxSimilar = affinity.MaxSimilar
 
 // doubt is how many common fans it takes to be believed by half, so that two products with one fan, the same, are not
 // taken for twins.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/grains/portable"
+	"github.com/granary-dev/granary/internal/kinds/affinity"
 	"github.com/granary-dev/granary/internal/kinds/recommend"
 	productv1 "github.com/granary-dev/granary/proto/granary/product/v1"
 	userv1 "github.com/granary-dev/granary/proto/granary/user/v1"
@@ -23,7 +24,7 @@ type formula struct {
 	trending, minTrending float64
 }
 
-var currentFormula = formula{interestDecay: 0.75, freshPairBonus: recommend.FreshPairBonus, trending: 0.06,
+var currentFormula = formula{interestDecay: 0.75, freshPairBonus: affinity.FreshPairBonus, trending: 0.06,
 	minTrending: 0.06}
 
 const (
@@ -77,15 +78,15 @@ func (r *ranking) release() {
 
 // addSimilar scores the products paired with an interest. Call it for the newest interest first.
 func (r *ranking) addSimilar(interest string, s *productv1.Product) {
-	scale := recommend.Scale(r.recency, s.Fans)
+	scale := affinity.Scale(r.recency, s.Fans)
 	r.weights += r.recency
 	r.recency = float64(r.recency * r.interestDecay)
 	r.interests = append(r.interests, interest)
 	for i, other := range s.Similar {
 		c := r.candidate(other)
-		score := recommend.Score(scale, recommend.Weight(s, i))
+		score := affinity.Score(scale, recommend.Weight(s, i))
 		if i < len(s.SimilarPairedAt) { // version 1 has none
-			score = recommend.WithBonus(score, r.freshPairBonus, s.PairCount-s.SimilarPairedAt[i])
+			score = affinity.WithBonus(score, r.freshPairBonus, s.PairCount-s.SimilarPairedAt[i])
 		}
 		if c.score += score; score > c.best {
 			c.because, c.best = int32(len(r.interests)), score

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/affinity"
 	"github.com/granary-dev/granary/internal/kinds/recommend"
 	productv1 "github.com/granary-dev/granary/proto/granary/product/v1"
 	userv1 "github.com/granary-dev/granary/proto/granary/user/v1"
@@ -22,7 +23,7 @@ const (
 	liked = 8
 	// maxTogether bounds what one interest costs: it is told together with so many interests before it, and each of them
 	// is two sends between products.
-	maxTogether = recommend.MaxDistance
+	maxTogether = affinity.MaxDistance
 )
 
 // Kind is the declaration of the kind.

@@ -1,23 +1,18 @@
-// Package recommend holds what the kinds "user" and "product" and the aggregate together of apps share: pair weights,
-// scores and the trending lists. Its results are journaled, so a change needs new versions of all those kinds.
+// Package recommend holds what the kinds "user" and "product" share: pair weights and the trending lists. Its results
+// are journaled, so a change needs new versions of both kinds.
 package recommend
 
 import (
 	"time"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/affinity"
 	productv1 "github.com/granary-dev/granary/proto/granary/product/v1"
 )
 
 const (
 	// MaxNameBytes is the length limit of product keys and categories.
 	MaxNameBytes = 128
-	// MaxDistance is the number of preceding interests that a new one is paired with.
-	MaxDistance = 8
-	// MaxWeight is the weight of a pair whose second product was liked directly after the first.
-	MaxWeight = 2 * (MaxDistance + 1)
-	// BackwardDivisor divides the weight of a pair towards its earlier product.
-	BackwardDivisor = 2
 
 	meanWeight   = 10
 	maxClockSkew = 24 * time.Hour
@@ -29,15 +24,12 @@ func PairWeight(pair *productv1.Together) uint64 {
 	if pair.Distance == 0 {
 		return meanWeight
 	}
-	weight := WeightAt(min(pair.Distance, MaxDistance))
+	weight := affinity.WeightAt(min(pair.Distance, affinity.MaxDistance))
 	if pair.Answer {
-		return weight / BackwardDivisor
+		return weight / affinity.BackwardDivisor
 	}
 	return weight
 }
-
-// WeightAt returns the weight of a pair towards its later product, for a distance from 1 to [MaxDistance].
-func WeightAt(distance uint32) uint64 { return uint64(MaxWeight - 2*(distance-1)) }
 
 // Weight returns the weight of a product's i-th similar product. It estimates it for a state of version 1.
 func Weight(s *productv1.Product, i int) uint64 {

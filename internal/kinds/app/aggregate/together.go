@@ -5,13 +5,13 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/granary-dev/granary/internal/kinds/recommend"
+	"github.com/granary-dev/granary/internal/kinds/affinity"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 // MaxTogether is how many other items an item keeps.
-const MaxTogether = recommend.MaxSimilar
+const MaxTogether = affinity.MaxSimilar
 
 // Kind tells the samples of together from all others. They need no shape, because a layout may lag behind the samples
 // and the pairs must be sent in the same turn. The values are journaled.
@@ -69,7 +69,7 @@ func (s similar) strengthen(key string, weight int64) {
 		weight += s.Values[i]
 		s.remove(i)
 	} else if len(s.Texts) == MaxTogether {
-		s.remove(recommend.Weakest(s.Values, s.Times, pairs))
+		s.remove(affinity.Weakest(s.Values, s.Times, pairs))
 	}
 	s.Times = append(s.Times, pairs+1)
 	s.Values = append(s.Values, weight)
@@ -107,10 +107,10 @@ func (w *window) together() (any, Precision) {
 		score float64
 	}
 	all := make([]scored, 0, MaxTogether)
-	scale := recommend.Scale(1, uint64(s.Rest.GetWholeSum()))
+	scale := affinity.Scale(1, uint64(s.Rest.GetWholeSum()))
 	for i, key := range s.Texts {
-		score, age := recommend.Score(scale, uint64(s.Values[i])), uint64(lastPair(s)-s.Times[i])
-		all = append(all, scored{key, recommend.WithBonus(score, recommend.FreshPairBonus, age)})
+		score, age := affinity.Score(scale, uint64(s.Values[i])), uint64(lastPair(s)-s.Times[i])
+		all = append(all, scored{key, affinity.WithBonus(score, affinity.FreshPairBonus, age)})
 	}
 	slices.SortStableFunc(all, func(a, b scored) int { return cmp.Compare(b.score, a.score) })
 	all = all[:min(len(all), int(q.N))]

@@ -4,12 +4,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/granary-dev/granary/internal/kinds/recommend"
+	"github.com/granary-dev/granary/internal/kinds/affinity"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 // MaxVisitSends bounds the items that one visit updates: its own, and the neighbours of its old and its new place.
-const MaxVisitSends = 1 + 4*recommend.MaxDistance
+const MaxVisitSends = 1 + 4*affinity.MaxDistance
 
 // visits is the series of together in a visitor: its latest [MaxSamples] items, each at the time of its first event.
 //
@@ -44,7 +44,7 @@ func (s series) visit(sample Sample, out *outbox) {
 // link sends what the item at an index contributes, or with the sign -1 takes it back. An item between two others also
 // moves those apart.
 func (v visits) link(i int, sign int64) {
-	const reach = recommend.MaxDistance
+	const reach = affinity.MaxDistance
 	v.send(i, Sample{Kind: fan, Time: v.Times[i], Value: sign})
 	for a := i - 1; a >= max(0, i-reach); a-- {
 		for b := i + 1; b < len(v.Times) && b-a-1 <= reach; b++ {
@@ -58,17 +58,17 @@ func (v visits) link(i int, sign int64) {
 }
 
 func weightAt(distance int) int64 {
-	if distance > recommend.MaxDistance {
+	if distance > affinity.MaxDistance {
 		return 0
 	}
-	return int64(recommend.WeightAt(uint32(distance)))
+	return int64(affinity.WeightAt(uint32(distance)))
 }
 
 // pair dates both samples by the later item, so that a read of the past has only the pairs that were complete then.
 func (v visits) pair(earlier, later int, weight int64) {
 	at := v.Times[later]
 	v.send(earlier, Sample{Kind: pair, Time: at, Value: weight, Text: v.Texts[later]})
-	v.send(later, Sample{Kind: pair, Time: at, Value: weight / recommend.BackwardDivisor, Text: v.Texts[earlier]})
+	v.send(later, Sample{Kind: pair, Time: at, Value: weight / affinity.BackwardDivisor, Text: v.Texts[earlier]})
 }
 
 func (v visits) send(to int, sample Sample) {

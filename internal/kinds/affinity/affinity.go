@@ -1,8 +1,16 @@
-package recommend
+// Package affinity weighs and scores pairs of products, for the kinds "user" and "product" and the aggregate together
+// of apps. Its results are journaled, so a change needs new versions of all those kinds.
+package affinity
 
 import "math"
 
 const (
+	// MaxDistance is the number of preceding interests that a new one is paired with.
+	MaxDistance = 8
+	// MaxWeight is the weight of a pair whose second product was liked directly after the first.
+	MaxWeight = 2 * (MaxDistance + 1)
+	// BackwardDivisor divides the weight of a pair towards its earlier product.
+	BackwardDivisor = 2
 	// MaxSimilar is the length of a product's list of similar products.
 	MaxSimilar = 64
 	// FreshPairBonus is the share of its score that a product's latest pair gains.
@@ -18,6 +26,9 @@ const (
 	// freshPairAge halves the bonus of a fresh pair.
 	freshPairAge = 64
 )
+
+// WeightAt returns the weight of a pair towards its later product, for a distance from 1 to [MaxDistance].
+func WeightAt(distance uint32) uint64 { return uint64(MaxWeight - 2*(distance-1)) }
 
 // Weakest returns the index of the entry to evict. pairedAt has the number of each entry's last pair, up to pairs.
 func Weakest[N int64 | uint64](weights, pairedAt []N, pairs N) int {
