@@ -19,6 +19,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/agreement"
 	"github.com/granary-dev/granary/gateway"
+	"github.com/granary-dev/granary/internal/apps/decisionmetrics"
 	"github.com/granary-dev/granary/internal/base/actorsystem"
 	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/broker"
@@ -32,7 +33,6 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
 	"github.com/granary-dev/granary/internal/cluster/tuner"
-	"github.com/granary-dev/granary/internal/decisionmetrics"
 	"github.com/granary-dev/granary/persistence"
 )
 
