@@ -1,10 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"slices"
 	"strconv"
@@ -15,6 +14,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/granary-dev/granary/internal/apps/appstream"
 	"github.com/granary-dev/granary/internal/base/rpcretry"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/loadtest/measurements"
@@ -142,43 +142,31 @@ func startApp(ctx context.Context, s *granaryServer) (server, error) {
 // requests, which the payments' ids make safe.
 func (s *appCluster) connect(ctx context.Context, lane int) (sender, error) {
 	service := appv1.NewAppServiceClient(s.conns[lane%len(s.conns)])
-	var stream appv1.AppService_StreamEventsClient
-	send := func(b batch) (err error) {
-		requests := []*appv1.SendEventsRequest{{App: s.app, Event: "payment", Events: b.payments}}
+	stream := &appstream.Client{Service: service, RetryFor: stallTimeout, OnBreak: func() { s.refusals.Add(1) }}
+	send := func(b batch) error {
+		payments := &appv1.SendEventsRequest{App: s.app, Event: "payment", Events: b.payments}
 		if len(b.payments) == 1 {
-			_, err = service.SendEvents(ctx, requests[0])
-			return err
-		}
-		if requests[0].OmitDecisions = true; len(b.labels) > 0 {
-			requests = append(requests, &appv1.SendEventsRequest{App: s.app, Event: "fraud_label", Events: b.labels})
-		}
-		if stream == nil {
-			if stream, err = service.StreamEvents(ctx); err != nil {
+			return rpcretry.Call(ctx, stallTimeout, func() error {
+				_, err := service.SendEvents(ctx, payments)
+				if err != nil {
+					s.refusals.Add(1)
+				}
 				return err
-			}
+			})
 		}
-		for _, r := range requests {
-			if err := stream.Send(&appv1.StreamEventsRequest{Batch: r}); err != nil && !errors.Is(err, io.EOF) {
-				return err
-			}
+		payments.OmitDecisions = true
+		stream.Send(payments)
+		if len(b.labels) > 0 {
+			stream.Send(&appv1.SendEventsRequest{App: s.app, Event: "fraud_label", Events: b.labels})
 		}
-		for range requests {
-			if _, err := stream.Recv(); err != nil {
-				return err
-			}
+		_, err := stream.Receive(ctx)
+		if len(b.labels) > 0 {
+			_, labelErr := stream.Receive(ctx)
+			err = cmp.Or(err, labelErr)
 		}
-		return nil
+		return err
 	}
-	return func(b batch, done func(error)) {
-		done(rpcretry.Call(ctx, stallTimeout, func() error {
-			err := send(b)
-			if err != nil {
-				stream = nil
-				s.refusals.Add(1)
-			}
-			return err
-		}))
-	}, nil
+	return func(b batch, done func(error)) { done(send(b)) }, nil
 }
 
 // train stores eight days of payments at full speed, and returns once the app has a model.

@@ -2,12 +2,11 @@ package main
 
 import (
 	"context"
-	"errors"
-	"io"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/granary-dev/granary/internal/apps/appstream"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -15,7 +14,8 @@ import (
 type granaryFeatures struct {
 	app     string
 	service appv1.AppServiceClient
-	stream  appv1.AppService_StreamEventsClient
+	stream  *appstream.Client
+	ctx     context.Context // of the stream, which outlasts a write
 }
 
 func (s *granaryServer) openFeatures(ctx context.Context, n int) (clients []featureClient, _ error) {
@@ -24,11 +24,7 @@ func (s *granaryServer) openFeatures(ctx context.Context, n int) (clients []feat
 	}
 	for i := range n {
 		service := appv1.NewAppServiceClient(s.conns[i%len(s.conns)])
-		stream, err := service.StreamEvents(ctx)
-		if err != nil {
-			return nil, err
-		}
-		clients = append(clients, granaryFeatures{paymentsSpec.App, service, stream})
+		clients = append(clients, granaryFeatures{paymentsSpec.App, service, &appstream.Client{Service: service}, ctx})
 	}
 	return clients, nil
 }
@@ -64,10 +60,8 @@ func (c granaryFeatures) write(_ context.Context, events []payment, last bool) e
 	for i, p := range events {
 		batch.Events[i] = p.json()
 	}
-	if err := c.stream.Send(&appv1.StreamEventsRequest{Batch: batch}); err != nil && !errors.Is(err, io.EOF) {
-		return err
-	}
-	_, err := c.stream.Recv()
+	c.stream.Send(batch)
+	_, err := c.stream.Receive(c.ctx)
 	return err
 }
 

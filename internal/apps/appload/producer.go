@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"sync"
@@ -18,7 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/client"
-	"github.com/granary-dev/granary/internal/base/retry"
+	"github.com/granary-dev/granary/internal/apps/appstream"
 	"github.com/granary-dev/granary/internal/base/rpcretry"
 	"github.com/granary-dev/granary/loadtest/driver"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -29,10 +27,10 @@ const maxRanks = 32
 
 var errConflict = status.Error(codes.AlreadyExists, "the event's id was used with another body")
 
-// producer sends batches over StreamEvents. After a failure it sends the unanswered requests again, and their ids or
-// batch ids make them count once. Each ranked event takes a Rank call instead.
+// producer sends batches over StreamEvents. Each ranked event takes a Rank call instead.
 type producer struct {
 	service    appv1.AppServiceClient
+	stream     *appstream.Client
 	feed       *Feed
 	id         string
 	giveUp     time.Duration
@@ -40,15 +38,11 @@ type producer struct {
 	stop       context.CancelCauseFunc
 	running    sync.WaitGroup
 	window     chan struct{} // a token for each unanswered batch
+	pending    chan *request // unanswered, oldest first
 	ranks      chan struct{} // a token for each running Rank call
 	finishing  sync.Mutex    // guards the results of batches
 	requests   int
 	reconnects atomic.Uint64
-
-	mu       sync.Mutex
-	pending  []*request    // oldest first
-	answered int           // requests that have left pending
-	added    chan struct{} // signals that pending grew
 }
 
 // batch is a batch of the driver. It takes one request for each type of event.
@@ -68,7 +62,9 @@ type request struct {
 
 func newProducer(conn grpc.ClientConnInterface, feed *Feed, o driver.Options) *producer {
 	p := &producer{service: appv1.NewAppServiceClient(conn), feed: feed, id: rand.Text(), giveUp: o.GiveUp,
-		window: make(chan struct{}, o.Window), ranks: make(chan struct{}, maxRanks), added: make(chan struct{}, 1)}
+		window: make(chan struct{}, o.Window), ranks: make(chan struct{}, maxRanks),
+		pending: make(chan *request, o.Window*len(feed.spec.Events))}
+	p.stream = &appstream.Client{Service: p.service, RetryFor: o.GiveUp, OnBreak: func() { p.reconnects.Add(1) }}
 	p.ctx, p.stop = context.WithCancelCause(context.Background())
 	p.running.Go(p.run)
 	return p
@@ -105,12 +101,9 @@ func (p *producer) Send(ctx context.Context, events []*Event, done func(client.B
 	for _, i := range ranked {
 		p.running.Go(func() { p.rank(b, i) })
 	}
-	p.mu.Lock()
-	p.pending = append(p.pending, requests...)
-	p.mu.Unlock()
-	select {
-	case p.added <- struct{}{}:
-	default:
+	for _, r := range requests {
+		p.stream.Send(r.message)
+		p.pending <- r
 	}
 	return nil
 }
@@ -176,7 +169,7 @@ func (p *producer) Close() error {
 	p.stop(client.ErrClosed)
 	p.running.Wait()
 	for len(p.pending) > 0 {
-		p.answer(nil, client.ErrUnknown)
+		p.finish(<-p.pending, nil, client.ErrUnknown)
 	}
 	return nil
 }
@@ -184,81 +177,22 @@ func (p *producer) Close() error {
 // Stats implements [driver.Producer].
 func (p *producer) Stats() client.Stats { return client.Stats{Reconnects: p.reconnects.Load()} }
 
-// await returns the pending request that index selects, once there is one, or nil when ctx ends.
-func (p *producer) await(ctx context.Context, index func() int) (r *request) {
-	for ctx.Err() == nil {
-		p.mu.Lock()
-		if i := index(); i < len(p.pending) {
-			r = p.pending[i]
-		}
-		p.mu.Unlock()
-		if r != nil {
-			return r
-		}
-		select {
-		case <-p.added:
-		case <-ctx.Done():
-		}
-	}
-	return nil
-}
-
 func (p *producer) run() {
-	backoff := retry.Backoff{Within: p.giveUp}
-	for p.await(p.ctx, func() int { return 0 }) != nil {
-		err := p.stream(&backoff)
-		switch st := status.Convert(err); {
-		case p.ctx.Err() != nil:
-		case errors.Is(err, io.EOF) || rpcretry.Allowed(st.Code()):
-			if p.reconnects.Add(1); !backoff.Wait(p.ctx, rpcretry.Delay(st.Proto())) {
+	for p.ctx.Err() == nil {
+		select {
+		case <-p.ctx.Done():
+		case r := <-p.pending:
+			response, err := p.stream.Receive(p.ctx)
+			if rpcretry.Allowed(status.Code(err)) {
 				p.stop(fmt.Errorf("%w: %w", client.ErrGaveUp, err))
 			}
-		default:
-			p.answer(nil, err)
-		}
-	}
-}
-
-// stream sends and receives until the stream fails.
-func (p *producer) stream(backoff *retry.Backoff) error {
-	var sender sync.WaitGroup
-	defer sender.Wait()
-	ctx, cancel := context.WithCancel(p.ctx)
-	defer cancel()
-	stream, err := p.service.StreamEvents(ctx)
-	if err != nil {
-		return err
-	}
-	first := p.answered // only this goroutine changes it
-	sender.Go(func() {
-		for next := first; ; next++ {
-			r := p.await(ctx, func() int { return next - p.answered })
-			if r == nil || stream.Send(&appv1.StreamEventsRequest{Batch: r.message}) != nil { // Recv returns the cause
+			if err != nil && p.ctx.Err() != nil {
+				p.pending <- r // for Close, so that Flush still fails
 				return
 			}
+			p.finish(r, response, err)
 		}
-	})
-	for {
-		response, err := stream.Recv()
-		if err != nil {
-			return err
-		}
-		backoff.Restart()
-		p.answer(response.GetResult(), nil)
 	}
-}
-
-// answer ends the oldest request, if there is one.
-func (p *producer) answer(response *appv1.SendEventsResponse, err error) {
-	p.mu.Lock()
-	if len(p.pending) == 0 {
-		p.mu.Unlock()
-		return
-	}
-	r := p.pending[0]
-	p.pending, p.answered = p.pending[1:], p.answered+1
-	p.mu.Unlock()
-	p.finish(r, response, err)
 }
 
 // finish records the outcome of a request, and ends its batch after the last one.

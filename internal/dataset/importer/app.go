@@ -3,16 +3,11 @@ package importer
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
-	"github.com/granary-dev/granary/internal/base/rpcretry"
+	"github.com/granary-dev/granary/internal/apps/appstream"
 	"github.com/granary-dev/granary/internal/dataset"
 	appplan "github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -93,18 +88,15 @@ func (it *item) eventType() string {
 	return it.part.event.Name
 }
 
-// appStream sends batches in order over one stream. After a failure it opens another, and sends again what has not
-// been answered. Every request waits for all entities, because a node's barrier covers only its own request.
+// appStream sends batches in order. Every request waits for all entities, because a node's barrier covers only its own
+// request.
 type appStream struct {
 	Options
 	app string
 	// With decided events, one request goes at a time, so that each decision sees the earlier rows and labels.
 	decided, merged bool
 
-	stream appv1.AppService_StreamEventsClient
-	// ctx is that of the stream.
-	ctx    context.Context
-	cancel context.CancelFunc
+	stream *appstream.Client
 	// open has the unanswered requests, of which the stream has taken the first sent.
 	open []*appRequest
 	sent int
@@ -112,7 +104,10 @@ type appStream struct {
 
 func newAppStream(parts []*part) transport {
 	decided := slices.ContainsFunc(parts, func(p *part) bool { return p.event.Decider != nil })
-	return &appStream{Options: parts[0].Options, app: parts[0].app.Name, decided: decided, merged: len(parts) > 1}
+	o := parts[0].Options
+	return &appStream{Options: o, app: parts[0].app.Name, decided: decided, merged: len(parts) > 1,
+		stream: &appstream.Client{Service: appv1.NewAppServiceClient(o.Conn), RetryFor: o.RetryFor,
+			Timeout: o.Timeout + deliveryWait}}
 }
 
 func (s *appStream) ahead() int {
@@ -135,27 +130,16 @@ func (s *appStream) message(r *appRequest) *appv1.SendEventsRequest {
 	return m
 }
 
-func (s *appStream) start(ctx context.Context, b *batch) {
+func (s *appStream) start(_ context.Context, b *batch) {
 	s.open = append(s.open, split(b, s.decided && s.merged)...)
-	if s.stream != nil {
-		_ = s.limited(ctx, s.send) // a failed stream fails again in wait, which retries
-	}
+	s.send()
 }
 
 func (s *appStream) wait(ctx context.Context, b *batch) ([]outcome, error) {
 	outcomes := make([]outcome, len(b.items))
 	for len(s.open) > 0 && s.open[0].batch == b {
-		var result *appv1.SendEventsResponse
-		err := rpcretry.Call(ctx, s.RetryFor, func() error {
-			err := s.limited(ctx, func() (err error) {
-				result, err = s.receive()
-				return err
-			})
-			if err != nil {
-				s.close()
-			}
-			return err
-		})
+		s.send()
+		result, err := s.stream.Receive(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -178,49 +162,10 @@ func (s *appStream) wait(ctx context.Context, b *batch) ([]outcome, error) {
 	return outcomes, nil
 }
 
-// limited ends the stream if a call on it takes too long.
-func (s *appStream) limited(ctx context.Context, call func() error) error {
-	if s.stream == nil {
-		s.ctx, s.cancel = context.WithCancel(ctx)
-	}
-	timer := time.AfterFunc(s.Timeout+deliveryWait, s.cancel)
-	defer timer.Stop()
-	err := call()
-	if err != nil && s.ctx.Err() != nil {
-		return status.Error(codes.DeadlineExceeded, "the node did not answer")
-	}
-	return err
-}
-
-func (s *appStream) send() error {
+func (s *appStream) send() {
 	for ; s.sent < len(s.open) && (s.sent == 0 || !s.decided); s.sent++ {
-		if err := s.stream.Send(&appv1.StreamEventsRequest{Batch: s.message(s.open[s.sent])}); err != nil {
-			return err
-		}
+		s.stream.Send(s.message(s.open[s.sent]))
 	}
-	return nil
 }
 
-// receive returns the response to the oldest open request.
-func (s *appStream) receive() (_ *appv1.SendEventsResponse, err error) {
-	if s.stream == nil {
-		if s.stream, err = appv1.NewAppServiceClient(s.Conn).StreamEvents(s.ctx); err != nil {
-			return nil, err
-		}
-	}
-	if err := s.send(); err != nil && !errors.Is(err, io.EOF) { // Recv has the reason for io.EOF
-		return nil, err
-	}
-	response, err := s.stream.Recv()
-	if errors.Is(err, io.EOF) {
-		err = status.Error(codes.Unavailable, "the node ended the stream")
-	}
-	return response.GetResult(), err
-}
-
-func (s *appStream) close() {
-	if s.cancel != nil {
-		s.cancel()
-	}
-	s.stream, s.sent = nil, 0
-}
+func (s *appStream) close() { s.stream.Close() }
