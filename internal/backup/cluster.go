@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/granary-dev/granary/internal/base/paging"
 	"github.com/granary-dev/granary/internal/base/rpcretry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -115,22 +116,21 @@ func (c Cluster) replicas(ctx context.Context, shard uint64) (addresses []string
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	api := granaryv1.NewClusterServiceClient(c.Conn)
-	var found *granaryv1.Shard
-	for req := (&granaryv1.ListShardsRequest{}); found == nil; {
-		page, _ := api.ListShards(ctx, req)
-		if i := slices.IndexFunc(page.GetShards(), func(s *granaryv1.Shard) bool { return s.GetId() == shard }); i >= 0 {
-			found = page.GetShards()[i]
-		} else if req.PageToken = page.GetNextPageToken(); req.PageToken == "" {
-			return nil
-		}
+	shards, _ := paging.Collect(func(token string) ([]*granaryv1.Shard, string, error) {
+		page, err := api.ListShards(ctx, &granaryv1.ListShardsRequest{PageToken: token})
+		return page.GetShards(), page.GetNextPageToken(), err
+	})
+	i := slices.IndexFunc(shards, func(s *granaryv1.Shard) bool { return s.GetId() == shard })
+	if i < 0 {
+		return nil
 	}
 	nodes, _ := api.ListNodes(ctx, &granaryv1.ListNodesRequest{})
 	for _, n := range nodes.GetNodes() {
 		switch {
 		case n.GetStatus() == granaryv1.NodeStatus_NODE_STATUS_DOWN || len(nodes.GetNodes()) == 1:
-		case n.GetId() == found.GetLeader():
+		case n.GetId() == shards[i].GetLeader():
 			addresses = slices.Insert(addresses, 0, n.GetApiAddress())
-		case slices.ContainsFunc(found.GetReplicas(), func(r *granaryv1.Replica) bool { return r.GetNode() == n.GetId() }):
+		case slices.ContainsFunc(shards[i].Replicas, func(r *granaryv1.Replica) bool { return r.GetNode() == n.GetId() }):
 			addresses = append(addresses, n.GetApiAddress())
 		}
 	}

@@ -1,12 +1,15 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"strings"
 	"unicode/utf8"
 
 	"google.golang.org/grpc/codes"
+
+	"github.com/granary-dev/granary/internal/base/paging"
 )
 
 // Table prints rows in columns. Long lists are printed in parts, so that memory stays bounded: the columns of a later
@@ -169,28 +172,27 @@ func PrintPages[T any](t *Table, limit uint64, noun string, page PageFunc[T], sh
 
 // EachItem visits up to limit items, or all for 0. It returns how many it visited and whether more exist.
 func EachItem[T any](limit uint64, page PageFunc[T], visit func(T) error) (printed uint64, more bool, err error) {
-	for token := ""; ; {
+	fetch := func(token string) ([]T, string, error) {
 		size := uint64(MaxPage)
 		if limit > 0 {
 			size = min(size, limit-printed)
 		}
 		items, next, err := page(uint32(size), token)
-		for i := 0; i < len(items) && err == nil; i++ {
-			err = visit(items[i])
+		printed += uint64(len(items))
+		if limit > 0 && printed >= limit {
+			more, next = next != "", ""
+		}
+		return items, next, err
+	}
+	for item, err := range paging.All(fetch) {
+		if err == nil {
+			err = visit(item)
+		} else if errors.Is(err, paging.ErrRepeatedToken) {
+			err = Fail(Hints[codes.Internal], "%v", err)
 		}
 		if err != nil {
-			return printed, false, err
+			return 0, false, err
 		}
-		printed += uint64(len(items))
-		switch {
-		case next == "":
-			return printed, false, nil
-		case limit > 0 && printed >= limit:
-			return printed, true, nil
-		case next == token:
-			return printed, false,
-				Fail(Hints[codes.Internal], "the node returned the same page token twice (%q)", next)
-		}
-		token = next
 	}
+	return printed, more, nil
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/granary-dev/granary/internal/base/paging"
 	"github.com/granary-dev/granary/loadtest/judge"
 	"github.com/granary-dev/granary/loadtest/workload"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
@@ -29,19 +30,12 @@ func (c *Crowd) audit(ctx context.Context, final judge.Final) error {
 
 // records reads the whole history of a grain.
 func (c *Crowd) records(ctx context.Context, i int, grain string) ([]*granaryv1.HistoryRecord, error) {
-	var all []*granaryv1.HistoryRecord
-	for token := ""; ; {
+	return paging.Collect(func(token string) ([]*granaryv1.HistoryRecord, string, error) {
 		page, err := granaryv1.NewGrainServiceClient(c.conn(i)).History(ctx, &granaryv1.HistoryRequest{
 			Grain: grain, PageSize: 1000, PageToken: token, Format: granaryv1.StateFormat_STATE_FORMAT_PROTOBUF,
 		})
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, page.GetRecords()...)
-		if token = page.GetNextPageToken(); token == "" {
-			return all, nil
-		}
-	}
+		return page.GetRecords(), page.GetNextPageToken(), err
+	})
 }
 
 // compare folds a history and says in what it differs from the state, or from what was told; nothing if it does not.

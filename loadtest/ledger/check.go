@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/granary-dev/granary/internal/base/paging"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -91,26 +92,22 @@ type history struct {
 // read goes on until the record of that number, or to the end.
 func (h *history) read(ctx context.Context, last uint64) error {
 	request := &granaryv1.HistoryRequest{Grain: h.grain, PageSize: pageSize, FromSeq: h.seq + 1, Format: granaryv1.StateFormat_STATE_FORMAT_PROTOBUF}
-	for {
+	for r, err := range paging.All(func(token string) ([]*granaryv1.HistoryRecord, string, error) {
+		request.PageToken = token
 		page, err := h.c.grains.History(ctx, request)
-		if err != nil {
+		return page.GetRecords(), page.GetNextPageToken(), err
+	}) {
+		if err != nil || h.seq == last {
 			return err
 		}
-		for _, r := range page.GetRecords() {
-			if h.seq == last {
-				return nil
-			}
-			if h.seq++; r.GetSeq() != h.seq && h.broken == "" {
-				h.broken = fmt.Sprintf("record %d of %s has seq %d", h.seq, h.grain, r.GetSeq())
-			}
-			if err := h.do(r); err != nil {
-				return fmt.Errorf("record %d: %w", r.GetSeq(), err)
-			}
+		if h.seq++; r.GetSeq() != h.seq && h.broken == "" {
+			h.broken = fmt.Sprintf("record %d of %s has seq %d", h.seq, h.grain, r.GetSeq())
 		}
-		if request.PageToken = page.GetNextPageToken(); request.PageToken == "" {
-			return nil
+		if err := h.do(r); err != nil {
+			return fmt.Errorf("record %d: %w", r.GetSeq(), err)
 		}
 	}
+	return nil
 }
 
 // state reads the current state of the grain into a message and checks that it includes every record read, and no other.

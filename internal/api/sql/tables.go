@@ -11,6 +11,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/auth"
+	"github.com/granary-dev/granary/internal/base/paging"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/query/scan"
 	"github.com/granary-dev/granary/internal/query/sql"
@@ -125,18 +126,8 @@ func (s *Service) systemTables() []*sql.Table {
 func paged[M proto.Message](page func(ctx context.Context, token string) ([]M, string, error)) sql.Lister {
 	return func(ctx context.Context) iter.Seq2[proto.Message, error] {
 		return func(yield func(proto.Message, error) bool) {
-			for token := ""; ; {
-				rows, next, err := page(ctx, token)
-				if err != nil {
-					yield(nil, err)
-					return
-				}
-				for _, row := range rows {
-					if !yield(row, nil) {
-						return
-					}
-				}
-				if token = next; token == "" {
+			for row, err := range paging.All(func(token string) ([]M, string, error) { return page(ctx, token) }) {
+				if !yield(row, err) {
 					return
 				}
 			}

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
+	"github.com/granary-dev/granary/internal/base/paging"
 	"github.com/granary-dev/granary/internal/cli"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -114,12 +115,9 @@ func shardPages(ctx context.Context, c grpc.ClientConnInterface,
 	}
 }
 
-func allShards(ctx context.Context, c grpc.ClientConnInterface) (all []*granaryv1.Shard, err error) {
-	_, _, err = cli.EachItem(0, shardPages(ctx, c, &granaryv1.ListShardsRequest{}), func(s *granaryv1.Shard) error {
-		all = append(all, s)
-		return nil
-	})
-	return all, err
+func allShards(ctx context.Context, c grpc.ClientConnInterface) ([]*granaryv1.Shard, error) {
+	page := shardPages(ctx, c, &granaryv1.ListShardsRequest{})
+	return paging.Collect(func(token string) ([]*granaryv1.Shard, string, error) { return page(cli.MaxPage, token) })
 }
 
 func leaderText(s *granaryv1.Shard) string {

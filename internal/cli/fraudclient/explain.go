@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/internal/base/paging"
 	"github.com/granary-dev/granary/internal/kinds/fraud"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
@@ -220,26 +221,19 @@ func (j Journal) get(ctx context.Context, request *granaryv1.GetRequest) (*grana
 }
 
 func (j Journal) records(ctx context.Context, grain string, from uint64) iter.Seq2[*granaryv1.HistoryRecord, error] {
-	return func(yield func(*granaryv1.HistoryRecord, error) bool) {
-		request := &granaryv1.HistoryRequest{Grain: grain, FromSeq: from, PageSize: 1000,
-			Format: granaryv1.StateFormat_STATE_FORMAT_PROTOBUF}
-		for {
-			call, cancel := context.WithTimeout(ctx, j.Timeout)
-			page, err := granaryv1.NewGrainServiceClient(j.Conn).History(call, request)
-			cancel()
-			if err != nil {
-				yield(nil, err)
-				return
-			}
-			for _, r := range page.GetRecords() {
-				if from = r.GetSeq(); !yield(r, nil) {
-					return
-				}
-			}
-			if request.PageToken = page.GetNextPageToken(); request.PageToken == "" {
-				return
-			}
-			j.Progress(grain, from)
+	var last uint64
+	return paging.All(func(token string) ([]*granaryv1.HistoryRecord, string, error) {
+		if token != "" {
+			j.Progress(grain, max(from, last))
 		}
-	}
+		ctx, cancel := context.WithTimeout(ctx, j.Timeout)
+		defer cancel()
+		page, err := granaryv1.NewGrainServiceClient(j.Conn).History(ctx, &granaryv1.HistoryRequest{Grain: grain,
+			FromSeq: from, PageSize: 1000, PageToken: token, Format: granaryv1.StateFormat_STATE_FORMAT_PROTOBUF})
+		records := page.GetRecords()
+		if len(records) > 0 {
+			last = records[len(records)-1].GetSeq()
+		}
+		return records, page.GetNextPageToken(), err
+	})
 }

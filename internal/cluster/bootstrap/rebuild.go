@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/cluster/membership"
+	"github.com/granary-dev/granary/internal/base/paging"
 	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cluster/peer"
 	"github.com/granary-dev/granary/persistence"
@@ -190,17 +191,14 @@ func askReplaceable(ctx context.Context, addr string, creds credentials.Transpor
 	if err != nil {
 		return err
 	}
-	var shards []*granaryv1.Shard
-	for request := (&granaryv1.ListShardsRequest{}); ; {
-		page, err := api.ListShards(ctx, request)
-		if err != nil {
-			return err
-		}
-		shards = append(shards, page.GetShards()...)
-		if request.PageToken = page.GetNextPageToken(); request.PageToken == "" {
-			return replaceable(old.NodeID, nodes.GetNodes(), shards)
-		}
+	shards, err := paging.Collect(func(token string) ([]*granaryv1.Shard, string, error) {
+		page, err := api.ListShards(ctx, &granaryv1.ListShardsRequest{PageToken: token})
+		return page.GetShards(), page.GetNextPageToken(), err
+	})
+	if err != nil {
+		return err
 	}
+	return replaceable(old.NodeID, nodes.GetNodes(), shards)
 }
 
 // replaceable returns nil if node is down and every shard in which it votes has a leader and a quorum without it.

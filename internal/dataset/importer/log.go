@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/internal/base/paging"
 	"github.com/granary-dev/granary/internal/kinds/importlog"
 	importlogv1 "github.com/granary-dev/granary/proto/granary/importlog/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -40,27 +41,25 @@ func (b loggedBatch) overlaps(first, last time.Time) bool {
 }
 
 func (o Options) listBatches(ctx context.Context) (batches []loggedBatch, _ error) {
-	request := &granaryv1.ListRequest{Kind: importlog.Kind.Name, Prefix: o.scope(), PageSize: 1000}
-	for {
-		call, cancel := context.WithTimeout(ctx, o.RetryFor)
-		page, err := granaryv1.NewGrainServiceClient(o.Conn).List(call, request)
-		cancel()
+	fetch := func(token string) ([]*granaryv1.GrainSummary, string, error) {
+		ctx, cancel := context.WithTimeout(ctx, o.RetryFor)
+		defer cancel()
+		request := &granaryv1.ListRequest{Kind: importlog.Kind.Name, Prefix: o.scope(), PageSize: 1000, PageToken: token}
+		page, err := granaryv1.NewGrainServiceClient(o.Conn).List(ctx, request)
+		return page.GetGrains(), page.GetNextPageToken(), err
+	}
+	for g, err := range paging.All(fetch) {
 		if err != nil {
 			return nil, err
 		}
-		for _, g := range page.GetGrains() {
-			b := loggedBatch{grain: g.GetGrain()}
-			_, span, _ := strings.Cut(b.grain, o.scope())
-			_, err = fmt.Sscanf(span, "%d:%d:", &b.first, &b.last)
-			if err == nil {
-				batches = append(batches, b)
-			}
-		}
-		request.PageToken = page.GetNextPageToken()
-		if request.PageToken == "" {
-			return batches, nil
+		b := loggedBatch{grain: g.GetGrain()}
+		_, span, _ := strings.Cut(b.grain, o.scope())
+		_, err = fmt.Sscanf(span, "%d:%d:", &b.first, &b.last)
+		if err == nil {
+			batches = append(batches, b)
 		}
 	}
+	return batches, nil
 }
 
 // readLog visits the batches that may hold rows of a time range.
