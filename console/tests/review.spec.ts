@@ -189,6 +189,9 @@ test('a reviewer sorts the whole queue and marks several cases with a note', asy
   await expect(decision(page)).toContainText(`Note ${markup}`);
   await expect(page.getByLabel('Note')).toHaveValue('');
   await screenshot(page, 'queue-note');
+  await page.getByLabel('Select all cases on this page').check();
+  await expect(page.getByLabel('Select p-57')).toBeChecked();
+  await expect(page.getByLabel('Select p-58')).not.toBeChecked(); // it keeps its verdict
 
   const verdicts: string[] = [];
   await expect(async () => {

@@ -100,6 +100,8 @@
   let announcement = $state('');
   /** A case that has left the list is not marked, because someone else has resolved it. */
   const chosen = $derived(rows.filter((c) => checked.has(c.name)));
+  /** A case stays in the list after its verdict, which "select all" must not overturn. */
+  const selectable = $derived(wanted === 'open' ? rows.filter(api.isOpen) : rows);
   const subject = $derived(chosen.length ? ` ${chosen.length}` : '');
 
   let note = $state('');
@@ -128,8 +130,12 @@
   }
 
   function mark(as: api.Mark) {
-    if (!chosen.length && !current) return;
+    if (!checked.size && !current) return;
     return marking.run(async () => {
+      if (checked.size && !chosen.length) {
+        checked.clear();
+        throw new Error('Nothing was marked, because the selected cases have left this page.');
+      }
       const shown = name;
       await (chosen.length ? markSeveral(chosen, as) : markOne(current!, as));
       note = '';
@@ -185,10 +191,10 @@
       {#snippet tools()}<Pager next={list.value?.nextPageToken} />{/snippet}
       {#if !list.error}<Totals {totals} />{/if}
       {#if partial && !list.value && !list.error}
-        <Rows {rows} selected={name} {checked} empty="" />
+        <Rows {rows} selected={name} {checked} {selectable} empty="" />
         <p class="empty" role="status">Searching older cases…</p>
       {:else}
-        <Load from={list}><Rows {rows} selected={name} {checked} {empty} /></Load>
+        <Load from={list}><Rows {rows} selected={name} {checked} {selectable} {empty} /></Load>
       {/if}
     </Panel>
   </div>

@@ -14,11 +14,13 @@
     selected: string;
     /** The names of the cases to mark together. */
     checked: SvelteSet<string>;
+    /** The rows that "select all" covers. */
+    selectable: Case[];
     empty: string;
   }
-  const { rows, selected, checked, empty }: Props = $props();
+  const { rows, selected, checked, selectable, empty }: Props = $props();
   const hasPoints = $derived(sortColumn() === 'points' || rows.some((c) => c.points !== undefined));
-  const checkedRows = $derived(rows.filter((c) => checked.has(c.name)).length);
+  const checkedRows = $derived(selectable.filter((c) => checked.has(c.name)).length);
 
   function check(cases: Case[], on: boolean) {
     for (const { name } of cases) checked[on ? 'add' : 'delete'](name);
@@ -42,9 +44,9 @@
         <input
           type="checkbox"
           aria-label="Select all cases on this page"
-          checked={checkedRows === rows.length}
-          indeterminate={checkedRows > 0 && checkedRows < rows.length}
-          onchange={(e) => check(rows, e.currentTarget.checked)}
+          checked={checkedRows > 0 && checkedRows === selectable.length}
+          indeterminate={checkedRows > 0 && checkedRows < selectable.length}
+          onchange={(e) => check(e.currentTarget.checked ? selectable : rows, e.currentTarget.checked)}
         />
       </td>
       <th class="outcome">Outcome</th><th>Case</th>
