@@ -47,11 +47,11 @@ func TestColumnsFollowTheActiveVersion(t *testing.T) {
 			}
 		}
 	}
-	expect(`cents true 60 "EUR" 7`, `cents false 0 "" 0`)
+	expect(`cents true 60 "EUR" 7`, `cents false 0 "MONEY" 0`)
 	d.Apply(strings.Replace(priced, "{twice:", "{later: cents + 1, twice:", 1) +
 		"    amount: sum\n    show: [card, card.tries, twice, later]")
 	expect(`sum true 2.5 "EUR" 7 card=ada card.tries=1 twice=120 later=<nil>`,
-		`sum false 0 "" 0 card=ada card.tries=0 twice=<nil> later=<nil>`)
+		`sum false 0 "MONEY" 0 card=ada card.tries=0 twice=<nil> later=<nil>`)
 }
 
 func TestOrdersAndTotalsCoverTheWholeQueue(t *testing.T) {

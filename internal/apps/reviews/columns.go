@@ -1,7 +1,6 @@
 package reviews
 
 import (
-	"regexp"
 	"strings"
 
 	"github.com/granary-dev/granary/internal/apps"
@@ -12,9 +11,6 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
 )
-
-// currencyCode also bounds the number of totals.
-var currencyCode = regexp.MustCompile(`^[A-Za-z]{3}$`)
 
 func liveScore(d *appv1.Decision) *float64 {
 	for _, score := range d.Scores {
@@ -37,9 +33,7 @@ func addColumns(c *reviewv1.Case, a *apps.App, o *pb.Open) {
 	if amount, ok := field.Of(row); ok {
 		c.Amount = &amount
 	}
-	if code := event.ListKey(row, spec.CurrencyField(event.EventSpec)); currencyCode.MatchString(code) {
-		c.Currency = strings.ToUpper(code)
-	}
+	c.Currency = strings.ToUpper(event.ListKey(row, spec.CurrencyField(event.EventSpec)))
 	if event.Decider == nil || len(event.Decider.Show) == 0 {
 		return
 	}

@@ -160,7 +160,7 @@ type Case struct {
 	Entities []*Entity `protobuf:"bytes,8,rep,name=entities,proto3" json:"entities,omitempty"`
 	// For an account, the amount in the currency's minor unit.
 	AmountCents *int64 `protobuf:"varint,9,opt,name=amount_cents,json=amountCents,proto3,oneof" json:"amount_cents,omitempty"`
-	// The currency. An app's event has one if a field such as "currency" has a code of three letters.
+	// The currency. For an app, it is the value of a field such as "currency", in capitals.
 	Currency string `protobuf:"bytes,10,opt,name=currency,proto3" json:"currency,omitempty"`
 	// The state.
 	State State `protobuf:"varint,11,opt,name=state,proto3,enum=granary.review.v1.State" json:"state,omitempty"`
