@@ -62,6 +62,7 @@ examples), changes (from the decisions at the time to the file's), money, outcom
 	f.StringVar(&b.from, "from", "", "test the events from this event `time` or age on")
 	f.StringVar(&b.until, "until", "", "test the events before this event `time` or age")
 	f.StringVar(&b.to, "to", "", "write the changed decisions to this CSV `file`")
+	f.BoolVar(&b.request.WithEdited, "with-edited", false, "also write those that differ only from the active version")
 	f.BoolVar(&b.force, "force", false, "replace that file if it exists")
 	f.BoolVar(&b.json, "json", false, "the same as -o json")
 	return cmd
@@ -88,7 +89,7 @@ func (b *backtester) prepare(cmd *cobra.Command, path string) (err error) {
 	if err != nil {
 		return err
 	}
-	req.Source, req.WithEdited = file.Source, true
+	req.Source = file.Source
 	req.Files, err = file.ModelFiles(cmd.Context(), b.target.For(cmd))
 	return err
 }
