@@ -235,7 +235,7 @@ failover: ## Measure failover after ROUNDS (9) node kills, a pause, a partition 
 	go test ./loadtest/chaos -run TestFailover -count=1 -timeout=0 -v -rounds=$(ROUNDS)
 
 .PHONY: mutants
-mutants: ## Check that the simulation finds deliberately injected bugs
+mutants: ## Check that the tests find deliberately injected bugs
 	go run ./loadtest/mutants
 
 .PHONY: bench

@@ -4,6 +4,8 @@
 // Nothing of it is in the code that runs: each bug is a few lines that are replaced in a copy (mutants.txt says which),
 // and the copy stands in for the file while the simulation is compiled (go build -overlay).
 //
+// A bug in code that the simulation does not check names the tests that must find it instead.
+//
 // With -rules it says instead which rules of the judge see each bug, while the independent reader of the journal, who is
 // often first, looks away; and which rules none of them has broken.
 //
@@ -12,6 +14,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	_ "embed"
 	"encoding/json"
 	"errors"
@@ -37,6 +40,8 @@ type mutant struct {
 	about string
 	nodes string
 	edits []edit
+	// pkg, if set, is the package whose tests replace the simulation. tests is their -run pattern.
+	pkg, tests string
 }
 
 // edit replaces a text that stands in a file exactly once.
@@ -64,7 +69,8 @@ func main() {
 }
 
 // parse reads the list: "# name: what it is about", "% nodes" if it takes several (35: 3 to 5), then for each edit "@ file", the
-// old lines with - in front, and the new ones with +.
+// old lines with - in front, and the new ones with +. "! package [pattern]" names tests to run instead of the
+// simulation.
 func parse(text string) (mutants []*mutant, err error) {
 	var e *edit
 	for i, line := range strings.Split(text, "\n") {
@@ -82,6 +88,9 @@ func parse(text string) (mutants []*mutant, err error) {
 			mutants = append(mutants, &mutant{name: name, about: about, nodes: "1"})
 		case mark == "%" && len(mutants) > 0:
 			mutants[len(mutants)-1].nodes = rest
+		case mark == "!" && len(mutants) > 0:
+			m := mutants[len(mutants)-1]
+			m.pkg, m.tests, _ = strings.Cut(rest, " ")
 		case mark == "@" && len(mutants) > 0:
 			m := mutants[len(mutants)-1]
 			m.edits = append(m.edits, edit{file: rest})
@@ -106,7 +115,7 @@ func run(mutants []*mutant, seeds int) error {
 		}
 		if found == "" {
 			survived++
-			found = fmt.Sprintf("SURVIVED %d seeds", seeds)
+			found = "SURVIVED " + cmp.Or(m.pkg, fmt.Sprint(seeds, " seeds"))
 		}
 		fmt.Printf("%-28s %s\n", m.name, found)
 	}
@@ -120,6 +129,9 @@ func run(mutants []*mutant, seeds int) error {
 func runRules(mutants []*mutant, seeds int) error {
 	seen := map[judge.Rule]bool{}
 	for _, m := range mutants {
+		if m.pkg != "" {
+			continue
+		}
 		// told seed by seed (-test.v), because a bug may also make a seed hang: then those before it count
 		out, _, err := m.simulate("-test.v", "-test.timeout", "5m", "-seeds", fmt.Sprint(seeds), "-verify=false")
 		if err != nil {
@@ -148,8 +160,21 @@ var first = regexp.MustCompile(`(?s)seed (\d+) after [^\n]*:\n\s*([^\n]*)`)
 // firstSeed of each run.
 const firstSeed = 1
 
-// simulate builds the simulation with the bug in it, runs it, and returns what it prints and whether it failed.
+// simulate runs the simulation with the bug in it.
 func (m *mutant) simulate(flags ...string) (out []byte, failed bool, err error) {
+	test := "TestSeeds"
+	for prefix, workload := range map[string]string{"queue-": "TestMessaging", "app-": "TestAppWorkload"} {
+		if strings.HasPrefix(m.name, prefix) {
+			test = workload
+		}
+	}
+	defaults := []string{"-test.run", test, "-test.timeout", "30m", "-seed", fmt.Sprint(firstSeed), "-timeline", "0",
+		"-nodes", m.nodes}
+	return m.test("./loadtest/sim", append(defaults, flags...)...)
+}
+
+// test builds a package's tests with the bug in them, runs them, and returns what they print and whether they failed.
+func (m *mutant) test(pkg string, flags ...string) (out []byte, failed bool, err error) {
 	dir, err := os.MkdirTemp("", "mutant-")
 	if err != nil {
 		return nil, false, err
@@ -183,19 +208,16 @@ func (m *mutant) simulate(flags ...string) (out []byte, failed bool, err error) 
 	if err != nil {
 		return nil, false, err
 	}
-	file, binary := filepath.Join(dir, "overlay.json"), filepath.Join(dir, "sim.test")
+	file, binary := filepath.Join(dir, "overlay.json"), filepath.Join(dir, "mutant.test")
 	if err := os.WriteFile(file, overlay, 0o600); err != nil {
 		return nil, false, err
 	}
-	if out, err := exec.Command("go", "test", "-overlay", file, "-c", "-o", binary, "./loadtest/sim").CombinedOutput(); err != nil {
+	out, err = exec.Command("go", "test", "-vet=off", "-overlay", file, "-c", "-o", binary, pkg).CombinedOutput()
+	if err != nil {
 		return nil, false, fmt.Errorf("does not build: %w\n%s", err, out)
 	}
-	run := exec.Command(binary, append([]string{"-test.run", "TestSeeds", "-test.timeout", "30m", "-seed", fmt.Sprint(firstSeed), "-timeline", "0", "-nodes", m.nodes}, flags...)...)
-	for prefix, test := range map[string]string{"queue-": "TestMessaging", "app-": "TestAppWorkload"} {
-		if strings.HasPrefix(m.name, prefix) { // it needs that test's workload
-			run.Args = append(run.Args, "-test.run", test)
-		}
-	}
+	run := exec.Command(binary, flags...)
+	run.Dir = pkg
 	out, err = run.CombinedOutput()
 	var exit *exec.ExitError
 	if errors.As(err, &exit) {
@@ -204,8 +226,27 @@ func (m *mutant) simulate(flags ...string) (out []byte, failed bool, err error) 
 	return out, false, err
 }
 
+var failedTest = regexp.MustCompile(`--- FAIL: (\S+)`)
+
+// tryTests runs the tests that the bug names until one fails.
+func (m *mutant) tryTests() (found string, err error) {
+	start := time.Now()
+	out, failed, err := m.test(m.pkg, "-test.failfast", "-test.timeout", "5m", "-test.run", m.tests)
+	if err != nil || !failed {
+		return "", err
+	}
+	match := failedTest.FindSubmatch(out)
+	if match == nil {
+		return "", fmt.Errorf("%s failed outside a test:\n%.1000s", m.pkg, out)
+	}
+	return fmt.Sprintf("found by %s, %.1f s", match[1], time.Since(start).Seconds()), nil
+}
+
 // try lets the simulation run until a seed fails.
 func (m *mutant) try(seeds int) (found string, err error) {
+	if m.pkg != "" {
+		return m.tryTests()
+	}
 	start := time.Now()
 	out, failed, err := m.simulate("-test.failfast", "-seeds", fmt.Sprint(seeds))
 	if err != nil || !failed {
