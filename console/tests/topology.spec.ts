@@ -4,7 +4,7 @@ test('the cluster view works by keyboard, and a drain needs confirmation', async
   expectedFailures.push(/^400 .*DrainNode$/);
   await page.goto('grains');
   await expect(button(page, 'Open')).toBeVisible();
-  for (let i = 0; i < 3; i++) await page.keyboard.press('Tab');
+  for (let i = 0; i < 4; i++) await page.keyboard.press('Tab');
   await page.keyboard.press('Enter');
   await expect(page.getByRole('main')).toBeFocused();
   await expect(panel(page, 'Health')).toContainText('Healthy');

@@ -167,4 +167,31 @@
   dd {
     display: inline;
   }
+  /* A phone shows the numbers on a second line. */
+  @media (width < 600px) {
+    div :global(:is(table, thead, tbody)) {
+      display: block;
+      min-width: 0;
+    }
+    div :global(tr) {
+      display: grid;
+      grid-template-columns: 36px repeat(3, minmax(0, 1fr));
+    }
+    div :global(tr > :is(th, td)) {
+      width: auto;
+      border: 0;
+    }
+    div :global(tr > :first-child) {
+      grid-row: span 3;
+    }
+    div :global(tr > :nth-child(3)) {
+      grid-column: span 2;
+    }
+    .pick {
+      border-top: 1px solid var(--line);
+    }
+    .shown td + td {
+      grid-column: span 3;
+    }
+  }
 </style>
