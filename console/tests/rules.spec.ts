@@ -203,7 +203,8 @@ test('the fraud policy is edited, counted and rolled back', async ({ page, demo 
   expect(JSON.stringify(await demo.client.query('granary.policy/fraud', 'GetPolicy'))).not.toContain('onerror');
 
   await page.goto('review');
-  await page.getByLabel('Rule').fill(markup);
+  await expect(page.getByLabel('Select ruled')).toBeVisible();
+  await page.getByLabel('Rule', { exact: true }).fill(markup);
   await expect(panel(page, 'Cases').locator('tbody tr')).toHaveCount(1);
   await panel(page, 'Cases').getByRole('link', { name: 'ruled' }).click();
   await expect(panel(page, 'Decision')).toContainText(`The rule ${markup}`);
