@@ -62,7 +62,7 @@ func TestVerdictsAndLabelsArePublishedOnce(t *testing.T) {
 		t.Errorf("the case has the note %q", note)
 	}
 	d.markWithNote(c, genuine, "twice")
-	for _, id := range []string{"a/1", "a/1", "approved", "unknown"} {
+	for _, id := range []string{"a/1", "approved", "unknown"} {
 		d.Send("chargeback", fmt.Sprintf(`{"payment":%q}`, id))
 	}
 	d.Send("fraud_label", `{"id":"approved","value":false,"at":1000000100}`) // older than the chargeback
@@ -75,6 +75,34 @@ func TestVerdictsAndLabelsArePublishedOnce(t *testing.T) {
 	if text := protojson.Format(first); first.App != "pay" || first.Case != c.Name || !strings.Contains(text, "false") {
 		t.Errorf("the verdict is %s", text)
 	}
+}
+
+// A verdict is published before its label reaches the case, so the case cannot tell which value a consumer has.
+func TestLaterLabelWithTheSameValueIsPublished(t *testing.T) {
+	d := start(t)
+	d.Apply(labelled)
+	d.Send("payment", payment("a", 1, "ada", "x", 100))
+	d.await("a:open")
+	for _, at := range []int{1000000100, 1000000100, 1000000300, 1000000200} {
+		d.Send("fraud_label", fmt.Sprintf(`{"id":"a","value":true,"at":%d}`, at))
+	}
+	d.Send("fraud_label", `{"id":"a","value":false,"at":1000000400}`)
+	d.awaitPublished("payment/a fraud=true", "payment/a fraud=true", "payment/a fraud=false")
+}
+
+func TestEarlyLabelIsPublishedAgainWhenItResolvesACase(t *testing.T) {
+	d := start(t)
+	d.Apply(labelled)
+	d.Send("chargeback", `{"payment":"approved"}`)
+	d.Send("refund_label", `{"id":"held","value":true}`)
+	d.Send("chargeback", `{"payment":"held"}`)
+	early := []string{"payment/approved fraud=true", "payment/held refund=true", "payment/held fraud=true"}
+	d.awaitPublished(early...)
+	d.Send("payment", payment("approved", 1, "bob", "y", 5))
+	d.awaitLabels("approved", "fraud=true")
+	d.Send("payment", payment("held", 2, "ada", "x", 100))
+	d.await("held:fraud")
+	d.awaitPublished(append(early, "payment/held fraud=true")...)
 }
 
 func TestVerdictsWithoutALabelArePublished(t *testing.T) {

@@ -135,14 +135,15 @@ func label(t *grains.Turn, s *pb.Case, e *pb.Label) error {
 	if !v.Open && v.Latest == nil {
 		countMismatch(t, v.Label, 1)
 	}
-	publish := e.Publish && (v.Latest == nil || v.Latest.Value != e.Value)
-	e.Publish = false // a stored label may be applied again
 	if plan.Replaces(e, v.Latest) {
-		if publish {
+		// The same value at a later time is news: a verdict between the two times may be on its way to this case.
+		if v.Latest == nil || v.Latest.Value != e.Value || v.Latest.Time != e.Time {
 			publishLabel(t, e)
 		}
 		v.Latest = e
-		markReview(t, s.Flag, e)
+		if resolves(s.Flag, e) {
+			markReview(t, s.Flag, e)
+		}
 		applyLabel(t, s, v)
 	}
 	return nil

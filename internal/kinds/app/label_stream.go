@@ -11,7 +11,7 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// publishes reports whether a label that the event gives belongs in the stream. Its case drops a repeated value.
+// publishes reports whether a label that the event gives belongs in the stream. Its case drops a repeat.
 func (r *router) publishes(l *pb.Label) bool {
 	e := r.event.Event
 	if r.version < closedLoop || e.History || e.Verdict || l.Imported || l.Item != 0 {
@@ -22,7 +22,11 @@ func (r *router) publishes(l *pb.Label) bool {
 	return active == nil || active.Id == l.Id
 }
 
+// publishLabel does nothing unless the label belongs in the stream.
 func publishLabel(t *grains.Turn, l *pb.Label) {
+	if !l.Publish {
+		return
+	}
 	key := strings.SplitN(t.Key(), "/", 3)
 	t.Publish(LabelStream, &appv1.Labelled{App: key[0], Event: key[1], Id: key[2], Label: l.Name, Value: &l.Value,
 		Time: timestamppb.New(time.UnixMicro(l.Time))})

@@ -57,16 +57,21 @@ func openReview(t *grains.Turn, s *pb.Case, e *pb.Open) {
 	if !repeat {
 		s.Flag = e.Flag
 		for _, v := range s.Verdicts {
-			markReview(t, s.Flag, v.Latest)
+			if resolves(s.Flag, v.Latest) {
+				markReview(t, s.Flag, v.Latest)
+				publishLabel(t, v.Latest) // no verdict will come, and the first message preceded the order
+			}
 		}
 	}
 	e.Flag = nil
 }
 
+func resolves(f *pb.Flag, l *pb.Label) bool {
+	return f != nil && l != nil && (f.Label == 0 || f.Label == l.Id || f.LabelName == l.Name)
+}
+
 func markReview(t *grains.Turn, f *pb.Flag, l *pb.Label) {
-	if f != nil && l != nil && (f.Label == 0 || f.Label == l.Id || f.LabelName == l.Name) {
-		t.Send(review.Grain(f.Review), &pb.MarkReview{Fraud: l.Value, Time: l.Time})
-	}
+	t.Send(review.Grain(f.Review), &pb.MarkReview{Fraud: l.Value, Time: l.Time})
 }
 
 func removeReview(t *grains.Turn, key string) {
