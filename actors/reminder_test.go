@@ -189,9 +189,9 @@ func TestUnreadableRemindersDelayNoOthers(t *testing.T) {
 	r.forgetStates(t)
 	r.crash(0)
 	r.lead()
-	var mend []func()
+	var repairs []func()
 	for _, index := range entries {
-		mend = append(mend, r.flip(t, index))
+		repairs = append(repairs, r.flip(t, index))
 	}
 	reported := 0
 	w.trace = func(format string, args ...any) {
@@ -218,8 +218,8 @@ func TestUnreadableRemindersDelayNoOthers(t *testing.T) {
 		t.Errorf("%d of %d unreadable reminders were reported, want a bounded number", reported, turns*each)
 	}
 
-	for _, m := range mend {
-		m()
+	for _, repair := range repairs {
+		repair()
 	}
 	r.crash(0)
 	r.lead()

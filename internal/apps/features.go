@@ -179,7 +179,8 @@ func (s *Service) startRead(layout *pb.Layout, req *pb.ReadRequest) func(context
 			for j, row := range res.Rows {
 				at := first[c.keys[j]]
 				all.Newest[at] = res.Newest[j]
-				if all.Rows[at], err = s.replay(ctx, c.keys[j], res.Replay[j], layout, req, row); err != nil {
+				all.Rows[at], err = s.replay(ctx, c.keys[j], res.Replay[j], layout, req, row)
+				if err != nil {
 					return nil, err
 				}
 			}

@@ -112,9 +112,12 @@ func (s *Backtests) prepare(ctx context.Context, req *appv1.BacktestAppRequest, 
 		return err
 	}
 	q := &b.query
-	if q.App, err = plan.DraftIn(a.State, file.Spec); err != nil {
+	q.App, err = plan.DraftIn(a.State, file.Spec)
+	if err != nil {
 		return answer.Invalid(apps.InvalidApp, "source", "%v", err)
-	} else if err := b.choose(req); err != nil {
+	}
+	err = b.choose(req)
+	if err != nil {
 		return err
 	}
 	err = s.Apps.AddModels(ctx, file, a.Active.Spec)

@@ -28,10 +28,12 @@ type parquetFile struct {
 func (t Table) openParquet(in io.ReaderAt, size, stored int64) (*Table, error) {
 	file := &parquetFile{in: in}
 	err := catchPanic(func() (err error) {
-		if file.footer, err = checkParquet(t.ctx, in, size, stored); err != nil {
+		file.footer, err = checkParquet(t.ctx, in, size, stored)
+		if err != nil {
 			return err
 		}
-		if file.plain, err = openPlain(file.footer); err != nil {
+		file.plain, err = openPlain(file.footer)
+		if err != nil {
 			return unreadable(0, err)
 		}
 		t.readSchema(file)

@@ -76,7 +76,8 @@ func (s *pageStream) ReadAt(to []byte, offset int64) (n int, err error) {
 		if !s.pages.more() {
 			return 0, io.EOF
 		}
-		if s.unread, err = s.nextPage(); err != nil {
+		s.unread, err = s.nextPage()
+		if err != nil {
 			return 0, err
 		}
 	}
@@ -114,7 +115,8 @@ func (s *pageStream) nextPage() ([]byte, error) {
 	}
 	values := data[levels:]
 	if len(values) > 0 && (!v2.IsCompressed.Valid || v2.IsCompressed.V) {
-		if values, err = decompress(s.pages.codec, values, int(h.UncompressedPageSize)); err != nil {
+		values, err = decompress(s.pages.codec, values, int(h.UncompressedPageSize))
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -138,7 +140,8 @@ func decompress(codec format.CompressionCodec, stored []byte, limit int) (page [
 		page, err = snappy.Decode(page, stored)
 	case format.Gzip:
 		var r io.Reader
-		if r, err = gzip.NewReader(bytes.NewReader(stored)); err == nil {
+		r, err = gzip.NewReader(bytes.NewReader(stored))
+		if err == nil {
 			page, err = readWithin(page, r)
 		}
 	case format.Brotli:

@@ -119,7 +119,8 @@ func decimalText(v parquet.Value, scale int32) (text string, typed bool) {
 		n.SetInt64(v.Int64())
 	default: // big-endian two's complement
 		b := v.ByteArray()
-		if n.SetBytes(b); len(b) > 0 && b[0] >= 0x80 {
+		n.SetBytes(b)
+		if len(b) > 0 && b[0] >= 0x80 {
 			n.Sub(n, new(big.Int).Lsh(big.NewInt(1), uint(8*len(b))))
 		}
 	}

@@ -34,7 +34,8 @@ func ReplayUntil(s *pb.Entity, until, arrived int64, messageType string, payload
 		}
 	case forgetType:
 		f := &pb.Forget{}
-		if err = f.UnmarshalVT(payload); err == nil {
+		err = f.UnmarshalVT(payload)
+		if err == nil {
 			aggregate.Forget(s, f.Samples, until)
 		}
 	}
