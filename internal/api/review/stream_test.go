@@ -105,6 +105,16 @@ func TestEarlyLabelIsPublishedAgainWhenItResolvesACase(t *testing.T) {
 	d.awaitPublished(append(early, "payment/held fraud=true")...)
 }
 
+func TestLabelOfHistoryIsPublishedWhenItResolvesALaterCase(t *testing.T) {
+	d := start(t)
+	d.Apply(labelled)
+	d.must(d.SendEvents(t.Context(), &appv1.SendEventsRequest{App: "pay", Event: "chargeback", History: true,
+		WaitAll: true, Events: []string{`{"payment":"a"}`}}))
+	d.Send("payment", payment("a", 1, "ada", "x", 100))
+	d.await("a:fraud")
+	d.awaitPublished("payment/a fraud=true")
+}
+
 func TestVerdictsWithoutALabelArePublished(t *testing.T) {
 	d := start(t)
 	d.Apply(unlabelled)

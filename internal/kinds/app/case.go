@@ -137,7 +137,8 @@ func label(t *grains.Turn, s *pb.Case, e *pb.Label) error {
 	}
 	if plan.Replaces(e, v.Latest) {
 		// The same value at a later time is news: a verdict between the two times may be on its way to this case.
-		if v.Latest == nil || v.Latest.Value != e.Value || v.Latest.Time != e.Time {
+		repeat := v.Latest != nil && v.Latest.Value == e.Value && v.Latest.Time == e.Time
+		if e.Publish && !repeat {
 			publishLabel(t, e)
 		}
 		v.Latest = e

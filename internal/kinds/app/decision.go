@@ -111,7 +111,7 @@ func (r *router) routeCase() {
 		// An event that an outdated copy of the app has counted cannot be taken out of its labels' series again.
 		decision.Stopped = decision.Stopped && r.version >= closedLoop && e.Applied == 0
 		if !e.Event.History {
-			routing.Flag = flag(r.Reader, &r.stored, decision)
+			routing.Flag = flag(r.Reader, &r.stored, decision, r.version)
 		}
 		for _, label := range routing.Expected {
 			label.Probability = event.Decider.Probability(decision, label.Label)

@@ -150,7 +150,6 @@ func restoreCase(t *grains.Turn, s, e *pb.Case) error {
 	}
 	for _, v := range later {
 		countMismatch(t, v.Label, -1)
-		v.Latest.Publish = false // it was published when it arrived
 		if err := label(t, s, v.Latest); err != nil {
 			return err
 		}

@@ -97,7 +97,6 @@ func fetched(t *grains.Turn, s *pb.Case, _ *pb.Fetch, result *pb.Fetched) error 
 	case result.Gone: // the labels start over, as those of an unknown event
 		for _, v := range s.Verdicts {
 			if v.Latest != nil {
-				v.Latest.Publish = false // it was published when it arrived
 				t.Send(t.Grain().String(), v.Latest)
 			}
 		}

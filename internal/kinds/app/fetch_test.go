@@ -80,6 +80,18 @@ func TestLabelWaitsIfTheRecordIsGone(t *testing.T) {
 	c.expect("till", "t", "[1 0]")
 }
 
+// The case deletes itself, which hides its first message from consumers.
+func TestLabelIsPublishedAgainIfTheRecordIsGone(t *testing.T) {
+	c := newIndexingCluster(t, decidingShop)
+	sale, label := CaseGrain("shop/sale/expired"), c.app().Active.Labels[0].Id
+	c.publish(sale, grainstest.Event{From: entityRef("shop/card/a"),
+		Message: &pb.Open{Seq: 9, Arrived: 5, Preselected: true, Labels: []*pb.Expected{{Label: label}}}})
+	c.publish(sale, grainstest.Event{Message: &pb.Label{Id: label, Value: true, Time: 7, Publish: true}})
+	if got := c.Stream(LabelStream); len(got) != 2 {
+		t.Errorf("the stream has %v", got)
+	}
+}
+
 func TestCasesKeepEventsThatAllGetLabels(t *testing.T) {
 	c := newIndexingCluster(t, strings.Replace(decidingShop, ", otherwise: false", "", 1))
 	c.decideSale("1")

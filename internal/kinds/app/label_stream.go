@@ -22,11 +22,7 @@ func (r *router) publishes(l *pb.Label) bool {
 	return active == nil || active.Id == l.Id
 }
 
-// publishLabel does nothing unless the label belongs in the stream.
 func publishLabel(t *grains.Turn, l *pb.Label) {
-	if !l.Publish {
-		return
-	}
 	key := strings.SplitN(t.Key(), "/", 3)
 	t.Publish(LabelStream, &appv1.Labelled{App: key[0], Event: key[1], Id: key[2], Label: l.Name, Value: &l.Value,
 		Time: timestamppb.New(time.UnixMicro(l.Time))})

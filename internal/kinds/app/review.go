@@ -25,11 +25,11 @@ func needsReview(d *appv1.DecideSpec, outcome string) bool {
 }
 
 // flag returns nil unless a live decision needs a review.
-func flag(r *grains.Reader, stored *plan.Stored, d *appv1.Decision) *pb.Flag {
+func flag(r *grains.Reader, stored *plan.Stored, d *appv1.Decision, v ownerVersion) *pb.Flag {
 	if !needsReview(stored.Event.Decider.DecideSpec, d.Outcome) {
 		return nil
 	}
-	f := &pb.Flag{}
+	f := &pb.Flag{Publish: v >= closedLoop}
 	if _, owner, _ := plan.SplitKey(r.Key()); owner != plan.Unowned {
 		f.Entities = []string{r.Key()}
 	}
@@ -56,14 +56,27 @@ func openReview(t *grains.Turn, s *pb.Case, e *pb.Open) {
 	t.Send(review.Grain(e.Flag.Review), &pb.OpenReview{Event: e, Repeat: repeat})
 	if !repeat {
 		s.Flag = e.Flag
-		for _, v := range s.Verdicts {
-			if resolves(s.Flag, v.Latest) {
-				markReview(t, s.Flag, v.Latest)
-				publishLabel(t, v.Latest) // no verdict will come, and the first message preceded the order
-			}
-		}
+		resolveEarly(t, s)
 	}
 	e.Flag = nil
+}
+
+// resolveEarly passes on the labels that preceded their event. No verdict will follow them, so it publishes the latest
+// for the client that holds the order.
+func resolveEarly(t *grains.Turn, s *pb.Case) {
+	var latest *pb.Label
+	for _, v := range s.Verdicts {
+		if !resolves(s.Flag, v.Latest) {
+			continue
+		}
+		markReview(t, s.Flag, v.Latest)
+		if latest == nil || v.Latest.Time >= latest.Time {
+			latest = v.Latest
+		}
+	}
+	if latest != nil && s.Flag.Publish {
+		publishLabel(t, latest)
+	}
 }
 
 func resolves(f *pb.Flag, l *pb.Label) bool {

@@ -881,7 +881,7 @@ type Label struct {
 	Imported bool `protobuf:"varint,8,opt,name=imported,proto3" json:"imported,omitempty"`
 	// For a label of a shown item, the hash of the item's key.
 	Item uint64 `protobuf:"fixed64,9,opt,name=item,proto3" json:"item,omitempty"`
-	// The case publishes the label if its value is new.
+	// The label belongs in the stream app.labels.
 	Publish       bool `protobuf:"varint,10,opt,name=publish,proto3" json:"publish,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1472,7 +1472,9 @@ type Flag struct {
 	// The id of the label that resolves the review. With 0, any label does.
 	Label uint32 `protobuf:"fixed32,3,opt,name=label,proto3" json:"label,omitempty"`
 	// The name of that label, which a redefinition keeps.
-	LabelName     string `protobuf:"bytes,4,opt,name=label_name,json=labelName,proto3" json:"label_name,omitempty"`
+	LabelName string `protobuf:"bytes,4,opt,name=label_name,json=labelName,proto3" json:"label_name,omitempty"`
+	// Every node has the stream app.labels, so the case publishes an earlier label that resolves the review.
+	Publish       bool `protobuf:"varint,5,opt,name=publish,proto3" json:"publish,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1533,6 +1535,13 @@ func (x *Flag) GetLabelName() string {
 		return x.LabelName
 	}
 	return ""
+}
+
+func (x *Flag) GetPublish() bool {
+	if x != nil {
+		return x.Publish
+	}
+	return false
 }
 
 // NewLayout is the value of the other turns that add samples.
@@ -3284,13 +3293,14 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x05token\x18\x11 \x01(\x06R\x05token\x12 \n" +
 	"\vpreselected\x18\x12 \x01(\bR\vpreselected\x12\x18\n" +
 	"\aindexed\x18\x13 \x01(\bR\aindexed\x12\x16\n" +
-	"\x06ranked\x18\x14 \x01(\bR\x06ranked\"o\n" +
+	"\x06ranked\x18\x14 \x01(\bR\x06ranked\"\x89\x01\n" +
 	"\x04Flag\x12\x16\n" +
 	"\x06review\x18\x01 \x01(\tR\x06review\x12\x1a\n" +
 	"\bentities\x18\x02 \x03(\tR\bentities\x12\x14\n" +
 	"\x05label\x18\x03 \x01(\aR\x05label\x12\x1d\n" +
 	"\n" +
-	"label_name\x18\x04 \x01(\tR\tlabelName\"=\n" +
+	"label_name\x18\x04 \x01(\tR\tlabelName\x12\x18\n" +
+	"\apublish\x18\x05 \x01(\bR\apublish\"=\n" +
 	"\tNewLayout\x12\x16\n" +
 	"\x06layout\x18\x01 \x01(\fR\x06layout\x12\x18\n" +
 	"\arevised\x18\x02 \x01(\x10R\arevised\"\x86\x01\n" +
