@@ -28,6 +28,15 @@ decide:
       - {name: odd, when: cents % 2 == 1, points: -2}
 `
 
+func TestCaseWithFreeTextAsItsCurrencyHasNoAmount(t *testing.T) {
+	d := start(t)
+	d.Apply(priced)
+	d.Send("payment", fmt.Sprintf(`{"id":"a","at":1000000000,"card":"ada","cents":60,"currency":"%033d"}`, 0))
+	if c := d.await("a:open")[0]; c.Amount != nil || c.Currency != "" {
+		t.Errorf("the case is %v", c)
+	}
+}
+
 func TestColumnsFollowTheActiveVersion(t *testing.T) {
 	d := start(t)
 	d.Apply(priced)

@@ -210,9 +210,10 @@ func TestMoneyKeepsCurrenciesApart(t *testing.T) {
 	var fields []string
 	var labels []training.Event
 	for i, p := range []struct{ card, value, currency, label string }{
-		{"y", "9000", "JPY", "true"}, {"a", "500", "EUR", "true"}, {"b", "60", "EUR", "true"}, {"c", "300", "EUR", "false"},
+		{"y", "9000", "JPY", "true"}, {"a", "500", "EUR", "true"}, {"b", "60", "eur", "true"}, {"c", "300", "EUR", "false"},
 		{"c", "20", "EUR", "false"}, {"d", "150", "EUR", ""}, {"e", "5", "EUR", "false"},
 		{"f", "-40", "EUR", "true"}, {"g", "null", "EUR", "true"}, {"h", "1e300", "EUR", "true"},
+		{"i", "7", strings.Repeat("x", 33), "true"},
 	} {
 		fields = append(fields, fmt.Sprintf(`"card":%q,"value":%s,"currency":%q`, p.card, p.value, p.currency))
 		if p.label != "" {
@@ -234,7 +235,7 @@ active JPY 9000 0 0 0 0
 tested JPY 9000 0 0 0 0
 `
 	if got != want || r.EditChanges[0].Events.Money[0].Positive != 60 ||
-		!strings.Contains(fmt.Sprint(r.Warnings), "leaves out 3 of the events") {
+		!strings.Contains(fmt.Sprint(r.Warnings), "leaves out 4 of the events") {
 		t.Errorf("got %swant %sin %v", got, want, r)
 	}
 }

@@ -12,9 +12,8 @@ import (
 
 // These bound the size of a report, and keep its sums finite.
 const (
-	maxCurrencies    = 200
-	maxCurrencyBytes = 32
-	maxAmount        = 1e18
+	maxCurrencies = 200
+	maxAmount     = 1e18
 )
 
 // price is the money of an event. It is zero unless priced is set.
@@ -71,9 +70,9 @@ func (l *ledger) priceOf(row plan.Row) price {
 		return price{}
 	}
 	amount, known := l.amount.Of(row)
-	currency := l.event.ListKey(row, l.currency)
-	fits := l.sums[currency] != nil || len(l.sums) < maxCurrencies && len(currency) <= maxCurrencyBytes
-	if known && fits && amount >= 0 && amount <= maxAmount {
+	currency, usable := l.event.Currency(row, l.currency)
+	fits := l.sums[currency] != nil || len(l.sums) < maxCurrencies
+	if known && usable && fits && amount >= 0 && amount <= maxAmount {
 		return price{true, amount, currency}
 	}
 	l.unpriced++

@@ -1,8 +1,6 @@
 package reviews
 
 import (
-	"strings"
-
 	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -30,10 +28,11 @@ func addColumns(c *reviewv1.Case, a *apps.App, o *pb.Open) {
 	row := event.DefaultTime(event.Read(o.Event.Json), o.Time)
 	field := event.Amount()
 	c.AmountField = field.Field
-	if amount, ok := field.Of(row); ok {
+	currency, usable := event.Currency(row, spec.CurrencyField(event.EventSpec))
+	c.Currency = currency
+	if amount, ok := field.Of(row); ok && usable {
 		c.Amount = &amount
 	}
-	c.Currency = strings.ToUpper(event.ListKey(row, spec.CurrencyField(event.EventSpec)))
 	if event.Decider == nil || len(event.Decider.Show) == 0 {
 		return
 	}

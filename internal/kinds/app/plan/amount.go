@@ -1,6 +1,13 @@
 package plan
 
-import "github.com/granary-dev/granary/internal/kinds/app/spec"
+import (
+	"strings"
+
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+)
+
+// maxCurrencyBytes keeps free text out of the totals of money.
+const maxCurrencyBytes = 32
 
 // Amount is the field of a type of event that is money.
 type Amount struct {
@@ -25,4 +32,13 @@ func (a Amount) Of(row Row) (float64, bool) {
 	}
 	amount, ok := row[a.index].(float64)
 	return amount, ok
+}
+
+// Currency returns the field from [spec.CurrencyField] in capitals. It reports false if the text is too long.
+func (e *Event) Currency(row Row, field string) (string, bool) {
+	text := e.ListKey(row, field)
+	if len(text) > maxCurrencyBytes {
+		return "", false
+	}
+	return strings.ToUpper(text), true
 }
