@@ -86,7 +86,7 @@ test('the console opens on the cluster, and with an app on outcomes that survive
   await page.goto('./');
   await expect(page).toHaveURL(/ui\/cluster$/);
   await apply(node, file);
-  await page.getByRole('link', { name: 'Granary' }).click();
+  await page.getByRole('link', { name: 'Granary', exact: true }).click();
   await expect(page.getByText('No decision of shop has been counted')).toBeVisible();
 
   await sendOrders(node);

@@ -203,3 +203,41 @@ test('a reviewer sorts the whole queue and marks several cases with a note', asy
     expect(verdicts.sort()).toEqual([56, 58, 59].map((i) => `p-${i} false ${markup}`));
   }).toPass({ timeout: 60_000 });
 });
+
+test('a selection overturns no verdict, whether the list is stale or a case has left it', async ({ page, demo }) => {
+  await demo.client.call('app.v1.AppService/ApplyApp', { source: source.replace('desk', 'busy') });
+  const send = (event: string, ...events: object[]) =>
+    demo.client.call('app.v1.AppService/SendEvents', {
+      app: 'busy',
+      event,
+      events: events.map((e) => JSON.stringify(e)),
+      waitAll: true,
+    });
+  await send('payment', ...['a', 'b', 'c', 'd'].map((id) => ({ id, card: `card-${id}`, device: id, cents: 1000 })));
+  const box = (name: string) => page.getByLabel(`Select ${name}`, { exact: true });
+  await page.goto(url('review', { source: 'app/busy' }));
+  await expect(rows(page)).toHaveCount(4);
+  await rows(page).getByRole('link', { name: 'card-d' }).click();
+  await expect(decision(page)).toContainText('d at');
+
+  await box('a').check();
+  await send('fraud_label', { id: 'a' });
+  await expect(rows(page)).toHaveCount(3);
+  await button(page, 'Mark as genuine').click();
+  await expect(page.getByRole('alert')).toContainText('Nothing was marked');
+
+  await box('b').check();
+  await box('c').check();
+  await send('fraud_label', { id: 'b' });
+  await expect(rows(page)).toHaveCount(2);
+  await page.route('**/ListCases', () => {}); // the list stays stale from here on
+  await button(page, 'Mark 1 as genuine').click();
+  await expect(box('c')).not.toBeChecked();
+  await box('all cases on this page').check();
+  await expect(box('d')).toBeChecked();
+  await expect(box('c')).not.toBeChecked();
+
+  await box('d').uncheck();
+  await button(page, 'Mark as fraud').click();
+  await expect(page.getByText('Marked d as fraud.')).toBeAttached();
+});

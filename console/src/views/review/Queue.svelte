@@ -101,7 +101,7 @@
   /** A case that has left the list is not marked, because someone else has resolved it. */
   const chosen = $derived(rows.filter((c) => checked.has(c.name)));
   /** A case stays in the list after its verdict, which "select all" must not overturn. */
-  const selectable = $derived(wanted === 'open' ? rows.filter(api.isOpen) : rows);
+  const selectable = $derived(wanted === 'open' ? rows.filter((c) => api.isOpen(c) && !marked.has(c.name)) : rows);
   const subject = $derived(chosen.length ? ` ${chosen.length}` : '');
 
   let note = $state('');
@@ -132,10 +132,10 @@
   function mark(as: api.Mark) {
     if (!checked.size && !current) return;
     return marking.run(async () => {
-      if (checked.size && !chosen.length) {
-        checked.clear();
+      const gone = [...checked].filter((other) => !chosen.some((c) => c.name === other));
+      for (const other of gone) checked.delete(other);
+      if (gone.length && !chosen.length)
         throw new Error('Nothing was marked, because the selected cases have left this page.');
-      }
       const shown = name;
       await (chosen.length ? markSeveral(chosen, as) : markOne(current!, as));
       note = '';

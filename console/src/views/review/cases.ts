@@ -110,7 +110,10 @@ export const appOf = (source: string) => source.split('/')[1] ?? '';
 
 export function entityLink(source: string, { name, key }: Entity): string {
   const app = appOf(source);
-  return app ? link('entity', { app, entity: name, key }) : link('grain', { name: `${name}/${key}` });
+  if (!app) return link('grain', { name: `${name}/${key}` });
+  // A key from before the entity's key changed has a grain, but no profile.
+  if (name.includes('@')) return link('grain', { name: `granary.entity/${app}/${name.replace(/@0$/, '')}/${key}` });
+  return link('entity', { app, entity: name, key });
 }
 
 export function valueText(v: Value = {}): string {
