@@ -155,3 +155,18 @@ func TestBacktestWritesChangedDecisions(t *testing.T) {
 		t.Errorf("got %s (%v), want %s", got, err, want)
 	}
 }
+
+func TestBacktestWritesDecisionsThatOnlyTheEditChanges(t *testing.T) {
+	t.Parallel()
+	server, c := testapp.Serve(t)
+	c.Apply(exportedApp + exportedRules)
+	c.Send("payment", `{"id":"a","at":60,"cents":9}`)
+	c.Apply(exportedApp + "decide: {payment: {rules: [{name: large, when: cents > 5, then: decline}]}}")
+	s := &session{t: t, dir: t.TempDir(), target: server.Addr()}
+	s.expect("app backtest - --with-edited", exportedApp+exportedRules, "--with-edited needs --to")
+	s.expect("app backtest - --with-edited --to DIR/changed.csv", exportedApp+exportedRules, "decline -> approve")
+	got, err := os.ReadFile(filepath.Join(s.dir, "changed.csv"))
+	if !strings.Contains(string(got), `"decline","large","the rule large was removed"`) {
+		t.Errorf("got %s (%v)", got, err)
+	}
+}

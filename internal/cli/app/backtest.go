@@ -62,7 +62,7 @@ examples), changes (from the decisions at the time to the file's), money, outcom
 	f.StringVar(&b.from, "from", "", "test the events from this event `time` or age on")
 	f.StringVar(&b.until, "until", "", "test the events before this event `time` or age")
 	f.StringVar(&b.to, "to", "", "write the changed decisions to this CSV `file`")
-	f.BoolVar(&b.request.WithEdited, "with-edited", false, "also write those that differ only from the active version")
+	f.BoolVar(&b.request.WithEdited, "with-edited", false, "--to also gets those that only the edit changes")
 	f.BoolVar(&b.force, "force", false, "replace that file if it exists")
 	f.BoolVar(&b.json, "json", false, "the same as -o json")
 	return cmd
@@ -84,6 +84,9 @@ func (b *backtester) prepare(cmd *cobra.Command, path string) (err error) {
 		return err
 	} else if req.WithChanged = cmd.Flags().Changed("to"); req.WithChanged && (b.to == "" || b.to == "-") {
 		return cli.Usage(cmd, "--to needs the name of a CSV file")
+	}
+	if req.WithEdited && !req.WithChanged {
+		return cli.Usage(cmd, "--with-edited needs --to")
 	}
 	file, err := ReadFile(b.app, path)
 	if err != nil {

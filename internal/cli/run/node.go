@@ -235,8 +235,8 @@ func firstTryTLS(address, dir string) string {
 const firstApp = "{app: try, events: {visit: {fields: {user: string}}}, " +
 	"entities: {user: {key: user, features: {visits: {count: visit}}}}}"
 
-// firstTry returns commands that work with this node: an event for one of its kinds, two ways to look at the grain, and
-// an app.
+// firstTry returns commands that work with this node: an app, an event for one of its kinds, and two ways to look at
+// the grain.
 func firstTry(ctx context.Context, address string) string {
 	t := &cli.Target{Addresses: []string{address}, Timeout: 2 * time.Second}
 	suffix := cli.TargetFlag(address)
@@ -251,14 +251,13 @@ func firstTry(ctx context.Context, address string) string {
 				continue
 			}
 			grain := k.GetName() + "/42"
-			return "  " + cli.ExampleLine(grain, e.GetName(), json.RawMessage(e.GetExample()), address) + "\n" +
+			return apply + "  " + cli.ExampleLine(grain, e.GetName(), json.RawMessage(e.GetExample()), address) + "\n" +
 				"  granary grain get " + grain + suffix + "\n" +
 				"  curl -s http://" + address +
-				"/granary.v1.GrainService/Get -H 'Content-Type: application/json' -d '{\"grain\":\"" + grain + "\"}'\n" +
-				apply
+				"/granary.v1.GrainService/Get -H 'Content-Type: application/json' -d '{\"grain\":\"" + grain + "\"}'\n"
 		}
 	}
-	return "  granary kind ls" + suffix + "\n" + apply
+	return apply + "  granary kind ls" + suffix + "\n"
 }
 
 // StartTemporaryNode starts a node on loopback in this process. Stopping it removes its data.
