@@ -133,7 +133,7 @@ test('a backtest separates the edit from other causes, and shows money', async (
   await expect(panel(page, 'Backtest')).toContainText('The edit changes 100 live outcomes');
   await expect(row(page, /This file.*EUR/)).toHaveText(/129,500\sEUR\s*0\sEUR\s*8,500\sEUR/);
   await expect(row(page, /This file.*JPY/)).toContainText(/10,000\sJPY/);
-  await expect(row(page, /This file.*<b>x<\/b>/)).toBeVisible();
+  await expect(row(page, /This file.*<B>X<\/B>/)).toBeVisible();
   await expect(row(page, /0.6\s*review/)).toHaveText(/EUR \+ [\d,.]+\sJPY/);
   await expectPresentable(page, 'backtest');
 
