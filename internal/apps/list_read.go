@@ -133,7 +133,7 @@ func (s *Service) openToChange(ctx context.Context, appName, name string) (*name
 	if err != nil {
 		return nil, err
 	}
-	if kind, _ := s.Grains.Catalog.Kind(app.ListsKind); s.Grains.Catalog.ActiveVersion(kind) < kind.Version {
+	if !app.HasNamedLists(s.Grains.Catalog) {
 		return nil, shardcall.UpgradePending()
 	}
 	return l, nil

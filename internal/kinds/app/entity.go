@@ -38,10 +38,10 @@ const (
 	closedLoop ownerVersion = 2
 )
 
-// Upgraded reports whether every node of a cluster runs the newest version of the app kinds.
+// Upgraded reports whether every node of a cluster knows what closedLoop added.
 func Upgraded(catalog *grains.Catalog) bool {
 	kind, ok := catalog.Kind(EntityKind)
-	return ok && catalog.ActiveVersion(kind) >= kind.Version
+	return ok && catalog.ActiveVersion(kind) >= uint32(closedLoop)
 }
 
 func (v ownerVersion) handlers() grains.Handlers[*pb.Entity] {

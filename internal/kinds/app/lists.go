@@ -15,10 +15,18 @@ const (
 )
 
 var lists = grains.Kind[*pb.Lists]{
-	Name: ListsKind, Version: 2, Doc: "The block, allow and named lists of an app.",
+	Name: ListsKind, Version: namedListsVersion, Doc: "The block, allow and named lists of an app.",
 	Handlers: grains.Handlers[*pb.Lists]{grains.On(changeLists), grains.On(editList), grains.On(installList),
 		grains.On(announceParts), grains.On(releaseParts)},
 	Earlier: []grains.Logic[*pb.Lists]{{Version: 1, Handlers: grains.Handlers[*pb.Lists]{grains.On(changeListsV1)}}},
+}
+
+const namedListsVersion = 2
+
+// HasNamedLists reports whether every node of a cluster knows named lists.
+func HasNamedLists(catalog *grains.Catalog) bool {
+	kind, ok := catalog.Kind(ListsKind)
+	return ok && catalog.ActiveVersion(kind) >= namedListsVersion
 }
 
 // ListsGrain returns the grain with an app's lists.

@@ -31,7 +31,7 @@ const (
 
 // Kind is the declaration of the kind.
 var Kind = grains.Kind[*pb.Review]{
-	Name: KindName, Version: 2, Doc: "A case of the review queue.", OneEvent: true,
+	Name: KindName, Version: verdictVersion, Doc: "A case of the review queue.", OneEvent: true,
 	Streams:  []string{LabelStream},
 	Handlers: grains.Handlers[*pb.Review]{grains.On(open), grains.On(mark), grains.On(remove), grains.On(resolve)},
 	Earlier: []grains.Logic[*pb.Review]{

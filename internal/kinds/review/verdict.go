@@ -14,10 +14,13 @@ import (
 // LabelStream has the verdicts and labels of all apps.
 const LabelStream = "app.labels"
 
+// verdictVersion is the version of the kind that added notes and ResolveReview.
+const verdictVersion = 2
+
 // Upgraded reports whether every node of a cluster knows notes and ResolveReview.
 func Upgraded(catalog *grains.Catalog) bool {
 	kind, ok := catalog.Kind(KindName)
-	return ok && catalog.ActiveVersion(kind) >= kind.Version
+	return ok && catalog.ActiveVersion(kind) >= verdictVersion
 }
 
 // resolve does everything in one turn, so no failure can close a case without publishing its verdict. It rejects a
