@@ -1,9 +1,9 @@
 package lookup
 
 import (
+	"encoding/binary"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/granary-dev/granary/actors"
@@ -14,6 +14,9 @@ import (
 
 // A parcel ends at maxParcelCalls or after maxParcelBytes, which bounds the pause of the shard that serves it.
 const maxParcelCalls, maxParcelBytes = 256, 256 << 10
+
+// callOverhead is about what the numbers and lengths of a call take in a parcel.
+const callOverhead = 10
 
 // callsPerCopy is about how many calls cost as much as one copy of a large state.
 const callsPerCopy = 8
@@ -44,8 +47,6 @@ type parcel struct {
 	read    actors.Read
 }
 
-func responseKey(grain grains.Ref) cacheKey { return cacheKey{grain: grain, of: lastResponse} }
-
 func (r *Reader) laneOf(grain grains.Ref, now time.Duration) *lane {
 	shard := r.shards.Table().Shard("", grain.Kind, grain.Key)
 	l := r.lanes[shard]
@@ -67,26 +68,50 @@ func (r *Reader) prefersCopy(n *need, now time.Duration) bool {
 	} else if last := r.cacheOf(n.key()).Get(n.key()); last != nil && last.satisfies(n, now) {
 		return true
 	}
-	key := cacheKey{grain: n.Grain, of: recentCalls}
-	recent := r.cache.Get(key)
-	if recent == nil {
-		recent = &cached{}
-		key.grain.Key = strings.Clone(key.grain.Key)
-		r.cache.Put(key, recent, int64(entryOverhead+len(key.grain.Key)))
-	}
+	recent := decodeCallCount(r.recentCalls.get(n.Grain))
 	if recent.calls == 0 || !recent.satisfies(n, now) {
-		recent.freshness, recent.calls = freshness{now, n.eventTime}, 0
+		recent = callCount{freshness: freshness{now, n.eventTime}}
 	}
-	recent.calls++
+	recent.calls = min(recent.calls, callsPerCopy) + 1
+	note := recent.encode()
+	r.recentCalls.put(n.Grain, note[:])
+	r.expireNotes()
 	return recent.calls > callsPerCopy
+}
+
+// callCount is the number of calls that one copy could have served.
+type callCount struct {
+	freshness
+	calls uint8
+}
+
+func (c callCount) encode() (note [17]byte) {
+	binary.LittleEndian.PutUint64(note[:], uint64(c.started))
+	binary.LittleEndian.PutUint64(note[8:], uint64(c.eventTime))
+	note[16] = c.calls
+	return note
+}
+
+func decodeCallCount(note []byte) (c callCount) {
+	if note != nil {
+		c.started = time.Duration(binary.LittleEndian.Uint64(note))
+		c.eventTime = int64(binary.LittleEndian.Uint64(note[8:]))
+		c.calls = note[16]
+	}
+	return c
+}
+
+// degradeCall gives a call the grain's last response.
+func (r *Reader) degradeCall(req *request, part grains.Part) {
+	r.Degraded.Add(1)
+	req.parts[part] = grains.Fetched{Response: slices.Clone(r.responses.get(part.Grain)), Degraded: true}
 }
 
 // acquireCall queues a call, and returns the lane to dispatch.
 func (r *Reader) acquireCall(req *request, n *need, now time.Duration) *lane {
-	req.set(n.part(), r.cache.Get(responseKey(n.Grain)), true)
 	l, timeout := r.laneOf(n.Grain, now), max(n.Timeout, r.cfg.MinTimeout)
 	if now-l.since >= timeout { // waiting again would stall every event of an outage
-		r.Degraded.Add(1)
+		r.degradeCall(req, n.part())
 		return l
 	}
 	c := &call{wait: wait{request: req, part: n.part(), deadline: now + timeout}, from: n.caller, data: n.request}
@@ -108,16 +133,19 @@ func (r *Reader) dispatch(lanes []*lane, now time.Duration) (parcels []*parcel) 
 // next replaces the lane's parcel, and repeats those of its calls that still wait.
 func (l *lane) next(now time.Duration) *parcel {
 	if l.newest != nil {
-		l.queued = slices.Concat(l.newest.calls, l.queued)
+		l.queued = slices.Insert(l.queued, 0, l.newest.calls...)
 	}
 	l.queued = slices.DeleteFunc(l.queued, func(c *call) bool { return c.ended })
 	p := &parcel{lane: l, started: now, call: actors.Call{Method: actors.ServeMethod}}
-	n := 0
-	for ; n < min(len(l.queued), maxParcelCalls) && len(p.call.Request) < maxParcelBytes; n++ {
+	n, size := 0, 0
+	for ; n < min(len(l.queued), maxParcelCalls) && size < maxParcelBytes; n++ {
 		c := l.queued[n]
+		size += callOverhead + len(c.part.Grain.Kind) + len(c.part.Grain.Key) + len(c.data)
+	}
+	p.calls, p.call.Request = slices.Clone(l.queued[:n]), make([]byte, 0, size)
+	for _, c := range p.calls {
 		p.call.Request = actors.AppendServed(p.call.Request, c.from, c.part.Grain, c.data)
 	}
-	p.calls = slices.Clone(l.queued[:n])
 	l.queued, l.newest = slices.Delete(l.queued, 0, n), p
 	return p
 }
@@ -139,17 +167,17 @@ func (r *Reader) parcelAnswered(p *parcel) {
 		r.parcelFailed(p, transient(p.read.Failed))
 		return
 	}
-	var complete []*request
+	ready := make([]*Queue, 0, 16)
 	var next []*parcel
 	l, now := p.lane, r.cfg.Now()
+	rest := slices.Clone(p.call.Response) // it may be part of a larger message
 	r.mu.Lock()
-	for i, rest := 0, p.call.Response; i < len(p.calls) && len(rest) > 0; i++ {
+	for i := 0; i < len(p.calls) && len(rest) > 0; i++ {
 		var response []byte
 		response, rest = actors.ConsumeServed(rest)
-		if c := p.calls[i]; r.end(&c.wait, r.remember(c.part.Grain, response)) {
-			complete = append(complete, c.request)
-		}
+		ready = r.endCall(p.calls[i], response, ready)
 	}
+	r.expireNotes()
 	l.since, l.failures = now, 0
 	switch waiting := func(c *call) bool { return !c.ended }; {
 	case l.newest != p:
@@ -159,24 +187,26 @@ func (r *Reader) parcelAnswered(p *parcel) {
 		l.newest = nil
 	}
 	r.mu.Unlock()
-	wake(complete)
+	wake(ready)
 	r.sendParcels(next)
 }
 
-// remember keeps a response for the calls that are degraded later. It returns nil for that of a failed call.
-func (r *Reader) remember(grain grains.Ref, response []byte) *cached {
+// endCall takes nil as the response of a failed call. It returns as [wait.finish] does.
+func (r *Reader) endCall(c *call, response []byte, ready []*Queue) []*Queue {
 	if response == nil {
-		return nil
+		return r.end(&c.wait, nil, ready)
 	}
-	c := &cached{response: slices.Clone(response)}
-	grain.Key = strings.Clone(grain.Key) // it may be part of a larger message
-	r.cache.Put(responseKey(grain), c, int64(entryOverhead+len(grain.Key)+len(response)))
-	return c
+	r.responses.put(c.part.Grain, response)
+	if c.ended {
+		return ready
+	}
+	c.request.parts[c.part] = grains.Fetched{Response: slices.Clip(response)}
+	return c.finish(ready)
 }
 
 // parcelFailed retries for as long as the shard is wanted, as [Reader.failed] does.
 func (r *Reader) parcelFailed(p *parcel, again bool) {
-	var complete []*request
+	var ready []*Queue
 	l := p.lane
 	r.mu.Lock()
 	switch {
@@ -186,14 +216,12 @@ func (r *Reader) parcelFailed(p *parcel, again bool) {
 		r.cfg.After(retry.Nth(l.failures, minBackoff, maxBackoff), func() { r.sendParcels(r.repeatParcel(p)) })
 	default:
 		for _, c := range slices.Concat(p.calls, l.queued) {
-			if r.end(&c.wait, nil) {
-				complete = append(complete, c.request)
-			}
+			ready = r.end(&c.wait, nil, ready)
 		}
 		l.queued, l.newest = nil, nil
 	}
 	r.mu.Unlock()
-	wake(complete)
+	wake(ready)
 }
 
 // repeatParcel returns the successors of a failed parcel. After a split, some of its calls belong to another lane.

@@ -186,3 +186,28 @@ func TestFrequentCallsShareACopy(t *testing.T) {
 	r.serve(1)
 	r.want("d x#1=ONE", 0)
 }
+
+// The second input usually gets the memory of the first.
+func TestLateResponseReachesNoOtherInput(t *testing.T) {
+	r, impatient := newRig(t), callOf("x", 1, "one")
+	impatient.Timeout = 10 * ms
+	r.ask("a", impatient)
+	r.advance(10 * ms)
+	r.ask("b", callOf("y", 2, "two"))
+	r.serve(1)
+	r.want("a x#1=?", 1)
+	r.serve(1)
+	r.want("b y#2=TWO", 0)
+}
+
+func TestAbandonedTurnKeepsItsCopies(t *testing.T) {
+	r, x := newRig(t), of("x", time.Minute)
+	r.ask("a", x)
+	r.answer("x", 7)
+	hung := r.queue.Admit(epoch, batch(r.event("b", x)), r).(*actors.Prepared)
+	r.queue.Clear()
+	r.ask("c", x)
+	if hung.Reads.Copies[x.Grain].Seq != 7 {
+		t.Errorf("the turn's copies became %v", hung.Reads.Copies)
+	}
+}

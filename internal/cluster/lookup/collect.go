@@ -3,6 +3,7 @@ package lookup
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -38,8 +39,10 @@ func (n *need) part() grains.Part {
 	if n.request != nil {
 		return grains.Part{Grain: n.Grain, Call: n.Call.ID}
 	}
-	return grains.Part{Grain: n.Grain, Seq: n.Seq}
+	return n.copyPart()
 }
+
+func (n *need) copyPart() grains.Part { return grains.Part{Grain: n.Grain, Seq: n.Seq} }
 
 // callPolicy says what becomes of an event's lookups that have a [grains.Call].
 type callPolicy uint8
@@ -129,6 +132,7 @@ func (c *collector) collect(now int64, input any, shard Shard) (decoded []actors
 			}
 		}
 	case *actors.Inbound:
+		var keys strings.Builder // one allocation for all
 		for i := range in.Sends {
 			m := &in.Sends[i]
 			for _, h := range c.handlersOf(shard, m.Kind, m.Event) {
@@ -138,9 +142,11 @@ func (c *collector) collect(now int64, input any, shard Shard) (decoded []actors
 				}
 				if decoded == nil {
 					decoded = make([]actors.Decoded, len(in.Sends))
+					keys.Grow((len(in.Sends) - i) * len(m.Key))
 				}
 				decoded[i] = actors.Decoded{Type: h.EventType, Message: msg}
-				key := string(m.Key)
+				keys.Write(m.Key)
+				key := keys.String()[keys.Len()-len(m.Key):]
 				c.add(lookupsOf(h, key, msg), key, msg, from(h, m.EventTime))
 			}
 		}

@@ -170,14 +170,14 @@ func (r *Reader) succeeded(a *attempt, c *cached) {
 	if f.key.immutable && c.state != nil { // no later read would find anything else
 		serves = math.MaxInt
 	}
-	complete := r.endWaits(f, serves, c)
+	ready := r.endWaits(f, serves, c)
 	if f.newest == a && len(f.waits) > 0 {
 		successor = r.next(f, r.cfg.Now())
 	} else if f.newest == a {
 		delete(r.fetches, f.key)
 	}
 	r.mu.Unlock()
-	wake(complete)
+	wake(ready)
 	r.send(successor)
 }
 
@@ -185,7 +185,7 @@ func (r *Reader) succeeded(a *attempt, c *cached) {
 // fetch overdue, and its end is noticed without an event having to wait.
 func (r *Reader) failed(a *attempt, why string, again bool) {
 	f := a.fetch
-	var complete []*request
+	var ready []*Queue
 	r.mu.Lock()
 	f.failure = why
 	switch {
@@ -194,11 +194,11 @@ func (r *Reader) failed(a *attempt, why string, again bool) {
 		f.failures++
 		r.cfg.After(retry.Nth(f.failures, minBackoff, maxBackoff), func() { r.send(r.repeat(a)) })
 	default:
-		complete = r.endWaits(f, a.number+1, nil)
+		ready = r.endWaits(f, a.number+1, nil)
 		delete(r.fetches, f.key)
 	}
 	r.mu.Unlock()
-	wake(complete)
+	wake(ready)
 }
 
 // repeat returns the successor of a failed attempt, or nil if it has one already.
@@ -211,19 +211,19 @@ func (r *Reader) repeat(a *attempt) *attempt {
 	return r.next(a.fetch, r.cfg.Now())
 }
 
-// endWaits ends the waits that an attempt serves, and returns the requests that this completes.
-func (r *Reader) endWaits(f *fetch, attempt int, c *cached) (complete []*request) {
+// endWaits ends the waits that an attempt serves, and returns the queues to wake.
+func (r *Reader) endWaits(f *fetch, attempt int, c *cached) (ready []*Queue) {
 	f.waits = slices.DeleteFunc(f.waits, func(w *wait) bool {
-		if w.attempt <= attempt && r.end(w, c) {
-			complete = append(complete, w.request)
+		if w.attempt <= attempt {
+			ready = r.end(w, c, ready)
 		}
 		return w.ended
 	})
-	return complete
+	return ready
 }
 
-func wake(requests []*request) {
-	for _, req := range requests {
-		req.wake()
+func wake(queues []*Queue) {
+	for _, q := range queues {
+		q.wake()
 	}
 }

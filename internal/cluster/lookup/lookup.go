@@ -70,6 +70,9 @@ type Reader struct {
 	immutable  *lru.Cache[cacheKey, *cached]
 	fetches    map[cacheKey]*fetch
 	lanes      map[uint64]*lane // by shard
+	// responses has each grain's last one, for the calls that are degraded later.
+	responses, recentCalls notes
+	expiring               bool
 }
 
 // NewReader returns a reader with an empty cache.
@@ -106,27 +109,15 @@ type cacheKey struct {
 	seq       uint64 // of a record
 	stale     bool
 	immutable bool
-	of        subject
 }
 
-// subject is what a cache entry holds of its grain.
-type subject uint8
-
-const (
-	stateOrRecord subject = iota
-	lastResponse
-	recentCalls
-)
-
-// cached is immutable, except for calls, which the reader's lock guards.
+// cached is immutable.
 type cached struct {
 	freshness
 	revision actors.Revision
 	changed  time.Duration // when the node first saw the revision
 	state    proto.Message // nil for the empty state
 	record   *grains.Record
-	response []byte
-	calls    int
 	size     int64
 }
 
@@ -147,7 +138,7 @@ type request struct {
 	waits   []*wait
 	changed time.Duration // the latest of the copies that have a Then
 	pending atomic.Int32
-	wake    func()
+	queue   *Queue
 	// uncopied are the fetches of the required grains of which the node had no copy.
 	uncopied []*fetch
 }
@@ -174,10 +165,7 @@ func (req *request) set(part grains.Part, c *cached, degraded bool) {
 		req.copies[part.Grain] = grains.Copy[proto.Message]{State: c.state, Seq: c.revision.Seq, Degraded: degraded}
 		return
 	}
-	if req.parts == nil {
-		req.parts = map[grains.Part]grains.Fetched{}
-	}
-	req.parts[part] = grains.Fetched{Record: c.record, Response: c.response, Degraded: degraded}
+	req.parts[part] = grains.Fetched{Record: c.record, Degraded: degraded}
 }
 
 func (req *request) await(w *wait) {
@@ -185,7 +173,7 @@ func (req *request) await(w *wait) {
 	req.pending.Add(1)
 }
 
-// wait is a request's wait for one result. Until it ends, the request holds the degraded one.
+// wait is a request's wait for one result. Once it has ended, the request may belong to another input.
 type wait struct {
 	request  *request
 	part     grains.Part
@@ -198,21 +186,21 @@ type wait struct {
 // acquire fills a request from the cache and starts the reads for the rest. It returns the earliest deadline.
 func (r *Reader) acquire(req *request, needs []need) (deadline time.Duration) {
 	var attempts []*attempt
-	var lanes []*lane
+	lanes := make([]*lane, 0, 16)
 	now := r.cfg.Now()
-	if req.copies == nil {
-		req.copies = map[grains.Ref]grains.Copy[proto.Message]{}
-	}
 	r.mu.Lock()
 	first := len(req.waits)
 	for i := range needs {
-		n := needs[i]
-		if n.request != nil && r.prefersCopy(&n, now) {
-			n.request = nil
+		n := &needs[i]
+		if n.request != nil && !r.prefersCopy(n, now) {
+			l := r.acquireCall(req, n, now)
+			if !slices.Contains(lanes, l) {
+				lanes = append(lanes, l)
+			}
+			continue
 		}
-		if n.request != nil {
-			lanes = append(lanes, r.acquireCall(req, &n, now))
-		} else if a := r.acquireCopy(req, &n, now); a != nil {
+		a := r.acquireCopy(req, n, now)
+		if a != nil {
 			attempts = append(attempts, a)
 		}
 	}
@@ -234,7 +222,7 @@ func (r *Reader) acquireCopy(req *request, n *need, now time.Duration) *attempt 
 	last := r.cacheOf(n.key()).Get(n.key())
 	final := n.Immutable && last != nil && last.state != nil
 	fresh := final || last != nil && last.satisfies(n, now)
-	req.set(n.part(), last, !fresh)
+	req.set(n.copyPart(), last, !fresh)
 	if fresh {
 		r.Hits.Add(1)
 		if n.Then != nil {
@@ -255,7 +243,8 @@ func (r *Reader) acquireCopy(req *request, n *need, now time.Duration) *attempt 
 		// Waiting again would stall every event of an outage.
 		r.Degraded.Add(1)
 	default:
-		w := &wait{request: req, part: n.part(), chained: n.Then != nil, attempt: f.newest.number, deadline: now + timeout}
+		w := &wait{request: req, part: n.copyPart(), chained: n.Then != nil, attempt: f.newest.number,
+			deadline: now + timeout}
 		if a == nil && !f.newest.satisfies(n, now) {
 			w.attempt++
 		}
@@ -272,7 +261,7 @@ func (r *Reader) expire(req *request, now time.Duration) (next time.Duration) {
 	defer r.mu.Unlock()
 	for _, w := range req.waits {
 		if w.deadline <= now {
-			r.end(w, nil)
+			r.end(w, nil, nil)
 		} else {
 			next = min(next, w.deadline)
 		}
@@ -280,19 +269,31 @@ func (r *Reader) expire(req *request, now time.Duration) (next time.Duration) {
 	return next
 }
 
-// end gives a wait its copy, or leaves it degraded if that is nil. It reports whether this completed the request.
-func (r *Reader) end(w *wait, c *cached) bool {
-	if w.ended {
-		return false
-	}
-	w.ended = true
-	if c != nil {
+// end gives a wait its copy, or the degraded result if that is nil. It returns as [wait.finish] does.
+func (r *Reader) end(w *wait, c *cached, ready []*Queue) []*Queue {
+	switch {
+	case w.ended:
+		return ready
+	case c != nil:
 		w.request.set(w.part, c, false)
 		if w.chained {
 			w.request.changed = max(w.request.changed, c.changed)
 		}
-	} else {
+	case w.part.Call != 0:
+		r.degradeCall(w.request, w.part)
+	default: // the request has the last copy already
 		r.Degraded.Add(1)
 	}
-	return w.request.pending.Add(-1) == 0
+	return w.finish(ready)
+}
+
+// finish ends a wait that has its result. If that completes the request, it adds its queue to those to wake.
+func (w *wait) finish(ready []*Queue) []*Queue {
+	w.ended = true
+	queue := w.request.queue // a complete request may be reused at once
+	pending := w.request.pending.Add(-1)
+	if pending > 0 || slices.Contains(ready, queue) {
+		return ready
+	}
+	return append(ready, queue)
 }

@@ -4,9 +4,11 @@ import (
 	"iter"
 	"math"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains"
@@ -17,14 +19,15 @@ import (
 type Queue struct {
 	collector
 	wake          func()
-	parked        []*parked          // in order of arrival
+	parked        []*parked          // in order of arrival; nil for those that have left during Ready
+	lent          *parked            // the last one that the driver got
 	holders       map[uint64]*parked // by order key, the last input that has it
 	events, bytes int
 	alarm         time.Duration // when wake is due for a timeout
 }
 
 type parked struct {
-	actors.Prepared // without an Input once it has left
+	actors.Prepared
 	request
 	admitted      time.Duration
 	deadline      time.Duration
@@ -33,6 +36,40 @@ type parked struct {
 	predecessors  int
 	successors    []*parked
 	events, bytes int
+}
+
+// maxReused bounds the results of an input whose maps are reused. Clearing a map takes as long as at its largest.
+const maxReused = 256
+
+var unusedParked = sync.Pool{New: func() any {
+	return &parked{request: request{copies: map[grains.Ref]grains.Copy[proto.Message]{},
+		parts: map[grains.Part]grains.Fetched{}}}
+}}
+
+// lend returns a complete input for the driver to step.
+func (q *Queue) lend(p *parked) *actors.Prepared {
+	q.reclaim()
+	q.lent = p
+	p.Reads.Copies, p.Reads.Parts = p.copies, p.parts
+	return &p.Prepared
+}
+
+// reclaim reuses the memory of the input that the driver has stepped.
+func (q *Queue) reclaim() {
+	p := q.lent
+	q.lent = nil
+	if p == nil {
+		return
+	}
+	if len(p.copies)+len(p.parts) > maxReused {
+		*p = parked{} // a read that timed out still refers to p
+		return
+	}
+	clear(p.copies)
+	clear(p.parts)
+	clear(p.waits)
+	*p = parked{request: request{copies: p.copies, parts: p.parts, waits: p.waits[:0]}, keys: p.keys[:0]}
+	unusedParked.Put(p)
 }
 
 // NewQueue returns an empty queue. Any goroutine calls wake when [Queue.Ready] may yield something.
@@ -47,7 +84,8 @@ func (q *Queue) Empty() bool { return len(q.parked) == 0 }
 // Size returns the number and bytes of the parked client events. Sends are bounded by their outbox.
 func (q *Queue) Size() (events, bytes int) { return q.events, q.bytes }
 
-// Admit returns what the shard steps for an input, or nil if it is parked. now is in Unix microseconds.
+// Admit returns what the shard steps for an input, or nil if it is parked. The result is valid until the next call of
+// Admit or Ready. now is in Unix microseconds.
 func (q *Queue) Admit(now int64, input any, shard Shard) any {
 	if len(q.reader.reading) == 0 {
 		return input
@@ -56,8 +94,8 @@ func (q *Queue) Admit(now int64, input any, shard Shard) any {
 	if len(q.needs) == 0 && !blocked {
 		return input
 	}
-	p := &parked{Prepared: actors.Prepared{Input: input, Decoded: decoded}, request: request{wake: q.wake},
-		admitted: q.reader.cfg.Now()}
+	p := unusedParked.Get().(*parked)
+	p.Input, p.Decoded, p.queue, p.admitted = input, decoded, q, q.reader.cfg.Now()
 	if len(q.needs) > 0 {
 		p.deadline = q.reader.acquire(&p.request, q.needs)
 	}
@@ -67,8 +105,7 @@ func (q *Queue) Admit(now int64, input any, shard Shard) any {
 		p.chains = slices.Clone(q.chains)
 	}
 	if !blocked && p.pending.Load() == 0 && len(p.chains) == 0 && q.reader.missing(&p.request) == nil {
-		p.Reads.Copies, p.Reads.Parts = p.copies, p.parts
-		return &p.Prepared
+		return q.lend(p)
 	}
 	q.park(p)
 	return nil
@@ -142,10 +179,11 @@ func orderKeys(input any, decoded []actors.Decoded, visit func(key uint64, holds
 
 // Ready removes and yields the inputs that need not wait any longer, in order. It must follow the calls of Admit,
 // because it also schedules the timeouts. An input that comes with an error lacks a required copy and must run no turn.
+// Each is valid during its iteration only.
 func (q *Queue) Ready() iter.Seq2[*actors.Prepared, error] {
 	return func(yield func(*actors.Prepared, error) bool) {
 		now, next, more := q.reader.cfg.Now(), time.Duration(math.MaxInt64), true
-		for _, p := range q.parked {
+		for i, p := range q.parked {
 			if p.pending.Load() > 0 && now >= p.deadline {
 				p.deadline = q.reader.expire(&p.request, now)
 			}
@@ -159,10 +197,13 @@ func (q *Queue) Ready() iter.Seq2[*actors.Prepared, error] {
 				next = min(next, p.deadline)
 			} else if p.predecessors == 0 && more {
 				p.Reads.Waited = now - p.admitted
-				more = yield(q.release(p), q.reader.missing(&p.request))
+				q.release(p)
+				q.parked[i] = nil
+				more = yield(q.lend(p), q.reader.missing(&p.request))
 			}
 		}
-		q.parked = slices.DeleteFunc(q.parked, func(p *parked) bool { return p.Input == nil })
+		q.reclaim()
+		q.parked = slices.DeleteFunc(q.parked, func(p *parked) bool { return p == nil })
 		if next != math.MaxInt64 && (q.alarm <= now || next < q.alarm) {
 			q.alarm = next
 			q.reader.cfg.After(next-now, q.wake)
@@ -170,7 +211,7 @@ func (q *Queue) Ready() iter.Seq2[*actors.Prepared, error] {
 	}
 }
 
-func (q *Queue) release(p *parked) *actors.Prepared {
+func (q *Queue) release(p *parked) {
 	for _, key := range p.keys {
 		if q.holders[key] == p {
 			delete(q.holders, key)
@@ -180,19 +221,17 @@ func (q *Queue) release(p *parked) *actors.Prepared {
 		s.predecessors--
 	}
 	q.events, q.bytes = q.events-p.events, q.bytes-p.bytes
-	prepared := p.Prepared
-	prepared.Reads.Copies, prepared.Reads.Parts = p.copies, p.parts
-	p.Prepared, p.successors, p.chains = actors.Prepared{}, nil, nil // a read that timed out still refers to p
-	return &prepared
 }
 
 // Clear removes all inputs and returns them in order, without copies. It may interrupt Ready for good.
 func (q *Queue) Clear() (inputs []any) {
 	for _, p := range q.parked {
-		if p.Input != nil {
-			inputs = append(inputs, q.release(p).Input)
+		if p != nil {
+			q.release(p)
+			inputs = append(inputs, p.Input)
+			p.Prepared, p.successors, p.chains = actors.Prepared{}, nil, nil // its reads still refer to p
 		}
 	}
-	q.parked = nil
+	q.parked, q.lent = nil, nil // an abandoned turn may still read its copies
 	return inputs
 }
