@@ -95,7 +95,7 @@ func trimBody(body []byte) []byte {
 func renderEvents(res *appv1.SendEventsResponse, batched bool) (int, []byte) {
 	out := appjson.Object{}.With("accepted", int64(res.Accepted)).With("duplicates", int64(len(res.Duplicates)))
 	if len(res.Decisions) > 0 && batched {
-		out = out.With("decisions", appjson.Decisions(res.Decisions))
+		out = out.WithDecisions(res.Decisions)
 	} else if len(res.Decisions) > 0 {
 		out = out.WithDecision(res.Decisions[0])
 	}

@@ -1,7 +1,9 @@
 package appjson
 
 import (
-	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"encoding/json"
+	"slices"
+
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -17,13 +19,31 @@ func (o Object) WithDecision(d *appv1.Decision) Object {
 	return o
 }
 
-// Decisions returns an object for each decision, and null for an empty one.
-func Decisions(decisions []*appv1.Decision) []Object {
-	objects := make([]Object, len(decisions))
-	for i, d := range decisions {
-		objects[i] = Object(nil).WithDecision(d)
+// WithDecisions adds the member "decisions", with the result of [Decisions].
+func (o Object) WithDecisions(decisions []*appv1.Decision) Object {
+	return appendDecisions(o.member("decisions"), decisions)
+}
+
+// Decisions returns an array with an object for each decision, and null for an empty one.
+func Decisions(decisions []*appv1.Decision) json.RawMessage { return appendDecisions(nil, decisions) }
+
+func appendDecisions(out []byte, decisions []*appv1.Decision) []byte {
+	size := 0
+	for _, d := range decisions {
+		size += 160 + 28*len(d.GetFeatures()) + 96*len(d.GetContributions()) // an estimate
 	}
-	return objects
+	out = append(slices.Grow(out, size), '[')
+	for i, d := range decisions {
+		if i > 0 {
+			out = append(out, ',')
+		}
+		if d.GetOutcome() == "" {
+			out = append(out, "null"...)
+		} else {
+			out = Object(append(out, '{')).WithDecision(d).Close()
+		}
+	}
+	return append(out, ']')
 }
 
 // Preview returns the features of a preview, within its decision if it has one.
@@ -36,17 +56,9 @@ func Preview(res *appv1.PreviewEventResponse) Object {
 
 func (o Object) withDecision(d *appv1.Decision, features []string, row *appv1.FeatureRow) Object {
 	if d.Id != "" {
-		o = o.With("id", d.Id)
+		o = o.withString("id", d.Id)
 	}
-	scores, contributions := Object{}, make([]Object, len(d.Contributions))
-	for _, s := range d.Scores {
-		scores = scores.With(s.Model, s.Value)
-	}
-	for i, c := range d.Contributions {
-		contributions[i] = Object{}.With("model", c.Model).With("feature", c.Feature).
-			With("value", plan.FromProto(c.Value)).With("effect", c.Effect)
-	}
-	o = o.With("outcome", d.Outcome).With("rule", d.Rule)
+	o = o.withString("outcome", d.Outcome).withString("rule", d.Rule)
 	if d.Listed != "" {
 		o = o.With("listed", d.Listed)
 	}
@@ -57,12 +69,32 @@ func (o Object) withDecision(d *appv1.Decision, features []string, row *appv1.Fe
 		o = o.With("holdout", Object{}.With("outcome", h.Outcome).With("rule", h.Rule).With("weight", h.Weight))
 	}
 	o = o.withPoints(d.Points).withLookups(d.Lookups)
-	o = o.withAny("matched", d.Matched).withAny("failed", d.Failed).With("scores", scores).WithRow(features, row).
-		With("contributions", contributions).With("shadow", shadowOf(d)).With("version", int64(d.Version))
+	o = o.withAny("matched", d.Matched).withAny("failed", d.Failed).withScores(d.Scores).WithRow(features, row).
+		withContributions(d.Contributions).With("shadow", shadowOf(d)).With("version", int64(d.Version))
 	if len(d.Unavailable) > 0 {
 		o = o.With("degraded", true).With("unavailable", d.Unavailable)
 	}
 	return o
+}
+
+func (o Object) withScores(scores []*appv1.Score) Object {
+	o = o.open("scores")
+	for _, s := range scores {
+		o = o.With(s.Model, s.Value)
+	}
+	return o.Close()
+}
+
+func (o Object) withContributions(contributions []*appv1.Contribution) Object {
+	o = append(o.member("contributions"), '[')
+	for i, c := range contributions {
+		if i > 0 {
+			o = append(o, ',')
+		}
+		o = append(o, '{').withString("model", c.Model).withString("feature", c.Feature).withProto("value", c.Value).
+			With("effect", c.Effect).Close()
+	}
+	return append(o, ']')
 }
 
 func (o Object) withPoints(points *int32) Object {
