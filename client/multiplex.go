@@ -105,8 +105,8 @@ func (m *multiplexer) intercept(ctx context.Context, method string, req, reply a
 	switch code := status.Code(err); {
 	case !sent:
 	case err == nil:
-		res.Reset()
-		if err := res.UnmarshalVT(response); err != nil {
+		err = decodeResponse(response, res)
+		if err != nil {
 			return status.Errorf(codes.Internal, "decode response: %v", err)
 		}
 		return nil
@@ -116,6 +116,19 @@ func (m *multiplexer) intercept(ctx context.Context, method string, req, reply a
 		return status.FromContextError(ctx.Err()).Err()
 	}
 	return invoke(ctx, method, req, reply, conn, options...) // under the retry policy
+}
+
+// decodeResponse takes ownership of data. Responses that name many features keep their strings in it, which is safe
+// because they have no bytes fields.
+func decodeResponse(data []byte, res fastUnmarshaler) error {
+	res.Reset()
+	switch res := res.(type) {
+	case *appv1.SendEventsResponse:
+		return res.UnmarshalVTUnsafe(data)
+	case *appv1.GetFeaturesResponse:
+		return res.UnmarshalVTUnsafe(data)
+	}
+	return res.UnmarshalVT(data)
 }
 
 // run opens a stream and offers it to calls for its lifetime.

@@ -25,6 +25,7 @@ type callStream struct {
 	maxCalls   int
 	wake       chan struct{} // to the sender
 	retired    chan struct{}
+	channels   sync.Pool // of empty ones for outcomes
 
 	mu      sync.Mutex
 	closed  bool // retired is closed
@@ -52,6 +53,7 @@ func openCallStream(conn *grpc.ClientConn, generation int64) (*callStream, error
 	s := &callStream{
 		stream: stream, maxCalls: int(first.GetMaxCalls()), wake: make(chan struct{}, 1), retired: make(chan struct{}),
 		waiting: map[uint64]chan outcome{}, generation: generation,
+		channels: sync.Pool{New: func() any { return make(chan outcome, 1) }},
 	}
 	go s.send()
 	go s.receive()
@@ -60,7 +62,7 @@ func openCallStream(conn *grpc.ClientConn, generation int64) (*callStream, error
 
 // call waits for the outcome of a call. If sent is false, the node has not seen it.
 func (s *callStream) call(ctx context.Context, c *granaryv1.Call) (response []byte, sent bool, err error) {
-	done := make(chan outcome, 1)
+	done := s.channels.Get().(chan outcome)
 	s.mu.Lock()
 	if s.closed || len(s.waiting) >= s.maxCalls {
 		s.mu.Unlock()
@@ -72,6 +74,7 @@ func (s *callStream) call(ctx context.Context, c *granaryv1.Call) (response []by
 	s.poke()
 	select {
 	case o := <-done:
+		s.channels.Put(done)                         // not after a cancellation, when the outcome may still arrive
 		if status.Code(o.err) == codes.Unavailable { // the connection may have moved to a better node
 			s.retire()
 		}

@@ -3,10 +3,10 @@ package apps
 import (
 	"cmp"
 	"context"
+	"strings"
 
+	"github.com/planetscale/vtprotobuf/types/known/anypb"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
@@ -22,14 +22,16 @@ import (
 // maxDecisionValues bounds the features in one response.
 const maxDecisionValues = 1_000_000
 
-// storedOf reads the reply to an event, which is a Stored or the turn's Routing.
+// storedOf reads the reply to an event, which is a Stored or the turn's Routing. The result shares the reply's memory.
 func storedOf(r actors.Result) (*pb.Stored, error) {
-	reply, routing, stored := &anypb.Any{}, &pb.Routing{}, &pb.Stored{}
-	err := proto.Unmarshal(r.Reply, reply)
-	if err == nil && reply.MessageIs(routing) {
-		err = routing.UnmarshalVT(reply.Value)
-		return app.Reply(routing), err
+	var reply anypb.Any
+	err := reply.UnmarshalVTUnsafe(r.Reply)
+	if err == nil && strings.HasSuffix(reply.TypeUrl, "/granary.entity.v1.Routing") {
+		var routing pb.Routing
+		err = routing.UnmarshalVTUnsafe(reply.Value)
+		return app.Reply(&routing), err
 	}
+	stored := &pb.Stored{}
 	return stored, shardcall.DecodeReply(r.Reply, stored)
 }
 

@@ -23,6 +23,8 @@ import (
 
 const (
 	maxBatchIDBytes = 200
+	// maxPayloadSlab bounds the memory that the payloads of small events share.
+	maxPayloadSlab = 32 << 10
 	// maxCommitSteps bounds the work of the expressions in one commit, during which a shard runs no other turn. It takes
 	// about a fifth of a second.
 	maxCommitSteps = 20_000_000
@@ -39,6 +41,9 @@ type Batch struct {
 	source   string
 	template actors.Event
 	events   []actors.Event
+	// messages and payloads are spare memory for further events.
+	messages []pb.Event
+	payloads []byte
 	// steps is the estimate for the costliest event.
 	steps int64
 	// version is the number of the active one.
@@ -82,7 +87,7 @@ func (s *Service) NewBatch(ctx context.Context, name, event string) (*Batch, err
 		b.source += "@" + strconv.FormatUint(uint64(a.State.Deletions), 10)
 	}
 	b.faults = s.faultCounter(name, b.declared, b.routed.Decider)
-	b.template, err = s.Grains.Event(app.EntityGrain(name), &pb.Event{})
+	b.template.Kind, b.template.Type, err = s.Grains.EventType(app.EntityKind, app.EventType)
 	return b, err
 }
 
@@ -103,7 +108,7 @@ func (b *Batch) Add(json, fallbackID string) *plan.FieldError {
 		return fault
 	}
 	row = routed
-	e, message := b.template, &pb.Event{Type: b.routed.Name, Json: json, History: b.history, Live: b.live}
+	e := b.newEvent(json)
 	if e.ID, e.Source = b.routed.ID(row), b.source; e.ID == "" && fallbackID != "" {
 		e.ID, e.Source = fallbackID, b.source+"#"
 	}
@@ -114,14 +119,32 @@ func (b *Batch) Add(json, fallbackID string) *plan.FieldError {
 	if at := b.routed.Time(row, -1); at >= 0 {
 		e.Time = max(1, at*1000) // 0 would mean none
 	}
-	e.Key, e.Message = b.routed.OwnerKey(row, spread), message
-	e.Payload, _ = message.MarshalVT() // it cannot fail
+	e.Key = b.routed.OwnerKey(row, spread)
 	if b.waves != nil {
 		b.waves.add(len(b.events), b.routed, row, e.Key, e.Time/1000)
 	}
 	b.steps = max(b.steps, b.routed.Steps(row))
 	b.events = append(b.events, e)
 	return nil
+}
+
+// newEvent returns an event with its message and payload.
+func (b *Batch) newEvent(json string) actors.Event {
+	expected := max(1, cap(b.events)-len(b.events))
+	if len(b.messages) == 0 {
+		b.messages = make([]pb.Event, expected)
+	}
+	m := &b.messages[0]
+	m.Type, m.Json, m.History, m.Live = b.routed.Name, json, b.history, b.live
+	size := m.SizeVT()
+	if len(b.payloads) < size {
+		b.payloads = make([]byte, max(size, min(size*expected, maxPayloadSlab)))
+	}
+	e := b.template
+	e.Message, e.Payload = m, b.payloads[:size:size]
+	_, _ = m.MarshalToSizedBufferVT(e.Payload) // it cannot fail
+	b.messages, b.payloads = b.messages[1:], b.payloads[size:]
+	return e
 }
 
 // Prepare checks a request. One invalid event refuses all.
@@ -275,13 +298,17 @@ func (b *Batch) startWave(ctx context.Context) {
 func (b *Batch) AwaitCommit(ctx context.Context) {
 	for ; len(b.commits) > 0 && b.err == nil; b.commits = b.commits[1:] {
 		var results []actors.Result
-		if results, b.err = b.commits[0].Wait(ctx); b.waves == nil {
+		results, b.err = b.commits[0].Wait(ctx)
+		switch {
+		case b.waves != nil:
+			for _, r := range results {
+				b.results[b.running[b.finished]] = r
+				b.finished++
+			}
+		case b.results == nil:
+			b.results = results
+		default:
 			b.results = append(b.results, results...)
-			continue
-		}
-		for _, r := range results {
-			b.results[b.running[b.finished]] = r
-			b.finished++
 		}
 	}
 }

@@ -24,22 +24,30 @@ type Commit struct {
 	caller  Caller
 	started bool
 	batches []*actors.Batch // by shard
-	of      []*actors.Batch // by event
+	places  []place         // by event
 	done    chan struct{}
 	err     error
 }
+
+// place is where an event is among the batches.
+type place struct{ shard, index uint32 }
 
 // StartCommit passes events to their shards, in order per grain, without waiting for the outcome.
 func (c Caller) StartCommit(ctx context.Context, events []actors.Event, o CommitOptions) *Commit {
 	table := c.Table()
 	w := &Commit{caller: c, started: o.Started, batches: make([]*actors.Batch, table.Len()+1),
-		of: make([]*actors.Batch, len(events))}
-	for i, e := range events {
-		shard := table.Shard("", e.Kind.Name, e.Key)
-		if w.batches[shard] == nil {
-			w.batches[shard] = &actors.Batch{Ask: o.Ask, Replies: o.Replies}
+		places: make([]place, len(events))}
+	sizes := append(make([]uint32, 0, 128), make([]uint32, len(w.batches))...) // usually on the stack
+	for i := range events {
+		shard := table.Shard("", events[i].Kind.Name, events[i].Key)
+		w.places[i] = place{uint32(shard), sizes[shard]}
+		sizes[shard]++
+	}
+	for i, p := range w.places {
+		if p.index == 0 {
+			w.batches[p.shard] = &actors.Batch{Ask: o.Ask, Replies: o.Replies, Events: make([]actors.Event, sizes[p.shard])}
 		}
-		w.of[i], w.batches[shard].Events = w.batches[shard], append(w.batches[shard].Events, e)
+		w.batches[p.shard].Events[p.index] = events[i]
 	}
 	w.err = w.publish(ctx, w.batches, w.started)
 	return w
@@ -48,11 +56,12 @@ func (c Caller) StartCommit(ctx context.Context, events []actors.Event, o Commit
 func (w *Commit) publish(ctx context.Context, batches []*actors.Batch, wait bool) error {
 	done := make(chan struct{}, len(batches))
 	w.done = done
+	signal := func(*actors.Batch) { done <- struct{}{} }
 	for shard, batch := range batches {
 		if batch == nil {
 			continue
 		}
-		batch.Done = func(*actors.Batch) { done <- struct{}{} }
+		batch.Done = signal
 		if err := w.caller.Publish(ctx, uint64(shard), batch, wait); err != nil {
 			return UncertainIf(wait, answer.Routing(err))
 		}
@@ -78,7 +87,7 @@ func (w *Commit) await(ctx context.Context, batches []*actors.Batch) error {
 
 // Wait returns a result for each event, or an error if a shard did not take its events. Call it once.
 func (w *Commit) Wait(ctx context.Context) ([]actors.Result, error) {
-	if w.err != nil || len(w.of) == 0 {
+	if w.err != nil || len(w.places) == 0 {
 		return nil, w.err
 	}
 	if err := w.await(ctx, w.batches); err != nil {
@@ -94,13 +103,17 @@ func (w *Commit) Wait(ctx context.Context) ([]actors.Result, error) {
 			return nil, err
 		}
 	}
-	results, taken := make([]actors.Result, len(w.of)), map[*actors.Batch]int{}
-	for i, batch := range w.of {
-		if refusal := answer.Batch(batch); refusal != nil {
+	for _, p := range w.places {
+		if refusal := answer.Batch(w.batches[p.shard]); refusal != nil {
 			return nil, UncertainIf(w.started || slices.ContainsFunc(w.batches, mayBeApplied), refusal)
 		}
-		results[i] = batch.Results[taken[batch]]
-		taken[batch]++
+	}
+	if all := first[len(first)-1].Results; len(all) == len(w.places) {
+		return all, nil
+	}
+	results := make([]actors.Result, len(w.places))
+	for i, p := range w.places {
+		results[i] = w.batches[p.shard].Results[p.index]
 	}
 	return results, nil
 }

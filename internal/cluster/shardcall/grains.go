@@ -58,15 +58,24 @@ func (g Grains) Get(ctx context.Context, grain string, state proto.Message) erro
 	return unmarshal(get.State, state)
 }
 
+// EventType returns a kind, and one of the events of its active version.
+func (g Grains) EventType(name, event string) (*grains.Definition, *grains.EventType, error) {
+	kind, err := g.Kind(name)
+	if err != nil {
+		return nil, nil, err
+	}
+	active, _ := g.Catalog.Active(kind)
+	typ, _ := active.Event(event)
+	return kind, typ, nil
+}
+
 // Event takes ownership of msg.
 func (g Grains) Event(grain string, msg proto.Message) (actors.Event, error) {
 	name, key, _ := strings.Cut(grain, "/")
-	kind, err := g.Kind(name)
+	kind, typ, err := g.EventType(name, string(proto.MessageName(msg)))
 	if err != nil {
 		return actors.Event{}, err
 	}
-	active, _ := g.Catalog.Active(kind)
-	typ, _ := active.Event(string(proto.MessageName(msg)))
 	payload, err := typ.Append(nil, msg)
 	if err != nil {
 		return actors.Event{}, answer.Invalid(answer.MalformedRequest, "request", "%v", err)
