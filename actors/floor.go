@@ -14,6 +14,10 @@ import (
 const (
 	// floorStepBytes is how much of the log one floor record passes, which bounds the pause on each replica.
 	floorStepBytes = 1 << 20
+	// Beside calls, and for floorQuiet after a turn, a step passes only pacedFloorBytes, and costs pacedFloorCost.
+	pacedFloorBytes = 64 << 10
+	pacedFloorCost  = 256 << 10
+	floorQuiet      = time.Second
 	// floorGrains is how many grains an Idle snapshots for the floor, plus one for each turn since the last Idle.
 	floorGrains = 32
 	// floorBytes of such snapshots may be uncommitted, plus as many as there are of other records. Events commit after
@@ -46,6 +50,7 @@ type floorWork struct {
 	to     uint64                 // of the step being prepared, or 0
 	grains []persistence.GrainSeq // that may need a snapshot before it
 	turns  uint64                 // Stats.Turns at the last Idle
+	active int64                  // time of the last Idle that followed a turn
 	bytes  int                    // of the snapshots up to covered, while that is not applied
 	// Indexes of the last proposed floor or prune record, of the last manifest change, and of the last snapshot.
 	step, change, covered uint64
@@ -80,7 +85,9 @@ func (s *Shard) proposeAlone(now int64, rec entry.Record, fx *Effects) uint64 {
 func (s *Shard) raiseFloor(now int64, fx *Effects) (err error) {
 	w, floor, sealed := &s.floor, s.index.Floor().Index, s.index.Manifest().Sealed
 	budget := floorGrains + s.Stats.Turns - w.turns
-	w.turns = s.Stats.Turns
+	if w.turns != s.Stats.Turns {
+		w.turns, w.active = s.Stats.Turns, now
+	}
 	prune := floor > 0 && s.index.NeedsPruning()
 	if !s.leading || floor == sealed && !prune || w.step > s.Applied() {
 		return nil
@@ -89,7 +96,11 @@ func (s *Shard) raiseFloor(now int64, fx *Effects) (err error) {
 		return nil
 	}
 	if limit := min(sealed, s.TakenIn()); w.to == 0 && limit > floor {
-		w.to, w.grains, err = s.index.NextFloor(limit, cmp.Or(s.cfg.FloorStepBytes, floorStepBytes+4*s.pending))
+		size, admitted := s.admitFloorStep(now)
+		if !admitted {
+			return nil
+		}
+		w.to, w.grains, err = s.index.NextFloor(limit, cmp.Or(s.cfg.FloorStepBytes, size+4*s.pending))
 		if err != nil {
 			return fmt.Errorf("shard %d: cannot raise the floor: %w", s.cfg.Shard, err)
 		}
@@ -117,6 +128,26 @@ func (s *Shard) raiseFloor(now int64, fx *Effects) (err error) {
 		w.step = s.proposeAlone(now, entry.Record{Type: entry.Prune}, fx)
 	}
 	return nil
+}
+
+// admitFloorStep returns how much log the next step may pass. Steps grow with the number of segments that wait, so the
+// floor keeps up with sealing however small the budget is.
+func (s *Shard) admitFloorStep(now int64) (bytes int, admitted bool) {
+	quiet := now-s.floor.active > floorQuiet.Microseconds() && !s.contended()
+	if s.cfg.Pacer == nil || quiet {
+		return floorStepBytes, true
+	}
+	bytes = pacedFloorBytes
+	for _, segment := range slices.Backward(s.index.Manifest().Segments) {
+		if segment.First <= s.index.Floor().Index+1 {
+			break
+		}
+		bytes *= 4
+		if bytes >= floorStepBytes {
+			return floorStepBytes, true
+		}
+	}
+	return bytes, s.cfg.Pacer.Admit(pacedFloorCost)
 }
 
 // uncovered loads the grain of a record that no snapshot covers by now, and otherwise returns nil. A failure is

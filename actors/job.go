@@ -19,6 +19,16 @@ type Background struct {
 	Run func(context.Context) error
 }
 
+// Pacer admits the background work that runs on a shard's own goroutine. Its methods must not block.
+type Pacer interface {
+	// Contended reports whether the cluster serves calls, so that steps should be short.
+	Contended() bool
+	// Admit reports whether a step with a cost in bytes may run. If not, the shard gets an [Idle] once it may.
+	Admit(cost int) bool
+}
+
+func (s *Shard) contended() bool { return s.cfg.Pacer != nil && s.cfg.Pacer.Contended() }
+
 var jobs = map[string]func(request []byte) Job{}
 
 // RegisterJob declares a method of [Call] that starts a job. Register methods only during package initialization.

@@ -15,6 +15,10 @@ const (
 	scanRecordCost = 2 << 10 // to find and replay one record
 	// scanStepCost keeps a step, during which the shard runs no turn, to a few milliseconds.
 	scanStepCost = 1 << 20
+	// Beside calls, all work counts contendedScanFactor times. That shortens the steps, and pays for their CPU time.
+	contendedScanFactor = 8
+	// contendedScanGrains then end a page of present states.
+	contendedScanGrains = 128
 	// scanSteps may prepare one read of the archive.
 	scanSteps = 64
 	// scanPageBytes of states end a page.
@@ -44,6 +48,7 @@ type StateScan struct {
 	fetched  bool
 	fault    error // of the fetch, which only the shard can tell from a replaced segment
 	cost     int   // of this step
+	factor   int   // by which cost counts
 	bytes    int   // of States
 	held     int   // by archived
 }
@@ -58,7 +63,11 @@ type ScannedState struct {
 
 // ScanStates runs one step of a scan. The page is complete when it returns no background work.
 func (s *Shard) ScanStates(q *StateScan) (next *Background, err error) {
-	if q.cost, q.steps = 0, q.steps+1; q.kind == nil {
+	q.cost, q.factor, q.steps = 0, 1, q.steps+1
+	if s.contended() {
+		q.factor = contendedScanFactor
+	}
+	if q.kind == nil {
 		if err := s.listForScan(q); err != nil {
 			return nil, err
 		}
@@ -77,13 +86,16 @@ func (s *Shard) ScanStates(q *StateScan) (next *Background, err error) {
 	if q.cost < scanStepCost/64 {
 		q.cost = 0 // as cheap as an ordinary read
 	}
-	return &Background{Cost: q.cost / 4}, err
+	return &Background{Cost: q.factor * q.cost / 4}, err
 }
 
 func (s *Shard) listForScan(q *StateScan) (err error) {
 	var ok bool
 	if q.kind, ok = s.cfg.Catalog.Kind(q.Kind); !ok {
 		return failf(LogicMissing, "the leader of the shard has no kind %q", excerpt(q.Kind))
+	}
+	if s.contended() && q.At == 0 {
+		q.Limit = min(q.Limit, contendedScanGrains)
 	}
 	if q.To != q.From+"\x00" {
 		if q.listed, err = s.index.List("", q.Kind, "", q.From, q.Limit); err != nil {
@@ -118,7 +130,7 @@ func (q *StateScan) add(key string, seq uint64, time int64, state []byte) {
 }
 
 func (s *Shard) scanListed(q *StateScan) error {
-	for len(q.listed) > 0 && q.cost < scanStepCost && q.bytes < scanPageBytes {
+	for len(q.listed) > 0 && q.factor*q.cost < scanStepCost && q.bytes < scanPageBytes {
 		if err := s.scanGrain(q, q.listed[0].Key); err != nil {
 			return err
 		}
@@ -212,7 +224,7 @@ func (q *StateScan) fetch(ctx context.Context) error {
 }
 
 func (s *Shard) scanArchived(q *StateScan) error {
-	for len(q.archived) > 0 && q.cost < scanStepCost {
+	for len(q.archived) > 0 && q.factor*q.cost < scanStepCost {
 		p := q.archived[0]
 		if s.index.Outdated(p.grain, q.fault) {
 			return failf(ArchiveUnavailable, "retention rewrote history during the read")

@@ -98,6 +98,8 @@ type Config struct {
 	// Watch is told of each turn; may be nil. Condemned are events whose turns are not to run; nil with Watch.
 	Watch     Watch
 	Condemned *Condemned
+	// Pacer may be nil, which leaves floor steps and scans unthrottled.
+	Pacer Pacer
 	// Tracer may be nil.
 	Tracer Tracer
 	// Observe, if set, is called for each committed record that this replica made as leader, so for no record twice.

@@ -11,6 +11,8 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/query/scan"
@@ -24,7 +26,7 @@ const reloadPause = 50 * time.Millisecond
 // errStale makes a worker read its app and its part again.
 var errStale = errors.New("the app or the part has changed")
 
-// Admit waits until a source of bulk work may commit some events. Call done after the commit.
+// Admit waits until a source of bulk work may commit some events. Call done once they have taken effect.
 type Admit func(ctx context.Context, source string, events, bytes int) (done func(), err error)
 
 // Backfills returns a function that lists a worker for each of [Service.Parts].
@@ -49,8 +51,6 @@ type worker struct {
 	app     *App
 	state   *pb.Part
 	markers markers
-	// sent covers the sends that may be on their way.
-	sent Barrier
 }
 
 // Backfill returns nil once a part is filled or its backfill has ended. After an error, it resumes where it stopped.
@@ -80,16 +80,13 @@ func (w *worker) fill(ctx context.Context) error {
 	} else if w.state.Revision == 0 {
 		return errStale
 	}
-	w.sent = Barrier{w.Grains.Table().Shard("", app.BackfillKind, w.part.String()): 0} // those of earlier workers
-	err := w.AwaitDelivery(ctx, w.sent)
+	sent := Barrier{w.Grains.Table().Shard("", app.BackfillKind, w.part.String()): 0} // those of earlier workers
+	err := w.awaitSamples(ctx, sent)
 	if err == nil {
 		err = w.loadMarkers(ctx, w.part.App, &w.markers)
 	}
 	for err == nil && len(w.state.Ranges) > 0 {
 		err = w.fillPage(ctx)
-	}
-	if err == nil {
-		err = w.awaitSamples(ctx, w.sent)
 	}
 	if err == nil && len(w.app.Pending.Labels) > 0 {
 		err = w.awaitLabels(ctx, w.part.App)
@@ -132,13 +129,19 @@ func (w *worker) fillPage(ctx context.Context) error {
 	b, err := w.newRefill(ctx, page.Rows, r)
 	for last := false; err == nil && !last; {
 		e := &pb.Advance{Ranges: others, ExpiredBefore: page.ExpiredBefore, Shard: page.Shard, Index: page.Next.End}
-		if last = b.take(e, r, w.markers.times); last {
+		sends := grains.MaxEffects
+		if pace.Contended(ctx) {
+			sends = contendedSends
+		}
+		last = b.take(e, r, w.markers.times, sends)
+		if last {
 			r.Cursor = page.Next
 		}
 		if !last || !page.Done || !final {
 			e.Ranges = append([]*pb.Range{r}, others...)
 		}
 		err = w.commit(ctx, e)
+		pace.Yield(ctx)
 		r = proto.CloneOf(r) // the shard may keep the event
 	}
 	if wait := w.fence.Sub(clock.Now()); err == nil && page.Done && !final && wait > 0 {
@@ -147,7 +150,7 @@ func (w *worker) fillPage(ctx context.Context) error {
 	return err
 }
 
-// commit journals an advance, and then waits for the sends of the one before it.
+// commit journals an advance and waits for its sends. They are most of the work, so admission covers them too.
 func (w *worker) commit(ctx context.Context, e *pb.Advance) error {
 	e.Revision, e.Deletions = w.state.Revision, w.markers.seq
 	event, err := w.Grains.Event(w.part.grain(), e)
@@ -158,25 +161,26 @@ func (w *worker) commit(ctx context.Context, e *pb.Advance) error {
 	if err != nil {
 		return err
 	}
+	defer done()
 	options := shardcall.CommitOptions{Ask: true, Started: true}
 	results, err := w.Grains.StartCommit(ctx, []actors.Event{event}, options).Wait(ctx)
-	if done(); err != nil {
+	if err != nil {
 		return err
 	}
-	result, earlier := results[0], w.sent
+	result := results[0]
 	if refusal := answer.Outcome(result.Outcome, result.Reason); refusal != nil && result.Outcome != actors.Rejected {
 		return refusal
 	} else if refusal != nil || result.Reply == nil {
 		return errStale
 	}
-	w.state, w.sent = &pb.Part{}, Barrier{}.Add(result)
+	w.state = &pb.Part{}
 	if err = shardcall.DecodeReply(result.Reply, w.state); err == nil && len(w.state.Deleted) > 0 {
 		err = w.loadMarkers(ctx, w.part.App, &w.markers)
 	}
 	if err != nil {
 		return err
 	}
-	return w.awaitSamples(ctx, earlier)
+	return w.awaitSamples(ctx, Barrier{}.Add(result))
 }
 
 // awaitSamples also waits for the pairs that the samples cause, which would otherwise pile up.

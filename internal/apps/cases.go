@@ -8,6 +8,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -124,6 +125,7 @@ func (s *Service) closeAndDelete(ctx context.Context, a *App, grain grains.Ref) 
 // deleteIdleOwners deletes a shard's entities under a prefix that have no record since a time, with their cases.
 func (s *Service) deleteIdleOwners(ctx context.Context, name string, shard uint64, prefix string, before int64) error {
 	for q := (&idleRequest{Prefix: prefix, Before: before}); ; q.After = q.Last {
+		pace.Yield(ctx)
 		// A backfill of labels could open a case again that it read before the deletion.
 		a, err := s.Load(ctx, name)
 		if err != nil || a.fillsLabels() {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -49,6 +50,7 @@ func (s *Service) Purge(ctx context.Context, name string) error {
 	}
 	if wait := time.UnixMicro(a.State.Changed).Add(app.Fence).Sub(s.Now()); wait > 0 {
 		s.Grains.Clock.Wait(ctx, nil, min(wait, app.Fence))
+		pace.Resume(ctx)
 	}
 	// A send on its way would create its target again. None is left once a round after a barrier finds no grain.
 	for found, revision := true, a.State.Revision; found; {
@@ -109,6 +111,7 @@ func (s *Service) purgeShard(ctx context.Context, name string, shard uint64) (al
 				return all, err
 			}
 			all.Found, all.Gave, q.After = all.Found || res.Found, res.Gave, res.Next
+			pace.Yield(ctx)
 		}
 	}
 	return all, nil

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -21,6 +22,8 @@ import (
 const (
 	// An advance ends with the event that reaches maxAdvanceBytes.
 	maxAdvanceBytes = 256 << 10
+	// Beside calls, it ends with the event that reaches contendedSends. Each send may load a grain ahead of a call.
+	contendedSends = 64
 	// An update ends with the event that reaches maxVisits, so that one turn can send its pairs.
 	maxVisits = grains.MaxEffects/aggregate.MaxVisitSends - spec.MaxPairings
 )
@@ -98,6 +101,7 @@ func (w *worker) newRefill(ctx context.Context, rows []scan.Row, r *pb.Range) (*
 		return slices.ContainsFunc(e.Features, spec.OfDecisions)
 	})
 	for i := range rows {
+		pace.Yield(ctx)
 		row := &rows[i]
 		applied, provisional := routedWith(row.Value)
 		if row.Outcome != scan.Applied || provisional || applied < w.app.State.Created || applied >= b.since ||
@@ -230,9 +234,9 @@ func (b *refill) predatesTTL(t missedTarget, arrived int64) bool {
 
 // take moves the sends of the next events into an advance, and notes the last of them in a range. It reports whether
 // no events remain.
-func (b *refill) take(e *pb.Advance, r *pb.Range, deleted map[uint64]int64) (last bool) {
+func (b *refill) take(e *pb.Advance, r *pb.Range, deleted map[uint64]int64, sends int) (last bool) {
 	builders, owners := map[string]*updateBuilder{}, map[uint64]bool{}
-	for bytes := 0; len(b.events) > 0 && bytes < maxAdvanceBytes; {
+	for bytes := 0; len(b.events) > 0 && bytes < maxAdvanceBytes && sendsOf(e) < sends; {
 		event := &b.events[0]
 		if sendsOf(e)+event.maxSends() >= grains.MaxEffects { // the reply is an effect too
 			break

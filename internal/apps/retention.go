@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/cluster/expiry"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -165,6 +166,7 @@ func (c Cleaner) Workers(ctx context.Context) (map[string]func(context.Context) 
 func (c Cleaner) ExpireSoon(ctx context.Context, name string) error {
 	clock, checked := c.Grains.Clock, map[string]time.Time{}
 	for ; ctx.Err() == nil; clock.Wait(ctx, nil, minCheck) {
+		pace.Resume(ctx)
 		a, err := c.Read(ctx, name)
 		if err != nil {
 			return err

@@ -19,6 +19,7 @@ import (
 	"github.com/granary-dev/granary/internal/apps/backtest"
 	"github.com/granary-dev/granary/internal/apps/history"
 	"github.com/granary-dev/granary/internal/auth"
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/base/spelling"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -43,6 +44,8 @@ type Backtests struct {
 	Life    *api.Lifecycle
 	// Limits bound the time and temporary space of a backtest, as they do for a training set.
 	Limits sql.Limits
+	// Budget may be nil.
+	Budget pace.Budget
 
 	running atomic.Int32
 }
@@ -65,7 +68,7 @@ func (s *Backtests) backtestApp(req *appv1.BacktestAppRequest, srv grpc.ServerSt
 	defer s.running.Add(-1)
 	ctx, stop := s.Life.UntilStopping(srv.Context())
 	defer stop()
-	ctx, cancel := s.Limits.WithTimeout(ctx)
+	ctx, cancel := s.Limits.WithTimeout(pace.With(ctx, s.Budget))
 	defer cancel()
 	b := &backtestCall{responses: make(chan *appv1.BacktestAppResponse)}
 	err := s.prepare(ctx, req, b)

@@ -21,6 +21,7 @@ import (
 	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/base/clusterversion"
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/query/scan"
 	"github.com/granary-dev/granary/internal/query/sql"
@@ -52,7 +53,9 @@ type Service struct {
 	Admin     *admin.Service
 
 	// Limits bound one query, and Queries is how many run at once.
-	Limits  sql.Limits
+	Limits sql.Limits
+	// Budget may be nil.
+	Budget  pace.Budget
 	Queries int
 	// BodyTimeout is how long a response over HTTP/1.1 may take, and SendTimeout one of a stream.
 	BodyTimeout, SendTimeout time.Duration
@@ -139,7 +142,7 @@ func (s *Service) withQuery(ctx context.Context, req sqlRequest, run func(*sqlQu
 	}
 	ctx, stop := s.Life.UntilStopping(ctx)
 	defer stop()
-	ctx, cancel := s.Limits.WithTimeout(ctx)
+	ctx, cancel := s.Limits.WithTimeout(pace.With(ctx, s.Budget))
 	defer cancel()
 	defer func() { err = sqlFailure(ctx, err) }()
 	select {
@@ -158,6 +161,7 @@ func (s *Service) withQuery(ctx context.Context, req sqlRequest, run func(*sqlQu
 	}
 	defer q.Close()
 	q.ctx = ctx
+	pace.Resume(ctx) // after the wait for a slot
 	return run(q)
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/internal/base/extsort"
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -51,6 +52,7 @@ func (c *computation) join(ctx context.Context) error {
 	var labels []*pb.Label
 	var current [2]string
 	for record, err := range c.byID.All() {
+		pace.Yield(ctx)
 		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/internal/base/extsort"
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -69,6 +70,7 @@ func (c *computation) replayVisitors(ctx context.Context) error {
 	var currentKey string
 	var currentUse use
 	for record, err := range c.byVisitor.All() {
+		pace.Yield(ctx)
 		err = cmp.Or(err, context.Cause(ctx))
 		if err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"github.com/granary-dev/granary/internal/base/extsort"
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -40,6 +41,7 @@ func (c *computation) replayByTime(ctx context.Context) error {
 	var current lives
 	var currentKey string
 	for record, err := range c.byKey.All() {
+		pace.Yield(ctx)
 		err = cmp.Or(err, context.Cause(ctx))
 		if err != nil {
 			return err
@@ -103,6 +105,7 @@ func (c *computation) replayByArrival(ctx context.Context) error {
 	var current arrival
 	var state *pb.Entity
 	for record, err := range c.byArrival.All() {
+		pace.Yield(ctx)
 		err = cmp.Or(err, context.Cause(ctx))
 		if err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/internal/base/extsort"
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -15,6 +16,7 @@ import (
 func (c *computation) assemble(ctx context.Context, yield func(*Row, error) bool) error {
 	var row *Row
 	for record, err := range c.byTime.All() {
+		pace.Yield(ctx)
 		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
 			return err
 		}

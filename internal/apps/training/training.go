@@ -19,6 +19,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/granary-dev/granary/internal/base/extsort"
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -249,6 +250,7 @@ func nextOrder(r *extsort.Record) order {
 // distribute fills byKey and byID, and adds the events of the rows to byTime.
 func (c *computation) distribute(ctx context.Context, events iter.Seq2[Event, error]) error {
 	for e, err := range events {
+		pace.Yield(ctx)
 		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
 			return err
 		}

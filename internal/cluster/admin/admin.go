@@ -14,6 +14,7 @@ import (
 	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/cluster/directory"
 	"github.com/granary-dev/granary/internal/cluster/engine"
@@ -46,6 +47,9 @@ func NewCluster(e *engine.Engine, m *metrics.Meter, n *peer.Network, v *versions
 
 // Flow returns the flow control for the node's gateway.
 func (c *Cluster) Flow() *flow.Controller { return c.meter.Flow }
+
+// Budget returns the node's budget for background work.
+func (c *Cluster) Budget() pace.Budget { return c.engine.Admission }
 
 // Problems returns the node's problem board.
 func (c *Cluster) Problems() *problem.Board { return c.meter.Problems() }

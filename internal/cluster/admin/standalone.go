@@ -16,6 +16,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/overview"
 	"github.com/granary-dev/granary/internal/base/clusterversion"
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/cluster/engine"
 	"github.com/granary-dev/granary/internal/cluster/flow"
@@ -45,6 +46,9 @@ func NewStandalone(e *engine.Engine, m *metrics.Meter, version string) *Standalo
 
 // Flow returns the flow control for the node's gateway.
 func (s *Standalone) Flow() *flow.Controller { return s.meter.Flow }
+
+// Budget returns the node's budget for background work.
+func (s *Standalone) Budget() pace.Budget { return s.engine.Admission }
 
 // Problems returns the node's problem board.
 func (s *Standalone) Problems() *problem.Board { return s.meter.Problems() }

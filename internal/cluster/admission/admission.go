@@ -1,5 +1,6 @@
-// Package admission throttles a node's background work with one byte budget. The budget shrinks while the CPU or the
-// store is overloaded and grows while work waits for it. See docs/adr/0025-admission-control.md.
+// Package admission throttles a node's background work with one byte budget. The budget shrinks while calls are
+// slow or the CPU or the store is overloaded, and grows while work waits for it. While calls are served, work also pays
+// for its CPU time. See docs/adr/0025-admission-control.md.
 //
 // Invariant: every class makes progress under any load, and recovery gets at least [RecoveryRate].
 package admission
@@ -8,6 +9,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -23,7 +25,7 @@ type Class int
 const (
 	Recovery    Class = iota // Raft snapshots that restore a shard's fault tolerance
 	Rebalance                // moves and split copies
-	Maintenance              // consistency checks and other scans
+	Maintenance              // all other background work
 	classCount
 )
 
@@ -56,7 +58,12 @@ type request struct {
 
 // Controller shares the budget among the classes by start-time fair queuing. It is safe for concurrent use.
 type Controller struct {
+	// CallLatency returns the cluster's tail latency, or 0 without calls. ProcessTime returns the CPU time of the
+	// process, or 0. The owner may replace both before the first use.
+	CallLatency, ProcessTime func() time.Duration
+
 	sample   func() Signals
+	free     *rate.Limiter // for CPU time only
 	reserved *rate.Limiter // for recovery only
 	metrics  metrics
 	wake     chan struct{}
@@ -72,21 +79,29 @@ type Controller struct {
 
 // New returns a controller that reads the node's load from sample, usually a [Sampler]. Call [Controller.Run] next.
 func New(sample func() Signals) *Controller {
+	unknown := func() time.Duration { return 0 }
 	return &Controller{
-		sample:   sample,
-		reserved: rate.NewLimiter(RecoveryRate, RecoveryRate/4),
-		metrics:  newMetrics(),
-		wake:     make(chan struct{}, 1),
-		stopped:  make(chan struct{}),
+		CallLatency: unknown,
+		ProcessTime: unknown,
+		free:        rate.NewLimiter(freeRate, freeBurst),
+		sample:      sample,
+		reserved:    rate.NewLimiter(RecoveryRate, RecoveryRate/4),
+		metrics:     newMetrics(),
+		wake:        make(chan struct{}, 1),
+		stopped:     make(chan struct{}),
 	}
 }
 
 // Wait blocks until the caller may read or write the given number of bytes.
 func (c *Controller) Wait(ctx context.Context, class Class, bytes int) error {
+	return c.wait(ctx, class, bytes, Quantum)
+}
+
+func (c *Controller) wait(ctx context.Context, class Class, bytes, quantum int) error {
 	start := time.Now()
 	defer func() { c.metrics.waited.WithLabelValues(class.String()).Add(time.Since(start).Seconds()) }()
-	for ; bytes > 0 && ctx.Err() == nil; bytes -= Quantum {
-		n := min(bytes, Quantum)
+	for ; bytes > 0 && ctx.Err() == nil; bytes -= quantum {
+		n := min(bytes, quantum)
 		if class != Recovery || !c.reserved.AllowN(time.Now(), n) {
 			if err := c.await(ctx, c.enqueue(class, n)); err != nil {
 				return err
@@ -176,12 +191,12 @@ func (c *Controller) grant() int {
 // Run grants requests and adjusts the budget until ctx ends. It takes no sample after it returns.
 func (c *Controller) Run(ctx context.Context) {
 	defer close(c.stopped)
-	b := budget{rate: initialRate}
+	b := budget{rate: initialRate, cpus: runtime.GOMAXPROCS(0)}
 	limiter := rate.NewLimiter(initialRate, Quantum)
 	sampled, used := time.Now(), 0
 	for ctx.Err() == nil {
 		if elapsed := time.Since(sampled); elapsed >= sampleInterval {
-			overloaded := b.update(c.sample(), float64(used)/elapsed.Seconds())
+			overloaded := b.update(c.sample(), c.CallLatency(), float64(used)/elapsed.Seconds())
 			c.metrics.observe(c.capped(b.rate), overloaded, elapsed)
 			sampled, used = time.Now(), 0
 		}
@@ -189,11 +204,16 @@ func (c *Controller) Run(ctx context.Context) {
 		limiter.SetLimit(rate.Limit(limit))
 		limiter.SetBurst(max(Quantum, int(limit*burstTime.Seconds())))
 		delay, wake := idleSampleInterval, c.wake
+		if c.Contended() { // to learn the usual latency
+			delay = sampleInterval
+		}
 		// The delay follows the grant, so its receiver can queue again before the next request is chosen.
 		if n := c.grant(); n > 0 {
 			used += n
 			c.granted.Add(uint64(n))
-			delay, wake = limiter.ReserveN(time.Now(), n).Delay(), nil
+			for ; n > 0; n -= Quantum { // the limiter refuses more than its burst
+				delay, wake = limiter.ReserveN(time.Now(), min(n, Quantum)).Delay(), nil
+			}
 		}
 		select {
 		case <-time.After(delay):

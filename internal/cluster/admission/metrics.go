@@ -8,6 +8,7 @@ import (
 
 type metrics struct {
 	budget                       prometheus.Gauge
+	cpu                          prometheus.Counter
 	admitted, waited, overloaded *prometheus.CounterVec
 }
 
@@ -19,6 +20,9 @@ func newMetrics() metrics {
 		budget: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "granary_admission_budget_bytes_per_second", Help: "Current budget for background work.",
 		}),
+		cpu: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "granary_admission_cpu_seconds_total", Help: "CPU time charged to background work while calls were served.",
+		}),
 		admitted: counter("granary_admission_bytes_total", "class", "Bytes of background work admitted."),
 		waited:   counter("granary_admission_wait_seconds_total", "class", "Time that background work waited."),
 		overloaded: counter("granary_admission_overload_seconds_total", "signal",
@@ -29,7 +33,7 @@ func newMetrics() metrics {
 		m.admitted.WithLabelValues(class.String())
 		m.waited.WithLabelValues(class.String())
 	}
-	for _, s := range []signal{schedulerSignal, l0Signal, fsyncSignal} {
+	for _, s := range []signal{schedulerSignal, l0Signal, fsyncSignal, callsSignal} {
 		m.overloaded.WithLabelValues(string(s))
 	}
 	return m
@@ -48,6 +52,7 @@ func (c *Controller) Describe(to chan<- *prometheus.Desc) { prometheus.DescribeB
 // Collect implements [prometheus.Collector].
 func (c *Controller) Collect(to chan<- prometheus.Metric) {
 	c.metrics.budget.Collect(to)
+	c.metrics.cpu.Collect(to)
 	c.metrics.admitted.Collect(to)
 	c.metrics.waited.Collect(to)
 	c.metrics.overloaded.Collect(to)

@@ -2,6 +2,7 @@ package archiver
 
 import (
 	"math"
+	"time"
 
 	"github.com/granary-dev/granary/internal/cluster/replica"
 )
@@ -56,8 +57,8 @@ func (a *Archiver) sealingFails(led []replica.History) bool {
 	return false
 }
 
-// Discount returns what admission should charge for bytes of work. The charge halves with each half segment of debt,
+// Discount returns what admission should charge for bytes or time. The charge halves with each half segment of debt,
 // so sealing speeds up gradually until it matches ingest, however small the budget is.
-func Discount(bytes int, debt float64) int {
-	return int(math.Ceil(float64(bytes) * math.Exp2(-2*debt)))
+func Discount[Cost int | time.Duration](cost Cost, debt float64) Cost {
+	return Cost(math.Ceil(float64(cost) * math.Exp2(-2*debt)))
 }

@@ -17,19 +17,19 @@ const (
 	pressureSealShare = 64
 )
 
-// underPressure reports whether any node's disk is full. That node has transferred its leaderships, so it depends on
+// UnderPressure reports whether any node's disk is full. That node has transferred its leaderships, so it depends on
 // the others to free its space.
-func (a *Archiver) underPressure() bool { return a.cfg.Store.Full() || a.cfg.Directory.AnyDiskFull() }
+func (a *Archiver) UnderPressure() bool { return a.cfg.Store.Full() || a.cfg.Directory.AnyDiskFull() }
 
 // due is like elapsed, but holds much sooner under pressure.
 func (a *Archiver) due(since int64, period time.Duration) bool {
-	return a.elapsed(since, period) || a.elapsed(since, period/pressureSpeedup) && a.underPressure()
+	return a.elapsed(since, period) || a.elapsed(since, period/pressureSpeedup) && a.UnderPressure()
 }
 
 // sealsEarly reports whether pressure makes the log worth a small segment.
 func (l *leader) sealsEarly() bool {
 	return l.UnsealedBytes >= uint64(l.cfg.SealBytes/pressureSealShare) &&
-		l.elapsed(l.sealedAt, l.cfg.RewriteInterval/pressureSpeedup) && l.underPressure()
+		l.elapsed(l.sealedAt, l.cfg.RewriteInterval/pressureSpeedup) && l.UnderPressure()
 }
 
 // stoppedAppending reports whether a follower refuses entries for lack of room. Keeping the log for it would fill this

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/cluster/admission"
 )
 
@@ -43,11 +44,16 @@ func (e *Engine) archiveReads() func(*actors.Read, func(context.Context)) bool {
 			defer queue.Release(1)
 			ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
 			defer cancel()
+			if scan {
+				ctx = pace.With(ctx, e.Admission)
+			}
 			// If either wait fails, fetch reports the timeout.
 			if e.Admission.Wait(ctx, admission.Maintenance, cost) == nil && workers.Acquire(ctx, 1) == nil {
 				defer workers.Release(1)
 			}
+			pace.Resume(ctx)
 			fetch(ctx)
+			pace.Yield(ctx) // it holds the worker, and so delays the next page instead of this one
 		})
 		return true
 	}

@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"sync/atomic"
 
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cluster/admission"
 	"github.com/granary-dev/granary/internal/cluster/archiver"
@@ -27,9 +28,11 @@ func (e *Engine) OpenArchiver(cfg archiver.Config) {
 	cfg.WithTimeout, cfg.Problems = context.WithTimeout, &e.Problems
 	cfg.Post = func(shard uint64, input any) { e.Get(shard).Post(input) }
 	cfg.Admit = func(ctx context.Context, urgent bool, bytes int) error {
+		defer pace.Resume(ctx)
 		if urgent {
 			return e.Admission.Wait(ctx, admission.Recovery, bytes)
 		}
+		pace.Yield(ctx)
 		return e.Admission.Wait(ctx, admission.Maintenance, archiver.Discount(bytes, e.SealingDebt()))
 	}
 	e.Archiver = archiver.New(cfg)
@@ -40,7 +43,9 @@ func (e *Engine) startArchiver() {
 	for _, task := range e.Archiver.Tasks() {
 		e.Tasks.Go(func(ctx context.Context) {
 			for pause := archiver.BusyInterval; retry.Sleep(ctx, pause); {
-				if pause = archiver.Interval; task(ctx) {
+				busy := task(pace.With(ctx, archiverBudget{e.Admission, e}))
+				pause = archiver.Interval
+				if busy {
 					pause = archiver.BusyInterval
 				}
 			}

@@ -37,6 +37,7 @@ type worker struct {
 func (e *Engine) attach(r *replica.Replica) (wake func()) {
 	w := &worker{engine: e, replica: r, wake: tasks.NewSignal(), slot: slots.NewSlot()}
 	r.Watch, r.Poison.Build = &turnWatch{worker: w}, executableID()
+	r.Pacer = &shardPacer{worker: w}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.workers = append(e.workers, w)

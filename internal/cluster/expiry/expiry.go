@@ -10,6 +10,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/storage/retention"
 	"github.com/granary-dev/granary/persistence"
@@ -24,6 +25,7 @@ func call[Req, Res any](
 		return res, fmt.Errorf("shard %d: not in this node's routing table yet", shard)
 	}
 	response, err := m.OnShard(ctx, c, shard, &req)
+	pace.Yield(ctx)
 	if err != nil {
 		return res, fmt.Errorf("shard %d: %w", shard, cause(ctx, err))
 	}

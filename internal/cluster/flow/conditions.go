@@ -33,7 +33,7 @@ const (
 	minRate   = 256 << 10
 
 	reportTTL  = 3 * time.Second
-	reportSize = 9
+	reportSize = 9 // without CallLatency
 )
 
 // Report is what the other gateways need to know about a node.
@@ -44,16 +44,27 @@ type Report struct {
 	Latency time.Duration
 	// Debt is the sealing debt in segments.
 	Debt float64
+	// CallLatency is the tail latency of recent calls. It is 0 without any, and from older releases.
+	CallLatency time.Duration
 }
 
 // Encode returns the wire form, which is part of the peer protocol. Later releases may append to it.
 func (r Report) Encode() []byte {
-	data := make([]byte, 1, reportSize)
+	data := make([]byte, 1, reportSize+4)
 	if r.Calls {
 		data[0] = 1
 	}
-	data = binary.BigEndian.AppendUint32(data, uint32(min(r.Latency, maxLatency).Microseconds()))
-	return binary.BigEndian.AppendUint32(data, uint32(min(math.Round(r.Debt*1000), math.MaxUint32)))
+	data = appendLatency(data, r.Latency)
+	data = binary.BigEndian.AppendUint32(data, uint32(min(math.Round(r.Debt*1000), math.MaxUint32)))
+	return appendLatency(data, r.CallLatency)
+}
+
+func appendLatency(data []byte, d time.Duration) []byte {
+	return binary.BigEndian.AppendUint32(data, uint32(min(d, maxLatency).Microseconds()))
+}
+
+func decodeLatency(data []byte) time.Duration {
+	return min(time.Duration(binary.BigEndian.Uint32(data))*time.Microsecond, maxLatency)
 }
 
 // DecodeReport reads what [Report.Encode] wrote.
@@ -61,8 +72,13 @@ func DecodeReport(data []byte) (r Report, ok bool) {
 	if len(data) < reportSize {
 		return r, false
 	}
-	latency := time.Duration(binary.BigEndian.Uint32(data[1:])) * time.Microsecond
-	return Report{data[0]&1 != 0, min(latency, maxLatency), float64(binary.BigEndian.Uint32(data[5:])) / 1000}, true
+	r.Calls = data[0]&1 != 0
+	r.Latency = decodeLatency(data[1:])
+	r.Debt = float64(binary.BigEndian.Uint32(data[5:])) / 1000
+	if len(data) >= reportSize+4 {
+		r.CallLatency = decodeLatency(data[reportSize:])
+	}
+	return r, true
 }
 
 type peerReport struct {
@@ -91,6 +107,7 @@ func (c *Controller) Call(now time.Time) {
 	s := &c.conditions
 	credit := min(max(s.credit.Sub(now), 0)+callCredit, maxCredit)
 	s.credit = now.Add(credit)
+	c.calls.arrived = now
 	if s.local.Calls || credit <= minCredit {
 		c.mu.Unlock()
 		return
@@ -104,7 +121,10 @@ func (c *Controller) Sample(now time.Time, fsync, roundTrip time.Duration, debt 
 	c.mu.Lock()
 	s := &c.conditions
 	latency := s.fsyncs.minimum(fsync, fsyncSamples) + s.roundTrips.minimum(roundTrip, roundTripSamples)
-	s.local = Report{Calls: s.credit.Sub(now) > minCredit, Latency: latency, Debt: debt}
+	s.local = Report{Calls: s.credit.Sub(now) > minCredit, Latency: latency, Debt: debt, CallLatency: s.local.CallLatency}
+	if now.Sub(c.calls.since) >= callSilence {
+		c.endInterval(now)
+	}
 	c.announceAndUnlock(now)
 }
 
@@ -134,12 +154,15 @@ func (c *Controller) retarget(now time.Time) {
 			delete(c.conditions.peers, node)
 			continue
 		}
-		all = Report{all.Calls || r.Calls, max(all.Latency, r.Latency), max(all.Debt, r.Debt)}
+		all = Report{all.Calls || r.Calls, max(all.Latency, r.Latency), max(all.Debt, r.Debt),
+			max(all.CallLatency, r.CallLatency)}
 	}
-	target := bulkDelay + commitRounds*all.Latency
+	c.commit = commitRounds * all.Latency
+	target, callLatency := c.commit+bulkDelay, time.Duration(0)
 	if all.Calls {
-		target += callDelay - bulkDelay
+		target, callLatency = c.commit+callDelay, all.CallLatency
 	}
+	c.callLatency.Store(int64(callLatency))
 	if target < c.target { // the first calls should not wait for the feedback
 		c.window = max(minWindow, c.window*float64(target)/float64(c.target))
 	}

@@ -1,5 +1,6 @@
 // Package flow bounds the bulk work that a gateway has in flight by the time that it takes to commit. Calls share every
-// queue with that work, so short queues are what keeps them fast. See docs/adr/0025-admission-control.md.
+// queue with that work, so short queues are what keeps them fast. It also measures the latency of calls, to which
+// background work yields, and refuses calls beyond capacity. See docs/adr/0025-admission-control.md.
 //
 // The package takes the time as input. Production and the simulator both drive it.
 //
@@ -71,19 +72,23 @@ const (
 	flying
 	overdue
 	finished
+	calling // a small publish, which takes no part of the window
 )
 
 // Controller admits a gateway's bulk work. It is safe for concurrent use.
 type Controller struct {
 	// Announce, if set, sends a report to the other nodes. It must be set before the first use and must not block.
 	Announce func(Report)
-	// Refused counts the calls that gave up waiting for a ticket.
+	// Refused counts the calls that got no ticket.
 	Refused atomic.Uint64
 
-	wake func(after time.Duration)
+	wake        func(after time.Duration)
+	callLatency atomic.Int64
 
 	mu              sync.Mutex
 	conditions      conditions
+	calls           calls
+	commit          time.Duration // the latency without queues
 	target          time.Duration
 	rate            float64 // cost per second; +Inf without sealing debt
 	window          float64
@@ -124,6 +129,12 @@ func (c *Controller) Done(now time.Time, t *Ticket) {
 		return
 	}
 	c.mu.Lock()
+	if t.state == calling {
+		c.calls.inFlight--
+		c.calls.writes.add(now.Sub(t.since))
+		c.answerAndUnlock(now, now.Sub(t.since))
+		return
+	}
 	defer c.mu.Unlock()
 	if t.state == flying && t.since.After(c.timely) {
 		c.timely = t.since

@@ -247,7 +247,7 @@ func TestReportsExpire(t *testing.T) {
 }
 
 func FuzzReport(f *testing.F) {
-	f.Add(Report{true, time.Millisecond, 2.5}.Encode())
+	f.Add(Report{true, time.Millisecond, 2.5, time.Second}.Encode())
 	f.Add([]byte{1})
 	f.Add(slices.Repeat([]byte{0xff}, 2*reportSize))
 	f.Fuzz(func(t *testing.T, data []byte) {

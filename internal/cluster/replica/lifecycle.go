@@ -142,6 +142,7 @@ func (r *Replica) start(id uint64, index *persistence.Index, firstVoter uint64, 
 	c.Shard, c.Shards, c.Index, c.Route = r.Shard, uint64(routes.Len()), index, routeBy(routes)
 	c.OneLog, c.Watch, c.Condemned, c.Split = r.cfg.Standalone, r.Watch, &r.Poison, r.applySplit
 	c.Linger = true
+	c.Pacer = r.Pacer
 	c.LeaderTerm = r.set.leaderTerm
 	r.machine, r.index = actors.NewShard(c), index
 	applied, _ := index.Applied()

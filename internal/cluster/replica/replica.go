@@ -65,6 +65,8 @@ type Replica struct {
 	// Watch observes turns and Poison lists events that must not run. Both belong to the driver.
 	Watch  actors.Watch
 	Poison actors.Condemned
+	// Pacer may be set by the driver.
+	Pacer actors.Pacer
 
 	set  *Set
 	cfg  *Config

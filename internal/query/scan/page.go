@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
@@ -43,7 +44,8 @@ type JournalPage struct {
 	reads int
 }
 
-// Read passes entries to add until the range ends, the response is full or the page's bounds are reached.
+// Read passes entries to add until the range ends, the response is full or the page's bounds are reached. Beside
+// calls, a page is a single read.
 func (j *JournalPage) Read(
 	ctx context.Context, filter persistence.Filter, full func() bool, add func(*entry.Reader) error,
 ) error {
@@ -60,6 +62,9 @@ func (j *JournalPage) Read(
 			j.Bytes += e.Size()
 		}
 		j.At = end
+		if pace.Contended(ctx) {
+			break
+		}
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package scan
 import (
 	"context"
 
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
@@ -22,6 +23,7 @@ type Page struct {
 // ReadPage reads the journal at a cursor, which it does not modify. It waits only through the caller's clock. The
 // cursor's hashes must be within one initial shard.
 func ReadPage(ctx context.Context, shards shardcall.Caller, r Request, cursor *scanv1.Cursor) (*Page, error) {
+	defer pace.Resume(ctx) // the leader pays for the page
 	request, p := r.toProto(), &Page{}
 	request.Cursor, request.ReportExpired = cursor, true
 	err := shards.Retry(ctx, cursor.FirstHash, defaultRetry, func(shard uint64) error {

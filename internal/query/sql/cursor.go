@@ -11,6 +11,7 @@ import (
 
 	"github.com/ncruces/go-sqlite3"
 
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/query/scan"
 )
 
@@ -154,6 +155,7 @@ func (r *run) read(p *plan, arguments []argument) (_ rows, err error) {
 }
 
 func (c *cursor) Next() (err error) {
+	pace.Yield(c.s.run.ctx)
 	for {
 		if c.rows != nil {
 			if c.more, err = c.rows.next(); err != nil {

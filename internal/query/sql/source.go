@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/query/scan"
 )
 
@@ -49,6 +50,7 @@ func (r *read) scan(ctx context.Context, request scan.Request) iter.Seq2[[]scan.
 			scanner = r.s.run.Scanner
 		}
 		for rows, err := range scanner.Scan(ctx, request) {
+			pace.Resume(ctx) // the leader pays for the page
 			if r.s.run.Scanned.Add(uint64(len(rows))); !yield(rows, err) {
 				return
 			}

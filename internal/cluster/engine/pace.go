@@ -1,0 +1,47 @@
+package engine
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/granary-dev/granary/internal/cluster/admission"
+	"github.com/granary-dev/granary/internal/cluster/archiver"
+)
+
+// shardPacer implements [actors.Pacer]. It waits for admission on another goroutine, and then wakes the worker.
+type shardPacer struct {
+	*worker
+	requested bool // owned by the worker
+	granted   atomic.Bool
+}
+
+func (p *shardPacer) Contended() bool { return p.engine.Admission.Contended() }
+
+func (p *shardPacer) Admit(cost int) bool {
+	if p.granted.Swap(false) {
+		p.requested = false
+		return true
+	}
+	if !p.requested {
+		p.requested = true
+		p.engine.Tasks.Go(func(ctx context.Context) {
+			_ = p.engine.Admission.Wait(ctx, admission.Maintenance, cost) // it fails only when the node stops
+			p.granted.Store(true)
+			p.wake.Notify()
+		})
+	}
+	return false
+}
+
+// archiverBudget charges less as sealing falls behind, and nothing while a disk is full.
+type archiverBudget struct {
+	*admission.Controller
+	engine *Engine
+}
+
+func (b archiverBudget) Spend(ctx context.Context, cpu time.Duration) {
+	if !b.engine.Archiver.UnderPressure() {
+		b.Controller.Spend(ctx, archiver.Discount(cpu, b.engine.SealingDebt()))
+	}
+}

@@ -1,0 +1,129 @@
+package flow
+
+import (
+	"math"
+	"time"
+)
+
+const (
+	// Latencies are summarized every callInterval, and forgotten after callSilence without calls.
+	callInterval = 250 * time.Millisecond
+	callSilence  = time.Second
+
+	// A gateway is overloaded if three quarters of its writes took lateCall in lateIntervals in a row. The backlog of
+	// one stall drains sooner, and an unavailable shard delays fewer.
+	lateCall      = 500 * time.Millisecond
+	lateIntervals = 4
+	// It then keeps as many in flight as it answers in overloadWait, until it has refused none for overloadTime.
+	overloadWait = 200 * time.Millisecond
+	overloadTime = 2 * time.Second
+	// minWrites always fit, so that a few callers of a slow handler are never refused.
+	minWrites = 256
+
+	bucketsPerOctave = 4
+)
+
+// latencies is a histogram from 1 µs to 16 s.
+type latencies struct {
+	count   int
+	buckets [24 * bucketsPerOctave]int
+}
+
+func (l *latencies) add(d time.Duration) {
+	bucket := int(bucketsPerOctave * math.Log2(float64(max(1, d.Microseconds()))))
+	l.buckets[min(bucket, len(l.buckets)-1)]++
+	l.count++
+}
+
+// longest returns a lower bound of the longest latency after skipping some, or 0 if none is left.
+func (l *latencies) longest(skip int) time.Duration {
+	for i := len(l.buckets) - 1; i >= 0; i-- {
+		skip -= l.buckets[i]
+		if skip < 0 {
+			return time.Duration(math.Exp2(float64(i)/bucketsPerOctave)) * time.Microsecond
+		}
+	}
+	return 0
+}
+
+// tail returns the 99th percentile. It skips one outlier even among few calls.
+func (l *latencies) tail() time.Duration { return l.longest(min(1+l.count/100, l.count/2)) }
+
+// calls measures the latency-sensitive calls of a gateway, and limits the writes among them.
+type calls struct {
+	since       time.Time // start of the interval
+	all, writes latencies
+	arrived     time.Time // of the last call
+	inFlight    int       // writes
+	late        int       // intervals in a row
+	limit       int       // 0 without overload
+	pressed     time.Time // last refusal or late interval
+}
+
+// adjustLimit ends an interval, given what a commit takes without queues.
+func (s *calls) adjustLimit(now time.Time, commit time.Duration) {
+	wait := s.writes.longest(s.writes.count*3/4) - commit
+	s.late++
+	if wait < lateCall {
+		s.late = 0
+	}
+	if s.late >= lateIntervals {
+		s.pressed = now
+	}
+	switch {
+	case now.Sub(s.pressed) > overloadTime:
+		s.limit = 0
+	case wait < overloadWait/2: // if the limit is reached, its writes wait for a stalled shard
+		s.limit += s.limit / 2
+	default:
+		perSecond := float64(s.writes.count) / now.Sub(s.since).Seconds()
+		s.limit = max(minWrites, int(perSecond*(overloadWait+commit).Seconds()))
+	}
+}
+
+// AdmitWrite is [Controller.Call] for a small publish. It returns a ticket for [Controller.Done], or nil if the gateway
+// is overloaded. Unlike a replica's queue, this covers waits for lookups and for the CPU.
+func (c *Controller) AdmitWrite(now time.Time) *Ticket {
+	c.Call(now)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := &c.calls
+	if s.limit > 0 && s.inFlight >= s.limit {
+		s.pressed = now
+		c.Refused.Add(1)
+		return nil
+	}
+	s.inFlight++
+	return &Ticket{state: calling, since: now}
+}
+
+// Answered records the latency of a [Controller.Call].
+func (c *Controller) Answered(now time.Time, latency time.Duration) {
+	c.mu.Lock()
+	c.answerAndUnlock(now, latency)
+}
+
+func (c *Controller) answerAndUnlock(now time.Time, latency time.Duration) {
+	c.calls.all.add(latency)
+	if now.Sub(c.calls.since) < callInterval {
+		c.mu.Unlock()
+		return
+	}
+	c.endInterval(now)
+	c.announceAndUnlock(now)
+}
+
+func (c *Controller) endInterval(now time.Time) {
+	s, report := &c.calls, &c.conditions.local
+	switch {
+	case s.inFlight == 0 && now.Sub(s.arrived) >= callSilence:
+		report.CallLatency = 0
+	case s.all.count > 0:
+		report.CallLatency = s.all.tail()
+	}
+	s.adjustLimit(now, c.commit)
+	s.since, s.all, s.writes = now, latencies{}, latencies{}
+}
+
+// CallLatency returns the recent tail latency of calls at the slowest gateway, or 0 if none serves calls.
+func (c *Controller) CallLatency() time.Duration { return time.Duration(c.callLatency.Load()) }
