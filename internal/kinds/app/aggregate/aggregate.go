@@ -97,6 +97,8 @@ type Set struct {
 	Layout *pb.Layout
 	// Collecting keeps samples of any age, for a set that is merged into another.
 	Collecting bool
+	// scratch, if set, has the memory for new series.
+	scratch *scratch
 }
 
 // Of returns the set of an entity. It panics for a packed one, which would pass for empty.
@@ -137,7 +139,7 @@ func (set Set) open(id uint32) (series, bool) {
 	}
 	i, ok := set.search(id)
 	if !ok {
-		*set.Series = slices.Insert(*set.Series, i, &pb.Series{Id: id})
+		*set.Series = slices.Insert(*set.Series, i, set.scratch.newSeries(id))
 	}
 	return series{(*set.Series)[i], shape}, true
 }

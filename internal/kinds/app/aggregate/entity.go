@@ -2,27 +2,26 @@ package aggregate
 
 import (
 	"math"
-	"slices"
-	"sync"
-	"sync/atomic"
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/granary-dev/granary/internal/base/memo"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 // A stored entity is either packed, or has a layout and series. The functions in this file take both forms, and panic
 // on a corrupt one. All others take only the second.
 
-const maxSharedLayouts = 4096
-
-var (
-	scratches = sync.Pool{New: func() any { return &scratch{} }}
-
-	sharedLayouts  sync.Map // wire form to *pb.Layout
-	decodedLayouts atomic.Int64
-)
+// layouts has nil for a corrupt one.
+var layouts = memo.New(func(data string) *pb.Layout {
+	layout := &pb.Layout{}
+	err := layout.UnmarshalVT([]byte(data))
+	if err != nil {
+		return nil
+	}
+	return layout
+})
 
 func must[T any](v T, err error) T {
 	if err != nil {
@@ -38,17 +37,11 @@ func SharedLayout(data []byte) *pb.Layout { return must(decodeLayout(data)) }
 func decodeLayout(data []byte) (*pb.Layout, error) {
 	if len(data) == 0 {
 		return nil, nil
-	} else if layout, ok := sharedLayouts.Load(string(data)); ok {
-		return layout.(*pb.Layout), nil
 	}
-	layout := &pb.Layout{}
-	if err := layout.UnmarshalVT(data); err != nil {
-		return nil, err
+	layout := layouts.Get(data)
+	if layout == nil {
+		return nil, errPacked
 	}
-	if decodedLayouts.Add(1)%maxSharedLayouts == 0 {
-		sharedLayouts.Clear()
-	}
-	sharedLayouts.Store(string(data), layout)
 	return layout, nil
 }
 
@@ -63,7 +56,7 @@ func LayoutOf(e *pb.Entity) *pb.Layout {
 
 // Change gives an entity a newer layout, the samples of an update, and what a combiner has collected. Each may be
 // empty. With pack, a small entity is left packed. It returns what the visits among the samples send to items, whose
-// keys are ENTITY/KEY.
+// keys are ENTITY/KEY. It writes to the packed bytes in place, so the entity must not share them.
 func Change(e *pb.Entity, pack bool, layout, samples []byte, collected []*pb.Series) (pairs []*pb.Delivery) {
 	if pack && len(e.Packed) > 0 && len(layout)+len(collected) == 0 && Visits(samples) == 0 {
 		if longer := withTail(e.Packed, samples); longer != nil {
@@ -74,15 +67,21 @@ func Change(e *pb.Entity, pack bool, layout, samples []byte, collected []*pb.Ser
 	w, view := scratches.Get().(*scratch), e
 	defer scratches.Put(w)
 	if len(e.Packed) > 0 {
-		view = must(w.unpack(e.Packed))
+		view = must(w.unpack(e.Packed, 0))
+	} else if pack && len(e.Series) == 0 {
+		view = w.reset(e.Layout, 0)
 	}
 	SetLayout(view, SharedLayout(layout))
+	set := Of(view)
+	if view != e {
+		set = w.set()
+	}
 	var out outbox
-	Samples(&pb.Update{Samples: samples}, func(id uint32, sample Sample) { Of(view).add(id, sample, &out) })
-	Of(view).Merge(collected, math.MaxInt64)
+	Samples(&pb.Update{Samples: samples}, func(id uint32, sample Sample) { set.add(id, sample, &out) })
+	set.Merge(collected, math.MaxInt64)
 	switch {
 	case pack && packable(view):
-		e.Packed, e.Layout, e.Series = w.pack(view), nil, nil
+		e.Packed, e.Layout, e.Series = overwrite(e.Packed, w.pack(view)), nil, nil
 	case view != e:
 		e.Packed, e.Layout, e.Series = nil, view.Layout, cloneAll(view.Series)
 	}
@@ -101,7 +100,7 @@ func Unpack(e *pb.Entity) error {
 	if len(e.Packed) == 0 {
 		return nil
 	}
-	view, err := new(scratch).unpack(e.Packed)
+	view, err := new(scratch).unpack(e.Packed, 0)
 	if err == nil {
 		e.Packed, e.Layout, e.Series = nil, view.Layout, view.Series
 	}
@@ -109,7 +108,8 @@ func Unpack(e *pb.Entity) error {
 }
 
 // Read calls f with the layout and series of an entity, and the samples of some further updates. It does not modify the
-// entity. The view is valid during the call, and must not be modified.
+// entity. The view is valid during the call, and must not be modified. Reads of one entity may run concurrently only
+// if they have no updates.
 func Read(e *pb.Entity, updates [][]byte, f func(view *pb.Entity)) {
 	if len(e.Packed) == 0 && len(updates) == 0 {
 		f(e)
@@ -117,30 +117,13 @@ func Read(e *pb.Entity, updates [][]byte, f func(view *pb.Entity)) {
 	}
 	w := scratches.Get().(*scratch)
 	defer scratches.Put(w)
-	var view *pb.Entity
 	if len(e.Packed) > 0 {
-		view = must(w.unpack(e.Packed))
+		must(w.unpack(e.Packed, len(updates)))
 	} else {
-		view = w.copyColumns(e)
+		w.borrow(e, len(updates))
 	}
 	for _, samples := range updates {
-		Samples(&pb.Update{Samples: samples}, func(id uint32, sample Sample) {
-			if s, ok := Of(view).open(id); ok && sample.Kind == Plain {
-				series{Series: s.Series}.add(sample) // without its shape, a series leaves the shared tiles alone
-			}
-		})
+		Samples(&pb.Update{Samples: samples}, w.hold)
 	}
-	f(view)
-}
-
-// copyColumns returns an entity that shares only the tiles of another.
-func (w *scratch) copyColumns(e *pb.Entity) *pb.Entity {
-	w.numbers = w.numbers[:0]
-	view := &pb.Entity{Layout: e.Layout}
-	for _, s := range e.Series {
-		times, values := append(w.column(len(s.Times))[:0], s.Times...), append(w.column(len(s.Values))[:0], s.Values...)
-		view.Series = append(view.Series, &pb.Series{Id: s.Id, Times: times, Values: values, Texts: slices.Clone(s.Texts),
-			Tiles: s.Tiles, Rest: s.Rest, Newest: s.Newest})
-	}
-	return view
+	f(&w.entity)
 }

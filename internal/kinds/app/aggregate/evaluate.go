@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/bits"
 	"slices"
+	"sync"
 	"time"
 
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -147,13 +148,18 @@ func (w *window) empty() any {
 // secondsSince returns 0 for a time after that of the read.
 func (w *window) secondsSince(at int64) float64 { return float64(max(0, w.at-at)) / 1e6 }
 
+var hashTables = sync.Pool{New: func() any { return new([]int32) }}
+
 // countDistinct uses open addressing, which is several times faster here than sorting or a map.
 func countDistinct(values []int64) (n int64) {
-	var small [256]int32
-	slots := small[:]
-	if size := 2 << bits.Len(uint(len(values))); size > len(small) {
-		slots = make([]int32, size)
+	if len(values) < 2 {
+		return int64(len(values))
 	}
+	table, size := hashTables.Get().(*[]int32), 2<<bits.Len(uint(len(values)))
+	defer hashTables.Put(table)
+	*table = slices.Grow(*table, size)
+	slots := (*table)[:size]
+	clear(slots)
 	mask := uint32(len(slots) - 1)
 	for i, v := range values {
 		slot := mix(v) & mask

@@ -39,8 +39,6 @@ const (
 	maxRepeat = 127
 	// The tail may reach one part in tailShare of the rest, which spreads the cost of packing over several updates.
 	tailShare = 12
-	// room for added samples follows each unpacked column.
-	room = 8
 )
 
 var errPacked = errors.New("the packed state of the entity is corrupt")
@@ -54,16 +52,7 @@ func packable(e *pb.Entity) bool {
 	return samples <= maxPacked
 }
 
-// scratch is the memory for one unpacked entity.
-type scratch struct {
-	entity  pb.Entity
-	series  []*pb.Series
-	times   []int64
-	numbers []int64
-	data    []byte
-}
-
-// pack returns the packed form of an entity.
+// pack returns the packed form of an entity. It is valid until the next call.
 func (w *scratch) pack(e *pb.Entity) []byte {
 	data := appendMessage(w.data[:0], e.Layout)
 	data = append(data, 0, 0, 0, 0)
@@ -74,8 +63,11 @@ func (w *scratch) pack(e *pb.Entity) []byte {
 	data = binary.AppendUvarint(data, uint64(unit))
 	var last int64
 	for _, t := range w.times {
-		data = binary.AppendVarint(data, t/unit-last)
-		last = t / unit
+		if unit > 1 {
+			t /= unit
+		}
+		data = binary.AppendVarint(data, t-last)
+		last = t
 	}
 	data = binary.AppendUvarint(data, uint64(len(e.Series)))
 	for _, s := range e.Series {
@@ -83,7 +75,7 @@ func (w *scratch) pack(e *pb.Entity) []byte {
 	}
 	binary.LittleEndian.PutUint32(data[start-4:], uint32(len(data)-start))
 	w.data = data
-	return slices.Clone(data)
+	return data
 }
 
 // split returns the parts of a packed entity.
@@ -99,14 +91,25 @@ func split(packed []byte) (layout, body, tail []byte, _ error) {
 	return layout, rest[:size], rest[size:], nil
 }
 
-// withTail returns a copy of a packed entity with one more update, or nil if it is time to pack it again.
+// withTail appends an update to a packed entity, or returns nil if it is time to pack it again.
 func withTail(packed, samples []byte) []byte {
 	_, body, tail, err := split(packed)
-	size := protowire.SizeBytes(len(samples))
-	if err != nil || len(tail)+size > len(body)/tailShare {
+	size, free := protowire.SizeBytes(len(samples)), len(body)/tailShare-len(tail)
+	if err != nil || size > free {
 		return nil
 	}
-	return protowire.AppendBytes(append(make([]byte, 0, len(packed)+size), packed...), samples)
+	if cap(packed)-len(packed) < size { // append would grow it by more than the tail can use
+		packed = append(slices.Grow([]byte(nil), len(packed)+free), packed...)
+	}
+	return protowire.AppendBytes(packed, samples)
+}
+
+// overwrite copies a packed entity into the memory of its predecessor, if that has about the right size.
+func overwrite(old, packed []byte) []byte {
+	if len(packed) > cap(old) || len(packed) < cap(old)*3/4 {
+		old = nil
+	}
+	return append(old[:0], packed...)
 }
 
 func appendMessage(data []byte, m interface {
@@ -134,8 +137,10 @@ func (w *scratch) collectTimes(all []*pb.Series) {
 				w.times = append(w.times, t)
 			}
 		}
-		slices.Sort(w.times)
-		w.times = slices.Compact(w.times)
+		if len(w.times) > known {
+			slices.Sort(w.times)
+			w.times = slices.Compact(w.times)
+		}
 	}
 }
 
@@ -151,7 +156,8 @@ func unitOf(times []int64) int64 {
 
 func (w *scratch) appendSeries(data []byte, s *pb.Series) []byte {
 	n, flags, first := len(s.Times), valueFlags(s), 0
-	summary := pb.Series{Tiles: s.Tiles, Rest: s.Rest, Newest: s.Newest}
+	summary := &w.summary
+	summary.Tiles, summary.Rest, summary.Newest = s.Tiles, s.Rest, s.Newest
 	if n > 0 {
 		first, _ = slices.BinarySearch(w.times, s.Times[0])
 		if slices.Equal(s.Times, w.times[first:min(first+n, len(w.times))]) {
@@ -164,7 +170,7 @@ func (w *scratch) appendSeries(data []byte, s *pb.Series) []byte {
 	for _, number := range [...]int{int(s.Id), n, flags} {
 		data = binary.AppendUvarint(data, uint64(number))
 	}
-	data = appendMessage(data, &summary)
+	data = appendMessage(data, summary)
 	if flags&consecutive != 0 {
 		data = binary.AppendUvarint(data, uint64(first))
 	}
@@ -208,137 +214,4 @@ func appendValue(data []byte, values []int64, repeats bool) []byte {
 		}
 	}
 	return binary.AppendVarint(append(data, 0), values[last])
-}
-
-// unpacker reads a packed entity. After an error it returns zeros.
-type unpacker struct {
-	data []byte
-	err  error
-}
-
-func (u *unpacker) fail() { u.data, u.err = nil, errPacked }
-
-func (u *unpacker) number() uint64 {
-	v, n := protowire.ConsumeVarint(u.data)
-	if n < 0 {
-		u.fail()
-		return 0
-	}
-	u.data = u.data[n:]
-	return v
-}
-
-func (u *unpacker) signed() int64 { return protowire.DecodeZigZag(u.number()) }
-
-func (u *unpacker) upTo(limit int) int {
-	v := u.number()
-	if limit < 0 || v > uint64(limit) {
-		u.fail()
-		return 0
-	}
-	return int(v)
-}
-
-func (u *unpacker) bytes() []byte {
-	v, n := protowire.ConsumeBytes(u.data)
-	if n < 0 {
-		u.fail()
-		return nil
-	}
-	u.data = u.data[n:]
-	return v
-}
-
-// unpack returns an entity with only a layout and series. It is valid until the next call.
-func (w *scratch) unpack(packed []byte) (*pb.Entity, error) {
-	encodedLayout, body, tail, err := split(packed)
-	if err != nil {
-		return nil, err
-	}
-	layout, err := decodeLayout(encodedLayout)
-	if err != nil {
-		return nil, errPacked
-	}
-	u := &unpacker{data: body}
-	w.times, w.numbers = w.times[:0], w.numbers[:0]
-	count, unit := u.upTo(maxPacked), int64(u.number())
-	var last int64
-	for range count {
-		last += u.signed()
-		w.times = append(w.times, last*unit)
-	}
-	count = u.upTo(len(u.data))
-	for len(w.series) < count {
-		w.series = append(w.series, &pb.Series{})
-	}
-	for i, left := 0, maxPacked; i < count && u.err == nil; i++ {
-		w.unpackSeries(u, w.series[i], left)
-		left -= len(w.series[i].Times)
-	}
-	w.entity.Layout, w.entity.Series = layout, append(w.entity.Series[:0], w.series[:count]...)
-	if u.err != nil {
-		return nil, u.err
-	}
-	return &w.entity, w.applyTail(tail)
-}
-
-func (w *scratch) applyTail(tail []byte) (err error) {
-	defer func() {
-		if recover() != nil { // from a corrupt update
-			err = errPacked
-		}
-	}()
-	u := &unpacker{data: tail}
-	for len(u.data) > 0 {
-		Of(&w.entity).Apply(&pb.Update{Samples: u.bytes()})
-	}
-	return u.err
-}
-
-func (w *scratch) column(n int) []int64 {
-	if cap(w.numbers)-len(w.numbers) < n+room {
-		w.numbers = make([]int64, 0, 2*(cap(w.numbers)+n+room))
-	}
-	start := len(w.numbers)
-	w.numbers = w.numbers[:start+n+room]
-	return w.numbers[start : start+n : start+n+room]
-}
-
-func (w *scratch) unpackSeries(u *unpacker, s *pb.Series, limit int) {
-	id, n, flags := uint32(u.number()), u.upTo(limit), u.number()
-	*s = pb.Series{}
-	if s.UnmarshalVT(u.bytes()) != nil {
-		u.fail()
-	}
-	s.Id, s.Times, s.Values, s.Texts = id, w.column(n), w.column(n), nil
-	for i, at := 0, 0; i < n && u.err == nil; i++ {
-		if i == 0 || flags&consecutive == 0 {
-			at += u.upTo(len(w.times))
-		} else {
-			at++
-		}
-		if at >= len(w.times) {
-			u.fail()
-			return
-		}
-		s.Times[i] = w.times[at]
-	}
-	clear(s.Values)
-	for i := 0; flags&allZero == 0 && i < n; i++ {
-		back := 0
-		if flags&repeating != 0 {
-			back = u.upTo(i)
-		}
-		if back > 0 {
-			s.Values[i] = s.Values[i-back]
-		} else {
-			s.Values[i] = u.signed()
-		}
-	}
-	for i := 0; flags&withTexts != 0 && i < n; i++ {
-		s.Texts = append(s.Texts, string(u.bytes()))
-	}
-	if n > 0 && s.Newest == 0 {
-		s.Newest = max(0, s.Times[n-1])
-	}
 }

@@ -55,7 +55,12 @@ func (s series) add(sample Sample) {
 		both := make([]int64, 2*few)
 		s.Times, s.Values = both[:0:few], both[few:few]
 	}
-	s.Times, s.Values = slices.Insert(s.Times, i, sample.Time), slices.Insert(s.Values, i, sample.Value)
+	s.Times, s.Values = append(s.Times, sample.Time), append(s.Values, sample.Value)
+	if i < len(s.Times)-1 {
+		copy(s.Times[i+1:], s.Times[i:])
+		copy(s.Values[i+1:], s.Values[i:])
+		s.Times[i], s.Values[i] = sample.Time, sample.Value
+	}
 }
 
 // trim summarizes the samples beyond the cap and, with byAge, those that no window needs.
