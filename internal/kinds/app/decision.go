@@ -45,7 +45,8 @@ func decisionLookups(key string, message proto.Message, app *pb.App, calling boo
 	event := p.Active.Event(stored.Type)
 	// Refusing a Recheck would block all later sends of its shard, so its turn checks for the lists itself.
 	_, isRecheck := message.(*pb.Recheck)
-	lookups := slices.Grow(listLookups(key, p.Active.Spec, !isRecheck), lookupsOf(event))
+	lookups := make([]grains.Lookup, 0, lookupsOf(event))
+	lookups = append(lookups, listLookup(key, p.Active.Spec, !isRecheck))
 	for _, m := range event.Decider.Models {
 		lookups = append(lookups, grains.Lookup{Grain: modelRef(m.Key), MaxAge: MaxAge, IgnoreEventTime: m.Label == ""})
 	}
@@ -56,14 +57,16 @@ func decisionLookups(key string, message proto.Message, app *pb.App, calling boo
 	}
 	row := event.Read(stored.Json)
 	token := tokenOf(key, stored, event.ID(row))
-	for _, t := range event.Targets {
-		other := t.GrainKey(row)
+	calls := make([]grains.Call, len(event.Targets))
+	for i, other := range event.AppendGrainKeys(make([]string, 0, 8), row) {
+		t := event.Targets[i]
 		if other == "" || other == key || t.Repeats(row) {
 			continue
 		}
 		l := grains.Lookup{Grain: entityRef(other), MaxAge: time.Duration(t.StaleMicros) * time.Microsecond, Stale: true}
 		if calling {
-			l.Call = &grains.Call{ID: token, Request: func(now time.Time) []byte {
+			l.Call = &calls[i]
+			calls[i] = grains.Call{ID: token, Request: func(now time.Time) []byte {
 				if isHot(app, other, now) {
 					return nil
 				}
@@ -137,11 +140,11 @@ func (r *router) index(id string) {
 		!rarelyLabelled(event) || labelledAtOnce {
 		return
 	}
-	evidence := Evidence{Key: plan.CaseKey(appRef(r.Key()).Key, event.Name, id), Time: r.stored.Time,
-		Decision: routing.Judgment.Decision}
 	routing.Preselected = len(routing.Expected) > 0
 	routing.Indexed = routing.Flag == nil && len(routing.Judgment.Values) <= maxIndexedBytes
 	for _, l := range routing.Expected {
+		evidence := Evidence{Key: plan.CaseKey(appRef(r.Key()).Key, event.Name, id), Time: r.stored.Time,
+			Decision: routing.Judgment.Decision}
 		l.Weight = evidence.Preselect(samplerOf(r.Reader, l.Label), l.Probability)
 		routing.Indexed = routing.Indexed && l.Weight == 0
 	}
@@ -172,14 +175,16 @@ func (r *router) decide(id string) *pb.Judgment {
 		}
 	}
 	note("app", r.app.Degraded || counted)
-	row, precisions := event.Widen(r.stored.Row), make([]aggregate.Precision, len(event.Columns))
+	r.row = event.Widen(append(r.row[:0], r.stored.Row...))
+	r.precisions = append(r.precisions[:0], make([]aggregate.Precision, len(event.Columns))...)
+	row, precisions, lists := r.row, r.precisions, &r.lists
 	token := tokenOf(r.Key(), r.event.Event, event.ID(row))
-	for _, t := range event.Targets {
+	for i, t := range event.Targets {
 		first, end := t.FirstColumn, t.FirstColumn+len(t.Queries)
-		degraded := r.readFeatures(t, token, columns{row[first:end], precisions[first:end]})
+		degraded := r.readFeatures(t, r.stored.GrainKeys[i], token, columns{row[first:end], precisions[first:end]})
 		note(t.Role, degraded)
 	}
-	lists, listsDegraded := readLists(r.Reader, r.plan.Active.Spec)
+	listsDegraded := readLists(r.Reader, r.plan.Active.Spec, lists)
 	event.DeriveWith(row, precisions, lists)
 	trained := make([]*pb.Model, len(event.Decider.Models))
 	for i, m := range event.Decider.Models {
@@ -195,8 +200,7 @@ func (r *router) decide(id string) *pb.Judgment {
 }
 
 // readFeatures fills the columns of one target from the owner's state, a response or a copy.
-func (r *router) readFeatures(t *plan.Target, token uint64, into columns) (degraded bool) {
-	key := t.GrainKey(r.stored.Row)
+func (r *router) readFeatures(t *plan.Target, key string, token uint64, into columns) (degraded bool) {
 	if key == "" {
 		return false
 	}
@@ -222,13 +226,15 @@ func (r *router) readFeatures(t *plan.Target, token uint64, into columns) (degra
 	return other.Degraded
 }
 
-// publish puts a live decision into the stream. An empty message stands for the one that package decided derives from
-// the record of an Event.
+// derivedMessage stands for the message that package decided derives from the record of an Event.
+var derivedMessage = &appv1.Decided{}
+
+// publish puts a live decision into the stream.
 func (v ownerVersion) publish(t *grains.Turn, e *pb.Recheck, routing *pb.Routing) {
 	switch {
 	case routing.Judgment == nil || e.Event.History:
 	case v >= closedLoop && e.Attempts == 0:
-		t.Publish(DecisionStream, &appv1.Decided{})
+		t.Publish(DecisionStream, derivedMessage)
 	default:
 		t.Publish(DecisionStream, &appv1.Decided{App: appRef(t.Key()).Key, Event: e.Event.Type, Json: e.Event.Json,
 			Time: timestamppb.New(time.UnixMicro(routing.Time)), Decision: routing.Judgment.Decision})

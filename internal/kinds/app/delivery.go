@@ -2,6 +2,7 @@ package app
 
 import (
 	"iter"
+	"sync"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
@@ -25,14 +26,14 @@ const (
 // delivery is what another entity takes from an event, as [pb.Routing] packs it.
 type delivery struct {
 	way        way
-	key        string
+	key        []byte
 	samples    []byte
 	bornBefore int64 // only with toExisting
 }
 
 func (d delivery) append(data []byte) []byte {
 	data = append(data, byte(d.way))
-	data = protowire.AppendString(data, d.key)
+	data = protowire.AppendBytes(data, d.key)
 	data = protowire.AppendBytes(data, d.samples)
 	if d.way == toExisting {
 		data = protowire.AppendVarint(data, uint64(d.bornBefore))
@@ -45,7 +46,7 @@ func deliveries(data []byte) iter.Seq[delivery] {
 	return func(yield func(delivery) bool) {
 		for len(data) > 0 {
 			d, n := delivery{way: way(data[0])}, 0
-			d.key, n = protowire.ConsumeString(data[1:])
+			d.key, n = protowire.ConsumeBytes(data[1:])
 			data = data[1:][n:]
 			d.samples, n = protowire.ConsumeBytes(data)
 			data = data[n:]
@@ -60,11 +61,22 @@ func deliveries(data []byte) iter.Seq[delivery] {
 	}
 }
 
+var updates = sync.Pool{New: func() any { return &pb.Update{} }}
+
+// newUpdate returns an empty update, which the caller puts back into updates.
+func newUpdate() *pb.Update {
+	u := updates.Get().(*pb.Update)
+	*u = pb.Update{Samples: u.Samples[:0]}
+	return u
+}
+
 func (d delivery) send(t *grains.Turn, token uint64) {
-	update := &pb.Update{Samples: d.samples}
+	update := newUpdate()
+	defer updates.Put(update)
+	update.Samples = append(update.Samples, d.samples...)
 	switch d.way {
 	case toHotKey:
-		t.Send(CombinerKind+"/"+CombinerKey(t.Key()), &pb.Delivery{Key: d.key, Update: update})
+		t.Send(CombinerKind+"/"+CombinerKey(t.Key()), &pb.Delivery{Key: string(d.key), Update: update})
 		return
 	case toExisting:
 		update.OnlyExisting, update.BornBefore = true, d.bornBefore
@@ -72,5 +84,5 @@ func (d delivery) send(t *grains.Turn, token uint64) {
 		update.Token = token
 	case direct:
 	}
-	t.Send(EntityGrain(d.key), update)
+	t.Send(EntityKind+"/"+string(d.key), update)
 }

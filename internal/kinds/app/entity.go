@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/base/memo"
 	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -65,21 +66,31 @@ func appRef(key string) grains.Ref {
 	return grains.Ref{Kind: RegistryKind, Key: app}
 }
 
-func readApp[E proto.Message](key string, _ E) []grains.Lookup {
-	return []grains.Lookup{{Grain: appRef(key), MaxAge: MaxAge, IgnoreEventTime: true}}
+// appLookups returns a function that names the app of a grain key. All grains of an app share its result.
+func appLookups(then func(key string, event, app proto.Message) []grains.Lookup) func(key string) []grains.Lookup {
+	byApp := memo.New(func(app string) []grains.Lookup {
+		return []grains.Lookup{{Grain: appRef(app), MaxAge: MaxAge, IgnoreEventTime: true, Then: then}}
+	})
+	return func(key string) []grains.Lookup { return byApp.Get([]byte(appRef(key).Key)) }
 }
 
+var (
+	onlyApp       = appLookups(nil)
+	appThenMarks  = appLookups(markLookups)
+	appThenCalls  = appLookups(callingLookups)
+	appThenCopies = appLookups(copyingLookups)
+)
+
+func readApp[E proto.Message](key string, _ E) []grains.Lookup { return onlyApp(key) }
+
 func (v ownerVersion) eventLookups(key string, e *pb.Event) []grains.Lookup {
-	lookups := readApp(key, e)
 	switch {
 	case e.Mark != nil:
-		lookups[0].Then = markLookups
+		return appThenMarks(key)
 	case v >= closedLoop:
-		lookups[0].Then = callingLookups
-	default:
-		lookups[0].Then = copyingLookups
+		return appThenCalls(key)
 	}
-	return lookups
+	return appThenCopies(key)
 }
 
 // eventOf takes an Event or a Recheck.
@@ -160,19 +171,20 @@ func (v ownerVersion) recheck(t *grains.Turn, s *pb.Entity, e *pb.Recheck, routi
 	return nil
 }
 
-// deliver carries out a routing. next is the Recheck that follows if the event is not settled.
-func (v ownerVersion) deliver(t *grains.Turn, s *pb.Entity, next *pb.Recheck, routing *pb.Routing) {
+// deliver carries out a routing. A Recheck follows e if the event is not settled.
+func (v ownerVersion) deliver(t *grains.Turn, s *pb.Entity, e *pb.Recheck, routing *pb.Routing) {
 	v.add(t, s, routing.Layout, routing.Own, nil)
 	for d := range deliveries(routing.Deliveries) {
 		d.send(t, routing.Token)
 	}
-	v.publish(t, next, routing)
-	deliverCase(t, next, routing)
+	v.publish(t, e, routing)
+	deliverCase(t, e, routing)
 	if progressOf(routing) == settled {
 		return
 	}
 	s.Rechecks++
-	next.Applied, next.Id, next.Undecided = routing.Applied, routing.Id, routing.Undecided
+	next := &pb.Recheck{Event: e.Event, Arrived: e.Arrived, Attempts: e.Attempts, Decision: e.Decision,
+		Applied: routing.Applied, Id: routing.Id, Undecided: routing.Undecided}
 	if d := DecisionOf(next, routing); d != nil && v >= closedLoop {
 		next.Decision = &appv1.Decision{Outcome: d.Outcome, Matched: d.Matched, Stopped: d.Stopped}
 	}

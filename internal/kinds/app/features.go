@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"github.com/cespare/xxhash/v2"
+	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/base/memo"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -39,43 +41,73 @@ func stampOf(p *plan.App, event string) uint64 {
 // labels, which depend on the decision.
 func featureRequest(p *plan.App, stored *pb.Event, t *plan.Target, row plan.Row, token uint64, now int64) []byte {
 	event := p.Active.Event(stored.Type)
-	req := &pb.EvaluateRequest{Queries: t.QueriesFor(stored.History), At: event.Time(row, noTime), Started: now,
-		Token: token, Stamp: stampOf(p, stored.Type)}
+	req := &pb.EvaluateRequest{At: event.Time(row, noTime), Started: now, Token: token, Stamp: stampOf(p, stored.Type)}
 	if t.StaleMicros == 0 {
-		var samples aggregate.Builder
-		row = event.DefaultTime(slices.Clone(row), now)
-		t.Sample(&samples, row, plan.Fact{Stopped: true}, event.Time(row, now), 0)
-		req.Samples = samples.Update.GetSamples()
+		update := newUpdate()
+		defer updates.Put(update)
+		row = event.WithTime(row, now)
+		t.Sample(&aggregate.Builder{Update: update}, row, plan.Fact{Stopped: true}, event.Time(row, now), 0)
+		req.Samples = update.Samples
 	}
-	data, _ := req.MarshalVT() // it cannot fail
+	queries := t.EncodedQueriesFor(stored.History)
+	data := make([]byte, len(queries)+req.SizeVT())
+	copy(data, queries)
+	_, _ = req.MarshalToSizedBufferVT(data[len(queries):]) // it cannot fail
 	return data
+}
+
+// sharedQueries decodes the queries of a request. It has nil for corrupt ones.
+var sharedQueries = memo.New(func(data string) []*pb.Query {
+	req := &pb.EvaluateRequest{}
+	err := req.UnmarshalVT([]byte(data))
+	if err != nil {
+		return nil
+	}
+	return slices.Clip(req.Queries)
+})
+
+// decodeRequest is UnmarshalVTUnsafe, except that requests share the queries that they start with.
+func decodeRequest(req *pb.EvaluateRequest, data []byte) error {
+	const queryTag = 1<<3 | byte(protowire.BytesType)
+	rest := data
+	for len(rest) > 0 && rest[0] == queryTag {
+		_, n := protowire.ConsumeBytes(rest[1:])
+		if n < 0 {
+			break
+		}
+		rest = rest[1+n:]
+	}
+	req.Queries = sharedQueries.Get(data[:len(data)-len(rest)])
+	if req.Queries == nil {
+		rest = data
+	}
+	return req.UnmarshalVTUnsafe(rest)
 }
 
 // serveFeatures evaluates an entity's features for a decision of another owner.
 func serveFeatures(c *grains.Served, s *pb.Entity, request []byte) ([]byte, error) {
 	req := &pb.EvaluateRequest{}
-	err := req.UnmarshalVTUnsafe(request)
+	err := decodeRequest(req, request)
 	if err != nil {
 		return nil, err
 	}
 	holds := holdsOf(c, s)
 	held, latest, repeated := holds.before(req.Token)
-	res := &pb.EvaluateResponse{At: req.At, Stamp: req.Stamp,
-		Values: make([]byte, 0, 10*len(req.Queries)+tokenBytes*len(held))}
+	at, values := req.At, make([]byte, 0, 512)
 	if req.At == noTime { // the present is after all that the entity knows, whatever the nodes' clocks say
-		res.At = max(req.Started, latest, c.Time.UnixMicro())
+		at = max(req.Started, latest, c.Time.UnixMicro())
 	}
 	aggregate.Read(s, held, func(view *pb.Entity) {
 		for _, q := range req.Queries {
-			value, precision := evaluate(view, q, res.At)
-			res.Values = plan.AppendValue(append(res.Values, byte(precision)), value)
+			value, precision := evaluate(view, q, at)
+			values = plan.AppendValue(append(values, byte(precision)), value)
 		}
 	})
-	res.Values = appendTokens(res.Values, holds.list[:len(held)])
+	values = appendTokens(values, holds.list[:len(held)])
 	if !repeated {
 		holds.add(s, req, c.Now)
 	}
-	return res.MarshalVT()
+	return (&pb.EvaluateResponse{At: at, Stamp: req.Stamp, Values: values}).MarshalVT()
 }
 
 // evaluate takes an unpacked entity.

@@ -37,7 +37,7 @@ func noteArrival(s *pb.Entity, token uint64, now int64) {
 	if len(kept) == 0 {
 		kept = nil // frees the memory of a burst
 	}
-	kept = binary.LittleEndian.AppendUint64(kept, token)
+	kept = binary.LittleEndian.AppendUint64(slices.Grow(kept, arrivalBytes), token)
 	s.Arrivals = binary.LittleEndian.AppendUint64(kept, uint64(now))
 }
 
@@ -76,6 +76,8 @@ type holds struct {
 	list []hold
 	// seq is the last record whose token was compared with the list.
 	seq uint64
+	// counted is the memory for the result of before.
+	counted [][]byte
 }
 
 // holdsOf returns an entity's holds, without those that have arrived or expired.
@@ -107,6 +109,8 @@ func heldByOwner(r *grains.Reader, s *pb.Entity) [][]byte {
 
 // before returns the samples that a read counts, and the latest start of their reads. A repeated read keeps its place.
 func (h *holds) before(token uint64) (samples [][]byte, latest int64, repeated bool) {
+	h.counted = slices.Grow(h.counted, len(h.list))
+	samples = h.counted
 	for _, held := range h.list {
 		if held.token == token {
 			return samples, latest, true

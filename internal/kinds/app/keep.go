@@ -24,5 +24,5 @@ func keptLists(name string, _, app proto.Message) []grains.Lookup {
 	if len(s.GetDecide()) == 0 {
 		return nil
 	}
-	return listLookups(name, s, false)
+	return []grains.Lookup{listLookup(name, s, false)}
 }

@@ -13,8 +13,17 @@ var sameLayout = &pb.NewLayout{}
 
 // layoutAfter returns the layout for a grain key if it is newer than known.
 func layoutAfter(app *pb.App, key string, known *pb.Layout, now time.Time) (*pb.NewLayout, error) {
+	layout, err := encodedLayoutAfter(app, key, known, now)
+	if layout == nil {
+		return sameLayout, err
+	}
+	return &pb.NewLayout{Layout: layout, Revised: app.Revised}, nil
+}
+
+// encodedLayoutAfter returns nil if the known layout stays.
+func encodedLayoutAfter(app *pb.App, key string, known *pb.Layout, now time.Time) ([]byte, error) {
 	if app.Revision <= known.GetRevision() || app.Active == nil {
-		return sameLayout, nil
+		return nil, nil
 	}
 	p, err := plan.Of(app)
 	if err != nil {
@@ -25,7 +34,7 @@ func layoutAfter(app *pb.App, key string, known *pb.Layout, now time.Time) (*pb.
 	next := aggregate.Set{Layout: p.Layout(name)}
 	if now.UnixMicro()-app.Revised < Fence.Microseconds() &&
 		slices.ContainsFunc(known.GetShapes(), func(s *pb.Shape) bool { return next.Retired(s.Id) }) {
-		return sameLayout, nil
+		return nil, nil
 	}
-	return &pb.NewLayout{Layout: p.EncodedLayout(name), Revised: app.Revised}, nil
+	return p.EncodedLayout(name), nil
 }

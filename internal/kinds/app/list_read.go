@@ -19,15 +19,15 @@ const partTimeout = 2 * time.Second
 func listsRef(key string) grains.Ref    { return grains.Ref{Kind: ListsKind, Key: appRef(key).Key} }
 func listPartRef(key string) grains.Ref { return grains.Ref{Kind: ListPartKind, Key: key} }
 
-// listLookups returns one lookup, from which those of the parts follow.
-func listLookups(key string, s *appv1.Spec, required bool) []grains.Lookup {
+// listLookup returns the lookup from which those of the parts follow.
+func listLookup(key string, s *appv1.Spec, required bool) grains.Lookup {
 	l := grains.Lookup{Grain: listsRef(key), MaxAge: MaxAge, IgnoreEventTime: true, Required: required}
 	if len(s.Lists) > 0 {
 		l.Then = func(_ string, _, state proto.Message) []grains.Lookup {
 			return partLookups(s, state.(*pb.Lists), required)
 		}
 	}
-	return []grains.Lookup{l}
+	return l
 }
 
 func partLookups(s *appv1.Spec, state *pb.Lists, required bool) (lookups []grains.Lookup) {
@@ -59,9 +59,9 @@ func lacksLists(r *grains.Reader, s *appv1.Spec) bool {
 }
 
 // readLists falls back on the node's last copy. A named list is unavailable if a part of it no longer exists.
-func readLists(r *grains.Reader, s *appv1.Spec) (_ *plan.Lists, degraded bool) {
+func readLists(r *grains.Reader, s *appv1.Spec, view *plan.Lists) (degraded bool) {
 	head := grains.Other[*pb.Lists](r, listsRef(r.Key()))
-	view, degraded := plan.ListsAt(head.State, r.Now().UnixMicro()), head.Degraded
+	*view, degraded = *plan.ListsAt(head.State, r.Now().UnixMicro()), head.Degraded
 	for _, declared := range s.Lists {
 		if l := table.Named(head.State, declared.Name); l != nil {
 			t := readTable(r, l)
@@ -71,7 +71,7 @@ func readLists(r *grains.Reader, s *appv1.Spec) (_ *plan.Lists, degraded bool) {
 			view.SetTable(declared.Name, nil)
 		}
 	}
-	return view, degraded
+	return degraded
 }
 
 // readTable returns nil if a part could not be read.

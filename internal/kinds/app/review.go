@@ -33,8 +33,8 @@ func flag(r *grains.Reader, stored *plan.Stored, d *appv1.Decision, v ownerVersi
 	if _, owner, _ := plan.SplitKey(r.Key()); owner != plan.Unowned {
 		f.Entities = []string{r.Key()}
 	}
-	for _, t := range stored.Event.Targets {
-		if key := t.GrainKey(stored.Row); key != "" && key != r.Key() && !t.Repeats(stored.Row) {
+	for i, t := range stored.Event.Targets {
+		if key := stored.GrainKeys[i]; key != "" && key != r.Key() && !t.Repeats(stored.Row) {
 			f.Entities = append(f.Entities, key)
 		}
 	}

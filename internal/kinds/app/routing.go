@@ -3,6 +3,7 @@ package app
 import (
 	"cmp"
 	"slices"
+	"sync"
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
@@ -62,17 +63,39 @@ type router struct {
 	plan    *plan.App
 	stored  plan.Stored
 	routing *pb.Routing
+	*routerBuffers
+}
+
+// routerBuffers is the memory that a turn leaves to the next. A routing must not refer to it.
+type routerBuffers struct {
+	plan.Buffers
+	firstTurn  pb.Recheck
+	row        plan.Row
+	precisions []aggregate.Precision
+	lists      plan.Lists
 	// holders are the entities that were asked to hold the event's samples.
 	holders []string
+	data    []byte
+}
+
+var routerPool = sync.Pool{New: func() any { return &routerBuffers{} }}
+
+func (b *routerBuffers) release() {
+	b.holders = b.holders[:0]
+	routerPool.Put(b)
 }
 
 func (v ownerVersion) routeEvent(r *grains.Reader, s *pb.Entity, e *pb.Event) (*pb.Routing, error) {
-	event := &pb.Recheck{Event: e, Arrived: r.Now().UnixMicro(), Undecided: e.Mark == nil}
-	return (&router{Reader: r, version: v, owner: s, event: event, first: true}).route()
+	b := routerPool.Get().(*routerBuffers)
+	defer b.release()
+	b.firstTurn = pb.Recheck{Event: e, Arrived: r.Now().UnixMicro(), Undecided: e.Mark == nil}
+	return (&router{Reader: r, version: v, owner: s, event: &b.firstTurn, first: true, routerBuffers: b}).route()
 }
 
 func (v ownerVersion) routeRecheck(r *grains.Reader, s *pb.Entity, e *pb.Recheck) (*pb.Routing, error) {
-	return (&router{Reader: r, version: v, owner: s, event: e}).route()
+	b := routerPool.Get().(*routerBuffers)
+	defer b.release()
+	return (&router{Reader: r, version: v, owner: s, event: e, routerBuffers: b}).route()
 }
 
 func (r *router) route() (_ *pb.Routing, err error) {
@@ -100,7 +123,7 @@ func (r *router) route() (_ *pb.Routing, err error) {
 	if r.plan == nil || r.ofDeletedApp() {
 		return r.routing, nil
 	}
-	r.stored = r.plan.Read(e.Event, e.Arrived)
+	r.stored = r.plan.ReadInto(&r.Buffers, e.Event, e.Arrived)
 	if progress != undecided {
 		r.routeCase()
 		r.routePendingCase()
@@ -142,7 +165,7 @@ func (r *router) routeSamples() error {
 	e, routing := r.event, r.routing
 	r.stored.Decision = DecisionOf(e, routing)
 	r.stored.JustDecided = routing.Judgment != nil
-	all := r.stored.Deliveries(e.Applied)
+	all := r.stored.DeliveriesInto(&r.Buffers, e.Applied)
 	if mark := e.Event.Mark; mark != nil {
 		var ok bool
 		all, ok = toSameLife(r.Reader, r.plan, mark, markAliases(&r.stored), all)
@@ -152,22 +175,30 @@ func (r *router) routeSamples() error {
 		}
 	}
 	routing.Applied, routing.Time = max(e.Applied, r.plan.Newest().Applied), r.stored.Time
-	routing.Deliveries = make([]byte, 0, 96*len(all))
-	for _, d := range all {
-		if d.Key == r.Key() {
-			routing.Own = d.Update.Samples
-			continue
-		}
-		next := delivery{way: r.wayOf(d), key: d.Key, samples: d.Update.Samples, bornBefore: d.Update.BornBefore}
-		routing.Deliveries = next.append(routing.Deliveries)
-	}
+	r.setDeliveries(all)
 	known := aggregate.LayoutOf(r.owner)
 	if r.app.State.Revision > known.GetRevision() {
 		routing.Revised = r.app.State.Revised
 	}
-	layout, err := layoutAfter(r.app.State, r.Key(), known, r.Now())
-	routing.Layout = layout.GetLayout()
+	layout, err := encodedLayoutAfter(r.app.State, r.Key(), known, r.Now())
+	routing.Layout = layout
 	return err
+}
+
+// setDeliveries copies the samples into the routing.
+func (r *router) setDeliveries(all []*pb.Delivery) {
+	var own []byte
+	r.data = r.data[:0]
+	for _, d := range all {
+		if d.Key == r.Key() {
+			own = d.Update.Samples
+			continue
+		}
+		next := delivery{way: r.wayOf(d), key: []byte(d.Key), samples: d.Update.Samples, bornBefore: d.Update.BornBefore}
+		r.data = next.append(r.data)
+	}
+	both := slices.Concat(own, r.data)
+	r.routing.Own, r.routing.Deliveries = both[:len(own)], both[len(own):]
 }
 
 func (r *router) wayOf(d *pb.Delivery) way {

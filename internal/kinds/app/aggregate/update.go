@@ -20,7 +20,7 @@ const kindShift = flagBits + 32
 
 // Builder collects samples in an update. The zero value is empty.
 type Builder struct {
-	// Update is nil until the first sample.
+	// Update is nil until the first sample, unless the caller provides an empty one.
 	Update *pb.Update
 	last   int64
 }

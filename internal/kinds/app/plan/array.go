@@ -32,7 +32,7 @@ func (r *reader) element(f *appv1.Field, value gjson.Result) (any, *FieldError) 
 	if !value.IsObject() {
 		return nil, misfit("", fmt.Sprintf("an object such as {%q: ...}", f.Members[0].Name), value)
 	}
-	row, fault := r.event.objects[f.Name].read(value, r.mode)
+	row, fault := r.event.objects[f.Name].read(nil, value, r.mode)
 	object := make(map[string]any, len(row))
 	for i, member := range f.Members {
 		if row[i] != nil {

@@ -33,7 +33,7 @@ func (e *Event) Check(text string, now time.Time) (Row, *FieldError) {
 		return nil, fieldError("", "the event must be a JSON object")
 	}
 	object := gjson.Parse(text)
-	row, fault := e.read(object, strict)
+	row, fault := e.read(nil, object, strict)
 	if fault != nil {
 		return nil, fault
 	}
@@ -66,11 +66,10 @@ func (e *Event) Check(text string, now time.Time) (Row, *FieldError) {
 	if fault := e.checkPresence(object, row); fault != nil {
 		return nil, fault
 	}
+	var buffer keyBuffer
 	for _, t := range e.Targets {
-		if key := t.rawKey(row); key != "" {
-			if err := t.checkKey(key); err != nil {
-				return nil, fieldError(e.Fields[t.KeyFields[0]].Name, "%v", err)
-			}
+		if key := t.appendRawKey(buffer[:0], row); !isValidKey(key) {
+			return nil, fieldError(e.Fields[t.KeyFields[0]].Name, "%v", t.checkKey(string(key)))
 		}
 	}
 	if fault := e.checkConditions(row, now); fault != nil {
@@ -178,7 +177,7 @@ func (e *Event) CheckDecidable(text string, row Row) *FieldError {
 
 // CheckPlain refuses a checked event with a value that version 1 of the entity kind may read differently.
 func (e *Event) CheckPlain(text string) *FieldError {
-	_, fault := e.read(gjson.Parse(text), plainOnly)
+	_, fault := e.read(nil, gjson.Parse(text), plainOnly)
 	if fault != nil {
 		fault.Reason += "; other forms are accepted once every node is upgraded"
 	}

@@ -3,6 +3,7 @@ package plan
 import (
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -22,6 +23,8 @@ type Column struct {
 	sampled bool
 	// twin is the index of the previous column with the same id, or -1.
 	twin int
+	// feature is its index among the event's featureNames, if it has one.
+	feature int
 }
 
 // GetName returns the name, for [spec.Find].
@@ -48,6 +51,10 @@ func (e *Event) identifyColumns(s *appv1.Spec) *rule.Fault {
 			return &rule.Fault{Line: 1, Column: 1, Message: fmt.Sprintf("the definitions of %s and %s happen to have the "+
 				"same hash; change one slightly", e.Columns[c.twin].Name, c.Name)}
 		}
+		if !e.IsRead(i) {
+			c.feature = len(e.featureNames)
+			e.featureNames = append(e.featureNames, c.Name)
+		}
 		numeric := !c.List && c.Type != appv1.Type_TYPE_STRING && c.Type != appv1.Type_TYPE_TIME
 		if e.byID[c.ID] = i; !c.sampled && numeric && room > 0 {
 			c.sampled, room = true, room-1
@@ -64,7 +71,9 @@ func (e *Event) DeriveWith(row Row, precisions []aggregate.Precision, lists *Lis
 		return
 	}
 	tables := lists.values(e.file)
-	values := usable(row, precisions, len(tables))
+	buffer := rows.Get().(*Row)
+	defer rows.Put(buffer)
+	values := usable(buffer, row, precisions, len(tables))
 	budget := rule.NewBudget(row[:len(e.Fields)])
 	for n, expression := range e.derived {
 		i := len(row) - len(e.derived) + n
@@ -89,9 +98,13 @@ func (e *Event) DeriveWith(row Row, precisions []aggregate.Precision, lists *Lis
 	}
 }
 
+// rows has the buffers of [usable].
+var rows = sync.Pool{New: func() any { return new(Row) }}
+
 // usable returns a row as expressions see it, with room for more values.
-func usable(row Row, precisions []aggregate.Precision, room int) Row {
-	values := make(Row, len(row), len(row)+room)
+func usable(buffer *Row, row Row, precisions []aggregate.Precision, room int) Row {
+	*buffer = slices.Grow(*buffer, len(row)+room)
+	values := (*buffer)[:len(row)]
 	for i, value := range row {
 		values[i] = usableValue(value, precisions[i])
 	}

@@ -45,9 +45,7 @@ func (s *source) selects(row Row, budget *rule.Budget) bool {
 func (e *Event) checkConditions(row Row, now time.Time) *FieldError {
 	const reason = "%s %s overflows or exceeds the limits of expressions for this event; send smaller values, or " +
 		"simplify the condition"
-	if e.time >= 0 && row[e.time] == nil {
-		row = e.DefaultTime(slices.Clone(row), now.UnixMicro())
-	}
+	row = e.WithTime(row, now.UnixMicro())
 	budget := rule.NewBudget(row)
 	exceeds := func(condition *rule.Expression) bool {
 		if condition == nil {
@@ -56,9 +54,10 @@ func (e *Event) checkConditions(row Row, now time.Time) *FieldError {
 		_, exceeded := condition.EvaluateChecked(row, &budget)
 		return exceeded
 	}
+	var buffer keyBuffer
 	for _, t := range e.Targets {
 		for _, s := range t.sources {
-			if s.where != nil && t.rawKey(row) != "" && exceeds(s.where) {
+			if s.where != nil && len(t.appendRawKey(buffer[:0], row)) > 0 && exceeds(s.where) {
 				return fieldError("", reason, "the where of", s.Entity+"."+s.Features[0])
 			}
 		}

@@ -153,7 +153,9 @@ type Input struct {
 func (d *Decider) Decide(in Input) *appv1.Decision {
 	out := &appv1.Decision{Id: in.ID, Version: d.version}
 	tables := in.Lists.values(d.event.file)
-	values := usable(in.Row, in.Precisions, len(in.Models)+len(tables)+1)
+	buffer := rows.Get().(*Row)
+	defer rows.Put(buffer)
+	values := usable(buffer, in.Row, in.Precisions, len(in.Models)+len(tables)+1+len(d.Rules))
 	for i, m := range d.Models {
 		values = append(values, d.score(out, m, in.Models[i], in.Row))
 	}

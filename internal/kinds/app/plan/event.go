@@ -34,6 +34,9 @@ type Event struct {
 	Labels []*Label
 	Gives  []*LabelSource
 
+	// featureNames are those of the columns that are not read from the JSON.
+	featureNames []string
+
 	byID     map[uint32]int
 	file     *appv1.Spec
 	app      string
@@ -136,6 +139,14 @@ func (e *Event) Time(row Row, arrived int64) int64 {
 	return row[e.time].(time.Time).UnixMicro()
 }
 
+// WithTime is [Event.DefaultTime] for a row that must not be modified.
+func (e *Event) WithTime(row Row, at int64) Row {
+	if e.time >= 0 && row[e.time] == nil {
+		return e.DefaultTime(slices.Clone(row), at)
+	}
+	return row
+}
+
 // DefaultTime gives a row without a time its event time, and returns it. Otherwise a model that has learnt from the
 // hours of imported events would lack that input for live ones.
 func (e *Event) DefaultTime(row Row, at int64) Row {
@@ -187,7 +198,8 @@ func (t *Target) Sample(b *aggregate.Builder, row Row, fact Fact, at, after int6
 		return
 	}
 	budget := rule.NewBudget(row)
-	for _, s := range t.sources {
+	for i := range t.sources {
+		s := &t.sources[i]
 		var value any
 		if s.field >= 0 {
 			value = row[s.field]

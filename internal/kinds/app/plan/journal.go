@@ -11,7 +11,6 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
-	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 // A decision journals each value as its column's id, a byte with the precision and whether trainers sample the column,
@@ -102,7 +101,8 @@ func ConsumeValue(data []byte) (value any, rest []byte) {
 // EncodeValues returns what a decision journals of a row of all columns. The other fields are in the event.
 func (e *Event) EncodeValues(row Row, precisions []aggregate.Precision) []byte {
 	data := make([]byte, 0, 14*len(row))
-	for i, c := range e.Columns {
+	for i := range e.Columns {
+		c := &e.Columns[i]
 		if e.IsRead(i) && !c.sampled {
 			continue
 		}
@@ -111,7 +111,7 @@ func (e *Event) EncodeValues(row Row, precisions []aggregate.Precision) []byte {
 	return data
 }
 
-func (c Column) appendValue(data []byte, value any, precision aggregate.Precision) []byte {
+func (c *Column) appendValue(data []byte, value any, precision aggregate.Precision) []byte {
 	flags := byte(precision)
 	if c.sampled {
 		flags |= sampledFlag
@@ -152,22 +152,6 @@ func (e *Event) SetJournaled(row Row, precisions []aggregate.Precision, values [
 	for j := range DecodeValues(values) {
 		for i := e.ColumnByID(j.ID); i >= 0; i = e.Columns[i].twin {
 			row[i], precisions[i] = j.Value, j.Precision
-		}
-	}
-}
-
-// AddFeatures gives a decision the journaled values of the event's computed fields, features and derived values.
-func (e *Event) AddFeatures(d *appv1.Decision, values []byte) {
-	byID := make(map[uint32]Journaled, len(e.Columns))
-	for j := range DecodeValues(values) {
-		byID[j.ID] = j
-	}
-	n := len(e.Columns) - len(e.Fields)
-	d.Features, d.Row = make([]string, 0, n), &appv1.FeatureRow{Values: make([]*appv1.Value, 0, n)}
-	for i, c := range e.Columns {
-		if j, ok := byID[c.ID]; ok && !e.IsRead(i) {
-			d.Features = append(d.Features, c.Name)
-			Append(d.Row, j.Value, j.Precision)
 		}
 	}
 }

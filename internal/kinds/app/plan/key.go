@@ -3,6 +3,7 @@ package plan
 import (
 	"fmt"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -24,14 +25,16 @@ func keyText(value any) string {
 	return fmt.Sprint(value)
 }
 
-// join returns a grain key, or "" if a part is absent or empty.
-func (e *Entity) join(part func(i int) any) string {
-	var buffer [128]byte
-	key := append(buffer[:0], e.Prefix...)
+// keyBuffer holds the usual keys of an event on the stack.
+type keyBuffer [256]byte
+
+// appendKey appends a grain key, or nothing if a part is absent or empty.
+func (e *Entity) appendKey(data []byte, part func(i int) any) []byte {
+	key := append(data, e.Prefix...)
 	for i := range e.Key {
 		value := part(i)
 		if value == nil || value == "" {
-			return ""
+			return data
 		}
 		text := keyText(value)
 		if len(e.Key) > 1 {
@@ -42,19 +45,53 @@ func (e *Entity) join(part func(i int) any) string {
 		}
 		key = append(key, text...)
 	}
-	return string(key)
+	return key
 }
 
-func (t *Target) rawKey(row Row) string {
-	return t.join(func(i int) any { return row[t.KeyFields[i]] })
+func (t *Target) appendRawKey(data []byte, row Row) []byte {
+	return t.appendKey(data, func(i int) any { return row[t.KeyFields[i]] })
+}
+
+// appendGrainKey appends nothing if the event has no valid key.
+func (t *Target) appendGrainKey(data []byte, row Row) []byte {
+	longer := t.appendRawKey(data, row)
+	if !isValidKey(longer[len(data):]) {
+		return data
+	}
+	return longer
+}
+
+// isValidKey accepts an absent key.
+func isValidKey(key []byte) bool {
+	for _, c := range key {
+		if c < ' ' || c > '~' {
+			return grains.CheckKey(string(key)) == nil
+		}
+	}
+	return len(key) <= grains.MaxKeyBytes
 }
 
 // GrainKey returns the key of the grain that an event reaches, or "" if it has no valid one.
 func (t *Target) GrainKey(row Row) string {
-	if key := t.rawKey(row); key != "" && grains.CheckKey(key) == nil {
-		return key
+	var buffer keyBuffer
+	return string(t.appendGrainKey(buffer[:0], row))
+}
+
+// AppendGrainKeys appends the [Target.GrainKey] of each target. The keys share one allocation.
+func (e *Event) AppendGrainKeys(keys []string, row Row) []string {
+	var buffer keyBuffer
+	data, ends := buffer[:0], make([]int, 0, grains.MaxLookups)
+	for _, t := range e.Targets {
+		data = t.appendGrainKey(data, row)
+		ends = append(ends, len(data))
 	}
-	return ""
+	all, start := string(data), 0
+	keys = slices.Grow(keys, len(ends))
+	for _, end := range ends {
+		keys = append(keys, all[start:end])
+		start = end
+	}
+	return keys
 }
 
 func (e *Entity) checkKey(grainKey string) error {
@@ -101,7 +138,7 @@ func (e *Entity) ParseKey(key string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	grainKey := e.join(func(i int) any { return values[i] })
+	grainKey := string(e.appendKey(nil, func(i int) any { return values[i] }))
 	return grainKey, e.checkKey(grainKey)
 }
 

@@ -48,6 +48,8 @@ type Entity struct {
 	Queries []*pb.Query
 	// liveQueries are those of a decision on an event that is not history.
 	liveQueries []*pb.Query
+	// encoded and liveEncoded are for [Entity.EncodedQueriesFor].
+	encoded, liveEncoded []byte
 	// others compute the keys of its other generations.
 	others []*Version
 }
@@ -58,6 +60,19 @@ func (e *Entity) QueriesFor(history bool) []*pb.Query {
 		return e.Queries
 	}
 	return e.liveQueries
+}
+
+// EncodedQueriesFor returns an EvaluateRequest with only [Entity.QueriesFor], in wire form.
+func (e *Entity) EncodedQueriesFor(history bool) []byte {
+	if history {
+		return e.encoded
+	}
+	return e.liveEncoded
+}
+
+func encodeQueries(queries []*pb.Query) []byte {
+	data, _ := (&pb.EvaluateRequest{Queries: queries}).MarshalVT() // it cannot fail
+	return data
 }
 
 var (
@@ -183,6 +198,9 @@ func Compile(version *pb.Version) (*Version, error) {
 			entity.liveQueries[i] = proto.CloneOf(entity.Queries[i])
 			entity.liveQueries[i].Ahead = meaning.ahead.Microseconds()
 		}
+	}
+	for _, e := range v.Entities {
+		e.encoded, e.liveEncoded = encodeQueries(e.Queries), encodeQueries(e.liveQueries)
 	}
 	for _, e := range version.Spec.Events {
 		event, fault := v.compileEvent(e)

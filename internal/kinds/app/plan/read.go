@@ -87,16 +87,24 @@ const (
 )
 
 // Read reads a stored event, which an earlier version may have checked. A value that does not convert is absent.
-func (e *Event) Read(text string) Row {
-	row, _ := e.read(gjson.Parse(text), lenient)
+func (e *Event) Read(text string) Row { return e.readInto(nil, text) }
+
+// readInto reuses the memory of a row, which may be nil.
+func (e *Event) readInto(row Row, text string) Row {
+	row, _ = e.read(row, gjson.Parse(text), lenient)
 	if at := e.Time(row, 1); at < 0 {
 		row[e.time] = nil
 	}
 	return row
 }
 
-func (e *Event) read(object gjson.Result, mode strictness) (Row, *FieldError) {
-	r := reader{event: e, mode: mode, row: make(Row, len(e.Fields))}
+func (e *Event) read(into Row, object gjson.Result, mode strictness) (Row, *FieldError) {
+	if into == nil || cap(into) < len(e.Fields) {
+		into = make(Row, len(e.Fields))
+	}
+	into = into[:len(e.Fields)]
+	clear(into)
+	r := reader{event: e, mode: mode, row: into}
 	for rank, tree := range e.members {
 		if rank > 0 {
 			r.preferred = append(r.preferred[:0], r.row...)

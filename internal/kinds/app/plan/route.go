@@ -18,6 +18,8 @@ type Stored struct {
 	// Event is nil unless the active version declares the event. Row has its fields.
 	Event *Event
 	Row   Row
+	// GrainKeys has the [Target.GrainKey] of each of its targets.
+	GrainKeys []string
 	// Decision is set by the caller, if the event has one.
 	Decision *appv1.Decision
 	// JustDecided says that no earlier delivery had the decision, so all the series of decisions lack the event.
@@ -37,13 +39,30 @@ func (a *App) Decides(event string) bool {
 
 // Read reads a stored event that arrived at a journal time.
 func (a *App) Read(event *pb.Event, arrived int64) Stored {
+	return a.ReadInto(&Buffers{}, event, arrived)
+}
+
+// Buffers is the memory that the routing of one event leaves to the next. The zero value is ready for use.
+type Buffers struct {
+	row  Row
+	keys []string
+	// The first used of collected belong to the current event.
+	collected  []*collected
+	used       int
+	deliveries []*pb.Delivery
+}
+
+// ReadInto is [App.Read] with a result that is valid until the next call with the same buffers.
+func (a *App) ReadInto(b *Buffers, event *pb.Event, arrived int64) Stored {
 	if event.Mark != nil {
 		arrived = event.Mark.Arrived
 	}
 	s := Stored{Time: arrived, Event: a.Active.Event(event.Type), pending: a.Pending.Event(event.Type), app: a,
 		event: event, arrived: arrived}
 	if s.Event != nil {
-		s.Row = s.Event.DefaultTime(s.Event.Read(event.Json), arrived)
+		b.row = s.Event.DefaultTime(s.Event.readInto(b.row, event.Json), arrived)
+		b.keys = s.Event.AppendGrainKeys(b.keys[:0], b.row)
+		s.Row, s.GrainKeys = b.row, b.keys
 		s.Time = s.Event.Time(s.Row, arrived)
 	} else if s.pending != nil {
 		s.Time = s.pending.Time(s.pending.Read(event.Json), arrived)
@@ -55,45 +74,50 @@ func (a *App) Read(event *pb.Event, arrived int64) Stored {
 type reading struct {
 	*Event
 	row   Row
+	keys  []string
 	after int64
 }
 
 // readings yields the versions that were applied after a time.
 func (s *Stored) readings(after int64) iter.Seq[reading] {
 	return func(yield func(reading) bool) {
-		if s.Event != nil && s.app.Active.Applied > after && !yield(reading{s.Event, s.Row, after}) {
+		if s.Event != nil && s.app.Active.Applied > after && !yield(reading{s.Event, s.Row, s.GrainKeys, after}) {
 			return
 		}
 		// The pending version shares its older series and labels with the active one.
 		if s.pending != nil && s.app.Pending.Applied > after {
 			row := s.pending.DefaultTime(s.pending.Read(s.event.Json), s.arrived)
-			yield(reading{s.pending, row, max(after, s.app.Active.Applied)})
+			yield(reading{s.pending, row, s.pending.AppendGrainKeys(nil, row), max(after, s.app.Active.Applied)})
 		}
 	}
 }
 
 // Deliveries returns what each entity takes from the event, for the series that were added after an apply time.
-func (s *Stored) Deliveries(after int64) (deliveries []*pb.Delivery) {
-	all := s.collect(make([]collected, 0, 4), after)
+func (s *Stored) Deliveries(after int64) []*pb.Delivery { return s.DeliveriesInto(&Buffers{}, after) }
+
+// DeliveriesInto is [Stored.Deliveries] with a result that is valid until the next call with the same buffers.
+func (s *Stored) DeliveriesInto(b *Buffers, after int64) []*pb.Delivery {
+	b.used, b.deliveries = 0, b.deliveries[:0]
+	s.collect(b, after)
 	if s.event.Ranked != nil && s.app.samples(spec.ShownEvent(s.event.Type)) {
 		for i := range s.event.Ranked.Ranking.Items {
 			shown := s.app.Read(Shown(s.event, i), s.arrived)
-			all = shown.collect(all, after)
+			shown.collect(b, after)
 		}
 	}
-	for _, c := range all {
-		if c.Update != nil {
-			deliveries = append(deliveries, &pb.Delivery{Key: c.key, Update: c.Update})
+	for _, c := range b.collected[:b.used] {
+		if len(c.update.Samples) > 0 {
+			b.deliveries = append(b.deliveries, &c.delivery)
 		}
 	}
-	return deliveries
+	return b.deliveries
 }
 
 // Keys returns the grain keys that the event names in either version, and those among them that send pairs.
 func (s *Stored) Keys() (all, visitors []string) {
 	for r := range s.readings(0) {
-		for _, t := range r.Targets {
-			key := t.GrainKey(r.row)
+		for i, t := range r.Targets {
+			key := r.keys[i]
 			if key == "" {
 				continue
 			}
@@ -108,31 +132,42 @@ func (s *Stored) Keys() (all, visitors []string) {
 
 // collected is the samples for one grain.
 type collected struct {
-	key string
-	aggregate.Builder
+	delivery pb.Delivery
+	update   pb.Update
+	builder  aggregate.Builder
 }
 
-func (s *Stored) collect(all []collected, after int64) []collected {
+// builder returns that of a grain's samples.
+func (b *Buffers) builder(key string) *aggregate.Builder {
+	for _, c := range b.collected[:b.used] {
+		if c.delivery.Key == key {
+			return &c.builder
+		}
+	}
+	if b.used == len(b.collected) {
+		b.collected = append(b.collected, &collected{update: pb.Update{Samples: make([]byte, 0, 64)}})
+	}
+	c := b.collected[b.used]
+	b.used++
+	c.update = pb.Update{Samples: c.update.Samples[:0]}
+	c.delivery.Key, c.delivery.Update = key, &c.update
+	c.builder = aggregate.Builder{Update: &c.update}
+	return &c.builder
+}
+
+func (s *Stored) collect(b *Buffers, after int64) {
 	fact := FactOf(s.event, s.Decision)
 	if s.JustDecided {
 		fact.counted, after = after, 0
 	}
 	for r := range s.readings(after) {
 		at := r.Time(r.row, s.arrived)
-		for _, t := range r.Targets {
-			key := t.GrainKey(r.row)
-			if key == "" {
-				continue
+		for i, t := range r.Targets {
+			if r.keys[i] != "" {
+				t.Sample(b.builder(r.keys[i]), r.row, fact, at, r.after)
 			}
-			i := slices.IndexFunc(all, func(c collected) bool { return c.key == key })
-			if i < 0 {
-				i = len(all)
-				all = append(all, collected{key: key})
-			}
-			t.Sample(&all[i].Builder, r.row, fact, at, r.after)
 		}
 	}
-	return all
 }
 
 // Labels covers the labels that were added after an apply time. It returns the event's id, if it has one, the labels

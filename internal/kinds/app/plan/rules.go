@@ -20,7 +20,8 @@ type ruling struct {
 // applyRules completes a decision, whose outcome a list may have set.
 func (d *Decider) applyRules(out *appv1.Decision, values Row, heldOut bool) {
 	listed := out.Rule != ""
-	live := ruling{d, append(values, nil), make([]any, len(d.Rules))}
+	both := append(values, make(Row, 1+len(d.Rules))...)
+	live := ruling{d, both[:len(values)+1], both[len(values)+1:]}
 	out.Points = live.evaluate(func(i int) bool { return !d.Rules[i].Shadow })
 	if !listed {
 		out.Outcome, out.Rule, out.Holdout = live.choose(heldOut)

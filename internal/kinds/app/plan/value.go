@@ -58,6 +58,10 @@ func FromProto(value *appv1.Value) any {
 
 // Append adds a value to a row of the API.
 func Append(row *appv1.FeatureRow, value any, precision aggregate.Precision) {
+	appendProto(row, ToProto(value), precision)
+}
+
+func appendProto(row *appv1.FeatureRow, value *appv1.Value, precision aggregate.Precision) {
 	switch i := uint32(len(row.Values)); precision {
 	case aggregate.Approximate:
 		row.Approximate = append(row.Approximate, i)
@@ -67,5 +71,5 @@ func Append(row *appv1.FeatureRow, value any, precision aggregate.Precision) {
 		row.Incomplete = append(row.Incomplete, i)
 		row.Cut = append(row.Cut, i)
 	}
-	row.Values = append(row.Values, ToProto(value))
+	row.Values = append(row.Values, value)
 }
