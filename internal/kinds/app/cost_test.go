@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"runtime"
+	"runtime/debug"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -214,6 +217,31 @@ func TestDecisionBytesAreStable(t *testing.T) {
 
 // warmUp sales fill the windows.
 const warmUp = 3000
+
+func TestEntityTurnsAllocateLittle(t *testing.T) {
+	info, _ := debug.ReadBuildInfo()
+	if slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+		t.Skip("the race detector empties pools at random")
+	}
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // each CPU has its own pools
+	const count = 600
+	for _, ceiling := range []struct {
+		workload
+		objects, bytes uint64
+	}{{rareCards, 72, 6400}, {fullWindows, 68, 5100}, {busyKeys, 74, 5700}} {
+		p, sales := newPipeline(t, strings.Replace(cardApp, ">= 10", ">= 100", 1)), ceiling.sales(warmUp+count)
+		p.decide(sales[:warmUp])
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		p.decide(sales[warmUp:])
+		runtime.ReadMemStats(&after)
+		objects, bytes := (after.Mallocs-before.Mallocs)/count, (after.TotalAlloc-before.TotalAlloc)/count
+		if objects > ceiling.objects || bytes > ceiling.bytes {
+			t.Errorf("%s: a decision allocates %d bytes in %d objects, want at most %d in %d", ceiling.name, bytes,
+				objects, ceiling.bytes, ceiling.objects)
+		}
+	}
+}
 
 func BenchmarkEntityTurns(b *testing.B) {
 	for _, w := range []workload{rareCards, fullWindows, busyKeys} {

@@ -45,7 +45,8 @@ func decisionLookups(key string, message proto.Message, app *pb.App, calling boo
 	event := p.Active.Event(stored.Type)
 	// Refusing a Recheck would block all later sends of its shard, so its turn checks for the lists itself.
 	_, isRecheck := message.(*pb.Recheck)
-	lookups := make([]grains.Lookup, 0, lookupsOf(event))
+	others := max(0, len(event.Targets)-1) // usually one target is the owner
+	lookups := make([]grains.Lookup, 0, 1+len(event.Decider.Models)+len(event.Labels)+others)
 	lookups = append(lookups, listLookup(key, p.Active.Spec, !isRecheck))
 	for _, m := range event.Decider.Models {
 		lookups = append(lookups, grains.Lookup{Grain: modelRef(m.Key), MaxAge: MaxAge, IgnoreEventTime: m.Label == ""})
@@ -57,7 +58,7 @@ func decisionLookups(key string, message proto.Message, app *pb.App, calling boo
 	}
 	row := event.Read(stored.Json)
 	token := tokenOf(key, stored, event.ID(row))
-	calls := make([]grains.Call, len(event.Targets))
+	calls := make([]grains.Call, 0, others)
 	for i, other := range event.AppendGrainKeys(make([]string, 0, 8), row) {
 		t := event.Targets[i]
 		if other == "" || other == key || t.Repeats(row) {
@@ -65,13 +66,13 @@ func decisionLookups(key string, message proto.Message, app *pb.App, calling boo
 		}
 		l := grains.Lookup{Grain: entityRef(other), MaxAge: time.Duration(t.StaleMicros) * time.Microsecond, Stale: true}
 		if calling {
-			l.Call = &calls[i]
-			calls[i] = grains.Call{ID: token, Request: func(now time.Time) []byte {
+			calls = append(calls, grains.Call{ID: token, Request: func(now time.Time) []byte {
 				if isHot(app, other, now) {
 					return nil
 				}
 				return featureRequest(p, stored, t, row, token, now.UnixMicro())
-			}}
+			}})
+			l.Call = &calls[len(calls)-1]
 		}
 		lookups = append(lookups, l)
 	}

@@ -74,6 +74,8 @@ func appendTokens(data []byte, list []hold) []byte {
 // holds is what a leader remembers of one entity.
 type holds struct {
 	list []hold
+	// first is the memory of the list until it has a second hold, which most entities never get.
+	first [1]hold
 	// seq is the last record whose token was compared with the list.
 	seq uint64
 	// counted is the memory for the result of before.
@@ -85,6 +87,7 @@ func holdsOf(c *grains.Served, s *pb.Entity) *holds {
 	h, ok := c.Memory.(*holds)
 	if !ok {
 		h = &holds{}
+		h.list = h.first[:0]
 		c.Memory = h
 	}
 	listed, unseen := uint64(len(s.Arrivals)), (c.Seq-h.seq)*arrivalBytes // a record adds at most one

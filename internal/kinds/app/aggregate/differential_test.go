@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -56,6 +57,28 @@ func checkRead(t *testing.T, e, plain *pb.Entity, held [][]byte) {
 	})
 	if !bytes.Equal(wireForm(e), before) {
 		t.Fatal("the read has changed the entity")
+	}
+}
+
+func TestHeldEventBorrowsTheColumns(t *testing.T) {
+	e := &pb.Entity{Layout: cardLayout}
+	for i := range int64(5) {
+		aggregate.Change(e, false, nil, payment(epoch+i, i, "a"), nil)
+	}
+	aggregate.Read(e, [][]byte{payment(epoch+5, 5, "a")}, func(view *pb.Entity) {
+		if times := view.Series[0].Times; len(times) != 6 || &times[0] != &e.Series[0].Times[0] {
+			t.Errorf("the read has a copy with the times %v", times)
+		}
+	})
+}
+
+func TestWindowSkipsAnOverlappingTile(t *testing.T) {
+	e := &pb.Entity{Series: []*pb.Series{{Id: 1, Tiles: []*pb.Tile{{First: 1, Last: 2, Count: 1},
+		{First: 11, Last: 12, Count: 2}, {First: 13, Last: 40, Count: 4}, {First: 14, Last: 15, Count: 8}}}}}
+	before := wireForm(e)
+	got, _ := aggregate.Evaluate(e, &pb.Query{Series: 1, Aggregate: appv1.Aggregate_AGGREGATE_COUNT, Window: 10}, 20)
+	if got != int64(2+8) || !bytes.Equal(wireForm(e), before) {
+		t.Errorf("counted %v in %v", got, e)
 	}
 }
 

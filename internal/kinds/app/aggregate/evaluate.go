@@ -58,11 +58,9 @@ func EvaluateFor(e *pb.Entity, q *pb.Query, at, arrived int64) (any, Precision) 
 		w.start = at - q.Window
 	}
 	w.from, w.to = after(w.series.Times, w.start), after(w.series.Times, w.end)
-	for _, t := range w.series.Tiles {
-		w.consider(t)
-	}
+	w.take(w.series.Tiles)
 	if rest := w.series.Rest; rest != nil && q.Window == 0 {
-		w.consider(rest)
+		w.takeRest(rest)
 	} else if rest != nil && rest.Last > w.start && rest.First <= w.end {
 		w.precision = Incomplete
 	}
@@ -81,10 +79,33 @@ func Superseded(e *pb.Entity, at int64) bool {
 	})
 }
 
-// consider takes a tile on an edge of the window if its middle is inside.
-func (w *window) consider(t *pb.Tile) {
+// take selects the tiles of the window. They are consecutive unless those of combiners overlap.
+func (w *window) take(tiles []*pb.Tile) {
+	first := 0
+	for i, t := range tiles {
+		inside := w.consider(t)
+		switch {
+		case inside && i == first+len(w.tiles):
+			w.tiles = tiles[first : i+1 : i+1]
+		case inside:
+			w.tiles = append(w.tiles, t)
+		case len(w.tiles) == 0:
+			first++
+		}
+	}
+}
+
+func (w *window) takeRest(rest *pb.Tile) {
+	inside := w.consider(rest)
+	if inside {
+		w.tiles = append(w.tiles, rest)
+	}
+}
+
+// consider lowers the precision for a tile on an edge of the window, which counts if its middle is inside.
+func (w *window) consider(t *pb.Tile) (inside bool) {
 	if t.Last <= w.start || t.First > w.end {
-		return
+		return false
 	}
 	if t.First <= w.start || t.Last > w.end {
 		w.precision = max(w.precision, Approximate)
@@ -92,9 +113,8 @@ func (w *window) consider(t *pb.Tile) {
 			w.precision = Incomplete
 		}
 	}
-	if middle := t.First + (t.Last-t.First)/2; middle > w.start && middle <= w.end {
-		w.tiles = append(w.tiles, t)
-	}
+	middle := t.First + (t.Last-t.First)/2
+	return middle > w.start && middle <= w.end
 }
 
 func (w *window) value() any {
@@ -111,8 +131,8 @@ func (w *window) value() any {
 		}
 		return count
 	case appv1.Aggregate_AGGREGATE_DISTINCT:
-		if shape.Distinct = true; len(w.tiles) > 0 {
-			return estimateDistinct(w.sketch(shape))
+		if len(w.tiles) > 0 {
+			return w.estimateDistinct(values)
 		}
 		return countDistinct(values)
 	}
@@ -148,14 +168,14 @@ func (w *window) empty() any {
 // secondsSince returns 0 for a time after that of the read.
 func (w *window) secondsSince(at int64) float64 { return float64(max(0, w.at-at)) / 1e6 }
 
-var hashTables = sync.Pool{New: func() any { return new([]int32) }}
+var hashTables = sync.Pool{New: func() any { return new([]uint32) }}
 
 // countDistinct uses open addressing, which is several times faster here than sorting or a map.
 func countDistinct(values []int64) (n int64) {
 	if len(values) < 2 {
 		return int64(len(values))
 	}
-	table, size := hashTables.Get().(*[]int32), 2<<bits.Len(uint(len(values)))
+	table, size := hashTables.Get().(*[]uint32), 2<<bits.Len(uint(len(values)))
 	defer hashTables.Put(table)
 	*table = slices.Grow(*table, size)
 	slots := (*table)[:size]
@@ -167,10 +187,29 @@ func countDistinct(values []int64) (n int64) {
 			slot = (slot + 1) & mask
 		}
 		if slots[slot] == 0 {
-			slots[slot], n = int32(i+1), n+1
+			slots[slot], n = uint32(i+1), n+1
 		}
 	}
 	return n
+}
+
+// estimateDistinct merges only the counts and hashes of the window.
+func (w *window) estimateDistinct(values []int64) int64 {
+	table := hashTables.Get().(*[]uint32)
+	defer hashTables.Put(table)
+	*table = slices.Grow(*table, maxHashes)
+	all := &pb.Tile{Count: uint64(len(values)), Hashes: *table}
+	for _, t := range w.tiles {
+		all.Count += t.Count
+		mergeHashes(all, t.Hashes)
+	}
+	for i, v := range values {
+		if i == 0 || v != values[i-1] {
+			addHash(all, mix(v))
+		}
+	}
+	w.precision = max(w.precision, Approximate)
+	return estimateDistinct(all)
 }
 
 // sketch merges the window into one tile.
@@ -188,10 +227,11 @@ func (w *window) sketch(shape *pb.Shape) *pb.Tile {
 
 // momentsOf takes at least one value. It leaves the times unset.
 func momentsOf(shape *pb.Shape, values []int64, variance bool) moments {
-	m := moments{count: uint64(len(values)), min: values[0], max: values[0]}
+	wholeSum, sum, least, most := int64(0), 0.0, values[0], values[0] // a struct would not stay in registers
 	for _, v := range values {
-		m.wholeSum, m.sum, m.min, m.max = m.wholeSum+v, m.sum+number(shape, v), min(m.min, v), max(m.max, v)
+		wholeSum, sum, least, most = wholeSum+v, sum+number(shape, v), min(least, v), max(most, v)
 	}
+	m := moments{count: uint64(len(values)), wholeSum: wholeSum, sum: sum, min: least, max: most}
 	for i, mean := 0, m.sum/float64(m.count); variance && i < len(values); i++ {
 		delta := number(shape, values[i]) - mean
 		m.squares += float64(delta * delta)

@@ -54,7 +54,7 @@ func packable(e *pb.Entity) bool {
 
 // pack returns the packed form of an entity. It is valid until the next call.
 func (w *scratch) pack(e *pb.Entity) []byte {
-	data := appendMessage(w.data[:0], e.Layout)
+	data := append(w.data[:0], w.encodeLayout(e.Layout)...)
 	data = append(data, 0, 0, 0, 0)
 	start := len(data)
 	w.collectTimes(e.Series)
@@ -76,6 +76,18 @@ func (w *scratch) pack(e *pb.Entity) []byte {
 	binary.LittleEndian.PutUint32(data[start-4:], uint32(len(data)-start))
 	w.data = data
 	return data
+}
+
+// encodeLayout remembers the last few layouts, which never change.
+func (w *scratch) encodeLayout(layout *pb.Layout) []byte {
+	const kept = 16
+	if w.layouts == nil || len(w.layouts) > kept {
+		w.layouts = map[*pb.Layout][]byte{}
+	}
+	if w.layouts[layout] == nil {
+		w.layouts[layout] = appendMessage(nil, layout)
+	}
+	return w.layouts[layout]
 }
 
 // split returns the parts of a packed entity.

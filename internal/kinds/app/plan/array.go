@@ -27,7 +27,7 @@ func (r *reader) array(f *appv1.Field, value gjson.Result) (any, *FieldError) {
 
 func (r *reader) element(f *appv1.Field, value gjson.Result) (any, *FieldError) {
 	if len(f.Members) == 0 || value.Type == gjson.Null {
-		return r.scalar("", f.Element, value)
+		return r.scalar("", f.Element, &value)
 	}
 	if !value.IsObject() {
 		return nil, misfit("", fmt.Sprintf("an object such as {%q: ...}", f.Members[0].Name), value)

@@ -32,12 +32,12 @@ func Convert(value gjson.Result, to appv1.Type) (_ any, ok bool) {
 	if value.Type == gjson.Null || value.Type == gjson.String && value.Str == "" {
 		return nil, true
 	}
-	converted := convert(value, to)
+	converted := convert(&value, to)
 	return converted, converted != nil
 }
 
 // convert returns nil for a value that does not fit a type. Any scalar may be written as a string, and the reverse.
-func convert(value gjson.Result, to appv1.Type) any {
+func convert(value *gjson.Result, to appv1.Type) any {
 	if value.Type == gjson.JSON || to == appv1.Type_TYPE_LIST {
 		return nil
 	}
@@ -64,7 +64,7 @@ func isPlain(value gjson.Result, to appv1.Type) bool {
 	case to == appv1.Type_TYPE_STRING:
 		return value.Type == gjson.String
 	case to == appv1.Type_TYPE_INT:
-		return parseInt(scalarText(value)) != nil
+		return parseInt(scalarText(&value)) != nil
 	case to == appv1.Type_TYPE_DOUBLE:
 		return value.Type == gjson.Number
 	case to == appv1.Type_TYPE_BOOL:
@@ -78,13 +78,13 @@ func isPlain(value gjson.Result, to appv1.Type) bool {
 }
 
 // scalarText gives equal numbers the same text, so that 11 and 11.0 are one key. It keeps every digit of a long id.
-func scalarText(value gjson.Result) string {
+func scalarText(value *gjson.Result) string {
 	switch {
 	case value.Type == gjson.String:
 		return value.Str
 	case value.Type != gjson.Number:
 		return value.Raw
-	case strings.ContainsAny(value.Raw, "eE"):
+	case strings.IndexByte(value.Raw, 'e') >= 0 || strings.IndexByte(value.Raw, 'E') >= 0:
 		if magnitude := math.Abs(value.Num); magnitude >= 1e-15 && magnitude < 1<<53 {
 			return strconv.FormatFloat(value.Num, 'f', -1, 64)
 		}
@@ -167,7 +167,8 @@ func parseLayouts(text string, layouts []string) (time.Time, bool) {
 	for _, layout := range layouts {
 		if t, err := time.Parse(layout, text); err == nil {
 			t = t.UTC().Truncate(time.Microsecond)
-			return t, t.Year() >= 1 && t.Year() <= 9999
+			year := t.Year()
+			return t, year >= 1 && year <= 9999
 		}
 	}
 	return time.Time{}, false

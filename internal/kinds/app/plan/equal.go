@@ -91,7 +91,7 @@ func normalize(value any) any {
 			v[i] = normalize(v[i])
 		}
 	case json.Number:
-		return scalarText(gjson.Parse(string(v)))
+		return scalarText(new(gjson.Parse(string(v))))
 	case bool:
 		return strconv.FormatBool(v)
 	case string:

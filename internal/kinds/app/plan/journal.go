@@ -100,7 +100,7 @@ func ConsumeValue(data []byte) (value any, rest []byte) {
 
 // EncodeValues returns what a decision journals of a row of all columns. The other fields are in the event.
 func (e *Event) EncodeValues(row Row, precisions []aggregate.Precision) []byte {
-	data := make([]byte, 0, 14*len(row))
+	data := make([]byte, 0, 1024) // on the stack
 	for i := range e.Columns {
 		c := &e.Columns[i]
 		if e.IsRead(i) && !c.sampled {
@@ -108,7 +108,7 @@ func (e *Event) EncodeValues(row Row, precisions []aggregate.Precision) []byte {
 		}
 		data = c.appendValue(data, row[i], precisions[i])
 	}
-	return data
+	return append([]byte{}, data...)
 }
 
 func (c *Column) appendValue(data []byte, value any, precision aggregate.Precision) []byte {

@@ -54,7 +54,7 @@ func (r *Ranker) ReadRequest(text string, now int64) (*RankRequest, *FieldError)
 	var fault *FieldError
 	req.Items, fault = r.readItems(gjson.Get(text, "items"))
 	if limit := gjson.Get(text, "limit"); limit.Type != gjson.Null {
-		n, _ := convert(limit, appv1.Type_TYPE_INT).(int64)
+		n, _ := convert(&limit, appv1.Type_TYPE_INT).(int64)
 		if n < 1 || n > MaxLimit {
 			return nil, misfit("limit", fmt.Sprint("a whole number from 1 to ", MaxLimit), limit)
 		}
@@ -80,7 +80,7 @@ func (r *Ranker) readItems(items gjson.Result) (keys []string, _ *FieldError) {
 		return nil, fieldError("items", "has %d keys; at most %d are allowed", len(elements), spec.MaxCandidates)
 	}
 	for i, element := range elements {
-		value, _ := values.scalar("", r.each.Key[0].Type, element)
+		value, _ := values.scalar("", r.each.Key[0].Type, &element)
 		if value == nil || value == "" || r.each.checkKey(r.each.Prefix+keyText(value)) != nil {
 			return nil, misfit(fmt.Sprintf("items[%d]", i), "a key of "+r.Each, element)
 		}

@@ -144,7 +144,7 @@ func (r *reader) walk(container gjson.Result, parent *member) {
 			return true
 		}
 		for _, field := range m.fields {
-			r.set(field, value)
+			r.set(field, &value)
 		}
 		if m.children != nil && value.Type == gjson.JSON {
 			r.walk(value, m)
@@ -153,7 +153,7 @@ func (r *reader) walk(container gjson.Result, parent *member) {
 	})
 }
 
-func (r *reader) set(field int, value gjson.Result) {
+func (r *reader) set(field int, value *gjson.Result) {
 	if r.fault != nil || value.Type == gjson.Null || r.preferred != nil && r.preferred[field] != nil {
 		return
 	}
@@ -161,7 +161,7 @@ func (r *reader) set(field int, value gjson.Result) {
 	var converted any
 	var fault *FieldError
 	if f.Type == appv1.Type_TYPE_LIST && value.IsArray() {
-		converted, fault = r.array(f, value)
+		converted, fault = r.array(f, *value)
 	} else {
 		converted, fault = r.scalar(f.Name, f.Type, value)
 	}
@@ -178,8 +178,8 @@ func (r *reader) set(field int, value gjson.Result) {
 }
 
 // scalar returns neither a value nor an error if the value is absent.
-func (r *reader) scalar(name string, to appv1.Type, original gjson.Result) (any, *FieldError) {
-	value := original
+func (r *reader) scalar(name string, to appv1.Type, original *gjson.Result) (any, *FieldError) {
+	value := *original
 	trims := value.Type == gjson.String && (r.event.trims || to != appv1.Type_TYPE_STRING)
 	if trims {
 		value.Str = strings.TrimSpace(value.Str)
@@ -187,8 +187,8 @@ func (r *reader) scalar(name string, to appv1.Type, original gjson.Result) (any,
 	if value.Type == gjson.Null || trims && value.Str == "" {
 		return nil, nil
 	}
-	converted := convert(value, to)
-	if converted == nil || r.mode == plainOnly && !isPlain(original, to) {
+	converted := convert(&value, to)
+	if converted == nil || r.mode == plainOnly && !isPlain(*original, to) {
 		return nil, misfit(name, wanted[to], value)
 	}
 	return converted, nil
