@@ -6,9 +6,9 @@
 package aggregate
 
 import (
-	"cmp"
 	"math"
 	"slices"
+	"sort"
 	"time"
 	"unicode/utf8"
 
@@ -120,15 +120,17 @@ func SetLayout(e *pb.Entity, layout *pb.Layout) {
 
 func (set Set) shape(id uint32) (_ *pb.Shape, retired bool) {
 	shapes := set.Layout.GetShapes()
-	i, ok := slices.BinarySearchFunc(shapes, id, func(s *pb.Shape, id uint32) int { return cmp.Compare(s.Id, id) })
-	if !ok {
+	i := sort.Search(len(shapes), func(i int) bool { return shapes[i].Id >= id }) // unlike package slices, it is inlined
+	if i == len(shapes) || shapes[i].Id != id {
 		return nil, id <= set.Layout.GetLastSeries()
 	}
 	return shapes[i], false
 }
 
 func (set Set) search(id uint32) (int, bool) {
-	return slices.BinarySearchFunc(*set.Series, id, func(s *pb.Series, id uint32) int { return cmp.Compare(s.Id, id) })
+	all := *set.Series
+	i := sort.Search(len(all), func(i int) bool { return all[i].Id >= id })
+	return i, i < len(all) && all[i].Id == id
 }
 
 // open creates a series if necessary. It returns false for a retired one.

@@ -2,6 +2,7 @@ package aggregate
 
 import (
 	"encoding/binary"
+	"math"
 	"math/bits"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -58,6 +59,11 @@ func (u *unpacker) allSigned(column []int64) {
 }
 
 func (u *unpacker) upTo(limit int) int {
+	if len(u.data) > 0 && int(u.data[0]) <= min(limit, math.MaxInt8) { // most have one byte
+		v := u.data[0]
+		u.data = u.data[1:]
+		return int(v)
+	}
 	v := u.number()
 	if limit < 0 || v > uint64(limit) {
 		u.fail()
