@@ -263,6 +263,7 @@ test-peers: build/peers ## Test the benchmark, with short runs against the real 
 	  -warm-up 100ms -long 1s -rate 1000 -keys 400 -out build/test-peers
 	build/peers -granary build/peers-granary -workloads small-cards -systems '*-many' -cards 1000 -rounds 1 -for 100ms \
 	  -warm-up 0s -out build/test-peers
+	build/peers -granary build/peers-granary -workloads small-background -cards 1000 -for 300ms -out build/test-peers
 
 .PHONY: scale
 scale: build ## Scale from three nodes to five and back, then restart each, under load, COUNT (5) rounds

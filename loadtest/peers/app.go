@@ -119,6 +119,8 @@ type appCluster struct {
 	app      string
 	service  appv1.AppServiceClient
 	refusals atomic.Int64
+	// degradedBefore counts the degraded decisions of the history.
+	degradedBefore int64
 }
 
 func newAppCluster(s *granaryServer, app string) *appCluster {
@@ -129,8 +131,6 @@ func newAppCluster(s *granaryServer, app string) *appCluster {
 type appServer struct {
 	*appCluster
 	*appFeed
-	// degradedBefore counts the degraded decisions of the history.
-	degradedBefore int64
 }
 
 func startApp(ctx context.Context, s *granaryServer) (server, error) {

@@ -98,6 +98,16 @@ func startCluster(ctx context.Context, h *host, v variant) (*cluster, error) {
 // dataDir is relative to the host's directory.
 func dataDir(node int) string { return fmt.Sprint("data", node) }
 
+// cli runs a command of the binary against the first node.
+func (c *cluster) cli(ctx context.Context, args ...string) error {
+	flags := []string{"--target", c.addresses[0], "--timeout", settleTimeout.String()}
+	err := c.host.command(ctx, c.v.binary.path, slices.Concat(args, flags)...).Run()
+	if err != nil {
+		return fmt.Errorf("granary %s: %w", strings.Join(args, " "), err)
+	}
+	return nil
+}
+
 func (c *cluster) dial(address string) (*grpc.ClientConn, error) {
 	options, err := c.credentials.DialOptions()
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/internal/apps/appstream"
+	"github.com/granary-dev/granary/internal/base/rpcretry"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -41,15 +42,30 @@ func (s *granaryServer) applyFirst(ctx context.Context, source string) error {
 func (s *granaryServer) apply(ctx context.Context, source string) (time.Duration, error) {
 	service, begin := appv1.NewAppServiceClient(s.conns[0]), time.Now()
 	applied, err := service.ApplyApp(ctx, &appv1.ApplyAppRequest{Source: source})
-	for err == nil {
-		var status *appv1.GetAppResponse
-		status, err = service.GetApp(ctx, &appv1.GetAppRequest{App: applied.App})
-		if err != nil || status.App.GetActive().GetNumber() == applied.Version {
-			break
-		}
-		err = sleep(ctx, 20*time.Millisecond)
+	if err == nil {
+		err = awaitActive(ctx, service, applied, 20*time.Millisecond)
 	}
 	return time.Since(begin), err
+}
+
+// awaitActive polls until an applied version is served. An overloaded node may refuse some of the polls.
+func awaitActive(ctx context.Context, service appv1.AppServiceClient, applied *appv1.ApplyAppResponse,
+	every time.Duration,
+) error {
+	for {
+		var status *appv1.GetAppResponse
+		err := rpcretry.Call(ctx, stallTimeout, func() (err error) {
+			status, err = service.GetApp(ctx, &appv1.GetAppRequest{App: applied.App})
+			return err
+		})
+		if err != nil || status.App.GetActive().GetNumber() == applied.Version {
+			return err
+		}
+		err = sleep(ctx, every)
+		if err != nil {
+			return err
+		}
+	}
 }
 
 // write relies on the last batch to reach every shard that owns events. A shard delivers its sends in order, so waiting

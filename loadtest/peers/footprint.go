@@ -10,12 +10,14 @@ import (
 	"strings"
 )
 
-// compact runs `granary storage compact`, and returns the size of the stores and archives of all nodes.
+// seal seals the logs, raises their floors, erases deleted grains and compacts the stores.
+func (c *cluster) seal(ctx context.Context) error { return c.cli(ctx, "storage", "compact", "--wait") }
+
+// compact seals, and returns the size of the stores and archives of all nodes.
 func (c *cluster) compact(ctx context.Context) (sum float64, _ error) {
-	err := c.host.command(ctx, c.v.binary.path, "storage", "compact", "--wait", "--target", c.addresses[0],
-		"--timeout", stallTimeout.String()).Run()
+	err := c.seal(ctx)
 	if err != nil {
-		return 0, fmt.Errorf("granary storage compact: %w", err)
+		return 0, err
 	}
 	for n := range c.addresses {
 		size, err := dataSize(filepath.Join(c.host.dir, dataDir(n)))

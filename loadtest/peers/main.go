@@ -59,16 +59,18 @@ func parse(args []string) (*options, error) {
 	f.Func("granary", "`[LABEL=]PATH [FLAG...]` of a binary; repeat to compare with the first (default bin/granary)",
 		o.addBinary)
 	f.IntVar(&o.rounds, "rounds", 3, "`number` of interleaved rounds")
-	f.DurationVar(&o.duration, "for", 3*time.Second, "measured time per run")
+	f.DurationVar(&o.duration, "for", 3*time.Second, "measured time per run, or the longest per phase of small-background")
 	f.DurationVar(&o.warmUp, "warm-up", time.Second, "unmeasured time per run")
 	f.DurationVar(&o.long, "long", 0,
 		"length of an aging run (default 20m) or of small-soak (30m), in intervals of a minute, and at least 20 of them")
 	f.Float64Var(&o.rate, "rate", 0,
-		"events per second of an aging run or small-soak (default half of the measured peak), or of app-decide (200)")
+		"events per second of an aging run or small-soak (default half of the measured peak), "+
+			"or of app-decide and small-background (200)")
 	f.IntVar(&o.keys, "keys", 10_000, "`number` of keys; the many-* workloads use 1,000 times as many")
 	f.IntVar(&o.history, "history", 200_000,
 		"`number` of events that scale and the small-* workloads on one node store first; small-aged stores 5 times as many")
-	f.IntVar(&o.cards, "cards", 1_000_000, "`number` of cards in small-soak and in the *-many systems of small-cards")
+	f.IntVar(&o.cards, "cards", 1_000_000,
+		"`number` of cards in small-soak, small-background and the *-many systems of small-cards")
 	f.IntVar(&o.events, "events", 100_000, "`number` of events in a run of the features workloads")
 	f.IntVar(&o.appNodes, "app-nodes", 3, "`number` of nodes in the app-* workloads, small-aged and small-soak")
 	f.Uint64Var(&o.seed, "seed", 1, "random `seed`")
@@ -165,7 +167,7 @@ func run(ctx context.Context, args []string) error {
 func runRounds(ctx context.Context, o *options, plan []workload, runs map[rowID][]result) error {
 	for round := range o.rounds {
 		for _, w := range plan {
-			if w.figure == aging && round > 0 {
+			if round > 0 && (w.figure == aging || w.figure == slowdown) { // these take too long to repeat
 				continue
 			}
 			if calibrate := calibrations[w.figure]; calibrate != nil && round == 0 {

@@ -147,10 +147,20 @@ func (l *load) during(ctx context.Context, wait func() error) error {
 		l.fail(err)
 	}
 	stop()
-	stalled := time.AfterFunc(stallTimeout, func() { l.fail(fmt.Errorf("no answer for %v", stallTimeout)) })
-	defer stalled.Stop()
+	draining, drained := context.WithCancel(ctx)
+	defer drained()
+	go l.failIfStalled(draining)
 	lanes.Wait()
 	return context.Cause(ctx)
+}
+
+// failIfStalled lets a server take its time with a backlog, as long as it answers.
+func (l *load) failIfStalled(ctx context.Context) {
+	for seen := l.acknowledged.Load(); sleep(ctx, stallTimeout) == nil; seen = l.acknowledged.Load() {
+		if l.acknowledged.Load() == seen {
+			l.fail(fmt.Errorf("no answer for %v", stallTimeout))
+		}
+	}
 }
 
 // send runs one lane until sending ends and all its batches are answered. With a rate, latency counts from the time

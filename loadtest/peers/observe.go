@@ -113,6 +113,7 @@ func (l *load) observe(ctx context.Context, s server, h *host) (result, error) {
 	maps.Copy(r, last.since(first))
 	if l.intervals > 1 {
 		r[aging], r[backlog] = last.p99/max(r[p99.in(2)], 1e-3), behind
+		r.addWorstInterval(l.intervals)
 		// Sealing and compactions come in waves, so one interval would not show their average cost.
 		late := last.since(samples[l.intervals/2])
 		r[lateCPU] = late[serverCPU]
@@ -137,6 +138,16 @@ func (l *load) observe(ctx context.Context, s server, h *host) (result, error) {
 	}
 	profiler.Wait()
 	return r, cmp.Or(err, context.Cause(ctx))
+}
+
+// addWorstInterval compares the highest p99 of the recorded intervals with their median.
+func (r result) addWorstInterval(intervals int) {
+	var values []float64
+	for i := 1; i <= intervals; i++ {
+		values = append(values, r[p99.in(i)])
+	}
+	s := summarize(values)
+	r[medianP99], r[worstP99], r[worstToMedian] = s.Median, s.Max, s.Max/max(s.Median, 1e-3)
 }
 
 // addInterval records the figures between the samples i-1 and i, and describes them.

@@ -33,7 +33,7 @@ func (r *report) write(o *options) error {
 	return err
 }
 
-// format lays out the figures of every system, the ratios, the costs of decisions and the intervals of long runs.
+// format lays out the figures of every system, the ratios, the costs of decisions, and the parts of long runs.
 func (r *report) format(layout func([][]string) string) string {
 	figures := [][]string{{
 		"Workload", "System", "Result", "Range", "Events/s", "p50 ms", "p99 ms", "Server µs", "Generator µs", "Allocs",
@@ -55,7 +55,7 @@ func (r *report) format(layout func([][]string) string) string {
 	}
 	text := fmt.Sprintf("Medians; rounds: %d; %s. CPU time (µs) and allocations are per event.\n\n%s\n",
 		rounds, r.Machine, layout(figures))
-	for _, rows := range [][][]string{ratios, r.costs(), r.intervals()} {
+	for _, rows := range [][][]string{ratios, r.costs(), r.intervals(), r.phases()} {
 		if len(rows) > 1 {
 			text += layout(rows) + "\n"
 		}
@@ -87,6 +87,42 @@ func (r *report) intervals() [][]string {
 		}
 	}
 	return rows
+}
+
+func (r *report) phases() [][]string {
+	rows := [][]string{{"System", "Phase", "Calls", "p50 ms", "p99 ms", "× quiet p99", "Degraded", "Refused", "Seconds"}}
+	for _, t := range r.Tables {
+		if t.Figure != slowdown {
+			continue
+		}
+		for _, row := range t.Rows {
+			for _, p := range phases {
+				rows = append(rows, row.phase(p.name))
+			}
+		}
+	}
+	return rows
+}
+
+func (r row) phase(name string) []string {
+	cells := []string{r.Name, name}
+	for _, f := range []figure{answered, p50, p99, slowdown, degraded, refused} {
+		cells = append(cells, r.cells(f.beside(name))...)
+	}
+	seconds := number(r.Summary[workSeconds.beside(name)].Median)
+	if r.Summary[cutOff.beside(name)].Max > 0 {
+		seconds = "cut off at " + seconds
+	}
+	return append(cells, seconds)
+}
+
+// describe lists some figures with their units.
+func (r result) describe(figures ...figure) string {
+	var parts []string
+	for _, f := range figures {
+		parts = append(parts, number(r[f])+" "+f.unit())
+	}
+	return strings.Join(parts, ", ")
 }
 
 // cells returns the median of each figure, or a dash if the row lacks it.

@@ -45,6 +45,15 @@ const (
 	lateCPU      figure = "late_server_us_per_event"
 	lateWritten  figure = "late_written_bytes_per_event"
 
+	medianP99     figure = "p99_ms_median_interval"
+	worstP99      figure = "p99_ms_worst_interval"
+	worstToMedian figure = "p99_worst_to_median"
+
+	slowdown    figure = "p99_to_quiet"
+	answered    figure = "answered_events"
+	workSeconds figure = "work_seconds"
+	cutOff      figure = "work_cut_off" // 1 or 0
+
 	readP50          figure = "read_p50_ms"
 	readRate         figure = "reads_per_second"
 	busyP50          figure = "busy_read_p50_ms"
@@ -59,6 +68,9 @@ const (
 // in names the figure of one interval of a long run.
 func (f figure) in(interval int) figure { return figure(fmt.Sprintf("%s_interval_%02d", f, interval)) }
 
+// beside names the figure of one phase of small-background.
+func (f figure) beside(phase string) figure { return f + "_" + figure(phase) }
+
 func (f figure) unit() string {
 	return map[figure]string{
 		rate: "events/s", p50: "ms p50", p99: "ms p99", serverCPU: "server µs/event", cores: "cores",
@@ -69,7 +81,9 @@ func (f figure) unit() string {
 		backfillRate: "backfilled events/s", backfillWait: "s of fixed waiting", backfillRatio: "× ingest",
 		backfillNetRatio: "× ingest without waiting", memory: "peak MiB", stateMemory: "MiB of states",
 		storedBytes: "B stored/event", cardHeap: "B of heap/card", lateCPU: "late server µs/event",
-		lateWritten: "late B written/event",
+		lateWritten: "late B written/event", writtenBytes: "B written/event", allocBytes: "B allocated/event",
+		medianP99: "ms p99 of the median interval", worstP99: "ms p99 of the worst interval",
+		worstToMedian: "× median interval's p99", slowdown: "× quiet p99", workSeconds: "s of work", cutOff: "cut off",
 	}[f]
 }
 
@@ -192,8 +206,11 @@ func newTable(w workload, runs map[rowID][]result) table {
 		}
 		first := w.variants[slices.IndexFunc(w.variants, func(other variant) bool { return other.name == v.name })]
 		if first.label() != v.label() {
-			for _, f := range slices.Compact([]figure{w.figure, serverCPU, allocs}) {
-				compare(v.label(), first.label(), f, nil)
+			all := append([]figure{w.figure, serverCPU, allocs}, v.figures...)
+			for i, f := range all {
+				if !slices.Contains(all[:i], f) {
+					compare(v.label(), first.label(), f, nil)
+				}
 			}
 		}
 	}

@@ -89,6 +89,10 @@ func smallWorkloads(o *options, calls variant) []workload {
 	many := few.with(func(v *variant) { v.keys = o.cards })
 	soak := many.with(lasting(cmp.Or(o.long, 30*time.Minute), nil))
 	soak.nodes = o.appNodes
+	background := many.with(func(v *variant) {
+		v.background, v.rate = true, cmp.Or(o.rate, 200)
+		v.figures = []figure{serverCPU, writtenBytes, memory, allocs, allocBytes}
+	})
 	few.compacted, many.compacted = true, true // it takes minutes, so the other workloads omit the stored size
 	return []workload{
 		{"small-streams", "Decisions of a small app in streams of 100", rate,
@@ -106,7 +110,9 @@ func smallWorkloads(o *options, calls variant) []workload {
 			[]goal{{"granary-many", "granary", 1.3}, {"redis-many", "redis", 0}, {"granary-many", "redis-many", 0}}},
 		{"small-soak", "Decisions of a small app with many cards at half load, late against early", aging,
 			granary(soak, "granary", limit{aging, new(2.0)}, limit{lateCPU, nil}, limit{lateWritten, nil},
-				limit{backlog, nil}), nil},
+				limit{backlog, nil}, limit{medianP99, nil}, limit{worstP99, nil}, limit{worstToMedian, new(3.0)}), nil},
+		{"small-background", "Single decisions with many cards beside background work, worst against quiet", slowdown,
+			granary(background, "granary", limit{slowdown, new(5.0)}), nil},
 	}
 }
 
@@ -123,29 +129,45 @@ func driveSmall(ctx context.Context, v variant, s smallServer, h *host) (result,
 		return nil, err
 	}
 	f := newAppFeed(v)
-	err = l.prepareSmall(ctx, f, s)
-	if err != nil {
-		return nil, err
+	var r result
+	if v.background {
+		r, err = driveBackground(ctx, l, f, s.(*smallGranary))
+	} else {
+		r, err = l.measureSmall(ctx, f, s, h, scripted)
 	}
-	l.feeds = f.feeds(v.lanes, v.batch)
-	r, err := l.observe(ctx, s, h)
 	if err != nil {
 		return nil, err
 	}
 	decisions := scripted + f.unique
-	r[memoryBytes] = r[memory] * (1 << 20) / float64(decisions)
-	if g, ok := s.(*smallGranary); ok {
-		err = g.addFigures(ctx, r)
-		if err != nil {
-			return nil, err
-		}
-	}
 	err = h.await(ctx, func(context.Context) error { return recountSmall(ctx, s, f.payments, decisions) })
 	if err != nil || !v.compacted {
 		return r, err
 	}
 	size, err := s.compact(ctx)
 	r[storedBytes] = size / v.replicas() / float64(decisions)
+	return r, err
+}
+
+// measureSmall stores the history after the scripted decisions, and measures the load.
+func (l *load) measureSmall(ctx context.Context, f *appFeed, s smallServer, h *host, scripted int64) (result, error) {
+	err := l.prepareSmall(ctx, f, s)
+	g, isGranary := s.(*smallGranary)
+	if err == nil && isGranary {
+		err = g.resetCounts(ctx, scripted+f.unique)
+	}
+	if err != nil {
+		return nil, err
+	}
+	l.feeds = f.feeds(l.lanes, l.batch)
+	r, err := l.observe(ctx, s, h)
+	if err != nil {
+		return nil, err
+	}
+	decisions := scripted + f.unique
+	r[memoryBytes] = r[memory] * (1 << 20) / float64(decisions)
+	if isGranary {
+		err = g.addFigures(ctx, r, decisions)
+	}
 	return r, err
 }
 

@@ -21,7 +21,7 @@ func startSmallGranary(ctx context.Context, s *granaryServer) (server, error) {
 		return nil, err
 	}
 	heap, err := s.liveHeap(ctx)
-	return &smallGranary{newAppCluster(s, smallSpec.App), heap}, err
+	return &smallGranary{appCluster: newAppCluster(s, smallSpec.App), emptyHeap: heap}, err
 }
 
 func (s *smallGranary) decide(ctx context.Context, payments []payment) (decisions []decision, _ error) {
@@ -51,29 +51,54 @@ func (s *smallGranary) features(ctx context.Context, entity *appv1.EntitySpec, k
 	return granaryFeatures{app: s.app, service: s.service}.read(ctx, entity, key, at)
 }
 
-func (s *smallGranary) stats(ctx context.Context) (*appv1.DecisionStats, error) {
+// counts returns the decisions of all versions, and how many of them were degraded.
+func (s *smallGranary) counts(ctx context.Context) (all, degraded int64, _ error) {
 	stats, err := s.service.GetAppStats(ctx, &appv1.GetAppStatsRequest{App: s.app})
 	if err != nil {
-		return nil, err
+		return 0, 0, err
 	}
-	if len(stats.Decisions) != 1 || len(stats.Unavailable) > 0 {
-		return nil, fmt.Errorf("counts of %d versions, want 1; unavailable: %q", len(stats.Decisions), stats.Unavailable)
+	if len(stats.Unavailable) > 0 {
+		return 0, 0, fmt.Errorf("unavailable counts: %q", stats.Unavailable)
 	}
-	return stats.Decisions[0], nil
+	for _, version := range stats.Decisions {
+		all += version.Total.GetCount()
+		degraded += version.Degraded.GetCount()
+	}
+	return all, degraded, nil
 }
 
 func (s *smallGranary) decided(ctx context.Context) (int64, error) {
-	stats, err := s.stats(ctx)
-	return stats.GetTotal().GetCount(), err
+	all, _, err := s.counts(ctx)
+	return all, err
+}
+
+// degradedOf waits until the app has counted this many decisions, and returns how many were degraded.
+func (s *smallGranary) degradedOf(ctx context.Context, decisions int64) (degraded int64, err error) {
+	err = s.host.await(ctx, func(ctx context.Context) (err error) {
+		var all int64
+		all, degraded, err = s.counts(ctx)
+		if err == nil && all < decisions {
+			err = fmt.Errorf("%d of %d decisions are counted", all, decisions)
+		}
+		return err
+	})
+	return degraded, err
+}
+
+// resetCounts leaves the history, which is sent at full speed, out of the degraded decisions and the refusals.
+func (s *smallGranary) resetCounts(ctx context.Context, decisions int64) (err error) {
+	s.refusals.Store(0)
+	s.degradedBefore, err = s.degradedOf(ctx, decisions)
+	return err
 }
 
 // addFigures adds what only Granary has. A card's heap includes that of its device.
-func (s *smallGranary) addFigures(ctx context.Context, r result) error {
-	stats, err := s.stats(ctx)
+func (s *smallGranary) addFigures(ctx context.Context, r result, decisions int64) error {
+	count, err := s.degradedOf(ctx, decisions)
 	if err != nil {
 		return err
 	}
-	r[degraded], r[refused] = float64(stats.Degraded.GetCount()), float64(s.refusals.Load())
+	r[degraded], r[refused] = float64(count-s.degradedBefore), float64(s.refusals.Load())
 	heap, err := s.liveHeap(ctx)
 	if err != nil {
 		return err

@@ -107,9 +107,11 @@ func TestSoakReportsEachMinute(t *testing.T) {
 	for i := 1; i <= 30; i++ {
 		run[rate.in(i)], run[p99.in(i)], run[serverCPU.in(i)] = 3000, float64(i), 250
 	}
+	run.addWorstInterval(30)
 	r := &report{Tables: []table{newTable(plan[0], map[rowID][]result{{"small-soak", "granary"}: {run}})}}
 	for _, want := range []string{
 		"| granary | 250 | 5,000 | 900 | 700 | 1,500 |", "| 1 | 3,000 | 1.00 | 250 |", "| 30 | 3,000 | 30.0 | 250 |",
+		"median interval | 15.5 |", "worst interval | 30.0 |", "| 1.94–1.94 | ≤ 3, met |", "| degraded decisions |",
 	} {
 		if text := r.format(markdown); !strings.Contains(text, want) {
 			t.Errorf("missing %s in\n%s", want, text)

@@ -66,6 +66,7 @@ type variant struct {
 	app, trained         bool                // payments to decidingApp instead; it first gets a history and a model
 	small                bool                // payments to smallApp instead; the keys are cards, which the history creates
 	compacted            bool                // the server of smallApp compacts its data at the end, to measure their size
+	background           bool                // single calls to smallApp at the rate follow the history, in phases
 	access               transactions.Access // Fill first creates every key; the rest applies to cards
 	seed                 uint64
 	rate                 float64 // 0 is a closed loop
