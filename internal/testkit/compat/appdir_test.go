@@ -26,7 +26,7 @@ func TestAppDirectory(t *testing.T) {
 		run(t, "", old.binary, "backup", "create", backups, "--target", n.API)
 		a.startBackfill(n)
 		c.stop(n, syscall.SIGKILL)
-		c.verifyEveryTurn(n)
+		c.verifyEveryTurn(n, historyPayments)
 
 		c.start(n, current)
 		c.awaitHealthy()
@@ -38,24 +38,19 @@ func TestAppDirectory(t *testing.T) {
 		a.resume(n)
 		c.expectNewForms(n)
 		c.stop(n, syscall.SIGTERM)
-		c.verifyEveryTurn(n)
+		c.verifyEveryTurn(n, historyPayments)
 
-		n = c.spare
-		c.nodes = []*fleet.Node{n}
-		run(t, "", current.binary, "backup", "verify", backups)
-		run(t, "", current.binary, "restore", backups, "--data-dir", n.Data)
-		c.start(n, current)
-		c.awaitHealthy()
+		n = c.restore(backups)
 		a.expectAnswers(n, want)
 		a.expectPreview(n, preview)
 		a.resume(n)
 		c.stop(n, syscall.SIGTERM)
-		c.verifyEveryTurn(n)
+		c.verifyEveryTurn(n, historyPayments)
 	})
 }
 
 // verifyEveryTurn also checks that verify has replayed all turns, because it skips those whose logic it lacks.
-func (c *cluster) verifyEveryTurn(n *fleet.Node) {
+func (c *cluster) verifyEveryTurn(n *fleet.Node, events int) {
 	c.t.Helper()
 	var report struct {
 		Turns json.Number
@@ -64,6 +59,6 @@ func (c *cluster) verifyEveryTurn(n *fleet.Node) {
 	out := run(c.t, "", current.binary, "verify", "--data-dir", n.Data, "-o=json")
 	must(c.t, json.Unmarshal([]byte(out), &report))
 	turns, _ := report.Turns.Int64()
-	must(c.t, expect(turns > historyPayments && len(report.Unrun) == 0, "verify has skipped turns: %s", out))
+	must(c.t, expect(turns > int64(events) && len(report.Unrun) == 0, "verify has skipped turns: %s", out))
 	c.t.Logf("replayed %d turns", turns)
 }

@@ -80,14 +80,19 @@ func (a *checkout) apply(n *fleet.Node) object {
 		object{"source": text, "files": []object{{"path": "model.txt", "data": model}}})
 }
 
-// send returns the decisions. It waits until every entity has a single event. In a batch, that would take a round trip
-// between shards for each one.
-func (a *checkout) send(n *fleet.Node, event string, events ...string) (decisions []any) {
+func (a *checkout) send(n *fleet.Node, event string, events ...string) []any {
 	a.t.Helper()
+	return a.sendTo(n, "checkout", event, events)
+}
+
+// sendTo returns the decisions. It waits until every entity has a single event. In a batch, that would take a round
+// trip between shards for each one.
+func (c *cluster) sendTo(n *fleet.Node, app, event string, events []string) (decisions []any) {
+	c.t.Helper()
 	for batch := range slices.Chunk(events, 50) {
-		response := a.retry(n, appService+"SendEvents",
-			object{"app": "checkout", "event": event, "events": batch, "waitAll": len(events) == 1, "batchId": batch[0]})
-		must(a.t, expect(response["conflicts"] == nil, "conflicts in %v: %v", batch, response["conflicts"]))
+		response := c.retry(n, appService+"SendEvents",
+			object{"app": app, "event": event, "events": batch, "waitAll": len(events) == 1, "batchId": batch[0]})
+		must(c.t, expect(response["conflicts"] == nil, "conflicts in %v: %v", batch, response["conflicts"]))
 		decided, _ := response["decisions"].([]any)
 		decisions = append(decisions, decided...)
 	}
@@ -158,10 +163,10 @@ func (a *checkout) write(n *fleet.Node) {
 	a.send(n, "chargeback", jsonText(object{"payment": "early", "at": checkoutTime(historyPayments + 3)}))
 }
 
-func (a *checkout) review(n *fleet.Node, id string) (found object) {
-	a.t.Helper()
-	testkit.SucceedsSoon(a.t, func() error {
-		cases, _ := a.retry(n, reviewService+"ListCases", object{"source": "app/checkout", "key": id})["cases"].([]any)
+func (c *cluster) reviewOf(n *fleet.Node, app, id string) (found object) {
+	c.t.Helper()
+	testkit.SucceedsSoon(c.t, func() error {
+		cases, _ := c.retry(n, reviewService+"ListCases", object{"source": "app/" + app, "key": id})["cases"].([]any)
 		if len(cases) != 1 {
 			return fmt.Errorf("reviews of %s: %v", id, cases)
 		}
@@ -173,7 +178,7 @@ func (a *checkout) review(n *fleet.Node, id string) (found object) {
 
 func (a *checkout) markReview(n *fleet.Node, id, state string) {
 	a.t.Helper()
-	a.retry(n, reviewService+"MarkCase", object{"name": a.review(n, id)["name"], "state": state})
+	a.retry(n, reviewService+"MarkCase", object{"name": a.reviewOf(n, "checkout", id)["name"], "state": state})
 	a.awaitLabel(n, id, state == "STATE_FRAUD")
 }
 
@@ -220,12 +225,12 @@ func (a *checkout) read(n *fleet.Node) object {
 		all["explain "+id] = a.retry(n, appService+"ExplainDecision", object{"app": "checkout", "id": id})
 	}
 	for _, id := range []string{"learnt-1", "imported-1", "imported-2"} {
-		all["review "+id] = a.retry(n, reviewService+"GetCase", object{"name": a.review(n, id)["name"]})
+		all["review "+id] = a.retry(n, reviewService+"GetCase", object{"name": a.reviewOf(n, "checkout", id)["name"]})
 	}
 	for _, table := range []string{"payment", "payment_decisions", "payment_features"} {
 		all[table] = a.rows(n, "SELECT * FROM checkout_"+table+" WHERE shop != 'live' ORDER BY id")
 	}
-	// An unlabelled decline matured as false in the old release. resume checks that it no longer does.
+	// An unlabelled decline matured as false before edition 2. resume checks that it no longer does.
 	for _, row := range all["payment_features"].([]any) {
 		if id := row.(object)["id"].(string); strings.HasPrefix(id, "learnt") || strings.HasPrefix(id, "block_list") {
 			delete(row.(object), "fraud")
@@ -274,7 +279,7 @@ func (a *checkout) resume(n *fleet.Node) {
 	a.awaitLabel(n, "h16", false)
 	a.awaitFeature(n, "shop", "s1", "frauds", frauds+5-1)
 	testkit.SucceedsSoon(a.t, func() error {
-		review := a.review(n, "learnt-1")
+		review := a.reviewOf(n, "checkout", "learnt-1")
 		return expect(review["state"] == "STATE_FRAUD", "the chargeback has not resolved the review: %v", review)
 	})
 

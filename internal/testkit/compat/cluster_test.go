@@ -122,6 +122,18 @@ func (c *cluster) replace(n *fleet.Node, r *release) {
 	c.awaitHealthy()
 }
 
+// restore replaces a stopped standalone node with one that the working tree restores from a backup.
+func (c *cluster) restore(backups string) *fleet.Node {
+	c.t.Helper()
+	n := c.spare
+	c.nodes = []*fleet.Node{n}
+	run(c.t, "", current.binary, "backup", "verify", backups)
+	run(c.t, "", current.binary, "restore", backups, "--data-dir", n.Data, "--archive", c.archive)
+	c.start(n, current)
+	c.awaitHealthy()
+	return n
+}
+
 func (c *cluster) awaitHealthy() {
 	c.t.Helper()
 	for _, n := range c.nodes {

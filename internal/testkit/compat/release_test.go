@@ -18,11 +18,12 @@ import (
 	"github.com/granary-dev/granary/internal/base/clusterversion"
 )
 
-// releases lists what the working tree must stay compatible with.
+// releases lists what the working tree must stay compatible with, oldest first.
 var releases = []*release{
 	{commit: "d99b8ba", clusterVersion: 1},
 	{commit: "d2191f5", clusterVersion: 4},
-	{commit: "228a2a28", clusterVersion: 5},
+	{commit: "228a2a28", clusterVersion: 5, edition: 1},
+	{commit: "104dbe4c", clusterVersion: 5, edition: 2},
 }
 
 // current is the working tree.
@@ -31,14 +32,15 @@ var current = &release{clusterVersion: clusterversion.Latest}
 type release struct {
 	commit         string
 	clusterVersion uint32 // the highest that it supports
+	edition        int    // the latest of its app files, or 0 without apps
 	source, binary string // set by TestMain
 }
 
 // seals reports whether the release has sealed history. Those that do also have the features of [application].
 func (r *release) seals() bool { return r.clusterVersion >= clusterversion.Storage }
 
-// hasApps reports whether the release can run a [checkout]. Apps came with cluster version 5.
-func (r *release) hasApps() bool { return r.clusterVersion >= clusterversion.RowSegments }
+// hasApps reports whether the release can run a [checkout].
+func (r *release) hasApps() bool { return r.edition > 0 }
 
 // selectReleases drops the releases that -run leaves out by naming others, so that they are not built.
 func selectReleases() {
@@ -103,7 +105,7 @@ func (r *release) build(binary, ldflags string) error {
 		return err
 	}
 	_, err = output(r.source, "go", "build", "-pgo=off", "-buildvcs=false", "-overlay", binary+".json",
-		"-ldflags", "-w "+ldflags, "-o", binary, "./cmd/granary")
+		"-ldflags", "-s "+ldflags, "-o", binary, "./cmd/granary")
 	return err
 }
 
@@ -112,6 +114,13 @@ func eachRelease(t *testing.T, test func(t *testing.T, old *release)) {
 	for _, r := range releases {
 		t.Run(r.commit, func(t *testing.T) { test(t, r) })
 	}
+}
+
+// newestRelease runs a test of a transitive property: each release has passed it against the one before.
+func newestRelease(t *testing.T, test func(t *testing.T, old *release)) {
+	t.Parallel()
+	r := releases[len(releases)-1]
+	t.Run(r.commit, func(t *testing.T) { test(t, r) })
 }
 
 // output runs a command in dir and returns its standard output.

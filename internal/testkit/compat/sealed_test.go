@@ -22,7 +22,9 @@ func TestSealedDirectory(t *testing.T) {
 		if !old.seals() {
 			t.Skip("the release does not seal history")
 		}
-		t.Run("local", func(t *testing.T) { testSealedDirectory(t, old, "", syscall.SIGTERM) })
+		if old.edition < 2 { // for later releases, TestEdition2Directory erases from a local archive and restores one
+			t.Run("local", func(t *testing.T) { testSealedDirectory(t, old, "", syscall.SIGTERM) })
+		}
 		t.Run("shared", func(t *testing.T) { testSealedDirectory(t, old, "file://"+t.TempDir(), syscall.SIGKILL) })
 	})
 }
@@ -86,12 +88,7 @@ func testSealedDirectory(t *testing.T, old *release, archive string, signal sysc
 	}
 	c.verify(n)
 
-	n, *a = c.spare, backedUp
-	c.nodes = []*fleet.Node{n}
-	run(t, "", current.binary, "backup", "verify", backups)
-	run(t, "", current.binary, "restore", backups, "--data-dir", n.Data, "--archive", archive)
-	c.start(n, current)
-	c.awaitHealthy()
+	n, *a = c.restore(backups), backedUp
 	must(t, compare(read(), wantRestored))
 	must(t, compare(withoutSigns(a.authorize(n)), withoutSigns(decisions))) // decided anew, by the old model
 	a.write(n)

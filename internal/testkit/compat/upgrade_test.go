@@ -25,6 +25,11 @@ func TestRollingUpgrade(t *testing.T) {
 		}
 		c := startCluster(t, old, 3, config...)
 		finishLoad := c.startLoad()
+		useMarket, finishMarket := func(*fleet.Node) {}, func(*fleet.Node) {}
+		if old.edition >= 2 { // before the first sealing, so that its first round is below the floor
+			m := newMarket(c, c.nodes[0])
+			useMarket, finishMarket = m.round, m.finish
+		}
 		replace, afterUpgrade := c.replace, func() {}
 		if old.seals() {
 			u := newSealedUpgrade(c, old)
@@ -42,15 +47,18 @@ func TestRollingUpgrade(t *testing.T) {
 		}{{0, current}, {0, old}, {1, current}, {0, current}} {
 			t.Logf("node %d: upgraded=%v", step.node, step.to == current)
 			replace(c.nodes[step.node], step.to)
+			useMarket(c.nodes[step.node])
 			counters.check(1)
 			c.awaitConsistencyChecks()
 			must(t, c.hasVersion(old.clusterVersion))
 		}
 		counters.check(1)
 		last := c.nodes[2]
+		if old.edition == 1 {
+			c.expectNoNewForms(c.nodes[0], last)
+		}
 		if old.hasApps() {
 			app.expectAnswers(c.nodes[0], app.want)
-			c.expectNoNewForms(c.nodes[0], last)
 			app.startBackfill(last)
 		} else {
 			c.expectNoApps(c.nodes[0])
@@ -59,8 +67,10 @@ func TestRollingUpgrade(t *testing.T) {
 		replace(last, current)
 		testkit.SucceedsSoon(c.t, func() error { return c.hasVersion(current.clusterVersion) })
 		testkit.SucceedsSoon(c.t, func() error { return counters.query(2) })
+		useMarket(last)
 		c.compact(last)
 		afterUpgrade()
+		finishMarket(last)
 		if old.hasApps() {
 			app.finish(last)
 		} else {
