@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/asynkron/protoactor-go/actor"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
@@ -12,11 +11,10 @@ import (
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
-// activation is a grain in memory: its state as of its last record, committed or not, and where its records are. It is
+// activation is a grain in memory: its state as of its last record, committed or not, and where its records are. It has
 // an actor; only its shard posts to it.
 type activation struct {
-	pid      *actor.PID
-	mailbox  mailbox
+	actor    *grainActor
 	kind     *grains.Definition // nil: only the head is known (an event for a kind that is not there)
 	name     grains.Ref
 	keyBytes []byte
@@ -36,20 +34,23 @@ type activation struct {
 	logged    int64  // their bytes in the journal; 0 if unknown
 	stored    uint64 // seq of the state that is stored outside the log
 	inline    bool   // that is in the head, and is gone when a checkpoint writes the head without it
+	inHead    bool   // the snapshot is in the head, or will be once it is applied
 
 	encoded, added int64 // bytes of the state when it was last measured, and of the payloads since
 
 	bytes      int64  // estimate
 	came       uint64 // see residents, with the rest
 	touched    uint64
-	resident   bool
-	queued     bool
+	ring       *ring // nil unless it is resident
 	prev, next *activation
 }
 
 // overhead is what an activation costs beside its state: the actor, the map entries, the structs. They measure
 // about 750 bytes.
 const overhead = 1 << 10
+
+// grain returns the name as keys have it.
+func (a *activation) grain() []byte { return persistence.AppendGrain(nil, "", a.name.Kind, a.keyBytes) }
 
 // size records that the state takes n bytes encoded, and updates the estimate of its memory.
 func (a *activation) size(s *Shard, n int64) {
@@ -74,8 +75,7 @@ func (s *Shard) activate(kind *grains.Definition, key string) (*activation, erro
 
 // admit puts an activation into memory.
 func (s *Shard) admit(a *activation) {
-	s.message.activation = a
-	a.pid = s.cfg.System.Root.Spawn(s.props)
+	a.actor = s.takeActor()
 	of := s.grains[a.name.Kind]
 	if of == nil {
 		of = map[string]*activation{}
@@ -102,12 +102,13 @@ func (s *Shard) bare(kind *grains.Definition, kindName, key string) (*activation
 	if a := s.grains[kindName][key]; a != nil {
 		return a, nil
 	}
-	head, err := s.index.Head(persistence.AppendGrain(nil, "", kindName, key))
+	name := grains.Ref{Kind: kindName, Key: key}
+	head, inHead, err := s.storedHead(name)
 	if err != nil {
 		return nil, fmt.Errorf("shard %d: %s/%s: %w", s.cfg.Shard, kindName, key, err)
 	}
-	a := &activation{kind: kind, name: grains.Ref{Kind: kindName, Key: key}, keyBytes: []byte(key), fault: fault,
-		seq: head.Seq, last: head.Last, time: head.Time}
+	a := &activation{kind: kind, name: name, keyBytes: []byte(key), fault: fault,
+		seq: head.Seq, last: head.Last, time: head.Time, inHead: inHead}
 	s.admit(a)
 	a.size(s, 0)
 	return a, nil
@@ -117,17 +118,17 @@ func (s *Shard) bare(kind *grains.Definition, kindName, key string) (*activation
 // behind that. shared may be nil.
 func (s *Shard) load(kind *grains.Definition, key string, shared *persistence.State) (*activation, error) {
 	a := &activation{kind: kind, name: grains.Ref{Kind: kind.Name, Key: key}, keyBytes: []byte(key)}
-	grain := persistence.AppendGrain(make([]byte, 0, 128), "", kind.Name, key)
 	var head persistence.Head
 	var base persistence.State
 	var err error
 	if shared != nil { // they come by the hundred: to read what is stored of each as well would keep the disk and the shard busy
 		base = *shared
-		head, err = s.index.Head(grain)
+		head, a.inHead, err = s.storedHead(a.name)
 	}
-	ok := usable(kind, head, &base)
+	ok := !a.inHead && usable(kind, head, &base)
 	if err == nil && !ok {
-		head, base, err = s.index.Load(grain)
+		head, base, err = s.stored(a.name)
+		a.inHead, a.placed, a.ordinal = base.HeadSnapshot, base.HeadSnapshot, base.Ordinal
 		if ok = usable(kind, head, &base); ok {
 			a.stored, a.inline = base.Seq, base.Inline
 		}
@@ -145,20 +146,20 @@ func (s *Shard) load(kind *grains.Definition, key string, shared *persistence.St
 		a.snapshot = base.Snapshot
 	}
 	// Without records to replay, the snapshots of a finished version migration do not matter.
-	current := head.Seq == 0 || ok && base.Seq == head.Seq && len(s.cuts) == 0
+	current := head.Seq == 0 || ok && base.Seq == head.Seq && (a.inHead || len(s.cuts) == 0)
 	if head.Seq-a.snapshot.Seq >= uint64(kind.SnapshotEvery) || !current && s.cutting(kind.Name) {
-		if a.snapshot, _, err = s.index.Snapshots(grain, head.Seq); err != nil {
+		if a.snapshot, _, err = s.index.Snapshots(a.grain(), head.Seq); err != nil {
 			return nil, failf(Corrupt, "shard %d: %v: %w", s.cfg.Shard, a.name, err)
 		}
 	}
 	if !ok {
 		base = persistence.State{}
 	}
-	return a, s.restore(a, grain, base)
+	return a, s.restore(a, base)
 }
 
 // restore sets the state of an activation from a stored state, which may be zero, or else from the newest snapshot.
-func (s *Shard) restore(a *activation, grain []byte, base persistence.State) (err error) {
+func (s *Shard) restore(a *activation, base persistence.State) (err error) {
 	if a.deleted > s.Applied() {
 		return s.fold(a)
 	}
@@ -172,7 +173,7 @@ func (s *Shard) restore(a *activation, grain []byte, base persistence.State) (er
 		return nil
 	}
 	// Repairs and the floor leave snapshots that the count of records does not predict.
-	newest, _, lookup := s.index.Snapshots(grain, a.seq)
+	newest, _, lookup := s.index.Snapshots(a.grain(), a.seq)
 	switch {
 	case lookup != nil:
 		return failf(Corrupt, "shard %d: %v: %w", s.cfg.Shard, a.name, lookup)
@@ -195,13 +196,12 @@ func usable(kind *grains.Definition, head persistence.Head, base *persistence.St
 // storage errors are returned.
 func (s *Shard) rebuild(a *activation, fx *Effects) error {
 	s.flush(fx)
-	grain := persistence.AppendGrain(nil, "", a.kind.Name, a.keyBytes)
-	head, base, err := s.index.Load(grain)
+	head, base, err := s.index.Load(a.grain())
 	if !usable(a.kind, head, &base) {
 		base = persistence.State{}
 	}
 	if err == nil {
-		err = s.restore(a, grain, base)
+		err = s.restore(a, base)
 	}
 	if err == nil { // an earlier, unchecked turn may be the one at fault
 		_, err = s.encode(a.kind, a.state)
@@ -214,6 +214,9 @@ func (s *Shard) rebuild(a *activation, fx *Effects) error {
 
 // fold sets the state of an activation from its snapshot and the records behind it, up to a.last.
 func (s *Shard) fold(a *activation) error {
+	if a.snapshot.Seq == 0 {
+		return s.foldFrom(a, persistence.State{Logic: s.running(a.kind).Version})
+	}
 	f := s.folderOf(a)
 	base, err := f.snapshot(a.snapshot)
 	if err != nil {
@@ -225,7 +228,10 @@ func (s *Shard) fold(a *activation) error {
 // foldFrom sets the state of an activation from a state and the records behind it, up to a.last.
 func (s *Shard) foldFrom(a *activation, base persistence.State) error {
 	a.state, a.since = nil, 0
-	f := s.folderOf(a)
+	f := folder{shard: s, kind: a.kind, key: a.keyBytes}
+	if base.Seq != a.seq {
+		f = s.folderOf(a)
+	}
 	state, last, n, err := f.fold(base, a.last, a.seq)
 	if err != nil {
 		return err
@@ -352,13 +358,6 @@ func (f *folder) collect(index, from, to uint64, all bool) ([]HistoryRecord, err
 	return tail, nil
 }
 
-// stop ends the actor of an activation.
-func (s *Shard) stop(a *activation) {
-	if a.pid != nil {
-		s.cfg.System.Root.Stop(a.pid)
-	}
-}
-
 // unstored is how many records lie behind the last state that is stored, in the log or beside it.
 func (a *activation) unstored() uint64 {
 	if a.kind == nil || a.state == nil {
@@ -380,38 +379,37 @@ func (a *activation) worthState() bool {
 
 // belongsInHead reports whether a small state is missing from its head. Loading it from a snapshot takes four lookups.
 func (s *Shard) belongsInHead(a *activation) bool {
-	return a.seq > 0 && s.small(a) && a.snapshot.Index <= s.Applied() && (!a.inline || a.stored != a.seq)
+	return a.seq > 0 && s.small(a) && (!a.inline || a.stored != a.seq)
 }
 
 // passivate drops the activations that are to leave. A grain with records that are not applied stays. The state of one
 // with a long tail is stored, beside the log: a grain that was only read adds nothing to its journal.
 func (s *Shard) passivate() (more bool) {
-	applied, _ := s.index.Applied()
-	committed := func(a *activation) bool { return a.last <= applied && a.deleted <= applied }
-	s.residents.brief.oldestFirst(func(a *activation) bool {
-		if !a.brief() {
-			s.residents.promote(a)
-		} else if committed(a) && a.snapshot.Index <= applied {
-			s.drop(a)
-		}
-		return true
-	})
-	return s.residents.trim(func(a *activation) bool {
-		if !committed(a) {
+	applied := s.Applied()
+	leave := func(a *activation) bool {
+		if max(a.last, a.deleted, a.snapshot.Index) > applied {
 			return false
 		}
-		if a.worthState() || s.belongsInHead(a) {
+		if !a.brief() && (a.worthState() || s.belongsInHead(a)) {
 			s.storeState(a, true, true)
 		}
 		s.drop(a)
-		s.Stats.Evictions++
 		return true
+	}
+	moreExpired := s.residents.expire(leave)
+	moreEvicted := s.residents.trim(func(a *activation) bool {
+		left := leave(a)
+		if left {
+			s.Stats.Evictions++
+		}
+		return left
 	})
+	return moreExpired || moreEvicted
 }
 
 // drop takes an activation out of memory.
 func (s *Shard) drop(a *activation) {
-	s.stop(a)
+	s.releaseActor(a)
 	s.residents.remove(a)
 	delete(s.grains[a.name.Kind], a.name.Key)
 	s.Stats.Passivations++

@@ -66,6 +66,7 @@ func (s *Shard) tombstone(a *activation, reason string) Result {
 	}
 	at := entry.Position{Lineage: s.index.Lineage(), Index: s.next, Ordinal: s.append(&rec)}
 	s.drop(a)
+	s.memories.forget(a.name)
 	next := &activation{name: a.name, keyBytes: a.keyBytes, deleted: s.next, fault: errNoKind}
 	if kind, ok := s.cfg.Catalog.Kind(a.name.Kind); ok {
 		next.kind, next.state, next.logic, next.fault = kind, kind.NewState(), s.running(kind).Version, nil

@@ -17,10 +17,10 @@ import (
 	"github.com/granary-dev/granary/persistence"
 )
 
-var floorSeeds = flag.Int("floor.seeds", 6, "number of runs of TestTruncationIsInvisible")
+var floorSeeds = flag.Int("floor.seeds", 8, "number of runs of TestTruncationIsInvisible")
 
 // twinCatalog has a book that can also answer much later, and delete itself.
-func twinCatalog(version int, keepPrevious, oneEvent bool) *grains.Catalog {
+func twinCatalog(version int, keepPrevious bool, seed uint64) *grains.Catalog {
 	type text = *wrapperspb.StringValue
 	handlers := func(version int) grains.Handlers[text] {
 		return grains.Handlers[text]{grains.On(func(t *grains.Turn, s, e text) error {
@@ -34,7 +34,7 @@ func twinCatalog(version int, keepPrevious, oneEvent bool) *grains.Catalog {
 		})}
 	}
 	kind := grains.Kind[text]{Name: "book", Version: uint32(version), SnapshotEvery: 6, Handlers: handlers(version)}
-	kind.OneEvent = oneEvent
+	kind.OneEvent, kind.RarelyUsed = seed%2 == 1, seed%4 >= 2
 	if keepPrevious {
 		kind.Earlier = []grains.Logic[text]{{Version: uint32(version - 1), Handlers: handlers(version - 1)}}
 	}
@@ -59,7 +59,7 @@ type twins struct {
 	asked, produced   []twinEvent
 	epoch, sequence   uint64
 	version           int
-	oneEvent          bool
+	seed              uint64
 }
 
 func TestTruncationIsInvisible(t *testing.T) {
@@ -67,16 +67,15 @@ func TestTruncationIsInvisible(t *testing.T) {
 	defer base.close()
 	for seed := range uint64(*floorSeeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			oneEvent := seed%2 == 1
 			open := func() *twin {
 				w := &twin{t: t, rng: rand.New(rand.NewPCG(seed, 1)), system: base.system, now: base.now, id: 1,
-					catalog: twinCatalog(1, false, oneEvent), fs: vfs.NewCrashableMem()}
+					catalog: twinCatalog(1, false, seed), fs: vfs.NewCrashableMem()}
 				w.powerCut()
 				t.Cleanup(func() { w.must(w.store.Close()) })
 				return w
 			}
 			p := &twins{t: t, rng: rand.New(rand.NewPCG(seed, 0)), plain: open(), truncating: open(), version: 1,
-				oneEvent: oneEvent}
+				seed: seed}
 			for step := range 300 {
 				if half := seed % 3; step == 200 && half != 0 {
 					p.both(func(w *twin) string { w.split(half); return "" })
@@ -170,7 +169,7 @@ func (p *twins) migrate() {
 	p.version++
 	p.both(func(w *twin) string {
 		for _, keepPrevious := range []bool{true, false} {
-			w.catalog = twinCatalog(p.version, keepPrevious, p.oneEvent)
+			w.catalog = twinCatalog(p.version, keepPrevious, p.seed)
 			w.restart()
 		}
 		return ""

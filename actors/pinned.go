@@ -15,7 +15,7 @@ func archived(err error) bool { return errors.Is(err, persistence.ErrBelowFloor)
 
 // folderOf returns a folder for the current state of a grain. It reads uncommitted, applied and pinned records.
 func (s *Shard) folderOf(a *activation) folder {
-	applied := s.index.GrainFetch(persistence.AppendGrain(nil, "", a.name.Kind, a.keyBytes))
+	applied := s.index.GrainFetch(a.grain())
 	fetch := func(index uint64) (*entry.Directory, error) {
 		if index <= s.Applied() {
 			return applied(index)
@@ -31,7 +31,7 @@ func (s *Shard) place(a *activation) (err error) {
 	case a.placed || a.seq == 0:
 		return nil
 	case s.belowFloor(a.last):
-		a.ordinal, err = s.index.LastOrdinal(persistence.AppendGrain(nil, "", a.name.Kind, a.keyBytes), a.seq)
+		a.ordinal, err = s.index.LastOrdinal(a.grain(), a.seq)
 	default:
 		var last []HistoryRecord
 		f := s.folderOf(a)

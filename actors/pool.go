@@ -20,6 +20,7 @@ type Pool struct {
 
 	mu      sync.Mutex
 	evicted [][4]uint32 // fingerprints of recently evicted grains; each bucket has the newest first
+	uses    []uint32    // fingerprints of recently used grains, each with a count
 }
 
 // NewPool returns a pool of the given size in bytes.

@@ -20,6 +20,8 @@ type residents struct {
 	queue ring // new grains, in the order of their loading
 	known ring // reused grains, in the order of their last use
 	brief ring // grains that leave as soon as they can
+	// Grains of kinds with RarelyUsed, in the order of their last use.
+	read, reused ring
 }
 
 const (
@@ -39,6 +41,7 @@ type ring struct{ ends activation }
 func (r *ring) reset() { r.ends.next, r.ends.prev = &r.ends, &r.ends }
 
 func (r *ring) push(a *activation) {
+	a.ring = r
 	a.prev, a.next = &r.ends, r.ends.next
 	a.prev.next, a.next.prev = a, a
 }
@@ -60,10 +63,35 @@ func (r *ring) oldestFirst(yield func(*activation) bool) bool {
 // reset forgets all activations and returns their memory to the pool.
 func (r *residents) reset() {
 	r.count, r.bytes, r.queued = 0, 0, 0
-	r.queue.reset()
-	r.known.reset()
-	r.brief.reset()
+	for _, each := range r.rings() {
+		each.reset()
+	}
 	r.report()
+}
+
+func (r *residents) rings() [5]*ring {
+	return [...]*ring{&r.brief, &r.queue, &r.known, &r.read, &r.reused}
+}
+
+// leastRecent visits the grains that are ordered by their last use, oldest first. The present one may be dropped.
+func (r *residents) leastRecent(yield func(*activation) bool) {
+	next := [...]*activation{r.known.ends.prev, r.read.ends.prev, r.reused.ends.prev}
+	for {
+		oldest := -1
+		for i, a := range next {
+			if a.ring != nil && (oldest < 0 || a.touched < next[oldest].touched) { // the ends are in no ring
+				oldest = i
+			}
+		}
+		if oldest < 0 {
+			return
+		}
+		a := next[oldest]
+		next[oldest] = a.prev
+		if !yield(a) {
+			return
+		}
+	}
 }
 
 func (r *residents) report() {
@@ -76,7 +104,11 @@ func (r *residents) report() {
 // all visits each activation; the present one may be dropped.
 func (r *residents) all() iter.Seq[*activation] {
 	return func(yield func(*activation) bool) {
-		_ = r.brief.oldestFirst(yield) && r.queue.oldestFirst(yield) && r.known.oldestFirst(yield)
+		for _, each := range r.rings() {
+			if !each.oldestFirst(yield) {
+				return
+			}
+		}
 	}
 }
 
@@ -88,7 +120,10 @@ func (r *residents) add(a *activation) (reloaded bool) {
 	r.count++
 	r.bytes += a.bytes
 	a.came = r.pool.loads.Add(1)
-	a.touched, a.resident = a.came, true
+	a.touched = a.came
+	if a.rare() {
+		return r.addRare(a)
+	}
 	if a.brief() {
 		r.brief.push(a)
 		return false
@@ -96,7 +131,6 @@ func (r *residents) add(a *activation) (reloaded bool) {
 		r.known.push(a)
 		return true
 	}
-	a.queued = true
 	r.queued += a.bytes
 	r.queue.push(a)
 	return false
@@ -105,19 +139,18 @@ func (r *residents) add(a *activation) (reloaded bool) {
 // touch tells that a grain had a turn, or was read.
 func (r *residents) touch(a *activation) {
 	a.touched = r.pool.loads.Load()
-	if !a.queued && !a.brief() {
-		a.unlink()
-		r.known.push(a)
+	if a.ring != nil && a.ring != &r.queue && a.ring != &r.brief {
+		r.move(a, a.ring)
 	}
 }
 
 // grow changes the size of an activation, which need not be resident.
 func (r *residents) grow(a *activation, n int64) {
 	a.bytes += n
-	if a.resident {
+	if a.ring != nil {
 		r.bytes += n
 	}
-	if a.queued {
+	if a.ring == &r.queue {
 		r.queued += n
 	}
 }
@@ -126,21 +159,22 @@ func (r *residents) remove(a *activation) {
 	r.dequeue(a)
 	r.count--
 	r.bytes -= a.bytes
-	a.resident = false
 }
 
 func (r *residents) dequeue(a *activation) {
 	a.unlink()
-	if a.queued {
+	if a.ring == &r.queue {
 		r.queued -= a.bytes
-		a.queued = false
 	}
+	a.ring, a.prev, a.next = nil, nil, nil
 }
 
-func (r *residents) promote(a *activation) {
+func (r *residents) move(a *activation, to *ring) {
 	r.dequeue(a)
-	r.known.push(a)
+	to.push(a)
 }
+
+func (r *residents) promote(a *activation) { r.move(a, &r.known) }
 
 // trim evicts what the pool has no room for. evict removes a grain, or returns false if it must stay. The result
 // reports whether another call would evict more.
@@ -177,7 +211,7 @@ func (r *residents) yield(size int64, evict func(*activation) bool) (more bool) 
 		}
 		return true
 	})
-	r.known.oldestFirst(func(a *activation) bool {
+	r.leastRecent(func(a *activation) bool {
 		if r.bytes <= size || a.touched >= horizon || left == 0 {
 			return false
 		}
@@ -202,7 +236,7 @@ func (r *residents) fit(size int64, evict func(*activation) bool) {
 		}
 		return true
 	})
-	r.known.oldestFirst(func(a *activation) bool {
+	r.leastRecent(func(a *activation) bool {
 		if r.bytes <= size {
 			return false
 		}

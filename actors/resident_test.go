@@ -131,7 +131,7 @@ func TestResidentsAreCounted(t *testing.T) {
 			for a := range c.all() {
 				count++
 				bytes += a.bytes
-				if a.queued {
+				if a.ring == &c.queue {
 					queued += a.bytes
 				}
 			}

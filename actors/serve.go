@@ -78,7 +78,7 @@ func decodeServed(data []byte) (calls []servedCall, _ error) {
 
 // memories holds [grains.Served.Memory] in two generations, so that the memory of idle grains is freed.
 type memories struct {
-	current, previous map[*activation]any
+	current, previous map[grains.Ref]any
 	started           int64 // journal time at which current began
 }
 
@@ -89,17 +89,22 @@ func (m *memories) age(now int64) {
 }
 
 func (m *memories) get(a *activation) any {
-	if memory, ok := m.current[a]; ok {
+	if memory, ok := m.current[a.name]; ok {
 		return memory
 	}
-	return m.previous[a]
+	return m.previous[a.name]
 }
 
 func (m *memories) put(a *activation, memory any) {
 	if m.current == nil {
-		m.current = map[*activation]any{}
+		m.current = map[grains.Ref]any{}
 	}
-	m.current[a] = memory
+	m.current[a.name] = memory
+}
+
+func (m *memories) forget(name grains.Ref) {
+	delete(m.current, name)
+	delete(m.previous, name)
 }
 
 func (s *Shard) serve(c *Call) error {

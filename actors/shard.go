@@ -135,6 +135,7 @@ type Shard struct {
 	settling   map[letterName]bool               // dead letters settled in flights and the open entry
 	grains     map[string]map[string]*activation // by kind and key
 	residents  residents
+	entries    indexEntries
 	evicted    uint64 // Stats.Evictions at the last checkpoint
 	warmed     int64  // when states were shared with this replica last, µs
 
@@ -173,12 +174,15 @@ type Shard struct {
 	arena            []byte // keys of effects
 	message          turnMessage
 	props            *actor.Props
-	rec              entry.Record
+	spawning         *grainActor
+	spare            []*grainActor
+	rec, snapshotRec entry.Record
+	headBuf, nameBuf []byte
 	effects          []entry.Effect
 	keyBuf           []byte
 	copies           *grains.TurnReads // of the running input, if it is a [Prepared]
 	decoded          []Decoded
-	extensions       [3]entry.Extension
+	extensions       [4]entry.Extension
 	Stats            Stats
 	// Heat finds the grains that run most turns here.
 	Heat heat.Sketch
@@ -189,6 +193,8 @@ type Stats struct {
 	Turns, Rejected, DeadLetters, Duplicates, Sends, Snapshots, Activations, Passivations, Entries, Checkpoints uint64
 	// Evictions are the passivations for lack of memory, and Reloads the activations of recently evicted grains.
 	Evictions, Reloads uint64
+	// IndexEntries are the grains that were created without an activation.
+	IndexEntries uint64
 	// Answers are the replies to events of this shard that later turns gave.
 	Answers uint64
 	// Reminders that fired.
@@ -213,6 +219,7 @@ func (s *Stats) Add(o Stats) {
 	s.Passivations += o.Passivations
 	s.Evictions += o.Evictions
 	s.Reloads += o.Reloads
+	s.IndexEntries += o.IndexEntries
 	s.Entries += o.Entries
 	s.Checkpoints += o.Checkpoints
 	s.Reminders += o.Reminders
@@ -263,8 +270,9 @@ func NewShard(cfg Config) *Shard {
 	for _, k := range cfg.Catalog.Kinds() {
 		s.idWindow = max(s.idWindow, k.IDWindow.Microseconds())
 	}
-	s.props = actor.PropsFromProducer(func() actor.Actor { return s.message.activation },
-		actor.WithMailbox(func() actor.Mailbox { return &s.message.activation.mailbox }), actor.WithDispatcher(actor.NewSynchronizedDispatcher(math.MaxInt)))
+	s.props = actor.PropsFromProducer(func() actor.Actor { return s.spawning },
+		actor.WithMailbox(func() actor.Mailbox { return &s.spawning.mailbox }),
+		actor.WithDispatcher(actor.NewSynchronizedDispatcher(math.MaxInt)))
 	s.empty()
 	s.forget()
 	return s
@@ -273,8 +281,10 @@ func NewShard(cfg Config) *Shard {
 // empty drops all activations.
 func (s *Shard) empty() {
 	for a := range s.residents.all() {
-		s.stop(a)
+		s.releaseActor(a)
 	}
+	s.stopSpareActors()
+	s.entries = indexEntries{byName: map[grains.Ref]persistence.State{}}
 	s.grains = map[string]map[string]*activation{}
 	s.residents.reset()
 }
@@ -703,6 +713,7 @@ func (s *Shard) startOver(fx *Effects) {
 // land answers those who waited for an entry.
 func (s *Shard) land(f *flight, fx *Effects) {
 	s.pending -= len(f.data)
+	s.entries.forgetApplied(f.index)
 	fx.Unrun = s.cfg.Condemned.landed(f.index, fx.Unrun)
 	for _, h := range f.ids {
 		if s.ids[h].Index == f.index {
@@ -772,7 +783,7 @@ func (s *Shard) storeStates() {
 // storeState adds the state of a grain, which holds nothing uncommitted, to the next checkpoint: inHead if it may stand in
 // the head, beside if it may have a key of its own.
 func (s *Shard) storeState(a *activation, inHead, beside bool) {
-	if a.kind.Stateless() || a.deleted > s.Applied() {
+	if a.inHead || a.kind.Stateless() || a.deleted > s.Applied() {
 		return
 	}
 	state, err := s.encode(a.kind, a.state)

@@ -121,6 +121,7 @@ func (s *Shard) follow(index uint64, r *entry.Record) {
 		if r.Snapshot.Chunk == 1 {
 			a.snapshot = persistence.SnapshotPointer{Seq: r.Seq, Index: index, Ordinal: r.Ordinal, Time: r.Time}
 			a.since = int(a.seq - r.Seq)
+			a.inHead = a.inHead || r.Has(entry.ExtensionHead)
 		}
 	case r.Type.Numbered():
 		f := folder{shard: s, kind: a.kind, key: a.keyBytes, fetch: s.fetch}
@@ -136,6 +137,7 @@ func (s *Shard) follow(index uint64, r *entry.Record) {
 			a.size(s, a.kind.StateSize(a.state))
 		}
 		a.since++
+		a.inHead = false
 		s.residents.touch(a)
 	}
 }

@@ -2,6 +2,7 @@ package actors
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -57,12 +58,21 @@ func (s *Shard) snapshot(a *activation) error {
 }
 
 func (s *Shard) appendSnapshot(a *activation, state []byte, extensions ...entry.Extension) {
-	saved := s.rec
-	defer func() { s.rec = saved }()
-	rec := &s.rec
+	if s.fitsHead(a, int64(len(state))) {
+		_ = s.place(a) // an ordinary snapshot needs no ordinal
+		if a.placed {
+			extensions = append(slices.Clip(extensions), s.headExtension(a, false))
+		}
+	}
+	s.appendChunks(a, state, extensions...)
+}
+
+func (s *Shard) appendChunks(a *activation, state []byte, extensions ...entry.Extension) {
+	rec := &s.snapshotRec
 	chunks := max(1, (len(state)+snapshotChunk-1)/snapshotChunk)
 	*rec = entry.Record{Type: entry.Snapshot, Kind: a.kind.Name, Key: a.keyBytes, Seq: a.seq, Logic: a.logic, Time: s.time,
-		Snapshot: entry.SnapshotMeta{Chunks: uint32(chunks), Digest: xxhash.Sum64(state)}, Extensions: extensions}
+		Snapshot:   entry.SnapshotMeta{Chunks: uint32(chunks), Digest: xxhash.Sum64(state)},
+		Extensions: append(rec.Extensions[:0], extensions...)}
 	if rec.Back = a.back; a.last != s.next {
 		rec.Back = s.next - a.last
 	}
@@ -75,6 +85,11 @@ func (s *Shard) appendSnapshot(a *activation, state []byte, extensions ...entry.
 			s.builder.Grow((chunks - 1) * (snapshotChunk + 1<<10)) // the other chunks, with their fields
 			a.snapshot = persistence.SnapshotPointer{Seq: a.seq, Index: s.next, Ordinal: ordinal, Time: rec.Time}
 		}
+	}
+	if rec.Has(entry.ExtensionHead) {
+		a.inHead = true
+	} else {
+		rec.Payload = nil // it may be large
 	}
 	a.since, a.logged = 0, 0
 	s.Stats.Snapshots++

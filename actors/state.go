@@ -96,8 +96,9 @@ func (s *Shard) checkState(a *activation, e *grains.EventType, fx *Effects) erro
 	rec, p, limit := &s.rec, &s.sampler, s.cfg.MaxStateBytes
 	a.added += int64(len(rec.Payload))
 	changed := s.changed(rec)
-	picked := changed || a.kind.OneEvent && rec.Seq == 1 || p.picks(a, e, rec.Time)
-	if !picked && a.sizeIsCurrent(limit) {
+	only := a.kind.OneEvent && rec.Seq == 1
+	picked := changed || !only && p.picks(a, e, rec.Time)
+	if !picked && !only && a.sizeIsCurrent(limit) {
 		return nil
 	}
 	size := a.kind.StateSize(a.state)
@@ -105,7 +106,7 @@ func (s *Shard) checkState(a *activation, e *grains.EventType, fx *Effects) erro
 		return fmt.Errorf("the state of %v would grow to %d bytes, over the limit of %d: "+
 			"keep less in the state or raise max_state_size", a.name, size, limit)
 	}
-	if picked {
+	if picked || only && !s.coversTurn(a, size) {
 		data, err := s.encode(a.kind, a.state)
 		if err != nil {
 			return err

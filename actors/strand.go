@@ -25,8 +25,10 @@ func (s *Shard) Strand(fx *Effects) Stuck {
 	a, e := s.message.activation, s.message.event
 	stuck := Stuck{Identity: s.identity(a, e), Grain: a.name, Event: e.Name}
 	// its actor is in the middle of a message: it is not told to stop, only forgotten
-	s.cfg.System.ProcessRegistry.Remove(a.pid)
-	a.pid = nil
+	if a.actor != nil {
+		s.cfg.System.ProcessRegistry.Remove(a.actor.pid)
+		a.actor = nil
+	}
 	s.lose(fx)
 	return stuck
 }

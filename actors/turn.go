@@ -3,7 +3,6 @@ package actors
 import (
 	"fmt"
 
-	"github.com/asynkron/protoactor-go/actor"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
@@ -25,17 +24,15 @@ type turnMessage struct {
 	handled bool
 }
 
-// Receive runs a turn. It recovers whatever the handler throws and returns it in the message, so that supervision never
-// sees it: it would drop the message, and those who wait for its outcome would hang.
-func (a *activation) Receive(ctx actor.Context) {
-	if m, ok := ctx.Message().(*turnMessage); ok {
-		out := m.runner.Run(m.event, m.in, a.state, m.message)
-		if m.watch != nil {
-			m.watch.End() // it may not return; nothing of the shard is touched before it does
-		}
-		m.outcome = out
-		m.handled = true
+// run recovers whatever the handler throws and returns it in the message. Supervision would drop the message, and its
+// callers would hang.
+func (m *turnMessage) run() {
+	out := m.runner.Run(m.event, m.in, m.activation.state, m.message)
+	if m.watch != nil {
+		m.watch.End() // it may not return; nothing of the shard is touched before it does
 	}
+	m.outcome = out
+	m.handled = true
 }
 
 // run sends one turn through the activation's mailbox; it runs inline.
@@ -44,7 +41,11 @@ func (s *Shard) run(a *activation, e *grains.EventType, in grains.Input, msg pro
 	if err := s.beginTurn(a, e); err != nil { // last: whoever watches may look at the message from here on
 		return grains.Outcome{Err: err}
 	}
-	a.mailbox.PostUserMessage(&s.message)
+	if a.actor != nil {
+		a.actor.mailbox.PostUserMessage(&s.message)
+	} else { // an index entry
+		s.message.run()
+	}
 	if !s.message.handled {
 		return grains.Outcome{Err: fmt.Errorf("the activation of %v did not run its turn", a.name)}
 	}
@@ -108,6 +109,9 @@ func (s *Shard) turn(a *activation, e *grains.EventType, msg proto.Message, send
 	}
 	ordinal = s.number(a)
 	s.claimCanceled(rec)
+	if a.ring == nil {
+		s.keepEntry(a, out.Deleted)
+	}
 	if out.Deleted {
 		s.tombstone(a, deletedByTurn)
 	}
@@ -160,11 +164,18 @@ func (s *Shard) number(a *activation) (ordinal uint32) {
 	} else {
 		a.since++
 	}
+	s.residents.noteTurn(a)
+	exclusive := a.inHead || a.seq == 0
+	state, covered := s.markHead(a)
 	before := s.pending
 	ordinal = s.append(rec)
 	a.seq, a.last, a.back, a.ordinal, a.placed, a.time = rec.Seq, s.next, rec.Back, ordinal, true, rec.Time
 	s.residents.touch(a)
-	s.snapshotIfDue(a, int64(s.pending-before))
+	if covered {
+		s.appendChunks(a, state, s.headExtension(a, exclusive))
+	} else {
+		s.snapshotIfDue(a, int64(s.pending-before))
+	}
 	return ordinal
 }
 
@@ -231,10 +242,7 @@ func (s *Shard) sent(now int64, in *Inbound, i int, fx *Effects) error {
 	if err != nil {
 		return s.deadLetter(m, kind, err.Error(), fx)
 	}
-	a := s.grains[kind.Name][string(m.Key)] // found without a copy of the key
-	if a == nil || a.state == nil {
-		a, err = s.activate(kind, string(m.Key))
-	}
+	a, err := s.target(kind, m.Key)
 	if kindFault(err) {
 		return s.deadLetter(m, kind, err.Error(), fx)
 	}

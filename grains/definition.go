@@ -26,8 +26,8 @@ type Definition struct {
 	IDWindow      time.Duration
 	// SnapshotLimit is the most records between snapshots. It equals SnapshotEvery if the kind sets that.
 	SnapshotLimit int
-	// IgnoreUnknownJSON, OneEvent and SmallUpdates as in [Kind].
-	IgnoreUnknownJSON, OneEvent, SmallUpdates bool
+	// IgnoreUnknownJSON, OneEvent, SmallUpdates and RarelyUsed as in [Kind].
+	IgnoreUnknownJSON, OneEvent, SmallUpdates, RarelyUsed bool
 	// KeptKey as in [Kind].
 	KeptKey string
 

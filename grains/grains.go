@@ -67,6 +67,10 @@ type Kind[S proto.Message] struct {
 	// SmallUpdates lets sealing keep a few small events of a large state instead of taking a snapshot. They are replayed
 	// without a state digest, so a handler that changes without a new version may go unnoticed.
 	SmallUpdates bool
+	// RarelyUsed says that there are many grains, of which most are idle between events, such as cards. A small one
+	// stays in memory only while it is reused, and otherwise gets a snapshot with each event. With OneEvent, the send
+	// that creates a small grain does not activate it.
+	RarelyUsed bool
 	// KeptKey, if set, names a grain, such as a configuration, that every node rereads more than once per second. A
 	// [Lookup] without Stale then has a recent copy during a failover, also on a node that was idle or has restarted.
 	KeptKey string
@@ -154,7 +158,7 @@ func (k Kind[S]) Define() (*Definition, error) {
 		Name: k.Name, Version: k.Version, Doc: k.Doc,
 		SnapshotEvery: k.SnapshotEvery, SnapshotLimit: k.SnapshotEvery, IDWindow: k.IDWindow, requires: k.Requires,
 		IgnoreUnknownJSON: k.IgnoreUnknownJSON, OneEvent: k.OneEvent, SmallUpdates: k.SmallUpdates,
-		KeptKey: k.KeptKey, state: newMessageType(s.ProtoReflect().Type()),
+		RarelyUsed: k.RarelyUsed, KeptKey: k.KeptKey, state: newMessageType(s.ProtoReflect().Type()),
 	}
 	if k.Serve != nil {
 		d.serve = func(c *Served, state proto.Message, request []byte) ([]byte, error) {

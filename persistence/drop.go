@@ -49,6 +49,7 @@ func (x *Index) dropDeleted() error {
 		delete(x.heads, grain)
 		delete(x.covered, grain)
 		delete(x.snapshots, grain)
+		delete(x.spilled, grain)
 	}
 	deleted := func(name string) bool { return x.deleted[name[:len(name)-9]] } // grain, 0x00, number
 	maps.DeleteFunc(x.replies, func(name string, _ replyAt) bool { return deleted(name) })

@@ -139,6 +139,9 @@ func (x *Index) NextFloor(limit uint64, maxBytes int) (to uint64, uncovered []Gr
 			if _, err := r.Next(&rec); err != nil {
 				return err
 			}
+			if onlyInHead(&rec) {
+				continue
+			}
 			g := last[string(x.grain(&rec))]
 			if g == nil {
 				g = &GrainSeq{}
@@ -177,7 +180,9 @@ func (s *Store) Uncovered(shard uint64, records []GrainSeq) ([]GrainSeq, error) 
 	}
 	defer snaps.Close()
 	return slices.DeleteFunc(records, func(g GrainSeq) bool {
-		return seekSnapshot(snaps, shard, AppendGrain(nil, "", g.Kind, g.Key), g.Seq)
+		grain := AppendGrain(nil, "", g.Kind, g.Key)
+		inHead, _ := storedHeadSnapshot(s.db, shard, grain) // an error only costs a snapshot
+		return inHead.present() || seekSnapshot(snaps, shard, grain, g.Seq)
 	}), nil
 }
 
@@ -191,7 +196,10 @@ func (x *Index) uncovered(last map[string]*GrainSeq) (found []GrainSeq, err erro
 	for _, name := range slices.Sorted(maps.Keys(last)) {
 		g, recent := last[name], x.snapshots[name]
 		covered := len(recent) > 0 && recent[len(recent)-1].Seq >= g.Seq
-		if !covered && !seekSnapshot(snaps, x.shard, []byte(name), g.Seq) { // an error only costs a snapshot
+		if covered || seekSnapshot(snaps, x.shard, []byte(name), g.Seq) {
+			continue
+		}
+		if _, inHead, _ := x.PeekHead([]byte(name)); !inHead { // an error only costs a snapshot
 			g.Kind, g.Key = CutGrain(name)
 			found = append(found, *g)
 		}

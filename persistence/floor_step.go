@@ -17,6 +17,7 @@ type floorStep struct {
 	to        uint64
 	erasing   bool // the shard has pending erasures
 	grains    map[string]*passedGrain
+	unlisted  passedGrain
 	producers map[string]*Producer
 	receipts  map[string][]byte // of the current entry, by key
 	states    *pebble.Iterator  // over the stored states, during pinStates
@@ -57,7 +58,11 @@ func (s *floorStep) record(index uint64, r *entry.Record) error {
 	if !r.Type.Numbered() && r.Type != entry.Snapshot && (r.Type != entry.Answer || len(r.Reason) > 0) {
 		return nil
 	}
-	g, err := s.grain(r)
+	inHead := onlyInHead(r)
+	if inHead && r.Type == entry.Snapshot {
+		return nil
+	}
+	g, err := s.grain(r, inHead)
 	if err != nil {
 		return err
 	}
@@ -69,17 +74,25 @@ func (s *floorStep) record(index uint64, r *entry.Record) error {
 	if r.Type == entry.Answer {
 		return nil
 	}
-	g.note(index, r)
+	if !inHead {
+		g.note(index, r)
+	}
 	return errors.Join(s.pinReminders(g, index, r), s.pinDeadLetter(g, index, r))
 }
 
-func (s *floorStep) grain(r *entry.Record) (g *passedGrain, err error) {
+// grain returns the grain of a record. One that is only in its head is not listed, and is valid until the next call.
+func (s *floorStep) grain(r *entry.Record, inHead bool) (g *passedGrain, err error) {
 	name := s.x.grain(r)
 	if g = s.grains[string(name)]; g != nil {
 		return g, nil
 	}
-	g = &passedGrain{name: slices.Clone(name)}
-	s.grains[string(name)] = g
+	if inHead {
+		g = &s.unlisted
+		*g = passedGrain{name: append(g.name[:0], name...)}
+	} else {
+		g = &passedGrain{name: slices.Clone(name)}
+		s.grains[string(name)] = g
+	}
 	if !s.x.Owns(g.name) {
 		g.gone = math.MaxUint64
 	} else if s.erasing {

@@ -29,7 +29,21 @@ type SnapshotPointer struct {
 // headSlot is the head of a grain that changed since the last checkpoint.
 type headSlot struct {
 	Head
-	inline bool // it is in Index.states, with the state behind it
+	inline   bool // it is in Index.states, with the state behind it
+	snapshot headSnapshot
+}
+
+// slotsAtOnce are allocated together.
+const slotsAtOnce = 32
+
+func (x *Index) newSlot(grain []byte) *headSlot {
+	if len(x.slots) == 0 {
+		x.slots = make([]headSlot, slotsAtOnce)
+	}
+	slot := &x.slots[0]
+	x.slots = x.slots[1:]
+	x.heads[string(grain)] = slot
+	return slot
 }
 
 // headBytes is the longest head without an inline state.
@@ -49,15 +63,21 @@ func decodeHead(v []byte) (h Head, rest []byte, err error) {
 
 // Head returns what is known of a grain (in the form of [AppendGrain]). A grain without records has the zero head.
 func (x *Index) Head(grain []byte) (Head, error) {
-	if h, ok := x.heads[string(grain)]; ok {
-		return h.Head, nil
-	}
-	v, err := x.store.getFront(append(key(x.shard, keyHead), grain...), headBytes)
-	if err != nil || v == nil {
-		return Head{}, err
-	}
-	h, _, err := decodeHead(v)
+	h, _, err := x.PeekHead(grain)
 	return h, err
+}
+
+// PeekHead is [Index.Head], and also reports [State.HeadSnapshot]. It does not read the state.
+func (x *Index) PeekHead(grain []byte) (h Head, hasSnapshot bool, _ error) {
+	if slot, ok := x.heads[string(grain)]; ok {
+		return slot.Head, slot.snapshot.present(), nil
+	}
+	v, err := x.store.getFront(append(key(x.shard, keyHead), grain...), headBytes+1)
+	if err != nil || v == nil {
+		return Head{}, false, err
+	}
+	h, rest, err := decodeHead(v)
+	return h, holdsSnapshot(rest), err
 }
 
 // Load returns what [Index.Head] does, and with it the newest stored state of the grain; its Seq is 0 where there is none
@@ -66,21 +86,34 @@ func (x *Index) Load(grain []byte) (h Head, s State, err error) {
 	k := append(appendPrefix(x.keyBuf[:0], x.shard, keyHead), grain...)
 	x.keyBuf = k
 	slot, changed := x.heads[string(grain)]
+	if changed && slot.snapshot.present() {
+		return slot.Head, slot.snapshot.state(), nil
+	}
 	v, err := x.store.get(k)
 	if err == nil && v != nil {
-		var behind []byte
-		if h, behind, err = decodeHead(v); err == nil && len(behind) > 0 {
-			s = inlineState(behind, h.Seq)
-		}
+		h, s, err = decodeHeadWithState(v)
 	}
 	if changed {
 		h, err = slot.Head, nil
+		s.HeadSnapshot = false
 	}
 	// a state key is never newer than an inline state: a checkpoint that writes a newer one writes the head as well
 	if err == nil && !s.Inline && h.Seq != 0 {
 		s = x.loadState(grain)
 	}
 	return h, s, err
+}
+
+func decodeHeadWithState(v []byte) (Head, State, error) {
+	h, rest, err := decodeHead(v)
+	if err != nil || len(rest) == 0 {
+		return h, State{}, err
+	}
+	if !holdsSnapshot(rest) {
+		return h, inlineState(rest, h.Seq), nil
+	}
+	s, err := decodeHeadSnapshot(h, rest)
+	return h, s.state(), err
 }
 
 // inlineState is the state behind a head with this seq; its Seq is 0 where it cannot be read.
@@ -122,6 +155,10 @@ type State struct {
 	Data []byte
 	// Inline tells that it was found in the head: when the head is written without a state, it is gone.
 	Inline bool
+	// HeadSnapshot says that the state is no cache, but the snapshot in the grain's current head. The next record must
+	// have [entry.ExtensionCovered] or [entry.ExtensionSpill]. Ordinal is then that of the last record.
+	HeadSnapshot bool
+	Ordinal      uint32
 }
 
 // Append adds the state as it is stored, with a digest.
@@ -132,7 +169,7 @@ func (s *State) Append(dst []byte) []byte {
 
 // PutState adds the state of a grain (in the form of [AppendGrain]) to the next checkpoint. It must be that of applied
 // records only, and h the head as of them. With inHead a small state of the last record goes into the head, unless a newer
-// record is applied before the checkpoint; any other gets a key of its own.
+// record is applied before the checkpoint; any other gets a key of its own. The head must hold no snapshot.
 func (x *Index) PutState(grain []byte, h Head, s State, inHead bool) (inline bool) {
 	slot, changed := x.heads[string(grain)]
 	if changed {
@@ -145,7 +182,7 @@ func (x *Index) PutState(grain []byte, h Head, s State, inHead bool) (inline boo
 		if changed {
 			slot.inline = true
 		} else {
-			x.heads[string(grain)] = &headSlot{h, true}
+			*x.newSlot(grain) = headSlot{Head: h, inline: true}
 		}
 	}
 	k := append(appendPrefix(x.keyBuf[:0], x.shard, typ), grain...)

@@ -366,10 +366,8 @@ func (in *Incoming) install(term, vote uint64) error {
 	if err := in.hard(term, vote); err != nil {
 		return fmt.Errorf("cannot write the hard state: %w", err)
 	}
-	if in.check.upgraded {
-		if err := s.raiseFormat(floorFormat); err != nil {
-			return err
-		}
+	if err := s.raiseFormat(in.check.format); err != nil {
+		return err
 	}
 	lower, upper := span(in.shard)
 	if err := s.excise(in.paths, lower, upper); err != nil {
@@ -443,9 +441,9 @@ type inspector struct {
 	want    applied
 	applied []byte // the value that the key must have
 
-	start    Boundary // of the log, according to the header
-	local    localState
-	upgraded bool // it has keys of format 3
+	start  Boundary // of the log, according to the header
+	local  localState
+	format int // of the store, as far as the keys need one
 
 	from  descent
 	last  []byte // key
@@ -495,8 +493,15 @@ func (c *inspector) key(k, v []byte) error {
 		return fmt.Errorf("key of type 0x%02x: %w", typ, entry.ErrTooNew)
 	case typ >= keyPin && typ <= keyLocal:
 		var err error
-		if c.upgraded = true; typ == keyLocal {
+		c.format = max(c.format, floorFormat)
+		if typ == keyLocal {
 			c.local, err = decodeLocal(v)
+		}
+		return err
+	case typ == keyHead:
+		_, rest, err := decodeHead(v)
+		if holdsSnapshot(rest) {
+			c.format = max(c.format, headSnapshotFormat)
 		}
 		return err
 	case typ >= keyHead && typ <= keyState || typ >= keyLogic && typ <= keyDead:

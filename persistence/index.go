@@ -72,6 +72,7 @@ type Index struct {
 
 	heads     map[string]*headSlot
 	snapshots map[string][]SnapshotPointer
+	spilled   map[string][]Pair // pins of snapshots that have left their heads
 	ids       map[uint64]Known
 	replies   map[string]replyAt // by the end of their keys
 	filters   map[uint64]*filter // by bucket; a bucket without one is empty
@@ -91,6 +92,9 @@ type Index struct {
 	recent    []recentEntry // the entries behind the last checkpoint, consecutive
 	opened    opened        // some of those before it
 
+	hasHeadSnapshots bool // the store's format is known to allow them
+
+	slots    []headSlot // unused ones
 	reader   entry.Reader
 	record   entry.Record
 	keyBuf   []byte
@@ -122,6 +126,7 @@ func (s *Store) OpenIndex(shard, voter uint64) (*Index, error) {
 	x := &Index{store: s, shard: shard, at: a, heads: map[string]*headSlot{}, snapshots: map[string][]SnapshotPointer{},
 		ids: map[uint64]Known{}, replies: map[string]replyAt{}, filters: map[uint64]*filter{}, inbox: map[uint64]Mark{}, inboxNew: map[uint64]bool{}, producers: map[string]*producerSlot{},
 		timers: timers{changed: map[string]*timerSlot{}}, opened: opened{shard: shard, room: s.opened}}
+	x.spilled = map[string][]Pair{}
 	s.opened.begin(shard, s.shards)
 	if x.descent, err = s.loadDescent(shard); err != nil {
 		return nil, fmt.Errorf("shard %d: %w", shard, err)
@@ -276,10 +281,18 @@ func (x *Index) apply(h *entry.Header, r *entry.Record) error {
 	x.at.lastTime = max(x.at.lastTime, r.Time)
 	switch r.Type {
 	case entry.Input, entry.Void, entry.DeadLetter, entry.Timer, entry.Replacement:
+		if r.Has(entry.ExtensionSpill) {
+			if err := x.spill(x.grain(r)); err != nil {
+				return err
+			}
+		}
 		if r.SeekPoint() {
 			x.noteSnapshot(r, h.Index)
 		}
 	case entry.Snapshot:
+		if extension, ok := r.Extension(entry.ExtensionHead); ok {
+			return x.applyHeadSnapshot(h.Index, r, extension)
+		}
 		if r.Snapshot.Chunk == 1 {
 			x.noteSnapshot(r, h.Index)
 		}
@@ -319,7 +332,7 @@ func (x *Index) apply(h *entry.Header, r *entry.Record) error {
 	grain := x.grain(r)
 	// a head is written without being read: for a grain that is seldom touched the read would cost more than all the rest
 	if head, ok := x.heads[string(grain)]; !ok {
-		x.heads[string(grain)] = &headSlot{Head: Head{r.Seq, h.Index, r.Time}}
+		x.newSlot(grain).Head = Head{r.Seq, h.Index, r.Time}
 	} else if r.Seq != head.Seq+1 {
 		return fmt.Errorf("%w: seq %d of %s/%s follows %d", entry.ErrCorrupt, r.Seq, r.Kind, r.Key, head.Seq)
 	} else {
@@ -446,13 +459,20 @@ func (x *Index) Checkpoint(outbox uint64, idsBefore int64) error {
 	slices.Sort(x.order) // neighbours are cheaper to put into the table in memory
 	for _, grain := range x.order {
 		k = append(appendPrefix(k[:0], x.shard, keyHead), grain...)
-		put(b.Set(k, x.heads[grain].append(v[:0]), nil)) // behind one with a state of the past, if that is in the batch
+		slot := x.heads[grain]
+		v = slot.snapshot.append(slot.append(v[:0]))
+		put(b.Set(k, v, nil)) // behind one with a state of the past, if that is in the batch
 	}
 	clear(x.order)
 	for grain, ps := range x.snapshots {
 		for _, p := range ps {
 			v = appendUvs(v[:0], p.Index, uint64(p.Ordinal), uint64(p.Time))
 			put(b.Set(snapKey(x.shard, []byte(grain), p.Seq), v, nil))
+		}
+	}
+	for _, pins := range x.spilled {
+		for _, pin := range pins {
+			put(b.Set(pin.Key, pin.Value, nil))
 		}
 	}
 	for lineage := range x.inboxNew {
@@ -509,7 +529,9 @@ func (x *Index) Checkpoint(outbox uint64, idsBefore int64) error {
 		return fmt.Errorf("shard %d: checkpoint: %w", x.shard, err)
 	}
 	clear(x.heads)
+	x.slots = nil // its array refers to entries
 	clear(x.snapshots)
+	clear(x.spilled)
 	clear(x.ids)
 	clear(x.replies)
 	clear(x.inboxNew)

@@ -362,7 +362,7 @@ func TestInlineStateIsOfItsHead(t *testing.T) {
 	if err := x.Checkpoint(0, 0); err != nil {
 		t.Fatal(err)
 	}
-	for _, seq := range []uint64{69, 71, 0, 70} {
+	for _, seq := range []uint64{69, 71, 1, 70} {
 		inline := State{Seq: seq, Logic: 1, Data: []byte("inline")}
 		if err := s.db.Set(append(key(1, keyHead), grain...), inline.Append(head.append(nil)), pebble.NoSync); err != nil {
 			t.Fatal(err)

@@ -62,25 +62,51 @@ func (s *floorStep) pinStates() error {
 		return len(g.entries) == 0 || next.Index > s.to && next.Seq > g.last.Seq
 	})
 	for _, name := range slices.Sorted(maps.Keys(s.grains)) {
-		g := s.grains[name]
-		base, err := s.chooseBase(snaps, g)
-		if err != nil {
-			return err
-		}
-		if base.Index > s.to {
-			s.x.covered[name] = base
-		}
-		if base.Index != 0 {
-			pins.SetBounds(pinKey(s.x.shard, name, pinState, 0), pinKey(s.x.shard, name, pinState, base.Index))
-			for pins.First(); pins.Valid(); pins.Next() {
-				s.x.remove(pins.Key())
-			}
-		}
-		if err := errors.Join(damage(pins.Error()), s.pinFrom(base, g)); err != nil {
+		if err := s.pinState(snaps, pins, s.grains[name]); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (s *floorStep) pinState(snaps, pins *pebble.Iterator, g *passedGrain) error {
+	x := s.x
+	base, err := s.chooseBase(snaps, g)
+	if err != nil {
+		return err
+	}
+	if base.Index > s.to {
+		x.covered[string(g.name)] = base
+	} else if inHead, err := x.headSnapshot(g.name); err != nil {
+		return err
+	} else if inHead.present() {
+		return s.keepOnlyHead(pins, g, base, inHead.at)
+	}
+	if base.Index != 0 {
+		err = s.unpin(pins, pinKey(x.shard, g.name, pinState, 0), pinKey(x.shard, g.name, pinState, base.Index))
+	}
+	return errors.Join(err, s.pinFrom(base, g))
+}
+
+// keepOnlyHead removes the keys that the snapshot in a grain's head supersedes. listed is its last snap key, if any.
+func (s *floorStep) keepOnlyHead(pins *pebble.Iterator, g *passedGrain, listed, inHead SnapshotPointer) error {
+	x := s.x
+	if inHead.Index > s.to {
+		x.covered[string(g.name)] = inHead
+	}
+	if listed.Index != 0 {
+		x.remove(snapKey(x.shard, g.name, listed.Seq))
+	}
+	s.dropStoredState(g, inHead.Seq)
+	return s.unpin(pins, pinKey(x.shard, g.name, pinLast, 0), pinKey(x.shard, g.name, pinReminder, 0))
+}
+
+func (s *floorStep) unpin(pins *pebble.Iterator, lower, upper []byte) error {
+	pins.SetBounds(lower, upper)
+	for pins.First(); pins.Valid(); pins.Next() {
+		s.x.remove(pins.Key())
+	}
+	return damage(pins.Error())
 }
 
 // chooseBase returns the grain's first snapshot above the new floor, or else its newest, and unlists the older ones.

@@ -2,7 +2,9 @@ package persistence
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"iter"
 
@@ -28,7 +30,16 @@ func (x *Index) GrainFetch(grain []byte) Fetch {
 		if !x.belowFloor(index) {
 			return x.extract(index, grain[bytes.LastIndexByte(grain, 0)+1:])
 		}
-		return x.pinned(pinKey(x.shard, grain, pinState, index), index)
+		d, err := x.pinned(pinKey(x.shard, grain, pinState, index), index)
+		if !errors.Is(err, ErrBelowFloor) {
+			return d, err
+		}
+		// A spilled snapshot also stays in the stored head until a checkpoint writes its pin.
+		s, headErr := storedHeadSnapshot(x.store.db, x.shard, grain)
+		if s.at.Index != index {
+			return nil, cmp.Or(headErr, err)
+		}
+		return entry.OpenExcerpt(s.excerpt(grain))
 	}
 }
 
@@ -63,6 +74,10 @@ func (x *Index) pinnedTimerEvent(t *Timer) (event string, payload []byte, err er
 
 // LastOrdinal returns the ordinal of a grain's last record, which has the given seq and is below the floor.
 func (x *Index) LastOrdinal(grain []byte, seq uint64) (uint32, error) {
+	s, err := x.headSnapshot(grain)
+	if err != nil || s.present() && s.at.Seq == seq {
+		return s.last.Ordinal, err
+	}
 	v, err := x.store.get(pinKey(x.shard, grain, pinLast, 0))
 	if err != nil {
 		return 0, err

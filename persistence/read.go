@@ -185,7 +185,15 @@ func (x *Index) Snapshots(grain []byte, seq uint64) (below, above SnapshotPointe
 	if err := damage(it.Error()); err != nil {
 		return below, above, err
 	}
-	for _, p := range x.snapshots[string(grain)] {
+	inHead, err := x.headSnapshot(grain)
+	if err != nil {
+		return below, above, err
+	}
+	unlisted := x.snapshots[string(grain)]
+	if inHead.present() {
+		unlisted = append(slices.Clip(unlisted), inHead.at)
+	}
+	for _, p := range unlisted {
 		if p.Seq <= seq && p.Seq >= below.Seq {
 			below = p
 		}

@@ -166,7 +166,9 @@ func (s *Sight) keys(lower, upper []byte, digest *xxhash.Digest, left *int, out 
 			if err != nil {
 				return fmt.Errorf("shard %d: %w", s.shard, err)
 			}
-			v = v[:len(v)-len(state)]
+			if !holdsSnapshot(state) {
+				v = v[:len(v)-len(state)]
+			}
 		}
 		var n [8]byte
 		binary.LittleEndian.PutUint32(n[:], uint32(len(k)))

@@ -151,6 +151,12 @@ const several = 35
 // options of a run.
 func options(r run) Options {
 	o := Options{Seed: r.seed, Nodes: r.nodes, Virtual: *virtual, Clients: *clients, Catalog: binaries()[0], Raised: binaries()[1:], Timeline: *timeline}
+	if r.seed%3 == 1 {
+		kind := probe.Kind
+		kind.RarelyUsed = true
+		catalogs := versionsOf(kind)
+		o.Catalog, o.Raised = catalogs[0], catalogs[1:]
+	}
 	if *reader {
 		o.Verify = readByOthers
 	}

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/cluster/archiver"
 	"github.com/granary-dev/granary/internal/segment"
 )
@@ -68,4 +69,12 @@ func (u *upgrade) configure(cfg *archiver.Config, machine int) {
 		}
 		return data, info
 	}
+}
+
+// clusterVersion withholds head snapshots until a node learns of the activation.
+func (u *upgrade) clusterVersion(machine int) uint32 {
+	if u.now < u.activated[machine] {
+		return clusterversion.HeadSnapshots - 1
+	}
+	return clusterversion.Latest
 }

@@ -18,10 +18,11 @@ const (
 	// FeatureLevel is the level of an entry that every release can read. An entry names the lowest level it needs.
 	FeatureLevel = 1
 	// MaxFeatureLevel rises when a record gets a meaning that an older reader must not skip.
-	MaxFeatureLevel = storageLevel
+	MaxFeatureLevel = headSnapshotLevel
 
-	replacementLevel = 2
-	storageLevel     = 3
+	replacementLevel  = 2
+	storageLevel      = 3
+	headSnapshotLevel = 4
 )
 
 // ErrCorrupt is at the root of every error about bytes that are not what was written.

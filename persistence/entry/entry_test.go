@@ -191,6 +191,9 @@ func TestRoundTrip(t *testing.T) {
 			rec := drawRecord(t, h.TimeBase)
 			rec.Ordinal = uint32(i)
 			want = append(want, rec)
+			if rec.Has(entry.ExtensionHead) || rec.Has(entry.ExtensionCovered) || rec.Has(entry.ExtensionSpill) {
+				h.Feature = 4
+			}
 			if got := b.Append(&rec); got != rec.Ordinal {
 				t.Fatalf("ordinal %d, want %d", got, rec.Ordinal)
 			}
@@ -357,7 +360,7 @@ func TestRefusals(t *testing.T) {
 		want string
 	}{
 		{"entry format", head(2, 0, 0, 0, 1).uv(0, 0).sum(), "format 2"},
-		{"feature level", head(1, 0, 0, 0, 4).uv(0, 0).sum(), "feature level 4"},
+		{"feature level", head(1, 0, 0, 0, 5).uv(0, 0).sum(), "feature level 5"},
 		{"codec", head(1, 9, 0, 0, 1).uv(0, 0).sum(), "codec 9"},
 		{"dictionary", head(1, 0, 9, 0, 1).uv(0, 0).sum(), "dictionary 9"},
 		{"key id", head(1, 0, 0, 9, 1).uv(0, 0).sum(), "key 9"},

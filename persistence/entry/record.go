@@ -367,6 +367,7 @@ func (b *Builder) Append(rec *Record) uint32 {
 	if p&hasExtensions != 0 {
 		d = binary.AppendUvarint(d, uint64(len(rec.Extensions)))
 		for _, x := range rec.Extensions {
+			b.level = max(b.level, x.level())
 			d = appendBytes(binary.AppendUvarint(d, x.ID), x.Data)
 		}
 	}

@@ -180,6 +180,9 @@ func TestReadersAgree(t *testing.T) {
 			rec := draw(t, base)
 			b.Append(&rec)
 			rec.Ordinal = uint32(i)
+			if rec.Has(headExtension) || rec.Has(coveredExtension) || rec.Has(spillExtension) {
+				h.Feature = 4
+			}
 			want = append(want, rec)
 		}
 		shard, index, term := rapid.Uint64().Draw(t, "shard"), rapid.Uint64().Draw(t, "place"), rapid.Uint64().Draw(t, "raft term")
@@ -188,7 +191,8 @@ func TestReadersAgree(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if f.term != term || got.lineage != h.Lineage || got.term != h.Term || got.index != h.Index || got.previous != h.Previous || got.base != base || got.feature != 1 {
+		if f.term != term || got.lineage != h.Lineage || got.term != h.Term || got.index != h.Index || got.previous != h.Previous ||
+			got.base != base || got.feature != h.Feature {
 			t.Fatalf("header %+v, want %+v", got, h)
 		}
 		if !reflect.DeepEqual(records, want) {

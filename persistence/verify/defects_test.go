@@ -145,8 +145,8 @@ func TestDefects(t *testing.T) {
 		{"frame format", func(w *world) { w.shards[3].entries[2].frameFormat = 1 }, "shard 3, index 3: frame format 2: written by a later version"},
 		{"Raft type", func(w *world) { w.shards[3].entries[2].raftType = 3 }, "shard 3, index 3: Raft entry type 3: written by a later version"},
 		{"entry format", func(w *world) { w.shards[3].entries[2].format = 2 }, "shard 3, index 3: entry format 2: written by a later version"},
-		{"feature level", func(w *world) { w.shards[3].entries[2].feature = 4 },
-			"shard 3, index 3: feature level 4: written by a later version"},
+		{"feature level", func(w *world) { w.shards[3].entries[2].feature = 5 },
+			"shard 3, index 3: feature level 5: written by a later version"},
 		{"record type", func(w *world) { w.shards[3].entries[2].recordTypeToCome = true },
 			"shard 3, index 3: record 0: record type 19: written by a later version"},
 		{"record field", func(w *world) { w.shards[3].entries[2].unknownRecordBits = true }, "fields 0x40000000: written by a later version"},
@@ -475,8 +475,8 @@ func TestDefects(t *testing.T) {
 
 		// --- the node ---
 		{"node missing", func(w *world) { w.change(0, 0x7f, set(nil)) }, "shard 0 node: is missing"},
-		{"node format", func(w *world) { w.change(0, 0x7f, set([]byte(`{"format":5,"shards":4}`))) },
-			"format 5: written by a later version"},
+		{"node format", func(w *world) { w.change(0, 0x7f, set([]byte(`{"format":6,"shards":4}`))) },
+			"format 6: written by a later version"},
 		{"node shards", func(w *world) { w.change(0, 0x7f, set([]byte(`{"format":1,"shards":3}`))) }, "3 shards: must be a power of two"},
 		{"node not readable", func(w *world) { w.change(0, 0x7f, set([]byte(`{`))) },
 			"shard 0 node: cannot be decoded"},

@@ -153,7 +153,10 @@ func (s *shard) compareHead(k, rest []byte, c *cursor) (met int) {
 	}
 	seq, index, time := c.number("seq"), c.number("index"), int64(c.number("time"))
 	g := s.grains[string(rest)]
-	if c.err == nil && len(c.rest) > 0 {
+	inHead := c.err == nil && len(c.rest) > 0 && c.rest[0] == snapshotTag
+	if inHead {
+		s.compareHeadSnapshot(k, c, index, g)
+	} else if c.err == nil && len(c.rest) > 0 {
 		st, err := readState(c)
 		if err != nil {
 			s.wrongKey(k, "inline state: %v", err)
@@ -163,13 +166,19 @@ func (s *shard) compareHead(k, rest []byte, c *cursor) (met int) {
 	} else if !s.valueOf(k, c) {
 		return 0
 	}
-	if s.checkPinnedState(k, seq, index, g); g == nil {
+	if !inHead {
+		s.checkPinnedState(k, seq, index, g)
+	}
+	if g == nil {
 		if s.removed == 0 || index > s.removed || s.deletedSince(string(rest), index) {
 			s.wrongKey(k, "the log up to the applied index %d has no record of this grain", s.applied.index)
 		}
 		return 0
 	}
 	g.met = true
+	if g.inHead != 0 && !inHead {
+		s.wrongKey(k, "lacks the snapshot at seq %d", g.seq)
+	}
 	if seq != g.seq || !g.unplaced() && (index != g.entry || time != g.time) {
 		s.wrongKey(k, "seq %d, index %d, time %d; the log up to the applied index %d implies seq %d, index %d, time %d",
 			seq, index, time, s.applied.index, g.seq, g.entry, g.time)
@@ -356,7 +365,7 @@ func (s *shard) missing(heads, snaps int) {
 				gone("head", g.name)
 			}
 			for _, at := range g.snapshots {
-				if !at.met && !s.belowFloor(at.index) {
+				if !at.met && !at.unlisted && !s.belowFloor(at.index) {
 					gone("snap", fmt.Sprintf("%s seq %d", g.name, at.seq))
 				}
 			}

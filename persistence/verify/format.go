@@ -153,7 +153,7 @@ func readEntry(data []byte, begin func(header) bool, fn func(*record) bool) erro
 	switch {
 	case c.err != nil:
 		return c.err
-	case h.feature > 3:
+	case h.feature > 4:
 		return fmt.Errorf("feature level %d: written by a later version", h.feature)
 	case h.codec|h.dictionary|h.key != 0:
 		return fmt.Errorf("codec %d, dictionary %d, key %d: written by a later version", h.codec, h.dictionary, h.key)

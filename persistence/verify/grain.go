@@ -22,6 +22,7 @@ type grain struct {
 	time          int64
 	snapshots     []snapshotAt
 	met           bool // its head key was found
+	headModel
 
 	kind *grains.Definition // nil if the catalog does not have it
 	ref  grains.Ref
@@ -51,6 +52,7 @@ type snapshotAt struct {
 	ordinal    uint32
 	time       int64
 	met        bool
+	unlisted   bool // it needs no snap key, because it never left its head
 }
 
 func (s *shard) newGrain(r *record) *grain {
@@ -69,6 +71,7 @@ func (s *shard) newGrain(r *record) *grain {
 // numbered takes a record that has a seq.
 func (g *grain) numbered(s *shard, r *record) {
 	g.checkReplaced(s)
+	g.overwriteHead(s, r)
 	if g.unplaced() && r.back != 0 && r.back < s.index {
 		g.entry = s.index - r.back // not known; believed once
 	}
@@ -265,6 +268,7 @@ func (g *grain) snapshot(s *shard, r *record) {
 		if n := len(g.snapshots); n > 0 && g.snapshots[n-1].seq == at.seq {
 			g.snapshots = g.snapshots[:n-1] // the same key
 		}
+		at.unlisted = g.takeHeadSnapshot(s, r)
 		g.snapshots = append(g.snapshots, at)
 		g.openAt, g.chunks, g.openWant, g.ranBy = at, nil, nil, 0
 		if g.state != nil {

@@ -166,6 +166,9 @@ func (s *shard) loadPin(k []byte, name string, c *cursor) {
 	case pinState:
 		c.excerpt(func(_ uint64, r *record) {
 			s.expect(n, pinnedCopy{k, r.ordinal, stateSum(r), stateSum})
+			if !s.belowFloor(n) { // a spilled snapshot, which the log still has
+				return
+			}
 			if chain := s.chains[name]; r.kindOf == snapshot && r.snap.chunk == r.snap.chunks {
 				s.chains[name] = pinnedChain{r.seq, r.seq}
 			} else if r.numbered() && r.seq == chain.last+1 {

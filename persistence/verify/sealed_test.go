@@ -105,6 +105,8 @@ func TestWrongKeysBelowTheFloor(t *testing.T) {
 	type edit = func(b *pebble.Batch, k, v []byte) error
 	remove := func(b *pebble.Batch, k, _ []byte) error { return b.Delete(k, nil) }
 	change := func(b *pebble.Batch, k, v []byte) error { v[1] ^= 1; return b.Set(k, v, nil) }
+	garble := func(b *pebble.Batch, k, v []byte) error { return b.Set(k, append(v, 1), nil) }
+	strip := func(b *pebble.Batch, k, v []byte) error { return b.Set(k, v[:slices.Index(v, 0)], nil) }
 	erase := func(b *pebble.Batch, k, _ []byte) error {
 		return b.Set(slices.Concat(k[:8], []byte{0x19, 0}, k[9:]), []byte{5, 5}, nil)
 	}
@@ -115,10 +117,12 @@ func TestWrongKeysBelowTheFloor(t *testing.T) {
 		want    string
 	}{
 		{0x04, 0, erase, "but the grain was not deleted"},
+		{0x04, 0, garble, "does not match its checksum"},
+		{0x04, 0, strip, "lacks the snapshot"},
 		{0x05, 0, remove, "is missing"},
 		{0x15, 0, remove, "is not for the head's seq"},
 		{0x15, 1, remove, "the pinned state ends at seq 0"},
-		{0x15, 1, change, "pin account/"},
+		{0x15, 1, change, "differs from record"},
 		{0x17, 0, remove, "id receipt"},
 		{0x17, 0, change, "differs from record"},
 		{0x18, 0, change, "differs from record"},

@@ -53,8 +53,8 @@ const (
 // floorFormat is the first store format with the keys from keyPin on.
 const floorFormat = 3
 
-// latestFormat has the same keys, and may list segments of format 2.
-const latestFormat = 4
+// latestFormat has the same keys. It may list segments of format 2, and have snapshots in heads.
+const latestFormat = 5
 
 var keyNames = map[byte]string{keyLog: "log", keyHard: "hard", keyApplied: "applied", keyHead: "head", keySnap: "snap", keyInbox: "inbox",
 	keyOutbox: "outbox", keyProducer: "producer", keyID: "id", keyNode: "node", keyState: "state", keyLogic: "logic", keyReply: "reply", keyDead: "dead", keyMeta: "meta",

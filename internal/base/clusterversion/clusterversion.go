@@ -16,7 +16,9 @@ const (
 	Storage uint32 = 4
 	// RowSegments adds segment format 2. This binary writes no other, so it seals only from this version on.
 	RowSegments uint32 = 5
+	// HeadSnapshots keeps a small snapshot in its grain's head key.
+	HeadSnapshots uint32 = 6
 
 	// Latest is the highest version that this binary supports.
-	Latest = RowSegments
+	Latest = HeadSnapshots
 )

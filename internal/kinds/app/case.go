@@ -15,7 +15,8 @@ import (
 // A label names only the id of its event, so the case is where the two meet, in either order. Both messages may be
 // repeated without effect, which lets a backfill send them again.
 var cases = grains.Kind[*pb.Case]{
-	Name: CaseKind, Version: 1, Doc: "An event of an app with its decision and labels.", OneEvent: true,
+	Name: CaseKind, Version: 1, Doc: "An event of an app with its decision and labels.",
+	OneEvent: true, RarelyUsed: true,
 	Streams:  []string{LabelStream},
 	Requires: []*grains.Definition{review.Kind.MustDefine()},
 	Handlers: grains.Handlers[*pb.Case]{

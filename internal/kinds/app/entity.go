@@ -19,7 +19,7 @@ import (
 const firstRecheck, lastRecheck = 2 * MaxAge, 10 * time.Minute
 
 var entity = grains.Kind[*pb.Entity]{
-	Name: EntityKind, Version: uint32(closedLoop), SmallUpdates: true,
+	Name: EntityKind, Version: uint32(closedLoop), SmallUpdates: true, RarelyUsed: true,
 	Doc:      "An entity of an app, with the key APP/ENTITY/KEY. See granary app.",
 	Streams:  []string{DecisionStream, LabelStream}, // the kinds that publish labels are hidden from clients
 	Handlers: closedLoop.handlers(),
