@@ -118,19 +118,6 @@ func (m *multiplexer) intercept(ctx context.Context, method string, req, reply a
 	return invoke(ctx, method, req, reply, conn, options...) // under the retry policy
 }
 
-// decodeResponse takes ownership of data. Responses that name many features keep their strings in it, which is safe
-// because they have no bytes fields.
-func decodeResponse(data []byte, res fastUnmarshaler) error {
-	res.Reset()
-	switch res := res.(type) {
-	case *appv1.SendEventsResponse:
-		return res.UnmarshalVTUnsafe(data)
-	case *appv1.GetFeaturesResponse:
-		return res.UnmarshalVTUnsafe(data)
-	}
-	return res.UnmarshalVT(data)
-}
-
 // run opens a stream and offers it to calls for its lifetime.
 func (m *multiplexer) run(conn *grpc.ClientConn) {
 	s, err := openCallStream(conn, m.generation.Load())
