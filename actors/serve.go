@@ -53,27 +53,26 @@ type servedCall struct {
 	kind, key, request []byte
 }
 
-func decodeServed(data []byte) (calls []servedCall, _ error) {
-	for len(data) > 0 {
-		var from [2]uint64
-		for i := range from {
-			number, n := protowire.ConsumeVarint(data)
-			if n < 0 {
-				return nil, protowire.ParseError(n)
-			}
-			from[i], data = number, data[n:]
+// decode reads the first call of a request.
+func (c *servedCall) decode(data []byte) (rest []byte, _ error) {
+	var from [2]uint64
+	for i := range from {
+		number, n := protowire.ConsumeVarint(data)
+		if n < 0 {
+			return nil, protowire.ParseError(n)
 		}
-		var fields [3][]byte
-		for i := range fields {
-			field, n := protowire.ConsumeBytes(data)
-			if n < 0 {
-				return nil, protowire.ParseError(n)
-			}
-			fields[i], data = field, data[n:]
-		}
-		calls = append(calls, servedCall{Caller{from[0], from[1]}, fields[0], fields[1], fields[2]})
+		from[i], data = number, data[n:]
 	}
-	return calls, nil
+	var fields [3][]byte
+	for i := range fields {
+		field, n := protowire.ConsumeBytes(data)
+		if n < 0 {
+			return nil, protowire.ParseError(n)
+		}
+		fields[i], data = field, data[n:]
+	}
+	*c = servedCall{Caller{from[0], from[1]}, fields[0], fields[1], fields[2]}
+	return data, nil
 }
 
 // memories holds [grains.Served.Memory] in two generations, so that the memory of idle grains is freed.
@@ -108,19 +107,17 @@ func (m *memories) forget(name grains.Ref) {
 }
 
 func (s *Shard) serve(c *Call) error {
-	calls, err := decodeServed(c.Request)
+	calls, err := s.checkCalls(c.Request)
 	if err != nil {
-		return failf(LogicMissing, "the leader cannot decode the calls: %w", err)
-	}
-	for _, call := range calls {
-		if s.gave(string(call.kind), call.key) {
-			return failf(Moved, errGave)
-		}
+		return err
 	}
 	s.memories.age(s.journal.time)
-	c.Response = make([]byte, 0, 64*len(calls))
-	for i := 0; i < len(calls) && len(c.Response) < maxServedBytes; i++ {
-		response, ok := s.serveOne(calls[i])
+	c.Response = make([]byte, 0, 64*calls)
+	var call servedCall
+	var served grains.Served
+	for rest := c.Request; len(rest) > 0 && len(c.Response) < maxServedBytes; {
+		rest, _ = call.decode(rest) // it was checked
+		response, ok := s.serveOne(call, &served)
 		if !ok {
 			c.Response = append(c.Response, 0)
 			continue
@@ -131,7 +128,23 @@ func (s *Shard) serve(c *Call) error {
 	return nil
 }
 
-func (s *Shard) serveOne(call servedCall) (response []byte, ok bool) {
+// checkCalls counts the calls of a request. It fails unless the shard can serve all.
+func (s *Shard) checkCalls(request []byte) (calls int, err error) {
+	var call servedCall
+	for ; len(request) > 0; calls++ {
+		request, err = call.decode(request)
+		if err != nil {
+			return 0, failf(LogicMissing, "the leader cannot decode the calls: %w", err)
+		}
+		if s.gave(string(call.kind), call.key) {
+			return 0, failf(Moved, errGave)
+		}
+	}
+	return calls, nil
+}
+
+// serveOne overwrites served, which the calls of a request share.
+func (s *Shard) serveOne(call servedCall, served *grains.Served) (response []byte, ok bool) {
 	kind, ok := s.cfg.Catalog.Kind(string(call.kind))
 	if !ok || s.deposed(call.from) {
 		return nil, false
@@ -141,9 +154,9 @@ func (s *Shard) serveOne(call servedCall) (response []byte, ok bool) {
 		return nil, false
 	}
 	s.residents.touch(a)
-	served := grains.Served{Seq: a.seq, Time: time.UnixMicro(a.time), Now: time.UnixMicro(s.journal.time),
+	*served = grains.Served{Seq: a.seq, Time: time.UnixMicro(a.time), Now: time.UnixMicro(s.journal.time),
 		Memory: s.memories.get(a)}
-	response, err = kind.Serve(&served, a.state, call.request)
+	response, err = kind.Serve(served, a.state, call.request)
 	s.memories.put(a, served.Memory)
 	return response, err == nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/auth"
+	"github.com/granary-dev/granary/internal/cluster/flow"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -39,11 +40,15 @@ func (pub *publisher) sendEvents(ctx context.Context, req *appv1.SendEventsReque
 	if req.WaitAll {
 		api.AllowTime(ctx, api.MaxWait)
 	}
+	var source flow.Source
+	if n >= bulkEvents { // a smaller call joins no queue
+		source = connectionOf(ctx)
+	}
 	if n > apps.MaxEvents { // with one ticket, it would fill the queues by itself
-		batch.StartVia(ctx, pacedRouter{pub.router, pub, connectionOf(ctx)}, true, req.WaitAll)
+		batch.StartVia(ctx, pacedRouter{pub.router, pub, source}, true, req.WaitAll)
 		return batch.Wait(ctx)
 	}
-	ticket, refusal := pub.admitCall(ctx, connectionOf(ctx), n, cost)
+	ticket, refusal := pub.admitCall(ctx, source, n, cost)
 	if refusal != nil {
 		return nil, refusal
 	}

@@ -193,7 +193,7 @@ func Other[S proto.Message](r *Reader, grain Ref) (c Copy[S]) {
 		found.Degraded = true
 	}
 	if found.State == nil {
-		found.State = c.State.ProtoReflect().Type().New().Interface()
+		found.State = r.turn.typeOf(c.State).New()
 	}
 	if c.State, ok = found.State.(S); !ok {
 		panic(fmt.Sprintf("Other: the state of kind %q is %T, not %T", grain.Kind, found.State, c.State))

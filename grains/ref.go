@@ -60,6 +60,8 @@ func CheckKey(key string) error {
 		return fmt.Errorf("the key is empty: want kind/key")
 	case len(key) > MaxKeyBytes:
 		return fmt.Errorf("the key has %d bytes; at most %d are allowed", len(key), MaxKeyBytes)
+	case printableASCII(key):
+		return nil
 	case !utf8.ValidString(key):
 		return fmt.Errorf("the key is not UTF-8")
 	}
@@ -69,6 +71,15 @@ func CheckKey(key string) error {
 		}
 	}
 	return nil
+}
+
+func printableASCII(s string) bool {
+	for i := range len(s) {
+		if s[i] < ' ' || s[i] > '~' {
+			return false
+		}
+	}
+	return true
 }
 
 // clip keeps hostile input out of error texts.

@@ -25,6 +25,8 @@ func TestParseRef(t *testing.T) {
 		{"/42", Ref{}, "not a kind's name"},
 		{"Account/42", Ref{}, "not a kind's name"},
 		{"account/\xff", Ref{}, "not UTF-8"},
+		{"account/\x1f", Ref{}, "U+001F"},
+		{"account/\x7f", Ref{}, "U+007F"},
 		{"account/a\nb", Ref{}, "U+000A"},
 		{"account/a\u0085b", Ref{}, "U+0085"},
 	} {
