@@ -22,7 +22,8 @@
 //	0x03  applied   -                         uv index, uv term, uv start, uv lineage, uv last data entry, uv last journal
 //	                                          time (µs), 8 bytes digest, then a raftpb.ConfState
 //	0x04  head      grain                     uv seq, uv index of the entry with the last record, uv its journal time (µs);
-//	                                          then nothing, or the inline state: what a state key of this seq would hold
+//	                                          then nothing, or the inline state: what a state key of this seq would hold;
+//	                                          or 0x00 and a head snapshot, see below
 //	0x05  snap      grain, 0x00, seq (8)      uv index, uv ordinal of the first chunk, uv journal time (µs)
 //	0x06  inbox     source lineage (8)        uv index, uv ordinal, uv effect of the last send taken in
 //	0x07  outbox    -                         uv index: all sends of the entries up to here were taken in by their targets;
@@ -146,6 +147,18 @@
 //
 // A tombstone, an erasure of another shard's grain and a prune record remove every key that names the grain. Ids and
 // receipts hold only hashes and numbers and stay, so a retried event does not bring the grain back.
+//
+// # Head snapshots
+//
+// A snapshot with extension 12 is stored in its grain's head, and gets no snap key and no pin. The first one raises the
+// store to format 5. Unlike an inline state, it is primary data and equal on all replicas. Its bytes are the data of
+// the extension, uv ordinal of the snapshot, uv version of the logic, the low 4 bytes of its digest, and the state.
+//
+// The grain's next record overwrites the head. Either another head snapshot follows it (extension 14), or it spills the
+// old one (extension 16): that gets a snap key, and a pin at once if it is exclusive or below the floor.
+//
+// The floor skips covered records and exclusive snapshots. When it passes any other record of a grain that has a head
+// snapshot and no snap key above the floor, it drops the grain's snap keys, its state key and the pins of its state.
 //
 // # Images
 //

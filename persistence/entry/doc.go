@@ -25,7 +25,8 @@
 //	uv      codec of the records (0 as they are)
 //	uv      compression dictionary id (0 none)
 //	uv      encryption key id (0 none)
-//	uv      feature level: a reader below it must stop (3 with record types from 15, 2 with type 14, otherwise 1)
+//	uv      feature level: a reader below it must stop (4 with extensions 12 to 16, 3 with record types from 15,
+//	        2 with type 14, otherwise 1)
 //	uv      shard lineage
 //	uv      execution term: the term in which the turns ran
 //	uv      index that the leader gave this entry
@@ -99,6 +100,12 @@
 // turns, of grains of the same kind, each as uv seq and key as bytes.
 //
 // Extension 10 is the value that a turn computed from other grains, in wire form. The event's handler defines its type.
+//
+// Extension 12 marks a snapshot of one chunk that replicas keep in the grain's head. It has uv flags, and locates the
+// grain's last numbered record: uv distance in indexes, uv distance in journal time, uv ordinal. Flag 1, exclusive,
+// says that this record is covered, and is either the grain's first or follows a head snapshot. The numbered record
+// after a head snapshot, unless it is a tombstone, has one of two extensions without data: 14, covered, if a head
+// snapshot follows it immediately, and otherwise 16, spill. All three need cluster version 6.
 //
 // A split is alone in its entry. Its payload is: uv shard that gets the upper half, then the first hash of the shard that is
 // split, the first of the upper half, and the last, 8 bytes each. The shard that is made of it begins with the same log up to
