@@ -112,8 +112,12 @@ func (p *payer) pay(ctx context.Context) error {
 	for first, i := p.batches.Add(1)*batchSize, int64(0); i < batchSize; i++ {
 		n := first + i
 		p.sent.Store(n, time.Now())
+		card := n % 101
+		if n%3 == 0 { // these pay twice, so they never stay in memory
+			card = 1000 + n/60*10 + n%10
+		}
 		payments = append(payments, fmt.Sprintf(`{"id":%d,"at":%d,"card":%d,"shop":%d,"cents":%d}`, n, start+60*n,
-			n%101, n%shops, cents(n)))
+			card, n%shops, cents(n)))
 		if n >= delay && cents(n-delay) > 800 {
 			labels = append(labels, fmt.Sprintf(`{"id":%d,"at":%d}`, n-delay, start+60*n))
 			p.labelled.Store(fmt.Sprint(n-delay), true)

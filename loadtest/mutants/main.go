@@ -218,6 +218,7 @@ func (m *mutant) test(pkg string, flags ...string) (out []byte, failed bool, err
 	}
 	run := exec.Command(binary, flags...)
 	run.Dir = pkg
+	run.Env = append(os.Environ(), "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+file) // for tests that build a node
 	out, err = run.CombinedOutput()
 	var exit *exec.ExitError
 	if errors.As(err, &exit) {

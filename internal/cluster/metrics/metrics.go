@@ -72,6 +72,8 @@ var figures = []figure{
 	counter("snapshots_total", "Grain snapshots taken.",
 		func(r *reading) float64 { return float64(r.stats.Snapshots) }),
 	counter("activations_total", "Grains loaded.", func(r *reading) float64 { return float64(r.stats.Activations) }),
+	counter("index_entries_total", "Grains created without an activation, such as those of an app's event ids.",
+		func(r *reading) float64 { return float64(r.stats.IndexEntries) }),
 	counter("passivations_total", "Grains evicted from memory.",
 		func(r *reading) float64 { return float64(r.stats.Passivations) }),
 	counter("evictions_total", "Grains evicted because the memory pool was full.",
