@@ -147,7 +147,8 @@ func (s *Shard) load(kind *grains.Definition, key string, shared *persistence.St
 	}
 	// Without records to replay, the snapshots of a finished version migration do not matter.
 	current := head.Seq == 0 || ok && base.Seq == head.Seq && (a.inHead || len(s.cuts) == 0)
-	if head.Seq-a.snapshot.Seq >= uint64(kind.SnapshotEvery) || !current && s.cutting(kind.Name) {
+	irregular := !current && (kind.RarelyUsed || s.cutting(kind.Name))
+	if irregular || head.Seq-a.snapshot.Seq >= uint64(kind.SnapshotEvery) {
 		if a.snapshot, _, err = s.index.Snapshots(a.grain(), head.Seq); err != nil {
 			return nil, failf(Corrupt, "shard %d: %v: %w", s.cfg.Shard, a.name, err)
 		}

@@ -15,7 +15,7 @@ func (s *Shard) fitsHead(a *activation, size int64) bool {
 // coversTurn reports whether a snapshot follows the record in s.rec at once, because its grain is about to leave
 // memory. That spares the floor a load, and all replicas their seeks.
 func (s *Shard) coversTurn(a *activation, size int64) bool {
-	if a.state == nil || !a.kind.RarelyUsed || !s.fitsHead(a, size) {
+	if !a.kind.RarelyUsed || !s.fitsHead(a, size) {
 		return false
 	}
 	if a.kind.OneEvent {
@@ -24,14 +24,11 @@ func (s *Shard) coversTurn(a *activation, size int64) bool {
 	return a.ring == &s.residents.brief
 }
 
-// markHead tells replicas what the record in s.rec does to its grain's head. If covered is set, the caller must append
-// a head snapshot of the state right after the record.
+// markHead tells replicas what the record in s.rec does to its grain's head. If it is covered, the caller must
+// append the state as a head snapshot right after the record.
 func (s *Shard) markHead(a *activation) (state []byte, covered bool) {
-	if s.coversTurn(a, a.encoded) {
-		var err error
-		state, err = s.encode(a.kind, a.state)
-		covered = err == nil && len(state) <= maxHeadSnapshot
-	}
+	state, covered = s.covering, s.covered
+	s.covering, s.covered = nil, false
 	if covered {
 		s.extend(entry.ExtensionCovered, nil)
 	} else if a.inHead {

@@ -165,3 +165,20 @@ func TestHeadSnapshotsWaitForClusterVersion(t *testing.T) {
 	r.restart(kind)
 	r.wantCount("a", 0, 3)
 }
+
+func TestCoveredTurnMustLeaveAValidState(t *testing.T) {
+	for _, kind := range []grains.Kind[*probev1.Reply]{cart(1), receipt(1)} {
+		r := newRig(t, rarelyUsed(kind), actors.Config{})
+		r.tell(actors.DeadLettered, "a", "garble")
+		r.tell(actors.Folded, "a", "add 1")
+		r.wantCount("a", 0, 1)
+	}
+}
+
+func TestLoadStartsAtASpilledSnapshot(t *testing.T) {
+	r := newRig(t, rarelyUsed(receipt(1)), actors.Config{})
+	r.tell(actors.Folded, "a", "add 5", "size 1")
+	r.step(actors.Checkpoint{})
+	r.restart(rarelyUsed(receipt(2))) // it would fail a replay of the first event
+	r.wantCount("a", 0, 5)
+}

@@ -157,6 +157,10 @@ type Shard struct {
 	sampler    sampler
 	reported   map[uint64]int64 // sizes of large states, by name hash
 
+	// covered is set from checkState until markHead, if the turn gets a snapshot of the state covering.
+	covered  bool
+	covering []byte
+
 	memories   memories
 	delivering bool // the running input is an Inbound
 

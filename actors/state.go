@@ -97,8 +97,9 @@ func (s *Shard) checkState(a *activation, e *grains.EventType, fx *Effects) erro
 	a.added += int64(len(rec.Payload))
 	changed := s.changed(rec)
 	only := a.kind.OneEvent && rec.Seq == 1
-	picked := changed || !only && p.picks(a, e, rec.Time)
-	if !picked && !only && a.sizeIsCurrent(limit) {
+	measured := only || s.coversTurn(a, a.encoded)
+	picked := changed || !measured && p.picks(a, e, rec.Time)
+	if !picked && !measured && a.sizeIsCurrent(limit) {
 		return nil
 	}
 	size := a.kind.StateSize(a.state)
@@ -106,11 +107,18 @@ func (s *Shard) checkState(a *activation, e *grains.EventType, fx *Effects) erro
 		return fmt.Errorf("the state of %v would grow to %d bytes, over the limit of %d: "+
 			"keep less in the state or raise max_state_size", a.name, size, limit)
 	}
-	if picked || only && !s.coversTurn(a, size) {
-		data, err := s.encode(a.kind, a.state)
+	covered := s.coversTurn(a, size)
+	picked = picked || measured && !covered // a covered turn is never replayed
+	var data []byte
+	if picked || covered {
+		var err error
+		data, err = s.encode(a.kind, a.state)
 		if err != nil {
 			return err
 		}
+	}
+	s.covering, s.covered = data, covered
+	if picked {
 		binary.LittleEndian.PutUint64(p.digest[:], xxhash.Sum64(data))
 		s.extend(entry.ExtensionStateDigest, p.digest[:])
 		if changed {

@@ -59,6 +59,7 @@ func (s *Shard) turn(a *activation, e *grains.EventType, msg proto.Message, send
 		return s.appendDeadLetter(a, a.fault.Error(), fx), nil
 	}
 	rec := &s.rec
+	s.residents.noteTurn(a)
 	s.Stats.Turns++
 	s.Stats.EventBytes += uint64(len(rec.Payload))
 	s.Heat.Count(rec.Time, a.kind.Name, a.keyBytes)
@@ -164,7 +165,6 @@ func (s *Shard) number(a *activation) (ordinal uint32) {
 	} else {
 		a.since++
 	}
-	s.residents.noteTurn(a)
 	exclusive := a.inHead || a.seq == 0
 	state, covered := s.markHead(a)
 	before := s.pending

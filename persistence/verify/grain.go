@@ -265,11 +265,11 @@ func (g *grain) snapshot(s *shard, r *record) {
 			s.at(r, "a snapshot at seq %d follows seq %d", r.seq, g.seq)
 		}
 		at := snapshotAt{seq: r.seq, index: s.index, ordinal: r.ordinal, time: r.time}
-		if n := len(g.snapshots); n > 0 && g.snapshots[n-1].seq == at.seq {
-			g.snapshots = g.snapshots[:n-1] // the same key
-		}
 		at.unlisted = g.takeHeadSnapshot(s, r)
 		g.snapshots = append(g.snapshots, at)
+		if !at.unlisted {
+			g.listLastSnapshot()
+		}
 		g.openAt, g.chunks, g.openWant, g.ranBy = at, nil, nil, 0
 		if g.state != nil {
 			var err error

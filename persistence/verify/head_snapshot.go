@@ -42,12 +42,21 @@ func (g *grain) overwriteHead(s *shard, r *record) {
 	switch {
 	case g.inHead == 0 || covered || r.kindOf == tombstone:
 	case spills:
-		g.snapshots[len(g.snapshots)-1].unlisted = false
+		g.listLastSnapshot()
 	default:
 		s.at(r, "overwrites the head snapshot at seq %d without spilling it", g.seq)
 	}
 	exclusive := covered && (g.inHead != 0 || r.seq == 1 || g.resumed)
 	g.headModel = headModel{lastOrdinal: r.ordinal, covered: covered, exclusive: exclusive}
+}
+
+// listLastSnapshot expects a snap key for the newest snapshot. It replaces the key of another one at the same seq.
+func (g *grain) listLastSnapshot() {
+	last := len(g.snapshots) - 1
+	g.snapshots[last].unlisted = false
+	if last > 0 && g.snapshots[last-1].seq == g.snapshots[last].seq {
+		g.snapshots = slices.Delete(g.snapshots, last-1, last)
+	}
 }
 
 // takeHeadSnapshot takes the first chunk of a snapshot, and reports whether it belongs in the head.
