@@ -162,7 +162,7 @@ func (s *appStream) start(open context.Context, req *appv1.SendEventsRequest) (e
 	if b.Batch, err = pub.prepare(s.ctx, req); err != nil {
 		return err
 	}
-	b.StartVia(s.ctx, pacedRouter{pub.router, pub, s}, true, req.GetWaitAll())
+	b.StartVia(s.ctx, s.routerFor(req), true, req.GetWaitAll())
 	b.cost = cost
 	select {
 	case s.started <- b:

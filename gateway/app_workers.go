@@ -1,7 +1,10 @@
 package gateway
 
 import (
+	"context"
+
 	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/broker/feed"
 )
 
@@ -14,7 +17,21 @@ var appWorker = feed.Type{Condition: "app_failing", Describe: func(work string, 
 func (b *backend) appWorkers() []feed.List {
 	cleaner := apps.Cleaner{Service: b.apps, Time: b.broker.RetentionTime}
 	return []feed.List{
-		{Type: appWorker, Workers: b.apps.Backfills(b.broker.Admit)}, {Type: appWorker, Workers: cleaner.Workers},
+		{Type: appWorker, Workers: b.paced(b.apps.Backfills(b.broker.Admit))},
+		{Type: appWorker, Workers: b.paced(cleaner.Workers)},
+	}
+}
+
+type listWorkers = func(context.Context) (map[string]func(context.Context) error, error)
+
+// paced makes each worker of a list yield to calls.
+func (b *backend) paced(list listWorkers) listWorkers {
+	return func(ctx context.Context) (map[string]func(context.Context) error, error) {
+		workers, err := list(ctx)
+		for name, run := range workers {
+			workers[name] = func(ctx context.Context) error { return run(pace.With(ctx, b.budget)) }
+		}
+		return workers, err
 	}
 }
 

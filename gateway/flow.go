@@ -11,8 +11,10 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cluster/flow"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 const (
@@ -20,15 +22,26 @@ const (
 	bulkEvents = 32
 	// maxBulkWait is how long such a call waits for admission. It outlasts a leader election.
 	maxBulkWait = 5 * time.Second
+	// importedEventCPU is an estimate, because the work happens on other goroutines and nodes.
+	importedEventCPU = 200 * time.Microsecond
 )
 
 // flowSource is a [Cluster] that measures its node. Without one, only the [Limits] bound bulk work.
 type flowSource interface{ Flow() *flow.Controller }
 
-// noteCall makes bulk work yield to calls like this one.
-func (pub *publisher) noteCall() {
+// noteCall makes bulk and background work yield to calls like this one. The caller passes the result to noteAnswer.
+func (pub *publisher) noteCall() (start time.Time) {
+	start = time.Now()
 	if pub.flow != nil {
-		pub.flow.Call(time.Now())
+		pub.flow.Call(start)
+	}
+	return start
+}
+
+func (pub *publisher) noteAnswer(start time.Time) {
+	if pub.flow != nil {
+		now := time.Now()
+		pub.flow.Answered(now, now.Sub(start))
 	}
 }
 
@@ -84,11 +97,17 @@ func connectionOf(ctx context.Context) flow.Source {
 // admitCall admits a unary publish. The caller passes the ticket to finish.
 func (pub *publisher) admitCall(ctx context.Context, source flow.Source, events int, cost int64,
 ) (*flow.Ticket, *answer.Refusal) {
-	if events < bulkEvents {
-		pub.noteCall()
+	switch {
+	case pub.flow == nil:
 		return nil, nil
+	case events >= bulkEvents:
+		return pub.awaitTicket(ctx, source, int(cost), 1, time.After(maxBulkWait))
 	}
-	return pub.awaitTicket(ctx, source, int(cost), 1, time.After(maxBulkWait))
+	ticket := pub.flow.AdmitWrite(time.Now())
+	if ticket == nil {
+		return nil, answer.Overloaded()
+	}
+	return ticket, nil
 }
 
 // admitSource admits a batch of a connector's source. Like a stream, it waits without a limit.
@@ -127,6 +146,27 @@ func (r pacedRouter) Publish(ctx context.Context, shard uint64, b *actors.Batch,
 		r.pub.finish(ticket)
 	}
 	return err
+}
+
+// importRouter makes an import pay as background work. Live streams do not, because they must keep up.
+type importRouter struct {
+	routing.Router
+	budget pace.Budget
+}
+
+// Publish implements [routing.Router].
+func (r importRouter) Publish(ctx context.Context, shard uint64, b *actors.Batch, wait bool) error {
+	r.budget.Spend(ctx, time.Duration(len(b.Events))*importedEventCPU)
+	return r.Router.Publish(ctx, shard, b, wait)
+}
+
+// routerFor returns the router for one of the stream's batches.
+func (s *appStream) routerFor(req *appv1.SendEventsRequest) routing.Router {
+	router := pacedRouter{s.pub.router, s.pub, s}
+	if s.pub.background != nil && (req.GetFromFile() || req.GetHistory()) {
+		return importRouter{router, s.pub.background}
+	}
+	return router
 }
 
 // charge counts events against the caller's rate limit, and returns the time until it is within the limit again.

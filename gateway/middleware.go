@@ -78,7 +78,8 @@ func (e *endpoint) handle(ctx context.Context, in api.Input) (res any, err error
 		return nil, err
 	}
 	if e.Urgent {
-		e.g.publisher.noteCall()
+		start := e.g.publisher.noteCall()
+		defer e.g.publisher.noteAnswer(start)
 	}
 	err = e.gated(func() (err error) { res, err = e.Call(ctx, in); return err })
 	if e.audit(ctx, in, res, err); err != nil {

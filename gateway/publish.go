@@ -19,6 +19,7 @@ import (
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/api/app"
 	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/flow"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -43,6 +44,8 @@ type publisher struct {
 	broker *broker.Broker
 	apps   *apps.Service
 	flow   *flow.Controller // may be nil
+	// background is the budget for imports. It may be nil.
+	background pace.Budget
 
 	mu      sync.Mutex
 	streams map[*stream]struct{}

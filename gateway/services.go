@@ -16,6 +16,7 @@ import (
 	"github.com/granary-dev/granary/internal/api/sql"
 	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/apps/reviews"
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/broker/feed"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
@@ -43,6 +44,7 @@ type backend struct {
 	broker       *broker.Broker
 	apps         *apps.Service
 	scanner      *scan.Cluster
+	budget       pace.Budget // may be nil
 	ask          api.AskHidden
 }
 
@@ -108,11 +110,12 @@ func (g *Gateway) wire() []api.Method {
 		return sqlengine.Limits{Timeout: l.SQLTimeout, Memory: l.SQLMemory, TempBytes: l.SQLTempSpace}
 	}
 	provide(w, func() app.Backtests {
-		return app.Backtests{Apps: b.apps, Scanner: b.scanner, Guard: g.guard, Life: &g.life, Limits: queries()}
+		return app.Backtests{Apps: b.apps, Scanner: b.scanner, Guard: g.guard, Life: &g.life, Limits: queries(),
+			Budget: b.budget}
 	})
 	tables := provide(w, func() sql.Service {
 		return sql.Service{Catalog: b.catalog, Scanner: b.scanner, Broker: b.broker, Guard: g.guard, Life: &g.life,
-			Apps: b.apps, Grains: reads, Messaging: queues, Admin: cluster, Limits: queries(),
+			Budget: b.budget, Apps: b.apps, Grains: reads, Messaging: queues, Admin: cluster, Limits: queries(),
 			Queries: l.SQLQueries, BodyTimeout: l.BodyTimeout, SendTimeout: l.SendTimeout}
 	})
 	w.starts = append(w.starts, func() { g.startWorkers(b, tables.Views) })

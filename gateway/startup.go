@@ -12,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
@@ -49,6 +50,9 @@ func (g *Gateway) Attach(all *grains.Catalog, router routing.Router, cluster Clu
 	b.ask, b.broker.Admit, b.broker.Now = pub.askHidden(all), pub.admitSource, g.opts.Now
 	if source, ok := cluster.(flowSource); ok {
 		pub.flow = source.Flow()
+	}
+	if source, ok := cluster.(interface{ Budget() pace.Budget }); ok {
+		b.budget, pub.background = source.Budget(), source.Budget()
 	}
 	if source, ok := cluster.(interface{ Problems() *problem.Board }); ok {
 		b.broker.Problems = source.Problems()
