@@ -26,7 +26,7 @@ const reloadPause = 50 * time.Millisecond
 // errStale makes a worker read its app and its part again.
 var errStale = errors.New("the app or the part has changed")
 
-// Admit waits until a source of bulk work may commit some events. Call done once they have taken effect.
+// Admit waits until a source of bulk work may commit some events. Call done after the commit.
 type Admit func(ctx context.Context, source string, events, bytes int) (done func(), err error)
 
 // Backfills returns a function that lists a worker for each of [Service.Parts].
@@ -140,8 +140,10 @@ func (w *worker) fillPage(ctx context.Context) error {
 		if !last || !page.Done || !final {
 			e.Ranges = append([]*pb.Range{r}, others...)
 		}
-		err = w.commit(ctx, e)
 		pace.Yield(ctx)
+		pace.Spend(ctx, time.Duration(sendsOf(e))*sendCPU)
+		err = w.commit(ctx, e)
+		pace.Resume(ctx)
 		r = proto.CloneOf(r) // the shard may keep the event
 	}
 	if wait := w.fence.Sub(clock.Now()); err == nil && page.Done && !final && wait > 0 {
@@ -150,7 +152,7 @@ func (w *worker) fillPage(ctx context.Context) error {
 	return err
 }
 
-// commit journals an advance and waits for its sends. They are most of the work, so admission covers them too.
+// commit journals an advance and waits for its sends.
 func (w *worker) commit(ctx context.Context, e *pb.Advance) error {
 	e.Revision, e.Deletions = w.state.Revision, w.markers.seq
 	event, err := w.Grains.Event(w.part.grain(), e)
@@ -161,9 +163,9 @@ func (w *worker) commit(ctx context.Context, e *pb.Advance) error {
 	if err != nil {
 		return err
 	}
-	defer done()
 	options := shardcall.CommitOptions{Ask: true, Started: true}
 	results, err := w.Grains.StartCommit(ctx, []actors.Event{event}, options).Wait(ctx)
+	done()
 	if err != nil {
 		return err
 	}

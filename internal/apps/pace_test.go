@@ -20,18 +20,17 @@ func TestBackfillTakesSmallStepsBesideCalls(t *testing.T) {
 	r.apply(withShops)
 	var sizes []int
 	admit := func(_ context.Context, _ string, sends, _ int) (func(), error) {
+		if len(sizes) > 0 && !r.exists(app.EntityGrain("a/shop/63")) {
+			t.Error("an advance started before the sends of the last one arrived")
+		}
 		if sends > 0 {
 			sizes = append(sizes, sends)
 		}
-		return func() {
-			if sends > 0 && !r.exists(app.EntityGrain("a/shop/63")) {
-				t.Error("admission ended before the sends arrived")
-			}
-		}, nil
+		return func() {}, nil
 	}
 	budget := &testkit.Budget{}
 	r.must(r.Backfill(pace.With(t.Context(), budget), r.parts()[0], admit))
-	if paid := budget.Payments.Load(); !slices.Equal(sizes, []int{64, 64, 22}) || paid < 150+3 {
+	if paid := budget.Payments.Load(); !slices.Equal(sizes, []int{64, 64, 22}) || paid < 150+2*3 {
 		t.Errorf("advances of %v sends, and %d payments", sizes, paid)
 	}
 	r.fill(nil)

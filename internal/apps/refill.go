@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
@@ -24,6 +25,8 @@ const (
 	maxAdvanceBytes = 256 << 10
 	// Beside calls, it ends with the event that reaches contendedSends. Each send may load a grain ahead of a call.
 	contendedSends = 64
+	// sendCPU is an estimate of what a send costs its target.
+	sendCPU = 100 * time.Microsecond
 	// An update ends with the event that reaches maxVisits, so that one turn can send its pairs.
 	maxVisits = grains.MaxEffects/aggregate.MaxVisitSends - spec.MaxPairings
 )

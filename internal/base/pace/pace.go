@@ -67,6 +67,13 @@ func Yield(ctx context.Context) {
 	p.startSlice()
 }
 
+// Spend pays in advance for work that other goroutines or nodes will do.
+func Spend(ctx context.Context, estimate time.Duration) {
+	if p, ok := ctx.Value(key{}).(*pacer); ok {
+		p.budget.Spend(ctx, estimate)
+	}
+}
+
 // Resume starts a new slice without paying. It follows a sleep, or a wait for work that pays for itself.
 func Resume(ctx context.Context) {
 	if p, ok := ctx.Value(key{}).(*pacer); ok {
