@@ -29,8 +29,8 @@ type appWorkload struct {
 	// writers counts the operator and the unfinished sends, and waiting those with wait_all.
 	writers, waiting int
 	drained          bool
-	// leaderChanges is the world's count when the last send ended.
-	leaderChanges int
+	// leaderships is the world's count when the last send ended.
+	leaderships int
 }
 
 // appHost runs the app service for one life of a node.
@@ -119,7 +119,7 @@ func (a *appWorkload) run() {
 		a.sleep(100 * time.Millisecond)
 	}
 	a.await(func() bool { return a.writers == 0 })
-	a.leaderChanges = w.report.LeaderChanges
+	a.leaderships = w.leaderships
 	for a.load().Pending != nil {
 		a.sleep(time.Second)
 	}
@@ -190,7 +190,7 @@ func (a *appWorkload) send() {
 	events := a.newEvents(w.rnd)
 	for _, e := range events {
 		req.Event, req.Events = eventName(e.kind), append(req.Events, e.json())
-		e.leaderChanges = w.report.LeaderChanges
+		e.leaderships = w.leaderships
 	}
 	if req.WaitAll {
 		a.waiting++

@@ -103,6 +103,9 @@ func (c *cluster) leads(s *shard) {
 	st, _ := s.node.host.Status(s.Shard)
 	c.trace("n%d leads s%d in term %d", s.node.self, s.Shard, st.Term)
 	c.rival(s)
+	if c.began[s.Shard] != 0 {
+		c.leaderships++
+	}
 	if before := c.began[s.Shard]; before != st.Replica {
 		if before != 0 {
 			c.report.LeaderChanges++

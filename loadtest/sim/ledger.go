@@ -48,8 +48,8 @@ type appEvent struct {
 	visible time.Duration
 	// decision is the first that a node returned.
 	decision *appv1.Decision
-	// leaderChanges is the world's count when it was first sent.
-	leaderChanges int
+	// leaderships is the world's count when it was first sent.
+	leaderships int
 }
 
 // appFeature takes the events of one kind, except for multiples of a number that no other feature has.

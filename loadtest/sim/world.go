@@ -26,6 +26,9 @@ var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // world is one run.
 type world struct {
+	// leaderships counts those after a shard's first, also of a replica that has led before.
+	leaderships int
+
 	o      Options
 	rnd    *rand.Rand // drawn from by the world's goroutine alone
 	now    time.Duration
