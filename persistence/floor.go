@@ -1,7 +1,6 @@
 package persistence
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -80,7 +79,7 @@ type logScan struct {
 
 func (x *Index) logScan() logScan { return logScan{x.store.db, x.shard, x.LineageOf} }
 
-// advance moves a boundary up to an index. visit, if set, gets each entry with effect and may keep its records. With
+// advance moves a boundary up to an index. visit, if set, gets each entry with effect, but must not keep it. With
 // errStop it ends the scan after that entry.
 func (l logScan) advance(at Boundary, to uint64, visit func(*entry.Reader) error) (Boundary, error) {
 	var r entry.Reader
@@ -96,7 +95,7 @@ func (l logScan) advance(at Boundary, to uint64, visit func(*entry.Reader) error
 		if len(data) == 0 || raftpb.EntryType(typ) != raftpb.EntryNormal {
 			return nil
 		}
-		if err := r.Reset(bytes.Clone(data)); err != nil {
+		if err := r.Reset(data); err != nil {
 			return err
 		}
 		if !(journal.Slot{Lineage: l.lineage(at.Index), Index: at.Index, Term: term, Previous: at.Data}).Fits(&r.Header) {

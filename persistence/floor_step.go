@@ -37,7 +37,7 @@ func newFloorStep(x *Index, to uint64) (*floorStep, error) {
 }
 
 func (s *floorStep) visit(r *entry.Reader) error {
-	s.entries[r.Header.Index] = r.Data()
+	s.entries[r.Header.Index] = slices.Clone(r.Data())
 	var rec entry.Record
 	for range r.Count {
 		if _, err := r.Next(&rec); err != nil {
