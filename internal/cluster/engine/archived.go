@@ -26,12 +26,17 @@ const (
 // Scans have their own workers, so that they do not delay clients' reads of history.
 func (e *Engine) archiveReads() func(*actors.Read, func(context.Context)) bool {
 	queue, readers := semaphore.NewWeighted(archiveQueue), semaphore.NewWeighted(archiveWorkers)
-	scanners := semaphore.NewWeighted(int64(max(minScanWorkers, runtime.GOMAXPROCS(0)/2)))
+	halfOfCPUs := int64(max(1, runtime.GOMAXPROCS(0)/2))
+	scanWorkers := max(minScanWorkers, halfOfCPUs)
+	scanners := semaphore.NewWeighted(scanWorkers)
 	return func(read *actors.Read, fetch func(context.Context)) bool {
-		workers := readers
+		workers, weight := readers, int64(1)
 		cost, scan := read.JobCost()
 		if scan {
 			workers = scanners
+		}
+		if scan && e.Admission.Contended() { // a page is not divided, so calls need a CPU beside it
+			weight = scanWorkers / halfOfCPUs
 		}
 		if !e.Tasks.Enter() {
 			return false
@@ -48,8 +53,8 @@ func (e *Engine) archiveReads() func(*actors.Read, func(context.Context)) bool {
 				ctx = pace.With(ctx, e.Admission)
 			}
 			// If either wait fails, fetch reports the timeout.
-			if e.Admission.Wait(ctx, admission.Maintenance, cost) == nil && workers.Acquire(ctx, 1) == nil {
-				defer workers.Release(1)
+			if e.Admission.Wait(ctx, admission.Maintenance, cost) == nil && workers.Acquire(ctx, weight) == nil {
+				defer workers.Release(weight)
 			}
 			pace.Resume(ctx)
 			fetch(ctx)
