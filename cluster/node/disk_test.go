@@ -28,6 +28,7 @@ import (
 	"github.com/granary-dev/granary/internal/broker/connector"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	"github.com/granary-dev/granary/internal/storage/retention"
+	"github.com/granary-dev/granary/internal/testkit"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -133,7 +134,8 @@ func (c *filling) backlog() {
 	random, data := rand.NewChaCha8([32]byte{}), make([]byte, jobSize)
 	for i := range jobs {
 		_, _ = random.Read(data)
-		c.retry(codes.OK, func() error { return c.send(string(rune('0'+i)), data) })
+		// A transfer that began before a disk filled makes its node refuse events, until it transfers the shard again.
+		testkit.SucceedsSoon(c.t, func() error { return c.send(string(rune('0'+i)), data) })
 	}
 }
 
