@@ -122,7 +122,7 @@ func TestWrongKeysBelowTheFloor(t *testing.T) {
 		{0x05, 0, remove, "is missing"},
 		{0x15, 0, remove, "is not for the head's seq"},
 		{0x15, 1, remove, "the pinned state ends at seq 0"},
-		{0x15, 1, change, "differs from record"},
+		{0x15, 1, change, ", pin "},
 		{0x17, 0, remove, "id receipt"},
 		{0x17, 0, change, "differs from record"},
 		{0x18, 0, change, "differs from record"},

@@ -61,7 +61,8 @@ func permanentKeys(t *testing.T, store *persistence.Store, text string) (n int) 
 func TestActivationsAndKeysPerDecision(t *testing.T) {
 	const cards, rounds, helpers = 200, 2, 40
 	fs := vfs.NewMem()
-	server := testnode.Serve(t, node.ProcessOptions{Options: node.Options{FS: fs, Catalog: testapp.Catalog(), Shards: 1}})
+	options := node.Options{FS: fs, Catalog: testapp.Catalog(), Shards: 1}
+	server := testnode.Serve(t, node.ProcessOptions{Options: options, Metrics: true})
 	client := testapp.New(t, server.Conn)
 	client.Apply(smallApp)
 	for round := range rounds {
