@@ -22,7 +22,8 @@ func newFullFollower(t *testing.T) *filling {
 	c.backlog()
 	c.write("late", keptText)
 	c.expect(c.state("late", 0, codes.OK), keptText)
-	c.awaitFree(volumeReserve * 3 / 8)
+	// A slow run takes many Raft snapshots. The appends after them stop at 3/8, and the last may cross that.
+	c.awaitFree(volumeReserve * 5 / 16)
 	return c
 }
 
