@@ -46,7 +46,7 @@ func TestGoAPI(t *testing.T) {
 
 var (
 	newRPC         = regexp.MustCompile(`^- \./proto/\S+Service(Client|Server|Handler)\.[A-Z]\w*: added$`)
-	changedVersion = regexp.MustCompile(`^- \S+(?:Version|Format): value changed from (\d+) to (\d+)$`)
+	changedVersion = regexp.MustCompile(`^- \S+(?:Version|Format|MaxFeatureLevel): value changed from (\d+) to (\d+)$`)
 )
 
 // allowed accepts new RPCs in generated interfaces and raised version constants.
@@ -66,6 +66,7 @@ func TestAllowedChanges(t *testing.T) {
 		"- ./cluster/transport.Receiver.Fragment: added":            false,
 		"- ./persistence/entry.Version: value changed from 9 to 10": true,
 		"- ./persistence/entry.Version: value changed from 2 to 1":  false,
+		"- ./entry.MaxFeatureLevel: value changed from 3 to 4":      true,
 		"- ./grains.MaxEffects: value changed from 1024 to 2048":    false,
 	} {
 		if allowed(change) != want {
