@@ -37,12 +37,13 @@ func (m *turnMessage) run() {
 
 // run sends one turn through the activation's mailbox; it runs inline.
 func (s *Shard) run(a *activation, e *grains.EventType, in grains.Input, msg proto.Message) grains.Outcome {
+	actor := a.actor // Strand may clear it once the turn has begun
 	s.message = turnMessage{activation: a, event: e, in: in, message: msg, runner: &s.runner, watch: s.cfg.Watch}
 	if err := s.beginTurn(a, e); err != nil { // last: whoever watches may look at the message from here on
 		return grains.Outcome{Err: err}
 	}
-	if a.actor != nil {
-		a.actor.mailbox.PostUserMessage(&s.message)
+	if actor != nil {
+		actor.mailbox.PostUserMessage(&s.message)
 	} else { // an index entry
 		s.message.run()
 	}
