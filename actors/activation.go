@@ -149,7 +149,8 @@ func (s *Shard) load(kind *grains.Definition, key string, shared *persistence.St
 	current := head.Seq == 0 || ok && base.Seq == head.Seq && (a.inHead || len(s.cuts) == 0)
 	irregular := !current && (kind.RarelyUsed || s.cutting(kind.Name))
 	if irregular || head.Seq-a.snapshot.Seq >= uint64(kind.SnapshotEvery) {
-		if a.snapshot, _, err = s.index.Snapshots(a.grain(), head.Seq); err != nil {
+		a.snapshot, _, err = s.index.Snapshots(a.grain(), head.Seq)
+		if err != nil {
 			return nil, failf(Corrupt, "shard %d: %v: %w", s.cfg.Shard, a.name, err)
 		}
 	}
