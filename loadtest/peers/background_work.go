@@ -10,6 +10,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/base/rpcretry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 type step func(*backgroundRun, context.Context) error
@@ -33,6 +34,7 @@ var phases = []phase{
 	{name: "sealing", work: (*backgroundRun).seal},
 	{name: "erasure", work: (*backgroundRun).erase},
 	{name: "split", work: (*backgroundRun).split},
+	{name: "move", work: (*backgroundRun).addNode, cancelable: true}, // last, because the node stays
 }
 
 // Files in the host's directory.
@@ -108,3 +110,30 @@ func (b *backgroundRun) erase(ctx context.Context) error {
 }
 
 func (b *backgroundRun) split(ctx context.Context) error { return b.cli(ctx, "shard", "split", "1") }
+
+// addNode waits until a new node has a replica of every shard. They are copied as in a move.
+func (b *backgroundRun) addNode(ctx context.Context) error {
+	ports, err := freePorts(3)
+	if err != nil {
+		return err
+	}
+	b.ports = append(b.ports, ports...)
+	err = b.startNode(b.v.nodes)
+	if err != nil {
+		return err
+	}
+	service := granaryv1.NewClusterServiceClient(b.conns[0])
+	for {
+		s, err := service.Status(ctx, &granaryv1.StatusRequest{})
+		if err != nil {
+			return err
+		}
+		if int(s.NodesUp) > b.v.nodes && s.Moves == 0 && s.ShardsUnderReplicated == 0 {
+			return nil
+		}
+		err = sleep(ctx, 250*time.Millisecond)
+		if err != nil {
+			return err
+		}
+	}
+}

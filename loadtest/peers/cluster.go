@@ -27,6 +27,7 @@ type cluster struct {
 	v           variant
 	host        *host
 	addresses   []string
+	ports       []string // three for each node: clients, peers and gossip
 	credentials client.Credentials
 	transport   http.Transport
 }
@@ -34,53 +35,25 @@ type cluster struct {
 func startCluster(ctx context.Context, h *host, v variant) (*cluster, error) {
 	c := &cluster{v: v, host: h}
 	h.onClose(c.transport.CloseIdleConnections)
-	security := "--insecure"
 	if v.tls {
 		c.credentials.CertsDir = filepath.Join(h.dir, "certs")
 		if err := h.command(ctx, v.binary.path, "cert", "init", c.credentials.CertsDir).Run(); err != nil {
 			return nil, fmt.Errorf("granary cert init: %w", err)
 		}
-		security = "--certs-dir=" + c.credentials.CertsDir
 	}
 	h.environ = []string{fmt.Sprint("GRANARY_NODES_PER_HOST=", max(v.hostShares, v.nodes))} // older releases ignore it
 	if v.quota > 0 {
 		h.environ = append(h.environ, fmt.Sprint("GOMAXPROCS=", math.Ceil(v.quota))) // Go would use at least two
 	}
-	ports, err := freePorts(3 * v.nodes)
+	var err error
+	c.ports, err = freePorts(3 * v.nodes)
 	if err != nil {
 		return nil, err
 	}
 	for n := range v.nodes {
-		args := []string{"dev"}
-		if v.nodes > 1 {
-			args = []string{
-				"start", security, "--node-name", fmt.Sprint("n", n), "--bootstrap-expect", strconv.Itoa(v.nodes),
-				"--listen-peer", loopback(ports[3*n+1]), "--listen-gossip", loopback(ports[3*n+2]),
-				"--join", loopback(ports[2]),
-			}
-		}
-		c.addresses = append(c.addresses, loopback(ports[3*n]))
-		args = append(args, "--listen", c.addresses[n], "--data-dir", dataDir(n), "--supervise=false",
-			"--output=json") // no banner in the log
-		if v.profile != "" || v.small {
-			args = append(args, "--profiles")
-		}
-		if v.shards > 0 {
-			args = append(args, fmt.Sprint("--shards=", v.shards))
-		}
-		if v.budget > 0 {
-			args = append(args, fmt.Sprintf("--memory=%dKiB", v.budget>>10))
-		}
-		command := slices.Concat([]string{v.binary.path}, args, v.binary.flags)
-		if v.quota > 0 {
-			group, err := newCgroup(cgroupRoots, v.quota)
-			if err != nil {
-				return nil, err
-			}
-			h.onClose(group.remove)
-			command = group.wrap(command)
-		}
-		if err := h.start(syscall.SIGKILL, command[0], command[1:]...); err != nil {
+		c.addresses = append(c.addresses, loopback(c.ports[3*n]))
+		err = c.startNode(n)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -93,6 +66,51 @@ func startCluster(ctx context.Context, h *host, v variant) (*cluster, error) {
 		return c, c.useAPIKey(ctx)
 	}
 	return c, nil
+}
+
+func (c *cluster) startNode(n int) error {
+	v := c.v
+	args := append(c.startCommand(n), "--listen", loopback(c.ports[3*n]), "--data-dir", dataDir(n),
+		"--supervise=false", "--output=json") // no banner in the log
+	if v.profile != "" || v.small {
+		args = append(args, "--profiles")
+	}
+	if v.shards > 0 {
+		args = append(args, fmt.Sprint("--shards=", v.shards))
+	}
+	if v.budget > 0 {
+		args = append(args, fmt.Sprintf("--memory=%dKiB", v.budget>>10))
+	}
+	command := slices.Concat([]string{v.binary.path}, args, v.binary.flags)
+	if v.quota > 0 {
+		group, err := newCgroup(cgroupRoots, v.quota)
+		if err != nil {
+			return err
+		}
+		c.host.onClose(group.remove)
+		command = group.wrap(command)
+	}
+	return c.host.start(syscall.SIGKILL, command[0], command[1:]...)
+}
+
+// startCommand returns the subcommand of node n, with the flags that make it a member.
+func (c *cluster) startCommand(n int) []string {
+	if c.v.nodes == 1 && !c.v.background { // no other node will join
+		return []string{"dev"}
+	}
+	security := "--insecure"
+	if c.v.tls {
+		security = "--certs-dir=" + c.credentials.CertsDir
+	}
+	args := []string{"start", security, "--node-name", fmt.Sprint("n", n),
+		"--listen-peer", loopback(c.ports[3*n+1]), "--listen-gossip", loopback(c.ports[3*n+2])}
+	if n > 0 || c.v.nodes > 1 {
+		args = append(args, "--join", loopback(c.ports[2]))
+	}
+	if n < c.v.nodes {
+		args = append(args, "--bootstrap-expect", strconv.Itoa(c.v.nodes))
+	}
+	return args
 }
 
 // dataDir is relative to the host's directory.

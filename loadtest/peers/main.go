@@ -77,7 +77,7 @@ func parse(args []string) (*options, error) {
 	f.StringVar(&o.dir, "dir", os.TempDir(), "parent `directory` of the servers' temporary data")
 	f.StringVar(&o.out, "out", "build/bench-peers", "`directory` for results.json, results.md and results.svg")
 	f.BoolVar(&o.json, "json", false, "print JSON instead of a table")
-	f.BoolVar(&o.profile, "profile", false, "save a CPU profile of Granary's first node per run in the -out directory")
+	f.BoolVar(&o.profile, "profile", false, "save a CPU profile of Granary's first node per run or interval in -out")
 	f.SetOutput(io.Discard)
 	if err := f.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {

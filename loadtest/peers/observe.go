@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -75,7 +76,8 @@ func (l *load) observe(ctx context.Context, s server, h *host) (result, error) {
 	o, observed := s.(observer)
 	if observed && l.profile != "" {
 		profiler.Go(func() {
-			if err := o.profile(ctx, l.profile, l.duration*time.Duration(l.intervals)); err != nil {
+			err := l.profileIntervals(ctx, o)
+			if err != nil {
 				l.fail(fmt.Errorf("CPU profile: %w", err))
 			}
 		})
@@ -138,6 +140,21 @@ func (l *load) observe(ctx context.Context, s server, h *host) (result, error) {
 	}
 	profiler.Wait()
 	return r, cmp.Or(err, context.Cause(ctx))
+}
+
+// profileIntervals saves a profile of each interval, so that the worst one can be compared with the others.
+func (l *load) profileIntervals(ctx context.Context, o observer) error {
+	if l.intervals == 1 || l.duration < time.Second { // a profile takes whole seconds
+		return o.profile(ctx, l.profile, l.duration*time.Duration(l.intervals))
+	}
+	for i := 1; i <= l.intervals; i++ {
+		file := fmt.Sprintf("%s-interval-%02d.pprof", strings.TrimSuffix(l.profile, ".pprof"), i)
+		err := o.profile(ctx, file, l.duration)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // addWorstInterval compares the highest p99 of the recorded intervals with their median.
