@@ -26,18 +26,6 @@ const (
 	// maxUncommitted bytes may be proposed or open before the shard asks for no more events. It stays below what Raft
 	// would refuse.
 	maxUncommitted = 8 << 20
-	// checkpointRecords since the last checkpoint bring the next one, or checkpointBytes for each of as many: they bound the
-	// replay after a crash, and what is kept in memory of them.
-	checkpointRecords = 4 << 10
-	checkpointBytes   = 256
-	// stateEvery is after how many records the state of a grain in memory is stored again at a checkpoint: what it would
-	// cost to read them back after a crash.
-	stateEvery = 32
-	// stateBytesPerRecord stretches that interval for large states, so that storing them costs no more than the log.
-	stateBytesPerRecord = 128
-	// recordBytes is the size of a state that costs as much to store as one record costs to replay. An evicted grain's
-	// state is stored when that is cheaper.
-	recordBytes = 4 << 10
 	// maxHops is how many sends may follow from one event.
 	maxHops = 64
 	// snapshotChunk is the largest part of a state in one record.
@@ -739,81 +727,6 @@ func (s *Shard) land(f *flight, fx *Effects) {
 
 // OpenDeadLetters is the number of committed dead letters that nobody retried or dropped.
 func (s *Shard) OpenDeadLetters() int { return s.index.OpenDeadLetters() }
-
-// checkpoint writes the derived keys when enough was applied, or when it is forced.
-func (s *Shard) checkpoint(force bool) error {
-	records, bytes := s.index.Pending()
-	if !force && records < s.cfg.CheckpointRecords && bytes < checkpointBytes*max(s.cfg.CheckpointRecords, checkpointRecords) {
-		return nil
-	}
-	s.Stats.Checkpoints++
-	clear(s.sampler.first)
-	s.storeStates()
-	applied, _ := s.index.Applied()
-	cursor := s.index.Outbox()
-	if s.leading {
-		cursor = s.outbox.cursor(applied)
-	}
-	return s.index.Checkpoint(cursor, s.index.LastTime()-s.idWindow)
-}
-
-// storeStates adds states to the next checkpoint, so that a grain that is loaded again starts there instead of reading its
-// records one by one: those of busy grains, under keys of their own, and while grains leave memory those of small ones, in
-// the heads that are written anyway. Where all grains stay in memory that would cost an encoding of each for nothing
-// (docs/adr/0007).
-func (s *Shard) storeStates() {
-	applied, _ := s.index.Applied()
-	records, _ := s.index.Pending()
-	leaving := 8*(s.Stats.Evictions-s.evicted) > uint64(records) // and not just one now and then
-	s.evicted = s.Stats.Evictions
-	s.index.Changed(func(grain string, seq uint64) {
-		kind, key := persistence.CutGrain(grain)
-		a := s.grains[kind][key]
-		if a == nil {
-			return
-		}
-		often := a.unstored() >= max(stateEvery, uint64(a.encoded/stateBytesPerRecord))
-		inHead := leaving && s.small(a) && a.stored != seq
-		// one whose last record is the last applied holds nothing uncommitted, but for a snapshot that came later
-		if settled := a.seq == seq && a.snapshot.Index <= applied; settled && (often || inHead) {
-			s.storeState(a, inHead, often)
-		}
-		if a.inline && a.stored != seq {
-			a.stored, a.inline = 0, false // the head is written without it
-		}
-	})
-}
-
-// storeState adds the state of a grain, which holds nothing uncommitted, to the next checkpoint: inHead if it may stand in
-// the head, beside if it may have a key of its own.
-func (s *Shard) storeState(a *activation, inHead, beside bool) {
-	if a.inHead || a.kind.Stateless() || a.deleted > s.Applied() {
-		return
-	}
-	state, err := s.encode(a.kind, a.state)
-	if err != nil {
-		return // told of at the next read; the journal has it all
-	}
-	a.size(s, int64(len(state)))
-	if !beside && len(state) > s.index.InlineBytes() {
-		return // by the estimate it was smaller
-	}
-	s.keyBuf = persistence.AppendGrain(s.keyBuf[:0], "", a.kind.Name, a.keyBytes)
-	a.inline = s.index.PutState(s.keyBuf, persistence.Head{Seq: a.seq, Last: a.last, Time: a.time},
-		persistence.State{Seq: a.seq, Logic: a.logic, Snapshot: a.snapshot, Data: state}, inHead)
-	a.stored = a.seq
-}
-
-// Close writes a last checkpoint, with the states of all grains in memory.
-func (s *Shard) Close() error {
-	applied, _ := s.index.Applied()
-	for a := range s.residents.all() {
-		if a.worthState() && a.last <= applied {
-			s.storeState(a, true, true)
-		}
-	}
-	return s.checkpoint(true)
-}
 
 // sweep journals the expiry of producers that were idle for too long.
 func (s *Shard) sweep(now int64, fx *Effects) error {
