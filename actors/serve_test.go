@@ -67,6 +67,14 @@ func TestServedMemory(t *testing.T) {
 	r.wantServed("0:,0:", "a ", "b ")
 }
 
+func TestServedMemoryOutlastsPassivation(t *testing.T) {
+	r := newRig(t, rarelyUsed(servingCart()), actors.Config{})
+	r.wantServed("0:", "a x")
+	r.tell(actors.Folded, "a", "add 1")
+	r.wantResident(0)
+	r.wantServed("1:x", "a y")
+}
+
 func TestDeposedLeaderIsNotServed(t *testing.T) {
 	terms := map[uint64]uint64{}
 	r := newRig(t, servingCart(), actors.Config{LeaderTerm: func(shard uint64) uint64 { return terms[shard] }})
