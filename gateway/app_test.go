@@ -26,6 +26,7 @@ import (
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/cluster/flow"
+	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/internal/testkit/testapp"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -97,7 +98,7 @@ func expectAnswers(t *testing.T, stream appv1.AppService_StreamEventsClient, rea
 	}
 }
 
-// heldRouter keeps batches from their shards until release.
+// heldRouter keeps the batches of entities from their shards until release.
 type heldRouter struct {
 	routing.Router
 	mu       sync.Mutex
@@ -108,6 +109,9 @@ type heldRouter struct {
 }
 
 func (r *heldRouter) Publish(ctx context.Context, shard uint64, b *actors.Batch, wait bool) error {
+	if b.Events[0].Kind.Name != app.EntityKind { // the gateway also reports its fault counts every few seconds
+		return r.Router.Publish(ctx, shard, b, wait)
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.waited.Store(wait); r.released {
