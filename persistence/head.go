@@ -3,6 +3,7 @@ package persistence
 import (
 	"encoding/binary"
 	"fmt"
+	"sync"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -33,17 +34,21 @@ type headSlot struct {
 	snapshot headSnapshot
 }
 
-// slotsAtOnce are allocated together.
-const slotsAtOnce = 32
+// headSlots spares an allocation for most records: with many grains, few have two between checkpoints.
+var headSlots = sync.Pool{New: func() any { return &headSlot{} }}
 
 func (x *Index) newSlot(grain []byte) *headSlot {
-	if len(x.slots) == 0 {
-		x.slots = make([]headSlot, slotsAtOnce)
-	}
-	slot := &x.slots[0]
-	x.slots = x.slots[1:]
+	slot := headSlots.Get().(*headSlot)
 	x.heads[string(grain)] = slot
 	return slot
+}
+
+func (x *Index) releaseSlots() {
+	for _, slot := range x.heads {
+		*slot = headSlot{}
+		headSlots.Put(slot)
+	}
+	clear(x.heads)
 }
 
 // headBytes is the longest head without an inline state.

@@ -94,7 +94,6 @@ type Index struct {
 
 	hasHeadSnapshots bool // the store's format is known to allow them
 
-	slots    []headSlot // unused ones
 	reader   entry.Reader
 	record   entry.Record
 	keyBuf   []byte
@@ -528,8 +527,7 @@ func (x *Index) Checkpoint(outbox uint64, idsBefore int64) error {
 	if err := b.Commit(pebble.NoSync); err != nil {
 		return fmt.Errorf("shard %d: checkpoint: %w", x.shard, err)
 	}
-	clear(x.heads)
-	x.slots = nil // its array refers to entries
+	x.releaseSlots()
 	clear(x.snapshots)
 	clear(x.spilled)
 	clear(x.ids)

@@ -15,9 +15,9 @@ func TestAllocationsPerDecision(t *testing.T) {
 		workload
 		objects, bytes float64
 	}{
-		{stream, 180, 20_000},
-		{batches, 190, 23_000},
-		{callers, 330, 32_000},
+		{stream, 135, 20_000},
+		{batches, 145, 23_000},
+		{callers, 270, 31_000},
 	} {
 		t.Run(ceiling.name, func(t *testing.T) {
 			l := start(t, ceiling.workload)
