@@ -7,6 +7,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/granary-dev/granary/internal/base/steps"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -27,6 +28,7 @@ type blockBuilder struct {
 	bytes   int
 	hash    xxhash.Digest // of the entries' data
 
+	work     steps.Counter
 	shuffler shuffler
 	shuffles map[string]bool // by kind: whether shuffling gave the smaller part
 }
@@ -127,11 +129,12 @@ func (b *blockBuilder) finish(write func([]byte) section) (Block, error) {
 // compressPart tries both forms on a kind's first large part, and keeps to the smaller. Text often gains nothing from
 // shuffling, and snapshots are too few and too different.
 func (b *blockBuilder) compressPart(p *part, rows []byte) []byte {
+	b.work.Step()
 	shuffles, tried := b.shuffles[p.kind]
 	if p.snapshots || len(rows) < minShuffled || tried && !shuffles {
 		return compress(rows)
 	}
-	data := b.shuffler.shuffle(rows)
+	data := b.shuffler.shuffle(rows, &b.work)
 	if !tried {
 		plain := compress(rows)
 		if b.shuffles[p.kind] = len(data) < len(plain); !b.shuffles[p.kind] {
@@ -148,6 +151,7 @@ func (b *blockBuilder) readBack(sections [][]byte) (err error) {
 	plain, mem := make([][]byte, len(sections)), newScratch()
 	defer mem.release()
 	for i, s := range sections {
+		b.work.Step()
 		if plain[i], err = decompress(s, mem); err != nil {
 			return errReadBack
 		}
@@ -155,6 +159,7 @@ func (b *blockBuilder) readBack(sections [][]byte) (err error) {
 	if b.unshuffle(plain[1:], mem) != nil {
 		return errReadBack
 	}
+	b.work.Step()
 	again, err := assemble(b.First, plain[0], plain[1:], mem)
 	if err != nil {
 		return errReadBack

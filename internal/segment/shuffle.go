@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
+
+	"github.com/granary-dev/granary/internal/base/steps"
 )
 
 // maxCell is the longest piece of a record that is stored in byte planes.
@@ -54,10 +56,11 @@ type cells struct {
 }
 
 // shuffle returns the stored form of a part.
-func (s *shuffler) shuffle(rows []byte) []byte {
+func (s *shuffler) shuffle(rows []byte, work *steps.Counter) []byte {
 	*s = shuffler{columns: s.columns[:0], layouts: map[string]uint64{}, known: s.known[:0], order: s.order[:0]}
 	for all := (cursor{rest: rows}); len(all.rest) > 0; {
 		s.add(all.row())
+		work.Small()
 	}
 	mem := newScratch()
 	defer mem.release()
@@ -68,6 +71,7 @@ func (s *shuffler) shuffle(rows []byte) []byte {
 	var planes [][]byte
 	earlier := map[uint64]int{} // by hash
 	for _, c := range s.columns {
+		work.Step()
 		stride := max(c.width, 1)
 		p.put(uint64(c.width), uint64(len(c.data)/stride))
 		for plane := range slices.Chunk(transpose(c.data, stride, mem), len(c.data)/stride) {

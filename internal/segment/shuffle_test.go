@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"testing"
 
+	"github.com/granary-dev/granary/internal/base/steps"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -45,19 +47,32 @@ func TestTheSmallerFormIsStored(t *testing.T) {
 }
 
 // FuzzShuffle gives arbitrary bytes to both directions.
+func TestWriterYieldsWithinABlock(t *testing.T) {
+	w, yields := NewWriter(io.Discard), 0
+	w.YieldWith(func() { yields++ })
+	for i := range uint64(20) {
+		must(0, w.Add(readings(i+1)))
+	}
+	added := yields
+	must(w.Finish("s"))
+	if added < 20 || yields-added < 10 || len(w.footer.blocks) != 1 {
+		t.Errorf("%d yields for 20 entries, and %d to compress %d blocks", added, yields-added, len(w.footer.blocks))
+	}
+}
+
 func FuzzShuffle(f *testing.F) {
 	var s shuffler
 	for _, e := range []Entry{journal(2, 3)[1], everyForm()[20], readings(1)} {
 		rows := new(blockBuilder).addEntry(&e).rest
 		rows = rows[:min(len(rows), 2000)]
 		f.Add(rows)
-		f.Add(must(decompress(s.shuffle(rows), nil)))
+		f.Add(must(decompress(s.shuffle(rows, &steps.Counter{}), nil)))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if rows, _ := unshuffle(data, 1<<16, nil); len(rows) > 1<<16 {
 			t.Fatalf("%d bytes exceed the limit", len(rows))
 		}
-		rows, err := unshuffle(must(decompress(s.shuffle(data), nil)), maxSection, nil)
+		rows, err := unshuffle(must(decompress(s.shuffle(data, &steps.Counter{}), nil)), maxSection, nil)
 		if err != nil || !bytes.Equal(rows, data) {
 			t.Fatalf("changed in a round trip: %v", err)
 		}

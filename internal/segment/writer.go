@@ -8,9 +8,11 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/granary-dev/granary/internal/base/steps"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -41,11 +43,15 @@ func NewWriter(w io.Writer) *Writer {
 		grains: map[string]*Grain{}, open: blockBuilder{shuffles: map[string]bool{}}}
 }
 
+// YieldWith makes the writer call a function between small units of work. A whole block takes tens of milliseconds.
+func (w *Writer) YieldWith(yield func()) { w.open.work.Yield = yield }
+
 // Size returns the number of bytes written so far.
 func (w *Writer) Size() int64 { return w.size }
 
 // Add copies the next entry into the segment.
 func (w *Writer) Add(e Entry) error {
+	w.open.work.Step()
 	switch {
 	case w.err != nil:
 	case e.Index == 0 || w.last != 0 && e.Index != w.last+1:
@@ -122,7 +128,9 @@ func (w *Writer) Finish(name string) (Info, error) {
 	if w.last == 0 {
 		return Info{}, errors.New("a segment needs at least one entry")
 	}
-	for names := slices.Sorted(maps.Keys(w.grains)); len(names) > 0; {
+	names := slices.AppendSeq(make([]string, 0, len(w.grains)), maps.Keys(w.grains))
+	steps.Sort(&w.open.work, names, strings.Compare)
+	for len(names) > 0 {
 		var p page
 		for runs := 0; runs < pageRuns && len(names) > 0; names = names[1:] {
 			g := w.grains[names[0]]

@@ -105,11 +105,11 @@ type Query struct {
 func (q Query) Rows(ctx context.Context, events iter.Seq2[Event, error]) iter.Seq2[*Row, error] {
 	return func(yield func(*Row, error) bool) {
 		c := newComputation(q)
-		defer c.byKey.close()
-		defer c.byTime.close()
-		defer c.byID.close()
-		defer c.byArrival.close()
-		defer c.byVisitor.close()
+		for _, s := range []*sorter{&c.byKey, &c.byTime, &c.byID, &c.byArrival, &c.byVisitor} {
+			s.reserve = q.Reserve
+			s.Work.Yield = func() { pace.Yield(ctx) }
+			defer s.close()
+		}
 		err := c.distribute(ctx, events)
 		if err == nil {
 			err = c.replayVisitors(ctx)
@@ -181,8 +181,6 @@ func (e *entity) expires() bool { return e.roles[0].TtlMicros != 0 }
 
 func newComputation(q Query) *computation {
 	c := &computation{Query: q, series: map[uint32]bool{}, marked: map[string]bool{}, visitors: map[string]bool{}}
-	c.byVisitor.reserve = q.Reserve
-	c.byKey.reserve, c.byArrival.reserve, c.byTime.reserve, c.byID.reserve = q.Reserve, q.Reserve, q.Reserve, q.Reserve
 	needed := make([]bool, len(q.Event.Columns))
 	for _, i := range q.Columns {
 		needed[i] = true

@@ -12,6 +12,8 @@ import (
 	"iter"
 	"os"
 	"slices"
+
+	"github.com/granary-dev/granary/internal/base/steps"
 )
 
 const (
@@ -21,6 +23,9 @@ const (
 
 // Sorter orders records bytewise. The zero value is ready to use.
 type Sorter struct {
+	// Work divides the sorting and writing of a run.
+	Work steps.Counter
+
 	memory  int // 0 means defaultMemory
 	used    int
 	records [][]byte
@@ -56,11 +61,12 @@ func (s *Sorter) spill() (err error) {
 			return err
 		}
 	}
-	slices.SortFunc(s.records, bytes.Compare)
+	steps.Sort(&s.Work, s.records, bytes.Compare)
 	w := bufio.NewWriterSize(s.file, 1<<16)
 	for _, r := range s.records { // Flush reports write errors
 		_, _ = w.Write(binary.AppendUvarint(w.AvailableBuffer(), uint64(len(r))))
 		_, _ = w.Write(r)
+		s.Work.Small()
 	}
 	if err := w.Flush(); err != nil {
 		return fmt.Errorf("%w; set TMPDIR to a directory with more space", err)
@@ -79,7 +85,7 @@ func (s *Sorter) All() iter.Seq2[[]byte, error] {
 			}
 			return
 		}
-		slices.SortFunc(s.records, bytes.Compare)
+		steps.Sort(&s.Work, s.records, bytes.Compare)
 		for _, r := range s.records {
 			if !yield(r, nil) {
 				return

@@ -38,3 +38,20 @@ func TestSortsWithinItsMemory(t *testing.T) {
 		t.Errorf("temporary files remain: %v", left)
 	}
 }
+
+func TestSortYields(t *testing.T) {
+	var s Sorter
+	defer s.Close()
+	yields := 0
+	s.Work.Yield = func() { yields++ }
+	for _, n := range rand.New(rand.NewPCG(1, 2)).Perm(10_000) {
+		err := s.Add(Record{}.Int(int64(n)))
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	err := s.spill()
+	if err != nil || yields < 400 {
+		t.Errorf("%d yields in over 100,000 comparisons, error %v", yields, err)
+	}
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/internal/archive/layout"
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/cluster/multiraft"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/persistence"
@@ -67,6 +68,7 @@ func (l *leader) write(ctx context.Context, fill func(*segment.Writer) error) (e
 	}
 	out := &pacedBuffer{admit: func(n int) error { return l.cfg.Admit(ctx, false, cost*n) }}
 	w := segment.NewWriter(out)
+	w.YieldWith(func() { pace.Yield(ctx) })
 	if err := fill(w); err != nil {
 		return entry.Segment{}, err
 	}
