@@ -26,13 +26,20 @@ const (
 	Recovery    Class = iota // Raft snapshots that restore a shard's fault tolerance
 	Rebalance                // moves and split copies
 	Maintenance              // all other background work
+	// Storage is the maintenance that a node needs: sealing, floor steps, erasure and consistency checks. It has a queue
+	// of its own, because a backfill or a query may have dozens of requests waiting.
+	Storage
 	classCount
 )
 
-func (c Class) String() string { return [...]string{"recovery", "rebalance", "maintenance"}[c] }
+func (c Class) priority() Class { return min(c, Maintenance) }
+
+func (c Class) String() string {
+	return [...]string{"recovery", "rebalance", "maintenance"}[c.priority()]
+}
 
 // cost is the virtual time that bytes take in fair queuing.
-func (c Class) cost(bytes int) uint64 { return uint64(bytes) << (2 * c) }
+func (c Class) cost(bytes int) uint64 { return uint64(bytes) << (2 * c.priority()) }
 
 const (
 	// Quantum is the largest grant in bytes. Larger requests are divided so that they do not block other classes.
@@ -73,6 +80,7 @@ type Controller struct {
 
 	mu      sync.Mutex
 	queue   []*request         // ordered by start
+	owed    int                // by Storage, and not yet requested
 	virtual uint64             // start of the last grant
 	finish  [classCount]uint64 // virtual time at which each class's last request ends
 }
@@ -98,6 +106,9 @@ func (c *Controller) Wait(ctx context.Context, class Class, bytes int) error {
 }
 
 func (c *Controller) wait(ctx context.Context, class Class, bytes, quantum int) error {
+	if class == Storage {
+		bytes = c.collect(bytes)
+	}
 	start := time.Now()
 	defer func() { c.metrics.waited.WithLabelValues(class.String()).Add(time.Since(start).Seconds()) }()
 	for ; bytes > 0 && ctx.Err() == nil; bytes -= quantum {
@@ -110,6 +121,18 @@ func (c *Controller) wait(ctx context.Context, class Class, bytes, quantum int) 
 		c.metrics.admitted.WithLabelValues(class.String()).Add(float64(n))
 	}
 	return ctx.Err()
+}
+
+// collect adds up small charges, and returns those that are due. Any request waits for the grant before it, so a
+// discount speeds work up only if it also makes requests rarer.
+func (c *Controller) collect(bytes int) (due int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.owed += bytes
+	if c.owed >= Quantum/2 {
+		due, c.owed = c.owed, 0
+	}
+	return due
 }
 
 // SetCeiling limits the budget to a number of bytes per second, or lifts the limit if it is 0. The minimum budget and

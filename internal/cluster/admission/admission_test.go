@@ -53,11 +53,12 @@ func TestSharesUnderOverload(t *testing.T) {
 		workers []Class
 		want    [classCount]float64
 	}{
-		{[]Class{Maintenance}, [...]float64{0, 0, 8}},
-		{[]Class{Recovery}, [...]float64{16 + 8, 0, 0}},
-		{[]Class{Recovery, Rebalance, Maintenance}, [...]float64{16 + 8*16/21.0, 8 * 4 / 21.0, 8 / 21.0}},
-		{append(slices.Repeat([]Class{Maintenance}, 20), Rebalance), [...]float64{0, 6.4, 1.6}},
-		{append(slices.Repeat([]Class{Rebalance}, 20), Maintenance), [...]float64{0, 6.4, 1.6}},
+		{[]Class{Maintenance}, [classCount]float64{0, 0, 8}},
+		{[]Class{Recovery}, [classCount]float64{16 + 8, 0, 0}},
+		{[]Class{Recovery, Rebalance, Maintenance}, [classCount]float64{16 + 8*16/21.0, 8 * 4 / 21.0, 8 / 21.0}},
+		{append(slices.Repeat([]Class{Maintenance}, 20), Rebalance), [classCount]float64{0, 6.4, 1.6}},
+		{append(slices.Repeat([]Class{Rebalance}, 20), Maintenance), [classCount]float64{0, 6.4, 1.6}},
+		{append(slices.Repeat([]Class{Maintenance}, 20), Storage), [classCount]float64{0, 0, 4, 4}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := start(t, overload)
@@ -67,6 +68,26 @@ func TestSharesUnderOverload(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestDiscountedSealingOutrunsABackfill(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, overload)
+		var steps atomic.Int64
+		go func() {
+			for c.Wait(t.Context(), Storage, Quantum/32) == nil {
+				steps.Add(1)
+				select {
+				case <-time.After(2 * time.Millisecond):
+				case <-t.Context().Done():
+				}
+			}
+		}()
+		work(t, c, slices.Repeat([]Class{Maintenance}, 32)...)
+		if steps.Load() < 2000 {
+			t.Errorf("%d steps of 2 ms in 10 s", steps.Load())
+		}
+	})
 }
 
 func TestBudgetFollowsEachSignal(t *testing.T) {
@@ -221,7 +242,7 @@ func TestCeiling(t *testing.T) {
 			t.Errorf("ceiling of 32 MiB/s: got %.1f MiB/s, %d bytes", got, c.Granted())
 		}
 		c.SetCeiling(1) // below the minimum
-		want := []float64{16 + 8*16/21.0, 8 * 4 / 21.0, 8 / 21.0}
+		want := []float64{16 + 8*16/21.0, 8 * 4 / 21.0, 8 / 21.0, 0}
 		if got := work(t, c, Recovery, Rebalance, Maintenance); !slices.EqualFunc(got[:], want, near) {
 			t.Errorf("lowest ceiling: got %.2f MiB/s, want %.2f", got, want)
 		}

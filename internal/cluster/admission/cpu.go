@@ -25,7 +25,10 @@ func (c *Controller) Contended() bool { return c.CallLatency() > 0 }
 func (c *Controller) CPUTime() time.Duration { return c.ProcessTime() }
 
 // Spend charges the CPU time of maintenance while calls are served. It blocks until the work may continue.
-func (c *Controller) Spend(ctx context.Context, cpu time.Duration) {
+func (c *Controller) Spend(ctx context.Context, cpu time.Duration) { c.SpendAs(ctx, Maintenance, cpu) }
+
+// SpendAs is [Controller.Spend] for any class.
+func (c *Controller) SpendAs(ctx context.Context, class Class, cpu time.Duration) {
 	if !c.Contended() {
 		return
 	}
@@ -36,5 +39,5 @@ func (c *Controller) Spend(ctx context.Context, cpu time.Duration) {
 		runtime.Gosched()
 		return
 	}
-	_ = c.wait(ctx, Maintenance, bytes, cpuQuantum) // the work notices by itself that it must stop
+	_ = c.wait(ctx, class, bytes, cpuQuantum) // the work notices by itself that it must stop
 }

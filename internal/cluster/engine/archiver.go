@@ -33,7 +33,7 @@ func (e *Engine) OpenArchiver(cfg archiver.Config) {
 			return e.Admission.Wait(ctx, admission.Recovery, bytes)
 		}
 		pace.Yield(ctx)
-		return e.Admission.Wait(ctx, admission.Maintenance, archiver.Discount(bytes, e.SealingDebt()))
+		return e.Admission.Wait(ctx, admission.Storage, archiver.Discount(bytes, e.SealingDebt()))
 	}
 	e.Archiver = archiver.New(cfg)
 	e.Store.SetArchive(e.Archiver.Store(), segment.NewCache(segmentCacheBytes))

@@ -26,7 +26,7 @@ func (p *shardPacer) Admit(cost int) bool {
 	if !p.requested {
 		p.requested = true
 		p.engine.Tasks.Go(func(ctx context.Context) {
-			_ = p.engine.Admission.Wait(ctx, admission.Maintenance, cost) // it fails only when the node stops
+			_ = p.engine.Admission.Wait(ctx, admission.Storage, cost) // it fails only when the node stops
 			p.granted.Store(true)
 			p.wake.Notify()
 		})
@@ -42,6 +42,6 @@ type archiverBudget struct {
 
 func (b archiverBudget) Spend(ctx context.Context, cpu time.Duration) {
 	if !b.engine.Archiver.UnderPressure() {
-		b.Controller.Spend(ctx, archiver.Discount(cpu, b.engine.SealingDebt()))
+		b.SpendAs(ctx, admission.Storage, archiver.Discount(cpu, b.engine.SealingDebt()))
 	}
 }

@@ -97,7 +97,7 @@ func (w *worker) execute(fx *replica.Effects) {
 func (w *worker) verify(ctx context.Context, c replica.Check) {
 	ctx, cancel := context.WithTimeout(ctx, checkAdmissionTimeout)
 	defer cancel()
-	if w.engine.Admission.Wait(ctx, admission.Maintenance, admission.Quantum) == nil {
+	if w.engine.Admission.Wait(ctx, admission.Storage, admission.Quantum) == nil {
 		w.replica.Verify(c)
 	} else {
 		w.replica.Skip(c)
