@@ -17,6 +17,8 @@ type Background struct {
 	Cost int
 	// Run may be nil. An error fails the job.
 	Run func(context.Context) error
+	// Unpaced exempts Run from paying for its CPU time.
+	Unpaced bool
 }
 
 // Pacer admits the background work that runs on a shard's own goroutine. Its methods must not block.
@@ -41,16 +43,22 @@ type runningJob struct {
 	step        Job
 	shard       *Shard
 	term, round uint64
-	cost        int
+	work        Background
 	err         error // of the background work
 }
 
 // JobCost returns the cost of the background work that a read waits for, and whether the read is a [Job].
 func (r *Read) JobCost() (bytes int, ok bool) {
+	work, ok := r.JobWork()
+	return work.Cost, ok
+}
+
+// JobWork is [Read.JobCost] with all of the background work.
+func (r *Read) JobWork() (_ Background, ok bool) {
 	if r.job == nil {
-		return 0, false
+		return Background{}, false
 	}
-	return r.job.cost, true
+	return r.job.work, true
 }
 
 func (s *Shard) runJob(r *Read) (err error) {
@@ -69,7 +77,7 @@ func (s *Shard) runJob(r *Read) (err error) {
 	if err != nil || next == nil {
 		return err
 	}
-	r.job, j.cost, r.Stale = j, next.Cost, true // leadership was confirmed for the first step
+	r.job, j.work, r.Stale = j, *next, true // leadership was confirmed for the first step
 	r.archive = &archiveRead{fetch: func(ctx context.Context, _ *persistence.ArchivedGrain) error {
 		if j.err = ctx.Err(); j.err == nil && next.Run != nil {
 			j.err = next.Run(ctx)

@@ -68,8 +68,8 @@ func TestFloorStepsWaitForAdmission(t *testing.T) {
 func TestScanStepsAreShortBesideCalls(t *testing.T) {
 	p := &pacer{}
 	r := newPacedRig(t, p)
-	step := func() (grains, costOfEach int) {
-		q := &actors.StateScan{Kind: "cart", Limit: 2048, Project: bytes.Clone}
+	step := func(unpaced bool) (grains, costOfEach int) {
+		q := &actors.StateScan{Kind: "cart", Limit: 2048, Project: bytes.Clone, Unpaced: unpaced}
 		next, err := r.shard.ScanStates(q)
 		r.must(err)
 		if (q.Next == "") != (len(q.States) == 600) {
@@ -77,10 +77,14 @@ func TestScanStepsAreShortBesideCalls(t *testing.T) {
 		}
 		return len(q.States), next.Cost / len(q.States)
 	}
-	all, cheap := step()
+	all, cheap := step(false)
 	p.calls = true
-	few, costly := step()
+	few, costly := step(false)
 	if all != 600 || few != 128 || costly < 8*cheap {
 		t.Errorf("%d grains at %d bytes when idle, and %d at %d beside calls", all, cheap, few, costly)
+	}
+	grains, cost := step(true)
+	if grains != all || cost != cheap {
+		t.Errorf("an overdue query reads %d grains at %d bytes", grains, cost)
 	}
 }

@@ -36,6 +36,8 @@ type StateScan struct {
 	Limit int
 	// Project returns a copy of the wanted part of an encoded state.
 	Project func([]byte) []byte
+	// Unpaced keeps the steps as large and as cheap as they are without calls.
+	Unpaced bool
 
 	// The answer. Next is the From of the next page, or empty after the last one.
 	States []ScannedState
@@ -64,7 +66,7 @@ type ScannedState struct {
 // ScanStates runs one step of a scan. The page is complete when it returns no background work.
 func (s *Shard) ScanStates(q *StateScan) (next *Background, err error) {
 	q.cost, q.factor, q.steps = 0, 1, q.steps+1
-	if s.contended() {
+	if s.contended() && !q.Unpaced {
 		q.factor = contendedScanFactor
 	}
 	if q.kind == nil {
@@ -79,7 +81,7 @@ func (s *Shard) ScanStates(q *StateScan) (next *Background, err error) {
 		return nil, nil // the extra step has waited for the uncommitted turns in the states
 	case !q.fetched:
 		q.fetched = true
-		return &Background{Cost: len(q.archived) * scanRecordCost, Run: q.fetch}, nil
+		return &Background{Cost: len(q.archived) * scanRecordCost, Run: q.fetch, Unpaced: q.Unpaced}, nil
 	default:
 		err = s.scanArchived(q)
 	}
@@ -94,7 +96,7 @@ func (s *Shard) listForScan(q *StateScan) (err error) {
 	if q.kind, ok = s.cfg.Catalog.Kind(q.Kind); !ok {
 		return failf(LogicMissing, "the leader of the shard has no kind %q", excerpt(q.Kind))
 	}
-	if s.contended() && q.At == 0 {
+	if q.factor > 1 && q.At == 0 {
 		q.Limit = min(q.Limit, contendedScanGrains)
 	}
 	if q.To != q.From+"\x00" {

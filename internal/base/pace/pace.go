@@ -83,6 +83,22 @@ func Resume(ctx context.Context) {
 	}
 }
 
+// Overdue reports whether the work has stopped pausing. What other nodes do for it should not pause either.
+func Overdue(ctx context.Context) bool {
+	p, ok := ctx.Value(key{}).(*pacer)
+	if !ok {
+		return false
+	}
+	end, limited := p.pausesUntil(ctx)
+	return limited && !time.Now().Before(end)
+}
+
+// pausesUntil leaves work the second half of its time limit at full speed.
+func (p *pacer) pausesUntil(ctx context.Context) (end time.Time, limited bool) {
+	deadline, limited := ctx.Deadline()
+	return p.created.Add(deadline.Sub(p.created) / 2), limited
+}
+
 func (p *pacer) startSlice() {
 	p.since = time.Time{}
 	if p.budget.Contended() {
@@ -95,10 +111,9 @@ func (p *pacer) pay(ctx context.Context, used time.Duration) {
 	if p.cpu != 0 {
 		used = min(used, p.budget.CPUTime()-p.cpu)
 	}
-	// Work keeps the second half of its time limit, so that yielding does not make it fail.
-	if deadline, ok := ctx.Deadline(); ok {
+	if end, ok := p.pausesUntil(ctx); ok {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, p.created.Add(deadline.Sub(p.created)/2))
+		ctx, cancel = context.WithDeadline(ctx, end)
 		defer cancel()
 	}
 	p.budget.Spend(ctx, used)

@@ -74,7 +74,11 @@ func TestWorkKeepsHalfOfItsTimeLimit(t *testing.T) {
 		b, start := &tenth{contended: true}, time.Now()
 		ctx, cancel := context.WithTimeout(With(t.Context(), b), 2*time.Second)
 		defer cancel()
+		early := Overdue(ctx)
 		b.work(ctx, 0)
+		if early || !Overdue(ctx) || Overdue(With(t.Context(), b)) {
+			t.Error("work must be overdue only in the second half of a time limit")
+		}
 		if took := time.Since(start); took != 1900*time.Millisecond {
 			t.Errorf("took %v", took)
 		}

@@ -31,7 +31,7 @@ func (e *Engine) archiveReads() func(*actors.Read, func(context.Context)) bool {
 	scanners := semaphore.NewWeighted(scanWorkers)
 	return func(read *actors.Read, fetch func(context.Context)) bool {
 		workers, weight := readers, int64(1)
-		cost, scan := read.JobCost()
+		work, scan := read.JobWork()
 		if scan {
 			workers = scanners
 		}
@@ -49,11 +49,17 @@ func (e *Engine) archiveReads() func(*actors.Read, func(context.Context)) bool {
 			defer queue.Release(1)
 			ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
 			defer cancel()
-			if scan {
+			if scan && !work.Unpaced {
 				ctx = pace.With(ctx, e.Admission)
 			}
 			// If either wait fails, fetch reports the timeout.
-			if e.Admission.Wait(ctx, admission.Maintenance, cost) == nil && workers.Acquire(ctx, weight) == nil {
+			err := e.Admission.Wait(ctx, admission.Maintenance, work.Cost)
+			if err != nil || scan && work.Run == nil { // a lookup must not wait for other queries' pages
+				fetch(ctx)
+				return
+			}
+			err = workers.Acquire(ctx, weight)
+			if err == nil {
 				defer workers.Release(weight)
 			}
 			pace.Resume(ctx)

@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/persistence"
@@ -152,6 +153,7 @@ func rest(requested, next *scanv1.Cursor) *scanv1.Cursor {
 }
 
 func (c *Cluster) page(ctx context.Context, request *scanv1.PageRequest) (page *scanv1.Page, err error) {
+	request.Unpaced = pace.Overdue(ctx)
 	err = c.Retry(ctx, request.Cursor.FirstHash, func(shards shardcall.Caller, shard uint64) (err error) {
 		if page, err = pageMethod.OnShard(ctx, shards, shard, request); err == nil {
 			page.Next = cmp.Or(page.Next, &scanv1.Cursor{})

@@ -28,7 +28,7 @@ const (
 
 var pageMethod = shardcall.NewJob("granary.scan.v1/Page", func(m *scanv1.PageRequest) shardcall.Step[scanv1.Page] {
 	p := &page{Request: requestOf(m), cursor: m.Cursor, limit: max(1, int(m.Limit)), version: m.Version,
-		reportExpired: m.ReportExpired}
+		reportExpired: m.ReportExpired, unpaced: m.Unpaced}
 	p.rows.Reset(0)
 	return p.step
 })
@@ -75,6 +75,7 @@ type page struct {
 	cursor  *scanv1.Cursor
 	limit   int
 	version uint32
+	unpaced bool
 	// With reportExpired, missing history sets expiredBefore instead of failing the page.
 	reportExpired bool
 	expiredBefore int64
@@ -117,7 +118,7 @@ func (p *page) step(s *actors.Shard) (*scanv1.Page, *actors.Background, error) {
 		}
 		shard := s.JournalEnd().Shard
 		read := func(ctx context.Context) error { return p.readJournal(ctx, extent.Store, shard) }
-		return nil, &actors.Background{Run: read}, nil
+		return nil, &actors.Background{Run: read, Unpaced: p.unpaced}, nil
 	case p.read > readBytes:
 		defer func() { p.read = 0 }()
 		return nil, &actors.Background{Cost: p.read / ReadDiscount}, nil
@@ -129,7 +130,7 @@ func (p *page) step(s *actors.Shard) (*scanv1.Page, *actors.Background, error) {
 func (p *page) scanStates(s *actors.Shard) (*actors.Background, error) {
 	if p.states == nil {
 		p.states = &actors.StateScan{Kind: p.Name, From: max(p.Keys.From, string(p.cursor.Key)), To: p.Keys.To, At: p.At,
-			Limit: p.limit, Project: func(state []byte) []byte { return p.project(nil, state) }}
+			Limit: p.limit, Unpaced: p.unpaced, Project: func(state []byte) []byte { return p.project(nil, state) }}
 	}
 	if next, err := s.ScanStates(p.states); next != nil || err != nil {
 		return next, err

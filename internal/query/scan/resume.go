@@ -26,6 +26,7 @@ func ReadPage(ctx context.Context, shards shardcall.Caller, r Request, cursor *s
 	defer pace.Resume(ctx) // the leader pays for the page
 	request, p := r.toProto(), &Page{}
 	request.Cursor, request.ReportExpired = cursor, true
+	request.Unpaced = pace.Overdue(ctx)
 	err := shards.Retry(ctx, cursor.FirstHash, defaultRetry, func(shard uint64) error {
 		page, err := pageMethod.OnShard(ctx, shards, shard, request)
 		if err != nil {

@@ -1,10 +1,15 @@
 package scan
 
 import (
+	"context"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/internal/base/pace"
+	"github.com/granary-dev/granary/internal/testkit"
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
 
@@ -36,4 +41,19 @@ func TestOverloadDoesNotShrinkPagesOfPastStates(t *testing.T) {
 			t.Errorf("after %v: limit %d, want %d; error %v", err, request.Limit, want, failure)
 		}
 	}
+}
+
+func TestOverdueQueryAsksForUnpacedPages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(pace.With(t.Context(), &testkit.Budget{}), time.Minute)
+		defer cancel()
+		for _, want := range []bool{false, true} {
+			time.Sleep(20 * time.Second)
+			request := &scanv1.PageRequest{Cursor: &scanv1.Cursor{}}
+			_, err := (&Cluster{Router: &failsOnce{failed: true}}).page(ctx, request)
+			if err != nil || request.Unpaced != want {
+				t.Errorf("unpaced is %t, want %t; error %v", request.Unpaced, want, err)
+			}
+		}
+	})
 }

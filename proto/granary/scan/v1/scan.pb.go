@@ -60,6 +60,8 @@ type PageRequest struct {
 	Version uint32 `protobuf:"varint,17,opt,name=version,proto3" json:"version,omitempty"`
 	// Set expired_before, and do not fail at an abandoned segment.
 	ReportExpired bool `protobuf:"varint,18,opt,name=report_expired,json=reportExpired,proto3" json:"report_expired,omitempty"`
+	// The query has used half of its time limit, so the page does not pay for its CPU time.
+	Unpaced       bool `protobuf:"varint,19,opt,name=unpaced,proto3" json:"unpaced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -216,6 +218,13 @@ func (x *PageRequest) GetVersion() uint32 {
 func (x *PageRequest) GetReportExpired() bool {
 	if x != nil {
 		return x.ReportExpired
+	}
+	return false
+}
+
+func (x *PageRequest) GetUnpaced() bool {
+	if x != nil {
+		return x.Unpaced
 	}
 	return false
 }
@@ -635,7 +644,7 @@ var File_granary_scan_v1_scan_proto protoreflect.FileDescriptor
 
 const file_granary_scan_v1_scan_proto_rawDesc = "" +
 	"\n" +
-	"\x1agranary/scan/v1/scan.proto\x12\x0fgranary.scan.v1\"\xfd\x03\n" +
+	"\x1agranary/scan/v1/scan.proto\x12\x0fgranary.scan.v1\"\x97\x04\n" +
 	"\vPageRequest\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\rR\x06source\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -655,7 +664,8 @@ const file_granary_scan_v1_scan_proto_rawDesc = "" +
 	"\x06cursor\x18\x0f \x01(\v2\x17.granary.scan.v1.CursorR\x06cursor\x12\x14\n" +
 	"\x05limit\x18\x10 \x01(\rR\x05limit\x12\x18\n" +
 	"\aversion\x18\x11 \x01(\rR\aversion\x12%\n" +
-	"\x0ereport_expired\x18\x12 \x01(\bR\rreportExpired\"\x92\x01\n" +
+	"\x0ereport_expired\x18\x12 \x01(\bR\rreportExpired\x12\x18\n" +
+	"\aunpaced\x18\x13 \x01(\bR\aunpaced\"\x92\x01\n" +
 	"\x06Cursor\x12\x1d\n" +
 	"\n" +
 	"first_hash\x18\x01 \x01(\x06R\tfirstHash\x12\x1b\n" +
