@@ -14,6 +14,7 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/internal/base/steps"
+	"github.com/granary-dev/granary/internal/base/writeback"
 )
 
 const (
@@ -29,7 +30,7 @@ type Sorter struct {
 	memory  int // 0 means defaultMemory
 	used    int
 	records [][]byte
-	file    *os.File
+	file    *writeback.File
 	ends    []int64 // of the runs in file
 }
 
@@ -55,11 +56,13 @@ func TempFile() (*os.File, error) {
 	return f, nil
 }
 
-func (s *Sorter) spill() (err error) {
+func (s *Sorter) spill() error {
 	if s.file == nil {
-		if s.file, err = TempFile(); err != nil {
+		f, err := TempFile()
+		if err != nil {
 			return err
 		}
+		s.file = writeback.New(f)
 	}
 	steps.Sort(&s.Work, s.records, bytes.Compare)
 	w := bufio.NewWriterSize(s.file, 1<<16)

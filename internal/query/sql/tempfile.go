@@ -10,6 +10,8 @@ import (
 
 	"github.com/ncruces/go-sqlite3"
 	"github.com/ncruces/go-sqlite3/vfs"
+
+	"github.com/granary-dev/granary/internal/base/writeback"
 )
 
 // TempSpace counts the temporary bytes of one query against limits.sql-temp-space.
@@ -71,7 +73,7 @@ func (t *tempFiles) Open(name string, flags vfs.OpenFlag) (vfs.File, vfs.OpenFla
 		return nil, 0, t.fail(TempFileError(err))
 	}
 	// An unlinked file is private and does not outlive a crash. Windows refuses, so Close tries again.
-	return &tempFile{File: f, all: t, linked: os.Remove(f.Name()) != nil}, flags, nil
+	return &tempFile{File: writeback.New(f), all: t, linked: os.Remove(f.Name()) != nil}, flags, nil
 }
 
 func (t *tempFiles) reserve(bytes int64) error {
@@ -86,7 +88,7 @@ func (*tempFiles) Access(string, vfs.AccessFlag) (bool, error) { return false, n
 func (*tempFiles) FullPathname(name string) (string, error)    { return name, nil }
 
 type tempFile struct {
-	*os.File
+	*writeback.File
 	all    *tempFiles
 	size   int64
 	linked bool

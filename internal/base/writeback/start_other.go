@@ -1,0 +1,7 @@
+//go:build !linux || arm
+
+package writeback
+
+import "os"
+
+func start(*os.File) {}
