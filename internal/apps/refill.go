@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/query/scan"
@@ -232,7 +233,7 @@ func storedEvent(row *scan.Row) (_ *pb.Recheck, err error) {
 }
 
 func (b *refill) predatesTTL(t missedTarget, arrived int64) bool {
-	return t.TtlMicros > 0 && arrived <= b.now-t.TtlMicros
+	return eval.Predates(arrived, b.now, t.TtlMicros)
 }
 
 // take moves the sends of the next events into an advance, and notes the last of them in a range. It reports whether
@@ -272,17 +273,13 @@ func (b *refill) goneKeys(event *missedEvent, deleted map[uint64]int64) []string
 	keys := plan.DeletedByAlias(event.aliases, isDeleted)
 	for _, t := range event.targets {
 		expired := b.predatesTTL(t, event.arrived) &&
-			predatesLife(event.arrived, cmp.Or(b.aged[t.key].GetBorn(), b.now), t.TtlMicros)
+			eval.Predates(event.arrived, cmp.Or(b.aged[t.key].GetBorn(), b.now), t.TtlMicros)
 		if expired || isDeleted(t.key) {
 			keys = append(keys, t.key)
 		}
 	}
 	return keys
 }
-
-// predatesLife reports whether an event belongs to an earlier life of a key. A life that the TTL ended had its last
-// event at least that long before the next life began.
-func predatesLife(arrived, born, ttl int64) bool { return ttl > 0 && arrived <= born-ttl }
 
 // updateBuilder is the update of one key that still takes samples.
 type updateBuilder struct {

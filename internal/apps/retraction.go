@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/persistence/entry"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -178,7 +179,7 @@ func (r *retraction) deliveries(ctx context.Context) (all []*pb.Delivery, _ erro
 		born, ttl := targets[key].Born, cmp.Or(r.app.Active.Entity(name), r.app.Newest().Entity(name)).TtlMicros
 		var merged aggregate.Builder
 		for _, q := range r.quotes[key] {
-			if born != 0 && q.arrived > deleted.Time && !predatesLife(q.arrived, born, ttl) {
+			if born != 0 && q.arrived > deleted.Time && !eval.Predates(q.arrived, born, ttl) {
 				aggregate.Samples(&pb.Update{Samples: q.samples}, merged.Add)
 			}
 		}

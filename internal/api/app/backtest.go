@@ -199,16 +199,17 @@ func (b *backtestCall) run(ctx context.Context) error {
 		}
 		next, size = &appv1.BacktestAppResponse{}, 0
 	}
-	for result, err := range backtest.Compare(ctx, b.query, b.events.Events(ctx)) {
+	changes := b.changes(ctx, reporter)
+	if b.query.ByArrival() {
+		changes = inEventTime(ctx, changes, b.query.Reserve)
+	}
+	for decision, err := range changes {
+		err = cmp.Or(err, ctx.Err())
 		if err != nil {
 			return err
 		}
-		b.tested.Add(1)
-		decision, changed := reporter.Add(result)
-		if b.query.WithJSON && (changed || decision != nil && b.withEdited) {
-			next.Changed = append(next.Changed, decision)
-			size += decision.SizeVT()
-		}
+		next.Changed = append(next.Changed, decision)
+		size += decision.SizeVT()
 		if size >= changedBatchBytes {
 			flush()
 		}
@@ -216,6 +217,24 @@ func (b *backtestCall) run(ctx context.Context) error {
 	next.Report = reporter.Report()
 	flush()
 	return ctx.Err()
+}
+
+// changes runs the backtest, and yields the decisions that the caller has asked for.
+func (b *backtestCall) changes(ctx context.Context, reporter *backtest.Reporter) changedDecisions {
+	return func(yield func(*appv1.ChangedDecision, error) bool) {
+		for result, err := range backtest.Compare(ctx, b.query, b.events.Events(ctx)) {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			b.tested.Add(1)
+			decision, changed := reporter.Add(result)
+			wanted := b.query.WithJSON && (changed || decision != nil && b.withEdited)
+			if wanted && !yield(decision, nil) {
+				return
+			}
+		}
+	}
 }
 
 // send also reports progress while no response is ready. A failure ends the stream's context.

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"github.com/granary-dev/granary/internal/testkit/testapp"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -106,4 +108,32 @@ decide: {payment: {rules: [%s]}}`
 	if got := r.Rules[0].Matched; got != uint64(len(events)) {
 		t.Errorf("%d of %d rows count exactly the earlier ones", got, len(events))
 	}
+}
+
+// The payments arrive in reverse order, so each sees the earlier declines only by looking ahead, also beyond the range.
+func TestBacktestCountsItsOutcomesInOrderOfArrival(t *testing.T) {
+	t.Parallel()
+	const source = `
+app: pay
+edition: 2
+events: {payment: {fields: {id: string, at: time, card: string, cents: int}, id: id, time: at}}
+entities: {card: {key: card, features: {declines: {count: payment, outcome: decline}}}}
+decide:
+  payment:
+    rules:
+      - {name: again, when: card.declines > 1, then: review}
+`
+	server, c := testapp.Serve(t)
+	c.Apply(source)
+	for n := 3; n > 0; n-- {
+		c.Send("payment", paymentAt(n, "a", "d", 100))
+	}
+	res := mustBacktest(t, server.Conn, &appv1.BacktestAppRequest{Until: timestamppb.New(minute(3)),
+		Source: source + "      - {name: all, when: cents > 5, then: decline}\n"})
+	var got string
+	for _, d := range res.Changed {
+		got += d.Id + " " + d.Outcome + "; "
+	}
+	equal(t, got, "p1 review; p2 decline; ")
+	equal(t, res.Report.LastTime.AsTime().Sub(res.Report.FirstTime.AsTime()).Minutes(), 1.0)
 }

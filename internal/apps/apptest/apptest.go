@@ -47,14 +47,14 @@ func (m *memory) do(step *spec.Step, n int) response {
 	switch step.Action {
 	case spec.ActionSend:
 		at, json := step.Event(n)
-		m.now = at.UnixMicro()
+		m.Now = at.UnixMicro()
 		return m.send(m.app.Event(step.Name), json, step.Scores)
 	case spec.ActionRank:
 		at, json := step.Event(n)
-		m.now = at.UnixMicro()
+		m.Now = at.UnixMicro()
 		return m.rank(m.app.Event(step.Name), json)
 	case spec.ActionGet:
-		m.now = step.At.UnixMicro()
+		m.Now = step.At.UnixMicro()
 		return m.get(m.app.Active.Entity(step.Name), step.Key)
 	case spec.ActionList:
 		return response{refusal: m.lists.Set(spec.Find(m.app.Active.Spec.Lists, step.Name), step.Entries)}

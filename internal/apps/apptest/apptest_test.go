@@ -79,7 +79,7 @@ func TestDecisionsEqualThoseOfTheKinds(t *testing.T) {
 	m := newMemory(p, nil)
 	send := func(event *plan.Event, text string) (response, proto.Message) {
 		cluster.Advance(time.Minute)
-		m.now = cluster.Now().UnixMicro()
+		m.Now = cluster.Now().UnixMicro()
 		owner := app.EntityGrain(event.OwnerKey(event.Read(text), 0))
 		return m.send(event, text, nil), publish(owner, &pb.Event{Type: event.Name, Json: text})
 	}

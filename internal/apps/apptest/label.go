@@ -1,6 +1,7 @@
 package apptest
 
 import (
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -32,17 +33,14 @@ func (m *memory) joinLabels(r *record, stored *plan.Stored) {
 
 // mark passes a change of a label to the entities that have counted its event. Each argument may be nil.
 func (m *memory) mark(r *record, earlier, label *pb.Label) {
-	expired := func(key string) bool {
-		e := m.entity(key)
-		return e.ttl != 0 && e.Born > r.arrived+e.ttl
-	}
-	if r == nil || label == nil || expired(r.owner) {
+	if r == nil || label == nil {
 		return
 	}
-	mark := &pb.Mark{Label: label, Arrived: r.arrived, Stopped: earlier == nil && r.decision.GetStopped()}
-	if label.Value == earlier.GetValue() && !mark.Stopped {
+	fact, ok := eval.Mark(eval.ValueOf(earlier), label, r.decision.GetStopped())
+	if !ok {
 		return
 	}
+	mark := &pb.Mark{Label: label, Arrived: r.arrived, Stopped: fact.Stopped}
 	event := r.event
 	if label.Item != 0 {
 		index := plan.ShownIndex(r.ranking, label.Item)
@@ -51,11 +49,6 @@ func (m *memory) mark(r *record, earlier, label *pb.Label) {
 		}
 		event = plan.Shown(event, index)
 	}
-	stored := m.app.Read(&pb.Event{Type: event.Type, Json: event.Json, Mark: mark}, m.now)
-	m.update(r.owner, &pb.Update{})
-	for _, d := range stored.Deliveries(0) {
-		if !expired(d.Key) {
-			m.update(d.Key, d.Update)
-		}
-	}
+	stored := m.app.Read(&pb.Event{Type: event.Type, Json: event.Json, Mark: mark}, m.Now)
+	m.Mark(r.owner, r.arrived, stored.Deliveries(0))
 }

@@ -2,12 +2,10 @@ package apptest
 
 import (
 	"fmt"
-	"math"
 	"time"
 
-	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
-	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/kinds/app/table"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	treesv1 "github.com/granary-dev/granary/proto/granary/trees/v1"
@@ -18,22 +16,16 @@ const deduplicationWindow = 24 * time.Hour
 
 // memory has what the grains of an app would hold. Its times are Unix microseconds.
 type memory struct {
-	app      *plan.App
-	models   map[string]*treesv1.Ensemble
-	now      int64
-	entities map[string]*entity
-	sent     map[eventID]*record
+	*eval.Memory
+	app    *plan.App
+	models map[string]*treesv1.Ensemble
+	sent   map[eventID]*record
 	// cases has the first event of each case key, and verdicts its labels, which may come earlier.
 	cases    map[string]*record
 	verdicts map[verdictID]*pb.Label
 	lists    *plan.Lists
 	// listed has the blocked and allowed keys.
 	listed pb.Lists
-}
-
-type entity struct {
-	pb.Entity
-	ttl, updated int64
 }
 
 type eventID struct{ owner, event, id string }
@@ -47,32 +39,8 @@ type record struct {
 }
 
 func newMemory(app *plan.App, models map[string]*treesv1.Ensemble) *memory {
-	return &memory{app: app, models: models, entities: map[string]*entity{}, sent: map[eventID]*record{},
+	return &memory{Memory: eval.NewMemory(app), app: app, models: models, sent: map[eventID]*record{},
 		cases: map[string]*record{}, verdicts: map[verdictID]*pb.Label{}, lists: plan.NewLists()}
-}
-
-// entity returns a new one for a key that is unknown or has expired.
-func (m *memory) entity(key string) *entity {
-	if e := m.entities[key]; e != nil && (e.ttl == 0 || m.now <= e.updated+e.ttl) {
-		return e
-	}
-	_, name, _ := plan.SplitKey(key)
-	ttl := spec.Find(m.app.Active.Spec.Entities, name).GetTtlMicros()
-	return &entity{Entity: pb.Entity{Layout: m.app.Layout(name), Born: m.now}, ttl: ttl}
-}
-
-// update also renews the key's time to live.
-func (m *memory) update(key string, update *pb.Update) {
-	e := m.entity(key)
-	m.entities[key] = e
-	e.updated = m.now
-	pairs := aggregate.Change(&e.Entity, false, nil, update.GetSamples(), nil)
-	for _, d := range pairs {
-		item := m.app.Active.Spec.App + "/" + d.Key
-		if exists := m.entity(item) == m.entities[item]; exists || !d.Update.OnlyExisting {
-			m.update(item, d.Update)
-		}
-	}
 }
 
 func (m *memory) get(declared *plan.Entity, key string) (r response) {
@@ -81,7 +49,7 @@ func (m *memory) get(declared *plan.Entity, key string) (r response) {
 		return response{refusal: err}
 	}
 	for i, q := range declared.Queries {
-		value, _ := plan.Evaluate(&m.entity(grainKey).Entity, q, m.now)
+		value, _ := plan.Evaluate(m.State(grainKey), q, m.Now)
 		r.columns = append(r.columns, plan.Column{Name: declared.Features[i].Name})
 		r.row = append(r.row, value)
 	}
@@ -94,30 +62,30 @@ func (m *memory) send(event *plan.Event, json string, scores map[string]float64)
 
 // store calls respond before a new event counts. A retry gets the first response.
 func (m *memory) store(event *plan.Event, json string, respond func(*pb.Event, *plan.Stored) response) response {
-	fields, fault := event.Check(json, time.UnixMicro(m.now))
+	fields, fault := event.Check(json, time.UnixMicro(m.Now))
 	if fault != nil {
 		return response{refusal: fault}
 	}
 	id := eventID{event.OwnerKey(fields, 0), event.Name, event.ID(fields)}
 	switch earlier := m.sent[id]; {
-	case id.id == "" || earlier == nil || m.now-earlier.arrived > deduplicationWindow.Microseconds():
+	case id.id == "" || earlier == nil || m.Now-earlier.arrived > deduplicationWindow.Microseconds():
 	case event.Equal(earlier.event.Json, json):
 		return earlier.response
 	default:
 		return response{refusal: fmt.Errorf("conflict: an earlier event has the id %q and other values", id.id)}
 	}
 
-	r := &record{event: &pb.Event{Type: event.Name, Json: json}, owner: id.owner, arrived: m.now}
-	stored := m.app.Read(r.event, m.now)
+	r := &record{event: &pb.Event{Type: event.Name, Json: json}, owner: id.owner, arrived: m.Now}
+	stored := m.app.Read(r.event, m.Now)
 	r.response = respond(r.event, &stored)
 	if r.refusal != nil {
 		return r.response
 	}
 	stored.Decision = r.decision
 	m.sent[id] = r
-	m.update(r.owner, &pb.Update{})
+	m.Update(r.owner, nil)
 	for _, d := range stored.Deliveries(0) {
-		m.update(d.Key, d.Update)
+		m.Update(d.Key, d.Update)
 	}
 	m.joinLabels(r, &stored)
 	return r.response
@@ -126,20 +94,10 @@ func (m *memory) store(event *plan.Event, json string, respond func(*pb.Event, *
 // decide returns only the features for an event that is not decided.
 func (m *memory) decide(stored *plan.Stored, scores map[string]float64) response {
 	event := stored.Event
-	in := plan.Input{ID: event.ID(stored.Row), Row: event.Widen(stored.Row), Lists: m.lists.Fresh(),
-		Precisions: make([]aggregate.Precision, len(event.Columns))}
-	for _, t := range event.Targets {
-		key := t.GrainKey(stored.Row)
-		if key == "" {
-			continue
-		}
-		state := &m.entity(key).Entity
-		for i, q := range t.QueriesFor(false) {
-			column := t.FirstColumn + i
-			in.Row[column], in.Precisions[column] = plan.EvaluateFor(state, q, stored.Time, math.MaxInt64)
-		}
-	}
-	event.DeriveWith(in.Row, in.Precisions, in.Lists)
+	var row eval.Row
+	row.Reset(event, stored.Row)
+	in := plan.Input{ID: event.ID(stored.Row), Row: row.Values, Precisions: row.Precisions, Lists: m.lists.Fresh()}
+	row.Assemble(event, stored.GrainKeys, m.At(stored.Time, nil), in.Lists)
 	r := response{columns: event.Columns, row: in.Row}
 	if event.Decider == nil {
 		return r

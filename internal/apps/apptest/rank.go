@@ -2,16 +2,16 @@ package apptest
 
 import (
 	"cmp"
-	"math"
 	"strconv"
 
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 func (m *memory) rank(event *plan.Event, json string) response {
 	return m.store(event, json, func(e *pb.Event, stored *plan.Stored) response {
-		request, fault := event.Ranker.ReadRequest(json, m.now)
+		request, fault := event.Ranker.ReadRequest(json, m.Now)
 		if fault != nil {
 			return response{refusal: fault}
 		}
@@ -34,7 +34,7 @@ func (s rankStore) Read(v *plan.View, keys []string) func() []*plan.Copy {
 	for _, key := range keys {
 		c := &plan.Copy{}
 		for _, q := range v.Features {
-			value, precision := plan.EvaluateFor(&s.entity(key).Entity, q, s.at, math.MaxInt64)
+			value, precision := eval.Feature(s.State(key), q, s.at)
 			c.Values = append(c.Values, value)
 			c.Precisions = append(c.Precisions, precision)
 		}

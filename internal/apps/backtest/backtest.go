@@ -1,7 +1,7 @@
 // Package backtest decides on past events as a version of an app would have. It needs no cluster, and uses the code of
 // live decisions and of the trainers.
 //
-// Invariant: a decision depends on no event or label from after its own time.
+// Invariant: a decision depends on no event or label that a live one could not have seen.
 package backtest
 
 import (
@@ -56,6 +56,8 @@ type Result struct {
 	Decision *appv1.Decision
 	// Obeyed is the decision of the closed loop, in which stopped events get no label. It needs [Query.ClosedLoop].
 	Obeyed *appv1.Decision
+	// ObeyedValues are the columns that it saw.
+	ObeyedValues plan.Row
 
 	// journaled has the models whose scores are those of the decision at the time.
 	journaled map[string]bool
@@ -64,7 +66,15 @@ type Result struct {
 	editCause, otherCause *appv1.Cause
 }
 
-// Run reads the app's events of all types, and then yields the results in order of event time.
+// ByArrival reports whether live events are tested in the order in which they were decided, instead of by event time.
+// That is so if features count earlier decisions, because a decision sees only those that were made before it.
+// Two compared versions take the same order, or their models would differ.
+func (q Query) ByArrival() bool {
+	active := q.Active.Event(q.Event.Name)
+	return len(decisionSeries(q.Event)) > 0 || active != nil && len(decisionSeries(active)) > 0
+}
+
+// Run reads the app's events of all types, and then yields the results in order of event time or [Query.ByArrival].
 func Run(ctx context.Context, q Query, events iter.Seq2[training.Event, error]) iter.Seq2[Result, error] {
 	return func(yield func(Result, error) bool) {
 		rows := training.Query{App: q.App, Event: q.Event, To: q.To, WithLabels: true, WithJSON: q.WithJSON,
@@ -72,16 +82,20 @@ func Run(ctx context.Context, q Query, events iter.Seq2[training.Event, error]) 
 		for i := range q.Event.Columns {
 			rows.Columns = append(rows.Columns, i)
 		}
-		r := newRun(q)
+		rows.ByArrival = q.ByArrival()
+		if rows.ByArrival && q.To != 0 {
+			rows.To += plan.MaxAhead.Microseconds() // the last rows may look ahead
+		}
+		r, outcomes := newRun(q), newOutcomes(q)
 		loop := newClosedLoop(r)
-		if len(r.trainers) == 0 && len(r.outcomes.series) == 0 && !q.ClosedLoop {
+		if len(r.trainers) == 0 && !rows.ByArrival && !q.ClosedLoop {
 			rows.From = q.From
 		}
 		for row, err := range rows.Rows(ctx, events) {
 			if err == nil {
 				err = r.compareVersion(row.Judgment.GetDecision().GetVersion())
 			}
-			if err == nil && q.MaxOutcomeBytes > 0 && r.outcomes.bytes > q.MaxOutcomeBytes {
+			if err == nil && q.MaxOutcomeBytes > 0 && outcomes.bytes > q.MaxOutcomeBytes {
 				err = ErrTooManyKeys
 			}
 			if err != nil {
@@ -89,12 +103,18 @@ func Run(ctx context.Context, q Query, events iter.Seq2[training.Event, error]) 
 				return
 			}
 			result := Result{Row: row, journaled: r.unchanged[row.Judgment.GetDecision().GetVersion()]}
-			if q.ClosedLoop {
-				result.Obeyed = loop.decide(row)
+			if q.ClosedLoop && row.Time >= q.From {
+				result.Obeyed, result.ObeyedValues = loop.decide(row)
 			}
-			result.Decision = r.decide(row, row.History || q.ClosedLoop)
+			lists := q.Lists.Fresh()
+			outcomes.correct(row, lists)
+			result.Decision = r.decide(row, lists, row.History || q.ClosedLoop)
+			outcomes.count(row, result.Decision)
+			if q.ClosedLoop && row.Time < q.From {
+				loop.count(row, result.Decision)
+			}
 			r.learn(row, result.Decision, row.Judgment.GetDecision())
-			if row.Time >= q.From && !yield(result, nil) {
+			if row.Time >= q.From && (q.To == 0 || row.Time < q.To) && !yield(result, nil) {
 				return
 			}
 		}
@@ -104,7 +124,6 @@ func Run(ctx context.Context, q Query, events iter.Seq2[training.Event, error]) 
 type run struct {
 	Query
 	trainers []*trainer
-	outcomes outcomes
 	// held has, for each model, what its grain would hold.
 	held    []*pb.Models
 	trained []*pb.Model
@@ -130,7 +149,6 @@ func (r *run) compareVersion(number uint32) error {
 
 func newRun(q Query) *run {
 	r, v := &run{Query: q, trained: make([]*pb.Model, len(q.Event.Decider.Models))}, q.App.Active
-	r.outcomes = newOutcomes(q)
 	r.unchanged = map[uint32]map[string]bool{}
 	for _, m := range q.Event.Decider.Models {
 		if m.Label == "" {
@@ -140,6 +158,7 @@ func newRun(q Query) *run {
 		i := slices.IndexFunc(r.trainers, func(t *trainer) bool { return t.label == m.LabelID })
 		if i < 0 {
 			i, r.trainers = len(r.trainers), append(r.trainers, newTrainer(v, v.Label(m.Label)))
+			r.trainers[i].byArrival = q.ByArrival()
 		}
 		r.held = append(r.held, r.trainers[i].held)
 	}
@@ -149,7 +168,6 @@ func newRun(q Query) *run {
 // fork returns a run that goes on from the same models and samples.
 func (r *run) fork() *run {
 	f := newRun(r.Query)
-	f.outcomes = r.outcomes.clone()
 	for i, t := range r.trainers {
 		f.trainers[i] = t.clone()
 		for m, held := range r.held {
@@ -161,9 +179,9 @@ func (r *run) fork() *run {
 	return f
 }
 
-func (r *run) decide(row *training.Row, history bool) *appv1.Decision {
+func (r *run) decide(row *training.Row, lists *plan.Lists, history bool) *appv1.Decision {
 	for _, t := range r.trainers {
-		t.advance(row.Time, row.Time >= r.From)
+		t.advance(row.Time, arrivalOf(row), row.Time >= r.From)
 	}
 	d, actual := r.Event.Decider, row.Judgment.GetDecision()
 	for i, m := range d.Models {
@@ -172,18 +190,8 @@ func (r *run) decide(row *training.Row, history bool) *appv1.Decision {
 			r.takeJournaled(i, actual.Scores)
 		}
 	}
-	lists := r.Lists.Fresh()
-	if r.outcomes.correct(row) {
-		r.Event.DeriveWith(row.Values, row.Precisions, lists)
-	}
-	decision := d.Decide(plan.Input{ID: row.ID, Row: row.Values, Precisions: row.Precisions, Models: r.trained,
+	return d.Decide(plan.Input{ID: row.ID, Row: row.Values, Precisions: row.Precisions, Models: r.trained,
 		Lists: lists, History: history})
-	if row.Time < r.From && actual != nil {
-		r.outcomes.count(row, actual)
-	} else {
-		r.outcomes.count(row, decision)
-	}
-	return decision
 }
 
 // learn offers a decided row to the trainers. Only the decision that was obeyed, if any, has stopped it or held it out.

@@ -5,141 +5,93 @@ import (
 	"sort"
 
 	"github.com/granary-dev/granary/internal/apps/training"
-	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// closedLoop decides as if every decision from [Query.From] on were obeyed: a stopped event gets no label. The features
-// of labels then depend on earlier decisions, so it computes them row by row, from entities that it keeps in memory.
-// The other features are those of the open loop, because they count stopped events too.
+// closedLoop decides as if every decision from [Query.From] on were obeyed: a stopped event gets no label. It keeps the
+// series that then depend on earlier decisions in memory: those of labels, of decisions, and of keys that expire, which
+// labels renew. The other features are those of the open loop, because they count stopped events too.
 type closedLoop struct {
 	// own is nil until From. Up to then, the open loop trains for both.
 	open, own *run
-	// targets have features of labels, and series has the ids that those read.
-	targets  []*plan.Target
-	series   map[uint32]bool
-	entities map[string]*entity
-	// pending has the labels that are not known yet, in order of time.
+	series    eval.Series
+	entities  *eval.Memory
+	// pending has the marks that have not arrived yet, in order.
 	pending []mark
 }
 
-type entity struct {
-	pb.Entity
-	lastEvent int64
-}
-
-// mark is a label on its way to an entity. If the key expires meanwhile, it reaches only the discarded state.
+// mark has the arguments of [eval.Memory.Mark], and the journal time at which it is due.
 type mark struct {
-	time   int64
-	entity *entity
-	update *pb.Update
+	due, arrived int64
+	owner        string
+	deliveries   []*pb.Delivery
 }
 
 func newClosedLoop(open *run) *closedLoop {
-	l := &closedLoop{open: open, series: map[uint32]bool{}, entities: map[string]*entity{}}
+	l := &closedLoop{open: open, series: decisionSeries(open.Event), entities: eval.NewMemory(open.App)}
 	for _, t := range open.Event.Targets {
 		for _, q := range t.Queries {
-			if q.Labels {
+			if q.Labels || t.TtlMicros != 0 {
 				l.series[q.Series] = true
 			}
-		}
-		if slices.ContainsFunc(t.Queries, (*pb.Query).GetLabels) {
-			l.targets = append(l.targets, t)
 		}
 	}
 	return l
 }
 
-// decide takes each row before the open loop does. It returns nil before From.
-func (l *closedLoop) decide(row *training.Row) *appv1.Decision {
-	l.deliver(row.Time)
-	if row.Time < l.open.From {
-		l.count(row)
-		return nil
-	}
+// decide takes each row from From on, before the open loop does.
+func (l *closedLoop) decide(open *training.Row) (*appv1.Decision, plan.Row) {
 	if l.own == nil {
 		l.own = l.open.fork()
 	}
-	row = l.withOwnFeatures(row)
-	decision := l.own.decide(row, false)
+	l.advance(open.Arrived)
+	event, lists, row := l.open.Event, l.open.Lists.Fresh(), *open
+	row.Row = open.Clone()
+	row.Assemble(event, event.AppendGrainKeys(nil, row.Values), l.entities.At(row.Time, l.series), lists)
+	decision := l.own.decide(&row, lists, false)
 	if decision.Stopped {
 		row.Changes = nil
-	} else {
-		l.count(row)
 	}
-	l.own.learn(row, decision, decision)
-	return decision
+	l.count(&row, decision)
+	l.own.learn(&row, decision, decision)
+	return decision, row.Values
 }
 
-func (l *closedLoop) deliver(until int64) {
-	for len(l.pending) > 0 && l.pending[0].time <= until {
+// advance delivers the marks up to a journal time.
+func (l *closedLoop) advance(now int64) {
+	for len(l.pending) > 0 && l.pending[0].due <= now {
 		m := l.pending[0]
 		l.pending = l.pending[1:]
-		aggregate.Of(&m.entity.Entity).Apply(m.update)
+		l.entities.Now = m.due
+		l.entities.Mark(m.owner, m.arrived, m.deliveries)
+	}
+	l.entities.Now = now
+}
+
+// count adds a decided event to its entities, and schedules its labels.
+func (l *closedLoop) count(row *training.Row, decision *appv1.Decision) {
+	l.advance(row.Arrived)
+	l.entities.Update(row.Owner, nil)
+	for _, d := range l.deliveries(row, plan.FactOf(nil, decision)) {
+		l.entities.Update(d.Key, d.Update)
+	}
+	for _, fact := range eval.Marks(row.Changes, false) {
+		m := mark{max(row.Arrived, fact.Label.Arrived), row.Arrived, row.Owner, l.deliveries(row, fact)}
+		i := sort.Search(len(l.pending), func(i int) bool { return l.pending[i].due > m.due })
+		l.pending = slices.Insert(l.pending, i, m)
 	}
 }
 
-// reach returns the entity of a row, or nil if the row lacks the key. It renews the key's time to live.
-func (l *closedLoop) reach(t *plan.Target, row *training.Row) *entity {
-	key := t.GrainKey(row.Values)
-	if key == "" {
-		return nil
-	}
-	e := l.entities[key]
-	if e == nil || t.TtlMicros != 0 && row.Time > e.lastEvent+t.TtlMicros {
-		e = &entity{Entity: pb.Entity{Layout: l.open.App.Layout(t.Name)}}
-		l.entities[key] = e
-	}
-	e.lastEvent = row.Time
-	return e
-}
-
-func (l *closedLoop) withOwnFeatures(open *training.Row) *training.Row {
-	row := *open
-	row.Values, row.Precisions = slices.Clone(open.Values), slices.Clone(open.Precisions)
-	for _, t := range l.targets {
-		e := l.reach(t, open)
-		for i, q := range t.Queries {
-			if e != nil && q.Labels {
-				column := t.FirstColumn + i
-				row.Values[column], row.Precisions[column] = plan.EvaluateFor(&e.Entity, q, row.Time, row.Arrived)
-			}
+func (l *closedLoop) deliveries(row *training.Row, fact plan.Fact) (all []*pb.Delivery) {
+	for _, t := range l.open.Event.Targets {
+		key := t.GrainKey(row.Values)
+		update, reaches := l.series.Samples(t, row.Values, fact, row.Time)
+		if key != "" && (update != nil || reaches && t.TtlMicros != 0) {
+			all = append(all, &pb.Delivery{Key: key, Update: update})
 		}
 	}
-	l.open.Event.DeriveWith(row.Values, row.Precisions, l.open.Lists.Fresh())
-	return &row
-}
-
-// count adds an event that took place to its entities, and schedules its labels.
-func (l *closedLoop) count(row *training.Row) {
-	for _, t := range l.targets {
-		e := l.reach(t, row)
-		if e == nil {
-			continue
-		}
-		aggregate.Of(&e.Entity).Apply(samplesOf(l.series, t, row, plan.Fact{}))
-		was := map[uint32]bool{}
-		for _, label := range row.Changes {
-			if label.Value != was[label.Id] {
-				i := sort.Search(len(l.pending), func(i int) bool { return l.pending[i].time > label.Time })
-				update := samplesOf(l.series, t, row, plan.Fact{Label: label})
-				l.pending = slices.Insert(l.pending, i, mark{label.Time, e, update})
-			}
-			was[label.Id] = label.Value
-		}
-	}
-}
-
-// samplesOf returns what some series take from a fact about a row, or nil.
-func samplesOf(wanted map[uint32]bool, t *plan.Target, row *training.Row, fact plan.Fact) *pb.Update {
-	var all, needed aggregate.Builder
-	t.Sample(&all, row.Values, fact, row.Time, 0)
-	aggregate.Samples(all.Update, func(series uint32, s aggregate.Sample) {
-		if wanted[series] {
-			needed.Add(series, s)
-		}
-	})
-	return needed.Update
+	return all
 }

@@ -133,6 +133,7 @@ func (c *comparison) testActive(ctx context.Context, events iter.Seq2[training.E
 		return err
 	}
 	q.Event, q.Journaled, q.WithJSON = q.App.Event(c.Event.Name), Unchanged(c.Active, q.App.Active), false
+	q.Active = c.App.Active // for the same order
 	if c.ExpiredBeforeIn != nil {
 		q.ExpiredBefore = c.ExpiredBeforeIn(q.App.Active.Version)
 	}

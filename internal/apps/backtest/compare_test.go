@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/granary-dev/granary/internal/apps/training"
-	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -245,8 +244,8 @@ func TestThresholdsCountMoney(t *testing.T) {
 	e := a.Event("pay")
 	reporter := NewReporter(Query{App: a, Event: e}, 0)
 	for i, score := range []float64{0.24, 0.25, 0.95} {
-		row := &training.Row{Values: e.Widen(e.Read(fmt.Sprintf(`{"value":%d}`, 1<<i))),
-			Precisions: make([]aggregate.Precision, len(e.Columns)), Labels: []*pb.Label{{Value: i == 2}}}
+		row := &training.Row{Labels: []*pb.Label{{Value: i == 2}}}
+		row.Reset(e, e.Read(fmt.Sprintf(`{"value":%d}`, 1<<i)))
 		reporter.Add(Result{Row: row, Decision: &appv1.Decision{Outcome: "approve", Scores: []*appv1.Score{{Value: &score}}}})
 	}
 	var got string

@@ -3,13 +3,11 @@ package backtest
 import (
 	"bytes"
 	"errors"
-	"maps"
 	"slices"
-
-	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/internal/apps/training"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -24,10 +22,10 @@ var ErrTooManyKeys = errors.New("the features with outcome or rule count too man
 const keyBytes = 600
 
 // outcomes computes the features that count earlier decisions from those of the backtest. Until these differ from the
-// stored ones for a key, its rows keep their values, which also reflect the order of arrival.
+// stored ones for a key, its rows keep their journaled values.
 type outcomes struct {
 	*Query
-	series map[uint32]bool
+	series eval.Series
 	// keys has only the keys with a decision that such a feature counts.
 	keys map[string]*decidedKey
 	// bytes estimates their memory.
@@ -36,9 +34,9 @@ type outcomes struct {
 
 type decidedKey struct {
 	state *pb.Entity
-	// renewed is the latest arrival among the counted rows, and life is as in [training.Row.Lives].
-	renewed, life int64
-	diverged      bool
+	// life is renewed by the counted rows, and born as in [training.Row.Lives].
+	life     eval.Life
+	diverged bool
 }
 
 func newOutcomes(q Query) outcomes {
@@ -46,8 +44,8 @@ func newOutcomes(q Query) outcomes {
 }
 
 // decisionSeries returns the ids of the series that count the decisions on a type of event.
-func decisionSeries(e *plan.Event) map[uint32]bool {
-	series := map[uint32]bool{}
+func decisionSeries(e *plan.Event) eval.Series {
+	series := eval.Series{}
 	for _, t := range e.Targets {
 		for i, f := range t.Features {
 			if spec.OfDecisions(f) && f.Event == e.Name {
@@ -56,14 +54,6 @@ func decisionSeries(e *plan.Event) map[uint32]bool {
 		}
 	}
 	return series
-}
-
-func (o outcomes) clone() outcomes {
-	o.keys = maps.Clone(o.keys)
-	for name, k := range o.keys {
-		o.keys[name] = &decidedKey{proto.CloneOf(k.state), k.renewed, k.life, k.diverged}
-	}
-	return o
 }
 
 // keyOf returns "" if a row lacks a key, or if that was deleted after the row.
@@ -77,11 +67,11 @@ func (o outcomes) keyOf(t *plan.Target, row *training.Row) string {
 
 // find returns the key of a row, or nil. It expires unless the stored events or the backtest's decisions renew it.
 func (o outcomes) find(t *plan.Target, row *training.Row) *decidedKey {
-	k, life := o.keys[o.keyOf(t, row)], row.Lives[t.Role]
-	if k == nil || life > k.life && row.Arrived > k.renewed+t.TtlMicros {
+	k, born := o.keys[o.keyOf(t, row)], row.Lives[t.Role]
+	if k == nil || born > k.life.Born && k.life.Expired(row.Arrived) {
 		return nil
 	}
-	k.life = max(k.life, life)
+	k.life.Born = max(k.life.Born, born)
 	return k
 }
 
@@ -95,48 +85,63 @@ func (o outcomes) withExpiry(q *pb.Query) *pb.Query {
 	return plan.MissingBefore(q, o.ExpiredBefore(all[i]))
 }
 
-// correct replaces the features of a row's diverged keys, and reports whether it has any.
-func (o outcomes) correct(row *training.Row) (changed bool) {
+// correct replaces the features of a row's diverged keys.
+func (o *outcomes) correct(row *training.Row, lists *plan.Lists) {
 	if len(o.keys) == 0 {
-		return false
+		return
 	}
-	for _, t := range o.Event.Targets {
+	keys, diverged := make([]string, len(o.Event.Targets)), false
+	for i, t := range o.Event.Targets {
 		k := o.find(t, row)
-		if k == nil || !k.diverged {
-			continue
-		}
-		for i, q := range t.Queries {
-			if o.series[q.Series] {
-				column := t.FirstColumn + i
-				row.Values[column], row.Precisions[column] = plan.Evaluate(k.state, o.withExpiry(q), row.Time)
-				changed = true
-			}
+		if k != nil && k.diverged {
+			keys[i], diverged = o.keyOf(t, row), true
 		}
 	}
-	return changed
+	if diverged {
+		row.Assemble(o.Event, keys, outcomeStore{o, row}, lists)
+	}
 }
 
-// count adds the decision on a row to its keys.
+// outcomeStore is the [eval.Store] of one row.
+type outcomeStore struct {
+	*outcomes
+	row *training.Row
+}
+
+func (s outcomeStore) Read(t *plan.Target, key string, features eval.Row) {
+	for i, q := range t.QueriesFor(!s.row.IsLive(s.row.Time)) {
+		if s.series[q.Series] {
+			features.Values[i], features.Precisions[i] = eval.Feature(s.keys[key].state, s.withExpiry(q), s.row.Time)
+		}
+	}
+}
+
+// count adds the decision on a row to its keys. Before [Query.From], the stored decision stands.
 func (o *outcomes) count(row *training.Row, decision *appv1.Decision) {
 	if len(o.series) == 0 {
 		return
 	}
+	actual := row.Judgment.GetDecision()
+	if row.Time < o.From && actual != nil {
+		decision = actual
+	}
 	for _, t := range o.Event.Targets {
-		own := samplesOf(o.series, t, row, plan.Fact{Decision: decision})
-		stored := samplesOf(o.series, t, row, plan.Fact{Decision: row.Judgment.GetDecision()})
+		own, _ := o.series.Samples(t, row.Values, plan.Fact{Decision: decision}, row.Time)
+		stored, _ := o.series.Samples(t, row.Values, plan.Fact{Decision: actual}, row.Time)
 		name := o.keyOf(t, row)
 		if name == "" || own == nil && stored == nil {
 			continue
 		}
 		k := o.find(t, row)
 		if k == nil {
-			k = &decidedKey{state: &pb.Entity{Layout: o.App.Layout(t.Name)}, life: row.Lives[t.Role]}
+			k = &decidedKey{state: &pb.Entity{Layout: o.App.Layout(t.Name)},
+				life: eval.Life{TTL: t.TtlMicros, Born: row.Lives[t.Role]}}
 			o.keys[name] = k
 			o.bytes += keyBytes
 		}
 		aggregate.Of(k.state).Apply(own)
 		o.bytes += 2 * len(own.GetSamples())
-		k.renewed = max(k.renewed, row.Arrived)
+		k.life.Renew(row.Arrived)
 		k.diverged = k.diverged || !bytes.Equal(own.GetSamples(), stored.GetSamples())
 	}
 }

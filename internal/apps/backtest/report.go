@@ -3,6 +3,7 @@ package backtest
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -33,14 +34,14 @@ type Reporter struct {
 	undecided   uint64
 	incomplete  []uint64 // by column
 	rankings    []ranking
-	// immature is set from the first event that has yet to mature. Later ones would show only their positives.
-	immature bool
+	// immature is the time of the earliest event that has yet to mature. Later ones would show only their positives.
+	immature int64
 }
 
 // NewReporter returns a reporter that counts by one of [plan.Event.Labels], or by none for -1.
 func NewReporter(q Query, label int) *Reporter {
 	d := q.Event.Decider
-	r := &Reporter{query: q, label: label, incomplete: make([]uint64, len(q.Event.Columns)),
+	r := &Reporter{query: q, label: label, immature: math.MaxInt64, incomplete: make([]uint64, len(q.Event.Columns)),
 		rankings: make([]ranking, len(d.Models)), report: &appv1.BacktestReport{App: q.App.Active.Spec.App,
 			Event: q.Event.Name, Otherwise: d.Otherwise, Tested: &appv1.Tally{}, Stopped: &appv1.Tally{},
 			HeldOut: &appv1.Tally{}}}
@@ -154,7 +155,7 @@ func (r *Reporter) addEvent(result Result) item {
 		if value, known := result.Truth(r.query.Event, r.label); known {
 			e.label = &value
 		} else if r.query.Event.Labels[r.label].OtherwiseFalse && !stopped {
-			r.immature = true
+			r.immature = min(r.immature, result.Time)
 		}
 	}
 	if stopped {
@@ -166,7 +167,7 @@ func (r *Reporter) addEvent(result Result) item {
 	if r.report.Tested.Events == 0 {
 		r.first = result.Time
 	}
-	r.last = result.Time
+	r.first, r.last = min(r.first, result.Time), max(r.last, result.Time)
 	e.countIn(r.report.Tested)
 	for i, precision := range result.Precisions {
 		if precision == aggregate.Incomplete {
@@ -242,7 +243,7 @@ func (r *Reporter) addScores(result Result, e item) {
 				e.countIn(t.Events)
 			}
 		}
-		if e.label != nil && !r.immature {
+		if e.label != nil && result.Time < r.immature {
 			e.countIn(m.Measured)
 			r.rankings[i] = append(r.rankings[i], scored{*score.Value, *e.label, result.Weight()})
 		}

@@ -3,6 +3,7 @@ package backtest
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -23,7 +24,8 @@ type trainer struct {
 	state *pb.Trainer
 	held  *pb.Models
 	// pending has the labels that are not known yet, in order of when they are due.
-	pending []dueLabel
+	pending   []dueLabel
+	byArrival bool
 
 	now, remindAt int64
 	reminder      *fraudv1.Train
@@ -31,8 +33,10 @@ type trainer struct {
 
 // dueLabel is a label with the event time at which it reaches the trainer.
 type dueLabel struct {
-	due   int64
-	offer *pb.Offer
+	due int64
+	// arrived is a journal time that it waits for too, or 0.
+	arrived int64
+	offer   *pb.Offer
 }
 
 func newTrainer(v *plan.Version, label *plan.Label) *trainer {
@@ -59,9 +63,18 @@ func (t *trainer) Send(_ string, msg proto.Message) {
 	}
 }
 
-// advance delivers the labels up to a time. A live trainer also trains in the pauses between examples.
-func (t *trainer) advance(until int64, live bool) {
-	for len(t.pending) > 0 && t.pending[0].due <= until {
+// arrivalOf returns the journal time by which a label must have arrived for a row to learn from it.
+func arrivalOf(row *training.Row) int64 {
+	if row.IsLive(row.Time) {
+		return row.Arrived
+	}
+	return math.MaxInt64
+}
+
+// advance delivers the labels up to an event time and a journal time. A live trainer also trains in the pauses between
+// examples.
+func (t *trainer) advance(until, arrived int64, live bool) {
+	for len(t.pending) > 0 && t.pending[0].due <= until && t.pending[0].arrived <= arrived {
 		t.now = max(t.now, t.pending[0].due)
 		app.Offer(t, t.app, t.state, t.pending[0].offer)
 		t.pending[0], t.pending = dueLabel{}, t.pending[1:]
@@ -71,7 +84,7 @@ func (t *trainer) advance(until int64, live bool) {
 		t.now, t.reminder = max(t.now, t.remindAt), nil
 		app.Learner(t.app, t.state).Remind(t, t.state.Sample, reminder)
 	}
-	t.now = until
+	t.now = max(t.now, until)
 }
 
 // add offers a decided event, and schedules its labels. The decision is the one that was obeyed, or nil.
@@ -98,7 +111,10 @@ func (t *trainer) add(event *plan.Event, row *training.Row, obeyed *appv1.Decisi
 			due = max(due, row.Time+label.Arrived-row.Arrived)
 		}
 		i, _ := slices.BinarySearchFunc(t.pending, due+1, func(l dueLabel, at int64) int { return cmp.Compare(l.due, at) })
-		t.pending = slices.Insert(t.pending, i, dueLabel{due, e.Labelled(label)})
+		t.pending = slices.Insert(t.pending, i, dueLabel{due: due, offer: e.Labelled(label)})
+		if t.byArrival && row.IsLive(row.Time) { // a row with a later time could otherwise reveal it to earlier ones
+			t.pending[i].arrived = label.Arrived
+		}
 		was = label.Value
 	}
 }

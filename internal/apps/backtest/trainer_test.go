@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/granary-dev/granary/internal/apps/training"
-	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -30,11 +29,15 @@ decide: {pay: {rules: []}}`)
 		label := p.Active.Label("fraud")
 		learner := newTrainer(p.Active, label)
 		row := &training.Row{Event: training.Event{Arrived: paid, History: history}, ID: "1", Time: paid,
-			Values: plan.Row{"1", int64(5), int64(0)}, Precisions: make([]aggregate.Precision, 3),
 			Changes: []*pb.Label{{Id: label.Id, Value: true, Time: dated, Arrived: arrived}}}
+		row.Reset(p.Active.Event("pay"), plan.Row{"1", int64(5), int64(0)})
+		learner.byArrival = true
 		learner.add(p.Active.Event("pay"), row, nil, 0)
+		if !history {
+			learner.advance(2*arrived, arrived-1, true) // a row from a clock that is ahead
+		}
 		for want, until := range []int64{due - 1, due} {
-			learner.advance(until, true)
+			learner.advance(until, arrived, true)
 			if got := len(learner.state.Sample.Frauds); got != want {
 				t.Errorf("history %t: %d frauds are known at %d, want %d", history, got, until, want)
 			}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/base/extsort"
 	"github.com/granary-dev/granary/internal/base/pace"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -78,40 +79,12 @@ func (c *computation) join(ctx context.Context) error {
 	return nil
 }
 
-// changesOf returns the labels that change a value, if a case gets them in this order. Of those that arrive before the
-// journal time opened, only the winner takes effect.
-func changesOf(labels []*pb.Label, opened int64) (changes []*pb.Label) {
-	winners := make([]*pb.Label, 0, 4)
-	for _, label := range labels {
-		if !plan.Replaces(label, latest(winners, label.Id)) {
-			continue
-		}
-		winners = append(winners, label)
-		if label.Arrived < opened {
-			changes = slices.DeleteFunc(changes, func(l *pb.Label) bool { return l.Id == label.Id })
-		}
-		if last := latest(changes, label.Id); last == nil || last.Value != label.Value {
-			changes = append(changes, label)
-		}
-	}
-	return changes
-}
-
-func latest(changes []*pb.Label, id uint32) *pb.Label {
-	for _, label := range slices.Backward(changes) {
-		if label.Id == id {
-			return label
-		}
-	}
-	return nil
-}
-
 // addLabels adds the changes of an event's labels to its row, and their marks to its entities. The labels are in order
 // of time.
 func (c *computation) addLabels(declared *plan.Event, o order, r extsort.Record, labels []*pb.Label) error {
-	changes := changesOf(labels, math.MinInt64)
+	changes := eval.Changes(labels, math.MinInt64)
 	if c.WithLabels && c.isRow(declared, o) {
-		c.record = o.appendTo(c.record[:0]).Int(labelsPart)
+		c.record = c.rowRecord(o).Int(labelsPart)
 		for _, label := range changes {
 			encoded, _ := label.MarshalVT() // it cannot fail
 			c.record = c.record.Text(string(encoded))
@@ -128,9 +101,9 @@ func (c *computation) addLabels(declared *plan.Event, o order, r extsort.Record,
 	if c.uses.has(pastRow) {
 		marks = marksOf(o, stopped, changes, pastSamples)
 	}
-	if c.uses.has(liveRow) {
+	if c.uses.has(liveRow) || slices.ContainsFunc(c.entities, (*entity).expires) { // these marks also renew keys
 		slices.SortStableFunc(labels, func(a, b *pb.Label) int { return cmp.Compare(a.Arrived, b.Arrived) })
-		marks = append(marks, marksOf(o, stopped, changesOf(labels, o.arrived), liveSamples)...)
+		marks = append(marks, marksOf(o, stopped, eval.Changes(labels, o.arrived), liveSamples)...)
 	}
 	if marks == nil {
 		return nil
@@ -152,17 +125,13 @@ func (c *computation) addLabels(declared *plan.Event, o order, r extsort.Record,
 
 // marksOf returns what the changes of an event's labels give its entities in one replay.
 func marksOf(o order, stopped bool, changes []*pb.Label, u use) (marks []contribution) {
-	for i, label := range changes {
-		first := latest(changes[:i], label.Id) == nil
-		if first && !label.Value && !stopped {
-			continue
-		}
+	for i, fact := range eval.Marks(changes, stopped) {
 		// A mark joins its entity as late as possible, because a tile cannot leave out one that came too early.
-		at := order{max(o.time, label.Time), max(o.arrived, label.Arrived), o.owner, o.seq + 1 + int64(i), o.item}
+		label, at := fact.Label, o
+		at.time, at.arrived, at.seq = max(o.time, label.Time), max(o.arrived, label.Arrived), o.seq+1+int64(i)
 		if label.Untimed { // its time is not comparable to the times of imported events
 			at.time = o.time + max(0, label.Arrived-o.arrived)
 		}
-		fact := plan.Fact{Label: label, Stopped: first && stopped}
 		marks = append(marks, contribution{event: o, order: at, fact: fact, use: u})
 	}
 	return marks
@@ -178,7 +147,7 @@ func (c *computation) setLabels(row *Row, r extsort.Record) error {
 		row.Changes = append(row.Changes, label)
 	}
 	for i, l := range c.Event.Labels {
-		row.Labels[i] = latest(row.Changes, l.Id)
+		row.Labels[i] = eval.Latest(row.Changes, l.Id)
 	}
 	return nil
 }

@@ -3,42 +3,57 @@ package training
 import (
 	"sort"
 
+	"github.com/granary-dev/granary/internal/base/extsort"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// lives divides the events of one key where its time to live deleted it. A key without one has a single life.
-type lives struct {
-	all     []life
-	expires int64
-}
+// lives divides the records of one key where its time to live deleted it. A key without one has a single life.
+type lives struct{ all []life }
 
+// life is also a moment at which the key did not exist, for the rows that read it then.
 type life struct {
-	// first is the arrival time of its first event, and left counts the records that still need its state.
-	first int64
+	eval.Life
+	// left counts the records that still need its state.
 	left  int
 	state *pb.Entity
 }
 
-// arrive takes the key's events in order of arrival. An event renews the key if the key journals something for it, and
-// is replayed if it has samples or is a row.
-func (l *lives) arrive(arrived, ttl int64, renews, replayed bool) {
-	if n := len(l.all); n == 0 || arrived > l.expires && arrived > l.all[n-1].first {
-		l.all = append(l.all, life{first: arrived})
+// contact is an event or a mark that names a key with a time to live.
+type contact struct {
+	// now is its journal time, and event that of the event itself.
+	now, event, ttl int64
+	// renews says that the key journals it, and replayed that it has samples or is a row.
+	renews, replayed bool
+}
+
+func (c contact) appendTo(r extsort.Record) extsort.Record {
+	return r.Int(arrivalPart).Int(c.now).Int(c.event).Int(c.ttl).Bool(c.renews).Bool(c.replayed)
+}
+
+// arrive takes the key's contacts in order of journal time, each without its arrivalPart.
+func (l *lives) arrive(r extsort.Record) {
+	c := contact{r.NextInt(), r.NextInt(), r.NextInt(), r.NextBool(), r.NextBool()}
+	n := len(l.all)
+	absent := n == 0 || l.all[n-1].Expired(c.now)
+	if n == 0 || absent && c.now > l.all[n-1].Born {
+		l.all = append(l.all, life{Life: eval.Life{TTL: c.ttl, Born: c.now, Renewed: c.now - c.ttl - 1}})
 	}
-	if renews {
-		l.expires = arrived + ttl
+	current := &l.all[len(l.all)-1]
+	if c.renews && (!absent || !eval.Predates(c.event, c.now, c.ttl)) {
+		current.Renew(c.now)
 	}
-	if replayed {
-		l.all[len(l.all)-1].left++
+	if c.replayed {
+		current.left++
 	}
 }
 
-// at returns the life that an event belongs to.
-func (l *lives) at(arrived int64) *life {
+// at returns the life of the contact at a journal time.
+func (l *lives) at(now int64) *life {
 	if len(l.all) == 0 {
-		l.all = append(l.all, life{first: arrived})
+		l.all = append(l.all, life{Life: eval.Life{Born: now}})
 	}
-	return &l.all[max(0, sort.Search(len(l.all), func(i int) bool { return l.all[i].first > arrived })-1)]
+	return &l.all[max(0, sort.Search(len(l.all), func(i int) bool { return l.all[i].Born > now })-1)]
 }
 
 // take returns the state for a replayed record, and releases it with the last one.

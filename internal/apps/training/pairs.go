@@ -13,8 +13,7 @@ import (
 )
 
 // The samples of together come from visitors, so those are replayed first, once for each replay of the items.
-// byVisitor has: grain key, the use, and either arrivalPart with the arguments of [lives.arrive] or the time by which
-// that use sorts, the order and samples.
+// byVisitor has: grain key, the use, and either a contact or the time by which that use sorts, the order and samples.
 
 // deletedSince reports whether a grain key was deleted after an event had arrived.
 func (c *computation) deletedSince(key string, arrived int64) bool {
@@ -50,7 +49,8 @@ func (c *computation) addVisits(t *plan.Target, fields plan.Row, from contributi
 	for u, at := range map[use]int64{pastSamples: o.time, liveSamples: o.arrived} {
 		replayed := visits.Update != nil && from.use.has(u)
 		if t.TtlMicros != 0 && (all.Update != nil || key == from.owner) {
-			c.record = c.record[:0].Text(key).Int(int64(u)).Int(arrivalPart).Int(o.arrived).Int(t.TtlMicros).Bool(replayed)
+			c.record = contact{o.arrived, o.arrived, t.TtlMicros, true, replayed}.
+				appendTo(c.record[:0].Text(key).Int(int64(u)))
 			err = cmp.Or(err, c.byVisitor.add(c.record))
 		}
 		if replayed {
@@ -83,7 +83,7 @@ func (c *computation) replayVisitors(ctx context.Context) error {
 		switch {
 		case u == pastSamples && !c.uses.has(pastRow), u == liveSamples && !c.uses.has(liveRow):
 		case part == arrivalPart:
-			current.arrive(r.NextInt(), r.NextInt(), true, r.NextBool())
+			current.arrive(r)
 		default:
 			o := nextOrder(&r)
 			state := current.at(o.arrived).take(nil)
@@ -102,7 +102,7 @@ func (c *computation) addPairs(pairs []*pb.Delivery, o order, u use) (err error)
 		_, name, _ := plan.SplitKey(key)
 		index := slices.IndexFunc(c.entities, func(e *entity) bool { return e.name == name })
 		if ttl := c.entities[index].roles[0].TtlMicros; ttl != 0 {
-			c.record = c.record[:0].Text(key).Int(arrivalPart).Int(o.arrived).Int(ttl).Bool(false).Bool(true)
+			c.record = contact{o.arrived, o.arrived, ttl, false, true}.appendTo(c.record[:0].Text(key))
 			err = cmp.Or(err, c.byKey.add(c.record))
 		}
 		c.record = o.appendTo(c.record[:0].Text(key).Int(int64(index))).Int(o.arrived)

@@ -8,6 +8,7 @@ import (
 	"github.com/granary-dev/granary/internal/base/extsort"
 	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -32,6 +33,15 @@ const (
 
 func (u use) has(any use) bool { return u&any != 0 }
 
+// contactTime takes the arrival of a record's event. A mark reaches its key later, but for the rows of the past it
+// belongs to the life of its event.
+func (u use) contactTime(o order, event int64) int64 {
+	if u.has(liveSamples) {
+		return o.arrived
+	}
+	return event
+}
+
 // These order the records of one key and journal time. An owner takes its events one by one. Other entities get them
 // only after the commit, so no decision of that commit sees them there.
 const foreignDecision, ownEvent, foreignEvent, foreignPairs = 0, 1, 2, 3
@@ -52,16 +62,20 @@ func (c *computation) replayByTime(ctx context.Context) error {
 			current, currentKey = lives{}, key
 		}
 		if index == arrivalPart {
-			current.arrive(r.NextInt(), r.NextInt(), r.NextBool(), r.NextBool())
+			current.arrive(r)
 			continue
 		}
-		o, life, u, e := nextOrder(&r), current.at(r.NextInt()), use(nextByte(&r)), c.entities[index]
+		o, event, u, e := nextOrder(&r), r.NextInt(), use(nextByte(&r)), c.entities[index]
+		life := current.at(u.contactTime(o, event))
 		state := life.take(e.layout)
+		if eval.Predates(event, life.Born, life.TTL) {
+			continue
+		}
 		if u.has(pastRow) {
-			err = c.addFeatures(state, arrival{key, life.first, index, o}, e.pastQueries, o.arrived)
+			err = c.addFeatures(state, arrival{key, life.Born, index, o}, e.pastQueries, o.arrived)
 		}
 		if err == nil && c.uses.has(liveRow) && u.has(liveSamples) {
-			err = c.addArrival(arrival{key, life.first, index, o}, u, r)
+			err = c.addArrival(arrival{key, life.Born, index, o}, u, r)
 		}
 		if err != nil {
 			return err
@@ -133,7 +147,7 @@ func (c *computation) replayByArrival(ctx context.Context) error {
 
 // addFeatures evaluates one entity for a row. Labels without a time count if they came by the journal time arrived.
 func (c *computation) addFeatures(state *pb.Entity, a arrival, queries []*pb.Query, arrived int64) error {
-	c.record = a.appendTo(c.record[:0]).Int(a.entity)
+	c.record = c.rowRecord(a.order).Int(a.entity)
 	if len(c.entities[a.entity].roles) > 1 {
 		c.record = c.record.Text(a.key)
 	}

@@ -21,7 +21,7 @@ func (c *computation) assemble(ctx context.Context, yield func(*Row, error) bool
 			return err
 		}
 		r := extsort.Record(record)
-		switch o, part := nextOrder(&r), r.NextInt(); part {
+		switch o, part := c.nextRowOrder(&r), r.NextInt(); part {
 		case eventPart:
 			if row != nil && !yield(c.complete(row), nil) {
 				return nil
@@ -71,10 +71,9 @@ func (r *Row) setLife(role string, life int64) {
 }
 
 func (c *computation) newRow(o order, r extsort.Record) (_ *Row, err error) {
-	n := len(c.Event.Columns)
 	row := &Row{Event: Event{Type: c.Event.Name, Arrived: o.arrived, Owner: r.NextText(), Seq: uint64(o.seq)},
-		ID: r.NextText(), Time: o.time, Values: make(plan.Row, n), Precisions: make([]aggregate.Precision, n),
-		Labels: make([]*pb.Label, len(c.Event.Labels)), now: c.now}
+		ID: r.NextText(), Time: o.time, Labels: make([]*pb.Label, len(c.Event.Labels)), now: c.now}
+	row.Reset(c.Event, nil)
 	if judgment := r.NextText(); judgment != "" {
 		row.Judgment = &pb.Judgment{}
 		err = row.Judgment.UnmarshalVT([]byte(judgment))
@@ -84,7 +83,7 @@ func (c *computation) newRow(o order, r extsort.Record) (_ *Row, err error) {
 	for range r.NextInt() {
 		row.Gone = append(row.Gone, r.NextText())
 	}
-	row.replayed = row.isLive(row.Time) && !c.missesHistory(row.Time)
+	row.replayed = o.live && !c.missesHistory(row.Time)
 	if c.WithJSON {
 		row.JSON = r.NextText()
 	}

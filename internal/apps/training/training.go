@@ -16,11 +16,9 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/cespare/xxhash/v2"
-
 	"github.com/granary-dev/granary/internal/base/extsort"
 	"github.com/granary-dev/granary/internal/base/pace"
-	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -49,8 +47,9 @@ func (e Event) id(declared *plan.Event, fields plan.Row) string {
 	return cmp.Or(e.Judgment.GetDecision().GetId(), e.Ranked.GetRanking().GetId(), declared.ID(fields))
 }
 
-// isLive takes the event time. The rows of an import arrive in no useful order, and long after their time.
-func (e Event) isLive(at int64) bool {
+// IsLive reports whether an event at an event time saw what had arrived before it. The rows of an import arrive in no
+// useful order, and long after their time.
+func (e Event) IsLive(at int64) bool {
 	return e.Live || !e.History && e.Arrived-at <= plan.MaxAhead.Microseconds()
 }
 
@@ -59,9 +58,8 @@ type Row struct {
 	Event
 	// Time is the event time in Unix microseconds.
 	Time int64
-	// Values and Precisions have an element for each of [plan.Event.Columns]. Only the selected ones are valid.
-	Values     plan.Row
-	Precisions []aggregate.Precision
+	// Row has all of [plan.Event.Columns]. Only the selected ones are valid.
+	eval.Row
 	// ID is the event's own or generated id, or "".
 	ID string
 	// Labels has the latest value of each of [plan.Event.Labels], or nil. Changes has the values that they took, in order.
@@ -89,6 +87,8 @@ type Query struct {
 	WithLabels bool
 	// From and To select the rows by event time, from From up to but excluding To. A bound of 0 is absent.
 	From, To int64
+	// ByArrival orders the live rows as they were decided, instead of by event time.
+	ByArrival bool
 	// Lists are for the derived values that no decision has journaled. They may be nil.
 	Lists *plan.Lists
 
@@ -101,7 +101,8 @@ type Query struct {
 	Reserve func(bytes int64) error
 }
 
-// Rows reads the app's events of all types, and then yields the rows in order of event time. The caller may keep them.
+// Rows reads the app's events of all types, and then yields the rows in order of event time or
+// [Query.ByArrival]. The caller may keep them.
 func (q Query) Rows(ctx context.Context, events iter.Seq2[Event, error]) iter.Seq2[*Row, error] {
 	return func(yield func(*Row, error) bool) {
 		c := newComputation(q)
@@ -143,7 +144,7 @@ type computation struct {
 	// fields and entities have what the selected columns need, and series fills those entities' features.
 	fields   []int
 	entities []*entity
-	series   map[uint32]bool
+	series   eval.Series
 	// computes says that they need a computed field, whose precision depends on all fields.
 	computes bool
 	// marked has the types of events whose labels those series need.
@@ -156,12 +157,12 @@ type computation struct {
 	// uses has those of all events.
 	uses use
 
-	// byKey has: grain key, and either arrivalPart with the arguments of [lives.arrive] or the index of the entity with
+	// byKey has: grain key, and either a contact or the index of the entity with
 	// the order, the event's arrival, the use, and samples.
 	// byArrival has: grain key, life, arrival, rank, the seq of an own event, order, the index of the entity, whether the
 	// event is a row, and samples.
-	// byTime has: order, and eventPart with the event, labelsPart with its labels, or the index of an entity with its
-	// key if it has several roles, its life if it has a time to live, and its features.
+	// byTime has: a rowRecord, and eventPart with the event, labelsPart with its labels, or the index of an entity with
+	// its key if it has several roles, its life if it has a time to live, and its features.
 	// byID has: id, type of event, and the labels or the event.
 	byKey, byArrival, byTime, byID, byVisitor sorter
 	record                                    extsort.Record
@@ -180,7 +181,7 @@ type entity struct {
 func (e *entity) expires() bool { return e.roles[0].TtlMicros != 0 }
 
 func newComputation(q Query) *computation {
-	c := &computation{Query: q, series: map[uint32]bool{}, marked: map[string]bool{}, visitors: map[string]bool{}}
+	c := &computation{Query: q, series: eval.Series{}, marked: map[string]bool{}, visitors: map[string]bool{}}
 	needed := make([]bool, len(q.Event.Columns))
 	for _, i := range q.Columns {
 		needed[i] = true
@@ -227,6 +228,9 @@ func (c *computation) addEntity(declared *plan.Entity, needed []bool) {
 		return
 	}
 	c.entities = append(c.entities, e)
+	if e.expires() {
+		c.markRenewals(declared)
+	}
 	for _, t := range e.roles {
 		for _, field := range t.KeyFields {
 			needed[field] = needed[field] || len(e.roles) > 1
@@ -234,15 +238,20 @@ func (c *computation) addEntity(declared *plan.Entity, needed []bool) {
 	}
 }
 
-// order is the place of an event in time. For item, see [rowOffset].
-type order struct{ time, arrived, owner, seq, item int64 }
-
-func (o order) appendTo(r extsort.Record) extsort.Record {
-	return r.Int(o.time).Int(o.arrived).Int(o.owner).Int(o.seq).Int(o.item)
-}
-
-func nextOrder(r *extsort.Record) order {
-	return order{r.NextInt(), r.NextInt(), r.NextInt(), r.NextInt(), r.NextInt()}
+// markRenewals adds the types of events whose marks renew an entity, whichever of its features are selected.
+func (c *computation) markRenewals(declared *plan.Entity) {
+	for i, query := range declared.Queries {
+		if query.Labels {
+			c.marked[declared.Features[i].Event] = true
+		}
+	}
+	for _, o := range c.App.Active.Owners {
+		for _, role := range o.Entities {
+			if spec.EntityOf(c.App.Active.Spec, role).GetName() == declared.Name {
+				c.marked[o.Event] = true
+			}
+		}
+	}
 }
 
 // distribute fills byKey and byID, and adds the events of the rows to byTime.
@@ -271,8 +280,8 @@ func (c *computation) add(e Event) error {
 		return nil
 	}
 	fields := declared.Read(e.JSON)
-	o := order{declared.Time(fields, e.Arrived), e.Arrived, int64(xxhash.Sum64String(e.Owner)), int64(e.Seq),
-		itemAt(e.Position)}
+	at := declared.Time(fields, e.Arrived)
+	o := order{at, e.Arrived, ownerHash(e.Owner), int64(e.Seq), itemAt(e.Position), e.IsLive(at)}
 	if declared == c.Event {
 		c.now = max(c.now, o.time)
 	}
@@ -302,7 +311,7 @@ func (c *computation) useOf(e Event, declared *plan.Event, o order) use {
 	switch {
 	case !c.isRow(declared, o):
 		return u
-	case e.isLive(o.time):
+	case o.live:
 		return u | liveRow
 	}
 	return u | pastRow
@@ -317,7 +326,7 @@ func (c *computation) late(o order) bool { return c.To != 0 && o.time >= c.To }
 
 func (c *computation) addEvent(e Event, fields plan.Row, o order, gone []string) error {
 	judgment, _ := e.Judgment.MarshalVT() // it cannot fail
-	c.record = o.appendTo(c.record[:0]).Int(eventPart).Text(e.Owner).Text(e.id(c.Event, fields)).Text(string(judgment)).
+	c.record = c.rowRecord(o).Int(eventPart).Text(e.Owner).Text(e.id(c.Event, fields)).Text(string(judgment)).
 		Bool(e.History).Bool(e.Live).Int(int64(len(gone)))
 	for _, key := range gone {
 		c.record = c.record.Text(key)
@@ -352,22 +361,19 @@ func (c *computation) addSamples(t *plan.Target, fields plan.Row, from contribut
 	if key == "" || c.deletedSince(key, arrived) || slices.Contains(from.fact.Gone, key) {
 		return nil
 	}
-	var all, needed aggregate.Builder
+	var needed *pb.Update
+	reaches := false
 	if !from.rowOnly {
-		t.Sample(&all, fields, from.fact, from.event.time, 0)
+		needed, reaches = c.series.Samples(t, fields, from.fact, from.event.time)
 	}
-	aggregate.Samples(all.Update, func(series uint32, s aggregate.Sample) {
-		if c.series[series] {
-			needed.Add(series, s)
-		}
-	})
 	if key == from.owner {
 		u |= owned
 	}
-	renews := from.fact.Label == nil && (all.Update != nil || u.has(owned))
-	replayed := u.has(pastRow|liveRow) || needed.Update != nil
+	renews := u.has(liveSamples) && (reaches || ownerHash(key) == o.owner)
+	replayed := u.has(pastRow|liveRow) || needed != nil
 	if t.TtlMicros != 0 && (renews || replayed) {
-		c.record = c.record[:0].Text(key).Int(arrivalPart).Int(arrived).Int(t.TtlMicros).Bool(renews).Bool(replayed)
+		c.record = contact{u.contactTime(o, arrived), arrived, t.TtlMicros, renews, replayed}.
+			appendTo(c.record[:0].Text(key))
 		if err := c.byKey.add(c.record); err != nil {
 			return err
 		}
@@ -376,7 +382,7 @@ func (c *computation) addSamples(t *plan.Target, fields plan.Row, from contribut
 		return nil
 	}
 	c.record = o.appendTo(c.record[:0].Text(key).Int(int64(index))).Int(arrived)
-	c.record = append(append(c.record, byte(u)), needed.Update.GetSamples()...)
+	c.record = append(append(c.record, byte(u)), needed.GetSamples()...)
 	return c.byKey.add(c.record)
 }
 

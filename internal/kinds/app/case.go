@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/review"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -104,7 +105,7 @@ func open(t *grains.Turn, s *pb.Case, e *pb.Open, p *pb.Preselection) error {
 		if v.Since = max(v.Since, l.Since); v.Open {
 			// The label was added again, and its new series are empty.
 			if again && (v.GetApplied() || v.Applied != nil && wasStopped(s)) {
-				sendMark(t, s, v, true)
+				sendMark(t, s, v, wasStopped(s))
 			}
 			continue
 		} else if v.Latest != nil && v.Item == 0 {
@@ -161,10 +162,10 @@ func applyLabel(t *grains.Turn, s *pb.Case, v *pb.Verdict) {
 	}
 	countLabel(t, s.Opened, v)
 	opened, was, is := subjectOf(s, v), v.GetApplied(), v.Latest.Value
-	first := v.Applied == nil
+	fact, marks := eval.Mark(v.Applied, v.Latest, wasStopped(s))
 	v.Applied = &is
-	if was != is || first && wasStopped(s) {
-		sendMark(t, s, v, first)
+	if marks {
+		sendMark(t, s, v, fact.Stopped)
 	}
 	evidence := evidenceOf(exampleKey(t.Key(), v.Item), opened)
 	if opened.Judgment != nil && evidence.Reports(v.Latest, v.Sampled, was) {
@@ -178,12 +179,12 @@ func wasDecided(e *pb.Open) bool {
 
 func wasStopped(s *pb.Case) bool { return s.Opened.Judgment.GetDecision().GetStopped() }
 
-// sendMark takes whether the series of the label have had no value for the event yet.
-func sendMark(t *grains.Turn, s *pb.Case, v *pb.Verdict, first bool) {
+// sendMark takes [plan.Fact.Stopped].
+func sendMark(t *grains.Turn, s *pb.Case, v *pb.Verdict, stopped bool) {
 	opened, label := subjectOf(s, v), proto.CloneOf(v.Latest)
 	label.Since = v.Since
 	t.Send(EntityGrain(opened.Owner), &pb.Event{Type: opened.Event.Type, Json: opened.Event.Json,
-		Mark: &pb.Mark{Label: label, Arrived: opened.Arrived, Stopped: first && wasStopped(s)}})
+		Mark: &pb.Mark{Label: label, Arrived: opened.Arrived, Stopped: stopped}})
 }
 
 func offer(t *grains.Turn, v *pb.Verdict, e *pb.Offer) {

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -169,42 +169,38 @@ func (r *router) routePendingCase() {
 // app has counted the event already, the windows end just before it.
 func (r *router) decide(id string) *pb.Judgment {
 	event, counted := r.stored.Event, r.event.Applied != 0
-	var unavailable []string
-	note := func(name string, degraded bool) {
-		if degraded {
-			unavailable = append(unavailable, name)
-		}
-	}
-	note("app", r.app.Degraded || counted)
-	r.row = event.Widen(append(r.row[:0], r.stored.Row...))
-	r.precisions = append(r.precisions[:0], make([]aggregate.Precision, len(event.Columns))...)
-	row, precisions, lists := r.row, r.precisions, &r.lists
-	token := tokenOf(r.Key(), r.event.Event, event.ID(row))
-	for i, t := range event.Targets {
-		first, end := t.FirstColumn, t.FirstColumn+len(t.Queries)
-		degraded := r.readFeatures(t, r.stored.GrainKeys[i], token, columns{row[first:end], precisions[first:end]})
-		note(t.Role, degraded)
-	}
-	listsDegraded := readLists(r.Reader, r.plan.Active.Spec, lists)
-	event.DeriveWith(row, precisions, lists)
+	r.noteDegraded("app", r.app.Degraded || counted)
+	r.token = tokenOf(r.Key(), r.event.Event, event.ID(r.stored.Row))
+	listsDegraded := readLists(r.Reader, r.plan.Active.Spec, &r.lists)
+	r.row.Reset(event, r.stored.Row)
+	r.row.Assemble(event, r.stored.GrainKeys, r, &r.lists)
 	trained := make([]*pb.Model, len(event.Decider.Models))
 	for i, m := range event.Decider.Models {
 		held := grains.Other[*pb.Models](r.Reader, modelRef(m.Key))
 		trained[i] = m.In(held.State)
-		note(m.Name, held.Degraded)
+		r.noteDegraded(m.Name, held.Degraded)
 	}
-	note("lists", listsDegraded)
-	decision := event.Decider.Decide(plan.Input{ID: id, Row: row, Precisions: precisions, Models: trained,
-		Lists: lists, History: r.event.Event.History})
-	decision.Unavailable = unavailable
-	return &pb.Judgment{Decision: decision, Values: event.EncodeValues(row, precisions)}
+	r.noteDegraded("lists", listsDegraded)
+	decision := event.Decider.Decide(plan.Input{ID: id, Row: r.row.Values, Precisions: r.row.Precisions, Models: trained,
+		Lists: &r.lists, History: r.event.Event.History})
+	decision.Unavailable = r.unavailable
+	return &pb.Judgment{Decision: decision, Values: event.EncodeValues(r.row.Values, r.row.Precisions)}
+}
+
+func (r *router) noteDegraded(name string, degraded bool) {
+	if degraded {
+		r.unavailable = append(r.unavailable, name)
+	}
+}
+
+// Read implements [eval.Store].
+func (r *router) Read(t *plan.Target, key string, features eval.Row) {
+	degraded := r.readFeatures(t, key, r.token, columns(features))
+	r.noteDegraded(t.Role, degraded)
 }
 
 // readFeatures fills the columns of one target from the owner's state, a response or a copy.
 func (r *router) readFeatures(t *plan.Target, key string, token uint64, into columns) (degraded bool) {
-	if key == "" {
-		return false
-	}
 	if response, called := r.Response(entityRef(key), token); called {
 		if t.StaleMicros == 0 {
 			r.routing.Token, r.holders = token, append(r.holders, key)

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/persistence/entry"
@@ -84,7 +85,7 @@ func toSameLife(r *grains.Reader, p *plan.App, mark *pb.Mark, aliases []plan.Ali
 		}
 		_, name, _ := plan.SplitKey(d.Key)
 		ttl := cmp.Or(p.Active.Entity(name), p.Newest().Entity(name)).TtlMicros
-		if ttl > 0 && mark.Arrived <= r.Now().UnixMicro()-ttl {
+		if eval.Predates(mark.Arrived, r.Now().UnixMicro(), ttl) {
 			d.Update.BornBefore = mark.Arrived + ttl
 		}
 		// A backfill may not have created the key yet, and a stopped event may have had no sample for it.

@@ -2,7 +2,6 @@ package app
 
 import (
 	"cmp"
-	"math"
 	"slices"
 	"time"
 
@@ -12,6 +11,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/base/memo"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -99,7 +99,7 @@ func serveFeatures(c *grains.Served, s *pb.Entity, request []byte) ([]byte, erro
 	}
 	aggregate.Read(s, held, func(view *pb.Entity) {
 		for _, q := range req.Queries {
-			value, precision := evaluate(view, q, at)
+			value, precision := eval.Feature(view, q, at)
 			values = plan.AppendValue(append(values, byte(precision)), value)
 		}
 	})
@@ -110,27 +110,16 @@ func serveFeatures(c *grains.Served, s *pb.Entity, request []byte) ([]byte, erro
 	return (&pb.EvaluateResponse{At: at, Stamp: req.Stamp, Values: values}).MarshalVT()
 }
 
-// evaluate takes an unpacked entity.
-func evaluate(view *pb.Entity, q *pb.Query, at int64) (any, aggregate.Precision) {
-	if aggregate.Of(view).Retired(q.Series) {
-		return nil, aggregate.Incomplete
-	}
-	return plan.EvaluateFor(view, q, at, math.MaxInt64)
-}
-
-// columns are the values of one target's features. An unknown value is null: a count of 0 would pass for a fact.
-type columns struct {
-	values     []any
-	precisions []aggregate.Precision
-}
+// columns are the features of one target.
+type columns eval.Row
 
 func (c columns) fromCopy(other grains.Copy[*pb.Entity], held [][]byte, queries []*pb.Query, at int64) {
 	aggregate.Read(other.State, held, func(view *pb.Entity) {
 		for i, q := range queries {
 			if other.Degraded && q.Series > view.Layout.GetLastSeries() {
-				c.precisions[i] = aggregate.Incomplete
+				c.Precisions[i] = aggregate.Incomplete
 			} else {
-				c.values[i], c.precisions[i] = evaluate(view, q, at)
+				c.Values[i], c.Precisions[i] = eval.Feature(view, q, at)
 			}
 		}
 	})
@@ -151,13 +140,13 @@ func (c columns) fromResponse(fetched grains.Fetched, stamp, token uint64, at in
 
 // decode sets all columns, and returns the tokens that follow the values.
 func (c columns) decode(data []byte) (tokens []byte) {
-	for i := range c.values {
+	for i := range c.Values {
 		if len(data) == 0 {
-			c.values[i], c.precisions[i] = nil, aggregate.Incomplete
+			c.Values[i], c.Precisions[i] = nil, aggregate.Incomplete
 			continue
 		}
-		c.precisions[i] = aggregate.Precision(data[0])
-		c.values[i], data = plan.ConsumeValue(data[1:])
+		c.Precisions[i] = aggregate.Precision(data[0])
+		c.Values[i], data = plan.ConsumeValue(data[1:])
 	}
 	return data
 }

@@ -123,9 +123,9 @@ func TestDegradedRetryDoesNotCountItself(t *testing.T) {
 	h.read(2, 0, 1)
 	borrowed := grains.Fetched{Response: h.read(3, 0, 2), Degraded: true}
 	for token, want := range map[uint64]any{1: nil, 2: nil, 3: int64(2), 4: int64(2)} {
-		c := columns{make([]any, 1), make([]aggregate.Precision, 1)}
+		c := columns{Values: make([]any, 1), Precisions: make([]aggregate.Precision, 1)}
 		c.fromResponse(borrowed, 0, token, h.served.Now.UnixMicro())
-		if c.values[0] != want || (c.precisions[0] == aggregate.Incomplete) != (want == nil) {
+		if c.Values[0] != want || (c.Precisions[0] == aggregate.Incomplete) != (want == nil) {
 			t.Errorf("event %d: got %v, want %v", token, c, want)
 		}
 	}
@@ -139,9 +139,9 @@ func TestDegradedDecisionUsesOnlyRecentValuesOfItsVersion(t *testing.T) {
 		later time.Duration
 		want  any
 	}{{stamp, time.Second, int64(3)}, {stamp, time.Hour, nil}, {stamp + 1, 0, nil}} {
-		c := columns{make([]any, 1), make([]aggregate.Precision, 1)}
+		c := columns{Values: make([]any, 1), Precisions: make([]aggregate.Precision, 1)}
 		c.fromResponse(grains.Fetched{Response: response, Degraded: true}, test.stamp, 1, at+test.later.Microseconds())
-		if c.values[0] != test.want || (c.precisions[0] == aggregate.Incomplete) != (test.want == nil) {
+		if c.Values[0] != test.want || (c.Precisions[0] == aggregate.Incomplete) != (test.want == nil) {
 			t.Errorf("%+v: got %v", test, c)
 		}
 	}

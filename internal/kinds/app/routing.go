@@ -7,6 +7,7 @@ import (
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -63,16 +64,19 @@ type router struct {
 	plan    *plan.App
 	stored  plan.Stored
 	routing *pb.Routing
+	// token identifies the event to other entities, and unavailable names what its decision could not read.
+	token       uint64
+	unavailable []string
 	*routerBuffers
 }
 
 // routerBuffers is the memory that a turn leaves to the next. A routing must not refer to it.
 type routerBuffers struct {
 	plan.Buffers
-	firstTurn  pb.Recheck
-	row        plan.Row
-	precisions []aggregate.Precision
-	lists      plan.Lists
+	firstTurn pb.Recheck
+	router    router
+	row       eval.Row
+	lists     plan.Lists
 	// holders are the entities that were asked to hold the event's samples.
 	holders []string
 	data    []byte
@@ -81,7 +85,7 @@ type routerBuffers struct {
 var routerPool = sync.Pool{New: func() any { return &routerBuffers{} }}
 
 func (b *routerBuffers) release() {
-	b.holders = b.holders[:0]
+	b.router, b.holders = router{}, b.holders[:0]
 	routerPool.Put(b)
 }
 
@@ -89,13 +93,15 @@ func (v ownerVersion) routeEvent(r *grains.Reader, s *pb.Entity, e *pb.Event) (*
 	b := routerPool.Get().(*routerBuffers)
 	defer b.release()
 	b.firstTurn = pb.Recheck{Event: e, Arrived: r.Now().UnixMicro(), Undecided: e.Mark == nil}
-	return (&router{Reader: r, version: v, owner: s, event: &b.firstTurn, first: true, routerBuffers: b}).route()
+	b.router = router{Reader: r, version: v, owner: s, event: &b.firstTurn, first: true, routerBuffers: b}
+	return b.router.route()
 }
 
 func (v ownerVersion) routeRecheck(r *grains.Reader, s *pb.Entity, e *pb.Recheck) (*pb.Routing, error) {
 	b := routerPool.Get().(*routerBuffers)
 	defer b.release()
-	return (&router{Reader: r, version: v, owner: s, event: e, routerBuffers: b}).route()
+	b.router = router{Reader: r, version: v, owner: s, event: e, routerBuffers: b}
+	return b.router.route()
 }
 
 func (r *router) route() (_ *pb.Routing, err error) {
