@@ -7,7 +7,7 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// Mark returns what a new value of a label tells the entities of its event, if anything. was is nil for the first value.
+// Mark returns what a new value of a label tells the entities of its event, if anything. was is nil at first.
 // Entities take an unlabelled event for false, but do not know a stopped one until it has a label.
 func Mark(was *bool, label *pb.Label, stopped bool) (_ plan.Fact, ok bool) {
 	fact := plan.Fact{Label: label, Stopped: stopped && was == nil}
