@@ -17,14 +17,16 @@ const readBytes = 1 << 20
 // sealer changes the manifests of its share of the shards that this node leads.
 type sealer struct {
 	*Archiver
-	share uint64
-	led   map[uint64]*leader
+	share   uint64
+	led     map[uint64]*leader
+	spacing spacing
 }
 
 // leader is the state of one shard during one term.
 type leader struct {
 	*Archiver
 	replica.History
+	spacing                *spacing
 	sealedAt, maintainedAt int64
 	place                  persistence.Place // after Sealed; finding it takes a scan from the floor
 	justSealed             bool
@@ -54,7 +56,7 @@ func (s *sealer) step(ctx context.Context) (busy bool) {
 			l = s.newLeader(h)
 		}
 		if s.led[r.Shard] = l; l != nil {
-			l.History = h
+			l.update(h)
 			busy = l.step(ctx) || busy
 		}
 	}
@@ -62,13 +64,18 @@ func (s *sealer) step(ctx context.Context) (busy bool) {
 }
 
 func (s *sealer) newLeader(h replica.History) *leader {
-	l := &leader{Archiver: s.Archiver, sealedAt: s.now()}
+	l := &leader{Archiver: s.Archiver, History: h, spacing: &s.spacing, sealedAt: s.now()}
 	// The first pass comes early, or frequent leader changes would put retention off forever.
 	l.maintainedAt = s.now() - s.cfg.RewriteInterval.Microseconds()*9/10
 	for _, g := range h.Segments {
 		l.sealedAt = cmp.Or(g.MaxTime, l.sealedAt)
 	}
 	return l
+}
+
+func (l *leader) update(h replica.History) {
+	l.spacing.observe(l.UnsealedBytes, h.UnsealedBytes)
+	l.History = h
 }
 
 func (l *leader) job(verb string) string { return fmt.Sprintf("%s shard %d", verb, l.Shard) }
@@ -105,7 +112,7 @@ func (l *leader) segmentBytes() int64 {
 
 func (l *leader) sealDue() bool {
 	// The quarter that stays in the log serves lagging followers and subscribers.
-	full := l.UnsealedBytes >= uint64(l.segmentBytes()+l.cfg.SealBytes/4)
+	full := l.UnsealedBytes >= uint64(l.segmentBytes()+l.cfg.SealBytes/4+l.spacing.delay(l.cfg.SealBytes))
 	old := l.LastEvent > l.Sealed && (l.elapsed(l.sealedAt, l.cfg.SealAge) || l.sealsEarly())
 	return l.Applied > l.Sealed && (full || old || l.pass != nil && l.pass.floor > l.Sealed)
 }
@@ -127,6 +134,7 @@ func (l *leader) seal(ctx context.Context) error {
 		return err
 	})
 	if err == nil {
+		l.spacing.sealed(min(l.segmentBytes(), int64(l.UnsealedBytes)))
 		l.propose(entry.ManifestChange{Add: []entry.Segment{info}}, func() {
 			l.place, l.sealedAt, l.justSealed = at, l.now(), true
 		})
