@@ -32,13 +32,14 @@ func (d *Debt) Sample(a *Archiver) float64 {
 
 func (d *Debt) update(led []replica.History, sealBytes uint64) float64 {
 	baselines, worst := make(map[uint64]uint64, len(led)), uint64(0)
+	normal := sealBytes + sealBytes/4 + uint64(maxDelay(int64(sealBytes)))
 	for _, h := range led {
 		baseline := h.UnsealedBytes
 		if last, ok := d.baselines[h.Shard]; ok {
 			baseline = min(baseline, last)
 		}
 		baselines[h.Shard] = baseline
-		worst = max(worst, h.UnsealedBytes-min(h.UnsealedBytes, max(baseline, sealBytes+sealBytes/4)))
+		worst = max(worst, h.UnsealedBytes-min(h.UnsealedBytes, max(baseline, normal)))
 	}
 	d.baselines = baselines
 	return float64(worst) / float64(max(sealBytes, minDebtUnit))

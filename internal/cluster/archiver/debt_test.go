@@ -9,9 +9,9 @@ import (
 func TestDebtCountsOnlyGrowth(t *testing.T) {
 	var d Debt
 	for i, step := range []struct{ segments, want float64 }{
-		{0, 0}, {1.25, 0}, {4.25, 3}, {2.25, 1},
+		{0, 0}, {1.75, 0}, {4.75, 3}, {2.75, 1},
 		{-1, 0}, // an outage, or another leader
-		{100, 0}, {101, 1}, {50, 0}, {52, 2}, {1, 0}, {2.25, 1},
+		{100, 0}, {101, 1}, {50, 0}, {52, 2}, {1, 0}, {2.75, 1},
 	} {
 		led := []replica.History{{Shard: 2}}
 		if step.segments >= 0 {

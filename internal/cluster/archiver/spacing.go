@@ -28,5 +28,12 @@ func (s *spacing) delay(sealBytes int64) int64 {
 	if s.awaited == 0 {
 		return 0
 	}
+	return maxDelay(sealBytes)
+}
+
+func maxDelay(sealBytes int64) int64 {
+	if sealBytes < minSpacedBytes {
+		return 0
+	}
 	return sealBytes / 2
 }
