@@ -103,11 +103,6 @@ func (s *smallGranary) addFigures(ctx context.Context, r result, decisions int64
 	if err != nil {
 		return err
 	}
-	m, err := s.metrics(ctx)
-	if err != nil {
-		return err
-	}
-	resident := min(float64(s.v.keys), m.sum(grainsMetric)/2) // evicted cards must not make the others look small
-	r[cardHeap] = (heap - s.emptyHeap) / max(resident, 1)
+	r[cardHeap] = (heap - s.emptyHeap) / float64(s.v.keys)
 	return nil
 }
