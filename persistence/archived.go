@@ -86,16 +86,16 @@ func (s *Store) scanSegment(ctx context.Context, info entry.Segment, after Place
 ) (entries []*entry.Reader, _ Place, _ error) {
 	upto = min(upto, info.Last)
 	r, err := s.openSegment(ctx, info)
-	hasKeys := true
-	if err == nil && filter.Kind != "" && filter.Prefix != "" {
-		hasKeys, err = r.HasPrefix(ctx, string(AppendGrain(nil, "", filter.Kind, filter.Prefix)))
+	if err != nil {
+		return nil, after, err
 	}
+	wanted, err := filter.wantedBlocks(ctx, r)
 	if err != nil {
 		return nil, after, err
 	}
 	for n := r.BlockOf(after.Index + 1); after.Index < upto && maxBytes > 0; n++ {
 		b := &r.Blocks()[n]
-		if !(hasKeys && filter.wants(b)) && b.Last <= upto && after.Data != AnyData {
+		if !wanted[n] && b.Last <= upto && after.Data != AnyData {
 			after.Index, after.Data = b.Last, cmp.Or(b.LastData, after.Data)
 			continue
 		}

@@ -121,7 +121,9 @@ func (s *Store) scanArchive(ctx context.Context, db pebble.Reader, shard uint64,
 	behind := after
 	info, err := findSegment(db, shard, after.Index+1)
 	skip := func(gone entry.Segment) { behind, err = Place{Index: min(gone.Last, upto), Data: AnyData}, nil }
-	if err == nil {
+	if err == nil && filter.Spans != nil && info.MaxTime < filter.NotBefore { // a scan does not need its place's Data
+		skip(info)
+	} else if err == nil {
 		entries, behind, err = s.scanSegment(ctx, info, after, upto, maxBytes, filter)
 		if errors.Is(err, entry.ErrCorrupt) && info.MaxTime < filter.NotBefore {
 			skip(info)

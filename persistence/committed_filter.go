@@ -1,6 +1,7 @@
 package persistence
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
@@ -20,6 +21,14 @@ type Filter struct {
 	Retained bool
 	// NoSnapshots means that the reader ignores snapshots. It is not sent to other nodes.
 	NoSnapshots bool
+	// Spans may be nil. It is not sent to other nodes.
+	Spans SpanFilter
+}
+
+// SpanFilter selects numbered records by the summaries of sealed blocks. Its dynamic type must be comparable.
+type SpanFilter interface {
+	// Wants reports whether a span may have wanted records. They were journaled from minTime to maxTime.
+	Wants(s segment.Span, minTime, maxTime int64) bool
 }
 
 // ExpiredError reports that retention has removed records that a reader wants.
@@ -51,6 +60,31 @@ func (f Filter) isZero() bool { return f == Filter{} }
 func (f Filter) wants(b *segment.Block) bool {
 	return b.MaxTime >= f.NotBefore && (f.Stream == "" || slices.Contains(b.Streams, f.Stream)) &&
 		(f.Kind == "" || slices.Contains(b.Kinds, f.Kind))
+}
+
+// wantedBlocks reports for each block of a segment whether it may have wanted records.
+func (f Filter) wantedBlocks(ctx context.Context, r *segment.Reader) (wanted []bool, err error) {
+	var spans [][]segment.Span
+	if f.Spans != nil {
+		spans, err = r.Spans(ctx)
+		if err != nil {
+			return nil, err
+		}
+	}
+	wanted = make([]bool, len(r.Blocks()))
+	for n := range wanted {
+		b := &r.Blocks()[n]
+		wantsSpan := func(s segment.Span) bool { return f.Spans.Wants(s, b.MinTime, b.MaxTime) }
+		wanted[n] = f.wants(b) && (spans == nil || slices.ContainsFunc(spans[n], wantsSpan))
+	}
+	if f.Kind == "" || f.Prefix == "" || !slices.Contains(wanted, true) {
+		return wanted, nil
+	}
+	hasKeys, err := r.HasPrefix(ctx, string(AppendGrain(nil, "", f.Kind, f.Prefix)))
+	if !hasKeys {
+		clear(wanted)
+	}
+	return wanted, err
 }
 
 func (f Filter) selection() segment.Selection {

@@ -7,14 +7,16 @@
 //
 //	blocks       entries, about 1 MiB per block before compression: an outline, then parts
 //	index pages  grains in name order, with the blocks and seqs of their records
+//	summary      optional: the classes of each block's records with their event times, then its own XXH64 (8)
 //	footer       size and XXH64 of each section; indexes, times, kinds and streams of each block; what each part holds
 //	trailer      "GSEG", format (4 bytes), footer size (4), XXH64 of the footer (8), XXH64 of all earlier bytes (8)
 //
 // Fixed-size integers are little-endian, and other numbers are varints. The last field is the checksum in the
 // manifest.
 //
-// Outlines, parts, pages and the footer are sections. A section is its uncompressed size as a varint, then Zstandard
-// frames.
+// Outlines, parts, pages, the summary and the footer are sections. A section is its uncompressed size as a varint, then
+// Zstandard frames. The footer does not mention the summary, which fills the space after the last page. So releases
+// that do not know summaries read the segment too.
 //
 // # Blocks
 //

@@ -156,10 +156,11 @@ func FuzzSection(f *testing.F) {
 			f.Add(must(r.expand(f.Context(), s, nil)))
 		}
 	}
+	f.Add(must(decompress(encode(&summary{[][]Span{{{Class{Kind: 1, Mark: true}, -5, 9}}, nil}}), nil)))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		_ = unpack(data, &columnBlock{}, 1<<14)
 		for _, v := range [][2]contents{{&page{}, &page{}}, {&footer{format: columnFormat}, &footer{format: columnFormat}},
-			{&footer{format: rowFormat}, &footer{format: rowFormat}}} {
+			{&footer{format: rowFormat}, &footer{format: rowFormat}}, {&summary{}, &summary{}}} {
 			if unpack(data, v[0], 1<<14) != nil {
 				continue
 			}

@@ -25,6 +25,7 @@ type Reader struct {
 	cache *Cache
 	info  Info
 	*footer
+	footerOffset int64
 }
 
 // Open reads the footer of the segment with the name, size and checksum in info. cache may be nil.
@@ -40,6 +41,7 @@ func Open(ctx context.Context, store archive.Store, info Info, cache *Cache) (*R
 	if r.footer, err = load(ctx, r, at.section, &footer{format: at.format}); err != nil {
 		return nil, err
 	}
+	r.footerOffset = at.offset
 	r.info = r.describe(info.Name, info.Size, info.Checksum)
 	return r, nil
 }

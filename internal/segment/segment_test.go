@@ -96,7 +96,8 @@ func readAll(t testing.TB, store archive.Store, info Info, cache *Cache) (entrie
 			return entries, err
 		}
 	}
-	return entries, nil
+	_, err = r.Spans(t.Context())
+	return entries, err
 }
 
 func sameEntry(a, b Entry) bool {

@@ -22,6 +22,8 @@ const defaultBlockBytes = 1 << 20
 type Writer struct {
 	// BlockBytes is the uncompressed size after which a block ends.
 	BlockBytes int
+	// NoSummary gives the bytes that releases without summaries wrote.
+	NoSummary bool
 
 	out    io.Writer
 	hash   *xxhash.Digest
@@ -31,6 +33,7 @@ type Writer struct {
 	footer footer
 	grains map[string]*Grain
 	open   blockBuilder
+	spans  summaryBuilder
 
 	reader entry.Reader
 	record entry.Record
@@ -40,7 +43,8 @@ type Writer struct {
 // NewWriter returns a writer of one segment.
 func NewWriter(w io.Writer) *Writer {
 	return &Writer{BlockBytes: defaultBlockBytes, out: w, hash: xxhash.New(), footer: footer{format: rowFormat},
-		grains: map[string]*Grain{}, open: blockBuilder{shuffles: map[string]bool{}}}
+		grains: map[string]*Grain{}, open: blockBuilder{shuffles: map[string]bool{}},
+		spans: summaryBuilder{positions: map[Class]int{}}}
 }
 
 // YieldWith makes the writer call a function between small units of work. A whole block takes tens of milliseconds.
@@ -87,6 +91,7 @@ func (w *Writer) add(e *Entry) error {
 		if w.open.addRecord(r, rows.row()); len(r.Key) == 0 {
 			continue
 		}
+		w.spans.add(r)
 		w.name = append(append(w.name[:0], r.Tenant...), 0)
 		w.name = append(append(append(w.name, r.Kind...), 0), r.Key...)
 		g := w.grains[string(w.name)]
@@ -102,6 +107,7 @@ func (w *Writer) closeBlock() {
 	if w.open.First == 0 || w.err != nil {
 		return
 	}
+	w.spans.closeBlock()
 	b, err := w.open.finish(w.writeSection)
 	w.footer.blocks, w.err = append(w.footer.blocks, b), cmp.Or(w.err, err)
 }
@@ -138,8 +144,12 @@ func (w *Writer) Finish(name string) (Info, error) {
 		}
 		w.footer.pages = append(w.footer.pages, pageRef{p.grains[0].Name, w.writeSection(encode(&p))})
 	}
-	footer := w.writeSection(encode(&w.footer))
 	le := binary.LittleEndian
+	if len(w.footer.pages) > 0 && !w.NoSummary {
+		s := w.writeSection(encode(&w.spans.summary))
+		w.write(le.AppendUint64(nil, s.checksum))
+	}
+	footer := w.writeSection(encode(&w.footer))
 	w.write(le.AppendUint64(le.AppendUint32(le.AppendUint32([]byte(magic), rowFormat), footer.size), footer.checksum))
 	checksum := w.hash.Sum64()
 	w.write(le.AppendUint64(nil, checksum))

@@ -104,14 +104,16 @@ func (a *Archiver) check(ctx context.Context, info segment.Info) (*peerv1.Archiv
 		}
 	}
 	a.suspect(info.Name)
-	if data := a.sealAgain(info); data != nil {
-		return &peerv1.ArchiveResponse{}, a.putBack(ctx, info, data)
+	for _, noSummary := range []bool{false, true} { // an older release may have sealed it
+		if data := a.sealAgain(info, noSummary); data != nil {
+			return &peerv1.ArchiveResponse{}, a.putBack(ctx, info, data)
+		}
 	}
 	return &peerv1.ArchiveResponse{NotFound: absent, Corrupt: !absent}, nil
 }
 
 // sealAgain returns the bytes of a segment if a local log still gives them.
-func (a *Archiver) sealAgain(info segment.Info) []byte {
+func (a *Archiver) sealAgain(info segment.Info, noSummary bool) []byte {
 	for _, h := range a.histories() {
 		i := slices.IndexFunc(h.Segments, func(s entry.Segment) bool { return s.Name == info.Name })
 		if i < 0 || h.Segments[i].First <= h.Truncated {
@@ -119,6 +121,7 @@ func (a *Archiver) sealAgain(info segment.Info) []byte {
 		}
 		var data bytes.Buffer
 		s, w := h.Segments[i], segment.NewWriter(&data)
+		w.NoSummary = noSummary
 		from := persistence.Place{Lineage: h.Shard, Index: s.First - 1, Data: persistence.AnyData}
 		if _, err := a.cfg.Store.WriteSegment(w, h.Shard, from, s.Last, math.MaxInt); err != nil {
 			continue
