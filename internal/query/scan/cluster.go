@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"iter"
-	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -21,9 +20,7 @@ import (
 )
 
 const (
-	// parallelism is how many shards one scan reads at once. Each holds one page.
-	parallelism = 16
-	pageStates  = 2048
+	pageStates = 2048
 	// clockSkew is how far ahead of this node a shard's journal time may be.
 	clockSkew = time.Second
 	// defaultRetry outlasts an election.
@@ -41,11 +38,6 @@ type Cluster struct {
 	ExpiredBefore func(context.Context, broker.Source) int64
 }
 
-type batch struct {
-	rows []Row
-	err  error
-}
-
 // Scan implements [Scanner].
 func (c *Cluster) Scan(ctx context.Context, r Request) iter.Seq2[[]Row, error] {
 	return func(yield func([]Row, error) bool) {
@@ -57,9 +49,9 @@ func (c *Cluster) Scan(ctx context.Context, r Request) iter.Seq2[[]Row, error] {
 			yield(nil, err)
 		case r.Keys.To != "" && r.Keys.From >= r.Keys.To:
 		case r.Source == Messages || !r.Keys.single():
-			c.scanShards(ctx, &r, yield)
+			readShards(ctx, c, &r, c.scanRange, yield)
 		case r.Source == Events:
-			c.scanHistory(ctx, &r, yield)
+			c.scanGrain(ctx, &r, yield)
 		default:
 			hash := persistence.GrainHash("", r.Name, r.Keys.From)
 			c.scanRange(ctx, &r, &scanv1.Cursor{FirstHash: hash, LastHash: hash}, yield, nil)
@@ -74,51 +66,7 @@ func (c *Cluster) checkAt(at int64) error {
 	return nil
 }
 
-// shardCursors returns a cursor at the start of each shard.
-func (c *Cluster) shardCursors() (cursors []*scanv1.Cursor) {
-	table := c.Router.Table()
-	for shard := range uint64(table.Len()) {
-		first, last := table.Range(shard + 1)
-		cursors = append(cursors, &scanv1.Cursor{FirstHash: first, LastHash: last})
-	}
-	return cursors
-}
-
-func (c *Cluster) scanShards(ctx context.Context, r *Request, yield func([]Row, error) bool) {
-	var workers sync.WaitGroup
-	batches, slots := make(chan batch), make(chan struct{}, parallelism)
-	working, cancel := context.WithCancel(ctx)
-	defer func() {
-		cancel()
-		for range batches { // waits for the workers
-		}
-	}()
-	var start func(*scanv1.Cursor)
-	start = func(cursor *scanv1.Cursor) {
-		workers.Go(func() {
-			slots <- struct{}{}
-			defer func() { <-slots }()
-			c.scanRange(working, r, cursor, func(rows []Row, err error) bool {
-				batches <- batch{rows, err}
-				return true
-			}, start)
-		})
-	}
-	for _, cursor := range c.shardCursors() {
-		start(cursor)
-	}
-	go func() {
-		workers.Wait()
-		close(batches)
-	}()
-	for b := range batches {
-		if !yield(b.rows, b.err) || b.err != nil {
-			return
-		}
-	}
-}
-
-// scanRange reads a range of hashes. If a split has given its upper part to another shard, it passes that to fork.
+// scanRange is a [rangeReader].
 func (c *Cluster) scanRange(
 	ctx context.Context, r *Request, cursor *scanv1.Cursor, yield func([]Row, error) bool, fork func(*scanv1.Cursor),
 ) {
@@ -164,43 +112,6 @@ func (c *Cluster) page(ctx context.Context, request *scanv1.PageRequest) (page *
 		return err
 	})
 	return page, err
-}
-
-// scanHistory reads one grain's events by their back pointers.
-func (c *Cluster) scanHistory(ctx context.Context, r *Request, yield func([]Row, error) bool) {
-	hash := persistence.GrainHash("", r.Name, r.Keys.From)
-	kind, ok := c.Catalog.Kind(r.Name)
-	if !ok {
-		yield(nil, answer.Invalid(answer.UnknownKind, "kind", "unknown kind %q", answer.Text(r.Name, 64)))
-		return
-	}
-	for from := uint64(0); ; {
-		var read *actors.Read
-		err := c.Read(ctx, hash, func() *actors.Read {
-			read = &actors.Read{History: &actors.History{Kind: kind, Key: r.Keys.From, From: from, Limit: 1000}}
-			return read
-		})
-		if read == nil || err != nil && (answer.Of(err).Reason != answer.HistoryExpired || read.Oldest <= from) {
-			yield(nil, err)
-			return
-		}
-		h := read.History
-		if err != nil { // history continues after missing records
-			from, h = read.Oldest, &actors.History{More: true}
-		}
-		if len(h.Records) == 0 || from == 0 && h.Records[0].Seq > 1 {
-			err = c.CheckGaps(ctx, *r, hash)
-		}
-		var rows []Row
-		for i := 0; err == nil && i < len(h.Records); i++ {
-			record := &h.Records[i]
-			rows, err = Extract(r, h.Lineage, record.Index, &record.Record, rows)
-			from = record.Seq + 1
-		}
-		if !yield(rows, err) || err != nil || !h.More {
-			return
-		}
-	}
 }
 
 // Read runs a read on the shard that has a hash. next makes each attempt.

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/granary-dev/granary/internal/base/pbwire"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	"github.com/granary-dev/granary/persistence/entry"
@@ -93,32 +94,25 @@ func (r *Request) appendMessages(rows []Row, shared Row, record *entry.Record) (
 
 // unpackAny returns the message name and value of a google.protobuf.Any that a turn encoded.
 func unpackAny(data []byte) (name string, value []byte) {
-	for len(data) > 0 {
-		number, _, tag := protowire.ConsumeTag(data)
-		field, n := protowire.ConsumeBytes(data[max(tag, 0):])
-		if tag < 0 || n < 0 {
-			break
-		}
-		if data = data[tag+n:]; number == 2 {
-			value = field
-		} else {
-			name = string(field)
-		}
-	}
-	return name[strings.LastIndexByte(name, '/')+1:], value
+	name = string(pbwire.Bytes(data, 1))
+	return name[strings.LastIndexByte(name, '/')+1:], pbwire.Bytes(data, 2)
 }
 
-// project appends the wanted top-level fields of a message. Malformed data stays, so that its reader reports it.
 func (r *Request) project(dst, data []byte) []byte {
 	if !r.Project {
 		return append(dst, data...)
 	}
-	for len(data) > 0 && len(r.Fields) > 0 {
+	return appendFields(dst, data, r.Fields)
+}
+
+// appendFields appends some top-level fields of a message. Malformed data stays, so that its reader reports it.
+func appendFields(dst, data []byte, fields []int32) []byte {
+	for len(data) > 0 && len(fields) > 0 {
 		number, _, n := protowire.ConsumeField(data)
 		if n < 0 {
 			return append(dst, data...)
 		}
-		if slices.Contains(r.Fields, int32(number)) {
+		if slices.Contains(fields, int32(number)) {
 			dst = append(dst, data[:n]...)
 		}
 		data = data[n:]

@@ -9,6 +9,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
@@ -29,6 +30,7 @@ const (
 var pageMethod = shardcall.NewJob("granary.scan.v1/Page", func(m *scanv1.PageRequest) shardcall.Step[scanv1.Page] {
 	p := &page{Request: requestOf(m), cursor: m.Cursor, limit: max(1, int(m.Limit)), version: m.Version,
 		reportExpired: m.ReportExpired, unpaced: m.Unpaced}
+	p.spans = newSpanFilter(&p.Request)
 	p.rows.Reset(0)
 	return p.step
 })
@@ -72,6 +74,7 @@ func (j *JournalPage) Read(
 // page builds one response on a shard's leader.
 type page struct {
 	Request
+	spans   *spanFilter
 	cursor  *scanv1.Cursor
 	limit   int
 	version uint32
@@ -86,9 +89,10 @@ type page struct {
 	rows   entry.Builder
 	done   bool
 
-	record    entry.Record
-	extracted []Row
-	projected []byte
+	record           entry.Record
+	extracted        []Row
+	projected, value []byte
+	decoded          uint64
 }
 
 func (p *page) step(s *actors.Shard) (*scanv1.Page, *actors.Background, error) {
@@ -150,12 +154,8 @@ func (p *page) filter() persistence.Filter {
 	if p.Source == Messages {
 		source := p.messageSource()
 		f.Stream, f.Kind, f.Prefix = source.Stream, source.Kind, source.Prefix
-	} else if p.Source == Events && p.Keys.To != "" { // a segment's index omits deferred replies
-		n := 0
-		for n < min(len(p.Keys.From), len(p.Keys.To)) && p.Keys.From[n] == p.Keys.To[n] {
-			n++
-		}
-		f.Prefix = p.Keys.From[:n]
+	} else if p.Source == Events { // a segment's index omits deferred replies
+		f.Prefix, f.Spans = p.Keys.prefix(), p.spans
 	}
 	return f
 }
@@ -172,6 +172,7 @@ func (p *page) readJournal(ctx context.Context, store *persistence.Store, shard 
 	j := JournalPage{Store: store, Shard: shard, End: c.End,
 		At: persistence.Place{Lineage: shard, Index: c.Index, Data: c.Data}}
 	err := j.Read(ctx, p.filter(), p.full, p.addEntry)
+	recordsRead.Add(p.decoded)
 	if _, expired := errors.AsType[*persistence.ExpiredError](err); expired {
 		return actors.Fail(actors.Expired, "some history of %s has expired", p.Name)
 	} else if err != nil {
@@ -188,8 +189,8 @@ func (p *page) readJournal(ctx context.Context, store *persistence.Store, shard 
 }
 
 // late reports whether the scan ends before a journal time, which never decreases within a shard.
-func (p *page) late(time int64) bool {
-	return p.At != 0 && time > p.At || p.Time.To != 0 && time >= p.Time.To
+func (r *Request) late(time int64) bool {
+	return r.At != 0 && time > r.At || r.Time.To != 0 && time >= r.Time.To
 }
 
 func (p *page) next(e *entry.Reader, r *entry.Record) (bool, error) {
@@ -205,6 +206,10 @@ func (p *page) addEntry(e *entry.Reader) error {
 		more, err := p.next(e, r)
 		if !more {
 			return err
+		}
+		p.decoded++
+		if len(p.AppEvents) > 0 && !p.spans.Wants(segment.SpanOf(r), r.Time, r.Time) {
+			continue
 		}
 		// The halves of a split both have the earlier records.
 		if hash := persistence.GrainHash(r.Tenant, r.Kind, r.Key); hash < p.cursor.FirstHash || hash > p.cursor.LastHash {
@@ -222,6 +227,10 @@ func (p *page) addEntry(e *entry.Reader) error {
 			if row.Type != "" || len(p.Fields) == 0 {
 				p.projected = p.project(p.projected[:0], row.Data)
 				row.Data = p.projected
+			}
+			if len(p.ValueFields) > 0 && row.Value != nil {
+				p.value = p.projectValue(p.value[:0], row.Value)
+				row.Value = p.value
 			}
 			appendRow(&p.rows, row)
 		}

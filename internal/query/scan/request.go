@@ -19,7 +19,7 @@ const (
 	records
 )
 
-// Request selects rows. All its conditions are applied exactly, on the nodes that hold the data.
+// Request selects rows. Except for the hints, its conditions are applied exactly, on the nodes that hold the data.
 type Request struct {
 	Source Source
 	// Name is the kind or, for Messages, the stream or topic.
@@ -40,6 +40,13 @@ type Request struct {
 	Fields  []int32
 	// Details fills the row's ID, Source, Grain, Reason, Reply, Value and Headers.
 	Details bool
+
+	// These are hints for Events, which a leader may ignore. Each is absent if it is empty. A wanted record matches one
+	// of AppEvents, and ValueFields are the wanted top-level fields of its Value.
+	AppEvents   []AppEvents
+	ValueFields []int32
+	// DecisionFields, with ValueFields, cuts an app's judgment down to these fields of its decision.
+	DecisionFields []int32
 }
 
 // KeyRange holds the keys from From up to but excluding To, in byte order. An empty To means no upper bound.
@@ -63,12 +70,21 @@ func (r KeyRange) has(key []byte) bool {
 	return string(key) >= r.From && (r.To == "" || string(key) < r.To)
 }
 
+// prefix returns what all keys of the range start with.
+func (r KeyRange) prefix() string {
+	n := 0
+	for n < min(len(r.From), len(r.To)) && r.From[n] == r.To[n] {
+		n++
+	}
+	return r.From[:n]
+}
+
 func (r KeyRange) single() bool { return r.To == r.From+"\x00" }
 
 // Interval holds the times from From up to but excluding To. A bound of 0 is absent.
 type Interval struct{ From, To int64 }
 
-func (i Interval) has(t int64) bool { return (i.From == 0 || t >= i.From) && (i.To == 0 || t < i.To) }
+func (i Interval) has(t int64) bool { return i.overlaps(t, t) }
 
 // Outcome is what became of an event.
 type Outcome uint8

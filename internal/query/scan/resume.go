@@ -24,6 +24,10 @@ type Page struct {
 // cursor's hashes must be within one initial shard.
 func ReadPage(ctx context.Context, shards shardcall.Caller, r Request, cursor *scanv1.Cursor) (*Page, error) {
 	defer pace.Resume(ctx) // the leader pays for the page
+	return readPage(ctx, shards, &r, cursor)
+}
+
+func readPage(ctx context.Context, shards shardcall.Caller, r *Request, cursor *scanv1.Cursor) (*Page, error) {
 	request, p := r.toProto(), &Page{}
 	request.Cursor, request.ReportExpired = cursor, true
 	request.Unpaced = pace.Overdue(ctx)

@@ -7,7 +7,13 @@ package scan
 import (
 	"context"
 	"iter"
+	"sync/atomic"
 )
+
+var recordsRead atomic.Uint64
+
+// RecordsRead returns how many journal records this process has decoded for scans, whether or not they were selected.
+func RecordsRead() uint64 { return recordsRead.Load() }
 
 // Scanner reads rows.
 type Scanner interface {

@@ -61,9 +61,15 @@ type PageRequest struct {
 	// Set expired_before, and do not fail at an abandoned segment.
 	ReportExpired bool `protobuf:"varint,18,opt,name=report_expired,json=reportExpired,proto3" json:"report_expired,omitempty"`
 	// The query has used half of its time limit, so the page does not pay for its CPU time.
-	Unpaced       bool `protobuf:"varint,19,opt,name=unpaced,proto3" json:"unpaced,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Unpaced bool `protobuf:"varint,19,opt,name=unpaced,proto3" json:"unpaced,omitempty"`
+	// If there are any, the caller wants only the records that match one.
+	AppEvents []*AppEvents `protobuf:"bytes,20,rep,name=app_events,json=appEvents,proto3" json:"app_events,omitempty"`
+	// If there are any, the caller wants only these fields of a turn's value.
+	ValueFields []int32 `protobuf:"varint,21,rep,packed,name=value_fields,json=valueFields,proto3" json:"value_fields,omitempty"`
+	// If there are any, the caller wants only these fields of an app's decision, without its values.
+	DecisionFields []int32 `protobuf:"varint,22,rep,packed,name=decision_fields,json=decisionFields,proto3" json:"decision_fields,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *PageRequest) Reset() {
@@ -229,6 +235,127 @@ func (x *PageRequest) GetUnpaced() bool {
 	return false
 }
 
+func (x *PageRequest) GetAppEvents() []*AppEvents {
+	if x != nil {
+		return x.AppEvents
+	}
+	return nil
+}
+
+func (x *PageRequest) GetValueFields() []int32 {
+	if x != nil {
+		return x.ValueFields
+	}
+	return nil
+}
+
+func (x *PageRequest) GetDecisionFields() []int32 {
+	if x != nil {
+		return x.DecisionFields
+	}
+	return nil
+}
+
+// AppEvents selects stored events of an app. Times are in Unix microseconds, and 0 is no bound.
+type AppEvents struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The app.
+	App string `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	// The type of event. Empty means all.
+	Type string `protobuf:"bytes,2,opt,name=type,proto3" json:"type,omitempty"`
+	// Select the marks of the events instead.
+	Marks bool `protobuf:"varint,3,opt,name=marks,proto3" json:"marks,omitempty"`
+	// First event time.
+	EventTimeFrom int64 `protobuf:"varint,4,opt,name=event_time_from,json=eventTimeFrom,proto3" json:"event_time_from,omitempty"`
+	// Event time after the last one.
+	EventTimeTo int64 `protobuf:"varint,5,opt,name=event_time_to,json=eventTimeTo,proto3" json:"event_time_to,omitempty"`
+	// First journal time.
+	TimeFrom int64 `protobuf:"varint,6,opt,name=time_from,json=timeFrom,proto3" json:"time_from,omitempty"`
+	// Journal time after the last one.
+	TimeTo        int64 `protobuf:"varint,7,opt,name=time_to,json=timeTo,proto3" json:"time_to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AppEvents) Reset() {
+	*x = AppEvents{}
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AppEvents) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AppEvents) ProtoMessage() {}
+
+func (x *AppEvents) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AppEvents.ProtoReflect.Descriptor instead.
+func (*AppEvents) Descriptor() ([]byte, []int) {
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *AppEvents) GetApp() string {
+	if x != nil {
+		return x.App
+	}
+	return ""
+}
+
+func (x *AppEvents) GetType() string {
+	if x != nil {
+		return x.Type
+	}
+	return ""
+}
+
+func (x *AppEvents) GetMarks() bool {
+	if x != nil {
+		return x.Marks
+	}
+	return false
+}
+
+func (x *AppEvents) GetEventTimeFrom() int64 {
+	if x != nil {
+		return x.EventTimeFrom
+	}
+	return 0
+}
+
+func (x *AppEvents) GetEventTimeTo() int64 {
+	if x != nil {
+		return x.EventTimeTo
+	}
+	return 0
+}
+
+func (x *AppEvents) GetTimeFrom() int64 {
+	if x != nil {
+		return x.TimeFrom
+	}
+	return 0
+}
+
+func (x *AppEvents) GetTimeTo() int64 {
+	if x != nil {
+		return x.TimeTo
+	}
+	return 0
+}
+
 // Cursor is the progress in a range of grain hashes. After a split it is valid in both halves.
 type Cursor struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -250,7 +377,7 @@ type Cursor struct {
 
 func (x *Cursor) Reset() {
 	*x = Cursor{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[1]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -262,7 +389,7 @@ func (x *Cursor) String() string {
 func (*Cursor) ProtoMessage() {}
 
 func (x *Cursor) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[1]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -275,7 +402,7 @@ func (x *Cursor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cursor.ProtoReflect.Descriptor instead.
 func (*Cursor) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{1}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Cursor) GetFirstHash() uint64 {
@@ -337,7 +464,7 @@ type Page struct {
 
 func (x *Page) Reset() {
 	*x = Page{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[2]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -349,7 +476,7 @@ func (x *Page) String() string {
 func (*Page) ProtoMessage() {}
 
 func (x *Page) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[2]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -362,7 +489,7 @@ func (x *Page) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Page.ProtoReflect.Descriptor instead.
 func (*Page) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{2}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Page) GetRows() []byte {
@@ -408,7 +535,7 @@ type ReplaceRequest struct {
 
 func (x *ReplaceRequest) Reset() {
 	*x = ReplaceRequest{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[3]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -420,7 +547,7 @@ func (x *ReplaceRequest) String() string {
 func (*ReplaceRequest) ProtoMessage() {}
 
 func (x *ReplaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[3]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -433,7 +560,7 @@ func (x *ReplaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceRequest) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{3}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ReplaceRequest) GetKind() string {
@@ -474,7 +601,7 @@ type RebuiltState struct {
 
 func (x *RebuiltState) Reset() {
 	*x = RebuiltState{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[4]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -486,7 +613,7 @@ func (x *RebuiltState) String() string {
 func (*RebuiltState) ProtoMessage() {}
 
 func (x *RebuiltState) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[4]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -499,7 +626,7 @@ func (x *RebuiltState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuiltState.ProtoReflect.Descriptor instead.
 func (*RebuiltState) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{4}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RebuiltState) GetKey() string {
@@ -541,7 +668,7 @@ type ReplaceResponse struct {
 
 func (x *ReplaceResponse) Reset() {
 	*x = ReplaceResponse{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[5]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -553,7 +680,7 @@ func (x *ReplaceResponse) String() string {
 func (*ReplaceResponse) ProtoMessage() {}
 
 func (x *ReplaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[5]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -566,7 +693,7 @@ func (x *ReplaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceResponse) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{5}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ReplaceResponse) GetResults() []*ReplaceResult {
@@ -591,7 +718,7 @@ type ReplaceResult struct {
 
 func (x *ReplaceResult) Reset() {
 	*x = ReplaceResult{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[6]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -603,7 +730,7 @@ func (x *ReplaceResult) String() string {
 func (*ReplaceResult) ProtoMessage() {}
 
 func (x *ReplaceResult) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[6]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -616,7 +743,7 @@ func (x *ReplaceResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceResult.ProtoReflect.Descriptor instead.
 func (*ReplaceResult) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{6}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ReplaceResult) GetOutcome() uint32 {
@@ -644,7 +771,7 @@ var File_granary_scan_v1_scan_proto protoreflect.FileDescriptor
 
 const file_granary_scan_v1_scan_proto_rawDesc = "" +
 	"\n" +
-	"\x1agranary/scan/v1/scan.proto\x12\x0fgranary.scan.v1\"\x97\x04\n" +
+	"\x1agranary/scan/v1/scan.proto\x12\x0fgranary.scan.v1\"\x9e\x05\n" +
 	"\vPageRequest\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\rR\x06source\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -665,7 +792,19 @@ const file_granary_scan_v1_scan_proto_rawDesc = "" +
 	"\x05limit\x18\x10 \x01(\rR\x05limit\x12\x18\n" +
 	"\aversion\x18\x11 \x01(\rR\aversion\x12%\n" +
 	"\x0ereport_expired\x18\x12 \x01(\bR\rreportExpired\x12\x18\n" +
-	"\aunpaced\x18\x13 \x01(\bR\aunpaced\"\x92\x01\n" +
+	"\aunpaced\x18\x13 \x01(\bR\aunpaced\x129\n" +
+	"\n" +
+	"app_events\x18\x14 \x03(\v2\x1a.granary.scan.v1.AppEventsR\tappEvents\x12!\n" +
+	"\fvalue_fields\x18\x15 \x03(\x05R\vvalueFields\x12'\n" +
+	"\x0fdecision_fields\x18\x16 \x03(\x05R\x0edecisionFields\"\xc9\x01\n" +
+	"\tAppEvents\x12\x10\n" +
+	"\x03app\x18\x01 \x01(\tR\x03app\x12\x12\n" +
+	"\x04type\x18\x02 \x01(\tR\x04type\x12\x14\n" +
+	"\x05marks\x18\x03 \x01(\bR\x05marks\x12&\n" +
+	"\x0fevent_time_from\x18\x04 \x01(\x03R\reventTimeFrom\x12\"\n" +
+	"\revent_time_to\x18\x05 \x01(\x03R\veventTimeTo\x12\x1b\n" +
+	"\ttime_from\x18\x06 \x01(\x03R\btimeFrom\x12\x17\n" +
+	"\atime_to\x18\a \x01(\x03R\x06timeTo\"\x92\x01\n" +
 	"\x06Cursor\x12\x1d\n" +
 	"\n" +
 	"first_hash\x18\x01 \x01(\x06R\tfirstHash\x12\x1b\n" +
@@ -707,26 +846,28 @@ func file_granary_scan_v1_scan_proto_rawDescGZIP() []byte {
 	return file_granary_scan_v1_scan_proto_rawDescData
 }
 
-var file_granary_scan_v1_scan_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_granary_scan_v1_scan_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_granary_scan_v1_scan_proto_goTypes = []any{
 	(*PageRequest)(nil),     // 0: granary.scan.v1.PageRequest
-	(*Cursor)(nil),          // 1: granary.scan.v1.Cursor
-	(*Page)(nil),            // 2: granary.scan.v1.Page
-	(*ReplaceRequest)(nil),  // 3: granary.scan.v1.ReplaceRequest
-	(*RebuiltState)(nil),    // 4: granary.scan.v1.RebuiltState
-	(*ReplaceResponse)(nil), // 5: granary.scan.v1.ReplaceResponse
-	(*ReplaceResult)(nil),   // 6: granary.scan.v1.ReplaceResult
+	(*AppEvents)(nil),       // 1: granary.scan.v1.AppEvents
+	(*Cursor)(nil),          // 2: granary.scan.v1.Cursor
+	(*Page)(nil),            // 3: granary.scan.v1.Page
+	(*ReplaceRequest)(nil),  // 4: granary.scan.v1.ReplaceRequest
+	(*RebuiltState)(nil),    // 5: granary.scan.v1.RebuiltState
+	(*ReplaceResponse)(nil), // 6: granary.scan.v1.ReplaceResponse
+	(*ReplaceResult)(nil),   // 7: granary.scan.v1.ReplaceResult
 }
 var file_granary_scan_v1_scan_proto_depIdxs = []int32{
-	1, // 0: granary.scan.v1.PageRequest.cursor:type_name -> granary.scan.v1.Cursor
-	1, // 1: granary.scan.v1.Page.next:type_name -> granary.scan.v1.Cursor
-	4, // 2: granary.scan.v1.ReplaceRequest.states:type_name -> granary.scan.v1.RebuiltState
-	6, // 3: granary.scan.v1.ReplaceResponse.results:type_name -> granary.scan.v1.ReplaceResult
-	4, // [4:4] is the sub-list for method output_type
-	4, // [4:4] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	2, // 0: granary.scan.v1.PageRequest.cursor:type_name -> granary.scan.v1.Cursor
+	1, // 1: granary.scan.v1.PageRequest.app_events:type_name -> granary.scan.v1.AppEvents
+	2, // 2: granary.scan.v1.Page.next:type_name -> granary.scan.v1.Cursor
+	5, // 3: granary.scan.v1.ReplaceRequest.states:type_name -> granary.scan.v1.RebuiltState
+	7, // 4: granary.scan.v1.ReplaceResponse.results:type_name -> granary.scan.v1.ReplaceResult
+	5, // [5:5] is the sub-list for method output_type
+	5, // [5:5] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_granary_scan_v1_scan_proto_init() }
@@ -740,7 +881,7 @@ func file_granary_scan_v1_scan_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_scan_v1_scan_proto_rawDesc), len(file_granary_scan_v1_scan_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,57 @@
+package scan
+
+import (
+	"context"
+	"sync"
+
+	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
+)
+
+// parallelism is how many shards one scan reads at once. Each holds one page.
+const parallelism = 16
+
+// rangeReader reads a range of hashes. If a split has given its upper part to another shard, it passes that to fork.
+type rangeReader[T any] func(
+	ctx context.Context, r *Request, cursor *scanv1.Cursor, yield func(T, error) bool, fork func(*scanv1.Cursor))
+
+// readShards yields what read finds in each shard, until the first error.
+func readShards[T any](ctx context.Context, c *Cluster, r *Request, read rangeReader[T], yield func(T, error) bool) {
+	type result struct {
+		value T
+		err   error
+	}
+	var workers sync.WaitGroup
+	results, slots := make(chan result), make(chan struct{}, parallelism)
+	working, cancel := context.WithCancel(ctx)
+	defer func() {
+		cancel()
+		for range results { // waits for the workers
+		}
+	}()
+	send := func(value T, err error) bool {
+		results <- result{value, err}
+		return true
+	}
+	var start func(*scanv1.Cursor)
+	start = func(cursor *scanv1.Cursor) {
+		workers.Go(func() {
+			slots <- struct{}{}
+			defer func() { <-slots }()
+			read(working, r, cursor, send, start)
+		})
+	}
+	table := c.Router.Table()
+	for shard := range uint64(table.Len()) {
+		first, last := table.Range(shard + 1)
+		start(&scanv1.Cursor{FirstHash: first, LastHash: last})
+	}
+	go func() {
+		workers.Wait()
+		close(results)
+	}()
+	for next := range results {
+		if !yield(next.value, next.err) || next.err != nil {
+			return
+		}
+	}
+}
