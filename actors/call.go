@@ -1,6 +1,10 @@
 package actors
 
-import "google.golang.org/protobuf/proto"
+import (
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/persistence"
+)
 
 // Call runs a registered method on the leader of a shard, as part of a [Read] or a [Settle]. Request and Response are
 // opaque, so a new method needs no change to forwarding. A leader without the method answers LogicMissing.
@@ -53,6 +57,22 @@ func (p Peeker) State(kind, key string) (state proto.Message, seq uint64, time i
 	s.residents.touch(a)
 	return a.state, a.seq, a.time, nil
 }
+
+// Knows reports whether an event with an id would be a duplicate or a conflict. It fails if the grain cannot be loaded.
+func (p Peeker) Knows(kind, key, source, id string) (bool, error) {
+	_, _, _, err := p.State(kind, key)
+	if err != nil || id == "" {
+		return false, err
+	}
+	s := p.shard
+	definition, _ := s.cfg.Catalog.Kind(kind)
+	s.keyBuf = persistence.AppendGrain(s.keyBuf[:0], "", kind, key)
+	_, known, err := s.known(s.journal.wall, persistence.IDHash(s.keyBuf, source, id), definition.IDWindow.Microseconds())
+	return known, err
+}
+
+// Supports reports whether a cluster version is active.
+func (p Peeker) Supports(version uint32) bool { return p.shard.supports(version) }
 
 // RegisterWrite declares a method that is never resent once a shard may have run it. Its response is held until all
 // that it saw and wrote is committed.

@@ -70,6 +70,15 @@ type Event struct {
 	Trace   []byte
 	// Sequence of the producer; 0 outside a producer session.
 	Sequence uint64
+	// Transient is further fields of Message in wire form, which are neither journaled nor compared with those of a
+	// duplicate. Only the lookups and the evaluate function of [grains.OnRead] may use them. It needs cluster version 6.
+	Transient []byte
+}
+
+// WireMessage returns Message in wire form, including its transient fields.
+func (e *Event) WireMessage() []byte {
+	n := len(e.Payload)
+	return append(e.Payload[:n:n], e.Transient...)
 }
 
 // Link ties a batch of a producer to what the same stream sent to the same shard before.

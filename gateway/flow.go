@@ -130,7 +130,7 @@ type pacedRouter struct {
 func (r pacedRouter) Publish(ctx context.Context, shard uint64, b *actors.Batch, wait bool) error {
 	cost := costOfEvent * len(b.Events)
 	for i := range b.Events {
-		cost += len(b.Events[i].Payload)
+		cost += len(b.Events[i].Payload) + len(b.Events[i].Transient)
 	}
 	ticket, refusal := r.pub.awaitTicket(ctx, r.source, cost, 1, nil)
 	if refusal != nil {

@@ -49,9 +49,12 @@ type Batch struct {
 	// version is the number of the active one.
 	version  uint32
 	upgraded bool
-	// history, live, decides and waves must be set before the first event.
-	history, live, decides bool
-	waves                  *waves
+	// history, live, decides and ordered must be set before the first event.
+	history, live, decides, ordered bool
+	// An ordered batch keeps each event's row. The index of an event moves from unscheduled to waves, and then to running.
+	rows        []plan.Row
+	unscheduled []int
+	waves       [][]int
 	// faults is nil for events that are not live.
 	faults *faultcount.Event
 
@@ -120,8 +123,9 @@ func (b *Batch) Add(json, fallbackID string) *plan.FieldError {
 		e.Time = max(1, at*1000) // 0 would mean none
 	}
 	e.Key = b.routed.OwnerKey(row, spread)
-	if b.waves != nil {
-		b.waves.add(len(b.events), b.routed, row, e.Key, e.Time/1000)
+	if b.ordered {
+		b.rows = append(b.rows, row)
+		b.unscheduled = append(b.unscheduled, len(b.events))
 	}
 	b.steps = max(b.steps, b.routed.Steps(row))
 	b.events = append(b.events, e)
@@ -200,9 +204,7 @@ func (b *Batch) configure(req *appv1.SendEventsRequest) error {
 		return answer.Invalid(answer.TooManyEvents, "events", "their decisions would have more than %d values; send at "+
 			"most %d, or omit the decisions", maxDecisionValues, maxDecisionValues/len(b.routed.Columns))
 	}
-	if inWaves {
-		b.waves = &waves{keys: map[string]*keyWaves{}}
-	}
+	b.ordered = inWaves
 	return nil
 }
 
@@ -259,7 +261,7 @@ func (b *Batch) StartVia(ctx context.Context, router routing.Router, bulk, waitA
 	b.waitAll, b.caller = waitAll, shardcall.Caller{Router: router, Clock: b.service.Grains.Clock}
 	b.options = shardcall.CommitOptions{Replies: waitAll || b.routed.Decider != nil,
 		Started: bulk || len(b.events) > MaxEvents}
-	if b.waves != nil {
+	if b.ordered {
 		b.results = make([]actors.Result, len(b.events))
 		b.startWave(ctx)
 		return
@@ -283,7 +285,11 @@ func (b *Batch) startCommits(ctx context.Context, all []actors.Event) {
 }
 
 func (b *Batch) startWave(ctx context.Context) {
-	b.running, b.waves.all = b.waves.all[0], b.waves.all[1:]
+	b.detachPrefetched(b.running)
+	if len(b.waves) == 0 {
+		b.waves = b.schedule(ctx)
+	}
+	b.running, b.waves = b.waves[0], b.waves[1:]
 	b.finished = 0
 	events := make([]actors.Event, len(b.running))
 	for n, i := range b.running {
@@ -300,7 +306,7 @@ func (b *Batch) AwaitCommit(ctx context.Context) {
 		var results []actors.Result
 		results, b.err = b.commits[0].Wait(ctx)
 		switch {
-		case b.waves != nil:
+		case b.ordered:
 			for _, r := range results {
 				b.results[b.running[b.finished]] = r
 				b.finished++
@@ -315,7 +321,7 @@ func (b *Batch) AwaitCommit(ctx context.Context) {
 
 // Wait returns the outcome of the events. Call it once.
 func (b *Batch) Wait(ctx context.Context) (_ *appv1.SendEventsResponse, err error) {
-	for b.AwaitCommit(ctx); b.err == nil && b.waves != nil && len(b.waves.all) > 0; b.AwaitCommit(ctx) {
+	for b.AwaitCommit(ctx); b.err == nil && len(b.waves)+len(b.unscheduled) > 0; b.AwaitCommit(ctx) {
 		if err := b.awaitEntities(ctx, b.running); err != nil && ctx.Err() != nil {
 			return nil, err
 		} else if err != nil {
@@ -348,7 +354,7 @@ func (b *Batch) Wait(ctx context.Context) (_ *appv1.SendEventsResponse, err erro
 	b.service.count(b.app, duplicate, len(res.Duplicates))
 	b.service.count(b.app, conflict, len(res.Conflicts))
 	if b.waitAll {
-		for i := 0; b.waves == nil && i < len(b.events); i++ {
+		for i := 0; !b.ordered && i < len(b.events); i++ {
 			b.running = append(b.running, i)
 		}
 		err = b.awaitEntities(ctx, b.running)

@@ -1,6 +1,7 @@
 package apps
 
 import (
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 )
 
@@ -10,6 +11,8 @@ type waves struct {
 	// all has the indexes of each wave's events.
 	all  [][]int
 	keys map[string]*keyWaves
+	// prefetched has the keys whose features come with the events, which must then be in time order.
+	prefetched map[string]bool
 }
 
 // keyWaves is what the earlier events of one key demand.
@@ -19,9 +22,12 @@ type keyWaves struct {
 	// floor is the first wave for an event of another owner, as of the event time since.
 	floor int
 	since int64
+	// tied is the first wave after the events with the time last.
+	tied int
+	last int64
 }
 
-// add appends the event with an index. An owner sees its own events at once, and a stale entity may miss recent ones.
+// add appends the event with an index.
 func (w *waves) add(index int, event *plan.Event, row plan.Row, owner string, at int64) {
 	wave, reached := 0, make(map[string]*keyWaves, len(event.Targets))
 	for _, t := range event.Targets {
@@ -34,14 +40,18 @@ func (w *waves) add(index int, event *plan.Event, row plan.Row, owner string, at
 			k = &keyWaves{since: at}
 			w.keys[key] = k
 		}
-		if reached[key] = k; key == owner {
-			wave = max(wave, k.foreign, k.owned-1)
-			continue
+		reached[key] = k
+		if key == owner { // an owner sees its own events at once
+			wave = max(wave, k.owned-1)
 		}
-		if t.StaleMicros == 0 || at-k.since >= t.StaleMicros {
-			k.floor, k.since = max(k.owned, k.foreign), at
+		switch {
+		case w.prefetched[key]:
+			wave = max(wave, k.forPrefetched(at, t.StaleMicros > 0 && key != owner))
+		case key == owner:
+			wave = max(wave, k.foreign)
+		default:
+			wave = max(wave, k.afterOlder(at, t.StaleMicros))
 		}
-		wave = max(wave, k.floor)
 	}
 	for key, k := range reached {
 		if key == owner {
@@ -49,9 +59,59 @@ func (w *waves) add(index int, event *plan.Event, row plan.Row, owner string, at
 		} else {
 			k.foreign = max(k.foreign, wave+1)
 		}
+		if at != k.last {
+			k.tied, k.last = 0, at
+		}
+		k.tied = max(k.tied, wave+1)
 	}
 	if wave == len(w.all) {
 		w.all = append(w.all, nil)
 	}
 	w.all[wave] = append(w.all[wave], index)
+}
+
+// afterOlder returns a wave after all events that are at least an age older.
+func (k *keyWaves) afterOlder(at, age int64) int {
+	if age == 0 || at-k.since >= age {
+		k.floor, k.since = max(k.owned, k.foreign), at
+	}
+	return k.floor
+}
+
+// forPrefetched lets events arrive in any order, because an entity sorts them by time. Only their arrival orders those
+// of equal times. If a wave fails in part, the rest comes again as late events, which must still find their windows.
+func (k *keyWaves) forPrefetched(at int64, stale bool) int {
+	wave := k.afterOlder(at, aggregate.MinLateness)
+	if at == k.last && !stale {
+		return max(wave, k.tied)
+	}
+	return wave
+}
+
+// inWaves returns the waves of some events of the batch.
+func (b *Batch) inWaves(indexes []int, prefetched map[string]bool) [][]int {
+	w := waves{keys: map[string]*keyWaves{}, prefetched: prefetched}
+	firsts, repeats := b.splitRepeats(indexes)
+	for _, i := range firsts {
+		w.add(i, b.routed, b.rows[i], b.events[i].Key, b.events[i].Time/1000)
+	}
+	if len(repeats) > 0 { // in the wave of its original, a conflict would leave holds at its entities
+		return append(w.all, repeats)
+	}
+	return w.all
+}
+
+// splitRepeats separates the events that have the owner and the id of an earlier one.
+func (b *Batch) splitRepeats(indexes []int) (firsts, repeats []int) {
+	seen := make(map[eventID]bool, len(indexes))
+	for _, i := range indexes {
+		id := idOf(b.events[i])
+		if id.id != "" && seen[id] {
+			repeats = append(repeats, i)
+		} else {
+			firsts = append(firsts, i)
+		}
+		seen[id] = true
+	}
+	return firsts, repeats
 }

@@ -39,15 +39,16 @@ const (
 	typeKind = 1
 	typeName = 2
 
-	eventType     = 1
-	eventKey      = 2
-	eventPayload  = 3
-	eventID       = 4
-	eventSource   = 5
-	eventTime     = 6
-	eventHeaders  = 7
-	eventTrace    = 8
-	eventSequence = 9
+	eventType      = 1
+	eventKey       = 2
+	eventPayload   = 3
+	eventID        = 4
+	eventSource    = 5
+	eventTime      = 6
+	eventHeaders   = 7
+	eventTrace     = 8
+	eventSequence  = 9
+	eventTransient = 10
 
 	attributeName  = 1
 	attributeValue = 2
@@ -80,7 +81,7 @@ func attributeSize(a *entry.Attribute) int {
 
 func eventSize(e *actors.Event, number uint64) int {
 	n := counted(eventType, number) + sized(eventKey, e.Key) + sized(eventPayload, e.Payload) + sized(eventID, e.ID) + sized(eventSource, e.Source) +
-		sized(eventTrace, e.Trace) + counted(eventSequence, e.Sequence)
+		sized(eventTrace, e.Trace) + counted(eventSequence, e.Sequence) + sized(eventTransient, e.Transient)
 	if e.Time != 0 {
 		n += 9
 	}
@@ -154,7 +155,8 @@ func appendEvent(dst []byte, e *actors.Event, number uint64) []byte {
 		dst = appendBytes(dst, attributeValue, a.Value)
 	}
 	dst = appendBytes(dst, eventTrace, e.Trace)
-	return appendNumber(dst, eventSequence, e.Sequence)
+	dst = appendNumber(dst, eventSequence, e.Sequence)
+	return appendBytes(dst, eventTransient, e.Transient)
 }
 
 // decodePublish reads a batch. What this binary lacks is a [Skew].
@@ -316,6 +318,8 @@ func decodeEvent(b *actors.Batch, types []knownType, f *field) error {
 			headers++
 		case eventTrace:
 			e.Trace = f.bytes
+		case eventTransient:
+			e.Transient = f.bytes
 		case eventSequence:
 			e.Sequence, want = f.value, protowire.VarintType
 		default:
@@ -334,7 +338,7 @@ func decodeEvent(b *actors.Batch, types []knownType, f *field) error {
 			return err
 		}
 	}
-	if e.Message, err = e.Type.Decode(e.Payload); err != nil {
+	if e.Message, err = e.Type.Decode(e.WireMessage()); err != nil {
 		return &Skew{Why: "event " + quoted(e.Type.Name) + " cannot be decoded by version " + decimal(e.Kind.Version) + " of kind " + quoted(e.Kind.Name) + ": " + err.Error(),
 			Kind: e.Kind.Name, Have: e.Kind.Version}
 	}

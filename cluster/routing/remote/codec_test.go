@@ -114,6 +114,10 @@ func drawBatch(t *rapid.T, n int) *actors.Batch {
 		if e.Payload, err = e.Type.Append(nil, e.Message); err != nil {
 			t.Fatal(err)
 		}
+		e.Transient = nil
+		if rapid.Bool().Draw(t, "transient") {
+			e.Payload, e.Transient = nil, e.Payload
+		}
 		for j := range e.Headers { // the payload of an event has no room for all that fits into a slice
 			e.Headers[j].Name = append(e.Headers[j].Name, 'x')
 		}

@@ -18,6 +18,8 @@ const (
 	RowSegments uint32 = 5
 	// HeadSnapshots keeps a small snapshot in its grain's head key.
 	HeadSnapshots uint32 = 6
+	// TransientFields forwards fields of an event that are not journaled.
+	TransientFields uint32 = 6
 
 	// Latest is the highest version that this binary supports.
 	Latest = HeadSnapshots

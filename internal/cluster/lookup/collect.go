@@ -122,7 +122,7 @@ func (c *collector) collect(now int64, input any, shard Shard) (decoded []actors
 			for _, h := range c.handlersOf(shard, e.Kind.Name, e.Type.Name) {
 				msg := e.Message
 				if h.Name != e.Type.Name { // renamed between two versions
-					msg, _ = h.Decode(e.Payload)
+					msg, _ = h.Decode(e.WireMessage())
 				}
 				o, lookups := from(h, e.Time), lookupsOf(h, e.Key, msg)
 				if slices.ContainsFunc(lookups, mayCall) && shard.Repeats(now, in, i) {

@@ -146,7 +146,7 @@ func (q *Queue) park(p *parked) {
 	})
 	if b, ok := p.Input.(*actors.Batch); ok {
 		for i := range b.Events {
-			p.bytes += len(b.Events[i].Payload)
+			p.bytes += len(b.Events[i].Payload) + len(b.Events[i].Transient)
 		}
 		p.events = len(b.Events)
 	}

@@ -103,7 +103,7 @@ func (r *Replica) Publish(ctx context.Context, b *actors.Batch, block bool) erro
 func (r *Replica) offer(b *actors.Batch, stream bool) (room <-chan struct{}, err error) {
 	size := 0
 	for i := range b.Events {
-		size += len(b.Events[i].Payload)
+		size += len(b.Events[i].Payload) + len(b.Events[i].Transient)
 	}
 	r.mu.Lock()
 	q := &r.inbox

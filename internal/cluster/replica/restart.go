@@ -73,7 +73,7 @@ func (r *Replica) requeue(limit time.Duration) {
 func redecode(b *actors.Batch) (err error) {
 	for i := range b.Events {
 		e := &b.Events[i]
-		if e.Message, err = e.Type.Decode(e.Payload); err != nil {
+		if e.Message, err = e.Type.Decode(e.WireMessage()); err != nil {
 			return fmt.Errorf("event %d: %w", i, err)
 		}
 	}

@@ -19,7 +19,7 @@ const (
 	appBatchesAhead = 2
 	requestEvents   = 1000
 	requestBytes    = 1 << 20
-	// decidedEvents is lower, because the decisions of one key each wait for the one before.
+	// decidedEvents is lower, for decisions that each wait for the previous one of their keys.
 	decidedEvents = 250
 	// deliveryWait is how long a node may wait for the entities before it answers.
 	deliveryWait = 25 * time.Second

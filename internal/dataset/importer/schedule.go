@@ -16,6 +16,8 @@ import (
 type schedule struct {
 	// mixed says that there are decisions and several files. The node orders the events within a request.
 	mixed bool
+	// tied says that the batch has few different times. The rows of one key and time commit one after another.
+	tied bool
 
 	closed []*appRequest
 	// The requests of one round share no key that a decision needs. The labels follow the last round.
@@ -47,12 +49,21 @@ type lane struct {
 }
 
 func split(b *batch, mixed bool) []*appRequest {
-	s := &schedule{mixed: mixed, lanes: map[string][]*lane{}}
+	s := &schedule{mixed: mixed, tied: 4*distinctTimes(b.items) < len(b.items), lanes: map[string][]*lane{}}
 	for i := range b.items {
 		s.add(b, i)
 	}
 	s.close()
 	return s.closed
+}
+
+func distinctTimes(sorted []item) (n int) {
+	for i := range sorted {
+		if i == 0 || !sorted[i].at.Equal(sorted[i-1].at) {
+			n++
+		}
+	}
+	return n
 }
 
 func (s *schedule) add(b *batch, index int) {
@@ -65,7 +76,7 @@ func (s *schedule) add(b *batch, index int) {
 		if s.due {
 			s.close()
 		}
-		s.addRow(b, index, decidedEvents)
+		s.addRow(b, index, s.decidedPerRequest(it.part))
 	case s.mixed && len(event.Gives) > 0:
 		s.labels = addTo(s.labels, b, index, requestEvents)
 		s.due = s.due || len(event.Targets) > 0
@@ -73,6 +84,15 @@ func (s *schedule) add(b *batch, index int) {
 		s.addRow(b, index, requestEvents)
 	}
 	s.due = s.due || it.urgent
+}
+
+// decidedPerRequest is larger if the node can prefetch the features of all entities.
+func (s *schedule) decidedPerRequest(p *part) int {
+	countsDecisions := slices.ContainsFunc(p.event.Targets, (*appplan.Target).CountsDecisions)
+	if p.History && !s.tied && p.app.GetPending() == nil && !countsDecisions && !p.event.ReachesOtherKeys() {
+		return requestEvents
+	}
+	return decidedEvents
 }
 
 func (s *schedule) close() {

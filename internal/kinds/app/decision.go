@@ -64,6 +64,9 @@ func decisionLookups(key string, message proto.Message, app *pb.App, calling boo
 		if other == "" || other == key || t.Repeats(row) {
 			continue
 		}
+		if values, _ := prefetched(stored, t, other); len(values) > 0 {
+			continue
+		}
 		l := grains.Lookup{Grain: entityRef(other), MaxAge: time.Duration(t.StaleMicros) * time.Microsecond, Stale: true}
 		if calling {
 			calls = append(calls, grains.Call{ID: token, Request: func(now time.Time) []byte {
@@ -195,8 +198,18 @@ func (r *router) noteDegraded(name string, degraded bool) {
 
 // Read implements [eval.Store].
 func (r *router) Read(t *plan.Target, key string, features eval.Row) {
+	values, outdated := prefetched(r.event.Event, t, key)
+	if len(values) > 0 {
+		columns(features).decode(values)
+		return
+	}
 	degraded := r.readFeatures(t, key, r.token, columns(features))
 	r.noteDegraded(t.Role, degraded)
+	// A Recheck has lost any prefetched features, and runs in no order with the others of its batch.
+	unordered := !r.first && r.event.Event.History && r.version >= closedLoop && len(r.stored.Event.Targets) > 1
+	if outdated || unordered {
+		columns(features).markIncomplete()
+	}
 }
 
 // readFeatures fills the columns of one target from the owner's state, a response or a copy.

@@ -150,6 +150,7 @@ func Reply(routing *pb.Routing) *pb.Stored {
 }
 
 func (v ownerVersion) event(t *grains.Turn, s *pb.Entity, e *pb.Event, routing *pb.Routing) error {
+	e.Prefetched = nil // a replay lacks them, and the effects copy the event
 	switch progress := progressOf(routing); {
 	case progress == orphaned:
 		dropOrphan(t, s, e.Mark)

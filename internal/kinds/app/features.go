@@ -97,17 +97,23 @@ func serveFeatures(c *grains.Served, s *pb.Entity, request []byte) ([]byte, erro
 	if req.At == noTime { // the present is after all that the entity knows, whatever the nodes' clocks say
 		at = max(req.Started, latest, c.Time.UnixMicro())
 	}
-	aggregate.Read(s, held, func(view *pb.Entity) {
-		for _, q := range req.Queries {
-			value, precision := eval.Feature(view, q, at)
-			values = plan.AppendValue(append(values, byte(precision)), value)
-		}
-	})
+	values = appendFeatures(values, s, held, req.Queries, at)
 	values = appendTokens(values, holds.list[:len(held)])
 	if !repeated {
 		holds.add(s, req, c.Now)
 	}
 	return (&pb.EvaluateResponse{At: at, Stamp: req.Stamp, Values: values}).MarshalVT()
+}
+
+// appendFeatures encodes features for [columns.decode].
+func appendFeatures(values []byte, s *pb.Entity, held [][]byte, queries []*pb.Query, at int64) []byte {
+	aggregate.Read(s, held, func(view *pb.Entity) {
+		for _, q := range queries {
+			value, precision := eval.Feature(view, q, at)
+			values = plan.AppendValue(append(values, byte(precision)), value)
+		}
+	})
+	return values
 }
 
 // columns are the features of one target.
@@ -135,6 +141,12 @@ func (c columns) fromResponse(fetched grains.Fetched, stamp, token uint64, at in
 	counted := c.decode(res.Values)
 	if listsToken(counted, tokenBytes, token) { // the values are borrowed, and count an earlier attempt of this event
 		c.decode(nil)
+	}
+}
+
+func (c columns) markIncomplete() {
+	for i, precision := range c.Precisions {
+		c.Precisions[i] = max(precision, aggregate.Incomplete)
 	}
 }
 

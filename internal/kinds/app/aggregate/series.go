@@ -13,8 +13,8 @@ import (
 const (
 	// tilesPerWindow is the least number of tiles that a window spans.
 	tilesPerWindow = 32
-	// minLateness is how late an event may be, at least, and still find the samples of its own windows.
-	minLateness = int64(24 * time.Hour / time.Microsecond)
+	// MinLateness is how late an event may be, at least, and still find the samples of its own windows.
+	MinLateness = int64(24 * time.Hour / time.Microsecond)
 )
 
 // series is a series with its shape, which may be nil.
@@ -72,7 +72,7 @@ func (s series) trim(byAge bool) {
 	// A tile would make these aggregates approximate, and they never lose a sample by age.
 	if sketched := s.shape.Distinct || s.shape.Quantiles || s.shape.Top; byAge && !(s.shape.AllTime && sketched) {
 		longest := s.longest()
-		horizon := s.Newest - longest - max(longest, minLateness)
+		horizon := s.Newest - longest - max(longest, MinLateness)
 		for n < len(s.Times)-int(s.shape.KeepLast) && s.Times[n] <= horizon {
 			n++
 		}

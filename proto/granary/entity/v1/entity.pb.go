@@ -776,7 +776,9 @@ type Event struct {
 	// The list that the gateway has made for it.
 	Ranked *Ranked `protobuf:"bytes,6,opt,name=ranked,proto3" json:"ranked,omitempty"`
 	// It gives the label of a reviewer's verdict, which the review has published.
-	Verdict       bool `protobuf:"varint,7,opt,name=verdict,proto3" json:"verdict,omitempty"`
+	Verdict bool `protobuf:"varint,7,opt,name=verdict,proto3" json:"verdict,omitempty"`
+	// If the gateway has read features for the event's batch, one for each of its keys. It is never journaled.
+	Prefetched    []*Prefetched `protobuf:"bytes,8,rep,name=prefetched,proto3" json:"prefetched,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -860,6 +862,68 @@ func (x *Event) GetVerdict() bool {
 	return false
 }
 
+func (x *Event) GetPrefetched() []*Prefetched {
+	if x != nil {
+		return x.Prefetched
+	}
+	return nil
+}
+
+// Prefetched is the features of one key, after the earlier events of a batch.
+type Prefetched struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// It identifies the key and the queries.
+	Stamp uint64 `protobuf:"fixed64,1,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	// For each query, a precision byte and the value. If it is empty, the owner reads the features.
+	Values        []byte `protobuf:"bytes,2,opt,name=values,proto3" json:"values,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Prefetched) Reset() {
+	*x = Prefetched{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Prefetched) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Prefetched) ProtoMessage() {}
+
+func (x *Prefetched) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Prefetched.ProtoReflect.Descriptor instead.
+func (*Prefetched) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Prefetched) GetStamp() uint64 {
+	if x != nil {
+		return x.Stamp
+	}
+	return 0
+}
+
+func (x *Prefetched) GetValues() []byte {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
 // Label is a value of a label. It is sent to a case.
 type Label struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -889,7 +953,7 @@ type Label struct {
 
 func (x *Label) Reset() {
 	*x = Label{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -901,7 +965,7 @@ func (x *Label) String() string {
 func (*Label) ProtoMessage() {}
 
 func (x *Label) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -914,7 +978,7 @@ func (x *Label) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Label.ProtoReflect.Descriptor instead.
 func (*Label) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{7}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Label) GetId() uint32 {
@@ -1002,7 +1066,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1014,7 +1078,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1027,7 +1091,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{8}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Mark) GetLabel() *Label {
@@ -1064,7 +1128,7 @@ type Labelling struct {
 
 func (x *Labelling) Reset() {
 	*x = Labelling{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1076,7 +1140,7 @@ func (x *Labelling) String() string {
 func (*Labelling) ProtoMessage() {}
 
 func (x *Labelling) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1089,7 +1153,7 @@ func (x *Labelling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Labelling.ProtoReflect.Descriptor instead.
 func (*Labelling) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{9}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Labelling) GetKey() string {
@@ -1125,7 +1189,7 @@ type Expected struct {
 
 func (x *Expected) Reset() {
 	*x = Expected{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1137,7 +1201,7 @@ func (x *Expected) String() string {
 func (*Expected) ProtoMessage() {}
 
 func (x *Expected) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1150,7 +1214,7 @@ func (x *Expected) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expected.ProtoReflect.Descriptor instead.
 func (*Expected) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{10}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Expected) GetLabel() uint32 {
@@ -1201,7 +1265,7 @@ type Judgment struct {
 
 func (x *Judgment) Reset() {
 	*x = Judgment{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1213,7 +1277,7 @@ func (x *Judgment) String() string {
 func (*Judgment) ProtoMessage() {}
 
 func (x *Judgment) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1226,7 +1290,7 @@ func (x *Judgment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Judgment.ProtoReflect.Descriptor instead.
 func (*Judgment) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{11}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Judgment) GetDecision() *v1.Decision {
@@ -1294,7 +1358,7 @@ type Routing struct {
 
 func (x *Routing) Reset() {
 	*x = Routing{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1306,7 +1370,7 @@ func (x *Routing) String() string {
 func (*Routing) ProtoMessage() {}
 
 func (x *Routing) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1319,7 +1383,7 @@ func (x *Routing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Routing.ProtoReflect.Descriptor instead.
 func (*Routing) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{12}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Routing) GetApplied() int64 {
@@ -1481,7 +1545,7 @@ type Flag struct {
 
 func (x *Flag) Reset() {
 	*x = Flag{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1493,7 +1557,7 @@ func (x *Flag) String() string {
 func (*Flag) ProtoMessage() {}
 
 func (x *Flag) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1506,7 +1570,7 @@ func (x *Flag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flag.ProtoReflect.Descriptor instead.
 func (*Flag) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{13}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Flag) GetReview() string {
@@ -1557,7 +1621,7 @@ type NewLayout struct {
 
 func (x *NewLayout) Reset() {
 	*x = NewLayout{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1569,7 +1633,7 @@ func (x *NewLayout) String() string {
 func (*NewLayout) ProtoMessage() {}
 
 func (x *NewLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1582,7 +1646,7 @@ func (x *NewLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NewLayout.ProtoReflect.Descriptor instead.
 func (*NewLayout) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{14}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *NewLayout) GetLayout() []byte {
@@ -1614,7 +1678,7 @@ type Stored struct {
 
 func (x *Stored) Reset() {
 	*x = Stored{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1626,7 +1690,7 @@ func (x *Stored) String() string {
 func (*Stored) ProtoMessage() {}
 
 func (x *Stored) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1639,7 +1703,7 @@ func (x *Stored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stored.ProtoReflect.Descriptor instead.
 func (*Stored) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{15}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Stored) GetJudgment() *Judgment {
@@ -1686,7 +1750,7 @@ type Recheck struct {
 
 func (x *Recheck) Reset() {
 	*x = Recheck{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1698,7 +1762,7 @@ func (x *Recheck) String() string {
 func (*Recheck) ProtoMessage() {}
 
 func (x *Recheck) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1711,7 +1775,7 @@ func (x *Recheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recheck.ProtoReflect.Descriptor instead.
 func (*Recheck) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{16}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Recheck) GetEvent() *Event {
@@ -1774,7 +1838,7 @@ type RecheckDue struct {
 
 func (x *RecheckDue) Reset() {
 	*x = RecheckDue{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1786,7 +1850,7 @@ func (x *RecheckDue) String() string {
 func (*RecheckDue) ProtoMessage() {}
 
 func (x *RecheckDue) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1799,7 +1863,7 @@ func (x *RecheckDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecheckDue.ProtoReflect.Descriptor instead.
 func (*RecheckDue) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{17}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RecheckDue) GetRecheck() *Recheck {
@@ -1831,7 +1895,7 @@ type Update struct {
 
 func (x *Update) Reset() {
 	*x = Update{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[18]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1843,7 +1907,7 @@ func (x *Update) String() string {
 func (*Update) ProtoMessage() {}
 
 func (x *Update) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[18]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1856,7 +1920,7 @@ func (x *Update) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Update.ProtoReflect.Descriptor instead.
 func (*Update) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{18}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Update) GetSamples() []byte {
@@ -1918,7 +1982,7 @@ type Retract struct {
 
 func (x *Retract) Reset() {
 	*x = Retract{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1930,7 +1994,7 @@ func (x *Retract) String() string {
 func (*Retract) ProtoMessage() {}
 
 func (x *Retract) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1943,7 +2007,7 @@ func (x *Retract) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retract.ProtoReflect.Descriptor instead.
 func (*Retract) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{19}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Retract) GetBorn() int64 {
@@ -1985,7 +2049,7 @@ type Forget struct {
 
 func (x *Forget) Reset() {
 	*x = Forget{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1997,7 +2061,7 @@ func (x *Forget) String() string {
 func (*Forget) ProtoMessage() {}
 
 func (x *Forget) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2010,7 +2074,7 @@ func (x *Forget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forget.ProtoReflect.Descriptor instead.
 func (*Forget) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{20}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Forget) GetSamples() []byte {
@@ -2041,7 +2105,7 @@ type EvaluateRequest struct {
 
 func (x *EvaluateRequest) Reset() {
 	*x = EvaluateRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2053,7 +2117,7 @@ func (x *EvaluateRequest) String() string {
 func (*EvaluateRequest) ProtoMessage() {}
 
 func (x *EvaluateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2066,7 +2130,7 @@ func (x *EvaluateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvaluateRequest.ProtoReflect.Descriptor instead.
 func (*EvaluateRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{21}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *EvaluateRequest) GetQueries() []*Query {
@@ -2126,7 +2190,7 @@ type EvaluateResponse struct {
 
 func (x *EvaluateResponse) Reset() {
 	*x = EvaluateResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2138,7 +2202,7 @@ func (x *EvaluateResponse) String() string {
 func (*EvaluateResponse) ProtoMessage() {}
 
 func (x *EvaluateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2151,7 +2215,7 @@ func (x *EvaluateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvaluateResponse.ProtoReflect.Descriptor instead.
 func (*EvaluateResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{22}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *EvaluateResponse) GetValues() []byte {
@@ -2188,7 +2252,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2200,7 +2264,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2213,7 +2277,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{23}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Delivery) GetKey() string {
@@ -2247,7 +2311,7 @@ type Combined struct {
 
 func (x *Combined) Reset() {
 	*x = Combined{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2259,7 +2323,7 @@ func (x *Combined) String() string {
 func (*Combined) ProtoMessage() {}
 
 func (x *Combined) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2272,7 +2336,7 @@ func (x *Combined) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Combined.ProtoReflect.Descriptor instead.
 func (*Combined) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{24}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Combined) GetKey() string {
@@ -2316,7 +2380,7 @@ type Combiner struct {
 
 func (x *Combiner) Reset() {
 	*x = Combiner{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2328,7 +2392,7 @@ func (x *Combiner) String() string {
 func (*Combiner) ProtoMessage() {}
 
 func (x *Combiner) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2341,7 +2405,7 @@ func (x *Combiner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Combiner.ProtoReflect.Descriptor instead.
 func (*Combiner) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{25}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Combiner) GetPending() []*Combined {
@@ -2367,7 +2431,7 @@ type Flush struct {
 
 func (x *Flush) Reset() {
 	*x = Flush{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2379,7 +2443,7 @@ func (x *Flush) String() string {
 func (*Flush) ProtoMessage() {}
 
 func (x *Flush) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2392,7 +2456,7 @@ func (x *Flush) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flush.ProtoReflect.Descriptor instead.
 func (*Flush) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{26}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{27}
 }
 
 // Query is a feature with its series.
@@ -2419,14 +2483,16 @@ type Query struct {
 	// The window also covers the events up to this long after its end.
 	Ahead int64 `protobuf:"varint,10,opt,name=ahead,proto3" json:"ahead,omitempty"`
 	// With together, each key in the list is followed by its score.
-	Scores        bool `protobuf:"varint,11,opt,name=scores,proto3" json:"scores,omitempty"`
+	Scores bool `protobuf:"varint,11,opt,name=scores,proto3" json:"scores,omitempty"`
+	// A window that starts before this event time misses events that the series' backfill skipped.
+	SkippedBefore int64 `protobuf:"varint,12,opt,name=skipped_before,json=skippedBefore,proto3" json:"skipped_before,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Query) Reset() {
 	*x = Query{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2438,7 +2504,7 @@ func (x *Query) String() string {
 func (*Query) ProtoMessage() {}
 
 func (x *Query) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2451,7 +2517,7 @@ func (x *Query) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Query.ProtoReflect.Descriptor instead.
 func (*Query) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{27}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Query) GetSeries() uint32 {
@@ -2531,6 +2597,13 @@ func (x *Query) GetScores() bool {
 	return false
 }
 
+func (x *Query) GetSkippedBefore() int64 {
+	if x != nil {
+		return x.SkippedBefore
+	}
+	return 0
+}
+
 // ReadRequest asks a shard's leader for features.
 type ReadRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2550,7 +2623,7 @@ type ReadRequest struct {
 
 func (x *ReadRequest) Reset() {
 	*x = ReadRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2562,7 +2635,7 @@ func (x *ReadRequest) String() string {
 func (*ReadRequest) ProtoMessage() {}
 
 func (x *ReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2575,7 +2648,7 @@ func (x *ReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRequest.ProtoReflect.Descriptor instead.
 func (*ReadRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{28}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ReadRequest) GetKeys() []string {
@@ -2630,7 +2703,7 @@ type ReadResponse struct {
 
 func (x *ReadResponse) Reset() {
 	*x = ReadResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2642,7 +2715,7 @@ func (x *ReadResponse) String() string {
 func (*ReadResponse) ProtoMessage() {}
 
 func (x *ReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2655,7 +2728,7 @@ func (x *ReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadResponse.ProtoReflect.Descriptor instead.
 func (*ReadResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{29}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ReadResponse) GetRows() []*v1.FeatureRow {
@@ -2697,7 +2770,7 @@ type InspectRequest struct {
 
 func (x *InspectRequest) Reset() {
 	*x = InspectRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2709,7 +2782,7 @@ func (x *InspectRequest) String() string {
 func (*InspectRequest) ProtoMessage() {}
 
 func (x *InspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2722,7 +2795,7 @@ func (x *InspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectRequest.ProtoReflect.Descriptor instead.
 func (*InspectRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{30}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *InspectRequest) GetKeys() []string {
@@ -2743,7 +2816,7 @@ type InspectResponse struct {
 
 func (x *InspectResponse) Reset() {
 	*x = InspectResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2755,7 +2828,7 @@ func (x *InspectResponse) String() string {
 func (*InspectResponse) ProtoMessage() {}
 
 func (x *InspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2768,7 +2841,7 @@ func (x *InspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectResponse.ProtoReflect.Descriptor instead.
 func (*InspectResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{31}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *InspectResponse) GetEntities() []*Entity {
@@ -2789,7 +2862,7 @@ type SentRequest struct {
 
 func (x *SentRequest) Reset() {
 	*x = SentRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2801,7 +2874,7 @@ func (x *SentRequest) String() string {
 func (*SentRequest) ProtoMessage() {}
 
 func (x *SentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2814,7 +2887,7 @@ func (x *SentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SentRequest.ProtoReflect.Descriptor instead.
 func (*SentRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{32}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SentRequest) GetIgnored() []uint64 {
@@ -2837,7 +2910,7 @@ type SentResponse struct {
 
 func (x *SentResponse) Reset() {
 	*x = SentResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2849,7 +2922,7 @@ func (x *SentResponse) String() string {
 func (*SentResponse) ProtoMessage() {}
 
 func (x *SentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2862,7 +2935,7 @@ func (x *SentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SentResponse.ProtoReflect.Descriptor instead.
 func (*SentResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{33}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SentResponse) GetApplied() uint64 {
@@ -2896,7 +2969,7 @@ type Ranked struct {
 
 func (x *Ranked) Reset() {
 	*x = Ranked{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2908,7 +2981,7 @@ func (x *Ranked) String() string {
 func (*Ranked) ProtoMessage() {}
 
 func (x *Ranked) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2921,7 +2994,7 @@ func (x *Ranked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ranked.ProtoReflect.Descriptor instead.
 func (*Ranked) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{34}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Ranked) GetRanking() *v1.Ranking {
@@ -2969,7 +3042,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2981,7 +3054,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2994,7 +3067,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{35}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Assignment) GetExperiment() uint64 {
@@ -3044,7 +3117,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3056,7 +3129,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3069,7 +3142,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{36}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CopyRequest) GetKeys() []string {
@@ -3118,7 +3191,7 @@ type CopyResponse struct {
 
 func (x *CopyResponse) Reset() {
 	*x = CopyResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3130,7 +3203,7 @@ func (x *CopyResponse) String() string {
 func (*CopyResponse) ProtoMessage() {}
 
 func (x *CopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3143,7 +3216,7 @@ func (x *CopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
 func (*CopyResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{37}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *CopyResponse) GetValues() []byte {
@@ -3232,7 +3305,7 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x05first\x18\x03 \x01(\x03R\x05first\x12\x12\n" +
 	"\x04last\x18\x04 \x01(\x03R\x04last\x12\x14\n" +
 	"\x05timed\x18\x05 \x01(\x03R\x05timed\x12\x18\n" +
-	"\auntimed\x18\x06 \x01(\x03R\auntimed\"\xd7\x01\n" +
+	"\auntimed\x18\x06 \x01(\x03R\auntimed\"\x96\x02\n" +
 	"\x05Event\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x12\n" +
 	"\x04json\x18\x02 \x01(\tR\x04json\x12\x18\n" +
@@ -3240,7 +3313,14 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x04mark\x18\x04 \x01(\v2\x17.granary.entity.v1.MarkR\x04mark\x12\x12\n" +
 	"\x04live\x18\x05 \x01(\bR\x04live\x121\n" +
 	"\x06ranked\x18\x06 \x01(\v2\x19.granary.entity.v1.RankedR\x06ranked\x12\x18\n" +
-	"\averdict\x18\a \x01(\bR\averdict\"\xe9\x01\n" +
+	"\averdict\x18\a \x01(\bR\averdict\x12=\n" +
+	"\n" +
+	"prefetched\x18\b \x03(\v2\x1d.granary.entity.v1.PrefetchedR\n" +
+	"prefetched\":\n" +
+	"\n" +
+	"Prefetched\x12\x14\n" +
+	"\x05stamp\x18\x01 \x01(\x06R\x05stamp\x12\x16\n" +
+	"\x06values\x18\x02 \x01(\fR\x06values\"\xe9\x01\n" +
 	"\x05Label\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\aR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -3358,7 +3438,7 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\bCombiner\x125\n" +
 	"\apending\x18\x01 \x03(\v2\x1b.granary.entity.v1.CombinedR\apending\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\rR\x05bytes\"\a\n" +
-	"\x05Flush\"\xcf\x02\n" +
+	"\x05Flush\"\xf6\x02\n" +
 	"\x05Query\x12\x16\n" +
 	"\x06series\x18\x01 \x01(\rR\x06series\x127\n" +
 	"\taggregate\x18\x02 \x01(\x0e2\x19.granary.app.v1.AggregateR\taggregate\x12\x16\n" +
@@ -3371,7 +3451,8 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\rzero_if_empty\x18\t \x01(\bR\vzeroIfEmpty\x12\x14\n" +
 	"\x05ahead\x18\n" +
 	" \x01(\x03R\x05ahead\x12\x16\n" +
-	"\x06scores\x18\v \x01(\bR\x06scores\"\x91\x01\n" +
+	"\x06scores\x18\v \x01(\bR\x06scores\x12%\n" +
+	"\x0eskipped_before\x18\f \x01(\x03R\rskippedBefore\"\x91\x01\n" +
 	"\vReadRequest\x12\x12\n" +
 	"\x04keys\x18\x01 \x03(\tR\x04keys\x122\n" +
 	"\aqueries\x18\x02 \x03(\v2\x18.granary.entity.v1.QueryR\aqueries\x12\x0e\n" +
@@ -3429,7 +3510,7 @@ func file_granary_entity_v1_entity_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_entity_proto_rawDescData
 }
 
-var file_granary_entity_v1_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
+var file_granary_entity_v1_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
 var file_granary_entity_v1_entity_proto_goTypes = []any{
 	(*Entity)(nil),           // 0: granary.entity.v1.Entity
 	(*Layout)(nil),           // 1: granary.entity.v1.Layout
@@ -3438,42 +3519,43 @@ var file_granary_entity_v1_entity_proto_goTypes = []any{
 	(*Tile)(nil),             // 4: granary.entity.v1.Tile
 	(*Marks)(nil),            // 5: granary.entity.v1.Marks
 	(*Event)(nil),            // 6: granary.entity.v1.Event
-	(*Label)(nil),            // 7: granary.entity.v1.Label
-	(*Mark)(nil),             // 8: granary.entity.v1.Mark
-	(*Labelling)(nil),        // 9: granary.entity.v1.Labelling
-	(*Expected)(nil),         // 10: granary.entity.v1.Expected
-	(*Judgment)(nil),         // 11: granary.entity.v1.Judgment
-	(*Routing)(nil),          // 12: granary.entity.v1.Routing
-	(*Flag)(nil),             // 13: granary.entity.v1.Flag
-	(*NewLayout)(nil),        // 14: granary.entity.v1.NewLayout
-	(*Stored)(nil),           // 15: granary.entity.v1.Stored
-	(*Recheck)(nil),          // 16: granary.entity.v1.Recheck
-	(*RecheckDue)(nil),       // 17: granary.entity.v1.RecheckDue
-	(*Update)(nil),           // 18: granary.entity.v1.Update
-	(*Retract)(nil),          // 19: granary.entity.v1.Retract
-	(*Forget)(nil),           // 20: granary.entity.v1.Forget
-	(*EvaluateRequest)(nil),  // 21: granary.entity.v1.EvaluateRequest
-	(*EvaluateResponse)(nil), // 22: granary.entity.v1.EvaluateResponse
-	(*Delivery)(nil),         // 23: granary.entity.v1.Delivery
-	(*Combined)(nil),         // 24: granary.entity.v1.Combined
-	(*Combiner)(nil),         // 25: granary.entity.v1.Combiner
-	(*Flush)(nil),            // 26: granary.entity.v1.Flush
-	(*Query)(nil),            // 27: granary.entity.v1.Query
-	(*ReadRequest)(nil),      // 28: granary.entity.v1.ReadRequest
-	(*ReadResponse)(nil),     // 29: granary.entity.v1.ReadResponse
-	(*InspectRequest)(nil),   // 30: granary.entity.v1.InspectRequest
-	(*InspectResponse)(nil),  // 31: granary.entity.v1.InspectResponse
-	(*SentRequest)(nil),      // 32: granary.entity.v1.SentRequest
-	(*SentResponse)(nil),     // 33: granary.entity.v1.SentResponse
-	(*Ranked)(nil),           // 34: granary.entity.v1.Ranked
-	(*Assignment)(nil),       // 35: granary.entity.v1.Assignment
-	(*CopyRequest)(nil),      // 36: granary.entity.v1.CopyRequest
-	(*CopyResponse)(nil),     // 37: granary.entity.v1.CopyResponse
-	(*v1.Decision)(nil),      // 38: granary.app.v1.Decision
-	(v1.Aggregate)(0),        // 39: granary.app.v1.Aggregate
-	(v1.Type)(0),             // 40: granary.app.v1.Type
-	(*v1.FeatureRow)(nil),    // 41: granary.app.v1.FeatureRow
-	(*v1.Ranking)(nil),       // 42: granary.app.v1.Ranking
+	(*Prefetched)(nil),       // 7: granary.entity.v1.Prefetched
+	(*Label)(nil),            // 8: granary.entity.v1.Label
+	(*Mark)(nil),             // 9: granary.entity.v1.Mark
+	(*Labelling)(nil),        // 10: granary.entity.v1.Labelling
+	(*Expected)(nil),         // 11: granary.entity.v1.Expected
+	(*Judgment)(nil),         // 12: granary.entity.v1.Judgment
+	(*Routing)(nil),          // 13: granary.entity.v1.Routing
+	(*Flag)(nil),             // 14: granary.entity.v1.Flag
+	(*NewLayout)(nil),        // 15: granary.entity.v1.NewLayout
+	(*Stored)(nil),           // 16: granary.entity.v1.Stored
+	(*Recheck)(nil),          // 17: granary.entity.v1.Recheck
+	(*RecheckDue)(nil),       // 18: granary.entity.v1.RecheckDue
+	(*Update)(nil),           // 19: granary.entity.v1.Update
+	(*Retract)(nil),          // 20: granary.entity.v1.Retract
+	(*Forget)(nil),           // 21: granary.entity.v1.Forget
+	(*EvaluateRequest)(nil),  // 22: granary.entity.v1.EvaluateRequest
+	(*EvaluateResponse)(nil), // 23: granary.entity.v1.EvaluateResponse
+	(*Delivery)(nil),         // 24: granary.entity.v1.Delivery
+	(*Combined)(nil),         // 25: granary.entity.v1.Combined
+	(*Combiner)(nil),         // 26: granary.entity.v1.Combiner
+	(*Flush)(nil),            // 27: granary.entity.v1.Flush
+	(*Query)(nil),            // 28: granary.entity.v1.Query
+	(*ReadRequest)(nil),      // 29: granary.entity.v1.ReadRequest
+	(*ReadResponse)(nil),     // 30: granary.entity.v1.ReadResponse
+	(*InspectRequest)(nil),   // 31: granary.entity.v1.InspectRequest
+	(*InspectResponse)(nil),  // 32: granary.entity.v1.InspectResponse
+	(*SentRequest)(nil),      // 33: granary.entity.v1.SentRequest
+	(*SentResponse)(nil),     // 34: granary.entity.v1.SentResponse
+	(*Ranked)(nil),           // 35: granary.entity.v1.Ranked
+	(*Assignment)(nil),       // 36: granary.entity.v1.Assignment
+	(*CopyRequest)(nil),      // 37: granary.entity.v1.CopyRequest
+	(*CopyResponse)(nil),     // 38: granary.entity.v1.CopyResponse
+	(*v1.Decision)(nil),      // 39: granary.app.v1.Decision
+	(v1.Aggregate)(0),        // 40: granary.app.v1.Aggregate
+	(v1.Type)(0),             // 41: granary.app.v1.Type
+	(*v1.FeatureRow)(nil),    // 42: granary.app.v1.FeatureRow
+	(*v1.Ranking)(nil),       // 43: granary.app.v1.Ranking
 }
 var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	1,  // 0: granary.entity.v1.Entity.layout:type_name -> granary.entity.v1.Layout
@@ -3482,39 +3564,40 @@ var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	4,  // 3: granary.entity.v1.Series.tiles:type_name -> granary.entity.v1.Tile
 	4,  // 4: granary.entity.v1.Series.rest:type_name -> granary.entity.v1.Tile
 	5,  // 5: granary.entity.v1.Tile.marks:type_name -> granary.entity.v1.Marks
-	8,  // 6: granary.entity.v1.Event.mark:type_name -> granary.entity.v1.Mark
-	34, // 7: granary.entity.v1.Event.ranked:type_name -> granary.entity.v1.Ranked
-	7,  // 8: granary.entity.v1.Mark.label:type_name -> granary.entity.v1.Label
-	7,  // 9: granary.entity.v1.Labelling.label:type_name -> granary.entity.v1.Label
-	38, // 10: granary.entity.v1.Judgment.decision:type_name -> granary.app.v1.Decision
-	11, // 11: granary.entity.v1.Routing.judgment:type_name -> granary.entity.v1.Judgment
-	10, // 12: granary.entity.v1.Routing.expected:type_name -> granary.entity.v1.Expected
-	9,  // 13: granary.entity.v1.Routing.labels:type_name -> granary.entity.v1.Labelling
-	13, // 14: granary.entity.v1.Routing.flag:type_name -> granary.entity.v1.Flag
-	10, // 15: granary.entity.v1.Routing.pending_expected:type_name -> granary.entity.v1.Expected
-	11, // 16: granary.entity.v1.Stored.judgment:type_name -> granary.entity.v1.Judgment
-	6,  // 17: granary.entity.v1.Recheck.event:type_name -> granary.entity.v1.Event
-	38, // 18: granary.entity.v1.Recheck.decision:type_name -> granary.app.v1.Decision
-	16, // 19: granary.entity.v1.RecheckDue.recheck:type_name -> granary.entity.v1.Recheck
-	23, // 20: granary.entity.v1.Retract.deliveries:type_name -> granary.entity.v1.Delivery
-	27, // 21: granary.entity.v1.EvaluateRequest.queries:type_name -> granary.entity.v1.Query
-	18, // 22: granary.entity.v1.Delivery.update:type_name -> granary.entity.v1.Update
-	3,  // 23: granary.entity.v1.Combined.series:type_name -> granary.entity.v1.Series
-	1,  // 24: granary.entity.v1.Combined.layout:type_name -> granary.entity.v1.Layout
-	24, // 25: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
-	39, // 26: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
-	40, // 27: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
-	27, // 28: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
-	41, // 29: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
-	0,  // 30: granary.entity.v1.InspectResponse.entities:type_name -> granary.entity.v1.Entity
-	42, // 31: granary.entity.v1.Ranked.ranking:type_name -> granary.app.v1.Ranking
-	35, // 32: granary.entity.v1.Ranked.assignment:type_name -> granary.entity.v1.Assignment
-	27, // 33: granary.entity.v1.CopyRequest.queries:type_name -> granary.entity.v1.Query
-	34, // [34:34] is the sub-list for method output_type
-	34, // [34:34] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	9,  // 6: granary.entity.v1.Event.mark:type_name -> granary.entity.v1.Mark
+	35, // 7: granary.entity.v1.Event.ranked:type_name -> granary.entity.v1.Ranked
+	7,  // 8: granary.entity.v1.Event.prefetched:type_name -> granary.entity.v1.Prefetched
+	8,  // 9: granary.entity.v1.Mark.label:type_name -> granary.entity.v1.Label
+	8,  // 10: granary.entity.v1.Labelling.label:type_name -> granary.entity.v1.Label
+	39, // 11: granary.entity.v1.Judgment.decision:type_name -> granary.app.v1.Decision
+	12, // 12: granary.entity.v1.Routing.judgment:type_name -> granary.entity.v1.Judgment
+	11, // 13: granary.entity.v1.Routing.expected:type_name -> granary.entity.v1.Expected
+	10, // 14: granary.entity.v1.Routing.labels:type_name -> granary.entity.v1.Labelling
+	14, // 15: granary.entity.v1.Routing.flag:type_name -> granary.entity.v1.Flag
+	11, // 16: granary.entity.v1.Routing.pending_expected:type_name -> granary.entity.v1.Expected
+	12, // 17: granary.entity.v1.Stored.judgment:type_name -> granary.entity.v1.Judgment
+	6,  // 18: granary.entity.v1.Recheck.event:type_name -> granary.entity.v1.Event
+	39, // 19: granary.entity.v1.Recheck.decision:type_name -> granary.app.v1.Decision
+	17, // 20: granary.entity.v1.RecheckDue.recheck:type_name -> granary.entity.v1.Recheck
+	24, // 21: granary.entity.v1.Retract.deliveries:type_name -> granary.entity.v1.Delivery
+	28, // 22: granary.entity.v1.EvaluateRequest.queries:type_name -> granary.entity.v1.Query
+	19, // 23: granary.entity.v1.Delivery.update:type_name -> granary.entity.v1.Update
+	3,  // 24: granary.entity.v1.Combined.series:type_name -> granary.entity.v1.Series
+	1,  // 25: granary.entity.v1.Combined.layout:type_name -> granary.entity.v1.Layout
+	25, // 26: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
+	40, // 27: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
+	41, // 28: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
+	28, // 29: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
+	42, // 30: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
+	0,  // 31: granary.entity.v1.InspectResponse.entities:type_name -> granary.entity.v1.Entity
+	43, // 32: granary.entity.v1.Ranked.ranking:type_name -> granary.app.v1.Ranking
+	36, // 33: granary.entity.v1.Ranked.assignment:type_name -> granary.entity.v1.Assignment
+	28, // 34: granary.entity.v1.CopyRequest.queries:type_name -> granary.entity.v1.Query
+	35, // [35:35] is the sub-list for method output_type
+	35, // [35:35] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_entity_proto_init() }
@@ -3528,7 +3611,7 @@ func file_granary_entity_v1_entity_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_entity_proto_rawDesc), len(file_granary_entity_v1_entity_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   38,
+			NumMessages:   39,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -532,7 +532,9 @@ type Event struct {
 	// trace context.
 	Trace []byte `protobuf:"bytes,8,opt,name=trace,proto3" json:"trace,omitempty"`
 	// sequence of the producer; 0 outside a session.
-	Sequence      uint64 `protobuf:"varint,9,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	Sequence uint64 `protobuf:"varint,9,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	// transient is further fields of the payload's message, which are not journaled.
+	Transient     []byte `protobuf:"bytes,10,opt,name=transient,proto3" json:"transient,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -628,6 +630,13 @@ func (x *Event) GetSequence() uint64 {
 		return x.Sequence
 	}
 	return 0
+}
+
+func (x *Event) GetTransient() []byte {
+	if x != nil {
+		return x.Transient
+	}
+	return nil
 }
 
 // Attribute is a name with a value.
@@ -4310,7 +4319,7 @@ const file_granary_remote_v1_request_proto_rawDesc = "" +
 	"\bprevious\x18\x03 \x01(\x04R\bprevious\"3\n" +
 	"\tEventType\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
-	"\x04type\x18\x02 \x01(\tR\x04type\"\xed\x01\n" +
+	"\x04type\x18\x02 \x01(\tR\x04type\"\x8b\x02\n" +
 	"\x05Event\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\rR\x04type\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x18\n" +
@@ -4320,7 +4329,9 @@ const file_granary_remote_v1_request_proto_rawDesc = "" +
 	"\x04time\x18\x06 \x01(\x10R\x04time\x126\n" +
 	"\aheaders\x18\a \x03(\v2\x1c.granary.remote.v1.AttributeR\aheaders\x12\x14\n" +
 	"\x05trace\x18\b \x01(\fR\x05trace\x12\x1a\n" +
-	"\bsequence\x18\t \x01(\x04R\bsequence\"5\n" +
+	"\bsequence\x18\t \x01(\x04R\bsequence\x12\x1c\n" +
+	"\ttransient\x18\n" +
+	" \x01(\fR\ttransient\"5\n" +
 	"\tAttribute\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\fR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"\xe0\x03\n" +

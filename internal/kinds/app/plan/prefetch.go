@@ -1,0 +1,11 @@
+package plan
+
+import "slices"
+
+// CountsDecisions reports whether the samples that an event gives to the target depend on its outcome or its rules.
+func (t *Target) CountsDecisions() bool {
+	return slices.ContainsFunc(t.sources, func(s source) bool { return len(s.outcomes) > 0 || s.rule != "" })
+}
+
+// ReachesOtherKeys reports whether an event can change keys that it does not name, through a label or a pair.
+func (e *Event) ReachesOtherKeys() bool { return len(e.Gives) > 0 || e.pairs }
