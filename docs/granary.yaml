@@ -166,7 +166,8 @@ limits:
   sql-queries: 8 # maximum concurrent SQL queries; further ones wait 3s, then are refused
   sql-timeout: 10m # time limit of an SQL query, including the delivery of its rows
   sql-memory: 268435456 # maximum bytes of SQLite memory per query, 16 MiB to 4 GiB
-  sql-temp-space: 4294967296 # maximum bytes of temporary files per SQL query, in TMPDIR
+  sql-temp-space: 68719476736 # maximum bytes of temporary files per SQL query, in TMPDIR
+  history-timeout: 24h0m # time limit of a backtest or a training export; sql-timeout if only that is set
 
 # Time limit for an event handler, at least 10ms. An event that exceeds it becomes a dead letter.
 turn_limit: 10s

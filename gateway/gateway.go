@@ -138,9 +138,11 @@ type Limits struct {
 	HeaderBytes int
 	// SQLQueries that run at once. Default: 8.
 	SQLQueries int
-	// SQLTimeout, SQLMemory and SQLTempSpace bound one query. Defaults: 10 min, 256 MiB and 4 GiB.
+	// SQLTimeout, SQLMemory and SQLTempSpace bound one query. Defaults: 10 min, 256 MiB and 64 GiB.
 	SQLTimeout              time.Duration
 	SQLMemory, SQLTempSpace int64
+	// HistoryTimeout bounds a backtest or a streamed training set. Default: SQLTimeout if that is set, or else 24 h.
+	HistoryTimeout time.Duration
 }
 
 // Bounds that are no options, because clients rely on them.

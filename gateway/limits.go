@@ -61,6 +61,9 @@ func LimitList() []Limit {
 			func(l *Limits) *int64 { return &l.SQLMemory }),
 		count("sql-temp-space", d.SQLTempSpace, "maximum bytes of temporary files per SQL query, in TMPDIR",
 			func(l *Limits) *int64 { return &l.SQLTempSpace }),
+		duration("history-timeout", d.HistoryTimeout,
+			"time limit of a backtest or a training export; sql-timeout if only that is set",
+			func(l *Limits) *time.Duration { return &l.HistoryTimeout }),
 	}
 }
 
@@ -121,6 +124,8 @@ func ParseLimits(values map[string]string) (Limits, error) {
 
 func (l *Limits) fillSQL() error {
 	defaults.Set(&l.SQLQueries, 8)
+	defaults.Set(&l.HistoryTimeout, l.SQLTimeout)
+	defaults.Set(&l.HistoryTimeout, sql.DefaultHistoryTimeout)
 	defaults.Set(&l.SQLTimeout, sql.DefaultTimeout)
 	defaults.Set(&l.SQLMemory, sql.DefaultMemory)
 	defaults.Set(&l.SQLTempSpace, sql.DefaultTempBytes)

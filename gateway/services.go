@@ -107,7 +107,8 @@ func (g *Gateway) wire() []api.Method {
 	provide(w, func() feast.Service { return feast.Service{Apps: b.apps, Guard: g.guard} })
 	provide(w, func() review.Service { return review.Service{Reviews: reviews.Service{Apps: b.apps}, Guard: g.guard} })
 	queries := func() sqlengine.Limits {
-		return sqlengine.Limits{Timeout: l.SQLTimeout, Memory: l.SQLMemory, TempBytes: l.SQLTempSpace}
+		return sqlengine.Limits{Timeout: l.SQLTimeout, Memory: l.SQLMemory, TempBytes: l.SQLTempSpace,
+			HistoryTimeout: l.HistoryTimeout}
 	}
 	provide(w, func() app.Backtests {
 		return app.Backtests{Apps: b.apps, Scanner: b.scanner, Guard: g.guard, Life: &g.life, Limits: queries(),

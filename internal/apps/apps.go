@@ -109,6 +109,8 @@ type cacheEntry struct {
 	failed     atomic.Pointer[time.Time]
 	counts     [counters]atomic.Uint64
 	faults     faultcount.App
+	versions   atomic.Pointer[versionSummary]
+	losses     atomic.Pointer[caseLosses]
 }
 
 // Load returns an app that exists, as it was at most [app.MaxAge] ago. While its shard is unavailable, it returns the

@@ -145,11 +145,12 @@ func (s *Service) DeleteGrain(ctx context.Context, key string) (*v1.DeleteGrainR
 	if a.App == nil {
 		return s.Grains.DeleteGrain(ctx, grain)
 	}
-	mark := func() ([]actors.Result, error) {
-		return s.commitToAll(ctx, &pb.Deletion{Hash: app.KeyHash(key)}, app.DeletionsKind+"/"+name,
+	// The second marker names the first, which shows that the deletion has finished.
+	mark := func(first uint64) ([]actors.Result, error) {
+		return s.commitToAll(ctx, &pb.Deletion{Hash: app.KeyHash(key), Seq: first}, app.DeletionsKind+"/"+name,
 			app.DeletionRef(key).String())
 	}
-	marked, err := mark()
+	marked, err := mark(0)
 	if err == nil {
 		err = s.drain(ctx, name, &pb.Deletion{Hash: app.KeyHash(key), Seq: marked[0].Seq})
 	}
@@ -163,7 +164,7 @@ func (s *Service) DeleteGrain(ctx context.Context, key string) (*v1.DeleteGrainR
 	} else if err != nil {
 		return nil, err
 	}
-	_, err = mark() // the events that arrived meanwhile were deleted too
+	_, err = mark(marked[0].Seq) // the events that arrived meanwhile were deleted too
 	return res, err
 }
 

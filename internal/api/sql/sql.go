@@ -65,6 +65,7 @@ type Service struct {
 	tables  *sql.Catalog // without those of topics and apps
 	slots   chan struct{}
 	follows atomic.Int64
+	exports atomic.Int64
 }
 
 // Methods implements [api.Service]. Handlers authorize the tables that a statement reads.
@@ -142,7 +143,10 @@ func (s *Service) withQuery(ctx context.Context, req sqlRequest, run func(*sqlQu
 	}
 	ctx, stop := s.Life.UntilStopping(ctx)
 	defer stop()
-	ctx, cancel := s.Limits.WithTimeout(pace.With(ctx, s.Budget))
+	ctx = pace.With(ctx, s.Budget)
+	export, cancelExport := s.Limits.WithHistoryTimeout(ctx)
+	defer cancelExport()
+	ctx, cancel := s.Limits.WithTimeout(ctx)
 	defer cancel()
 	defer func() { err = sqlFailure(ctx, err) }()
 	select {
@@ -160,6 +164,13 @@ func (s *Service) withQuery(ctx context.Context, req sqlRequest, run func(*sqlQu
 		return err
 	}
 	defer q.Close()
+	if _, streamed := req.(*sqlv1.StreamQueryRequest); streamed && q.NeedsHistory() {
+		exports := s.exports.Add(1)
+		defer s.exports.Add(-1)
+		if exports <= int64(s.Queries+1)/2 { // the other slots become free within the usual limit
+			ctx = export
+		}
+	}
 	q.ctx = ctx
 	pace.Resume(ctx) // after the wait for a slot
 	return run(q)

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/granary-dev/granary/internal/query/sql"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
@@ -16,10 +17,11 @@ const (
 )
 
 // sqlSender sends a result on its own goroutine. So progress is reported during a long step, and a client that does not
-// read cannot hold the query's slot beyond the time limit.
+// read cannot hold the query's slot for more than twice limits.sql-timeout.
 type sqlSender struct {
-	query *sqlQuery
-	srv   grpc.ServerStream
+	query  *sqlQuery
+	srv    grpc.ServerStream
+	limits sql.Limits
 	// open holds the batch that is being filled, except while a goroutine works on it.
 	open chan *rowBatch
 	// full is closed after the last row.
@@ -37,7 +39,7 @@ type rowBatch struct {
 // streamSQL is SQLService.StreamQuery.
 func (s *Service) streamSQL(req *sqlv1.StreamQueryRequest, srv grpc.ServerStream) error {
 	return s.withQuery(srv.Context(), req, func(q *sqlQuery) error {
-		sender := &sqlSender{query: q, srv: srv,
+		sender := &sqlSender{query: q, srv: srv, limits: s.Limits,
 			open: make(chan *rowBatch, 1), full: make(chan *rowBatch), done: make(chan struct{})}
 		sender.open <- &rowBatch{}
 		s.Life.Go(func() {
@@ -46,11 +48,13 @@ func (s *Service) streamSQL(req *sqlv1.StreamQueryRequest, srv grpc.ServerStream
 		})
 		err := q.run(sender.add)
 		close(sender.full)
+		ctx, cancel := s.Limits.WithTimeout(q.ctx)
+		defer cancel()
 		select {
 		case <-sender.done:
 			return cmp.Or(err, sender.err)
-		case <-q.ctx.Done():
-			return context.Cause(q.ctx)
+		case <-ctx.Done():
+			return context.Cause(ctx)
 		}
 	})
 }
@@ -58,12 +62,14 @@ func (s *Service) streamSQL(req *sqlv1.StreamQueryRequest, srv grpc.ServerStream
 func (s *sqlSender) add(row *sqlv1.Row, size int) (err error) {
 	b := <-s.open
 	if b.rows, b.size = append(b.rows, row), b.size+size; b.size >= sqlResponseBytes {
+		ctx, cancel := s.limits.WithTimeout(s.query.ctx)
+		defer cancel()
 		select {
 		case s.full <- b:
 		case <-s.done:
 			err = s.err
-		case <-s.query.ctx.Done():
-			err = context.Cause(s.query.ctx)
+		case <-ctx.Done():
+			err = context.Cause(ctx)
 		}
 		b = &rowBatch{}
 	}

@@ -4,9 +4,10 @@
 package history
 
 import (
+	"cmp"
 	"context"
 	"iter"
-	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/granary-dev/granary/internal/apps"
@@ -22,7 +23,7 @@ func Request(name string, types ...string) scan.Request {
 		Details: true}
 }
 
-// Reader makes one pass over the events of an app.
+// Reader is the [training.Source] of an app. It is safe for concurrent use.
 type Reader struct {
 	App     *apps.App
 	Service *apps.Service
@@ -31,9 +32,8 @@ type Reader struct {
 	At      int64
 	Scanned *atomic.Uint64
 
+	mu            sync.Mutex
 	expiredBefore int64
-	// undecided has the events whose Recheck has not been read yet, by owner and generated id.
-	undecided map[[2]string]training.Event
 }
 
 // Deleted returns the function for [training.Query.Deleted].
@@ -45,62 +45,122 @@ func (r *Reader) Deleted(ctx context.Context) (func(key string) int64, error) {
 // ExpiredBefore returns the function for [training.Query.ExpiredBefore]. The version need not have been applied.
 func (r *Reader) ExpiredBefore(v *pb.Version) func(*pb.SeriesSpec) int64 {
 	return func(series *pb.SeriesSpec) int64 {
+		r.mu.Lock()
+		defer r.mu.Unlock()
 		return max(r.expiredBefore, app.ExpiredWithOwners(r.App.State, v, series, r.Service.Now().UnixMicro()))
 	}
 }
 
 // Events yields the events of all types, in no particular order.
-func (r *Reader) Events(ctx context.Context) iter.Seq2[training.Event, error] {
-	request := Request(r.App.Active.Spec.App, app.EventType, app.RecheckType)
-	request.At, r.undecided = r.At, map[[2]string]training.Event{}
+func (r *Reader) Events(ctx context.Context) iter.Seq2[training.Event, error] { return r.Read(ctx) }
+
+// Read implements [training.Source].
+func (r *Reader) Read(ctx context.Context, ranges ...training.Range) iter.Seq2[training.Event, error] {
 	return func(yield func(training.Event, error) bool) {
-		for page, err := range r.Scanner.Pages(ctx, request) {
-			if err != nil {
-				yield(training.Event{}, err)
-				return
-			}
-			if page.ExpiredBefore >= r.App.State.Created {
-				r.expiredBefore = max(r.expiredBefore, page.ExpiredBefore)
-			}
-			r.Scanned.Add(uint64(len(page.Rows)))
-			for i := range page.Rows {
-				if e, ok, err := r.read(&page.Rows[i]); (ok || err != nil) && (!yield(e, err) || err != nil) {
-					return
-				}
-			}
-		}
-		for _, e := range r.undecided {
-			if !yield(e, nil) {
-				return
-			}
+		err := r.read(ctx, ranges, yield)
+		if err != nil {
+			yield(training.Event{}, err)
 		}
 	}
 }
 
-// read returns the event that a record completes, if any. A mark is no event, nor is an event of a deleted app.
-func (r *Reader) read(row *scan.Row) (e training.Event, ok bool, err error) {
-	routing, event, recheck := &pb.Routing{}, &pb.Event{}, &pb.Recheck{}
-	if err = routing.UnmarshalVTUnsafe(row.Value); err != nil || row.Outcome != scan.Applied ||
-		routing.Applied != 0 && routing.Applied < r.App.State.Created {
+// routingFields are those that a decoder uses: applied, judgment, id and undecided.
+var routingFields = []int32{1, 8, 9, 12}
+
+func (r *Reader) read(ctx context.Context, ranges []training.Range, yield func(training.Event, error) bool) error {
+	selected, err := r.selection(ctx, ranges)
+	if err != nil {
+		return err
+	}
+	request := Request(r.App.Active.Spec.App, app.EventType, app.RecheckType)
+	request.At, request.AppEvents, request.ValueFields = r.At, selected, routingFields
+	d := decoder{created: r.App.State.Created, undecided: map[[2]string]training.Event{}}
+	for page, err := range r.Scanner.Pages(ctx, request) {
+		if err != nil {
+			return err
+		}
+		r.notePage(page)
+		for i := range page.Rows {
+			e, ok, err := d.decode(&page.Rows[i])
+			if err != nil || ok && !yield(e, nil) {
+				return err
+			}
+		}
+	}
+	for _, e := range d.undecided {
+		if !yield(e, nil) {
+			break
+		}
+	}
+	return nil
+}
+
+// selection drops the bounds of event time for a type whose records may have been stored under another time.
+func (r *Reader) selection(ctx context.Context, ranges []training.Range) (selected []scan.AppEvents, _ error) {
+	active := r.App.Active.Spec
+	if len(ranges) == 0 {
+		ranges = []training.Range{{}}
+	}
+	for _, wanted := range ranges {
+		events := scan.AppEvents{App: active.App, Type: wanted.Type, Time: scan.Interval{From: wanted.ArrivedFrom}}
+		if wanted.From != 0 || wanted.To != 0 {
+			same, err := r.Service.HasSameTime(ctx, r.App, cmp.Or(wanted.Spec, active), wanted.Type)
+			if err != nil {
+				return nil, err
+			}
+			if same {
+				events.EventTime = scan.Interval{From: wanted.From, To: wanted.To}
+			}
+		}
+		selected = append(selected, events)
+	}
+	return selected, nil
+}
+
+func (r *Reader) notePage(page *scan.Page) {
+	r.Scanned.Add(uint64(len(page.Rows)))
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if page.ExpiredBefore >= r.App.State.Created {
+		r.expiredBefore = max(r.expiredBefore, page.ExpiredBefore)
+	}
+}
+
+// decoder turns the records of one read into events. These share no memory with a page, because callers keep some.
+type decoder struct {
+	created int64
+	// undecided has the events whose Recheck has not been read yet, by owner and generated id.
+	undecided map[[2]string]training.Event
+}
+
+// decode returns the event that a record completes, if any. A mark is no event, nor is an event of a deleted app.
+func (d *decoder) decode(row *scan.Row) (e training.Event, ok bool, err error) {
+	var routing pb.Routing
+	err = routing.UnmarshalVT(row.Value)
+	if err != nil || row.Outcome != scan.Applied || routing.Applied != 0 && routing.Applied < d.created {
 		return e, false, err
 	}
 	if row.Type == app.RecheckType {
-		if err = recheck.UnmarshalVTUnsafe(row.Data); err != nil || !recheck.Undecided || routing.Undecided {
+		var recheck pb.Recheck
+		err = recheck.UnmarshalVTUnsafe(row.Data)
+		if err != nil || !recheck.Undecided || routing.Undecided {
 			return e, false, err
 		}
 		key := [2]string{string(row.Key), recheck.Id}
-		e, ok = r.undecided[key]
+		e, ok = d.undecided[key]
 		e.Judgment = routing.Judgment
-		delete(r.undecided, key)
+		delete(d.undecided, key)
 		return e, ok, nil
 	}
-	if err = event.UnmarshalVT(row.Data); err != nil || event.Mark != nil {
+	var event pb.Event
+	err = event.UnmarshalVT(row.Data)
+	if err != nil || event.Mark != nil {
 		return e, false, err
 	}
 	e = training.Event{Type: event.Type, JSON: event.Json, Arrived: row.Time, Owner: string(row.Key), Seq: row.Seq,
 		History: event.History, Live: event.Live || event.Ranked != nil, Judgment: routing.Judgment, Ranked: event.Ranked}
 	if routing.Undecided {
-		r.undecided[[2]string{e.Owner, strings.Clone(routing.Id)}] = e
+		d.undecided[[2]string{e.Owner, routing.Id}] = e
 	}
 	return e, !routing.Undecided, nil
 }

@@ -6,8 +6,9 @@ import (
 	"math"
 	"slices"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/granary-dev/granary/internal/base/extsort"
-	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -16,32 +17,60 @@ import (
 // In byID, the labels of an id precede its events.
 const labelRecord, eventRecord = 0, 1
 
+// idFilter is a Bloom filter with one hash function. With a million ids, 6% of the others pass it.
+type idFilter []byte
+
+const idFilterBits = 1 << 24
+
+func (f *idFilter) add(id string) {
+	if *f == nil {
+		*f = make(idFilter, idFilterBits/8)
+	}
+	bit := xxhash.Sum64String(id) % idFilterBits
+	(*f)[bit/8] |= 1 << (bit % 8)
+}
+
+func (f *idFilter) mayHave(id string) bool {
+	bit := xxhash.Sum64String(id) % idFilterBits
+	return *f != nil && (*f)[bit/8]&(1<<(bit%8)) != 0
+}
+
 // needsLabels reports whether the rows or their features depend on the labels of a type of event.
 func (c *computation) needsLabels(event string) bool {
 	return c.WithLabels && event == c.Event.Name || c.marked[event]
 }
 
-// addToJoin adds the labels that an event gives to byID, and the event itself if it can get any.
-func (c *computation) addToJoin(e Event, declared *plan.Event, fields plan.Row, o order) error {
-	for _, source := range declared.Gives {
+// addGiven adds the labels that an event gives to byID.
+func (c *computation) addGiven(e *parsed) error {
+	for _, source := range e.declared.Gives {
 		id, label := source.Read(e.JSON, e.Arrived)
 		if label == nil || !c.needsLabels(source.Event) {
 			continue
 		} else if source.Event == c.Event.Name && !label.Untimed {
 			c.now = max(c.now, label.Time)
 		}
+		if c.onlyJoined && !c.joined.mayHave(id) {
+			continue
+		}
+		c.labelled.add(id)
 		c.record = c.record[:0].Text(id).Text(source.Event).Int(labelRecord).Int(label.Time).Int(label.Arrived).
-			Int(o.owner).Int(o.seq).Int(int64(label.Id)).Text(label.Name).Bool(label.Untimed).Bool(label.Value).
+			Int(e.owner).Int(e.seq).Int(int64(label.Id)).Text(label.Name).Bool(label.Untimed).Bool(label.Value).
 			Bool(label.Imported)
 		if err := c.byID.add(c.record); err != nil {
 			return err
 		}
 	}
-	id := e.id(declared, fields)
-	if id == "" || len(declared.Labels) == 0 || !c.needsLabels(e.Type) {
+	return nil
+}
+
+// addToJoin adds an event to byID if it can get a label.
+func (c *computation) addToJoin(e *parsed) error {
+	if e.id == "" || len(e.declared.Labels) == 0 || !c.needsLabels(e.Type) {
 		return nil
 	}
-	c.record = o.appendTo(c.record[:0].Text(id).Text(e.Type).Int(eventRecord).Int(o.arrived))
+	c.joined.add(e.id)
+	c.firstJoined = min(c.firstJoined, e.arrived)
+	c.record = e.appendTo(c.record[:0].Text(e.id).Text(e.Type).Int(eventRecord).Int(e.arrived))
 	if c.marked[e.Type] {
 		c.record = c.record.Bool(e.Judgment.GetDecision().GetStopped()).Text(e.JSON)
 	}
@@ -50,11 +79,12 @@ func (c *computation) addToJoin(e Event, declared *plan.Event, fields plan.Row, 
 
 // join gives the labels of each id to the first event that had it, as its case does.
 func (c *computation) join(ctx context.Context) error {
+	defer c.byID.close()
 	var labels []*pb.Label
 	var current [2]string
 	for record, err := range c.byID.All() {
-		pace.Yield(ctx)
-		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
+		err = c.step(ctx, err)
+		if err != nil {
 			return err
 		}
 		r := extsort.Record(record)
@@ -101,7 +131,7 @@ func (c *computation) addLabels(declared *plan.Event, o order, r extsort.Record,
 	if c.uses.has(pastRow) {
 		marks = marksOf(o, stopped, changes, pastSamples)
 	}
-	if c.uses.has(liveRow) || slices.ContainsFunc(c.entities, (*entity).expires) { // these marks also renew keys
+	if c.uses.has(liveRow) || c.renews {
 		slices.SortStableFunc(labels, func(a, b *pb.Label) int { return cmp.Compare(a.Arrived, b.Arrived) })
 		marks = append(marks, marksOf(o, stopped, eval.Changes(labels, o.arrived), liveSamples)...)
 	}
@@ -115,6 +145,9 @@ func (c *computation) addLabels(declared *plan.Event, o order, r extsort.Record,
 		mark.fact.Gone = gone
 		for _, t := range declared.Targets {
 			err := c.addSamples(t, fields, mark)
+			if err == nil && mark.use.has(liveSamples) {
+				err = c.addVisits(t, fields, mark)
+			}
 			if err != nil {
 				return err
 			}

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/internal/base/extsort"
-	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -30,13 +29,13 @@ func (c *computation) deletedByAlias(declared *plan.Event, json string, fields p
 	return plan.DeletedByAlias(declared.Aliases(json, fields), deleted)
 }
 
-// addVisits adds an event to byVisitor if a selected feature pairs by the target.
+// addVisits adds an event or a mark to byVisitor if a selected feature pairs by the target.
 func (c *computation) addVisits(t *plan.Target, fields plan.Row, from contribution) (err error) {
 	if !c.visitors[t.Name] {
 		return nil
 	}
 	key, o := t.GrainKey(fields), from.order
-	if key == "" || c.deletedSince(key, o.arrived) || slices.Contains(from.fact.Gone, key) {
+	if key == "" || c.deletedSince(key, from.event.arrived) || slices.Contains(from.fact.Gone, key) {
 		return nil
 	}
 	var all, visits aggregate.Builder
@@ -48,8 +47,8 @@ func (c *computation) addVisits(t *plan.Target, fields plan.Row, from contributi
 	})
 	for u, at := range map[use]int64{pastSamples: o.time, liveSamples: o.arrived} {
 		replayed := visits.Update != nil && from.use.has(u)
-		if t.TtlMicros != 0 && (all.Update != nil || key == from.owner) {
-			c.record = contact{o.arrived, o.arrived, t.TtlMicros, true, replayed}.
+		if t.TtlMicros != 0 && (all.Update != nil || ownerHash(key) == o.owner) {
+			c.record = contact{o.arrived, from.event.arrived, t.TtlMicros, true, replayed}.
 				appendTo(c.record[:0].Text(key).Int(int64(u)))
 			err = cmp.Or(err, c.byVisitor.add(c.record))
 		}
@@ -70,8 +69,7 @@ func (c *computation) replayVisitors(ctx context.Context) error {
 	var currentKey string
 	var currentUse use
 	for record, err := range c.byVisitor.All() {
-		pace.Yield(ctx)
-		err = cmp.Or(err, context.Cause(ctx))
+		err = c.step(ctx, err)
 		if err != nil {
 			return err
 		}

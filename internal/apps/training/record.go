@@ -1,8 +1,13 @@
 package training
 
 import (
+	"context"
+	"slices"
+
 	"github.com/granary-dev/granary/internal/base/extsort"
+	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 // sorter accounts for the temporary space of an [extsort.Sorter].
@@ -12,16 +17,22 @@ type sorter struct {
 	reserved int64
 }
 
+func (q Query) newSorter(ctx context.Context) *sorter {
+	s := &sorter{reserve: q.Reserve}
+	s.Work.Yield = func() { pace.Yield(ctx) }
+	return s
+}
+
 func (s *sorter) add(record []byte) error {
-	if s.reserve != nil {
-		const lengthBytes = 3
-		size := int64(len(record) + lengthBytes)
-		if err := s.reserve(size); err != nil {
-			return err
-		}
-		s.reserved += size
+	err := s.Add(record)
+	if err != nil || s.reserve == nil {
+		return err
 	}
-	return s.Add(record)
+	err = s.reserve(s.Size() - s.reserved)
+	if err == nil {
+		s.reserved = s.Size()
+	}
+	return err
 }
 
 func (s *sorter) close() {
@@ -29,6 +40,24 @@ func (s *sorter) close() {
 		_ = s.reserve(-s.reserved) // a release cannot fail
 		s.reserved = 0
 	}
+}
+
+func appendJudgment(r extsort.Record, j *pb.Judgment) extsort.Record {
+	size := j.SizeVT()
+	r = slices.Grow(r.Int(int64(size)), size)
+	r = r[:len(r)+size]
+	_, _ = j.MarshalToSizedBufferVT(r) // it fills the end, and cannot fail
+	return r
+}
+
+func nextJudgment(r *extsort.Record) (*pb.Judgment, error) {
+	size := r.NextInt()
+	if size == 0 {
+		return nil, nil
+	}
+	j, data := &pb.Judgment{}, (*r)[:size]
+	*r = (*r)[size:]
+	return j, j.UnmarshalVT(data)
 }
 
 // appendValue encodes a value of a plan.Row.

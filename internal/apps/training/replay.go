@@ -6,7 +6,6 @@ import (
 	"math"
 
 	"github.com/granary-dev/granary/internal/base/extsort"
-	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -48,11 +47,11 @@ const foreignDecision, ownEvent, foreignEvent, foreignPairs = 0, 1, 2, 3
 
 // replayByTime adds the features of the past rows to byTime, and fills byArrival if there are live rows.
 func (c *computation) replayByTime(ctx context.Context) error {
+	defer c.byKey.close()
 	var current lives
 	var currentKey string
 	for record, err := range c.byKey.All() {
-		pace.Yield(ctx)
-		err = cmp.Or(err, context.Cause(ctx))
+		err = c.step(ctx, err)
 		if err != nil {
 			return err
 		}
@@ -116,11 +115,11 @@ func (c *computation) addArrival(a arrival, u use, samples []byte) error {
 
 // replayByArrival adds the features of the live rows to byTime. Each key goes through the states that its grain had.
 func (c *computation) replayByArrival(ctx context.Context) error {
+	defer c.byArrival.close()
 	var current arrival
 	var state *pb.Entity
 	for record, err := range c.byArrival.All() {
-		pace.Yield(ctx)
-		err = cmp.Or(err, context.Cause(ctx))
+		err = c.step(ctx, err)
 		if err != nil {
 			return err
 		}
@@ -147,7 +146,7 @@ func (c *computation) replayByArrival(ctx context.Context) error {
 
 // addFeatures evaluates one entity for a row. Labels without a time count if they came by the journal time arrived.
 func (c *computation) addFeatures(state *pb.Entity, a arrival, queries []*pb.Query, arrived int64) error {
-	c.record = c.rowRecord(a.order).Int(a.entity)
+	c.record = c.rowRecord(a.order).Int(c.firstPart + a.entity)
 	if len(c.entities[a.entity].roles) > 1 {
 		c.record = c.record.Text(a.key)
 	}
@@ -155,6 +154,7 @@ func (c *computation) addFeatures(state *pb.Entity, a arrival, queries []*pb.Que
 		c.record = c.record.Int(a.life)
 	}
 	for _, q := range queries {
+		c.depth = max(c.depth, c.depthOf(state, q, a.time))
 		value, precision := plan.EvaluateFor(state, q, a.time, arrived)
 		c.record = appendValue(append(c.record, byte(precision)), value)
 	}

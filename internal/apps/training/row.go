@@ -1,13 +1,12 @@
 package training
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
 	"github.com/granary-dev/granary/internal/base/extsort"
-	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -15,30 +14,42 @@ import (
 // assemble joins each event with the labels and features that follow it in byTime.
 func (c *computation) assemble(ctx context.Context, yield func(*Row, error) bool) error {
 	var row *Row
+	var current order
+	flush := func() bool {
+		if row == nil || row.waiting { // it was deleted or has expired between the reads
+			return true
+		}
+		c.setJournaled(row.Row, row.Judgment)
+		c.derive(row)
+		return yield(row, nil)
+	}
 	for record, err := range c.byTime.All() {
-		pace.Yield(ctx)
-		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
+		err = c.step(ctx, err)
+		if err != nil {
 			return err
 		}
 		r := extsort.Record(record)
-		switch o, part := c.nextRowOrder(&r), r.NextInt(); part {
-		case eventPart:
-			if row != nil && !yield(c.complete(row), nil) {
+		o, part := c.nextRowOrder(&r), r.NextInt()
+		switch {
+		case part == eventPart:
+			if !flush() {
 				return nil
 			}
-			row, err = c.newRow(o, r)
-		case labelsPart:
+			current = o
+			row, err = c.nextRow(o, r)
+		case row == nil || o != current: // its row was streamed, or arrived between the reads
+		case part == rereadPart:
+			row.waiting = false
+		case part == labelsPart:
 			err = c.setLabels(row, r)
 		default:
-			c.entities[part].setFeatures(row, r)
+			c.parts[part].setFeatures(row, r)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	if row != nil {
-		yield(c.complete(row), nil)
-	}
+	flush()
 	return nil
 }
 
@@ -70,20 +81,37 @@ func (r *Row) setLife(role string, life int64) {
 	r.Lives[role] = life
 }
 
-func (c *computation) newRow(o order, r extsort.Record) (_ *Row, err error) {
-	row := &Row{Event: Event{Type: c.Event.Name, Arrived: o.arrived, Owner: r.NextText(), Seq: uint64(o.seq)},
-		ID: r.NextText(), Time: o.time, Labels: make([]*pb.Label, len(c.Event.Labels)), now: c.now}
-	row.Reset(c.Event, nil)
-	if judgment := r.NextText(); judgment != "" {
-		row.Judgment = &pb.Judgment{}
-		err = row.Judgment.UnmarshalVT([]byte(judgment))
+func (c *computation) newRow(o order) *Row {
+	columns := len(c.Event.Columns)
+	return &Row{Event: Event{Type: c.Event.Name, Arrived: o.arrived, Seq: uint64(o.seq), Position: o.position()},
+		Row:  eval.Row{Values: make(plan.Row, columns), Precisions: make([]aggregate.Precision, columns)},
+		Time: o.time, Labels: make([]*pb.Label, len(c.Event.Labels)), now: c.now,
+		replayed: o.live && !c.missesHistory(o.time)}
+}
+
+// rowOf returns what [computation.nextRow] would for an event.
+func (c *computation) rowOf(e *parsed) *Row {
+	row := c.newRow(e.order)
+	row.Event, row.ID, row.Gone = e.Event, e.id, e.gone
+	row.Ranked = nil
+	if !c.WithJSON {
+		row.JSON = ""
 	}
-	row.Position = o.position()
+	for _, i := range c.fields {
+		row.Values[i] = e.fields[i]
+	}
+	return row
+}
+
+// nextRow reads what [computation.addRow] has written.
+func (c *computation) nextRow(o order, r extsort.Record) (_ *Row, err error) {
+	row := c.newRow(o)
+	row.waiting, row.Owner, row.ID = r.NextBool(), r.NextText(), r.NextText()
+	row.Judgment, err = nextJudgment(&r)
 	row.History, row.Live = r.NextBool(), r.NextBool()
 	for range r.NextInt() {
 		row.Gone = append(row.Gone, r.NextText())
 	}
-	row.replayed = o.live && !c.missesHistory(row.Time)
 	if c.WithJSON {
 		row.JSON = r.NextText()
 	}
@@ -110,13 +138,30 @@ func (r *Row) SeenLive(c plan.Column) bool {
 	return r.replayed
 }
 
-// complete lets a row's decision override what was computed, before and after the derived values: a new one must follow
-// from what the decision saw, and an old one must stay as it was.
-func (c *computation) complete(row *Row) *Row {
-	if c.computes || slices.ContainsFunc(c.Columns, c.Event.IsDerived) {
-		c.Event.SetJournaled(row.Values, row.Precisions, row.Judgment.GetValues())
-		c.Event.DeriveWith(row.Values, row.Precisions, c.Lists.Fresh())
+// notJournaled stands for the precision of a column that a decision has not journaled.
+const notJournaled = ^aggregate.Precision(0)
+
+// setJournaled lets a decision override a row's values, and notes in c.journaled which ones it had.
+func (c *computation) setJournaled(row eval.Row, j *pb.Judgment) {
+	for i := range c.journaled {
+		c.journaled[i] = notJournaled
 	}
-	c.Event.SetJournaled(row.Values, row.Precisions, row.Judgment.GetValues())
-	return row
+	c.Event.SetJournaled(row.Values, c.journaled, j.GetValues())
+	for i, precision := range c.journaled {
+		if precision != notJournaled {
+			row.Precisions[i] = precision
+		}
+	}
+}
+
+// derive follows [computation.setJournaled]. A new derived value must follow from what the decision saw, and an old one
+// must stay as it was.
+func (c *computation) derive(row *Row) {
+	isNew := func(i int) bool {
+		return c.journaled[i] == notJournaled && (c.Event.IsDerived(i) || i < len(c.Event.Fields) && !c.Event.IsRead(i))
+	}
+	if slices.ContainsFunc(c.Columns, isNew) {
+		c.Event.DeriveWith(row.Values, row.Precisions, c.Lists.Fresh())
+		c.setJournaled(row.Row, row.Judgment)
+	}
 }

@@ -8,8 +8,8 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// addShown adds an event for each item of a request's list.
-func (c *computation) addShown(request Event) error {
+// visitShown visits an event for each item of a request's list.
+func (c *computation) visitShown(request Event, visit func(Event) error) error {
 	if request.Ranked == nil || !c.needs(c.App.Active.Event(spec.ShownEvent(request.Type))) {
 		return nil
 	}
@@ -18,7 +18,7 @@ func (c *computation) addShown(request Event) error {
 		shown, e := plan.Shown(stored, i), request
 		e.Type, e.JSON, e.Position = shown.Type, shown.Json, i+1
 		e.Judgment = plan.ShownJudgment(request.Ranked, i)
-		err := c.add(e)
+		err := visit(e)
 		if err != nil {
 			return err
 		}

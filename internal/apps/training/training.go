@@ -6,6 +6,7 @@
 //
 // Samples are sorted by entity key and one of those times, and the features that they give are sorted by event time.
 // Labels meet their events in a sort by id. The sorts spill to temporary files, and one entity is in memory at a time.
+// [Query.RowsOf] does this only for the features that decisions have not journaled.
 //
 // Invariant: the result does not depend on the order in which the events are read.
 package training
@@ -14,10 +15,12 @@ import (
 	"cmp"
 	"context"
 	"iter"
+	"math"
 	"slices"
 
 	"github.com/granary-dev/granary/internal/base/extsort"
 	"github.com/granary-dev/granary/internal/base/pace"
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -43,10 +46,6 @@ type Event struct {
 	Position int
 }
 
-func (e Event) id(declared *plan.Event, fields plan.Row) string {
-	return cmp.Or(e.Judgment.GetDecision().GetId(), e.Ranked.GetRanking().GetId(), declared.ID(fields))
-}
-
 // IsLive reports whether an event at an event time saw what had arrived before it. The rows of an import arrive in no
 // useful order, and long after their time.
 func (e Event) IsLive(at int64) bool {
@@ -65,6 +64,7 @@ type Row struct {
 	// Labels has the latest value of each of [plan.Event.Labels], or nil. Changes has the values that they took, in order.
 	Labels, Changes []*pb.Label
 	// Lives has, for each role whose entity has a time to live, the journal time at which the key's life began.
+	// [Query.RowsOf] sets it only with ByArrival, for the entities of selected features that count decisions.
 	Lives map[string]int64
 	// Gone has the grain keys of the event that were since deleted in another generation.
 	Gone []string
@@ -72,6 +72,8 @@ type Row struct {
 	now int64 // as in computation
 	// replayed is set for a live row if no window reaches expired history.
 	replayed bool
+	// waiting is set while the row lacks the features of a second read.
+	waiting bool
 }
 
 // Query selects a training set.
@@ -89,6 +91,8 @@ type Query struct {
 	From, To int64
 	// ByArrival orders the live rows as they were decided, instead of by event time.
 	ByArrival bool
+	// Unordered lets [Query.RowsOf] yield a journaled row as soon as it is read.
+	Unordered bool
 	// Lists are for the derived values that no decision has journaled. They may be nil.
 	Lists *plan.Lists
 
@@ -99,34 +103,23 @@ type Query struct {
 	Deleted func(key string) int64
 	// Reserve, if set, is called before temporary space is used, and with a negative size to release it.
 	Reserve func(bytes int64) error
+	// Progress, if set, is called for each record that is read or taken from a sort.
+	Progress func()
 }
 
 // Rows reads the app's events of all types, and then yields the rows in order of event time or
 // [Query.ByArrival]. The caller may keep them.
 func (q Query) Rows(ctx context.Context, events iter.Seq2[Event, error]) iter.Seq2[*Row, error] {
 	return func(yield func(*Row, error) bool) {
-		c := newComputation(q)
-		for _, s := range []*sorter{&c.byKey, &c.byTime, &c.byID, &c.byArrival, &c.byVisitor} {
-			s.reserve = q.Reserve
-			s.Work.Yield = func() { pace.Yield(ctx) }
-			defer s.close()
-		}
-		err := c.distribute(ctx, events)
+		c := newComputation(ctx, q)
+		defer c.close()
+		err := c.read(ctx, events, c.addGiven, c.addToJoin, c.addToEntities, func(e *parsed) error {
+			c.noteTime(e)
+			return c.addRow(e, false)
+		})
 		if err == nil {
-			err = c.replayVisitors(ctx)
+			err = c.replay(ctx)
 		}
-		if err == nil {
-			err = c.join(ctx)
-		}
-		if c.byID.close(); err == nil {
-			c.noteExpiry()
-			err = c.replayByTime(ctx)
-		}
-		c.byKey.close()
-		if err == nil {
-			err = c.replayByArrival(ctx)
-		}
-		c.byArrival.close()
 		if err == nil {
 			err = c.assemble(ctx, yield)
 		}
@@ -136,8 +129,32 @@ func (q Query) Rows(ctx context.Context, events iter.Seq2[Event, error]) iter.Se
 	}
 }
 
+// replay adds the labels and features of the rows to byTime. Each sort is discarded as soon as it has been used.
+func (c *computation) replay(ctx context.Context) error {
+	c.noteExpiry()
+	for _, phase := range []func(context.Context) error{c.join, c.replayVisitors, c.replayByTime, c.replayByArrival} {
+		err := phase(ctx)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// step accounts for one record. It returns the error of reading it, or else that of the context.
+func (c *computation) step(ctx context.Context, err error) error {
+	pace.Yield(ctx)
+	if c.Progress != nil {
+		c.Progress()
+	}
+	if err == nil && ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return err
+}
+
 // These sort before the indexes of entities.
-const eventPart, labelsPart, arrivalPart = -2, -1, -1
+const eventPart, rereadPart, labelsPart, arrivalPart = -3, -2, -1, -1
 
 type computation struct {
 	Query
@@ -149,22 +166,37 @@ type computation struct {
 	computes bool
 	// marked has the types of events whose labels those series need.
 	marked map[string]bool
+	// renews says that marks also keep one of the entities or visitors alive.
+	renews bool
 	// visitors has the entities by which they pair.
 	visitors map[string]bool
 	// now is the latest time of an event of the rows' type, or of a label for one that has a time of its own. Unlike the
 	// wall clock, it leaves the end of an imported history immature.
 	now int64
+	// labelled has the ids of the labels in byID, and joined those of the events. With onlyJoined, no event follows.
+	labelled, joined idFilter
+	onlyJoined       bool
+	// firstJoined is the earliest arrival of those events.
+	firstJoined int64
 	// uses has those of all events.
 	uses use
+	// needed has the selected columns and their inputs, and journaled is a buffer with an element for each column.
+	needed    []bool
+	journaled []aggregate.Precision
+	// parts has the entities whose features are in byTime. Those of this computation start at firstPart.
+	parts     []*entity
+	firstPart int64
+	// depth is the greatest that a feature has needed.
+	depth depth
 
 	// byKey has: grain key, and either a contact or the index of the entity with
 	// the order, the event's arrival, the use, and samples.
 	// byArrival has: grain key, life, arrival, rank, the seq of an own event, order, the index of the entity, whether the
 	// event is a row, and samples.
 	// byTime has: a rowRecord, and eventPart with the event, labelsPart with its labels, or the index of an entity with
-	// its key if it has several roles, its life if it has a time to live, and its features.
+	// its key if it has several roles, its life if it has a time to live, and its features. A rereadPart is empty.
 	// byID has: id, type of event, and the labels or the event.
-	byKey, byArrival, byTime, byID, byVisitor sorter
+	byKey, byArrival, byTime, byID, byVisitor *sorter
 	record                                    extsort.Record
 }
 
@@ -180,8 +212,11 @@ type entity struct {
 
 func (e *entity) expires() bool { return e.roles[0].TtlMicros != 0 }
 
-func newComputation(q Query) *computation {
-	c := &computation{Query: q, series: eval.Series{}, marked: map[string]bool{}, visitors: map[string]bool{}}
+func newComputation(ctx context.Context, q Query) *computation {
+	c := &computation{Query: q, series: eval.Series{}, marked: map[string]bool{}, visitors: map[string]bool{},
+		firstJoined: math.MaxInt64}
+	c.byKey, c.byArrival, c.byTime = q.newSorter(ctx), q.newSorter(ctx), q.newSorter(ctx)
+	c.byID, c.byVisitor = q.newSorter(ctx), q.newSorter(ctx)
 	needed := make([]bool, len(q.Event.Columns))
 	for _, i := range q.Columns {
 		needed[i] = true
@@ -202,7 +237,14 @@ func newComputation(q Query) *computation {
 			c.fields = append(c.fields, i)
 		}
 	}
+	c.needed, c.parts, c.journaled = needed, c.entities, make([]aggregate.Precision, len(needed))
 	return c
+}
+
+func (c *computation) close() {
+	for _, s := range []*sorter{c.byKey, c.byArrival, c.byTime, c.byID, c.byVisitor} {
+		s.close()
+	}
 }
 
 // addEntity adds an entity if one of its columns is needed. Several roles also need their keys, to tell them apart.
@@ -218,7 +260,9 @@ func (c *computation) addEntity(declared *plan.Entity, needed []bool) {
 		e.pastQueries = append(e.pastQueries, query)
 		e.liveQueries = append(e.liveQueries, declared.QueriesFor(false)[i])
 		if by := declared.Features[i].By; by != "" {
-			c.visitors[spec.EntityOf(c.App.Active.Spec, by).Name] = true
+			visitor := c.App.Active.Entity(spec.EntityOf(c.App.Active.Spec, by).Name)
+			c.visitors[visitor.Name] = true
+			c.markRenewals(visitor)
 		}
 		if query.Labels {
 			c.marked[declared.Features[i].Event] = true
@@ -228,9 +272,7 @@ func (c *computation) addEntity(declared *plan.Entity, needed []bool) {
 		return
 	}
 	c.entities = append(c.entities, e)
-	if e.expires() {
-		c.markRenewals(declared)
-	}
+	c.markRenewals(declared)
 	for _, t := range e.roles {
 		for _, field := range t.KeyFields {
 			needed[field] = needed[field] || len(e.roles) > 1
@@ -240,6 +282,10 @@ func (c *computation) addEntity(declared *plan.Entity, needed []bool) {
 
 // markRenewals adds the types of events whose marks renew an entity, whichever of its features are selected.
 func (c *computation) markRenewals(declared *plan.Entity) {
+	if declared.TtlMicros == 0 {
+		return
+	}
+	c.renews = true
 	for i, query := range declared.Queries {
 		if query.Labels {
 			c.marked[declared.Features[i].Event] = true
@@ -254,50 +300,26 @@ func (c *computation) markRenewals(declared *plan.Entity) {
 	}
 }
 
-// distribute fills byKey and byID, and adds the events of the rows to byTime.
-func (c *computation) distribute(ctx context.Context, events iter.Seq2[Event, error]) error {
-	for e, err := range events {
-		pace.Yield(ctx)
-		if err = cmp.Or(err, context.Cause(ctx)); err != nil {
-			return err
-		}
-		err = cmp.Or(c.add(e), c.addShown(e))
+// noteTime advances the time by which labels mature.
+func (c *computation) noteTime(e *parsed) {
+	if e.declared == c.Event {
+		c.now = max(c.now, e.time)
+	}
+}
+
+// addToEntities adds an event to byKey and byVisitor.
+func (c *computation) addToEntities(e *parsed) error {
+	from := contribution{event: e.order, order: e.order, owner: e.Owner, use: c.useOf(e.Event, e.declared, e.order),
+		fact: plan.FactOf(nil, e.Judgment.GetDecision())}
+	from.fact.Gone = e.gone
+	c.uses |= from.use
+	for _, t := range e.declared.Targets {
+		err := cmp.Or(c.contribute(t, e.fields, from), c.addVisits(t, e.fields, from))
 		if err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// needs reports whether a type of event, which may be nil, can affect the rows.
-func (c *computation) needs(declared *plan.Event) bool {
-	return declared != nil && (declared == c.Event || c.entities != nil || c.WithLabels)
-}
-
-func (c *computation) add(e Event) error {
-	declared := c.App.Active.Event(e.Type)
-	if !c.needs(declared) {
-		return nil
-	}
-	fields := declared.Read(e.JSON)
-	at := declared.Time(fields, e.Arrived)
-	o := order{at, e.Arrived, ownerHash(e.Owner), int64(e.Seq), itemAt(e.Position), e.IsLive(at)}
-	if declared == c.Event {
-		c.now = max(c.now, o.time)
-	}
-	from := contribution{event: o, order: o, owner: e.Owner, use: c.useOf(e, declared, o),
-		fact: plan.FactOf(nil, e.Judgment.GetDecision())}
-	from.fact.Gone = c.deletedByAlias(declared, e.JSON, fields, e.Arrived)
-	c.uses |= from.use
-	err := c.addToJoin(e, declared, fields, o)
-	declared.DefaultTime(fields, e.Arrived)
-	if err == nil && from.use.has(pastRow|liveRow) {
-		err = c.addEvent(e, fields, o, from.fact.Gone)
-	}
-	for i := 0; err == nil && i < len(declared.Targets); i++ {
-		err = cmp.Or(c.contribute(declared.Targets[i], fields, from), c.addVisits(declared.Targets[i], fields, from))
-	}
-	return err
 }
 
 func (c *computation) useOf(e Event, declared *plan.Event, o order) use {
@@ -324,18 +346,21 @@ func (c *computation) isRow(declared *plan.Event, o order) bool {
 // late reports whether an event follows all rows.
 func (c *computation) late(o order) bool { return c.To != 0 && o.time >= c.To }
 
-func (c *computation) addEvent(e Event, fields plan.Row, o order, gone []string) error {
-	judgment, _ := e.Judgment.MarshalVT() // it cannot fail
-	c.record = c.rowRecord(o).Int(eventPart).Text(e.Owner).Text(e.id(c.Event, fields)).Text(string(judgment)).
-		Bool(e.History).Bool(e.Live).Int(int64(len(gone)))
-	for _, key := range gone {
+// addRow adds an event to byTime if it is a row. A waiting one needs a rereadPart.
+func (c *computation) addRow(e *parsed, waiting bool) error {
+	if !c.isRow(e.declared, e.order) {
+		return nil
+	}
+	c.record = c.rowRecord(e.order).Int(eventPart).Bool(waiting).Text(e.Owner).Text(e.id)
+	c.record = appendJudgment(c.record, e.Judgment).Bool(e.History).Bool(e.Live).Int(int64(len(e.gone)))
+	for _, key := range e.gone {
 		c.record = c.record.Text(key)
 	}
 	if c.WithJSON {
 		c.record = c.record.Text(e.JSON)
 	}
 	for _, i := range c.fields {
-		c.record = appendValue(c.record, fields[i])
+		c.record = appendValue(c.record, e.fields[i])
 	}
 	return c.byTime.add(c.record)
 }
@@ -386,6 +411,11 @@ func (c *computation) addSamples(t *plan.Target, fields plan.Row, from contribut
 	return c.byKey.add(c.record)
 }
 
+func (c *computation) seriesOf(q *pb.Query) *pb.SeriesSpec {
+	all := c.App.Active.Series
+	return all[slices.IndexFunc(all, func(s *pb.SeriesSpec) bool { return s.Shape.Id == q.Series })]
+}
+
 // noteExpiry makes the queries report the history that is missing.
 func (c *computation) noteExpiry() {
 	if c.ExpiredBefore == nil {
@@ -393,9 +423,7 @@ func (c *computation) noteExpiry() {
 	}
 	for _, e := range c.entities {
 		for i, q := range e.pastQueries {
-			all := c.App.Active.Series
-			series := all[slices.IndexFunc(all, func(s *pb.SeriesSpec) bool { return s.Shape.Id == q.Series })]
-			before := max(c.ExpiredBefore(series), q.IncompleteBefore)
+			before := max(c.ExpiredBefore(c.seriesOf(q)), q.IncompleteBefore)
 			e.pastQueries[i] = plan.MissingBefore(q, before)
 			e.liveQueries[i] = plan.MissingBefore(e.liveQueries[i], before)
 		}

@@ -28,6 +28,20 @@ func (r *Row) Truth(e *plan.Event, label int) (value, known bool) {
 	if given := r.Labels[label]; given != nil {
 		return given.Value, true
 	}
-	after := cmp.Or(e.Labels[label].AfterMicros, (learn.DefaultMaturityDays * duration.Day).Microseconds())
-	return false, e.Labels[label].OtherwiseFalse && r.now-r.Time >= after && !r.Stopped(e)
+	return false, e.Labels[label].OtherwiseFalse && r.now-r.Time >= maturity(e.Labels[label]) && !r.Stopped(e)
+}
+
+func maturity(l *plan.Label) int64 {
+	return cmp.Or(l.AfterMicros, (learn.DefaultMaturityDays * duration.Day).Microseconds())
+}
+
+// matureAt returns the time from which the [Row.Truth] of an unlabelled row no longer changes.
+func (c *computation) matureAt(row int64) int64 {
+	at := row
+	for _, l := range c.Event.Labels {
+		if c.WithLabels && l.OtherwiseFalse {
+			at = max(at, row+maturity(l))
+		}
+	}
+	return at
 }

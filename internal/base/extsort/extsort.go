@@ -1,4 +1,5 @@
-// Package extsort sorts more records than fit in memory, by merging sorted runs from a temporary file.
+// Package extsort sorts more records than fit in memory, by merging sorted runs from a temporary file. The runs
+// are compressed and merged in one pass, which takes a thousandth of their size in memory.
 package extsort
 
 import (
@@ -46,6 +47,14 @@ func (s *Sorter) Add(record []byte) error {
 	return s.spill()
 }
 
+// Size returns the bytes in the temporary file, plus a bound for those that the records in memory will add.
+func (s *Sorter) Size() int64 {
+	if len(s.ends) == 0 {
+		return int64(s.used)
+	}
+	return s.ends[len(s.ends)-1] + int64(s.used)
+}
+
 // TempFile creates a file without a name, so that even a killed process leaves no user data behind.
 func TempFile() (*os.File, error) {
 	f, err := os.CreateTemp("", "granary-")
@@ -65,7 +74,7 @@ func (s *Sorter) spill() error {
 		s.file = writeback.New(f)
 	}
 	steps.Sort(&s.Work, s.records, bytes.Compare)
-	w := bufio.NewWriterSize(s.file, 1<<16)
+	w := bufio.NewWriterSize(&blockWriter{out: s.file}, blockBytes)
 	for _, r := range s.records { // Flush reports write errors
 		_, _ = w.Write(binary.AppendUvarint(w.AvailableBuffer(), uint64(len(r))))
 		_, _ = w.Write(r)
@@ -105,8 +114,9 @@ func (s *Sorter) merge(yield func([]byte, error) bool) error {
 	}
 	var open runs
 	var start int64
+	var compressed []byte
 	for _, end := range s.ends {
-		r := &run{in: bufio.NewReaderSize(io.NewSectionReader(s.file, start, end-start), 16<<10)}
+		r := &run{in: &blockReader{in: io.NewSectionReader(s.file, start, end-start), compressed: &compressed}}
 		if err := r.advance(); err != nil {
 			return err
 		}
@@ -135,7 +145,7 @@ func (s *Sorter) Close() {
 }
 
 type run struct {
-	in   *bufio.Reader
+	in   *blockReader
 	head []byte
 }
 

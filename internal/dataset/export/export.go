@@ -6,7 +6,6 @@
 package export
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"io"
@@ -14,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/klauspost/compress/s2"
 	"github.com/parquet-go/parquet-go"
 	"google.golang.org/protobuf/encoding/protodelim"
 
@@ -32,7 +32,7 @@ const (
 type Spool struct {
 	columns []*column
 	file    *os.File
-	buffer  *bufio.Writer
+	buffer  *s2.Writer
 	rows    int64
 }
 
@@ -49,7 +49,7 @@ func NewSpool(columns []*sqlv1.Column, types map[string]sqlv1.ColumnType, nanose
 	if err != nil {
 		return nil, err
 	}
-	s := &Spool{file: file, buffer: bufio.NewWriterSize(file, 64<<10)}
+	s := &Spool{file: file, buffer: s2.NewWriter(file, s2.WriterConcurrency(1))}
 	for i, name := range names {
 		s.columns = append(s.columns, newColumn(name, columns[i].GetType(), types[name], nanoseconds))
 	}
@@ -112,7 +112,7 @@ func (s *Spool) WriteParquet(ctx context.Context, out io.Writer, progress func(r
 	// More readers support version 1 pages and plain strings than the library's defaults.
 	w := parquet.NewWriter(out, s.schema(), parquet.Compression(&parquet.Zstd), parquet.MaxRowsPerRowGroup(groupRows),
 		parquet.DataPageVersion(1), parquet.DefaultEncodingFor(parquet.ByteArray, &parquet.Plain))
-	in, values, buffered := bufio.NewReaderSize(s.file, 64<<10), make(parquet.Row, len(s.columns)), 0
+	in, values, buffered := s2.NewReader(s.file), make(parquet.Row, len(s.columns)), 0
 	for n := range s.rows {
 		if n%(16<<10) == 0 {
 			progress(n)

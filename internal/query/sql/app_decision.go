@@ -9,6 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/reflect/protoreflect"
+
 	"github.com/granary-dev/granary/internal/apps/history"
 	"github.com/granary-dev/granary/internal/apps/training"
 	"github.com/granary-dev/granary/internal/kinds/app"
@@ -28,33 +30,41 @@ var (
 	recheckedField    = wireFieldNamed(&pb.Recheck{}, "event")
 )
 
-// decisionPart is a column that is computed from a decision.
+// decisionPart is a column that is computed from one field of a decision.
 type decisionPart struct {
 	column
-	of func(*appv1.Decision) any
+	field *wireField
+	of    func(*appv1.Decision) any
 }
 
-func part(name, declared string, of func(*appv1.Decision) any) decisionPart {
-	return decisionPart{column{name: name, declared: declared, rank: decisionRank}, of}
+func part(name, declared string, field protoreflect.Name, of func(*appv1.Decision) any) decisionPart {
+	c := column{name: name, declared: declared, rank: decisionRank}
+	return decisionPart{c, wireFieldNamed(&appv1.Decision{}, field), of}
 }
 
-func (p decisionPart) hidden() decisionPart { return decisionPart{p.hide(), p.of} }
+func (p decisionPart) hidden() decisionPart { return decisionPart{p.hide(), p.field, p.of} }
+
+func (p decisionPart) by(d dimension) decisionPart {
+	return decisionPart{p.column.by(d), p.field, p.of}
+}
 
 var decisionParts = []decisionPart{
-	part("id", typeText, func(d *appv1.Decision) any { return d.Id }),
-	part("version", typeInteger, func(d *appv1.Decision) any { return int64(d.Version) }),
-	part("outcome", typeText, func(d *appv1.Decision) any { return d.Outcome }),
-	part("rule", typeText, func(d *appv1.Decision) any { return orNull(d.Rule) }),
-	part("shadow_outcome", typeText, func(d *appv1.Decision) any { return orNull(d.Shadow.GetOutcome()) }),
-	part("shadow_rule", typeText, func(d *appv1.Decision) any { return orNull(d.Shadow.GetRule()) }),
-	part("degraded", typeBoolean, func(d *appv1.Decision) any { return len(d.Unavailable) > 0 }),
-	part("matched", typeJSON, func(d *appv1.Decision) any { return list(d.Matched) }),
-	part("failed", typeJSON, func(d *appv1.Decision) any { return list(d.Failed) }),
-	part("contributions", typeJSON, contributions),
-	part("shadow_matched", typeJSON, func(d *appv1.Decision) any { return list(d.Shadow.GetMatched()) }).hidden(),
-	part("unavailable", typeJSON, func(d *appv1.Decision) any { return list(d.Unavailable) }).hidden(),
-	part("listed", typeText, func(d *appv1.Decision) any { return orNull(d.Listed) }).hidden(),
-	part("scores", typeJSON, scores).hidden(),
+	part("id", typeText, "id", func(d *appv1.Decision) any { return d.Id }).by(byCase),
+	part("version", typeInteger, "version", func(d *appv1.Decision) any { return int64(d.Version) }),
+	part("outcome", typeText, "outcome", func(d *appv1.Decision) any { return d.Outcome }),
+	part("rule", typeText, "rule", func(d *appv1.Decision) any { return orNull(d.Rule) }),
+	part("shadow_outcome", typeText, "shadow", func(d *appv1.Decision) any { return orNull(d.Shadow.GetOutcome()) }),
+	part("shadow_rule", typeText, "shadow", func(d *appv1.Decision) any { return orNull(d.Shadow.GetRule()) }),
+	part("degraded", typeBoolean, "unavailable", func(d *appv1.Decision) any { return len(d.Unavailable) > 0 }),
+	part("matched", typeJSON, "matched", func(d *appv1.Decision) any { return list(d.Matched) }),
+	part("failed", typeJSON, "failed", func(d *appv1.Decision) any { return list(d.Failed) }),
+	part("contributions", typeJSON, "contributions", contributions),
+	part("shadow_matched", typeJSON, "shadow", func(d *appv1.Decision) any {
+		return list(d.Shadow.GetMatched())
+	}).hidden(),
+	part("unavailable", typeJSON, "unavailable", func(d *appv1.Decision) any { return list(d.Unavailable) }).hidden(),
+	part("listed", typeText, "listed", func(d *appv1.Decision) any { return orNull(d.Listed) }).hidden(),
+	part("scores", typeJSON, "scores", scores).hidden(),
 }
 
 // stopColumns come last in a table, and last in the right to a name, so that no released column moves or is renamed.
@@ -68,6 +78,10 @@ func appendStopValues(values []any, declared *appplan.Event, e training.Event) [
 }
 
 const stopSlots = 2
+
+// stopFields are those of a decision that the stopColumns need.
+var stopFields = []*wireField{wireFieldNamed(&appv1.Decision{}, "outcome"),
+	wireFieldNamed(&appv1.Decision{}, "stopped"), wireFieldNamed(&appv1.Decision{}, "holdout")}
 
 func orNull(s string) any {
 	if s == "" {
@@ -118,14 +132,16 @@ func points(d *appv1.Decision) any {
 }
 
 func scorePart(model string) decisionPart {
-	return decisionPart{column{name: model, declared: typeReal, rank: addedRank}, func(d *appv1.Decision) any {
+	p := part(model, typeReal, "scores", func(d *appv1.Decision) any {
 		for _, s := range d.Scores {
 			if s.Model == model && s.Value != nil {
 				return *s.Value
 			}
 		}
 		return nil
-	}}
+	})
+	p.rank = addedRank
+	return p
 }
 
 // eventOf returns the encoded Event of a record. A Recheck decides if the event's own turn could not.
@@ -151,18 +167,20 @@ func (a App) decisionTable(e *appplan.Event) *Table {
 		}
 	}
 	if e.Decider != nil && spec.HasPoints(e.Decider.DecideSpec) {
-		parts = append(parts, part("points", typeInteger, points))
+		parts = append(parts, part("points", typeInteger, "points", points))
 	}
-	columns := append(slices.Clip(flagColumns), ownerColumn, positionColumn, timeColumn,
+	columns := append(slices.Clip(flagColumns), ownerColumn.by(byOwner), positionColumn, timeColumn,
 		metadata("event_time", typeTimestamp, func(r *scan.Row, b *[]byte) value {
 			return timestamp(b, time.Unix(0, decidedTime(r)))
-		}), jsonColumn)
+		}).by(byRoutedTime), jsonColumn)
 	for i, p := range parts {
 		p.slot = flagSlots + i
 		columns = append(columns, p.column)
 	}
 	stops := stopColumns(flagSlots + len(parts) + len(e.Columns))
 	planned := planColumns(e, flagSlots+len(parts))
+	stored := storedEvents{App: a, event: e, decisions: true, firstField: flagSlots + len(parts)}
+	stored.markFields(planned)
 	if i := spec.Index(e.Fields, e.Id); e.Id == "id" { // the decision has it
 		planned = slices.Delete(planned, i, i+1)
 	}
@@ -170,14 +188,38 @@ func (a App) decisionTable(e *appplan.Event) *Table {
 		Description: fmt.Sprintf("Decisions of the app %s on each %s, with the features that they saw", a.name(), e.Name),
 		Type:        sqlv1.TableType_TABLE_TYPE_EVENT, Scan: history.Request(a.name(), app.EventType, app.RecheckType),
 		columns: resolveNames(slices.Concat(columns, planned, stops)), unlisted: e.Decider == nil, eventTime: decidedTime,
-		has: func(row *scan.Row) bool {
-			return len(judgmentField.bytesIn(row.Value)) > 0 && a.owns(row) &&
-				string(eventTypeField.bytesIn(eventOf(row))) == e.Name
-		},
+		has:    func(row *scan.Row) bool { return isDecision(row, e) && a.owns(row) },
+		narrow: stored.narrow,
 		source: func(ctx context.Context, r *read) iter.Seq2[batch, error] {
+			r.Fields = append(r.Fields, numbersOf(recheckedField, eventHistoryField)...)
+			r.ValueFields = append(r.ValueFields, numbersOf(routedAtField, judgmentField)...)
+			r.DecisionFields = decisionFields(r, e, parts)
 			return computedBy(ctx, r, decisionValues(r, e, parts))
 		},
 	}
+}
+
+func isDecision(row *scan.Row, e *appplan.Event) bool {
+	return len(judgmentField.bytesIn(row.Value)) > 0 && string(eventTypeField.bytesIn(eventOf(row))) == e.Name
+}
+
+// usesFeatures reports whether a read of decisions needs their journaled values. first is the slot of the first field.
+func usesFeatures(r *read, e *appplan.Event, first int) bool {
+	return r.usesAny(0, flagSlots) || r.usesAny(first+len(e.Fields), first+len(e.Columns))
+}
+
+// decisionFields returns [scan.Request.DecisionFields].
+func decisionFields(r *read, e *appplan.Event, parts []decisionPart) []int32 {
+	if usesFeatures(r, e, flagSlots+len(parts)) {
+		return nil
+	}
+	fields := slices.Clone(stopFields)
+	for i, p := range parts {
+		if r.uses(flagSlots + i) {
+			fields = append(fields, p.field)
+		}
+	}
+	return numbersOf(fields...)
 }
 
 // decisionValues computes only what the statement uses. A journaled value is what the decision saw, so reading an
@@ -190,10 +232,14 @@ func decisionValues(r *read, e *appplan.Event, parts []decisionPart) func(*scan.
 		used[slot] = r.uses(slot)
 	}
 	parse := slices.Contains(used[first:first+len(e.Fields)], true)
-	features := flagger.all || slices.Contains(used[first+len(e.Fields):], true)
+	features := usesFeatures(r, e, first)
+	stops := r.usesAny(len(used), len(used)+stopSlots)
+	if !parse && !features && !stops {
+		used = used[:first]
+	}
 	return func(row *scan.Row) ([]any, error) {
 		values, judgment := make([]any, len(used), len(used)+stopSlots), &pb.Judgment{}
-		if err := judgment.UnmarshalVT(judgmentField.bytesIn(row.Value)); err != nil {
+		if err := judgment.UnmarshalVTUnsafe(judgmentField.bytesIn(row.Value)); err != nil {
 			return nil, err
 		}
 		for i, p := range parts {
@@ -210,6 +256,9 @@ func decisionValues(r *read, e *appplan.Event, parts []decisionPart) func(*scan.
 			for i, precision := range precisions {
 				flagger.flag(values, first+i, precision)
 			}
+		}
+		if !stops {
+			return values, nil
 		}
 		sent, _ := eventHistoryField.find(eventOf(row))
 		return appendStopValues(values, e, training.Event{History: sent.number != 0, Judgment: judgment}), nil

@@ -40,8 +40,8 @@ var (
 	}).hide()
 	jsonColumn = metadata("json", typeJSON, func(r *scan.Row, _ *[]byte) value {
 		return text(readableJSON(eventJSONField.bytesIn(eventOf(r))))
-	}).hide()
-	eventColumns = []column{jsonColumn, ownerColumn, positionColumn, timeColumn, eventTimeColumn}
+	}).from(eventJSONField).hide()
+	eventColumns = []column{jsonColumn, ownerColumn.by(byOwner), positionColumn, timeColumn, eventTimeColumn}
 )
 
 // owns reports whether a record is of the app, and not of a deleted one with its name.
@@ -58,13 +58,15 @@ func (a App) eventTable(e *appplan.Event) *Table {
 	for i, f := range e.Fields {
 		columns = append(columns, appColumn(f.Name, f.Type, e.Columns[i].List, i))
 	}
+	stored := storedEvents{App: a, event: e}
+	stored.markFields(columns[len(eventColumns):])
 	if e.Ranker != nil {
 		columns = append(columns, rankingColumns...)
 	}
 	return &Table{
 		Description: fmt.Sprintf("Stored %s events of the app %s", e.Name, a.name()),
 		Type:        sqlv1.TableType_TABLE_TYPE_EVENT, Scan: history.Request(a.name(), app.EventType),
-		columns: resolveNames(columns),
+		columns: resolveNames(columns), narrow: stored.narrow,
 		has: func(row *scan.Row) bool {
 			return string(eventTypeField.bytesIn(row.Data)) == e.Name && len(eventMarkField.bytesIn(row.Data)) == 0 &&
 				a.owns(row)
@@ -77,9 +79,8 @@ func (a App) eventTable(e *appplan.Event) *Table {
 	}
 }
 
-// computedBy is [scanned] for a table that computes values from each whole record, if the statement uses any.
+// computedBy is [scanned] for a table that computes values from each record, if the statement uses any.
 func computedBy(ctx context.Context, r *read, compute func(*scan.Row) ([]any, error)) iter.Seq2[batch, error] {
-	r.Project = false
 	used := slices.ContainsFunc(r.columns, func(i int) bool { return r.table.columns[i].get == nil })
 	return func(yield func(batch, error) bool) {
 		for b, err := range scanned(ctx, r) {

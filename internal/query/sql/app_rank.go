@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	appplan "github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/query/scan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -29,7 +30,7 @@ func rankingOf(row *scan.Row) (*appv1.Ranking, error) {
 
 // rankingColumns follow the fields of a ranked event.
 var rankingColumns = []column{
-	rankingColumn("list_id", typeText, func(r *appv1.Ranking) any { return r.Id }),
+	rankingColumn("list_id", typeText, func(r *appv1.Ranking) any { return r.Id }).by(byCase),
 	rankingColumn("variant", typeText, func(r *appv1.Ranking) any { return orNull(r.Variant) }),
 	rankingColumn("version", typeInteger, func(r *appv1.Ranking) any { return int64(r.Version) }),
 	rankingColumn("shown", typeInteger, func(r *appv1.Ranking) any { return int64(len(r.Items)) }),
@@ -46,14 +47,18 @@ func rankingColumn(name, declared string, of func(*appv1.Ranking) any) column {
 			return value{}, err
 		}
 		return computed(of(ranking), buffer)
-	}}
+	}}.from(eventRankedField)
 }
 
 // shownTable reads the records of the requests, and has a row for each of their items.
 func (a App) shownTable(e *appplan.Event) *Table {
-	t := a.eventTable(a.Active.Event(e.ShownBy))
+	request := a.Active.Event(e.ShownBy)
+	fields := planColumns(e, 0)[:len(e.Fields)] // those of the request come first
+	storedEvents{App: a, event: request}.markFields(fields)
+	fields[spec.Index(e.Fields, spec.ShownList)].dimension = byCase
+	t := a.eventTable(request)
 	t.Description = fmt.Sprintf("Items that the app %s has returned for each %s", a.name(), e.ShownBy)
-	t.columns = resolveNames(slices.Concat(eventColumns, planColumns(e, 0)[:len(e.Fields)]))
+	t.columns = resolveNames(slices.Concat(eventColumns, fields))
 	t.source = func(ctx context.Context, r *read) iter.Seq2[batch, error] {
 		r.Project = false
 		return func(yield func(batch, error) bool) {

@@ -65,7 +65,7 @@ func (a App) trainingTable(e *appplan.Event) *Table {
 	}
 }
 
-// trainingSet reads all events, whatever the conditions of the read, because a row needs the earlier ones.
+// trainingSet applies only the conditions on the event time, because a row may depend on any earlier event.
 func (a App) trainingSet(ctx context.Context, r *read, e *appplan.Event, yield func(batch, error) bool) (err error) {
 	flagger := newFlagger(r)
 	events := &history.Reader{App: a.App, Service: a.Service, Scanner: a.Scanner, At: r.At, Scanned: r.s.run.Scanned}
@@ -91,7 +91,7 @@ func (a App) trainingSet(ctx context.Context, r *read, e *appplan.Event, yield f
 			return err
 		}
 	}
-	for row, err := range q.Rows(ctx, events.Events(ctx)) {
+	for row, err := range q.RowsOf(ctx, events) {
 		if err != nil {
 			return err
 		}

@@ -33,6 +33,8 @@ type Table struct {
 	columns []column
 	source  source               // nil means scanned
 	has     func(*scan.Row) bool // may be nil
+	// narrow, if set, applies the conditions of a read that only the table can translate into its scan.
+	narrow func(*read)
 	// eventTime, if set, replaces that of the records.
 	eventTime func(*scan.Row) int64
 	// unlisted keeps a table that is usually empty out of [Catalog.Tables].

@@ -18,8 +18,8 @@ type collator struct {
 	err     error
 }
 
-// collateTimes rewrites a valid statement that reads the given tables.
-func collateTimes(statement string, tables []*Table) (string, error) {
+// collateTimes rewrites a valid statement that reads the given tables. It also adds the [impliedBounds].
+func collateTimes(statement string, catalog *Catalog, tables []*Table) (string, error) {
 	c, tokens := &collator{columns: map[string]string{}, added: map[int]string{}}, tokenize(statement)
 	for _, t := range tables {
 		for _, column := range t.columns {
@@ -37,6 +37,9 @@ func collateTimes(statement string, tables []*Table) (string, error) {
 	c.group(tokens, true)
 	for offset, collation := range c.added {
 		c.added[offset] = " COLLATE " + collation + " "
+	}
+	for offset, bounds := range impliedBounds(statement, tokens, catalog) {
+		c.added[offset] += bounds
 	}
 	c.keepNames(statement, tokens)
 	var out strings.Builder

@@ -107,7 +107,7 @@ func checkCompiles(t *testing.T, text string) bool {
 	if stmt, tail, err := s.conn.Prepare(text); stmt == nil || err != nil || tail != "" {
 		return false
 	}
-	collated, _ := collateTimes(text, s.Tables)
+	collated, _ := collateTimes(text, s.catalog, s.Tables)
 	if _, _, err := s.conn.Prepare(collated); err != nil {
 		t.Fatalf("%s\nbecame %s: %v", text, collated, err)
 	}

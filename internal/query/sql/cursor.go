@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/maphash"
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/ncruces/go-sqlite3"
@@ -54,7 +55,8 @@ func (l *loop) observe(p *plan, arguments []argument) {
 	}
 	for i, a := range arguments {
 		if c := &l.common[i]; !c.ignored && !c.equal(a.value) {
-			if c.ignored = true; p.table.columns[p.terms[i].column].dimension != 0 {
+			c.ignored = true
+			if p.narrows(p.terms[i]) {
 				l.copy.stop()
 				l.copy, l.varies = nil, l.varies || p.table.isArgument(p.terms[i].column)
 			}
@@ -107,12 +109,11 @@ func (c *cursor) Filter(index int, _ string, values ...sqlite3.Value) (err error
 func (c *cursor) listValues(list sqlite3.Value) (values []value, ignore bool) {
 	p, first := c.plan, c.s.run.loops[c.plan] == nil
 	t := p.terms[len(p.terms)-1]
-	seeks := p.table.seekable() && p.table.columns[t.column].dimension == byKey
 	next, err := list.InFirst()
 	for ; err == nil; next, err = list.InNext() {
 		switch v := p.operand(t, borrow(next)); {
 		case v.class == 0:
-		case len(values) == maxSeeks, first && (!seeks || v.class != sqlite3.TEXT), t.exceptTimes && mayBeTime(v.bytes),
+		case len(values) == maxSeeks, t.exceptTimes && mayBeTime(v.bytes),
 			len(values) > 0 && v.class != values[0].class: // values of two types may find the same row
 			return nil, true
 		default:
@@ -120,7 +121,17 @@ func (c *cursor) listValues(list sqlite3.Value) (values []value, ignore bool) {
 			values = append(values, v)
 		}
 	}
-	return values, !errors.Is(err, listDone)
+	scans := func(v value) bool { return !c.seeks(t, v) }
+	return values, !errors.Is(err, listDone) || first && slices.ContainsFunc(values, scans)
+}
+
+// seeks reports whether a value of an IN narrows a read to one grain.
+func (c *cursor) seeks(t term, v value) bool {
+	dimension := c.plan.table.columns[t.column].dimension
+	if dimension.isLookup() {
+		return c.plan.request(append(slices.Clip(c.arguments), argument{value: v})).seeks()
+	}
+	return dimension == byKey && c.plan.table.seekable() && v.class == sqlite3.TEXT
 }
 
 func (r *run) read(p *plan, arguments []argument) (_ rows, err error) {
@@ -132,8 +143,10 @@ func (r *run) read(p *plan, arguments []argument) (_ rows, err error) {
 	if l.observe(p, arguments); l.copy.complete() {
 		return l.copy.find(arguments)
 	}
+	located := time.Now()
 	request := p.request(arguments)
-	seek := l.reads <= maxSeeks && p.table.seekable() && request.Keys == scan.Key(request.Keys.From)
+	l.seeking += time.Since(located)
+	seek := l.reads <= maxSeeks && request.seeks()
 	if !l.varies && (l.reads > minSeeks || l.reads > 1 && !seek) {
 		if l.copy == nil {
 			if l.copy, err = r.startCopy(p.request(l.common)); err != nil {
@@ -204,6 +217,8 @@ type scanRows struct {
 	index int // of the current row in batch
 	cells []cell
 	count uint64
+	// equalities are applied exactly, because the reads for two values of an IN may find the same records.
+	equalities []equality
 	// waited, if set, adds up the time spent in the scanner.
 	waited *time.Duration
 }
@@ -222,10 +237,27 @@ func (r *run) scan(request *read) *scanRows {
 	}
 	ctx, cancel := context.WithCancel(r.ctx)
 	pull, stop := iter.Pull2(rows(ctx, request))
-	return &scanRows{run: r, table: t, pull: pull, stop: func() { cancel(); stop() }, cells: make([]cell, len(t.columns))}
+	return &scanRows{run: r, table: t, pull: pull, stop: func() { cancel(); stop() }, cells: make([]cell, len(t.columns)),
+		equalities: request.equalities}
 }
 
 func (s *scanRows) next() (bool, error) {
+	for {
+		more, err := s.advance()
+		if !more || !slices.ContainsFunc(s.equalities, s.violates) {
+			return more, err
+		}
+		pace.Yield(s.run.ctx)
+	}
+}
+
+// violates leaves an error to SQLite's own read of the column.
+func (s *scanRows) violates(e equality) bool {
+	v, err := s.column(e.column)
+	return err == nil && !v.equal(e.value)
+}
+
+func (s *scanRows) advance() (bool, error) {
 	for s.index++; s.index >= len(s.batch.rows); {
 		start := time.Now()
 		b, err, more := s.pull()

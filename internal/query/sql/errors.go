@@ -58,7 +58,11 @@ func (s *Statement) fail(err error) error {
 
 // guard runs f under the time limit and translates its error. The driver panics when SQLite runs out of heap or stack.
 func (s *Statement) guard(ctx context.Context, f func(context.Context) error) (err error) {
-	ctx, cancel := s.opts.Limits.WithTimeout(ctx)
+	withTimeout := s.opts.Limits.WithTimeout
+	if s.NeedsHistory() {
+		withTimeout = s.opts.Limits.WithHistoryTimeout
+	}
+	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {

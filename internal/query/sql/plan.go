@@ -103,15 +103,16 @@ func (v *virtualTable) BestIndex(info *sqlite3.IndexInfo) error {
 				take(i, t)
 			}
 		case t.isPattern():
-			if column.dimension == byKey {
+			if column.dimension == byKey || column.dimension.isTime() {
+				t.time = false // a pattern sees the text
 				take(i, t)
 			}
 		case collation != "binary" && !t.time && !t.exceptTimes:
 		case info.In(i, -1):
-			if list < 0 || column.dimension == byKey {
+			if list < 0 || column.dimension.findsKey() {
 				list, listTerm = i, t
 			}
-		case column.dimension != 0 || !t.literal || t.time:
+		case p.narrows(t) || !t.literal || t.time:
 			take(i, t)
 			narrowest = min(narrowest, p.selectivity(t))
 		}
@@ -130,13 +131,19 @@ func (v *virtualTable) BestIndex(info *sqlite3.IndexInfo) error {
 	return nil
 }
 
+// narrows reports whether a read may depend on the value of a term.
+func (p *plan) narrows(t term) bool {
+	d := p.table.columns[t.column].dimension
+	return d != 0 && (t.op == opEQ || !d.isLookup())
+}
+
 func (p *plan) selectivity(t term) float64 {
 	switch {
 	case p.table.isArgument(t.column):
 		return 1
 	case t.op != opEQ:
 		return 0.6 // one scan is cheaper than an OR of two ranges
-	case p.table.columns[t.column].dimension != byKey:
+	case !p.table.columns[t.column].dimension.findsKey():
 		return 1e-3
 	case p.table.Scan.Source == scan.States:
 		return 1e-6
@@ -174,6 +181,19 @@ func (p *plan) keyText(t term, a argument) (string, bool) {
 	return string(a.bytes), a.class == sqlite3.TEXT
 }
 
+// equated returns the only value of a text or integer column for which a term holds, if that is certain.
+func (p *plan) equated(t term, a argument) (value, bool) {
+	if p.table.columns[t.column].numeric() {
+		if a.class != sqlite3.TEXT {
+			return a.value, a.class == sqlite3.INTEGER
+		}
+		n, err := strconv.ParseInt(string(a.bytes), 10, 64)
+		return integer(n), err == nil && strconv.FormatInt(n, 10) == string(a.bytes)
+	}
+	key, ok := p.keyText(t, a)
+	return text([]byte(key)), ok
+}
+
 // request returns the narrowest read that has all rows for the arguments.
 func (p *plan) request(arguments []argument) *read {
 	r := &read{Request: p.table.Scan, plan: p}
@@ -199,7 +219,18 @@ func (p *plan) request(arguments []argument) *read {
 			journalClock.narrow(&r.Time, t.op, string(a.bytes))
 		case dimension == byEventTime && a.class == sqlite3.TEXT:
 			eventClock.narrow(&r.EventTime, t.op, string(a.bytes))
+		case dimension == byRoutedTime && a.class == sqlite3.TEXT:
+			journalClock.narrow(&r.routedTime, t.op, string(a.bytes))
+		case dimension == byTimeField && a.class == sqlite3.TEXT:
+			journalClock.narrow(&r.timeField, t.op, string(a.bytes))
+		case dimension.isLookup() && t.op == opEQ:
+			if v, ok := p.equated(t, a); ok {
+				r.equalities = append(r.equalities, equality{t.column, v})
+			}
 		}
+	}
+	if p.table.narrow != nil {
+		p.table.narrow(r)
 	}
 	return r
 }

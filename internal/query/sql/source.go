@@ -29,13 +29,28 @@ type read struct {
 	*plan
 	// argument is what the statement equates with the table's byArgument column, or NULL.
 	argument value
+	// These are for [Table.narrow]. The times are in Unix microseconds.
+	routedTime, timeField scan.Interval
+	equalities            []equality
 }
 
+// equality is the value that a column has in all wanted rows.
+type equality struct {
+	column int
+	value
+}
+
+// seeks reports whether the read is a cheap one of a single grain.
+func (r *read) seeks() bool { return r.table.seekable() && r.Keys == scan.Key(r.Keys.From) }
+
 // uses reports whether the statement may read a computed value.
-func (r *read) uses(slot int) bool {
+func (r *read) uses(slot int) bool { return r.usesAny(slot, slot+1) }
+
+// usesAny is [read.uses] for the slots from one up to but excluding another.
+func (r *read) usesAny(from, to int) bool {
 	return slices.ContainsFunc(r.columns, func(i int) bool {
 		c := &r.table.columns[i]
-		return c.get == nil && c.slot == slot
+		return c.get == nil && from <= c.slot && c.slot < to
 	})
 }
 

@@ -35,7 +35,9 @@ import (
 const (
 	DefaultTimeout   = 10 * time.Minute
 	DefaultMemory    = 256 << 20
-	DefaultTempBytes = 4 << 30
+	DefaultTempBytes = 64 << 30
+
+	DefaultHistoryTimeout = 24 * time.Hour
 
 	// MinMemory and MaxMemory bound [Limits.Memory].
 	MinMemory = 16 << 20
@@ -49,10 +51,18 @@ const (
 // Limits bound one run of a statement. A zero field means the default.
 type Limits struct {
 	Timeout time.Duration
+	// HistoryTimeout replaces Timeout for training sets and backtests. It defaults to Timeout.
+	HistoryTimeout time.Duration
 	// Memory is the size of SQLite's heaps in bytes. Sorts and joins spill to temporary files long before it is reached.
 	Memory int64
 	// TempBytes is the total size of the temporary files.
 	TempBytes int64
+}
+
+// WithHistoryTimeout is [Limits.WithTimeout] for a training set or a backtest.
+func (l Limits) WithHistoryTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	limit := cmp.Or(l.HistoryTimeout, l.Timeout)
+	return context.WithTimeoutCause(ctx, limit, exceededSetting("history-timeout", "time", limit))
 }
 
 // WithTimeout returns a context whose cause, once the time is up, names the limit.
@@ -125,6 +135,11 @@ func Prepare(ctx context.Context, catalog *Catalog, text string, opts Options) (
 	return s, nil
 }
 
+// NeedsHistory reports whether the statement reads a training set.
+func (s *Statement) NeedsHistory() bool {
+	return slices.ContainsFunc(s.Tables, func(t *Table) bool { return t.NeedsHistory })
+}
+
 // Close releases the statement.
 func (s *Statement) Close() {
 	s.disconnect()
@@ -160,7 +175,7 @@ func (s *Statement) compile(ctx context.Context) (err error) {
 		s.Columns = append(s.Columns, &sqlv1.Column{Name: name, Type: declaredTypes[stmt.ColumnDeclType(i)]})
 	}
 	// The original text has supplied the errors and the column names.
-	collated, err := collateTimes(s.text, s.Tables)
+	collated, err := collateTimes(s.text, s.catalog, s.Tables)
 	if err != nil || collated == s.text {
 		return err
 	}
@@ -194,7 +209,7 @@ func (s *Statement) connect(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	return errors.Join(stats.Register(s.conn), s.registerPercentiles(), s.registerOverflowSafe(),
+	return errors.Join(stats.Register(s.conn), s.registerPercentiles(), s.registerOverflowSafe(), s.registerTimeBounds(),
 		s.conn.SetAuthorizer(s.authorize),
 		s.conn.CreateCollation(timeCollation, s.times.compare), s.conn.CreateCollation(hiddenTimeCollation, s.times.compare))
 }
@@ -233,9 +248,10 @@ func (s *Statement) authorize(
 // run is the state of one execution.
 type run struct {
 	Input
-	ctx   context.Context
-	loops map[*plan]*loop
-	store *store // nil until a table is copied
+	ctx     context.Context
+	loops   map[*plan]*loop
+	lookups map[*Table]*lookups
+	store   *store // nil until a table is copied
 }
 
 // Run passes each row of the result to yield, which may keep it. After an error the rows so far are incomplete, and
@@ -249,7 +265,7 @@ func (s *Statement) Run(ctx context.Context, in Input, yield func(*sqlv1.Row) er
 	if in.Scanned == nil {
 		in.Scanned = new(atomic.Uint64)
 	}
-	r := &run{Input: in, loops: map[*plan]*loop{}}
+	r := &run{Input: in, loops: map[*plan]*loop{}, lookups: map[*Table]*lookups{}}
 	defer func() {
 		for _, l := range r.loops {
 			l.copy.stop()

@@ -48,7 +48,25 @@ const (
 	byEventTime
 	// byArgument is not narrowed: the table computes its rows for the value that the column is equated with.
 	byArgument
+
+	// The tables of an app's events also take ranges of the time that a turn has read and of the time field,
+	byRoutedTime
+	byTimeField
+	// and values of the owner, of the id of the event's case, and of the fields of its id or its owner's key.
+	byOwner
+	byCase
+	byField
 )
+
+func (d dimension) isTime() bool {
+	return d == byTime || d == byEventTime || d == byRoutedTime || d == byTimeField
+}
+
+// isLookup reports whether only equalities can narrow a read.
+func (d dimension) isLookup() bool { return d == byOwner || d == byCase || d == byField }
+
+// findsKey reports whether an equality may narrow a read to one grain.
+func (d dimension) findsKey() bool { return d == byKey || d.isLookup() }
 
 // getter reads a column. It may build the value in buffer.
 type getter func(r *scan.Row, buffer *[]byte) (value, error)
@@ -87,6 +105,12 @@ func (c column) hide() column {
 
 func (c column) by(d dimension) column {
 	c.dimension = d
+	return c
+}
+
+// from names the fields of the payload that a column reads.
+func (c column) from(fields ...*wireField) column {
+	c.fields = numbersOf(fields...)
 	return c
 }
 

@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,16 +9,28 @@ import (
 	"os"
 	"sync/atomic"
 
+	diskfs "github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/ncruces/go-sqlite3"
 	"github.com/ncruces/go-sqlite3/vfs"
 
 	"github.com/granary-dev/granary/internal/base/writeback"
 )
 
+const (
+	// keepFree is four times the reserve of a store, which may share the disk. A small disk keeps a quarter free.
+	keepFree        = 1 << 30
+	checkSpaceEvery = 16 << 20
+	// A larger query leaves 15% free, because Kubernetes evicts pods at 10%. By default it may not use a tmpfs.
+	largeQueryBytes = 4 << 30
+)
+
 // TempSpace counts the temporary bytes of one query against limits.sql-temp-space.
 type TempSpace struct {
 	Limit int64
 	size  int64
+	// unchecked counts the bytes since the free space was last read from disk, which only tests set.
+	unchecked int64
+	disk      diskfs.FS
 }
 
 // Reserve counts bytes against the limit. A negative number releases them.
@@ -25,7 +38,34 @@ func (t *TempSpace) Reserve(bytes int64) error {
 	if t.size+bytes > t.Limit {
 		return exceededSetting("sql-temp-space", "temporary file", mebibytes(t.Limit))
 	}
+	t.unchecked += max(0, bytes)
+	if t.unchecked >= checkSpaceEvery {
+		t.unchecked = 0
+		err := t.checkSpace()
+		if err != nil {
+			return err
+		}
+	}
 	t.size += bytes
+	return nil
+}
+
+// checkSpace accepts a file system that does not report its space.
+func (t *TempSpace) checkSpace() error {
+	large := t.size > largeQueryBytes
+	if large && t.Limit == DefaultTempBytes && isTmpfs(os.TempDir()) {
+		return Exceeded("sql-temp-space", "the query needs over 4 GiB of temporary files, and the node's TMPDIR is in "+
+			"memory; narrow the query, set TMPDIR to a disk, or change limits.sql-temp-space")
+	}
+	usage, err := cmp.Or(t.disk, diskfs.Default).GetDiskUsage(os.TempDir())
+	keep := min(keepFree, usage.TotalBytes/4)
+	if large {
+		keep = max(keep, usage.TotalBytes*15/100)
+	}
+	if err == nil && usage.AvailBytes < keep {
+		return Exceeded("TMPDIR", "only %d MiB are free in the node's TMPDIR; narrow the query, or set TMPDIR to a "+
+			"directory with more space", usage.AvailBytes>>20)
+	}
 	return nil
 }
 

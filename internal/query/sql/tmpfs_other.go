@@ -1,0 +1,5 @@
+//go:build !linux
+
+package sql
+
+func isTmpfs(string) bool { return false }
