@@ -85,6 +85,9 @@ func (w *worker) fill(ctx context.Context) error {
 	if err == nil {
 		err = w.loadMarkers(ctx, w.part.App, &w.markers)
 	}
+	if err == nil && w.state.Revision == 1 && app.HasCutoffs(w.Grains.Catalog) {
+		err = w.commitCutoffs(ctx)
+	}
 	for err == nil && len(w.state.Ranges) > 0 {
 		err = w.fillPage(ctx)
 	}
@@ -113,8 +116,7 @@ func (w *worker) fillPage(ctx context.Context) error {
 		r.Cursor.End = 0
 	}
 	final := r.Final || !clock.Now().Before(w.fence)
-	page, err := scan.ReadPage(ctx, w.Grains.Caller, scan.Request{Source: scan.Events, Name: app.EntityKind,
-		Types: []string{app.EventType, app.RecheckType}, Keys: scan.Prefix(w.part.App + "/"), Details: true}, r.Cursor)
+	page, err := scan.ReadPage(ctx, w.Grains.Caller, w.request(), r.Cursor)
 	if err != nil {
 		return err
 	}

@@ -64,16 +64,20 @@ type missedTarget struct {
 	at  int64
 }
 
-func (e *missedEvent) addTargets(v *plan.Version, targets []*plan.Target, event *pb.Event) {
+func (w *worker) addTargets(e *missedEvent, targets []*plan.Target, event *pb.Event) {
 	if len(targets) == 0 {
 		return
 	}
-	declared := v.Event(event.Type)
+	declared := w.app.Pending.Event(event.Type)
 	row := declared.DefaultTime(declared.Read(event.Json), e.arrived)
+	at := declared.Time(row, e.arrived)
+	if cutoff := app.CutoffOf(w.state.Cutoffs, event.Type); cutoff != 0 && at < cutoff {
+		return
+	}
 	e.aliases = append(e.aliases, declared.Aliases(event.Json, row)...)
 	for _, t := range targets {
 		if key := t.GrainKey(row); key != "" {
-			e.targets = append(e.targets, missedTarget{t, key, row, declared.Time(row, e.arrived)})
+			e.targets = append(e.targets, missedTarget{t, key, row, at})
 		}
 	}
 }
@@ -126,10 +130,10 @@ func (w *worker) newRefill(ctx context.Context, rows []scan.Row, r *pb.Range) (*
 		arrived := cmp.Or(stored.GetMark().GetArrived(), record.Arrived)
 		e := missedEvent{position: row.Position, arrived: arrived, owner: app.KeyHash(string(row.Key)),
 			fact: plan.FactOf(stored, record.Decision)}
-		e.addTargets(version, targets[stored.GetType()], stored)
+		w.addTargets(&e, targets[stored.GetType()], stored)
 		if shown := targets[spec.ShownEvent(stored.GetType())]; len(shown) > 0 {
 			for i := range stored.GetRanked().GetRanking().GetItems() {
-				e.addTargets(version, shown, plan.Shown(stored, i))
+				w.addTargets(&e, shown, plan.Shown(stored, i))
 			}
 		}
 		if labels && stored != nil {
@@ -200,7 +204,6 @@ func newTargets(v *plan.Version, since int64) map[string][]*plan.Target {
 
 // routedWith reads two fields of a [pb.Routing] without decoding its samples.
 func routedWith(routing []byte) (applied int64, provisional bool) {
-	const appliedField, provisionalField = 1, 3
 	for {
 		number, _, n := protowire.ConsumeField(routing)
 		switch {

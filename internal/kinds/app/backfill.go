@@ -19,10 +19,13 @@ import (
 // A part's grain moves its cursors and sends the samples in one turn, so each event counts once. The app's grain starts
 // it and deletes it, which also erases its copies of the samples.
 var part = grains.Kind[*pb.Part]{
-	Name: BackfillKind, Version: 1, Doc: "The progress of one part of a backfill.",
-	Handlers: grains.Handlers[*pb.Part]{
-		grains.On(startPart), grains.On(advance), grains.On(noteDeletion), grains.On(discard),
-	},
+	Name: BackfillKind, Version: cutoffsVersion, Doc: "The progress of one part of a backfill.",
+	Handlers: partHandlers(),
+	Earlier:  []grains.Logic[*pb.Part]{{Version: 1, Handlers: partHandlers()}},
+}
+
+func partHandlers() grains.Handlers[*pb.Part] {
+	return grains.Handlers[*pb.Part]{grains.On(startPart), grains.On(advance), grains.On(noteDeletion), grains.On(discard)}
 }
 
 // PartGrain returns the grain of one part of a backfill.
@@ -95,7 +98,8 @@ func advance(t *grains.Turn, s *pb.Part, e *pb.Advance) error {
 		since, _ := strconv.ParseInt(key[1], 10, 64) // the app's grain made the key
 		index, _ := strconv.ParseUint(key[2], 10, 32)
 		s.Filled = true
-		t.Send(RegistryGrain(key[0]), &pb.PartFilled{Since: since, Part: uint32(index), ExpiredBefore: s.ExpiredBefore})
+		t.Send(RegistryGrain(key[0]), &pb.PartFilled{Since: since, Part: uint32(index), ExpiredBefore: s.ExpiredBefore,
+			Cutoffs: s.Cutoffs})
 	}
 	for _, d := range e.Deliveries {
 		t.Send(EntityGrain(d.Key), d.Update)
@@ -108,6 +112,7 @@ func advance(t *grains.Turn, s *pb.Part, e *pb.Advance) error {
 	}
 	s.Revision, s.Ranges, s.Events = s.Revision+1, e.Ranges, s.Events+e.Events
 	s.ExpiredBefore, s.Deleted = max(s.ExpiredBefore, e.ExpiredBefore), slices.DeleteFunc(s.Deleted, loaded)
+	s.Cutoffs = append(s.Cutoffs, e.Cutoffs...)
 	t.Reply(s)
 	return nil
 }

@@ -101,7 +101,9 @@ func partFilled(t *grains.Turn, s *pb.App, e *pb.PartFilled) error {
 	if b.GetSince() != e.Since || int(e.Part) >= len(b.GetDone()) {
 		return nil // its backfill was canceled
 	}
-	if b.Done[e.Part], b.ExpiredBefore = true, max(b.ExpiredBefore, e.ExpiredBefore); slices.Contains(b.Done, false) {
+	b.Done[e.Part], b.ExpiredBefore = true, max(b.ExpiredBefore, e.ExpiredBefore)
+	noteCutoffs(s, e.Cutoffs)
+	if slices.Contains(b.Done, false) {
 		return nil
 	}
 	for _, series := range s.Pending.Series {

@@ -235,9 +235,10 @@ func EvaluateFor(e *pb.Entity, q *pb.Query, at, arrived int64) (any, aggregate.P
 	return value, precision
 }
 
-// MissesHistory reports whether a window reaches history that had expired before its backfill.
+// MissesHistory reports whether a window reaches history that its backfill skipped, or that had expired before.
 func MissesHistory(q *pb.Query, at int64) bool {
-	return q.IncompleteBefore != 0 && (q.Window == 0 || at-q.Window < q.IncompleteBefore)
+	before := max(q.IncompleteBefore, q.SkippedBefore)
+	return before != 0 && (q.Window == 0 || at-q.Window < before)
 }
 
 // FieldError says why an event is refused.

@@ -22,8 +22,9 @@ func (e *Event) Inputs(column int) []int {
 }
 
 // MissingBefore returns a copy of a query for a series that may lack the events before a time. With 0 it lacks none.
+// Callers compute that series from the journal, so it has the events that a backfill skipped.
 func MissingBefore(q *pb.Query, before int64) *pb.Query {
 	q = proto.CloneOf(q)
-	q.IncompleteBefore = before
+	q.IncompleteBefore, q.SkippedBefore = before, 0
 	return q
 }

@@ -194,7 +194,8 @@ func Compile(version *pb.Version) (*Version, error) {
 			f := entity.Features[i]
 			entity.Queries[i] = &pb.Query{Series: s.Shape.Id, Aggregate: f.Aggregate, Window: f.WindowMicros, Q: f.Q,
 				N: f.N, Input: f.Field.GetType(), IncompleteBefore: s.IncompleteBefore, Labels: f.Label != "",
-				ZeroIfEmpty: meaning.emptySumIsZero && f.Aggregate == appv1.Aggregate_AGGREGATE_SUM}
+				ZeroIfEmpty:   meaning.emptySumIsZero && f.Aggregate == appv1.Aggregate_AGGREGATE_SUM,
+				SkippedBefore: s.SkippedBefore}
 			entity.liveQueries[i] = proto.CloneOf(entity.Queries[i])
 			entity.liveQueries[i].Ahead = meaning.ahead.Microseconds()
 		}

@@ -36,7 +36,9 @@ type Part struct {
 	// The part has sent PartFilled.
 	Filled bool `protobuf:"varint,5,opt,name=filled,proto3" json:"filled,omitempty"`
 	// The deletions that the worker may not have loaded yet.
-	Deleted       []*Deletion `protobuf:"bytes,6,rep,name=deleted,proto3" json:"deleted,omitempty"`
+	Deleted []*Deletion `protobuf:"bytes,6,rep,name=deleted,proto3" json:"deleted,omitempty"`
+	// The events that the part skips.
+	Cutoffs       []*Cutoff `protobuf:"bytes,7,rep,name=cutoffs,proto3" json:"cutoffs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -109,6 +111,13 @@ func (x *Part) GetFilled() bool {
 func (x *Part) GetDeleted() []*Deletion {
 	if x != nil {
 		return x.Deleted
+	}
+	return nil
+}
+
+func (x *Part) GetCutoffs() []*Cutoff {
+	if x != nil {
+		return x.Cutoffs
 	}
 	return nil
 }
@@ -266,7 +275,9 @@ type Advance struct {
 	// The values of new labels.
 	Labels []*Labelling `protobuf:"bytes,10,rep,name=labels,proto3" json:"labels,omitempty"`
 	// The hashes of the events' owners, if a Forget would have to remove some of the samples.
-	Owners        []uint64 `protobuf:"fixed64,11,rep,packed,name=owners,proto3" json:"owners,omitempty"`
+	Owners []uint64 `protobuf:"fixed64,11,rep,packed,name=owners,proto3" json:"owners,omitempty"`
+	// The events that the part skips from now on. Only its first Advance has any.
+	Cutoffs       []*Cutoff `protobuf:"bytes,12,rep,name=cutoffs,proto3" json:"cutoffs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -378,6 +389,13 @@ func (x *Advance) GetOwners() []uint64 {
 	return nil
 }
 
+func (x *Advance) GetCutoffs() []*Cutoff {
+	if x != nil {
+		return x.Cutoffs
+	}
+	return nil
+}
+
 // Opening is an Open with its target.
 type Opening struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -439,7 +457,7 @@ type Deletion struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The hash of the entity's grain key.
 	Hash uint64 `protobuf:"fixed64,1,opt,name=hash,proto3" json:"hash,omitempty"`
-	// For a part, the seq of the deletion's record.
+	// For a part, the seq of the deletion's record. The marker that ends a deletion has the seq of its first.
 	Seq           uint64 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -576,14 +594,15 @@ var File_granary_entity_v1_backfill_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_backfill_proto_rawDesc = "" +
 	"\n" +
-	" granary/entity/v1/backfill.proto\x12\x11granary.entity.v1\x1a granary/entity/v1/decision.proto\x1a\x1egranary/entity/v1/entity.proto\x1a\x1agranary/scan/v1/scan.proto\"\xe2\x01\n" +
+	" granary/entity/v1/backfill.proto\x12\x11granary.entity.v1\x1a granary/entity/v1/decision.proto\x1a\x1egranary/entity/v1/entity.proto\x1a granary/entity/v1/registry.proto\x1a\x1agranary/scan/v1/scan.proto\"\x97\x02\n" +
 	"\x04Part\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x120\n" +
 	"\x06ranges\x18\x02 \x03(\v2\x18.granary.entity.v1.RangeR\x06ranges\x12\x16\n" +
 	"\x06events\x18\x03 \x01(\x04R\x06events\x12%\n" +
 	"\x0eexpired_before\x18\x04 \x01(\x03R\rexpiredBefore\x12\x16\n" +
 	"\x06filled\x18\x05 \x01(\bR\x06filled\x125\n" +
-	"\adeleted\x18\x06 \x03(\v2\x1b.granary.entity.v1.DeletionR\adeleted\"\x90\x01\n" +
+	"\adeleted\x18\x06 \x03(\v2\x1b.granary.entity.v1.DeletionR\adeleted\x123\n" +
+	"\acutoffs\x18\a \x03(\v2\x19.granary.entity.v1.CutoffR\acutoffs\"\x90\x01\n" +
 	"\x05Range\x12/\n" +
 	"\x06cursor\x18\x01 \x01(\v2\x17.granary.scan.v1.CursorR\x06cursor\x12\x14\n" +
 	"\x05final\x18\x02 \x01(\bR\x05final\x12\x1d\n" +
@@ -593,7 +612,7 @@ const file_granary_entity_v1_backfill_proto_rawDesc = "" +
 	"\tStartPart\x12\x1d\n" +
 	"\n" +
 	"first_hash\x18\x01 \x01(\x06R\tfirstHash\x12\x1b\n" +
-	"\tlast_hash\x18\x02 \x01(\x06R\blastHash\"\xa3\x03\n" +
+	"\tlast_hash\x18\x02 \x01(\x06R\blastHash\"\xd8\x03\n" +
 	"\aAdvance\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\x120\n" +
 	"\x06ranges\x18\x02 \x03(\v2\x18.granary.entity.v1.RangeR\x06ranges\x12\x16\n" +
@@ -608,7 +627,8 @@ const file_granary_entity_v1_backfill_proto_rawDesc = "" +
 	"\bopenings\x18\t \x03(\v2\x1a.granary.entity.v1.OpeningR\bopenings\x124\n" +
 	"\x06labels\x18\n" +
 	" \x03(\v2\x1c.granary.entity.v1.LabellingR\x06labels\x12\x16\n" +
-	"\x06owners\x18\v \x03(\x06R\x06owners\"H\n" +
+	"\x06owners\x18\v \x03(\x06R\x06owners\x123\n" +
+	"\acutoffs\x18\f \x03(\v2\x19.granary.entity.v1.CutoffR\acutoffs\"H\n" +
 	"\aOpening\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12+\n" +
 	"\x04open\x18\x02 \x01(\v2\x17.granary.entity.v1.OpenR\x04open\"0\n" +
@@ -641,25 +661,28 @@ var file_granary_entity_v1_backfill_proto_goTypes = []any{
 	(*Deletion)(nil),  // 5: granary.entity.v1.Deletion
 	(*Deleted)(nil),   // 6: granary.entity.v1.Deleted
 	(*Discard)(nil),   // 7: granary.entity.v1.Discard
-	(*v1.Cursor)(nil), // 8: granary.scan.v1.Cursor
-	(*Delivery)(nil),  // 9: granary.entity.v1.Delivery
-	(*Labelling)(nil), // 10: granary.entity.v1.Labelling
-	(*Open)(nil),      // 11: granary.entity.v1.Open
+	(*Cutoff)(nil),    // 8: granary.entity.v1.Cutoff
+	(*v1.Cursor)(nil), // 9: granary.scan.v1.Cursor
+	(*Delivery)(nil),  // 10: granary.entity.v1.Delivery
+	(*Labelling)(nil), // 11: granary.entity.v1.Labelling
+	(*Open)(nil),      // 12: granary.entity.v1.Open
 }
 var file_granary_entity_v1_backfill_proto_depIdxs = []int32{
 	1,  // 0: granary.entity.v1.Part.ranges:type_name -> granary.entity.v1.Range
 	5,  // 1: granary.entity.v1.Part.deleted:type_name -> granary.entity.v1.Deletion
-	8,  // 2: granary.entity.v1.Range.cursor:type_name -> granary.scan.v1.Cursor
-	1,  // 3: granary.entity.v1.Advance.ranges:type_name -> granary.entity.v1.Range
-	9,  // 4: granary.entity.v1.Advance.deliveries:type_name -> granary.entity.v1.Delivery
-	4,  // 5: granary.entity.v1.Advance.openings:type_name -> granary.entity.v1.Opening
-	10, // 6: granary.entity.v1.Advance.labels:type_name -> granary.entity.v1.Labelling
-	11, // 7: granary.entity.v1.Opening.open:type_name -> granary.entity.v1.Open
-	8,  // [8:8] is the sub-list for method output_type
-	8,  // [8:8] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	8,  // 2: granary.entity.v1.Part.cutoffs:type_name -> granary.entity.v1.Cutoff
+	9,  // 3: granary.entity.v1.Range.cursor:type_name -> granary.scan.v1.Cursor
+	1,  // 4: granary.entity.v1.Advance.ranges:type_name -> granary.entity.v1.Range
+	10, // 5: granary.entity.v1.Advance.deliveries:type_name -> granary.entity.v1.Delivery
+	4,  // 6: granary.entity.v1.Advance.openings:type_name -> granary.entity.v1.Opening
+	11, // 7: granary.entity.v1.Advance.labels:type_name -> granary.entity.v1.Labelling
+	8,  // 8: granary.entity.v1.Advance.cutoffs:type_name -> granary.entity.v1.Cutoff
+	12, // 9: granary.entity.v1.Opening.open:type_name -> granary.entity.v1.Open
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_backfill_proto_init() }
@@ -669,6 +692,7 @@ func file_granary_entity_v1_backfill_proto_init() {
 	}
 	file_granary_entity_v1_decision_proto_init()
 	file_granary_entity_v1_entity_proto_init()
+	file_granary_entity_v1_registry_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

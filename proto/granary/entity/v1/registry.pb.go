@@ -381,8 +381,10 @@ type SeriesSpec struct {
 	Features []string `protobuf:"bytes,4,rep,name=features,proto3" json:"features,omitempty"`
 	// Its backfill missed history that had expired, up to this journal time.
 	IncompleteBefore int64 `protobuf:"varint,5,opt,name=incomplete_before,json=incompleteBefore,proto3" json:"incomplete_before,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Its backfill skipped events before this event time. The journal still has them.
+	SkippedBefore int64 `protobuf:"varint,6,opt,name=skipped_before,json=skippedBefore,proto3" json:"skipped_before,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SeriesSpec) Reset() {
@@ -446,6 +448,13 @@ func (x *SeriesSpec) GetFeatures() []string {
 func (x *SeriesSpec) GetIncompleteBefore() int64 {
 	if x != nil {
 		return x.IncompleteBefore
+	}
+	return 0
+}
+
+func (x *SeriesSpec) GetSkippedBefore() int64 {
+	if x != nil {
+		return x.SkippedBefore
 	}
 	return 0
 }
@@ -815,6 +824,8 @@ type PartFilled struct {
 	Part uint32 `protobuf:"varint,2,opt,name=part,proto3" json:"part,omitempty"`
 	// History up to this journal time had expired, or 0.
 	ExpiredBefore int64 `protobuf:"varint,3,opt,name=expired_before,json=expiredBefore,proto3" json:"expired_before,omitempty"`
+	// The events that the part has skipped.
+	Cutoffs       []*Cutoff `protobuf:"bytes,4,rep,name=cutoffs,proto3" json:"cutoffs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -870,6 +881,68 @@ func (x *PartFilled) GetExpiredBefore() int64 {
 	return 0
 }
 
+func (x *PartFilled) GetCutoffs() []*Cutoff {
+	if x != nil {
+		return x.Cutoffs
+	}
+	return nil
+}
+
+// Cutoff limits a backfill to the recent events of one type.
+type Cutoff struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The type of event.
+	Event string `protobuf:"bytes,1,opt,name=event,proto3" json:"event,omitempty"`
+	// Events with an earlier event time are skipped.
+	Time          int64 `protobuf:"varint,2,opt,name=time,proto3" json:"time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Cutoff) Reset() {
+	*x = Cutoff{}
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Cutoff) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Cutoff) ProtoMessage() {}
+
+func (x *Cutoff) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Cutoff.ProtoReflect.Descriptor instead.
+func (*Cutoff) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Cutoff) GetEvent() string {
+	if x != nil {
+		return x.Event
+	}
+	return ""
+}
+
+func (x *Cutoff) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
 // ReportHot reports a hot key.
 type ReportHot struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -881,7 +954,7 @@ type ReportHot struct {
 
 func (x *ReportHot) Reset() {
 	*x = ReportHot{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -893,7 +966,7 @@ func (x *ReportHot) String() string {
 func (*ReportHot) ProtoMessage() {}
 
 func (x *ReportHot) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -906,7 +979,7 @@ func (x *ReportHot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportHot.ProtoReflect.Descriptor instead.
 func (*ReportHot) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{10}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ReportHot) GetHash() uint64 {
@@ -925,7 +998,7 @@ type Remove struct {
 
 func (x *Remove) Reset() {
 	*x = Remove{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -937,7 +1010,7 @@ func (x *Remove) String() string {
 func (*Remove) ProtoMessage() {}
 
 func (x *Remove) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -950,7 +1023,7 @@ func (x *Remove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Remove.ProtoReflect.Descriptor instead.
 func (*Remove) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{11}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{12}
 }
 
 // Removed reports that a deleted app has no entities left.
@@ -964,7 +1037,7 @@ type Removed struct {
 
 func (x *Removed) Reset() {
 	*x = Removed{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -976,7 +1049,7 @@ func (x *Removed) String() string {
 func (*Removed) ProtoMessage() {}
 
 func (x *Removed) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -989,7 +1062,7 @@ func (x *Removed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Removed.ProtoReflect.Descriptor instead.
 func (*Removed) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{12}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Removed) GetRevision() uint64 {
@@ -1010,7 +1083,7 @@ type Index struct {
 
 func (x *Index) Reset() {
 	*x = Index{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1022,7 +1095,7 @@ func (x *Index) String() string {
 func (*Index) ProtoMessage() {}
 
 func (x *Index) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1035,7 +1108,7 @@ func (x *Index) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Index.ProtoReflect.Descriptor instead.
 func (*Index) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{13}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Index) GetApps() []*Listing {
@@ -1066,7 +1139,7 @@ type Listing struct {
 
 func (x *Listing) Reset() {
 	*x = Listing{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1078,7 +1151,7 @@ func (x *Listing) String() string {
 func (*Listing) ProtoMessage() {}
 
 func (x *Listing) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1091,7 +1164,7 @@ func (x *Listing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Listing.ProtoReflect.Descriptor instead.
 func (*Listing) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{14}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Listing) GetName() string {
@@ -1172,14 +1245,15 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\x06labels\x18\a \x03(\v2\x1f.granary.entity.v1.LabelVersionR\x06labels\"4\n" +
 	"\fLabelVersion\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\aR\x02id\x12\x14\n" +
-	"\x05since\x18\x02 \x01(\x03R\x05since\"\xb3\x01\n" +
+	"\x05since\x18\x02 \x01(\x03R\x05since\"\xda\x01\n" +
 	"\n" +
 	"SeriesSpec\x12.\n" +
 	"\x05shape\x18\x01 \x01(\v2\x18.granary.entity.v1.ShapeR\x05shape\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x03R\x05since\x12\x16\n" +
 	"\x06entity\x18\x03 \x01(\tR\x06entity\x12\x1a\n" +
 	"\bfeatures\x18\x04 \x03(\tR\bfeatures\x12+\n" +
-	"\x11incomplete_before\x18\x05 \x01(\x03R\x10incompleteBefore\"_\n" +
+	"\x11incomplete_before\x18\x05 \x01(\x03R\x10incompleteBefore\x12%\n" +
+	"\x0eskipped_before\x18\x06 \x01(\x03R\rskippedBefore\"_\n" +
 	"\aApplied\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x10\n" +
@@ -1204,12 +1278,16 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\x11_expected_version\"6\n" +
 	"\bEntryRef\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"]\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\x92\x01\n" +
 	"\n" +
 	"PartFilled\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x03R\x05since\x12\x12\n" +
 	"\x04part\x18\x02 \x01(\rR\x04part\x12%\n" +
-	"\x0eexpired_before\x18\x03 \x01(\x03R\rexpiredBefore\"\x1f\n" +
+	"\x0eexpired_before\x18\x03 \x01(\x03R\rexpiredBefore\x123\n" +
+	"\acutoffs\x18\x04 \x03(\v2\x19.granary.entity.v1.CutoffR\acutoffs\"2\n" +
+	"\x06Cutoff\x12\x14\n" +
+	"\x05event\x18\x01 \x01(\tR\x05event\x12\x12\n" +
+	"\x04time\x18\x02 \x01(\x03R\x04time\"\x1f\n" +
 	"\tReportHot\x12\x12\n" +
 	"\x04hash\x18\x01 \x01(\x06R\x04hash\"\b\n" +
 	"\x06Remove\"%\n" +
@@ -1237,7 +1315,7 @@ func file_granary_entity_v1_registry_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_registry_proto_rawDescData
 }
 
-var file_granary_entity_v1_registry_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_granary_entity_v1_registry_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_granary_entity_v1_registry_proto_goTypes = []any{
 	(*App)(nil),          // 0: granary.entity.v1.App
 	(*Version)(nil),      // 1: granary.entity.v1.Version
@@ -1249,14 +1327,15 @@ var file_granary_entity_v1_registry_proto_goTypes = []any{
 	(*Apply)(nil),        // 7: granary.entity.v1.Apply
 	(*EntryRef)(nil),     // 8: granary.entity.v1.EntryRef
 	(*PartFilled)(nil),   // 9: granary.entity.v1.PartFilled
-	(*ReportHot)(nil),    // 10: granary.entity.v1.ReportHot
-	(*Remove)(nil),       // 11: granary.entity.v1.Remove
-	(*Removed)(nil),      // 12: granary.entity.v1.Removed
-	(*Index)(nil),        // 13: granary.entity.v1.Index
-	(*Listing)(nil),      // 14: granary.entity.v1.Listing
-	(*v1.Spec)(nil),      // 15: granary.app.v1.Spec
-	(*v1.Ownership)(nil), // 16: granary.app.v1.Ownership
-	(*Shape)(nil),        // 17: granary.entity.v1.Shape
+	(*Cutoff)(nil),       // 10: granary.entity.v1.Cutoff
+	(*ReportHot)(nil),    // 11: granary.entity.v1.ReportHot
+	(*Remove)(nil),       // 12: granary.entity.v1.Remove
+	(*Removed)(nil),      // 13: granary.entity.v1.Removed
+	(*Index)(nil),        // 14: granary.entity.v1.Index
+	(*Listing)(nil),      // 15: granary.entity.v1.Listing
+	(*v1.Spec)(nil),      // 16: granary.app.v1.Spec
+	(*v1.Ownership)(nil), // 17: granary.app.v1.Ownership
+	(*Shape)(nil),        // 18: granary.entity.v1.Shape
 }
 var file_granary_entity_v1_registry_proto_depIdxs = []int32{
 	1,  // 0: granary.entity.v1.App.active:type_name -> granary.entity.v1.Version
@@ -1264,20 +1343,21 @@ var file_granary_entity_v1_registry_proto_depIdxs = []int32{
 	5,  // 2: granary.entity.v1.App.backfill:type_name -> granary.entity.v1.Backfill
 	4,  // 3: granary.entity.v1.App.history:type_name -> granary.entity.v1.Applied
 	6,  // 4: granary.entity.v1.App.hot:type_name -> granary.entity.v1.HotKey
-	15, // 5: granary.entity.v1.App.generations:type_name -> granary.app.v1.Spec
-	15, // 6: granary.entity.v1.Version.spec:type_name -> granary.app.v1.Spec
+	16, // 5: granary.entity.v1.App.generations:type_name -> granary.app.v1.Spec
+	16, // 6: granary.entity.v1.Version.spec:type_name -> granary.app.v1.Spec
 	3,  // 7: granary.entity.v1.Version.series:type_name -> granary.entity.v1.SeriesSpec
-	16, // 8: granary.entity.v1.Version.owners:type_name -> granary.app.v1.Ownership
+	17, // 8: granary.entity.v1.Version.owners:type_name -> granary.app.v1.Ownership
 	2,  // 9: granary.entity.v1.Version.labels:type_name -> granary.entity.v1.LabelVersion
-	17, // 10: granary.entity.v1.SeriesSpec.shape:type_name -> granary.entity.v1.Shape
-	15, // 11: granary.entity.v1.Apply.spec:type_name -> granary.app.v1.Spec
+	18, // 10: granary.entity.v1.SeriesSpec.shape:type_name -> granary.entity.v1.Shape
+	16, // 11: granary.entity.v1.Apply.spec:type_name -> granary.app.v1.Spec
 	8,  // 12: granary.entity.v1.Apply.models:type_name -> granary.entity.v1.EntryRef
-	14, // 13: granary.entity.v1.Index.apps:type_name -> granary.entity.v1.Listing
-	14, // [14:14] is the sub-list for method output_type
-	14, // [14:14] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	10, // 13: granary.entity.v1.PartFilled.cutoffs:type_name -> granary.entity.v1.Cutoff
+	15, // 14: granary.entity.v1.Index.apps:type_name -> granary.entity.v1.Listing
+	15, // [15:15] is the sub-list for method output_type
+	15, // [15:15] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_registry_proto_init() }
@@ -1293,7 +1373,7 @@ func file_granary_entity_v1_registry_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_registry_proto_rawDesc), len(file_granary_entity_v1_registry_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
