@@ -3,7 +3,6 @@ package app
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -33,7 +32,7 @@ const (
 	maxBacktests          = 2
 	backtestProgressEvery = 500 * time.Millisecond
 	changedBatchBytes     = 128 << 10
-	maxOutcomeBytes       = 512 << 20
+	backtestCacheBytes    = 128 << 20
 )
 
 // Backtests serves BacktestService.
@@ -58,7 +57,7 @@ func (s *Backtests) Methods() []api.Method {
 	}
 }
 
-// backtestApp sends from another goroutine, so a client that does not read holds no slot beyond the time limit.
+// backtestApp sends from another goroutine, so a client that does not read loses its slot after a timeout.
 func (s *Backtests) backtestApp(req *appv1.BacktestAppRequest, srv grpc.ServerStream) error {
 	if s.running.Add(1) > maxBacktests {
 		s.running.Add(-1)
@@ -68,24 +67,16 @@ func (s *Backtests) backtestApp(req *appv1.BacktestAppRequest, srv grpc.ServerSt
 	defer s.running.Add(-1)
 	ctx, stop := s.Life.UntilStopping(srv.Context())
 	defer stop()
-	ctx, cancel := s.Limits.WithTimeout(pace.With(ctx, s.Budget))
+	ctx, cancel := s.Limits.WithHistoryTimeout(pace.With(ctx, s.Budget))
 	defer cancel()
-	b := &backtestCall{responses: make(chan *appv1.BacktestAppResponse)}
+	b := &backtestCall{limits: s.Limits, responses: make(chan *appv1.BacktestAppResponse)}
 	err := s.prepare(ctx, req, b)
 	if err == nil {
 		sent := make(chan error, 1)
 		s.Life.Go(func() { sent <- b.send(srv) })
 		err = sql.TempFileError(b.run(ctx))
 		close(b.responses)
-		select {
-		case failed := <-sent:
-			err = cmp.Or(err, failed)
-		case <-ctx.Done():
-			err = ctx.Err()
-		}
-	}
-	if errors.Is(err, backtest.ErrTooManyKeys) {
-		err = answer.Invalid(apps.InvalidApp, "source", "%v", err)
+		err = cmp.Or(err, b.awaitSender(ctx, sent))
 	}
 	if err != nil {
 		return answer.FromStatus(cmp.Or(context.Cause(ctx), err))
@@ -95,12 +86,14 @@ func (s *Backtests) backtestApp(req *appv1.BacktestAppRequest, srv grpc.ServerSt
 
 // backtestCall is one running backtest.
 type backtestCall struct {
-	query        backtest.Query
-	label        int
-	withEdited   bool
-	events       *history.Reader
-	read, tested atomic.Uint64
-	responses    chan *appv1.BacktestAppResponse
+	query      backtest.Query
+	label      int
+	limits     sql.Limits
+	withEdited bool
+	events     *history.Reader
+	read       atomic.Uint64
+	progress   backtest.Progress
+	responses  chan *appv1.BacktestAppResponse
 }
 
 func (s *Backtests) prepare(ctx context.Context, req *appv1.BacktestAppRequest, b *backtestCall) error {
@@ -139,8 +132,9 @@ func (s *Backtests) prepare(ctx context.Context, req *appv1.BacktestAppRequest, 
 	}
 	q.ExpiredBefore = b.events.ExpiredBefore(q.App.Active.Version)
 	q.Active, q.ExpiredBeforeIn = a.Active, b.events.ExpiredBefore
+	q.Freeze = func() { b.events.At = s.Apps.Now().UnixMicro() }
 	q.Reserve = (&sql.TempSpace{Limit: s.Limits.TempBytes}).Reserve
-	q.MaxOutcomeBytes = maxOutcomeBytes
+	q.CacheBytes, q.Progress = backtestCacheBytes, &b.progress
 	q.Deleted, err = b.events.Deleted(ctx)
 	if err != nil {
 		return err
@@ -191,49 +185,48 @@ func boundOf(field string, t *timestamppb.Timestamp) (int64, error) {
 }
 
 func (b *backtestCall) run(ctx context.Context) error {
-	reporter, next, size := backtest.NewReporter(b.query, b.label), &appv1.BacktestAppResponse{}, 0
-	flush := func() {
-		select {
-		case b.responses <- next:
-		case <-ctx.Done(): // the next result is that error
-		}
-		next, size = &appv1.BacktestAppResponse{}, 0
-	}
-	changes := b.changes(ctx, reporter)
-	if b.query.ByArrival() {
-		changes = inEventTime(ctx, changes, b.query.Reserve)
-	}
-	for decision, err := range changes {
-		err = cmp.Or(err, ctx.Err())
-		if err != nil {
-			return err
-		}
-		next.Changed = append(next.Changed, decision)
-		size += decision.SizeVT()
-		if size >= changedBatchBytes {
-			flush()
+	next, size := &appv1.BacktestAppResponse{}, 0
+	out := backtest.Output{Label: b.label, WithEdited: b.withEdited}
+	if b.query.WithJSON {
+		out.Changed = func(decision *appv1.ChangedDecision) error {
+			next.Changed = append(next.Changed, decision)
+			size += decision.SizeVT()
+			if size < changedBatchBytes {
+				return nil
+			}
+			batch := next
+			next, size = &appv1.BacktestAppResponse{}, 0
+			return b.enqueue(ctx, batch)
 		}
 	}
-	next.Report = reporter.Report()
-	flush()
-	return ctx.Err()
+	report, err := backtest.Compare(ctx, b.query, b.events, out)
+	err = cmp.Or(err, ctx.Err())
+	if err != nil {
+		return err
+	}
+	next.Report = report
+	return b.enqueue(ctx, next)
 }
 
-// changes runs the backtest, and yields the decisions that the caller has asked for.
-func (b *backtestCall) changes(ctx context.Context, reporter *backtest.Reporter) changedDecisions {
-	return func(yield func(*appv1.ChangedDecision, error) bool) {
-		for result, err := range backtest.Compare(ctx, b.query, b.events.Events(ctx)) {
-			if err != nil {
-				yield(nil, err)
-				return
-			}
-			b.tested.Add(1)
-			decision, changed := reporter.Add(result)
-			wanted := b.query.WithJSON && (changed || decision != nil && b.withEdited)
-			if wanted && !yield(decision, nil) {
-				return
-			}
-		}
+func (b *backtestCall) enqueue(ctx context.Context, res *appv1.BacktestAppResponse) error {
+	ctx, cancel := b.limits.WithTimeout(ctx)
+	defer cancel()
+	select {
+	case b.responses <- res:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+func (b *backtestCall) awaitSender(ctx context.Context, sent <-chan error) error {
+	ctx, cancel := b.limits.WithTimeout(ctx)
+	defer cancel()
+	select {
+	case err := <-sent:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
 }
 
@@ -241,7 +234,7 @@ func (b *backtestCall) changes(ctx context.Context, reporter *backtest.Reporter)
 func (b *backtestCall) send(srv grpc.ServerStream) error {
 	tick := time.Tick(backtestProgressEvery)
 	for res, more := (&appv1.BacktestAppResponse{}), true; more; {
-		res.Read, res.Tested = b.read.Load(), b.tested.Load()
+		res.Read, res.Tested, res.Steps = b.read.Load(), b.progress.Tested.Load(), b.progress.Steps.Load()
 		if err := srv.SendMsg(res); err != nil || res.Report != nil {
 			return err
 		}

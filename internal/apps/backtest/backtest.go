@@ -9,6 +9,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"sync/atomic"
 
 	"github.com/granary-dev/granary/internal/apps/training"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -36,17 +37,40 @@ type Query struct {
 	Active *plan.Version
 	// ExpiredBeforeIn, if set, returns ExpiredBefore for that test.
 	ExpiredBeforeIn func(*pb.Version) func(*pb.SeriesSpec) int64
+	// Freeze, if set, is called before each version reads its own rows. The source must then hide newer events.
+	Freeze func()
 	// ClosedLoop is for events of one type that all took place, and that each arrive at their own time. It also decides
 	// on those from From on as if every decision were obeyed.
 	ClosedLoop bool
-	// MaxOutcomeBytes, unless it is 0, bounds the memory for the features of earlier decisions.
-	MaxOutcomeBytes int
+	// CacheBytes, unless it is 0, bounds the memory of each table that grows with the history, such as the keys with
+	// features of outcomes. The rest spills to temporary space.
+	CacheBytes int
+	// Progress may be nil.
+	Progress *Progress
 
 	// These are as in [training.Query].
 	WithJSON      bool
 	ExpiredBefore func(*pb.SeriesSpec) int64
 	Deleted       func(key string) int64
 	Reserve       func(bytes int64) error
+}
+
+// Progress counts the work of a backtest. Other goroutines may read it.
+type Progress struct {
+	// Tested counts the events in the report, and Steps the units of all work after reading.
+	Tested, Steps atomic.Uint64
+}
+
+func (p *Progress) step() {
+	if p != nil {
+		p.Steps.Add(1)
+	}
+}
+
+func (p *Progress) setTested(events uint64) {
+	if p != nil {
+		p.Tested.Store(events)
+	}
 }
 
 // Result is an event with its features, its labels, and what the version decides.
@@ -62,6 +86,7 @@ type Result struct {
 	// journaled has the models whose scores are those of the decision at the time.
 	journaled map[string]bool
 	// [Compare] sets these. A cause is nil unless the outcomes differ.
+	position              position
 	active                verdict
 	editCause, otherCause *appv1.Cause
 }
@@ -77,52 +102,41 @@ func (q Query) ByArrival() bool {
 // Run reads the app's events of all types, and then yields the results in order of event time or [Query.ByArrival].
 func Run(ctx context.Context, q Query, events iter.Seq2[training.Event, error]) iter.Seq2[Result, error] {
 	return func(yield func(Result, error) bool) {
-		rows := training.Query{App: q.App, Event: q.Event, To: q.To, WithLabels: true, WithJSON: q.WithJSON,
-			ExpiredBefore: q.ExpiredBefore, Deleted: q.Deleted, Reserve: q.Reserve, Lists: q.Lists}
-		for i := range q.Event.Columns {
-			rows.Columns = append(rows.Columns, i)
-		}
-		rows.ByArrival = q.ByArrival()
-		if rows.ByArrival && q.To != 0 {
-			rows.To += plan.MaxAhead.Microseconds() // the last rows may look ahead
-		}
-		r, outcomes := newRun(q), newOutcomes(q)
+		r := newRun(q, full)
+		defer r.close()
 		loop := newClosedLoop(r)
-		if len(r.trainers) == 0 && !rows.ByArrival && !q.ClosedLoop {
-			rows.From = q.From
-		}
-		for row, err := range rows.Rows(ctx, events) {
-			if err == nil {
-				err = r.compareVersion(row.Judgment.GetDecision().GetVersion())
+		for row, err := range r.rows().Rows(ctx, events) {
+			result := Result{Row: row}
+			if err == nil && q.ClosedLoop && row.Time >= q.From {
+				result.Obeyed, result.ObeyedValues = loop.decide(row)
 			}
-			if err == nil && q.MaxOutcomeBytes > 0 && outcomes.bytes > q.MaxOutcomeBytes {
-				err = ErrTooManyKeys
+			if err == nil {
+				result.Decision, err = r.test(row)
 			}
 			if err != nil {
 				yield(Result{}, err)
 				return
 			}
-			result := Result{Row: row, journaled: r.unchanged[row.Judgment.GetDecision().GetVersion()]}
-			if q.ClosedLoop && row.Time >= q.From {
-				result.Obeyed, result.ObeyedValues = loop.decide(row)
-			}
-			lists := q.Lists.Fresh()
-			outcomes.correct(row, lists)
-			result.Decision = r.decide(row, lists, row.History || q.ClosedLoop)
-			outcomes.count(row, result.Decision)
 			if q.ClosedLoop && row.Time < q.From {
 				loop.count(row, result.Decision)
 			}
-			r.learn(row, result.Decision, row.Judgment.GetDecision())
-			if row.Time >= q.From && (q.To == 0 || row.Time < q.To) && !yield(result, nil) {
+			if q.covers(row) && !yield(result, nil) {
 				return
 			}
 		}
 	}
 }
 
+func (q *Query) covers(row *training.Row) bool {
+	return row.Time >= q.From && (q.To == 0 || row.Time < q.To)
+}
+
+// run is the test of one version.
 type run struct {
 	Query
+	pass     pass
+	outcomes *outcomes
+	// trainers is empty unless the pass is full.
 	trainers []*trainer
 	// held has, for each model, what its grain would hold.
 	held    []*pb.Models
@@ -147,12 +161,16 @@ func (r *run) compareVersion(number uint32) error {
 	return err
 }
 
-func newRun(q Query) *run {
+func newRun(q Query, p pass) *run {
 	r, v := &run{Query: q, trained: make([]*pb.Model, len(q.Event.Decider.Models))}, q.App.Active
-	r.unchanged = map[uint32]map[string]bool{}
+	r.pass, r.outcomes, r.unchanged = p, newOutcomes(q), map[uint32]map[string]bool{}
 	for _, m := range q.Event.Decider.Models {
 		if m.Label == "" {
 			r.held = append(r.held, &pb.Models{Models: []*pb.Model{{Trees: q.Models[m.Digest]}}})
+			continue
+		}
+		if p != full {
+			r.held = append(r.held, nil)
 			continue
 		}
 		i := slices.IndexFunc(r.trainers, func(t *trainer) bool { return t.label == m.LabelID })
@@ -165,9 +183,45 @@ func newRun(q Query) *run {
 	return r
 }
 
+func (r *run) close() { r.outcomes.keys.close() }
+
+// test decides on the next row, and may change its features of outcomes.
+func (r *run) test(row *training.Row) (*appv1.Decision, error) {
+	r.Progress.step()
+	actual := row.Judgment.GetDecision()
+	err := r.compareVersion(actual.GetVersion())
+	if err != nil {
+		return nil, err
+	}
+	if r.pass != full && r.needsHistory(row) {
+		return nil, errNeedsHistory
+	}
+	lists, decision := r.Lists.Fresh(), actual
+	r.outcomes.correct(row, lists)
+	if r.pass == full || row.Time >= r.From {
+		decision = r.decide(row, lists, row.History || r.ClosedLoop)
+	}
+	r.outcomes.count(row, decision)
+	r.learn(row, decision, actual)
+	return decision, r.outcomes.keys.trim()
+}
+
+// needsHistory reports whether a row lacks what only a full pass can compute: a learnt model's score, or a decision
+// before the range, which depends on still earlier ones.
+func (r *run) needsHistory(row *training.Row) bool {
+	actual := row.Judgment.GetDecision()
+	if row.Time < r.From {
+		return actual == nil
+	}
+	return slices.ContainsFunc(r.Event.Decider.Models, func(m *plan.Model) bool {
+		scored := slices.ContainsFunc(actual.GetScores(), func(s *appv1.Score) bool { return s.Model == m.Name })
+		return m.Label != "" && !(scored && r.unchanged[actual.GetVersion()][m.Name])
+	})
+}
+
 // fork returns a run that goes on from the same models and samples.
 func (r *run) fork() *run {
-	f := newRun(r.Query)
+	f := newRun(r.Query, r.pass)
 	for i, t := range r.trainers {
 		f.trainers[i] = t.clone()
 		for m, held := range r.held {

@@ -3,97 +3,63 @@ package backtest
 import (
 	"cmp"
 	"context"
-	"errors"
-	"hash/maphash"
-	"iter"
-	"slices"
-	"strings"
-	"unique"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/internal/apps/training"
+	"github.com/granary-dev/granary/internal/base/extsort"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
-var seed = maphash.MakeSeed()
-
-// ruling is what the lists and live rules made of an event. It is zero for an event without a decision.
-type ruling struct {
-	outcome, rule, listed string
-	// matched has the names of the rules, separated by spaces.
-	matched string
+// Output selects what [Compare] reports.
+type Output struct {
+	// Label is the index in [plan.Event.Labels] by which the report counts, or -1.
+	Label int
+	// Changed, if set, is called after the last event with each decision whose outcome differs from that at the time, in
+	// order of event time. WithEdited adds those that differ only from the active version's.
+	Changed    func(*appv1.ChangedDecision) error
+	WithEdited bool
 }
 
-func (r ruling) matches(rule string) bool { return slices.Contains(strings.Fields(r.matched), rule) }
-
-// verdict is as much of a decision as a comparison needs.
-type verdict struct {
-	ruling
-	fingerprints
+// Compare tests an edit of [Query.Active]. It tests both versions on the same events in the same way, so they differ
+// only by the edit. It finds the causes of those differences, and of those from the decisions at the time.
+func Compare(ctx context.Context, q Query, source training.Source, out Output) (*appv1.BacktestReport, error) {
+	return compareFrom(ctx, streamed, q, source, out)
 }
 
-// fingerprints are hashes of the live scores and of the lookups in lists.
-type fingerprints struct{ scores, lookups uint64 }
-
-func verdictOf(d *appv1.Decision) verdict {
-	v := verdict{ruling: ruling{d.GetOutcome(), d.GetRule(), d.GetListed(), strings.Join(d.GetMatched(), " ")}}
-	for _, s := range d.GetScores() {
-		if !s.Shadow && s.Value != nil {
-			v.scores += maphash.String(seed, s.Model) * maphash.Comparable(seed, *s.Value)
-		}
+// compareFrom uses no pass that is cheaper than least.
+func compareFrom(ctx context.Context, least pass, q Query, source training.Source, out Output,
+) (report *appv1.BacktestReport, err error) {
+	c := &comparison{Query: q, source: source, out: out, active: q.Active.Event(q.Event.Name),
+		earlier: map[uint32]*plan.Event{}, edited: !proto.Equal(q.Active.Spec, q.App.Active.Spec),
+		verdicts: spillMap[verdict]{query: &q, encode: (*verdict).encode, decode: decodeVerdict}}
+	defer c.verdicts.close()
+	if c.edited && deciderOf(c.active) != nil {
+		err = c.prepareActive(ctx, least)
 	}
-	for _, l := range d.GetLookups() {
-		encoded, _ := l.MarshalVT() // it cannot fail
-		v.lookups += maphash.Bytes(seed, encoded)
+	if err != nil {
+		return nil, err
 	}
-	return v
-}
-
-// packedVerdict is small, because a backtest may keep one for each event.
-type packedVerdict struct {
-	ruling unique.Handle[ruling]
-	fingerprints
-}
-
-func identify(e training.Event) uint64 {
-	return maphash.Comparable(seed, struct {
-		owner   string
-		seq     uint64
-		arrived int64
-	}{e.Owner, e.Seq, e.Arrived})
-}
-
-// Compare is [Run] for an edit of [Query.Active]. It tests both versions on the same events in the same way, so they
-// differ only by the edit. It finds the causes of those differences, and of those from the decisions at the time.
-func Compare(ctx context.Context, q Query, events iter.Seq2[training.Event, error]) iter.Seq2[Result, error] {
-	return func(yield func(Result, error) bool) {
-		c := &comparison{Query: q, active: q.Active.Event(q.Event.Name), earlier: map[uint32]*plan.Event{},
-			edited: !proto.Equal(q.Active.Spec, q.App.Active.Spec), verdicts: map[uint64]packedVerdict{}}
-		source := events
-		if c.edited && deciderOf(c.active) != nil {
-			source = c.testingActive(ctx, events)
-		}
-		for result, err := range Run(ctx, q, source) {
-			if err == nil {
-				err = c.complete(&result)
-			}
-			if !yield(result, err) || err != nil {
-				return
-			}
-		}
-	}
+	err = escalate(max(least, q.cheapestPass()), func(p pass) (err error) {
+		report, err = c.testFile(ctx, p)
+		return err
+	})
+	return report, err
 }
 
 type comparison struct {
 	Query
+	source training.Source
+	out    Output
 	// active is the tested type of event in the active version, and earlier in each version that has decided, or nil.
 	active  *plan.Event
 	earlier map[uint32]*plan.Event
 	edited  bool
-	// verdicts has those of the active version that differ from the decision at the time.
-	verdicts map[uint64]packedVerdict
+	// alongside tests the active version on the rows of the file. If their rows differ, it is nil, and verdicts has
+	// those of the active version that differ from the decision at the time.
+	alongside *Query
+	verdicts  spillMap[verdict]
 }
 
 func deciderOf(e *plan.Event) *plan.Decider {
@@ -103,30 +69,12 @@ func deciderOf(e *plan.Event) *plan.Decider {
 	return e.Decider
 }
 
-var errAbandoned = errors.New("the backtest of the file has ended")
-
-// testingActive yields the events while the backtest of the active version reads them, and ends when that has. A second
-// scan could find other events.
-func (c *comparison) testingActive(ctx context.Context, events iter.Seq2[training.Event, error],
-) iter.Seq2[training.Event, error] {
-	return func(yield func(training.Event, error) bool) {
-		shared := func(yieldActive func(training.Event, error) bool) {
-			for e, err := range events {
-				if err == nil && !yield(e, nil) {
-					err = errAbandoned
-				}
-				if !yieldActive(e, err) || err != nil {
-					return
-				}
-			}
-		}
-		if err := c.testActive(ctx, shared); err != nil && !errors.Is(err, errAbandoned) {
-			yield(training.Event{}, err)
-		}
-	}
+func identify(row *training.Row) string {
+	return string(extsort.Record(row.Owner).Int(int64(row.Seq)).Int(row.Arrived))
 }
 
-func (c *comparison) testActive(ctx context.Context, events iter.Seq2[training.Event, error]) (err error) {
+// prepareActive sets alongside or fills verdicts.
+func (c *comparison) prepareActive(ctx context.Context, least pass) (err error) {
 	q := c.Query
 	q.App, err = plan.Draft(c.Active.Spec)
 	if err != nil {
@@ -137,31 +85,112 @@ func (c *comparison) testActive(ctx context.Context, events iter.Seq2[training.E
 	if c.ExpiredBeforeIn != nil {
 		q.ExpiredBefore = c.ExpiredBeforeIn(q.App.Active.Version)
 	}
-	for result, err := range Run(ctx, q, events) {
+	if sameRows(q.App.Active, c.App.Active) {
+		c.alongside = &q
+		return nil
+	}
+	if c.Freeze != nil {
+		c.Freeze()
+	}
+	return escalate(max(least, q.cheapestPass()), func(p pass) error { return c.testActive(ctx, q, p) })
+}
+
+// testActive fills verdicts.
+func (c *comparison) testActive(ctx context.Context, q Query, p pass) error {
+	c.verdicts.close()
+	r := newRun(q, p)
+	defer r.close()
+	for row, err := range r.rows().RowsOf(ctx, c.source) {
 		if err != nil {
 			return err
 		}
-		if v := verdictOf(result.Decision); v != verdictOf(result.Judgment.GetDecision()) {
-			c.verdicts[identify(result.Event)] = packedVerdict{unique.Make(v.ruling), v.fingerprints}
+		decision, err := r.test(row)
+		if err != nil {
+			return err
+		}
+		if v := verdictOf(decision); q.covers(row) && v != verdictOf(row.Judgment.GetDecision()) {
+			c.verdicts.put(identify(row), new(v), len(v.matched))
+		}
+		err = c.verdicts.trim()
+		if err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// complete adds the active version's verdict and the causes to a result.
-func (c *comparison) complete(r *Result) error {
-	decided := r.Judgment.GetDecision()
-	actual, tested := side{verdict: verdictOf(decided)}, side{verdictOf(r.Decision), c.Event}
-	active := side{event: c.active}
-	switch packed, differs := c.verdicts[identify(r.Event)]; {
-	case !c.edited:
-		active.verdict = tested.verdict
-	case differs:
-		active.verdict = verdict{packed.ruling.Value(), packed.fingerprints}
-	case deciderOf(c.active) != nil:
-		active.verdict = actual.verdict
+func (c *comparison) testFile(ctx context.Context, p pass) (*appv1.BacktestReport, error) {
+	c.Progress.setTested(0)
+	file, reporter := newRun(c.Query, p), newReporter(ctx, c.Query, p, c.out)
+	defer file.close()
+	defer reporter.close()
+	rows := file.rows()
+	var active *run
+	if c.alongside != nil {
+		active = newRun(*c.alongside, p)
+		defer active.close()
+		rows.From = min(rows.From, active.firstNeeded())
 	}
-	r.active = active.verdict
+	for row, err := range rows.RowsOf(ctx, c.source) {
+		if err != nil {
+			return nil, err
+		}
+		result, err := c.test(row, file, active)
+		if err == nil && c.covers(row) {
+			err = reporter.add(result)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return reporter.finish(ctx)
+}
+
+// test decides on a row in both versions. The active one may have no run.
+func (c *comparison) test(row *training.Row, file, active *run) (r Result, err error) {
+	r.Row = row
+	r.active, err = c.activeVerdict(row, active)
+	if err != nil {
+		return r, err
+	}
+	r.Decision, err = file.test(row)
+	if err != nil || !c.covers(row) {
+		return r, err
+	}
+	r.journaled = file.unchanged[row.Judgment.GetDecision().GetVersion()]
+	if !c.edited {
+		r.active = verdictOf(r.Decision)
+	}
+	err = c.findCauses(&r)
+	return r, err
+}
+
+func (c *comparison) activeVerdict(row *training.Row, active *run) (verdict, error) {
+	if !c.edited || deciderOf(c.active) == nil {
+		return verdict{}, nil
+	}
+	if active == nil {
+		v, _ := c.verdicts.peek(identify(row))
+		if v == nil {
+			v = new(verdictOf(row.Judgment.GetDecision()))
+		}
+		return *v, c.verdicts.trim()
+	}
+	if !active.outcomes.keys.empty() { // each version counts its own outcomes
+		row = new(*row)
+		row.Row = row.Clone()
+	}
+	decision, err := active.test(row)
+	return verdictOf(decision), err
+}
+
+func (c *comparison) findCauses(r *Result) error {
+	decided := r.Judgment.GetDecision()
+	if r.active.outcome == r.Decision.Outcome && r.active.outcome == decided.GetOutcome() {
+		return nil
+	}
+	actual, tested := side{verdict: verdictOf(decided)}, side{verdictOf(r.Decision), c.Event}
+	active := side{r.active, c.active}
 	if c.differ(active, tested) {
 		r.editCause = causeOf(active, tested)
 	}

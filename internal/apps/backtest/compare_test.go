@@ -75,14 +75,27 @@ func decided(t *testing.T, a *plan.App, payments ...string) (events []training.E
 func report(t *testing.T, q Query, events []training.Event) *appv1.BacktestReport {
 	t.Helper()
 	q.Event = q.App.Event("pay")
-	reporter := NewReporter(q, 0)
-	for result, err := range Compare(t.Context(), q, sequence(events)) {
-		if err != nil {
-			t.Fatal(err)
-		}
-		reporter.Add(result)
+	r, err := Compare(t.Context(), q, &stored{events: events}, Output{})
+	if err != nil {
+		t.Fatal(err)
 	}
-	return reporter.Report()
+	return r
+}
+
+// reportOf counts results that are in order.
+func reportOf(t *testing.T, q Query, results []Result) *appv1.BacktestReport {
+	t.Helper()
+	reporter := newReporter(t.Context(), q, sorted, Output{})
+	defer reporter.close()
+	var failed error
+	for _, result := range results {
+		failed = errors.Join(failed, reporter.add(result))
+	}
+	r, err := reporter.finish(t.Context())
+	if failed != nil || err != nil {
+		t.Fatal(failed, err)
+	}
+	return r
 }
 
 func summary(all []*appv1.BacktestDifference) string {
@@ -181,25 +194,26 @@ func TestFirstDecisionsAreChangesOfTheEdit(t *testing.T) {
 	}
 }
 
-func TestCompareReturnsOneError(t *testing.T) {
+func TestCompareReportsAndReleasesExhaustedSpace(t *testing.T) {
 	a, edited := draft(t, compared), draft(t, strings.Replace(compared, "200.0", "100.0", 1))
-	events, full := decided(t, a, payments...), errors.New("no space")
-	for allowed, failed := 0, true; failed; allowed++ {
-		calls := 0
-		q := Query{App: edited, Event: edited.Event("pay"), Active: a.Active, Reserve: func(bytes int64) error {
-			calls++
-			if bytes > 0 && calls > allowed {
-				return full
+	source, noSpace := &stored{events: decided(t, a, payments...)}, errors.New("no space")
+	for refused, calls := 1, 1; refused <= calls+1; refused++ {
+		var used int64
+		calls = 0
+		q := Query{App: edited, Event: edited.Event("pay"), Active: a.Active, CacheBytes: 1}
+		q.Reserve = func(bytes int64) error {
+			if bytes > 0 {
+				calls++
 			}
+			if bytes > 0 && calls == refused {
+				return noSpace
+			}
+			used += bytes
 			return nil
-		}}
-		var errs []error
-		for _, err := range Compare(t.Context(), q, sequence(events)) {
-			errs = append(errs, err)
 		}
-		failed = errors.Join(errs...) != nil
-		if failed && (len(errs) != 1 || !errors.Is(errs[0], full)) || !failed && len(errs) != len(events) {
-			t.Fatalf("with %d reservations: got %v", allowed, errs)
+		_, err := Compare(t.Context(), q, source, Output{Changed: func(*appv1.ChangedDecision) error { return nil }})
+		if errors.Is(err, noSpace) != (refused <= calls) || used != 0 {
+			t.Fatalf("reservation %d of %d: got %v, with %d bytes left", refused, calls, err, used)
 		}
 	}
 }
@@ -242,14 +256,15 @@ tested JPY 9000 0 0 0 0
 func TestThresholdsCountMoney(t *testing.T) {
 	a := draft(t, compared+"      - {name: likely, when: own >= 0.25, then: review}\nmodels: {own: {learn: fraud}}")
 	e := a.Event("pay")
-	reporter := NewReporter(Query{App: a, Event: e}, 0)
+	var results []Result
 	for i, score := range []float64{0.24, 0.25, 0.95} {
 		row := &training.Row{Labels: []*pb.Label{{Value: i == 2}}}
 		row.Reset(e, e.Read(fmt.Sprintf(`{"value":%d}`, 1<<i)))
-		reporter.Add(Result{Row: row, Decision: &appv1.Decision{Outcome: "approve", Scores: []*appv1.Score{{Value: &score}}}})
+		results = append(results,
+			Result{Row: row, Decision: &appv1.Decision{Outcome: "approve", Scores: []*appv1.Score{{Value: &score}}}})
 	}
 	var got string
-	for _, threshold := range reporter.Report().Models[0].Thresholds[4:7] {
+	for _, threshold := range reportOf(t, Query{App: a, Event: e}, results).Models[0].Thresholds[4:7] {
 		money := threshold.Events.Money[0]
 		got += fmt.Sprintln(threshold.Probability, threshold.Outcomes, money.Positive, money.Negative)
 	}

@@ -23,8 +23,21 @@ type price struct {
 	currency string
 }
 
-// addMoney keeps the most frequent currency first.
-func (e item) addMoney(t *appv1.Tally) {
+// sum adds an amount, and keeps the rounding error for the end. Otherwise the last digits would vary between runs.
+func (l *ledger) sum(total *float64, amount float64) {
+	large, small := max(*total, amount), min(*total, amount)
+	*total = large + small
+	if lost := small - (*total - large); lost != 0 {
+		l.lost[total] += lost
+	}
+}
+
+func moreFrequent(a, b *appv1.TallyMoney) bool {
+	return a.Events > b.Events || a.Events == b.Events && a.Currency < b.Currency
+}
+
+// tally keeps the most frequent currency first.
+func (l *ledger) tally(e item, t *appv1.Tally) {
 	if !e.priced {
 		return
 	}
@@ -37,13 +50,13 @@ func (e item) addMoney(t *appv1.Tally) {
 	m.Events++
 	switch {
 	case e.label == nil:
-		m.Unlabelled += e.amount
+		l.sum(&m.Unlabelled, e.amount)
 	case *e.label:
-		m.Positive += e.amount
+		l.sum(&m.Positive, e.amount)
 	default:
-		m.Negative += e.amount
+		l.sum(&m.Negative, e.amount)
 	}
-	for ; i > 0 && t.Money[i-1].Events < m.Events; i-- {
+	for ; i > 0 && moreFrequent(m, t.Money[i-1]); i-- {
 		t.Money[i-1], t.Money[i] = m, t.Money[i-1]
 	}
 }
@@ -57,11 +70,13 @@ type ledger struct {
 	sums map[string][]*appv1.BacktestMoney
 	// unpriced counts the events whose amount or currency is unusable.
 	unpriced uint64
+	// lost has the rounding error of each total.
+	lost map[*float64]float64
 }
 
 func newLedger(e *plan.Event) ledger {
 	return ledger{event: e, amount: e.Amount(), currency: spec.CurrencyField(e.EventSpec),
-		sums: map[string][]*appv1.BacktestMoney{}}
+		sums: map[string][]*appv1.BacktestMoney{}, lost: map[*float64]float64{}}
 }
 
 // priceOf leaves out negative amounts, because a refund would offset the fraud that was caught.
@@ -107,22 +122,25 @@ func (l *ledger) book(decisions string, e item, d *plan.Decider, outcome string)
 	positive := e.label != nil && *e.label
 	switch m := sums[i]; {
 	case passes && positive:
-		m.Missed += e.amount
+		l.sum(&m.Missed, e.amount)
 	case passes:
 	case e.label == nil:
-		m.Unlabelled += e.amount
+		l.sum(&m.Unlabelled, e.amount)
 	case positive:
-		m.Caught += e.amount
+		l.sum(&m.Caught, e.amount)
 	case stops:
-		m.Refused += e.amount
+		l.sum(&m.Refused, e.amount)
 	default:
-		m.Reviewed += e.amount
+		l.sum(&m.Reviewed, e.amount)
 	}
 }
 
 func (l *ledger) finish(out *appv1.BacktestReport) {
 	if l.amount.Field == "" {
 		return
+	}
+	for total, lost := range l.lost {
+		*total += lost
 	}
 	out.AmountField, out.CurrencyField = l.amount.Field, l.currency
 	for _, m := range out.Tested.Money {

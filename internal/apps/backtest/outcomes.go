@@ -2,10 +2,10 @@ package backtest
 
 import (
 	"bytes"
-	"errors"
 	"slices"
 
 	"github.com/granary-dev/granary/internal/apps/training"
+	"github.com/granary-dev/granary/internal/base/extsort"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -14,22 +14,14 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// ErrTooManyKeys says that a backtest has exceeded [Query.MaxOutcomeBytes].
-var ErrTooManyKeys = errors.New("the features with outcome or rule count too many decisions for the memory of a " +
-	"backtest; let them select fewer, end the backtest earlier, or run granary eval app on an export")
-
-// keyBytes estimates the memory of a key without its samples.
-const keyBytes = 600
-
 // outcomes computes the features that count earlier decisions from those of the backtest. Until these differ from the
 // stored ones for a key, its rows keep their journaled values.
 type outcomes struct {
 	*Query
 	series eval.Series
-	// keys has only the keys with a decision that such a feature counts.
-	keys map[string]*decidedKey
-	// bytes estimates their memory.
-	bytes int
+	// keys has only the keys with a decision that such a feature counts. None is dropped when its windows have passed,
+	// because a late event may still read them.
+	keys spillMap[decidedKey]
 }
 
 type decidedKey struct {
@@ -39,8 +31,22 @@ type decidedKey struct {
 	diverged bool
 }
 
-func newOutcomes(q Query) outcomes {
-	return outcomes{Query: &q, series: decisionSeries(q.Event), keys: map[string]*decidedKey{}}
+// encode leaves out the layout, which all keys of an entity share.
+func (k *decidedKey) encode() extsort.Record {
+	series, _ := (&pb.Entity{Series: k.state.Series}).MarshalVT() // it cannot fail
+	return append(extsort.Record{}.Int(k.life.TTL).Int(k.life.Born).Int(k.life.Renewed).Bool(k.diverged), series...)
+}
+
+func decodeKey(r extsort.Record) (*decidedKey, error) {
+	k := &decidedKey{state: &pb.Entity{}}
+	k.life = eval.Life{TTL: r.NextInt(), Born: r.NextInt(), Renewed: r.NextInt()}
+	k.diverged = r.NextBool()
+	return k, k.state.UnmarshalVT(r)
+}
+
+func newOutcomes(q Query) *outcomes {
+	keys := spillMap[decidedKey]{query: &q, encode: (*decidedKey).encode, decode: decodeKey}
+	return &outcomes{Query: &q, series: decisionSeries(q.Event), keys: keys}
 }
 
 // decisionSeries returns the ids of the series that count the decisions on a type of event.
@@ -57,7 +63,7 @@ func decisionSeries(e *plan.Event) eval.Series {
 }
 
 // keyOf returns "" if a row lacks a key, or if that was deleted after the row.
-func (o outcomes) keyOf(t *plan.Target, row *training.Row) string {
+func (o *outcomes) keyOf(t *plan.Target, row *training.Row) string {
 	key := t.GrainKey(row.Values)
 	if o.Deleted != nil && o.Deleted(key) >= max(1, row.Arrived) || slices.Contains(row.Gone, key) {
 		return ""
@@ -66,28 +72,36 @@ func (o outcomes) keyOf(t *plan.Target, row *training.Row) string {
 }
 
 // find returns the key of a row, or nil. It expires unless the stored events or the backtest's decisions renew it.
-func (o outcomes) find(t *plan.Target, row *training.Row) *decidedKey {
-	k, born := o.keys[o.keyOf(t, row)], row.Lives[t.Role]
+func (o *outcomes) find(t *plan.Target, row *training.Row) *decidedKey {
+	k, born := o.keys.get(o.keyOf(t, row)), row.Lives[t.Role]
 	if k == nil || born > k.life.Born && k.life.Expired(row.Arrived) {
 		return nil
 	}
 	k.life.Born = max(k.life.Born, born)
+	k.state.Layout = o.App.Layout(t.Name)
 	return k
 }
 
+func (o *outcomes) seriesOf(q *pb.Query) *pb.SeriesSpec {
+	all := o.App.Active.Series
+	return all[slices.IndexFunc(all, func(s *pb.SeriesSpec) bool { return s.Shape.Id == q.Series })]
+}
+
 // withExpiry makes a query report the history that is missing.
-func (o outcomes) withExpiry(q *pb.Query) *pb.Query {
+func (o *outcomes) withExpiry(q *pb.Query) *pb.Query {
 	if o.ExpiredBefore == nil {
 		return q
 	}
-	all := o.App.Active.Series
-	i := slices.IndexFunc(all, func(s *pb.SeriesSpec) bool { return s.Shape.Id == q.Series })
-	return plan.MissingBefore(q, o.ExpiredBefore(all[i]))
+	before := o.ExpiredBefore(o.seriesOf(q))
+	if before == q.IncompleteBefore && q.SkippedBefore == 0 {
+		return q
+	}
+	return plan.MissingBefore(q, before)
 }
 
 // correct replaces the features of a row's diverged keys.
 func (o *outcomes) correct(row *training.Row, lists *plan.Lists) {
-	if len(o.keys) == 0 {
+	if o.keys.empty() {
 		return
 	}
 	keys, diverged := make([]string, len(o.Event.Targets)), false
@@ -111,7 +125,7 @@ type outcomeStore struct {
 func (s outcomeStore) Read(t *plan.Target, key string, features eval.Row) {
 	for i, q := range t.QueriesFor(!s.row.IsLive(s.row.Time)) {
 		if s.series[q.Series] {
-			features.Values[i], features.Precisions[i] = eval.Feature(s.keys[key].state, s.withExpiry(q), s.row.Time)
+			features.Values[i], features.Precisions[i] = eval.Feature(s.keys.get(key).state, s.withExpiry(q), s.row.Time)
 		}
 	}
 }
@@ -136,11 +150,9 @@ func (o *outcomes) count(row *training.Row, decision *appv1.Decision) {
 		if k == nil {
 			k = &decidedKey{state: &pb.Entity{Layout: o.App.Layout(t.Name)},
 				life: eval.Life{TTL: t.TtlMicros, Born: row.Lives[t.Role]}}
-			o.keys[name] = k
-			o.bytes += keyBytes
 		}
 		aggregate.Of(k.state).Apply(own)
-		o.bytes += 2 * len(own.GetSamples())
+		o.keys.put(name, k, len(own.GetSamples()))
 		k.life.Renew(row.Arrived)
 		k.diverged = k.diverged || !bytes.Equal(own.GetSamples(), stored.GetSamples())
 	}

@@ -1,7 +1,6 @@
 package backtest
 
 import (
-	"errors"
 	"fmt"
 	"testing"
 
@@ -40,12 +39,6 @@ decide: {e: {rules: [{name: large, when: cents > 9, then: decline}, {name: again
 			t.Errorf("from %d: got %v and %v, want %s", from, open, closed, want)
 		}
 	}
-	for _, last := range Run(t.Context(), Query{App: a, Event: a.Event("e"), MaxOutcomeBytes: 1}, events) {
-		err = last
-	}
-	if !errors.Is(err, ErrTooManyKeys) {
-		t.Errorf("without memory: got %v", err)
-	}
 }
 
 func TestOwnDecisionsEndWithTheirKey(t *testing.T) {
@@ -75,7 +68,7 @@ decide: {e: {otherwise: decline}}`)
 				yield(training.Event{Type: event, JSON: `{"card":"c"}`, Arrived: at * second}, nil)
 			}
 		}
-		c.query.App, c.query.Event = a, a.Event("e")
+		c.query.App, c.query.Event, c.query.CacheBytes = a, a.Event("e"), 1
 		got := ""
 		for r, err := range Run(t.Context(), c.query, events) {
 			if err != nil {

@@ -2,6 +2,7 @@ package backtest
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"math"
 	"slices"
@@ -10,43 +11,50 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/granary-dev/granary/internal/base/extsort"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
-	"github.com/granary-dev/granary/internal/kinds/learn/metric"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	treesv1 "github.com/granary-dev/granary/proto/granary/trees/v1"
 )
 
-const maxExamples, maxWarnedColumns = 3, 10
+const maxWarnedColumns = 10
 
-// Reporter sums up the results of a backtest.
-type Reporter struct {
+// reporter sums up the results of a backtest in bounded memory.
+type reporter struct {
 	query Query
-	// label is an index of the event's labels, or -1.
-	label  int
-	report *appv1.BacktestReport
+	out   Output
+	// streamed says that the results come in any order.
+	streamed bool
+	report   *appv1.BacktestReport
 	// active is the decider of the active version, or nil.
 	active *plan.Decider
 	money  ledger
 
 	first, last int64
-	undecided   uint64
-	incomplete  []uint64 // by column
-	rankings    []ranking
-	// immature is the time of the earliest event that has yet to mature. Later ones would show only their positives.
-	immature int64
+	// lastRetrained is the latest time of an event without the journaled score of a learnt model, or 0.
+	lastRetrained int64
+	undecided     uint64
+	incomplete    []uint64 // by column
+	rankings      []ranking
+	immature      maturity
+	// deferred has the scores that may be too new to measure, and changed the decisions for [Output.Changed].
+	deferred, changed *sorter
+	// order sorts the entries that follow the file's own outcomes and rules.
+	order                 firstUses
+	ownOutcomes, ownRules int
 }
 
-// NewReporter returns a reporter that counts by one of [plan.Event.Labels], or by none for -1.
-func NewReporter(q Query, label int) *Reporter {
+func newReporter(ctx context.Context, q Query, p pass, out Output) *reporter {
 	d := q.Event.Decider
-	r := &Reporter{query: q, label: label, immature: math.MaxInt64, incomplete: make([]uint64, len(q.Event.Columns)),
-		rankings: make([]ranking, len(d.Models)), report: &appv1.BacktestReport{App: q.App.Active.Spec.App,
-			Event: q.Event.Name, Otherwise: d.Otherwise, Tested: &appv1.Tally{}, Stopped: &appv1.Tally{},
-			HeldOut: &appv1.Tally{}}}
-	if label >= 0 {
-		r.report.Label = q.Event.Labels[label].Name
+	r := &reporter{query: q, out: out, streamed: p == streamed, incomplete: make([]uint64, len(q.Event.Columns)),
+		immature: maturity{math.MaxInt64, position{math.MaxInt64}}, deferred: newSorter(ctx, q), changed: newSorter(ctx, q)}
+	r.order = firstUses{entries: map[any]use{}, examples: map[*[]string][]position{}}
+	r.report = &appv1.BacktestReport{App: q.App.Active.Spec.App, Event: q.Event.Name, Otherwise: d.Otherwise,
+		Tested: &appv1.Tally{}, Stopped: &appv1.Tally{}, HeldOut: &appv1.Tally{}}
+	if out.Label >= 0 {
+		r.report.Label = q.Event.Labels[out.Label].Name
 	}
 	if q.Active != nil {
 		r.report.ActiveVersion = q.Active.Number
@@ -61,7 +69,9 @@ func NewReporter(q Query, label int) *Reporter {
 			r.outcome(declared.Then)
 		}
 	}
+	r.ownOutcomes, r.ownRules = len(r.report.Outcomes), len(r.report.Rules)
 	for _, m := range d.Models {
+		r.rankings = append(r.rankings, ranking{newSorter(ctx, q)})
 		source := "trained"
 		if m.Label == "" {
 			source = "file"
@@ -78,7 +88,15 @@ func NewReporter(q Query, label int) *Reporter {
 	return r
 }
 
-func (r *Reporter) outcome(name string) *appv1.BacktestOutcome {
+func (r *reporter) close() {
+	r.deferred.close()
+	r.changed.close()
+	for _, scores := range r.rankings {
+		scores.close()
+	}
+}
+
+func (r *reporter) outcome(name string) *appv1.BacktestOutcome {
 	o := spec.Find(r.report.Outcomes, name)
 	if o == nil {
 		o = &appv1.BacktestOutcome{Name: name, Tested: &appv1.Tally{}, Actual: &appv1.Tally{}, Active: &appv1.Tally{}}
@@ -87,14 +105,20 @@ func (r *Reporter) outcome(name string) *appv1.BacktestOutcome {
 		}
 		r.report.Outcomes = append(r.report.Outcomes, o)
 	}
+	if !slices.Contains(r.report.Outcomes[:r.ownOutcomes], o) {
+		r.order.note(o)
+	}
 	return o
 }
 
-func (r *Reporter) rule(name string) *appv1.BacktestRule {
+func (r *reporter) rule(name string) *appv1.BacktestRule {
 	rule := spec.Find(r.report.Rules, name)
 	if rule == nil {
 		rule = &appv1.BacktestRule{Name: name, Tested: &appv1.Tally{}, Actual: &appv1.Tally{}, Active: &appv1.Tally{}}
 		r.report.Rules = append(r.report.Rules, rule)
+	}
+	if !slices.Contains(r.report.Rules[:r.ownRules], rule) {
+		r.order.note(rule)
 	}
 	return rule
 }
@@ -105,7 +129,7 @@ type item struct {
 	price
 }
 
-func (e item) countIn(t *appv1.Tally) {
+func (r *reporter) count(e item, t *appv1.Tally) {
 	t.Events++
 	switch {
 	case e.label == nil:
@@ -115,60 +139,84 @@ func (e item) countIn(t *appv1.Tally) {
 	default:
 		t.Negative++
 	}
-	e.addMoney(t)
+	r.money.tally(e, t)
 }
 
-// Add counts the next result. It returns nil unless the outcome differs from the active version's or that at the time.
-// changed reports the latter.
-func (r *Reporter) Add(result Result) (_ *appv1.ChangedDecision, changed bool) {
+// add counts the next result.
+func (r *reporter) add(result Result) error {
+	result.position = position{int64(r.report.Tested.Events)}
+	if r.streamed {
+		result.position = result.SortKey()
+	}
+	r.order.current = use{row: result.position}
 	e := r.addEvent(result)
-	d, actual := result.Decision, result.Judgment.GetDecision()
-	r.addDecision(d, e)
-	r.addScores(result, e)
+	r.addDecision(result.Decision, e)
 	r.addEarlier(result, e)
 	r.money.add(result, e, r.query.Event.Decider, r.active)
+	if r.streamed && len(r.money.sums) == maxCurrencies { // the report has the first ones
+		return errNeedsOrder
+	}
+	r.query.Progress.setTested(r.report.Tested.Events)
+	return cmp.Or(r.addScores(result, e), r.addChanges(result, e))
+}
 
+// addChanges counts an outcome that differs from the active version's or from that at the time.
+func (r *reporter) addChanges(result Result, e item) error {
+	d, actual := result.Decision, result.Judgment.GetDecision()
 	example := ""
 	if actual != nil { // only a stored decision can be looked up
 		example = d.Id
 	}
-	addDifference(&r.report.EditChanges, result.active.outcome, d.Outcome, result.editCause, e, example)
-	addDifference(&r.report.OtherChanges, actual.GetOutcome(), result.active.outcome, result.otherCause, e, example)
-	changed = d.Outcome != cmp.Or(actual.GetOutcome(), r.report.Otherwise)
-	if !changed && result.editCause == nil {
-		return nil, false
+	r.addDifference(&r.report.EditChanges, result.active.outcome, d.Outcome, result.editCause, e, example)
+	r.addDifference(&r.report.OtherChanges, actual.GetOutcome(), result.active.outcome, result.otherCause, e, example)
+	changed := d.Outcome != cmp.Or(actual.GetOutcome(), r.report.Otherwise)
+	if changed {
+		r.addChange(actual.GetOutcome(), d, e)
+	}
+	wanted := changed || r.out.WithEdited && result.editCause != nil
+	if !wanted || r.out.Changed == nil {
+		return nil
 	}
 	decision := &appv1.ChangedDecision{Id: d.Id, Time: timestamppb.New(time.UnixMicro(result.Time)), Json: result.JSON,
 		ActualOutcome: actual.GetOutcome(), ActualRule: actual.GetRule(), Outcome: d.Outcome, Rule: d.Rule, Label: e.label,
 		ActiveOutcome: result.active.outcome, ActiveRule: result.active.rule, EditCause: result.editCause,
 		OtherCause: result.otherCause}
-	if changed {
-		r.addChange(decision, e)
+	encoded, _ := decision.MarshalVT() // it cannot fail
+	return r.changed.add(append(result.position.appendTo(extsort.Record{}.Int(result.Time)), encoded...))
+}
+
+// sendChanged reads what [reporter.addChanges] has written.
+func (r *reporter) sendChanged(record extsort.Record) error {
+	_, _ = record.NextInt(), nextPosition(&record)
+	decision := &appv1.ChangedDecision{}
+	err := decision.UnmarshalVT(record)
+	if err != nil {
+		return err
 	}
-	return decision, changed
+	return r.out.Changed(decision)
 }
 
 // addEvent counts what does not depend on the tested decision.
-func (r *Reporter) addEvent(result Result) item {
+func (r *reporter) addEvent(result Result) item {
 	e, stopped := item{price: r.money.priceOf(result.Values)}, result.Stopped(r.query.Event)
-	if r.label >= 0 {
-		if value, known := result.Truth(r.query.Event, r.label); known {
+	if r.out.Label >= 0 {
+		if value, known := result.Truth(r.query.Event, r.out.Label); known {
 			e.label = &value
-		} else if r.query.Event.Labels[r.label].OtherwiseFalse && !stopped {
-			r.immature = min(r.immature, result.Time)
+		} else if r.query.Event.Labels[r.out.Label].OtherwiseFalse && !stopped {
+			r.immature.note(result)
 		}
 	}
 	if stopped {
-		e.countIn(r.report.Stopped)
+		r.count(e, r.report.Stopped)
 	}
 	if result.Judgment.GetDecision().GetHoldout() != nil {
-		e.countIn(r.report.HeldOut)
+		r.count(e, r.report.HeldOut)
 	}
 	if r.report.Tested.Events == 0 {
 		r.first = result.Time
 	}
 	r.first, r.last = min(r.first, result.Time), max(r.last, result.Time)
-	e.countIn(r.report.Tested)
+	r.count(e, r.report.Tested)
 	for i, precision := range result.Precisions {
 		if precision == aggregate.Incomplete {
 			r.incomplete[i]++
@@ -178,49 +226,49 @@ func (r *Reporter) addEvent(result Result) item {
 }
 
 // addEarlier counts the decision at the time, and the active version's.
-func (r *Reporter) addEarlier(result Result, e item) {
+func (r *reporter) addEarlier(result Result, e item) {
 	actual, active := result.Judgment.GetDecision(), result.active
 	if actual == nil {
 		r.undecided++
 	} else {
-		e.countIn(r.outcome(actual.Outcome).Actual)
+		r.count(e, r.outcome(actual.Outcome).Actual)
 	}
 	if actual.GetRule() != "" {
-		e.countIn(r.rule(actual.Rule).Actual)
+		r.count(e, r.rule(actual.Rule).Actual)
 	}
 	if active.outcome != "" {
-		e.countIn(r.outcome(active.outcome).Active)
+		r.count(e, r.outcome(active.outcome).Active)
 	}
 	if active.rule != "" {
-		e.countIn(r.rule(active.rule).Active)
+		r.count(e, r.rule(active.rule).Active)
 	}
 	for _, declared := range r.query.Event.Decider.Rules {
 		if declared.Then == "" && slices.Contains(actual.GetMatched(), declared.Name) {
-			e.countIn(r.rule(declared.Name).Actual)
+			r.count(e, r.rule(declared.Name).Actual)
 		}
 		if declared.Then == "" && active.matches(declared.Name) {
-			e.countIn(r.rule(declared.Name).Active)
+			r.count(e, r.rule(declared.Name).Active)
 		}
 	}
 }
 
-func (r *Reporter) addDecision(d *appv1.Decision, e item) {
-	e.countIn(r.outcome(d.Outcome).Tested)
+func (r *reporter) addDecision(d *appv1.Decision, e item) {
+	r.count(e, r.outcome(d.Outcome).Tested)
 	if d.Rule != "" {
 		rule := r.rule(d.Rule)
-		e.countIn(rule.Tested)
+		r.count(e, rule.Tested)
 		rule.Outcome = d.Outcome // a list's is not declared as a rule
 	}
 	if s := d.Shadow; s != nil {
-		e.countIn(r.outcome(s.Outcome).Shadow)
+		r.count(e, r.outcome(s.Outcome).Shadow)
 		if s.Rule != d.Rule {
-			e.countIn(r.rule(s.Rule).Tested)
+			r.count(e, r.rule(s.Rule).Tested)
 		}
 	}
 	for _, name := range slices.Concat(d.Matched, d.Shadow.GetMatched()) {
 		r.rule(name).Matched++
 		if spec.Find(r.query.Event.Decider.Rules, name).Then == "" { // points take effect with every match
-			e.countIn(r.rule(name).Tested)
+			r.count(e, r.rule(name).Tested)
 		}
 	}
 	for _, name := range d.Failed {
@@ -228,43 +276,50 @@ func (r *Reporter) addDecision(d *appv1.Decision, e item) {
 	}
 }
 
-func (r *Reporter) addScores(result Result, e item) {
+func (r *reporter) addScores(result Result, e item) (err error) {
 	for i, score := range result.Decision.Scores {
+		m := r.report.Models[i]
+		retrained := m.Source != "file" && !result.journaled[m.Name]
+		if retrained {
+			r.lastRetrained = max(r.lastRetrained, result.Time)
+		}
 		if score.Value == nil {
 			continue
 		}
-		m := r.report.Models[i]
 		m.Scored++
-		if m.Source != "file" && !result.journaled[m.Name] {
+		if retrained {
 			m.Trained++
 		}
 		for _, t := range m.Thresholds {
 			if *score.Value >= t.Probability {
-				e.countIn(t.Events)
+				r.count(e, t.Events)
 			}
 		}
-		if e.label != nil && result.Time < r.immature {
-			e.countIn(m.Measured)
-			r.rankings[i] = append(r.rankings[i], scored{*score.Value, *e.label, result.Weight()})
+		if e.label != nil {
+			err = cmp.Or(err, r.measureIfMature(result, scored{i, *score.Value, result.Weight(), e}))
 		}
 	}
+	return err
 }
 
-func (r *Reporter) addChange(d *appv1.ChangedDecision, e item) {
+func (r *reporter) addChange(actual string, d *appv1.Decision, e item) {
 	i := slices.IndexFunc(r.report.Changes, func(c *appv1.BacktestChange) bool {
-		return c.ActualOutcome == d.ActualOutcome && c.Outcome == d.Outcome
+		return c.ActualOutcome == actual && c.Outcome == d.Outcome
 	})
 	if i < 0 {
 		i, r.report.Changes = len(r.report.Changes), append(r.report.Changes,
-			&appv1.BacktestChange{ActualOutcome: d.ActualOutcome, Outcome: d.Outcome, Events: &appv1.Tally{}})
+			&appv1.BacktestChange{ActualOutcome: actual, Outcome: d.Outcome, Events: &appv1.Tally{}})
 	}
 	c := r.report.Changes[i]
-	e.countIn(c.Events)
-	c.Examples = withExample(c.Examples, d.Id)
+	r.count(e, c.Events)
+	r.order.note(c)
+	r.order.offer(&c.Examples, d.Id)
 }
 
 // addDifference does nothing without a cause.
-func addDifference(all *[]*appv1.BacktestDifference, from, to string, cause *appv1.Cause, e item, id string) {
+func (r *reporter) addDifference(all *[]*appv1.BacktestDifference, from, to string, cause *appv1.Cause, e item,
+	id string,
+) {
 	if cause == nil {
 		return
 	}
@@ -277,19 +332,29 @@ func addDifference(all *[]*appv1.BacktestDifference, from, to string, cause *app
 			&appv1.BacktestDifference{FromOutcome: from, ToOutcome: to, Cause: cause, Events: &appv1.Tally{}})
 	}
 	d := (*all)[i]
-	e.countIn(d.Events)
-	d.Examples = withExample(d.Examples, id)
+	r.count(e, d.Events)
+	r.order.note(d)
+	r.order.offer(&d.Examples, id)
 }
 
-func withExample(examples []string, id string) []string {
-	if id == "" || len(examples) == maxExamples {
-		return examples
+// finish sends the changed decisions and returns the report. Call it once, after the last result.
+func (r *reporter) finish(ctx context.Context) (*appv1.BacktestReport, error) {
+	err := r.finishPrecisions(ctx)
+	if err == nil {
+		err = r.changed.each(ctx, r.sendChanged)
 	}
-	return append(examples, id)
+	if err != nil {
+		return nil, err
+	}
+	sortByFirstUse(&r.order, r.report.Outcomes[r.ownOutcomes:])
+	sortByFirstUse(&r.order, r.report.Rules[r.ownRules:])
+	sortByFirstUse(&r.order, r.report.Changes)
+	sortByFirstUse(&r.order, r.report.EditChanges)
+	sortByFirstUse(&r.order, r.report.OtherChanges)
+	return r.summarize(), nil
 }
 
-// Report returns the report. Call it once, after the last result.
-func (r *Reporter) Report() *appv1.BacktestReport {
+func (r *reporter) summarize() *appv1.BacktestReport {
 	out := r.report
 	warn := func(format string, args ...any) { out.Warnings = append(out.Warnings, fmt.Sprintf(format, args...)) }
 	if out.Tested.Events == 0 {
@@ -297,14 +362,22 @@ func (r *Reporter) Report() *appv1.BacktestReport {
 		return out
 	}
 	out.FirstTime, out.LastTime = timestamppb.New(time.UnixMicro(r.first)), timestamppb.New(time.UnixMicro(r.last))
-	for i, m := range out.Models {
-		m.AveragePrecision = r.rankings[i].averagePrecision()
+	for _, m := range out.Models {
 		if m.Scored == 0 {
 			m.Thresholds = nil
 			warn("%s scored no event, because it had too few labels to learn from", m.Name)
 		} else if m.Trained == m.Scored {
 			m.Source = "trained"
 		}
+	}
+	switch {
+	case r.query.From == 0 || r.lastRetrained == 0:
+	case r.query.cheapestPass() == full:
+		warn("all earlier events were read to train a new or changed model; a new feature changes each model that " +
+			"does not list its inputs")
+	default:
+		warn("all earlier events were read for training, because an event at %s has no score of the current model; "+
+			"a range that starts later is faster", time.UnixMicro(r.lastRetrained).UTC().Format(time.RFC3339))
 	}
 	r.money.finish(out)
 	if names := r.incompleteColumns(); names != "" {
@@ -323,7 +396,7 @@ func (r *Reporter) Report() *appv1.BacktestReport {
 	return out
 }
 
-func (r *Reporter) incompleteColumns() string {
+func (r *reporter) incompleteColumns() string {
 	var names []string
 	for i, n := range r.incomplete {
 		if n > 0 {
@@ -334,38 +407,6 @@ func (r *Reporter) incompleteColumns() string {
 		names = append(names[:maxWarnedColumns], fmt.Sprintf("and %d more", more))
 	}
 	return strings.Join(names, ", ")
-}
-
-// ranking has the measured scores of a model.
-type ranking []scored
-
-type scored struct {
-	score float64
-	label bool
-	// weight is the number of events that it stands for.
-	weight float64
-}
-
-// averagePrecision returns nil unless there are both labels. Equal scores form one threshold.
-func (r ranking) averagePrecision() *float64 {
-	slices.SortFunc(r, func(a, b scored) int { return cmp.Compare(b.score, a.score) })
-	const unit = 1000 // of a weight, because the metric takes whole numbers
-	var all metric.Ranking
-	var positives, negatives int64
-	for i, s := range r {
-		if s.label {
-			positives += int64(unit * s.weight)
-		} else {
-			negatives += int64(unit * s.weight)
-		}
-		if i+1 == len(r) || r[i+1].score != s.score {
-			all.Add(positives-all.Positives, negatives-all.Negatives)
-		}
-	}
-	if positives == 0 || negatives == 0 {
-		return nil
-	}
-	return new(all.AveragePrecision())
 }
 
 // Unchanged returns the learnt models of a draft that the active version trains in the same way, for [Query.Journaled].

@@ -13,12 +13,22 @@ import (
 )
 
 func TestAveragePrecisionTreatsTiesAsOneThreshold(t *testing.T) {
-	r := ranking{{0.5, true, 1}, {0.9, true, 1}, {0.5, false, 1}, {0.5, true, 1}, {0.1, true, 1}, {0.2, false, 1},
-		{0.95, false, 1}}
-	if got, want := *r.averagePrecision(), (1.0/2+3.0/5+3.0/5+4.0/7)/4; math.Abs(got-want) > 1e-12 {
+	measure := func(scores map[bool][]float64) *float64 {
+		r := ranking{newSorter(t.Context(), Query{})}
+		defer r.close()
+		for label, all := range scores {
+			for _, score := range all {
+				_ = r.addScore(score, label, 1) // it stays in memory
+			}
+		}
+		precision, _ := r.averagePrecision(t.Context())
+		return precision
+	}
+	got := *measure(map[bool][]float64{true: {0.5, 0.9, 0.5, -2}, false: {0.5, -1, 0.95}})
+	if want := (1.0/2 + 3.0/5 + 3.0/5 + 4.0/7) / 4; math.Abs(got-want) > 1e-12 {
 		t.Errorf("got %v, want %v", got, want)
 	}
-	if (ranking{{0.5, true, 1}}).averagePrecision() != nil {
+	if measure(map[bool][]float64{true: {0.5}}) != nil {
 		t.Error("positives alone have an average precision")
 	}
 }
@@ -49,15 +59,16 @@ decide: {pay: {rules: [{name: model, when: own > 0.5, then: decline}]}}
 		yield(training.Event{Type: "fraud_label", JSON: `{"id":"p2","at":1000}`}, nil)
 	}
 	q := Query{App: a, Event: a.Active.Event("pay")}
-	reporter, score := NewReporter(q, 0), 1.0
+	var results []Result
+	score := 1.0
 	for row, err := range (training.Query{App: a, Event: q.Event, WithLabels: true}).Rows(t.Context(), events) {
 		if err != nil {
 			t.Fatal(err)
 		}
 		score /= 2
-		reporter.Add(Result{Row: row, Decision: &appv1.Decision{Scores: []*appv1.Score{{Value: new(score)}}}})
+		results = append(results, Result{Row: row, Decision: &appv1.Decision{Scores: []*appv1.Score{{Value: new(score)}}}})
 	}
-	r := reporter.Report()
+	r := reportOf(t, q, results)
 	got := fmt.Sprint(r.Tested.Unlabelled, r.Stopped.Unlabelled, r.HeldOut.Positive, r.Models[0].Measured.Events,
 		r.Models[0].GetAveragePrecision())
 	if want := "1 1 1 3 0.8"; got != want {

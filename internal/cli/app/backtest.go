@@ -144,15 +144,15 @@ func (b *backtester) receive(cmd *cobra.Command, changed *bufio.Writer) (*appv1.
 		if err := changed.Flush(); err != nil || res.Report != nil {
 			return res.Report, err
 		}
-		line.Show(fmt.Sprintf("backtest: read %s, tested %s", cli.Plural(res.Read, "record"),
-			cli.Plural(res.Tested, "event")))
+		line.Show(fmt.Sprintf("backtest: read %s, tested %s (%s)", cli.Plural(res.Read, "record"),
+			cli.Plural(res.Tested, "event"), cli.Plural(res.Steps, "step")))
 	}
 	f := conn.Failure("app backtest", err)
 	switch f.Reason {
 	case "UNKNOWN_EVENT":
 		f.Next = "name an event under decide with --event"
 	case "SQL_LIMIT_EXCEEDED":
-		f.Next = "test fewer events with --until, or raise the limit with the node's --limit flag"
+		f.Next = "test fewer events with --from and --until, or raise the limit with the node's --limit flag"
 	}
 	return nil, f
 }

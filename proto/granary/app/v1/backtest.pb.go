@@ -136,12 +136,14 @@ type BacktestAppResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The records that have been read so far.
 	Read uint64 `protobuf:"varint,1,opt,name=read,proto3" json:"read,omitempty"`
-	// The events that have been tested so far.
+	// The events that have been tested so far. It returns to 0 if the backtest restarts, for example to train a model.
 	Tested uint64 `protobuf:"varint,2,opt,name=tested,proto3" json:"tested,omitempty"`
 	// The next changed decisions, in order of event time.
 	Changed []*ChangedDecision `protobuf:"bytes,3,rep,name=changed,proto3" json:"changed,omitempty"`
 	// Set in the last message.
-	Report        *BacktestReport `protobuf:"bytes,4,opt,name=report,proto3" json:"report,omitempty"`
+	Report *BacktestReport `protobuf:"bytes,4,opt,name=report,proto3" json:"report,omitempty"`
+	// The units of work so far, such as sorted records and events before the range. It grows while the other counts pause.
+	Steps         uint64 `protobuf:"varint,5,opt,name=steps,proto3" json:"steps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -202,6 +204,13 @@ func (x *BacktestAppResponse) GetReport() *BacktestReport {
 		return x.Report
 	}
 	return nil
+}
+
+func (x *BacktestAppResponse) GetSteps() uint64 {
+	if x != nil {
+		return x.Steps
+	}
+	return 0
 }
 
 // ChangedDecision is an event with another outcome than at the time. One that had no decision is changed unless it gets
@@ -1420,12 +1429,13 @@ const file_granary_app_v1_backtest_proto_rawDesc = "" +
 	"\x05until\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12!\n" +
 	"\fwith_changed\x18\a \x01(\bR\vwithChanged\x12\x1f\n" +
 	"\vwith_edited\x18\b \x01(\bR\n" +
-	"withEdited\"\xb4\x01\n" +
+	"withEdited\"\xca\x01\n" +
 	"\x13BacktestAppResponse\x12\x12\n" +
 	"\x04read\x18\x01 \x01(\x04R\x04read\x12\x16\n" +
 	"\x06tested\x18\x02 \x01(\x04R\x06tested\x129\n" +
 	"\achanged\x18\x03 \x03(\v2\x1f.granary.app.v1.ChangedDecisionR\achanged\x126\n" +
-	"\x06report\x18\x04 \x01(\v2\x1e.granary.app.v1.BacktestReportR\x06report\"\xb6\x03\n" +
+	"\x06report\x18\x04 \x01(\v2\x1e.granary.app.v1.BacktestReportR\x06report\x12\x14\n" +
+	"\x05steps\x18\x05 \x01(\x04R\x05steps\"\xb6\x03\n" +
 	"\x0fChangedDecision\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12%\n" +
