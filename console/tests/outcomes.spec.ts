@@ -1,5 +1,5 @@
 import type { Page } from '@playwright/test';
-import { arrange } from '../src/views/apps/daily';
+import { arrange, periodStart } from '../src/views/apps/daily';
 import { button, expect, expectPresentable, panel, test as base } from './fixtures';
 import { Client, start } from './granary';
 import { markup } from './seed';
@@ -69,6 +69,17 @@ async function sendOrders(node: Client) {
   }
 }
 
+test('the period of a backtest ends with the newest decision', () => {
+  const days = [
+    { day: '2018-09-30', event: 'imported', outcomes: [] },
+    { day: '2026-03-10', event: 'live', outcomes: [] },
+  ];
+  const now = Date.parse('2026-03-10T08:00:00Z');
+  expect(periodStart(days, 'imported', 7, now)).toBe('2018-09-24T00:00:00.000Z');
+  expect(periodStart(days, 'live', 1, now)).toBe('2026-03-09T08:00:00.000Z');
+  expect(periodStart(days, 'undecided', 7, now)).toBe('2026-03-03T08:00:00.000Z');
+});
+
 test('days without decisions count as zero, and old history stays visible', () => {
   const day = (day: string, count: string) => ({
     day,
@@ -124,6 +135,10 @@ test('a backtest separates the edit from other causes, and shows money', async (
   };
   await page.goto('app?name=shop&tab=edit');
   const active = file.replace('950', '940');
+  await backtest(active.replace('value > 940', 'value > 840'));
+  await expect(panel(page, 'Backtest')).toContainText('The edit changes 70 live outcomes'); // of the last 7 days
+
+  await panel(page, 'Backtest').getByRole('combobox', { name: 'Period' }).selectOption('All events');
   await backtest(`${active}      - {name: trial, when: value > 10, then: decline, shadow: true}\n`);
   await expect(panel(page, 'Backtest')).toContainText('The edit changes no live outcome');
   await expect(panel(page, 'Backtest')).toContainText('version 2 changes 10 live outcomes from those at the time');

@@ -72,7 +72,9 @@ test('an edit is checked, backtested, kept as a draft, applied and rolled back',
   await expect(changes.getByRole('listitem')).toHaveText([/change\s*rule\s*payment.large/]);
 
   await page.route('**/BacktestApp', () => {}, { times: 1 });
+  const started = page.waitForRequest('**/BacktestApp');
   await button(page, 'Run backtest').click();
+  await started;
   await button(page, 'Cancel backtest').click();
   await expect(panel(page, 'Backtest')).toContainText('was canceled');
   await button(page, 'Run backtest').click();

@@ -74,7 +74,12 @@
       {:else if tab === 'edit'}
         <Editor name="app/{name}" {newest} {check} onapplied={app.reload}>
           {#snippet children(text, checked)}
-            <Backtest source={text} events={decidedEvents(spec, checked?.changes)} valid={!checked?.errors.length} />
+            <Backtest
+              app={name}
+              source={text}
+              events={decidedEvents(spec, checked?.changes)}
+              valid={!checked?.errors.length}
+            />
           {/snippet}
         </Editor>
       {:else if tab === 'versions'}

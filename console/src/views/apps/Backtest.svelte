@@ -2,29 +2,39 @@
   import { onDestroy } from 'svelte';
   import Panel from '../../components/Panel.svelte';
   import Problem from '../../components/Problem.svelte';
+  import { callApps } from '../../lib/apps';
   import { count } from '../../lib/format';
   import { Action } from '../../lib/resource.svelte';
   import { backtest, type Progress, type Report } from './backtest';
   import BacktestReport from './BacktestReport.svelte';
+  import { periodStart } from './daily';
+  import type { Stats } from './stats';
 
   /** The events are those on which the source decides. */
-  const { source, events, valid }: { source: string; events: string[]; valid: boolean } = $props();
-  const periods = { 'All events': 0, 'Last day': 1, 'Last 7 days': 7, 'Last 30 days': 30 };
+  const { app, source, events, valid }: { app: string; source: string; events: string[]; valid: boolean } = $props();
+  const periods = { 'Last day': 1, 'Last 7 days': 7, 'Last 30 days': 30, 'All events': 0 };
   const action = new Action();
-  let days = $state(0);
+  let days = $state(7);
   let event = $state<string>();
   let progress = $state.raw<Progress>({});
   let result = $state.raw<{ source: string; report: Report }>();
   let running = $state.raw<AbortController>();
   let canceled = $state(false);
 
+  /** The period ends with the newest decision, because an imported history may have ended long ago. */
+  async function start(type: string, length: number, signal: AbortSignal) {
+    if (!length) return undefined;
+    const stats = await callApps<Stats>('GetAppStats', { app, days: 400 }, signal);
+    return periodStart(stats.days ?? [], type, length);
+  }
+
   async function run() {
-    const from = days ? new Date(Date.now() - days * 86_400_000).toISOString() : undefined;
-    const message = { source, from, event: events.length > 1 ? event : undefined };
+    const message = { source, event: events.length > 1 ? event : undefined };
     const { signal } = (running = new AbortController());
     [progress, result, canceled] = [{}, undefined, false];
     try {
-      result = { source: message.source, report: await backtest(message, signal, (p) => (progress = p)) };
+      const from = await start(message.event ?? events[0], days, signal);
+      result = { source: message.source, report: await backtest({ ...message, from }, signal, (p) => (progress = p)) };
     } catch (error) {
       if (!signal.aborted) throw error;
       canceled = true;
@@ -56,6 +66,7 @@
     <p class="pad row">
       <progress aria-label="Backtest"></progress>
       Read {count(progress.read ?? 0, 'record')}, tested {count(progress.tested ?? 0, 'event')}
+      ({count(progress.steps ?? 0, 'step')})
     </p>
   {:else if result}
     {#if result.source !== source}<p class="pad warn">The file has changed since this backtest.</p>{/if}

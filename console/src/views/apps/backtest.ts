@@ -79,6 +79,7 @@ export function sums(report: Report, tally: Tally | undefined, part: Part) {
 export interface Progress {
   read?: Int64;
   tested?: Int64;
+  steps?: Int64;
 }
 
 /** Runs BacktestApp. The node stops it when the signal ends the request. */

@@ -1,4 +1,4 @@
-// Arranges the days of GetAppStats for a chart.
+// Arranges the days of GetAppStats for a chart or a backtest.
 import type { DayStats } from './stats';
 
 const dayMillis = 86_400_000;
@@ -43,4 +43,12 @@ export function arrange(stats: DayStats[], length: number, now = Date.now()) {
     return { date: new Date((first + i) * dayMillis).toISOString().slice(0, 10), total: sum(counts), counts };
   });
   return { outcomes, days, total: sum(outcomes.map((o) => o.count)) };
+}
+
+/** Returns the start of the `length` days that end with the newest decision on a type of event, or else now. */
+export function periodStart(stats: DayStats[], event: string, length: number, now = Date.now()) {
+  const newest = stats.findLast((d) => d.event === event);
+  const end = newest ? Math.min(now, Date.parse(newest.day) + dayMillis) : now;
+  const start = end - length * dayMillis;
+  return start > 0 ? new Date(start).toISOString() : undefined;
 }
