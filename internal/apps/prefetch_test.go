@@ -194,7 +194,7 @@ func (r importRig) checkShop(p pastPayment, d *appv1.Decision, earlier []brutefo
 
 func TestHistoryInBatchesEqualsSingleEvents(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(2) {
+	for _, seed := range []uint64{0, 25} { // in 25, a label waits for a row whose owner has later ones
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			r, pick := newImportRig(t, 4), rand.New(rand.NewPCG(seed, 2)).IntN
 			shops, stored, last := map[int][]bruteforce.Sample{}, map[int]bool{}, pastPayment{}

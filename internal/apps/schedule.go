@@ -20,9 +20,19 @@ func (b *Batch) schedule(ctx context.Context) [][]int {
 			return waves
 		}
 	}
-	waves := b.inWaves(b.unscheduled, nil)
-	b.unscheduled = nil
-	return waves
+	return b.schedulePlain(ctx, b.unscheduled)
+}
+
+// schedulePlain takes the first of the unscheduled events.
+func (b *Batch) schedulePlain(ctx context.Context, indexes []int) [][]int {
+	var options waves
+	if b.history && b.upgraded && len(b.routed.Labels) > 0 && len(indexes) > 1 {
+		ctx = shardcall.WithDeadline(ctx, b.service.Grains.Clock.Now().Add(grains.MaxLookupTimeout))
+		_, labelled, err := b.precheck(ctx, indexes)
+		options.labelled = labelled || err != nil
+	}
+	b.unscheduled = b.unscheduled[len(indexes):]
+	return b.inWaves(indexes, options)
 }
 
 // mayPrefetch requires history, which is never stopped and does not look ahead, and a version that all owners know.
@@ -44,10 +54,9 @@ func (b *Batch) mayPrefetch() bool {
 func (b *Batch) schedulePrefetched(ctx context.Context) [][]int {
 	indexes := b.unscheduled[:min(len(b.unscheduled), MaxEvents)]
 	shared := b.sharedKeys(indexes)
-	waves, plain := b.inWaves(indexes, shared), b.inWaves(indexes, nil)
-	if len(plain) <= len(waves) {
-		b.unscheduled = b.unscheduled[len(indexes):]
-		return plain
+	prefetched := b.inWaves(indexes, waves{prefetched: shared})
+	if len(b.inWaves(indexes, waves{})) <= len(prefetched) {
+		return b.schedulePlain(ctx, indexes)
 	}
 	ctx = shardcall.WithDeadline(ctx, b.service.Grains.Clock.Now().Add(grains.MaxLookupTimeout))
 	p := b.newPrefetch(indexes, shared)
@@ -65,7 +74,7 @@ func (b *Batch) schedulePrefetched(ctx context.Context) [][]int {
 	}
 	p.attach()
 	b.unscheduled = b.unscheduled[len(indexes):]
-	return waves
+	return prefetched
 }
 
 // sharedKeys returns the keys that get an event of another owner, unless their samples depend on its decision.

@@ -13,6 +13,8 @@ type waves struct {
 	keys map[string]*keyWaves
 	// prefetched has the keys whose features come with the events, which must then be in time order.
 	prefetched map[string]bool
+	// labelled is set if a label waits for an event. It reaches even the owner only after that event's wave.
+	labelled bool
 }
 
 // keyWaves is what the earlier events of one key demand.
@@ -47,6 +49,8 @@ func (w *waves) add(index int, event *plan.Event, row plan.Row, owner string, at
 		switch {
 		case w.prefetched[key]:
 			wave = max(wave, k.forPrefetched(at, t.StaleMicros > 0 && key != owner))
+		case key == owner && w.labelled:
+			wave = max(wave, k.owned, k.foreign)
 		case key == owner:
 			wave = max(wave, k.foreign)
 		default:
@@ -88,9 +92,9 @@ func (k *keyWaves) forPrefetched(at int64, stale bool) int {
 	return wave
 }
 
-// inWaves returns the waves of some events of the batch.
-func (b *Batch) inWaves(indexes []int, prefetched map[string]bool) [][]int {
-	w := waves{keys: map[string]*keyWaves{}, prefetched: prefetched}
+// inWaves returns the waves of some events of the batch. w has the options.
+func (b *Batch) inWaves(indexes []int, w waves) [][]int {
+	w.keys = map[string]*keyWaves{}
 	firsts, repeats := b.splitRepeats(indexes)
 	for _, i := range firsts {
 		w.add(i, b.routed, b.rows[i], b.events[i].Key, b.events[i].Time/1000)
