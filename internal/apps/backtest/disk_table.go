@@ -19,7 +19,7 @@ type diskTable struct {
 	file *writeback.File
 	// heads has the location of each chain. A location is an offset plus 1, and 0 ends a chain.
 	heads []int64
-	space space
+	space extsort.Space
 }
 
 type slot struct {
@@ -32,7 +32,8 @@ func newDiskTable(chains int, reserve func(bytes int64) error) (*diskTable, erro
 	if err != nil {
 		return nil, err
 	}
-	return &diskTable{file: writeback.New(file), heads: make([]int64, chains), space: space{reserve: reserve}}, nil
+	space := extsort.Space{Reserve: reserve}
+	return &diskTable{file: writeback.New(file), heads: make([]int64, chains), space: space}, nil
 }
 
 func (t *diskTable) chain(key string) (head *int64, hash int64) {
@@ -87,8 +88,8 @@ func (t *diskTable) put(key, value string) error {
 	}
 	head, hash := t.chain(key)
 	record := append(extsort.Record{}.Int(*head).Int(hash).Int(int64(len(body))), body...)
-	offset := t.space.used
-	err = t.space.grow(int64(len(record)))
+	offset := t.space.Used()
+	err = t.space.Grow(int64(len(record)))
 	if err != nil {
 		return err
 	}
@@ -99,5 +100,5 @@ func (t *diskTable) put(key, value string) error {
 
 func (t *diskTable) close() {
 	_ = t.file.Close() // its contents are discarded
-	t.space.release()
+	t.space.Release()
 }

@@ -8,50 +8,20 @@ import (
 	"github.com/granary-dev/granary/internal/base/pace"
 )
 
-// space accounts for one temporary file.
-type space struct {
-	reserve func(bytes int64) error // may be nil
-	used    int64
-}
-
-func (s *space) grow(bytes int64) error {
-	if s.reserve != nil {
-		err := s.reserve(bytes)
-		if err != nil {
-			return err
-		}
-	}
-	s.used += bytes
-	return nil
-}
-
-func (s *space) release() {
-	if s.reserve != nil && s.used > 0 {
-		_ = s.reserve(-s.used) // a release cannot fail
-	}
-	s.used = 0
-}
-
 // sorter is an external sort within the temporary space of a backtest.
 type sorter struct {
 	records  extsort.Sorter
-	space    space
 	progress *Progress
 }
 
 func newSorter(ctx context.Context, q Query) *sorter {
-	s := &sorter{space: space{reserve: q.Reserve}, progress: q.Progress}
+	s := &sorter{progress: q.Progress}
+	s.records.Space.Reserve = q.Reserve
 	s.records.Work.Yield = func() { pace.Yield(ctx) }
 	return s
 }
 
-func (s *sorter) add(record extsort.Record) error {
-	err := s.records.Add(record)
-	if err != nil {
-		return err
-	}
-	return s.space.grow(s.records.Size() - s.space.used)
-}
+func (s *sorter) add(record extsort.Record) error { return s.records.Add(record) }
 
 // each visits the records in order.
 func (s *sorter) each(ctx context.Context, visit func(extsort.Record) error) error {
@@ -69,10 +39,7 @@ func (s *sorter) each(ctx context.Context, visit func(extsort.Record) error) err
 	return nil
 }
 
-func (s *sorter) close() {
-	s.records.Close()
-	s.space.release()
-}
+func (s *sorter) close() { s.records.Close() }
 
 const (
 	// entryBytes estimates the memory of a cached value without its variable part.

@@ -29,7 +29,7 @@ func TestSpillMapKeepsGrowingValuesInBoundedSpace(t *testing.T) {
 			t.Fatalf("update %d: got %v with %d values in memory", i, err, len(m.cache))
 		}
 	}
-	if live := int64(70*keys + 5*updates); m.disk.space.used > 4*live {
-		t.Errorf("the file has %d bytes for about %d", m.disk.space.used, live)
+	if live := int64(70*keys + 5*updates); m.disk.space.Used() > 4*live {
+		t.Errorf("the file has %d bytes for about %d", m.disk.space.Used(), live)
 	}
 }

@@ -56,7 +56,7 @@ func (c *computation) addGiven(e *parsed) error {
 		c.record = c.record[:0].Text(id).Text(source.Event).Int(labelRecord).Int(label.Time).Int(label.Arrived).
 			Int(e.owner).Int(e.seq).Int(int64(label.Id)).Text(label.Name).Bool(label.Untimed).Bool(label.Value).
 			Bool(label.Imported)
-		if err := c.byID.add(c.record); err != nil {
+		if err := c.byID.Add(c.record); err != nil {
 			return err
 		}
 	}
@@ -74,12 +74,12 @@ func (c *computation) addToJoin(e *parsed) error {
 	if c.marked[e.Type] {
 		c.record = c.record.Bool(e.Judgment.GetDecision().GetStopped()).Text(e.JSON)
 	}
-	return c.byID.add(c.record)
+	return c.byID.Add(c.record)
 }
 
 // join gives the labels of each id to the first event that had it, as its case does.
 func (c *computation) join(ctx context.Context) error {
-	defer c.byID.close()
+	defer c.byID.Close()
 	var labels []*pb.Label
 	var current [2]string
 	for record, err := range c.byID.All() {
@@ -119,7 +119,7 @@ func (c *computation) addLabels(declared *plan.Event, o order, r extsort.Record,
 			encoded, _ := label.MarshalVT() // it cannot fail
 			c.record = c.record.Text(string(encoded))
 		}
-		if err := c.byTime.add(c.record); err != nil {
+		if err := c.byTime.Add(c.record); err != nil {
 			return err
 		}
 	}

@@ -50,11 +50,11 @@ func (c *computation) addVisits(t *plan.Target, fields plan.Row, from contributi
 		if t.TtlMicros != 0 && (all.Update != nil || ownerHash(key) == o.owner) {
 			c.record = contact{o.arrived, from.event.arrived, t.TtlMicros, true, replayed}.
 				appendTo(c.record[:0].Text(key).Int(int64(u)))
-			err = cmp.Or(err, c.byVisitor.add(c.record))
+			err = cmp.Or(err, c.byVisitor.Add(c.record))
 		}
 		if replayed {
 			c.record = o.appendTo(c.record[:0].Text(key).Int(int64(u)).Int(max(0, at)))
-			err = cmp.Or(err, c.byVisitor.add(append(c.record, visits.Update.Samples...)))
+			err = cmp.Or(err, c.byVisitor.Add(append(c.record, visits.Update.Samples...)))
 		}
 	}
 	return err
@@ -64,7 +64,7 @@ func (c *computation) itemKey(item string) string { return c.App.Active.Spec.App
 
 // replayVisitors adds the pairs to byKey.
 func (c *computation) replayVisitors(ctx context.Context) error {
-	defer c.byVisitor.close()
+	defer c.byVisitor.Close()
 	var current lives
 	var currentKey string
 	var currentUse use
@@ -101,11 +101,11 @@ func (c *computation) addPairs(pairs []*pb.Delivery, o order, u use) (err error)
 		index := slices.IndexFunc(c.entities, func(e *entity) bool { return e.name == name })
 		if ttl := c.entities[index].roles[0].TtlMicros; ttl != 0 {
 			c.record = contact{o.arrived, o.arrived, ttl, false, true}.appendTo(c.record[:0].Text(key))
-			err = cmp.Or(err, c.byKey.add(c.record))
+			err = cmp.Or(err, c.byKey.Add(c.record))
 		}
 		c.record = o.appendTo(c.record[:0].Text(key).Int(int64(index))).Int(o.arrived)
 		c.record = append(append(c.record, byte(u|paired)), d.Update.Samples...)
-		err = cmp.Or(err, c.byKey.add(c.record))
+		err = cmp.Or(err, c.byKey.Add(c.record))
 	}
 	return err
 }

@@ -10,36 +10,10 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// sorter accounts for the temporary space of an [extsort.Sorter].
-type sorter struct {
-	extsort.Sorter
-	reserve  func(bytes int64) error // may be nil
-	reserved int64
-}
-
-func (q Query) newSorter(ctx context.Context) *sorter {
-	s := &sorter{reserve: q.Reserve}
+func (q Query) newSorter(ctx context.Context) *extsort.Sorter {
+	s := &extsort.Sorter{Space: extsort.Space{Reserve: q.Reserve}}
 	s.Work.Yield = func() { pace.Yield(ctx) }
 	return s
-}
-
-func (s *sorter) add(record []byte) error {
-	err := s.Add(record)
-	if err != nil || s.reserve == nil {
-		return err
-	}
-	err = s.reserve(s.Size() - s.reserved)
-	if err == nil {
-		s.reserved = s.Size()
-	}
-	return err
-}
-
-func (s *sorter) close() {
-	if s.Close(); s.reserved > 0 {
-		_ = s.reserve(-s.reserved) // a release cannot fail
-		s.reserved = 0
-	}
 }
 
 func appendJudgment(r extsort.Record, j *pb.Judgment) extsort.Record {

@@ -47,7 +47,7 @@ const foreignDecision, ownEvent, foreignEvent, foreignPairs = 0, 1, 2, 3
 
 // replayByTime adds the features of the past rows to byTime, and fills byArrival if there are live rows.
 func (c *computation) replayByTime(ctx context.Context) error {
-	defer c.byKey.close()
+	defer c.byKey.Close()
 	var current lives
 	var currentKey string
 	for record, err := range c.byKey.All() {
@@ -100,7 +100,7 @@ func (c *computation) addArrival(a arrival, u use, samples []byte) error {
 			c.record = c.record.Int(a.seq)
 		}
 		c.record = append(a.appendTo(c.record).Int(a.entity).Bool(isRow), samples...)
-		return c.byArrival.add(c.record)
+		return c.byArrival.Add(c.record)
 	}
 	switch {
 	case u.has(paired):
@@ -115,7 +115,7 @@ func (c *computation) addArrival(a arrival, u use, samples []byte) error {
 
 // replayByArrival adds the features of the live rows to byTime. Each key goes through the states that its grain had.
 func (c *computation) replayByArrival(ctx context.Context) error {
-	defer c.byArrival.close()
+	defer c.byArrival.Close()
 	var current arrival
 	var state *pb.Entity
 	for record, err := range c.byArrival.All() {
@@ -158,5 +158,5 @@ func (c *computation) addFeatures(state *pb.Entity, a arrival, queries []*pb.Que
 		value, precision := plan.EvaluateFor(state, q, a.time, arrived)
 		c.record = appendValue(append(c.record, byte(precision)), value)
 	}
-	return c.byTime.add(c.record)
+	return c.byTime.Add(c.record)
 }

@@ -292,5 +292,5 @@ func (c *computation) addReread(e *parsed) error {
 		return nil
 	}
 	c.record = c.rowRecord(e.order).Int(rereadPart)
-	return c.byTime.add(c.record)
+	return c.byTime.Add(c.record)
 }

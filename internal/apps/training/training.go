@@ -196,7 +196,7 @@ type computation struct {
 	// byTime has: a rowRecord, and eventPart with the event, labelsPart with its labels, or the index of an entity with
 	// its key if it has several roles, its life if it has a time to live, and its features. A rereadPart is empty.
 	// byID has: id, type of event, and the labels or the event.
-	byKey, byArrival, byTime, byID, byVisitor *sorter
+	byKey, byArrival, byTime, byID, byVisitor *extsort.Sorter
 	record                                    extsort.Record
 }
 
@@ -242,8 +242,8 @@ func newComputation(ctx context.Context, q Query) *computation {
 }
 
 func (c *computation) close() {
-	for _, s := range []*sorter{c.byKey, c.byArrival, c.byTime, c.byID, c.byVisitor} {
-		s.close()
+	for _, s := range []*extsort.Sorter{c.byKey, c.byArrival, c.byTime, c.byID, c.byVisitor} {
+		s.Close()
 	}
 }
 
@@ -362,7 +362,7 @@ func (c *computation) addRow(e *parsed, waiting bool) error {
 	for _, i := range c.fields {
 		c.record = appendValue(c.record, e.fields[i])
 	}
-	return c.byTime.add(c.record)
+	return c.byTime.Add(c.record)
 }
 
 // contribution is an event, or the mark of its label, on the way to its entities.
@@ -399,7 +399,7 @@ func (c *computation) addSamples(t *plan.Target, fields plan.Row, from contribut
 	if t.TtlMicros != 0 && (renews || replayed) {
 		c.record = contact{u.contactTime(o, arrived), arrived, t.TtlMicros, renews, replayed}.
 			appendTo(c.record[:0].Text(key))
-		if err := c.byKey.add(c.record); err != nil {
+		if err := c.byKey.Add(c.record); err != nil {
 			return err
 		}
 	}
@@ -408,7 +408,7 @@ func (c *computation) addSamples(t *plan.Target, fields plan.Row, from contribut
 	}
 	c.record = o.appendTo(c.record[:0].Text(key).Int(int64(index))).Int(arrived)
 	c.record = append(append(c.record, byte(u)), needed.GetSamples()...)
-	return c.byKey.add(c.record)
+	return c.byKey.Add(c.record)
 }
 
 func (c *computation) seriesOf(q *pb.Query) *pb.SeriesSpec {

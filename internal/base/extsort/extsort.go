@@ -27,6 +27,8 @@ const (
 type Sorter struct {
 	// Work divides the sorting and writing of a run.
 	Work steps.Counter
+	// Space follows [Sorter.Size].
+	Space Space
 
 	memory  int // 0 means defaultMemory
 	used    int
@@ -41,10 +43,14 @@ func (s *Sorter) Add(record []byte) error {
 		s.memory = defaultMemory
 	}
 	s.records = append(s.records, bytes.Clone(record))
-	if s.used += len(record) + sliceOverhead; s.used < s.memory {
-		return nil
+	s.used += len(record) + sliceOverhead
+	if s.used >= s.memory {
+		err := s.spill()
+		if err != nil {
+			return err
+		}
 	}
-	return s.spill()
+	return s.Space.Grow(s.Size() - s.Space.Used())
 }
 
 // Size returns the bytes in the temporary file, plus a bound for those that the records in memory will add.
@@ -141,6 +147,7 @@ func (s *Sorter) Close() {
 	if s.file != nil {
 		s.file.Close()
 	}
+	s.Space.Release()
 	*s = Sorter{}
 }
 
