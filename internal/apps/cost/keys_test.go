@@ -41,6 +41,16 @@ func metric(t *testing.T, server *testnode.Server, name string) (value int) {
 	return value
 }
 
+func compact(t *testing.T, server *testnode.Server) {
+	compaction := &v1.CompactStorageRequest{}
+	testkit.Eventually(t, "the compaction", func() bool {
+		res, err := v1.NewStorageServiceClient(server.Conn).CompactStorage(t.Context(), compaction)
+		must(t, err)
+		compaction.Id = res.Id
+		return res.Done
+	})
+}
+
 // permanentKeys counts the keys that contain a text, except for the results that expire with the event ids.
 func permanentKeys(t *testing.T, store *persistence.Store, text string) (n int) {
 	const outcomeKey = 0x16
@@ -71,13 +81,7 @@ func TestActivationsAndKeysPerDecision(t *testing.T) {
 			payments = append(payments, fmt.Sprintf(`{"id":"p%d-%d","card":"c%[2]d","device":"d%[2]d"}`, round, card))
 		}
 		client.Send("payment", payments...)
-		compaction := &v1.CompactStorageRequest{}
-		testkit.Eventually(t, "the compaction", func() bool {
-			res, err := v1.NewStorageServiceClient(server.Conn).CompactStorage(t.Context(), compaction)
-			must(t, err)
-			compaction.Id = res.Id
-			return res.Done
-		})
+		compact(t, server)
 	}
 	entries, activations := metric(t, server, "index_entries_total"), metric(t, server, "activations_total")
 	if entries != rounds*cards || activations > 2*rounds*cards+helpers {
