@@ -13,6 +13,7 @@ x-node: &node
     certs: {condition: service_completed_successfully}
   environment:
     GRANARY_DATA_DIR: /var/lib/granary/data
+    TMPDIR: /var/lib/granary # the sorts of a long history do not fit in memory
     GRANARY_CERTS_DIR: /etc/granary/certs
     GRANARY_JOIN: n0:7082,n1:7082,n2:7082
     GRANARY_BOOTSTRAP_EXPECT: "3"
