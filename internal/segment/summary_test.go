@@ -13,8 +13,8 @@ import (
 
 func appRecord(m proto.Message, routedAt int64) entry.Record {
 	value := must(proto.Marshal(&pb.Routing{Applied: 1, Time: routedAt}))
-	return entry.Record{Type: entry.Input, Kind: appKind, Key: []byte("shop/card/a"), Seq: 1, Time: 900, EventTime: 500_999,
-		Event: string(proto.MessageName(m)), Payload: must(proto.Marshal(m)),
+	return entry.Record{Type: entry.Input, Kind: appKind, Key: []byte("shop/card/a"), Seq: 1, Time: 900,
+		EventTime: 500_999, Event: string(proto.MessageName(m)), Payload: must(proto.Marshal(m)),
 		Extensions: []entry.Extension{{ID: entry.ExtensionValue, Data: value}}}
 }
 

@@ -63,7 +63,8 @@ func recordsRead(t *testing.T, days int) map[string]uint64 {
 	}
 
 	before := scan.RecordsRead()
-	edit := &appv1.BacktestAppRequest{Source: strings.Replace(smallApp, ">= 10", ">= 0", 1), From: timestamppb.New(lastDay)}
+	edit := &appv1.BacktestAppRequest{Source: strings.Replace(smallApp, ">= 10", ">= 0", 1),
+		From: timestamppb.New(lastDay)}
 	responses, err := appv1.NewBacktestServiceClient(server.Conn).BacktestApp(t.Context(), edit)
 	must(t, err)
 	var res *appv1.BacktestAppResponse
