@@ -75,13 +75,18 @@ entities:
 	_, err := sqlv1.NewSQLServiceClient(n.conn).Query(ctx, &sqlv1.QueryRequest{Sql: "SELECT * FROM a_sale_decisions"})
 	expect("a query", events, err)
 
-	results, err := appv1.NewBacktestServiceClient(n.conn).BacktestApp(ctx, &appv1.BacktestAppRequest{Source: source})
-	for err == nil {
-		_, err = results.Recv()
+	backtest := func(file string) error {
+		results, err := appv1.NewBacktestServiceClient(n.conn).BacktestApp(ctx, &appv1.BacktestAppRequest{Source: file})
+		for err == nil {
+			_, err = results.Recv()
+		}
+		return err
 	}
-	expect("a backtest", 4*events, err) // in each pass of its training set
+	const withShop = source + "  shop: {key: shop, features: {n: {count: sale}}}\n"
+	expect("a backtest of rules", events, backtest(source))
+	expect("a backtest of a feature", 4*events, backtest(withShop)) // in each pass of its training set
 
-	c.Apply(source + "  shop: {key: shop, features: {n: {count: sale}}}\n")
+	c.Apply(withShop)
 	c.AwaitBackfill()
 	expect("a backfill", events, nil)
 
