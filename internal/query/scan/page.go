@@ -151,10 +151,11 @@ func (p *page) scanStates(s *actors.Shard) (*actors.Background, error) {
 
 func (p *page) filter() persistence.Filter {
 	f := persistence.Filter{Kind: p.Name, NotBefore: p.Time.From, Retained: p.Source != records, NoSnapshots: true}
-	if p.Source == Messages {
+	switch p.Source {
+	case Messages:
 		source := p.messageSource()
 		f.Stream, f.Kind, f.Prefix = source.Stream, source.Kind, source.Prefix
-	} else if p.Source == Events { // a segment's index omits deferred replies
+	case Events: // a segment's index omits deferred replies
 		f.Prefix, f.Spans = p.Keys.prefix(), p.spans
 	}
 	return f

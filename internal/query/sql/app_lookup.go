@@ -164,7 +164,10 @@ func (s storedEvents) locateID(r *read, id string) location {
 func (s storedEvents) decidedAt(ctx context.Context, at location, id string) bool {
 	request := history.Request(s.name(), app.EventType)
 	request.Keys, request.Time = scan.Key(at.owner), at.time
-	for rows := range s.Scanner.Scan(ctx, request) {
+	for rows, err := range s.Scanner.Scan(ctx, request) {
+		if err != nil {
+			return false
+		}
 		for _, row := range rows {
 			if string(routedIDField.bytesIn(row.Value)) == id && isDecision(&row, s.event) {
 				return true
