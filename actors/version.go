@@ -71,7 +71,8 @@ func (s *Shard) handler(e *Event) (_ *grains.EventType, err error) {
 	kind := s.running(e.Kind)
 	if typ, ok := kind.Event(e.Type.Name); ok {
 		if typ.Name != e.Type.Name { // renamed between the two versions
-			if e.Message, err = typ.Decode(e.WireMessage()); err != nil {
+			e.Message, err = typ.Decode(e.WireMessage())
+			if err != nil {
 				return nil, failf(LogicMissing, "%w", err)
 			}
 			e.Type = typ

@@ -338,7 +338,8 @@ func decodeEvent(b *actors.Batch, types []knownType, f *field) error {
 			return err
 		}
 	}
-	if e.Message, err = e.Type.Decode(e.WireMessage()); err != nil {
+	e.Message, err = e.Type.Decode(e.WireMessage())
+	if err != nil {
 		return &Skew{Why: "event " + quoted(e.Type.Name) + " cannot be decoded by version " + decimal(e.Kind.Version) + " of kind " + quoted(e.Kind.Name) + ": " + err.Error(),
 			Kind: e.Kind.Name, Have: e.Kind.Version}
 	}

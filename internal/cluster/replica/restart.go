@@ -73,7 +73,8 @@ func (r *Replica) requeue(limit time.Duration) {
 func redecode(b *actors.Batch) (err error) {
 	for i := range b.Events {
 		e := &b.Events[i]
-		if e.Message, err = e.Type.Decode(e.WireMessage()); err != nil {
+		e.Message, err = e.Type.Decode(e.WireMessage())
+		if err != nil {
 			return fmt.Errorf("event %d: %w", i, err)
 		}
 	}
