@@ -12,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
@@ -90,7 +91,7 @@ func (w *worker) fill(ctx context.Context) error {
 	if err == nil {
 		err = w.awaitRetractions(ctx)
 	}
-	if err == nil && w.state.Revision == 1 && app.HasCutoffs(w.Grains.Catalog) {
+	if err == nil && w.state.Revision == 1 && capability.BackfillCutoffs.ActiveIn(w.Grains.Catalog) {
 		err = w.commitCutoffs(ctx)
 	}
 	for err == nil && len(w.state.Ranges) > 0 {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -133,7 +134,7 @@ func (s *ListService) openToChange(ctx context.Context, appName, name string) (*
 	if err != nil {
 		return nil, err
 	}
-	if !app.HasNamedLists(s.grains.Catalog) {
+	if !capability.NamedLists.ActiveIn(s.grains.Catalog) {
 		return nil, shardcall.UpgradePending()
 	}
 	return l, nil

@@ -15,6 +15,7 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/base/duration"
 	"github.com/granary-dev/granary/internal/base/lru"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
@@ -125,7 +126,7 @@ func unknownList(cause error) error {
 func (s *ListService) listChange(req *appv1.ChangeListsRequest) (*pb.ChangeLists, error) {
 	change := &pb.ChangeLists{Name: req.Name, Remove: req.Action == appv1.ListAction_LIST_ACTION_UNLIST,
 		Blocked: req.Action == appv1.ListAction_LIST_ACTION_BLOCK,
-		Shorten: req.Shorten && app.KeepsLongerBlocks(s.grains.Catalog)}
+		Shorten: req.Shorten && capability.LongerBlocks.ActiveIn(s.grains.Catalog)}
 	switch d := req.Duration.AsDuration(); {
 	case !change.Remove && !change.Blocked && req.Action != appv1.ListAction_LIST_ACTION_ALLOW:
 		return nil, answer.Invalid(InvalidList, "action", "must be block, allow or unlist")

@@ -10,6 +10,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/base/spelling"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
@@ -69,7 +70,7 @@ func (s *Service) checkPins(ctx context.Context, active, v *pb.Version) error {
 
 // checkTraining checks that a training is kept, and that a version has all its inputs.
 func (s *Service) checkTraining(ctx context.Context, v *pb.Version, m *appv1.ModelSpec, number uint32) error {
-	if !app.KeepsTrainings(s.Grains.Catalog) {
+	if !capability.KeptTrainings.ActiveIn(s.Grains.Catalog) {
 		return shardcall.UpgradePending()
 	}
 	trainer := trainerOf(v, m)

@@ -12,8 +12,8 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
-	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -50,7 +50,7 @@ func (s *RankService) Rank(ctx context.Context, req *appv1.RankRequest) (*appv1.
 	if fault != nil {
 		return nil, invalidEvent("json", fault)
 	}
-	if request.Offset > 0 && !app.Correctable(s.Grains.Catalog) {
+	if request.Offset > 0 && !capability.RankPaging.ActiveIn(s.Grains.Catalog) {
 		return nil, shardcall.UpgradePending() // older nodes would count the positions from 1
 	}
 	if request.ID == "" {

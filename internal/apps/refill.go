@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
@@ -105,7 +106,7 @@ func (a *App) fillsLabels() bool {
 // newRefill parses the rows that a range has not used yet.
 func (w *worker) newRefill(ctx context.Context, rows []scan.Row, r *pb.Range) (*refill, error) {
 	b := &refill{since: w.part.Since, now: w.Now().UnixMicro(), aged: map[string]*pb.Entity{}}
-	b.quoting = app.Upgraded(w.Grains.Catalog) && len(w.app.Quoting()) > 0
+	b.quoting = capability.Forgetting.ActiveIn(w.Grains.Catalog) && len(w.app.Quoting()) > 0
 	version, used := w.app.Pending, entry.Position{Index: r.UsedIndex, Ordinal: r.UsedOrdinal}
 	targets, labels := newTargets(version, b.since), w.app.fillsLabels()
 	needsDecisions := slices.ContainsFunc(version.Entities, func(e *plan.Entity) bool {
@@ -190,9 +191,9 @@ func (w *worker) addLabels(e *missedEvent, event *pb.Event, row *scan.Row) error
 	stored := w.app.Read(event, e.arrived)
 	id, expected, given := stored.Labels(w.part.Since - 1)
 	for _, l := range given {
-		l.Label.Imported = l.Label.Imported && app.Upgraded(w.Grains.Catalog)
+		l.Label.Imported = l.Label.Imported && capability.ImportedLabels.ActiveIn(w.Grains.Catalog)
 	}
-	if app.Correctable(w.Grains.Catalog) {
+	if capability.Retraction.ActiveIn(w.Grains.Catalog) {
 		app.SetOrigins(given, event)
 	}
 	e.given = given

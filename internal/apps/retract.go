@@ -11,6 +11,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
@@ -66,7 +67,7 @@ func (s *Service) RetractEvents(ctx context.Context, req *appv1.RetractEventsReq
 }
 
 func (s *Service) loadCorrectable(ctx context.Context, name string) (*App, error) {
-	if !app.Correctable(s.Grains.Catalog) {
+	if !capability.Retraction.ActiveIn(s.Grains.Catalog) {
 		return nil, shardcall.UpgradePending()
 	}
 	return s.LoadFresh(ctx, name)

@@ -58,7 +58,7 @@ var retractedMethod = shardcall.NewPeek("granary.entity.v1/Retracted",
 		return res, nil
 	})
 
-// Retracted returns those among some records whose events are retracted. It needs [app.Correctable].
+// Retracted returns those among some records whose events are retracted. It needs capability.Retraction.
 func (s *Service) Retracted(ctx context.Context, ids []RecordID) (map[RecordID]bool, error) {
 	return s.pollOwners(ctx, ids, false)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
@@ -47,7 +48,7 @@ type quote struct {
 
 // newRetraction returns nil if the owner cannot take a Retract.
 func (s *Service) newRetraction(ctx context.Context, a *App, owner string) (*retraction, error) {
-	if !app.Upgraded(s.Grains.Catalog) {
+	if !capability.Forgetting.ActiveIn(s.Grains.Catalog) {
 		return nil, nil
 	}
 	state := &pb.Entity{}

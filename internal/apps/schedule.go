@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 )
@@ -26,7 +27,7 @@ func (b *Batch) schedule(ctx context.Context) [][]int {
 // schedulePlain takes the first of the unscheduled events.
 func (b *Batch) schedulePlain(ctx context.Context, indexes []int) [][]int {
 	var options waves
-	if b.history && b.upgraded && len(b.routed.Labels) > 0 && len(indexes) > 1 {
+	if b.history && b.can(capability.Prefetch) && len(b.routed.Labels) > 0 && len(indexes) > 1 {
 		ctx = shardcall.WithDeadline(ctx, b.service.Grains.Clock.Now().Add(grains.MaxLookupTimeout))
 		_, labelled, err := b.precheck(ctx, indexes)
 		options.labelled = labelled || err != nil
@@ -37,7 +38,7 @@ func (b *Batch) schedulePlain(ctx context.Context, indexes []int) [][]int {
 
 // mayPrefetch requires history, which is never stopped and does not look ahead, and a version that all owners know.
 func (b *Batch) mayPrefetch() bool {
-	if !b.history || !b.upgraded || b.routed.ReachesOtherKeys() || b.loaded.Pending != nil {
+	if !b.history || !b.can(capability.Prefetch) || b.routed.ReachesOtherKeys() || b.loaded.Pending != nil {
 		return false
 	}
 	state := b.loaded.State

@@ -12,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/faultcount"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
@@ -53,8 +54,7 @@ type Batch struct {
 	// steps is the estimate for the costliest event.
 	steps int64
 	// version is the number of the active one.
-	version  uint32
-	upgraded bool
+	version uint32
 	// history, live, decides and ordered must be set before the first event.
 	history, live, decides, ordered bool
 	// An ordered batch keeps each event's row. The index of an event moves from unscheduled to waves, and then to running.
@@ -82,7 +82,7 @@ func (s *Service) NewBatch(ctx context.Context, name, event string) (*Batch, err
 		return nil, err
 	}
 	b := &Batch{service: s, app: name, loaded: a, declared: a.Newest().Event(event), routed: a.Event(event),
-		version: a.Active.Number, upgraded: app.Upgraded(s.Grains.Catalog)}
+		version: a.Active.Number}
 	if b.routed == nil {
 		return nil, unknown(UnknownEvent, "event", event, spec.Names(a.Newest().Events))
 	} else if b.declared == nil {
@@ -91,7 +91,7 @@ func (s *Service) NewBatch(ctx context.Context, name, event string) (*Batch, err
 	if by := b.routed.ShownBy; by != "" {
 		return nil, answer.Invalid(InvalidEvent, "event", "%s cannot be sent; ranking %s makes it", event, by)
 	}
-	b.live = b.upgraded && b.routed.Decider != nil
+	b.live = b.can(capability.LiveEvents) && b.routed.Decider != nil
 	if b.source = event; a.State.Deletions > 0 {
 		b.source += "@" + strconv.FormatUint(uint64(a.State.Deletions), 10)
 	}
@@ -100,12 +100,14 @@ func (s *Service) NewBatch(ctx context.Context, name, event string) (*Batch, err
 	return b, err
 }
 
+func (b *Batch) can(c capability.Capability) bool { return c.ActiveIn(b.service.Grains.Catalog) }
+
 // Add checks an event and appends it. If the event has no id of its own, it is deduplicated by fallbackID, if any.
 func (b *Batch) Add(json, fallbackID string) *plan.FieldError {
 	row, fault := b.declared.Check(json, b.service.Now())
 	if fault != nil {
 		fault = b.redactFault(json, fault)
-	} else if !b.upgraded {
+	} else if !b.can(capability.LenientValues) {
 		fault = b.declared.CheckPlain(json)
 	}
 	routed := row
@@ -202,7 +204,7 @@ func (b *Batch) configure(req *appv1.SendEventsRequest) error {
 		return answer.Invalid(InvalidEvent, "import_id", "must be at most %d bytes of UTF-8 without control characters",
 			maxImportIDBytes)
 	}
-	if req.ImportId != "" && app.Correctable(b.service.Grains.Catalog) {
+	if req.ImportId != "" && b.can(capability.Retraction) {
 		b.importID = req.ImportId
 	}
 	b.events = make([]actors.Event, 0, len(req.Events))

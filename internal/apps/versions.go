@@ -14,6 +14,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -91,19 +92,18 @@ func (s *Service) Apply(ctx context.Context, f *File, dryRun bool, author string
 
 // applyEvent returns the event that applies a file, with only what every node understands.
 func applyEvent(catalog *grains.Catalog, state *pb.App, f *File) (*pb.Apply, error) {
-	upgraded, correctable := app.Upgraded(catalog), app.Correctable(catalog)
-	if !upgraded && spec.HasNewKeys(plan.WithGenerations(state, f.Spec)) {
+	if !capability.ClosedLoopKeys.ActiveIn(catalog) && spec.HasNewKeys(plan.WithGenerations(state, f.Spec)) {
 		return nil, shardcall.UpgradePending()
 	}
-	if !correctable && (f.Message != "" || spec.HasCorrectionKeys(f.Spec)) {
+	if !capability.CorrectionKeys.ActiveIn(catalog) && (f.Message != "" || spec.HasCorrectionKeys(f.Spec)) {
 		return nil, shardcall.UpgradePending()
 	}
 	e := &pb.Apply{Source: f.Source, Spec: f.Spec, Message: f.Message, ExpectedVersion: f.Replaces,
-		SeparateKeys: upgraded, DateTables: correctable}
-	if correctable {
+		SeparateKeys: capability.KeyGenerations.ActiveIn(catalog), DateTables: capability.TableDates.ActiveIn(catalog)}
+	if capability.Experiments.ActiveIn(catalog) {
 		e.Spec = plan.WithExperiments(state, f.Spec)
 	}
-	if correctable && plan.HasHoldout(f.Spec) && app.Newest(state).GetSalt() == nil {
+	if capability.HoldoutSalt.ActiveIn(catalog) && plan.HasHoldout(f.Spec) && app.Newest(state).GetSalt() == nil {
 		e.Salt = []byte(rand.Text())
 	}
 	return e, nil

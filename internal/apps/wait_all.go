@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/persistence/entry"
@@ -110,7 +111,7 @@ func (b *Batch) awaitMarks(ctx context.Context, cases map[string]bool) (owners [
 	if err := s.awaitFetches(ctx, b.app, s.shardsOf(app.CaseKind, keys), cases); err != nil {
 		return nil, err
 	}
-	if !b.upgraded { // an older leader cannot name the owners
+	if !b.can(capability.CaseOwners) {
 		return nil, s.awaitLabels(ctx, b.app)
 	}
 	if err := s.awaitGrains(ctx, app.CaseKind, keys, nil); err != nil {

@@ -18,10 +18,10 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/api/grain"
+	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
-	"github.com/granary-dev/granary/internal/kinds/app"
 	authv1 "github.com/granary-dev/granary/proto/granary/auth/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -120,7 +120,7 @@ func (s *Credentials) checkRoles(ctx context.Context, texts []string) *answer.Re
 	for _, role := range roles {
 		var r *answer.Refusal
 		switch {
-		case role.Action == auth.Analyst && !app.Correctable(s.All): // earlier releases would refuse the key
+		case role.Action == auth.Analyst && !capability.AnalystRole.ActiveIn(s.All): // older nodes would refuse the key
 			r = answer.Of(shardcall.UpgradePending())
 		case role.Kind != "":
 			_, r = s.Intake.Kind("roles", role.Kind)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -34,7 +35,7 @@ func (s Service) Mark(ctx context.Context, req *reviewv1.MarkCaseRequest, review
 		return answer.Invalid(InvalidState, "state", "must be STATE_FRAUD or STATE_GENUINE")
 	case length > MaxNote:
 		return answer.Invalid(InvalidNote, "note", "has %d characters; at most %d are allowed", length, MaxNote)
-	case length > 0 && !review.Upgraded(s.Apps.Grains.Catalog):
+	case length > 0 && !capability.Verdicts.ActiveIn(s.Apps.Grains.Catalog):
 		return shardcall.UpgradePending()
 	}
 	if req.Decision != nil {
@@ -115,7 +116,7 @@ func (s Service) markEvent(ctx context.Context, name string, o *pb.OpenReview, m
 		verdict.Event = &pb.Event{Type: event.Name, Json: json, Verdict: true}
 		verdict.Owner = app.EntityGrain(event.OwnerKey(event.Read(json), xxhash.Sum64String(name)))
 	}
-	if review.Upgraded(s.Apps.Grains.Catalog) {
+	if capability.Verdicts.ActiveIn(s.Apps.Grains.Catalog) {
 		return s.commit(ctx, verdict, m.Time, review.Grain(name))
 	}
 	// Version 1 of the kind neither publishes nor sends, so the label goes first, as an account's does.

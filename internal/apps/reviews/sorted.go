@@ -8,7 +8,7 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps"
-	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/apps/capability"
 	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
 )
 
@@ -60,7 +60,7 @@ func (s Service) ListSorted(ctx context.Context, sources []string, req *reviewv1
 }
 
 func (q *search) fromIndexes(ctx context.Context, after string, limit int) (*summary, error) {
-	if !app.Correctable(q.Apps.Grains.Catalog) { // the leaders of earlier releases have no index
+	if !capability.ReviewIndex.ActiveIn(q.Apps.Grains.Catalog) {
 		return nil, errNoIndex
 	}
 	all, order := &summary{sums: totals{}}, orderingOf(q.filter)

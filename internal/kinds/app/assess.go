@@ -17,12 +17,6 @@ const (
 	assessRetry    = 2 * time.Second
 )
 
-// KeepsTrainings reports whether every node of a cluster can pin and accept trainings.
-func KeepsTrainings(catalog *grains.Catalog) bool {
-	kind, ok := catalog.Kind(LearnerKind)
-	return ok && catalog.ActiveVersion(kind) >= rolloutVersion
-}
-
 func requestAssessment(t learn.Turn, key string) { t.Send(LearnerKind+"/"+key, &pb.Assess{}) }
 
 func assessDue(t *grains.Turn, _ *pb.Trainer, _ *pb.AssessDue) error {

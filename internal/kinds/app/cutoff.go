@@ -1,7 +1,6 @@
 package app
 
 import (
-	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -9,12 +8,6 @@ import (
 // cutoffsVersion is the version of [BackfillKind] from which workers set cutoffs. Earlier records have none, so they
 // replay as before.
 const cutoffsVersion = 2
-
-// HasCutoffs reports whether every node of a cluster flags the values for which a backfill has skipped events.
-func HasCutoffs(catalog *grains.Catalog) bool {
-	kind, ok := catalog.Kind(BackfillKind)
-	return ok && catalog.ActiveVersion(kind) >= cutoffsVersion
-}
 
 // CutoffOf returns the event time before which a type of event is skipped, or 0.
 func CutoffOf(cutoffs []*pb.Cutoff, event string) int64 {

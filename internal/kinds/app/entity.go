@@ -44,17 +44,6 @@ const (
 	correctable ownerVersion = 3
 )
 
-// Upgraded reports whether every node of a cluster knows what closedLoop added.
-func Upgraded(catalog *grains.Catalog) bool { return closedLoop.activeIn(catalog) }
-
-// Correctable reports whether every node of a cluster has the release that can retract events.
-func Correctable(catalog *grains.Catalog) bool { return correctable.activeIn(catalog) }
-
-func (v ownerVersion) activeIn(catalog *grains.Catalog) bool {
-	kind, ok := catalog.Kind(EntityKind)
-	return ok && catalog.ActiveVersion(kind) >= uint32(v)
-}
-
 func (v ownerVersion) handlers() grains.Handlers[*pb.Entity] {
 	event := grains.OnRead(v.eventLookups, v.routeEvent, v.event)
 	var added grains.Handlers[*pb.Entity]

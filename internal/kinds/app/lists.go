@@ -31,19 +31,6 @@ func listHandlers(change func(*grains.Turn, *pb.Lists, *pb.ChangeLists) error) g
 		grains.On(announceParts), grains.On(releaseParts)}
 }
 
-// HasNamedLists reports whether every node of a cluster knows named lists.
-func HasNamedLists(catalog *grains.Catalog) bool { return listsAtLeast(catalog, namedListsVersion) }
-
-// KeepsLongerBlocks reports whether every node of a cluster shortens a block only on request.
-func KeepsLongerBlocks(catalog *grains.Catalog) bool {
-	return listsAtLeast(catalog, longerBlocksVersion)
-}
-
-func listsAtLeast(catalog *grains.Catalog, version uint32) bool {
-	kind, ok := catalog.Kind(ListsKind)
-	return ok && catalog.ActiveVersion(kind) >= version
-}
-
 // ListsGrain returns the grain with an app's lists.
 func ListsGrain(app string) string { return ListsKind + "/" + app }
 

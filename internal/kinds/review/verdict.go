@@ -17,12 +17,6 @@ const LabelStream = "app.labels"
 // verdictVersion is the version of the kind that added notes and ResolveReview.
 const verdictVersion = 2
 
-// Upgraded reports whether every node of a cluster knows notes and ResolveReview.
-func Upgraded(catalog *grains.Catalog) bool {
-	kind, ok := catalog.Kind(KindName)
-	return ok && catalog.ActiveVersion(kind) >= verdictVersion
-}
-
 // resolve does everything in one turn, so no failure can close a case without publishing its verdict. It rejects a
 // verdict that is not the latest, which keeps the case, the stream and the label in one order.
 func resolve(t *grains.Turn, s *pb.Review, e *pb.ResolveReview) error {
