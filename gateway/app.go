@@ -12,7 +12,8 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/api"
-	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/ingest"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/base/excerpt"
 	"github.com/granary-dev/granary/internal/cluster/flow"
@@ -36,7 +37,7 @@ func (pub *publisher) authorizeBatch(ctx context.Context, req *appv1.SendEventsR
 	if err := pub.guard.Authorize(ctx, auth.Label, target); err != nil {
 		return err
 	}
-	a, err := pub.apps.Load(ctx, req.App)
+	a, err := pub.apps.Registry.Load(ctx, req.App)
 	if err != nil {
 		return err
 	}
@@ -60,9 +61,9 @@ func describeLabels(req *appv1.SendEventsRequest) string {
 
 func saysImported(label string) bool { return gjson.Get(label, spec.LabelImportedMember).Bool() }
 
-func (pub *publisher) prepare(ctx context.Context, req *appv1.SendEventsRequest) (*apps.Batch, error) {
+func (pub *publisher) prepare(ctx context.Context, req *appv1.SendEventsRequest) (*ingest.Batch, error) {
 	pub.metrics.events.Add(float64(len(req.GetEvents())))
-	return pub.apps.Prepare(ctx, req)
+	return pub.apps.Ingest.Prepare(ctx, req)
 }
 
 // sendEvents is AppService.SendEvents.
@@ -75,7 +76,7 @@ func (pub *publisher) sendEvents(ctx context.Context, req *appv1.SendEventsReque
 		return nil, answer.Overloaded()
 	}
 	defer pub.budget.Release(cost)
-	pub.charge(ctx, min(n, apps.MaxRequestEvents)-1) // the call itself counted as one
+	pub.charge(ctx, min(n, registry.MaxRequestEvents)-1) // the call itself counted as one
 	batch, err := pub.prepare(ctx, req)
 	if err != nil {
 		return nil, err
@@ -87,7 +88,7 @@ func (pub *publisher) sendEvents(ctx context.Context, req *appv1.SendEventsReque
 	if n >= bulkEvents { // a smaller call joins no queue
 		source = connectionOf(ctx)
 	}
-	if n > apps.MaxEvents { // with one ticket, it would fill the queues by itself
+	if n > registry.MaxEvents { // with one ticket, it would fill the queues by itself
 		batch.StartVia(ctx, pacedRouter{pub.router, pub, source}, true, req.WaitAll)
 		return batch.Wait(ctx)
 	}
@@ -132,7 +133,7 @@ type appStream struct {
 }
 
 type startedBatch struct {
-	*apps.Batch
+	*ingest.Batch
 	cost    int64
 	arrived time.Time
 }
@@ -196,7 +197,7 @@ func (s *appStream) start(open context.Context, req *appv1.SendEventsRequest) (e
 	if err := pub.authorizeBatch(s.ctx, req); err != nil {
 		return err
 	}
-	events, cost := min(max(len(req.GetEvents()), 1), apps.MaxRequestEvents), costOfBatch(req)
+	events, cost := min(max(len(req.GetEvents()), 1), registry.MaxRequestEvents), costOfBatch(req)
 	if !pub.throttle(open, events) || !s.acquire(open, cost) {
 		return answer.Routing(context.Cause(open))
 	}

@@ -24,8 +24,8 @@ import (
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway"
-	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/cluster/flow"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/internal/testkit/testapp"
@@ -369,7 +369,7 @@ func TestWaitForAllExtendsTheHTTPDeadline(t *testing.T) {
 	_, mux := start(t, func(o *gateway.Options) { o.Catalog, o.Router, o.Now = s.catalog, s, nil }).gateway.Servers()
 	w, began := &deadlineRecorder{ResponseRecorder: httptest.NewRecorder()}, time.Now()
 	mux.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/apps/a/events/visit?wait=all", reader(`{"user":"u"}`)))
-	if w.Code != http.StatusOK || w.deadline.Sub(began) < apps.MaxDeliveryWait {
+	if w.Code != http.StatusOK || w.deadline.Sub(began) < shardcall.MaxPollTime {
 		t.Errorf("%s, with the deadline %v", w.Body, w.deadline)
 	}
 }

@@ -3,7 +3,8 @@ package gateway
 import (
 	"context"
 
-	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/erase"
+	"github.com/granary-dev/granary/internal/apps/monitor"
 	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/broker/feed"
 )
@@ -15,9 +16,9 @@ var appWorker = feed.Type{Condition: "app_failing", Describe: func(work string, 
 
 // appWorkers lists the background work of apps.
 func (b *backend) appWorkers() []feed.List {
-	cleaner := apps.Cleaner{Service: b.apps, Time: b.broker.RetentionTime}
+	cleaner := erase.Cleaner{Service: b.apps.Erase, Time: b.broker.RetentionTime}
 	return []feed.List{
-		{Type: appWorker, Workers: b.paced(b.apps.Backfills(b.broker.Admit))},
+		{Type: appWorker, Workers: b.paced(b.apps.Backfills.Workers(b.broker.Admit))},
 		{Type: appWorker, Workers: b.paced(cleaner.Workers)},
 	}
 }
@@ -37,9 +38,9 @@ func (b *backend) paced(list listWorkers) listWorkers {
 
 // monitorApps watches the faults of apps until the gateway stops.
 func (g *Gateway) monitorApps(b *backend) {
-	monitor := &apps.FaultMonitor{Apps: b.apps, Selects: b.leadsSubscription, Problems: b.broker.Problems}
+	faults := &monitor.FaultMonitor{Service: b.apps.Monitor, Selects: b.leadsSubscription, Problems: b.broker.Problems}
 	if g.opts.Metrics != nil {
-		g.opts.Metrics.MustRegister(monitor)
+		g.opts.Metrics.MustRegister(faults)
 	}
-	g.life.Run(monitor.Run)
+	g.life.Run(faults.Run)
 }

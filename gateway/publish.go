@@ -42,7 +42,7 @@ type publisher struct {
 	router routing.Router
 	intake *intake.Intake
 	broker *broker.Broker
-	apps   *apps.Service
+	apps   *apps.Services
 	flow   *flow.Controller // may be nil
 	// background is the budget for imports. It may be nil.
 	background pace.Budget

@@ -15,7 +15,6 @@ import (
 	"github.com/granary-dev/granary/internal/api/review"
 	"github.com/granary-dev/granary/internal/api/sql"
 	"github.com/granary-dev/granary/internal/apps"
-	"github.com/granary-dev/granary/internal/apps/reviews"
 	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/broker/feed"
@@ -42,7 +41,7 @@ type backend struct {
 	shards       shardcall.Caller
 	cluster      Cluster // may be nil
 	broker       *broker.Broker
-	apps         *apps.Service
+	apps         *apps.Services
 	scanner      *scan.Cluster
 	budget       pace.Budget // may be nil
 	ask          api.AskHidden
@@ -79,8 +78,8 @@ func (g *Gateway) wire() []api.Method {
 		return grain.Queries{Intake: b.intake, Shards: b.shards, Guard: g.guard, Now: o.Now, Log: g.log}
 	})
 	provide(w, func() grain.Retention {
-		return grain.Retention{Intake: b.intake, Shards: b.shards, Kinds: kinds, Broker: b.broker, Apps: b.apps,
-			Ask: b.ask, Now: o.Now}
+		return grain.Retention{Intake: b.intake, Shards: b.shards, Kinds: kinds, Broker: b.broker, Erase: b.apps.Erase,
+			Reviews: b.apps.Reviews, Ask: b.ask, Now: o.Now}
 	})
 	provide(w, func() subscriptions {
 		return subscriptions{catalog: b.catalog, intake: b.intake, shards: b.shards, kinds: kinds, broker: b.broker,
@@ -104,10 +103,10 @@ func (g *Gateway) wire() []api.Method {
 			Delivered: g.metrics.subscriptionItems, BodyTimeout: l.BodyTimeout}
 	})
 	provide(w, func() app.Service { return app.Service{Apps: b.apps, Guard: g.guard, Life: &g.life} })
-	provide(w, func() app.Catalogs { return app.Catalogs{Catalogs: apps.Catalogs{Apps: b.apps}} })
-	provide(w, func() app.Retractions { return app.Retractions{Apps: b.apps} })
-	provide(w, func() feast.Service { return feast.Service{Apps: b.apps, Guard: g.guard} })
-	provide(w, func() review.Service { return review.Service{Reviews: reviews.Service{Apps: b.apps}, Guard: g.guard} })
+	provide(w, func() app.Catalogs { return app.Catalogs{Catalogs: b.apps.Catalogs} })
+	provide(w, func() app.Retractions { return app.Retractions{Service: b.apps.Retractions} })
+	provide(w, func() feast.Service { return feast.Service{Apps: b.apps.Registry, Reads: b.apps.Reads, Guard: g.guard} })
+	provide(w, func() review.Service { return review.Service{Reviews: b.apps.Reviews, Guard: g.guard} })
 	queries := func() sqlengine.Limits {
 		return sqlengine.Limits{Timeout: l.SQLTimeout, Memory: l.SQLMemory, TempBytes: l.SQLTempSpace,
 			HistoryTimeout: l.HistoryTimeout}

@@ -41,8 +41,10 @@ func (g *Gateway) Attach(all *grains.Catalog, router routing.Router, cluster Clu
 	b := &g.wiring.backend
 	*b = backend{all: all, catalog: publicCatalog(all), shards: shardcall.Caller{Router: router}, cluster: cluster,
 		broker: broker.New(all, router, shardcall.SystemClock{}), apps: apps.New(all, router, shardcall.SystemClock{})}
-	b.apps.Now, b.apps.StartClock, b.broker.Apps = g.opts.Now, b.broker.StartClock, b.apps
-	b.apps.LastCopy = g.lastCopy
+	b.broker.Apps = b.apps.Ingest
+	b.apps.Registry.Now = g.opts.Now
+	b.apps.Registry.StartClock = b.broker.StartClock
+	b.apps.Registry.LastCopy = g.lastCopy
 	b.intake = intake.New(b.catalog, router.Table)
 	b.scanner = &scan.Cluster{Catalog: all, Router: router, Now: g.opts.Now, ExpiredBefore: b.broker.ExpiredBefore}
 	pub := g.publisher
@@ -58,7 +60,7 @@ func (g *Gateway) Attach(all *grains.Catalog, router routing.Router, cluster Clu
 		b.broker.Problems = source.Problems()
 	}
 	if g.opts.Metrics != nil {
-		g.opts.Metrics.MustRegister(b.apps)
+		g.opts.Metrics.MustRegister(b.apps.Registry)
 	}
 	if g.guard != nil {
 		g.guard.Catalog = b.catalog

@@ -83,7 +83,7 @@ func (c appCluster) sumOfTerms() (sum uint64) {
 // stopSampling makes the trainer want no unlabelled payments, as after much traffic. Their cases are then indexed.
 func (c appCluster) stopSampling() {
 	s := c.service()
-	a, err := s.LoadFresh(c.t.Context(), "pay")
+	a, err := s.Registry.LoadFresh(c.t.Context(), "pay")
 	c.must(err)
 	model := app.ModelGrain(plan.LabelKey("pay", a.Active.Labels[0].Id))
 	c.must(s.Grains.Ask(c.t.Context(), model, &fraudv1.Sampler{Mass: 1e30}, nil))

@@ -158,7 +158,7 @@ func TestAppDecisionsOnAFullDisk(t *testing.T) {
 	disk.size.Store(disk.used() + volumeReserve*3/4)
 	c.await("the disk is full", func(n *Node) bool { return n.store.Full() })
 
-	for _, err := range []error{errorOf(c.service().Send(t.Context(), frauds(false, "1"))), list(false)} {
+	for _, err := range []error{errorOf(c.service().Ingest.Send(t.Context(), frauds(false, "1"))), list(false)} {
 		if err == nil || answer.Of(err).Reason != answer.DiskFull {
 			t.Errorf("got %v, want %s", err, answer.DiskFull)
 		}

@@ -22,6 +22,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/erase"
 	"github.com/granary-dev/granary/internal/backup"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
@@ -80,8 +81,8 @@ func (c appCluster) applySource(name, source string) {
 	})
 	testkit.Eventually(c.t, "the index has the version", func() bool {
 		s := c.service()
-		a, err := s.Read(c.t.Context(), name)
-		index, _ := s.Index(c.t.Context())
+		a, err := s.Registry.Read(c.t.Context(), name)
+		index, _ := s.Registry.Index(c.t.Context())
 		return err == nil && spec.Find(index, name).GetRevision() == a.State.Revision
 	})
 }
@@ -131,7 +132,7 @@ func (c appCluster) awaitGone(name string) {
 	})
 }
 
-func (c appCluster) service() *apps.Service {
+func (c appCluster) service() *apps.Services {
 	n := c.procs[0].node
 	return apps.New(n.opts.Catalog, n.Router(), shardcall.SystemClock{})
 }
@@ -261,7 +262,7 @@ func TestAppPassDeletesLateWrites(t *testing.T) {
 		c.apply("pay", "")
 		c.send("pay", appPayment(1, "ada", "late"))
 	})}
-	c.must(apps.Cleaner{Service: s}.Sweep(t.Context(), s.Grains.Table().Shard("", app.EntityKind, "pay/shop/late")))
+	c.must(erase.Cleaner{Service: s.Erase}.Sweep(t.Context(), s.Grains.Table().Shard("", app.EntityKind, "pay/shop/late")))
 	c.expectCounts("pay", "ada", "late", 1, 1)
 }
 
@@ -322,7 +323,7 @@ func TestAppOnAFullDisk(t *testing.T) {
 	disk.size.Store(disk.used() + volumeReserve*3/4)
 	c.await("the disk is full", func(n *Node) bool { return n.store.Full() })
 
-	_, err := c.service().Send(t.Context(),
+	_, err := c.service().Ingest.Send(t.Context(),
 		&appv1.SendEventsRequest{App: "pay", Event: "payment", Events: []string{appPayment(3, "ada", "s")}})
 	if err == nil || answer.Of(err).Reason != answer.DiskFull {
 		t.Errorf("got %v, want %s", err, answer.DiskFull)
@@ -410,8 +411,8 @@ func TestAppsAreRefusedWithoutTheirKinds(t *testing.T) {
 	for reason, kinds := range map[string]*grains.Catalog{
 		answer.LogicMissing: catalog.Builtin(), answer.UpgradePending: full.WithActive(func(string) uint32 { return 0 }),
 	} {
-		c := apps.Cleaner{Service: apps.New(kinds, nil, shardcall.SystemClock{})}
-		if err := c.Delete(t.Context(), "pay"); err == nil || answer.Of(err).Reason != reason {
+		c := erase.Cleaner{Service: apps.New(kinds, nil, shardcall.SystemClock{}).Erase}
+		if err := c.Apps.Delete(t.Context(), "pay"); err == nil || answer.Of(err).Reason != reason {
 			t.Errorf("got %v, want %s", err, reason)
 		}
 		if policies, err := c.Policies(t.Context()); cmp.Or(err, c.Sweep(t.Context(), 1)) != nil || policies != nil {

@@ -89,7 +89,7 @@ func (c appCluster) expectItemFeature(item, feature string, want int64) {
 func TestAppListSurvives(t *testing.T) {
 	const request = `{"visitor":"ada","category":"x"}`
 	c := newSearchCluster(t)
-	a, err := c.service().LoadFresh(t.Context(), "store")
+	a, err := c.service().Registry.LoadFresh(t.Context(), "store")
 	c.must(err)
 	sampler := app.ModelGrain(plan.LabelKey("store", a.Active.Labels[0].Id)) // without samples, the case is an index
 	c.must(c.service().Grains.Ask(t.Context(), sampler, &fraudv1.Sampler{Mass: 1e30}, nil))

@@ -131,7 +131,7 @@ func TestAppRolesEqualBruteForce(t *testing.T) {
 		if i == half {
 			c.applySource("bank", secondBank)
 			testkit.Eventually(t, "the backfill ends", func() bool {
-				a, err := c.service().Read(t.Context(), "bank")
+				a, err := c.service().Registry.Read(t.Context(), "bank")
 				return err == nil && a.Active.Number == 2
 			})
 			c.restartAfter(0)

@@ -55,7 +55,7 @@ rank:
 // seededShop has visitors who like the items near their budget, and who look at the first positions most.
 type seededShop struct {
 	appCluster
-	gateways []*apps.Service
+	gateways []*apps.Services
 	// now is the event time in seconds.
 	now     int64
 	soldOut map[int]int64
@@ -72,7 +72,7 @@ func shopBudget(visitor int) int { return 15 + visitor*13%70 }
 
 func (s *seededShop) emit(event string, events ...string) {
 	testkit.SucceedsSoon(s.t, func() error {
-		return errorOf(s.gateways[0].Send(s.t.Context(),
+		return errorOf(s.gateways[0].Ingest.Send(s.t.Context(),
 			&appv1.SendEventsRequest{App: "store", Event: event, Events: events, WaitAll: true}))
 	})
 }

@@ -31,7 +31,7 @@ func TestUndoThroughAFullDiskAndSplits(t *testing.T) {
 	})
 	disk.size.Store(disk.used() + volumeReserve*3/4)
 	m.await("the disk is full", func(n *Node) bool { return n.store.Full() })
-	_, err := m.service().UndoImport(t.Context(), &appv1.UndoImportRequest{App: "pay", ImportId: "wrong"})
+	_, err := m.service().Retractions.UndoImport(t.Context(), &appv1.UndoImportRequest{App: "pay", ImportId: "wrong"})
 	if err == nil || answer.Of(err).Reason != answer.DiskFull {
 		t.Errorf("got %v, want %s", err, answer.DiskFull)
 	}
@@ -61,10 +61,10 @@ func TestUndoReportsExpiredHistory(t *testing.T) {
 	m.deliver("", 1, m.newPayments(20)...)
 	m.compact()
 
-	res, err := m.service().UndoImport(t.Context(), &appv1.UndoImportRequest{App: "pay", ImportId: "wrong"})
+	res, err := m.service().Retractions.UndoImport(t.Context(), &appv1.UndoImportRequest{App: "pay", ImportId: "wrong"})
 	m.must(err)
 	m.expect(fmt.Sprint(res.HistoryExpired, res.Retracted), "true 0")
-	_, err = m.service().RetractEvents(t.Context(),
+	_, err = m.service().Retractions.RetractEvents(t.Context(),
 		&appv1.RetractEventsRequest{App: "pay", Event: "payment", Ids: []string{file[0].id}})
 	if err == nil || answer.Of(err).Reason != answer.HistoryExpired {
 		t.Errorf("got %v, want %s", err, answer.HistoryExpired)

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/internal/apps"
-	"github.com/granary-dev/granary/internal/apps/reviews"
+	"github.com/granary-dev/granary/internal/apps/erase"
 	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/archiver"
@@ -34,7 +34,8 @@ func connectRetention(cfg *archiver.Config, b *broker.Broker, shards shardcall.C
 		defer cancel()
 		return b.RetentionTime(ctx)
 	}
-	cleaner := apps.Cleaner{Service: apps.New(cfg.Catalog, shards.Router, shardcall.SystemClock{}), Time: cfg.Time}
+	services := apps.New(cfg.Catalog, shards.Router, shardcall.SystemClock{})
+	cleaner := erase.Cleaner{Service: services.Erase, Time: cfg.Time}
 	cfg.Policies = func(ctx context.Context) (retention.Policies, error) {
 		ctx, cancel := context.WithTimeout(ctx, policyTimeout)
 		defer cancel()
@@ -44,9 +45,9 @@ func connectRetention(cfg *archiver.Config, b *broker.Broker, shards shardcall.C
 	cfg.DeleteIdle = func(ctx context.Context, shard uint64, p retention.Policies, now int64) error {
 		ctx, cancel := context.WithTimeout(ctx, enforceTimeout)
 		defer cancel()
-		p = slices.Concat(p, apps.CasePolicies(p, now))
+		p = slices.Concat(p, erase.CasePolicies(p, now))
 		_, err := expiry.DeleteIdle(ctx, shards, shard, p, now)
-		return errors.Join(err, cleaner.Sweep(ctx, shard), reviews.Service{Apps: cleaner.Service}.Expire(ctx, shard, p, now))
+		return errors.Join(err, cleaner.Sweep(ctx, shard), services.Reviews.Expire(ctx, shard, p, now))
 	}
 	cfg.Preserve = func(ctx context.Context, shard uint64, r *retention.Rewrite) error {
 		ctx, cancel := context.WithTimeout(ctx, enforceTimeout)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/barrier"
 	"github.com/granary-dev/granary/internal/apps/history"
 	"github.com/granary-dev/granary/internal/apps/training"
 	"github.com/granary-dev/granary/internal/cluster/archiver"
@@ -60,17 +61,18 @@ func (r *rig) sellAt(minutes []int, shops int) {
 		}
 		r.sendAs("sale", false, events...)
 	}
-	all := apps.Barrier{}
+	all := barrier.Barrier{}
 	for shard := range r.shards {
 		all[uint64(shard+1)] = 0
 	}
-	r.must(r.AwaitDelivery(r.t.Context(), all))
+	r.must(r.Barrier.AwaitDelivery(r.t.Context(), all))
 }
 
 func (r *rig) recentAt(shop, minute int) (value int64, complete bool) {
 	r.t.Helper()
-	res, err := r.Features(r.t.Context(), &appv1.GetFeaturesRequest{App: "a", Entity: "shop", Features: []string{"recent"},
-		Keys: []string{fmt.Sprint(shop)}, At: &timestamppb.Timestamp{Seconds: int64(salesStart + 60*minute)}})
+	res, err := r.Reads.Features(r.t.Context(),
+		&appv1.GetFeaturesRequest{App: "a", Entity: "shop", Features: []string{"recent"},
+			Keys: []string{fmt.Sprint(shop)}, At: &timestamppb.Timestamp{Seconds: int64(salesStart + 60*minute)}})
 	r.must(err)
 	return res.Rows[0].Values[0].GetIntValue(), len(res.Rows[0].Incomplete) == 0
 }
@@ -94,7 +96,7 @@ func backfillCost(t *testing.T, sales int) (records uint64, sends int) {
 	r, catalog := &rig{t: t, shards: 1}, testapp.Catalog()
 	r.node = testnode.Start(t, node.Options{Catalog: catalog, Shards: 1, DataDir: "data", FS: vfs.NewMem(), Now: r.Now,
 		Archive: node.ArchiveOptions{Policy: archiver.Policy{SealBytes: 64 << 10, SealAge: time.Second}}})
-	r.Service = apps.New(catalog, r.node.Router(), r)
+	r.Services = apps.New(catalog, r.node.Router(), r)
 	r.apply(unlabelled)
 	// The recent sales follow a seal, so the count does not depend on where a block ends.
 	minutes, old := everyTenMinutes(sales), sales-400
@@ -109,7 +111,7 @@ func backfillCost(t *testing.T, sales int) (records uint64, sends int) {
 	r.sellAt(minutes[old:], 499)
 	r.apply(withShopFeatures(hourlySales))
 	before := scan.RecordsRead()
-	r.must(r.Backfill(t.Context(), r.parts()[0], func(_ context.Context, _ string, n, _ int) (func(), error) {
+	r.must(r.Backfills.Run(t.Context(), r.parts()[0], func(_ context.Context, _ string, n, _ int) (func(), error) {
 		sends += n
 		return func() {}, nil
 	}))
@@ -165,7 +167,7 @@ func TestSkippedHistoryServesTrainingAndWiderWindows(t *testing.T) {
 
 	a, rows := r.app(), int64(0)
 	scanner := &scan.Cluster{Catalog: r.Grains.Catalog, Router: r.node.Router(), Now: r.Now}
-	reader := &history.Reader{App: a, Service: r.Service, Scanner: scanner, Scanned: new(atomic.Uint64)}
+	reader := &history.Reader{App: a, Locate: r.Locate, Scanner: scanner, Scanned: new(atomic.Uint64)}
 	column := a.Active.Event("sale").Target("shop").FirstColumn
 	q := training.Query{App: a.App, Event: a.Active.Event("sale"), Columns: []int{column},
 		ExpiredBefore: reader.ExpiredBefore(a.State.Active)}

@@ -19,6 +19,10 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/backfill"
+	"github.com/granary-dev/granary/internal/apps/barrier"
+	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -46,7 +50,7 @@ entities:
 
 // rig is a node without a gateway, so only the test runs workers. Waiting advances its clock instead of taking time.
 type rig struct {
-	*apps.Service
+	*apps.Services
 	t      *testing.T
 	node   *node.Node
 	fs     *vfs.MemFS
@@ -79,13 +83,13 @@ func newRig(t *testing.T, shards int, source string) *rig {
 func (r *rig) start() {
 	catalog := testapp.Catalog()
 	r.node = testnode.Start(r.t, node.Options{Catalog: catalog, Shards: r.shards, DataDir: "data", FS: r.fs, Now: r.Now})
-	r.Service = apps.New(catalog, r.node.Router(), r)
+	r.Services = apps.New(catalog, r.node.Router(), r)
 }
 
 // Send repeats a refused request, as clients do. A shard refuses events while its sends lag behind.
 func (r *rig) Send(ctx context.Context, req *appv1.SendEventsRequest) (res *appv1.SendEventsResponse, err error) {
 	testkit.Eventually(r.t, "room in the shard's queue", func() bool {
-		res, err = r.Service.Send(ctx, req)
+		res, err = r.Services.Ingest.Send(ctx, req)
 		return err == nil || ctx.Err() != nil || answer.Of(err).Reason != answer.ShardOverloaded
 	})
 	return res, err
@@ -100,19 +104,19 @@ func (r *rig) must(err error) {
 
 func (r *rig) apply(source string) {
 	r.t.Helper()
-	file, err := r.Parse(r.t.Context(), source, nil, apps.Anyone)
+	file, err := r.Registry.Parse(r.t.Context(), source, nil, registry.Anyone)
 	r.must(err)
 	if r.settles {
 		r.realTime = true
 		defer func() { r.realTime = false }()
 	}
-	_, err = r.Apply(r.t.Context(), file, false, "")
+	_, err = r.Registry.Apply(r.t.Context(), file, false, "")
 	r.must(err)
 }
 
-func (r *rig) app() *apps.App {
+func (r *rig) app() *registry.App {
 	r.t.Helper()
-	a, err := r.LoadFresh(r.t.Context(), "a")
+	a, err := r.Registry.LoadFresh(r.t.Context(), "a")
 	r.must(err)
 	return a
 }
@@ -121,7 +125,7 @@ func sale(card, shop any) string { return fmt.Sprintf(`{"card":"%v","shop":"%v"}
 
 func (r *rig) send(events ...string) {
 	r.t.Helper()
-	for chunk := range slices.Chunk(events, apps.MaxEvents) {
+	for chunk := range slices.Chunk(events, registry.MaxEvents) {
 		_, err := r.Send(r.t.Context(), &appv1.SendEventsRequest{App: "a", Event: "sale", Events: chunk, WaitAll: true})
 		r.must(err)
 	}
@@ -136,18 +140,18 @@ func (r *rig) sendToMany() {
 	r.send(events...)
 }
 
-func (r *rig) parts() (parts []apps.Part) {
+func (r *rig) parts() (parts []backfill.Part) {
 	b := r.app().State.Backfill
 	for i := range b.GetBounds() {
-		parts = append(parts, apps.Part{App: "a", Since: b.Since, Index: i})
+		parts = append(parts, backfill.Part{App: "a", Since: b.Since, Index: i})
 	}
 	return parts
 }
 
 // run runs a worker. before, which may be nil, gets the number of each commit with samples, from 1.
-func (r *rig) run(p apps.Part, before func(commit int) error) error {
+func (r *rig) run(p backfill.Part, before func(commit int) error) error {
 	commits := 0
-	return r.Backfill(r.t.Context(), p, func(_ context.Context, _ string, updates, _ int) (func(), error) {
+	return r.Backfills.Run(r.t.Context(), p, func(_ context.Context, _ string, updates, _ int) (func(), error) {
 		if updates == 0 || before == nil {
 			return func() {}, nil
 		}
@@ -186,8 +190,8 @@ func at(n int, f func()) func(int) error {
 
 func (r *rig) want(feature string, want any, shops ...string) {
 	r.t.Helper()
-	for keys := range slices.Chunk(shops, apps.MaxKeys) {
-		res, err := r.Features(r.t.Context(), &appv1.GetFeaturesRequest{App: "a", Entity: "shop", Keys: keys,
+	for keys := range slices.Chunk(shops, registry.MaxKeys) {
+		res, err := r.Reads.Features(r.t.Context(), &appv1.GetFeaturesRequest{App: "a", Entity: "shop", Keys: keys,
 			Features: []string{feature}})
 		r.must(err)
 		for i, row := range res.Rows {
@@ -216,7 +220,7 @@ func (r *rig) exists(grain string) bool {
 
 func (r *rig) delete(entity, key string) bool {
 	r.t.Helper()
-	res, err := r.DeleteEntity(r.t.Context(), &appv1.DeleteEntityRequest{App: "a", Entity: entity, Key: key})
+	res, err := r.Erase.DeleteEntity(r.t.Context(), &appv1.DeleteEntityRequest{App: "a", Entity: entity, Key: key})
 	r.must(err)
 	return res.Existed
 }
@@ -227,7 +231,8 @@ func TestBackfillResumesAfterACrash(t *testing.T) {
 	r.apply(withShops)
 	part := r.parts()[0]
 	r.commitOnce()
-	if events, fraction := r.Progress(t.Context(), "a", r.app()); events == 0 || events >= manyShops || fraction >= 1 {
+	events, fraction := r.Backfills.Progress(t.Context(), "a", r.app())
+	if events == 0 || events >= manyShops || fraction >= 1 {
 		t.Errorf("progress after one commit: %d events, %v", events, fraction)
 	}
 	r.fs = r.fs.CrashClone(vfs.CrashCloneCfg{})
@@ -242,11 +247,11 @@ func TestBackfillProgress(t *testing.T) {
 	r := newRig(t, 2, cardsOnly)
 	r.sendToMany()
 	r.apply(withShops)
-	if events, fraction := r.Progress(t.Context(), "a", r.app()); events != 0 || fraction != 0 {
+	if events, fraction := r.Backfills.Progress(t.Context(), "a", r.app()); events != 0 || fraction != 0 {
 		t.Errorf("at the start: %d events, %v", events, fraction)
 	}
 	r.must(r.run(r.parts()[0], nil))
-	events, fraction := r.Progress(t.Context(), "a", r.app())
+	events, fraction := r.Backfills.Progress(t.Context(), "a", r.app())
 	if events == 0 || events >= manyShops || fraction < 0.499 || fraction > 0.501 || r.app().Pending == nil {
 		t.Errorf("after one of two parts: %d events, %v", events, fraction)
 	}
@@ -281,8 +286,8 @@ func TestOverlappingWorkersCountOnce(t *testing.T) {
 func TestBackfillReadsUntilTheFence(t *testing.T) {
 	r := newRig(t, 1, cardsOnly)
 	r.send(sale("ada", "x"))
-	// Without the wait of Service.Apply, the shard goes on routing with its copy of the first version.
-	file, err := r.Parse(t.Context(), withShops, nil, apps.Anyone)
+	// Without the wait of Registry.Apply, the shard goes on routing with its copy of the first version.
+	file, err := r.Registry.Parse(t.Context(), withShops, nil, registry.Anyone)
 	r.must(err)
 	r.must(r.Grains.Ask(t.Context(), app.RegistryGrain("a"), &pb.Apply{Spec: file.Spec, Bounds: []uint64{0}},
 		&appv1.ApplyAppResponse{}))
@@ -330,7 +335,7 @@ func TestReplacedBackfillStops(t *testing.T) {
 		r.must(r.run(part, func(commit int) error {
 			if commit == 2 {
 				r.apply(next)
-				r.must(r.AwaitDelivery(t.Context(), apps.Barrier{1: 0}))
+				r.must(r.Barrier.AwaitDelivery(t.Context(), barrier.Barrier{1: 0}))
 			} else if commit > 2 {
 				return errors.New("the worker goes on")
 			}
@@ -357,8 +362,9 @@ func TestBackfillOmitsDeletedKeys(t *testing.T) {
 	if r.exists(app.EntityGrain("a/shop/during")) {
 		t.Error("the backfill restored a key that was deleted while it ran")
 	}
-	deletions, err := r.Deletions(t.Context(), "a")
-	if r.must(err); len(deletions) != 4 || deletions[app.KeyHash("a/shop/before")] == 0 {
+	var deletions entities.Deletions
+	r.must(deletions.Update(t.Context(), r.Grains, "a"))
+	if len(deletions.Times) != 4 || deletions.Times[app.KeyHash("a/shop/before")] == 0 {
 		t.Errorf("deletions: %v", deletions)
 	}
 }
@@ -398,15 +404,16 @@ func TestBackfillHonorsTheTTL(t *testing.T) {
 	if r.exists(app.EntityGrain("a/shop/expired")) || r.exists(app.EntityGrain("a/shop/expiring")) {
 		t.Error("the backfill restored an expired key")
 	}
-	if incomplete := r.Status("a", r.app()).Incomplete; len(incomplete) > 0 {
+	if incomplete := r.Registry.Status("a", r.app()).Incomplete; len(incomplete) > 0 {
 		t.Errorf("incomplete: %v", incomplete)
 	}
 
 	// A new entity gets only the events within its TTL, and says so.
 	r.apply(withTTL(withCards) + "  pair: {key: [card, shop], ttl: 3h, features: {n: {count: sale}}}\n")
 	r.fill(nil)
-	res, err := r.Features(t.Context(), &appv1.GetFeaturesRequest{App: "a", Entity: "pair", Keys: []string{"ada/busy"},
-		At: timestamppb.New(r.Now())})
+	res, err := r.Reads.Features(t.Context(),
+		&appv1.GetFeaturesRequest{App: "a", Entity: "pair", Keys: []string{"ada/busy"},
+			At: timestamppb.New(r.Now())})
 	if r.must(err); plan.FromProto(res.Rows[0].Values[0]) != int64(1) || len(res.Rows[0].Incomplete) != 1 {
 		t.Errorf("got %v", res.Rows[0])
 	}
@@ -430,7 +437,7 @@ func TestBackfillReportsEventsOfExpiredOwners(t *testing.T) {
 		t.Helper()
 		r.apply(source)
 		r.fill(nil)
-		if got := strings.Join(r.Status("a", r.app()).Incomplete, " "); got != want {
+		if got := strings.Join(r.Registry.Status("a", r.app()).Incomplete, " "); got != want {
 			t.Errorf("incomplete: %q, want %q", got, want)
 		}
 	}
@@ -467,7 +474,7 @@ func (unreadableRouter) Read(uint64, *actors.Read) error { return routing.ErrSto
 func TestLoadIndexOutlastsItsShard(t *testing.T) {
 	r := newRig(t, 1, cardsOnly)
 	r.Grains.Router = unreadableRouter{r.Grains.Router}
-	if index, err := r.LoadIndex(t.Context()); err != nil || len(index) != 1 {
+	if index, err := r.Registry.LoadIndex(t.Context()); err != nil || len(index) != 1 {
 		t.Errorf("got %v, %v", index, err)
 	}
 }

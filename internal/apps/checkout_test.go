@@ -84,7 +84,7 @@ func TestOnlyLiveDecisionsLookAheadAndOnlyFiveMinutes(t *testing.T) {
 	r := newLabelRig(t, 2, checkout)
 	r.sendAs("sale", true, saleOf(5, "c", "s", 1), saleOf(6, "c", "s", 1)) // a minute apart
 	late := saleOf(0, "c", "s", 1)
-	preview, err := r.Preview(t.Context(), &appv1.PreviewEventRequest{App: "a", Event: "sale", Json: late})
+	preview, err := r.Reads.Preview(t.Context(), &appv1.PreviewEventRequest{App: "a", Event: "sale", Json: late})
 	r.must(err)
 	if got := plan.FromProto(preview.Row.Values[0]); got != int64(1) {
 		t.Errorf("a preview saw %v events, want 1", got)
@@ -163,7 +163,8 @@ func TestRetryWithEqualValuesGetsTheFirstDecision(t *testing.T) {
 	if got := res.Decisions[0]; got.String() != first.String() {
 		t.Errorf("the retry got %v, want %v", got, first)
 	}
-	results, err := r.Deliver(t.Context(), "a", "sale", []string{`{"card":"e","id":"3","cents":5}`}, []string{"m"}, 0)
+	results, err := r.Ingest.Deliver(t.Context(), "a", "sale", []string{`{"card":"e","id":"3","cents":5}`}, []string{"m"},
+		0)
 	if err != nil || !results[0].Duplicate {
 		t.Errorf("a delivered retry got %v, %v", results, err)
 	}
@@ -177,7 +178,7 @@ func TestStoppedEventCountsOnlyOnceItHasALabel(t *testing.T) {
 	want := func(step string, features map[string]any) {
 		t.Helper()
 		names := slices.Sorted(maps.Keys(features))
-		res, err := r.Features(t.Context(),
+		res, err := r.Reads.Features(t.Context(),
 			&appv1.GetFeaturesRequest{App: "a", Entity: "shop", Keys: []string{"s"}, Features: names})
 		r.must(err)
 		for i, name := range names {
@@ -262,7 +263,7 @@ func TestCostlyEventsLeaveRoomForOtherTurns(t *testing.T) {
 		for i := range 100 {
 			req.Events = append(req.Events, fmt.Sprintf(`{"id":"%s%d","card":"%[1]s","agent":%[3]q}`, prefix, i, agent))
 		}
-		b, err := r.Prepare(t.Context(), req)
+		b, err := r.Ingest.Prepare(t.Context(), req)
 		r.must(err)
 		router := &batchSizes{Router: r.node.Router()}
 		b.StartVia(t.Context(), router, false, waitAll)

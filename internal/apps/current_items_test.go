@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/granary-dev/granary/internal/apps"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -125,7 +124,7 @@ func TestCurrentItemsLeaveTheIndex(t *testing.T) {
 func TestCurrentItemsOnANodeWithASlowClock(t *testing.T) {
 	r := newRig(t, 2, currentItems)
 	r.stockUp(2)
-	r.Rankings.Now = func() time.Time { return r.Now().Add(-time.Hour) }
+	r.Registry.Now = func() time.Time { return r.Now().Add(-time.Hour) }
 	r.wantList(`{}`, "i0000 i0001")
 }
 
@@ -147,7 +146,7 @@ func TestEndOfASaleKeepsTheItem(t *testing.T) {
 	r.stockUp(3)
 	r.sendAs("sale", true, `{"item":"i0001","percent":10}`)
 	r.wantList(`{}`, "i0000 i0002")
-	catalogs := apps.Catalogs{Apps: r.Service}
+	catalogs := r.Catalogs
 	page, err := catalogs.ListItems(t.Context(), &appv1.ListItemsRequest{App: "a", Event: "sale"})
 	r.must(err)
 	res, err := catalogs.RemoveItems(t.Context(), &appv1.RemoveItemsRequest{App: "a", Event: "sale", Items: page.Items})

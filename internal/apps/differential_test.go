@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/apps/apptest"
 	"github.com/granary-dev/granary/internal/apps/backtest"
+	"github.com/granary-dev/granary/internal/apps/erase"
 	"github.com/granary-dev/granary/internal/apps/history"
 	"github.com/granary-dev/granary/internal/apps/training"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -108,7 +108,7 @@ func (d *differential) advance() {
 	d.clock = d.clock.Add(time.Minute)
 	d.ahead.Store(int64(time.Until(d.clock)))
 	now := func(context.Context) (int64, error) { return d.clock.UnixMicro(), nil }
-	d.must(apps.Cleaner{Service: d.Service, Time: now}.Sweep(d.t.Context(), 1))
+	d.must(erase.Cleaner{Service: d.Erase, Time: now}.Sweep(d.t.Context(), 1))
 }
 
 func (d *differential) eventTime() int64 {
@@ -128,7 +128,7 @@ func (d *differential) transfer() {
 		`,"tip":0,"lines":[{"sku":"z"}]`}
 	text := fmt.Sprintf(`{"id":%q,"at":%d,"a":%d,"b":%d,"device":%d,"net":%d,"cents":%d%s}`,
 		id, d.eventTime(), d.pick(4), d.pick(4), d.pick(5), d.pick(4), d.pick(100), extras[len(d.live)%len(extras)])
-	preview, err := d.Preview(d.t.Context(), &appv1.PreviewEventRequest{App: "a", Event: "transfer", Json: text})
+	preview, err := d.Reads.Preview(d.t.Context(), &appv1.PreviewEventRequest{App: "a", Event: "transfer", Json: text})
 	d.must(err)
 	d.previews[id] = evaluationOf(preview.Decision, preview.Features, valuesOf(preview.Row))
 	decision := d.sendAs("transfer", true, text).Decisions[0]
@@ -155,7 +155,7 @@ func (d *differential) label() {
 // stored yields the stored events after an edit, which must take away the journaled values.
 func (d *differential) stored(edit func(*training.Event)) iter.Seq2[training.Event, error] {
 	scanner := &scan.Cluster{Catalog: d.Grains.Catalog, Router: d.node.Router(), Now: d.Now}
-	reader := &history.Reader{App: d.app(), Service: d.Service, Scanner: scanner, Scanned: new(atomic.Uint64)}
+	reader := &history.Reader{App: d.app(), Locate: d.Locate, Scanner: scanner, Scanned: new(atomic.Uint64)}
 	return func(yield func(training.Event, error) bool) {
 		for e, err := range reader.Events(d.t.Context()) {
 			if e.Judgment != nil {

@@ -80,7 +80,7 @@ func (r *rig) wantRows(statement, want string) {
 func TestRangeWaitsForTheTallies(t *testing.T) {
 	r := newRig(t, 4, locatedApp)
 	a := r.app()
-	reader := &history.Reader{App: a, Service: r.Service, Scanner: r.querier().cluster}
+	reader := &history.Reader{App: a, Locate: r.Locate, Scanner: r.querier().cluster}
 	for id := range 8 {
 		r.sendAs("fraud_label", true, fmt.Sprintf(`{"id":%d}`, id))
 		since := r.Now().UnixMicro()
@@ -104,11 +104,11 @@ func TestTalliesAreNotCurrentWhileACaseIsUnreachable(t *testing.T) {
 	o.begin()
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
-	if o.TalliesAreCurrent(ctx, "a") {
+	if o.Locate.TalliesAreCurrent(ctx, "a") {
 		t.Error("the tallies were trusted while a shard was unavailable")
 	}
 	o.end()
-	if !o.TalliesAreCurrent(t.Context(), "a") {
+	if !o.Locate.TalliesAreCurrent(t.Context(), "a") {
 		t.Error("the tallies were not trusted after the outage")
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/monitor"
 	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -12,8 +12,8 @@ import (
 
 func (r *rig) sendAndReport(n int, event string) *appv1.GetAppStatsResponse {
 	r.send(slices.Repeat([]string{event}, n)...)
-	r.ReportFaults(r.t.Context())
-	res, err := r.Stats(r.t.Context(), &appv1.GetAppStatsRequest{App: "a"})
+	r.Monitor.ReportFaults(r.t.Context())
+	res, err := r.Monitor.Stats(r.t.Context(), &appv1.GetAppStatsRequest{App: "a"})
 	r.must(err)
 	return res
 }
@@ -22,7 +22,7 @@ func TestFaultsCostOneRecordPerReport(t *testing.T) {
 	r := newRig(t, 1, cardsOnly)
 	r.sendAndReport(500, sale(1, 1))
 	r.sendAndReport(500, `{"card":"1"}`)
-	r.ReportFaults(t.Context())
+	r.Monitor.ReportFaults(t.Context())
 	get, err := r.Grains.StartGet(t.Context(), app.FaultsGrain("a"))()
 	r.must(err)
 	if get.Seq != 2 {
@@ -35,7 +35,8 @@ func TestProblemMovesWithItsApp(t *testing.T) {
 	r.sendAndReport(100, sale(1, 1))
 	r.sendAndReport(30, `{"card":"1"}`)
 	responsible := true
-	m := &apps.FaultMonitor{Apps: r.Service, Problems: &problem.Board{}, Selects: func(string) bool { return responsible }}
+	m := &monitor.FaultMonitor{Service: r.Monitor, Problems: &problem.Board{},
+		Selects: func(string) bool { return responsible }}
 	m.Check(t.Context())
 	problems := m.Problems.List()
 	responsible = false

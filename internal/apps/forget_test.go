@@ -90,7 +90,7 @@ func TestDeletionErasesValuesInTiles(t *testing.T) {
 	r.want("earliest", nil, "x")
 
 	// A read of the past replays the shop's history.
-	res, err := r.Features(t.Context(), &appv1.GetFeaturesRequest{App: "a", Entity: "shop", Keys: []string{"x"},
+	res, err := r.Reads.Features(t.Context(), &appv1.GetFeaturesRequest{App: "a", Entity: "shop", Keys: []string{"x"},
 		Features: []string{"latest"}, At: timestamppb.New(time.Unix(salesStart+3600*25, 0))})
 	r.must(err)
 	if got := fmt.Sprint(plan.FromProto(res.Rows[0].Values[0])); got != "[bob bob]" {
@@ -136,7 +136,7 @@ func TestRepeatedDeletionSparesEqualValues(t *testing.T) {
 	r.send(saleIn("bob", "Rome", 1), saleIn(deleted, "Rome", 1))
 	router := r.Grains.Router
 	r.Grains.Router = failingDeletion{router}
-	_, err := r.DeleteEntity(t.Context(), &appv1.DeleteEntityRequest{App: "a", Entity: "card", Key: deleted})
+	_, err := r.Erase.DeleteEntity(t.Context(), &appv1.DeleteEntityRequest{App: "a", Entity: "card", Key: deleted})
 	if err == nil {
 		t.Fatal("the deletion succeeded")
 	}
@@ -200,7 +200,7 @@ func TestDeletionOfALargeOwnerMergesAndResumes(t *testing.T) {
 	r.send(append(sales, saleIn("bob", "Rome", manyShops-1))...)
 	before, router := r.seqOf("a/shop/x"), r.Grains.Router
 	r.Grains.Router = failingDeletion{router}
-	_, err := r.DeleteEntity(t.Context(), &appv1.DeleteEntityRequest{App: "a", Entity: "card", Key: deleted})
+	_, err := r.Erase.DeleteEntity(t.Context(), &appv1.DeleteEntityRequest{App: "a", Entity: "card", Key: deleted})
 	if err == nil {
 		t.Fatal("the deletion succeeded")
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/erase"
 	"github.com/granary-dev/granary/internal/apps/history"
 	"github.com/granary-dev/granary/internal/apps/training"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -78,12 +78,12 @@ func (r *rig) sweepAfter(d time.Duration) {
 	r.t.Helper()
 	r.ahead.Add(int64(d))
 	r.send(`{"shop":"clock"}`) // moves the journal time
-	r.must(apps.Cleaner{Service: r.Service, Time: r.retentionTime}.Sweep(r.t.Context(), 1))
+	r.must(erase.Cleaner{Service: r.Erase, Time: r.retentionTime}.Sweep(r.t.Context(), 1))
 }
 
 func (r *rig) person(key string) *appv1.FeatureRow {
 	r.t.Helper()
-	res, err := r.Features(r.t.Context(), &appv1.GetFeaturesRequest{App: "a", Entity: "person", Keys: []string{key}})
+	res, err := r.Reads.Features(r.t.Context(), &appv1.GetFeaturesRequest{App: "a", Entity: "person", Keys: []string{key}})
 	r.must(err)
 	return res.Rows[0]
 }
@@ -140,7 +140,7 @@ func TestNewKeyDoesNotRestoreADeletedPerson(t *testing.T) {
 	r.send(purchase("Ada", "1"), purchase("Ada", "1"))
 	scanner := &scan.Cluster{Catalog: r.Grains.Catalog, Router: r.node.Router(), Now: r.Now}
 	a := r.app()
-	reader := &history.Reader{App: a, Service: r.Service, Scanner: scanner, Scanned: new(atomic.Uint64)}
+	reader := &history.Reader{App: a, Locate: r.Locate, Scanner: scanner, Scanned: new(atomic.Uint64)}
 	deletions, err := reader.Deleted(t.Context())
 	r.must(err)
 	sale := a.Active.Event("sale")
@@ -187,7 +187,7 @@ func TestDeletionReportsASparedKey(t *testing.T) {
 	r.send(purchase("7", "ada"))
 	r.change(keyedBy("login", 0))
 	r.send(purchase("8", "7"))
-	res, err := r.DeleteEntity(t.Context(), &appv1.DeleteEntityRequest{App: "a", Entity: "person", Key: "7"})
+	res, err := r.Erase.DeleteEntity(t.Context(), &appv1.DeleteEntityRequest{App: "a", Entity: "person", Key: "7"})
 	r.must(err)
 	if fmt.Sprint(res.Spared) != "[person@0]" {
 		t.Fatalf("got %v", res)
@@ -203,7 +203,7 @@ func TestDeletionWaitsForAChangedKey(t *testing.T) {
 	r := newLabelRig(t, 1, keyedBy("card", 0))
 	r.send(purchase("7", "ada"), purchase("8", "7"))
 	r.apply(keyedBy("login", 0))
-	_, err := r.DeleteEntity(t.Context(), &appv1.DeleteEntityRequest{App: "a", Entity: "person", Key: "7"})
+	_, err := r.Erase.DeleteEntity(t.Context(), &appv1.DeleteEntityRequest{App: "a", Entity: "person", Key: "7"})
 	if err == nil || !strings.Contains(err.Error(), "version 2 changes the key of person") {
 		t.Errorf("got %v", err)
 	}
@@ -217,7 +217,7 @@ func TestExplanationNamesAnOldGeneration(t *testing.T) {
 	r.change(strings.Replace(unlabelled, "key: card", "key: shop", 1) + decides)
 	r.send(saleOf(2, "8", "7", 1))
 	for id, want := range map[string]string{"1": "card@0/7", "2": "card/7"} {
-		res, err := r.Explain(t.Context(), &appv1.ExplainDecisionRequest{App: "a", Event: "sale", Id: id})
+		res, err := r.Reads.Explain(t.Context(), &appv1.ExplainDecisionRequest{App: "a", Event: "sale", Id: id})
 		r.must(err)
 		if res.Owner != want {
 			t.Errorf("sale %s has the owner %s, want %s", id, res.Owner, want)

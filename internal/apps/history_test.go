@@ -30,7 +30,7 @@ decide: {refund: {otherwise: pay}}
 	r.ahead.Add(int64(time.Minute))
 
 	scanner := &scan.Cluster{Catalog: r.Grains.Catalog, Router: r.node.Router(), Now: r.Now}
-	catalog := sql.NewCatalog(r.Grains.Catalog).WithApps(sql.App{App: r.app(), Service: r.Service, Scanner: scanner})
+	catalog := sql.NewCatalog(r.Grains.Catalog).WithApps(sql.App{App: r.app(), Services: r.Services, Scanner: scanner})
 	statement, err := sql.Prepare(t.Context(), catalog,
 		"SELECT concat_ws(' ', event_time, outcome, card, _json) FROM a_refund_decisions ORDER BY 1", sql.Options{})
 	r.must(err)
@@ -48,7 +48,7 @@ decide: {refund: {otherwise: pay}}
 		return nil
 	})
 
-	reader := &history.Reader{App: r.app(), Service: r.Service, Scanner: scanner, Scanned: new(atomic.Uint64)}
+	reader := &history.Reader{App: r.app(), Locate: r.Locate, Scanner: scanner, Scanned: new(atomic.Uint64)}
 	got := map[string]int{}
 	for e, err := range reader.Events(t.Context()) {
 		r.must(err)

@@ -16,6 +16,8 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/barrier"
+	"github.com/granary-dev/granary/internal/apps/erase"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -231,7 +233,7 @@ func TestExplainWaitsForTheCase(t *testing.T) {
 	r := newLabelRig(t, 1, unlabelled+decides)
 	r.sendAs("sale", false, saleOf(1, "ada", "x", 9000))
 	res, err := apps.New(r.Grains.Catalog, &lateCases{Router: r.Grains.Router}, r).
-		Explain(t.Context(), &appv1.ExplainDecisionRequest{App: "a", Id: "1"})
+		Reads.Explain(t.Context(), &appv1.ExplainDecisionRequest{App: "a", Id: "1"})
 	if res.GetDecision().GetOutcome() != "decline" {
 		t.Errorf("got %v, %v", res, err)
 	}
@@ -240,15 +242,15 @@ func TestExplainWaitsForTheCase(t *testing.T) {
 func TestIdleNodeKnowsOfDecideBeforeAnOutage(t *testing.T) {
 	r := newLabelRig(t, 1, unlabelled)
 	idle := apps.New(r.Grains.Catalog, r.Grains.Router, r)
-	_, err := idle.Load(t.Context(), "a")
+	_, err := idle.Registry.Load(t.Context(), "a")
 	r.must(err)
 	r.apply(unlabelled + decides)
-	r.must(r.AwaitDelivery(t.Context(), apps.Barrier{1: 0}))
+	r.must(r.Barrier.AwaitDelivery(t.Context(), barrier.Barrier{1: 0}))
 	testkit.Eventually(t, "a copy that decides", func() bool {
 		idle.Grains.Router = r.Grains.Router
-		_, _ = idle.Parts(t.Context())
+		_, _ = idle.Backfills.Parts(t.Context())
 		idle.Grains.Router = unreadableRouter{r.Grains.Router}
-		a, err := idle.Load(t.Context(), "a")
+		a, err := idle.Registry.Load(t.Context(), "a")
 		return err == nil && a.Decides("sale")
 	})
 }
@@ -274,7 +276,7 @@ func TestAddedModelsLearnFromPastDecisions(t *testing.T) {
 		r.fill(nil)
 		testkit.Eventually(t, "the training of "+models, func() bool {
 			r.ahead.Add(int64(time.Second))
-			trained, err := r.Models(t.Context(), r.app().Active.Event("sale").Decider)
+			trained, err := r.Registry.Models(t.Context(), r.app().Active.Event("sale").Decider)
 			return err == nil && !slices.Contains(trained, nil)
 		})
 	}
@@ -421,7 +423,7 @@ func TestDeletionCoversEventsThatArriveMeanwhile(t *testing.T) {
 	deleter := apps.New(r.Grains.Catalog, delayingRouter{r.Grains.Router, sync.OnceFunc(func() {
 		r.send(saleOf(2, "ada", "x", 1))
 	})}, r)
-	_, err := deleter.DeleteGrain(t.Context(), "a/card/ada")
+	_, err := deleter.Erase.DeleteGrain(t.Context(), "a/card/ada")
 	if r.must(err); r.hasEvent(1) || r.hasEvent(2) || r.exists(app.EntityGrain("a/card/ada")) {
 		t.Error("the card or one of its cases remains")
 	}
@@ -474,7 +476,7 @@ func TestIdleOwnersExpireWithTheirCases(t *testing.T) {
 	r.send(saleOf(cards, 7, 7, 1))
 	sweep := func() (left []int) {
 		now := func(context.Context) (int64, error) { return r.Now().UnixMicro(), nil }
-		r.must(apps.Cleaner{Service: r.Service, Time: now}.Sweep(t.Context(), 1))
+		r.must(erase.Cleaner{Service: r.Erase, Time: now}.Sweep(t.Context(), 1))
 		for id := range cards {
 			if owner := r.exists(app.EntityGrain(fmt.Sprint("a/card/", id))); owner != r.hasEvent(id) {
 				t.Fatalf("card %d exists: %v, unlike its case", id, owner)
@@ -496,16 +498,16 @@ func TestIdleOwnersExpireWithTheirCases(t *testing.T) {
 
 func TestSweepDeletesOnlyOldModelsWithoutAnApp(t *testing.T) {
 	r := newLabelRig(t, 1, unlabelled)
-	r.must(r.Delete(t.Context(), "a"))
-	r.must(r.Purge(t.Context(), "a"))
-	r.must(r.AwaitDelivery(t.Context(), apps.Barrier{1: 0}))
+	r.must(r.Registry.Delete(t.Context(), "a"))
+	r.must(r.Erase.Purge(t.Context(), "a"))
+	r.must(r.Barrier.AwaitDelivery(t.Context(), barrier.Barrier{1: 0}))
 	stored := []string{app.ModelGrain(plan.ModelKey("a", "1")), app.ModelGrain(plan.ModelKey("never", "1"))}
 	for _, grain := range stored {
 		r.must(r.Grains.Ask(t.Context(), grain, &pb.SetModels{}, nil))
 	}
 	r.must(r.Grains.Ask(t.Context(), app.EntityGrain("a/card/late"), &pb.Update{}, nil))
 	for _, kept := range []bool{true, false} {
-		r.must(apps.Cleaner{Service: r.Service}.Sweep(t.Context(), 1))
+		r.must(erase.Cleaner{Service: r.Erase}.Sweep(t.Context(), 1))
 		if r.exists(stored[0]) != kept || r.exists(stored[1]) != kept {
 			t.Errorf("the models must exist: %v", kept)
 		}

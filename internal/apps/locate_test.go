@@ -14,6 +14,7 @@ import (
 
 	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/locate"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/query/scan"
 	"github.com/granary-dev/granary/internal/query/sql"
@@ -56,7 +57,7 @@ type querier struct {
 func (r *rig) querier() *querier {
 	c := &scan.Cluster{Catalog: r.Grains.Catalog, Router: r.node.Router(), Now: r.Now}
 	return &querier{r: r, cluster: c,
-		catalog: sql.NewCatalog(r.Grains.Catalog).WithApps(sql.App{App: r.app(), Service: r.Service, Scanner: c})}
+		catalog: sql.NewCatalog(r.Grains.Catalog).WithApps(sql.App{App: r.app(), Services: r.Services, Scanner: c})}
 }
 
 func (q *querier) Scan(ctx context.Context, r scan.Request) iter.Seq2[[]scan.Row, error] {
@@ -236,7 +237,7 @@ func TestLookupWaitsForAllShards(t *testing.T) {
 	a, id := o.app(), o.id()
 	o.store("sale", false, fmt.Sprintf(`{"ref":%d,"card":"%d"}`, id, o.live("card")))
 	finds := func(timeout time.Duration) bool {
-		l, err := o.NewLocator(t.Context(), a, a.Event("sale"))
+		l, err := o.Locate.NewLocator(t.Context(), a, a.Event("sale"))
 		o.must(err)
 		ctx, cancel := context.WithTimeout(t.Context(), timeout)
 		defer cancel()
@@ -255,21 +256,21 @@ func TestLookupWaitsForAllShards(t *testing.T) {
 func TestInvariantsOfVersions(t *testing.T) {
 	for _, c := range []struct {
 		from, to string
-		want     apps.Invariants
+		want     locate.Invariants
 	}{
-		{"> 3", "> 2", apps.Invariants{Time: true, ID: true, Owner: true, Cases: true}},
-		{"at: time", "at: {type: time, from: sent}", apps.Invariants{ID: true, Owner: true, Cases: true}},
-		{"ref: int", "ref: string", apps.Invariants{Time: true, Owner: true, Cases: true}},
-		{"id: ref", "id: ref, owner: shop", apps.Invariants{Time: true, ID: true, Cases: true}},
-		{"app: a", "app: a\nedition: 2", apps.Invariants{Time: true, ID: true, Cases: true}},
-		{locatedRules, "", apps.Invariants{Time: true, ID: true, Owner: true}},
+		{"> 3", "> 2", locate.Invariants{Time: true, ID: true, Owner: true, Cases: true}},
+		{"at: time", "at: {type: time, from: sent}", locate.Invariants{ID: true, Owner: true, Cases: true}},
+		{"ref: int", "ref: string", locate.Invariants{Time: true, Owner: true, Cases: true}},
+		{"id: ref", "id: ref, owner: shop", locate.Invariants{Time: true, ID: true, Cases: true}},
+		{"app: a", "app: a\nedition: 2", locate.Invariants{Time: true, ID: true, Cases: true}},
+		{locatedRules, "", locate.Invariants{Time: true, ID: true, Owner: true}},
 	} {
 		t.Run(c.to, func(t *testing.T) {
 			r := newRig(t, 1, locatedApp)
 			first := r.app()
 			for _, source := range []string{strings.Replace(locatedApp, c.from, c.to, 1), locatedApp} {
 				r.apply(source)
-				l, err := r.NewLocator(t.Context(), first, first.Event("sale"))
+				l, err := r.Locate.NewLocator(t.Context(), first, first.Event("sale"))
 				r.must(err)
 				if l.Invariants != c.want {
 					t.Errorf("got %+v, want %+v", l.Invariants, c.want)
@@ -321,7 +322,7 @@ func sealedSales(t *testing.T, days int) *querier {
 	o := node.Options{Catalog: testapp.Catalog(), Shards: 1, Now: r.Now}
 	o.Archive.SealBytes, o.Archive.SealAge, o.Archive.MergeSpan = 8<<10, time.Millisecond, time.Microsecond
 	r.node = testnode.Start(t, o)
-	r.Service = apps.New(o.Catalog, r.node.Router(), r)
+	r.Services = apps.New(o.Catalog, r.node.Router(), r)
 	r.apply(locatedApp)
 	q := r.querier()
 	for day := 31 - days; day <= 30; day++ {

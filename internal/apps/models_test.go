@@ -8,7 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/monitor"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/testkit"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -56,10 +57,10 @@ func newMislabelledRig(t *testing.T) *rig {
 // awaitModel waits for a number of problems, and for the outcome of a small sale.
 func (r *rig) awaitModel(problems int, small string) {
 	r.t.Helper()
-	m := &apps.FaultMonitor{Apps: r.Service, Problems: &problem.Board{}, Selects: func(string) bool { return true }}
+	m := &monitor.FaultMonitor{Service: r.Monitor, Problems: &problem.Board{}, Selects: func(string) bool { return true }}
 	outcome := func(cents int) string {
 		req := &appv1.PreviewEventRequest{App: "a", Event: "sale", Json: fmt.Sprintf(`{"card":"1","cents":%d}`, cents)}
-		res, err := r.Preview(r.t.Context(), req)
+		res, err := r.Reads.Preview(r.t.Context(), req)
 		r.must(err)
 		return res.Decision.Outcome
 	}
@@ -73,7 +74,7 @@ func (r *rig) awaitModel(problems int, small string) {
 }
 
 func (r *rig) trainings() *appv1.ModelHistory {
-	res, err := r.Stats(r.t.Context(), &appv1.GetAppStatsRequest{App: "a"})
+	res, err := r.Monitor.Stats(r.t.Context(), &appv1.GetAppStatsRequest{App: "a"})
 	r.must(err)
 	return res.Models[0].History
 }
@@ -86,7 +87,7 @@ func TestWrongLabelsAreHeldUntilTheyAreUndone(t *testing.T) {
 	r.awaitModel(1, "approve")
 	req := &appv1.UndoImportRequest{App: "a", ImportId: "wrong"}
 	for more := true; more; more = len(req.PageToken) > 0 {
-		res, err := r.UndoImport(r.t.Context(), req)
+		res, err := r.Retractions.UndoImport(r.t.Context(), req)
 		r.must(err)
 		req.PageToken = res.NextPageToken
 	}
@@ -97,7 +98,7 @@ func TestAcceptAndPinChooseTheTraining(t *testing.T) {
 	r := newMislabelledRig(t)
 	h := r.trainings()
 	req := &appv1.AcceptTrainingRequest{App: "a", Model: "risk", Training: h.Trainings[len(h.Trainings)-1].Number}
-	_, err := r.AcceptTraining(t.Context(), req)
+	_, err := r.Monitor.AcceptTraining(t.Context(), req)
 	r.must(err)
 	r.awaitModel(0, "decline")
 
@@ -106,15 +107,15 @@ func TestAcceptAndPinChooseTheTraining(t *testing.T) {
 	}
 	r.apply(pinned("cents", h.Live))
 	r.awaitModel(0, "approve")
-	_, err = r.AcceptTraining(t.Context(), req)
+	_, err = r.Monitor.AcceptTraining(t.Context(), req)
 	if !strings.Contains(fmt.Sprint(err), "pinned") {
 		t.Errorf("accepting a training of a pinned model: got %v", err)
 	}
 	for _, source := range []string{pinned("cents", 999), pinned("card.n", h.Live)} {
-		file, err := r.Parse(t.Context(), source, nil, apps.Anyone)
+		file, err := r.Registry.Parse(t.Context(), source, nil, registry.Anyone)
 		r.must(err)
-		_, err = r.Apply(t.Context(), file, false, "")
-		if err == nil || answer.Of(err).Reason != apps.UnknownTraining {
+		_, err = r.Registry.Apply(t.Context(), file, false, "")
+		if err == nil || answer.Of(err).Reason != registry.UnknownTraining {
 			t.Errorf("got %v for %s", err, source)
 		}
 	}

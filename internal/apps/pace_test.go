@@ -29,7 +29,7 @@ func TestBackfillTakesSmallStepsBesideCalls(t *testing.T) {
 		return func() {}, nil
 	}
 	budget := &testkit.Budget{}
-	r.must(r.Backfill(pace.With(t.Context(), budget), r.parts()[0], admit))
+	r.must(r.Backfills.Run(pace.With(t.Context(), budget), r.parts()[0], admit))
 	if paid := budget.Payments.Load(); !slices.Equal(sizes, []int{64, 64, 22}) || paid < 150+2*3 {
 		t.Errorf("advances of %v sends, and %d payments", sizes, paid)
 	}

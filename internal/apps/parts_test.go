@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -21,7 +21,7 @@ func TestOnePartReadsSeveralInitialShards(t *testing.T) {
 	for i := range 20 { // the journals get different lengths
 		r.send(sale("ada", fmt.Sprint("other", i)))
 	}
-	file, err := r.Parse(t.Context(), withShops, nil, apps.Anyone)
+	file, err := r.Registry.Parse(t.Context(), withShops, nil, registry.Anyone)
 	r.must(err)
 	r.must(r.Grains.Ask(t.Context(), app.RegistryGrain("a"), &pb.Apply{Spec: file.Spec, Bounds: []uint64{0}},
 		&appv1.ApplyAppResponse{}))

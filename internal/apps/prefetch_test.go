@@ -13,8 +13,8 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
-	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/apps/appload/bruteforce"
+	"github.com/granary-dev/granary/internal/apps/erase"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/testkit/testapp"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -149,7 +149,7 @@ func (r importRig) labelFraud(p pastPayment) {
 func (r importRig) expireShops() {
 	r.ahead.Add(int64(3 * time.Hour))
 	for shard := range uint64(r.shards) {
-		r.must(apps.Cleaner{Service: r.Service, Time: r.retentionTime}.Sweep(r.t.Context(), shard+1))
+		r.must(erase.Cleaner{Service: r.Erase, Time: r.retentionTime}.Sweep(r.t.Context(), shard+1))
 	}
 }
 

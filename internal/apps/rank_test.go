@@ -26,7 +26,7 @@ func (r *rig) wantList(json, want string) {
 	if got := strings.Join(keys, " "); got != want {
 		r.t.Errorf("%s: got %v, want %q", json, res.Ranking, want)
 	}
-	r.must(r.AwaitDelivery(r.t.Context(), map[uint64]uint64{1: 0}))
+	r.must(r.Barrier.AwaitDelivery(r.t.Context(), map[uint64]uint64{1: 0}))
 }
 
 func TestRankingWithRolesAndComputedFields(t *testing.T) {

@@ -24,7 +24,7 @@ entities:
 	r.must(err)
 	r.ahead.Add(int64(time.Minute)) // the recheck is due while that copy is still fresh
 	testkit.Eventually(t, "the refund to count", func() bool {
-		res, err := r.Features(t.Context(),
+		res, err := r.Reads.Features(t.Context(),
 			&appv1.GetFeaturesRequest{App: "a", Entity: "card", Keys: []string{"1"}, Features: []string{"refunds"}})
 		r.must(err)
 		return res.Rows[0].Values[0].GetIntValue() == 1

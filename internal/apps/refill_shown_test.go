@@ -70,7 +70,7 @@ func TestRankingThatIsAddedAgainCountsOnce(t *testing.T) {
 	r.send(sales[:80]...)
 	_, err := r.tryRank(`{"id":"1","card":"ada","limit":100,"items":[` + strings.Join(shops, ",") + `]}`)
 	r.must(err)
-	r.must(r.AwaitDelivery(t.Context(), map[uint64]uint64{1: 0, 2: 0}))
+	r.must(r.Barrier.AwaitDelivery(t.Context(), map[uint64]uint64{1: 0, 2: 0}))
 	r.send(sales[80])
 	r.want("sales", 1, shops[:81]...)
 	r.apply(unranked)

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/retract"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/review"
@@ -28,7 +28,7 @@ const (
 // wantExact reads some features of the shop x. at may be nil.
 func (r *rig) wantExact(at *timestamppb.Timestamp, features, want string) {
 	r.t.Helper()
-	res, err := r.Features(r.t.Context(), &appv1.GetFeaturesRequest{App: "a", Entity: "shop", Keys: []string{"x"},
+	res, err := r.Reads.Features(r.t.Context(), &appv1.GetFeaturesRequest{App: "a", Entity: "shop", Keys: []string{"x"},
 		Features: strings.Fields(features), At: at})
 	r.must(err)
 	var got []string
@@ -50,7 +50,7 @@ func (r *rig) sendImported(id, event string, events ...string) {
 func (r *rig) undoAllPages(id string) (retracted uint32) {
 	r.t.Helper()
 	for req := (&appv1.UndoImportRequest{App: "a", ImportId: id}); ; {
-		res, err := r.UndoImport(r.t.Context(), req)
+		res, err := r.Retractions.UndoImport(r.t.Context(), req)
 		r.must(err)
 		retracted += res.Retracted
 		req.PageToken = res.NextPageToken
@@ -82,7 +82,8 @@ func TestConcurrentRetractionsRemoveOneSample(t *testing.T) {
 	var calls sync.WaitGroup
 	for range 4 {
 		calls.Go(func() {
-			_, err := r.RetractEvents(t.Context(), &appv1.RetractEventsRequest{App: "a", Event: "sale", Ids: []string{"1"}})
+			_, err := r.Retractions.RetractEvents(t.Context(),
+				&appv1.RetractEventsRequest{App: "a", Event: "sale", Ids: []string{"1"}})
 			if err != nil {
 				t.Error(err)
 			}
@@ -159,7 +160,7 @@ func TestUndoSurvivesACrashAndAllowsTheSameIDs(t *testing.T) {
 	r.sendImported("bad", "sale", file(300)...)
 	r.sendImported("bad", "report", reportAt(0, 1, true), reportAt(weekOfSales, 1, true))
 	r.report(2 * weekOfSales)
-	first, err := r.UndoImport(t.Context(), &appv1.UndoImportRequest{App: "a", ImportId: "bad"})
+	first, err := r.Retractions.UndoImport(t.Context(), &appv1.UndoImportRequest{App: "a", ImportId: "bad"})
 	r.must(err)
 	r.fs = r.fs.CrashClone(vfs.CrashCloneCfg{})
 	r.start()
@@ -234,8 +235,9 @@ func TestBackfillSkipsRetractedEventsAndLabels(t *testing.T) {
 	r.takeBack("sale", "2")
 	r.takeBack("report", "3")
 	r.apply(labelled(amountFeatures) + decides)
-	_, err := r.RetractEvents(t.Context(), &appv1.RetractEventsRequest{App: "a", Event: "sale", Ids: []string{"4"}})
-	if err == nil || answer.Of(err).Reason != apps.BackfillRunning {
+	_, err := r.Retractions.RetractEvents(t.Context(),
+		&appv1.RetractEventsRequest{App: "a", Event: "sale", Ids: []string{"4"}})
+	if err == nil || answer.Of(err).Reason != retract.BackfillRunning {
 		t.Errorf("a retraction of an event that the backfill reads returned %v", err)
 	}
 	r.send(saleOf(5, "ada", "x", 16))

@@ -31,7 +31,7 @@ decide: {sale: {entity: card, rules: [{name: limit, when: total > 1000, then: de
 
 func (r *rig) takeBack(event string, ids ...string) {
 	r.t.Helper()
-	res, err := r.RetractEvents(r.t.Context(), &appv1.RetractEventsRequest{App: "a", Event: event, Ids: ids})
+	res, err := r.Retractions.RetractEvents(r.t.Context(), &appv1.RetractEventsRequest{App: "a", Event: event, Ids: ids})
 	r.must(err)
 	if len(res.Retracted) != len(ids) {
 		r.t.Fatalf("got %v", res)
@@ -54,7 +54,7 @@ func (r *rig) backtestActive() *appv1.BacktestReport {
 	r.must(err)
 	q := backtest.Query{App: draft, Event: draft.Event("sale"), Active: a.Active,
 		SpecOf: func(uint32) (*appv1.Spec, error) { return a.Active.Spec, nil }}
-	reader := &history.Reader{App: a, Service: r.Service, Scanner: r.querier().cluster, Scanned: new(atomic.Uint64)}
+	reader := &history.Reader{App: a, Locate: r.Locate, Scanner: r.querier().cluster, Scanned: new(atomic.Uint64)}
 	report, err := backtest.Compare(r.t.Context(), q, reader, backtest.Output{})
 	r.must(err)
 	return report
@@ -86,7 +86,7 @@ func TestHistoryOmitsARetractedEvent(t *testing.T) {
 	}
 
 	for id, want := range map[string]bool{"1": false, "2": true} {
-		res, err := r.Explain(t.Context(), &appv1.ExplainDecisionRequest{App: "a", Id: id})
+		res, err := r.Reads.Explain(t.Context(), &appv1.ExplainDecisionRequest{App: "a", Id: id})
 		r.must(err)
 		text, err := json.Marshal(appjson.Explanation(id, res))
 		r.must(err)
@@ -123,7 +123,7 @@ func TestRangeHasTheLabelOfAnEventThatWasImportedAgain(t *testing.T) {
 	r.sendApart("fraud_label", `{"id":"1","at":60}`)
 	undo := &appv1.UndoImportRequest{App: "a", ImportId: "wrong"}
 	for more := true; more; more = undo.PageToken != "" {
-		res, err := r.UndoImport(t.Context(), undo)
+		res, err := r.Retractions.UndoImport(t.Context(), undo)
 		r.must(err)
 		undo.PageToken = res.NextPageToken
 	}

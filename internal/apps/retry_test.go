@@ -40,7 +40,7 @@ func (r *rig) wantRetry(event string, first *appv1.Decision) {
 			r.t.Fatalf("%v: got %v, want duplicates with %v", req, res, first)
 		}
 	}
-	results, err := r.Deliver(r.t.Context(), "a", "sale", []string{event}, []string{"m"}, 0)
+	results, err := r.Ingest.Deliver(r.t.Context(), "a", "sale", []string{event}, []string{"m"}, 0)
 	if err != nil || !results[0].Duplicate {
 		r.t.Fatalf("a delivered retry got %v, %v", results, err)
 	}

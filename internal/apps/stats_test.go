@@ -41,18 +41,18 @@ func TestStatsCountOnce(t *testing.T) {
 	n := testnode.Start(t, options)
 	s := apps.New(options.Catalog, n.Router(), shardcall.SystemClock{})
 	testkit.SucceedsSoon(t, func() error {
-		file, err := s.Parse(t.Context(), counted, nil, func(string) error { return nil })
+		file, err := s.Registry.Parse(t.Context(), counted, nil, func(string) error { return nil })
 		if err == nil {
-			_, err = s.Apply(t.Context(), file, false, "")
+			_, err = s.Registry.Apply(t.Context(), file, false, "")
 		}
 		return err
 	})
-	send := func(s *apps.Service, firstID int, waitAll bool) {
+	send := func(s *apps.Services, firstID int, waitAll bool) {
 		req := &appv1.SendEventsRequest{App: "pay", Event: "payment", OmitDecisions: true, WaitAll: waitAll}
 		for i := range 100 {
 			req.Events = append(req.Events, fmt.Sprintf(`{"id":%d,"card":%d}`, firstID+i, i))
 		}
-		if _, err := s.Send(t.Context(), req); err != nil {
+		if _, err := s.Ingest.Send(t.Context(), req); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -65,7 +65,7 @@ func TestStatsCountOnce(t *testing.T) {
 		t.Helper()
 		testkit.SucceedsSoon(t, func() error {
 			res, err := apps.New(options.Catalog, router, shardcall.SystemClock{}).
-				Stats(t.Context(), &appv1.GetAppStatsRequest{App: "pay"})
+				Monitor.Stats(t.Context(), &appv1.GetAppStatsRequest{App: "pay"})
 			if err != nil {
 				return err
 			} else if total := res.Decisions[0].Total.Count; (total == 200) != complete || total < 100 ||

@@ -49,7 +49,7 @@ func TestPairsOfThePast(t *testing.T) {
 	r := newRig(t, 1, paired)
 	r.send(visit("ada", 3, 30), visit("ada", 1, 10), visit("ada", 2, 20))
 	for second, want := range map[int64]string{15: "<nil>", 25: "[2]", 35: "[2 3]"} {
-		res, err := r.Features(t.Context(), &appv1.GetFeaturesRequest{App: "a", Entity: "shop", Keys: []string{"1"},
+		res, err := r.Reads.Features(t.Context(), &appv1.GetFeaturesRequest{App: "a", Entity: "shop", Keys: []string{"1"},
 			Features: []string{"also"}, At: timestamppb.New(time.Unix(1_700_000_000+second, 0))})
 		r.must(err)
 		if row := res.Rows[0]; fmt.Sprint(plan.FromProto(row.Values[0])) != want || len(row.Incomplete) > 0 {

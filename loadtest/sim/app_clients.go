@@ -6,6 +6,8 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/backfill"
+	"github.com/granary-dev/granary/internal/apps/registry"
 )
 
 // appClients call the app service of random nodes.
@@ -17,10 +19,10 @@ type appClients struct {
 // appHost runs the app service for one life of a node.
 type appHost struct {
 	brokerHost
-	service *apps.Service
+	service *apps.Services
 	ctx     context.Context //nolint:containedctx // ends with the life
 	cancel  context.CancelFunc
-	working map[apps.Part]bool
+	working map[backfill.Part]bool
 }
 
 // Now implements [shardcall.Clock]. Like the monotonic clock, it does not jump.
@@ -42,10 +44,10 @@ func (a *appClients) call(what string, f func(*appHost) error) bool {
 		return false
 	}
 	if a.hosts[n] == nil {
-		h := &appHost{brokerHost: brokerHost{n.requests, n, &a.coroutines}, working: map[apps.Part]bool{}}
+		h := &appHost{brokerHost: brokerHost{n.requests, n, &a.coroutines}, working: map[backfill.Part]bool{}}
 		h.ctx, h.cancel = context.WithCancel(context.Background())
 		h.service = apps.New(a.world.catalog, h, h)
-		h.service.Now, a.hosts[n] = h.brokerHost.Now, h
+		h.service.Registry.Now, a.hosts[n] = h.brokerHost.Now, h
 	}
 	return a.succeeded(n, what, f(a.hosts[n])) && (a.world.healed || !a.world.chance(0.02))
 }
@@ -58,7 +60,7 @@ func (a *appClients) succeeded(n *node, what string, err error) bool {
 		return n.alive
 	}
 	r := answer.Of(err)
-	if r.RetryAfter == 0 && r.Reason != apps.UnknownEvent && !w.storage.explains(err.Error()) {
+	if r.RetryAfter == 0 && r.Reason != registry.UnknownEvent && !w.storage.explains(err.Error()) {
 		w.fail("%s failed: %v", what, err)
 	}
 	return false
@@ -73,11 +75,11 @@ func (a *appClients) retry(what string, f func(*appHost) error) {
 // applySource returns the newest version that an attempt has reported.
 func (a *appClients) applySource(what, source string) (version uint32) {
 	a.retry("apply "+what, func(h *appHost) error {
-		file, err := h.service.Parse(h.ctx, source, nil, apps.Anyone)
+		file, err := h.service.Registry.Parse(h.ctx, source, nil, registry.Anyone)
 		if err != nil {
 			return err
 		}
-		res, err := h.service.Apply(h.ctx, file, false, "")
+		res, err := h.service.Registry.Apply(h.ctx, file, false, "")
 		version = max(version, res.GetVersion())
 		return err
 	})

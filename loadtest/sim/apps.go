@@ -7,7 +7,8 @@ import (
 
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/backfill"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -23,7 +24,7 @@ const burstEvery, burstSends = 30, 6
 type appWorkload struct {
 	appClients
 	ledger
-	workers map[apps.Part]int
+	workers map[backfill.Part]int
 	newest  uint32 // version
 	// writers counts the operator and the unfinished sends, and waiting those with wait_all.
 	writers, waiting int
@@ -35,7 +36,7 @@ type appWorkload struct {
 func (w *world) startApps() *appWorkload {
 	a := &appWorkload{appClients: appClients{coroutines: coroutines{world: w}}}
 	if _, ok := w.catalog.Kind(app.EntityKind); ok && !w.o.Ranking {
-		a.hosts, a.workers = map[*node]*appHost{}, map[apps.Part]int{}
+		a.hosts, a.workers = map[*node]*appHost{}, map[backfill.Part]int{}
 		w.stalled = map[[2]uint64]time.Duration{}
 		a.spawn(a.run)
 	}
@@ -80,9 +81,9 @@ func (a *appWorkload) startWriter(write func()) {
 	})
 }
 
-func (a *appWorkload) load() (state *apps.App) {
+func (a *appWorkload) load() (state *registry.App) {
 	a.retry("load", func(h *appHost) (err error) {
-		state, err = h.service.LoadFresh(h.ctx, appName)
+		state, err = h.service.Registry.LoadFresh(h.ctx, appName)
 		return err
 	})
 	return state
@@ -136,7 +137,7 @@ func (a *appWorkload) send() {
 		defer func() { a.waiting-- }()
 	}
 	send := func(h *appHost) error {
-		res, err := h.service.Send(h.ctx, req)
+		res, err := h.service.Ingest.Send(h.ctx, req)
 		if len(res.GetConflicts()) > 0 {
 			return errors.New("a repeated event is reported as a conflict")
 		}
@@ -164,7 +165,7 @@ func (a *appWorkload) supervise() {
 	for ; !a.drained; a.sleep(200 * time.Millisecond) {
 		a.spawn(func() {
 			a.call("parts", func(h *appHost) error {
-				parts, err := h.service.Parts(h.ctx)
+				parts, err := h.service.Backfills.Parts(h.ctx)
 				for _, p := range parts {
 					if !h.working[p] && (a.workers[p] == 0 || a.world.chance(0.2)) {
 						h.working[p] = true
@@ -178,7 +179,7 @@ func (a *appWorkload) supervise() {
 	}
 }
 
-func (a *appWorkload) work(h *appHost, p apps.Part) {
+func (a *appWorkload) work(h *appHost, p backfill.Part) {
 	w := a.world
 	admit := func(_ context.Context, _ string, updates, _ int) (func(), error) {
 		if a.workers[p] > 1 {
@@ -195,7 +196,7 @@ func (a *appWorkload) work(h *appHost, p apps.Part) {
 		return func() {}, nil
 	}
 	if h.node.alive {
-		if a.succeeded(h.node, "backfill "+p.String(), h.service.Backfill(h.ctx, p, admit)); !h.node.alive {
+		if a.succeeded(h.node, "backfill "+p.String(), h.service.Backfills.Run(h.ctx, p, admit)); !h.node.alive {
 			w.count("crash during a backfill")
 		}
 	}
@@ -204,7 +205,7 @@ func (a *appWorkload) work(h *appHost, p apps.Part) {
 }
 
 // stallSamples lets a part's report to the app's grain overtake its samples.
-func (w *world) stallSamples(table routing.Table, p apps.Part) {
+func (w *world) stallSamples(table routing.Table, p backfill.Part) {
 	w.count("samples stalled")
 	from, until := table.Shard("", app.BackfillKind, p.String()), w.now+w.between(time.Second, 4*time.Second)
 	for to := uint64(1); to <= uint64(table.Len()); to++ {
@@ -219,9 +220,9 @@ func (a *appWorkload) watch() {
 	for checked := uint32(0); !a.drained; a.sleep(100 * time.Millisecond) {
 		a.spawn(func() {
 			a.call("watch", func(h *appHost) error {
-				load := h.service.LoadFresh
+				load := h.service.Registry.LoadFresh
 				if a.world.chance(0.3) {
-					load = h.service.Load
+					load = h.service.Registry.Load
 				}
 				state, err := load(h.ctx, appName)
 				if err != nil {
@@ -248,8 +249,9 @@ func (a *appWorkload) read(h *appHost, entity, key string) error {
 		return answer.Stopping()
 	}
 	start := a.world.now
-	res, err := h.service.Features(h.ctx, &appv1.GetFeaturesRequest{App: appName, Entity: entity, Keys: []string{key}})
-	if err != nil && answer.Of(err).Reason == apps.UnknownEntity && !a.final {
+	res, err := h.service.Reads.Features(h.ctx,
+		&appv1.GetFeaturesRequest{App: appName, Entity: entity, Keys: []string{key}})
+	if err != nil && answer.Of(err).Reason == registry.UnknownEntity && !a.final {
 		return nil // a newer version has removed it
 	} else if err != nil {
 		return err

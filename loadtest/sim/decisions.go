@@ -39,7 +39,8 @@ func (a *appWorkload) label() {
 	json := fmt.Sprintf(`{"id":"%d","value":%v,"at":%d}`, l.number, l.value, len(a.labels))
 	for attempts := 3; attempts > 0 && !l.stored; attempts-- {
 		l.stored = a.call("label "+json, func(h *appHost) error {
-			_, err := h.service.Send(h.ctx, &appv1.SendEventsRequest{App: appName, Event: labelEvent, Events: []string{json}})
+			_, err := h.service.Ingest.Send(h.ctx,
+				&appv1.SendEventsRequest{App: appName, Event: labelEvent, Events: []string{json}})
 			return err
 		})
 		a.sleep(time.Second)

@@ -106,7 +106,7 @@ func (r *rankWorkload) run() {
 func (r *rankWorkload) send(event, json string) {
 	req := &appv1.SendEventsRequest{App: appName, Event: event, Events: []string{json}, WaitAll: true}
 	r.retry(event+" "+json, func(h *appHost) error {
-		_, err := h.service.Send(h.ctx, req)
+		_, err := h.service.Ingest.Send(h.ctx, req)
 		return err
 	})
 }

@@ -138,7 +138,7 @@ func (c listCounts) add(list *appv1.Ranking, clicked string) {
 
 // readCounts returns what the experiment and the items' features have counted.
 func readCounts(h *appHost) (listCounts, error) {
-	stats, err := h.service.Stats(h.ctx, &appv1.GetAppStatsRequest{App: appName})
+	stats, err := h.service.Monitor.Stats(h.ctx, &appv1.GetAppStatsRequest{App: appName})
 	if err != nil {
 		return nil, err
 	} else if len(stats.Unavailable) > 0 {
@@ -159,7 +159,7 @@ func readCounts(h *appHost) (listCounts, error) {
 	for item := range rankItems {
 		req.Keys = append(req.Keys, strconv.Itoa(item))
 	}
-	features, err := h.service.Features(h.ctx, req)
+	features, err := h.service.Reads.Features(h.ctx, req)
 	for i, row := range features.GetRows() {
 		counts["clicks of item "+req.Keys[i]] = row.Values[0].GetIntValue()
 		counts["impressions of item "+req.Keys[i]] = row.Values[1].GetIntValue()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/auth"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -34,7 +35,7 @@ func appTarget(req any) api.Target {
 
 // Service serves AppService.
 type Service struct {
-	Apps  *apps.Service
+	Apps  *apps.Services
 	Guard *api.Guard
 	Life  *api.Lifecycle
 }
@@ -79,7 +80,7 @@ func (s *Service) hasRole(ctx context.Context, name string) bool {
 }
 
 func (s *Service) listApps(ctx context.Context, _ *appv1.ListAppsRequest) (*appv1.ListAppsResponse, error) {
-	index, err := s.Apps.Index(ctx)
+	index, err := s.Apps.Registry.Index(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +89,7 @@ func (s *Service) listApps(ctx context.Context, _ *appv1.ListAppsRequest) (*appv
 		if !s.hasRole(ctx, listing.Name) {
 			continue
 		}
-		a, err := s.Apps.Read(ctx, listing.Name)
+		a, err := s.Apps.Registry.Read(ctx, listing.Name)
 		if err != nil {
 			return nil, err
 		} else if a.App == nil && !a.State.Deleting {
@@ -105,8 +106,8 @@ func (s *Service) listApps(ctx context.Context, _ *appv1.ListAppsRequest) (*appv
 	return res, nil
 }
 
-func (s *Service) status(ctx context.Context, name string, a *apps.App) *appv1.App {
-	status := s.Apps.Status(name, a)
+func (s *Service) status(ctx context.Context, name string, a *registry.App) *appv1.App {
+	status := s.Apps.Registry.Status(name, a)
 	if !s.Guard.Visible(ctx, api.Target{App: name}) {
 		forPublisher(status.Active)
 		forPublisher(status.Pending)
@@ -117,7 +118,7 @@ func (s *Service) status(ctx context.Context, name string, a *apps.App) *appv1.A
 	if b := status.Backfill; b != nil {
 		ctx, cancel := context.WithTimeout(ctx, progressTimeout)
 		defer cancel()
-		b.Events, b.Fraction = s.Apps.Progress(ctx, name, a)
+		b.Events, b.Fraction = s.Apps.Backfills.Progress(ctx, name, a)
 	}
 	return status
 }
@@ -126,9 +127,9 @@ func (s *Service) getApp(ctx context.Context, req *appv1.GetAppRequest) (*appv1.
 	if !s.hasRole(ctx, req.App) {
 		return nil, s.Guard.Authorize(ctx, auth.Read, appTarget(req))
 	}
-	a, err := s.Apps.Settled(ctx, req.App)
+	a, err := s.Apps.Registry.Settled(ctx, req.App)
 	if err == nil && a.App == nil && !a.State.Deleting {
-		a, err = s.Apps.LoadFresh(ctx, req.App)
+		a, err = s.Apps.Registry.LoadFresh(ctx, req.App)
 	}
 	if err != nil {
 		return nil, err
@@ -138,24 +139,24 @@ func (s *Service) getApp(ctx context.Context, req *appv1.GetAppRequest) (*appv1.
 
 func (s *Service) getAppVersion(ctx context.Context, req *appv1.GetAppVersionRequest,
 ) (*appv1.GetAppVersionResponse, error) {
-	version, err := s.Apps.Version(ctx, req.App, req.Version)
+	version, err := s.Apps.Registry.Version(ctx, req.App, req.Version)
 	return &appv1.GetAppVersionResponse{Version: version}, err
 }
 
 func (s *Service) deleteApp(ctx context.Context, req *appv1.DeleteAppRequest) (*appv1.DeleteAppResponse, error) {
-	return &appv1.DeleteAppResponse{}, s.Apps.Delete(ctx, req.App)
+	return &appv1.DeleteAppResponse{}, s.Apps.Registry.Delete(ctx, req.App)
 }
 
 func (s *Service) deleteEntity(ctx context.Context, req *appv1.DeleteEntityRequest,
 ) (*appv1.DeleteEntityResponse, error) {
-	return s.Apps.DeleteEntity(ctx, req)
+	return s.Apps.Erase.DeleteEntity(ctx, req)
 }
 
 func (s *Service) getFeatures(ctx context.Context, req *appv1.GetFeaturesRequest) (*appv1.GetFeaturesResponse, error) {
-	return s.Apps.Features(ctx, req)
+	return s.Apps.Reads.Features(ctx, req)
 }
 
 func (s *Service) previewEvent(ctx context.Context, req *appv1.PreviewEventRequest,
 ) (*appv1.PreviewEventResponse, error) {
-	return s.Apps.Preview(ctx, req)
+	return s.Apps.Reads.Preview(ctx, req)
 }

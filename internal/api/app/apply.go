@@ -11,7 +11,7 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/api"
-	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/auth"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -24,7 +24,7 @@ const (
 )
 
 func (s *Service) applyApp(ctx context.Context, req *appv1.ApplyAppRequest) (*appv1.ApplyAppResponse, error) {
-	file, err := s.Apps.Parse(ctx, req.Source, req.Files, func(name string) error {
+	file, err := s.Apps.Registry.Parse(ctx, req.Source, req.Files, func(name string) error {
 		return s.Guard.Authorize(ctx, auth.Admin, api.Target{App: name})
 	})
 	if err != nil {
@@ -41,7 +41,7 @@ func (s *Service) applyApp(ctx context.Context, req *appv1.ApplyAppRequest) (*ap
 	if s.Guard != nil {
 		author = api.CallerOf(ctx).Principal.String()
 	}
-	res, err := s.Apps.Apply(ctx, file, req.DryRun, author)
+	res, err := s.Apps.Registry.Apply(ctx, file, req.DryRun, author)
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +57,7 @@ func checkLine(field, text string) error {
 }
 
 // addWarnings adds the warnings that need earlier versions or other apps.
-func (s *Service) addWarnings(ctx context.Context, res *appv1.ApplyAppResponse, file *apps.File, author string) {
+func (s *Service) addWarnings(ctx context.Context, res *appv1.ApplyAppResponse, file *registry.File, author string) {
 	timeout := warningTimeout
 	if deadline, ok := ctx.Deadline(); ok { // the version may be applied, so the response must arrive
 		timeout = min(timeout, time.Until(deadline)/2)
@@ -65,14 +65,14 @@ func (s *Service) addWarnings(ctx context.Context, res *appv1.ApplyAppResponse, 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if file.Replaces == nil && !res.Unchanged { // a caller that names the version has seen it
-		undone, err := s.Apps.Undone(ctx, file.Spec, res.Version-1, author)
+		undone, err := s.Apps.Registry.Undone(ctx, file.Spec, res.Version-1, author)
 		if err != nil {
 			undone = append(undone, "this may undo changes of other authors, whose versions could not be read")
 		}
 		res.Warnings = append(res.Warnings, undone...)
 		res.Risky = res.Risky || len(undone) > 0
 	}
-	taken, err := s.Apps.TakenTables(ctx, file.Spec)
+	taken, err := s.Apps.Registry.TakenTables(ctx, file.Spec)
 	if err != nil {
 		taken = []string{"the names of the SQL tables could not be checked; apply the file again to check them"}
 	}

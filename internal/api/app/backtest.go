@@ -17,6 +17,7 @@ import (
 	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/apps/backtest"
 	"github.com/granary-dev/granary/internal/apps/history"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/base/spelling"
@@ -37,7 +38,7 @@ const (
 
 // Backtests serves BacktestService.
 type Backtests struct {
-	Apps    *apps.Service
+	Apps    *apps.Services
 	Scanner *scan.Cluster
 	Guard   *api.Guard
 	Life    *api.Lifecycle
@@ -97,42 +98,42 @@ type backtestCall struct {
 }
 
 func (s *Backtests) prepare(ctx context.Context, req *appv1.BacktestAppRequest, b *backtestCall) error {
-	file, err := s.Apps.Parse(ctx, req.Source, req.Files, func(name string) error {
+	file, err := s.Apps.Registry.Parse(ctx, req.Source, req.Files, func(name string) error {
 		return s.Guard.Authorize(ctx, auth.Read, api.Target{App: name})
 	})
 	if err != nil {
 		return err
 	}
-	a, err := s.Apps.LoadFresh(ctx, file.Spec.App)
+	a, err := s.Apps.Registry.LoadFresh(ctx, file.Spec.App)
 	if err != nil {
 		return err
 	}
 	q := &b.query
 	q.App, err = plan.DraftIn(a.State, file.Spec)
 	if err != nil {
-		return answer.Invalid(apps.InvalidApp, "source", "%v", err)
+		return answer.Invalid(registry.InvalidApp, "source", "%v", err)
 	}
 	err = b.choose(req)
 	if err != nil {
 		return err
 	}
-	err = s.Apps.AddModels(ctx, file, a.Active.Spec)
+	err = s.Apps.Registry.AddModels(ctx, file, a.Active.Spec)
 	if err != nil {
 		return err
 	}
 	b.withEdited = req.WithEdited
-	b.events = &history.Reader{App: a, Service: s.Apps, Scanner: s.Scanner, Scanned: &b.read}
+	b.events = &history.Reader{App: a, Locate: s.Apps.Locate, Scanner: s.Scanner, Scanned: &b.read}
 	q.Models, q.Journaled, q.WithJSON = file.Models, backtest.Unchanged(a.Active, q.App.Active), req.WithChanged
 	q.SpecOf = func(number uint32) (*appv1.Spec, error) {
-		v, err := s.Apps.Version(ctx, file.Spec.App, number)
-		if err != nil && answer.Of(err).Reason == apps.UnknownVersion {
+		v, err := s.Apps.Registry.Version(ctx, file.Spec.App, number)
+		if err != nil && answer.Of(err).Reason == registry.UnknownVersion {
 			return nil, nil
 		}
 		return v.GetSpec(), err
 	}
 	q.ExpiredBefore = b.events.ExpiredBefore(q.App.Active.Version)
 	q.Active, q.ExpiredBeforeIn = a.Active, b.events.ExpiredBefore
-	q.Freeze = func() { b.events.At = s.Apps.Now().UnixMicro() }
+	q.Freeze = func() { b.events.At = s.Apps.Registry.Now().UnixMicro() }
 	q.Reserve = (&sql.TempSpace{Limit: s.Limits.TempBytes}).Reserve
 	q.CacheBytes, q.Progress = backtestCacheBytes, &b.progress
 	q.Deleted, err = b.events.Deleted(ctx)
@@ -150,20 +151,21 @@ func (b *backtestCall) choose(req *appv1.BacktestAppRequest) (err error) {
 	decided, ranked := spec.Names(q.App.Active.Spec.Decide), spec.Names(q.App.Active.Spec.Rank)
 	switch {
 	case len(decided) == 0 && len(ranked) > 0, slices.Contains(ranked, req.Event):
-		return answer.Invalid(apps.InvalidApp, "source", "a backtest covers decide but not rank, because items that were "+
-			"not shown have no labels; compare scores as variants, or run granary eval app")
+		return answer.Invalid(registry.InvalidApp, "source",
+			"a backtest covers decide but not rank, because items that were "+
+				"not shown have no labels; compare scores as variants, or run granary eval app")
 	case len(decided) == 0:
-		return answer.Invalid(apps.InvalidApp, "source", "the file decides on no event; add decide")
+		return answer.Invalid(registry.InvalidApp, "source", "the file decides on no event; add decide")
 	case req.Event == "" && len(decided) > 1:
-		return answer.Invalid(apps.UnknownEvent, "event", "choose one of %s", strings.Join(decided, ", "))
+		return answer.Invalid(registry.UnknownEvent, "event", "choose one of %s", strings.Join(decided, ", "))
 	case req.Event != "" && !slices.Contains(decided, req.Event):
-		return answer.Invalid(apps.UnknownEvent, "event", "%s", spelling.Unknown("decided event", req.Event, decided))
+		return answer.Invalid(registry.UnknownEvent, "event", "%s", spelling.Unknown("decided event", req.Event, decided))
 	}
 	q.Event = q.App.Active.Event(cmp.Or(req.Event, decided[0]))
 	if b.label = spec.Index(q.Event.Labels, req.Label); req.Label == "" {
 		b.label = min(0, len(q.Event.Labels)-1)
 	} else if b.label < 0 {
-		return answer.Invalid(apps.InvalidApp, "label", "%s",
+		return answer.Invalid(registry.InvalidApp, "label", "%s",
 			spelling.Unknown("label of "+q.Event.Name, req.Label, spec.Names(q.Event.Labels)))
 	}
 	if q.From, err = boundOf("from", req.From); err == nil {

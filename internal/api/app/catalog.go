@@ -4,13 +4,13 @@ import (
 	"context"
 
 	"github.com/granary-dev/granary/internal/api"
-	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/rank"
 	"github.com/granary-dev/granary/internal/auth"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 // Catalogs serves CatalogService.
-type Catalogs struct{ Catalogs apps.Catalogs }
+type Catalogs struct{ Catalogs rank.Catalogs }
 
 // Methods implements [api.Service].
 func (s *Catalogs) Methods() []api.Method {

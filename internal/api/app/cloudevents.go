@@ -9,13 +9,13 @@ import (
 
 	"github.com/granary-dev/granary/client/cloudevents"
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 // parseCloudEvents makes an event of the data of each CloudEvent, with its source and id as the fallback id.
 func parseCloudEvents(header http.Header, body []byte, req *appv1.SendEventsRequest) (batched bool, _ error) {
-	events, batched, err := cloudevents.DataFromHTTP(header, body, apps.MaxRequestEvents)
+	events, batched, err := cloudevents.DataFromHTTP(header, body, registry.MaxRequestEvents)
 	if bad, ok := errors.AsType[*cloudevents.Error](err); ok {
 		return false, answer.Invalid(answer.MalformedRequest, cmp.Or(bad.Field, "body"), "%s", bad.Problem)
 	}

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/testkit/testapp"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -26,7 +26,7 @@ func TestOneOfConcurrentEditsIsApplied(t *testing.T) {
 		}
 		return fmt.Sprint("version ", res.Version)
 	}
-	equal(t, apply(0, 1), apps.VersionConflict)
+	equal(t, apply(0, 1), registry.VersionConflict)
 
 	var editors sync.WaitGroup
 	results, winners := make([]string, 8), 0
@@ -35,13 +35,13 @@ func TestOneOfConcurrentEditsIsApplied(t *testing.T) {
 	}
 	editors.Wait()
 	for i, result := range results {
-		if result != apps.VersionConflict {
+		if result != registry.VersionConflict {
 			winners++
 			equal(t, []string{result, apply(i, 0)}, []string{"version 1", "version 1"}) // a retry succeeds
 		}
 	}
 	equal(t, winners, 1)
-	equal(t, []string{apply(8, 0), apply(8, 1)}, []string{apps.VersionConflict, "version 2"})
+	equal(t, []string{apply(8, 0), apply(8, 1)}, []string{registry.VersionConflict, "version 2"})
 }
 
 func TestBacktestAsServerSentEvents(t *testing.T) {
@@ -66,6 +66,6 @@ func TestBacktestAsServerSentEvents(t *testing.T) {
 		}
 	}
 	post(map[string]string{"source": deciding}, http.StatusOK, `"tested":"1","report":{`, "\n\nevent:end\n")
-	post(map[string]string{"source": "app: ["}, http.StatusBadRequest, apps.InvalidApp)
+	post(map[string]string{"source": "app: ["}, http.StatusBadRequest, registry.InvalidApp)
 	post(map[string]string{"file": deciding}, http.StatusBadRequest, answer.MalformedRequest)
 }

@@ -16,8 +16,9 @@ import (
 	"github.com/granary-dev/granary/client/cloudevents"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/api"
-	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/apps/appjson"
+	"github.com/granary-dev/granary/internal/apps/ingest"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -69,10 +70,10 @@ func splitEvents(body []byte) (events []string, _ error) {
 		_, _ = d.Token() // the bracket
 	}
 	for event := (json.RawMessage{}); d.More(); events = append(events, string(event)) {
-		if len(events) == apps.MaxRequestEvents {
-			return nil, apps.TooManyEvents()
+		if len(events) == registry.MaxRequestEvents {
+			return nil, ingest.TooManyEvents()
 		} else if err := d.Decode(&event); err != nil {
-			return nil, answer.Invalid(apps.InvalidEvent, fmt.Sprintf("events[%d]", len(events)),
+			return nil, answer.Invalid(registry.InvalidEvent, fmt.Sprintf("events[%d]", len(events)),
 				"the event is not valid JSON: %v", err)
 		}
 	}

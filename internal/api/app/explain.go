@@ -13,7 +13,7 @@ var explainRoute = api.NewRoute("GET /apps/{app}/events/{event}/{id}", parseExpl
 
 func (s *Service) explainDecision(ctx context.Context, req *appv1.ExplainDecisionRequest,
 ) (*appv1.ExplainDecisionResponse, error) {
-	return s.Apps.Explain(ctx, req)
+	return s.Apps.Reads.Explain(ctx, req)
 }
 
 func parseExplain(r *http.Request, _ []byte, req *appv1.ExplainDecisionRequest) error {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/api"
-	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/apps/appjson"
+	"github.com/granary-dev/granary/internal/apps/lists"
 	"github.com/granary-dev/granary/internal/base/excerpt"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -112,7 +112,7 @@ func parseListRows(r *http.Request, _ []byte, req *appv1.GetListRowsRequest) err
 	req.App, req.List, req.Find = r.PathValue("app"), r.PathValue("name"), query.Get("find")
 	req.PageSize, req.PageToken = api.MaxPage, query.Get("page_token")
 	if query.Has("find") && req.Find == "" { // all rows would look like a match
-		return answer.Invalid(apps.InvalidList, "find", "is empty")
+		return answer.Invalid(lists.InvalidList, "find", "is empty")
 	}
 	return err
 }

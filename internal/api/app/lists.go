@@ -10,8 +10,8 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/api"
-	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/apps/appjson"
+	"github.com/granary-dev/granary/internal/apps/lists"
 	"github.com/granary-dev/granary/internal/base/duration"
 	"github.com/granary-dev/granary/internal/base/excerpt"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -83,7 +83,7 @@ func parseListChange(r *http.Request, body []byte, req *appv1.ChangeListsRequest
 	if in.For != nil {
 		d, err := duration.Parse(*in.For)
 		if err != nil {
-			return answer.Invalid(apps.InvalidList, "for", "want a duration such as 30m, 24h or 7d; got %q",
+			return answer.Invalid(lists.InvalidList, "for", "want a duration such as 30m, 24h or 7d; got %q",
 				excerpt.Of(*in.For))
 		}
 		req.Duration = durationpb.New(d)

@@ -7,8 +7,8 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/api"
-	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/apps/appjson"
+	"github.com/granary-dev/granary/internal/apps/retract"
 	"github.com/granary-dev/granary/internal/base/excerpt"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -19,7 +19,7 @@ const maxRetractBytes = 512 << 10
 var retractRoute = api.NewRoute("POST /apps/{app}/retract/{event}", parseRetraction, renderRetraction)
 
 // Retractions serves RetractionService.
-type Retractions struct{ Apps *apps.Service }
+type Retractions struct{ Service *retract.Service }
 
 // Methods implements [api.Service].
 func (s *Retractions) Methods() []api.Method {
@@ -33,11 +33,11 @@ func (s *Retractions) Methods() []api.Method {
 
 func (s *Retractions) retractEvents(ctx context.Context, req *appv1.RetractEventsRequest,
 ) (*appv1.RetractEventsResponse, error) {
-	return s.Apps.RetractEvents(ctx, req)
+	return s.Service.RetractEvents(ctx, req)
 }
 
 func (s *Retractions) undoImport(ctx context.Context, req *appv1.UndoImportRequest) (*appv1.UndoImportResponse, error) {
-	return s.Apps.UndoImport(ctx, req)
+	return s.Service.UndoImport(ctx, req)
 }
 
 func auditRetraction(req, res any) string {

@@ -15,8 +15,8 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/api"
-	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/apps/appjson"
+	"github.com/granary-dev/granary/internal/apps/read"
 	"github.com/granary-dev/granary/internal/base/excerpt"
 	"github.com/granary-dev/granary/internal/base/spelling"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -136,8 +136,8 @@ func formOf(body []byte) (string, error) {
 func parseRead(r *http.Request, query url.Values, req *appv1.GetFeaturesRequest) error {
 	req.App, req.Entity = r.PathValue("app"), r.PathValue("entity")
 	for _, list := range query["features"] {
-		if len(req.Features)+strings.Count(list, ",") >= apps.MaxValues {
-			return answer.Invalid(answer.RequestTooLarge, "features", "has more than %d names", apps.MaxValues)
+		if len(req.Features)+strings.Count(list, ",") >= read.MaxValues {
+			return answer.Invalid(answer.RequestTooLarge, "features", "has more than %d names", read.MaxValues)
 		}
 		req.Features = append(req.Features, strings.Split(list, ",")...)
 	}

@@ -32,10 +32,10 @@ func renderStats(_ *appv1.GetAppStatsRequest, res *appv1.GetAppStatsResponse) (i
 }
 
 func (s *Service) getAppStats(ctx context.Context, req *appv1.GetAppStatsRequest) (*appv1.GetAppStatsResponse, error) {
-	return s.Apps.Stats(ctx, req)
+	return s.Apps.Monitor.Stats(ctx, req)
 }
 
 func (s *Service) acceptTraining(ctx context.Context, req *appv1.AcceptTrainingRequest,
 ) (*appv1.AcceptTrainingResponse, error) {
-	return s.Apps.AcceptTraining(ctx, req)
+	return s.Apps.Monitor.AcceptTraining(ctx, req)
 }

@@ -13,7 +13,8 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/api"
-	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/read"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/base/excerpt"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -31,7 +32,8 @@ const (
 
 // Service serves FeastService.
 type Service struct {
-	Apps  *apps.Service
+	Apps  *registry.Registry
+	Reads *read.Service
 	Guard *api.Guard
 }
 
@@ -82,21 +84,21 @@ func (s *Service) getOnlineFeatures(ctx context.Context, req *pb.GetOnlineFeatur
 }
 
 func errTooLarge() error {
-	return answer.Invalid(apps.InvalidKey, "entities", "at most %d rows and %d values are allowed, counting the join "+
-		"keys; send several requests", apps.MaxKeys, apps.MaxValues)
+	return answer.Invalid(registry.InvalidKey, "entities", "at most %d rows and %d values are allowed, counting the join "+
+		"keys; send several requests", registry.MaxKeys, read.MaxValues)
 }
 
 func checkSize(keys []*pb.Column, views []*view) error {
 	if len(keys) == 0 || len(keys[0].Values) == 0 {
-		return answer.Invalid(apps.InvalidKey, "entities", "is empty; give a list of values for each join key")
+		return answer.Invalid(registry.InvalidKey, "entities", "is empty; give a list of values for each join key")
 	}
 	rows, columns := len(keys[0].Values), len(keys)
 	for _, v := range views {
 		columns += len(v.features)
 	}
 	if slices.ContainsFunc(keys, func(c *pb.Column) bool { return len(c.Values) != rows }) {
-		return answer.Invalid(apps.InvalidKey, "entities", "the lists of all join keys must have the same length")
-	} else if rows > apps.MaxKeys || rows*columns > apps.MaxValues {
+		return answer.Invalid(registry.InvalidKey, "entities", "the lists of all join keys must have the same length")
+	} else if rows > registry.MaxKeys || rows*columns > read.MaxValues {
 		return errTooLarge()
 	}
 	return nil
@@ -109,7 +111,7 @@ func (s *Service) viewsOf(ctx context.Context, req *pb.GetOnlineFeaturesRequest)
 	case len(req.Features) == 0:
 		return nil, answer.Invalid(answer.MalformedRequest, "features",
 			"is empty; list them as VIEW:FEATURE, or name a feature_service")
-	case len(req.Features) > apps.MaxValues:
+	case len(req.Features) > read.MaxValues:
 		return nil, errTooLarge()
 	}
 	byName := map[string]*view{}
@@ -145,7 +147,7 @@ func nameResults(views []*view, full bool) error {
 	return nil
 }
 
-func (s *Service) load(ctx context.Context, app string) (*apps.App, error) {
+func (s *Service) load(ctx context.Context, app string) (*registry.App, error) {
 	if err := s.Guard.Authorize(ctx, auth.Read, api.Target{App: app}); err != nil {
 		return nil, err
 	}
@@ -172,7 +174,7 @@ func (s *Service) read(ctx context.Context, v *view, columns []*pb.Column,
 		return nil, nil, err
 	}
 	req := &appv1.GetFeaturesRequest{App: app, Entity: name, Keys: keys, Features: v.features}
-	res, newest, err := s.Apps.DatedFeatures(ctx, req)
+	res, newest, err := s.Reads.DatedFeatures(ctx, req)
 	for _, at := range newest {
 		times = append(times, timestamppb.New(time.UnixMicro(at)))
 	}
@@ -196,7 +198,8 @@ func keysOf(entity *plan.Entity, columns []*pb.Column) ([]string, error) {
 	names := joinKeys(entity, columns)
 	if names == nil {
 		fields := spec.Names(entity.Key)
-		return nil, answer.Invalid(apps.InvalidKey, "entities", "%s needs the join key %s, or %[1]s_key with keys as %[3]s",
+		return nil, answer.Invalid(registry.InvalidKey, "entities",
+			"%s needs the join key %s, or %[1]s_key with keys as %[3]s",
 			entity.Name, strings.Join(fields, " and "), strings.ToUpper(strings.Join(fields, "/")))
 	}
 	keys := make([]string, len(columns[0].Values))
@@ -222,6 +225,6 @@ func keysOf(entity *plan.Entity, columns []*pb.Column) ([]string, error) {
 }
 
 func errNotAKey(column string, row int) error {
-	return answer.Invalid(apps.InvalidKey, fmt.Sprintf("entities.%s[%d]", excerpt.Of(column), row),
+	return answer.Invalid(registry.InvalidKey, fmt.Sprintf("entities.%s[%d]", excerpt.Of(column), row),
 		"want a string, a 64-bit integer or a bool")
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/api"
-	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/base/excerpt"
 	"github.com/granary-dev/granary/internal/base/spelling"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -61,7 +61,7 @@ func (s *Service) resolve(ctx context.Context, n naming, name string) (app, enti
 			continue
 		}
 		a, err := s.Apps.Load(ctx, listing.Name)
-		if err != nil && answer.Of(err).Reason == apps.UnknownApp { // it is being deleted
+		if err != nil && answer.Of(err).Reason == registry.UnknownApp { // it is being deleted
 			continue
 		} else if err != nil {
 			return "", "", err
@@ -113,7 +113,7 @@ func (s *Service) viewsOfService(ctx context.Context, service string, columns []
 		}
 	}
 	if views == nil {
-		return nil, answer.Invalid(apps.InvalidKey, "entities", "has the join key of no entity of %s; wanted: %s",
+		return nil, answer.Invalid(registry.InvalidKey, "entities", "has the join key of no entity of %s; wanted: %s",
 			app, strings.Join(wanted, ", or "))
 	}
 	return views, nil

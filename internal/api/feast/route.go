@@ -15,7 +15,7 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/api"
-	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/read"
 	"github.com/granary-dev/granary/internal/base/excerpt"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -37,7 +37,7 @@ func parse(_ *http.Request, body []byte, req *pb.GetOnlineFeaturesRequest) error
 			`want {"features": ["VIEW:FEATURE"], "entities": {"JOIN_KEY": [VALUE]}}: %s`, excerpt.Message(err.Error(), 256))
 	}
 	req.Features, req.FeatureService, req.FullFeatureNames = in.Features, in.FeatureService, in.FullFeatureNames
-	room := apps.MaxValues
+	room := read.MaxValues
 	for _, name := range slices.Sorted(maps.Keys(in.Entities)) {
 		column, err := parseColumn(name, in.Entities[name], room)
 		if err != nil {

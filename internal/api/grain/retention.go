@@ -9,7 +9,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/internal/api"
-	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/erase"
 	"github.com/granary-dev/granary/internal/apps/reviews"
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/broker"
@@ -24,13 +24,14 @@ var adminPolicy = api.Access{Action: auth.Admin, Target: policyTarget}
 
 // Retention serves RetentionService.
 type Retention struct {
-	Intake *intake.Intake
-	Shards shardcall.Caller
-	Kinds  *Kinds
-	Broker *broker.Broker
-	Apps   *apps.Service
-	Ask    api.AskHidden
-	Now    func() time.Time
+	Intake  *intake.Intake
+	Shards  shardcall.Caller
+	Kinds   *Kinds
+	Broker  *broker.Broker
+	Erase   *erase.Service
+	Reviews reviews.Service
+	Ask     api.AskHidden
+	Now     func() time.Time
 }
 
 // Methods implements [api.Service].
@@ -70,7 +71,7 @@ func (s *Retention) checkPolicyTarget(p *retention.Policy) *answer.Refusal {
 	if p.GetStream() != "" {
 		return s.Kinds.CheckStream(p.GetStream())
 	} else if name := p.GetKind(); name == app.CaseKind || name == review.KindName {
-		if _, ok := s.Apps.Grains.Catalog.Kind(name); ok {
+		if _, ok := s.Erase.Grains.Catalog.Kind(name); ok {
 			return nil // it is hidden, but holds copies of users' events
 		}
 	}
@@ -130,9 +131,9 @@ func (s *Retention) deleteGrain(ctx context.Context, req *v1.DeleteGrainRequest)
 	}
 	kind, unknown := s.Intake.Kind("grain", ref.Kind)
 	if unknown == nil && kind.Name == app.EntityKind {
-		return s.Apps.DeleteGrain(ctx, ref.Key)
+		return s.Erase.DeleteGrain(ctx, ref.Key)
 	} else if unknown == nil && kind.Name == reviews.Accounts {
-		return reviews.Service{Apps: s.Apps}.DeleteAccount(ctx, ref.Key)
+		return s.Reviews.DeleteAccount(ctx, ref.Key)
 	} else if unknown == nil && kind.Reserved() {
 		return nil, reservedKind("grain", kind.Name)
 	}

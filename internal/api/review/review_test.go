@@ -377,7 +377,7 @@ func TestCasesOfAMissingAccount(t *testing.T) {
 	t.Parallel()
 	catalog := testapp.Catalog(account.Kind.MustDefine(), merchant.Kind.MustDefine())
 	n := testnode.Start(t, node.Options{Catalog: catalog, Shards: 2})
-	s := reviews.Service{Apps: apps.New(catalog, n.Router(), shardcall.SystemClock{})}
+	s := apps.New(catalog, n.Router(), shardcall.SystemClock{}).Reviews
 	ctx, c := t.Context(), s.Apps.Grains
 	must := func(_ any, err error) {
 		t.Helper()

@@ -12,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/apps/reviews"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/testkit"
@@ -196,11 +197,11 @@ func TestMarksDuringAnUpgrade(t *testing.T) {
 	catalog, ctx, d := testapp.Catalog(), t.Context(), desk{Client: testapp.New(t, nil)}
 	n := testnode.Start(t, node.Options{Catalog: catalog})
 	mixed := catalog.WithActive(func(string) uint32 { return 1 })
-	s := reviews.Service{Apps: apps.New(mixed, n.Router(), shardcall.SystemClock{})}
-	file, err := s.Apps.Parse(ctx, labelled, nil, apps.Anyone)
+	s := apps.New(mixed, n.Router(), shardcall.SystemClock{}).Reviews
+	file, err := s.Apps.Parse(ctx, labelled, nil, registry.Anyone)
 	d.must(file, err)
 	d.must(s.Apps.Apply(ctx, file, false, ""))
-	d.must(s.Apps.Send(ctx, &appv1.SendEventsRequest{App: "pay", Event: "payment",
+	d.must(s.Ingest.Send(ctx, &appv1.SendEventsRequest{App: "pay", Event: "payment",
 		Events: []string{payment("a", 1, "ada", "x", 100)}}))
 	var cases []*pb.Case
 	testkit.Eventually(t, "the case", func() bool {
@@ -220,7 +221,7 @@ func TestMarksDuringAnUpgrade(t *testing.T) {
 		t.Errorf("the case is %v", res.Case)
 	}
 	testkit.Eventually(t, "the label", func() bool {
-		explained, err := s.Apps.Explain(ctx, &appv1.ExplainDecisionRequest{App: "pay", Id: "a"})
+		explained, err := s.Reads.Explain(ctx, &appv1.ExplainDecisionRequest{App: "pay", Id: "a"})
 		return err == nil && len(explained.Labels) == 1
 	})
 }

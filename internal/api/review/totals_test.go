@@ -10,6 +10,7 @@ import (
 	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/apps/reviews"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/review"
@@ -39,9 +40,9 @@ func TestTotalsReadEachShardOnce(t *testing.T) {
 	const shards, cases = 2, 600
 	catalog, ctx, d := testapp.Catalog(), t.Context(), desk{Client: testapp.New(t, nil)}
 	router := &countingRouter{Router: testnode.Start(t, node.Options{Catalog: catalog, Shards: shards}).Router()}
-	s := reviews.Service{Apps: apps.New(catalog, router, shardcall.SystemClock{})}
+	s := apps.New(catalog, router, shardcall.SystemClock{}).Reviews
 	apply := func(source string) {
-		file, err := s.Apps.Parse(ctx, source, nil, apps.Anyone)
+		file, err := s.Apps.Parse(ctx, source, nil, registry.Anyone)
 		d.must(file, err)
 		d.must(s.Apps.Apply(ctx, file, false, ""))
 		d.must(s.Apps.LoadFresh(ctx, "pay"))
@@ -51,14 +52,14 @@ func TestTotalsReadEachShardOnce(t *testing.T) {
 	for i := range cases {
 		batch.Events = append(batch.Events, payment(fmt.Sprint(i), i, fmt.Sprint("c", i), fmt.Sprint("d", i%20), 100+i))
 	}
-	d.must(s.Apps.Send(ctx, batch))
+	d.must(s.Ingest.Send(ctx, batch))
 	testkit.Eventually(t, "every case", func() bool {
 		all, _, err := s.List(ctx, sources, &pb.ListCasesRequest{}, "", cases)
 		return err == nil && len(all) == cases
 	})
 
 	mixed := catalog.WithActive(func(string) uint32 { return 2 })
-	upgrading := reviews.Service{Apps: apps.New(mixed, router, shardcall.SystemClock{})}
+	upgrading := apps.New(mixed, router, shardcall.SystemClock{}).Reviews
 	for i, req := range []*pb.ListCasesRequest{{State: open}, {Key: "d1"}, {Rule: "large", Order: pb.Order_ORDER_AMOUNT}} {
 		req.Totals = true
 		poll := func(s reviews.Service) (string, int64) {

@@ -44,7 +44,7 @@ type Service struct {
 	Catalog *grains.Catalog
 	Scanner *scan.Cluster
 	Broker  *broker.Broker
-	Apps    *apps.Service
+	Apps    *apps.Services
 	Guard   *api.Guard
 	Life    *api.Lifecycle
 	// These fill the system tables.

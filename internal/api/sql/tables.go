@@ -34,7 +34,7 @@ func (s *Service) catalogFor(ctx context.Context, statement string) (*sql.Catalo
 
 // withApps reads only the apps that a statement may name, or all if it is empty.
 func (s *Service) withApps(ctx context.Context, catalog *sql.Catalog, statement string) (*sql.Catalog, error) {
-	listings, err := s.Apps.LoadIndex(ctx) // a query that uses no app must not need the index's shard
+	listings, err := s.Apps.Registry.LoadIndex(ctx) // a query that uses no app must not need the index's shard
 	if err != nil {
 		return nil, err
 	}
@@ -43,10 +43,10 @@ func (s *Service) withApps(ctx context.Context, catalog *sql.Catalog, statement 
 		if statement != "" && !sql.MayName(statement, l.Name) {
 			continue
 		}
-		if a, err := s.Apps.Read(ctx, l.Name); err != nil {
+		if a, err := s.Apps.Registry.Read(ctx, l.Name); err != nil {
 			return nil, err
 		} else if a.App != nil {
-			all = append(all, sql.App{App: a, Service: s.Apps, Scanner: s.Scanner})
+			all = append(all, sql.App{App: a, Services: s.Apps, Scanner: s.Scanner})
 		}
 	}
 	return catalog.WithApps(all...), nil

@@ -9,7 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
@@ -22,7 +22,7 @@ const readTimeout = time.Second
 // would miss the first increment of a new series. Those that were removed are forgotten.
 type Collector struct {
 	*Counter
-	Apps *apps.Service
+	Apps *registry.Registry
 }
 
 // Describe implements [prometheus.Collector].

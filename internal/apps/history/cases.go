@@ -17,7 +17,7 @@ var _ training.Cases = (*Reader)(nil)
 
 // HasUniqueIDs implements [training.Cases].
 func (r *Reader) HasUniqueIDs(ctx context.Context, file *appv1.Spec, event string) (bool, error) {
-	return r.Service.HasUniqueIDs(ctx, r.App, file, event)
+	return r.Locate.HasUniqueIDs(ctx, r.App, file, event)
 }
 
 // LabelMayHaveWaited implements [training.Cases]. A case tells its tally when an event finds a waiting label.
@@ -26,7 +26,7 @@ func (r *Reader) LabelMayHaveWaited(ctx context.Context, label uint32, since int
 	wasActive := func(l *pb.LabelVersion) bool {
 		return l.Id == label && (l.Since == state.Created || since > state.Changed)
 	}
-	if !slices.ContainsFunc(state.Active.Labels, wasActive) || !r.Service.TalliesAreCurrent(ctx, state.Active.Spec.App) {
+	if !slices.ContainsFunc(state.Active.Labels, wasActive) || !r.Locate.TalliesAreCurrent(ctx, state.Active.Spec.App) {
 		return true, nil
 	}
 	request := scan.Request{Source: scan.Events, Name: app.TallyKind, Keys: scan.Prefix(state.Active.Spec.App + "/"),

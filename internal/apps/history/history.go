@@ -10,7 +10,9 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/apps/locate"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/apps/training"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/query/scan"
@@ -25,8 +27,8 @@ func Request(name string, types ...string) scan.Request {
 
 // Reader is the [training.Source] of an app. It is safe for concurrent use.
 type Reader struct {
-	App     *apps.App
-	Service *apps.Service
+	App     *registry.App
+	Locate  *locate.Service
 	Scanner *scan.Cluster
 	// At is as in [scan.Request], and Scanned counts the records that were read.
 	At      int64
@@ -40,8 +42,9 @@ type Reader struct {
 
 // Deleted returns the function for [training.Query.Deleted].
 func (r *Reader) Deleted(ctx context.Context) (func(key string) int64, error) {
-	deletions, err := r.Service.Deletions(ctx, r.App.Active.Spec.App)
-	return func(key string) int64 { return deletions[app.KeyHash(key)] }, err
+	var deletions entities.Deletions
+	err := deletions.Update(ctx, r.Locate.Grains, r.App.Active.Spec.App)
+	return func(key string) int64 { return deletions.Times[app.KeyHash(key)] }, err
 }
 
 // ExpiredBefore returns the function for [training.Query.ExpiredBefore]. The version need not have been applied.
@@ -49,7 +52,7 @@ func (r *Reader) ExpiredBefore(v *pb.Version) func(*pb.SeriesSpec) int64 {
 	return func(series *pb.SeriesSpec) int64 {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		return max(r.expiredBefore, app.ExpiredWithOwners(r.App.State, v, series, r.Service.Now().UnixMicro()))
+		return max(r.expiredBefore, app.ExpiredWithOwners(r.App.State, v, series, r.Locate.Apps.Now().UnixMicro()))
 	}
 }
 
@@ -110,7 +113,7 @@ func (r *Reader) selection(ctx context.Context, ranges []training.Range) (select
 	for _, wanted := range ranges {
 		events := scan.AppEvents{App: active.App, Type: wanted.Type, Time: scan.Interval{From: wanted.ArrivedFrom}}
 		if wanted.From != 0 || wanted.To != 0 {
-			same, err := r.Service.HasSameTime(ctx, r.App, cmp.Or(wanted.Spec, active), wanted.Type)
+			same, err := r.Locate.HasSameTime(ctx, r.App, cmp.Or(wanted.Spec, active), wanted.Type)
 			if err != nil {
 				return nil, err
 			}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/query/scan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -42,21 +42,21 @@ func (r *Reader) withoutRetracted(ctx context.Context, rows []scan.Row, limit in
 	if err != nil || candidates == nil {
 		return rows, err
 	}
-	retracted, err := r.Service.Retracted(ctx, candidates)
+	retracted, err := entities.Retracted(ctx, r.Locate.Grains, candidates)
 	return slices.DeleteFunc(slices.Clone(rows), func(row scan.Row) bool { return retracted[recordID(&row)] }), err
 }
 
-func recordID(row *scan.Row) apps.RecordID {
-	return apps.RecordID{Owner: string(row.Key), Seq: row.Seq}
+func recordID(row *scan.Row) entities.RecordID {
+	return entities.RecordID{Owner: string(row.Key), Seq: row.Seq}
 }
 
 // candidates returns the records that may be retracted.
-func (r *Reader) candidates(ctx context.Context, rows []scan.Row, limit int) (ids []apps.RecordID, _ error) {
+func (r *Reader) candidates(ctx context.Context, rows []scan.Row, limit int) (ids []entities.RecordID, _ error) {
 	known := &r.retractions
 	known.Lock()
 	defer known.Unlock()
 	if !known.checked {
-		first, err := r.Service.FirstRetraction(ctx, r.App.Active.Spec.App)
+		first, err := entities.FirstRetraction(ctx, r.Locate.Grains, r.App.Active.Spec.App)
 		if err != nil {
 			return nil, err
 		}
@@ -90,7 +90,7 @@ func (r *Reader) extendIndex(ctx context.Context, from int64) error {
 	if index.covers(from) {
 		return nil
 	}
-	age := max(0, r.Service.Now().UnixMicro()-from)
+	age := max(0, r.Locate.Apps.Now().UnixMicro()-from)
 	from = max(1, from-age/4) // the records of the other shards then rarely need another scan
 	request := Request(r.App.Active.Spec.App, app.RetractEventType)
 	request.Time = scan.Interval{From: from, To: index.from}

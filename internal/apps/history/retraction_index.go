@@ -7,7 +7,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/query/scan"
@@ -17,7 +17,7 @@ import (
 const (
 	// deliveryLag allows for the time between an owner's turn and its effect on other entities. That may also come
 	// first, through a hold or a batch.
-	deliveryLag = int64(apps.MaxDeliveryWait / time.Microsecond)
+	deliveryLag = int64(shardcall.MaxPollTime / time.Microsecond)
 	recordBits  = 1 << 24
 	// maxSpans bounds an index to about 30 MiB. Further retractions count for all keys.
 	maxSpans = 1 << 18

@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/kinds/review"
@@ -79,10 +79,10 @@ func (s Service) Get(ctx context.Context, name string) (*reviewv1.GetCaseRespons
 	return s.explainEvent(ctx, a, res.Case, r.Opened)
 }
 
-func (s Service) explainEvent(ctx context.Context, a *apps.App, c *reviewv1.Case, o *pb.OpenReview,
+func (s Service) explainEvent(ctx context.Context, a *registry.App, c *reviewv1.Case, o *pb.OpenReview,
 ) (*reviewv1.GetCaseResponse, error) {
 	addColumns(c, a.App, o.Event)
-	explained, err := s.Apps.ExplainCase(ctx, a, &pb.Case{Opened: o.Event})
+	explained, err := s.Reads.ExplainCase(ctx, a, &pb.Case{Opened: o.Event})
 	if err != nil {
 		return nil, err
 	}

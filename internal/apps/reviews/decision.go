@@ -7,7 +7,8 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/read"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/base/excerpt"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -21,18 +22,18 @@ import (
 // decision is a decided event of an app, which need not be in the queue.
 type decision struct {
 	*pb.Case
-	app *apps.App
+	app *registry.App
 	// queued is the name of its case. It is empty if the decision opened none, or if that has expired.
 	queued string
 }
 
 func (s Service) findDecision(ctx context.Context, id *appv1.ExplainDecisionRequest) (*decision, error) {
-	a, c, err := s.Apps.FindCase(ctx, id)
+	a, c, err := s.Reads.FindCase(ctx, id)
 	if err != nil {
 		return nil, err
 	}
 	if c.Opened.Judgment.GetDecision() == nil {
-		return nil, answer.InvalidCode(codes.NotFound, apps.UnknownDecision, "decision",
+		return nil, answer.InvalidCode(codes.NotFound, read.UnknownDecision, "decision",
 			"the event %q was stored without a decision", excerpt.Of(id.Id))
 	}
 	d := &decision{Case: c, app: a}
@@ -117,7 +118,7 @@ func (s Service) markDecision(ctx context.Context, req *reviewv1.MarkCaseRequest
 	case req.Note != "":
 		return answer.Invalid(InvalidNote, "note", "cannot be stored, because the decision is not in the review queue")
 	}
-	_, err = s.Apps.Send(ctx, &appv1.SendEventsRequest{App: req.Decision.App, Event: spec.LabelEvent(label),
+	_, err = s.Ingest.Send(ctx, &appv1.SendEventsRequest{App: req.Decision.App, Event: spec.LabelEvent(label),
 		Events: []string{labelJSON(r.Opened, s.newMark(r, req, reviewer))}, WaitAll: true})
 	return err
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/cluster/expiry"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/review"
@@ -50,7 +50,7 @@ func (s Service) DeleteAccount(ctx context.Context, key string) (*v1.DeleteGrain
 
 // awaitOpened returns once the cases that an account has opened exist.
 func (s Service) awaitOpened(ctx context.Context, account grains.Ref) error {
-	err := s.Apps.AwaitDelivery(ctx, apps.Barrier{s.Apps.Grains.Table().Shard("", account.Kind, account.Key): 0})
+	err := s.Barrier.AwaitShards(ctx, s.Apps.Grains.Table().Shard("", account.Kind, account.Key))
 	if err != nil && answer.Of(err).RetryAfter > 0 {
 		return answer.Outcome(actors.Unavailable, "the account's cases in the review queue are not deleted yet, because a "+
 			"shard is unavailable; check granary status and repeat the deletion")
@@ -63,7 +63,7 @@ func (s Service) removeAllOf(ctx context.Context, account grains.Ref) error {
 	filter := &reviewv1.ListCasesRequest{Entity: Accounts, Key: account.Key}
 	for after, more := "", true; more && err == nil; more = after != "" {
 		var cases []*reviewv1.Case
-		cases, after, err = s.List(ctx, []string{Accounts}, filter, after, apps.MaxEvents)
+		cases, after, err = s.List(ctx, []string{Accounts}, filter, after, registry.MaxEvents)
 		keys := make([]string, len(cases))
 		for i, c := range cases {
 			keys[i] = c.Name

@@ -8,7 +8,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/kinds/review"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
@@ -31,11 +31,11 @@ type search struct {
 	done    bool
 	cost    int
 	// loaded has the apps of the cases so far, by source.
-	loaded map[string]*apps.App
+	loaded map[string]*registry.App
 }
 
 func (s Service) newSearch(sources []string, filter *reviewv1.ListCasesRequest, after string) *search {
-	return &search{Service: s, sources: sources, filter: filter, after: after, loaded: map[string]*apps.App{}}
+	return &search{Service: s, sources: sources, filter: filter, after: after, loaded: map[string]*registry.App{}}
 }
 
 // PositionOf returns the position of a case in a listing.
@@ -119,10 +119,10 @@ func (q *search) read(ctx context.Context, keys []string) (cases []*reviewv1.Cas
 			continue
 		}
 		c, e := summarize(keys[i], r), r.Opened.Event
-		var a *apps.App
+		var a *registry.App
 		if e != nil {
 			a, err = q.appOf(ctx, c.Source)
-			if err != nil && answer.Of(err).Reason == apps.UnknownApp { // it is being deleted
+			if err != nil && answer.Of(err).Reason == registry.UnknownApp { // it is being deleted
 				continue
 			} else if err != nil {
 				return nil, err
@@ -141,7 +141,7 @@ func (q *search) read(ctx context.Context, keys []string) (cases []*reviewv1.Cas
 }
 
 // appOf gives all cases of a listing the same version of their app.
-func (q *search) appOf(ctx context.Context, source string) (_ *apps.App, err error) {
+func (q *search) appOf(ctx context.Context, source string) (_ *registry.App, err error) {
 	if q.loaded[source] == nil {
 		q.loaded[source], err = q.Apps.Load(ctx, strings.TrimPrefix(source, AppPrefix))
 	}

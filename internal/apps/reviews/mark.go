@@ -9,8 +9,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/apps/capability"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -92,7 +92,7 @@ func (s Service) labelPayment(ctx context.Context, o *pb.OpenReview, m *pb.MarkR
 }
 
 // labelOf returns the name of the label that a mark sends, or "".
-func labelOf(a *apps.App, o *pb.OpenReview) string {
+func labelOf(a *registry.App, o *pb.OpenReview) string {
 	if label := app.ReviewLabel(a.Active.Event(o.Event.Event.Type)); label != nil && !o.Repeat {
 		return label.Name
 	}
@@ -121,7 +121,7 @@ func (s Service) markEvent(ctx context.Context, name string, o *pb.OpenReview, m
 	}
 	// Version 1 of the kind neither publishes nor sends, so the label goes first, as an account's does.
 	if e := verdict.Event; e != nil {
-		_, err = s.Apps.Send(ctx, &appv1.SendEventsRequest{App: a.Active.Spec.App, Event: e.Type, Events: []string{e.Json}})
+		_, err = s.Ingest.Send(ctx, &appv1.SendEventsRequest{App: a.Active.Spec.App, Event: e.Type, Events: []string{e.Json}})
 	}
 	if err != nil {
 		return err

@@ -13,7 +13,10 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/barrier"
+	"github.com/granary-dev/granary/internal/apps/ingest"
+	"github.com/granary-dev/granary/internal/apps/read"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/base/excerpt"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/review"
@@ -37,7 +40,12 @@ const (
 )
 
 // Service is safe for concurrent use.
-type Service struct{ Apps *apps.Service }
+type Service struct {
+	Apps    *registry.Registry
+	Barrier *barrier.Waiter
+	Ingest  *ingest.Service
+	Reads   *read.Service
+}
 
 // SourceOf returns the source of the case with a name, which is its grain's key.
 func SourceOf(name string) string {

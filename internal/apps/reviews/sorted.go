@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/apps/capability"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
 )
 
@@ -66,7 +66,7 @@ func (q *search) fromIndexes(ctx context.Context, after string, limit int) (*sum
 	all, order := &summary{sums: totals{}}, orderingOf(q.filter)
 	for _, source := range q.sources {
 		responses, err := q.readIndexes(ctx, source, after, limit)
-		if err != nil && answer.Of(err).Reason != apps.UnknownApp { // an app that is being deleted has no cases
+		if err != nil && answer.Of(err).Reason != registry.UnknownApp { // an app that is being deleted has no cases
 			return nil, err
 		}
 		for _, res := range responses {

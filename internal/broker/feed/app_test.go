@@ -237,7 +237,7 @@ func TestSubscriptionOutlastsItsApp(t *testing.T) {
 	f.await(2, 0)
 	must(f.app.DeleteApp(t.Context(), &appv1.DeleteAppRequest{App: "shop"}))
 	f.publish(order("", "ada", 3))
-	must(0, apps.New(f.options.Catalog, router, shardcall.SystemClock{}).Purge(t.Context(), "shop"))
+	must(0, apps.New(f.options.Catalog, router, shardcall.SystemClock{}).Erase.Purge(t.Context(), "shop"))
 	f.app.Apply(shop)
 	f.await(3, 0)
 	f.wantUser("ada", 1, 3)
@@ -340,8 +340,8 @@ func TestAppSubscriptionWaitsForTheUpgrade(t *testing.T) {
 		}
 		return 0
 	})
-	b := broker.New(catalog, nil, shardcall.SystemClock{})
-	b.Apps = apps.New(catalog, nil, shardcall.SystemClock{})
+	b := broker.New(catalog, nil, shardcall.SystemClock{}).Ingest
+	b.Apps = apps.New(catalog, nil, shardcall.SystemClock{}).Ingest
 	_, err := b.CreateSubscription(t.Context(), &pb.CreateSubscriptionRequest{Subscription: toApp("t", "shop", "order")})
 	if err == nil || answer.Of(err).Reason != answer.UpgradePending {
 		t.Errorf("got %v, want %s", err, answer.UpgradePending)

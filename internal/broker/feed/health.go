@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/kinds/queue"
@@ -38,7 +38,7 @@ var (
 		return "view " + name + " is failing and makes no progress", "read the error with granary view show " + name
 	}}
 	pushFeed = &Type{"push_failing", func(name string, err error) (_, _ string) {
-		if reason := answer.Of(err).Reason; reason == apps.UnknownApp || reason == apps.UnknownEvent {
+		if reason := answer.Of(err).Reason; reason == registry.UnknownApp || reason == registry.UnknownEvent {
 			return "push subscription " + name + " is waiting, because its app or event does not exist",
 				"apply an app with that event, or delete the subscription"
 		}

@@ -14,14 +14,14 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/gateway/intake"
-	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/cli"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	treesv1 "github.com/granary-dev/granary/proto/granary/trees/v1"
 )
 
 const (
-	// maxModelFile is above the limit that [apps.ReadModel] reports.
+	// maxModelFile is above the limit that [registry.ReadModel] reports.
 	maxModelFile = 64 << 20
 	// requestOverhead leaves room for a request's other fields.
 	requestOverhead = 4 << 10
@@ -50,7 +50,7 @@ func (f *File) readModel(dir, path string) (digest string, _ []*treesv1.Input, _
 	if err != nil {
 		return "", nil, err
 	}
-	digest, model, err := apps.ReadModel(data)
+	digest, model, err := registry.ReadModel(data)
 	f.Models[digest], f.contents[digest] = model, data
 	return digest, model.GetInputs(), err
 }

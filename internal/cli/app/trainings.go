@@ -8,7 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/monitor"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/apps/stats"
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -83,7 +84,7 @@ func trainingState(h *appv1.ModelHistory, t *appv1.ModelTraining) string {
 }
 
 func warnOfModel(a *cli.App, name string, h *appv1.ModelHistory) {
-	p, found := apps.ModelProblem(name, h)
+	p, found := monitor.ModelProblem(name, h)
 	if found {
 		fmt.Fprintf(a.Err, "warning: %s\n  %s\n", p.Message, p.Remedy)
 	}
@@ -112,7 +113,7 @@ they are alike. To go back, accept the earlier baseline.
 JSON output: name, trainings, live, baseline, pin and holdReason.`,
 		Example:           "  granary app accept payments risk 12",
 		Args:              cli.ExactArgs(3, "an app, a model and the number of a training"),
-		ValidArgsFunction: Complete(t, func(s *appv1.Spec) []string { return spec.Names(apps.LearntModels(s)) }),
+		ValidArgsFunction: Complete(t, func(s *appv1.Spec) []string { return spec.Names(registry.LearntModels(s)) }),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			number, err := strconv.ParseUint(args[2], 10, 32)
 			if err != nil {

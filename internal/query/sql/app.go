@@ -9,6 +9,7 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	appplan "github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -19,9 +20,9 @@ import (
 
 // App is an app, with the services that its tables need.
 type App struct {
-	*apps.App
-	Service *apps.Service
-	Scanner *scan.Cluster
+	*registry.App
+	Services *apps.Services
+	Scanner  *scan.Cluster
 }
 
 func (a App) name() string { return a.Active.Spec.App }

@@ -115,7 +115,7 @@ func (r *entityReader) chooseTime() error {
 	case r.At != 0:
 		r.at = time.UnixMicro(r.At)
 	default:
-		r.at, r.now = r.Service.Now(), true
+		r.at, r.now = r.Services.Registry.Now(), true
 	}
 	return nil
 }
@@ -135,7 +135,7 @@ func (r *entityReader) chooseQueries(ctx context.Context) error {
 		}
 		r.queries, r.slots = append(r.queries, q), append(r.slots, slot)
 	}
-	current, err := r.Service.Load(ctx, r.name()) // a view keeps its statement
+	current, err := r.Services.Registry.Load(ctx, r.name()) // a view keeps its statement
 	if err != nil {
 		return err
 	}
@@ -194,7 +194,7 @@ func (r *entityReader) values(ctx context.Context, row *scan.Row) ([]any, error)
 	if r.now {
 		req.At = max(req.At, row.Time)
 	}
-	features, err := r.Service.Evaluate(ctx, r.Layout(r.entity.Name), req, state, row.Seq)
+	features, err := r.Services.Reads.Evaluate(ctx, r.Layout(r.entity.Name), req, state, row.Seq)
 	if err != nil {
 		return nil, err
 	}

@@ -88,7 +88,7 @@ func (a App) remaining(ctx context.Context, r *read) iter.Seq2[batch, error] {
 	}
 	reader := run.histories[a.name()]
 	if reader == nil {
-		reader = &history.Reader{App: a.App, Service: a.Service, Scanner: a.Scanner, Scanned: run.Scanned}
+		reader = &history.Reader{App: a.App, Locate: a.Services.Locate, Scanner: a.Scanner, Scanned: run.Scanned}
 		run.histories[a.name()] = reader
 	}
 	return func(yield func(batch, error) bool) {

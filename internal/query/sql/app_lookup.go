@@ -9,8 +9,8 @@ import (
 	"github.com/ncruces/go-sqlite3"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/apps/history"
+	"github.com/granary-dev/granary/internal/apps/locate"
 	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	appplan "github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -51,9 +51,9 @@ func (s storedEvents) markFields(columns []column) {
 
 // lookups is what one run has learnt about a table. Its answers do not change, so all values of an IN are read alike.
 type lookups struct {
-	apps.Invariants
+	locate.Invariants
 	// locator is nil after a failure. The scan reports the cause if it persists.
-	locator *apps.Locator
+	locator *locate.Locator
 	ids     map[string]location
 }
 
@@ -98,7 +98,7 @@ func (s storedEvents) lookups(r *read) *lookups {
 	defer pace.Resume(run.ctx)
 	l := &lookups{ids: map[string]location{}}
 	run.lookups[r.table] = l
-	locator, err := s.Service.NewLocator(ctx, s.App.App, s.event)
+	locator, err := s.Services.Locate.NewLocator(ctx, s.App.App, s.event)
 	if err == nil {
 		l.locator, l.Invariants = locator, locator.Invariants
 	}

@@ -68,7 +68,8 @@ func (a App) trainingTable(e *appplan.Event) *Table {
 // trainingSet applies only the conditions on the event time, because a row may depend on any earlier event.
 func (a App) trainingSet(ctx context.Context, r *read, e *appplan.Event, yield func(batch, error) bool) (err error) {
 	flagger := newFlagger(r)
-	events := &history.Reader{App: a.App, Service: a.Service, Scanner: a.Scanner, At: r.At, Scanned: r.s.run.Scanned}
+	events := &history.Reader{App: a.App, Locate: a.Services.Locate, Scanner: a.Scanner, At: r.At,
+		Scanned: r.s.run.Scanned}
 	q := training.Query{App: a.App.App, Event: e, WithJSON: r.uses(jsonSlot), From: r.EventTime.From / 1000,
 		ExpiredBefore: events.ExpiredBefore(a.State.Active), Reserve: r.s.files.reserve, Progress: r.s.run.Progress}
 	if r.EventTime.To != 0 {
@@ -86,7 +87,7 @@ func (a App) trainingSet(ctx context.Context, r *read, e *appplan.Event, yield f
 		return err
 	}
 	if len(a.Active.Spec.Lists) > 0 && slices.ContainsFunc(q.Columns, e.IsDerived) {
-		q.Lists, err = a.Service.Lists.Read(ctx, a.Active.Spec)
+		q.Lists, err = a.Services.Lists.Read(ctx, a.Active.Spec)
 		if err != nil {
 			return err
 		}

@@ -1,0 +1,337 @@
+package backfill
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/apps/capability"
+	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/base/pace"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/query/scan"
+	"github.com/granary-dev/granary/persistence/entry"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+const (
+	// An advance ends with the event that reaches maxAdvanceBytes.
+	maxAdvanceBytes = 256 << 10
+	// Beside calls, it ends with the event that reaches contendedSends. Each send may load a grain ahead of a call.
+	contendedSends = 64
+	// sendCPU is an estimate of what a send costs its target.
+	sendCPU = 100 * time.Microsecond
+	// An update ends with the event that reaches maxVisits, so that one turn can send its pairs.
+	maxVisits = (grains.MaxEffects - spec.MaxPairings*aggregate.MaxListSends) / aggregate.MaxVisitSends
+)
+
+// refill turns a page of the journal into the samples and labels of a backfill.
+type refill struct {
+	since, now int64
+	events     []missedEvent
+	// aged has each key with a TTL that an event older than the TTL reaches.
+	aged map[string]*pb.Entity
+	// quoting says that some samples would outlive an owner that is deleted before they arrive.
+	quoting bool
+}
+
+// missedEvent was routed without the series of the backfill.
+type missedEvent struct {
+	position entry.Position
+	arrived  int64
+	owner    uint64 // the hash of its grain key
+	fact     plan.Fact
+	// targets has those of the event, and of the items that it has shown.
+	targets []missedTarget
+	aliases []plan.Alias
+	// opening is nil unless the event can get a new label. given has the new labels that it gives.
+	opening *pb.Opening
+	given   []*pb.Labelling
+}
+
+// missedTarget is a grain that an event reaches.
+type missedTarget struct {
+	*plan.Target
+	key string
+	row plan.Row
+	at  int64
+}
+
+func (w *worker) addTargets(e *missedEvent, targets []*plan.Target, event *pb.Event) {
+	if len(targets) == 0 {
+		return
+	}
+	declared := w.app.Pending.Event(event.Type)
+	row := declared.DefaultTime(declared.Read(event.Json), e.arrived)
+	at := declared.Time(row, e.arrived)
+	if cutoff := app.CutoffOf(w.state.Cutoffs, event.Type); cutoff != 0 && at < cutoff {
+		return
+	}
+	e.aliases = append(e.aliases, declared.Aliases(event.Json, row)...)
+	for _, t := range targets {
+		if key := t.GrainKey(row); key != "" {
+			e.targets = append(e.targets, missedTarget{t, key, row, at})
+		}
+		for key, item := range t.Lines(row) { // these may be gone too
+			e.targets = append(e.targets, missedTarget{item, key, row, at})
+		}
+	}
+}
+
+// maxSends bounds what the event adds to an advance. The items of a list share most of their keys.
+func (e *missedEvent) maxSends() int {
+	keys := map[string]bool{}
+	for _, t := range e.targets {
+		keys[t.key] = true
+	}
+	return len(keys) + 1 + len(e.given)
+}
+
+func sendsOf(e *pb.Advance) int { return len(e.Deliveries) + len(e.Openings) + len(e.Labels) }
+
+// newRefill parses the rows that a range has not used yet.
+func (w *worker) newRefill(ctx context.Context, rows []scan.Row, r *pb.Range) (*refill, error) {
+	b := &refill{since: w.part.Since, now: w.Apps.Now().UnixMicro(), aged: map[string]*pb.Entity{}}
+	b.quoting = capability.Forgetting.ActiveIn(w.Grains.Catalog) && len(w.app.Quoting()) > 0
+	version, used := w.app.Pending, entry.Position{Index: r.UsedIndex, Ordinal: r.UsedOrdinal}
+	targets, labels := newTargets(version, b.since), w.app.FillsLabels()
+	needsDecisions := slices.ContainsFunc(version.Entities, func(e *plan.Entity) bool {
+		return slices.ContainsFunc(e.Features, spec.OfDecisions)
+	})
+	retracted, err := w.retractedAmong(ctx, rows)
+	if err != nil {
+		return nil, err
+	}
+	for i := range rows {
+		pace.Yield(ctx)
+		row := &rows[i]
+		applied, provisional := RoutedWith(row.Value)
+		if row.Outcome != scan.Applied || provisional || applied < w.app.State.Created || applied >= b.since ||
+			!used.Less(row.Position) || retracted[entities.RecordID{Owner: string(row.Key), Seq: row.Seq}] {
+			continue
+		}
+		record, err := storedEvent(row)
+		if err != nil {
+			return nil, fmt.Errorf("the record at index %d is not a valid event: %w", row.Position.Index, err)
+		}
+		if needsDecisions {
+			err = w.recoverDecision(ctx, record, string(row.Key))
+		}
+		if err != nil {
+			return nil, err
+		}
+		stored := record.Event
+		arrived := cmp.Or(stored.GetMark().GetArrived(), record.Arrived)
+		e := missedEvent{position: row.Position, arrived: arrived, owner: app.KeyHash(string(row.Key)),
+			fact: plan.FactOf(stored, record.Decision)}
+		w.addTargets(&e, targets[stored.GetType()], stored)
+		if shown := targets[spec.ShownEvent(stored.GetType())]; len(shown) > 0 {
+			for i := range stored.GetRanked().GetRanking().GetItems() {
+				w.addTargets(&e, shown, plan.Shown(stored, i))
+			}
+		}
+		if labels && stored != nil {
+			if err := w.addLabels(&e, stored, row); err != nil {
+				return nil, fmt.Errorf("the record at index %d has no valid routing: %w", row.Position.Index, err)
+			}
+		}
+		if len(e.targets)+len(targets[stored.GetType()]) == 0 && e.opening == nil && len(e.given) == 0 {
+			continue
+		}
+		b.events = append(b.events, e)
+		for _, t := range e.targets {
+			if b.predatesTTL(t, arrived) {
+				b.aged[t.key] = nil
+			}
+		}
+	}
+	return b, entities.Inspect(ctx, w.Grains, b.aged)
+}
+
+func (w *worker) retractedAmong(ctx context.Context, rows []scan.Row) (map[entities.RecordID]bool, error) {
+	if !w.retractions {
+		return nil, nil
+	}
+	ids := make([]entities.RecordID, len(rows))
+	for i := range rows {
+		ids[i] = entities.RecordID{Owner: string(rows[i].Key), Seq: rows[i].Seq}
+	}
+	return entities.Retracted(ctx, w.Grains, ids)
+}
+
+// recoverDecision completes a Recheck from its case. Version 1 of the entity kind did not pass the decision on to it.
+func (w *worker) recoverDecision(ctx context.Context, e *pb.Recheck, owner string) error {
+	if e.Decision != nil || e.Undecided || e.Id == "" {
+		return nil
+	}
+	c := &pb.Case{}
+	err := w.Grains.Get(ctx, app.CaseGrain(plan.CaseKey(w.part.App, e.Event.GetType(), e.Id)), c)
+	if c.Opened.GetOwner() == owner && c.Opened.Arrived == e.Arrived {
+		e.Decision = c.Opened.Judgment.GetDecision()
+	}
+	return err
+}
+
+// addLabels adds what the owner's turn would have sent to cases for the labels of the backfill.
+func (w *worker) addLabels(e *missedEvent, event *pb.Event, row *scan.Row) error {
+	stored := w.app.Read(event, e.arrived)
+	id, expected, given := stored.Labels(w.part.Since - 1)
+	for _, l := range given {
+		l.Label.Imported = l.Label.Imported && capability.ImportedLabels.ActiveIn(w.Grains.Catalog)
+	}
+	if capability.Retraction.ActiveIn(w.Grains.Catalog) {
+		app.SetOrigins(given, event)
+	}
+	e.given = given
+	if len(expected) == 0 {
+		return nil
+	}
+	routing := &pb.Routing{}
+	err := routing.UnmarshalVT(row.Value)
+	if id = cmp.Or(id, routing.Id); id != "" {
+		e.opening = &pb.Opening{Key: plan.CaseKey(w.part.App, event.Type, id), Open: &pb.Open{Event: event, Time: stored.Time,
+			Arrived: e.arrived, Owner: string(row.Key), Judgment: routing.Judgment, Labels: expected, Backfill: true}}
+	}
+	return err
+}
+
+// newTargets returns, for each type of event, the entities in which it feeds a series of a backfill.
+func newTargets(v *plan.Version, since int64) map[string][]*plan.Target {
+	targets := map[string][]*plan.Target{}
+	for _, series := range v.Series {
+		event := plan.FeatureOf(v.Spec, series).Event
+		entities := plan.EntitiesOf(v.Spec, series)
+		for _, t := range v.Event(event).Targets {
+			if slices.Contains(entities, t.Name) && series.Since == since && !slices.Contains(targets[event], t) {
+				targets[event] = append(targets[event], t)
+			}
+		}
+	}
+	return targets
+}
+
+// RoutedWith reads two fields of a [pb.Routing] without decoding its samples.
+func RoutedWith(routing []byte) (applied int64, provisional bool) {
+	for {
+		number, _, n := protowire.ConsumeField(routing)
+		switch {
+		case n < 0:
+			return applied, provisional
+		case number == appliedField:
+			bits, _ := protowire.ConsumeFixed64(routing[1:n])
+			applied = int64(bits)
+		case number == provisionalField:
+			provisional = true
+		}
+		routing = routing[n:]
+	}
+}
+
+// storedEvent returns the event of an Event or a Recheck, with its arrival and its decision.
+func storedEvent(row *scan.Row) (_ *pb.Recheck, err error) {
+	record, routing := &pb.Recheck{}, &pb.Routing{}
+	if row.Type == app.EventType {
+		record.Event, record.Arrived = &pb.Event{}, row.Time
+		err = record.Event.UnmarshalVTUnsafe(row.Data)
+	} else {
+		err = record.UnmarshalVTUnsafe(row.Data)
+	}
+	if err == nil {
+		err = routing.UnmarshalVTUnsafe(row.Value)
+	}
+	record.Decision = app.DecisionOf(record, routing)
+	return record, err
+}
+
+func (b *refill) predatesTTL(t missedTarget, arrived int64) bool {
+	return eval.Predates(arrived, b.now, t.TtlMicros)
+}
+
+// take moves the sends of the next events into an advance, and notes the last of them in a range. It reports whether
+// no events remain.
+func (b *refill) take(e *pb.Advance, r *pb.Range, deleted map[uint64]int64, sends int) (last bool) {
+	builders, owners := map[string]*updateBuilder{}, map[uint64]bool{}
+	for bytes := 0; len(b.events) > 0 && bytes < maxAdvanceBytes && sendsOf(e) < sends; {
+		event := &b.events[0]
+		if sendsOf(e)+event.maxSends() >= grains.MaxEffects { // the reply is an effect too
+			break
+		}
+		b.events, e.Events = b.events[1:], e.Events+1
+		r.UsedIndex, r.UsedOrdinal = event.position.Index, event.position.Ordinal
+		erased := event.arrived <= deleted[event.owner]
+		if o := event.opening; o != nil && !erased {
+			e.Openings, bytes = append(e.Openings, o), bytes+o.SizeVT()
+		}
+		for _, l := range event.given {
+			e.Labels, bytes = append(e.Labels, l), bytes+l.SizeVT()
+		}
+		if b.quoting && erased {
+			continue
+		}
+		if b.quoting && !owners[event.owner] {
+			owners[event.owner] = true
+			e.Owners, bytes = append(e.Owners, event.owner), bytes+8
+		}
+		event.fact.Gone = b.goneKeys(event, deleted)
+		bytes += b.addSamples(e, event, builders)
+	}
+	return len(b.events) == 0
+}
+
+// goneKeys returns the keys of an event that were deleted or have expired since.
+func (b *refill) goneKeys(event *missedEvent, deleted map[uint64]int64) []string {
+	isDeleted := func(key string) bool { return len(deleted) > 0 && event.arrived <= deleted[app.KeyHash(key)] }
+	keys := plan.DeletedByAlias(event.aliases, isDeleted)
+	for _, t := range event.targets {
+		expired := b.predatesTTL(t, event.arrived) &&
+			eval.Predates(event.arrived, cmp.Or(b.aged[t.key].GetBorn(), b.now), t.TtlMicros)
+		if expired || isDeleted(t.key) {
+			keys = append(keys, t.key)
+		}
+	}
+	return keys
+}
+
+// updateBuilder is the update of one key that still takes samples.
+type updateBuilder struct {
+	aggregate.Builder
+	visits int
+}
+
+// addSamples returns the number of bytes that an event's samples have added to an advance.
+func (b *refill) addSamples(e *pb.Advance, event *missedEvent, builders map[string]*updateBuilder) (bytes int) {
+	for _, t := range event.targets {
+		if slices.Contains(event.fact.Gone, t.key) {
+			continue
+		}
+		builder := cmp.Or(builders[t.key], &updateBuilder{})
+		before := len(builder.Update.GetSamples())
+		t.Sample(&builder.Builder, t.row, event.fact, t.at, b.since-1)
+		u := builder.Update
+		if len(u.GetSamples()) == before {
+			continue
+		} else if before == 0 {
+			builders[t.key], bytes = builder, bytes+len(t.key)
+			e.Deliveries = append(e.Deliveries, &pb.Delivery{Key: t.key, Update: u})
+		}
+		bytes += len(u.Samples) - before
+		u.Backfill, u.OnlyExisting = true, u.OnlyExisting || b.predatesTTL(t, event.arrived)
+		if t.TtlMicros == 0 {
+			u.Arrived = min(cmp.Or(u.Arrived, event.arrived), event.arrived)
+		}
+		builder.visits += aggregate.Visits(u.Samples[before:])
+		if builder.visits >= maxVisits {
+			delete(builders, t.key)
+		}
+	}
+	return bytes
+}

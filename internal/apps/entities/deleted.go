@@ -1,0 +1,31 @@
+package entities
+
+import (
+	"context"
+
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/persistence/entry"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// Deletions has the deletions of an app, up to a seq. Its zero value has none.
+type Deletions struct {
+	// Times maps the [app.KeyHash] of each deleted grain key to the journal time of its last deletion. An event that
+	// arrived up to that time must not count for the key.
+	Times map[uint64]int64
+	Seq   uint64
+}
+
+// Update adds an app's deletions after those that d has.
+func (d *Deletions) Update(ctx context.Context, g *shardcall.Grains, name string) error {
+	if d.Times == nil {
+		d.Times = map[uint64]int64{}
+	}
+	return g.FoldInputs(ctx, app.DeletionsKind, name, &d.Seq, func(r *entry.Record) error {
+		deletion := &pb.Deletion{}
+		err := deletion.UnmarshalVT(r.Payload)
+		d.Times[deletion.Hash] = r.Time
+		return err
+	})
+}

@@ -1,0 +1,88 @@
+// Package entities reads the states and histories of an app's entities, and what was deleted or retracted from them.
+package entities
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/persistence/entry"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+const (
+	// MaxReplayed is the longest history from which one call computes a value again.
+	MaxReplayed = 200_000
+	// MaxSearched is how many of a grain's latest records are searched for an id or a send.
+	MaxSearched = 20_000
+)
+
+var inspectMethod = shardcall.NewPeek("granary.entity.v1/Inspect",
+	func(p actors.Peeker, req *pb.InspectRequest) (*pb.InspectResponse, error) {
+		res := &pb.InspectResponse{}
+		for _, key := range req.Keys {
+			state, _, _, err := p.State(app.EntityKind, key)
+			if err != nil {
+				return nil, err
+			}
+			e := state.(*pb.Entity)
+			res.Entities = append(res.Entities, &pb.Entity{Born: e.Born, Rechecks: e.Rechecks})
+		}
+		return res, nil
+	})
+
+// Inspect sets each grain key's value to the fields of its state that [pb.InspectResponse] has.
+func Inspect(ctx context.Context, g *shardcall.Grains, entities map[string]*pb.Entity) error {
+	for _, group := range g.GroupByShard(app.EntityKind, slices.Sorted(maps.Keys(entities))) {
+		for keys := range slices.Chunk(group.Keys, shardcall.PeekKeys) {
+			res, err := inspectMethod.OnShard(ctx, g.Caller, group.Shard, &pb.InspectRequest{Keys: keys})
+			if err != nil {
+				return err
+			}
+			for i, key := range keys {
+				entities[key] = res.Entities[i]
+			}
+		}
+	}
+	return nil
+}
+
+// Record returns nil if an entity has no record with the seq.
+func Record(ctx context.Context, g *shardcall.Grains, key string, seq uint64) (*actors.HistoryRecord, error) {
+	records, err := g.History(ctx, app.EntityKind, key, seq, seq)
+	if err == nil {
+		return &records[0], nil
+	} else if reason := answer.Of(err).Reason; reason == answer.HistoryExpired || reason == answer.SeqOutOfRange {
+		return nil, nil
+	}
+	return nil, err
+}
+
+// IsExpired reports whether a read has failed because retention removed its records.
+func IsExpired(err error) bool { return err != nil && answer.Of(err).Reason == answer.HistoryExpired }
+
+// Replay continues a replay with a range of an entity's seqs.
+func Replay(ctx context.Context, g *shardcall.Grains, replay *aggregate.Replay, key string, from, to uint64) error {
+	for from <= to {
+		records, err := g.History(ctx, app.EntityKind, key, from, to)
+		for i := 0; err == nil && i < len(records); i++ {
+			r := &records[i]
+			from = r.Seq + 1
+			if r.Type == entry.Input {
+				err = app.ReplayRecord(replay, r.Event, r.Payload, r.Value())
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if replay.Restart() {
+		return Replay(ctx, g, replay, key, 1, to)
+	}
+	return nil
+}

@@ -1,0 +1,123 @@
+package ingest
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/apps/registry"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// resolveRetries gives each conflict whose values equal those of the stored event that event's result. A shard compares
+// only fingerprints, so the stored bytes are sent again.
+func (b *Batch) resolveRetries(ctx context.Context) error {
+	var retries []int
+	var originals []actors.Event
+	for i, r := range b.results {
+		if r.Outcome != actors.Conflict || r.Seq == 0 {
+			continue
+		}
+		original, same, err := b.original(ctx, b.events[i], r.Seq)
+		if err != nil {
+			return err
+		} else if same {
+			b.events[i] = original
+			retries = append(retries, i)
+			originals = append(originals, original)
+		}
+	}
+	b.options.Started = true
+	for events := range slices.Chunk(originals, registry.MaxEvents) {
+		results, err := b.caller.StartCommit(ctx, events, b.options).Wait(ctx)
+		if err != nil {
+			return err
+		}
+		for n, r := range results {
+			b.results[retries[n]] = r
+		}
+		b.running = append(b.running, retries[:len(results)]...)
+		retries = retries[len(results):]
+	}
+	return nil
+}
+
+// original returns an event with the body that its owner has stored at a seq, and whether the two are equal.
+func (b *Batch) original(ctx context.Context, e actors.Event, seq uint64) (_ actors.Event, same bool, _ error) {
+	r, err := b.originalRecord(ctx, e, seq)
+	if r == nil {
+		return e, false, err
+	}
+	sent, stored, routing := &pb.Event{}, &pb.Event{}, &pb.Routing{}
+	err = errors.Join(sent.UnmarshalVT(e.Payload), stored.UnmarshalVT(r.Payload), routing.UnmarshalVT(r.Value()))
+	if err != nil {
+		return e, false, err
+	}
+	e.Message, e.Payload = stored, r.Payload
+	if b.equal(sent.Json, stored.Json) {
+		return e, true, nil
+	}
+	// The version that stored it may have dropped members that are kept today.
+	earlier, err := b.declaredAt(ctx, routing.Applied)
+	if err != nil || !earlier.StoreDeclared {
+		return e, false, err
+	}
+	return e, b.equal(plan.OnlyDeclared(sent.Json, earlier), plan.OnlyDeclared(stored.Json, earlier)), nil
+}
+
+// equal compares a sent event with one that may have been stored before store: declared was set.
+func (b *Batch) equal(sent, stored string) bool { return b.routed.Equal(sent, b.storedText(stored)) }
+
+// declaredAt returns the event of the version with an apply time, or else of the newest.
+func (b *Batch) declaredAt(ctx context.Context, applied int64) (_ *plan.Event, err error) {
+	versions := b.loaded.State.History
+	i := slices.IndexFunc(versions, func(v *pb.Applied) bool { return v.Time == applied })
+	if i < 0 || i == len(versions)-1 {
+		return b.declared, nil
+	}
+	if b.applied == nil {
+		b.applied = map[int64]*plan.Event{}
+	}
+	if b.applied[applied] == nil {
+		b.applied[applied], err = b.service.Apps.EventAt(ctx, b.app, b.routed.Name, versions[i].Number)
+	}
+	return b.applied[applied], err
+}
+
+// originalRecord returns the owner's record at a seq, or nil if it has expired or the owner was deleted since.
+func (b *Batch) originalRecord(ctx context.Context, e actors.Event, seq uint64) (*actors.HistoryRecord, error) {
+	r, err := entities.Record(ctx, b.service.Grains, e.Key, seq)
+	if r == nil || r.Event != app.EventType || r.Source != e.Source || string(r.ID) != e.ID {
+		return nil, err
+	}
+	return r, nil
+}
+
+// CommitRanking returns the list that the owner has stored. For a retry, that is the first one.
+func (b *Batch) CommitRanking(ctx context.Context) (*appv1.RankResponse, error) {
+	b.Start(ctx, false, false)
+	res, err := b.Wait(ctx)
+	if err != nil {
+		return nil, err
+	}
+	e, found := b.events[0], len(res.Conflicts) == 0
+	if len(res.Duplicates) > 0 {
+		e, found, err = b.original(ctx, e, b.results[0].Seq)
+		if err != nil {
+			return nil, err
+		} else if !found {
+			return nil, answer.Outcome(actors.Conflict, "the list with this id is no longer stored; send a new id")
+		}
+	}
+	stored := e.Message.(*pb.Event).Ranked
+	if !found || stored == nil {
+		return nil, answer.Outcome(actors.Conflict, "the id was used for another request; send a new one")
+	}
+	return &appv1.RankResponse{Ranking: stored.Ranking, Duplicate: len(res.Duplicates) > 0}, nil
+}

@@ -1,0 +1,33 @@
+package registry
+
+import (
+	"testing"
+
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+func TestExperimentsWaitForTheLastNode(t *testing.T) {
+	kinds, err := grains.NewCatalog(&grains.Definition{Name: app.EntityKind, Version: 3})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for active, upgraded := range map[uint32]bool{2: false, 3: true} {
+		catalog := kinds.WithActive(func(string) uint32 { return active })
+		for _, s := range []*appv1.Spec{
+			{Rank: []*appv1.RankSpec{{Variants: []*appv1.Variant{{Share: 0.1}}}}},
+			{Labels: []*appv1.LabelSpec{{Sources: []*appv1.LabelSource{{Amount: "cents"}}}}},
+		} {
+			_, err := applyEvent(catalog, &pb.App{}, &File{Spec: s})
+			if (err == nil) != upgraded {
+				t.Errorf("%v at version %d: %v", s, active, err)
+			}
+		}
+		e, err := applyEvent(catalog, &pb.App{}, &File{Spec: &appv1.Spec{Rank: []*appv1.RankSpec{{Name: "home"}}}})
+		if err != nil || (e.Spec.Rank[0].Experiment != 0) != upgraded {
+			t.Errorf("a released ranking at version %d: %v, %v", active, e, err)
+		}
+	}
+}

@@ -1,0 +1,325 @@
+// Package retract takes wrong events back from the features and labels that they reached, singly or by import.
+package retract
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"unicode/utf8"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/apps/barrier"
+	"github.com/granary-dev/granary/internal/apps/capability"
+	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/apps/registry"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// BackfillRunning is the error reason for a retraction of an event that the running backfill reads.
+const BackfillRunning = "BACKFILL_RUNNING"
+
+// retractBatch events share a commit. Decisions get their turns between two commits.
+const retractBatch = 128
+
+// Service implements RetractionService.
+type Service struct {
+	Grains  *shardcall.Grains
+	Apps    *registry.Registry
+	Barrier *barrier.Waiter
+}
+
+// RetractEvents is RetractionService.RetractEvents.
+func (s *Service) RetractEvents(ctx context.Context, req *appv1.RetractEventsRequest,
+) (*appv1.RetractEventsResponse, error) {
+	a, err := s.loadApp(ctx, req.App)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkRetraction(a, req); err != nil {
+		return nil, err
+	}
+	search, err := s.findByID(ctx, a, a.Event(req.Event), req.Ids)
+	if err != nil {
+		return nil, err
+	}
+	events := search.events()
+	if err := (&retractor{Service: s, name: req.App}).retract(ctx, events); err != nil {
+		return nil, err
+	}
+	res := &appv1.RetractEventsResponse{}
+	for i, id := range req.Ids {
+		switch found := search.found[id]; {
+		case slices.Contains(req.Ids[:i], id):
+		case len(found) == 0:
+			res.Unknown = append(res.Unknown, id)
+		case countRetractedNow(found) > 0:
+			res.Retracted = append(res.Retracted, id)
+		default:
+			res.AlreadyRetracted = append(res.AlreadyRetracted, id)
+		}
+	}
+	inexact, err := s.rebuildKeysOf(ctx, a, events, entities.MaxReplayed, nil)
+	res.IncompleteKeys = uint32(len(inexact))
+	if err == nil && search.expired && len(res.Unknown) > 0 {
+		return nil, answer.Outcome(actors.Expired, fmt.Sprintf("%d of the ids, such as %q, are unknown or in expired "+
+			"history, from which events cannot be retracted; the others are retracted", len(res.Unknown), res.Unknown[0]))
+	}
+	return res, err
+}
+
+func (s *Service) loadApp(ctx context.Context, name string) (*registry.App, error) {
+	if !capability.Retraction.ActiveIn(s.Grains.Catalog) {
+		return nil, shardcall.UpgradePending()
+	}
+	return s.Apps.LoadFresh(ctx, name)
+}
+
+func checkRetraction(a *registry.App, req *appv1.RetractEventsRequest) error {
+	switch event := a.Event(req.Event); {
+	case event == nil:
+		return registry.Unknown(registry.UnknownEvent, "event", req.Event, spec.Names(a.Newest().Events))
+	case event.ShownBy != "":
+		return errRanked()
+	case len(req.Ids) == 0 || len(req.Ids) > registry.MaxEvents:
+		return answer.Invalid(registry.InvalidEvent, "ids", "has %d ids; give 1 to %d", len(req.Ids), registry.MaxEvents)
+	}
+	for i, id := range req.Ids {
+		if id == "" || !utf8.ValidString(id) || !plan.ValidID(id) {
+			return answer.Invalid(registry.InvalidEvent, fmt.Sprintf("ids[%d]", i),
+				"must be 1 to %d bytes of UTF-8 without control characters", plan.MaxIDBytes)
+		}
+	}
+	return nil
+}
+
+func errRanked() error {
+	return answer.Invalid(registry.InvalidEvent, "event", "a ranked list and its items cannot be retracted")
+}
+
+func countRetractedNow(events []*ownedEvent) (n uint32) {
+	for _, e := range events {
+		if e.retractedNow {
+			n++
+		}
+	}
+	return n
+}
+
+// retractor commits the RetractEvent of each of some events.
+type retractor struct {
+	*Service
+	name     string
+	freesIDs bool
+
+	app *registry.App
+	// deleted caches the journal time of each grain of [app.DeletionsKind].
+	deleted map[string]int64
+}
+
+// retract returns once the entities have removed the events and the marks of their labels.
+func (r *retractor) retract(ctx context.Context, events []*ownedEvent) error {
+	if len(events) == 0 {
+		return nil
+	}
+	remaining, err := r.prepare(ctx, events)
+	if err != nil {
+		return err
+	}
+	for batch := range slices.Chunk(remaining, retractBatch) {
+		err := r.commitRetrying(ctx, batch)
+		if err != nil {
+			return unfinished(err)
+		}
+	}
+	return unfinished(r.Barrier.AwaitLabels(ctx, r.name))
+}
+
+// commitRetrying waits out a failover, but not a full disk.
+func (r *retractor) commitRetrying(ctx context.Context, batch []*ownedEvent) error {
+	var full error
+	err := r.Barrier.Poll(ctx, func() (bool, error) {
+		done, err := r.commit(ctx, batch)
+		if err != nil && answer.Of(err).Reason == answer.DiskFull {
+			full = err
+			return true, nil
+		}
+		return done, err
+	})
+	return cmp.Or(full, err)
+}
+
+// unfinished rewords the timeout of a wait, which speaks of sent events.
+func unfinished(err error) error {
+	if err != nil && answer.Of(err).Code == codes.Unavailable {
+		return answer.Outcome(actors.Unavailable,
+			"the retraction is unfinished, because a shard is unavailable; check granary status and repeat it")
+	}
+	return err
+}
+
+// prepare returns the events that are not retracted yet, once no removal can overtake one of their samples.
+func (r *retractor) prepare(ctx context.Context, events []*ownedEvent) (remaining []*ownedEvent, _ error) {
+	ids := make([]entities.RecordID, len(events))
+	for i, e := range events {
+		if e.event.Ranked != nil {
+			return nil, errRanked()
+		}
+		ids[i] = e.RecordID
+	}
+	if err := r.Barrier.AwaitLabels(ctx, r.name); err != nil {
+		return nil, unfinished(err)
+	}
+	retracted, err := entities.Retracted(ctx, r.Grains, ids)
+	claimed := map[entities.RecordID]bool{}
+	for _, e := range events {
+		if err == nil && e.lastRouting().Provisional {
+			err = r.readRechecks(ctx, e, claimed)
+		}
+		if !retracted[e.RecordID] {
+			remaining = append(remaining, e)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return remaining, r.announceRetractions(ctx, r.name)
+}
+
+// commit reports false if it must be repeated with a newer copy of the app.
+func (r *retractor) commit(ctx context.Context, batch []*ownedEvent) (done bool, err error) {
+	r.app, err = r.Apps.LoadFresh(ctx, r.name)
+	if err != nil {
+		return false, err
+	}
+	r.deleted = map[string]int64{}
+	events := make([]actors.Event, len(batch))
+	for i, e := range batch {
+		message, err := r.message(ctx, e)
+		if err == nil {
+			events[i], err = r.Grains.Event(app.EntityGrain(e.Owner), message)
+		}
+		if err != nil {
+			return false, err
+		}
+		events[i].Time = max(1, message.Time*1000) // 0 would mean none
+	}
+	results, err := r.Grains.StartCommit(ctx, events, shardcall.CommitOptions{}).Wait(ctx)
+	if err != nil {
+		return false, err
+	}
+	done = true
+	for i, result := range results {
+		switch refusal := answer.Outcome(result.Outcome, result.Reason); {
+		case result.Reason == app.AlreadyRetracted:
+		case result.Reason == app.Outdated:
+			done = false
+		case refusal != nil:
+			err = refusal
+		default:
+			batch[i].retractedNow = true
+		}
+	}
+	return done, err
+}
+
+// message computes the samples and labels again, because a backfill leaves no trace of its own in the owner.
+func (r *retractor) message(ctx context.Context, e *ownedEvent) (*pb.RetractEvent, error) {
+	if e.lastRouting().Applied < r.app.State.Backfill.GetSince() {
+		return nil, &answer.Refusal{Code: codes.FailedPrecondition, Reason: BackfillRunning, Message: fmt.Sprintf(
+			"the retraction is unfinished, because version %d is backfilling some of the events; repeat it once that "+
+				"version is active (granary app show %s)", r.app.Pending.Number, r.name)}
+	}
+	stored := r.app.Read(e.event, e.arrived)
+	m := &pb.RetractEvent{Seq: e.Seq, Arrived: e.arrived, Rechecks: e.rechecks, Type: e.event.Type,
+		Time: stored.Time, Applied: r.app.Newest().Applied, KeepsId: !r.freesIDs && e.event.ImportId != ""}
+	if r.freesIDs {
+		m.Source, m.FreedId = e.source, e.id
+	}
+	keys, _ := stored.Keys()
+	for _, key := range keys {
+		m.Keys = append(m.Keys, app.KeyHash(key))
+	}
+	id, _, labels := stored.Labels(0)
+	ids := []string{id}
+	for _, routing := range e.routings {
+		ids = append(ids, routing.Id, routing.PendingId)
+		labels = withLabels(labels, routing.Labels)
+		if routing.Judgment != nil {
+			m.Decision, m.Time, m.Review = routing.Judgment.Decision, routing.Time, routing.Flag.GetReview()
+		}
+	}
+	app.SetOrigins(labels, e.event)
+	m.Labels = labels
+	for _, id := range ids {
+		if key := plan.CaseKey(r.name, m.Type, id); id != "" && !slices.Contains(m.Cases, key) {
+			m.Cases = append(m.Cases, key)
+		}
+	}
+	stored.Decision = m.Decision
+	return m, r.addRemovals(ctx, m, e.Owner, stored.Deliveries(0))
+}
+
+// withLabels adds the journaled labels that the app no longer has. A rollback would bring them back.
+func withLabels(labels, journaled []*pb.Labelling) []*pb.Labelling {
+	for _, l := range journaled {
+		if !slices.ContainsFunc(labels, func(other *pb.Labelling) bool { return other.Label.Id == l.Label.Id }) {
+			labels = append(labels, l)
+		}
+	}
+	return labels
+}
+
+// addRemovals spares the keys that were deleted or have expired since the event, because they no longer have it.
+func (r *retractor) addRemovals(ctx context.Context, m *pb.RetractEvent, owner string, all []*pb.Delivery) error {
+	for _, d := range all {
+		u := &pb.Update{Samples: aggregate.Removals(d.Update), OnlyExisting: true, Backfill: true}
+		if d.Key == owner {
+			m.Own = u.Samples
+			continue
+		}
+		deleted, err := r.deletionTime(ctx, app.DeletionsKind+"/"+r.name) // that of any key
+		if err == nil && deleted >= m.Arrived {
+			deleted, err = r.deletionTime(ctx, app.DeletionRef(d.Key).String())
+		}
+		if err != nil {
+			return err
+		} else if deleted >= m.Arrived {
+			continue
+		}
+		_, name, _ := plan.SplitKey(d.Key)
+		if ttl := cmp.Or(r.app.Active.Entity(name), r.app.Newest().Entity(name)).TtlMicros; ttl != 0 {
+			u.BornBefore = m.Arrived + ttl
+		}
+		m.Deliveries = append(m.Deliveries, &pb.Delivery{Key: d.Key, Update: u})
+	}
+	return nil
+}
+
+func (r *retractor) deletionTime(ctx context.Context, grain string) (int64, error) {
+	if at, ok := r.deleted[grain]; ok {
+		return at, nil
+	}
+	state := &pb.Deleted{}
+	err := r.Grains.Get(ctx, grain, state)
+	r.deleted[grain] = state.Time
+	return state.Time, err
+}
+
+// announceRetractions must precede the read of the app from which a retraction is computed.
+func (s *Service) announceRetractions(ctx context.Context, name string) error {
+	first, err := entities.FirstRetraction(ctx, s.Grains, name)
+	if err == nil && first == 0 {
+		_, err = s.Grains.CommitToAll(ctx, &pb.Deletion{}, app.FirstRetractionGrain(name))
+	}
+	return err
+}

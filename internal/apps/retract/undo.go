@@ -1,0 +1,132 @@
+package retract
+
+import (
+	"context"
+	"encoding/base64"
+	"slices"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/apps/registry"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// maxUndoReplayed is the longest history from which an undo recomputes a key. It does so once for all its events.
+const maxUndoReplayed = 10 * entities.MaxReplayed
+
+// maxInexact keys fit in a page token.
+const maxInexact = 64
+
+// UndoImport is RetractionService.UndoImport.
+func (s *Service) UndoImport(ctx context.Context, req *appv1.UndoImportRequest) (*appv1.UndoImportResponse, error) {
+	a, err := s.loadApp(ctx, req.App)
+	if err != nil {
+		return nil, err
+	}
+	progress, err := s.undoProgress(req)
+	if err != nil {
+		return nil, err
+	}
+	pages := eventScan{grains: s.Grains, app: a, cursor: progress.Cursor}
+	pages.arrived.From = max(0, req.StartTime.AsTime().UnixMicro())
+	events, err := pages.nextPage(ctx)
+	if err != nil {
+		return nil, err
+	}
+	events = slices.DeleteFunc(events, func(e *ownedEvent) bool { return e.event.ImportId != req.ImportId })
+	res := &appv1.UndoImportResponse{HistoryExpired: pages.expired}
+	if progress.Rebuilding {
+		var inexact []uint64
+		inexact, err = s.rebuildKeysOf(ctx, a, events, maxUndoReplayed, progress.Inexact)
+		res.IncompleteKeys, res.Recomputed = uint32(len(inexact)), uint32(len(events))
+		progress.Inexact = append(progress.Inexact, inexact...)
+		progress.Inexact = progress.Inexact[max(0, len(progress.Inexact)-maxInexact):]
+	} else {
+		err = (&retractor{Service: s, name: req.App, freesIDs: true}).retract(ctx, events)
+		if err == nil {
+			err = s.freeKeptIDs(ctx, events)
+		}
+		res.Retracted = countRetractedNow(events)
+		res.AlreadyRetracted = uint32(len(events)) - res.Retracted
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case pages.cursor != nil:
+		progress.Cursor = pages.cursor
+	case !progress.Rebuilding:
+		progress.Cursor, progress.Rebuilding = cursorAt(s.Grains, 0), true
+	default:
+		return res, nil
+	}
+	token, err := progress.MarshalVT()
+	res.NextPageToken = base64.RawURLEncoding.EncodeToString(token)
+	return res, err
+}
+
+// freeKeptIDs frees the ids of those among some imported events that RetractEvents has retracted.
+func (s *Service) freeKeptIDs(ctx context.Context, events []*ownedEvent) error {
+	var earlier []entities.RecordID
+	for _, e := range events {
+		if !e.retractedNow {
+			earlier = append(earlier, e.RecordID)
+		}
+	}
+	kept, err := entities.KeptIDs(ctx, s.Grains, earlier)
+	if err != nil {
+		return err
+	}
+	events = slices.DeleteFunc(slices.Clone(events), func(e *ownedEvent) bool { return !kept[e.RecordID] })
+	for batch := range slices.Chunk(events, retractBatch) {
+		if err := s.commitFreeIDs(ctx, batch); err != nil {
+			return unfinished(err)
+		}
+	}
+	return nil
+}
+
+func (s *Service) commitFreeIDs(ctx context.Context, batch []*ownedEvent) (err error) {
+	events := make([]actors.Event, len(batch))
+	for i, e := range batch {
+		message := &pb.FreeID{Seq: e.Seq, Arrived: e.arrived, Source: e.source, Id: e.id}
+		events[i], err = s.Grains.Event(app.EntityGrain(e.Owner), message)
+		if err != nil {
+			return err
+		}
+	}
+	results, err := s.Grains.StartCommit(ctx, events, shardcall.CommitOptions{Started: true}).Wait(ctx)
+	if err != nil {
+		return err
+	}
+	for _, result := range results {
+		if refusal := answer.Outcome(result.Outcome, result.Reason); refusal != nil {
+			return refusal
+		}
+	}
+	return nil
+}
+
+// undoProgress checks a request, and returns where it continues.
+func (s *Service) undoProgress(req *appv1.UndoImportRequest) (*pb.UndoProgress, error) {
+	switch {
+	case req.ImportId == "":
+		return nil, answer.Invalid(registry.InvalidEvent, "import_id", "is required; granary import ls lists the imports")
+	case req.StartTime != nil && !req.StartTime.IsValid():
+		return nil, answer.Invalid(answer.InvalidTime, "start_time", "must be a valid time")
+	case req.PageToken == "":
+		return &pb.UndoProgress{Cursor: cursorAt(s.Grains, 0)}, nil
+	}
+	progress := &pb.UndoProgress{}
+	token, err := base64.RawURLEncoding.DecodeString(req.PageToken)
+	if err == nil {
+		err = progress.UnmarshalVT(token)
+	}
+	if c := progress.Cursor; err != nil || c == nil || c.FirstHash > c.LastHash {
+		return nil, answer.Invalid(answer.InvalidPage, "page_token", "is not from an earlier response; start without one")
+	}
+	return progress, nil
+}
