@@ -61,7 +61,7 @@ func describeLabels(req *appv1.SendEventsRequest) string {
 
 func saysImported(label string) bool { return gjson.Get(label, spec.LabelImportedMember).Bool() }
 
-func (pub *publisher) prepare(ctx context.Context, req *appv1.SendEventsRequest) (*ingest.Batch, error) {
+func (pub *publisher) prepare(ctx context.Context, req *appv1.SendEventsRequest) (ingest.Request, error) {
 	pub.metrics.events.Add(float64(len(req.GetEvents())))
 	return pub.apps.Ingest.Prepare(ctx, req)
 }
@@ -89,14 +89,14 @@ func (pub *publisher) sendEvents(ctx context.Context, req *appv1.SendEventsReque
 		source = connectionOf(ctx)
 	}
 	if n > registry.MaxEvents { // with one ticket, it would fill the queues by itself
-		batch.StartVia(ctx, pacedRouter{pub.router, pub, source}, true, req.WaitAll)
+		batch.Start(ctx, pacedRouter{pub.router, pub, source}, true)
 		return batch.Wait(ctx)
 	}
 	ticket, refusal := pub.admitCall(ctx, source, n, cost)
 	if refusal != nil {
 		return nil, refusal
 	}
-	batch.Start(ctx, n >= bulkEvents, req.WaitAll)
+	batch.Start(ctx, pub.router, n >= bulkEvents)
 	batch.AwaitCommit(ctx)
 	pub.finish(ticket) // flow control measures commits, not the wait for the other entities
 	return batch.Wait(ctx)
@@ -133,7 +133,7 @@ type appStream struct {
 }
 
 type startedBatch struct {
-	*ingest.Batch
+	ingest.Request
 	cost    int64
 	arrived time.Time
 }
@@ -203,10 +203,10 @@ func (s *appStream) start(open context.Context, req *appv1.SendEventsRequest) (e
 	}
 	defer func() { s.release(cost) }()
 	pub.metrics.batches.Inc()
-	if b.Batch, err = pub.prepare(s.ctx, req); err != nil {
+	if b.Request, err = pub.prepare(s.ctx, req); err != nil {
 		return err
 	}
-	b.StartVia(s.ctx, s.routerFor(req), true, req.GetWaitAll())
+	b.Start(s.ctx, s.routerFor(req), true)
 	b.cost = cost
 	select {
 	case s.started <- b:

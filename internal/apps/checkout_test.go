@@ -266,7 +266,7 @@ func TestCostlyEventsLeaveRoomForOtherTurns(t *testing.T) {
 		b, err := r.Ingest.Prepare(t.Context(), req)
 		r.must(err)
 		router := &batchSizes{Router: r.node.Router()}
-		b.StartVia(t.Context(), router, false, waitAll)
+		b.Start(t.Context(), router, false)
 		res, err := b.Wait(t.Context())
 		r.must(err)
 		for i, d := range res.Decisions {

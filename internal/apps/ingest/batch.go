@@ -2,14 +2,11 @@ package ingest
 
 import (
 	"context"
-	"fmt"
-	"slices"
 	"strconv"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/faultcount"
@@ -33,20 +30,22 @@ const (
 	maxCommitSteps = 20_000_000
 )
 
-// Batch is checked events of one app and type.
+// Batch is checked events of one app and type, which commit at once.
 type Batch struct {
 	service *Service
 	app     string
 	loaded  *registry.App
+	// request is nil for the events of a subscription or a ranking.
+	request *appv1.SendEventsRequest
 	// declared checks events, and routed finds their owners. They differ during a backfill.
 	declared, routed *plan.Event
 	// source is the scope of ids. It differs from that of a deleted app, whose ids the shards still remember.
-	source   string
+	source string
+	// template and header have what all events, and all their messages, share.
 	template actors.Event
+	header   pb.Event
 	events   []actors.Event
 	former   []formerOwner
-	// importID is empty unless the events can be undone.
-	importID string
 	// applied caches the event as earlier versions declared it, by their apply times.
 	applied map[int64]*plan.Event
 	// messages and payloads are spare memory for further events.
@@ -54,21 +53,12 @@ type Batch struct {
 	payloads []byte
 	// steps is the estimate for the costliest event.
 	steps int64
-	// version is the number of the active one.
-	version uint32
-	// history, live, decides and ordered must be set before the first event.
-	history, live, decides, ordered bool
-	// An ordered batch keeps each event's row. The index of an event moves from unscheduled to waves, and then to running.
-	rows        []plan.Row
-	unscheduled []int
-	waves       [][]int
 	// faults is nil for events that are not live.
 	faults *faultcount.Event
 
 	caller  shardcall.Caller
 	options shardcall.CommitOptions
-	waitAll bool
-	// running has the indexes of the current wave's events, and finished counts those that have their result.
+	// running has the indexes of the events that started last, and finished counts those that have their result.
 	running  []int
 	finished int
 	commits  []*shardcall.Commit
@@ -82,8 +72,7 @@ func (s *Service) NewBatch(ctx context.Context, name, event string) (*Batch, err
 	if err != nil {
 		return nil, err
 	}
-	b := &Batch{service: s, app: name, loaded: a, declared: a.Newest().Event(event), routed: a.Event(event),
-		version: a.Active.Number}
+	b := &Batch{service: s, app: name, loaded: a, declared: a.Newest().Event(event), routed: a.Event(event)}
 	if b.routed == nil {
 		return nil, registry.Unknown(registry.UnknownEvent, "event", event, spec.Names(a.Newest().Events))
 	} else if b.declared == nil {
@@ -92,7 +81,7 @@ func (s *Service) NewBatch(ctx context.Context, name, event string) (*Batch, err
 	if by := b.routed.ShownBy; by != "" {
 		return nil, answer.Invalid(registry.InvalidEvent, "event", "%s cannot be sent; ranking %s makes it", event, by)
 	}
-	b.live = b.can(capability.LiveEvents) && b.routed.Decider != nil
+	b.header.Live = b.can(capability.LiveEvents) && b.routed.Decider != nil
 	if b.source = event; a.State.Deletions > 0 {
 		b.source += "@" + strconv.FormatUint(uint64(a.State.Deletions), 10)
 	}
@@ -104,7 +93,7 @@ func (s *Service) NewBatch(ctx context.Context, name, event string) (*Batch, err
 func (b *Batch) can(c capability.Capability) bool { return c.ActiveIn(b.service.Grains.Catalog) }
 
 // Add checks an event and appends it. If the event has no id of its own, it is deduplicated by fallbackID, if any.
-func (b *Batch) Add(json, fallbackID string) *plan.FieldError {
+func (b *Batch) Add(json, fallbackID string) (plan.Row, *plan.FieldError) {
 	row, fault := b.declared.Check(json, b.service.Apps.Now())
 	if fault != nil {
 		fault = b.redactFault(json, fault)
@@ -119,7 +108,7 @@ func (b *Batch) Add(json, fallbackID string) *plan.FieldError {
 	b.faults.Checked(row, fault)
 	if fault != nil {
 		b.service.Apps.Count(b.app, registry.Refused, 1)
-		return fault
+		return nil, fault
 	}
 	row = routed
 	e := b.newEvent(b.storedText(json))
@@ -135,13 +124,9 @@ func (b *Batch) Add(json, fallbackID string) *plan.FieldError {
 	}
 	e.Key = b.routed.OwnerKey(row, spread)
 	b.noteFormerOwners(&e, json, spread)
-	if b.ordered {
-		b.rows = append(b.rows, row)
-		b.unscheduled = append(b.unscheduled, len(b.events))
-	}
 	b.steps = max(b.steps, b.routed.Steps(row))
 	b.events = append(b.events, e)
-	return nil
+	return row, nil
 }
 
 // App returns the copy of the app that checks the events.
@@ -157,7 +142,8 @@ func (b *Batch) newEvent(json string) actors.Event {
 		b.messages = make([]pb.Event, expected)
 	}
 	m := &b.messages[0]
-	m.Type, m.Json, m.History, m.Live, m.ImportId = b.routed.Name, json, b.history, b.live, b.importID
+	m.Type, m.Json = b.routed.Name, json
+	m.History, m.Live, m.ImportId = b.header.History, b.header.Live, b.header.ImportId
 	size := m.SizeVT()
 	if len(b.payloads) < size {
 		b.payloads = make([]byte, max(size, min(size*expected, maxPayloadSlab)))
@@ -167,125 +153,4 @@ func (b *Batch) newEvent(json string) actors.Event {
 	_, _ = m.MarshalToSizedBufferVT(e.Payload) // it cannot fail
 	b.messages, b.payloads = b.messages[1:], b.payloads[size:]
 	return e
-}
-
-// Start passes the events to their owners. With bulk, it waits for room instead of being refused. With waitAll,
-// [Batch.Wait] also waits for the other entities.
-func (b *Batch) Start(ctx context.Context, bulk, waitAll bool) {
-	b.StartVia(ctx, b.service.Grains.Router, bulk, waitAll)
-}
-
-// StartVia is [Batch.Start] with another router, which may delay the events.
-func (b *Batch) StartVia(ctx context.Context, router routing.Router, bulk, waitAll bool) {
-	b.waitAll, b.caller = waitAll, shardcall.Caller{Router: router, Clock: b.service.Grains.Clock}
-	b.options = shardcall.CommitOptions{Replies: waitAll || b.routed.Decider != nil,
-		Started: bulk || len(b.events) > registry.MaxEvents}
-	b.err = b.routeRetries(ctx)
-	if b.err != nil {
-		return
-	}
-	if b.ordered {
-		b.results = make([]actors.Result, len(b.events))
-		b.startWave(ctx)
-		return
-	}
-	b.startCommits(ctx, b.events)
-}
-
-// startCommits commits costly events in small parts, one after another, so that other apps get their turns in between.
-func (b *Batch) startCommits(ctx context.Context, all []actors.Event) {
-	size := int(min(registry.MaxEvents, max(1, maxCommitSteps/(1+b.steps))))
-	for events := range slices.Chunk(all, size) {
-		if size < registry.MaxEvents && len(b.commits) > 0 {
-			b.AwaitCommit(ctx)
-			b.options.Started = true
-		}
-		if b.err != nil {
-			return
-		}
-		b.commits = append(b.commits, b.caller.StartCommit(ctx, events, b.options))
-	}
-}
-
-func (b *Batch) startWave(ctx context.Context) {
-	b.detachPrefetched(b.running)
-	if len(b.waves) == 0 {
-		b.waves = b.schedule(ctx)
-	}
-	b.running, b.waves = b.waves[0], b.waves[1:]
-	b.finished = 0
-	events := make([]actors.Event, len(b.running))
-	for n, i := range b.running {
-		events[n] = b.events[i]
-	}
-	b.startCommits(ctx, events)
-	b.options.Started = true
-}
-
-// AwaitCommit returns when the owners have committed the events that have started, or have failed to. [Batch.Wait] has
-// the outcome.
-func (b *Batch) AwaitCommit(ctx context.Context) {
-	for ; len(b.commits) > 0 && b.err == nil; b.commits = b.commits[1:] {
-		var results []actors.Result
-		results, b.err = b.commits[0].Wait(ctx)
-		switch {
-		case b.ordered:
-			for _, r := range results {
-				b.results[b.running[b.finished]] = r
-				b.finished++
-			}
-		case b.results == nil:
-			b.results = results
-		default:
-			b.results = append(b.results, results...)
-		}
-	}
-}
-
-// Wait returns the outcome of the events. Call it once.
-func (b *Batch) Wait(ctx context.Context) (_ *appv1.SendEventsResponse, err error) {
-	for b.AwaitCommit(ctx); b.err == nil && len(b.waves)+len(b.unscheduled) > 0; b.AwaitCommit(ctx) {
-		if err := b.awaitEntities(ctx, b.running); err != nil && ctx.Err() != nil {
-			return nil, err
-		} else if err != nil {
-			return nil, answer.Outcome(actors.Unavailable,
-				"only some of the events are stored, because a shard of their entities is unavailable; send them again")
-		}
-		b.startWave(ctx)
-	}
-	if b.err == nil {
-		b.err = b.resolveRetries(ctx)
-	}
-	if b.err != nil {
-		return nil, b.err
-	}
-	res := &appv1.SendEventsResponse{Undoable: b.importID != ""}
-	for i, r := range b.results {
-		switch {
-		case r.Outcome == actors.Conflict:
-			res.Conflicts = append(res.Conflicts, uint32(i))
-		case r.Outcome != actors.Folded:
-			return nil, answer.Outcome(r.Outcome, r.Reason).In(fmt.Sprintf("events[%d]: ", i))
-		case r.Duplicate:
-			res.Duplicates = append(res.Duplicates, uint32(i))
-		default:
-			res.Accepted++
-			b.faults.Decided(r.Reply, b.version)
-		}
-	}
-	b.service.Apps.Count(b.app, registry.Accepted, int(res.Accepted))
-	b.service.Apps.Count(b.app, registry.Duplicate, len(res.Duplicates))
-	b.service.Apps.Count(b.app, registry.Conflict, len(res.Conflicts))
-	if b.waitAll {
-		for i := 0; !b.ordered && i < len(b.events); i++ {
-			b.running = append(b.running, i)
-		}
-		err = b.awaitEntities(ctx, b.running)
-	}
-	if b.decides && err == nil {
-		res.Decisions, err = b.decisions(ctx)
-	} else if b.waitAll && b.routed.Decider != nil && err == nil {
-		res.Incomplete, err = b.incomplete(ctx)
-	}
-	return res, err
 }

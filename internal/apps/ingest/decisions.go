@@ -36,7 +36,7 @@ func storedOf(r actors.Result) (*pb.Stored, error) {
 
 // decisions returns one for each result. That of a retry has no row if its features can no longer be read.
 func (b *Batch) decisions(ctx context.Context) ([]*appv1.Decision, error) {
-	out, events := make([]*appv1.Decision, len(b.results)), map[uint32]*plan.Event{b.version: b.routed}
+	out, events := make([]*appv1.Decision, len(b.results)), map[uint32]*plan.Event{b.loaded.Active.Number: b.routed}
 	archiveDown := false // a batch waits for it only once
 	for i := range b.results {
 		judgment, err := b.judgment(ctx, i)

@@ -47,7 +47,8 @@ func (s *Service) Deliver(ctx context.Context, name, event string, events, ids [
 	results := make([]actors.Result, len(events))
 	var valid []int
 	for i, json := range events {
-		if fault := b.Add(json, ids[i]); fault != nil {
+		_, fault := b.Add(json, ids[i])
+		if fault != nil {
 			results[i] = actors.Result{Outcome: actors.Rejected, Reason: fault.Error()}
 		} else {
 			valid = append(valid, i)
@@ -71,8 +72,9 @@ func (s *Service) Deliver(ctx context.Context, name, event string, events, ids [
 		}
 		b.events = b.events[:n]
 	}
-	b.Start(ctx, true, false)
-	if _, _ = b.Wait(ctx); b.err != nil { // its other errors are about single results
+	b.Start(ctx, s.Grains.Router, true)
+	_, _ = b.outcome(ctx) // its errors other than b.err are about single results
+	if b.err != nil {
 		return nil, b.err
 	}
 	for i, r := range b.results {

@@ -5,18 +5,66 @@ import (
 	"context"
 	"slices"
 
+	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
-// schedule takes some of the unscheduled events, and returns their waves. The entities must have all earlier waves.
+// historyBatch has events of the past, which are never stopped and do not look ahead.
 //
 // Plain waves cost a round of commits for each event of a shared key. History avoids that by prefetching: each shared
 // key evaluates its events in order on a copy of its state, and the values travel with the events to their owners.
-func (b *Batch) schedule(ctx context.Context) [][]int {
+type historyBatch struct {
+	orderedBatch
+	// unscheduled has the indexes of the events that are in no wave yet.
+	unscheduled []int
+}
+
+func (b *historyBatch) Start(ctx context.Context, router routing.Router, bulk bool) {
+	if !b.needsOrder() {
+		b.Batch.Start(ctx, router, bulk)
+		return
+	}
+	b.connect(ctx, router, bulk)
+	if b.err == nil {
+		b.unscheduled = b.indexes()
+		b.startNext(ctx)
+	}
+}
+
+func (b *historyBatch) Wait(ctx context.Context) (*appv1.SendEventsResponse, error) {
+	for len(b.waves)+len(b.unscheduled) > 0 {
+		if err := b.finishWave(ctx, b.awaitModels); err != nil {
+			return nil, err
+		}
+		b.detachPrefetched(b.running)
+		b.startNext(ctx)
+	}
+	return b.respond(ctx, b.awaitModels)
+}
+
+func (b *historyBatch) startNext(ctx context.Context) {
+	if len(b.waves) == 0 {
+		b.waves = b.schedule(ctx)
+	}
+	b.startWave(ctx)
+}
+
+// awaitModels waits for the entities of some events, and for the first trainings that their labels have started.
+func (b *historyBatch) awaitModels(ctx context.Context, indexes []int) error {
+	marked, err := b.follow(ctx, indexes)
+	if err != nil || !marked {
+		return err
+	}
+	return b.service.awaitFirstModels(ctx, b.app)
+}
+
+// schedule takes some of the unscheduled events, and returns their waves. The entities must have all earlier waves.
+func (b *historyBatch) schedule(ctx context.Context) [][]int {
 	if b.mayPrefetch() {
 		if waves := b.schedulePrefetched(ctx); waves != nil {
 			return waves
@@ -26,9 +74,9 @@ func (b *Batch) schedule(ctx context.Context) [][]int {
 }
 
 // schedulePlain takes the first of the unscheduled events.
-func (b *Batch) schedulePlain(ctx context.Context, indexes []int) [][]int {
+func (b *historyBatch) schedulePlain(ctx context.Context, indexes []int) [][]int {
 	var options waves
-	if b.history && b.can(capability.Prefetch) && len(b.routed.Labels) > 0 && len(indexes) > 1 {
+	if b.can(capability.Prefetch) && len(b.routed.Labels) > 0 && len(indexes) > 1 {
 		ctx = shardcall.WithDeadline(ctx, b.service.Grains.Clock.Now().Add(grains.MaxLookupTimeout))
 		_, labelled, err := b.precheck(ctx, indexes)
 		options.labelled = labelled || err != nil
@@ -37,13 +85,13 @@ func (b *Batch) schedulePlain(ctx context.Context, indexes []int) [][]int {
 	return b.inWaves(indexes, options)
 }
 
-// mayPrefetch requires history, which is never stopped and does not look ahead, and a version that all owners know.
-func (b *Batch) mayPrefetch() bool {
-	if !b.history || !b.can(capability.Prefetch) || b.routed.ReachesOtherKeys() || b.loaded.Pending != nil {
+// mayPrefetch requires events in time order, and a version that all owners know.
+func (b *historyBatch) mayPrefetch() bool {
+	if !b.can(capability.Prefetch) || b.routed.ReachesOtherKeys() || b.loaded.Pending != nil {
 		return false
 	}
 	state := b.loaded.State
-	replaced := b.version > 1 || state.Deletions > 0
+	replaced := b.loaded.Active.Number > 1 || state.Deletions > 0
 	if replaced && b.service.Apps.Now().UnixMicro()-state.Revised < app.Fence.Microseconds() {
 		return false
 	}
@@ -53,7 +101,7 @@ func (b *Batch) mayPrefetch() bool {
 
 // schedulePrefetched returns nil if the events need plain waves. Those also handle every failure, such as an older
 // node or an unavailable shard.
-func (b *Batch) schedulePrefetched(ctx context.Context) [][]int {
+func (b *historyBatch) schedulePrefetched(ctx context.Context) [][]int {
 	indexes := b.unscheduled[:min(len(b.unscheduled), registry.MaxEvents)]
 	shared := b.sharedKeys(indexes)
 	prefetched := b.inWaves(indexes, waves{prefetched: shared})
@@ -80,7 +128,7 @@ func (b *Batch) schedulePrefetched(ctx context.Context) [][]int {
 }
 
 // sharedKeys returns the keys that get an event of another owner, unless their samples depend on its decision.
-func (b *Batch) sharedKeys(indexes []int) map[string]bool {
+func (b *historyBatch) sharedKeys(indexes []int) map[string]bool {
 	shared := map[string]bool{}
 	for _, t := range b.routed.Targets {
 		if t.CountsDecisions() {

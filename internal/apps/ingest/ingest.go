@@ -7,12 +7,14 @@ import (
 	"strconv"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/internal/apps/barrier"
 	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -23,18 +25,28 @@ type Service struct {
 	Barrier *barrier.Waiter
 }
 
+// Request is a checked SendEventsRequest: a [Batch], an orderedBatch or a historyBatch.
+type Request interface {
+	// Start passes the first events to their owners. With bulk, it waits for room instead of being refused.
+	Start(ctx context.Context, router routing.Router, bulk bool)
+	// AwaitCommit returns when the owners have committed the events that have started, or have failed to.
+	AwaitCommit(ctx context.Context)
+	// Wait commits the other events, and returns the outcome of all. Call it once.
+	Wait(ctx context.Context) (*appv1.SendEventsResponse, error)
+}
+
 // Send is AppService.SendEvents.
 func (s *Service) Send(ctx context.Context, req *appv1.SendEventsRequest) (*appv1.SendEventsResponse, error) {
 	b, err := s.Prepare(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	b.Start(ctx, false, req.WaitAll)
+	b.Start(ctx, s.Grains.Router, false)
 	return b.Wait(ctx)
 }
 
 // Prepare checks a request. One invalid event refuses all.
-func (s *Service) Prepare(ctx context.Context, req *appv1.SendEventsRequest) (*Batch, error) {
+func (s *Service) Prepare(ctx context.Context, req *appv1.SendEventsRequest) (Request, error) {
 	if err := checkSize(req.GetEvents()); err != nil {
 		return nil, err
 	} else if !intake.Plain(req.GetBatchId(), MaxBatchIDBytes) {
@@ -50,23 +62,14 @@ func (s *Service) Prepare(ctx context.Context, req *appv1.SendEventsRequest) (*B
 	if err := b.configure(req); err != nil {
 		return nil, err
 	}
-	var refusal *answer.Refusal
-	for i, json := range req.Events {
-		id := ""
-		if req.BatchId != "" {
-			id = req.BatchId + "/" + strconv.Itoa(i)
-		} else if len(req.FallbackIds) > 0 {
-			id = req.FallbackIds[i]
-		}
-		if fault := b.Add(json, id); fault != nil && refusal == nil {
-			refusal = registry.ErrInvalidEvent(fmt.Sprintf("events[%d]", i), fault)
-		} else if fault != nil {
-			refusal.Violations = append(refusal.Violations,
-				registry.ErrInvalidEvent(fmt.Sprintf("events[%d]", i), fault).Violations...)
-		}
-	}
-	if refusal != nil {
-		return nil, refusal
+	rows, err := b.addRequested()
+	switch {
+	case err != nil:
+		return nil, err
+	case req.History:
+		return &historyBatch{orderedBatch: orderedBatch{Batch: b, rows: rows}}, nil
+	case b.needsOrder():
+		return &orderedBatch{Batch: b, rows: rows}, nil
 	}
 	return b, nil
 }
@@ -74,29 +77,62 @@ func (s *Service) Prepare(ctx context.Context, req *appv1.SendEventsRequest) (*B
 func (b *Batch) configure(req *appv1.SendEventsRequest) error {
 	if !intake.Plain(req.ImportId, maxImportIDBytes) {
 		return answer.Invalid(registry.InvalidEvent, "import_id",
-			"must be at most %d bytes of UTF-8 without control characters",
-			maxImportIDBytes)
+			"must be at most %d bytes of UTF-8 without control characters", maxImportIDBytes)
 	}
-	if req.ImportId != "" && b.can(capability.Retraction) {
-		b.importID = req.ImportId
-	}
-	b.events = make([]actors.Event, 0, len(req.Events))
-	if req.History || req.FromFile {
-		b.faults = nil
-	}
-	b.history = req.History
-	inWaves := req.WaitAll && len(req.Events) > 1
-	b.live = b.live && !req.History && !req.FromFile && !inWaves
-	if b.routed.Decider == nil {
-		return nil
-	}
-	b.decides = !req.OmitDecisions
-	if b.decides && len(req.Events)*len(b.routed.Columns) > maxDecisionValues {
+	if b.routed.Decider != nil && !req.OmitDecisions && len(req.Events)*len(b.routed.Columns) > maxDecisionValues {
 		return answer.Invalid(answer.TooManyEvents, "events", "their decisions would have more than %d values; send at "+
 			"most %d, or omit the decisions", maxDecisionValues, maxDecisionValues/len(b.routed.Columns))
 	}
-	b.ordered = inWaves
+	b.request = req
+	b.events = make([]actors.Event, 0, len(req.Events))
+	b.header.History = req.History
+	b.header.Live = b.header.Live && !req.History && !req.FromFile && !b.needsOrder()
+	if req.ImportId != "" && b.can(capability.Retraction) {
+		b.header.ImportId = req.ImportId
+	}
+	if req.History || req.FromFile {
+		b.faults = nil
+	}
 	return nil
+}
+
+// needsOrder reports whether each decision must see the earlier events of the request.
+func (b *Batch) needsOrder() bool {
+	return b.request.WaitAll && len(b.request.Events) > 1 && b.routed.Decider != nil
+}
+
+// addRequested adds the events of the request. It returns their rows if they need an order.
+func (b *Batch) addRequested() (rows []plan.Row, _ error) {
+	var refusal *answer.Refusal
+	for i, json := range b.request.Events {
+		row, fault := b.Add(json, fallbackID(b.request, i))
+		if b.needsOrder() {
+			rows = append(rows, row)
+		}
+		if fault == nil {
+			continue
+		}
+		invalid := registry.ErrInvalidEvent(fmt.Sprintf("events[%d]", i), fault)
+		if refusal == nil {
+			refusal = invalid
+		} else {
+			refusal.Violations = append(refusal.Violations, invalid.Violations...)
+		}
+	}
+	if refusal != nil {
+		return nil, refusal
+	}
+	return rows, nil
+}
+
+func fallbackID(req *appv1.SendEventsRequest, index int) string {
+	switch {
+	case req.BatchId != "":
+		return req.BatchId + "/" + strconv.Itoa(index)
+	case len(req.FallbackIds) > 0:
+		return req.FallbackIds[index]
+	}
+	return ""
 }
 
 // TooManyEvents refuses a request with more than [registry.MaxRequestEvents].

@@ -51,7 +51,7 @@ func servePrefetch(p actors.Peeker, req *pb.PrefetchRequest) (res *pb.PrefetchRe
 
 // prefetch reads the features of shared keys for some events of a batch.
 type prefetch struct {
-	batch *Batch
+	batch *historyBatch
 	// byEvent has an element for each key of an event, by the event's index.
 	byEvent map[int][]*pb.Prefetched
 	// byShard has the keys with events that were not requested yet.
@@ -71,7 +71,7 @@ type keyEvents struct {
 	requested int
 }
 
-func (b *Batch) newPrefetch(indexes []int, shared map[string]bool) *prefetch {
+func (b *historyBatch) newPrefetch(indexes []int, shared map[string]bool) *prefetch {
 	p := &prefetch{batch: b, byEvent: make(map[int][]*pb.Prefetched, len(indexes)),
 		byShard: map[uint64][]*keyEvents{}, byKey: make(map[string]*keyEvents, len(shared))}
 	firsts, _ := b.splitRepeats(indexes)
@@ -168,7 +168,7 @@ func (p *prefetch) attach() {
 }
 
 // detachPrefetched frees the features of some committed events.
-func (b *Batch) detachPrefetched(indexes []int) {
+func (b *historyBatch) detachPrefetched(indexes []int) {
 	for _, i := range indexes {
 		if e := &b.events[i]; e.Transient != nil {
 			e.Transient, e.Message.(*pb.Event).Prefetched = nil, nil

@@ -101,8 +101,8 @@ func (b *Batch) originalRecord(ctx context.Context, e actors.Event, seq uint64) 
 
 // CommitRanking returns the list that the owner has stored. For a retry, that is the first one.
 func (b *Batch) CommitRanking(ctx context.Context) (*appv1.RankResponse, error) {
-	b.Start(ctx, false, false)
-	res, err := b.Wait(ctx)
+	b.Start(ctx, b.service.Grains.Router, false)
+	res, err := b.outcome(ctx)
 	if err != nil {
 		return nil, err
 	}

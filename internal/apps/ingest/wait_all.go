@@ -13,15 +13,20 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// awaitEntities follows some events through rechecks, sends and combiners, and their labels through cases and owners.
-// It needs only the shards on that way.
 func (b *Batch) awaitEntities(ctx context.Context, indexes []int) error {
+	_, err := b.follow(ctx, indexes)
+	return err
+}
+
+// follow waits while some events pass through rechecks, sends and combiners, and their labels through cases and owners.
+// It needs only the shards on that way, and reports whether there were labels.
+func (b *Batch) follow(ctx context.Context, indexes []int) (marked bool, _ error) {
 	s := b.service
 	rechecked, err := b.awaitOwners(ctx, indexes)
 	if err == nil && b.loaded.Pairs(b.routed.Name) {
 		err = b.awaitVisitors(ctx, indexes, rechecked)
 	}
-	marked := len(b.routed.Gives)+len(b.declared.Gives) > 0
+	marked = len(b.routed.Gives)+len(b.declared.Gives) > 0
 	if err == nil && !marked {
 		marked, err = s.anyLabelled(ctx, b.caseKeys(indexes))
 	}
@@ -29,13 +34,10 @@ func (b *Batch) awaitEntities(ctx context.Context, indexes []int) error {
 	if err == nil && marked {
 		markedOwners, err = b.awaitMarks(ctx, b.reachedCases(indexes))
 	}
-	if err == nil && marked && b.history {
-		err = s.awaitFirstModels(ctx, b.app)
-	}
 	if err != nil {
-		return err
+		return false, err
 	}
-	return b.awaitCombiners(ctx, indexes, markedOwners)
+	return marked, b.awaitCombiners(ctx, indexes, markedOwners)
 }
 
 // awaitOwners waits for the sends of the owners. It reports whether a Recheck may have made some of them.

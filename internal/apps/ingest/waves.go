@@ -91,31 +91,3 @@ func (k *keyWaves) forPrefetched(at int64, stale bool) int {
 	}
 	return wave
 }
-
-// inWaves returns the waves of some events of the batch. w has the options.
-func (b *Batch) inWaves(indexes []int, w waves) [][]int {
-	w.keys = map[string]*keyWaves{}
-	firsts, repeats := b.splitRepeats(indexes)
-	for _, i := range firsts {
-		w.add(i, b.routed, b.rows[i], b.events[i].Key, b.events[i].Time/1000)
-	}
-	if len(repeats) > 0 { // in the wave of its original, a conflict would leave holds at its entities
-		return append(w.all, repeats)
-	}
-	return w.all
-}
-
-// splitRepeats separates the events that have the owner and the id of an earlier one.
-func (b *Batch) splitRepeats(indexes []int) (firsts, repeats []int) {
-	seen := make(map[eventID]bool, len(indexes))
-	for _, i := range indexes {
-		id := idOf(b.events[i])
-		if id.id != "" && seen[id] {
-			repeats = append(repeats, i)
-		} else {
-			firsts = append(firsts, i)
-		}
-		seen[id] = true
-	}
-	return firsts, repeats
-}

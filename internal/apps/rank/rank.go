@@ -74,7 +74,7 @@ func (s *Service) Rank(ctx context.Context, req *appv1.RankRequest) (*appv1.Rank
 	if err != nil {
 		return nil, err
 	}
-	fault := b.Add(req.Json, req.RequestId)
+	_, fault := b.Add(req.Json, req.RequestId)
 	if fault != nil {
 		return nil, registry.ErrInvalidEvent("json", fault)
 	}
