@@ -259,10 +259,10 @@ bench-peers: build build/peers ## Compare with Redis, PostgreSQL and the bare pi
 test-peers: build/peers ## Test the benchmark, with short runs against the real servers (needs the same)
 	go build -o build/peers-granary ./cmd/granary
 	cd loadtest/peers && $(go_test) . -args -granary $(CURDIR)/build/peers-granary
-	build/peers -granary build/peers-granary -workloads streams,callers,cards,priority,working-set -rounds 1 \
+	build/peers -granary build/peers-granary -workloads streams,callers,authorize -rounds 1 \
 	  -for 100ms -warm-up 0s -keys 500 -out build/test-peers
 	build/peers -granary build/peers-granary -rounds 1 -for 100ms -keys 500 -events 4000 -out build/test-peers \
-	  -workloads features,features-read,features-backfill,features-memory,features-hot
+	  -workloads features,features-read
 	build/peers -granary build/peers-granary -workloads app-aging,app-decide -app-nodes 1 -rounds 1 -for 100ms \
 	  -warm-up 100ms -long 1s -rate 1000 -keys 400 -out build/test-peers
 	build/peers -granary build/peers-granary -workloads small-cards -systems '*-many' -cards 1000 -rounds 1 -for 100ms \
@@ -273,25 +273,9 @@ test-peers: build/peers ## Test the benchmark, with short runs against the real 
 scale: build ## Scale from three nodes to five and back, then restart each, under load, COUNT (5) rounds
 	scripts/scale.sh $(COUNT)
 
-.PHONY: moves
-moves: build ## Measure how long manual moves and splits pause a shard under load
-	scripts/moves.sh
-
 .PHONY: elections
 elections: build ## Count the elections of three nodes in 10 minutes on saturated CPUs
 	scripts/elections.sh
-
-.PHONY: catch-up
-catch-up: build ## Measure catch-up after 10 minutes of downtime, and from an empty data directory
-	scripts/catch-up.sh
-
-.PHONY: split
-split: build ## Measure automatic splitting of a hot shard on three CPU-limited nodes
-	scripts/split.sh
-
-.PHONY: first-ack
-first-ack: build ## Measure startup time: with an empty journal, and after kill -9 with a million events
-	scripts/first-ack.sh
 
 .PHONY: profile
 profile: ## Record the CPU profile for profile-guided optimization (cmd/granary/default.pgo)

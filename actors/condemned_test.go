@@ -59,20 +59,6 @@ func TestCondemned(t *testing.T) {
 	take(false, 10)
 }
 
-// BenchmarkBeginTurn is what it costs to tell an event from others, before each turn.
-func BenchmarkBeginTurn(b *testing.B) {
-	s := &Shard{cfg: Config{Watch: &nobody{}, Condemned: &Condemned{}}}
-	s.rec.Payload = make([]byte, 60)
-	e := &grains.EventType{}
-	e.Name = "granary.account.v1.Charged"
-	a := &activation{name: grains.Ref{Kind: "account", Key: "card-123456"}}
-	for b.Loop() {
-		if err := s.beginTurn(a, e); err != nil {
-			b.Fatal(err)
-		}
-	}
-}
-
 // TestSuccessor: a confirmation that the machine before it asked for confirms no read of the next one.
 func TestSuccessor(t *testing.T) {
 	catalog, err := grains.NewCatalog()

@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -316,36 +315,5 @@ func TestRefusedOptions(t *testing.T) {
 		if _, err := NewProducer(nil, o); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: got %v, want something with %q", o, err, want)
 		}
-	}
-}
-
-func BenchmarkPublish(b *testing.B) {
-	for _, batch := range []int{1, 100} {
-		b.Run(fmt.Sprintf("batch=%d", batch), func(b *testing.B) {
-			f := newFakeServer(1)
-			p, err := NewProducer(serve(b, f), ProducerOptions{})
-			if err != nil {
-				b.Fatal(err)
-			}
-			defer p.Close()
-			events := make([]*granaryv1.Event, batch)
-			for i := range events {
-				events[i] = grainEvent(i, i)
-			}
-			b.ResetTimer()
-			for n := 0; n < b.N; n += batch {
-				if batch == 1 {
-					err = p.Publish(b.Context(), events[0], nil)
-				} else {
-					err = p.PublishBatch(b.Context(), events, nil)
-				}
-				if err != nil {
-					b.Fatal(err)
-				}
-			}
-			if err := p.Flush(b.Context()); err != nil {
-				b.Fatal(err)
-			}
-		})
 	}
 }

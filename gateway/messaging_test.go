@@ -4,13 +4,9 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
-	"math/rand/v2"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -59,17 +55,12 @@ type queues struct {
 	conn    *grpc.ClientConn
 }
 
-func startQueues(t testing.TB, s *pb.Subscription) *queues {
-	if t, ok := t.(*testing.T); ok {
-		t.Parallel()
-	}
+func startQueues(t *testing.T, s *pb.Subscription) *queues {
+	t.Parallel()
 	q := &queues{TB: t, options: clusternode.Options{
 		DataDir: "data", FS: vfs.NewMem(), Shards: 2, Logger: slog.New(slog.DiscardHandler),
 		Catalog: orPanic(grains.NewCatalog(append(queue.Kinds(), loopKind.MustDefine())...)),
 	}}
-	if _, ok := t.(*testing.B); ok {
-		q.options.DataDir, q.options.FS = t.TempDir(), nil
-	}
 	q.start()
 	t.Cleanup(func() { _ = q.conn.Close() })
 	orPanic(q.CreateTopic(t.Context(), &pb.CreateTopicRequest{Topic: &pb.Topic{Name: "t"}}))
@@ -386,40 +377,4 @@ func TestQueueRoles(t *testing.T) {
 			s.admin.withCertificate("").withToken(s.key("k", role)).expect(reason, "/granary.messaging.v1."+c.method, c.req)
 		}
 	}
-}
-
-// BenchmarkQueue publishes a backlog and drains it with four consumers. It reports the heap at the full backlog.
-func BenchmarkQueue(b *testing.B) {
-	q, messages := startQueues(b, &pb.Subscription{}), make([]*pb.TopicMessage, 1000)
-	for i := range messages {
-		messages[i] = &pb.TopicMessage{Data: make([]byte, 100)}
-	}
-	b.ResetTimer()
-	var left atomic.Int64
-	for ; left.Load() < int64(b.N); left.Add(int64(len(messages))) {
-		for _, m := range messages {
-			m.Key = strconv.Itoa(rand.IntN(10_000))
-		}
-		q.want("", q.send(messages...))
-	}
-	consume := func() {
-		req := &pb.PullRequest{Subscription: "s", MaxMessages: 1000, Wait: durationpb.New(time.Second / 10)}
-		if res := orPanic(q.Pull(b.Context(), req)); len(res.Messages) > 0 {
-			left.Add(orPanic(-int64(len(res.Messages)), q.ack(res)))
-		}
-	}
-	consume()
-	var memory runtime.MemStats
-	runtime.GC()
-	runtime.ReadMemStats(&memory)
-	b.ReportMetric(float64(memory.HeapAlloc>>20), "heap-MiB")
-	var consumers sync.WaitGroup
-	for range 4 {
-		consumers.Go(func() {
-			for left.Load() > 0 {
-				consume()
-			}
-		})
-	}
-	consumers.Wait()
 }

@@ -302,31 +302,3 @@ func TestRaftSnapshotOfTruncatedShard(t *testing.T) {
 		t.Fatalf("last replica %d, %v", id, err)
 	}
 }
-
-// BenchmarkFloorStep measures what a replica spends on passing 5,000 events with ids.
-func BenchmarkFloorStep(b *testing.B) {
-	const events = 5000
-	for _, grains := range []int{100, events} {
-		b.Run(fmt.Sprint(grains, " grains"), func(b *testing.B) {
-			w, payload, n := newScribe(b), make([]byte, 100), 0
-			for b.Loop() {
-				b.StopTimer()
-				var records []entry.Record
-				for i := range events {
-					r := entry.Record{Type: entry.Input, Kind: "k", Key: grainName(uint32(n * 7919 % grains)),
-						Seq: uint64(1 + n/grains), ID: bigEndian(uint64(n)), Payload: payload}
-					if records, n = append(records, r), n+1; i >= events-grains {
-						r.Type, r.ID, r.Snapshot.Chunk = entry.Snapshot, nil, 1
-						records = append(records, r)
-					}
-				}
-				for part := range slices.Chunk(records, 200) {
-					w.write(part...)
-				}
-				noError(b, errors.Join(w.Checkpoint(0, 0), w.Truncate(math.MaxUint64), w.store.db.Flush()))
-				b.StartTimer()
-				w.raise()
-			}
-		})
-	}
-}

@@ -66,28 +66,3 @@ func TestOverfullFilterFreesItsMemory(t *testing.T) {
 		t.Errorf("%d stages; has an added id: %t", len(f.stages), f.has(1))
 	}
 }
-
-func BenchmarkNewLongID(b *testing.B) {
-	const ids = 1_500_000
-	w := newScribe(b)
-	for i := range ids {
-		w.noteID(filterHash(i), Known{Long: true, Time: w.time - longWindowMicros/ids*int64(i)})
-		if len(w.ids) == ids/10 {
-			noError(b, w.writeThrough())
-		}
-	}
-	noError(b, w.store.compact(b.Context(), 1, 1))
-	lookUp := func(b *testing.B) {
-		for hash := uint64(1); b.Loop(); hash *= 0x9e3779b97f4a7c15 {
-			_, _, err := w.LongID(hash, w.time)
-			if err != nil {
-				b.Fatal(err)
-			}
-		}
-	}
-	b.Run("filtered", lookUp)
-	for _, f := range w.filters {
-		f.full = true
-	}
-	b.Run("full", lookUp)
-}

@@ -138,17 +138,3 @@ func TestNoAllocation(t *testing.T) {
 		t.Errorf("%g allocations a turn", n)
 	}
 }
-
-// BenchmarkCount is what a turn costs where turns are many.
-func BenchmarkCount(b *testing.B) {
-	var s heat.Sketch
-	now, keys := int64(1e15), make([][]byte, 1<<16)
-	for i := range keys {
-		keys[i] = fmt.Append(nil, i)
-	}
-	b.ReportAllocs()
-	for i := range b.N {
-		now += 10
-		s.Count(now, "account", keys[i*7919&(1<<16-1)])
-	}
-}

@@ -270,14 +270,3 @@ func check(t *testing.T, line []byte, got *granaryv1.Event) {
 		}
 	}
 }
-
-func BenchmarkDecode(b *testing.B) {
-	line := []byte(`{"specversion":"1.0","id":"tx-1234567","source":"/cards","type":"Charged","subject":"account/4711","time":"2026-03-01T12:00:00Z","data":{"merchant":"m-17","amountCents":"1250","terminal":42}}`)
-	b.SetBytes(int64(len(line)))
-	b.ReportAllocs()
-	for b.Loop() {
-		if _, err := cloudevents.Decode(line); err != nil {
-			b.Fatal(err)
-		}
-	}
-}

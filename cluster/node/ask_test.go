@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -22,7 +21,6 @@ import (
 	"github.com/granary-dev/granary/persistence/verify"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
-	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 // question is an ask of a probe that leaves the reply to another.
@@ -182,77 +180,5 @@ func TestAskThroughTheDoor(t *testing.T) {
 	var profile accountv1.ProfileReply
 	if q, err := client.Query(t.Context(), conn, "account/a1", &accountv1.Profile{}, &profile); err != nil || q.GetSeq() != 8 || profile.Count != 0 {
 		t.Errorf("%v %v %v", q, &profile, err)
-	}
-}
-
-// BenchmarkAsk measures how long a decision takes, from the intended start of the call by the Go
-// client to its reply: 1,000 a second, alone and beside 20,000 other events a second.
-func BenchmarkAsk(b *testing.B) {
-	for _, beside := range []int{0, 20_000} {
-		b.Run(fmt.Sprintf("beside=%d", beside), func(b *testing.B) { benchmarkAsk(b, beside) })
-	}
-}
-
-func benchmarkAsk(b *testing.B, beside int) {
-	o := node.Options{DataDir: b.TempDir(), Shards: node.DefaultShards}
-	conn := testnode.Serve(b, node.ProcessOptions{Options: o}).Conn
-	stop := make(chan struct{})
-	var others sync.WaitGroup
-	if beside > 0 {
-		producer, err := client.NewProducer(conn, client.ProducerOptions{})
-		if err != nil {
-			b.Fatal(err)
-		}
-		others.Go(func() { publishBeside(b, producer, beside, stop) })
-	}
-	const rate = 1000
-	took := make([]time.Duration, b.N)
-	var wg sync.WaitGroup
-	b.ResetTimer()
-	start := time.Now()
-	for i := range took {
-		due := start.Add(time.Duration(i) * time.Second / rate)
-		time.Sleep(time.Until(due))
-		wg.Go(func() {
-			var d accountv1.Decision
-			if _, err := client.Ask(context.Background(), conn, fmt.Sprint("account/", i%10_000), &accountv1.Authorize{TransactionId: fmt.Sprint(i),
-				Merchant: fmt.Sprint(i % 1000), AmountCents: 5}, &d); err != nil {
-				b.Error(err)
-			}
-			took[i] = time.Since(due)
-		})
-	}
-	wg.Wait()
-	b.StopTimer()
-	close(stop)
-	others.Wait()
-	slices.Sort(took)
-	b.ReportMetric(float64(took[len(took)/2].Microseconds())/1000, "p50-ms")
-	b.ReportMetric(float64(took[len(took)*99/100].Microseconds())/1000, "p99-ms")
-}
-
-// publishBeside publishes charges at a rate until it is stopped, in batches of 100.
-func publishBeside(b *testing.B, producer *client.Producer, rate int, stop <-chan struct{}) {
-	defer producer.Close()
-	const batch = 100
-	start := time.Now()
-	for i := 0; ; i++ {
-		select {
-		case <-stop:
-			return
-		case <-time.After(time.Until(start.Add(time.Duration(i) * batch * time.Second / time.Duration(rate)))):
-		}
-		var events []*granaryv1.Event
-		for k := range batch {
-			payload, err := proto.Marshal(&accountv1.Charged{TransactionId: fmt.Sprint(i, "-", k), Merchant: fmt.Sprint((i + k) % 1000), AmountCents: 5})
-			if err != nil {
-				b.Error(err)
-			}
-			events = append(events, &granaryv1.Event{Grain: fmt.Sprint("account/", (i*batch+k)%10_000), Type: "Charged", Payload: &granaryv1.Event_Protobuf{Protobuf: payload}})
-		}
-		if err := producer.PublishBatch(context.Background(), events, func(client.BatchResult) {}); err != nil {
-			b.Error(err)
-			return
-		}
 	}
 }

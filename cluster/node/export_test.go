@@ -4,14 +4,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/granary-dev/granary/internal/base/resources"
 	"github.com/granary-dev/granary/internal/cluster/engine"
 	"github.com/granary-dev/granary/internal/cluster/leadership"
 	"github.com/granary-dev/granary/internal/cluster/multiraft"
 )
-
-// DefaultShards is the number of shards that benchmarks use.
-var DefaultShards = defaultShards(resources.Current().Cores())
 
 // Leads tells whether a node leads a shard, as far as it knows.
 func (n *Node) Leads(shard uint64) bool {

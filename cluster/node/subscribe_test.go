@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -176,61 +175,5 @@ func conform(t *testing.T, what string, saw <-chan string, want []string) {
 	case got := <-saw:
 		t.Fatalf("%s: one too many: %q", what, got)
 	case <-time.After(50 * time.Millisecond):
-	}
-}
-
-// BenchmarkSubscribe reads small records of a kind from the beginning over gRPC, in protobuf.
-func BenchmarkSubscribe(b *testing.B) {
-	const records = 50_000
-	p := probes(b, vfs.NewMem(), "127.0.0.1:0")
-	defer func() { _ = p.Shutdown(context.Background()) }()
-	conn, err := client.Dial(p.Addr())
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer conn.Close()
-	events := granaryv1.NewEventServiceClient(conn)
-	payload, err := (&probev1.Announce{Value: 1}).MarshalVT()
-	if err != nil {
-		b.Fatal(err)
-	}
-	for at := 0; at < records; at += 1000 {
-		req := &granaryv1.PublishRequest{}
-		for i := range 1000 {
-			req.Events = append(req.Events, &granaryv1.Event{Grain: fmt.Sprintf("probe/%d", (at+i)%5000), Type: "Announce", Payload: &granaryv1.Event_Protobuf{Protobuf: payload}})
-		}
-		if _, err := events.Publish(b.Context(), req); err != nil {
-			b.Fatal(err)
-		}
-	}
-	for _, source := range []string{"kind", "stream"} {
-		b.Run(source, func(b *testing.B) {
-			req := &granaryv1.SubscribeRequest{Source: &granaryv1.SubscribeRequest_Kind{Kind: "probe"}, UntilLive: true, Format: granaryv1.StateFormat_STATE_FORMAT_PROTOBUF,
-				From: &granaryv1.SubscribeRequest_Start{Start: granaryv1.SubscribeStart_SUBSCRIBE_START_BEGINNING}}
-			if source == "stream" {
-				req.Source = &granaryv1.SubscribeRequest_Stream{Stream: "probe.values"}
-			}
-			n := 0
-			for b.Loop() {
-				call := client.Subscribe(b.Context(), conn, req)
-				got := 0
-				for {
-					r, err := call.Next()
-					if errors.Is(err, io.EOF) {
-						break
-					}
-					if err != nil {
-						b.Fatal(err)
-					}
-					got += len(r.Items)
-				}
-				if got != records {
-					b.Fatalf("%d items", got)
-				}
-				n += got
-			}
-			b.ReportMetric(float64(n)/b.Elapsed().Seconds(), "records/s")
-			b.ReportMetric(0, "ns/op")
-		})
 	}
 }

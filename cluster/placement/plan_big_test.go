@@ -44,13 +44,3 @@ func bigViews(t tester) map[string]placement.View {
 	views["death"] = death
 	return views
 }
-
-func BenchmarkPlan(b *testing.B) {
-	for name, view := range bigViews(b) {
-		b.Run(name, func(b *testing.B) {
-			for b.Loop() {
-				placement.Plan(view, placement.Config{})
-			}
-		})
-	}
-}

@@ -134,13 +134,3 @@ func TestMoreDeathsThanRoom(t *testing.T) {
 		t.Errorf("%d are left, %d to %d", len(all), all[0].Identity, all[len(all)-1].Identity)
 	}
 }
-
-// BenchmarkTurn is what the note of a turn costs.
-func BenchmarkTurn(b *testing.B) {
-	f, _ := open(b, b.TempDir(), 4, noon)
-	defer f.die(b)
-	s := f.Slot(1)
-	for b.Loop() {
-		s.End(s.Begin(7, "account", "card-123456", "granary.account.v1.Charged"))
-	}
-}

@@ -279,18 +279,3 @@ func TestShardMustAnswerForAll(t *testing.T) {
 	p.Batch.Results = p.Batch.Results[:1]
 	p.Results()
 }
-
-func BenchmarkTake(b *testing.B) {
-	req := &intake.Request{}
-	for i := range 100 {
-		req.Events = append(req.Events, event(fmt.Sprintf("%010d", i*7919), "Charged", wire(b, &accountv1.Charged{TransactionId: fmt.Sprintf("tx-%09d", i), Merchant: "m00042", AmountCents: 1234})))
-	}
-	b.ReportAllocs()
-	for range b.N {
-		g := intake.NewGroup()
-		if r := taker.Take(req, now, g); r != nil {
-			b.Fatal(r)
-		}
-		g.Release()
-	}
-}

@@ -3,7 +3,6 @@ package account
 import (
 	"math/big"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -220,97 +219,5 @@ func TestHashesStay(t *testing.T) {
 	}
 	if h := hash64("foobar"); h != 0x85944171f73967e8 {
 		t.Errorf("hash64 = %#x", h)
-	}
-}
-
-// card is an account that pays n times, every gap, at one of 50 merchants; it repeats itself after 1024.
-type card struct {
-	def    *grains.Definition
-	typ    *grains.EventType
-	state  *accountv1.Account
-	runner grains.Runner
-	events []*accountv1.Charged
-	now    time.Time
-	gap    time.Duration
-	seq    uint64
-}
-
-func newCard(gap time.Duration) *card {
-	c := &card{def: Kind.MustDefine(), state: &accountv1.Account{}, gap: gap, now: time.Unix(1_522_540_800, 0)}
-	c.typ, _ = c.def.Event("Charged")
-	for i := range 1024 {
-		c.events = append(c.events, &accountv1.Charged{
-			Merchant: string(rune('A' + i*7%50)), AmountCents: int64(500 + i*37%9000),
-		})
-	}
-	for range 2048 {
-		c.charge()
-	}
-	return c
-}
-
-func (c *card) charge() grains.Outcome {
-	if c.now.Year() > 2200 { // int64 nanoseconds end in 2262
-		c.state, c.now = &accountv1.Account{}, time.Unix(1_522_540_800, 0)
-	}
-	c.seq++
-	c.now = c.now.Add(c.gap)
-	c.events[c.seq%1024].TransactionId = strconv.FormatUint(c.seq, 10)
-	return c.runner.Run(c.typ, grains.Input{
-		Grain: grains.Ref{Kind: "account", Key: "4711"}, Seq: c.seq, EventTime: c.now.UnixNano(), Now: c.now.UnixMicro(),
-	}, c.state, c.events[c.seq%1024])
-}
-
-// BenchmarkCharged is one turn, without encoding or decoding: of a card with two transactions a day, and of one with
-// one a second.
-func BenchmarkCharged(b *testing.B) {
-	for _, bench := range []struct {
-		name string
-		gap  time.Duration
-	}{{"twice a day", 12 * time.Hour}, {"hourly", time.Hour}, {"each second", time.Second}} {
-		b.Run(bench.name, func(b *testing.B) {
-			c := newCard(bench.gap)
-			b.ReportAllocs()
-			for b.Loop() {
-				if out := c.charge(); out.Err != nil || len(out.Effects) != 1 {
-					b.Fatal(out)
-				}
-			}
-		})
-	}
-}
-
-// BenchmarkAppendState is what a snapshot costs before compression, and how large it is.
-func BenchmarkAppendState(b *testing.B) {
-	for _, bench := range []struct {
-		name string
-		gap  time.Duration
-	}{{"twice a day", 12 * time.Hour}, {"hourly", time.Hour}} {
-		b.Run(bench.name, func(b *testing.B) {
-			c := newCard(bench.gap)
-			var buf []byte
-			var err error
-			b.ReportAllocs()
-			for b.Loop() {
-				if buf, err = c.def.AppendState(buf[:0], c.state); err != nil {
-					b.Fatal(err)
-				}
-			}
-			b.ReportMetric(float64(len(buf)), "bytes")
-		})
-	}
-}
-
-func BenchmarkDecodeState(b *testing.B) {
-	c := newCard(12 * time.Hour)
-	buf, err := c.def.AppendState(nil, c.state)
-	if err != nil {
-		b.Fatal(err)
-	}
-	b.ReportAllocs()
-	for b.Loop() {
-		if _, err := c.def.DecodeState(buf); err != nil {
-			b.Fatal(err)
-		}
 	}
 }

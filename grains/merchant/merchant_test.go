@@ -205,31 +205,3 @@ func recount(all []transaction) *merchantv1.Merchant {
 	s.Risk = uint32(math.Floor(min(1000, share)))
 	return s
 }
-
-// BenchmarkSeen is one turn, without encoding or decoding, of a merchant with a transaction a day, and of one with one a
-// minute.
-func BenchmarkSeen(b *testing.B) {
-	for _, bench := range []struct {
-		name string
-		gap  time.Duration
-	}{{"once a day", 24 * time.Hour}, {"each minute", time.Minute}} {
-		b.Run(bench.name, func(b *testing.B) {
-			def := Kind.MustDefine()
-			typ, _ := def.Event("Seen")
-			var s *merchantv1.Merchant
-			var runner grains.Runner
-			e := &merchantv1.Seen{TransactionId: "tx-1", Account: "4711", AmountCents: 1234}
-			end := time.Unix(0, 0)
-			b.ReportAllocs()
-			for b.Loop() {
-				if end = end.Add(bench.gap); s == nil || end.Year() > 2200 {
-					s, end = &merchantv1.Merchant{}, time.Unix(1_522_540_800, 0)
-				}
-				in := grains.Input{Grain: grains.Ref{Kind: "merchant", Key: "1"}, EventTime: end.UnixNano()}
-				if out := runner.Run(typ, in, s, e); out.Err != nil {
-					b.Fatal(out.Err)
-				}
-			}
-		})
-	}
-}

@@ -306,24 +306,3 @@ func TestBounded(t *testing.T) {
 		t.Errorf("the state grew to %d bytes; the limit is %d", largest, maxState)
 	}
 }
-
-// BenchmarkTogether is one turn of a product that hears of 200 others in turn, with room for 64.
-func BenchmarkTogether(b *testing.B) {
-	h := newHost()
-	now := time.Unix(1_425_000_000, 0)
-	m := &productv1.Together{Fans: 30}
-	others := make([]string, 200)
-	for i := range others {
-		others[i] = fmt.Sprint(i)
-	}
-	h.turn(now, &productv1.Interested{User: "u"})
-	n := 0
-	b.ReportAllocs()
-	for b.Loop() {
-		n++
-		m.Other = others[n*n%200]
-		if out := h.turn(now, m); out.Err != nil {
-			b.Fatal(out.Err)
-		}
-	}
-}

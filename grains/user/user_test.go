@@ -402,26 +402,3 @@ func TestHashStays(t *testing.T) {
 		t.Errorf("%#x", p.hash)
 	}
 }
-
-// BenchmarkRated is one turn of a user who rates one product after the other, each with an answer in between.
-func BenchmarkRated(b *testing.B) {
-	h := newHost()
-	at := time.Date(2015, 3, 1, 0, 0, 0, 0, time.UTC)
-	rated, answer := &userv1.Rated{HalfStars: 9}, &userv1.Suggested{Similarities: slices.Repeat([]uint32{300}, maxSuggestions)}
-	answer.Others = make([]string, maxSuggestions)
-	n := 0
-	b.ReportAllocs()
-	for b.Loop() {
-		n++
-		at = at.Add(time.Minute)
-		rated.Product = fmt.Sprint(n % 2000)
-		answer.Product = rated.Product
-		for i := range answer.Others {
-			answer.Others[i] = fmt.Sprint(2000 + (n+i*7)%150)
-		}
-		h.turn(grainstest.Event{At: at, Message: rated})
-		if out := h.turn(grainstest.Event{At: at, Message: answer}); out.Err != nil {
-			b.Fatal(out.Err)
-		}
-	}
-}

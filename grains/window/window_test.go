@@ -217,21 +217,6 @@ func TestHour(t *testing.T) {
 	}
 }
 
-func BenchmarkAdd(b *testing.B) {
-	for _, perHour := range []int{1, 1000} {
-		b.Run(fmt.Sprintf("perhour=%d", perHour), func(b *testing.B) {
-			w := newWorld(length{0, Day}, length{0, Week}, length{0, Month})
-			b.ReportAllocs()
-			for i := range b.N {
-				hour := uint32(i / perHour)
-				w.series.Advance(w.newest, hour)
-				w.newest = hour
-				w.series.Add(hour, hour, 100)
-			}
-		})
-	}
-}
-
 func TestCheckCents(t *testing.T) {
 	for _, tc := range []struct {
 		cents, total int64

@@ -1,7 +1,6 @@
 package judge
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -158,22 +157,5 @@ func TestReports(t *testing.T) {
 	if s := Summary(Check(&h, final)); !strings.HasPrefix(s,
 		"twice              3  a value appears in a list at most once\n") || strings.Count(s, "\n") != 4 {
 		t.Error(s)
-	}
-}
-
-// BenchmarkCheck judges a million operations.
-func BenchmarkCheck(b *testing.B) {
-	for _, o := range []workload.Options{{Seed: 1}, {Seed: 1, Clients: 64, Grains: 10_000, Values: 2000}} {
-		b.Run(fmt.Sprintf("%d values a grain", max(200, o.Values)), func(b *testing.B) {
-			h, final, _ := play(o, 2_800_000)
-			b.ReportMetric(float64(len(h.Records())), "operations")
-			b.ResetTimer()
-			for b.Loop() {
-				if v := Check(h, final); len(v) > 0 {
-					b.Fatal(v[0])
-				}
-			}
-			b.ReportMetric(float64(len(h.Records()))*float64(b.N)/b.Elapsed().Seconds(), "operations/s")
-		})
 	}
 }

@@ -63,8 +63,7 @@ func (b *backgroundRun) addFeature(ctx context.Context) error {
 // removeFeature also cancels a pending backfill.
 func (b *backgroundRun) removeFeature(ctx context.Context) error {
 	return rpcretry.Call(ctx, stallTimeout, func() error {
-		_, err := b.apply(ctx, smallApp)
-		return err
+		return b.apply(ctx, smallApp)
 	})
 }
 

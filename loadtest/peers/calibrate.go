@@ -8,11 +8,6 @@ import (
 	"time"
 )
 
-// calibrations complete the variants of a workload, by its figure, with preliminary runs.
-var calibrations = map[figure]func(context.Context, *options, []variant) error{
-	aging: setHalfLoad, reloaded: setWorkingSet,
-}
-
 // setHalfLoad gives all variants the same rate: half of the first one's peak on a new cluster, after a warm-up. It also
 // measures the CPU time in a burst of those that report sustainedCPU.
 func setHalfLoad(ctx context.Context, o *options, variants []variant) error {
@@ -41,26 +36,6 @@ func setHalfLoad(ctx context.Context, o *options, variants []variant) error {
 		}
 		fmt.Fprintf(os.Stderr, "%s in a burst: %s %s\n", v.label(), number(burst[serverCPU]), serverCPU.unit())
 		variants[i].burstCPU = burst[serverCPU]
-	}
-	return nil
-}
-
-// setWorkingSet gives all variants as many keys as fill two thirds of their budgets, at the size that the last one
-// reports for a grain with one or two events.
-func setWorkingSet(ctx context.Context, _ *options, variants []variant) error {
-	v := variants[len(variants)-1]
-	v.keys, v.warmUp, v.duration, v.rate = 10_000, 0, 100*time.Millisecond, 50_000
-	r, err := measure(ctx, v)
-	if err != nil {
-		return fmt.Errorf("measuring the size of a grain: %w", err)
-	}
-	if r[grainBytes] == 0 {
-		return fmt.Errorf("the metric %s is 0", grainBytesMetric)
-	}
-	keys := int(float64(v.nodes*v.budget) * 2 / 3 / r[grainBytes])
-	fmt.Fprintf(os.Stderr, "using %d grains of %.0f bytes\n", keys, r[grainBytes])
-	for i := range variants {
-		variants[i].keys = keys
 	}
 	return nil
 }

@@ -2,21 +2,16 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"fmt"
 	"io"
 	"math"
 	"net/http"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
-
-	"google.golang.org/grpc"
 
 	"github.com/granary-dev/granary/client"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -24,23 +19,16 @@ import (
 
 // cluster is one or more Granary processes, with default settings unless the variant has others.
 type cluster struct {
-	v           variant
-	host        *host
-	addresses   []string
-	ports       []string // three for each node: clients, peers and gossip
-	credentials client.Credentials
-	transport   http.Transport
+	v         variant
+	host      *host
+	addresses []string
+	ports     []string // three for each node: clients, peers and gossip
+	transport http.Transport
 }
 
 func startCluster(ctx context.Context, h *host, v variant) (*cluster, error) {
 	c := &cluster{v: v, host: h}
 	h.onClose(c.transport.CloseIdleConnections)
-	if v.tls {
-		c.credentials.CertsDir = filepath.Join(h.dir, "certs")
-		if err := h.command(ctx, v.binary.path, "cert", "init", c.credentials.CertsDir).Run(); err != nil {
-			return nil, fmt.Errorf("granary cert init: %w", err)
-		}
-	}
 	h.environ = []string{fmt.Sprint("GRANARY_NODES_PER_HOST=", max(v.hostShares, v.nodes))} // older releases ignore it
 	if v.quota > 0 {
 		h.environ = append(h.environ, fmt.Sprint("GOMAXPROCS=", math.Ceil(v.quota))) // Go would use at least two
@@ -62,9 +50,6 @@ func startCluster(ctx context.Context, h *host, v variant) (*cluster, error) {
 			return nil, err
 		}
 	}
-	if v.tls {
-		return c, c.useAPIKey(ctx)
-	}
 	return c, nil
 }
 
@@ -77,9 +62,6 @@ func (c *cluster) startNode(n int) error {
 	}
 	if v.shards > 0 {
 		args = append(args, fmt.Sprint("--shards=", v.shards))
-	}
-	if v.budget > 0 {
-		args = append(args, fmt.Sprintf("--memory=%dKiB", v.budget>>10))
 	}
 	command := slices.Concat([]string{v.binary.path}, args, v.binary.flags)
 	if v.quota > 0 {
@@ -98,11 +80,7 @@ func (c *cluster) startCommand(n int) []string {
 	if c.v.nodes == 1 && !c.v.background { // no other node will join
 		return []string{"dev"}
 	}
-	security := "--insecure"
-	if c.v.tls {
-		security = "--certs-dir=" + c.credentials.CertsDir
-	}
-	args := []string{"start", security, "--node-name", fmt.Sprint("n", n),
+	args := []string{"start", "--insecure", "--node-name", fmt.Sprint("n", n),
 		"--listen-peer", loopback(c.ports[3*n+1]), "--listen-gossip", loopback(c.ports[3*n+2])}
 	if n > 0 || c.v.nodes > 1 {
 		args = append(args, "--join", loopback(c.ports[2]))
@@ -126,17 +104,9 @@ func (c *cluster) cli(ctx context.Context, args ...string) error {
 	return nil
 }
 
-func (c *cluster) dial(address string) (*grpc.ClientConn, error) {
-	options, err := c.credentials.DialOptions()
-	if err != nil {
-		return nil, err
-	}
-	return client.Dial(address, options...)
-}
-
 // ready checks that every shard is fully replicated and that each node leads its share.
 func (c *cluster) ready(ctx context.Context, address string) error {
-	conn, err := c.dial(address)
+	conn, err := client.Dial(address)
 	if err != nil {
 		return err
 	}
@@ -158,34 +128,10 @@ func (c *cluster) ready(ctx context.Context, address string) error {
 	return err
 }
 
-// useAPIKey replaces the client certificate with an API key.
-func (c *cluster) useAPIKey(ctx context.Context) error {
-	token, err := c.host.command(ctx, c.v.binary.path, "auth", "key", "create", "bench", "--role", "admin",
-		"--target", c.addresses[0], "--certs-dir", c.credentials.CertsDir).Output()
-	if err != nil {
-		return fmt.Errorf("granary auth key create: %w", err)
-	}
-	c.credentials.Token = strings.TrimSpace(string(token))
-	ca, err := os.ReadFile(filepath.Join(c.credentials.CertsDir, "ca.crt"))
-	if err != nil {
-		return err
-	}
-	c.transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
-	c.transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(ca)
-	return c.host.await(ctx, func(ctx context.Context) error { // until every node knows the key
-		_, err := c.metrics(ctx)
-		return err
-	})
-}
-
 func (c *cluster) fetch(ctx context.Context, address, path string, timeout time.Duration) ([]byte, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+path, nil)
 	if err != nil {
 		return nil, err
-	}
-	if c.v.tls {
-		request.URL.Scheme = "https"
-		request.Header.Set("Authorization", "Bearer "+c.credentials.Token)
 	}
 	response, err := (&http.Client{Transport: &c.transport, Timeout: timeout}).Do(request)
 	if err != nil {
@@ -210,12 +156,9 @@ func (m metrics) sum(name string) (sum float64) {
 
 // The metrics that every release has, and sealing debt, which older ones lack.
 const (
-	mallocsMetric     = "go_memstats_mallocs_total"
-	allocBytesMetric  = "go_memstats_alloc_bytes_total"
-	activationsMetric = "granary_activations_total"
-	grainsMetric      = "granary_resident_grains"
-	grainBytesMetric  = "granary_resident_bytes"
-	debtMetric        = "granary_sealing_debt_segments"
+	mallocsMetric    = "go_memstats_mallocs_total"
+	allocBytesMetric = "go_memstats_alloc_bytes_total"
+	debtMetric       = "granary_sealing_debt_segments"
 )
 
 func (c *cluster) metrics(ctx context.Context) (metrics, error) {
@@ -236,7 +179,7 @@ func (c *cluster) metrics(ctx context.Context) (metrics, error) {
 			}
 		}
 	}
-	for _, name := range []string{mallocsMetric, allocBytesMetric, activationsMetric, grainsMetric, grainBytesMetric} {
+	for _, name := range []string{mallocsMetric, allocBytesMetric} {
 		if len(m[name]) < len(c.addresses) {
 			return nil, fmt.Errorf("the metric %s is missing", name)
 		}

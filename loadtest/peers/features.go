@@ -3,11 +3,8 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"math/rand/v2"
-	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -50,29 +47,11 @@ func featureWorkloads(o *options) []workload {
 	reads := load(o.events, (*featureRun).reads).with(func(v *variant) {
 		v.figures = []figure{readP50, readRate, busyP50, busyRate}
 	})
-	backfill := load(4*o.events, (*featureRun).backfill).with(func(v *variant) {
-		v.limits = []limit{{backfillRatio, new(2.0)}, {backfillNetRatio, new(2.0)}, {backfillRate, nil}, {backfillWait, nil}}
-	})
-	history := func(times int) variant {
-		return load(times*o.events/2, (*featureRun).ingest).with(func(v *variant) {
-			v.features.cards, v.features.step, v.figures = o.keys/4, 2*step, []figure{memory, stateMemory}
-		})
-	}
-	hot := func(entity string) variant {
-		return ingest.with(func(v *variant) { v.nodes, v.features.hot = 3, entity })
-	}
 	return []workload{
 		{"features", "Payments that update 21 features of three entities", rate,
 			ingest.as("granary", "redis", "postgres"), []goal{{"granary", "redis", 3}, {"granary", "postgres", 3}}},
 		{"features-read", "Reading the features of one key", readP50,
 			reads.as("granary", "redis"), []goal{{"granary", "redis", 1}}},
-		{"features-backfill", "Backfill of a new entity against ingest", backfillRatio, backfill.as("granary"), nil},
-		{"features-memory", "Features with ten times the history", memory,
-			slices.Concat(history(1).as("granary"), history(10).as("granary-history")),
-			[]goal{{"granary-history", "granary", 1.2}}},
-		{"features-hot", "One key with every payment, on three nodes", rate,
-			slices.Concat(hot("").as("granary"), hot("merchant").as("granary-merchant"), hot("card").as("granary-card")),
-			[]goal{{"granary-merchant", "granary", 0}, {"granary-card", "granary", 0}}},
 	}
 }
 
@@ -82,8 +61,6 @@ type featureRun struct {
 	server  featureServer
 	host    *host
 	clients []featureClient
-	// entities are those that the server has.
-	entities []*appv1.EntitySpec
 }
 
 // featuresTimeout ends a run whose server has stopped answering.
@@ -97,11 +74,11 @@ func driveFeatures(ctx context.Context, v variant, s featureServer, h *host) (re
 		return nil, err
 	}
 	l := &load{variant: v, latency: hdrhistogram.New(1, time.Hour.Microseconds(), 3)}
-	run := &featureRun{l, s, h, clients, paymentsSpec.Entities}
+	run := &featureRun{l, s, h, clients}
 	r, err := v.features.measure(run, ctx)
-	for i := 0; err == nil && i < len(run.entities); i++ {
-		err = v.features.check(run.entities[i], func(key string) ([]any, error) {
-			return clients[0].read(ctx, run.entities[i], key, v.features.end())
+	for i := 0; err == nil && i < len(paymentsSpec.Entities); i++ {
+		err = v.features.check(paymentsSpec.Entities[i], func(key string) ([]any, error) {
+			return clients[0].read(ctx, paymentsSpec.Entities[i], key, v.features.end())
 		})
 	}
 	return r, err
@@ -122,7 +99,6 @@ func (r *featureRun) timed(ctx context.Context, phase func() error) (result, err
 	}
 	figures := last.since(first)
 	if last.metrics != nil {
-		figures[stateMemory] = last.metrics.sum(grainBytesMetric) / (1 << 20)
 		figures[memory], err = r.host.peakMiB()
 	}
 	return figures, err
@@ -205,7 +181,7 @@ func (r *featureRun) reads(ctx context.Context) (result, error) {
 			{"merchant", 1, r.lanes, rate, busyRate}, {"merchant", 1, 1, p50, busyP50},
 		} {
 			measured, err := r.timed(ctx, func() error {
-				return r.read(ctx, spec.Find(r.entities, phase.entity), phase.keys, phase.callers)
+				return r.read(ctx, spec.Find(paymentsSpec.Entities, phase.entity), phase.keys, phase.callers)
 			})
 			if err != nil {
 				return err
@@ -237,34 +213,4 @@ func (r *featureRun) read(ctx context.Context, entity *appv1.EntitySpec, keys, c
 		})
 	}
 	return group.Wait()
-}
-
-// backfill takes the fixed part of a backfill's time from one over an app without events.
-func (r *featureRun) backfill(ctx context.Context) (result, error) {
-	s, events := r.server.(*granaryServer), float64(r.features.events)
-	empty := strings.Replace(paymentsApp, "app: payments", "app: empty", 1)
-	if _, err := s.apply(ctx, empty); err != nil {
-		return nil, err
-	}
-	fixed, err := s.apply(ctx, empty+ipEntity)
-	if err != nil {
-		return nil, err
-	}
-	figures, err := r.timed(ctx, func() error { return r.write(ctx, 0, r.features.events) })
-	if err != nil {
-		return nil, err
-	}
-	var took time.Duration
-	if err := r.profiled(ctx, fixed+r.duration, func() (err error) {
-		took, err = s.apply(ctx, paymentsApp+ipEntity)
-		return err
-	}); err != nil {
-		return nil, fmt.Errorf("backfill: %w", err)
-	}
-	r.entities = backfilledSpec.Entities
-	figures[backfillRate], figures[backfillWait] = events/took.Seconds(), fixed.Seconds()
-	figures[backfillRatio] = figures[backfillRate] / figures[rate]
-	// A difference within the noise of the fixed part would give any ratio.
-	figures[backfillNetRatio] = events / max(took-fixed, fixed/4).Seconds() / figures[rate]
-	return figures, nil
 }

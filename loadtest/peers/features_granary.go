@@ -33,19 +33,18 @@ func (s *granaryServer) openFeatures(ctx context.Context, n int) (clients []feat
 // applyFirst waits for the cluster version that apps need, which a new cluster may not have activated yet.
 func (s *granaryServer) applyFirst(ctx context.Context, source string) error {
 	return s.host.await(ctx, func(ctx context.Context) error {
-		_, err := s.apply(ctx, source)
-		return err
+		return s.apply(ctx, source)
 	})
 }
 
-// apply returns the time until an app file is served, which includes its backfill.
-func (s *granaryServer) apply(ctx context.Context, source string) (time.Duration, error) {
-	service, begin := appv1.NewAppServiceClient(s.conns[0]), time.Now()
+// apply returns once an app file is served, which includes its backfill.
+func (s *granaryServer) apply(ctx context.Context, source string) error {
+	service := appv1.NewAppServiceClient(s.conns[0])
 	applied, err := service.ApplyApp(ctx, &appv1.ApplyAppRequest{Source: source})
 	if err == nil {
 		err = awaitActive(ctx, service, applied, 20*time.Millisecond)
 	}
-	return time.Since(begin), err
+	return err
 }
 
 // awaitActive polls until an applied version is served. An overloaded node may refuse some of the polls.

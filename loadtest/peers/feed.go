@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/granary-dev/granary/loadtest/measurements"
 	"github.com/granary-dev/granary/loadtest/transactions"
@@ -68,33 +67,11 @@ func newFeeds(ctx context.Context, v variant) []feed {
 	return feeds
 }
 
-// fillFeeds send one event to each key, and then end.
-func fillFeeds(v variant) []feed {
-	feeds := make([]feed, v.lanes)
-	for lane := range feeds {
-		key, end := lane*v.keys/v.lanes, (lane+1)*v.keys/v.lanes
-		feeds[lane] = func(<-chan struct{}) (b batch) {
-			for ; key < end && len(b.events) < v.batch; key++ {
-				b.events = append(b.events, measurements.Measurement{Probe: uint32(key), Amount: 1})
-			}
-			return b
-		}
-	}
-	return feeds
-}
-
 // cardFeeds deals one sequence of transactions to the lanes. If they drifted apart in event time, the late transactions
 // would be cheaper to handle. The dealer ends with ctx.
 func cardFeeds(ctx context.Context, v variant) []feed {
 	p := transactions.Parameters{Customers: v.keys, Terminals: terminals, Seed: v.seed}
-	var sources []transactions.Source
-	if v.access.Fill {
-		sources = append(sources, transactions.Spread(p, transactions.Access{Fill: true}))
-		p.Start = time.Date(2019, time.January, 1, 0, 0, 0, 0, time.UTC) // after the fill
-		sources = append(sources, transactions.Spread(p, transactions.Access{Even: v.access.Even, Zipf: v.access.Zipf}))
-	} else {
-		sources = append(sources, transactions.Generate(p))
-	}
+	source := transactions.Generate(p)
 	feeds, queues, pending := make([]feed, v.lanes), make([]chan batch, v.lanes), make([]batch, v.lanes)
 	for lane := range feeds {
 		queues[lane] = make(chan batch, 16)
@@ -108,11 +85,7 @@ func cardFeeds(ctx context.Context, v variant) []feed {
 	}
 	go func() {
 		for id := uint64(0); ctx.Err() == nil; id++ {
-			t, err := sources[0].Next()
-			if err != nil { // only the fill ends
-				sources = sources[1:]
-				continue
-			}
+			t, _ := source.Next() // never fails
 			t.ID = id
 			lane := int(t.Customer) % v.lanes
 			b := &pending[lane]

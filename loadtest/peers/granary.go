@@ -37,7 +37,8 @@ func startGranary(ctx context.Context, h *host, v variant) (server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, dial, conns := &granaryServer{cluster: c}, c.dial, grpcConnections
+	s, conns := &granaryServer{cluster: c}, grpcConnections
+	dial := func(address string) (*grpc.ClientConn, error) { return client.Dial(address) }
 	if v.combined {
 		conns = 1
 	} else if v.batch == 1 {

@@ -53,7 +53,7 @@ func main() {
 func parse(args []string) (*options, error) {
 	o := &options{}
 	f := flag.NewFlagSet("bench-peers", flag.ContinueOnError)
-	f.StringVar(&o.workloads, "workloads", "streams,callers,single,cards,scale", "comma-separated `names`; see below")
+	f.StringVar(&o.workloads, "workloads", "streams,callers,single,scale", "comma-separated `names`; see below")
 	f.StringVar(&o.systems, "systems", "", "comma-separated `names` of rows, such as granary,redis; "+
 		"a name may end in * (default all)")
 	f.Func("granary", "`[LABEL=]PATH [FLAG...]` of a binary; repeat to compare with the first (default bin/granary)",
@@ -66,13 +66,13 @@ func parse(args []string) (*options, error) {
 	f.Float64Var(&o.rate, "rate", 0,
 		"events per second of an aging run or small-soak (default half of the measured peak), "+
 			"or of app-decide and small-background (200)")
-	f.IntVar(&o.keys, "keys", 10_000, "`number` of keys; the many-* workloads use 1,000 times as many")
+	f.IntVar(&o.keys, "keys", 10_000, "`number` of keys")
 	f.IntVar(&o.history, "history", 200_000,
-		"`number` of events that scale and the small-* workloads on one node store first; small-aged stores 5 times as many")
+		"`number` of events that scale and the small-* workloads on one node store first")
 	f.IntVar(&o.cards, "cards", 1_000_000,
 		"`number` of cards in small-soak, small-background and the *-many systems of small-cards")
 	f.IntVar(&o.events, "events", 100_000, "`number` of events in a run of the features workloads")
-	f.IntVar(&o.appNodes, "app-nodes", 3, "`number` of nodes in the app-* workloads, small-aged and small-soak")
+	f.IntVar(&o.appNodes, "app-nodes", 3, "`number` of nodes in the app-* workloads and small-soak")
 	f.Uint64Var(&o.seed, "seed", 1, "random `seed`")
 	f.StringVar(&o.dir, "dir", os.TempDir(), "parent `directory` of the servers' temporary data")
 	f.StringVar(&o.out, "out", "build/bench-peers", "`directory` for results.json, results.md and results.svg")
@@ -170,8 +170,8 @@ func runRounds(ctx context.Context, o *options, plan []workload, runs map[rowID]
 			if round > 0 && (w.figure == aging || w.figure == slowdown) { // these take too long to repeat
 				continue
 			}
-			if calibrate := calibrations[w.figure]; calibrate != nil && round == 0 {
-				if err := calibrate(ctx, o, w.variants); err != nil {
+			if w.figure == aging && round == 0 {
+				if err := setHalfLoad(ctx, o, w.variants); err != nil {
 					return fmt.Errorf("%s: %w", w.name, err)
 				}
 			}

@@ -93,12 +93,6 @@ func drive(ctx context.Context, v variant, s server, h *host) (result, error) {
 			return nil, err
 		}
 	}
-	if v.access.Fill && !v.cards {
-		l.feeds = fillFeeds(v)
-		if err := l.during(ctx, func() error { return l.await(ctx, int64(v.keys)) }); err != nil {
-			return nil, err
-		}
-	}
 	feeds := func() []feed { return newFeeds(ctx, v) }
 	app, _ := s.(*appServer)
 	if app != nil {

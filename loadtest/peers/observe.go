@@ -126,12 +126,6 @@ func (l *load) observe(ctx context.Context, s server, h *host) (result, error) {
 			r[sustainedCPU] = late[serverCPU] / l.burstCPU
 		}
 	}
-	if l.budget > 0 {
-		// Access is uniform, so the share of events that load their grain is the share of grains that are not in memory.
-		loads := last.metrics.sum(activationsMetric) - first.metrics.sum(activationsMetric)
-		r[reloaded] = 100 * loads / (last.events - first.events)
-		r[grainBytes] = last.metrics.sum(grainBytesMetric) / max(last.metrics.sum(grainsMetric), 1)
-	}
 	if l.asker != nil {
 		maps.Copy(r, l.asker.result)
 	}

@@ -46,16 +46,6 @@ entities:
       cards: {distinct: payment.card, over: [1d, 7d]}
 `
 
-// ipEntity is what the backfill adds to paymentsApp.
-const ipEntity = `
-  ip:
-    key: ip
-    features:
-      payments: {count: payment, over: 1d}
-      spent: {sum: payment.cents, over: 1d}
-      cards: {distinct: payment.card, over: [1d, 7d]}
-`
-
 const (
 	longestWindow = 7 * 24 * time.Hour
 	// firstPayment is in Unix microseconds.
@@ -66,7 +56,7 @@ const (
 	checkedKeys = 100
 )
 
-var paymentsSpec, backfilledSpec = mustParse(paymentsApp), mustParse(paymentsApp + ipEntity)
+var paymentsSpec = mustParse(paymentsApp)
 
 func mustParse(source string) *appv1.Spec {
 	s, err := spec.Parse(source)
@@ -119,8 +109,6 @@ type payments struct {
 	events int
 	// step is the event time between two events.
 	step time.Duration
-	// hot names an entity of which one key gets every event.
-	hot string
 	// small selects the payments of smallApp.
 	small bool
 }
@@ -151,11 +139,8 @@ func (s payments) at(i int) payment {
 	if random.IntN(10) == 0 {
 		device = random.IntN(s.cards)
 	}
-	if random.Float64() < busyShare || s.hot == "merchant" {
+	if random.Float64() < busyShare {
 		merchant = 0
-	}
-	if s.hot == "card" {
-		card = 0
 	}
 	p.card, p.merchant, p.device = entityKey("card", card), entityKey("merchant", merchant), entityKey("device", device)
 	p.cents, p.ip = randomCents(random), entityKey("ip", random.IntN(s.cards))

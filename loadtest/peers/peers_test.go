@@ -127,20 +127,6 @@ func TestIntervalsShowBacklog(t *testing.T) {
 	})
 }
 
-func TestFillSendsEachKeyOnce(t *testing.T) {
-	sent := make([]int, 103)
-	for _, next := range fillFeeds(variant{lanes: 4, batch: 10, keys: len(sent)}) {
-		for b := next(nil); len(b.events) > 0; b = next(nil) {
-			for _, m := range b.events {
-				sent[m.Probe]++
-			}
-		}
-	}
-	if slices.Min(sent) != 1 || slices.Max(sent) != 1 {
-		t.Errorf("events per key: %v", sent)
-	}
-}
-
 func TestQuotaNeedsCgroup(t *testing.T) {
 	root := t.TempDir()
 	_, err := newCgroup([]string{root, filepath.Join(root, "missing")}, 0.5)
@@ -185,7 +171,7 @@ func TestSystemsGetTheSameEvents(t *testing.T) {
 }
 
 func TestReport(t *testing.T) {
-	o := &options{workloads: "streams,single,working-set", binaries: []binary{{label: "A"}, {label: "<B>"}}}
+	o := &options{workloads: "streams,single,app-decide", binaries: []binary{{label: "A"}, {label: "<B>"}}}
 	plan, err := selectWorkloads(o)
 	if err != nil {
 		t.Fatal(err)
@@ -197,8 +183,8 @@ func TestReport(t *testing.T) {
 		{"single", "granary (A)"}:    {{p50: 0.6}},
 		{"single", "redis"}:          {{p50: 0.4}},
 
-		{"working-set", "granary (A)"}:   {{reloaded: 89}},
-		{"working-set", "granary (<B>)"}: {{reloaded: 0}},
+		{"app-decide", "granary (A)"}:   {{p50: 4, degraded: 89}},
+		{"app-decide", "granary (<B>)"}: {{p50: 4, degraded: 0}},
 	}
 	r := &report{Tables: []table{newTable(plan[0], runs), newTable(plan[1], runs), newTable(plan[2], runs)}}
 	text := r.format(markdown)
@@ -208,8 +194,8 @@ func TestReport(t *testing.T) {
 		"| granary (<B>) / bare | events/s | 0.900 | 0.900–1.05 | ≥ 0.8, met |",
 		"| granary (<B>) / granary (A) | events/s | 1.50 | 1.20–1.80 | - |",
 		"| granary (A) / redis | ms p50 | 1.50 | 1.50–1.50 | ≤ 1.1, missed |",
-		"| granary (A) | % reloaded | 89.0 | 89.0–89.0 | ≤ 0, missed |",
-		"| granary (<B>) | % reloaded | 0 | 0–0 | ≤ 0, met |",
+		"| granary (A) | degraded decisions | 89.0 | 89.0–89.0 | ≤ 0, missed |",
+		"| granary (<B>) | degraded decisions | 0 | 0–0 | ≤ 0, met |",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("missing %s in\n%s", want, text)

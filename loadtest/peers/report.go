@@ -30,8 +30,6 @@ const (
 	askP50       figure = "authorize_p50_ms"
 	askP99       figure = "authorize_p99_ms"
 	refused      figure = "refused_calls"
-	reloaded     figure = "reloaded_percent"
-	grainBytes   figure = "resident_bytes_per_grain"
 
 	degraded  figure = "degraded_decisions"
 	trainings figure = "trainings"
@@ -54,15 +52,10 @@ const (
 	workSeconds figure = "work_seconds"
 	cutOff      figure = "work_cut_off" // 1 or 0
 
-	readP50          figure = "read_p50_ms"
-	readRate         figure = "reads_per_second"
-	busyP50          figure = "busy_read_p50_ms"
-	busyRate         figure = "busy_reads_per_second"
-	backfillRate     figure = "backfill_events_per_second"
-	backfillWait     figure = "backfill_fixed_seconds"
-	backfillRatio    figure = "backfill_to_ingest"
-	backfillNetRatio figure = "backfill_net_to_ingest"
-	stateMemory      figure = "resident_state_mib"
+	readP50  figure = "read_p50_ms"
+	readRate figure = "reads_per_second"
+	busyP50  figure = "busy_read_p50_ms"
+	busyRate figure = "busy_reads_per_second"
 )
 
 // in names the figure of one interval of a long run.
@@ -75,11 +68,10 @@ func (f figure) unit() string {
 	return map[figure]string{
 		rate: "events/s", p50: "ms p50", p99: "ms p99", serverCPU: "server µs/event", cores: "cores",
 		allocs: "allocs/event", aging: "× early p99", sustainedCPU: "× burst CPU", backlog: "events behind",
-		askP99: "ms Authorize p99", refused: "refused calls", reloaded: "% reloaded",
+		askP99: "ms Authorize p99", refused: "refused calls",
 		degraded: "degraded decisions", trainings: "trainings", countLag: "s until all are counted",
 		readP50: "ms p50 per read", readRate: "reads/s", busyP50: "ms p50 per busy read", busyRate: "busy reads/s",
-		backfillRate: "backfilled events/s", backfillWait: "s of fixed waiting", backfillRatio: "× ingest",
-		backfillNetRatio: "× ingest without waiting", memory: "peak MiB", stateMemory: "MiB of states",
+		memory:      "peak MiB",
 		storedBytes: "B stored/event", cardHeap: "B of heap/card", lateCPU: "late server µs/event",
 		lateWritten: "late B written/event", writtenBytes: "B written/event", allocBytes: "B allocated/event",
 		medianP99: "ms p99 of the median interval", worstP99: "ms p99 of the worst interval",
@@ -88,7 +80,7 @@ func (f figure) unit() string {
 }
 
 func (f figure) higherIsBetter() bool {
-	return slices.Contains([]figure{rate, readRate, busyRate, backfillRatio, backfillNetRatio}, f)
+	return slices.Contains([]figure{rate, readRate, busyRate}, f)
 }
 
 // result holds the figures of one run. Those that do not apply are absent.

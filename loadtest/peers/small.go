@@ -83,7 +83,6 @@ func smallWorkloads(o *options, calls variant) []workload {
 	}
 	streams := calls.with(func(v *variant) { v.lanes, v.batch = historyInFlight/appBatch, appBatch })
 	single := calls.with(func(v *variant) { v.lanes = 1 })
-	aged := calls.with(func(v *variant) { v.nodes, v.history, v.combined = o.appNodes, 5*o.history, true })
 	// Both sizes have stored the same number of decisions, so only the number of cards differs.
 	few := streams.with(func(v *variant) { v.history = o.cards })
 	many := few.with(func(v *variant) { v.keys = o.cards })
@@ -101,8 +100,6 @@ func smallWorkloads(o *options, calls variant) []workload {
 			withClient(calls), []goal{{"granary-client", "redis", 1.5}, {"granary", "redis", 0}}},
 		{"small-single", "Decisions of a small app for one caller", rate,
 			withClient(single), []goal{{"granary-client", "redis", 0.8}, {"granary", "redis", 0}}},
-		{"small-aged", "Decisions of a small app for 64 callers, on three aged nodes", rate,
-			granary(aged, "granary-client", limit{rate, new(3000.0)}), nil},
 		{"small-cards", "Decisions of a small app with few and with many cards", serverCPU,
 			slices.Concat(granary(few, "granary"),
 				granary(many, "granary-many", limit{storedBytes, new(1000.0)}, limit{cardHeap, new(2000.0)}),

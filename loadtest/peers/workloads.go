@@ -13,7 +13,6 @@ import (
 
 	"github.com/granary-dev/granary/internal/base/resources"
 	"github.com/granary-dev/granary/loadtest/measurements"
-	"github.com/granary-dev/granary/loadtest/transactions"
 )
 
 const callers = 64
@@ -48,8 +47,7 @@ type variant struct {
 	figures  []figure
 	features featureLoad // zero in the other workloads
 
-	nodes    int // or stores of the bare pipeline
-	tls      bool
+	nodes    int  // or stores of the bare pipeline
 	combined bool // concurrent calls are combined by the client
 	indexed  bool // PostgreSQL indexes its events by key
 	dir      string
@@ -58,16 +56,14 @@ type variant struct {
 	hostShares int     // the nodes that divide the machine's memory, if more than nodes
 	quota      float64 // cores per node; 0 is unlimited
 	shards     int     // 0 is the default
-	budget     int     // bytes per node for grains; 0 is the default
 
 	lanes, batch, window int // senders, events per request, and unanswered requests per sender
 	keys, payload        int
-	cards                bool                // card transactions instead of measurements
-	app, trained         bool                // payments to decidingApp instead; it first gets a history and a model
-	small                bool                // payments to smallApp instead; the keys are cards, which the history creates
-	compacted            bool                // the server of smallApp compacts its data at the end, to measure their size
-	background           bool                // single calls to smallApp at the rate follow the history, in phases
-	access               transactions.Access // Fill first creates every key; the rest applies to cards
+	cards                bool // card transactions instead of measurements
+	app, trained         bool // payments to decidingApp instead; it first gets a history and a model
+	small                bool // payments to smallApp instead; the keys are cards, which the history creates
+	compacted            bool // the server of smallApp compacts its data at the end, to measure their size
+	background           bool // single calls to smallApp at the rate follow the history, in phases
 	seed                 uint64
 	rate                 float64 // 0 is a closed loop
 	asks                 float64 // calls per second beside the lanes: Authorize with cards
@@ -149,12 +145,6 @@ func workloads(o *options) []workload {
 	decided := paced.with(func(v *variant) {
 		v.app, v.trained, v.limits = true, true, append([]limit{{p99, new(20.0)}}, decisions...)
 	})
-	many := func(zipf float64) []variant {
-		return cards.with(func(v *variant) {
-			v.nodes, v.keys, v.history = 1, 1000*o.keys, 1000*o.keys
-			v.access = transactions.Access{Fill: true, Even: zipf == 0, Zipf: zipf}
-		}).as("granary")
-	}
 	return slices.Concat([]workload{
 		{"streams", "Streams of 100 events", rate,
 			slices.Concat(streams.as("granary", "bare", "redis", "postgres"),
@@ -176,9 +166,6 @@ func workloads(o *options) []workload {
 				{"granary", "redis", 1.1}, {"granary", "postgres", 1.1},
 				{"granary-client", "redis", 1.2}, {"granary-client", "postgres", 1.1},
 			}},
-		{"cards", "Card transactions on three nodes", rate,
-			slices.Concat(cards.as("granary"), three.as("bare")),
-			[]goal{{"granary", "bare", 0.4}}},
 		{"scale", "Ten times the grains, history and payload", serverCPU,
 			slices.Concat(stored.as("granary"),
 				stored.with(func(v *variant) { v.keys *= 10 }).as("granary-grains"),
@@ -189,8 +176,6 @@ func workloads(o *options) []workload {
 			}},
 		{"aging", "Card transactions on three nodes at half load, late against early", aging,
 			cards.with(long(limit{aging, new(2.0)}, limit{sustainedCPU, new(1.4)}, limit{backlog, nil})).as("granary"), nil},
-		{"aging-streams", "Streams on one node at half load, late against early", aging,
-			streams.with(long(limit{aging, new(1.3)}, limit{sustainedCPU, nil}, limit{backlog, nil})).as("granary"), nil},
 		{"app-aging", "Decisions of an app at half load, late against early", aging,
 			deciding.with(long(slices.Concat(sustained, decisions)...)).as("granary"), nil},
 		{"app-decide", "An app's decision against a plain event on idle nodes", p50,
@@ -199,29 +184,10 @@ func workloads(o *options) []workload {
 		{"scale-out", "Card transactions on three and six nodes with equal CPU quotas", rate,
 			slices.Concat(limited.as("granary"), limited.with(func(v *variant) { v.nodes = 6 }).as("granary-six")),
 			[]goal{{"granary-six", "granary", 1.7}}},
-		{"priority", "Authorize on three nodes, idle and beside streamed card transactions", askP99,
-			slices.Concat(asking.with(func(v *variant) { v.lanes = 0 }).as("granary"),
-				asking.with(func(v *variant) { v.limits = []limit{{refused, nil}} }).as("granary-bulk")),
-			[]goal{{"granary-bulk", "granary", 25}}},
 		{"authorize", "Authorize against a plain event on three idle nodes", askP50,
 			slices.Concat(asking.with(func(v *variant) { v.lanes = 0 }).as("granary"),
 				asking.with(func(v *variant) { v.lanes, v.cards = 0, false }).as("granary-plain")),
 			[]goal{{"granary", "granary-plain", 1.3}}},
-		{"working-set", "Grains that fill two thirds of the memory budgets of three nodes", reloaded,
-			three.with(func(v *variant) {
-				v.budget, v.payload, v.access.Fill, v.limits = 32<<20, 8, true, []limit{{reloaded, new(0.0)}}
-			}).as("granary"), nil},
-		{"cards-one", "Card transactions on one node", rate,
-			slices.Concat(streams.with(func(v *variant) { v.cards = true }).as("granary"), streams.as("bare")),
-			[]goal{{"granary", "bare", 0}}},
-		{"cards-single", "One caller with card transactions on three nodes", p50,
-			cards.with(func(v *variant) { v.lanes, v.batch, v.window = 1, 1, 1 }).as("granary"), nil},
-		{"idle", "Three idle nodes", cores, three.with(func(v *variant) { v.lanes = 0 }).as("granary"), nil},
-		{"tls", "Card transactions on three nodes with TLS and an API key", rate,
-			slices.Concat(cards.as("granary"), cards.with(func(v *variant) { v.tls = true }).as("granary-tls")),
-			[]goal{{"granary-tls", "granary", 0}}},
-		{"many-uniform", "Many accounts on one node, uniform access", rate, many(0), nil},
-		{"many-zipf", "Many accounts on one node, Zipf 1.1", rate, many(1.1), nil},
 	}, featureWorkloads(o), smallWorkloads(o, calls))
 }
 

@@ -91,29 +91,3 @@ func TestSameSeedSameTransactions(t *testing.T) {
 		}
 	}
 }
-
-func BenchmarkGenerate(b *testing.B) {
-	g := Generate(Parameters{Customers: 10_000})
-	b.ResetTimer()
-	for range b.N {
-		if _, err := g.Next(); err != nil {
-			b.Fatal(err)
-		}
-	}
-}
-
-func BenchmarkEvents(b *testing.B) {
-	g := Generate(Parameters{Customers: 10_000})
-	batch := make([]Happening, 100)
-	for i := range batch {
-		tx, err := g.Next()
-		if err != nil {
-			b.Fatal(err)
-		}
-		batch[i] = Happening{Transaction: tx, At: tx.Time}
-	}
-	b.ReportAllocs()
-	for n := 0; n < b.N; n += len(batch) {
-		Events("loadtest/x", batch)
-	}
-}

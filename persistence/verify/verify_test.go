@@ -466,32 +466,6 @@ func TestIndependent(t *testing.T) {
 	}
 }
 
-// BenchmarkRun verifies a store in which each event is one turn that sends to another: two turns an event.
-func BenchmarkRun(b *testing.B) {
-	const events = 20_000
-	w := newWorld(b, 4)
-	for i := range events {
-		w.charge(fmt.Sprint("c", i%3000), fmt.Sprint("m", i%500), int64(i), withID("", fmt.Sprint(i)))
-		if i%100 == 99 {
-			w.flush()
-		}
-	}
-	w.deliver()
-	fs := write(b, w.fill().keys(), 50, nil, func(db *pebble.DB) {
-		if err := db.Flush(); err != nil {
-			b.Fatal(err)
-		}
-	})
-	b.ReportAllocs()
-	for b.Loop() {
-		r, err := Run(b.Context(), Options{Dir: testDir, FS: fs, Catalog: w.catalog})
-		if err != nil || !r.OK() || r.SendsMatched != events {
-			b.Fatal(err, r)
-		}
-	}
-	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/events, "ns/event")
-}
-
 // TestChangedHandler: a handler that does something else than it did, under the same version, is told from damage.
 func TestChangedHandler(t *testing.T) {
 	w := rich(t).fill()

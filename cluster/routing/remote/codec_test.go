@@ -15,7 +15,6 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/catalog"
-	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	remotev1 "github.com/granary-dev/granary/proto/granary/remote/v1"
@@ -642,69 +641,4 @@ func batchOf(n int) *actors.Batch {
 			Time: 1790000000e9})
 	}
 	return b
-}
-
-// BenchmarkSends is what it costs to write 100 sends to a shard of another node.
-func BenchmarkSends(b *testing.B) {
-	in := &actors.Inbound{From: 3, To: 7, Lineage: 0xfedcba9876543210, Previous: persistence.Mark{Index: 123455, Ordinal: 7}}
-	for i := range 100 {
-		in.Sends = append(in.Sends, actors.Sent{Mark: persistence.Mark{Index: 123456, Ordinal: uint32(i)}, Kind: "probe", Key: fmt.Appendf(nil, "probe-%06d", i),
-			Event: "granary.probe.v1.Append", Payload: make([]byte, 24), SenderKind: "probe", SenderKey: []byte("probe-007007"), Time: 1790000000e6, EventTime: 1790000000e9, Hops: 1})
-	}
-	b.ReportAllocs()
-	for b.Loop() {
-		EncodeInbound(in)
-	}
-}
-
-// BenchmarkBatch is what a batch of 100 events costs on its way to another node and back.
-func BenchmarkBatch(b *testing.B) {
-	batch := batchOf(100)
-	batch.Results = make([]actors.Result, 100)
-	for i := range batch.Results {
-		batch.Results[i] = actors.Result{Deduplicated: true, Seq: 1000, Position: entry.Position{Lineage: 0xfedcba9876543210, Index: 123456, Ordinal: uint32(i)}}
-	}
-	data := appendRequest(nil, &request{shard: 7, batch: batch})
-	answer := appendPublished(nil, batch)
-	b.Run("write", func(b *testing.B) {
-		b.ReportAllocs()
-		for b.Loop() {
-			appendRequest(nil, &request{shard: 7, batch: batch})
-		}
-		b.ReportMetric(float64(len(data))/100, "B/event")
-	})
-	b.Run("read", func(b *testing.B) {
-		b.ReportAllocs()
-		for b.Loop() {
-			if _, err := decodeRequest(kinds, data); err != nil {
-				b.Fatal(err)
-			}
-		}
-	})
-	b.Run("decode-payloads", func(b *testing.B) { // of which this is what the shard's node does in any case
-		b.ReportAllocs()
-		for b.Loop() {
-			for i := range batch.Events {
-				if _, err := batch.Events[i].Type.Decode(batch.Events[i].Payload); err != nil {
-					b.Fatal(err)
-				}
-			}
-		}
-	})
-	b.Run("write-answer", func(b *testing.B) {
-		b.ReportAllocs()
-		for b.Loop() {
-			appendPublished(nil, batch)
-		}
-		b.ReportMetric(float64(len(answer))/100, "B/event")
-	})
-	b.Run("read-answer", func(b *testing.B) {
-		b.ReportAllocs()
-		r, _ := decodeReply(answer)
-		for b.Loop() {
-			if err := decodePublished(batch, r.body); err != nil {
-				b.Fatal(err)
-			}
-		}
-	})
 }

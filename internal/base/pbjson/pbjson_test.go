@@ -90,16 +90,3 @@ func TestOtherMessagesAreUnchanged(t *testing.T) {
 		return true
 	})
 }
-
-func BenchmarkUnaffectedMessage(b *testing.B) {
-	m := &accountv1.Charged{TransactionId: "t-1", Merchant: "bakery", AmountCents: 450}
-	for name, marshal := range map[string]func(proto.Message) ([]byte, error){
-		"protojson": protojson.Marshal, "pbjson": Marshal,
-	} {
-		b.Run(name, func(b *testing.B) {
-			for b.Loop() {
-				_, _ = marshal(m)
-			}
-		})
-	}
-}

@@ -242,15 +242,3 @@ func TestEntityTurnsAllocateLittle(t *testing.T) {
 		}
 	}
 }
-
-func BenchmarkEntityTurns(b *testing.B) {
-	for _, w := range []workload{rareCards, fullWindows, busyKeys} {
-		b.Run(w.name, func(b *testing.B) {
-			p, sales := newPipeline(b, cardApp), w.sales(warmUp+b.N)
-			p.decide(sales[:warmUp])
-			b.ReportAllocs()
-			b.ResetTimer()
-			p.decide(sales[warmUp:])
-		})
-	}
-}

@@ -194,20 +194,3 @@ func TestTrainingInStepsReachesTheModels(t *testing.T) {
 		t.Errorf("%d models at once, and %d later", before, held())
 	}
 }
-
-// BenchmarkLargestTraining reports a trainer's longest turn, for which the other grains of its shard wait.
-func BenchmarkLargestTraining(b *testing.B) {
-	s := filledTrainer(learner.MaxExamples, learner.MaxPositives, spec.MaxLearntInputs,
-		spec.MaxTrainedInputs/spec.MaxLearntInputs)
-	training, longest, size := s.Training, time.Duration(0), 0
-	for b.Loop() {
-		s.Training = nil
-		for e := proto.Message(training); s.Training == nil || s.Fitting != nil; e = (&pb.Fit{}) {
-			start := time.Now()
-			runTrainer(b, s, e)
-			longest, size = max(longest, time.Since(start)), max(size, s.SizeVT())
-		}
-	}
-	b.ReportMetric(longest.Seconds(), "longest-turn-s")
-	b.ReportMetric(float64(size), "state-bytes")
-}

@@ -99,20 +99,3 @@ func TestBudgetBoundsAllRules(t *testing.T) {
 		}
 	}
 }
-
-func BenchmarkEvaluate(b *testing.B) {
-	for name, source := range map[string]string{
-		"compare": `n >= 10`, "logic": `n > 1 && short == 'x' || x < 3.0`, "mixed": `n > 5 * x`, "integers": `n + n > 100`,
-		"set": `short in ['a', 'b']`, "list": `short in few`, "zone": `at.getHours('Europe/Paris') < 6`,
-		"anchored": `short.matches('^[a-z]+@[a-z]+\\.com$')`, "suffix": `short.matches('@(mailinator|tempmail)\\.com$')`,
-		"words": `short.matches('` + words + `')`, "long words": `prose.matches('` + words + `')`,
-		"long literal": `prose.matches('casino')`,
-	} {
-		b.Run(name, func(b *testing.B) {
-			e, values := compileWith(b, source, largeValues())
-			for b.Loop() {
-				e.Evaluate(values)
-			}
-		})
-	}
-}

@@ -50,25 +50,3 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
-
-// BenchmarkCommit measures a 4 KiB WAL write and its fsync, with and without a Tracker.
-func BenchmarkCommit(b *testing.B) {
-	for _, name := range []string{"untracked", "000001.log"} {
-		b.Run(name, func(b *testing.B) {
-			d := Dir{vfs.Default, b.TempDir()}
-			tracker := NewTracker(d, &Report{}, func(err error) { b.Error(err) })
-			f, err := tracker.Create(d.Join(name), vfs.WriteCategoryUnspecified)
-			if err := errors.Join(err, tracker.Start()); err != nil {
-				b.Fatal(err)
-			}
-			defer tracker.Close()
-			defer f.Close()
-			page := make([]byte, 4096)
-			for b.Loop() {
-				if _, err := f.Write(page); errors.Join(err, f.SyncData()) != nil {
-					b.Fatal("the commit failed")
-				}
-			}
-		})
-	}
-}

@@ -373,15 +373,3 @@ func TestSeriesFollowTheLayout(t *testing.T) {
 		}
 	}
 }
-
-func BenchmarkAdd(b *testing.B) {
-	for _, perWindow := range []int64{100, 10_000, 1_000_000} {
-		b.Run(fmt.Sprint(perWindow), func(b *testing.B) {
-			e, r, at := everything(day), rand.New(rand.NewPCG(1, 1)), epoch
-			for b.Loop() {
-				at += day / perWindow
-				aggregate.Of(e).Add(1, aggregate.Sample{Time: at, Value: r.Int64N(1e5)})
-			}
-		})
-	}
-}

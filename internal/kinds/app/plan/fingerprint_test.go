@@ -18,9 +18,3 @@ func TestFingerprint(t *testing.T) {
 		}
 	}
 }
-
-func BenchmarkFingerprint(b *testing.B) {
-	for b.Loop() {
-		Fingerprint("pay", `{"id":"p-123456","at":"2026-01-02T03:04:05Z","card":"c-1234","shop":"s-12","cents":1250}`)
-	}
-}

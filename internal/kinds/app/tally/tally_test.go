@@ -54,17 +54,6 @@ func TestOnlyVersion2CountsOutcomesByDay(t *testing.T) {
 	}
 }
 
-func BenchmarkAdd(b *testing.B) {
-	s := &pb.Tally{}
-	for day := range int64(MaxDays) {
-		Add(s, count(1, day, 0.5))
-	}
-	e := count(1, MaxDays-1, 0.5)
-	for b.Loop() {
-		Add(s, e)
-	}
-}
-
 func TestMisdatedEventDisplacesOneDay(t *testing.T) {
 	s := &pb.Tally{}
 	for day := range int64(MaxDays) {

@@ -47,21 +47,3 @@ func TestCategoriesOfAnExportedCSVFile(t *testing.T) {
 		}
 	}
 }
-
-func BenchmarkScore(b *testing.B) {
-	const inputs, rows = 30, 1024
-	m, err := randomModel(200, inputs)
-	if err != nil {
-		b.Fatal(err)
-	}
-	random := rand.New(rand.NewPCG(3, 4))
-	values, effects := make([]float64, inputs*rows), make([]float64, inputs)
-	for i := range values {
-		if values[i] = random.Float64(); random.IntN(20) == 0 {
-			values[i] = math.NaN()
-		}
-	}
-	for i := 0; b.Loop(); i++ {
-		Score(m, values[i%rows*inputs:][:inputs], effects)
-	}
-}
