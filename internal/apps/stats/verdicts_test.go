@@ -14,7 +14,7 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-var seeds = flag.Int("seeds", 20, "the number of simulated experiments for each audience")
+var seeds = flag.Int("seeds", 60, "the number of simulated experiments for each audience")
 
 // audience simulates visitors who click and order.
 type audience struct {
