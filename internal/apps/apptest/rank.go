@@ -33,12 +33,7 @@ type rankStore struct {
 func (s rankStore) Read(v *plan.View, keys []string) func() []*plan.Copy {
 	var copies []*plan.Copy
 	for _, key := range keys {
-		c := &plan.Copy{}
-		for _, q := range v.Features {
-			value, precision := eval.Feature(s.State(key), q, s.at)
-			c.Values = append(c.Values, value)
-			c.Precisions = append(c.Precisions, precision)
-		}
+		c, _ := eval.DecodeCopy(v, eval.AppendFeatures(nil, s.State(key), v.Features, s.at, eval.Live))
 		copies = append(copies, c)
 	}
 	return func() []*plan.Copy { return copies }

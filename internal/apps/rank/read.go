@@ -5,7 +5,6 @@ import (
 	"context"
 	"iter"
 	"maps"
-	"math"
 	"slices"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -14,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -56,24 +56,7 @@ func appendCopy(data []byte, e *pb.Entity, req *pb.CopyRequest, at int64) []byte
 		return !slices.Contains(req.Passive, s.Id) && !aggregate.OnlyPaired(s)
 	})
 	data = append(data, byte(protowire.EncodeBool(exists)))
-	for _, q := range req.Queries {
-		value, precision := plan.EvaluateFor(e, q, at, math.MaxInt64)
-		if aggregate.Of(e).Retired(q.Series) {
-			value, precision = nil, aggregate.Cut
-		}
-		data = plan.AppendValue(append(data, byte(precision)), value)
-	}
-	return data
-}
-
-func consumeCopy(data []byte, features int) (c *plan.Copy, exists bool, rest []byte) {
-	c = &plan.Copy{Values: make(plan.Row, features), Precisions: make([]aggregate.Precision, features)}
-	exists, rest = data[0] == 1, data[1:]
-	for i := range features {
-		c.Precisions[i] = aggregate.Precision(rest[0])
-		c.Values[i], rest = plan.ConsumeValue(rest[1:])
-	}
-	return c, exists, rest
+	return eval.AppendFeatures(data, e, req.Queries, at, eval.Live)
 }
 
 // scatter starts a call for each shard's part of some keys. The result yields the parts, with nil for a failed call.
@@ -121,8 +104,8 @@ func (r *rankStore) startCopies(v *plan.View, keys []string) func() map[string]*
 		var unknown []string
 		for keys, res := range responses {
 			for i := 0; res != nil && i < len(keys); i++ {
-				var exists bool
-				copies[keys[i]], exists, res.Values = consumeCopy(res.Values, len(v.Features))
+				exists := res.Values[0] == 1
+				copies[keys[i]], res.Values = eval.DecodeCopy(v, res.Values[1:])
 				if !exists && v.OfCandidates {
 					unknown = append(unknown, keys[i])
 				}

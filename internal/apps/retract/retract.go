@@ -19,6 +19,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -296,10 +297,7 @@ func (r *retractor) addRemovals(ctx context.Context, m *pb.RetractEvent, owner s
 		} else if deleted >= m.Arrived {
 			continue
 		}
-		_, name, _ := plan.SplitKey(d.Key)
-		if ttl := cmp.Or(r.app.Active.Entity(name), r.app.Newest().Entity(name)).TtlMicros; ttl != 0 {
-			u.BornBefore = m.Arrived + ttl
-		}
+		u.BornBefore = eval.NextLife(m.Arrived, r.app.TTL(d.Key))
 		m.Deliveries = append(m.Deliveries, &pb.Delivery{Key: d.Key, Update: u})
 	}
 	return nil

@@ -3,12 +3,10 @@ package training
 import (
 	"cmp"
 	"context"
-	"math"
 
 	"github.com/granary-dev/granary/internal/base/extsort"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/eval"
-	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -134,7 +132,7 @@ func (c *computation) replayByArrival(ctx context.Context) error {
 			current, state = arrival{key: key, life: life}, &pb.Entity{Layout: e.layout}
 		}
 		if isRow {
-			err = c.addFeatures(state, arrival{key, life, index, o}, e.liveQueries, math.MaxInt64)
+			err = c.addFeatures(state, arrival{key, life, index, o}, e.liveQueries, eval.Live)
 		}
 		if err != nil {
 			return err
@@ -155,8 +153,7 @@ func (c *computation) addFeatures(state *pb.Entity, a arrival, queries []*pb.Que
 	}
 	for _, q := range queries {
 		c.depth = max(c.depth, c.depthOf(state, q, a.time))
-		value, precision := plan.EvaluateFor(state, q, a.time, arrived)
-		c.record = appendValue(append(c.record, byte(precision)), value)
 	}
+	c.record = eval.AppendFeatures(c.record, state, queries, a.time, arrived)
 	return c.byTime.Add(c.record)
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/internal/base/extsort"
-	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -19,8 +18,8 @@ func (c *computation) assemble(ctx context.Context, yield func(*Row, error) bool
 		if row == nil || row.waiting { // it was deleted or has expired between the reads
 			return true
 		}
-		c.setJournaled(row.Row, row.Judgment)
-		c.derive(row)
+		c.journal.Restore(row.Row, c.Event, row.Judgment.GetValues())
+		c.journal.Derive(row.Row, c.Columns, c.Lists)
 		return yield(row, nil)
 	}
 	for record, err := range c.byTime.All() {
@@ -68,8 +67,7 @@ func (e *entity) setFeatures(row *Row, record extsort.Record) {
 			row.setLife(t.Role, r.NextInt())
 		}
 		for _, i := range e.features {
-			row.Precisions[t.FirstColumn+i] = aggregate.Precision(nextByte(&r))
-			row.Values[t.FirstColumn+i] = nextValue(&r)
+			r = row.DecodeColumn(t.FirstColumn+i, r)
 		}
 	}
 }
@@ -82,10 +80,8 @@ func (r *Row) setLife(role string, life int64) {
 }
 
 func (c *computation) newRow(o order) *Row {
-	columns := len(c.Event.Columns)
 	return &Row{Event: Event{Type: c.Event.Name, Arrived: o.arrived, Seq: uint64(o.seq), Position: o.position()},
-		Row:  eval.Row{Values: make(plan.Row, columns), Precisions: make([]aggregate.Precision, columns)},
-		Time: o.time, Labels: make([]*pb.Label, len(c.Event.Labels)), now: c.now,
+		Row: eval.NewRow(len(c.Event.Columns)), Time: o.time, Labels: make([]*pb.Label, len(c.Event.Labels)), now: c.now,
 		replayed: o.live && !c.missesHistory(o.time)}
 }
 
@@ -136,32 +132,4 @@ func (r *Row) SeenLive(c plan.Column) bool {
 		}
 	}
 	return r.replayed
-}
-
-// notJournaled stands for the precision of a column that a decision has not journaled.
-const notJournaled = ^aggregate.Precision(0)
-
-// setJournaled lets a decision override a row's values, and notes in c.journaled which ones it had.
-func (c *computation) setJournaled(row eval.Row, j *pb.Judgment) {
-	for i := range c.journaled {
-		c.journaled[i] = notJournaled
-	}
-	c.Event.SetJournaled(row.Values, c.journaled, j.GetValues())
-	for i, precision := range c.journaled {
-		if precision != notJournaled {
-			row.Precisions[i] = precision
-		}
-	}
-}
-
-// derive follows [computation.setJournaled]. A new derived value must follow from what the decision saw, and an old one
-// must stay as it was.
-func (c *computation) derive(row *Row) {
-	isNew := func(i int) bool {
-		return c.journaled[i] == notJournaled && (c.Event.IsDerived(i) || i < len(c.Event.Fields) && !c.Event.IsRead(i))
-	}
-	if slices.ContainsFunc(c.Columns, isNew) {
-		c.Event.DeriveWith(row.Values, row.Precisions, c.Lists.Fresh())
-		c.setJournaled(row.Row, row.Judgment)
-	}
 }

@@ -185,32 +185,32 @@ func (s *selection) take(e *parsed) error {
 	if s.Unordered && !mayHaveLabel && s.now >= s.matureAt(e.time) {
 		return s.stream(e)
 	}
-	s.setJournaled(s.scratch, e.Judgment)
+	s.journal.Restore(s.scratch, s.Event, e.Judgment.GetValues())
 	return s.addRow(e, s.noteGap(e.order))
 }
 
 func (s *selection) stream(e *parsed) error {
 	row := s.rowOf(e)
-	s.setJournaled(row.Row, e.Judgment)
+	s.journal.Restore(row.Row, s.Event, e.Judgment.GetValues())
 	lacks := s.noteGap(e.order)
 	if lacks {
 		return s.addRow(e, true)
 	}
-	s.derive(row)
+	s.journal.Derive(row.Row, s.Columns, s.Lists)
 	if !s.yield(row, nil) {
 		return errStop
 	}
 	return nil
 }
 
-// noteGap follows [computation.setJournaled], and reports whether the row lacks a feature or one of its [Row.Lives].
+// noteGap follows [eval.Journal.Restore], and reports whether the row lacks a feature or one of its [Row.Lives].
 func (s *selection) noteGap(o order) (lacks bool) {
 	g := &s.gap
 	for _, t := range s.Event.Targets {
 		for i, f := range t.Features {
 			column := t.FirstColumn + i
 			needsLife := s.ByArrival && t.TtlMicros != 0 && spec.OfDecisions(f)
-			if !s.needed[column] || s.journaled[column] != notJournaled && !needsLife {
+			if !s.needed[column] || s.journal.Has(column) && !needsLife {
 				continue
 			}
 			lacks = true

@@ -20,7 +20,6 @@ import (
 
 	"github.com/granary-dev/granary/internal/base/extsort"
 	"github.com/granary-dev/granary/internal/base/pace"
-	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -185,9 +184,9 @@ type computation struct {
 	firstJoined int64
 	// uses has those of all events.
 	uses use
-	// needed has the selected columns and their inputs, and journaled is a buffer with an element for each column.
-	needed    []bool
-	journaled []aggregate.Precision
+	// needed has the selected columns and their inputs.
+	needed  []bool
+	journal eval.Journal
 	// parts has the entities whose features are in byTime. Those of this computation start at firstPart.
 	parts     []*entity
 	firstPart int64
@@ -242,7 +241,7 @@ func newComputation(ctx context.Context, q Query) *computation {
 			c.fields = append(c.fields, i)
 		}
 	}
-	c.needed, c.parts, c.journaled = needed, c.entities, make([]aggregate.Precision, len(needed))
+	c.needed, c.parts = needed, c.entities
 	return c
 }
 

@@ -208,7 +208,7 @@ func (r *router) noteDegraded(name string, degraded bool) {
 func (r *router) Read(t *plan.Target, key string, features eval.Row) {
 	values, outdated := prefetched(r.event.Event, t, key)
 	if len(values) > 0 {
-		columns(features).decode(values)
+		features.Decode(values)
 		return
 	}
 	degraded := r.readFeatures(t, key, r.token, columns(features))

@@ -1,7 +1,6 @@
 package app
 
 import (
-	"cmp"
 	"slices"
 	"strconv"
 
@@ -83,10 +82,9 @@ func toSameLife(r *grains.Reader, p *plan.App, mark *pb.Mark, aliases []plan.Ali
 				continue
 			}
 		}
-		_, name, _ := plan.SplitKey(d.Key)
-		ttl := cmp.Or(p.Active.Entity(name), p.Newest().Entity(name)).TtlMicros
+		ttl := p.TTL(d.Key)
 		if eval.Predates(mark.Arrived, r.Now().UnixMicro(), ttl) {
-			d.Update.BornBefore = mark.Arrived + ttl
+			d.Update.BornBefore = eval.NextLife(mark.Arrived, ttl)
 		}
 		// A backfill may not have created the key yet, and a stopped event may have had no sample for it.
 		d.Update.OnlyExisting = p.Pending == nil && !mark.Stopped || d.Update.BornBefore != 0 || mark.Retracted

@@ -105,14 +105,9 @@ func serveFeatures(c *grains.Served, s *pb.Entity, request []byte) ([]byte, erro
 	return (&pb.EvaluateResponse{At: at, Stamp: req.Stamp, Values: values}).MarshalVT()
 }
 
-// appendFeatures encodes features for [columns.decode].
+// appendFeatures encodes the features of a stored entity with its held samples.
 func appendFeatures(values []byte, s *pb.Entity, held [][]byte, queries []*pb.Query, at int64) []byte {
-	aggregate.Read(s, held, func(view *pb.Entity) {
-		for _, q := range queries {
-			value, precision := eval.Feature(view, q, at)
-			values = plan.AppendValue(append(values, byte(precision)), value)
-		}
-	})
+	aggregate.Read(s, held, func(view *pb.Entity) { values = eval.AppendFeatures(values, view, queries, at, eval.Live) })
 	return values
 }
 
@@ -138,9 +133,9 @@ func (c columns) fromResponse(fetched grains.Fetched, stamp, token uint64, at in
 	if err != nil || res.Stamp != stamp || fetched.Degraded && distant {
 		res.Values = nil
 	}
-	counted := c.decode(res.Values)
+	counted := eval.Row(c).Decode(res.Values)
 	if listsToken(counted, tokenBytes, token) { // the values are borrowed, and count an earlier attempt of this event
-		c.decode(nil)
+		eval.Row(c).Decode(nil)
 	}
 }
 
@@ -148,17 +143,4 @@ func (c columns) markIncomplete() {
 	for i, precision := range c.Precisions {
 		c.Precisions[i] = max(precision, aggregate.Incomplete)
 	}
-}
-
-// decode sets all columns, and returns the tokens that follow the values.
-func (c columns) decode(data []byte) (tokens []byte) {
-	for i := range c.Values {
-		if len(data) == 0 {
-			c.Values[i], c.Precisions[i] = nil, aggregate.Incomplete
-			continue
-		}
-		c.Precisions[i] = aggregate.Precision(data[0])
-		c.Values[i], data = plan.ConsumeValue(data[1:])
-	}
-	return data
 }

@@ -1,6 +1,6 @@
 // Package eval has the rules that every driver of an app shares: how a row is assembled, when a key expires, and what a
-// changed label does. Live decisions, previews, training sets, backtests and app tests differ only in where they keep
-// the entities.
+// changed label does. Live decisions, rankings, previews, training sets, backtests and app tests differ only in where
+// they keep the entities.
 //
 // Invariant: the same events and labels, arriving at the same times, give the same rows in every driver.
 package eval
@@ -18,6 +18,11 @@ import (
 type Row struct {
 	Values     plan.Row
 	Precisions []aggregate.Precision
+}
+
+// NewRow returns a row of nulls.
+func NewRow(columns int) Row {
+	return Row{make(plan.Row, columns), make([]aggregate.Precision, columns)}
 }
 
 // Store has the entities as one event sees them.
@@ -47,13 +52,48 @@ func (r Row) Assemble(e *plan.Event, keys []string, store Store, lists *plan.Lis
 	e.DeriveWith(r.Values, r.Precisions, lists)
 }
 
-// Feature evaluates an unpacked entity for a decision at an event time. Every label that has arrived counts, unless
-// it has a later time.
+// Live is the arrival of a live event, for which every label counts unless it has a later time.
+const Live = math.MaxInt64
+
+// Feature evaluates an unpacked entity for a live event at an event time.
 func Feature(entity *pb.Entity, q *pb.Query, at int64) (any, aggregate.Precision) {
-	if aggregate.Of(entity).Retired(q.Series) {
-		return nil, aggregate.Incomplete
+	return plan.EvaluateFor(entity, q, at, Live)
+}
+
+// AppendFeatures encodes the features of an unpacked entity for an event that arrived at a journal time. Nodes of
+// different releases exchange this encoding.
+func AppendFeatures(data []byte, entity *pb.Entity, queries []*pb.Query, at, arrived int64) []byte {
+	for _, q := range queries {
+		value, precision := plan.EvaluateFor(entity, q, at, arrived)
+		data = plan.AppendValue(append(data, byte(precision)), value)
 	}
-	return plan.EvaluateFor(entity, q, at, math.MaxInt64)
+	return data
+}
+
+// Decode sets all columns from [AppendFeatures].
+func (r Row) Decode(data []byte) (rest []byte) {
+	for i := range r.Values {
+		data = r.DecodeColumn(i, data)
+	}
+	return data
+}
+
+// DecodeColumn sets one column to the next feature, or to an incomplete null if there is none.
+func (r Row) DecodeColumn(i int, data []byte) (rest []byte) {
+	if len(data) == 0 {
+		r.Values[i], r.Precisions[i] = nil, aggregate.Incomplete
+		return nil
+	}
+	r.Precisions[i] = aggregate.Precision(data[0])
+	r.Values[i], rest = plan.ConsumeValue(data[1:])
+	return rest
+}
+
+// DecodeCopy is [Row.Decode] for the features that a ranking reads.
+func DecodeCopy(v *plan.View, data []byte) (_ *plan.Copy, rest []byte) {
+	r := NewRow(len(v.Features))
+	rest = r.Decode(data)
+	return &plan.Copy{Values: r.Values, Precisions: r.Precisions}, rest
 }
 
 // Series is a set of series, by id.

@@ -16,4 +16,12 @@ func (l *Life) Renew(now int64) { l.Renewed = max(l.Renewed, now) }
 
 // Predates reports whether an event belongs to an earlier life than the one that began at born, because it arrived at
 // least a time to live before. Its label then neither counts in the key nor creates it.
-func Predates(arrived, born, ttl int64) bool { return ttl > 0 && arrived <= born-ttl }
+func Predates(arrived, born, ttl int64) bool { return ttl > 0 && born >= NextLife(arrived, ttl) }
+
+// NextLife returns the earliest birth that an event [Predates], or 0 for a key that never expires.
+func NextLife(arrived, ttl int64) int64 {
+	if ttl == 0 {
+		return 0
+	}
+	return arrived + ttl
+}

@@ -3,7 +3,6 @@ package eval
 import (
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
-	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -30,8 +29,7 @@ func (m *Memory) find(key string) (_ *entity, exists bool) {
 		return e, true
 	}
 	_, name, _ := plan.SplitKey(key)
-	ttl := spec.Find(m.app.Active.Spec.Entities, name).GetTtlMicros()
-	return &entity{state: pb.Entity{Layout: m.app.Layout(name)}, life: Life{TTL: ttl, Born: m.Now}}, false
+	return &entity{state: pb.Entity{Layout: m.app.Layout(name)}, life: Life{TTL: m.app.TTL(key), Born: m.Now}}, false
 }
 
 // State returns the state of a grain key, which must not be modified.

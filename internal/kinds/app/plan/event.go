@@ -241,8 +241,12 @@ func Evaluate(e *pb.Entity, q *pb.Query, at int64) (any, aggregate.Precision) {
 	return EvaluateFor(e, q, at, at)
 }
 
-// EvaluateFor is [Evaluate] with [aggregate.EvaluateFor].
+// EvaluateFor is [Evaluate] with [aggregate.EvaluateFor]. A series that a later version has retired is null and cut, so
+// that a rule or a filter reports a failure instead of taking the value for absent.
 func EvaluateFor(e *pb.Entity, q *pb.Query, at, arrived int64) (any, aggregate.Precision) {
+	if aggregate.Of(e).Retired(q.Series) {
+		return nil, aggregate.Cut
+	}
 	value, precision := aggregate.EvaluateFor(e, q, at, arrived)
 	if MissesHistory(q, at) {
 		precision = max(precision, aggregate.Incomplete)

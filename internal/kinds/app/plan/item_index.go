@@ -149,13 +149,15 @@ func (x *Indexer) Entry(e *pb.Entity, at int64) IndexEntry {
 		return EvaluateFor(e, q, at, math.MaxInt64)
 	}
 	values := make(Row, len(x.Variables))
+	retired := false // the item then stays in the index, so that the request's filter reports the failure
 	for i, v := range x.Variables {
 		values[i] = usableValue(read(v.Query))
+		retired = retired || v.Query != nil && aggregate.Of(e).Retired(v.Query.Series)
 	}
 	for _, condition := range x.conditions {
 		budget := rule.NewBudget(nil)
 		met, exceeded := condition.EvaluateChecked(values, &budget)
-		if met != true && !exceeded { // a request has a larger budget
+		if met != true && !exceeded && !retired { // a request has a larger budget
 			return entry
 		}
 	}

@@ -159,6 +159,16 @@ func (a *App) addShape(entity string, shape *pb.Shape) {
 // Newest returns the pending version, or else the active one.
 func (a *App) Newest() *Version { return cmp.Or(a.Pending, a.Active) }
 
+// TTL returns the time to live of a grain key of either version, or 0.
+func (a *App) TTL(grainKey string) int64 {
+	_, name, _ := SplitKey(grainKey)
+	entity := cmp.Or(a.Active.Entity(name), a.Newest().Entity(name))
+	if entity == nil { // the owner of events that name no entity
+		return 0
+	}
+	return entity.TtlMicros
+}
+
 // Layout returns the series of an entity in both versions. The caller must not modify it.
 func (a *App) Layout(entity string) *pb.Layout { return cmp.Or(a.layouts[entity], a.layouts[""]) }
 

@@ -80,6 +80,8 @@ func (w *ranking) gather() {
 			w.addCurrent(s)
 		case s.column < 0:
 			w.addRequested()
+		case w.isUnread(s.column):
+			note(&w.out.Failed, "from")
 		case s.view != nil:
 			w.addSeeded(s)
 		default:
@@ -129,6 +131,8 @@ func (w *ranking) addSeeded(s rankSource) {
 		switch {
 		case c == nil:
 			note(&w.out.Unavailable, s.view.Name)
+		case c.Values[0] == nil && c.Precisions[0] == aggregate.Cut:
+			note(&w.out.Failed, "from")
 		case s.view.Features[0].Scores:
 			for pair := range slices.Chunk(elementsOf(c.Values[0]), 2) {
 				w.find(keyText(pair[0])).add(s.name, float64(weight*pair[1].(float64)))

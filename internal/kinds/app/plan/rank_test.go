@@ -92,7 +92,7 @@ func TestRank(t *testing.T) {
 		{from + ", candidates: 1, explore: 1, where: has(item.price)", ada + `,"limit":2}`, "", "b d"},
 		{from, ada + `}`, "item/d", "b c e a item"},
 		{from + ", exclude: shelf.fresh", ada + `}`, "shelf/x", "exclude shelf"},
-		{from + `, where: "!has(shelf.cap) || item.price < shelf.cap"`, ada + `}`, "shelf/x", "where shelf"},
+		{from + `, where: "!has(shelf.cap) || item.price < shelf.cap"`, ada + `}`, "shelf/x", "from where shelf"},
 		{from, `{"items":["z"," y ",7,"z"]}`, "", "z y 7"},
 		{from, `{}`, "", ""},
 		{from + ", at_most: {source.name: 1}", ada + `}`, "", "b e"},
