@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// The script fails by itself unless it sees a decline, an alert, a recommendation and an exact recount.
+// The script fails by itself unless it sees a decline, a chargeback, a recommendation and an exact recount.
 func TestDemoScript(t *testing.T) {
 	t.Parallel()
 	script, err := filepath.Abs("../scripts/demo.sh")
@@ -17,6 +17,9 @@ func TestDemoScript(t *testing.T) {
 	wantNoWarning(t, out)
 	if !strings.Contains(out, "app init --template") {
 		t.Error("the script does not suggest an app")
+	}
+	if _, commands, _ := strings.Cut(out, "$ granary "); !strings.HasPrefix(commands, "app apply") {
+		t.Errorf("the script does not start with an app:\n%s", out)
 	}
 }
 

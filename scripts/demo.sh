@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# A tour of one node: a declined payment, an alert, an app, a recommendation and a crash. It fails if one is missing.
+# A tour of one node: a declined payment, a chargeback, a changed app, a recommendation and a crash.
+# It fails if one is missing.
 # Usage: scripts/demo.sh [duration of the load during the crash] [binary]. `make demo` builds bin/granary first.
 set -euo pipefail
 run_for=${1:-3s}
@@ -51,39 +52,30 @@ start_node() {
 	target=${BASH_REMATCH[1]}
 }
 
-# payments prints a month of card payments up to now. A few, of five to twelve times the usual amount, are fraud.
-payments() {
-	echo id,time,account,merchant,amount,currency,fraud
-	RANDOM=1
-	for ((i = 0; i < 4000; i++)); do
-		card=$((i % 100)) fraud=$((i > 500 && card != 42 && RANDOM % 15 == 0))
-		cents=$(((20 + card) * (50 + RANDOM % 100) * (fraud ? 5 + RANDOM % 8 : 1)))
-		printf 'tx-%d,%d,%d,shop-%d,%d.%02d,EUR,%d\n' $i $((now - (4000 - i) * 648)) $card $((RANDOM % 200)) \
-			$((cents / 100)) $((cents % 100)) $fraud
-	done
-}
+# quietly shows a command's output only if it fails.
+quietly() { "$@" >quiet.log 2>&1 || { cat quiet.log; exit 1; }; }
 
-step "Start a node and learn from a month of simulated card payments"
+step "An app is one file of features, models and rules. This one decides on card payments"
 start_node
-payments >payments.csv
-show granary import transactions payments.csv --history
-await 'version [1-9]' granary fraud model
-show granary fraud model
+quietly "$binary" app init --template card-fraud --dir cards
+show sed -n '/^entities:/,/otherwise: approve/p' cards/app.yaml
+show granary app apply cards/app.yaml
 
-step "Change the policy while the node runs: decline from a fraud probability of 0.4"
-granary fraud policy show | sed 's/^decline_threshold.*/decline_threshold: 0.4/; /^review_threshold/d' >policy.yaml
-show granary fraud policy apply policy.yaml
+step "It learns from a month of simulated payments"
+awk -v now="$now" -f cards/payments.awk >payments.csv
+show granary import app cards payment payments.csv --history --label-delay 1d
 
-step "A declined payment: card 42 usually pays about 60 EUR, and now tries 900"
-payment='{"transactionId":"tv","merchant":"shop-7","amountCents":90000,"currency":"EUR"}'
-show granary ask account/42 Authorize "$payment" | grep -E '^$|^\$|"outcome"'
-await decline granary fraud explain account/42 tv
-show granary fraud explain account/42 tv
+step "A declined payment: card c42 usually pays about 60 EUR, and a thief's device now tries 600"
+payment='{"id":"tv","card":"c42","shop":"s1","device":"thief-3","cents":60000}'
+await '"outcome": *"decline"' granary app preview cards payment "$payment" -o json
+show granary app send cards payment "$payment" --wait | tee decision.txt
+grep -q 'decline.*model' decision.txt
 
-step "An alert: the shop charges the card anyway"
-show granary ask account/42 Charged "$payment" | grep -E '^$|^\$'
-await '"tv"' granary tail fraud.alerts/42 --from beginning --until-live -o json
-show granary tail fraud.alerts/42 --from beginning --until-live 2>/dev/null
+step "A chargeback for a payment that looked normal raises the risk of its device"
+quietly granary app send cards payment '{"id":"book","card":"c42","shop":"s1","device":"phone-42","cents":6000}' --wait
+show granary app send cards chargeback '{"payment":"book"}' --wait
+await '"risk": *0\.[0-9]' granary app get cards device phone-42 -o json
+show granary app get cards device phone-42
 
 step "Your own logic: an app approves each payment of a device that tries one card after another"
 cat >app.yaml <<'YAML'
@@ -114,11 +106,11 @@ pay d | tee decision.txt
 grep -q 'decline.*ring' decision.txt
 
 step "A recommendation from another app: Ada has viewed a tent, and will spend up to 100"
-"$binary" app init --template store --dir store >init.log 2>&1 || { cat init.log; exit 1; }
+quietly "$binary" app init --template store --dir store
 awk -v now="$now" -f store/views.awk >store/views.csv
 granary app apply store/app.yaml >/dev/null
-granary import app store catalog store/catalog.csv >import.log 2>&1 &&
-	granary import app store view store/views.csv >import.log 2>&1 || { cat import.log; exit 1; }
+quietly granary import app store catalog store/catalog.csv
+quietly granary import app store view store/views.csv
 await stove granary app get store item tent
 show sed -n '/^rank:/,/^$/p' store/app.yaml
 rank() { show granary app rank store home '{"visitor":"ada","category":"camping","max_price":100}' --fresh; }
@@ -131,7 +123,7 @@ rank | tee list.txt
 [[ $(<list.txt) == *lantern* && $(<list.txt) != *stove* ]] || exit 1
 
 step "A crash: kill the node under load, restart it, and count every acknowledged event"
-before=$(granary fraud explain account/42 tv)
+before=$(granary app explain cards tv)
 load=(load run measurements --rate 5000 --probes 100 --for "$run_for")
 printf '\n$ granary %s &\n' "${load[*]}"
 "$binary" "${load[@]}" --target "$target" >load.log 2>&1 &
@@ -142,11 +134,11 @@ start_node
 printf '$ granary dev --data-dir data &\n\n'
 wait $loader || { cat load.log; exit 1; }
 cat load.log
-[ "$(granary fraud explain account/42 tv)" = "$before" ] || { echo "the decision on card 42 changed" >&2; exit 1; }
+[ "$(granary app explain cards tv)" = "$before" ] || { echo "the decision on card c42 changed" >&2; exit 1; }
 
 cat <<EOF
 
-${bold}Nothing was lost or counted twice, and the decision on card 42 is still in the journal.${normal}
+${bold}Nothing was lost or counted twice, and the decision on card c42 is still in the journal.${normal}
 
 Next:
   bin/granary demo                            # explore two live apps in the console; --nodes 3 to try failover
