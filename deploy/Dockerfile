@@ -3,7 +3,7 @@ FROM --platform=$BUILDPLATFORM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
-# This includes .git, from which Go takes the version that nodes compare.
+# This includes .git, from which Go takes the commit that `granary version` shows.
 COPY . .
 ARG TARGETARCH
 RUN CGO_ENABLED=0 GOARCH=$TARGETARCH go build -trimpath -buildvcs=true -ldflags=-w -o /granary ./cmd/granary

@@ -12,10 +12,10 @@ import (
 // installClients builds both packages and installs them outside the checkout. Type-checking the example checks the
 // installed declarations.
 const installClients = `
-"$root"/scripts/dist-clients.sh . v1.2.4-0.20260102030405-0123456789ab
+"$root"/scripts/dist-clients.sh .
 python3 -m venv venv
-venv/bin/pip install --quiet --no-index granary_client-1.2.4.dev20260102030405+0123456789ab-py3-none-any.whl
-npm install --prefix . --offline --no-audit --no-fund granary-client-1.2.4-0.20260102030405-0123456789ab.tgz
+venv/bin/pip install --quiet --no-index granary_client-*-py3-none-any.whl
+npm install --prefix . --offline --no-audit --no-fund granary-client-*.tgz
 cp "$root"/e2e/testdata/clients/* "$root"/examples/python/client.py "$root"/examples/node/client.mjs .
 "$root"/client/typescript/node_modules/.bin/tsc --noEmit --strict --checkJs --module nodenext client.mjs
 `

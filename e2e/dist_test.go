@@ -16,15 +16,16 @@ func runWithDist(t *testing.T, script string) {
 	newShell(t).run(fmt.Sprintf("root=%q arch=%s", root, runtime.GOARCH) + `
 cp "$root"/build/dist/* .
 sha256sum --check SHA256SUMS
+version=$(<"$root"/internal/base/version/VERSION)
 check_version() {
-	"$1" version | grep '^granary  *v[0-9]'
+	"$1" version | grep -x "granary  *v$version"
 	"$1" version | grep "^commit  *$(git -C "$root" rev-parse HEAD)"
 }` + script)
 }
 
 func TestDistArchive(t *testing.T) {
 	runWithDist(t, `
-tar -xzf granary_*_linux_$arch.tar.gz --strip-components=1
+tar -xzf granary_${version}_linux_$arch.tar.gz --strip-components=1
 check_version ./granary
 grep '^==== go.etcd.io/raft' NOTICES
 ./granary demo --for 2s --rate 100`)
@@ -32,16 +33,17 @@ grep '^==== go.etcd.io/raft' NOTICES
 
 func TestDistListsClients(t *testing.T) {
 	runWithDist(t, `
-grep 'granary_client-.*[.]whl$' SHA256SUMS
-grep 'granary-client-.*[.]tgz$' SHA256SUMS`)
+grep "granary_client-${version%-*}.*[.]whl$" SHA256SUMS
+grep "granary-client-$version[.]tgz$" SHA256SUMS`)
 }
 
 // TestDistPackage extracts the package and runs the unit's command, with its paths moved to the current directory.
 func TestDistPackage(t *testing.T) {
 	runWithDist(t, `
-dpkg-deb --raw-extract granary_*_linux_$arch.deb package
+dpkg-deb --raw-extract granary_${version}_linux_$arch.deb package
 cd package
 check_version usr/bin/granary
+grep -Fx "Version: $(tr - '~' <<<"$version")" DEBIAN/control
 grep -x /etc/granary/granary.yaml DEBIAN/conffiles
 sh -n DEBIAN/postinst
 sh -n DEBIAN/prerm

@@ -5,6 +5,7 @@ cd "$(dirname "$0")/.."
 mkdir -p "${1:?usage: dist.sh DIR OS/ARCH...}"
 out=$(cd "$1" && pwd)
 shift
+version=$(<internal/base/version/VERSION)
 
 export CGO_ENABLED=0
 umask 022
@@ -27,13 +28,7 @@ for platform in "$@"; do
 	os=${platform%/*} arch=${platform#*/}
 	echo "building $platform"
 	GOOS=$os GOARCH=$arch go build -trimpath -buildvcs=true -ldflags=-w -o "$stage/granary" ./cmd/granary
-	# Nodes compare versions, so use Go's own: the same commit then has the same version after `go install`.
-	version=$(go version -m "$stage/granary" | awk '$1 == "mod" { print $3 }')
-	if [[ $version != v* ]]; then
-		echo "Go recorded no version in the binary; build in a git clone, not in a worktree or a source archive" >&2
-		exit 1
-	fi
-	name=granary_${version#v}_${os}_$arch
+	name=granary_${version}_${os}_$arch
 	mkdir "$stage/$name"
 	mv "$stage/granary" "$stage/$name"
 	cp LICENSE docs/granary.yaml "$stage/$name"
@@ -47,7 +42,7 @@ done
 
 if command -v python3 >/dev/null && command -v npm >/dev/null; then
 	echo "building the clients"
-	scripts/dist-clients.sh "$out" "$version"
+	scripts/dist-clients.sh "$out"
 else
 	echo "warning: skipping the Python and TypeScript clients, which need python3 and npm" >&2
 fi

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/granary-dev/granary/internal/base/version"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 )
 
@@ -27,18 +28,18 @@ type Hello struct {
 	Nonce uint64
 	// GOARCH that it was built for.
 	GOARCH string
-	// Version of Granary, like "v0.3.1". One without numbers, as development builds have, goes with every other.
+	// Version of Granary, like "v0.3.1". One without numbers goes with every other.
 	Version string
 }
 
 func (h Hello) proto() *peerv1.Hello {
 	return &peerv1.Hello{Protocol: protocol, ClusterId: h.ClusterID, ClusterName: h.ClusterName, Node: h.Node, Epoch: h.Epoch,
-		Nonce: h.Nonce, Goarch: h.GOARCH, Version: h.Version}
+		Nonce: h.Nonce, Goarch: h.GOARCH, Version: version.HandshakePrefix + h.Version}
 }
 
 func helloOf(m *peerv1.Hello) Hello {
 	return Hello{ClusterID: m.GetClusterId(), ClusterName: m.GetClusterName(), Node: m.GetNode(), Epoch: m.GetEpoch(),
-		Nonce: m.GetNonce(), GOARCH: m.GetGoarch(), Version: m.GetVersion()}
+		Nonce: m.GetNonce(), GOARCH: m.GetGoarch(), Version: strings.TrimPrefix(m.GetVersion(), version.HandshakePrefix)}
 }
 
 // String names the node as refusals do.
@@ -52,6 +53,7 @@ func (h Hello) String() string {
 // compare tells why two nodes do not go together; nil if they do. A node of no cluster yet goes with any of its name.
 func compare(self Hello, m *peerv1.Hello) error {
 	peer := helloOf(m)
+	numbered := strings.HasPrefix(m.GetVersion(), version.HandshakePrefix) // up to 0.5.0, a binary lacks its number
 	switch {
 	case m.GetProtocol() != protocol:
 		return refuse(codes.FailedPrecondition, OtherProtocol, "%v uses protocol %d, but %v uses protocol %d", peer,
@@ -67,7 +69,7 @@ func compare(self Hello, m *peerv1.Hello) error {
 		return refuse(codes.FailedPrecondition, OtherProcessor,
 			"%v runs on %s, but %v runs on %s: all nodes need the same GOARCH; run the same build on each", peer,
 			peer.GOARCH, self, self.GOARCH)
-	case !goTogether(peer.Version, self.Version):
+	case numbered && !goTogether(peer.Version, self.Version):
 		return refuse(codes.FailedPrecondition, OtherVersion,
 			"%v runs Granary %s, but %v runs %s: nodes may differ by at most one minor version; "+
 				"upgrade one minor version at a time", peer, peer.Version, self, self.Version)

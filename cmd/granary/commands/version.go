@@ -10,6 +10,7 @@ import (
 	"golang.org/x/mod/module"
 
 	"github.com/granary-dev/granary/internal/base/clusterversion"
+	"github.com/granary-dev/granary/internal/base/version"
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -72,10 +73,10 @@ func showVersion(a *cli.App, b buildJSON) error {
 	return err
 }
 
-// readBuild tells what the Go toolchain noted in the binary.
+// readBuild describes this binary.
 func readBuild() buildJSON {
 	b := buildJSON{
-		Version: "(devel)", Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH,
+		Version: "v" + version.Number(), Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH,
 		Formats: formatsJSON{API: "granary.v1", Frame: entry.FrameFormat, Entry: entry.Format,
 			FeatureLevel:   entry.MaxFeatureLevel,
 			ClusterVersion: clusterversion.Latest},
@@ -86,14 +87,11 @@ func readBuild() buildJSON {
 	return b
 }
 
-// setSource fills in the version and commit.
+// setSource fills in the commit.
 func (b *buildJSON) setSource(info *debug.BuildInfo) {
-	if info.Main.Version != "" {
-		b.Version = info.Main.Version
-	}
 	// `go install` records no VCS settings, but a pseudo-version contains the commit and its time.
-	if at, err := module.PseudoVersionTime(b.Version); err == nil {
-		b.Commit, _ = module.PseudoVersionRev(b.Version)
+	if at, err := module.PseudoVersionTime(info.Main.Version); err == nil {
+		b.Commit, _ = module.PseudoVersionRev(info.Main.Version)
 		b.CommitTime = at.Format(time.RFC3339)
 	}
 	for _, s := range info.Settings {

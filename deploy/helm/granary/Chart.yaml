@@ -2,5 +2,6 @@ apiVersion: v2
 name: granary
 description: A Granary virtual-actor cluster
 type: application
-version: 0.1.0
+version: 0.6.0-dev
+appVersion: 0.6.0-dev
 kubeVersion: ">=1.27.0-0"
