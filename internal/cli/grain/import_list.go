@@ -22,7 +22,7 @@ func importListCommand(a *cli.App) *cobra.Command {
 		Short: "List imports",
 		Long: `Lists the imports into the apps and kinds that you may publish to, the latest change first. The status is
 unfinished, finished, undoing or undone. Events include labels. A killed run may have published more than it recorded.
-Imports made by a release without this command are not listed.
+Imports made before 0.5.0 are not listed.
 
 JSON output, one object per line: id, into, startTime, status, undoable, files (name, event, events, published).`,
 		Example: "  granary import ls",
