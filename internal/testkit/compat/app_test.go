@@ -41,7 +41,7 @@ func (c *cluster) expectApps(n *fleet.Node) {
 	must(c.t, expect(strings.Contains(got, "intValue:1"), "got %s, want one order", got))
 }
 
-// newKeys has, for each key that the first release with apps lacks, what a file needs to use it.
+// newKeys has, for each key that 0.3.0 lacks, what a file needs to use it.
 var newKeys = map[string]struct{ top, field, decide string }{
 	"edition":  {top: "edition: 2"},
 	"from":     {field: ", from: buyer.name"},
@@ -65,7 +65,7 @@ decide:
 		key, k.top, k.field, k.decide)}
 }
 
-// millisecondPayment has its time in a form that the first release with apps refuses.
+// millisecondPayment has its time in a form that 0.3.0 refuses.
 var millisecondPayment = object{"app": "checkout", "event": "payment",
 	"events": []string{`{"id":"milliseconds","at":1577923200123,"card":"milliseconds"}`}}
 

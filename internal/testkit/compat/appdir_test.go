@@ -11,7 +11,7 @@ import (
 )
 
 func TestAppDirectory(t *testing.T) {
-	eachRelease(t, func(t *testing.T, old *release) {
+	eachDirectory(t, func(t *testing.T, old *release) {
 		if !old.hasApps() {
 			t.Skip("the release has no apps")
 		}
@@ -22,8 +22,10 @@ func TestAppDirectory(t *testing.T) {
 		a := newCheckout(c, old, n)
 		run(t, "", old.binary, "storage", "compact", "--wait", "--target", n.API)
 		a.write(n)
-		want, preview := c.settled(func() object { return a.read(n) }), a.preview(n)
+		want := c.settled(func() object { return a.read(n) })
+		c.awaitIdleTrainers(n)
 		run(t, "", old.binary, "backup", "create", backups, "--target", n.API)
+		preview := a.preview(n)
 		a.startBackfill(n)
 		c.stop(n, syscall.SIGKILL)
 		c.verifyEveryTurn(n, historyPayments)
@@ -42,7 +44,7 @@ func TestAppDirectory(t *testing.T) {
 
 		n = c.restore(backups)
 		a.expectAnswers(n, want)
-		a.expectPreview(n, preview)
+		must(t, includesEach("preview by the old model", a.preview(n), preview))
 		a.resume(n)
 		c.stop(n, syscall.SIGTERM)
 		c.verifyEveryTurn(n, historyPayments)

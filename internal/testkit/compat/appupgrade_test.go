@@ -42,7 +42,7 @@ func newAppUpgrade(c *cluster, old *release) *appUpgrade {
 
 const (
 	liveCards = 2 * shards
-	// The first payment of a burst is large, so the model declines it, and gets a chargeback.
+	// The first payment of a burst is large, so it is declined, and gets a chargeback.
 	liveBurst = 5
 	// One case in explainEvery is read, counting from the last.
 	explainEvery = 7
@@ -145,5 +145,5 @@ func (u *appUpgrade) finish(n *fleet.Node) {
 	u.t.Logf("the client's %d decisions are intact", len(decisions))
 	u.expectAnswers(n, u.want)
 	u.resume(n)
-	u.expectCases(n, decisions) // last, because its labels change the model
+	u.expectCases(n, decisions)
 }

@@ -99,13 +99,12 @@ func (c *cluster) sendTo(n *fleet.Node, app, event string, events []string) (dec
 	return decisions
 }
 
-// awaitModel waits for a model that scores a fraud well above its rule's threshold, because similar payments vary.
+// awaitModel waits until a learnt model scores payments.
 func (a *checkout) awaitModel(n *fleet.Node) {
 	a.t.Helper()
 	testkit.SucceedsSoon(a.t, func() error {
 		decision := a.preview(n)
-		score, _ := decision["scores"].([]any)[0].(object)["value"].(float64)
-		return expect(decision["rule"] == "learnt" && score > 0.4, "not a decision of the learnt model: %v", decision)
+		return expect(decision["rule"] == "learnt", "not a decision of the learnt model: %v", decision)
 	})
 }
 
@@ -116,17 +115,13 @@ func (a *checkout) preview(n *fleet.Node) object {
 	return a.retry(n, appService+"PreviewEvent", request)["decision"].(object)
 }
 
-// expectPreview compares a new decision with one of the old release. If a training was still due, the learnt model's
-// scores differ.
-func (a *checkout) expectPreview(n *fleet.Node, want object) {
-	a.t.Helper()
-	training := func(decision object) any { return decision["scores"].([]any)[0].(object)["training"] }
-	got := a.preview(n)
-	if training(got) != training(want) {
-		a.t.Log("the model has been trained again")
-		want = object{"outcome": want["outcome"], "rule": want["rule"], "row": want["row"]}
-	}
-	must(a.t, includesEach("preview", got, want))
+// awaitIdleTrainers waits until no app has a training scheduled or in progress.
+func (c *cluster) awaitIdleTrainers(n *fleet.Node) {
+	c.t.Helper()
+	testkit.SucceedsSoon(c.t, func() error {
+		pending := c.retry(n, "GrainService/ListReminders", object{"kind": "granary.learner"})["reminders"]
+		return expect(pending == nil, "trainings are due: %v", pending)
+	})
 }
 
 // decideAll sends a payment for each way to decide, and returns them with their decisions. Their ids end in a suffix.

@@ -206,6 +206,14 @@ func (c *cluster) retry(n *fleet.Node, method string, request object) (response 
 	return response
 }
 
+// awaitResponse repeats a call until its response includes want. A nil member must be absent.
+func (c *cluster) awaitResponse(n *fleet.Node, method string, request, want object) {
+	c.t.Helper()
+	testkit.SucceedsSoon(c.t, func() error {
+		return includesEach(fmt.Sprint(method, request), c.retry(n, method, request), want)
+	})
+}
+
 func event(grain, typ string, id any, payload object) object {
 	return object{"grain": grain, "type": typ, "id": fmt.Sprint(typ, id), "json": payload}
 }

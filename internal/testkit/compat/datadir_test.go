@@ -17,7 +17,7 @@ import (
 )
 
 func TestDataDirectory(t *testing.T) {
-	eachRelease(t, func(t *testing.T, old *release) {
+	eachDirectory(t, func(t *testing.T, old *release) {
 		t.Run("cluster of one", func(t *testing.T) { testDataDirectory(startCluster(t, old, 1), old, true, syscall.SIGKILL) })
 		if old.seals() {
 			return // TestSealedDirectory covers standalone nodes

@@ -17,7 +17,7 @@ import (
 )
 
 func TestEdition2Directory(t *testing.T) {
-	eachRelease(t, func(t *testing.T, old *release) {
+	eachDirectory(t, func(t *testing.T, old *release) {
 		if old.edition < 2 {
 			t.Skip("the release lacks edition 2")
 		}
@@ -229,12 +229,10 @@ func (m *market) rank(n *fleet.Node) {
 	m.rankings = append(m.rankings, ranking)
 }
 
-// await repeats a call until its response includes want. A nil member must be absent.
 func (m *market) await(n *fleet.Node, method string, request, want object) {
 	m.t.Helper()
-	testkit.SucceedsSoon(m.t, func() error {
-		return includesEach(fmt.Sprint(method, request), m.call(n, method, request), want)
-	})
+	request["app"] = "market"
+	m.awaitResponse(n, appService+method, request, want)
 }
 
 func (m *market) check(n *fleet.Node) {

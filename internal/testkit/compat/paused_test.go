@@ -12,7 +12,7 @@ import (
 
 // An upgraded leader cannot seal until the cluster version is active. It must say so, and stay healthy.
 func TestPausedSealingIsReported(t *testing.T) {
-	eachRelease(t, func(t *testing.T, old *release) {
+	eachUpgrade(t, func(t *testing.T, old *release) {
 		if !old.seals() || old.segmentFormat() == current.segmentFormat() {
 			t.Skip("the upgrade does not pause sealing")
 		}

@@ -13,28 +13,33 @@ import (
 	"path/filepath"
 	"runtime/debug"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
+	"golang.org/x/mod/semver"
+
 	"github.com/granary-dev/granary/internal/base/clusterversion"
+	"github.com/granary-dev/granary/internal/base/version"
 )
 
 // releases lists what the working tree must stay compatible with, oldest first.
 var releases = []*release{
-	{commit: "d99b8ba", clusterVersion: 1},
-	{commit: "d2191f5", clusterVersion: 4},
-	{commit: "228a2a28", clusterVersion: 5, edition: 1},
-	{commit: "104dbe4c", clusterVersion: 5, edition: 2},
+	{version: "0.1.0", commit: "d99b8ba", clusterVersion: 1},
+	{version: "0.2.0", commit: "d2191f5", clusterVersion: 4},
+	{version: "0.3.0", commit: "228a2a28", clusterVersion: 5, edition: 1},
+	{version: "0.4.0", commit: "104dbe4c", clusterVersion: 5, edition: 2},
+	{version: "0.5.0", commit: "ce6b81bd", clusterVersion: 6, edition: 2},
 }
 
 // current is the working tree.
-var current = &release{clusterVersion: clusterversion.Latest}
+var current = &release{version: version.Number(), clusterVersion: clusterversion.Latest}
 
 type release struct {
-	commit         string
-	clusterVersion uint32 // the highest that it supports
-	edition        int    // the latest of its app files, or 0 without apps
-	source, binary string // set by TestMain
+	version, commit string
+	clusterVersion  uint32 // the highest that it supports
+	edition         int    // the latest of its app files, or 0 without apps
+	source, binary  string // set by TestMain
 }
 
 // seals reports whether the release has sealed history. Those that do also have the features of [application].
@@ -43,12 +48,23 @@ func (r *release) seals() bool { return r.clusterVersion >= clusterversion.Stora
 // hasApps reports whether the release can run a [checkout].
 func (r *release) hasApps() bool { return r.edition > 0 }
 
+// hasCorrections reports whether the release can run a [depot].
+func (r *release) hasCorrections() bool { return semver.Compare("v"+r.version, "v0.5.0") >= 0 }
+
+// reportedVersion is what the binary calls itself. Up to 0.5.0, a build in a clone has a Go pseudo-version.
+func (r *release) reportedVersion() string {
+	if semver.Compare("v"+r.version, "v0.5.0") <= 0 {
+		return "v0.0.0-" + r.commit
+	}
+	return "v" + r.version
+}
+
 // selectReleases drops the releases that -run leaves out by naming others, so that they are not built.
 func selectReleases() {
 	flag.Parse()
 	pattern := flag.Lookup("test.run").Value.String()
 	named := slices.DeleteFunc(slices.Clone(releases), func(r *release) bool {
-		return !strings.Contains(pattern, r.commit)
+		return !strings.Contains(pattern, r.version)
 	})
 	if len(named) > 0 {
 		releases = named
@@ -62,24 +78,25 @@ func TestMain(m *testing.M) {
 	if current.source, err = filepath.Abs("../../.."); err != nil {
 		log.Fatal(err)
 	}
-	// A fixed path lets Go's build cache recognize the releases' packages.
+	// A fixed path lets Go's build cache recognize the releases' packages. The binaries stay, to save linking them.
 	dir := filepath.Join(current.source, "build", "compat")
-	if err := buildAll(dir); err != nil {
-		log.Fatal(errors.Join(err, os.RemoveAll(dir)))
+	sources := filepath.Join(dir, "source")
+	if err := buildAll(sources, dir); err != nil {
+		log.Fatal(errors.Join(err, os.RemoveAll(sources)))
 	}
 	m.Run()
-	if err := os.RemoveAll(dir); err != nil {
+	if err := os.RemoveAll(sources); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func buildAll(dir string) error {
+func buildAll(sources, dir string) error {
 	for _, r := range releases {
-		r.source = filepath.Join(dir, r.commit)
+		r.source = filepath.Join(sources, r.version)
 		if err := r.extract(); err != nil {
 			return err
 		}
-		if err := r.build(r.source+".bin", ""); err != nil {
+		if err := r.build(filepath.Join(dir, r.version+".bin"), ""); err != nil {
 			return err
 		}
 	}
@@ -94,8 +111,21 @@ func (r *release) extract() error {
 		return fmt.Errorf("cannot read release %s from the git history; in a shallow clone run `git fetch --unshallow`: %w",
 			r.commit, err)
 	}
-	_, err := output(r.source, "tar", "-xf", r.source+".tar")
-	return err
+	if _, err := output(r.source, "tar", "-xf", r.source+".tar"); err != nil {
+		return err
+	}
+	return r.stampVersion()
+}
+
+// stampVersion gives the extracted source the version of a build in a clone. As "(devel)", it would accept any peer.
+func (r *release) stampVersion() error {
+	path := filepath.Join(r.source, "cmd/granary/commands/version.go")
+	source, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	stamped := strings.ReplaceAll(string(source), "info.Main.Version", strconv.Quote(r.reportedVersion()))
+	return os.WriteFile(path, []byte(stamped), 0o600)
 }
 
 // build builds cmd/granary with the test kinds added.
@@ -112,17 +142,29 @@ func (r *release) build(binary, ldflags string) error {
 }
 
 func eachRelease(t *testing.T, test func(t *testing.T, old *release)) {
-	t.Parallel()
 	for _, r := range releases {
-		t.Run(r.commit, func(t *testing.T) { test(t, r) })
+		t.Run(r.version, func(t *testing.T) { test(t, r) })
 	}
 }
 
-// newestRelease runs a test of a transitive property: each release has passed it against the one before.
-func newestRelease(t *testing.T, test func(t *testing.T, old *release)) {
+// eachDirectory runs a test of stored data for all releases, in parallel.
+func eachDirectory(t *testing.T, test func(t *testing.T, old *release)) {
 	t.Parallel()
-	r := releases[len(releases)-1]
-	t.Run(r.commit, func(t *testing.T) { test(t, r) })
+	eachRelease(t, func(t *testing.T, old *release) {
+		t.Parallel()
+		test(t, old)
+	})
+}
+
+// eachUpgrade runs a test of a mixed cluster for the newest release, or with GRANARY_COMPAT=full for all.
+func eachUpgrade(t *testing.T, test func(t *testing.T, old *release)) {
+	t.Parallel()
+	eachRelease(t, func(t *testing.T, old *release) {
+		if old != releases[len(releases)-1] && os.Getenv("GRANARY_COMPAT") != "full" {
+			t.Skip("needs GRANARY_COMPAT=full")
+		}
+		test(t, old)
+	})
 }
 
 // output runs a command in dir and returns its standard output.

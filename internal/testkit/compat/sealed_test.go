@@ -18,7 +18,7 @@ import (
 const erased = "blob/erased"
 
 func TestSealedDirectory(t *testing.T) {
-	eachRelease(t, func(t *testing.T, old *release) {
+	eachDirectory(t, func(t *testing.T, old *release) {
 		if !old.seals() {
 			t.Skip("the release does not seal history")
 		}

@@ -18,7 +18,7 @@ import (
 )
 
 func TestRollingUpgrade(t *testing.T) {
-	eachRelease(t, func(t *testing.T, old *release) {
+	eachUpgrade(t, func(t *testing.T, old *release) {
 		var config []string
 		if old.seals() {
 			config = append(config, "archive: {seal_size: 64KiB}")
@@ -29,6 +29,11 @@ func TestRollingUpgrade(t *testing.T) {
 		if old.edition >= 2 { // before the first sealing, so that its first round is below the floor
 			m := newMarket(c, c.nodes[0])
 			useMarket, finishMarket = m.round, m.finish
+		}
+		checkDepot, finishDepot := func(*fleet.Node) {}, func(*fleet.Node) {}
+		if old.hasCorrections() {
+			d := newDepot(c, c.nodes[0])
+			checkDepot, finishDepot = d.check, d.finish
 		}
 		replace, afterUpgrade := c.replace, func() {}
 		if old.seals() {
@@ -47,7 +52,9 @@ func TestRollingUpgrade(t *testing.T) {
 		}{{0, current}, {0, old}, {1, current}, {0, current}} {
 			t.Logf("node %d: upgraded=%v", step.node, step.to == current)
 			replace(c.nodes[step.node], step.to)
+			c.awaitReportedVersions()
 			useMarket(c.nodes[step.node])
+			checkDepot(c.nodes[step.node])
 			counters.check(1)
 			c.awaitConsistencyChecks()
 			must(t, c.hasVersion(old.clusterVersion))
@@ -71,6 +78,7 @@ func TestRollingUpgrade(t *testing.T) {
 		c.compact(last)
 		afterUpgrade()
 		finishMarket(last)
+		finishDepot(last)
 		if old.hasApps() {
 			app.finish(last)
 		} else {
@@ -94,7 +102,7 @@ func TestRollingUpgrade(t *testing.T) {
 
 // A release at cluster version 1 cannot send an entry above 16 MiB, and the shard stops committing.
 func TestUpgradeRecoversStalledShard(t *testing.T) {
-	eachRelease(t, func(t *testing.T, old *release) {
+	eachUpgrade(t, func(t *testing.T, old *release) {
 		if old.clusterVersion > 1 {
 			t.Skip("the release does not stall")
 		}
@@ -133,7 +141,7 @@ func (c *cluster) startLoad() (finish func()) {
 	t := c.t
 	conns, err := crowd.DialEach([]string{c.nodes[0].API, c.nodes[1].API, c.nodes[2].API}, 3)
 	must(t, err)
-	options := crowd.Options{Seed: 1, Pause: 200 * time.Millisecond} // two clusters must fit on two cores
+	options := crowd.Options{Seed: 1, Pause: 100 * time.Millisecond} // two clusters must fit on two cores
 	for _, conn := range conns {
 		options.Conns = append(options.Conns, conn)
 		t.Cleanup(func() { _ = conn.Close() })
@@ -164,6 +172,16 @@ func (c *cluster) hasVersion(want uint32) error {
 		}
 	}
 	return nil
+}
+
+// awaitReportedVersions also proves that the old nodes have a version to compare with that of their peers.
+func (c *cluster) awaitReportedVersions() {
+	for _, n := range c.nodes {
+		testkit.SucceedsSoon(c.t, func() error {
+			got, want := c.retry(n, "ClusterService/Status", object{})["version"], c.running[n].reportedVersion()
+			return expect(got == want, "%s reports version %v, want %s", n.Name, got, want)
+		})
+	}
 }
 
 var checksMetric = regexp.MustCompile(`(?m)^granary_agreement_checks_total\S* (\d+)$`)

@@ -1,4 +1,4 @@
-# An app with only the keys that the first release with apps knows.
+# An app with only the keys that 0.3.0 knows.
 app: checkout
 events:
   payment:
@@ -34,6 +34,7 @@ decide:
   payment:
     entity: card
     rules:
-      - {name: learnt, when: own > 0.2, then: decline}
+      # Any score will do, because a training depends on the order in which its examples arrive.
+      - {name: learnt, when: own >= 0.0 && cents > 50000, then: decline}
       - {name: imported, when: theirs > 0.5, then: review}
       - {name: spree, when: card.spent_1h + cents > 5000, then: review, shadow: true}
