@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/apps/retract"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -101,6 +102,17 @@ func TestRetractionSparesAKeyThatWasDeletedSince(t *testing.T) {
 	r := newRig(t, 1, unlabelled)
 	r.send(saleOf(1, "ada", "x", 1))
 	r.delete("shop", "x")
+	r.send(strings.Replace(saleOf(1, "ada", "x", 1), `"1"`, `"twin"`, 1))
+	r.takeBack("sale", "1")
+	r.want("n", 1, "x")
+}
+
+func TestRetractionSparesAKeyThatHasExpiredSince(t *testing.T) {
+	r := newRig(t, 1, strings.Replace(unlabelled, "key: shop,", "key: shop, ttl: 3h,", 1))
+	r.send(saleOf(1, "ada", "x", 1))
+	r.ahead.Add(int64(4 * time.Hour))
+	_, err := r.Grains.DeleteGrain(t.Context(), grains.Ref{Kind: app.EntityKind, Key: "a/shop/x"})
+	r.must(err)
 	r.send(strings.Replace(saleOf(1, "ada", "x", 1), `"1"`, `"twin"`, 1))
 	r.takeBack("sale", "1")
 	r.want("n", 1, "x")
