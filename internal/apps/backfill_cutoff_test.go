@@ -129,88 +129,95 @@ func TestBackfillCostFollowsTheWindow(t *testing.T) {
 }
 
 func TestSkippedHistoryIsRightOrIncomplete(t *testing.T) {
-	const sales, last, shops = 3600, 35990, 101
-	r := newRig(t, 2, unlabelled)
-	// Neither a very late event nor a live one moves the cutoff of an import.
-	minutes := append(everyTenMinutes(sales), 5, int(r.Now().Unix()-salesStart)/60)
-	r.sellAt(minutes, shops)
-	r.settles = true
-	r.apply(withShopFeatures(hourlySales))
-	later := []int{last + 10, last + 20, last - 1001, 701}
-	r.sellAt(later, shops)
-	r.fill(nil)
-	minutes = append(minutes, later...)
-	count := func(shop, at int) (n int64) {
-		for _, minute := range minutes {
-			if minute%shops == shop && at-60 < minute && minute <= at {
-				n++
+	inBubble(t, func(t *testing.T) {
+		const sales, last, shops = 3600, 35990, 101
+		r := newRig(t, 2, unlabelled)
+		// Neither a very late event nor a live one moves the cutoff of an import.
+		minutes := append(everyTenMinutes(sales), 5, int(r.Now().Unix()-salesStart)/60)
+		r.sellAt(minutes, shops)
+		r.settles = true
+		r.apply(withShopFeatures(hourlySales))
+		later := []int{last + 10, last + 20, last - 1001, 701}
+		r.sellAt(later, shops)
+		r.fill(nil)
+		minutes = append(minutes, later...)
+		count := func(shop, at int) (n int64) {
+			for _, minute := range minutes {
+				if minute%shops == shop && at-60 < minute && minute <= at {
+					n++
+				}
+			}
+			return n
+		}
+		r.wantSkipped(0)
+		for at := last - 4*dayOfSales; at < last+100; at += 10 {
+			shop := (at - 50) % shops // it has the first sale of the window
+			got, complete := r.recentAt(shop, at)
+			if complete && got != count(shop, at) || !complete && at >= last-dayOfSales {
+				t.Fatalf("minute %d has %d (complete: %t), want %d", at, got, complete, count(shop, at))
 			}
 		}
-		return n
-	}
-	r.wantSkipped(0)
-	for at := last - 4*dayOfSales; at < last+100; at += 10 {
-		shop := (at - 50) % shops // it has the first sale of the window
-		got, complete := r.recentAt(shop, at)
-		if complete && got != count(shop, at) || !complete && at >= last-dayOfSales {
-			t.Fatalf("minute %d has %d (complete: %t), want %d", at, got, complete, count(shop, at))
-		}
-	}
+	})
 }
 
 func TestSkippedHistoryServesTrainingAndWiderWindows(t *testing.T) {
-	r := newRig(t, 1, unlabelled)
-	r.sellAt(everyTenMinutes(1500), 1)
-	r.apply(withShopFeatures(hourlySales))
-	r.fill(nil)
-	r.wantSkipped(600)
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, unlabelled)
+		r.sellAt(everyTenMinutes(1500), 1)
+		r.apply(withShopFeatures(hourlySales))
+		r.fill(nil)
+		r.wantSkipped(600)
 
-	a, rows := r.app(), int64(0)
-	scanner := &scan.Cluster{Catalog: r.Grains.Catalog, Router: r.node.Router(), Now: r.Now}
-	reader := &history.Reader{App: a, Locate: r.Locate, Scanner: scanner, Scanned: new(atomic.Uint64)}
-	column := a.Active.Event("sale").Target("shop").FirstColumn
-	q := training.Query{App: a.App, Event: a.Active.Event("sale"), Columns: []int{column},
-		ExpiredBefore: reader.ExpiredBefore(a.State.Active)}
-	for row, err := range q.RowsOf(t.Context(), reader) {
-		r.must(err)
-		if row.Values[column] != min(rows, 5) || row.Precisions[column] != aggregate.Exact {
-			t.Fatalf("row %d has %v with precision %d", rows, row.Values[column], row.Precisions[column])
+		a, rows := r.app(), int64(0)
+		scanner := &scan.Cluster{Catalog: r.Grains.Catalog, Router: r.node.Router(), Now: r.Now}
+		reader := &history.Reader{App: a, Locate: r.Locate, Scanner: scanner, Scanned: new(atomic.Uint64)}
+		column := a.Active.Event("sale").Target("shop").FirstColumn
+		q := training.Query{App: a.App, Event: a.Active.Event("sale"), Columns: []int{column},
+			ExpiredBefore: reader.ExpiredBefore(a.State.Active)}
+		for row, err := range q.RowsOf(t.Context(), reader) {
+			r.must(err)
+			if row.Values[column] != min(rows, 5) || row.Precisions[column] != aggregate.Exact {
+				t.Fatalf("row %d has %v with precision %d", rows, row.Values[column], row.Precisions[column])
+			}
+			rows++
 		}
-		rows++
-	}
-	if rows != 1500 {
-		t.Errorf("the training set has %d rows", rows)
-	}
+		if rows != 1500 {
+			t.Errorf("the training set has %d rows", rows)
+		}
 
-	r.apply(withShopFeatures("recent: {count: sale, over: 7d}, "))
-	r.fill(nil)
-	r.wantRecent(0, 14990, 7*dayOfSales/10)
+		r.apply(withShopFeatures("recent: {count: sale, over: 7d}, "))
+		r.fill(nil)
+		r.wantRecent(0, 14990, 7*dayOfSales/10)
+	})
 }
 
 func TestHistoryImportedAfterACutoffIsExportedComplete(t *testing.T) {
-	r := newRig(t, 1, unlabelled)
-	r.sellAt(everyTenMinutes(1500), 1)
-	r.settles = true
-	r.apply(withShopFeatures(hourlySales) + "derive: {twice: 2 * shop.recent}\ndecide: {sale: {otherwise: pay}}\n")
-	r.fill(nil)
-	time.Sleep(app.MaxAge) // the shard's copy of the app must have the new version
-	r.store("sale", true, saleOf(605, 1, 0, 1))
-	_, err := r.Send(t.Context(),
-		&appv1.SendEventsRequest{App: "a", Event: "sale", Events: []string{saleOf(905, 1, 0, 1)}, FromFile: true})
-	r.must(err)
-	q := r.querier()
-	if len(q.rows("SELECT 1 FROM a_sale_decisions WHERE _incomplete LIKE '%shop_recent%'")) != 2 {
-		t.Fatal("the decisions have not missed the skipped sales")
-	}
-	for _, id := range []string{"605", "905"} {
-		got := q.rows("SELECT shop_recent, twice FROM a_sale_features WHERE id = '" + id + "'")
-		if !slices.Equal(got, q.rows("SELECT 6, 12")) {
-			t.Errorf("sale %s has %v", id, got)
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, unlabelled)
+		r.sellAt(everyTenMinutes(1500), 1)
+		r.settles = true
+		r.apply(withShopFeatures(hourlySales) + "derive: {twice: 2 * shop.recent}\ndecide: {sale: {otherwise: pay}}\n")
+		r.fill(nil)
+		time.Sleep(app.MaxAge) // the shard's copy of the app must have the new version
+		r.store("sale", true, saleOf(605, 1, 0, 1))
+		_, err := r.Send(t.Context(),
+			&appv1.SendEventsRequest{App: "a", Event: "sale", Events: []string{saleOf(905, 1, 0, 1)}, FromFile: true})
+		r.must(err)
+		q := r.querier()
+		if len(q.rows("SELECT 1 FROM a_sale_decisions WHERE _incomplete LIKE '%shop_recent%'")) != 2 {
+			t.Fatal("the decisions have not missed the skipped sales")
 		}
-	}
+		for _, id := range []string{"605", "905"} {
+			got := q.rows("SELECT shop_recent, twice FROM a_sale_features WHERE id = '" + id + "'")
+			if !slices.Equal(got, q.rows("SELECT 6, 12")) {
+				t.Errorf("sale %s has %v", id, got)
+			}
+		}
+	})
 }
 
 func TestBackfillWithoutACutoff(t *testing.T) {
+	t.Parallel()
 	for name, test := range map[string]struct {
 		sales     int
 		next      string
@@ -221,7 +228,7 @@ func TestBackfillWithoutACutoff(t *testing.T) {
 		"new label":       {sales: 1500, next: withShopFeatures(hourlySales) + fraudLabel},
 		"rolling upgrade": {sales: 1500, next: withShopFeatures(hourlySales), upgrading: true},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runInBubble(t, name, func(t *testing.T) {
 			r := newRig(t, 1, unlabelled)
 			r.sellAt(everyTenMinutes(test.sales), 1)
 			r.apply(test.next)
@@ -240,52 +247,59 @@ func TestBackfillWithoutACutoff(t *testing.T) {
 }
 
 func TestBackfillAfterTheTimeFieldChanged(t *testing.T) {
-	r := newRig(t, 1, unlabelled)
-	r.sendAs("sale", true, fmt.Sprintf(`{"id":"x","at":60,"paid":%d,"card":"1","shop":"0"}`, salesStart+60*14990))
-	r.sellAt(everyTenMinutes(1500), 1)
-	for _, source := range []string{unlabelled, withShopFeatures(hourlySales)} {
-		r.apply(strings.Replace(source, "at: time", "at: {type: time, from: [paid, at]}", 1))
-		r.fill(nil)
-	}
-	r.wantRecent(0, 14990, 7)
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, unlabelled)
+		r.sendAs("sale", true, fmt.Sprintf(`{"id":"x","at":60,"paid":%d,"card":"1","shop":"0"}`, salesStart+60*14990))
+		r.sellAt(everyTenMinutes(1500), 1)
+		for _, source := range []string{unlabelled, withShopFeatures(hourlySales)} {
+			r.apply(strings.Replace(source, "at: time", "at: {type: time, from: [paid, at]}", 1))
+			r.fill(nil)
+		}
+		r.wantRecent(0, 14990, 7)
+	})
 }
 
 func TestCutoffKeepsRecentLabels(t *testing.T) {
-	r := newRig(t, 1, labelled(""))
-	r.sellAt(everyTenMinutes(1500), 1)
-	for _, id := range []int{600, 14980} {
-		r.sendAs("report", true, fmt.Sprintf(`{"sale":"%d","fraud":true,"at":%d}`, id, salesStart+60*id))
-	}
-	r.apply(labelled("recent: {count: fraud, over: 1h}, "))
-	r.fill(nil)
-	r.wantRecent(0, 14990, 1)
-	r.wantSkipped(600)
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, labelled(""))
+		r.sellAt(everyTenMinutes(1500), 1)
+		for _, id := range []int{600, 14980} {
+			r.sendAs("report", true, fmt.Sprintf(`{"sale":"%d","fraud":true,"at":%d}`, id, salesStart+60*id))
+		}
+		r.apply(labelled("recent: {count: fraud, over: 1h}, "))
+		r.fill(nil)
+		r.wantRecent(0, 14990, 1)
+		r.wantSkipped(600)
+	})
 }
 
 func TestCutoffSurvivesACrashAndASplit(t *testing.T) {
-	const sales = 3000
-	r := newRig(t, 1, unlabelled)
-	minutes := make([]int, sales)
-	for i := range minutes {
-		minutes[i] = i
-	}
-	r.sellAt(minutes, sales)
-	r.apply(withShopFeatures(hourlySales))
-	r.commitOnce()
-	r.fs = r.fs.CrashClone(vfs.CrashCloneCfg{})
-	r.node.Kill()
-	r.start()
-	r.sellAt(everyTenMinutes(1200)[900:], 1) // a new probe would now choose a later cutoff
-	_, err := r.node.Split(t.Context(), 1)
-	r.must(err)
-	r.fill(nil)
-	r.wantSkipped(0)
-	for _, minute := range minutes[sales-dayOfSales:] {
-		r.wantRecent(minute, minute, 1)
-	}
+	inBubble(t, func(t *testing.T) {
+		const sales = 3000
+		r := newRig(t, 1, unlabelled)
+		minutes := make([]int, sales)
+		for i := range minutes {
+			minutes[i] = i
+		}
+		r.sellAt(minutes, sales)
+		r.apply(withShopFeatures(hourlySales))
+		r.commitOnce()
+		r.fs = r.fs.CrashClone(vfs.CrashCloneCfg{})
+		r.node.Kill()
+		r.start()
+		r.sellAt(everyTenMinutes(1200)[900:], 1) // a new probe would now choose a later cutoff
+		_, err := r.node.Split(t.Context(), 1)
+		r.must(err)
+		r.fill(nil)
+		r.wantSkipped(0)
+		for _, minute := range minutes[sales-dayOfSales:] {
+			r.wantRecent(minute, minute, 1)
+		}
+	})
 }
 
 func TestBackfillCreatesKeysWithOnlyOldEvents(t *testing.T) {
+	t.Parallel()
 	withoutShops, _, _ := strings.Cut(unlabelled, "  shop:")
 	shops := func(features string) string {
 		return withoutShops + "  shop: {key: shop, features: {" + features + "}}\n"
@@ -295,7 +309,7 @@ func TestBackfillCreatesKeysWithOnlyOldEvents(t *testing.T) {
 		"new entity":      {withoutShops, shops(hourlySales)},
 		"filtered entity": {shops(large), shops(hourlySales + large)},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runInBubble(t, name, func(t *testing.T) {
 			r := newRig(t, 1, versions[0])
 			r.sellAt([]int{1}, 2)
 			r.sellAt(everyTenMinutes(1500), 1)

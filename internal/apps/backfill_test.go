@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -48,7 +49,7 @@ entities:
 	manyShops = 2500
 )
 
-// rig is a node without a gateway, so only the test runs workers. Waiting advances its clock instead of taking time.
+// rig is a node without a gateway, so only the test runs workers. A long wait makes its wall clock jump.
 type rig struct {
 	*apps.Services
 	t      *testing.T
@@ -56,24 +57,39 @@ type rig struct {
 	fs     *vfs.MemFS
 	shards int
 	ahead  atomic.Int64
-	// realTime makes waiting take time. Only that ages the shards' copies of the app.
-	realTime bool
+	// sleeps makes waiting take the bubble's time instead. Only that ages the shards' copies of the app.
+	sleeps bool
 	// settles does so during each apply.
 	settles bool
 }
 
-func (r *rig) Now() time.Time { return time.Now().Add(time.Duration(r.ahead.Load())) }
+// Now advances with each call, because simulated time stands still while the node works.
+func (r *rig) Now() time.Time {
+	return time.Now().Add(time.Duration(r.ahead.Add(int64(time.Microsecond))))
+}
 
 func (r *rig) Wait(ctx context.Context, c <-chan struct{}, d time.Duration) bool {
-	if c != nil || r.realTime || d < 100*time.Millisecond {
+	if c != nil || r.sleeps || d < 100*time.Millisecond {
 		return shardcall.SystemClock{}.Wait(ctx, c, d)
 	}
 	r.ahead.Add(int64(d))
 	return false
 }
 
-func newRig(t *testing.T, shards int, source string) *rig {
+// inBubble runs a parallel test in simulated time, so that waits are free and a slow CPU causes no timeout.
+func inBubble(t *testing.T, test func(*testing.T)) {
 	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(time.Date(2027, 1, 1, 12, 0, 0, 0, time.UTC))) // after the times of the tests' events
+		test(t)
+	})
+}
+
+func runInBubble(t *testing.T, name string, test func(*testing.T)) {
+	t.Run(name, func(t *testing.T) { inBubble(t, test) })
+}
+
+func newRig(t *testing.T, shards int, source string) *rig {
 	r := &rig{t: t, fs: vfs.NewCrashableMem(), shards: shards}
 	r.start()
 	r.apply(source)
@@ -107,8 +123,8 @@ func (r *rig) apply(source string) {
 	file, err := r.Registry.Parse(r.t.Context(), source, nil, registry.Anyone)
 	r.must(err)
 	if r.settles {
-		r.realTime = true
-		defer func() { r.realTime = false }()
+		r.sleeps = true
+		defer func() { r.sleeps = false }()
 	}
 	_, err = r.Registry.Apply(r.t.Context(), file, false, "")
 	r.must(err)
@@ -226,245 +242,271 @@ func (r *rig) delete(entity, key string) bool {
 }
 
 func TestBackfillResumesAfterACrash(t *testing.T) {
-	r := newRig(t, 1, cardsOnly)
-	r.sendToMany()
-	r.apply(withShops)
-	part := r.parts()[0]
-	r.commitOnce()
-	events, fraction := r.Backfills.Progress(t.Context(), "a", r.app())
-	if events == 0 || events >= manyShops || fraction >= 1 {
-		t.Errorf("progress after one commit: %d events, %v", events, fraction)
-	}
-	r.fs = r.fs.CrashClone(vfs.CrashCloneCfg{})
-	r.node.Kill()
-	r.start()
-	r.fill(nil)
-	r.wantMany("n", 1)
-	testkit.Eventually(t, "the deletion of the part", func() bool { return !r.exists(app.PartGrain("a", part.Since, 0)) })
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, cardsOnly)
+		r.sendToMany()
+		r.apply(withShops)
+		part := r.parts()[0]
+		r.commitOnce()
+		events, fraction := r.Backfills.Progress(t.Context(), "a", r.app())
+		if events == 0 || events >= manyShops || fraction >= 1 {
+			t.Errorf("progress after one commit: %d events, %v", events, fraction)
+		}
+		r.fs = r.fs.CrashClone(vfs.CrashCloneCfg{})
+		r.node.Kill()
+		r.start()
+		r.fill(nil)
+		r.wantMany("n", 1)
+		testkit.Eventually(t, "the deletion of the part", func() bool { return !r.exists(app.PartGrain("a", part.Since, 0)) })
+	})
 }
 
 func TestBackfillProgress(t *testing.T) {
-	r := newRig(t, 2, cardsOnly)
-	r.sendToMany()
-	r.apply(withShops)
-	if events, fraction := r.Backfills.Progress(t.Context(), "a", r.app()); events != 0 || fraction != 0 {
-		t.Errorf("at the start: %d events, %v", events, fraction)
-	}
-	r.must(r.run(r.parts()[0], nil))
-	events, fraction := r.Backfills.Progress(t.Context(), "a", r.app())
-	if events == 0 || events >= manyShops || fraction < 0.499 || fraction > 0.501 || r.app().Pending == nil {
-		t.Errorf("after one of two parts: %d events, %v", events, fraction)
-	}
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 2, cardsOnly)
+		r.sendToMany()
+		r.apply(withShops)
+		if events, fraction := r.Backfills.Progress(t.Context(), "a", r.app()); events != 0 || fraction != 0 {
+			t.Errorf("at the start: %d events, %v", events, fraction)
+		}
+		r.must(r.run(r.parts()[0], nil))
+		events, fraction := r.Backfills.Progress(t.Context(), "a", r.app())
+		if events == 0 || events >= manyShops || fraction < 0.499 || fraction > 0.501 || r.app().Pending == nil {
+			t.Errorf("after one of two parts: %d events, %v", events, fraction)
+		}
+	})
 }
 
 func TestBackfillThroughSplits(t *testing.T) {
-	r := newRig(t, 1, cardsOnly)
-	r.sendToMany()
-	r.sendToMany()
-	r.apply(withShops)
-	// Each worker stops within a page, so both halves must skip what it has used.
-	for range 2 {
-		r.commitOnce()
-		_, err := r.node.Split(t.Context(), 1)
-		r.must(err)
-	}
-	r.fill(at(1, func() {
-		_, err := r.node.Split(t.Context(), 2)
-		r.must(err)
-	}))
-	r.wantMany("n", 2)
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, cardsOnly)
+		r.sendToMany()
+		r.sendToMany()
+		r.apply(withShops)
+		// Each worker stops within a page, so both halves must skip what it has used.
+		for range 2 {
+			r.commitOnce()
+			_, err := r.node.Split(t.Context(), 1)
+			r.must(err)
+		}
+		r.fill(at(1, func() {
+			_, err := r.node.Split(t.Context(), 2)
+			r.must(err)
+		}))
+		r.wantMany("n", 2)
+	})
 }
 
 func TestOverlappingWorkersCountOnce(t *testing.T) {
-	r := newRig(t, 1, cardsOnly)
-	r.sendToMany()
-	r.apply(withShops)
-	r.fill(at(1, r.commitOnce))
-	r.wantMany("n", 1)
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, cardsOnly)
+		r.sendToMany()
+		r.apply(withShops)
+		r.fill(at(1, r.commitOnce))
+		r.wantMany("n", 1)
+	})
 }
 
 func TestBackfillReadsUntilTheFence(t *testing.T) {
-	r := newRig(t, 1, cardsOnly)
-	r.send(sale("ada", "x"))
-	// Without the wait of Registry.Apply, the shard goes on routing with its copy of the first version.
-	file, err := r.Registry.Parse(t.Context(), withShops, nil, registry.Anyone)
-	r.must(err)
-	r.must(r.Grains.Ask(t.Context(), app.RegistryGrain("a"), &pb.Apply{Spec: file.Spec, Bounds: []uint64{0}},
-		&appv1.ApplyAppResponse{}))
-	r.fill(at(1, func() { r.send(sale("ada", "x")) })) // after the worker has reached the end once
-	r.want("n", 2, "x")
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, cardsOnly)
+		r.send(sale("ada", "x"))
+		// Without the wait of Registry.Apply, the shard goes on routing with its copy of the first version.
+		file, err := r.Registry.Parse(t.Context(), withShops, nil, registry.Anyone)
+		r.must(err)
+		r.must(r.Grains.Ask(t.Context(), app.RegistryGrain("a"), &pb.Apply{Spec: file.Spec, Bounds: []uint64{0}},
+			&appv1.ApplyAppResponse{}))
+		r.fill(at(1, func() { r.send(sale("ada", "x")) })) // after the worker has reached the end once
+		r.want("n", 2, "x")
+	})
 }
 
 func TestProvisionalEventsCountOnce(t *testing.T) {
-	r := newRig(t, 1, cardsOnly)
-	// An event of a type that the turn's copy lacks is provisional.
-	r.apply(strings.ReplaceAll(cardsOnly, "sale", "other"))
-	publish := func() {
-		e, err := r.Grains.Event(app.EntityGrain("a/card/ada"), &pb.Event{Type: "sale", Json: sale("ada", "x")})
-		r.must(err)
-		results, err := r.Grains.StartCommit(t.Context(), []actors.Event{e}, shardcall.CommitOptions{Ask: true}).
-			Wait(t.Context())
-		if r.must(err); results[0].Reply == nil {
-			t.Fatal("the event is not provisional")
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, cardsOnly)
+		// An event of a type that the turn's copy lacks is provisional.
+		r.apply(strings.ReplaceAll(cardsOnly, "sale", "other"))
+		publish := func() {
+			e, err := r.Grains.Event(app.EntityGrain("a/card/ada"), &pb.Event{Type: "sale", Json: sale("ada", "x")})
+			r.must(err)
+			results, err := r.Grains.StartCommit(t.Context(), []actors.Event{e}, shardcall.CommitOptions{Ask: true}).
+				Wait(t.Context())
+			if r.must(err); results[0].Reply == nil {
+				t.Fatal("the event is not provisional")
+			}
 		}
-	}
-	recheck := func() {
-		testkit.Eventually(t, "the recheck", func() bool {
-			r.ahead.Add(int64(app.MaxAge))
-			owner := &pb.Entity{}
-			r.must(r.Grains.Get(t.Context(), app.EntityGrain("a/card/ada"), owner))
-			return owner.Rechecks == 0
-		})
-	}
-	publish()
-	recheck() // without the version, so the backfill must use the Recheck
-	publish()
-	r.settles = true
-	r.apply(withShops)
-	recheck() // with the version, so the backfill must use neither record
-	r.fill(nil)
-	r.want("n", 2, "x")
+		recheck := func() {
+			testkit.Eventually(t, "the recheck", func() bool {
+				r.ahead.Add(int64(app.MaxAge))
+				owner := &pb.Entity{}
+				r.must(r.Grains.Get(t.Context(), app.EntityGrain("a/card/ada"), owner))
+				return owner.Rechecks == 0
+			})
+		}
+		publish()
+		recheck() // without the version, so the backfill must use the Recheck
+		publish()
+		r.settles = true
+		r.apply(withShops)
+		recheck() // with the version, so the backfill must use neither record
+		r.fill(nil)
+		r.want("n", 2, "x")
+	})
 }
 
 func TestReplacedBackfillStops(t *testing.T) {
-	r := newRig(t, 1, cardsOnly)
-	r.sendToMany()
-	for _, next := range []string{cardsOnly, withCards} {
-		r.apply(withShops)
-		part := r.parts()[0]
-		r.must(r.run(part, func(commit int) error {
-			if commit == 2 {
-				r.apply(next)
-				r.must(r.Barrier.AwaitDelivery(t.Context(), barrier.Barrier{1: 0}))
-			} else if commit > 2 {
-				return errors.New("the worker goes on")
-			}
-			return nil
-		}))
-		testkit.Eventually(t, "the deletion of the part", func() bool { return !r.exists(app.PartGrain("a", part.Since, 0)) })
-	}
-	r.fill(nil)
-	r.wantMany("n", 1)
-	r.wantMany("m", 1)
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, cardsOnly)
+		r.sendToMany()
+		for _, next := range []string{cardsOnly, withCards} {
+			r.apply(withShops)
+			part := r.parts()[0]
+			r.must(r.run(part, func(commit int) error {
+				if commit == 2 {
+					r.apply(next)
+					r.must(r.Barrier.AwaitDelivery(t.Context(), barrier.Barrier{1: 0}))
+				} else if commit > 2 {
+					return errors.New("the worker goes on")
+				}
+				return nil
+			}))
+			testkit.Eventually(t, "the part's deletion", func() bool { return !r.exists(app.PartGrain("a", part.Since, 0)) })
+		}
+		r.fill(nil)
+		r.wantMany("n", 1)
+		r.wantMany("m", 1)
+	})
 }
 
 func TestBackfillOmitsDeletedKeys(t *testing.T) {
-	r := newRig(t, 1, withShops)
-	r.send(sale("ada", "before"), sale("ada", "during"), sale("ada", "kept"), sale("bob", "kept"))
-	if !r.delete("shop", "before") || !r.delete("card", "bob") || r.delete("shop", "never") {
-		t.Error("DeleteEntity misreports whether a key existed")
-	}
-	r.send(sale("ada", "before"))
-	r.apply(withCards)
-	r.fill(at(1, func() { r.delete("shop", "during") })) // its sample is in the commit
-	r.want("m", 1, "before", "kept")
-	r.want("n", 2, "kept")
-	if r.exists(app.EntityGrain("a/shop/during")) {
-		t.Error("the backfill restored a key that was deleted while it ran")
-	}
-	var deletions entities.Deletions
-	r.must(deletions.Update(t.Context(), r.Grains, "a"))
-	if len(deletions.Times) != 4 || deletions.Times[app.KeyHash("a/shop/before")] == 0 {
-		t.Errorf("deletions: %v", deletions)
-	}
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, withShops)
+		r.send(sale("ada", "before"), sale("ada", "during"), sale("ada", "kept"), sale("bob", "kept"))
+		if !r.delete("shop", "before") || !r.delete("card", "bob") || r.delete("shop", "never") {
+			t.Error("DeleteEntity misreports whether a key existed")
+		}
+		r.send(sale("ada", "before"))
+		r.apply(withCards)
+		r.fill(at(1, func() { r.delete("shop", "during") })) // its sample is in the commit
+		r.want("m", 1, "before", "kept")
+		r.want("n", 2, "kept")
+		if r.exists(app.EntityGrain("a/shop/during")) {
+			t.Error("the backfill restored a key that was deleted while it ran")
+		}
+		var deletions entities.Deletions
+		r.must(deletions.Update(t.Context(), r.Grains, "a"))
+		if len(deletions.Times) != 4 || deletions.Times[app.KeyHash("a/shop/before")] == 0 {
+			t.Errorf("deletions: %v", deletions)
+		}
+	})
 }
 
 func TestDeleteAKeyOfAPendingEntity(t *testing.T) {
-	r := newRig(t, 1, cardsOnly)
-	r.sendToMany()
-	r.send(sale("ada", "last"))
-	r.apply(withShops)
-	r.fill(at(2, func() {
-		if !r.delete("shop", "0") || r.delete("shop", "last") {
-			t.Error("the first commit must have created the first shop, and not the last")
-		}
-	}))
-	r.want("n", 0, "0", "last")
-	r.want("n", 1, "1", fmt.Sprint(manyShops-1))
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, cardsOnly)
+		r.sendToMany()
+		r.send(sale("ada", "last"))
+		r.apply(withShops)
+		r.fill(at(2, func() {
+			if !r.delete("shop", "0") || r.delete("shop", "last") {
+				t.Error("the first commit must have created the first shop, and not the last")
+			}
+		}))
+		r.want("n", 0, "0", "last")
+		r.want("n", 1, "1", fmt.Sprint(manyShops-1))
+	})
 }
 
 func TestBackfillHonorsTheTTL(t *testing.T) {
-	withTTL := func(source string) string { return strings.Replace(source, "key: shop,", "key: shop, ttl: 3h,", 1) }
-	r := newRig(t, 1, withTTL(withShops))
-	expire := func(shop string) {
-		_, err := r.Grains.DeleteGrain(t.Context(), grains.Ref{Kind: app.EntityKind, Key: "a/shop/" + shop})
-		r.must(err)
-	}
-	r.send(sale("ada", "busy"), sale("ada", "reborn"), sale("ada", "expired"), sale("ada", "expiring"))
-	r.ahead.Add(int64(2 * time.Hour))
-	r.send(sale("ada", "busy"))
-	r.ahead.Add(int64(2 * time.Hour))
-	expire("reborn")
-	expire("expired")
-	r.send(sale("ada", "reborn"))
-	r.apply(withTTL(withCards))
-	r.fill(at(1, func() { expire("expiring") }))
-	r.want("m", 2, "busy")
-	r.want("m", 1, "reborn")
-	if r.exists(app.EntityGrain("a/shop/expired")) || r.exists(app.EntityGrain("a/shop/expiring")) {
-		t.Error("the backfill restored an expired key")
-	}
-	if incomplete := r.Registry.Status("a", r.app()).Incomplete; len(incomplete) > 0 {
-		t.Errorf("incomplete: %v", incomplete)
-	}
+	inBubble(t, func(t *testing.T) {
+		withTTL := func(source string) string { return strings.Replace(source, "key: shop,", "key: shop, ttl: 3h,", 1) }
+		r := newRig(t, 1, withTTL(withShops))
+		expire := func(shop string) {
+			_, err := r.Grains.DeleteGrain(t.Context(), grains.Ref{Kind: app.EntityKind, Key: "a/shop/" + shop})
+			r.must(err)
+		}
+		r.send(sale("ada", "busy"), sale("ada", "reborn"), sale("ada", "expired"), sale("ada", "expiring"))
+		r.ahead.Add(int64(2 * time.Hour))
+		r.send(sale("ada", "busy"))
+		r.ahead.Add(int64(2 * time.Hour))
+		expire("reborn")
+		expire("expired")
+		r.send(sale("ada", "reborn"))
+		r.apply(withTTL(withCards))
+		r.fill(at(1, func() { expire("expiring") }))
+		r.want("m", 2, "busy")
+		r.want("m", 1, "reborn")
+		if r.exists(app.EntityGrain("a/shop/expired")) || r.exists(app.EntityGrain("a/shop/expiring")) {
+			t.Error("the backfill restored an expired key")
+		}
+		if incomplete := r.Registry.Status("a", r.app()).Incomplete; len(incomplete) > 0 {
+			t.Errorf("incomplete: %v", incomplete)
+		}
 
-	// A new entity gets only the events within its TTL, and says so.
-	r.apply(withTTL(withCards) + "  pair: {key: [card, shop], ttl: 3h, features: {n: {count: sale}}}\n")
-	r.fill(nil)
-	res, err := r.Reads.Features(t.Context(),
-		&appv1.GetFeaturesRequest{App: "a", Entity: "pair", Keys: []string{"ada/busy"},
-			At: timestamppb.New(r.Now())})
-	if r.must(err); plan.FromProto(res.Rows[0].Values[0]) != int64(1) || len(res.Rows[0].Incomplete) != 1 {
-		t.Errorf("got %v", res.Rows[0])
-	}
+		// A new entity gets only the events within its TTL, and says so.
+		r.apply(withTTL(withCards) + "  pair: {key: [card, shop], ttl: 3h, features: {n: {count: sale}}}\n")
+		r.fill(nil)
+		res, err := r.Reads.Features(t.Context(),
+			&appv1.GetFeaturesRequest{App: "a", Entity: "pair", Keys: []string{"ada/busy"},
+				At: timestamppb.New(r.Now())})
+		if r.must(err); plan.FromProto(res.Rows[0].Values[0]) != int64(1) || len(res.Rows[0].Incomplete) != 1 {
+			t.Errorf("got %v", res.Rows[0])
+		}
+	})
 }
 
 func TestTTLAddedAfterABackfill(t *testing.T) {
-	r := newRig(t, 1, cardsOnly)
-	r.send(sale("ada", "x"))
-	r.ahead.Add(int64(4 * time.Hour))
-	r.apply(withShops)
-	r.fill(nil)
-	r.apply(strings.Replace(withCards, "key: shop,", "key: shop, ttl: 3h,", 1))
-	r.fill(nil)
-	r.want("m", 1, "x")
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, cardsOnly)
+		r.send(sale("ada", "x"))
+		r.ahead.Add(int64(4 * time.Hour))
+		r.apply(withShops)
+		r.fill(nil)
+		r.apply(strings.Replace(withCards, "key: shop,", "key: shop, ttl: 3h,", 1))
+		r.fill(nil)
+		r.want("m", 1, "x")
+	})
 }
 
 func TestBackfillReportsEventsOfExpiredOwners(t *testing.T) {
-	withTTL := func(source string) string { return strings.Replace(source, "key: card,", "key: card, ttl: 30d,", 1) }
-	r := newRig(t, 1, withTTL(cardsOnly))
-	expect := func(source, want string) {
-		t.Helper()
-		r.apply(source)
-		r.fill(nil)
-		if got := strings.Join(r.Registry.Status("a", r.app()).Incomplete, " "); got != want {
-			t.Errorf("incomplete: %q, want %q", got, want)
+	inBubble(t, func(t *testing.T) {
+		withTTL := func(source string) string { return strings.Replace(source, "key: card,", "key: card, ttl: 30d,", 1) }
+		r := newRig(t, 1, withTTL(cardsOnly))
+		expect := func(source, want string) {
+			t.Helper()
+			r.apply(source)
+			r.fill(nil)
+			if got := strings.Join(r.Registry.Status("a", r.app()).Incomplete, " "); got != want {
+				t.Errorf("incomplete: %q, want %q", got, want)
+			}
 		}
-	}
-	expect(withTTL(withShops), "") // no card is old enough
-	r.ahead.Add(int64(31 * 24 * time.Hour))
-	more := strings.Replace(withCards, "{n:", "{day: {count: sale, over: 1d}, old: {count: sale.shop}, n:", 2)
-	expect(withTTL(more), "shop.old shop.m")
-	r.apply(withShops)
-	expect(withCards, "shop.m") // the loss outlasts the TTL
+		expect(withTTL(withShops), "") // no card is old enough
+		r.ahead.Add(int64(31 * 24 * time.Hour))
+		more := strings.Replace(withCards, "{n:", "{day: {count: sale, over: 1d}, old: {count: sale.shop}, n:", 2)
+		expect(withTTL(more), "shop.old shop.m")
+		r.apply(withShops)
+		expect(withCards, "shop.m") // the loss outlasts the TTL
+	})
 }
 
 func TestWaitAllCoversTheRecheckOfADuplicate(t *testing.T) {
-	r := newRig(t, 1, strings.ReplaceAll(cardsOnly, "sale", "other"))
-	e, err := r.Grains.Event(app.EntityGrain("a/card/ada"), &pb.Event{Type: "sale", Json: sale("ada", "x")})
-	r.must(err)
-	e.Source, e.ID = "sale#", "1"
-	_, err = r.Grains.StartCommit(t.Context(), []actors.Event{e}, shardcall.CommitOptions{}).Wait(t.Context())
-	r.must(err) // provisional, because the app lacks its type
-	r.apply(withShops)
-	res, err := r.Send(t.Context(), &appv1.SendEventsRequest{App: "a", Event: "sale", Events: []string{sale("ada", "x")},
-		FallbackIds: []string{"1"}, WaitAll: true})
-	r.must(err)
-	owner := &pb.Entity{}
-	r.must(r.Grains.Get(t.Context(), app.EntityGrain("a/card/ada"), owner))
-	if len(res.Duplicates) != 1 || owner.Rechecks != 0 {
-		t.Errorf("got %v, with %d rechecks to come", res, owner.Rechecks)
-	}
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, strings.ReplaceAll(cardsOnly, "sale", "other"))
+		e, err := r.Grains.Event(app.EntityGrain("a/card/ada"), &pb.Event{Type: "sale", Json: sale("ada", "x")})
+		r.must(err)
+		e.Source, e.ID = "sale#", "1"
+		_, err = r.Grains.StartCommit(t.Context(), []actors.Event{e}, shardcall.CommitOptions{}).Wait(t.Context())
+		r.must(err) // provisional, because the app lacks its type
+		r.apply(withShops)
+		res, err := r.Send(t.Context(), &appv1.SendEventsRequest{App: "a", Event: "sale", Events: []string{sale("ada", "x")},
+			FallbackIds: []string{"1"}, WaitAll: true})
+		r.must(err)
+		owner := &pb.Entity{}
+		r.must(r.Grains.Get(t.Context(), app.EntityGrain("a/card/ada"), owner))
+		if len(res.Duplicates) != 1 || owner.Rechecks != 0 {
+			t.Errorf("got %v, with %d rechecks to come", res, owner.Rechecks)
+		}
+	})
 }
 
 type unreadableRouter struct{ routing.Router }
@@ -472,9 +514,11 @@ type unreadableRouter struct{ routing.Router }
 func (unreadableRouter) Read(uint64, *actors.Read) error { return routing.ErrStopping }
 
 func TestLoadIndexOutlastsItsShard(t *testing.T) {
-	r := newRig(t, 1, cardsOnly)
-	r.Grains.Router = unreadableRouter{r.Grains.Router}
-	if index, err := r.Registry.LoadIndex(t.Context()); err != nil || len(index) != 1 {
-		t.Errorf("got %v, %v", index, err)
-	}
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, cardsOnly)
+		r.Grains.Router = unreadableRouter{r.Grains.Router}
+		if index, err := r.Registry.LoadIndex(t.Context()); err != nil || len(index) != 1 {
+			t.Errorf("got %v, %v", index, err)
+		}
+	})
 }

@@ -25,7 +25,7 @@ type outage struct {
 
 func newOutage(t *testing.T, source string) *outage {
 	o := &outage{rig: newRig(t, 8, source), end: func() {}}
-	o.realTime = true
+	o.sleeps = true
 	o.up = o.Grains.Table().Shard("", app.RegistryKind, "a")
 	o.down = (o.up+3)%8 + 1
 	return o
@@ -76,78 +76,88 @@ func (o *outage) blocks(event, json string) {
 }
 
 func TestWaitAllIgnoresShardsOfOtherEvents(t *testing.T) {
-	o := newOutage(t, unlabelled)
-	card, shop, lost := o.live("card"), o.live("shop"), o.dead("shop")
-	o.begin()
-	stuck := saleOf(1, card, lost, 1)
-	o.sendAs("sale", false, stuck)
-	o.succeeds("sale", saleOf(2, card, shop, 1))
-	o.want("n", 1, fmt.Sprint(shop))
-	o.blocks("sale", stuck) // a retry waits for the sends of the original
-	o.end()
-	o.succeeds("sale", stuck)
-	o.want("n", 1, fmt.Sprint(lost))
+	inBubble(t, func(t *testing.T) {
+		o := newOutage(t, unlabelled)
+		card, shop, lost := o.live("card"), o.live("shop"), o.dead("shop")
+		o.begin()
+		stuck := saleOf(1, card, lost, 1)
+		o.sendAs("sale", false, stuck)
+		o.succeeds("sale", saleOf(2, card, shop, 1))
+		o.want("n", 1, fmt.Sprint(shop))
+		o.blocks("sale", stuck) // a retry waits for the sends of the original
+		o.end()
+		o.succeeds("sale", stuck)
+		o.want("n", 1, fmt.Sprint(lost))
+	})
 }
 
 func TestWaitAllIgnoresShardsOfOtherLabels(t *testing.T) {
-	o := newOutage(t, strings.Replace(labelled(""), "fraud: bool}", "fraud: bool, card: string}", 1))
-	card, shop, near, far := o.live("card"), o.live("shop"), o.id(), o.id()
-	report := func(id int) string { return fmt.Sprintf(`{"sale":"%d","fraud":true,"card":"%d"}`, id, card) }
-	o.send(saleOf(near, card, shop, 1), saleOf(far, card, o.dead("shop"), 1))
-	o.begin()
-	o.blocks("report", report(far))
-	o.succeeds("report", report(near))
-	o.want("frauds", 1, fmt.Sprint(shop))
+	inBubble(t, func(t *testing.T) {
+		o := newOutage(t, strings.Replace(labelled(""), "fraud: bool}", "fraud: bool, card: string}", 1))
+		card, shop, near, far := o.live("card"), o.live("shop"), o.id(), o.id()
+		report := func(id int) string { return fmt.Sprintf(`{"sale":"%d","fraud":true,"card":"%d"}`, id, card) }
+		o.send(saleOf(near, card, shop, 1), saleOf(far, card, o.dead("shop"), 1))
+		o.begin()
+		o.blocks("report", report(far))
+		o.succeeds("report", report(near))
+		o.want("frauds", 1, fmt.Sprint(shop))
+	})
 }
 
 func TestWaitAllIgnoresShardsOfOtherPairs(t *testing.T) {
-	o := newOutage(t, ownedByShops(paired))
-	ada, bob := fmt.Sprint(o.live("card")), fmt.Sprint(o.live("card"))
-	first, second := o.live("shop"), o.live("shop")
-	o.send(visit(ada, first, 1), visit(bob, o.dead("shop"), 1))
-	o.begin()
-	o.blocks("sale", visit(bob, o.live("shop"), 2))
-	o.succeeds("sale", visit(ada, second, 2))
-	o.want("also", []int{second}, fmt.Sprint(first))
+	inBubble(t, func(t *testing.T) {
+		o := newOutage(t, ownedByShops(paired))
+		ada, bob := fmt.Sprint(o.live("card")), fmt.Sprint(o.live("card"))
+		first, second := o.live("shop"), o.live("shop")
+		o.send(visit(ada, first, 1), visit(bob, o.dead("shop"), 1))
+		o.begin()
+		o.blocks("sale", visit(bob, o.live("shop"), 2))
+		o.succeeds("sale", visit(ada, second, 2))
+		o.want("also", []int{second}, fmt.Sprint(first))
+	})
 }
 
 func TestWaitAllIgnoresOtherCombiners(t *testing.T) {
-	o := newOutage(t, withShops)
-	near, far, cold := o.live("shop"), o.dead("shop"), o.live("shop")
-	for _, shop := range []int{near, far} {
-		hot := &pb.ReportHot{Hash: app.KeyHash(fmt.Sprint("a/shop/", shop))}
-		o.must(o.Grains.Ask(t.Context(), app.RegistryGrain("a"), hot, nil))
-	}
-	cardWithCombinerOn := func(shard uint64) int {
-		for {
-			card := o.live("card")
-			combiner := fmt.Sprint("a/", app.KeyHash(fmt.Sprint("a/card/", card))%app.Combiners)
-			if o.Grains.Table().Shard("", app.CombinerKind, combiner) == shard {
-				return card
+	inBubble(t, func(t *testing.T) {
+		o := newOutage(t, withShops)
+		near, far, cold := o.live("shop"), o.dead("shop"), o.live("shop")
+		for _, shop := range []int{near, far} {
+			hot := &pb.ReportHot{Hash: app.KeyHash(fmt.Sprint("a/shop/", shop))}
+			o.must(o.Grains.Ask(t.Context(), app.RegistryGrain("a"), hot, nil))
+		}
+		cardWithCombinerOn := func(shard uint64) int {
+			for {
+				card := o.live("card")
+				combiner := fmt.Sprint("a/", app.KeyHash(fmt.Sprint("a/card/", card))%app.Combiners)
+				if o.Grains.Table().Shard("", app.CombinerKind, combiner) == shard {
+					return card
+				}
 			}
 		}
-	}
-	card := cardWithCombinerOn(o.up)
-	o.begin()
-	o.blocks("sale", sale(card, far))
-	o.succeeds("sale", sale(card, near))
-	o.succeeds("sale", sale(cardWithCombinerOn(o.down), cold))
-	o.want("n", 1, fmt.Sprint(near), fmt.Sprint(cold))
+		card := cardWithCombinerOn(o.up)
+		o.begin()
+		o.blocks("sale", sale(card, far))
+		o.succeeds("sale", sale(card, near))
+		o.succeeds("sale", sale(cardWithCombinerOn(o.down), cold))
+		o.want("n", 1, fmt.Sprint(near), fmt.Sprint(cold))
+	})
 }
 
 func TestWaitAllFlushesForAnEvictedHotKey(t *testing.T) {
-	r := newRig(t, 1, withShops)
-	report := func(shop any) {
-		hot := &pb.ReportHot{Hash: app.KeyHash(fmt.Sprint("a/shop/", shop))}
-		r.must(r.Grains.Ask(t.Context(), app.RegistryGrain("a"), hot, nil))
-	}
-	report("evicted")
-	for shop := range 64 {
-		report(shop)
-	}
-	combiner := app.CombinerKind + "/" + app.CombinerKey("a/card/c")
-	r.send(sale("c", "evicted"))
-	if !r.exists(combiner) {
-		t.Error("the owner's combiner was not flushed, although an older copy of the app routes to it")
-	}
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, withShops)
+		report := func(shop any) {
+			hot := &pb.ReportHot{Hash: app.KeyHash(fmt.Sprint("a/shop/", shop))}
+			r.must(r.Grains.Ask(t.Context(), app.RegistryGrain("a"), hot, nil))
+		}
+		report("evicted")
+		for shop := range 64 {
+			report(shop)
+		}
+		combiner := app.CombinerKind + "/" + app.CombinerKey("a/card/c")
+		r.send(sale("c", "evicted"))
+		if !r.exists(combiner) {
+			t.Error("the owner's combiner was not flushed, although an older copy of the app routes to it")
+		}
+	})
 }

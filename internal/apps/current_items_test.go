@@ -59,11 +59,12 @@ type modelItem struct {
 }
 
 func TestCurrentItemsAgainstAModel(t *testing.T) {
+	t.Parallel()
 	for order, value := range map[string]func(*modelItem) int{
 		"item.views":                 func(it *modelItem) int { return len(it.views) },
 		"item.age, order: ascending": func(it *modelItem) int { return it.born },
 	} {
-		t.Run(order, func(t *testing.T) {
+		runInBubble(t, order, func(t *testing.T) {
 			r := newRig(t, 4, strings.Replace(currentItems, "item.views", order, 1))
 			r.compareWithModel(value)
 		})
@@ -103,92 +104,106 @@ func (r *rig) compareWithModel(value func(*modelItem) int) {
 }
 
 func TestCurrentItemsLeaveTheIndex(t *testing.T) {
-	r := newRig(t, 2, currentItems)
-	r.stockUp(4)
-	r.wantList(`{}`, "i0000 i0001 i0002 i0003")
-	r.delete("item", "i0000")
-	r.sendAs("catalog", true, `{"item":"i0001","stock":0}`, `{"item":"i0002","delisted":true}`)
-	wantExamined := func(want int) {
-		t.Helper()
-		res, err := r.tryRank(`{}`)
-		r.must(err)
-		if len(res.Ranking.Items) != want || res.Ranking.Filtered != 0 {
-			t.Errorf("got %v, want %d candidates", res.Ranking, want)
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 2, currentItems)
+		r.stockUp(4)
+		r.wantList(`{}`, "i0000 i0001 i0002 i0003")
+		r.delete("item", "i0000")
+		r.sendAs("catalog", true, `{"item":"i0001","stock":0}`, `{"item":"i0002","delisted":true}`)
+		wantExamined := func(want int) {
+			t.Helper()
+			res, err := r.tryRank(`{}`)
+			r.must(err)
+			if len(res.Ranking.Items) != want || res.Ranking.Filtered != 0 {
+				t.Errorf("got %v, want %d candidates", res.Ranking, want)
+			}
 		}
-	}
-	wantExamined(1)
-	r.apply(strings.Replace(currentItems, "where:", "#", 1))
-	wantExamined(2)
+		wantExamined(1)
+		r.apply(strings.Replace(currentItems, "where:", "#", 1))
+		wantExamined(2)
+	})
 }
 
 func TestCurrentItemsOnANodeWithASlowClock(t *testing.T) {
-	r := newRig(t, 2, currentItems)
-	r.stockUp(2)
-	r.Registry.Now = func() time.Time { return r.Now().Add(-time.Hour) }
-	r.wantList(`{}`, "i0000 i0001")
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 2, currentItems)
+		r.stockUp(2)
+		r.Registry.Now = func() time.Time { return r.Now().Add(-time.Hour) }
+		r.wantList(`{}`, "i0000 i0001")
+	})
 }
 
 func TestLiveListHidesNoItemFromBackdatedOnes(t *testing.T) {
-	r := newRig(t, 2, strings.Replace(currentItems, "item.stock > 0", "item.views > 0", 1))
-	at := r.Now().Add(-30 * 24 * time.Hour).Format(time.RFC3339)
-	r.sendAs("view", true, fmt.Sprintf(`{"at":%q,"item":"tent"}`, at))
-	backdated := fmt.Sprintf(`{"at":%q}`, at)
-	r.wantList(backdated, "tent")
-	r.wantList(`{}`, "")
-	r.wantList(backdated, "tent")
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 2, strings.Replace(currentItems, "item.stock > 0", "item.views > 0", 1))
+		at := r.Now().Add(-30 * 24 * time.Hour).Format(time.RFC3339)
+		r.sendAs("view", true, fmt.Sprintf(`{"at":%q,"item":"tent"}`, at))
+		backdated := fmt.Sprintf(`{"at":%q}`, at)
+		r.wantList(backdated, "tent")
+		r.wantList(`{}`, "")
+		r.wantList(backdated, "tent")
+	})
 }
 
 func TestEndOfASaleKeepsTheItem(t *testing.T) {
-	r := newRig(t, 2, strings.NewReplacer(
-		"  view:", "  sale: {fields: {item: string, percent: int}, replaces: true}\n  view:",
-		"      age:", "      percent: {last: sale.percent}\n      age:",
-		"item.stock > 0", "item.stock > 0 && !has(item.percent)").Replace(currentItems))
-	r.stockUp(3)
-	r.sendAs("sale", true, `{"item":"i0001","percent":10}`)
-	r.wantList(`{}`, "i0000 i0002")
-	catalogs := r.Catalogs
-	page, err := catalogs.ListItems(t.Context(), &appv1.ListItemsRequest{App: "a", Event: "sale"})
-	r.must(err)
-	res, err := catalogs.RemoveItems(t.Context(), &appv1.RemoveItemsRequest{App: "a", Event: "sale", Items: page.Items})
-	r.must(err)
-	if res.Removed != 1 {
-		t.Errorf("ended %d sales, want 1", res.Removed)
-	}
-	r.wantList(`{}`, "i0000 i0001 i0002")
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 2, strings.NewReplacer(
+			"  view:", "  sale: {fields: {item: string, percent: int}, replaces: true}\n  view:",
+			"      age:", "      percent: {last: sale.percent}\n      age:",
+			"item.stock > 0", "item.stock > 0 && !has(item.percent)").Replace(currentItems))
+		r.stockUp(3)
+		r.sendAs("sale", true, `{"item":"i0001","percent":10}`)
+		r.wantList(`{}`, "i0000 i0002")
+		catalogs := r.Catalogs
+		page, err := catalogs.ListItems(t.Context(), &appv1.ListItemsRequest{App: "a", Event: "sale"})
+		r.must(err)
+		res, err := catalogs.RemoveItems(t.Context(), &appv1.RemoveItemsRequest{App: "a", Event: "sale", Items: page.Items})
+		r.must(err)
+		if res.Removed != 1 {
+			t.Errorf("ended %d sales, want 1", res.Removed)
+		}
+		r.wantList(`{}`, "i0000 i0001 i0002")
+	})
 }
 
 func TestCurrentItemsBeyondTheExcluded(t *testing.T) {
-	r := newRig(t, 2, currentItems)
-	keys := r.stockUp(1020)
-	r.wantList(`{"cart":["`+strings.Join(keys[:1000], `","`)+`"]}`, strings.Join(keys[1000:1010], " "))
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 2, currentItems)
+		keys := r.stockUp(1020)
+		r.wantList(`{"cart":["`+strings.Join(keys[:1000], `","`)+`"]}`, strings.Join(keys[1000:1010], " "))
+	})
 }
 
 func TestCurrentItemsAreCachedUntilStale(t *testing.T) {
-	r := newRig(t, 2, currentItems)
-	r.stockUp(1)
-	r.wantList(`{}`, "i0000")
-	r.stockUp(2)
-	for _, want := range []int{1, 2} {
-		res, err := r.Rankings.Rank(t.Context(), &appv1.RankRequest{App: "a", Event: "home", Json: `{}`})
-		r.must(err)
-		if len(res.Ranking.Items) != want && len(res.Ranking.Unavailable) == 0 {
-			t.Errorf("got %v, want %d items", res.Ranking, want)
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 2, currentItems)
+		r.stockUp(1)
+		r.wantList(`{}`, "i0000")
+		r.stockUp(2)
+		for _, want := range []int{1, 2} {
+			res, err := r.Rankings.Rank(t.Context(), &appv1.RankRequest{App: "a", Event: "home", Json: `{}`})
+			r.must(err)
+			if len(res.Ranking.Items) != want && len(res.Ranking.Unavailable) == 0 {
+				t.Errorf("got %v, want %d items", res.Ranking, want)
+			}
+			r.ahead.Add(int64(time.Minute))
 		}
-		r.ahead.Add(int64(time.Minute))
-	}
+	})
 }
 
 func TestEveryCurrentItemIsExplored(t *testing.T) {
-	r := newRig(t, 2, currentItems+"    explore: 0.5\n    candidates: 10")
-	unseen := r.stockUp(300) // more than a pool
-	for lists := 0; len(unseen) > 0; lists++ {
-		res, err := r.tryRank(`{"limit":40}`)
-		r.must(err)
-		for _, item := range res.Ranking.Items {
-			unseen = slices.DeleteFunc(unseen, func(key string) bool { return key == item.Key })
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 2, currentItems+"    explore: 0.5\n    candidates: 10")
+		unseen := r.stockUp(300) // more than a pool
+		for lists := 0; len(unseen) > 0; lists++ {
+			res, err := r.tryRank(`{"limit":40}`)
+			r.must(err)
+			for _, item := range res.Ranking.Items {
+				unseen = slices.DeleteFunc(unseen, func(key string) bool { return key == item.Key })
+			}
+			if lists == 1000 {
+				t.Fatalf("never shown: %v", unseen)
+			}
 		}
-		if lists == 1000 {
-			t.Fatalf("never shown: %v", unseen)
-		}
-	}
+	})
 }

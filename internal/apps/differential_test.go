@@ -338,7 +338,7 @@ func (d *differential) compareAppTest() {
 func TestAllDriversEvaluateAlike(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(4) {
-		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+		runInBubble(t, fmt.Sprint("seed ", seed), func(t *testing.T) {
 			d := &differential{rig: newRig(t, 1, transfers), pick: rand.New(rand.NewPCG(seed, 1)).IntN,
 				disorderly: seed > 0, live: map[string]evaluation{}, previews: map[string]evaluation{}}
 			d.clock = d.Now().UTC().Truncate(time.Second)

@@ -35,36 +35,42 @@ func TestExportCostDoesNotGrowWithHistory(t *testing.T) {
 }
 
 func TestExportOfARangeAfterTheTimeFieldChanged(t *testing.T) {
-	const source = `
+	inBubble(t, func(t *testing.T) {
+		const source = `
 app: a
 events: {sale: {fields: {card: string}}, refund: {fields: {at: time, paid: time}, time: at}}
 entities: {card: {key: card, features: {n: {count: sale}}}}
 `
-	r := newRig(t, 1, source)
-	r.store("refund", true, `{"at":"2024-03-01T12:00:00Z","paid":"2024-03-09T12:00:00Z"}`)
-	r.apply(strings.Replace(source, "time: at", "time: paid", 1))
-	if got := r.querier().rows("SELECT 1 FROM a_refund_features WHERE event_time > '2024-03-09'"); len(got) != 1 {
-		t.Errorf("got %v", got)
-	}
+		r := newRig(t, 1, source)
+		r.store("refund", true, `{"at":"2024-03-01T12:00:00Z","paid":"2024-03-09T12:00:00Z"}`)
+		r.apply(strings.Replace(source, "time: at", "time: paid", 1))
+		if got := r.querier().rows("SELECT 1 FROM a_refund_features WHERE event_time > '2024-03-09'"); len(got) != 1 {
+			t.Errorf("got %v", got)
+		}
+	})
 }
 
 func TestExportOfARangeLeavesALabelWithTheFirstEvent(t *testing.T) {
-	r := newRig(t, 1, locatedApp)
-	for _, day := range []int{1, 9} {
-		r.store("sale", true, fmt.Sprintf(`{"ref":1,"card":"%d","at":"2024-03-0%[1]dT12:00:00Z"}`, day))
-	}
-	r.store("fraud_label", true, `{"id":1}`)
-	r.wantRows("SELECT fraud FROM a_sale_features WHERE event_time > '2024-03-09'", "(NULL)")
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, locatedApp)
+		for _, day := range []int{1, 9} {
+			r.store("sale", true, fmt.Sprintf(`{"ref":1,"card":"%d","at":"2024-03-0%[1]dT12:00:00Z"}`, day))
+		}
+		r.store("fraud_label", true, `{"id":1}`)
+		r.wantRows("SELECT fraud FROM a_sale_features WHERE event_time > '2024-03-09'", "(NULL)")
+	})
 }
 
 func TestExportOfARangeHasALabelFromLongBefore(t *testing.T) {
-	r := newRig(t, 1, locatedApp)
-	_, err := r.Send(t.Context(), &appv1.SendEventsRequest{App: "a", Event: "fraud_label", WaitAll: true,
-		Events: []string{`{"id":1,"at":"2024-03-01T12:00:00Z"}`}})
-	r.must(err)
-	r.ahead.Add(int64(time.Minute))
-	r.store("sale", true, `{"ref":1,"card":"c","at":"2024-03-09T12:00:00Z"}`)
-	r.wantRows("SELECT fraud FROM a_sale_features WHERE event_time > '2024-03-09'", "(1)")
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, locatedApp)
+		_, err := r.Send(t.Context(), &appv1.SendEventsRequest{App: "a", Event: "fraud_label", WaitAll: true,
+			Events: []string{`{"id":1,"at":"2024-03-01T12:00:00Z"}`}})
+		r.must(err)
+		r.ahead.Add(int64(time.Minute))
+		r.store("sale", true, `{"ref":1,"card":"c","at":"2024-03-09T12:00:00Z"}`)
+		r.wantRows("SELECT fraud FROM a_sale_features WHERE event_time > '2024-03-09'", "(1)")
+	})
 }
 
 // wantRows takes the rows as in VALUES.
@@ -78,37 +84,41 @@ func (r *rig) wantRows(statement, want string) {
 
 // Nothing waits for the sends of these events, so their cases and tallies lag when the questions are asked.
 func TestRangeWaitsForTheTallies(t *testing.T) {
-	r := newRig(t, 4, locatedApp)
-	a := r.app()
-	reader := &history.Reader{App: a, Locate: r.Locate, Scanner: r.querier().cluster}
-	for id := range 8 {
-		r.sendAs("fraud_label", true, fmt.Sprintf(`{"id":%d}`, id))
-		since := r.Now().UnixMicro()
-		r.store("sale", false, fmt.Sprintf(`{"ref":%d,"card":"c"}`, id))
-		waited, err := reader.LabelMayHaveWaited(t.Context(), a.Active.Labels[0].Id, since)
-		if !waited || err != nil {
-			t.Fatalf("label %d is not known to have waited: %v", id, err)
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 4, locatedApp)
+		a := r.app()
+		reader := &history.Reader{App: a, Locate: r.Locate, Scanner: r.querier().cluster}
+		for id := range 8 {
+			r.sendAs("fraud_label", true, fmt.Sprintf(`{"id":%d}`, id))
+			since := r.Now().UnixMicro()
+			r.store("sale", false, fmt.Sprintf(`{"ref":%d,"card":"c"}`, id))
+			waited, err := reader.LabelMayHaveWaited(t.Context(), a.Active.Labels[0].Id, since)
+			if !waited || err != nil {
+				t.Fatalf("label %d is not known to have waited: %v", id, err)
+			}
 		}
-	}
-	r.store("sale", false, `{"ref":1,"card":"other"}`)
-	unique, err := reader.HasUniqueIDs(t.Context(), a.Active.Spec, "sale")
-	if unique || err != nil {
-		t.Errorf("the repeat is not known: %v", err)
-	}
+		r.store("sale", false, `{"ref":1,"card":"other"}`)
+		unique, err := reader.HasUniqueIDs(t.Context(), a.Active.Spec, "sale")
+		if unique || err != nil {
+			t.Errorf("the repeat is not known: %v", err)
+		}
+	})
 }
 
 func TestTalliesAreNotCurrentWhileACaseIsUnreachable(t *testing.T) {
-	o := newOutage(t, locatedApp)
-	id := o.keyOn(o.down, app.CaseKind, "a/sale/")
-	o.store("sale", false, fmt.Sprintf(`{"ref":%d,"card":"%d"}`, id, o.live("card")))
-	o.begin()
-	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
-	defer cancel()
-	if o.Locate.TalliesAreCurrent(ctx, "a") {
-		t.Error("the tallies were trusted while a shard was unavailable")
-	}
-	o.end()
-	if !o.Locate.TalliesAreCurrent(t.Context(), "a") {
-		t.Error("the tallies were not trusted after the outage")
-	}
+	inBubble(t, func(t *testing.T) {
+		o := newOutage(t, locatedApp)
+		id := o.keyOn(o.down, app.CaseKind, "a/sale/")
+		o.store("sale", false, fmt.Sprintf(`{"ref":%d,"card":"%d"}`, id, o.live("card")))
+		o.begin()
+		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+		defer cancel()
+		if o.Locate.TalliesAreCurrent(ctx, "a") {
+			t.Error("the tallies were trusted while a shard was unavailable")
+		}
+		o.end()
+		if !o.Locate.TalliesAreCurrent(t.Context(), "a") {
+			t.Error("the tallies were not trusted after the outage")
+		}
+	})
 }

@@ -19,50 +19,56 @@ func (r *rig) sendAndReport(n int, event string) *appv1.GetAppStatsResponse {
 }
 
 func TestFaultsCostOneRecordPerReport(t *testing.T) {
-	r := newRig(t, 1, cardsOnly)
-	r.sendAndReport(500, sale(1, 1))
-	r.sendAndReport(500, `{"card":"1"}`)
-	r.Monitor.ReportFaults(t.Context())
-	get, err := r.Grains.StartGet(t.Context(), app.FaultsGrain("a"))()
-	r.must(err)
-	if get.Seq != 2 {
-		t.Errorf("got %d records", get.Seq)
-	}
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, cardsOnly)
+		r.sendAndReport(500, sale(1, 1))
+		r.sendAndReport(500, `{"card":"1"}`)
+		r.Monitor.ReportFaults(t.Context())
+		get, err := r.Grains.StartGet(t.Context(), app.FaultsGrain("a"))()
+		r.must(err)
+		if get.Seq != 2 {
+			t.Errorf("got %d records", get.Seq)
+		}
+	})
 }
 
 func TestProblemMovesWithItsApp(t *testing.T) {
-	r := newRig(t, 1, cardsOnly)
-	r.sendAndReport(100, sale(1, 1))
-	r.sendAndReport(30, `{"card":"1"}`)
-	responsible := true
-	m := &monitor.FaultMonitor{Service: r.Monitor, Problems: &problem.Board{},
-		Selects: func(string) bool { return responsible }}
-	m.Check(t.Context())
-	problems := m.Problems.List()
-	responsible = false
-	m.Check(t.Context())
-	if len(problems) != 1 || problems[0].Subject != "a/sale/shop" || len(m.Problems.List()) > 0 {
-		t.Errorf("got %v, and then %v", problems, m.Problems.List())
-	}
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, cardsOnly)
+		r.sendAndReport(100, sale(1, 1))
+		r.sendAndReport(30, `{"card":"1"}`)
+		responsible := true
+		m := &monitor.FaultMonitor{Service: r.Monitor, Problems: &problem.Board{},
+			Selects: func(string) bool { return responsible }}
+		m.Check(t.Context())
+		problems := m.Problems.List()
+		responsible = false
+		m.Check(t.Context())
+		if len(problems) != 1 || problems[0].Subject != "a/sale/shop" || len(m.Problems.List()) > 0 {
+			t.Errorf("got %v, and then %v", problems, m.Problems.List())
+		}
+	})
 }
 
 func TestFaultsWaitForTheUpgrade(t *testing.T) {
-	r := newRig(t, 1, cardsOnly)
-	full := r.Grains.Catalog
-	r.Grains.Catalog = full.WithActive(func(name string) uint32 {
-		kind, _ := full.Kind(name)
-		if name == app.FaultsKind {
-			return 0
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, cardsOnly)
+		full := r.Grains.Catalog
+		r.Grains.Catalog = full.WithActive(func(name string) uint32 {
+			kind, _ := full.Kind(name)
+			if name == app.FaultsKind {
+				return 0
+			}
+			return kind.Version
+		})
+		res := r.sendAndReport(5, `{"card":"1"}`)
+		if len(res.Faults)+len(res.Unavailable) > 0 {
+			t.Errorf("got %v during the upgrade", res)
 		}
-		return kind.Version
+		r.Grains.Catalog = full
+		res = r.sendAndReport(3, `{"card":"1"}`)
+		if len(res.Faults) != 1 || res.Faults[0].Count != 3 {
+			t.Errorf("got %v after it", res)
+		}
 	})
-	res := r.sendAndReport(5, `{"card":"1"}`)
-	if len(res.Faults)+len(res.Unavailable) > 0 {
-		t.Errorf("got %v during the upgrade", res)
-	}
-	r.Grains.Catalog = full
-	res = r.sendAndReport(3, `{"card":"1"}`)
-	if len(res.Faults) != 1 || res.Faults[0].Count != 3 {
-		t.Errorf("got %v after it", res)
-	}
 }

@@ -51,8 +51,9 @@ func (r *rig) wantNoTrace() {
 }
 
 func TestDeletionErasesValuesInOtherEntities(t *testing.T) {
+	t.Parallel()
 	for name, source := range map[string]string{"live": named, "backfilled": nameless} {
-		t.Run(name, func(t *testing.T) {
+		runInBubble(t, name, func(t *testing.T) {
 			r := newLabelRig(t, 2, source)
 			r.send(saleIn(deleted, "Rome", 0), saleIn("bob", "Oslo", 1), saleIn("cy", "Oslo", 2), saleIn("bob", "Rome", 3),
 				saleIn(deleted, "Rome", 4), saleIn(deleted, "Oslo", 5), saleIn(deleted, "Rome", 6))
@@ -73,57 +74,63 @@ func TestDeletionErasesValuesInOtherEntities(t *testing.T) {
 }
 
 func TestDeletionErasesValuesInTiles(t *testing.T) {
-	r := newLabelRig(t, 1, named)
-	var sales []string
-	for hour := range 1500 {
-		card := "bob"
-		if hour < 1400 && hour%10 != 9 {
-			card = deleted
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 1, named)
+		var sales []string
+		for hour := range 1500 {
+			card := "bob"
+			if hour < 1400 && hour%10 != 9 {
+				card = deleted
+			}
+			sales = append(sales, saleIn(card, "Rome", hour))
 		}
-		sales = append(sales, saleIn(card, "Rome", hour))
-	}
-	r.send(sales...)
-	r.delete("card", deleted)
-	r.wantNoTrace()
-	r.want("regulars", "[bob]", "x")
-	r.want("city", "Rome", "x")
-	r.want("earliest", nil, "x")
+		r.send(sales...)
+		r.delete("card", deleted)
+		r.wantNoTrace()
+		r.want("regulars", "[bob]", "x")
+		r.want("city", "Rome", "x")
+		r.want("earliest", nil, "x")
 
-	// A read of the past replays the shop's history.
-	res, err := r.Reads.Features(t.Context(), &appv1.GetFeaturesRequest{App: "a", Entity: "shop", Keys: []string{"x"},
-		Features: []string{"latest"}, At: timestamppb.New(time.Unix(salesStart+3600*25, 0))})
-	r.must(err)
-	if got := fmt.Sprint(plan.FromProto(res.Rows[0].Values[0])); got != "[bob bob]" {
-		t.Errorf("the past has %s", got)
-	}
+		// A read of the past replays the shop's history.
+		res, err := r.Reads.Features(t.Context(), &appv1.GetFeaturesRequest{App: "a", Entity: "shop", Keys: []string{"x"},
+			Features: []string{"latest"}, At: timestamppb.New(time.Unix(salesStart+3600*25, 0))})
+		r.must(err)
+		if got := fmt.Sprint(plan.FromProto(res.Rows[0].Values[0])); got != "[bob bob]" {
+			t.Errorf("the past has %s", got)
+		}
 
-	// The erased samples move into tiles.
-	for i := range sales {
-		sales[i] = saleIn("cy", "Rome", 1500+i)
-	}
-	r.send(sales...)
-	r.want("regulars", "[cy bob]", "x")
+		// The erased samples move into tiles.
+		for i := range sales {
+			sales[i] = saleIn("cy", "Rome", 1500+i)
+		}
+		r.send(sales...)
+		r.want("regulars", "[cy bob]", "x")
+	})
 }
 
 func TestDeletionErasesValuesThatABackfillHasRead(t *testing.T) {
-	r := newLabelRig(t, 1, nameless)
-	r.send(saleIn("bob", "Oslo", 1), saleIn(deleted, "Rome", 2))
-	r.apply(named)
-	r.fill(at(1, func() { r.delete("card", deleted) }))
-	r.want("latest", "[bob]", "x")
-	r.wantNoTrace()
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 1, nameless)
+		r.send(saleIn("bob", "Oslo", 1), saleIn(deleted, "Rome", 2))
+		r.apply(named)
+		r.fill(at(1, func() { r.delete("card", deleted) }))
+		r.want("latest", "[bob]", "x")
+		r.wantNoTrace()
+	})
 }
 
 func TestDeletionErasesValuesOfDecisions(t *testing.T) {
-	r := newLabelRig(t, 1, strings.Replace(unlabelled, "shop, features: {",
-		"shop, features: {declined: {last: sale.card, outcome: decline}, ", 1)+decides)
-	r.send(saleOf(1, "bob", "x", 9000), saleOf(2, deleted, "x", 9000), saleOf(3, deleted, "gone", 9000))
-	r.delete("shop", "gone")
-	r.delete("card", deleted)
-	r.want("declined", "bob", "x")
-	if r.exists(app.EntityGrain("a/shop/gone")) {
-		t.Error("the deletion restored a shop")
-	}
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 1, strings.Replace(unlabelled, "shop, features: {",
+			"shop, features: {declined: {last: sale.card, outcome: decline}, ", 1)+decides)
+		r.send(saleOf(1, "bob", "x", 9000), saleOf(2, deleted, "x", 9000), saleOf(3, deleted, "gone", 9000))
+		r.delete("shop", "gone")
+		r.delete("card", deleted)
+		r.want("declined", "bob", "x")
+		if r.exists(app.EntityGrain("a/shop/gone")) {
+			t.Error("the deletion restored a shop")
+		}
+	})
 }
 
 // failingDeletion lets a deletion send its events, but not delete the owner.
@@ -132,26 +139,29 @@ type failingDeletion struct{ routing.Router }
 func (failingDeletion) Settle(uint64, *actors.Settle) error { return routing.ErrStopping }
 
 func TestRepeatedDeletionSparesEqualValues(t *testing.T) {
-	r := newLabelRig(t, 1, named)
-	r.send(saleIn("bob", "Rome", 1), saleIn(deleted, "Rome", 1))
-	router := r.Grains.Router
-	r.Grains.Router = failingDeletion{router}
-	_, err := r.Erase.DeleteEntity(t.Context(), &appv1.DeleteEntityRequest{App: "a", Entity: "card", Key: deleted})
-	if err == nil {
-		t.Fatal("the deletion succeeded")
-	}
-	r.want("latest", "[bob]", "x")
-	r.Grains.Router = router
-	r.delete("card", deleted)
-	r.want("city", "Rome", "x")
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 1, named)
+		r.send(saleIn("bob", "Rome", 1), saleIn(deleted, "Rome", 1))
+		router := r.Grains.Router
+		r.Grains.Router = failingDeletion{router}
+		_, err := r.Erase.DeleteEntity(t.Context(), &appv1.DeleteEntityRequest{App: "a", Entity: "card", Key: deleted})
+		if err == nil {
+			t.Fatal("the deletion succeeded")
+		}
+		r.want("latest", "[bob]", "x")
+		r.Grains.Router = router
+		r.delete("card", deleted)
+		r.want("city", "Rome", "x")
+	})
 }
 
 func TestDeletionSparesEqualValuesOfARecreatedKey(t *testing.T) {
+	t.Parallel()
 	for name, end := range map[string]func(*rig){
 		"deleted": func(r *rig) { r.delete("shop", "x") },
 		"expired": func(r *rig) { r.sweepAfter(2 * day) },
 	} {
-		t.Run(name, func(t *testing.T) {
+		runInBubble(t, name, func(t *testing.T) {
 			r := newLabelRig(t, 1, strings.Replace(named, "key: shop", "key: shop\n    ttl: 1d", 1))
 			r.send(saleIn(deleted, "Rome", 1))
 			end(r)
@@ -163,25 +173,29 @@ func TestDeletionSparesEqualValuesOfARecreatedKey(t *testing.T) {
 }
 
 func TestDeletionSparesEqualValuesOfAPendingFeature(t *testing.T) {
-	r := newLabelRig(t, 1, nameless)
-	r.send(saleIn(deleted, "Rome", 1))
-	r.apply(named)
-	r.send(saleIn("bob", "Rome", 1), saleIn(deleted, "Oslo", 2))
-	r.delete("card", deleted)
-	r.fill(nil)
-	r.want("city", "Rome", "x")
-	r.want("latest", "[bob]", "x")
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 1, nameless)
+		r.send(saleIn(deleted, "Rome", 1))
+		r.apply(named)
+		r.send(saleIn("bob", "Rome", 1), saleIn(deleted, "Oslo", 2))
+		r.delete("card", deleted)
+		r.fill(nil)
+		r.want("city", "Rome", "x")
+		r.want("latest", "[bob]", "x")
+	})
 }
 
 func TestDeletionErasesValuesOfAHalfFilledFeature(t *testing.T) {
-	r := newLabelRig(t, 1, nameless)
-	r.send(saleIn(deleted, "Rome", 1))
-	r.sendToMany()
-	r.apply(named)
-	r.commitOnce()
-	r.delete("card", deleted)
-	r.fill(nil)
-	r.wantNoTrace()
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 1, nameless)
+		r.send(saleIn(deleted, "Rome", 1))
+		r.sendToMany()
+		r.apply(named)
+		r.commitOnce()
+		r.delete("card", deleted)
+		r.fill(nil)
+		r.wantNoTrace()
+	})
 }
 
 func (r *rig) seqOf(key string) uint64 {
@@ -192,27 +206,29 @@ func (r *rig) seqOf(key string) uint64 {
 }
 
 func TestDeletionOfALargeOwnerMergesAndResumes(t *testing.T) {
-	r := newLabelRig(t, 1, named)
-	var sales []string
-	for i := range manyShops {
-		sales = append(sales, saleIn(deleted, "Rome", i), sale(deleted, i))
-	}
-	r.send(append(sales, saleIn("bob", "Rome", manyShops-1))...)
-	before, router := r.seqOf("a/shop/x"), r.Grains.Router
-	r.Grains.Router = failingDeletion{router}
-	_, err := r.Erase.DeleteEntity(t.Context(), &appv1.DeleteEntityRequest{App: "a", Entity: "card", Key: deleted})
-	if err == nil {
-		t.Fatal("the deletion succeeded")
-	}
-	r.Grains.Router = router
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 1, named)
+		var sales []string
+		for i := range manyShops {
+			sales = append(sales, saleIn(deleted, "Rome", i), sale(deleted, i))
+		}
+		r.send(append(sales, saleIn("bob", "Rome", manyShops-1))...)
+		before, router := r.seqOf("a/shop/x"), r.Grains.Router
+		r.Grains.Router = failingDeletion{router}
+		_, err := r.Erase.DeleteEntity(t.Context(), &appv1.DeleteEntityRequest{App: "a", Entity: "card", Key: deleted})
+		if err == nil {
+			t.Fatal("the deletion succeeded")
+		}
+		r.Grains.Router = router
 
-	// Not even the end of the deduplication window makes a repeat send them again.
-	r.sweepAfter(2 * day)
-	r.delete("card", deleted)
-	if forgets := r.seqOf("a/shop/x") - before; forgets > 3 {
-		t.Errorf("the shop got %d records", forgets)
-	}
-	r.want("city", "Rome", "x")
-	r.wantMany("n", 1)
-	r.want("earliest", nil, "0", fmt.Sprint(manyShops-1))
+		// Not even the end of the deduplication window makes a repeat send them again.
+		r.sweepAfter(2 * day)
+		r.delete("card", deleted)
+		if forgets := r.seqOf("a/shop/x") - before; forgets > 3 {
+			t.Errorf("the shop got %d records", forgets)
+		}
+		r.want("city", "Rome", "x")
+		r.wantMany("n", 1)
+		r.want("earliest", nil, "0", fmt.Sprint(manyShops-1))
+	})
 }

@@ -139,79 +139,89 @@ func newLedger(t *testing.T, shards int) *ledger {
 }
 
 func TestBackfillCountsEachLabelOnce(t *testing.T) {
-	const again = "again: {count: fraud, where: cents > 0}, "
-	l := newLedger(t, 2)
-	l.step(700)
-	l.apply(labelled(""))
-	l.step(30)
-	l.fill(at(1, func() {
+	inBubble(t, func(t *testing.T) {
+		const again = "again: {count: fraud, where: cents > 0}, "
+		l := newLedger(t, 2)
+		l.step(700)
+		l.apply(labelled(""))
 		l.step(30)
-		_, err := l.node.Split(t.Context(), 1)
-		l.must(err)
-	}))
-	l.check("frauds")
+		l.fill(at(1, func() {
+			l.step(30)
+			_, err := l.node.Split(t.Context(), 1)
+			l.must(err)
+		}))
+		l.check("frauds")
 
-	l.apply(labelled(again)) // from the marks
-	l.fill(at(1, func() { l.step(30) }))
-	l.check("frauds", "again")
+		l.apply(labelled(again)) // from the marks
+		l.fill(at(1, func() { l.step(30) }))
+		l.check("frauds", "again")
+	})
 }
 
 func TestLabelsOfCanceledAndRestartedBackfillsCountOnce(t *testing.T) {
-	l := newLedger(t, 1)
-	l.step(700)
-	l.apply(labelled(""))
-	l.commitOnce()
-	l.apply(unlabelled)
-	l.step(30)
-	l.apply(labelled(""))
-	l.commitOnce()
-	l.step(30)
-	l.apply(labelled("again: {count: fraud, where: cents > 0}, "))
-	l.fill(nil)
-	l.check("frauds", "again")
+	inBubble(t, func(t *testing.T) {
+		l := newLedger(t, 1)
+		l.step(700)
+		l.apply(labelled(""))
+		l.commitOnce()
+		l.apply(unlabelled)
+		l.step(30)
+		l.apply(labelled(""))
+		l.commitOnce()
+		l.step(30)
+		l.apply(labelled("again: {count: fraud, where: cents > 0}, "))
+		l.fill(nil)
+		l.check("frauds", "again")
+	})
 }
 
 func TestLabelThatIsAddedAgainCountsOnce(t *testing.T) {
-	l := newLedger(t, 2)
-	l.apply(labelled(""))
-	l.fill(nil)
-	l.step(100)
-	l.apply(unlabelled)
-	l.step(100)
-	for id := range 50 {
-		l.expire(app.CaseKind, fmt.Sprint("a/sale/", id))
-	}
-	l.apply(labelled(""))
-	l.step(30)
-	l.fill(nil)
-	l.check("frauds")
+	inBubble(t, func(t *testing.T) {
+		l := newLedger(t, 2)
+		l.apply(labelled(""))
+		l.fill(nil)
+		l.step(100)
+		l.apply(unlabelled)
+		l.step(100)
+		for id := range 50 {
+			l.expire(app.CaseKind, fmt.Sprint("a/sale/", id))
+		}
+		l.apply(labelled(""))
+		l.step(30)
+		l.fill(nil)
+		l.check("frauds")
+	})
 }
 
 func TestBackfillOfLabelsAwaitsRechecks(t *testing.T) {
-	r := newLabelRig(t, 1, unlabelled)
-	r.send(saleOf(1, "ada", "x", 1))
-	r.apply(labelled(""))
-	// An event of an unknown type is provisional, as a mark is while a shard is unavailable.
-	r.fill(at(1, func() {
-		r.ahead.Add(int64(app.Fence)) // so that the worker does not wait for anything else
-		e, err := r.Grains.Event(app.EntityGrain("a/card/ada"), &pb.Event{Type: "other", Json: "{}"})
-		r.must(err)
-		_, err = r.Grains.StartCommit(t.Context(), []actors.Event{e}, shardcall.CommitOptions{}).Wait(t.Context())
-		r.must(err)
-	}))
-	owner := &pb.Entity{}
-	if r.must(r.Grains.Get(t.Context(), app.EntityGrain("a/card/ada"), owner)); owner.Rechecks != 0 {
-		t.Error("the version became active before a recheck")
-	}
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 1, unlabelled)
+		r.send(saleOf(1, "ada", "x", 1))
+		r.apply(labelled(""))
+		// An event of an unknown type is provisional, as a mark is while a shard is unavailable.
+		r.fill(at(1, func() {
+			r.ahead.Add(int64(app.Fence)) // so that the worker does not wait for anything else
+			e, err := r.Grains.Event(app.EntityGrain("a/card/ada"), &pb.Event{Type: "other", Json: "{}"})
+			r.must(err)
+			_, err = r.Grains.StartCommit(t.Context(), []actors.Event{e}, shardcall.CommitOptions{}).Wait(t.Context())
+			r.must(err)
+		}))
+		owner := &pb.Entity{}
+		if r.must(r.Grains.Get(t.Context(), app.EntityGrain("a/card/ada"), owner)); owner.Rechecks != 0 {
+			t.Error("the version became active before a recheck")
+		}
+	})
 }
 
 func TestWaitAllFollowsALabelThatCameFirst(t *testing.T) {
-	r := newLabelRig(t, 4, labelled(""))
-	for id := range 20 {
-		r.report(id)
-		r.send(saleOf(id, id, "x", 1))
-		r.want("frauds", int64(id+1), "x")
-	}
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 4, labelled(""))
+		for id := range 20 {
+			r.report(id)
+			r.send(saleOf(id, id, "x", 1))
+			r.want("frauds", int64(id+1), "x")
+		}
+	})
 }
 
 // lateCases hides every case until its caller has awaited the shards' sends.
@@ -230,65 +240,72 @@ func (r *lateCases) Read(shard uint64, read *actors.Read) error {
 }
 
 func TestExplainWaitsForTheCase(t *testing.T) {
-	r := newLabelRig(t, 1, unlabelled+decides)
-	r.sendAs("sale", false, saleOf(1, "ada", "x", 9000))
-	res, err := apps.New(r.Grains.Catalog, &lateCases{Router: r.Grains.Router}, r).
-		Reads.Explain(t.Context(), &appv1.ExplainDecisionRequest{App: "a", Id: "1"})
-	if res.GetDecision().GetOutcome() != "decline" {
-		t.Errorf("got %v, %v", res, err)
-	}
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 1, unlabelled+decides)
+		r.sendAs("sale", false, saleOf(1, "ada", "x", 9000))
+		res, err := apps.New(r.Grains.Catalog, &lateCases{Router: r.Grains.Router}, r).
+			Reads.Explain(t.Context(), &appv1.ExplainDecisionRequest{App: "a", Id: "1"})
+		if res.GetDecision().GetOutcome() != "decline" {
+			t.Errorf("got %v, %v", res, err)
+		}
+	})
 }
 
 func TestIdleNodeKnowsOfDecideBeforeAnOutage(t *testing.T) {
-	r := newLabelRig(t, 1, unlabelled)
-	idle := apps.New(r.Grains.Catalog, r.Grains.Router, r)
-	_, err := idle.Registry.Load(t.Context(), "a")
-	r.must(err)
-	r.apply(unlabelled + decides)
-	r.must(r.Barrier.AwaitDelivery(t.Context(), barrier.Barrier{1: 0}))
-	testkit.Eventually(t, "a copy that decides", func() bool {
-		idle.Grains.Router = r.Grains.Router
-		_, _ = idle.Backfills.Parts(t.Context())
-		idle.Grains.Router = unreadableRouter{r.Grains.Router}
-		a, err := idle.Registry.Load(t.Context(), "a")
-		return err == nil && a.Decides("sale")
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 1, unlabelled)
+		idle := apps.New(r.Grains.Catalog, r.Grains.Router, r)
+		_, err := idle.Registry.Load(t.Context(), "a")
+		r.must(err)
+		r.apply(unlabelled + decides)
+		r.must(r.Barrier.AwaitDelivery(t.Context(), barrier.Barrier{1: 0}))
+		testkit.Eventually(t, "a copy that decides", func() bool {
+			idle.Grains.Router = r.Grains.Router
+			_, _ = idle.Backfills.Parts(t.Context())
+			idle.Grains.Router = unreadableRouter{r.Grains.Router}
+			a, err := idle.Registry.Load(t.Context(), "a")
+			return err == nil && a.Decides("sale")
+		})
 	})
 }
 
 func TestAddedModelsLearnFromPastDecisions(t *testing.T) {
-	r := newLabelRig(t, 2, unlabelled+decides)
-	random := rand.New(rand.NewPCG(1, 1))
-	var sales []string
-	var frauds []any
-	for id := range 600 {
-		cents := random.IntN(1000)
-		if sales = append(sales, saleOf(id, id, id, cents)); cents > 850 {
-			frauds = append(frauds, id)
-		}
-	}
-	r.send(sales...)
-	r.report(frauds...)
-	for _, id := range frauds { // the owners' judgments replace them
-		r.expire(app.CaseKind, fmt.Sprint("a/sale/", id))
-	}
-	for _, models := range []string{"first: {learn: fraud}", "first: {learn: fraud}, b: {learn: fraud, inputs: [cents]}"} {
-		r.apply(unlabelled + decides + fraudLabel + "models: {" + models + "}")
-		r.fill(nil)
-		testkit.Eventually(t, "the training of "+models, func() bool {
-			r.ahead.Add(int64(time.Second))
-			trained, err := r.Registry.Models(t.Context(), r.app().Active.Event("sale").Decider)
-			return err == nil && !slices.Contains(trained, nil)
-		})
-	}
-	testkit.SucceedsSoon(t, func() error {
-		event := fmt.Sprintf(`{"card":"%d","cents":%%d}`, random.Int())
-		d := r.sendAs("sale", true, fmt.Sprintf(event, 990), fmt.Sprintf(event, 100)).Decisions
-		for i := range 2 {
-			if len(d[0].Scores) != 2 || d[0].Scores[i].GetValue() < 0.5 || d[1].Scores[i].GetValue() > 0.2 {
-				return fmt.Errorf("a large sale scores %v, and a small one %v", d[0].Scores, d[1].Scores)
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 2, unlabelled+decides)
+		random := rand.New(rand.NewPCG(1, 1))
+		var sales []string
+		var frauds []any
+		for id := range 600 {
+			cents := random.IntN(1000)
+			if sales = append(sales, saleOf(id, id, id, cents)); cents > 850 {
+				frauds = append(frauds, id)
 			}
 		}
-		return nil
+		r.send(sales...)
+		r.report(frauds...)
+		for _, id := range frauds { // the owners' judgments replace them
+			r.expire(app.CaseKind, fmt.Sprint("a/sale/", id))
+		}
+		for _, models := range []string{"first: {learn: fraud}",
+			"first: {learn: fraud}, b: {learn: fraud, inputs: [cents]}"} {
+			r.apply(unlabelled + decides + fraudLabel + "models: {" + models + "}")
+			r.fill(nil)
+			testkit.Eventually(t, "the training of "+models, func() bool {
+				r.ahead.Add(int64(time.Second))
+				trained, err := r.Registry.Models(t.Context(), r.app().Active.Event("sale").Decider)
+				return err == nil && !slices.Contains(trained, nil)
+			})
+		}
+		testkit.SucceedsSoon(t, func() error {
+			event := fmt.Sprintf(`{"card":"%d","cents":%%d}`, random.Int())
+			d := r.sendAs("sale", true, fmt.Sprintf(event, 990), fmt.Sprintf(event, 100)).Decisions
+			for i := range 2 {
+				if len(d[0].Scores) != 2 || d[0].Scores[i].GetValue() < 0.5 || d[1].Scores[i].GetValue() > 0.2 {
+					return fmt.Errorf("a large sale scores %v, and a small one %v", d[0].Scores, d[1].Scores)
+				}
+			}
+			return nil
+		})
 	})
 }
 
@@ -314,34 +331,41 @@ func newTrainingRig(t *testing.T) (r *rig, labels []string, trained func() bool)
 }
 
 func TestHistoryAwaitsTheFirstTraining(t *testing.T) {
-	r, labels, trained := newTrainingRig(t)
-	_, err := r.Send(t.Context(),
-		&appv1.SendEventsRequest{App: "a", Event: "fraud_label", Events: labels, WaitAll: true, History: true})
-	if r.must(err); !trained() {
-		t.Error("the history was accepted before its model was trained")
-	}
+	inBubble(t, func(t *testing.T) {
+		r, labels, trained := newTrainingRig(t)
+		_, err := r.Send(t.Context(),
+			&appv1.SendEventsRequest{App: "a", Event: "fraud_label", Events: labels, WaitAll: true, History: true})
+		if r.must(err); !trained() {
+			t.Error("the history was accepted before its model was trained")
+		}
+	})
 }
 
 func TestTrainingContinuesAfterACrash(t *testing.T) {
-	r, labels, trained := newTrainingRig(t)
-	r.sendAs("fraud_label", true, labels...)
-	r.fs = r.fs.CrashClone(vfs.CrashCloneCfg{})
-	r.node.Kill()
-	r.start()
-	testkit.Eventually(t, "the model", trained)
+	inBubble(t, func(t *testing.T) {
+		r, labels, trained := newTrainingRig(t)
+		r.sendAs("fraud_label", true, labels...)
+		r.fs = r.fs.CrashClone(vfs.CrashCloneCfg{})
+		r.node.Kill()
+		r.start()
+		testkit.Eventually(t, "the model", trained)
+	})
 }
 
 func TestBackfillLabelsGeneratedIDs(t *testing.T) {
-	r := newLabelRig(t, 1, unlabelled+decides)
-	r.report(r.sendAs("sale", true, sale("ada", "x"), sale("ada", "x")).Decisions[0].Id)
-	r.apply(labelled("") + decides)
-	r.fill(nil)
-	r.want("frauds", 1, "x")
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 1, unlabelled+decides)
+		r.report(r.sendAs("sale", true, sale("ada", "x"), sale("ada", "x")).Decisions[0].Id)
+		r.apply(labelled("") + decides)
+		r.fill(nil)
+		r.want("frauds", 1, "x")
+	})
 }
 
 func TestEventsDuringTheBackfillOfANewIDGetItsLabels(t *testing.T) {
+	t.Parallel()
 	for name, first := range map[string]string{"labelled": labelled(""), "decided": unlabelled + decides} {
-		t.Run(name, func(t *testing.T) {
+		runInBubble(t, name, func(t *testing.T) {
 			r := newLabelRig(t, 1, first)
 			r.send(saleOf(1, "ada", "x", 101))
 			r.apply(strings.Replace(labelled(""), "id: id,", "id: cents,", 1) + decides)
@@ -356,60 +380,64 @@ func TestEventsDuringTheBackfillOfANewIDGetItsLabels(t *testing.T) {
 }
 
 func TestDeletionErasesARepeatedIDFromTheOtherOwnersCase(t *testing.T) {
-	r := newLabelRig(t, 2, labelled("")+decides)
-	r.send(saleOf(1, "ada", "x", 1))
-	r.report(1)
-	r.send(saleOf(1, "secret", "y", 1))
-	r.delete("card", "secret")
-	testkit.Eventually(t, "the first event's case", func() bool { return r.hasEvent(1) })
-	kind, _ := r.Grains.Kind(app.CaseKind)
-	h := &actors.History{Kind: kind, Key: "a/sale/1", From: 1, Limit: 100}
-	r.must(r.Grains.Fetch(t.Context(), r.Grains.Table().Shard("", kind.Name, h.Key), &actors.Read{History: h}))
-	for _, record := range h.Records {
-		if strings.Contains(string(record.Payload), "secret") {
-			t.Errorf("the case's history has %q", record.Payload)
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 2, labelled("")+decides)
+		r.send(saleOf(1, "ada", "x", 1))
+		r.report(1)
+		r.send(saleOf(1, "secret", "y", 1))
+		r.delete("card", "secret")
+		testkit.Eventually(t, "the first event's case", func() bool { return r.hasEvent(1) })
+		kind, _ := r.Grains.Kind(app.CaseKind)
+		h := &actors.History{Kind: kind, Key: "a/sale/1", From: 1, Limit: 100}
+		r.must(r.Grains.Fetch(t.Context(), r.Grains.Table().Shard("", kind.Name, h.Key), &actors.Read{History: h}))
+		for _, record := range h.Records {
+			if strings.Contains(string(record.Payload), "secret") {
+				t.Errorf("the case's history has %q", record.Payload)
+			}
 		}
-	}
-	r.report(1)
-	r.want("frauds", 1, "x")
-	r.sendAs("report", true, `{"sale":"1","fraud":false}`)
-	r.want("frauds", 0, "x")
-	if r.delete("card", "ada"); r.exists(app.CaseGrain(h.Key)) {
-		t.Error("the case has outlived both owners")
-	}
+		r.report(1)
+		r.want("frauds", 1, "x")
+		r.sendAs("report", true, `{"sale":"1","fraud":false}`)
+		r.want("frauds", 0, "x")
+		if r.delete("card", "ada"); r.exists(app.CaseGrain(h.Key)) {
+			t.Error("the case has outlived both owners")
+		}
+	})
 }
 
 func TestDeletingAnOwnerDeletesItsCases(t *testing.T) {
-	r := newLabelRig(t, 2, unlabelled)
-	r.send(saleOf(1, "ada", "x", 1), saleOf(2, "bob", "x", 1), saleOf(3, "eve", "x", 1))
-	r.apply(unlabelled + decides)
-	generated := r.sendAs("sale", true, sale("ada", "x")).Decisions[0].Id
-	r.apply(labelled("") + decides)
-	r.fill(nil)
-	r.send(saleOf(2, "ada", "x", 1)) // bob's case
-	r.apply(unlabelled)
-	if !r.hasEvent(1) || !r.hasEvent(generated) || !r.delete("card", "ada") {
-		t.Fatal("a case or the card is missing")
-	}
-	testkit.Eventually(t, "bob's case", func() bool { return r.hasEvent(2) })
-	if r.exists(app.CaseGrain("a/sale/1")) || r.hasEvent(generated) {
-		t.Error("the deletion must take exactly the cases of its own events")
-	}
-
-	// Neither labels nor a backfill that has read the event bring anything back.
-	r.report(1, 2)
-	r.apply(labelled(""))
-	deleted := false
-	for _, p := range r.parts() {
-		if first, last := app.PartRange(r.app().State.Backfill, p.Index); owns(first, last, "a/card/eve") {
-			r.must(r.run(p, at(1, func() { deleted = r.delete("card", "eve") })))
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 2, unlabelled)
+		r.send(saleOf(1, "ada", "x", 1), saleOf(2, "bob", "x", 1), saleOf(3, "eve", "x", 1))
+		r.apply(unlabelled + decides)
+		generated := r.sendAs("sale", true, sale("ada", "x")).Decisions[0].Id
+		r.apply(labelled("") + decides)
+		r.fill(nil)
+		r.send(saleOf(2, "ada", "x", 1)) // bob's case
+		r.apply(unlabelled)
+		if !r.hasEvent(1) || !r.hasEvent(generated) || !r.delete("card", "ada") {
+			t.Fatal("a case or the card is missing")
 		}
-	}
-	r.fill(nil)
-	if !deleted || r.hasEvent(1) || r.hasEvent(3) || r.exists(app.EntityGrain("a/card/ada")) ||
-		r.exists(app.EntityGrain("a/card/eve")) {
-		t.Error("a deleted event or owner is back")
-	}
+		testkit.Eventually(t, "bob's case", func() bool { return r.hasEvent(2) })
+		if r.exists(app.CaseGrain("a/sale/1")) || r.hasEvent(generated) {
+			t.Error("the deletion must take exactly the cases of its own events")
+		}
+
+		// Neither labels nor a backfill that has read the event bring anything back.
+		r.report(1, 2)
+		r.apply(labelled(""))
+		deleted := false
+		for _, p := range r.parts() {
+			if first, last := app.PartRange(r.app().State.Backfill, p.Index); owns(first, last, "a/card/eve") {
+				r.must(r.run(p, at(1, func() { deleted = r.delete("card", "eve") })))
+			}
+		}
+		r.fill(nil)
+		if !deleted || r.hasEvent(1) || r.hasEvent(3) || r.exists(app.EntityGrain("a/card/ada")) ||
+			r.exists(app.EntityGrain("a/card/eve")) {
+			t.Error("a deleted event or owner is back")
+		}
+	})
 }
 
 func owns(first, last uint64, key string) bool {
@@ -418,15 +446,17 @@ func owns(first, last uint64, key string) bool {
 }
 
 func TestDeletionCoversEventsThatArriveMeanwhile(t *testing.T) {
-	r := newLabelRig(t, 1, unlabelled+decides)
-	r.send(saleOf(1, "ada", "x", 1))
-	deleter := apps.New(r.Grains.Catalog, delayingRouter{r.Grains.Router, sync.OnceFunc(func() {
-		r.send(saleOf(2, "ada", "x", 1))
-	})}, r)
-	_, err := deleter.Erase.DeleteGrain(t.Context(), "a/card/ada")
-	if r.must(err); r.hasEvent(1) || r.hasEvent(2) || r.exists(app.EntityGrain("a/card/ada")) {
-		t.Error("the card or one of its cases remains")
-	}
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 1, unlabelled+decides)
+		r.send(saleOf(1, "ada", "x", 1))
+		deleter := apps.New(r.Grains.Catalog, delayingRouter{r.Grains.Router, sync.OnceFunc(func() {
+			r.send(saleOf(2, "ada", "x", 1))
+		})}, r)
+		_, err := deleter.Erase.DeleteGrain(t.Context(), "a/card/ada")
+		if r.must(err); r.hasEvent(1) || r.hasEvent(2) || r.exists(app.EntityGrain("a/card/ada")) {
+			t.Error("the card or one of its cases remains")
+		}
+	})
 }
 
 type delayingRouter struct {
@@ -440,77 +470,83 @@ func (r delayingRouter) Settle(shard uint64, s *actors.Settle) error {
 }
 
 func TestLabelsSpareDeletedKeysAndNewLives(t *testing.T) {
-	withTTL := func(source string) string { return strings.Replace(source, "key: shop,", "key: shop, ttl: 3h,", 1) }
-	r := newLabelRig(t, 2, withTTL(labelled("")))
-	r.send(saleOf(1, "ada", "expired", 1), saleOf(2, "ada", "renewed", 1), saleOf(3, "ada", "kept", 1))
-	r.ahead.Add(int64(4 * time.Hour))
-	r.send(saleOf(4, "ada", "deleted", 1), saleOf(5, "ada", "reborn", 1), saleOf(6, "bob", "kept", 1))
-	r.expire(app.EntityKind, "a/shop/expired")
-	r.expire(app.EntityKind, "a/shop/renewed")
-	r.expire(app.EntityKind, "a/card/bob") // without its case
-	r.delete("shop", "deleted")
-	r.delete("shop", "reborn")
-	r.send(saleOf(7, "ada", "renewed", 1), saleOf(8, "ada", "reborn", 1), saleOf(9, "bob", "kept", 1))
-	r.apply(withTTL(labelled("again: {count: fraud, where: cents > 0}, ")))
-	r.report(1, 2, 3, 4, 5, 6)
-	r.fill(nil)
-	for _, feature := range []string{"frauds", "again"} {
-		r.want(feature, 0, "renewed", "reborn")
-		r.want(feature, 1, "kept")
-	}
-	if r.exists(app.EntityGrain("a/shop/expired")) || r.exists(app.EntityGrain("a/shop/deleted")) || r.hasEvent(6) {
-		t.Error("a label has brought a key back, or has left a case without its event")
-	}
+	inBubble(t, func(t *testing.T) {
+		withTTL := func(source string) string { return strings.Replace(source, "key: shop,", "key: shop, ttl: 3h,", 1) }
+		r := newLabelRig(t, 2, withTTL(labelled("")))
+		r.send(saleOf(1, "ada", "expired", 1), saleOf(2, "ada", "renewed", 1), saleOf(3, "ada", "kept", 1))
+		r.ahead.Add(int64(4 * time.Hour))
+		r.send(saleOf(4, "ada", "deleted", 1), saleOf(5, "ada", "reborn", 1), saleOf(6, "bob", "kept", 1))
+		r.expire(app.EntityKind, "a/shop/expired")
+		r.expire(app.EntityKind, "a/shop/renewed")
+		r.expire(app.EntityKind, "a/card/bob") // without its case
+		r.delete("shop", "deleted")
+		r.delete("shop", "reborn")
+		r.send(saleOf(7, "ada", "renewed", 1), saleOf(8, "ada", "reborn", 1), saleOf(9, "bob", "kept", 1))
+		r.apply(withTTL(labelled("again: {count: fraud, where: cents > 0}, ")))
+		r.report(1, 2, 3, 4, 5, 6)
+		r.fill(nil)
+		for _, feature := range []string{"frauds", "again"} {
+			r.want(feature, 0, "renewed", "reborn")
+			r.want(feature, 1, "kept")
+		}
+		if r.exists(app.EntityGrain("a/shop/expired")) || r.exists(app.EntityGrain("a/shop/deleted")) || r.hasEvent(6) {
+			t.Error("a label has brought a key back, or has left a case without its event")
+		}
+	})
 }
 
 func TestIdleOwnersExpireWithTheirCases(t *testing.T) {
-	withTTL := func(source string) string { return strings.Replace(source, "key: card,", "key: card, ttl: 30d,", 1) }
-	r := newLabelRig(t, 1, withTTL(unlabelled+decides))
-	const cards = 300 // more than a page
-	var sales []string
-	for id := range cards {
-		sales = append(sales, saleOf(id, id, id, 1))
-	}
-	r.send(sales...)
-	r.ahead.Add(int64(31 * 24 * time.Hour))
-	r.send(saleOf(cards, 7, 7, 1))
-	sweep := func() (left []int) {
-		now := func(context.Context) (int64, error) { return r.Now().UnixMicro(), nil }
-		r.must(erase.Cleaner{Service: r.Erase, Time: now}.Sweep(t.Context(), 1))
+	inBubble(t, func(t *testing.T) {
+		withTTL := func(source string) string { return strings.Replace(source, "key: card,", "key: card, ttl: 30d,", 1) }
+		r := newLabelRig(t, 1, withTTL(unlabelled+decides))
+		const cards = 300 // more than a page
+		var sales []string
 		for id := range cards {
-			if owner := r.exists(app.EntityGrain(fmt.Sprint("a/card/", id))); owner != r.hasEvent(id) {
-				t.Fatalf("card %d exists: %v, unlike its case", id, owner)
-			} else if owner {
-				left = append(left, id)
-			}
+			sales = append(sales, saleOf(id, id, id, 1))
 		}
-		return left
-	}
-	r.apply(withTTL(labelled("") + decides))
-	if left := sweep(); len(left) != cards {
-		t.Errorf("only %d cards are left during a backfill of labels", len(left))
-	}
-	r.fill(nil)
-	if left := sweep(); !slices.Equal(left, []int{7}) {
-		t.Errorf("the cards %v are left", left)
-	}
+		r.send(sales...)
+		r.ahead.Add(int64(31 * 24 * time.Hour))
+		r.send(saleOf(cards, 7, 7, 1))
+		sweep := func() (left []int) {
+			now := func(context.Context) (int64, error) { return r.Now().UnixMicro(), nil }
+			r.must(erase.Cleaner{Service: r.Erase, Time: now}.Sweep(t.Context(), 1))
+			for id := range cards {
+				if owner := r.exists(app.EntityGrain(fmt.Sprint("a/card/", id))); owner != r.hasEvent(id) {
+					t.Fatalf("card %d exists: %v, unlike its case", id, owner)
+				} else if owner {
+					left = append(left, id)
+				}
+			}
+			return left
+		}
+		r.apply(withTTL(labelled("") + decides))
+		if left := sweep(); len(left) != cards {
+			t.Errorf("only %d cards are left during a backfill of labels", len(left))
+		}
+		r.fill(nil)
+		if left := sweep(); !slices.Equal(left, []int{7}) {
+			t.Errorf("the cards %v are left", left)
+		}
+	})
 }
 
 func TestSweepDeletesOnlyOldModelsWithoutAnApp(t *testing.T) {
-	r := newLabelRig(t, 1, unlabelled)
-	r.must(r.Registry.Delete(t.Context(), "a"))
-	r.must(r.Erase.Purge(t.Context(), "a"))
-	r.must(r.Barrier.AwaitDelivery(t.Context(), barrier.Barrier{1: 0}))
-	stored := []string{app.ModelGrain(plan.ModelKey("a", "1")), app.ModelGrain(plan.ModelKey("never", "1"))}
-	for _, grain := range stored {
-		r.must(r.Grains.Ask(t.Context(), grain, &pb.SetModels{}, nil))
-	}
-	r.must(r.Grains.Ask(t.Context(), app.EntityGrain("a/card/late"), &pb.Update{}, nil))
-	for _, kept := range []bool{true, false} {
-		r.must(erase.Cleaner{Service: r.Erase}.Sweep(t.Context(), 1))
-		if r.exists(stored[0]) != kept || r.exists(stored[1]) != kept {
-			t.Errorf("the models must exist: %v", kept)
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 1, unlabelled)
+		r.must(r.Registry.Delete(t.Context(), "a"))
+		r.must(r.Erase.Purge(t.Context(), "a"))
+		r.must(r.Barrier.AwaitDelivery(t.Context(), barrier.Barrier{1: 0}))
+		stored := []string{app.ModelGrain(plan.ModelKey("a", "1")), app.ModelGrain(plan.ModelKey("never", "1"))}
+		for _, grain := range stored {
+			r.must(r.Grains.Ask(t.Context(), grain, &pb.SetModels{}, nil))
 		}
-		r.ahead.Add(int64(2 * time.Hour))
-	}
+		r.must(r.Grains.Ask(t.Context(), app.EntityGrain("a/card/late"), &pb.Update{}, nil))
+		for _, kept := range []bool{true, false} {
+			r.must(erase.Cleaner{Service: r.Erase}.Sweep(t.Context(), 1))
+			if r.exists(stored[0]) != kept || r.exists(stored[1]) != kept {
+				t.Errorf("the models must exist: %v", kept)
+			}
+			r.ahead.Add(int64(2 * time.Hour))
+		}
+	})
 }

@@ -125,11 +125,12 @@ func (r *rig) store(event string, history bool, events ...string) {
 }
 
 func TestPushdownEqualsPlainScan(t *testing.T) {
+	t.Parallel()
 	for seed, change := range [][2]string{
 		{"> 3", "> 2"}, {"sale: {id: ref, time: at,", "sale: {id: alt, time: paid, owner: shop,"},
 		{"app: a", "app: a\nedition: 2"}, {locatedRules, ""},
 	} {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+		runInBubble(t, fmt.Sprint(seed), func(t *testing.T) {
 			r, random := newRig(t, 2, locatedApp), rand.New(rand.NewPCG(uint64(seed), 1))
 			pick := func(from ...string) string { return from[random.IntN(len(from))] }
 			id := func() string { return fmt.Sprint(random.IntN(40)) }
@@ -186,24 +187,27 @@ func TestPushdownEqualsPlainScan(t *testing.T) {
 }
 
 func TestLookupOfRepeatedID(t *testing.T) {
-	r := newRig(t, 2, locatedApp)
-	q := r.querier()
-	r.store("sale", false, `{"ref":1,"card":"ada"}`, `{"ref":2,"card":"ada"}`, `{"ref":3,"card":"cy"}`)
-	q.expect("a_sale_decisions", "id IN (1, 2)", 2, 0)
-	q.expect("a_sale", "ref IN (1, 2)", 2, 0)
-	q.expect("a_sale", "ref IN (1, 404)", 1, 1)
-	r.delete("card", "cy")
-	q.expect("a_sale", "ref = 1", 1, 0)
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 2, locatedApp)
+		q := r.querier()
+		r.store("sale", false, `{"ref":1,"card":"ada"}`, `{"ref":2,"card":"ada"}`, `{"ref":3,"card":"cy"}`)
+		q.expect("a_sale_decisions", "id IN (1, 2)", 2, 0)
+		q.expect("a_sale", "ref IN (1, 2)", 2, 0)
+		q.expect("a_sale", "ref IN (1, 404)", 1, 1)
+		r.delete("card", "cy")
+		q.expect("a_sale", "ref = 1", 1, 0)
 
-	r.store("sale", false, `{"ref":1,"card":"bob"}`)
-	q.expect("a_sale_decisions", "id = 1", 2, 1)
-	r.delete("card", "ada") // and with it the case, which knew of the repeat
-	q.expect("a_sale_decisions", "id = 1", 1, 1)
-	r.store("sale", false, `{"ref":1,"card":"dee"}`)
-	q.expect("a_sale_decisions", "id = 1", 2, 1)
+		r.store("sale", false, `{"ref":1,"card":"bob"}`)
+		q.expect("a_sale_decisions", "id = 1", 2, 1)
+		r.delete("card", "ada") // and with it the case, which knew of the repeat
+		q.expect("a_sale_decisions", "id = 1", 1, 1)
+		r.store("sale", false, `{"ref":1,"card":"dee"}`)
+		q.expect("a_sale_decisions", "id = 1", 2, 1)
+	})
 }
 
 func TestLookupScansIfCasesMayBeGone(t *testing.T) {
+	t.Parallel()
 	for name, lose := range map[string]func(*rig){
 		"ttl": func(r *rig) { r.apply(strings.Replace(locatedApp, "key: card,", "key: card, ttl: 90d,", 1)) },
 		"interrupted deletion": func(r *rig) {
@@ -216,7 +220,7 @@ func TestLookupScansIfCasesMayBeGone(t *testing.T) {
 			}
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runInBubble(t, name, func(t *testing.T) {
 			r := newRig(t, 1, locatedApp)
 			q := r.querier()
 			r.store("sale", false, `{"ref":1,"card":"ada"}`)
@@ -233,27 +237,30 @@ func TestLookupScansIfCasesMayBeGone(t *testing.T) {
 
 // Any shard may have another event with the id, which has not reached the case yet.
 func TestLookupWaitsForAllShards(t *testing.T) {
-	o := newOutage(t, locatedApp)
-	a, id := o.app(), o.id()
-	o.store("sale", false, fmt.Sprintf(`{"ref":%d,"card":"%d"}`, id, o.live("card")))
-	finds := func(timeout time.Duration) bool {
-		l, err := o.Locate.NewLocator(t.Context(), a, a.Event("sale"))
-		o.must(err)
-		ctx, cancel := context.WithTimeout(t.Context(), timeout)
-		defer cancel()
-		open, _ := l.Find(ctx, fmt.Sprint(id))
-		return open != nil
-	}
-	if !finds(time.Minute) {
-		t.Error("an acknowledged event was not found")
-	}
-	o.begin()
-	if finds(300 * time.Millisecond) {
-		t.Error("the case was trusted while a shard was unavailable")
-	}
+	inBubble(t, func(t *testing.T) {
+		o := newOutage(t, locatedApp)
+		a, id := o.app(), o.id()
+		o.store("sale", false, fmt.Sprintf(`{"ref":%d,"card":"%d"}`, id, o.live("card")))
+		finds := func(timeout time.Duration) bool {
+			l, err := o.Locate.NewLocator(t.Context(), a, a.Event("sale"))
+			o.must(err)
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			defer cancel()
+			open, _ := l.Find(ctx, fmt.Sprint(id))
+			return open != nil
+		}
+		if !finds(time.Minute) {
+			t.Error("an acknowledged event was not found")
+		}
+		o.begin()
+		if finds(300 * time.Millisecond) {
+			t.Error("the case was trusted while a shard was unavailable")
+		}
+	})
 }
 
 func TestInvariantsOfVersions(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		from, to string
 		want     locate.Invariants
@@ -265,7 +272,7 @@ func TestInvariantsOfVersions(t *testing.T) {
 		{"app: a", "app: a\nedition: 2", locate.Invariants{Time: true, ID: true, Cases: true}},
 		{locatedRules, "", locate.Invariants{Time: true, ID: true, Owner: true}},
 	} {
-		t.Run(c.to, func(t *testing.T) {
+		runInBubble(t, c.to, func(t *testing.T) {
 			r := newRig(t, 1, locatedApp)
 			first := r.app()
 			for _, source := range []string{strings.Replace(locatedApp, c.from, c.to, 1), locatedApp} {
@@ -281,19 +288,22 @@ func TestInvariantsOfVersions(t *testing.T) {
 }
 
 func TestLookupFindsDecisionOfRecheck(t *testing.T) {
-	r := newRig(t, 1, strings.ReplaceAll(cardsOnly, "sale", "other"))
-	r.store("other", false, sale(1, 1)) // the shard now has a copy of the first version
-	r.apply(locatedApp)
-	r.store("sale", false, `{"ref":1,"card":"ada","at":"2024-03-01"}`)
-	r.ahead.Add(int64(time.Minute))
-	q := r.querier()
-	testkit.Eventually(t, "the decision", func() bool { return len(q.rows("SELECT 1 FROM a_sale_decisions")) == 1 })
-	q.expect("a_sale_decisions", "id = 1", 1, 0)
-	q.expect("a_sale_decisions", "at = '2024-03-01' AND event_time < '2024-03-02'", 1, 1)
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, strings.ReplaceAll(cardsOnly, "sale", "other"))
+		r.store("other", false, sale(1, 1)) // the shard now has a copy of the first version
+		r.apply(locatedApp)
+		r.store("sale", false, `{"ref":1,"card":"ada","at":"2024-03-01"}`)
+		r.ahead.Add(int64(time.Minute))
+		q := r.querier()
+		testkit.Eventually(t, "the decision", func() bool { return len(q.rows("SELECT 1 FROM a_sale_decisions")) == 1 })
+		q.expect("a_sale_decisions", "id = 1", 1, 0)
+		q.expect("a_sale_decisions", "at = '2024-03-01' AND event_time < '2024-03-02'", 1, 1)
+	})
 }
 
 func TestLookupOfShownItems(t *testing.T) {
-	r := newRig(t, 2, `
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 2, `
 app: a
 edition: 2
 events: {home: {id: id, time: at, fields: {id: string, at: time, visitor: string}}, click: {fields: {item: string}}}
@@ -302,18 +312,19 @@ entities:
   item: {key: item, features: {n: {count: click}}}
 rank: {home: {each: item, from: request, score: {popular: item.n}}}
 `)
-	for i, visitor := range []string{"ada", "ada", "bob"} {
-		_, err := r.Rankings.Rank(t.Context(), &appv1.RankRequest{App: "a", Event: "home",
-			Json: fmt.Sprintf(`{"id":"%d","at":"2024-03-0%[1]d","visitor":%q,"items":["x","y"]}`, i+1, visitor)})
-		r.must(err)
-	}
-	r.store("home", false, `{"id":"1","visitor":"cy"}`) // without a list, it has no case
-	q := r.querier()
-	q.expect("a_home", "id = '1'", 2, 1)
-	q.expect("a_home", "list_id = '1'", 1, 0)
-	q.expect("a_home_shown", "shown_list IN ('1', '3')", 4, 0)
-	q.expect("a_home_shown", "visitor = 'ada' AND item = 'x'", 2, 0)
-	q.expect("a_home_shown", "at >= '2024-03-03'", 2, 1)
+		for i, visitor := range []string{"ada", "ada", "bob"} {
+			_, err := r.Rankings.Rank(t.Context(), &appv1.RankRequest{App: "a", Event: "home",
+				Json: fmt.Sprintf(`{"id":"%d","at":"2024-03-0%[1]d","visitor":%q,"items":["x","y"]}`, i+1, visitor)})
+			r.must(err)
+		}
+		r.store("home", false, `{"id":"1","visitor":"cy"}`) // without a list, it has no case
+		q := r.querier()
+		q.expect("a_home", "id = '1'", 2, 1)
+		q.expect("a_home", "list_id = '1'", 1, 0)
+		q.expect("a_home_shown", "shown_list IN ('1', '3')", 4, 0)
+		q.expect("a_home_shown", "visitor = 'ada' AND item = 'x'", 2, 0)
+		q.expect("a_home_shown", "at >= '2024-03-03'", 2, 1)
+	})
 }
 
 // sealedSales stores some days of sales up to 2024-03-30, the last in its own blocks. One card has a third of them.

@@ -80,43 +80,47 @@ func (r *rig) trainings() *appv1.ModelHistory {
 }
 
 func TestWrongLabelsAreHeldUntilTheyAreUndone(t *testing.T) {
-	r := newMislabelledRig(t)
-	r.fs = r.fs.CrashClone(vfs.CrashCloneCfg{})
-	r.node.Kill()
-	r.start()
-	r.awaitModel(1, "approve")
-	req := &appv1.UndoImportRequest{App: "a", ImportId: "wrong"}
-	for more := true; more; more = len(req.PageToken) > 0 {
-		res, err := r.Retractions.UndoImport(r.t.Context(), req)
-		r.must(err)
-		req.PageToken = res.NextPageToken
-	}
-	r.awaitModel(0, "approve")
+	inBubble(t, func(t *testing.T) {
+		r := newMislabelledRig(t)
+		r.fs = r.fs.CrashClone(vfs.CrashCloneCfg{})
+		r.node.Kill()
+		r.start()
+		r.awaitModel(1, "approve")
+		req := &appv1.UndoImportRequest{App: "a", ImportId: "wrong"}
+		for more := true; more; more = len(req.PageToken) > 0 {
+			res, err := r.Retractions.UndoImport(r.t.Context(), req)
+			r.must(err)
+			req.PageToken = res.NextPageToken
+		}
+		r.awaitModel(0, "approve")
+	})
 }
 
 func TestAcceptAndPinChooseTheTraining(t *testing.T) {
-	r := newMislabelledRig(t)
-	h := r.trainings()
-	req := &appv1.AcceptTrainingRequest{App: "a", Model: "risk", Training: h.Trainings[len(h.Trainings)-1].Number}
-	_, err := r.Monitor.AcceptTraining(t.Context(), req)
-	r.must(err)
-	r.awaitModel(0, "decline")
-
-	pinned := func(input string, number uint32) string {
-		return strings.Replace(guardedApp, "[cents]", fmt.Sprintf("[%s], pin: %d", input, number), 1)
-	}
-	r.apply(pinned("cents", h.Live))
-	r.awaitModel(0, "approve")
-	_, err = r.Monitor.AcceptTraining(t.Context(), req)
-	if !strings.Contains(fmt.Sprint(err), "pinned") {
-		t.Errorf("accepting a training of a pinned model: got %v", err)
-	}
-	for _, source := range []string{pinned("cents", 999), pinned("card.n", h.Live)} {
-		file, err := r.Registry.Parse(t.Context(), source, nil, registry.Anyone)
+	inBubble(t, func(t *testing.T) {
+		r := newMislabelledRig(t)
+		h := r.trainings()
+		req := &appv1.AcceptTrainingRequest{App: "a", Model: "risk", Training: h.Trainings[len(h.Trainings)-1].Number}
+		_, err := r.Monitor.AcceptTraining(t.Context(), req)
 		r.must(err)
-		_, err = r.Registry.Apply(t.Context(), file, false, "")
-		if err == nil || answer.Of(err).Reason != registry.UnknownTraining {
-			t.Errorf("got %v for %s", err, source)
+		r.awaitModel(0, "decline")
+
+		pinned := func(input string, number uint32) string {
+			return strings.Replace(guardedApp, "[cents]", fmt.Sprintf("[%s], pin: %d", input, number), 1)
 		}
-	}
+		r.apply(pinned("cents", h.Live))
+		r.awaitModel(0, "approve")
+		_, err = r.Monitor.AcceptTraining(t.Context(), req)
+		if !strings.Contains(fmt.Sprint(err), "pinned") {
+			t.Errorf("accepting a training of a pinned model: got %v", err)
+		}
+		for _, source := range []string{pinned("cents", 999), pinned("card.n", h.Live)} {
+			file, err := r.Registry.Parse(t.Context(), source, nil, registry.Anyone)
+			r.must(err)
+			_, err = r.Registry.Apply(t.Context(), file, false, "")
+			if err == nil || answer.Of(err).Reason != registry.UnknownTraining {
+				t.Errorf("got %v for %s", err, source)
+			}
+		}
+	})
 }

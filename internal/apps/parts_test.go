@@ -12,20 +12,22 @@ import (
 
 // With over 256 shards, a part covers several whose journals have nothing in common.
 func TestOnePartReadsSeveralInitialShards(t *testing.T) {
-	r := newRig(t, 4, cardsOnly)
-	sales := make([]string, 3*manyShops)
-	for i := range sales {
-		sales[i] = sale(i%50, i%manyShops)
-	}
-	r.send(sales...)
-	for i := range 20 { // the journals get different lengths
-		r.send(sale("ada", fmt.Sprint("other", i)))
-	}
-	file, err := r.Registry.Parse(t.Context(), withShops, nil, registry.Anyone)
-	r.must(err)
-	r.must(r.Grains.Ask(t.Context(), app.RegistryGrain("a"), &pb.Apply{Spec: file.Spec, Bounds: []uint64{0}},
-		&appv1.ApplyAppResponse{}))
-	r.commitOnce()
-	r.fill(nil)
-	r.wantMany("n", 3)
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 4, cardsOnly)
+		sales := make([]string, 3*manyShops)
+		for i := range sales {
+			sales[i] = sale(i%50, i%manyShops)
+		}
+		r.send(sales...)
+		for i := range 20 { // the journals get different lengths
+			r.send(sale("ada", fmt.Sprint("other", i)))
+		}
+		file, err := r.Registry.Parse(t.Context(), withShops, nil, registry.Anyone)
+		r.must(err)
+		r.must(r.Grains.Ask(t.Context(), app.RegistryGrain("a"), &pb.Apply{Spec: file.Spec, Bounds: []uint64{0}},
+			&appv1.ApplyAppResponse{}))
+		r.commitOnce()
+		r.fill(nil)
+		r.wantMany("n", 3)
+	})
 }

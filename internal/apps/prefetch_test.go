@@ -195,7 +195,7 @@ func (r importRig) checkShop(p pastPayment, d *appv1.Decision, earlier []brutefo
 func TestHistoryInBatchesEqualsSingleEvents(t *testing.T) {
 	t.Parallel()
 	for _, seed := range []uint64{0, 25} { // in 25, a label waits for a row whose owner has later ones
-		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+		runInBubble(t, fmt.Sprint("seed ", seed), func(t *testing.T) {
 			r, pick := newImportRig(t, 4), rand.New(rand.NewPCG(seed, 2)).IntN
 			shops, stored, last := map[int][]bruteforce.Sample{}, map[int]bool{}, pastPayment{}
 			for _, step := range []string{"plain", "interrupted", "expired", "labelled first", "plain"} {
@@ -227,12 +227,14 @@ func TestHistoryInBatchesEqualsSingleEvents(t *testing.T) {
 }
 
 func TestPrefetchEstimatesLikeSingleEvents(t *testing.T) {
-	r := newImportRig(t, 1)
-	r.decisions("b", atOneShop(0, 1000)...)
-	r.decisions("a", atOneShop(0, 1000)...)
-	if last := r.compare(atOneShop(1000, 1050))[49]; len(last.Row.Approximate) == 0 {
-		t.Errorf("the shop has no tiles: %v", last)
-	}
+	inBubble(t, func(t *testing.T) {
+		r := newImportRig(t, 1)
+		r.decisions("b", atOneShop(0, 1000)...)
+		r.decisions("a", atOneShop(0, 1000)...)
+		if last := r.compare(atOneShop(1000, 1050))[49]; len(last.Row.Approximate) == 0 {
+			t.Errorf("the shop has no tiles: %v", last)
+		}
+	})
 }
 
 func TestCommitRoundsOfABusyKey(t *testing.T) {
@@ -248,7 +250,7 @@ func TestCommitRoundsOfABusyKey(t *testing.T) {
 		"outcomes":        {events: 20, rounds: 5, edit: func(p *pastPayment) { p.device %= 4 }},
 		"older leader":    {events: 20, rounds: 20, olderLeader: true},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runInBubble(t, name, func(t *testing.T) {
 			r, payments := newImportRig(t, 1), atOneShop(0, c.events)
 			for i := 0; c.edit != nil && i < len(payments); i++ {
 				c.edit(&payments[i])
@@ -271,28 +273,34 @@ func TestCommitRoundsOfABusyKey(t *testing.T) {
 }
 
 func TestEarlierAttemptCommitsDuringAPrefetch(t *testing.T) {
-	r, payments := newImportRig(t, 2), atOneShop(0, 10)
-	r.beforePrecheck(func() { r.decisions("a", payments[:4]...) })
-	r.compare(payments)
+	inBubble(t, func(t *testing.T) {
+		r, payments := newImportRig(t, 2), atOneShop(0, 10)
+		r.beforePrecheck(func() { r.decisions("a", payments[:4]...) })
+		r.compare(payments)
+	})
 }
 
 func TestPrefetchedFeaturesAreNotStoredWithTheEvent(t *testing.T) {
-	r, c := newImportRig(t, 1), &pb.Case{}
-	r.decisions("a", atOneShop(0, 10)...)
-	r.must(r.Grains.Get(t.Context(), app.CaseGrain("a/pay/5"), c))
-	if e := c.Opened.GetEvent(); e == nil || e.Prefetched != nil {
-		t.Errorf("the case has the event %v", e)
-	}
+	inBubble(t, func(t *testing.T) {
+		r, c := newImportRig(t, 1), &pb.Case{}
+		r.decisions("a", atOneShop(0, 10)...)
+		r.must(r.Grains.Get(t.Context(), app.CaseGrain("a/pay/5"), c))
+		if e := c.Opened.GetEvent(); e == nil || e.Prefetched != nil {
+			t.Errorf("the case has the event %v", e)
+		}
+	})
 }
 
 func TestFeaturesThatChangeAfterAPrefetchAreIncomplete(t *testing.T) {
-	r := newImportRig(t, 1)
-	r.settles = true
-	r.beforePrecheck(func() { r.apply(strings.Replace(busyShop, "total: {sum: pay.cents}", "", 1)) })
-	d := r.decisions("a", atOneShop(0, 10)...)[9]
-	for i, name := range d.Features {
-		if slices.Contains(d.Row.Incomplete, uint32(i)) != strings.HasPrefix(name, "shop.") {
-			t.Fatalf("only the shop's features should be incomplete: %v", d)
+	inBubble(t, func(t *testing.T) {
+		r := newImportRig(t, 1)
+		r.settles = true
+		r.beforePrecheck(func() { r.apply(strings.Replace(busyShop, "total: {sum: pay.cents}", "", 1)) })
+		d := r.decisions("a", atOneShop(0, 10)...)[9]
+		for i, name := range d.Features {
+			if slices.Contains(d.Row.Incomplete, uint32(i)) != strings.HasPrefix(name, "shop.") {
+				t.Fatalf("only the shop's features should be incomplete: %v", d)
+			}
 		}
-	}
+	})
 }

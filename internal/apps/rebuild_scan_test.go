@@ -21,30 +21,32 @@ func (r *historyCounter) Read(shard uint64, read *actors.Read) error {
 }
 
 func TestUndoRecomputesManyKeysWithOneScan(t *testing.T) {
-	r := newRig(t, 1, labelled(amountFeatures))
-	shops := []string{"x"}
-	for i := range 70 {
-		shops = append(shops, fmt.Sprint("s", i))
-	}
-	sales := func(firstID, cents int) (all []string) {
-		for i, shop := range shops {
-			all = append(all, saleOf(firstID+i, "ada", shop, cents))
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, labelled(amountFeatures))
+		shops := []string{"x"}
+		for i := range 70 {
+			shops = append(shops, fmt.Sprint("s", i))
 		}
-		return all
-	}
-	r.send(saleOf(1, "ada", "x", 500))
-	r.delete("shop", "x")
-	r.send(sales(100, 30)...)
-	r.sendImported("wrong", "sale", sales(200, 9000)...)
-	r.send(sales(weekOfSales, 20)...)
-	r.send(sales(2*weekOfSales, 10)...)
+		sales := func(firstID, cents int) (all []string) {
+			for i, shop := range shops {
+				all = append(all, saleOf(firstID+i, "ada", shop, cents))
+			}
+			return all
+		}
+		r.send(saleOf(1, "ada", "x", 500))
+		r.delete("shop", "x")
+		r.send(sales(100, 30)...)
+		r.sendImported("wrong", "sale", sales(200, 9000)...)
+		r.send(sales(weekOfSales, 20)...)
+		r.send(sales(2*weekOfSales, 10)...)
 
-	router := &historyCounter{Router: r.Grains.Router}
-	r.Grains.Router = router
-	r.undoAllPages("wrong")
-	if router.reads > 0 {
-		t.Errorf("the undo read %d histories of single keys", router.reads)
-	}
-	r.want("max", 30, shops...)
-	r.wantExact(nil, "n sum max last", "3 60 30 10")
+		router := &historyCounter{Router: r.Grains.Router}
+		r.Grains.Router = router
+		r.undoAllPages("wrong")
+		if router.reads > 0 {
+			t.Errorf("the undo read %d histories of single keys", router.reads)
+		}
+		r.want("max", 30, shops...)
+		r.wantExact(nil, "n sum max last", "3 60 30 10")
+	})
 }

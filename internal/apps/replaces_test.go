@@ -85,7 +85,7 @@ func (r *rig) wantRecords(records []shopRecord, at int64) {
 func TestReplacingEventsEqualBruteForce(t *testing.T) {
 	t.Parallel()
 	for name, count := range map[string]int{"plain": 40, "backfill": 20, "hot": 6} {
-		t.Run(name, func(t *testing.T) {
+		runInBubble(t, name, func(t *testing.T) {
 			source, pick := shopRecords, rand.New(rand.NewPCG(uint64(count), 1)).IntN
 			if name == "backfill" {
 				source = strings.Replace(source, "replaces: true", "", 1)
@@ -115,31 +115,37 @@ func TestReplacingEventsEqualBruteForce(t *testing.T) {
 }
 
 func TestDelistedItemReturnsWithItsHistory(t *testing.T) {
-	r := newRig(t, 1, strings.Replace(shopRecords, "stock: int", "stock: {type: int, required: true}", 1))
-	const request = `{"items":["x","y"]}`
-	r.sendAs("record", true, `{"shop":"x","stock":1}`, `{"shop":"y","stock":1}`, `{"shop":"x","delisted":true}`)
-	r.wantList(request, "y")
-	r.wantExact(nil, "n stock", "1 <nil>")
-	r.sendAs("record", true, `{"shop":"x","stock":2}`)
-	r.wantList(request, "x y")
-	r.wantExact(nil, "n stock", "2 2")
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, strings.Replace(shopRecords, "stock: int", "stock: {type: int, required: true}", 1))
+		const request = `{"items":["x","y"]}`
+		r.sendAs("record", true, `{"shop":"x","stock":1}`, `{"shop":"y","stock":1}`, `{"shop":"x","delisted":true}`)
+		r.wantList(request, "y")
+		r.wantExact(nil, "n stock", "1 <nil>")
+		r.sendAs("record", true, `{"shop":"x","stock":2}`)
+		r.wantList(request, "x y")
+		r.wantExact(nil, "n stock", "2 2")
+	})
 }
 
 func TestItemInSeveralCategories(t *testing.T) {
-	const keys = `from: request, where: '!("hidden" in shop.tags)', at_most: {shop.tags: 1}`
-	r := newRig(t, 1, strings.Replace(shopRecords, "from: request", keys, 1))
-	const request = `{"items":["x","y","z"]}`
-	r.sendAs("record", true, `{"shop":"x","tags":["a","b"]}`, `{"shop":"y","tags":["c","b"]}`,
-		`{"shop":"z","tags":["d","hidden"]}`)
-	r.wantList(request, "x")
-	r.sendAs("record", true, `{"shop":"x","tags":["a"]}`, `{"shop":"z","tags":[]}`)
-	r.wantList(request, "x y z")
+	inBubble(t, func(t *testing.T) {
+		const keys = `from: request, where: '!("hidden" in shop.tags)', at_most: {shop.tags: 1}`
+		r := newRig(t, 1, strings.Replace(shopRecords, "from: request", keys, 1))
+		const request = `{"items":["x","y","z"]}`
+		r.sendAs("record", true, `{"shop":"x","tags":["a","b"]}`, `{"shop":"y","tags":["c","b"]}`,
+			`{"shop":"z","tags":["d","hidden"]}`)
+		r.wantList(request, "x")
+		r.sendAs("record", true, `{"shop":"x","tags":["a"]}`, `{"shop":"z","tags":[]}`)
+		r.wantList(request, "x y z")
+	})
 }
 
 func TestDeletedOwnerTakesItsRecordAlong(t *testing.T) {
-	r := newRig(t, 1, shopRecords)
-	r.sendAs("record", true, `{"card":"ada","shop":"x","stock":1,"tags":["a"]}`)
-	r.sendAs("record", true, `{"card":"bob","shop":"x","tags":["secret"]}`)
-	r.delete("card", "bob")
-	r.wantExact(nil, "stock tags", "1 [a]")
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, shopRecords)
+		r.sendAs("record", true, `{"card":"ada","shop":"x","stock":1,"tags":["a"]}`)
+		r.sendAs("record", true, `{"card":"bob","shop":"x","tags":["secret"]}`)
+		r.delete("card", "bob")
+		r.wantExact(nil, "stock tags", "1 [a]")
+	})
 }

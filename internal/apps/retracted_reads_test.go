@@ -61,75 +61,81 @@ func (r *rig) backtestActive() *appv1.BacktestReport {
 }
 
 func TestHistoryOmitsARetractedEvent(t *testing.T) {
-	r := newRig(t, 1, spendingLimit)
-	r.sendApart("sale", saleOf(1, "ada", "s", 10), saleOf(2, "ada", "s", 900), saleOf(3, "ada", "t", 200),
-		saleOf(4, "bob", "s", 5), saleOf(5, "bob", "t", 5), saleOf(200, "ada", "t", 1))
-	r.takeBack("sale", "2")
-	r.sendApart("sale", saleOf(2, "ada", "s", 900), saleOf(6, "cy", "s", 7))
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, spendingLimit)
+		r.sendApart("sale", saleOf(1, "ada", "s", 10), saleOf(2, "ada", "s", 900), saleOf(3, "ada", "t", 200),
+			saleOf(4, "bob", "s", 5), saleOf(5, "bob", "t", 5), saleOf(200, "ada", "t", 1))
+		r.takeBack("sale", "2")
+		r.sendApart("sale", saleOf(2, "ada", "s", 900), saleOf(6, "cy", "s", 7))
 
-	for _, table := range []string{"a_sale", "a_sale_decisions", "a_sale_features"} {
-		r.wantRows("SELECT count(*), max(cents) FROM "+table, "(6, 200)")
-		r.wantRows("SELECT id FROM "+table+" WHERE id IN ('1', '2')", "('1')")
-		r.wantRows("SELECT count(*) FROM "+table+" WHERE card = 'ada'", "(3)")
-	}
-	const values = "SELECT card_spent, total, shop_largest FROM a_sale_%s WHERE id IN ('3', '4')"
-	r.wantRows(fmt.Sprintf(values, "decisions"), "(910, 1110, NULL), (0, 5, 900)")
-	for _, since := range []string{"", " AND event_time >= '2023-11-14 22:16:00'"} {
-		r.wantRows(fmt.Sprintf(values, "features")+since, "(10, 210, NULL), (0, 5, 10)")
-	}
-
-	// The other decisions came before or after the event counted, or have other keys or windows.
-	report := r.backtestActive()
-	if report.Tested.Events != 6 || report.Rules[0].Actual.Events != 1 || report.Rules[0].Tested.Events != 0 ||
-		!strings.Contains(fmt.Sprint(report.Warnings), "features of 2 of the events were computed again") {
-		t.Errorf("got %v", report)
-	}
-
-	for id, want := range map[string]bool{"1": false, "2": true} {
-		res, err := r.Reads.Explain(t.Context(), &appv1.ExplainDecisionRequest{App: "a", Id: id})
-		r.must(err)
-		text, err := json.Marshal(appjson.Explanation(id, res))
-		r.must(err)
-		if res.Decision.GetOutcome() != "approve" || strings.Contains(string(text), `"retracted":true`) != want {
-			t.Errorf("got %s", text)
+		for _, table := range []string{"a_sale", "a_sale_decisions", "a_sale_features"} {
+			r.wantRows("SELECT count(*), max(cents) FROM "+table, "(6, 200)")
+			r.wantRows("SELECT id FROM "+table+" WHERE id IN ('1', '2')", "('1')")
+			r.wantRows("SELECT count(*) FROM "+table+" WHERE card = 'ada'", "(3)")
 		}
-	}
+		const values = "SELECT card_spent, total, shop_largest FROM a_sale_%s WHERE id IN ('3', '4')"
+		r.wantRows(fmt.Sprintf(values, "decisions"), "(910, 1110, NULL), (0, 5, 900)")
+		for _, since := range []string{"", " AND event_time >= '2023-11-14 22:16:00'"} {
+			r.wantRows(fmt.Sprintf(values, "features")+since, "(10, 210, NULL), (0, 5, 10)")
+		}
+
+		// The other decisions came before or after the event counted, or have other keys or windows.
+		report := r.backtestActive()
+		if report.Tested.Events != 6 || report.Rules[0].Actual.Events != 1 || report.Rules[0].Tested.Events != 0 ||
+			!strings.Contains(fmt.Sprint(report.Warnings), "features of 2 of the events were computed again") {
+			t.Errorf("got %v", report)
+		}
+
+		for id, want := range map[string]bool{"1": false, "2": true} {
+			res, err := r.Reads.Explain(t.Context(), &appv1.ExplainDecisionRequest{App: "a", Id: id})
+			r.must(err)
+			text, err := json.Marshal(appjson.Explanation(id, res))
+			r.must(err)
+			if res.Decision.GetOutcome() != "approve" || strings.Contains(string(text), `"retracted":true`) != want {
+				t.Errorf("got %s", text)
+			}
+		}
+	})
 }
 
 func TestHistoryOmitsARetractedLabel(t *testing.T) {
-	r := newRig(t, 1, spendingLimit)
-	r.sendApart("sale", saleOf(1, "ada", "s", 1))
-	r.sendApart("fraud_label", fmt.Sprintf(`{"id":"1","at":%d}`, salesStart+90))
-	r.sendApart("sale", saleOf(2, "bob", "s", 1))
-	const rows = "SELECT id, fraud, shop_frauds FROM a_sale_features"
-	r.wantRows(rows, "('1', 1, 0), ('2', NULL, 1)")
-	r.takeBack("fraud_label", "1")
-	r.wantRows(rows, "('1', NULL, 0), ('2', NULL, 0)")
-	r.wantRows("SELECT count(*) FROM a_fraud_label", "(0)")
-	if tested := r.backtestActive().Tested; tested.Unlabelled != 2 {
-		t.Errorf("got %v", tested)
-	}
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, spendingLimit)
+		r.sendApart("sale", saleOf(1, "ada", "s", 1))
+		r.sendApart("fraud_label", fmt.Sprintf(`{"id":"1","at":%d}`, salesStart+90))
+		r.sendApart("sale", saleOf(2, "bob", "s", 1))
+		const rows = "SELECT id, fraud, shop_frauds FROM a_sale_features"
+		r.wantRows(rows, "('1', 1, 0), ('2', NULL, 1)")
+		r.takeBack("fraud_label", "1")
+		r.wantRows(rows, "('1', NULL, 0), ('2', NULL, 0)")
+		r.wantRows("SELECT count(*) FROM a_fraud_label", "(0)")
+		if tested := r.backtestActive().Tested; tested.Unlabelled != 2 {
+			t.Errorf("got %v", tested)
+		}
+	})
 }
 
 func TestRangeHasTheLabelOfAnEventThatWasImportedAgain(t *testing.T) {
-	r := newRig(t, 1, spendingLimit)
-	load := func(id string, cents int) {
-		r.ahead.Add(int64(time.Minute))
-		_, err := r.Send(t.Context(), &appv1.SendEventsRequest{App: "a", Event: "sale", History: true, WaitAll: true,
-			ImportId: id, Events: []string{saleOf(1, id, "s", cents)}})
-		r.must(err)
-	}
-	load("wrong", 500)
-	r.sendApart("fraud_label", `{"id":"1","at":60}`)
-	undo := &appv1.UndoImportRequest{App: "a", ImportId: "wrong"}
-	for more := true; more; more = undo.PageToken != "" {
-		res, err := r.Retractions.UndoImport(t.Context(), undo)
-		r.must(err)
-		undo.PageToken = res.NextPageToken
-	}
-	load("right", 5)
-	r.wantRows("SELECT cents, fraud FROM a_sale_features WHERE event_time > '2023-11-14'", "(5, 1)")
-	r.wantRows("SELECT cents FROM a_sale_decisions WHERE id = '1'", "(5)")
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, spendingLimit)
+		load := func(id string, cents int) {
+			r.ahead.Add(int64(time.Minute))
+			_, err := r.Send(t.Context(), &appv1.SendEventsRequest{App: "a", Event: "sale", History: true, WaitAll: true,
+				ImportId: id, Events: []string{saleOf(1, id, "s", cents)}})
+			r.must(err)
+		}
+		load("wrong", 500)
+		r.sendApart("fraud_label", `{"id":"1","at":60}`)
+		undo := &appv1.UndoImportRequest{App: "a", ImportId: "wrong"}
+		for more := true; more; more = undo.PageToken != "" {
+			res, err := r.Retractions.UndoImport(t.Context(), undo)
+			r.must(err)
+			undo.PageToken = res.NextPageToken
+		}
+		load("right", 5)
+		r.wantRows("SELECT cents, fraud FROM a_sale_features WHERE event_time > '2023-11-14'", "(5, 1)")
+		r.wantRows("SELECT cents FROM a_sale_decisions WHERE id = '1'", "(5)")
+	})
 }
 
 // It is not parallel, because the count of records is that of the process.

@@ -54,67 +54,73 @@ func (r *rig) wantIDConflict(event string) {
 }
 
 func TestRetriesForAMonth(t *testing.T) {
-	r := newRig(t, 2, redelivered)
-	first := r.decide(`{"id":"1","at":1700000000,"card":"c","shop":"s"}`)
-	for _, wait := range []time.Duration{2 * day, 29 * day} {
-		r.fs = r.fs.CrashClone(vfs.CrashCloneCfg{})
-		r.node.Kill()
-		r.ahead.Add(int64(wait))
-		r.start()
-		r.wantRetry(`{"shop":"s","card":"c","at":1700000000,"id":1}`, first)
-		r.wantRetry(`{"id":"1","at":"2023-11-14T22:13:20Z","card":"c","shop":"s"}`, first)
-		r.wantIDConflict(`{"id":"1","at":1700000001,"card":"c","shop":"s"}`)
-		r.want("n", 1, "s")
-	}
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 2, redelivered)
+		first := r.decide(`{"id":"1","at":1700000000,"card":"c","shop":"s"}`)
+		for _, wait := range []time.Duration{2 * day, 29 * day} {
+			r.fs = r.fs.CrashClone(vfs.CrashCloneCfg{})
+			r.node.Kill()
+			r.ahead.Add(int64(wait))
+			r.start()
+			r.wantRetry(`{"shop":"s","card":"c","at":1700000000,"id":1}`, first)
+			r.wantRetry(`{"id":"1","at":"2023-11-14T22:13:20Z","card":"c","shop":"s"}`, first)
+			r.wantIDConflict(`{"id":"1","at":1700000001,"card":"c","shop":"s"}`)
+			r.want("n", 1, "s")
+		}
+	})
 }
 
 func TestRetryFindsItsFormerOwner(t *testing.T) {
-	r := newLabelRig(t, 2, redelivered)
-	decisions := map[string]*appv1.Decision{}
-	for i, source := range []string{
-		redeliveredWith("id: id,", "id: id, owner: shop,"),
-		redeliveredWith("id: id,", "id: id, owner: card,", "key: card", "key: login"),
-		redeliveredWith("key: card", "key: login, stale: 1s", "key: shop", "key: shop, stale: 1s"),
-		redeliveredWith("id: id,", "id: id, owner: card,"),
-	} {
-		event := fmt.Sprintf(`{"id":%d,"at":%d,"card":"c","login":"l","shop":"s"}`, i, r.Now().Unix())
-		decisions[event] = r.decide(event)
-		r.change(source)
-		r.ahead.Add(int64(7 * day))
-		for event, first := range decisions {
-			r.wantRetry(event, first)
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 2, redelivered)
+		decisions := map[string]*appv1.Decision{}
+		for i, source := range []string{
+			redeliveredWith("id: id,", "id: id, owner: shop,"),
+			redeliveredWith("id: id,", "id: id, owner: card,", "key: card", "key: login"),
+			redeliveredWith("key: card", "key: login, stale: 1s", "key: shop", "key: shop, stale: 1s"),
+			redeliveredWith("id: id,", "id: id, owner: card,"),
+		} {
+			event := fmt.Sprintf(`{"id":%d,"at":%d,"card":"c","login":"l","shop":"s"}`, i, r.Now().Unix())
+			decisions[event] = r.decide(event)
+			r.change(source)
+			r.ahead.Add(int64(7 * day))
+			for event, first := range decisions {
+				r.wantRetry(event, first)
+			}
+			r.want("n", i+1, "s")
 		}
-		r.want("n", i+1, "s")
-	}
-	now, later := r.Now().UnixMicro(), r.Now().Add(30*day).UnixMicro()
-	if keys := r.app().FormerOwnerKeys("sale", sale("c", "s"), 0, now, now); keys != nil {
-		t.Errorf("a new event is looked up at %v", keys)
-	}
-	if keys := r.app().FormerOwnerKeys("sale", sale("c", "s"), 0, 0, later); keys != nil {
-		t.Errorf("after the window, an event is looked up at %v", keys)
-	}
+		now, later := r.Now().UnixMicro(), r.Now().Add(30*day).UnixMicro()
+		if keys := r.app().FormerOwnerKeys("sale", sale("c", "s"), 0, now, now); keys != nil {
+			t.Errorf("a new event is looked up at %v", keys)
+		}
+		if keys := r.app().FormerOwnerKeys("sale", sale("c", "s"), 0, 0, later); keys != nil {
+			t.Errorf("after the window, an event is looked up at %v", keys)
+		}
+	})
 }
 
 func TestStoreDeclared(t *testing.T) {
-	const before = `{"id":"1","card":"old","shop":"s","try":1}`
-	const after = `{"id":"2","card":"c","shop":"s","try":1,"method":{"pan":"secret"}}`
-	r := newLabelRig(t, 1, redelivered)
-	first := r.decide(before)
-	r.change(redeliveredWith("id: id,", "id: id, store: declared,"))
-	second := r.decide(after)
-	r.wantRetry(`{"id":"1","card":"old","shop":"s","try":2}`, first)
-	r.wantRetry(`{"id":"2","card":"c","shop":"s","try":2}`, second)
+	inBubble(t, func(t *testing.T) {
+		const before = `{"id":"1","card":"old","shop":"s","try":1}`
+		const after = `{"id":"2","card":"c","shop":"s","try":1,"method":{"pan":"secret"}}`
+		r := newLabelRig(t, 1, redelivered)
+		first := r.decide(before)
+		r.change(redeliveredWith("id: id,", "id: id, store: declared,"))
+		second := r.decide(after)
+		r.wantRetry(`{"id":"1","card":"old","shop":"s","try":2}`, first)
+		r.wantRetry(`{"id":"2","card":"c","shop":"s","try":2}`, second)
 
-	r.change(redeliveredWith("id: id,", "id: id, store: declared,", "login: string", "try: int"))
-	r.wantRetry(after, second)
-	r.wantIDConflict(`{"id":"2","card":"c","shop":"t","try":1}`)
-	r.wantIDConflict(`{"id":"1","card":"old","shop":"s","try":2}`)
+		r.change(redeliveredWith("id: id,", "id: id, store: declared,", "login: string", "try: int"))
+		r.wantRetry(after, second)
+		r.wantIDConflict(`{"id":"2","card":"c","shop":"t","try":1}`)
+		r.wantIDConflict(`{"id":"1","card":"old","shop":"s","try":2}`)
 
-	kind, err := r.Grains.Kind(app.EntityKind)
-	r.must(err)
-	h := &actors.History{Kind: kind, Key: "a/card/c", Limit: 1}
-	r.must(r.Grains.Fetch(t.Context(), 1, &actors.Read{History: h}))
-	if stored := string(h.Records[0].Payload); !strings.Contains(stored, `{"id":"2","card":"c","shop":"s"}`) {
-		t.Errorf("the journal has %q", stored)
-	}
+		kind, err := r.Grains.Kind(app.EntityKind)
+		r.must(err)
+		h := &actors.History{Kind: kind, Key: "a/card/c", Limit: 1}
+		r.must(r.Grains.Fetch(t.Context(), 1, &actors.Read{History: h}))
+		if stored := string(h.Records[0].Payload); !strings.Contains(stored, `{"id":"2","card":"c","shop":"s"}`) {
+			t.Errorf("the journal has %q", stored)
+		}
+	})
 }
