@@ -3,7 +3,8 @@ import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 
 const directories = process.env.PATH?.split(delimiter) ?? [];
-const browsers = ['chromium', 'chromium-browser', 'google-chrome'].flatMap((name) =>
+// The headless shell has the same engine, and opens pages faster.
+const browsers = ['chromium-headless-shell', 'chromium', 'chromium-browser', 'google-chrome'].flatMap((name) =>
   directories.map((d) => join(d, name)),
 );
 

@@ -14,28 +14,6 @@ interface Demo {
 /** A busy machine can cause these at any time, and the console retries. */
 const transientStatuses = [429, 503, 504];
 
-/** Chromium aborts its requests, even on loopback, when it sees any change of the machine's network. */
-function repeatAfterNetworkChange(page: Page) {
-  const goto = page.goto.bind(page);
-  const isNetworkChange = (text = '') => text.includes('ERR_NETWORK_CHANGED');
-  let aborted = 0;
-  page.on('requestfailed', (request) => {
-    if (isNetworkChange(request.failure()?.errorText)) aborted++;
-  });
-  page.goto = async (...args) => {
-    const before = aborted;
-    try {
-      const response = await goto(...args);
-      if (aborted === before) return response; // otherwise the page may lack its script
-    } catch (error) {
-      if (!isNetworkChange(String(error))) throw error;
-      // The error page would interrupt the next navigation.
-      await page.waitForURL((at) => at.protocol === 'chrome-error:');
-    }
-    return goto(...args);
-  };
-}
-
 export const test = base.extend<{ expectedFailures: RegExp[] }, { demo: Demo; secured: Secured }>({
   // This is not in analystTest, because tests with other worker fixtures would start another demo.
   secured: [
@@ -77,7 +55,7 @@ export const test = base.extend<{ expectedFailures: RegExp[] }, { demo: Demo; se
       });
       context.on('requestfailed', (request) => {
         const why = request.failure()?.errorText;
-        if (!/ERR_ABORTED|ERR_NETWORK_CHANGED/.test(why ?? '')) failed(why, request.url());
+        if (!why?.includes('ERR_ABORTED')) failed(why, request.url());
       });
       context.on('console', (message) => {
         const text = message.text();
@@ -97,7 +75,6 @@ export const test = base.extend<{ expectedFailures: RegExp[] }, { demo: Demo; se
     page.on('dialog', (dialog) => problems.push(`dialog: ${dialog.message()}`));
     page.on('request', (request) => request.url().endsWith('/x') && problems.push('an injected image was requested'));
     page.on('console', (message) => /Content Security|Trusted/.test(message.text()) && problems.push(message.text()));
-    repeatAfterNetworkChange(page);
     await use(page);
     expect(problems).toEqual([]);
   },
@@ -109,9 +86,9 @@ export const analystTest = test.extend<{ signIn: (...roles: string[]) => Promise
   signIn: ({ page, secured }, use) =>
     use(async (...roles) => {
       const token = await secured.createKey('analyst', ...roles);
-      const blank = `${secured.ui}blank`;
-      await page.route(blank, (route) => route.fulfill({ contentType: 'text/html', body: '' }), { times: 1 });
-      await page.goto(blank);
+      // Do not mock this page: the first request to the node must be alone. Chromium answers the node's request for a
+      // client certificate once per pending request, and each answer can abort the others with ERR_NETWORK_CHANGED.
+      await page.goto(`${secured.client.origin}/healthz`);
       await page.evaluate((token) => sessionStorage.setItem('granary.token', token), token);
     }),
 });

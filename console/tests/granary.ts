@@ -8,7 +8,7 @@ import { resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 
-const binary = process.env.GRANARY_BINARY || resolve(import.meta.dirname, '../../build/console/granary');
+const binary = process.env.GRANARY_BINARY || resolve(import.meta.dirname, '../../bin/granary');
 const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('GRANARY_')));
 
 export const exec = promisify(execFile);
