@@ -3,6 +3,7 @@ package eval
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -35,18 +36,23 @@ func readEvents(t *testing.T, file string, read dataset.Reader[dataset.AppEvent]
 }
 
 func measureGenerated(t *testing.T, file, catalog, variant string, from time.Time) *RecommendResult {
-	return measureEdited(t, file, catalog, variant, RecommendProtocol{MinRating: 4, Period: Period{From: from}}, "")
+	protocol := RecommendProtocol{MinRating: 4, Period: Period{From: from}}
+	return measureEdited(t, file, catalog, variant, protocol, adding(""))
 }
 
-// measureEdited adds lines to the ranking of the generated app.
-func measureEdited(t *testing.T, file, catalog, variant string, protocol RecommendProtocol, lines string,
+// adding appends lines to the ranking of a generated app.
+func adding(lines string) func(string) string {
+	return func(source string) string { return source + lines }
+}
+
+func measureEdited(t *testing.T, file, catalog, variant string, protocol RecommendProtocol, edit func(string) string,
 ) *RecommendResult {
 	draft := starter.NewRecommender(starter.Choices{})
 	rows := readEvents(t, file, draft.Read)
 	if catalog != "" {
 		readEvents(t, catalog, draft.ReadCatalog)
 	}
-	in := RankInput{Source: draft.Source() + lines}
+	in := RankInput{Source: edit(draft.Source())}
 	parsed, err := spec.Parse(in.Source)
 	check(t, err)
 	app, err := NewRankApp(parsed, RankChoices{Variant: variant, Catalog: catalog != ""})
@@ -89,12 +95,23 @@ func TestRankWithCatalog(t *testing.T) {
 	}
 }
 
-func TestUpdatesDoNotPromoteAnItem(t *testing.T) {
-	catalog := "id,stock,added\nsequel0,1,2019-12-02\n" + strings.Repeat("other,1,2019-12-01\n", 25)
-	r := measureGenerated(t, sequels(1), catalog, "", epoch)
-	if r.App.NewItems.RecallAt5 != 1 {
+// expectSequelIsNewest ranks without exploration and popular items, so that the source of new items alone decides.
+func expectSequelIsNewest(t *testing.T, catalog string) {
+	t.Helper()
+	others := regexp.MustCompile(`.*(current: product\.(users|total)|explore:).*\n`)
+	edit := func(source string) string { return others.ReplaceAllString(source, "") }
+	r := measureEdited(t, sequels(1), catalog, "", RecommendProtocol{MinRating: 4, Period: Period{From: epoch}}, edit)
+	if r.App.NewItems.RecallAt1 != 1 {
 		t.Errorf("%+v", r.Report().Tables)
 	}
+}
+
+func TestUpdatesDoNotPromoteAnItem(t *testing.T) {
+	expectSequelIsNewest(t, "id,stock,added\nsequel0,1,2019-12-02\n"+strings.Repeat("other,1,2019-12-01\n", 25))
+}
+
+func TestStockUpdateIsNoNewItem(t *testing.T) {
+	expectSequelIsNewest(t, "id,stock,price,added\nother,1,5,2019-12-01\nsequel0,1,7,2019-12-02\nother,2,,2019-12-01\n")
 }
 
 func TestRankTreatsRepeatsLikeTheBaselines(t *testing.T) {
@@ -102,12 +119,12 @@ func TestRankTreatsRepeatsLikeTheBaselines(t *testing.T) {
 	for i, row := range strings.Fields("a,jam b,tea b,milk b,tea b,milk b,tea b,jam") {
 		file += fmt.Sprintf("%s,%d\n", row, epoch.Unix()+int64(3600*i))
 	}
-	r := measureEdited(t, file, "", "", RecommendProtocol{}, "    shares: {learnt: 0.1}\n")
+	r := measureEdited(t, file, "", "", RecommendProtocol{}, adding("    shares: {learnt: 0.1}\n"))
 	if r.Tested != 1 || r.UntestedRepeats != 3 || r.Rankings[0].RecallAt1 != 1 {
 		t.Errorf("without repeats: %+v", r.Report())
 	}
 	for lines, want := range map[string]float64{"": 1, "    exclude: user.seen\n": 0.25} {
-		r = measureEdited(t, file, "", "", RecommendProtocol{IncludeSeen: true}, lines)
+		r = measureEdited(t, file, "", "", RecommendProtocol{IncludeSeen: true}, adding(lines))
 		if r.Rankings[0].RecallAt10 != want || r.App.HidesRepeats != (lines != "") {
 			t.Errorf("with repeats and %q: %+v", lines, r.Report())
 		}
