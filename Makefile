@@ -10,6 +10,9 @@ caller_goflags := $(shell go env GOFLAGS)
 export GOFLAGS := $(caller_goflags) -pgo=off -gcflags=all=-dwarf=false -ldflags=-s
 build dist bench profile: export GOFLAGS := $(caller_goflags)
 
+# Compilers, linkers and tests have small heaps, and would spend much of their time on GC.
+quick-build install tools test test-long race race-compile race-long compat-api build/e2e.test build/dist: export GOGC ?= 400
+
 SEEDS    ?= 1000
 SEED     ?= 1
 TIME     ?= 60s
@@ -21,15 +24,14 @@ PKG      ?= ./...
 
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 
-# `make test` skips the tests named in this file, and `make test-long` runs them in every package that has one.
-long_tests    = $(shell grep '^Test' scripts/long-tests.txt | paste -sd '|' -)
-long_packages = $(sort $(dir $(shell git grep --untracked -lE '^func ($(long_tests))[^[:alnum:]_]' -- '*_test.go')))
+chosen_packages := $(filter-out ./...,$(PKG))
 
-all_packages := $(filter ./...,$(PKG))
-tested_packages = $$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...)
+# `make lint` vets.
+go_test  := go test -vet=off
 
-# `make lint` vets. One package more than there are cores runs, because some tests mostly wait.
-go_test  := go test -vet=off -p $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 1)))
+# One binary has all end-to-end tests that need other programs. `$(e2e) PATTERN` runs some of them.
+e2e_tags := deploy,dist,examples,feast,models,s3,sql
+e2e      := cd e2e && ../build/e2e.test -test.timeout=10m -test.run
 
 buf      := go tool -modfile=tools/buf.mod buf
 golangci := go tool -modfile=tools/lint.mod golangci-lint
@@ -55,46 +57,57 @@ install: ## Put a quick build on PATH with go install
 	go install ./cmd/granary
 
 .PHONY: demo
-demo: quick-build ## Show a declined payment, an alert, a changed app, a recommendation and crash recovery
+demo: quick-build ## Show a declined payment, a chargeback, a changed app, a recommendation and crash recovery
 	scripts/demo.sh
 
 .PHONY: demo-cluster
 demo-cluster: quick-build ## Run three nodes with sample traffic until Ctrl-C
 	bin/granary demo --nodes 3
 
-# The slowest package is named first, so that it runs alongside the others.
 .PHONY: test
 test: ## Run the tests of PKG (all), except the long ones
-	$(go_test) -skip '^($(long_tests))$$' $(if $(all_packages),./cluster/node $(tested_packages),$(PKG))
-ifneq ($(all_packages),)
+	scripts/test.sh short $(chosen_packages)
+ifeq ($(chosen_packages),)
 	$(go_test) ./loadtest/sim -run '^(TestSeeds|TestSeveralNodes)$$' -seed=1 -seeds=1
 	cd examples/ownkind && $(go_test) ./...
 endif
 
 .PHONY: test-long
-test-long: ## Run the long simulation and fault tests
-	$(go_test) -timeout=20m -run '^($(long_tests))$$' ./loadtest/sim $(addprefix ./,$(long_packages))
+test-long: ## Run the long simulation and fault tests of PKG (all)
+	scripts/test.sh long $(chosen_packages)
+
+# Go links it again only after a change.
+.PHONY: build/e2e.test
+build/e2e.test:
+	$(go_test) -c -tags $(e2e_tags) -o $@ ./e2e
 
 .PHONY: test-examples
-test-examples: ## Test the exported .proto files and the Kafka examples (needs protoc and kcat)
-	$(go_test) -tags examples -count=1 -run '^TestExample' ./e2e
+test-examples: build/e2e.test ## Test the exported .proto files and the Kafka examples (needs protoc and kcat)
+	$(e2e) '^TestExample'
 
-.PHONY: test-clients
-test-clients: export PATH := $(CURDIR)/build/client-tools/bin:$(PATH)
-test-clients: client/typescript/node_modules ## Check and test the Python and TypeScript clients, and the tutorial (needs micromamba, npm)
+check-clients test-clients: export PATH := $(CURDIR)/build/client-tools/bin:$(PATH)
+
+.PHONY: check-clients
+check-clients: client/typescript/node_modules ## Lint and type-check the Python and TypeScript clients (needs micromamba, npm)
 	scripts/python-tools.sh client
 	cd client/python && ruff check --no-cache --quiet . && ruff format --no-cache --check --quiet . && mypy --cache-dir ../../build/mypy
+	cd client/typescript && npm run --silent build && npm run --silent lint
+
+.PHONY: test-clients
+test-clients: check-clients build/e2e.test ## Check and test those clients, and the tutorial (needs the same)
 	cd client/python && PYTHONPATH=. python3 -B -m unittest discover --quiet -s tests
-	cd client/typescript && npm run --silent build && npm run --silent lint && npm run --silent test
-	$(go_test) -tags examples -count=1 -run '^Test(Clients|Tutorial)$$' ./e2e
+	cd client/typescript && npm run --silent test
+	$(e2e) '^Test(Clients|Tutorial)$$'
 
 .PHONY: test-deploy
-test-deploy: ## Test the Helm chart and alert rules (needs Linux, helm and promtool: see scripts/deploy-tools.sh)
-	PATH="$$PATH:$(CURDIR)/build/deploy-tools/bin" $(go_test) -tags deploy -count=1 -parallel=4 -run '^TestDeploy' ./e2e
+test-deploy: export PATH := $(PATH):$(CURDIR)/build/deploy-tools/bin
+test-deploy: build/e2e.test ## Test the Helm chart and alert rules (needs Linux, helm and promtool: see scripts/deploy-tools.sh)
+	$(e2e) '^TestDeploy'
 
 .PHONY: test-s3
-test-s3: ## Test the archive and backups against a local S3 server (needs curl and SeaweedFS: see scripts/s3-tools.sh)
-	PATH="$$PATH:$(CURDIR)/build/s3-tools/bin" $(go_test) -tags s3 -count=1 -run '^TestS3' ./e2e
+test-s3: export PATH := $(PATH):$(CURDIR)/build/s3-tools/bin
+test-s3: build/e2e.test ## Test the archive and backups against a local S3 server (needs curl and SeaweedFS: see scripts/s3-tools.sh)
+	$(e2e) '^TestS3'
 
 .PHONY: console
 console: console/node_modules ## Build the web console into internal/api/console/assets (needs npm)
@@ -107,8 +120,7 @@ check-console: console/node_modules ## Lint and type-check the console, and chec
 	@diff -rq build/console/assets internal/api/console/assets || { echo "the assets are stale; run make console"; exit 1; }
 
 .PHONY: test-console
-test-console: console/node_modules ## Test the console of GRANARY_BINARY (a new build) in a browser (needs npm, chromium, curl)
-	$(if $(GRANARY_BINARY),,go build -o build/console/granary ./cmd/granary)
+test-console: console/node_modules $(if $(GRANARY_BINARY),,quick-build) ## Test the console of GRANARY_BINARY (a new build) in a browser (needs npm, chromium, curl)
 	cd console && GRANARY_BINARY="$(abspath $(GRANARY_BINARY))" npm run --silent test
 
 console/node_modules client/typescript/node_modules: %/node_modules: %/package-lock.json
@@ -116,71 +128,65 @@ console/node_modules client/typescript/node_modules: %/node_modules: %/package-l
 	@touch $@
 
 .PHONY: test-sql
-test-sql: ## Compare SQL answers and exports with DuckDB's (needs duckdb: see scripts/sql-tools.sh)
-	PATH="$$PATH:$(CURDIR)/build/sql-tools/bin" $(go_test) -tags sql -count=1 -v -timeout=3h \
-	  -run '^Test(SQL(EqualsDuckDB|Scale)|AppEqualsDuckDB)' ./e2e
+test-sql: export PATH := $(PATH):$(CURDIR)/build/sql-tools/bin
+test-sql: build/e2e.test ## Compare SQL answers and exports with DuckDB's (needs duckdb: see scripts/sql-tools.sh)
+	$(e2e) '^Test(SQL(EqualsDuckDB|Scale)|AppEqualsDuckDB)' -test.v -test.timeout=3h
 
 .PHONY: test-models
-test-models: ## Compare imported models with XGBoost and LightGBM, which it installs (needs micromamba)
+test-models: export MODELS_PYTHON := $(CURDIR)/build/model-tools/bin/python
+test-models: build/e2e.test ## Compare imported models with XGBoost and LightGBM, which it installs (needs micromamba)
 	scripts/python-tools.sh model
 	build/model-tools/bin/ruff check --no-cache --quiet $$(git ls-files --cached --others --exclude-standard '*.py')
-	MODELS_PYTHON="$(CURDIR)/build/model-tools/bin/python" $(go_test) -tags models -count=1 -run '^TestModels' \
-	  ./internal/kinds/learn/trees ./e2e
+	$(go_test) -tags models -count=1 -run '^TestModels' ./internal/kinds/learn/trees
+	$(e2e) '^TestModels'
 
 .PHONY: test-feast
-test-feast: ## Read features with Feast's client, which it installs (needs micromamba)
+test-feast: export FEAST_PYTHON := $(CURDIR)/build/feast-tools/bin/python
+test-feast: build/e2e.test ## Read features with Feast's client, which it installs (needs micromamba)
 	scripts/python-tools.sh feast
-	FEAST_PYTHON="$(CURDIR)/build/feast-tools/bin/python" $(go_test) -tags feast -count=1 -run '^TestFeast' ./e2e
+	$(e2e) '^TestFeast'
 
 .PHONY: dist
 dist: ## Build archives, Debian packages and checksums for PLATFORMS (Linux, macOS) in dist/
 	scripts/dist.sh dist $(PLATFORMS)
 
+.PHONY: build/dist
+build/dist:
+	scripts/dist.sh $@ linux/$$(go env GOARCH)
+
 .PHONY: test-dist
-test-dist: ## Build and test the archive and Debian package for this machine (needs Linux and dpkg-deb)
-	scripts/dist.sh build/dist linux/$$(go env GOARCH)
-	$(go_test) -tags dist -count=1 -run '^TestDist' ./e2e
+test-dist: build/dist build/e2e.test ## Build and test the archive and Debian package for this machine (needs Linux and dpkg-deb)
+	$(e2e) '^TestDist'
+
+compat := cd internal/testkit/compat && ../../../build/compat.test -test.timeout=35m -test.parallel=2
+
+.PHONY: build/compat.test
+build/compat.test:
+	$(go_test) -c -tags compat -o $@ ./internal/testkit/compat
+
+.PHONY: compat-api
+compat-api: build/proto build/compat.test ## Compare the APIs with those of every release (needs the git history)
+	$(compat) -test.run 'API$$'
 
 .PHONY: compat
-compat: build/proto ## Test data directories, rolling upgrades and APIs against earlier releases (needs the git history)
-	$(go_test) -tags compat -count=1 -timeout=35m -parallel=2 -v ./internal/testkit/compat
+compat: compat-api ## Also test their data, and a rolling upgrade from the newest (GRANARY_COMPAT=full: from each)
+	$(compat) -test.skip 'API$$' -test.v
 
 .PHONY: walkthrough
 walkthrough: ## Follow docs/kinds.md in an empty directory (downloads Go modules)
 	GRANARY_WALKTHROUGH=1 $(go_test) -count=1 -timeout=20m -run TestWalkThrough ./e2e
 
-# `make race-long` omits what has no races to find: the pure packages of ARCHITECTURE.md and the simulation, which start
-# no goroutines, and the chaos and documentation tests, which drive other processes.
-pure = $(shell awk '/^```pure/ { p = 1; next } /^```/ { p = 0 } p' ARCHITECTURE.md | xargs | tr ' ' '|')
-concurrent = ./cluster/node $$(go list ./... | grep -vE '/loadtest/(chaos|sim)$$|/granary/($(pure))(/|$$)')
-
-# These test data volume or follow the manual, which the race detector makes very slow. Other targets run them.
-no_race := TestLargeEntries|TestLargeStateThroughEveryNode|TestPendingRemindersAreOnDisk|TestRatings|TestApplications
-no_race := $(no_race)|TestFullFollowerKeepsItsReserve|TestQuarantine|TestQuickStart|Test.*Page
-
-race_timeout := 25m
-race-long: race_timeout := 60m
-race_test = CGO_ENABLED=1 $(go_test) -race -timeout=$(race_timeout) $(if $(all_packages),$(1),$(PKG))
-
-# To fit in CI, `make race` tests whole nodes, their network, storage, queries and the client, with one long test for
-# each way that replicas start, move and stop.
-race_packages := ./cluster/node ./gateway ./client ./cluster/membership ./cluster/transport ./internal/auth \
-  ./internal/cluster/admission ./internal/broker/... ./persistence ./internal/query/... ./internal/cli/replay \
-  ./internal/api/app
-race_long := TestDrain TestHangingTurnOfADeposedLeader TestMend TestPublishWhileClosing TestReadWhileClosing TestSplitShard
-other_long = $(shell grep '^Test' scripts/long-tests.txt | grep -vx $(addprefix -e ,$(race_long)) | paste -sd '|' -)
-
 .PHONY: race
 race: ## Test nodes, storage, SQL and the client with the race detector (needs a C compiler)
-	$(call race_test,$(race_packages)) -skip '^($(no_race)|$(other_long))$$'
+	scripts/test.sh race $(chosen_packages)
 
 .PHONY: race-compile
 race-compile:
-	CGO_ENABLED=1 go list -race -export -deps -test $(race_packages) >/dev/null
+	scripts/test.sh race-compile
 
 .PHONY: race-long
 race-long: ## Like race, with all concurrent packages and all long tests
-	$(call race_test,$(concurrent)) -skip '^($(no_race))$$'
+	scripts/test.sh race-long $(chosen_packages)
 
 .PHONY: check
 check: check-generated lint tidy vuln ## Run check-generated, lint, tidy and vuln
@@ -196,7 +202,7 @@ lint: build/proto ## Run buf lint, gofmt, the line length check and golangci-lin
 	  if [ -n "$$unformatted" ]; then echo "these files are not formatted; run gofmt -w on them:"; echo "$$unformatted"; exit 1; fi
 	scripts/line-length.sh
 	cd examples/ownkind && go vet ./...
-	$(golangci) run --allow-serial-runners --build-tags compat,deploy,dist,examples,feast,models,s3,sql ./...
+	$(golangci) run --allow-serial-runners --build-tags compat,$(e2e_tags) ./...
 	lint=$$($(subst go tool,go tool -n,$(golangci))) && cd loadtest/peers && $$lint run --allow-serial-runners
 
 .PHONY: portable-math
@@ -256,18 +262,20 @@ bench-peers: build build/peers ## Compare with Redis, PostgreSQL and the bare pi
 	build/peers $(ARGS)
 
 .PHONY: test-peers
-test-peers: build/peers ## Test the benchmark, with short runs against the real servers (needs the same)
-	go build -o build/peers-granary ./cmd/granary
-	cd loadtest/peers && $(go_test) . -args -granary $(CURDIR)/build/peers-granary
-	build/peers -granary build/peers-granary -workloads streams,callers,authorize -rounds 1 \
-	  -for 100ms -warm-up 0s -keys 500 -out build/test-peers
-	build/peers -granary build/peers-granary -rounds 1 -for 100ms -keys 500 -events 4000 -out build/test-peers \
+test-peers: quick-build ## Test the benchmark's harness, also against the real servers (needs the same)
+	cd loadtest/peers && $(go_test) . -args -granary $(CURDIR)/bin/granary
+
+.PHONY: smoke-peers
+smoke-peers: quick-build build/peers ## Run some of the benchmark's workloads briefly (needs the same)
+	build/peers -workloads streams,callers,authorize -rounds 1 \
+	  -for 100ms -warm-up 0s -keys 500 -out build/smoke-peers
+	build/peers -rounds 1 -for 100ms -keys 500 -events 4000 -out build/smoke-peers \
 	  -workloads features,features-read
-	build/peers -granary build/peers-granary -workloads app-aging,app-decide -app-nodes 1 -rounds 1 -for 100ms \
-	  -warm-up 100ms -long 1s -rate 1000 -keys 400 -out build/test-peers
-	build/peers -granary build/peers-granary -workloads small-cards -systems '*-many' -cards 1000 -rounds 1 -for 100ms \
-	  -warm-up 0s -out build/test-peers
-	build/peers -granary build/peers-granary -workloads small-background -cards 1000 -for 300ms -out build/test-peers
+	build/peers -workloads app-aging,app-decide -app-nodes 1 -rounds 1 -for 100ms \
+	  -warm-up 100ms -long 1s -rate 1000 -keys 400 -out build/smoke-peers
+	build/peers -workloads small-cards -systems '*-many' -cards 1000 -rounds 1 -for 100ms \
+	  -warm-up 0s -out build/smoke-peers
+	build/peers -workloads small-background -cards 1000 -for 300ms -out build/smoke-peers
 
 .PHONY: scale
 scale: build ## Scale from three nodes to five and back, then restart each, under load, COUNT (5) rounds

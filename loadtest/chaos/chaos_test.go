@@ -29,9 +29,12 @@ var (
 	only   = flag.String("faults", "", "faults to use, with commas between; all by default")
 )
 
-// build builds granary. The short tests of this package need no binary.
+// build returns granary. Its path is fixed, so that Go links it again only after a change.
 func build(t *testing.T) string {
-	binary := filepath.Join(t.TempDir(), "granary")
+	binary, err := filepath.Abs("../../build/tests/granary")
+	if err != nil {
+		t.Fatal(err)
+	}
 	cmd := exec.CommandContext(t.Context(), "go", "build", "-pgo=off", "-ldflags=-s", "-o", binary, "../../cmd/granary")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("build: %v\n%s", err, out)

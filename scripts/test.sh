@@ -1,0 +1,105 @@
+#!/usr/bin/env bash
+# Runs a suite of Go tests for the Makefile. Usage: test.sh short|long|race|race-long|race-compile [PACKAGE...]
+#
+# Packages with real clusters run last, once the compiler and the other packages no longer need the CPU.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+suite=${1:?usage: test.sh short|long|race|race-long|race-compile [PACKAGE...]}
+shift
+
+# Elections and failure detectors run on real time in these packages. The slowest is first.
+timing=(./cluster/node ./e2e ./loadtest/chaos ./internal/cli/replay ./cluster/membership ./cluster/transport)
+
+# To fit in CI, `race` tests whole nodes, their network, storage, queries and the client. Its long tests cover each way
+# that replicas start, move and stop, and apps through a failover.
+race_packages=(./cluster/node ./gateway ./client ./cluster/membership ./cluster/transport ./internal/auth
+	./internal/cluster/admission ./internal/broker/... ./persistence ./internal/query/... ./internal/cli/replay
+	./internal/api/app)
+race_long='TestDrain|TestHangingTurnOfADeposedLeader|TestMend|TestPublishWhileClosing|TestReadWhileClosing'
+race_long+='|TestSplitShard|TestAppShopThroughAFailover|TestFeaturesEqualBruteForceAfterMistakes'
+# These test data volume or follow the manual, which the race detector makes very slow. Other suites run them.
+no_race='TestLargeEntries|TestLargeStateThroughEveryNode|TestPendingRemindersAreOnDisk|TestRatings|TestApplications'
+no_race+='|TestQuarantine|TestQuickStart|Test.*Page'
+
+# Granary's own code gets every check. Dependencies skip the pointer checks, and the inner loops of SQLite and of
+# compression are not instrumented.
+race_flags=(-race '-gcflags=all=-dwarf=false -d=checkptr=0' '-gcflags=github.com/granary-dev/granary/...=-dwarf=false'
+	'-gcflags=github.com/ncruces/go-sqlite3-wasm/...=-dwarf=false -race=false'
+	'-gcflags=github.com/klauspost/compress/...=-dwarf=false -race=false')
+
+long_tests() { grep '^Test' scripts/long-tests.txt; }
+any_of() { paste -sd '|' -; }
+
+# with_tests expands package patterns to the directories that have tests.
+with_tests() {
+	go list -f '{{if or .TestGoFiles .XTestGoFiles}}.{{slice .ImportPath (len .Module.Path)}}{{end}}' "$@"
+}
+
+long_packages() {
+	git grep --untracked -lE "^func ($(long_tests | any_of))\(" -- '*_test.go' | sed 's|^|./|; s|/[^/]*$||' | sort -u
+}
+
+# The pure packages of ARCHITECTURE.md and the simulation start no goroutines, and chaos tests drive other processes.
+concurrent_packages() {
+	local pure
+	pure=$(awk '/^```pure/ { p = 1; next } /^```/ { p = 0 } p' ARCHITECTURE.md | xargs -n1 | any_of)
+	with_tests ./... | grep -vE "^\./(loadtest/(chaos|sim)|$pure)(/|$)"
+}
+
+# run_linked BINARIES FLAG... PACKAGE runs a test binary and reports as `go test` does.
+run_linked() {
+	local package=${!#} start=$SECONDS
+	local binary=$1/${package##*/}.test
+	if (cd "$package" && "$binary" -test.paniconexit0 "${@:2:$#-2}") >"$binary.log" 2>&1; then
+		printf 'ok  \t%s\t%ds\n' "$package" $((SECONDS - start))
+		return
+	fi
+	cat "$binary.log"
+	printf 'FAIL\t%s\t%ds\n' "$package" $((SECONDS - start))
+	return 1
+}
+export -f run_linked
+
+# Two packages more than there are cores run, because some tests mostly wait. `make lint` vets.
+go_test=(go test -vet=off -p $(($(getconf _NPROCESSORS_ONLN) + 2)))
+binaries=$PWD/build/tests
+if [[ $suite == race* ]]; then
+	export CGO_ENABLED=1
+	go_test+=("${race_flags[@]}")
+	binaries+=-race
+fi
+
+# Slow packages are named first, so that none is left to run alone at the end.
+case $suite in
+short)
+	flags=(-test.timeout=10m "-test.skip=^($(long_tests | any_of))$")
+	patterns='./internal/apps/... ./gateway ./internal/api/... ./persistence/... ./...'
+	;;
+long)
+	flags=(-test.timeout=20m "-test.run=^($(long_tests | any_of))$")
+	patterns="./loadtest/sim $(long_packages)"
+	;;
+race)
+	flags=(-test.timeout=25m "-test.skip=^($no_race|$(long_tests | grep -vxE "$race_long" | any_of))$")
+	patterns=${race_packages[*]}
+	;;
+race-long)
+	flags=(-test.timeout=60m "-test.skip=^($no_race)$")
+	patterns=$(concurrent_packages)
+	;;
+race-compile) exec go list "${race_flags[@]}" -export -deps -test "${race_packages[@]}" >/dev/null ;;
+*) echo "test.sh: unknown suite $suite" >&2 && exit 2 ;;
+esac
+[ $# -eq 0 ] || exec "${go_test[@]}" "$@" "${flags[@]}"
+
+packages=$(with_tests $patterns)
+clusters=$(printf '%s\n' "${timing[@]}" | grep -xF "$packages")
+others=$(grep -vxF "$clusters" <<<"$packages")
+status=0
+"${go_test[@]}" $others "${flags[@]}" || status=1
+# The binaries are kept, so the long suite does not link them again.
+"${go_test[@]}" -c -o "$binaries/" $clusters
+[ "$suite" != long ] || go build -o "$binaries/granary" ./cmd/granary # for the chaos tests
+unset GOGC # nodes pace their own GC
+xargs -n1 -P2 bash -c 'run_linked "$@"' - "$binaries" "${flags[@]}" <<<"$clusters" || status=1
+exit $status
