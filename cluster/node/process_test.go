@@ -3,10 +3,10 @@ package node
 import (
 	"context"
 	"io"
+	"net"
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -60,26 +60,29 @@ func fetch(t *testing.T, url string) (status int, body string) {
 	return res.StatusCode, string(b)
 }
 
-// TestClientsGoFirst: streams to a node that stops end while it leads all that it led. Behind that, their clients would wait for every shard
-// that is on its way to another node.
-func TestClientsGoFirst(t *testing.T) {
-	t.Parallel()
-	c := newThree(t, 3, 4)
-	c.start(0, 1, 2)
-	// On a busy machine the client can see the end only after the transfer. The wrong order fails every attempt.
-	for range 3 {
-		stopped, stillLeads := c.stopLeaderOfAStream()
-		if stillLeads {
-			return
-		}
-		c.start(stopped)
-	}
-	t.Error("the node transfers its shard before it ends its clients' streams")
+type watchedListener struct {
+	net.Listener
+	onClose func()
 }
 
-// stopLeaderOfAStream reports whether a node that stops still leads a shard when its stream has ended.
-func (c *three) stopLeaderOfAStream() (stopped int, stillLeads bool) {
-	t := c.t
+func (l *watchedListener) Close() error {
+	l.onClose()
+	return l.Listener.Close()
+}
+
+// TestClientsGoFirst checks that a stopping node ends its streams before it transfers a leadership. Otherwise their
+// clients would wait for every transfer.
+func TestClientsGoFirst(t *testing.T) {
+	t.Parallel()
+	c := newThree(t, 3, 1) // with more shards, the planner would start transfers too
+	var listeners [3]watchedListener
+	c.change = func(i int, o *ProcessOptions) {
+		l, err := net.Listen("tcp", o.Listen)
+		c.must(err)
+		listeners[i] = watchedListener{l, func() {}}
+		o.Listener = &listeners[i]
+	}
+	c.start(0, 1, 2)
 	c.level(3) // or there may be nobody to hand over to
 	const shard = 1
 	_, leader := c.follower(shard)
@@ -99,17 +102,17 @@ func (c *three) stopLeaderOfAStream() (stopped int, stillLeads bool) {
 	if _, err := stream.Recv(); err != nil { // so that the node knows of the stream
 		t.Fatal(err)
 	}
-	goOn := p.node.stall(shard) // it is handed over a second later
-	defer goOn()
-	var stops sync.WaitGroup
-	stops.Go(func() { c.stopNode(leader) })
+	transfers := &p.node.cluster.control.Transfers
+	before := transfers.Load()
+	var atClose []uint64 // the gateway closes its listener after its last stream
+	listeners[leader].onClose = func() { atClose = append(atClose, transfers.Load()-before) }
+	c.stopNode(leader)
+	if !slices.Equal(atClose, []uint64{0}) {
+		t.Errorf("transfers started before the gateway stopped: %v, want [0]", atClose)
+	}
 	if _, err := stream.Recv(); status.Code(err) != codes.Unavailable {
 		t.Errorf("the stream to a node that stops ends with %v", err)
 	}
-	at, ok := p.node.dir.Leader(shard)
-	goOn()
-	stops.Wait()
-	return leader, ok && at == p.node.engine.Node
 }
 
 // TestHandsOverWhatItWasJustGiven: a node that stops hands over also what it leads since a moment ago.
