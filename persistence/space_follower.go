@@ -34,7 +34,7 @@ func (s *Store) leftBy(need AppendNeed) uint64 {
 	case AppendOptional:
 		return s.reserve / 2
 	case AppendAfterSnapshot:
-		return s.eighths(leftByRequests)
+		return s.eighths(leftByFiles) // as for the snapshot, whose log only these entries can truncate
 	case AppendCatchUp:
 		return s.eighths(leftByCompaction)
 	default:

@@ -22,8 +22,7 @@ func newFullFollower(t *testing.T) *filling {
 	c.backlog()
 	c.write("late", keptText)
 	c.expect(c.state("late", 0, codes.OK), keptText)
-	// A slow run takes many Raft snapshots. The appends after them stop at 3/8, and the last may cross that.
-	c.awaitFree(volumeReserve * 5 / 16)
+	c.awaitFree(volumeReserve * 3 / 8)
 	return c
 }
 
@@ -73,6 +72,18 @@ func TestFullFollowerKeepsItsReserve(t *testing.T) {
 			found, err := filesWith(t.Context(), n.opts.DataDir, erasedText)
 			return err == nil && len(found) == 0
 		})
+	})
+	t.Run("truncates its log without copying segments", func(t *testing.T) {
+		c := newFilling(t, 3, nil)
+		c.leave(volumeReserve * 11 / 32) // as after a large Raft snapshot
+		c.await("the full node leads nothing", func(*Node) bool { return c.procs[0].node.led() == 0 })
+		for _, key := range []string{"by-snapshot", "by-append"} {
+			c.write(key, keptText)
+			c.compact()
+		}
+		if n := c.procs[0].node.engine.Archiver.Fetched.Load(); n > 0 {
+			t.Errorf("the full follower copied %d segments", n)
+		}
 	})
 	t.Run("commits a deletion when a quorum needs it", func(t *testing.T) {
 		c := newFilling(t, 3, nil) // without a backlog, so that the follower has the room to catch up

@@ -50,7 +50,8 @@ func (a *Archiver) roomForCopy(info segment.Info) error {
 		h, _ = r.History()
 	}
 	offered := info.Last == 0 // an offer has no indexes; it is about to replace log or another segment
-	if offered && !a.cfg.Store.Low() || info.Last > h.Truncated {
+	// Each Raft snapshot brings a low follower more log. Keeping that as segments would use up its reserve.
+	if !a.cfg.Store.Low() && (offered || info.Last > h.Truncated) {
 		return nil // it frees more than it takes
 	}
 	return a.cfg.Store.FitsOptionalCopy(info.Size)

@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/internal/archive"
 	"github.com/granary-dev/granary/internal/archive/layout"
 	"github.com/granary-dev/granary/internal/segment"
+	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -70,8 +71,10 @@ func (r *repairer) step(ctx context.Context) (busy bool) {
 				continue
 			}
 			failed := r.repair(ctx, segment.Info(s), state)
+			// ConfirmLost would seal the refused copy again from the log.
+			refused := r.cfg.Store.Low() && errors.Is(failed, persistence.ErrNoRoom)
 			// After one inconclusive check, others would most likely fail for the same reason.
-			if failed != nil && err == nil && r.copyOf(s.Name) == missing && r.ConfirmLost(ctx, s) == nil {
+			if failed != nil && !refused && err == nil && r.copyOf(s.Name) == missing && r.ConfirmLost(ctx, s) == nil {
 				continue
 			}
 			if err = cmp.Or(err, failed); failed == nil && r.elapsed(start, Interval) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/placement"
+	"github.com/granary-dev/granary/internal/archive/layout"
 	"github.com/granary-dev/granary/internal/cluster/replica"
 )
 
@@ -29,9 +30,14 @@ func (r *repairer) truncate() {
 	r.waitingSince = waiting
 }
 
-// heldThrough returns how far the log is redundant on this node. It was of no use for a lost segment.
+// heldThrough returns how far the log is redundant on this node. It was of no use for a lost segment. A follower
+// that has stopped appending relies on the quorum's copies, as it does after a Raft snapshot.
 func (r *repairer) heldThrough(h replica.History) uint64 {
+	stopped := r.stoppedAppending(h, r.cfg.Node)
 	for _, s := range h.Segments {
+		if stopped && layout.IsLocal(s.Name) {
+			continue
+		}
 		if s.Last > h.Truncated && r.copyOf(s.Name) != held {
 			if !r.isLost(s) {
 				return min(h.Floor, s.First-1)
