@@ -11,6 +11,9 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 )
 
+// Tests shorten archiveInterval.
+var archiveInterval = archiver.Interval
+
 // ArchiveOptions say where and when history is sealed. By default, segments stay in the data directory.
 type ArchiveOptions struct {
 	// Shared is the archive that all members use; may be nil.

@@ -13,7 +13,7 @@ func TestWrongClockLeadsNothing(t *testing.T) {
 	if underRace {
 		t.Skip("the race detector sees a node that ails hand over in TestFullDiskLeadsNothing")
 	}
-	t.Parallel()
+	// Not parallel: it limits the latency of calls, and its callers keep the CPUs busy.
 	c := newThree(t, 3, 8)
 	skews := make([]atomic.Int64, 3)
 	c.change = func(i int, o *ProcessOptions) {

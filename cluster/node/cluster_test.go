@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"log/slog"
 	"net"
@@ -16,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
@@ -31,12 +33,16 @@ import (
 // TestMain lets more tests run beside each other than there are cores, as clusters mostly wait, and nodes be in a hurry.
 func TestMain(m *testing.M) {
 	recoveryTime, rebalancePause = 500*time.Millisecond, 200*time.Millisecond
+	archiveInterval = 200 * time.Millisecond
 	parallel := "4"
 	if !underRace {
 		parallel = "10"
 		debug.SetGCPercent(400) // as in the granary binary
 	}
 	testkit.DefaultFlags(map[string]string{"test.parallel": parallel})
+	if flag.Lookup("test.bench").Value.String() == "" {
+		vfs.Default = unsyncedFS{vfs.Default}
+	}
 	os.Exit(m.Run())
 }
 

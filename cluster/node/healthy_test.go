@@ -8,6 +8,7 @@ import (
 // TestHealthyMeansOneMayBeLost: as soon as all nodes of a new cluster say that it is healthy, any one of them may be lost with
 // its disk, and all shards go on.
 func TestHealthyMeansOneMayBeLost(t *testing.T) {
+	t.Parallel()
 	for lost := range 3 {
 		t.Run(fmt.Sprint("n", lost+1), func(t *testing.T) {
 			t.Parallel()

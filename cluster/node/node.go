@@ -92,7 +92,8 @@ func newNode(o Options, store *persistence.Store) *Node {
 	n.system = actorsystem.New()
 	cfg := engine.Config{Store: store, Directory: n.dir, Tasks: n.tasks, Logger: o.Logger, DataDir: o.DataDir,
 		Admission: admission.New(admission.Sampler(store.Metrics)), RecordTurns: o.FS == nil, TurnLimit: o.TurnLimit,
-		Machine: n.machineConfig, Router: n.Router, MinLookupTimeout: o.MinLookupTimeout}
+		Machine: n.machineConfig, Router: n.Router, MinLookupTimeout: o.MinLookupTimeout,
+		ArchiveInterval: archiveInterval}
 	if o.Cluster != nil {
 		cfg.CheckInterval = cmp.Or(o.Cluster.AgreeEvery, agreement.Every)
 	}

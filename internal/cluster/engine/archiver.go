@@ -44,7 +44,7 @@ func (e *Engine) startArchiver() {
 		e.Tasks.Go(func(ctx context.Context) {
 			for pause := archiver.BusyInterval; retry.Sleep(ctx, pause); {
 				busy := task(pace.With(ctx, archiverBudget{e.Admission, e}))
-				pause = archiver.Interval
+				pause = e.ArchiveInterval
 				if busy {
 					pause = archiver.BusyInterval
 				}

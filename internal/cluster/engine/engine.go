@@ -43,6 +43,8 @@ type Config struct {
 	// RecordTurns keeps the running turns in a file, to detect events that crash the process.
 	RecordTurns              bool
 	TurnLimit, CheckInterval time.Duration
+	// ArchiveInterval is the pause of an idle archiver task.
+	ArchiveInterval time.Duration
 	// MinLookupTimeout is [lookup.Config.MinTimeout].
 	MinLookupTimeout time.Duration
 	// Machine is [replica.Config.Machine].
