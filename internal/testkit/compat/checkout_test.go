@@ -115,13 +115,17 @@ func (a *checkout) preview(n *fleet.Node) object {
 	return a.retry(n, appService+"PreviewEvent", request)["decision"].(object)
 }
 
-// awaitIdleTrainers waits until no app has a training scheduled or in progress.
-func (c *cluster) awaitIdleTrainers(n *fleet.Node) {
-	c.t.Helper()
-	testkit.SucceedsSoon(c.t, func() error {
-		pending := c.retry(n, "GrainService/ListReminders", object{"kind": "granary.learner"})["reminders"]
-		return expect(pending == nil, "trainings are due: %v", pending)
-	})
+// expectPreview compares a new decision with one of the old release. If a training was still due, the learnt model's
+// scores differ.
+func (a *checkout) expectPreview(n *fleet.Node, want object) {
+	a.t.Helper()
+	training := func(decision object) any { return decision["scores"].([]any)[0].(object)["training"] }
+	got := a.preview(n)
+	if training(got) != training(want) {
+		a.t.Log("the model has been trained again")
+		want = object{"outcome": want["outcome"], "rule": want["rule"], "row": want["row"]}
+	}
+	must(a.t, includesEach("preview", got, want))
 }
 
 // decideAll sends a payment for each way to decide, and returns them with their decisions. Their ids end in a suffix.
