@@ -37,7 +37,8 @@ func (r instant) Read(uint64, *actors.Read) error { return routing.ErrStopping }
 
 func (r instant) GiveUpRead(uint64, *actors.Read) {}
 
-func (r instant) Entries(_ context.Context, _ uint64, after routing.Place, _ uint64, _ int) ([]*entry.Reader, routing.Place, error) {
+func (r instant) Entries(_ context.Context, _ uint64, after routing.Place, _ uint64, _ int,
+) ([]*entry.Reader, routing.Place, error) {
 	return nil, after, routing.ErrStopping
 }
 
@@ -50,12 +51,13 @@ func batchesOf(n int, producer bool) [][]byte {
 	for range 10_000 / n {
 		req := &granaryv1.PublishStreamRequest{}
 		for range n {
-			payload, err := proto.Marshal(&accountv1.Charged{TransactionId: fmt.Sprintf("tx-%09d", next), Merchant: fmt.Sprintf("m%05d", next*7919%5000), AmountCents: int64(next%10_000) + 1})
+			payload, err := proto.Marshal(&accountv1.Charged{TransactionId: fmt.Sprintf("tx-%09d", next),
+				Merchant: fmt.Sprintf("m%05d", next*7919%5000), AmountCents: int64(next%10_000) + 1})
 			if err != nil {
 				panic(err)
 			}
 			e := &granaryv1.Event{
-				Grain: fmt.Sprintf("account/%010d", next*7919%10_000), Type: "Charged", Time: timestamppb.New(timestamppb.Now().AsTime()),
+				Grain: fmt.Sprintf("account/%010d", next*7919%10_000), Type: "Charged", Time: timestamppb.Now(),
 				Payload: &granaryv1.Event_Protobuf{Protobuf: payload},
 			}
 			if !producer {
