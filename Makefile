@@ -31,7 +31,7 @@ go_test  := go test -vet=off
 
 # One binary has all end-to-end tests that need other programs. `$(e2e) PATTERN` runs some of them.
 e2e_tags := deploy,dist,examples,feast,models,s3,sql
-e2e      := cd e2e && ../build/e2e.test -test.timeout=10m -test.run
+e2e      := cd e2e && "$(CURDIR)/build/e2e.test" -test.timeout=10m -test.run
 
 buf      := go tool -modfile=tools/buf.mod buf
 golangci := go tool -modfile=tools/lint.mod golangci-lint
@@ -158,7 +158,7 @@ build/dist:
 test-dist: build/dist build/e2e.test ## Build and test the archive and Debian package for this machine (needs Linux and dpkg-deb)
 	$(e2e) '^TestDist'
 
-compat := cd internal/testkit/compat && ../../../build/compat.test -test.timeout=35m -test.parallel=2
+compat := cd internal/testkit/compat && "$(CURDIR)/build/compat.test" -test.timeout=35m -test.parallel=2
 
 .PHONY: build/compat.test
 build/compat.test:
