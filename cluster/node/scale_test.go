@@ -21,7 +21,7 @@ var (
 	scaleRate   = flag.Int("scale-rate", 100, "calls a second in TestScale and TestRollingRestart")
 )
 
-// stream is an open loop of calls: one begins at each beat, however long those before it take.
+// stream is an open loop of calls: one begins at each beat, unless maxStreamCalls are in flight.
 type stream struct {
 	c      *three
 	events granaryv1.EventServiceClient
@@ -34,6 +34,9 @@ type stream struct {
 	mu     sync.Mutex
 	took   []time.Duration
 }
+
+// maxStreamCalls keeps a slow machine from piling up calls, whose retries would starve every cluster of the process.
+const maxStreamCalls = 32
 
 // grainsOfStream is how many grains the calls of a stream go to.
 const grainsOfStream = 200
@@ -53,13 +56,18 @@ func (c *three) flow(nodes ...int) *stream {
 	s.wg.Go(func() {
 		beat := time.NewTicker(time.Second / time.Duration(*scaleRate))
 		defer beat.Stop()
+		inFlight := make(chan struct{}, maxStreamCalls)
 		for i := 0; ; i++ {
 			select {
 			case <-s.stop:
 				return
 			case <-beat.C:
 			}
-			s.wg.Go(func() { s.call(i) })
+			inFlight <- struct{}{}
+			s.wg.Go(func() {
+				s.call(i)
+				<-inFlight
+			})
 		}
 	})
 	return s
