@@ -389,14 +389,14 @@ func patience() time.Duration {
 // TestGrowthStallsNobody: while shards go from one voter to three and change their leaders, callers notice next to nothing. A
 // replica that got a vote before its image would stop its shard until that has come.
 func TestGrowthStallsNobody(t *testing.T) {
-	c := newThree(t, 3, 32)
-	c.start(0, 1, 2)
+	c := foundedWith(t, 3, 32)
 	wait := c.callers(0, 8)
+	c.start(1, 2)
 	c.settled(3)
 	calls, longest := wait()
 	t.Logf("%d calls, the longest %v", calls, longest)
-	if longest > patience() {
-		t.Errorf("a call took %v", longest)
+	if calls == 0 || longest > patience() {
+		t.Errorf("the longest of %d calls took %v", calls, longest)
 	}
 }
 

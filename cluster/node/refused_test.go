@@ -133,9 +133,11 @@ func TestJoinsNeverForm(t *testing.T) {
 }
 
 // founded is a cluster of one, and room for others that join it.
-func founded(t *testing.T, nodes int) *three {
+func founded(t *testing.T, nodes int) *three { return foundedWith(t, nodes, 2) }
+
+func foundedWith(t *testing.T, nodes, shards int) *three {
 	t.Helper()
-	c := newThree(t, nodes, 2)
+	c := newThree(t, nodes, shards)
 	c.change = func(i int, o *ProcessOptions) {
 		o.Cluster.Seeds, o.Cluster.Expect, o.Version = c.gossip[:1], 0, "v0.5.2"
 		if i == 0 {
