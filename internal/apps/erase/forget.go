@@ -1,7 +1,6 @@
 package erase
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -188,8 +187,7 @@ func (f *forgetter) deliveries(ctx context.Context) (all []*pb.Delivery, _ error
 		if err != nil {
 			return nil, err
 		}
-		_, name, _ := plan.SplitKey(key)
-		born, ttl := targets[key].Born, cmp.Or(f.app.Active.Entity(name), f.app.Newest().Entity(name)).TtlMicros
+		born, ttl := targets[key].Born, f.app.TTL(key)
 		var merged aggregate.Builder
 		for _, q := range f.quotes[key] {
 			if born != 0 && q.arrived > deleted.Time && !eval.Predates(q.arrived, born, ttl) {
