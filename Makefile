@@ -34,7 +34,11 @@ e2e_tags := deploy,dist,examples,feast,models,s3,sql
 e2e      := cd e2e && "$(CURDIR)/build/e2e.test" -test.timeout=10m -test.run
 
 buf      := go tool -modfile=tools/buf.mod buf
-golangci := go tool -modfile=tools/lint.mod golangci-lint
+golangci := go tool -modfile=tools/lint.mod -n golangci-lint
+
+# In a workspace, the other modules share Granary's compiled packages even with -trimpath.
+modules   := . ./examples/ownkind ./loadtest/peers
+workspace := GOWORK="$(CURDIR)/build/go.work"
 
 first_build_notice := [ -e bin/granary ] || echo "The first build takes up to 7 minutes on 2 cores. Later ones take seconds."
 
@@ -65,11 +69,11 @@ demo-cluster: quick-build ## Run three nodes with sample traffic until Ctrl-C
 	bin/granary demo --nodes 3
 
 .PHONY: test
-test: ## Run the tests of PKG (all), except the long ones
+test: build/go.work ## Run the tests of PKG (all), except the long ones
 	scripts/test.sh short $(chosen_packages)
 ifeq ($(chosen_packages),)
 	$(go_test) ./loadtest/sim -run '^(TestSeeds|TestSeveralNodes)$$' -seed=1 -seeds=1
-	cd examples/ownkind && $(go_test) ./...
+	$(workspace) $(go_test) ./examples/ownkind/...
 endif
 
 .PHONY: test-long
@@ -196,14 +200,13 @@ check-generated: ## Check that the generated code is up to date
 	scripts/check-generated.sh
 
 .PHONY: lint
-lint: build/proto ## Run buf lint, gofmt, the line length check and golangci-lint
+lint: build/proto build/go.work ## Run buf lint, gofmt, the line length check and golangci-lint
 	$(buf) lint
 	@unformatted=$$(gofmt -l $$(git ls-files --cached --others --exclude-standard '*.go')); \
 	  if [ -n "$$unformatted" ]; then echo "these files are not formatted; run gofmt -w on them:"; echo "$$unformatted"; exit 1; fi
 	scripts/line-length.sh
-	cd examples/ownkind && go vet ./...
-	$(golangci) run --allow-serial-runners --build-tags compat,$(e2e_tags) ./...
-	lint=$$($(subst go tool,go tool -n,$(golangci))) && cd loadtest/peers && $$lint run --allow-serial-runners
+	lint=$$($(golangci)) && $(workspace) $$lint run --allow-serial-runners --build-tags compat,$(e2e_tags) \
+	  $(addsuffix /...,$(modules))
 
 .PHONY: portable-math
 portable-math: ## Check that the built-in kinds compute the same on every CPU
@@ -254,16 +257,16 @@ bench: ## Run the benchmarks of PKG (all) COUNT (5) times
 
 # The harness is a module of its own, so that Granary does not depend on the peers' drivers.
 .PHONY: build/peers
-build/peers:
-	go build -C loadtest/peers -o ../../$@ .
+build/peers: build/go.work
+	$(workspace) go build -o $@ ./loadtest/peers
 
 .PHONY: bench-peers
 bench-peers: build build/peers ## Compare with Redis, PostgreSQL and the bare pipeline (needs both and Linux; ARGS=-help)
 	build/peers $(ARGS)
 
 .PHONY: test-peers
-test-peers: quick-build ## Test the benchmark's harness, also against the real servers (needs the same)
-	cd loadtest/peers && $(go_test) . -args -granary $(CURDIR)/bin/granary
+test-peers: quick-build build/go.work ## Test the benchmark's harness, also against the real servers (needs the same)
+	$(workspace) $(go_test) ./loadtest/peers -args -granary $(CURDIR)/bin/granary
 
 .PHONY: smoke-peers
 smoke-peers: quick-build build/peers ## Run some of the benchmark's workloads briefly (needs the same)
@@ -298,6 +301,9 @@ generate: build/proto ## Generate Go code from the .proto files
 build/proto: tools/renderproto.go tools/gen.mod
 	go run -modfile=tools/gen.mod tools/renderproto.go $@
 	@touch $@
+
+build/go.work: go.mod
+	@mkdir -p build && rm -f $@ && cd build && go work init $(addprefix ../,$(modules))
 
 .PHONY: clean
 clean: ## Remove build output
