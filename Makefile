@@ -38,7 +38,7 @@ golangci := go tool -modfile=tools/lint.mod -n golangci-lint
 
 # In a workspace, the other modules share Granary's compiled packages even with -trimpath.
 modules   := . ./examples/ownkind ./loadtest/peers
-workspace := GOWORK="$(CURDIR)/build/go.work"
+workspace := GOWORK="$(CURDIR)/build/modules.work"
 
 first_build_notice := [ -e bin/granary ] || echo "The first build takes up to 7 minutes on 2 cores. Later ones take seconds."
 
@@ -69,7 +69,7 @@ demo-cluster: quick-build ## Run three nodes with sample traffic until Ctrl-C
 	bin/granary demo --nodes 3
 
 .PHONY: test
-test: build/go.work ## Run the tests of PKG (all), except the long ones
+test: build/modules.work ## Run the tests of PKG (all), except the long ones
 	scripts/test.sh short $(chosen_packages)
 ifeq ($(chosen_packages),)
 	$(go_test) ./loadtest/sim -run '^(TestSeeds|TestSeveralNodes)$$' -seed=1 -seeds=1
@@ -200,7 +200,7 @@ check-generated: ## Check that the generated code is up to date
 	scripts/check-generated.sh
 
 .PHONY: lint
-lint: build/proto build/go.work ## Run buf lint, gofmt, the line length check and golangci-lint
+lint: build/proto build/modules.work ## Run buf lint, gofmt, the line length check and golangci-lint
 	$(buf) lint
 	@unformatted=$$(gofmt -l $$(git ls-files --cached --others --exclude-standard '*.go')); \
 	  if [ -n "$$unformatted" ]; then echo "these files are not formatted; run gofmt -w on them:"; echo "$$unformatted"; exit 1; fi
@@ -257,7 +257,7 @@ bench: ## Run the benchmarks of PKG (all) COUNT (5) times
 
 # The harness is a module of its own, so that Granary does not depend on the peers' drivers.
 .PHONY: build/peers
-build/peers: build/go.work
+build/peers: build/modules.work
 	$(workspace) go build -o $@ ./loadtest/peers
 
 .PHONY: bench-peers
@@ -265,7 +265,7 @@ bench-peers: build build/peers ## Compare with Redis, PostgreSQL and the bare pi
 	build/peers $(ARGS)
 
 .PHONY: test-peers
-test-peers: quick-build build/go.work ## Test the benchmark's harness, also against the real servers (needs the same)
+test-peers: quick-build build/modules.work ## Test the benchmark's harness, also against the real servers (needs the same)
 	$(workspace) $(go_test) ./loadtest/peers -args -granary $(CURDIR)/bin/granary
 
 .PHONY: smoke-peers
@@ -302,8 +302,9 @@ build/proto: tools/renderproto.go tools/gen.mod
 	go run -modfile=tools/gen.mod tools/renderproto.go $@
 	@touch $@
 
-build/go.work: go.mod
-	@mkdir -p build && rm -f $@ && cd build && go work init $(addprefix ../,$(modules))
+# As go.work, it would also apply to the released sources that the compatibility tests extract below it.
+build/modules.work: go.mod
+	@mkdir -p build && rm -f $@ && $(workspace) go work init $(modules)
 
 .PHONY: clean
 clean: ## Remove build output
