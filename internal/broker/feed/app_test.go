@@ -340,7 +340,7 @@ func TestAppSubscriptionWaitsForTheUpgrade(t *testing.T) {
 		}
 		return 0
 	})
-	b := broker.New(catalog, nil, shardcall.SystemClock{}).Ingest
+	b := broker.New(catalog, nil, shardcall.SystemClock{})
 	b.Apps = apps.New(catalog, nil, shardcall.SystemClock{}).Ingest
 	_, err := b.CreateSubscription(t.Context(), &pb.CreateSubscriptionRequest{Subscription: toApp("t", "shop", "order")})
 	if err == nil || answer.Of(err).Reason != answer.UpgradePending {
