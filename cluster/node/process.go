@@ -142,7 +142,10 @@ func (p *Process) newGateway(o *ProcessOptions, registry *prometheus.Registry) *
 	g.UnaryInterceptors, g.Connectors = o.UnaryInterceptors, o.Connectors
 	g.TrustedOrigins, g.TurnLimit = o.TrustedOrigins, o.TurnLimit
 	if o.Metrics {
-		registry.MustRegister(o.Cluster.TLS, collectors.NewGoCollector(),
+		build := prometheus.NewGauge(prometheus.GaugeOpts{Name: "granary_build_info",
+			Help: "Always 1, with the release of this node.", ConstLabels: prometheus.Labels{"version": o.Version}})
+		build.Set(1)
+		registry.MustRegister(build, o.Cluster.TLS, collectors.NewGoCollector(),
 			collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 		g.Metrics, g.MetricsHandler = registry, promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
 	}

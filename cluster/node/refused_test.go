@@ -204,6 +204,7 @@ func TestRefusedBinaries(t *testing.T) {
 	if got := members(c.procs[0].node); len(got) != 2 || got[1].Version != "v0.6.0" {
 		t.Errorf("members %+v", got)
 	}
+	c.told(0, "the nodes run different releases")
 }
 
 // members are those of the cluster as a node's table has them.

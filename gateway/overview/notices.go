@@ -37,6 +37,18 @@ func (v *View) notices() (text string) {
 	}
 	if v.PendingUpgrade != "" {
 		text += "; inactive until every node is upgraded: " + v.PendingUpgrade
+	} else if v.hasMixedReleases() {
+		text += "; the nodes run different releases (see granary node ls)"
 	}
 	return text
+}
+
+func (v *View) hasMixedReleases() bool {
+	releases := map[string]bool{}
+	for _, n := range v.Nodes {
+		if n.Version != "" {
+			releases[n.Version] = true
+		}
+	}
+	return len(releases) > 1
 }

@@ -58,8 +58,8 @@ func printRetraction(a *cli.App, event string, r *appv1.RetractEventsResponse) e
 	if err != nil || len(r.Unknown) == 0 {
 		return err
 	}
-	return cli.Fail("check the ids; an event that arrives later will count", "app retract: no stored %s has the id %s",
-		event, cli.Plain(tabular.List(r.Unknown)))
+	const hint = "check the ids; if the event declares no id, give its decision's; an event that arrives later will count"
+	return cli.Fail(hint, "app retract: no stored %s has the id %s", event, cli.Plain(tabular.List(r.Unknown)))
 }
 
 // RetractedText reports the numbers of events that were retracted now and before.
