@@ -22,8 +22,10 @@ no_race='TestLargeEntries|TestLargeStateThroughEveryNode|TestPendingRemindersAre
 no_race+='|TestQuarantine|TestQuickStart|Test.*Page'
 
 # Granary's own code gets every check. Dependencies skip the pointer checks, and the inner loops of SQLite and of
-# compression are not instrumented.
+# compression are not instrumented. swiss needs the checks: without them its go:nocheckptr function is inlined into
+# checked code, which then crashes.
 race_flags=(-race '-gcflags=all=-dwarf=false -d=checkptr=0' '-gcflags=github.com/granary-dev/granary/...=-dwarf=false'
+	'-gcflags=github.com/cockroachdb/swiss=-dwarf=false'
 	'-gcflags=github.com/ncruces/go-sqlite3-wasm/...=-dwarf=false -race=false'
 	'-gcflags=github.com/klauspost/compress/...=-dwarf=false -race=false')
 
