@@ -61,7 +61,7 @@ quietly "$binary" app init --template card-fraud --dir cards
 show sed -n '/^entities:/,/otherwise: approve/p' cards/app.yaml
 show granary app apply cards/app.yaml
 
-step "It learns from a month of simulated payments"
+step "It learns from a month of simulated payments. Each row becomes two events: the payment and its label"
 awk -v now="$now" -f cards/payments.awk >payments.csv
 show granary import app cards payment payments.csv --history --label-delay 1d
 
@@ -72,12 +72,13 @@ show granary app send cards payment "$payment" --wait | tee decision.txt
 grep -q 'decline.*model' decision.txt
 
 step "A chargeback for a payment that looked normal raises the risk of its device"
-quietly granary app send cards payment '{"id":"book","card":"c42","shop":"s1","device":"phone-42","cents":6000}' --wait
+show granary app send cards payment '{"id":"book","card":"c42","shop":"s1","device":"phone-42","cents":6000}' --wait
+show granary app get cards device phone-42
 show granary app send cards chargeback '{"payment":"book"}' --wait
 await '"risk": *0\.[0-9]' granary app get cards device phone-42 -o json
 show granary app get cards device phone-42
 
-step "Your own logic: an app approves each payment of a device that tries one card after another"
+step "An app with a gap: it counts only per card, so it approves a device that tries one card after another"
 cat >app.yaml <<'YAML'
 app: shop
 edition: 2
@@ -91,11 +92,12 @@ decide:
       - {name: burst, when: card.tries >= 5, then: decline}
 YAML
 show cat app.yaml
-show granary app apply app.yaml >/dev/null
+show granary app apply app.yaml
 pay() { show granary app send shop payment '{"card":"'$1'","device":"laptop","cents":100}'; }
-for card in a b; do pay $card >/dev/null; done
-pay c | tee decision.txt
-grep -q approve decision.txt
+for card in a b c; do
+	pay $card | tee decision.txt
+	grep -q approve decision.txt
+done
 
 step "Add a feature and a rule while the node runs. The feature is filled from the stored payments"
 sed -i.old 's/^entities:/&\
