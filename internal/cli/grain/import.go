@@ -28,8 +28,9 @@ FILE is CSV, TSV, JSON, JSON Lines, xlsx or Parquet, plain, gzip or ZIP; - is st
 checked before anything is sent, in time order. Rows that the cluster has already imported are skipped, so it is safe
 to run the command again.
 
-JSON output: importId, file, part, otherParts, dryRun, columns, ignoredColumns, first, last, firstRows, totals; in
-rows: rows, duplicates, invalid, skipped, filtered, unpaid, unpaidBy; in events: published, alreadyImported, refused.`
+JSON output: importId, file, part, otherParts, dryRun, columns, ignoredColumns, first, last, firstRows, totals. The
+members rows, duplicates, invalid, skipped, filtered, unpaid and unpaidBy count rows; published, alreadyImported and
+refused count events.`
 
 // ImportCommand is `granary import`.
 func ImportCommand(a *cli.App) *cobra.Command {
