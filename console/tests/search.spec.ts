@@ -158,3 +158,24 @@ test('an entity whose key was changed is found and drawn', async ({ page, demo }
   await panel(page, 'Recent events').getByRole('link', { name: 'r-ann' }).click();
   await expect(panel(page, 'Neighbourhood').getByRole('link')).toHaveText(['ann', 'r-device', 'bob']);
 });
+
+test('a renamed entity is found with its earlier events', async ({ page, demo }) => {
+  const app = 'renamed';
+  await apply(demo.client, app);
+  await send(demo.client, app, 'payment', [{ id: 'r-1', card: 'r-card', device: 'r-device', cents: 50 }]);
+  await demo.client.call('app.v1.AppService/ApplyApp', { source: source(app).replace('  card: {', '  wallet: {') });
+
+  await page.goto('subscriptions');
+  await search(page, 'r-card');
+  await expect(heading(page)).toHaveText(/renamed\/\s*wallet\s*\/r-card/);
+  await expect(page.getByRole('link', { name: 'r-1' }).first()).toBeVisible();
+
+  await page.goto(url('app', { name: app, tab: 'entities', entity: 'wallet' }));
+  await page.getByRole('link', { name: 'r-card' }).click();
+  await expect(page).toHaveURL(/entity=wallet/);
+
+  await page.goto(url('grain', { name: `granary.entity/${app}/card/r-card` }));
+  await page.getByRole('link', { name: 'Entity page' }).click();
+  await expect(page).toHaveURL(/entity=wallet/);
+  await expect(page.getByRole('alert')).toHaveCount(0);
+});

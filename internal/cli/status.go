@@ -70,6 +70,8 @@ var ReasonHints = map[string]string{
 	"UNKNOWN_TRAINING":      "list the trainings with: granary app models APP",
 	"UNKNOWN_VERSION":       "list the versions with: granary app history APP",
 	"VERSION_CONFLICT":      "see what changed with: granary app history APP",
+	"KEYS_LISTED":           "list the keys with: granary app lists APP",
+	"KEY_CHANGING":          "see the backfill's progress with: granary app show APP",
 	"UNKNOWN_EVENT":         appHint,
 	"UNKNOWN_ENTITY":        appHint,
 	"UNKNOWN_LIST":          appHint,

@@ -47,6 +47,8 @@ export interface EntitySpec {
   roles?: { name: string; key: Field[] }[];
   features?: Feature[];
   generation?: number;
+  /** The name in its grain keys, if it was renamed. */
+  storedAs?: string;
 }
 
 export interface ListSpec {
@@ -125,8 +127,13 @@ export async function readableApps(signal: AbortSignal) {
 export const decisionLink = (app: string, event: string, id: string) => link('decision', { app, event, id });
 
 export const entityKind = 'granary.entity';
-export const entityGrain = (app: string, entity: string, key: string, generation = 0) =>
-  `${entityKind}/${app}/${entity}${generation ? `@${generation}` : ''}/${key}`;
+export type StoredEntity = Pick<EntitySpec, 'name' | 'generation' | 'storedAs'>;
+export const entityGrain = (app: string, { name, generation, storedAs = name }: StoredEntity, key: string) =>
+  `${entityKind}/${app}/${storedAs}${generation ? `@${generation}` : ''}/${key}`;
+
+/** Returns the entity that has a name in its grain keys. */
+export const entityStoredAs = ({ entities = [] }: Spec, stored?: string) =>
+  entities.find(({ name, storedAs = name }) => storedAs === stored);
 
 /** Splits the key of an entity's grain, without its generation. */
 export function splitEntity(grainKey: string) {

@@ -42,6 +42,11 @@ var (
 	LongerBlocks    = Capability{app.ListsKind, 3}    // a block is shortened only on request
 )
 
+// Capabilities of release 0.6.0.
+var (
+	Lineage = Capability{app.RegistryKind, 2} // grains, owners and blocks follow a renamed or rekeyed entity
+)
+
 // ActiveIn reports whether every node of a cluster has the capability.
 func (c Capability) ActiveIn(catalog *grains.Catalog) bool {
 	kind, ok := catalog.Kind(c.kind)

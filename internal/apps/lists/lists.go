@@ -68,6 +68,12 @@ func (s *Service) Change(ctx context.Context, req *appv1.ChangeListsRequest) (*a
 	if unknown != nil && a.Pending != nil {
 		parse, unknown = a.Pending.ListKeyParser(req.Name)
 	}
+	change.Name = a.ListScope(req.Name)
+	if !change.Remove && a.Pending != nil && slices.Contains(a.Active.ScopesLostIn(a.Pending), change.Name) {
+		return nil, &answer.Refusal{Code: codes.FailedPrecondition, Reason: registry.KeyChanging, Message: fmt.Sprintf(
+			"version %d would no longer match these keys of %s; list another field, or repeat this once that version "+
+				"is active", a.Pending.Number, req.Name)}
+	}
 	if unknown != nil {
 		lists, err := s.builtInLists(ctx, req.App)
 		if err != nil {
@@ -123,9 +129,9 @@ func unknownList(cause error) error {
 	return answer.InvalidCode(codes.NotFound, UnknownList, "name", "%v", cause)
 }
 
-// listChange returns the change without its keys.
+// listChange returns the change without its scope and keys.
 func (s *Service) listChange(req *appv1.ChangeListsRequest) (*pb.ChangeLists, error) {
-	change := &pb.ChangeLists{Name: req.Name, Remove: req.Action == appv1.ListAction_LIST_ACTION_UNLIST,
+	change := &pb.ChangeLists{Remove: req.Action == appv1.ListAction_LIST_ACTION_UNLIST,
 		Blocked: req.Action == appv1.ListAction_LIST_ACTION_BLOCK,
 		Shorten: req.Shorten && capability.LongerBlocks.ActiveIn(s.grains.Catalog)}
 	switch d := req.Duration.AsDuration(); {
@@ -155,15 +161,23 @@ func (s *Service) Entries(ctx context.Context, req *appv1.GetListsRequest, after
 	if err != nil {
 		return nil, err
 	}
-	if req.Name != "" && !lists.Has(req.Name) {
+	scope := a.ListScope(req.Name)
+	if req.Name != "" && !lists.Has(scope) {
 		if _, err := a.Active.ListKeyParser(req.Name); err != nil {
 			return nil, unknownList(err)
 		}
 	}
 	var entries []table.Entry
+	names := map[string]string{}
 	for e := range lists.Entries() {
-		follows := byNameAndKey(e, table.Entry{Scope: after.Name, Key: after.Key}) > 0
-		if follows && (req.Name == "" || e.Scope == req.Name) && strings.HasPrefix(e.Key, req.KeyPrefix) {
+		if req.Name != "" && e.Scope != scope || !strings.HasPrefix(e.Key, req.KeyPrefix) {
+			continue
+		}
+		if names[e.Scope] == "" {
+			names[e.Scope] = a.ListName(e.Scope)
+		}
+		e.Scope = names[e.Scope]
+		if byNameAndKey(e, table.Entry{Scope: after.Name, Key: after.Key}) > 0 {
 			entries = append(entries, e)
 		}
 	}

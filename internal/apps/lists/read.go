@@ -3,6 +3,7 @@ package lists
 import (
 	"cmp"
 	"context"
+	"strings"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
@@ -99,6 +100,23 @@ type namedList struct {
 	deletions uint32
 	// undeclared is the error for adding rows, if the app no longer has the list.
 	undeclared error
+	// scopes is nil unless the list is built in.
+	scopes *plan.App
+}
+
+// withScope converts the NAME of a built-in list's NAME/KEY.
+func (l *namedList) withScope(key string, convert func(*plan.App, string) string) string {
+	name, rest, ok := strings.Cut(key, "/")
+	if l.scopes == nil || !ok {
+		return key
+	}
+	return convert(l.scopes, name) + "/" + rest
+}
+
+func (l *namedList) formatRow(row table.Row) *appv1.ListRow {
+	formatted := l.Format(row)
+	formatted.Key = l.withScope(formatted.Key, (*plan.App).ListName)
+	return formatted
 }
 
 func (s *Service) openList(ctx context.Context, appName, name string) (*namedList, error) {
@@ -114,7 +132,7 @@ func (s *Service) openList(ctx context.Context, appName, name string) (*namedLis
 	l.state = table.Named(l.all, name)
 	declared := cmp.Or(spec.Find(a.Newest().Spec.Lists, name), spec.Find(a.Active.Spec.Lists, name))
 	if table.IsBuiltIn(name) {
-		declared = table.BuiltInSpec(name)
+		declared, l.scopes = table.BuiltInSpec(name), a.App
 		l.state = table.BuiltInAt(l.all, s.apps.Now().UnixMicro()).Unexpired(name)
 	}
 	if declared == nil {
@@ -157,8 +175,8 @@ func (s *Service) Rows(ctx context.Context, req *appv1.GetListRowsRequest, curso
 		if l.Stored.Cidr && !table.IsAddress(req.Find) {
 			return nil, "", answer.Invalid(InvalidList, "find", "is not an address or a range such as 203.0.113.0/24")
 		}
-		if row, found := t.Find(req.Find); found {
-			res.Rows = append(res.Rows, l.Format(row))
+		if row, found := t.Find(l.withScope(req.Find, (*plan.App).ListScope)); found {
+			res.Rows = append(res.Rows, l.formatRow(row))
 		}
 		return res, "", nil
 	}
@@ -166,7 +184,7 @@ func (s *Service) Rows(ctx context.Context, req *appv1.GetListRowsRequest, curso
 		if len(res.Rows) == limit {
 			return res, cursor, nil
 		}
-		res.Rows = append(res.Rows, l.Format(row))
+		res.Rows = append(res.Rows, l.formatRow(row))
 		cursor = row.Key
 	}
 	return res, "", nil

@@ -27,10 +27,12 @@ type Invariants struct {
 	Owner bool
 	// Cases says that each event with an id opens its case, or counts there as a repeat.
 	Cases bool
+	// Labelling says that each event is stored with one of today's owners, or else under the id that it labels.
+	Labelling bool
 }
 
 // storageRules has the definitions behind [Invariants]. One is empty if it is absent, or if two versions differ in it.
-type storageRules struct{ time, id, owner, cases string }
+type storageRules struct{ time, id, owner, cases, labelling string }
 
 // versionSummary covers the versions of an app from the first to last. It is immutable.
 type versionSummary struct {
@@ -63,40 +65,44 @@ func (s *Service) summarizeVersions(ctx context.Context, a *registry.App) (*vers
 		if err := e.UnmarshalVT(records[0].Payload); err != nil {
 			return nil, err
 		}
-		sum = sum.with(e.Spec)
+		sum = sum.with(e.Spec, e.Owners)
 		s.versions.Put(name, sum, 1)
 	}
 	return sum, nil
 }
 
 // with adds the next version. That may have inherited its owners from an earlier one than the last, which makes no
-// difference while all have the same first owner.
-func (s *versionSummary) with(file *appv1.Spec) *versionSummary {
+// difference while all have the same first owner. Earlier releases did not journal the owners.
+func (s *versionSummary) with(file *appv1.Spec, owners []*appv1.Ownership) *versionSummary {
 	before := &pb.App{}
 	if s.last != nil {
 		before.Active = &pb.Version{Spec: s.last.Spec, Owners: s.last.Owners}
 	}
 	v := plan.Resolve(before, file, 1).Version
 	v.Number = s.last.GetNumber() + 1
+	if len(owners) > 0 {
+		v.Owners = owners
+	}
 	next := &versionSummary{created: s.created, last: v, events: map[string]storageRules{},
 		expiring: s.expiring, owning: s.owning}
 	for _, e := range file.Entities {
 		if e.TtlMicros != 0 {
-			next.expiring = withName(next.expiring, e.Name)
+			next.expiring = withName(next.expiring, plan.GrainName(e))
 		}
 	}
 	for _, o := range v.Owners {
 		for _, role := range o.Entities {
-			next.owning = withName(next.owning, spec.EntityOf(file, role).Name)
+			next.owning = withName(next.owning, plan.GrainName(spec.EntityOf(file, role)))
 		}
 	}
 	next.readings = addReadings(s.readings, file)
 	maps.Copy(next.events, s.events)
 	for i, event := range file.Events {
-		rules := storageRulesOf(file, event, v.Owners[i].Entities)
+		rules := storageRulesOf(file, event, v.Owners[i])
 		if earlier, ok := s.events[event.Name]; ok {
 			rules = storageRules{ifEqual(earlier.time, rules.time), ifEqual(earlier.id, rules.id),
-				ifEqual(earlier.owner, rules.owner), ifEqual(earlier.cases, rules.cases)}
+				ifEqual(earlier.owner, rules.owner), ifEqual(earlier.cases, rules.cases),
+				ifEqual(earlier.labelling, rules.labelling)}
 		}
 		if s.last != nil && spec.Index(s.last.Spec.Events, event.Name) < 0 {
 			rules.cases = "" // nothing decides on an event that only the pending version declares
@@ -124,7 +130,14 @@ func ifEqual(a, b string) string {
 	return a
 }
 
-func storageRulesOf(file *appv1.Spec, event *appv1.EventSpec, owners []string) (rules storageRules) {
+func storageRulesOf(file *appv1.Spec, event *appv1.EventSpec, ownership *appv1.Ownership) (rules storageRules) {
+	owners := ownership.GetEntities()
+	if ownership.GetOf() != "" {
+		rules.labelling = ownership.Of + " " + fieldDefinitions(file, event, spec.Find(event.Fields, ownership.By))
+		for _, role := range owners {
+			rules.labelling += " " + plan.GrainName(spec.EntityOf(file, role))
+		}
+	}
 	if event.Time != "" && !event.Implicit { // a review sends its verdict without an event time
 		rules.time = fieldDefinitions(file, event, spec.Find(event.Fields, event.Time))
 	}
@@ -134,7 +147,7 @@ func storageRulesOf(file *appv1.Spec, event *appv1.EventSpec, owners []string) (
 	if len(owners) > 0 {
 		entity := spec.EntityOf(file, owners[0])
 		role := spec.Find(spec.RolesOf(entity), owners[0])
-		rules.owner = entity.Name + " " + role.Name + " " + fieldDefinitions(file, event, role.Key...)
+		rules.owner = plan.GrainName(entity) + " " + fieldDefinitions(file, event, role.Key...)
 	}
 	// A case does not count a merely labelled event as a repeat of a decided or ranked one.
 	switch {

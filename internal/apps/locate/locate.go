@@ -78,8 +78,10 @@ func (s *Service) NewLocator(ctx context.Context, known *registry.App, e *plan.E
 	l.Invariants = Invariants{
 		Time:  rules.time != "",
 		ID:    rules.id != "",
-		Owner: rules.owner != "" && owner != nil && len(plan.GenerationsOf(a.State, owner.Name)) == 1,
+		Owner: rules.owner != "" && owner != nil && len(plan.GenerationsOf(a.State, owner.GrainName())) == 1,
 		Cases: rules.cases != "" && a.Active.Event(e.Name) != nil,
+
+		Labelling: rules.labelling != "",
 	}
 	return l, nil
 }

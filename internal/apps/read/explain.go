@@ -28,7 +28,6 @@ import (
 // Error reasons of explanations.
 const (
 	InvalidID       = "INVALID_ID"
-	AmbiguousID     = "AMBIGUOUS_ID"
 	UnknownDecision = "UNKNOWN_DECISION"
 )
 
@@ -77,7 +76,7 @@ func (s *Service) FindCase(ctx context.Context, req *appv1.ExplainDecisionReques
 	case len(opened) == 0:
 		return nil, nil, errNoDecision(a, req, cases)
 	case len(opened) > 1:
-		return nil, nil, answer.Invalid(AmbiguousID, "event", "is needed, because the id is that of %s",
+		return nil, nil, answer.Invalid(registry.AmbiguousID, "event", "is needed, because the id is that of %s",
 			strings.Join(opened, " and "))
 	}
 	return a, cases[opened[0]], nil

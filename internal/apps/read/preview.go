@@ -69,7 +69,7 @@ func (s *Service) readTargets(ctx context.Context, a *registry.App, event *plan.
 		if key := keys[i]; key != "" {
 			read := &pb.ReadRequest{Keys: []string{key}, Queries: t.QueriesFor(false), At: at, Now: at == now,
 				Arrived: now}
-			waits[i] = s.startRead(a.Layout(t.Name), read)
+			waits[i] = s.startRead(a.Layout(t.GrainName()), read)
 		}
 	}
 	store := previewStore{}

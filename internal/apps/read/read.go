@@ -110,7 +110,7 @@ func (s *Service) DatedFeatures(ctx context.Context, req *appv1.GetFeaturesReque
 				return 0, answer.Invalid(registry.InvalidKey, fmt.Sprintf("keys[%d]", i), "%v", err)
 			}
 		}
-		found, err := s.startRead(a.Layout(entity.Name), read)(ctx)
+		found, err := s.startRead(a.Layout(entity.GrainName()), read)(ctx)
 		res.Version, res.Rows, newest = a.Active.Number, found.GetRows(), found.GetNewest()
 		return found.GetRevision(), err
 	})

@@ -20,10 +20,14 @@ const (
 	UnknownFeature = "UNKNOWN_FEATURE"
 	AppDeleting    = "APP_DELETING"
 	TooManyApps    = "TOO_MANY_APPS"
+	// AmbiguousID refuses an id that several events have.
+	AmbiguousID = "AMBIGUOUS_ID"
 	// VersionConflict refuses an apply whose expected version is not the newest.
 	VersionConflict = "VERSION_CONFLICT"
 	// KeyChanging refuses a deletion while the pending version changes the entity's key.
 	KeyChanging = "KEY_CHANGING"
+	// KeysListed refuses a version in which blocked or allowed keys would lose their effect.
+	KeysListed = "KEYS_LISTED"
 )
 
 // Limits of a request and of a cluster.

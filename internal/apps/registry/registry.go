@@ -230,6 +230,11 @@ func (a *App) FirstOwner(e *plan.Event) *plan.Target {
 	return nil
 }
 
+// MayRememberEarlierVersion reports whether owners may still know the id of an event that an earlier version accepted.
+func (a *App) MayRememberEarlierVersion(now int64) bool {
+	return a.Newest().Number > 1 && plan.RemembersIDs(a.State.Changed, now)
+}
+
 // FillsLabels reports whether an app's backfill has labels to send to cases.
 func (a *App) FillsLabels() bool {
 	return slices.ContainsFunc(a.State.Pending.GetLabels(),

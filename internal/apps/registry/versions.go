@@ -47,8 +47,12 @@ func (r *Registry) Apply(ctx context.Context, f *File, dryRun bool, author strin
 	if err := r.checkPins(ctx, a.State.Active, resolved.Version); err != nil {
 		return nil, err
 	}
+	risks, err := r.checkListed(ctx, a, resolved.Version)
+	if err != nil {
+		return nil, err
+	}
 	res.Changes = plan.Changes(a.State.Active.GetSpec(), resolved)
-	risks := plan.OutcomeRisks(app.Newest(a.State).GetSpec(), parsed)
+	risks = append(risks, plan.OutcomeRisks(app.Newest(a.State).GetSpec(), parsed)...)
 	res.Warnings, res.Risky = slices.Concat(f.warnings, plan.Warnings(a.State, resolved), risks), len(risks) > 0
 	res.Warnings = append(res.Warnings, plan.ExperimentWarnings(a.State.Active.GetSpec(), e.Spec)...)
 	if res.Unchanged && e.Salt != nil {
@@ -99,8 +103,15 @@ func applyEvent(catalog *grains.Catalog, state *pb.App, f *File) (*pb.Apply, err
 	}
 	e := &pb.Apply{Source: f.Source, Spec: f.Spec, Message: f.Message, ExpectedVersion: f.Replaces,
 		SeparateKeys: capability.KeyGenerations.ActiveIn(catalog), DateTables: capability.TableDates.ActiveIn(catalog)}
+	continued := plan.WithLineage(state, f.Spec)
+	isRenamed := func(entity *appv1.EntitySpec) bool { return entity.StoredAs != "" }
+	if capability.Lineage.ActiveIn(catalog) {
+		e.Spec, e.Owners = continued, plan.NextOwners(state, continued)
+	} else if slices.ContainsFunc(continued.Entities, isRenamed) {
+		return nil, shardcall.UpgradePending()
+	}
 	if capability.Experiments.ActiveIn(catalog) {
-		e.Spec = plan.WithExperiments(state, f.Spec)
+		e.Spec = plan.WithExperiments(state, e.Spec)
 	}
 	if capability.HoldoutSalt.ActiveIn(catalog) && plan.HasHoldout(f.Spec) && app.Newest(state).GetSalt() == nil {
 		e.Salt = []byte(rand.Text())

@@ -85,7 +85,7 @@ func indexVersion(v *plan.Version) uint64 {
 	used := &appv1.Spec{Edition: v.Spec.Edition, Events: v.Spec.Events}
 	for _, e := range v.Spec.Entities {
 		used.Entities = append(used.Entities,
-			&appv1.EntitySpec{Name: e.Name, Key: e.Key, Roles: e.Roles, Generation: e.Generation})
+			&appv1.EntitySpec{Name: e.Name, Key: e.Key, Roles: e.Roles, Generation: e.Generation, StoredAs: e.StoredAs})
 	}
 	for _, d := range v.Spec.Decide {
 		used.Decide = append(used.Decide, &appv1.DecideSpec{Name: d.Name, Amount: d.Amount})

@@ -98,7 +98,7 @@ func (c *computation) addPairs(pairs []*pb.Delivery, o order, u use) (err error)
 	for _, d := range pairs {
 		key := c.itemKey(d.Key)
 		_, name, _ := plan.SplitKey(key)
-		index := slices.IndexFunc(c.entities, func(e *entity) bool { return e.name == name })
+		index := slices.IndexFunc(c.entities, func(e *entity) bool { return e.roles[0].GrainName() == name })
 		if ttl := c.entities[index].roles[0].TtlMicros; ttl != 0 {
 			c.record = contact{o.arrived, o.arrived, ttl, false, true}.appendTo(c.record[:0].Text(key))
 			err = cmp.Or(err, c.byKey.Add(c.record))

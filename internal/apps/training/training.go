@@ -253,7 +253,7 @@ func (c *computation) close() {
 
 // addEntity adds an entity if one of its columns is needed. Several roles also need their keys, to tell them apart.
 func (c *computation) addEntity(declared *plan.Entity, needed []bool) {
-	e := &entity{name: declared.Name, layout: c.App.Layout(declared.Name)}
+	e := &entity{name: declared.Name, layout: c.App.Layout(declared.GrainName())}
 	e.roles = slices.DeleteFunc(slices.Clone(c.Event.Targets), func(t *plan.Target) bool { return t.Name != e.name })
 	for i, query := range declared.Queries {
 		if !slices.ContainsFunc(e.roles, func(t *plan.Target) bool { return needed[t.FirstColumn+i] }) {

@@ -21,19 +21,32 @@ func ExpiredWithOwners(s *pb.App, v *pb.Version, series *pb.SeriesSpec, now int6
 		own = entity.Name
 	}
 	before := s.ExpiredBefore
-	for _, o := range s.Active.Owners {
-		// An event that reaches the entity is never stored by a later owner, and a key loses its own events anyway.
-		for i := 0; o.Event == event && i < len(o.Entities) && o.Entities[i] != own; i++ {
-			before = max(before, idleBefore(s, ttlOf(s.Active, o.Entities[i]), now))
-		}
+	for _, role := range ownersBefore(s.Active, event, own) {
+		before = max(before, idleBefore(s, ttlOf(s.Active, role), now))
 	}
 	return before
 }
 
+// ownersBefore returns the roles whose expiry may delete an event that reaches another role. That event is never
+// stored by a later owner, and a key loses its own events anyway.
+func ownersBefore(v *pb.Version, event, role string) []string {
+	for _, o := range v.Owners {
+		if o.Event != event {
+			continue
+		}
+		if i := slices.Index(o.Entities, role); i >= 0 {
+			return o.Entities[:i]
+		}
+		return slices.Concat(o.Entities, ownersBefore(v, o.Of, ""))
+	}
+	return nil
+}
+
 // hasNewGrains reports whether an entity of a version is not in the active one, or in another generation.
 func hasNewGrains(s *pb.App, v *pb.Version, entity string) bool {
-	active := spec.Find(s.Active.Spec.Entities, entity)
-	return active == nil || active.Generation != spec.Find(v.Spec.Entities, entity).Generation
+	next := spec.Find(v.Spec.Entities, entity)
+	active := plan.FindByGrainName(s.Active.Spec.Entities, plan.GrainName(next))
+	return active == nil || active.Generation != next.Generation
 }
 
 // ttlOf returns 0 for an entity or role that the version lacks.

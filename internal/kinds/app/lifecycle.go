@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/review"
 	"github.com/granary-dev/granary/persistence/entry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -31,9 +31,10 @@ var BookkeepingKinds = []string{CombinerKind, BackfillKind, TallyKind, LearnerKi
 func Expiring(s *pb.App) (entities []*appv1.EntitySpec) {
 	active, pending := s.Active.GetSpec().GetEntities(), s.Pending.GetSpec().GetEntities()
 	for _, e := range slices.Concat(active, pending) {
-		a, p := cmp.Or(spec.Find(active, e.Name), e), cmp.Or(spec.Find(pending, e.Name), e)
+		name := plan.GrainName(e)
+		a, p := cmp.Or(plan.FindByGrainName(active, name), e), cmp.Or(plan.FindByGrainName(pending, name), e)
 		if a.TtlMicros != 0 && p.TtlMicros != 0 && e.TtlMicros == max(a.TtlMicros, p.TtlMicros) &&
-			spec.Index(entities, e.Name) < 0 {
+			plan.FindByGrainName(entities, name) == nil {
 			entities = append(entities, e)
 		}
 	}

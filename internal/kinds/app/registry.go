@@ -18,11 +18,17 @@ import (
 // MaxHistory is how many versions an app lists.
 const MaxHistory = 256
 
+// Version 2 differs only for an Apply with owners or renamed entities, which gateways send once it is active.
 var registry = grains.Kind[*pb.App]{
-	Name: RegistryKind, Version: 1, Doc: "The versions of an app.",
-	Handlers: grains.Handlers[*pb.App]{
+	Name: RegistryKind, Version: 2, Doc: "The versions of an app.",
+	Handlers: registryHandlers(),
+	Earlier:  []grains.Logic[*pb.App]{{Version: 1, Handlers: registryHandlers()}},
+}
+
+func registryHandlers() grains.Handlers[*pb.App] {
+	return grains.Handlers[*pb.App]{
 		grains.On(apply), grains.On(partFilled), grains.On(reportHot), grains.On(remove), grains.On(removed),
-	},
+	}
 }
 
 // Newest returns an app's pending version, or else its active one, or nil.
@@ -35,6 +41,9 @@ func Outcome(s *pb.App, e *pb.Apply, now int64) (*appv1.ApplyAppResponse, plan.R
 		applied = plan.WithGenerations(s, applied)
 	}
 	r := plan.Resolve(s, applied, now)
+	if len(e.Owners) > 0 {
+		r.Version.Owners = e.Owners
+	}
 	res := &appv1.ApplyAppResponse{App: e.Spec.App, Version: Newest(s).GetNumber() + 1, Backfill: r.Since != 0}
 	if newest := Newest(s); newest != nil && newest.Source == e.Source && proto.Equal(newest.Spec, applied) {
 		res.Version, res.Unchanged = newest.Number, true

@@ -139,7 +139,7 @@ func (r *entityReader) chooseQueries(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return r.checkLayout(current.Layout(r.entity.Name))
+	return r.checkLayout(current.Layout(r.entity.GrainName()))
 }
 
 // servedVersion returns the version that was active at the time of the scan. Past states lack newer series.
@@ -194,7 +194,7 @@ func (r *entityReader) values(ctx context.Context, row *scan.Row) ([]any, error)
 	if r.now {
 		req.At = max(req.At, row.Time)
 	}
-	features, err := r.Services.Reads.Evaluate(ctx, r.Layout(r.entity.Name), req, state, row.Seq)
+	features, err := r.Services.Reads.Evaluate(ctx, r.Layout(r.entity.GrainName()), req, state, row.Seq)
 	if err != nil {
 		return nil, err
 	}

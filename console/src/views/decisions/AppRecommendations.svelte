@@ -44,9 +44,7 @@
   const features = $derived([...readingsOf(preview.value?.features ?? [], preview.value?.row)]);
 
   const visitor = $derived(visitorOf(spec, rank, inputs));
-  const prefix = $derived(
-    visitor && splitGrain(entityGrain(app, visitor.entity.name, textOf(visitor.field), visitor.entity.generation)).key,
-  );
+  const prefix = $derived(visitor && splitGrain(entityGrain(app, visitor.entity, textOf(visitor.field))).key);
   const visitors = new Resource(async (signal) => {
     if (!prefix) return [];
     const request = { kind: entityKind, prefix, pageSize: 10 };

@@ -1,6 +1,6 @@
 <script lang="ts">
   import Load from '../../components/Load.svelte';
-  import { getApp } from '../../lib/apps';
+  import { entityStoredAs, getApp } from '../../lib/apps';
   import { Resource } from '../../lib/resource.svelte';
   import { go, link, param } from '../../lib/router';
   import Profile from './Profile.svelte';
@@ -13,6 +13,13 @@
   $effect(() => {
     if (!app) go('apps', 'replaceState');
     else if (!entity || !key) go(link('app', { name: app, tab: 'entities', entity }), 'replaceState');
+  });
+
+  // A grain's page, or an old link, has the name from before the entity was renamed.
+  $effect(() => {
+    const spec = status.value?.active?.spec ?? {};
+    const renamed = spec.entities?.some((e) => e.name === entity) ? undefined : entityStoredAs(spec, entity);
+    if (renamed) go(link('entity', { app, entity: renamed.name, key }), 'replaceState');
   });
 </script>
 

@@ -21,8 +21,8 @@
   const names = $derived(spec.entities?.map((e) => e.name) ?? []);
   const entity = $derived(param('entity') || names[0]);
   const format = $derived(spec.entities?.find((e) => e.name === entity)?.key.map((field) => field.name) ?? []);
-  const generation = $derived(spec.entities?.find((e) => e.name === entity)?.generation);
-  const prefix = $derived(splitGrain(entityGrain(app, entity, param('key'), generation)).key);
+  const stored = $derived(spec.entities?.find((e) => e.name === entity) ?? { name: entity });
+  const prefix = $derived(splitGrain(entityGrain(app, stored, param('key'))).key);
   const pageToken = $derived(param('page'));
   const page = new Resource((signal) =>
     call<Page>('GrainService/List', { kind: entityKind, prefix, pageToken, pageSize: 50 }, signal),
@@ -48,7 +48,7 @@
         {#snippet row({ grain, seq, time })}
           {const found = $derived(splitEntity(splitGrain(grain).key))}
           <tr class="pick">
-            <td class="wrap"><a href={link('entity', found)}>{found.key}</a></td>
+            <td class="wrap"><a href={link('entity', { ...found, entity })}>{found.key}</a></td>
             <td class="number">{integer(seq)}</td>
             <td class="number muted"><Time at={time} /></td>
           </tr>

@@ -21,7 +21,7 @@
   const { of, spec, entity }: { of: Key; spec: Spec; entity: EntitySpec } = $props();
   const features = $derived(entity.features ?? []);
   const listable = $derived(listNames(spec).includes(entity.name));
-  const grain = $derived(entityGrain(of.app, of.entity, of.key, entity.generation));
+  const grain = $derived(entityGrain(of.app, entity, of.key));
   const pageToken = $derived(param('page'));
 
   const current = new Resource((signal) => readFeatures(of, signal), { every: 5 });

@@ -1,5 +1,5 @@
 // An entity stores the events that it owns. Of the others it has only samples, whose records point to the owner's.
-import { entityGrain, type Holdout } from '../../lib/apps';
+import { entityKind, type Holdout } from '../../lib/apps';
 import { history, search } from '../../lib/journal';
 import type { HistoryRecord } from '../../lib/messages';
 import { deliveriesOf } from './deliveries';
@@ -56,7 +56,7 @@ export async function recentEvents(app: string, grain: string, pageToken: string
 
   const latest = new Map<string, Promise<{ records: HistoryRecord[] }>>();
   async function causeOf({ sender, cause, time }: HistoryRecord) {
-    if (!sender?.startsWith(entityGrain(app, '', '').slice(0, -1))) return undefined;
+    if (!sender?.startsWith(`${entityKind}/${app}/`)) return undefined;
     if (!latest.has(sender)) latest.set(sender, history(sender, { newestFirst: true, pageSize }, signal));
     const wanted = (r: HistoryRecord) => r.position === cause;
     const { records } = await latest.get(sender)!;

@@ -1,5 +1,5 @@
 // Finds the links and frauds in a key's latest records.
-import { entityGrain, entityKind, type Spec, splitEntity } from '../../lib/apps';
+import { entityGrain, entityKind, entityStoredAs, type Spec, splitEntity } from '../../lib/apps';
 import { history } from '../../lib/journal';
 import { splitGrain } from '../../lib/kinds';
 import type { HistoryRecord } from '../../lib/messages';
@@ -19,10 +19,11 @@ function fraudLabel({ labels = [], decide = [] }: Spec, event: string) {
 }
 
 /** Returns the ENTITY/KEY of a grain, in a list that is empty unless the grain is one of the app's entities. */
-function asKey({ entities = [] }: Spec, grain = '') {
+function asKey(spec: Spec, grain = '') {
   const { kind, key: grainKey } = splitGrain(grain);
   const { entity, key } = splitEntity(grainKey);
-  return kind === entityKind && entities.some(({ name }) => name === entity) ? [`${entity}/${key}`] : [];
+  const name = entityStoredAs(spec, entity)?.name;
+  return kind === entityKind && name ? [`${name}/${key}`] : [];
 }
 
 /** Joins each event with its rechecks and with the marks of its label, which repeat its JSON. */
@@ -65,8 +66,7 @@ function countUnnamed(newestFirst: HistoryRecord[], named: number, hasMore: bool
 
 export async function readRecords(app: string, spec: Spec, key: string, signal: AbortSignal): Promise<Records> {
   const entity = splitKey(key);
-  const generation = spec.entities?.find(({ name }) => name === entity.name)?.generation;
-  const grain = entityGrain(app, entity.name, entity.key, generation);
+  const grain = entityGrain(app, spec.entities?.find(({ name }) => name === entity.name) ?? entity, entity.key);
   const page = await history(grain, { newestFirst: true, pageSize }, signal);
   const applied = page.records.filter(({ outcome }) => outcome === 'RECORD_OUTCOME_FOLDED');
   const events = eventsIn(spec, key, applied);

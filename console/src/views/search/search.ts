@@ -49,8 +49,8 @@ async function findEvent(app: string, event: string, id: string, signal: AbortSi
 }
 
 async function findKey(app: string, spec: EntitySpec, key: string, signal: AbortSignal): Promise<Match | undefined> {
-  const { name: entity, generation } = spec;
-  const message = { grain: entityGrain(app, entity, key, generation), format: 'STATE_FORMAT_PROTOBUF' };
+  const entity = spec.name;
+  const message = { grain: entityGrain(app, spec, key), format: 'STATE_FORMAT_PROTOBUF' };
   const { seq, time } = await call<{ seq?: Int64; time?: string }>('GrainService/Get', message, signal, lookupSeconds);
   if (!seq) return undefined;
   return { app, name: entity, text: key, what: 'entity', time, href: link('entity', { app, entity, key }) };

@@ -15,7 +15,7 @@ func (a *App) compileGenerations(state *pb.App) error {
 	generations := Generations(state)
 	for _, v := range slices.Compact([]*Version{a.Active, a.Newest()}) {
 		for _, g := range generations {
-			entity := v.Entity(g.Entities[0].Name)
+			entity := v.ByGrainName(GrainName(g.Entities[0]))
 			if entity == nil || entity.Generation == g.Entities[0].Generation {
 				continue
 			}

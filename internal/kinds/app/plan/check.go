@@ -20,17 +20,25 @@ const (
 	MaxAhead = 5 * time.Minute
 )
 
-// Check reads a new event strictly.
-func (e *Event) Check(text string, now time.Time) (Row, *FieldError) {
+// CheckObject refuses a text that no version of an app would accept.
+func CheckObject(text string) *FieldError {
 	switch {
 	case len(text) > MaxEventBytes:
-		return nil, fieldError("", "the event has %d bytes; at most %d are allowed", len(text), MaxEventBytes)
+		return fieldError("", "the event has %d bytes; at most %d are allowed", len(text), MaxEventBytes)
 	case !utf8.ValidString(text):
-		return nil, fieldError("", "the event is not UTF-8")
+		return fieldError("", "the event is not UTF-8")
 	case !gjson.Valid(text):
-		return nil, fieldError("", "the event is not valid JSON")
+		return fieldError("", "the event is not valid JSON")
 	case !gjson.Parse(text).IsObject():
-		return nil, fieldError("", "the event must be a JSON object")
+		return fieldError("", "the event must be a JSON object")
+	}
+	return nil
+}
+
+// Check reads a new event strictly.
+func (e *Event) Check(text string, now time.Time) (Row, *FieldError) {
+	if fault := CheckObject(text); fault != nil {
+		return nil, fault
 	}
 	object := gjson.Parse(text)
 	row, fault := e.read(nil, object, strict)

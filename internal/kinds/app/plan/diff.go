@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -14,10 +16,14 @@ import (
 func Changes(before *appv1.Spec, r Resolution) (changes []*appv1.Change) {
 	type id struct{ item, name string }
 	old, kept := map[id]string{}, map[id]bool{}
+	before, formerNames := withNewNames(before, r.Version.Spec)
 	for _, c := range items(before) {
 		old[id{c.Item, c.Name}] = c.Detail
 	}
 	for _, c := range items(r.Version.Spec) {
+		if former := formerNames[c.Name]; former != "" && c.Item == "entity" {
+			c.Detail = "renamed from " + former + ", " + c.Detail
+		}
 		detail, existed := old[id{c.Item, c.Name}]
 		kept[id{c.Item, c.Name}], c.Backfill = true, (c.Item == "feature" || c.Item == "label") &&
 			slices.Contains(r.Backfilled, c.Name)
@@ -34,6 +40,18 @@ func Changes(before *appv1.Spec, r Resolution) (changes []*appv1.Change) {
 		}
 	}
 	return changes
+}
+
+// withNewNames returns a spec, which may be nil, with the names that its entities have in the next one. It also maps
+// each changed name to the former one.
+func withNewNames(before, next *appv1.Spec) (*appv1.Spec, map[string]string) {
+	before, formerNames := proto.CloneOf(before), map[string]string{}
+	for _, e := range before.GetEntities() {
+		if successor := FindByGrainName(next.Entities, GrainName(e)); successor != nil && successor.Name != e.Name {
+			formerNames[successor.Name], e.Name = e.Name, successor.Name
+		}
+	}
+	return before, formerNames
 }
 
 func items(s *appv1.Spec) (all []*appv1.Change) {

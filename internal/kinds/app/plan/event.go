@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
@@ -49,8 +50,12 @@ type Event struct {
 	// weight is the sum over all its expressions.
 	weight   int64
 	id, time int // indexes of fields, or -1
-	owners   []*Target
 	derived  []*rule.Expression
+
+	ownership *appv1.Ownership
+	owners    []*Target
+	// listNames is nil unless the event is decided.
+	listNames []*listName
 
 	// lines has the sources of together that take a list. Their entities need not be targets.
 	lines []source
@@ -173,7 +178,29 @@ func (e *Event) OwnerKey(row Row, spread uint64) string {
 			return key
 		}
 	}
+	if by := e.ownership.GetBy(); by != "" && row[e.fields[by]] != nil {
+		if id := keyText(row[e.fields[by]]); id != "" && ValidID(id) {
+			return LabelStore(CaseKey(e.app, e.ownership.Of, id))
+		}
+	}
 	return e.app + "/" + Unowned + "/" + strconv.FormatUint(spread%unownedGrains, 10)
+}
+
+// LabelStore returns the key of the grain with the ownerless events that label the event of a case. They are apart from
+// all others, because only a whole grain can be erased.
+func LabelStore(caseKey string) string {
+	app, event, _ := strings.Cut(caseKey, "/")
+	return app + "/" + Unowned + "/" + event
+}
+
+// MayBeOwnedBy reports whether an entity of the same version stores some of these events.
+func (e *Event) MayBeOwnedBy(entity *Entity) bool {
+	return slices.ContainsFunc(e.owners, func(t *Target) bool { return t.Entity == entity })
+}
+
+// HasOtherOwner reports whether an entity with another [GrainName] stores some of these events.
+func (e *Event) HasOtherOwner(grainName string) bool {
+	return slices.ContainsFunc(e.owners, func(t *Target) bool { return t.GrainName() != grainName })
 }
 
 // Widen returns a row of all columns, with only the fields set.

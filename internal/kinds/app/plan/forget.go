@@ -39,3 +39,29 @@ func ForgetOf(u *pb.Update, series []uint32) *pb.Forget {
 	}
 	return &pb.Forget{Samples: b.Update.Samples}
 }
+
+// CopiedBy returns each ENTITY.FEATURE that may copy values of an entity's events into the decisions of other owners.
+func (v *Version) CopiedBy(owner *Entity) (features []string) {
+	erasedWithOwner := func(e *Event) bool {
+		labelled := v.Event(e.ownership.GetOf())
+		return e.MayBeOwnedBy(owner) || labelled != nil && labelled.MayBeOwnedBy(owner)
+	}
+	for _, e := range v.Events {
+		if e.Decider == nil && e.Ranker == nil && e.ShownBy == "" {
+			continue
+		}
+		for _, t := range e.Targets {
+			if t.Entity == owner && len(e.owners) > 0 && e.owners[0] == t {
+				continue
+			}
+			for i, f := range t.Features {
+				name := t.Name + "." + f.Name
+				copies := quotes(t.Queries[i]) && !t.Queries[i].Labels && (t.Entity == owner || erasedWithOwner(v.Event(f.Event)))
+				if copies && !slices.Contains(features, name) {
+					features = append(features, name)
+				}
+			}
+		}
+	}
+	return features
+}

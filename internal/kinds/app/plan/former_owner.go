@@ -21,7 +21,7 @@ const (
 // FormerOwnersAfter returns an app's former owners once a version becomes active at a journal time. Turns compute
 // them, so this logic must not change.
 func FormerOwnersAfter(app *pb.App, next *pb.Version, now int64) []*pb.FormerOwners {
-	expired := func(f *pb.FormerOwners) bool { return !remembersIDs(f.Until, now) }
+	expired := func(f *pb.FormerOwners) bool { return !RemembersIDs(f.Until, now) }
 	all := slices.DeleteFunc(slices.Clone(app.FormerOwners), expired)
 	for _, event := range app.Active.GetSpec().GetEvents() {
 		before := ownerPart(app.Active, event.Name)
@@ -36,7 +36,8 @@ func FormerOwnersAfter(app *pb.App, next *pb.Version, now int64) []*pb.FormerOwn
 	return all[max(0, len(all)-maxFormerOwners):]
 }
 
-func remembersIDs(until, now int64) bool {
+// RemembersIDs reports whether owners may still know the ids of a version that was replaced at a journal time.
+func RemembersIDs(until, now int64) bool {
 	return now-until < (grains.LongIDWindow + ownerOverlap).Microseconds()
 }
 
@@ -54,6 +55,9 @@ func ownerPart(v *pb.Version, name string) *pb.Version {
 			part.Entities = append(part.Entities, keySpec(v.Spec, e).Entities...)
 			used = append(used, slices.Concat(namings(event, e)...)...)
 		}
+	}
+	if owners.By != "" {
+		used = append(used, spec.WithInputs(event, spec.Find(event.Fields, owners.By))...)
 	}
 	isUnused := func(f *appv1.Field) bool { return !slices.Contains(used, f) }
 	part.Events = []*appv1.EventSpec{{Name: name, Fields: slices.DeleteFunc(slices.Clone(event.Fields), isUnused)}}
@@ -81,7 +85,7 @@ func (a *App) compileFormerOwners(state *pb.App) error {
 // would still remember its id. The event time is 0 if there is none.
 func (a *App) FormerOwnerKeys(event, json string, spread uint64, at, now int64) (keys []string) {
 	for _, f := range a.former {
-		if f.event.Name == event && at < f.until+ownerOverlap.Microseconds() && remembersIDs(f.until, now) {
+		if f.event.Name == event && at < f.until+ownerOverlap.Microseconds() && RemembersIDs(f.until, now) {
 			keys = append(keys, f.event.OwnerKey(f.event.Read(json), spread))
 		}
 	}

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,24 +19,52 @@ import (
 // generationMark separates an entity's name from its generation in a grain key.
 const generationMark = "@"
 
-// Prefix starts the grain keys of one generation of an entity.
-func Prefix(app, entity string, generation uint32) string {
-	if generation > 0 {
-		entity += generationMark + strconv.FormatUint(uint64(generation), 10)
+// GrainName returns the name that an entity has in its grain keys. It identifies the entity across versions.
+func GrainName(e *appv1.EntitySpec) string { return cmp.Or(e.GetStoredAs(), e.GetName()) }
+
+// FindByGrainName returns the entity with a [GrainName], or nil.
+func FindByGrainName(entities []*appv1.EntitySpec, name string) *appv1.EntitySpec {
+	for _, e := range entities {
+		if GrainName(e) == name {
+			return e
+		}
 	}
-	return app + "/" + entity + "/"
+	return nil
 }
 
-// GenerationName returns ENTITY@GENERATION.
-func (e *Entity) GenerationName() string {
-	return e.Name + generationMark + strconv.FormatUint(uint64(e.Generation), 10)
+// GrainName returns that of its spec.
+func (e *Entity) GrainName() string { return GrainName(e.EntitySpec) }
+
+// ByGrainName returns the entity with a [GrainName], or nil.
+func (v *Version) ByGrainName(name string) *Entity {
+	for _, e := range v.Entities {
+		if e.GrainName() == name {
+			return e
+		}
+	}
+	return nil
 }
 
-// GenerationsOf returns each generation that an entity has had, with only its key.
-func GenerationsOf(app *pb.App, entity string) (all []*Entity) {
+// Prefix starts the grain keys of one generation of an entity.
+func Prefix(app string, e *appv1.EntitySpec) string {
+	if e.Generation > 0 {
+		return app + "/" + generationName(GrainName(e), e.Generation) + "/"
+	}
+	return app + "/" + GrainName(e) + "/"
+}
+
+func generationName(grainName string, generation uint32) string {
+	return grainName + generationMark + strconv.FormatUint(uint64(generation), 10)
+}
+
+// GenerationName returns its [GrainName] with @GENERATION.
+func (e *Entity) GenerationName() string { return generationName(e.GrainName(), e.Generation) }
+
+// GenerationsOf returns each generation of the entity with a [GrainName], with only its key.
+func GenerationsOf(app *pb.App, grainName string) (all []*Entity) {
 	for _, g := range Generations(app) {
-		if e := g.Entities[0]; e.Name == entity {
-			all = append(all, &Entity{EntitySpec: e, Prefix: Prefix(g.App, entity, e.Generation)})
+		if e := g.Entities[0]; GrainName(e) == grainName {
+			all = append(all, &Entity{EntitySpec: e, Prefix: Prefix(g.App, e)})
 		}
 	}
 	return all
@@ -57,9 +86,9 @@ func FindGeneration(app *pb.App, name string) *Entity {
 func (a *App) NameOf(grainKey string) (entity, key string) {
 	app, entity, key := SplitKey(grainKey)
 	spelled, _, _ := strings.Cut(strings.TrimPrefix(grainKey, app+"/"), "/")
-	switch active := a.Active.Entity(entity); {
+	switch active := a.Active.ByGrainName(entity); {
 	case active != nil && strings.HasPrefix(grainKey, active.Prefix):
-		return entity, key
+		return active.Name, key
 	case active != nil && spelled == entity:
 		return entity + generationMark + "0", key
 	}
@@ -71,7 +100,7 @@ func Generations(app *pb.App) (all []*appv1.Spec) {
 	add := func(g *appv1.Spec) {
 		same := func(other *appv1.Spec) bool {
 			a, b := other.Entities[0], g.Entities[0]
-			return a.Name == b.Name && a.Generation == b.Generation
+			return GrainName(a) == GrainName(b) && a.Generation == b.Generation
 		}
 		if !slices.ContainsFunc(all, same) {
 			all = append(all, g)
@@ -90,8 +119,8 @@ func Generations(app *pb.App) (all []*appv1.Spec) {
 
 // keySpec returns the part of a spec that computes the keys of an entity.
 func keySpec(s *appv1.Spec, e *appv1.EntitySpec) *appv1.Spec {
-	part := &appv1.Spec{App: s.App, Edition: s.Edition,
-		Entities: []*appv1.EntitySpec{{Name: e.Name, Key: e.Key, Roles: e.Roles, Generation: e.Generation}}}
+	part := &appv1.Spec{App: s.App, Edition: s.Edition, Entities: []*appv1.EntitySpec{{Name: e.Name, Key: e.Key,
+		Roles: e.Roles, Generation: e.Generation, StoredAs: e.StoredAs, ListedAs: e.ListedAs}}}
 	for _, event := range s.Events {
 		used := slices.Concat(namings(event, e)...)
 		isUnused := func(f *appv1.Field) bool { return !slices.Contains(used, f) }
@@ -117,7 +146,7 @@ func WithGenerations(app *pb.App, s *appv1.Spec) *appv1.Spec {
 func generationOf(next *appv1.Spec, known []*appv1.Spec) (unused uint32) {
 	for _, g := range known {
 		e := g.Entities[0]
-		if e.Name != next.Entities[0].Name {
+		if GrainName(e) != GrainName(next.Entities[0]) {
 			continue
 		}
 		if sharesNaming(g, next) {

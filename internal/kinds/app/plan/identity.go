@@ -34,7 +34,7 @@ func featuresOf(s *appv1.Spec) (all []feature) {
 			keys := keysOf(f, event, entity)
 			fields := append(slices.Clip(keys), f.Field, spec.Find(event.Fields, event.Time))
 			fields = spec.WithInputs(event, append(fields, spec.FieldsIn(f.Where, event)...)...)
-			source := fmt.Sprintf("%s %d %s %q%s", entity.Name, len(keys), f.Event, f.Where, describeFields(fields))
+			source := fmt.Sprintf("%s %d %s %q%s", GrainName(entity), len(keys), f.Event, f.Where, describeFields(fields))
 			if f.Member != "" {
 				source += " member " + f.Member
 			}
@@ -56,7 +56,7 @@ func featuresOf(s *appv1.Spec) (all []feature) {
 				for _, key := range spec.Find(spec.RolesOf(visitor), f.By).Key {
 					by = append(by, spec.WithInputs(event, spec.Find(event.Fields, key.Name))...)
 				}
-				source += " by " + visitor.Name + describeFields(by)
+				source += " by " + GrainName(visitor) + describeFields(by)
 				fields = append(fields, by...)
 			}
 			column := fmt.Sprintf("%s %d %d %v %d", source, f.Aggregate, f.WindowMicros, f.Q, f.N)

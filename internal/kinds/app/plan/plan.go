@@ -106,7 +106,8 @@ func Draft(s *appv1.Spec) (*App, error) {
 
 // DraftIn is [Draft] for a further version of an app, whose entities continue their generations.
 func DraftIn(app *pb.App, s *appv1.Spec) (*App, error) {
-	version := Resolve(&pb.App{}, WithGenerations(app, WithExperiments(app, s)), 1).Version
+	s = WithExperiments(app, WithLineage(app, s))
+	version := Resolve(&pb.App{}, WithGenerations(app, s), 1).Version
 	version.Salt = app.Active.GetSalt()
 	return compileApp(&pb.App{Active: version, Generations: Generations(app)})
 }
@@ -136,7 +137,7 @@ func compileApp(state *pb.App) (*App, error) {
 	for _, v := range []*pb.Version{state.Active, state.Pending} {
 		for _, s := range v.GetSeries() {
 			for _, entity := range EntitiesOf(v.Spec, s) {
-				a.addShape(entity, s.Shape)
+				a.addShape(GrainName(spec.Find(v.Spec.Entities, entity)), s.Shape)
 			}
 		}
 	}
@@ -159,17 +160,22 @@ func (a *App) addShape(entity string, shape *pb.Shape) {
 // Newest returns the pending version, or else the active one.
 func (a *App) Newest() *Version { return cmp.Or(a.Pending, a.Active) }
 
+// ByGrainName returns the entity with a [GrainName] in the active version, or else in the pending one, or nil.
+func (a *App) ByGrainName(name string) *Entity {
+	return cmp.Or(a.Active.ByGrainName(name), a.Newest().ByGrainName(name))
+}
+
 // TTL returns the time to live of a grain key of either version, or 0.
 func (a *App) TTL(grainKey string) int64 {
 	_, name, _ := SplitKey(grainKey)
-	entity := cmp.Or(a.Active.Entity(name), a.Newest().Entity(name))
+	entity := a.ByGrainName(name)
 	if entity == nil { // the owner of events that name no entity
 		return 0
 	}
 	return entity.TtlMicros
 }
 
-// Layout returns the series of an entity in both versions. The caller must not modify it.
+// Layout returns the series of the entity with a [GrainName] in both versions. The caller must not modify it.
 func (a *App) Layout(entity string) *pb.Layout { return cmp.Or(a.layouts[entity], a.layouts[""]) }
 
 // EncodedLayout returns [App.Layout] in wire form.
@@ -201,7 +207,7 @@ func Compile(version *pb.Version) (*Version, error) {
 		v.Labels = append(v.Labels, &Label{l, version.Labels[i]})
 	}
 	for _, e := range version.Spec.Entities {
-		entity := &Entity{EntitySpec: e, Prefix: Prefix(version.Spec.App, e.Name, e.Generation),
+		entity := &Entity{EntitySpec: e, Prefix: Prefix(version.Spec.App, e),
 			Queries: make([]*pb.Query, len(e.Features)), liveQueries: make([]*pb.Query, len(e.Features))}
 		v.Entities = append(v.Entities, entity)
 	}
@@ -250,9 +256,11 @@ func (v *Version) compileEvent(declared *appv1.EventSpec) (*Event, *rule.Fault) 
 		return nil, fault
 	}
 	e.compileVisits()
-	for _, role := range ownersOf(v.Version, declared.Name).GetEntities() {
+	e.ownership = ownersOf(v.Version, declared.Name)
+	for _, role := range e.ownership.GetEntities() {
 		e.owners = append(e.owners, e.Target(role))
 	}
+	v.compileListNames(e)
 	variables := spec.Variables(v.Spec, declared)
 	for _, d := range v.Spec.Derived {
 		if !slices.Contains(d.Events, declared.Name) {

@@ -72,7 +72,7 @@ func Resolve(app *pb.App, s *appv1.Spec, now int64) Resolution {
 		id := series.Shape.Id
 		if byID[id] == nil {
 			byID[id] = proto.CloneOf(series)
-			byID[id].Features = nil
+			byID[id].Entity, byID[id].Features = f.entity, nil
 		}
 		byID[id].Features = append(byID[id].Features, f.Name)
 		if active[f.definition] == nil && mayHaveEvents(app, f.Event) {
@@ -88,8 +88,8 @@ func Resolve(app *pb.App, s *appv1.Spec, now int64) Resolution {
 			r.Version.Owners = append(r.Version.Owners, owners)
 			continue
 		}
-		earlier := cmp.Or(ownersOf(app.Active, event.Name), ownersOf(app.Pending, event.Name))
-		r.Version.Owners = append(r.Version.Owners, chooseOwners(s, event, renameOwners(earlier, app, s)))
+		earlier := renameOwners(earlierOwners(app, event), app, s)
+		r.Version.Owners = append(r.Version.Owners, chooseOwners(s, event, earlier))
 	}
 	return r
 }
@@ -160,15 +160,20 @@ func ownersOf(v *pb.Version, event string) *appv1.Ownership {
 	return nil
 }
 
+func earlierOwners(app *pb.App, event *appv1.EventSpec) *appv1.Ownership {
+	return cmp.Or(ownersOf(app.Active, event.Name), ownersOf(app.Pending, event.Name))
+}
+
 // renameOwners returns each owner as the role that has its key in a new spec, or else as its entity. The events stay
-// with their grains when a key becomes a role, or a role gets another name.
+// with their grains when a key becomes a role, or a role or an entity gets another name.
 func renameOwners(owners *appv1.Ownership, app *pb.App, s *appv1.Spec) *appv1.Ownership {
 	owners = proto.CloneOf(owners)
 	for i, name := range owners.GetEntities() {
 		before := cmp.Or(spec.EntityOf(app.Active.GetSpec(), name), spec.EntityOf(app.Pending.GetSpec(), name))
 		key := spec.Names(spec.Find(spec.RolesOf(before), name).GetKey())
-		owners.Entities[i] = before.Name
-		for _, role := range spec.Find(s.Entities, before.Name).GetRoles() {
+		after := FindByGrainName(s.Entities, GrainName(before))
+		owners.Entities[i] = cmp.Or(after, before).Name
+		for _, role := range after.GetRoles() {
 			if slices.Equal(spec.Names(role.Key), key) {
 				owners.Entities[i] = role.Name
 			}

@@ -38,24 +38,27 @@ func Warnings(app *pb.App, r Resolution) (warnings []string) {
 		}
 	}
 	for _, before := range app.Active.GetSpec().GetEntities() {
-		if after := spec.Find(r.Version.Spec.Entities, before.Name); after == nil {
+		if after := FindByGrainName(r.Version.Spec.Entities, GrainName(before)); after == nil {
 			warnings = append(warnings, fmt.Sprintf("the grains of %s stay until the app is deleted, without a ttl, "+
 				"because they may store events", before.Name))
 		} else if after.Generation != before.Generation {
 			warnings = append(warnings, fmt.Sprintf("the key of %s changes: its old keys stay with their events in the "+
 				"grains under %s, without a ttl, and an event that is sent again may count twice", before.Name,
-				Prefix(r.Version.Spec.App, before.Name, before.Generation)))
+				Prefix(r.Version.Spec.App, before)))
 		} else {
 			warnings = append(warnings, namingWarnings(keySpec(app.Active.Spec, before), keySpec(r.Version.Spec, after))...)
 		}
 	}
 	for _, before := range app.Active.GetSpec().GetRank() {
-		switch after := spec.Find(r.Version.Spec.Rank, before.Name); {
-		case after == nil:
-		case after.Each != before.Each:
+		after := spec.Find(r.Version.Spec.Rank, before.Name)
+		if after == nil {
+			continue
+		}
+		switch was, is := spec.EntityOf(app.Active.Spec, before.Each), spec.EntityOf(r.Version.Spec, after.Each); {
+		case GrainName(was) != GrainName(is):
 			warnings = append(warnings, fmt.Sprintf("the items in the stored lists of %s were keys of %s, and will count as "+
 				"keys of %s; if those are different things, rank a new event instead", before.Name, before.Each, after.Each))
-		case spec.EntityOf(app.Active.Spec, before.Each).Generation != spec.EntityOf(r.Version.Spec, after.Each).Generation:
+		case was.Generation != is.Generation:
 			warnings = append(warnings, fmt.Sprintf("the items in the stored lists of %s were old keys of %s, and will "+
 				"count as new ones; if those are different things, rank a new event instead", before.Name, before.Each))
 		}

@@ -237,7 +237,11 @@ type Ownership struct {
 	// The type of event.
 	Event string `protobuf:"bytes,1,opt,name=event,proto3" json:"event,omitempty"`
 	// The entities, in order.
-	Entities      []string `protobuf:"bytes,2,rep,name=entities,proto3" json:"entities,omitempty"`
+	Entities []string `protobuf:"bytes,2,rep,name=entities,proto3" json:"entities,omitempty"`
+	// If set, the events label events of this type. One without an entity is erased with the event that it labels.
+	Of string `protobuf:"bytes,3,opt,name=of,proto3" json:"of,omitempty"`
+	// With of, the field that has the id of the labelled event.
+	By            string `protobuf:"bytes,4,opt,name=by,proto3" json:"by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -284,6 +288,20 @@ func (x *Ownership) GetEntities() []string {
 		return x.Entities
 	}
 	return nil
+}
+
+func (x *Ownership) GetOf() string {
+	if x != nil {
+		return x.Of
+	}
+	return ""
+}
+
+func (x *Ownership) GetBy() string {
+	if x != nil {
+		return x.By
+	}
+	return ""
 }
 
 // Backfill is the progress of filling new features from the journal.
@@ -1748,7 +1766,11 @@ type DeleteEntityResponse struct {
 	// The key had a state.
 	Existed bool `protobuf:"varint,1,opt,name=existed,proto3" json:"existed,omitempty"`
 	// Each ENTITY@GENERATION whose equal key was kept, because it stores an event that now has another key.
-	Spared        []string `protobuf:"bytes,2,rep,name=spared,proto3" json:"spared,omitempty"`
+	Spared []string `protobuf:"bytes,2,rep,name=spared,proto3" json:"spared,omitempty"`
+	// The events that could not be erased, because their grain also stores those of others.
+	Remaining []*RemainingEvents `protobuf:"bytes,3,rep,name=remaining,proto3" json:"remaining,omitempty"`
+	// Each ENTITY.FEATURE that may have copied values of the erased events into the decisions of other owners.
+	CopiedBy      []string `protobuf:"bytes,4,rep,name=copied_by,json=copiedBy,proto3" json:"copied_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1797,6 +1819,84 @@ func (x *DeleteEntityResponse) GetSpared() []string {
 	return nil
 }
 
+func (x *DeleteEntityResponse) GetRemaining() []*RemainingEvents {
+	if x != nil {
+		return x.Remaining
+	}
+	return nil
+}
+
+func (x *DeleteEntityResponse) GetCopiedBy() []string {
+	if x != nil {
+		return x.CopiedBy
+	}
+	return nil
+}
+
+// RemainingEvents are events of a deleted key, or events that label them.
+type RemainingEvents struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The grain that stores them, as KIND/KEY.
+	Grain string `protobuf:"bytes,1,opt,name=grain,proto3" json:"grain,omitempty"`
+	// Their type.
+	Event string `protobuf:"bytes,2,opt,name=event,proto3" json:"event,omitempty"`
+	// Their number.
+	Count         uint32 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemainingEvents) Reset() {
+	*x = RemainingEvents{}
+	mi := &file_granary_app_v1_app_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemainingEvents) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemainingEvents) ProtoMessage() {}
+
+func (x *RemainingEvents) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_app_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemainingEvents.ProtoReflect.Descriptor instead.
+func (*RemainingEvents) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *RemainingEvents) GetGrain() string {
+	if x != nil {
+		return x.Grain
+	}
+	return ""
+}
+
+func (x *RemainingEvents) GetEvent() string {
+	if x != nil {
+		return x.Event
+	}
+	return ""
+}
+
+func (x *RemainingEvents) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
 var File_granary_app_v1_app_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_app_proto_rawDesc = "" +
@@ -1823,10 +1923,12 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"incomplete\x12\x1a\n" +
 	"\bdeleting\x18\b \x01(\bR\bdeleting\x12;\n" +
 	"\vcreate_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"createTime\"=\n" +
+	"createTime\"]\n" +
 	"\tOwnership\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12\x1a\n" +
-	"\bentities\x18\x02 \x03(\tR\bentities\"\x95\x01\n" +
+	"\bentities\x18\x02 \x03(\tR\bentities\x12\x0e\n" +
+	"\x02of\x18\x03 \x01(\tR\x02of\x12\x0e\n" +
+	"\x02by\x18\x04 \x01(\tR\x02by\"\x95\x01\n" +
 	"\bBackfill\x12\x1a\n" +
 	"\bfeatures\x18\x01 \x03(\tR\bfeatures\x12\x16\n" +
 	"\x06events\x18\x02 \x01(\x04R\x06events\x12\x1a\n" +
@@ -1926,10 +2028,16 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\x13DeleteEntityRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x16\n" +
 	"\x06entity\x18\x02 \x01(\tR\x06entity\x12\x10\n" +
-	"\x03key\x18\x03 \x01(\tR\x03key\"H\n" +
+	"\x03key\x18\x03 \x01(\tR\x03key\"\xa4\x01\n" +
 	"\x14DeleteEntityResponse\x12\x18\n" +
 	"\aexisted\x18\x01 \x01(\bR\aexisted\x12\x16\n" +
-	"\x06spared\x18\x02 \x03(\tR\x06spared2\xeb\f\n" +
+	"\x06spared\x18\x02 \x03(\tR\x06spared\x12=\n" +
+	"\tremaining\x18\x03 \x03(\v2\x1f.granary.app.v1.RemainingEventsR\tremaining\x12\x1b\n" +
+	"\tcopied_by\x18\x04 \x03(\tR\bcopiedBy\"S\n" +
+	"\x0fRemainingEvents\x12\x14\n" +
+	"\x05grain\x18\x01 \x01(\tR\x05grain\x12\x14\n" +
+	"\x05event\x18\x02 \x01(\tR\x05event\x12\x14\n" +
+	"\x05count\x18\x03 \x01(\rR\x05count2\xeb\f\n" +
 	"\n" +
 	"AppService\x12M\n" +
 	"\bApplyApp\x12\x1f.granary.app.v1.ApplyAppRequest\x1a .granary.app.v1.ApplyAppResponse\x12M\n" +
@@ -1965,7 +2073,7 @@ func file_granary_app_v1_app_proto_rawDescGZIP() []byte {
 	return file_granary_app_v1_app_proto_rawDescData
 }
 
-var file_granary_app_v1_app_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_granary_app_v1_app_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_granary_app_v1_app_proto_goTypes = []any{
 	(*AppVersion)(nil),              // 0: granary.app.v1.AppVersion
 	(*App)(nil),                     // 1: granary.app.v1.App
@@ -1993,98 +2101,100 @@ var file_granary_app_v1_app_proto_goTypes = []any{
 	(*PreviewEventResponse)(nil),    // 23: granary.app.v1.PreviewEventResponse
 	(*DeleteEntityRequest)(nil),     // 24: granary.app.v1.DeleteEntityRequest
 	(*DeleteEntityResponse)(nil),    // 25: granary.app.v1.DeleteEntityResponse
-	(*timestamppb.Timestamp)(nil),   // 26: google.protobuf.Timestamp
-	(*Spec)(nil),                    // 27: granary.app.v1.Spec
-	(*Decision)(nil),                // 28: granary.app.v1.Decision
-	(*FeatureRow)(nil),              // 29: granary.app.v1.FeatureRow
-	(*Ranking)(nil),                 // 30: granary.app.v1.Ranking
-	(*MissingItem)(nil),             // 31: granary.app.v1.MissingItem
-	(*GetAppStatsRequest)(nil),      // 32: granary.app.v1.GetAppStatsRequest
-	(*AcceptTrainingRequest)(nil),   // 33: granary.app.v1.AcceptTrainingRequest
-	(*ExplainDecisionRequest)(nil),  // 34: granary.app.v1.ExplainDecisionRequest
-	(*ChangeListsRequest)(nil),      // 35: granary.app.v1.ChangeListsRequest
-	(*GetListsRequest)(nil),         // 36: granary.app.v1.GetListsRequest
-	(*EditListRequest)(nil),         // 37: granary.app.v1.EditListRequest
-	(*ReplaceListRequest)(nil),      // 38: granary.app.v1.ReplaceListRequest
-	(*GetListRowsRequest)(nil),      // 39: granary.app.v1.GetListRowsRequest
-	(*RankRequest)(nil),             // 40: granary.app.v1.RankRequest
-	(*GetAppStatsResponse)(nil),     // 41: granary.app.v1.GetAppStatsResponse
-	(*AcceptTrainingResponse)(nil),  // 42: granary.app.v1.AcceptTrainingResponse
-	(*ExplainDecisionResponse)(nil), // 43: granary.app.v1.ExplainDecisionResponse
-	(*ChangeListsResponse)(nil),     // 44: granary.app.v1.ChangeListsResponse
-	(*GetListsResponse)(nil),        // 45: granary.app.v1.GetListsResponse
-	(*EditListResponse)(nil),        // 46: granary.app.v1.EditListResponse
-	(*ReplaceListResponse)(nil),     // 47: granary.app.v1.ReplaceListResponse
-	(*GetListRowsResponse)(nil),     // 48: granary.app.v1.GetListRowsResponse
-	(*RankResponse)(nil),            // 49: granary.app.v1.RankResponse
+	(*RemainingEvents)(nil),         // 26: granary.app.v1.RemainingEvents
+	(*timestamppb.Timestamp)(nil),   // 27: google.protobuf.Timestamp
+	(*Spec)(nil),                    // 28: granary.app.v1.Spec
+	(*Decision)(nil),                // 29: granary.app.v1.Decision
+	(*FeatureRow)(nil),              // 30: granary.app.v1.FeatureRow
+	(*Ranking)(nil),                 // 31: granary.app.v1.Ranking
+	(*MissingItem)(nil),             // 32: granary.app.v1.MissingItem
+	(*GetAppStatsRequest)(nil),      // 33: granary.app.v1.GetAppStatsRequest
+	(*AcceptTrainingRequest)(nil),   // 34: granary.app.v1.AcceptTrainingRequest
+	(*ExplainDecisionRequest)(nil),  // 35: granary.app.v1.ExplainDecisionRequest
+	(*ChangeListsRequest)(nil),      // 36: granary.app.v1.ChangeListsRequest
+	(*GetListsRequest)(nil),         // 37: granary.app.v1.GetListsRequest
+	(*EditListRequest)(nil),         // 38: granary.app.v1.EditListRequest
+	(*ReplaceListRequest)(nil),      // 39: granary.app.v1.ReplaceListRequest
+	(*GetListRowsRequest)(nil),      // 40: granary.app.v1.GetListRowsRequest
+	(*RankRequest)(nil),             // 41: granary.app.v1.RankRequest
+	(*GetAppStatsResponse)(nil),     // 42: granary.app.v1.GetAppStatsResponse
+	(*AcceptTrainingResponse)(nil),  // 43: granary.app.v1.AcceptTrainingResponse
+	(*ExplainDecisionResponse)(nil), // 44: granary.app.v1.ExplainDecisionResponse
+	(*ChangeListsResponse)(nil),     // 45: granary.app.v1.ChangeListsResponse
+	(*GetListsResponse)(nil),        // 46: granary.app.v1.GetListsResponse
+	(*EditListResponse)(nil),        // 47: granary.app.v1.EditListResponse
+	(*ReplaceListResponse)(nil),     // 48: granary.app.v1.ReplaceListResponse
+	(*GetListRowsResponse)(nil),     // 49: granary.app.v1.GetListRowsResponse
+	(*RankResponse)(nil),            // 50: granary.app.v1.RankResponse
 }
 var file_granary_app_v1_app_proto_depIdxs = []int32{
-	26, // 0: granary.app.v1.AppVersion.apply_time:type_name -> google.protobuf.Timestamp
-	27, // 1: granary.app.v1.AppVersion.spec:type_name -> granary.app.v1.Spec
+	27, // 0: granary.app.v1.AppVersion.apply_time:type_name -> google.protobuf.Timestamp
+	28, // 1: granary.app.v1.AppVersion.spec:type_name -> granary.app.v1.Spec
 	0,  // 2: granary.app.v1.App.active:type_name -> granary.app.v1.AppVersion
 	0,  // 3: granary.app.v1.App.pending:type_name -> granary.app.v1.AppVersion
 	3,  // 4: granary.app.v1.App.backfill:type_name -> granary.app.v1.Backfill
 	0,  // 5: granary.app.v1.App.history:type_name -> granary.app.v1.AppVersion
 	2,  // 6: granary.app.v1.App.owners:type_name -> granary.app.v1.Ownership
-	26, // 7: granary.app.v1.App.create_time:type_name -> google.protobuf.Timestamp
-	26, // 8: granary.app.v1.Backfill.start_time:type_name -> google.protobuf.Timestamp
+	27, // 7: granary.app.v1.App.create_time:type_name -> google.protobuf.Timestamp
+	27, // 8: granary.app.v1.Backfill.start_time:type_name -> google.protobuf.Timestamp
 	6,  // 9: granary.app.v1.ApplyAppRequest.files:type_name -> granary.app.v1.ModelFile
 	4,  // 10: granary.app.v1.ApplyAppResponse.changes:type_name -> granary.app.v1.Change
 	1,  // 11: granary.app.v1.ListAppsResponse.apps:type_name -> granary.app.v1.App
 	1,  // 12: granary.app.v1.GetAppResponse.app:type_name -> granary.app.v1.App
 	0,  // 13: granary.app.v1.GetAppVersionResponse.version:type_name -> granary.app.v1.AppVersion
-	28, // 14: granary.app.v1.SendEventsResponse.decisions:type_name -> granary.app.v1.Decision
+	29, // 14: granary.app.v1.SendEventsResponse.decisions:type_name -> granary.app.v1.Decision
 	16, // 15: granary.app.v1.StreamEventsRequest.batch:type_name -> granary.app.v1.SendEventsRequest
 	17, // 16: granary.app.v1.StreamEventsResponse.result:type_name -> granary.app.v1.SendEventsResponse
-	26, // 17: granary.app.v1.GetFeaturesRequest.at:type_name -> google.protobuf.Timestamp
-	29, // 18: granary.app.v1.GetFeaturesResponse.rows:type_name -> granary.app.v1.FeatureRow
-	29, // 19: granary.app.v1.PreviewEventResponse.row:type_name -> granary.app.v1.FeatureRow
-	28, // 20: granary.app.v1.PreviewEventResponse.decision:type_name -> granary.app.v1.Decision
-	30, // 21: granary.app.v1.PreviewEventResponse.ranking:type_name -> granary.app.v1.Ranking
-	31, // 22: granary.app.v1.PreviewEventResponse.missing:type_name -> granary.app.v1.MissingItem
-	5,  // 23: granary.app.v1.AppService.ApplyApp:input_type -> granary.app.v1.ApplyAppRequest
-	8,  // 24: granary.app.v1.AppService.ListApps:input_type -> granary.app.v1.ListAppsRequest
-	10, // 25: granary.app.v1.AppService.GetApp:input_type -> granary.app.v1.GetAppRequest
-	12, // 26: granary.app.v1.AppService.GetAppVersion:input_type -> granary.app.v1.GetAppVersionRequest
-	32, // 27: granary.app.v1.AppService.GetAppStats:input_type -> granary.app.v1.GetAppStatsRequest
-	33, // 28: granary.app.v1.AppService.AcceptTraining:input_type -> granary.app.v1.AcceptTrainingRequest
-	14, // 29: granary.app.v1.AppService.DeleteApp:input_type -> granary.app.v1.DeleteAppRequest
-	16, // 30: granary.app.v1.AppService.SendEvents:input_type -> granary.app.v1.SendEventsRequest
-	18, // 31: granary.app.v1.AppService.StreamEvents:input_type -> granary.app.v1.StreamEventsRequest
-	20, // 32: granary.app.v1.AppService.GetFeatures:input_type -> granary.app.v1.GetFeaturesRequest
-	22, // 33: granary.app.v1.AppService.PreviewEvent:input_type -> granary.app.v1.PreviewEventRequest
-	24, // 34: granary.app.v1.AppService.DeleteEntity:input_type -> granary.app.v1.DeleteEntityRequest
-	34, // 35: granary.app.v1.AppService.ExplainDecision:input_type -> granary.app.v1.ExplainDecisionRequest
-	35, // 36: granary.app.v1.AppService.ChangeLists:input_type -> granary.app.v1.ChangeListsRequest
-	36, // 37: granary.app.v1.AppService.GetLists:input_type -> granary.app.v1.GetListsRequest
-	37, // 38: granary.app.v1.AppService.EditList:input_type -> granary.app.v1.EditListRequest
-	38, // 39: granary.app.v1.AppService.ReplaceList:input_type -> granary.app.v1.ReplaceListRequest
-	39, // 40: granary.app.v1.AppService.GetListRows:input_type -> granary.app.v1.GetListRowsRequest
-	40, // 41: granary.app.v1.AppService.Rank:input_type -> granary.app.v1.RankRequest
-	7,  // 42: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
-	9,  // 43: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
-	11, // 44: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
-	13, // 45: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
-	41, // 46: granary.app.v1.AppService.GetAppStats:output_type -> granary.app.v1.GetAppStatsResponse
-	42, // 47: granary.app.v1.AppService.AcceptTraining:output_type -> granary.app.v1.AcceptTrainingResponse
-	15, // 48: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
-	17, // 49: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
-	19, // 50: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
-	21, // 51: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
-	23, // 52: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
-	25, // 53: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
-	43, // 54: granary.app.v1.AppService.ExplainDecision:output_type -> granary.app.v1.ExplainDecisionResponse
-	44, // 55: granary.app.v1.AppService.ChangeLists:output_type -> granary.app.v1.ChangeListsResponse
-	45, // 56: granary.app.v1.AppService.GetLists:output_type -> granary.app.v1.GetListsResponse
-	46, // 57: granary.app.v1.AppService.EditList:output_type -> granary.app.v1.EditListResponse
-	47, // 58: granary.app.v1.AppService.ReplaceList:output_type -> granary.app.v1.ReplaceListResponse
-	48, // 59: granary.app.v1.AppService.GetListRows:output_type -> granary.app.v1.GetListRowsResponse
-	49, // 60: granary.app.v1.AppService.Rank:output_type -> granary.app.v1.RankResponse
-	42, // [42:61] is the sub-list for method output_type
-	23, // [23:42] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	27, // 17: granary.app.v1.GetFeaturesRequest.at:type_name -> google.protobuf.Timestamp
+	30, // 18: granary.app.v1.GetFeaturesResponse.rows:type_name -> granary.app.v1.FeatureRow
+	30, // 19: granary.app.v1.PreviewEventResponse.row:type_name -> granary.app.v1.FeatureRow
+	29, // 20: granary.app.v1.PreviewEventResponse.decision:type_name -> granary.app.v1.Decision
+	31, // 21: granary.app.v1.PreviewEventResponse.ranking:type_name -> granary.app.v1.Ranking
+	32, // 22: granary.app.v1.PreviewEventResponse.missing:type_name -> granary.app.v1.MissingItem
+	26, // 23: granary.app.v1.DeleteEntityResponse.remaining:type_name -> granary.app.v1.RemainingEvents
+	5,  // 24: granary.app.v1.AppService.ApplyApp:input_type -> granary.app.v1.ApplyAppRequest
+	8,  // 25: granary.app.v1.AppService.ListApps:input_type -> granary.app.v1.ListAppsRequest
+	10, // 26: granary.app.v1.AppService.GetApp:input_type -> granary.app.v1.GetAppRequest
+	12, // 27: granary.app.v1.AppService.GetAppVersion:input_type -> granary.app.v1.GetAppVersionRequest
+	33, // 28: granary.app.v1.AppService.GetAppStats:input_type -> granary.app.v1.GetAppStatsRequest
+	34, // 29: granary.app.v1.AppService.AcceptTraining:input_type -> granary.app.v1.AcceptTrainingRequest
+	14, // 30: granary.app.v1.AppService.DeleteApp:input_type -> granary.app.v1.DeleteAppRequest
+	16, // 31: granary.app.v1.AppService.SendEvents:input_type -> granary.app.v1.SendEventsRequest
+	18, // 32: granary.app.v1.AppService.StreamEvents:input_type -> granary.app.v1.StreamEventsRequest
+	20, // 33: granary.app.v1.AppService.GetFeatures:input_type -> granary.app.v1.GetFeaturesRequest
+	22, // 34: granary.app.v1.AppService.PreviewEvent:input_type -> granary.app.v1.PreviewEventRequest
+	24, // 35: granary.app.v1.AppService.DeleteEntity:input_type -> granary.app.v1.DeleteEntityRequest
+	35, // 36: granary.app.v1.AppService.ExplainDecision:input_type -> granary.app.v1.ExplainDecisionRequest
+	36, // 37: granary.app.v1.AppService.ChangeLists:input_type -> granary.app.v1.ChangeListsRequest
+	37, // 38: granary.app.v1.AppService.GetLists:input_type -> granary.app.v1.GetListsRequest
+	38, // 39: granary.app.v1.AppService.EditList:input_type -> granary.app.v1.EditListRequest
+	39, // 40: granary.app.v1.AppService.ReplaceList:input_type -> granary.app.v1.ReplaceListRequest
+	40, // 41: granary.app.v1.AppService.GetListRows:input_type -> granary.app.v1.GetListRowsRequest
+	41, // 42: granary.app.v1.AppService.Rank:input_type -> granary.app.v1.RankRequest
+	7,  // 43: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
+	9,  // 44: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
+	11, // 45: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
+	13, // 46: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
+	42, // 47: granary.app.v1.AppService.GetAppStats:output_type -> granary.app.v1.GetAppStatsResponse
+	43, // 48: granary.app.v1.AppService.AcceptTraining:output_type -> granary.app.v1.AcceptTrainingResponse
+	15, // 49: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
+	17, // 50: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
+	19, // 51: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
+	21, // 52: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
+	23, // 53: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
+	25, // 54: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
+	44, // 55: granary.app.v1.AppService.ExplainDecision:output_type -> granary.app.v1.ExplainDecisionResponse
+	45, // 56: granary.app.v1.AppService.ChangeLists:output_type -> granary.app.v1.ChangeListsResponse
+	46, // 57: granary.app.v1.AppService.GetLists:output_type -> granary.app.v1.GetListsResponse
+	47, // 58: granary.app.v1.AppService.EditList:output_type -> granary.app.v1.EditListResponse
+	48, // 59: granary.app.v1.AppService.ReplaceList:output_type -> granary.app.v1.ReplaceListResponse
+	49, // 60: granary.app.v1.AppService.GetListRows:output_type -> granary.app.v1.GetListRowsResponse
+	50, // 61: granary.app.v1.AppService.Rank:output_type -> granary.app.v1.RankResponse
+	43, // [43:62] is the sub-list for method output_type
+	24, // [24:43] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_app_proto_init() }
@@ -2106,7 +2216,7 @@ func file_granary_app_v1_app_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_app_proto_rawDesc), len(file_granary_app_v1_app_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   26,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -580,7 +580,14 @@ type EntitySpec struct {
 	Roles []*Role `protobuf:"bytes,6,rep,name=roles,proto3" json:"roles,omitempty"`
 	// The number of its key among those that the entity has had, from 0. Applying a file sets it. From 1 on, the
 	// entity's grains have the keys APP/ENTITY@GENERATION/KEY.
-	Generation    uint32 `protobuf:"varint,7,opt,name=generation,proto3" json:"generation,omitempty"`
+	Generation uint32 `protobuf:"varint,7,opt,name=generation,proto3" json:"generation,omitempty"`
+	// If set, its grain keys have this instead of its name, because it was renamed. Applying a file sets it.
+	StoredAs string `protobuf:"bytes,8,opt,name=stored_as,json=storedAs,proto3" json:"stored_as,omitempty"`
+	// If set, its blocked and allowed keys are stored under this name, apart from those of other generations. Applying a
+	// file sets it.
+	ListedAs string `protobuf:"bytes,9,opt,name=listed_as,json=listedAs,proto3" json:"listed_as,omitempty"`
+	// Its other generations whose blocked and allowed keys still apply, without features. Applying a file sets them.
+	Former        []*EntitySpec `protobuf:"bytes,10,rep,name=former,proto3" json:"former,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -662,6 +669,27 @@ func (x *EntitySpec) GetGeneration() uint32 {
 		return x.Generation
 	}
 	return 0
+}
+
+func (x *EntitySpec) GetStoredAs() string {
+	if x != nil {
+		return x.StoredAs
+	}
+	return ""
+}
+
+func (x *EntitySpec) GetListedAs() string {
+	if x != nil {
+		return x.ListedAs
+	}
+	return ""
+}
+
+func (x *EntitySpec) GetFormer() []*EntitySpec {
+	if x != nil {
+		return x.Former
+	}
+	return nil
 }
 
 // Feature is an aggregate over an entity's events.
@@ -2201,7 +2229,7 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\bimplicit\x18\x06 \x01(\bR\bimplicit\x12\x19\n" +
 	"\bshown_by\x18\a \x01(\tR\ashownBy\x12%\n" +
 	"\x0estore_declared\x18\b \x01(\bR\rstoreDeclared\x12\x1a\n" +
-	"\breplaces\x18\t \x01(\bR\breplaces\"\x8c\x02\n" +
+	"\breplaces\x18\t \x01(\bR\breplaces\"\xfa\x02\n" +
 	"\n" +
 	"EntitySpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
@@ -2213,7 +2241,11 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\x05roles\x18\x06 \x03(\v2\x14.granary.app.v1.RoleR\x05roles\x12\x1e\n" +
 	"\n" +
 	"generation\x18\a \x01(\rR\n" +
-	"generation\"\xe8\x03\n" +
+	"generation\x12\x1b\n" +
+	"\tstored_as\x18\b \x01(\tR\bstoredAs\x12\x1b\n" +
+	"\tlisted_as\x18\t \x01(\tR\blistedAs\x122\n" +
+	"\x06former\x18\n" +
+	" \x03(\v2\x1a.granary.app.v1.EntitySpecR\x06former\"\xe8\x03\n" +
 	"\aFeature\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x127\n" +
 	"\taggregate\x18\x02 \x01(\x0e2\x19.granary.app.v1.AggregateR\taggregate\x12\x14\n" +
@@ -2429,25 +2461,26 @@ var file_granary_app_v1_spec_proto_depIdxs = []int32{
 	3,  // 12: granary.app.v1.EntitySpec.key:type_name -> granary.app.v1.Field
 	6,  // 13: granary.app.v1.EntitySpec.features:type_name -> granary.app.v1.Feature
 	16, // 14: granary.app.v1.EntitySpec.roles:type_name -> granary.app.v1.Role
-	1,  // 15: granary.app.v1.Feature.aggregate:type_name -> granary.app.v1.Aggregate
-	3,  // 16: granary.app.v1.Feature.field:type_name -> granary.app.v1.Field
-	0,  // 17: granary.app.v1.Feature.type:type_name -> granary.app.v1.Type
-	9,  // 18: granary.app.v1.LabelSpec.sources:type_name -> granary.app.v1.LabelSource
-	12, // 19: granary.app.v1.DecideSpec.rules:type_name -> granary.app.v1.RuleSpec
-	22, // 20: granary.app.v1.Value.time_value:type_name -> google.protobuf.Timestamp
-	14, // 21: granary.app.v1.Value.list_value:type_name -> granary.app.v1.ValueList
-	13, // 22: granary.app.v1.ValueList.values:type_name -> granary.app.v1.Value
-	13, // 23: granary.app.v1.FeatureRow.values:type_name -> granary.app.v1.Value
-	3,  // 24: granary.app.v1.Role.key:type_name -> granary.app.v1.Field
-	3,  // 25: granary.app.v1.ListSpec.columns:type_name -> granary.app.v1.Field
-	20, // 26: granary.app.v1.RankSpec.sources:type_name -> granary.app.v1.RankSource
-	21, // 27: granary.app.v1.RankSpec.variants:type_name -> granary.app.v1.Variant
-	19, // 28: granary.app.v1.RankSpec.at_most:type_name -> granary.app.v1.RankQuota
-	29, // [29:29] is the sub-list for method output_type
-	29, // [29:29] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	5,  // 15: granary.app.v1.EntitySpec.former:type_name -> granary.app.v1.EntitySpec
+	1,  // 16: granary.app.v1.Feature.aggregate:type_name -> granary.app.v1.Aggregate
+	3,  // 17: granary.app.v1.Feature.field:type_name -> granary.app.v1.Field
+	0,  // 18: granary.app.v1.Feature.type:type_name -> granary.app.v1.Type
+	9,  // 19: granary.app.v1.LabelSpec.sources:type_name -> granary.app.v1.LabelSource
+	12, // 20: granary.app.v1.DecideSpec.rules:type_name -> granary.app.v1.RuleSpec
+	22, // 21: granary.app.v1.Value.time_value:type_name -> google.protobuf.Timestamp
+	14, // 22: granary.app.v1.Value.list_value:type_name -> granary.app.v1.ValueList
+	13, // 23: granary.app.v1.ValueList.values:type_name -> granary.app.v1.Value
+	13, // 24: granary.app.v1.FeatureRow.values:type_name -> granary.app.v1.Value
+	3,  // 25: granary.app.v1.Role.key:type_name -> granary.app.v1.Field
+	3,  // 26: granary.app.v1.ListSpec.columns:type_name -> granary.app.v1.Field
+	20, // 27: granary.app.v1.RankSpec.sources:type_name -> granary.app.v1.RankSource
+	21, // 28: granary.app.v1.RankSpec.variants:type_name -> granary.app.v1.Variant
+	19, // 29: granary.app.v1.RankSpec.at_most:type_name -> granary.app.v1.RankQuota
+	30, // [30:30] is the sub-list for method output_type
+	30, // [30:30] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_spec_proto_init() }

@@ -938,7 +938,9 @@ type Apply struct {
 	// The secret of the app's salt, unless it has one.
 	Salt []byte `protobuf:"bytes,9,opt,name=salt,proto3" json:"salt,omitempty"`
 	// From now on, the app records when its tables become active. Earlier releases did not.
-	DateTables    bool `protobuf:"varint,10,opt,name=date_tables,json=dateTables,proto3" json:"date_tables,omitempty"`
+	DateTables bool `protobuf:"varint,10,opt,name=date_tables,json=dateTables,proto3" json:"date_tables,omitempty"`
+	// If set, one for each type of event. Earlier releases derived them in the turn.
+	Owners        []*v1.Ownership `protobuf:"bytes,11,rep,name=owners,proto3" json:"owners,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1041,6 +1043,13 @@ func (x *Apply) GetDateTables() bool {
 		return x.DateTables
 	}
 	return false
+}
+
+func (x *Apply) GetOwners() []*v1.Ownership {
+	if x != nil {
+		return x.Owners
+	}
+	return nil
 }
 
 // EntryRef locates a journal entry.
@@ -1567,7 +1576,7 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\x0eexpired_before\x18\x04 \x01(\x03R\rexpiredBefore\"8\n" +
 	"\x06HotKey\x12\x12\n" +
 	"\x04hash\x18\x01 \x01(\x06R\x04hash\x12\x1a\n" +
-	"\breported\x18\x02 \x01(\x03R\breported\"\xe7\x02\n" +
+	"\breported\x18\x02 \x01(\x03R\breported\"\x9a\x03\n" +
 	"\x05Apply\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12(\n" +
 	"\x04spec\x18\x02 \x01(\v2\x14.granary.app.v1.SpecR\x04spec\x12\x16\n" +
@@ -1580,7 +1589,8 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\x04salt\x18\t \x01(\fR\x04salt\x12\x1f\n" +
 	"\vdate_tables\x18\n" +
 	" \x01(\bR\n" +
-	"dateTablesB\x13\n" +
+	"dateTables\x121\n" +
+	"\x06owners\x18\v \x03(\v2\x19.granary.app.v1.OwnershipR\x06ownersB\x13\n" +
 	"\x11_expected_version\"6\n" +
 	"\bEntryRef\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x14\n" +
@@ -1667,13 +1677,14 @@ var file_granary_entity_v1_registry_proto_depIdxs = []int32{
 	22, // 16: granary.entity.v1.SeriesSpec.shape:type_name -> granary.entity.v1.Shape
 	20, // 17: granary.entity.v1.Apply.spec:type_name -> granary.app.v1.Spec
 	12, // 18: granary.entity.v1.Apply.models:type_name -> granary.entity.v1.EntryRef
-	14, // 19: granary.entity.v1.PartFilled.cutoffs:type_name -> granary.entity.v1.Cutoff
-	19, // 20: granary.entity.v1.Index.apps:type_name -> granary.entity.v1.Listing
-	21, // [21:21] is the sub-list for method output_type
-	21, // [21:21] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	21, // 19: granary.entity.v1.Apply.owners:type_name -> granary.app.v1.Ownership
+	14, // 20: granary.entity.v1.PartFilled.cutoffs:type_name -> granary.entity.v1.Cutoff
+	19, // 21: granary.entity.v1.Index.apps:type_name -> granary.entity.v1.Listing
+	22, // [22:22] is the sub-list for method output_type
+	22, // [22:22] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_registry_proto_init() }
