@@ -174,6 +174,12 @@ func (b *backtestCall) choose(req *appv1.BacktestAppRequest) (err error) {
 	if q.To != 0 && q.From >= q.To {
 		return answer.Invalid(answer.InvalidTime, "until", "must be after from")
 	}
+	if err == nil {
+		q.EditTime, err = boundOf("edit_time", req.EditTime)
+	}
+	if q.EditTime > q.From {
+		return answer.Invalid(answer.InvalidTime, "edit_time", "needs from, and must not be after it")
+	}
 	return err
 }
 

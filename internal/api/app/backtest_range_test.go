@@ -42,6 +42,9 @@ func TestBacktestOfTheLastDayIgnoresEarlierHistory(t *testing.T) {
 		c.Send("fraud_label", labels...)
 		for name, source := range edits {
 			req := &appv1.BacktestAppRequest{Source: source, From: timestamppb.New(minute((days - 1) * day))}
+			if name == "outcomes" { // otherwise every earlier decision may change
+				req.EditTime = req.From
+			}
 			res := mustBacktest(t, server.Conn, req)
 			read[name] = append(read[name], res.Read)
 			if r := res.Report; r.Tested.Events != perDay || r.Tested.Positive != 1 || len(res.Changed) != perDay/2 {

@@ -25,6 +25,9 @@ type Query struct {
 	Event *plan.Event
 	// From and To are as in [training.Query]. The events before From still train the models, as often as an import would.
 	From, To int64
+	// EditTime is the event time before which features of earlier decisions count the stored decisions. With 0, they
+	// count the version's own decisions on all events, so a range gets the same answers as the whole history.
+	EditTime int64
 	// Models has the imported models by digest.
 	Models map[string]*treesv1.Ensemble
 	// Lists may be nil. They apply to all events.
@@ -131,10 +134,20 @@ func (q *Query) covers(row *training.Row) bool {
 	return row.Time >= q.From && (q.To == 0 || row.Time < q.To)
 }
 
+// firstDecided returns the event time from which the version's own decisions can affect the range.
+func (q *Query) firstDecided() int64 {
+	if q.ByArrival() && !q.ClosedLoop {
+		return q.EditTime
+	}
+	return q.From
+}
+
 // run is the test of one version.
 type run struct {
 	Query
-	pass     pass
+	pass pass
+	// start is [Query.firstDecided].
+	start    int64
 	outcomes *outcomes
 	// trainers is empty unless the pass is full.
 	trainers []*trainer
@@ -164,6 +177,7 @@ func (r *run) compareVersion(number uint32) error {
 func newRun(q Query, p pass) *run {
 	r, v := &run{Query: q, trained: make([]*pb.Model, len(q.Event.Decider.Models))}, q.App.Active
 	r.pass, r.outcomes, r.unchanged = p, newOutcomes(q), map[uint32]map[string]bool{}
+	r.start = q.firstDecided()
 	for _, m := range q.Event.Decider.Models {
 		if m.Label == "" {
 			r.held = append(r.held, &pb.Models{Models: []*pb.Model{{Trees: q.Models[m.Digest]}}})
@@ -214,7 +228,7 @@ func (r *run) test(row *training.Row) (*appv1.Decision, error) {
 	}
 	lists, decision := r.Lists.Fresh(), actual
 	r.outcomes.correct(row, lists)
-	if r.pass == full || row.Time >= r.From {
+	if r.pass == full || row.Time >= r.start {
 		decision = r.decide(row, lists, row.History || r.ClosedLoop)
 	}
 	r.outcomes.count(row, decision)
@@ -223,10 +237,10 @@ func (r *run) test(row *training.Row) (*appv1.Decision, error) {
 }
 
 // needsHistory reports whether a row lacks what only a full pass can compute: a learnt model's score, or a decision
-// before the range, which depends on still earlier ones.
+// before the start, which depends on still earlier ones.
 func (r *run) needsHistory(row *training.Row) bool {
 	actual := row.Judgment.GetDecision()
-	if row.Time < r.From {
+	if row.Time < r.start {
 		return actual == nil
 	}
 	return slices.ContainsFunc(r.Event.Decider.Models, func(m *plan.Model) bool {
@@ -251,7 +265,7 @@ func (r *run) fork() *run {
 
 func (r *run) decide(row *training.Row, lists *plan.Lists, history bool) *appv1.Decision {
 	for _, t := range r.trainers {
-		t.advance(row.Time, arrivalOf(row), row.Time >= r.From)
+		t.advance(row.Time, arrivalOf(row), row.Time >= r.start)
 	}
 	d, actual := r.Event.Decider, row.Judgment.GetDecision()
 	for i, m := range d.Models {

@@ -18,6 +18,8 @@ import (
 // stored ones for a key, its rows keep their journaled values.
 type outcomes struct {
 	*Query
+	// start is [Query.firstDecided].
+	start  int64
 	series eval.Series
 	// keys has only the keys with a decision that such a feature counts. None is dropped when its windows have passed,
 	// because a late event may still read them.
@@ -46,7 +48,7 @@ func decodeKey(r extsort.Record) (*decidedKey, error) {
 
 func newOutcomes(q Query) *outcomes {
 	keys := spillMap[decidedKey]{query: &q, encode: (*decidedKey).encode, decode: decodeKey}
-	return &outcomes{Query: &q, series: decisionSeries(q.Event), keys: keys}
+	return &outcomes{Query: &q, start: q.firstDecided(), series: decisionSeries(q.Event), keys: keys}
 }
 
 // decisionSeries returns the ids of the series that count the decisions on a type of event.
@@ -78,7 +80,7 @@ func (o *outcomes) find(t *plan.Target, row *training.Row) *decidedKey {
 		return nil
 	}
 	k.life.Born = max(k.life.Born, born)
-	k.state.Layout = o.App.Layout(t.Name)
+	k.state.Layout = o.App.Layout(t.GrainName())
 	return k
 }
 
@@ -130,13 +132,13 @@ func (s outcomeStore) Read(t *plan.Target, key string, features eval.Row) {
 	}
 }
 
-// count adds the decision on a row to its keys. Before [Query.From], the stored decision stands.
+// count adds the decision on a row to its keys. Before the start, the stored decision stands.
 func (o *outcomes) count(row *training.Row, decision *appv1.Decision) {
 	if len(o.series) == 0 {
 		return
 	}
 	actual := row.Judgment.GetDecision()
-	if row.Time < o.From && actual != nil {
+	if row.Time < o.start && actual != nil {
 		decision = actual
 	}
 	for _, t := range o.Event.Targets {
@@ -148,7 +150,7 @@ func (o *outcomes) count(row *training.Row, decision *appv1.Decision) {
 		}
 		k := o.find(t, row)
 		if k == nil {
-			k = &decidedKey{state: &pb.Entity{Layout: o.App.Layout(t.Name)},
+			k = &decidedKey{state: &pb.Entity{Layout: o.App.Layout(t.GrainName())},
 				life: eval.Life{TTL: t.TtlMicros, Born: row.Lives[t.Role]}}
 		}
 		aggregate.Of(k.state).Apply(own)

@@ -20,7 +20,7 @@ type pass int
 const (
 	// streamed takes the range in any order, with its journaled scores.
 	streamed pass = iota
-	// sorted takes it in order, after the stored decisions that features of outcomes count.
+	// sorted takes it in order, after the earlier decisions that features of outcomes count.
 	sorted
 	// full also decides on all earlier events, and trains the models.
 	full
@@ -76,7 +76,7 @@ func (r *run) firstNeeded() int64 {
 	if len(r.trainers) > 0 || r.ClosedLoop {
 		return 0
 	}
-	from := r.From
+	from := r.start
 	for _, t := range r.Event.Targets {
 		for _, q := range t.Queries {
 			switch {
@@ -84,7 +84,7 @@ func (r *run) firstNeeded() int64 {
 			case r.pass == full:
 				return 0
 			default:
-				from = min(from, r.From-training.Lookback(q, r.outcomes.seriesOf(q).Shape))
+				from = min(from, r.start-training.Lookback(q, r.outcomes.seriesOf(q).Shape))
 			}
 		}
 	}

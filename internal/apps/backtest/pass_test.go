@@ -139,6 +139,7 @@ func TestCheapPassesReportAsTheFullOne(t *testing.T) {
 		query := func(file string, cacheBytes int) Query {
 			q := editOf(active, draft(t, file))
 			q.SpecOf, q.From, q.To, q.CacheBytes = specOf(decider), from, to, cacheBytes
+			q.EditTime = from * int64(seed%2)
 			return q
 		}
 		file := edit.Replace(first)
@@ -162,12 +163,44 @@ func TestRangeCountsTheOutcomesBeforeIt(t *testing.T) {
 	for seed := range 8 {
 		events := journal(t, rand.New(rand.NewPCG(uint64(seed), 1)), active, 90)
 		q := editOf(active, file)
-		q.From = minute(55)
+		q.From, q.EditTime = minute(55), minute(55-seed)
 		want := response(t, full, q, &stored{events: events})
 		got := response(t, streamed, q, &stored{events: events, app: active})
 		if len(want.Report.EditChanges) == 0 || !proto.Equal(got, want) {
 			t.Errorf("seed %d:\ngot  %v\nwant %v", seed, got, want)
 		}
+	}
+}
+
+func TestRangeAgreesWithTheWholeHistory(t *testing.T) {
+	first := strings.NewReplacer("90.0", "70.0", "15m", "30m", "n > 0", "n > 1").
+		Replace(fmt.Sprintf(scoredApp, windowedCard))
+	active, file := draft(t, first), draft(t, strings.Replace(first, "70.0", "50.0", 1))
+	from, disagreements := minute(55), 0
+	changes := func(res *appv1.BacktestAppResponse) *appv1.BacktestAppResponse {
+		isEarlier := func(d *appv1.ChangedDecision) bool { return d.Time.AsTime().UnixMicro() < from }
+		return &appv1.BacktestAppResponse{Changed: slices.DeleteFunc(res.Changed, isEarlier)}
+	}
+	for seed := range 8 {
+		source := &stored{events: journal(t, rand.New(rand.NewPCG(uint64(seed), 1)), active, 90), app: active}
+		q := editOf(active, file)
+		want := changes(response(t, streamed, q, source))
+		q.From = from
+		ranged := response(t, streamed, q, source)
+		if got := changes(ranged); !proto.Equal(got, want) || strings.Contains(ranged.Report.String(), "assumes") {
+			t.Errorf("seed %d:\ngot  %v\nwant %v", seed, ranged, want)
+		}
+		q.EditTime = from
+		assumed := response(t, streamed, q, source)
+		if !strings.Contains(fmt.Sprint(assumed.Report.Warnings), "was applied at 2023-11-14T23:08:20Z") {
+			t.Errorf("seed %d: the warnings %q lack the time of the edit", seed, assumed.Report.Warnings)
+		}
+		if !proto.Equal(changes(assumed), want) {
+			disagreements++
+		}
+	}
+	if disagreements == 0 {
+		t.Error("no decision before the range affects it")
 	}
 }
 
@@ -258,7 +291,7 @@ func TestOutcomesIncludeTheDecisionsBeforeTheRange(t *testing.T) {
 		events[i].Arrived = minute(at)
 	}
 	q := editOf(a, draft(t, strings.Replace(file, "200.0", "100.0", 1)))
-	q.From = minute(58)
+	q.From, q.EditTime = minute(58), minute(58)
 	got := summary(report(t, q, events).EditChanges)
 	if want := "approve>decline rule:large [p1], approve>review decisions: [p2]"; got != want {
 		t.Errorf("got %q, want %q", got, want)

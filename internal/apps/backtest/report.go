@@ -382,8 +382,13 @@ func (r *reporter) summarize() *appv1.BacktestReport {
 			m.Source = "trained"
 		}
 	}
+	start := r.query.firstDecided()
+	if start != 0 && r.query.ByArrival() && !r.query.ClosedLoop {
+		warn("this assumes that the file was applied at %s: features of earlier decisions count the stored decisions "+
+			"before then", time.UnixMicro(start).UTC().Format(time.RFC3339))
+	}
 	switch {
-	case r.query.From == 0 || r.lastRetrained == 0:
+	case start == 0 || r.lastRetrained == 0:
 	case r.query.cheapestPass() == full:
 		warn("all earlier events were read to train a new or changed model; a new feature changes each model that " +
 			"does not list its inputs")

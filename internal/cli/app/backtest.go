@@ -22,6 +22,7 @@ type backtester struct {
 	target      *cli.Target
 	request     appv1.BacktestAppRequest
 	from, until string
+	editTime    string
 	to          string
 	force, json bool
 }
@@ -38,6 +39,9 @@ The report separates the outcomes that the edit changes from those in which the 
 the decisions at the time, and gives the cause of each. An unchanged learnt model keeps its journaled scores. A new or
 changed one is trained as the labels arrived. The lists are today's. Counts and money are split by a label: true, false
 (or mature), and unlabelled.
+
+Features of earlier decisions count the file's own decisions, so a range needs all events before it. --edit-time
+assumes instead that the file was applied at that time, which reads less history.
 
 JSON output: the message granary.app.v1.BacktestReport, with counts as numbers. It has app, event, label, otherwise,
 firstTime, lastTime, activeVersion, tested, editChanges and otherChanges (fromOutcome, toOutcome, cause, events,
@@ -61,6 +65,7 @@ examples), changes (from the decisions at the time to the file's), money, outcom
 	f.StringVar(&b.request.Label, "label", "", "`name` of the label to count; the default is the event's first")
 	f.StringVar(&b.from, "from", "", "test the events from this event `time` or age on")
 	f.StringVar(&b.until, "until", "", "test the events before this event `time` or age")
+	f.StringVar(&b.editTime, "edit-time", "", "count the stored decisions before this `time` or age; at most --from")
 	f.StringVar(&b.to, "to", "", "write the changed decisions to this CSV `file`")
 	f.BoolVar(&b.request.WithEdited, "with-edited", false, "--to also gets those that only the edit changes")
 	f.BoolVar(&b.force, "force", false, "replace that file if it exists")
@@ -87,6 +92,13 @@ func (b *backtester) prepare(cmd *cobra.Command, path string) (err error) {
 	}
 	if req.WithEdited && !req.WithChanged {
 		return cli.Usage(cmd, "--with-edited needs --to")
+	}
+	req.EditTime = req.From // the same age would be a later time by now
+	if b.editTime != b.from {
+		req.EditTime, err = timeFlag(cmd, "edit-time", b.editTime)
+	}
+	if err != nil {
+		return err
 	}
 	file, err := ReadFile(b.app, path)
 	if err != nil {
@@ -152,7 +164,7 @@ func (b *backtester) receive(cmd *cobra.Command, changed *bufio.Writer) (*appv1.
 	case "UNKNOWN_EVENT":
 		f.Next = "name an event under decide with --event"
 	case "SQL_LIMIT_EXCEEDED":
-		f.Next = "test fewer events with --from and --until, or raise the limit with the node's --limit flag"
+		f.Next = "test fewer events with --from, --until and --edit-time, or raise the limit with the node's --limit flag"
 	}
 	return nil, f
 }

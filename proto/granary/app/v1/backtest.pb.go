@@ -40,7 +40,10 @@ type BacktestAppRequest struct {
 	// Also return each changed decision.
 	WithChanged bool `protobuf:"varint,7,opt,name=with_changed,json=withChanged,proto3" json:"with_changed,omitempty"`
 	// With with_changed, also return those that differ only from the active version.
-	WithEdited    bool `protobuf:"varint,8,opt,name=with_edited,json=withEdited,proto3" json:"with_edited,omitempty"`
+	WithEdited bool `protobuf:"varint,8,opt,name=with_edited,json=withEdited,proto3" json:"with_edited,omitempty"`
+	// If set, features of earlier decisions count the stored decisions before this event time, as if the file had been
+	// applied then. That reads less history. It must not be after from.
+	EditTime      *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=edit_time,json=editTime,proto3" json:"edit_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -129,6 +132,13 @@ func (x *BacktestAppRequest) GetWithEdited() bool {
 		return x.WithEdited
 	}
 	return false
+}
+
+func (x *BacktestAppRequest) GetEditTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EditTime
+	}
+	return nil
 }
 
 // BacktestAppResponse is a message of BacktestApp.
@@ -1428,7 +1438,7 @@ var File_granary_app_v1_backtest_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_backtest_proto_rawDesc = "" +
 	"\n" +
-	"\x1dgranary/app/v1/backtest.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18granary/app/v1/app.proto\"\xaf\x02\n" +
+	"\x1dgranary/app/v1/backtest.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18granary/app/v1/app.proto\"\xe8\x02\n" +
 	"\x12BacktestAppRequest\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12/\n" +
 	"\x05files\x18\x02 \x03(\v2\x19.granary.app.v1.ModelFileR\x05files\x12\x14\n" +
@@ -1438,7 +1448,8 @@ const file_granary_app_v1_backtest_proto_rawDesc = "" +
 	"\x05until\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x12!\n" +
 	"\fwith_changed\x18\a \x01(\bR\vwithChanged\x12\x1f\n" +
 	"\vwith_edited\x18\b \x01(\bR\n" +
-	"withEdited\"\xca\x01\n" +
+	"withEdited\x127\n" +
+	"\tedit_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\beditTime\"\xca\x01\n" +
 	"\x13BacktestAppResponse\x12\x12\n" +
 	"\x04read\x18\x01 \x01(\x04R\x04read\x12\x16\n" +
 	"\x06tested\x18\x02 \x01(\x04R\x06tested\x129\n" +
@@ -1599,44 +1610,45 @@ var file_granary_app_v1_backtest_proto_depIdxs = []int32{
 	14, // 0: granary.app.v1.BacktestAppRequest.files:type_name -> granary.app.v1.ModelFile
 	15, // 1: granary.app.v1.BacktestAppRequest.from:type_name -> google.protobuf.Timestamp
 	15, // 2: granary.app.v1.BacktestAppRequest.until:type_name -> google.protobuf.Timestamp
-	2,  // 3: granary.app.v1.BacktestAppResponse.changed:type_name -> granary.app.v1.ChangedDecision
-	6,  // 4: granary.app.v1.BacktestAppResponse.report:type_name -> granary.app.v1.BacktestReport
-	15, // 5: granary.app.v1.ChangedDecision.time:type_name -> google.protobuf.Timestamp
-	5,  // 6: granary.app.v1.ChangedDecision.edit_cause:type_name -> granary.app.v1.Cause
-	5,  // 7: granary.app.v1.ChangedDecision.other_cause:type_name -> granary.app.v1.Cause
-	4,  // 8: granary.app.v1.Tally.money:type_name -> granary.app.v1.TallyMoney
-	15, // 9: granary.app.v1.BacktestReport.first_time:type_name -> google.protobuf.Timestamp
-	15, // 10: granary.app.v1.BacktestReport.last_time:type_name -> google.protobuf.Timestamp
-	3,  // 11: granary.app.v1.BacktestReport.tested:type_name -> granary.app.v1.Tally
-	10, // 12: granary.app.v1.BacktestReport.outcomes:type_name -> granary.app.v1.BacktestOutcome
-	11, // 13: granary.app.v1.BacktestReport.rules:type_name -> granary.app.v1.BacktestRule
-	12, // 14: granary.app.v1.BacktestReport.changes:type_name -> granary.app.v1.BacktestChange
-	13, // 15: granary.app.v1.BacktestReport.models:type_name -> granary.app.v1.BacktestModel
-	3,  // 16: granary.app.v1.BacktestReport.stopped:type_name -> granary.app.v1.Tally
-	3,  // 17: granary.app.v1.BacktestReport.held_out:type_name -> granary.app.v1.Tally
-	8,  // 18: granary.app.v1.BacktestReport.edit_changes:type_name -> granary.app.v1.BacktestDifference
-	8,  // 19: granary.app.v1.BacktestReport.other_changes:type_name -> granary.app.v1.BacktestDifference
-	7,  // 20: granary.app.v1.BacktestReport.money:type_name -> granary.app.v1.BacktestMoney
-	5,  // 21: granary.app.v1.BacktestDifference.cause:type_name -> granary.app.v1.Cause
-	3,  // 22: granary.app.v1.BacktestDifference.events:type_name -> granary.app.v1.Tally
-	3,  // 23: granary.app.v1.BacktestThreshold.events:type_name -> granary.app.v1.Tally
-	3,  // 24: granary.app.v1.BacktestOutcome.tested:type_name -> granary.app.v1.Tally
-	3,  // 25: granary.app.v1.BacktestOutcome.actual:type_name -> granary.app.v1.Tally
-	3,  // 26: granary.app.v1.BacktestOutcome.shadow:type_name -> granary.app.v1.Tally
-	3,  // 27: granary.app.v1.BacktestOutcome.active:type_name -> granary.app.v1.Tally
-	3,  // 28: granary.app.v1.BacktestRule.tested:type_name -> granary.app.v1.Tally
-	3,  // 29: granary.app.v1.BacktestRule.actual:type_name -> granary.app.v1.Tally
-	3,  // 30: granary.app.v1.BacktestRule.active:type_name -> granary.app.v1.Tally
-	3,  // 31: granary.app.v1.BacktestChange.events:type_name -> granary.app.v1.Tally
-	3,  // 32: granary.app.v1.BacktestModel.measured:type_name -> granary.app.v1.Tally
-	9,  // 33: granary.app.v1.BacktestModel.thresholds:type_name -> granary.app.v1.BacktestThreshold
-	0,  // 34: granary.app.v1.BacktestService.BacktestApp:input_type -> granary.app.v1.BacktestAppRequest
-	1,  // 35: granary.app.v1.BacktestService.BacktestApp:output_type -> granary.app.v1.BacktestAppResponse
-	35, // [35:36] is the sub-list for method output_type
-	34, // [34:35] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	15, // 3: granary.app.v1.BacktestAppRequest.edit_time:type_name -> google.protobuf.Timestamp
+	2,  // 4: granary.app.v1.BacktestAppResponse.changed:type_name -> granary.app.v1.ChangedDecision
+	6,  // 5: granary.app.v1.BacktestAppResponse.report:type_name -> granary.app.v1.BacktestReport
+	15, // 6: granary.app.v1.ChangedDecision.time:type_name -> google.protobuf.Timestamp
+	5,  // 7: granary.app.v1.ChangedDecision.edit_cause:type_name -> granary.app.v1.Cause
+	5,  // 8: granary.app.v1.ChangedDecision.other_cause:type_name -> granary.app.v1.Cause
+	4,  // 9: granary.app.v1.Tally.money:type_name -> granary.app.v1.TallyMoney
+	15, // 10: granary.app.v1.BacktestReport.first_time:type_name -> google.protobuf.Timestamp
+	15, // 11: granary.app.v1.BacktestReport.last_time:type_name -> google.protobuf.Timestamp
+	3,  // 12: granary.app.v1.BacktestReport.tested:type_name -> granary.app.v1.Tally
+	10, // 13: granary.app.v1.BacktestReport.outcomes:type_name -> granary.app.v1.BacktestOutcome
+	11, // 14: granary.app.v1.BacktestReport.rules:type_name -> granary.app.v1.BacktestRule
+	12, // 15: granary.app.v1.BacktestReport.changes:type_name -> granary.app.v1.BacktestChange
+	13, // 16: granary.app.v1.BacktestReport.models:type_name -> granary.app.v1.BacktestModel
+	3,  // 17: granary.app.v1.BacktestReport.stopped:type_name -> granary.app.v1.Tally
+	3,  // 18: granary.app.v1.BacktestReport.held_out:type_name -> granary.app.v1.Tally
+	8,  // 19: granary.app.v1.BacktestReport.edit_changes:type_name -> granary.app.v1.BacktestDifference
+	8,  // 20: granary.app.v1.BacktestReport.other_changes:type_name -> granary.app.v1.BacktestDifference
+	7,  // 21: granary.app.v1.BacktestReport.money:type_name -> granary.app.v1.BacktestMoney
+	5,  // 22: granary.app.v1.BacktestDifference.cause:type_name -> granary.app.v1.Cause
+	3,  // 23: granary.app.v1.BacktestDifference.events:type_name -> granary.app.v1.Tally
+	3,  // 24: granary.app.v1.BacktestThreshold.events:type_name -> granary.app.v1.Tally
+	3,  // 25: granary.app.v1.BacktestOutcome.tested:type_name -> granary.app.v1.Tally
+	3,  // 26: granary.app.v1.BacktestOutcome.actual:type_name -> granary.app.v1.Tally
+	3,  // 27: granary.app.v1.BacktestOutcome.shadow:type_name -> granary.app.v1.Tally
+	3,  // 28: granary.app.v1.BacktestOutcome.active:type_name -> granary.app.v1.Tally
+	3,  // 29: granary.app.v1.BacktestRule.tested:type_name -> granary.app.v1.Tally
+	3,  // 30: granary.app.v1.BacktestRule.actual:type_name -> granary.app.v1.Tally
+	3,  // 31: granary.app.v1.BacktestRule.active:type_name -> granary.app.v1.Tally
+	3,  // 32: granary.app.v1.BacktestChange.events:type_name -> granary.app.v1.Tally
+	3,  // 33: granary.app.v1.BacktestModel.measured:type_name -> granary.app.v1.Tally
+	9,  // 34: granary.app.v1.BacktestModel.thresholds:type_name -> granary.app.v1.BacktestThreshold
+	0,  // 35: granary.app.v1.BacktestService.BacktestApp:input_type -> granary.app.v1.BacktestAppRequest
+	1,  // 36: granary.app.v1.BacktestService.BacktestApp:output_type -> granary.app.v1.BacktestAppResponse
+	36, // [36:37] is the sub-list for method output_type
+	35, // [35:36] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_backtest_proto_init() }
