@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -123,4 +124,31 @@ func TestStoreDeclared(t *testing.T) {
 			t.Errorf("the journal has %q", stored)
 		}
 	})
+}
+
+func TestRetryOutlastsAStricterVersion(t *testing.T) {
+	const event, unseen = `{"id":"1","card":"c","shop":"s","login":"l"}`, `{"id":"2","card":"c","shop":"s","login":"l"}`
+	for name, edit := range map[string][]string{
+		"a required field": {"login: string", "login: string, currency: {type: string, required: true}"},
+		"another type":     {"login: string", "login: int"},
+		"a pending version": {"login: string", "login: int",
+			"card, features: {", "card, features: {m: {count: sale.login}, "},
+		"another owner": {"login: string", "login: int", "id: id,", "id: id, owner: shop,"},
+	} {
+		runInBubble(t, name, func(t *testing.T) {
+			r := newLabelRig(t, 2, redelivered)
+			first := r.decide(event)
+			r.apply(redeliveredWith(edit...))
+			r.wantRetry(event, first)
+			r.wantRetry(strings.Replace(event, `"l"`, `" l "`, 1), first)
+			r.wantIDConflict(strings.Replace(event, `"l"`, `"m"`, 1))
+
+			events := []string{"{", event, unseen}
+			_, err := r.Send(t.Context(), &appv1.SendEventsRequest{App: "a", Event: "sale", Events: events})
+			if violations := answer.Of(err).Violations; len(violations) != 2 || !strings.Contains(violations[1].Field, "[2]") {
+				t.Errorf("got %v, want the first and the last event refused", violations)
+			}
+			r.want("n", 1, "s")
+		})
+	}
 }

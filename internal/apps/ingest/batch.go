@@ -45,7 +45,7 @@ type Batch struct {
 	template actors.Event
 	header   pb.Event
 	events   []actors.Event
-	former   []formerOwner
+	former   []possibleOwner
 	// applied caches the event as earlier versions declared it, by their apply times.
 	applied map[int64]*plan.Event
 	// messages and payloads are spare memory for further events.
@@ -92,25 +92,53 @@ func (s *Service) NewBatch(ctx context.Context, name, event string) (*Batch, err
 
 func (b *Batch) can(c capability.Capability) bool { return c.ActiveIn(b.service.Grains.Catalog) }
 
-// Add checks an event and appends it. If the event has no id of its own, it is deduplicated by fallbackID, if any.
-func (b *Batch) Add(json, fallbackID string) (plan.Row, *plan.FieldError) {
-	row, fault := b.declared.Check(json, b.service.Apps.Now())
+// Add checks events, and appends the valid ones and the retries that an earlier version has accepted. It passes each
+// event's index to report, with its row or its fault. An event without an id is deduplicated by any fallback id.
+func (b *Batch) Add(ctx context.Context, events []string, fallbackID func(int) string,
+	report func(int, plan.Row, *plan.FieldError),
+) (err error) {
+	var stored []bool // looked up at the first fault
+	for i, json := range events {
+		declared, row, fault := b.check(json)
+		if fault != nil && stored == nil {
+			stored, err = b.findRetries(ctx, events, fallbackID)
+		}
+		switch {
+		case err != nil:
+			return err
+		case fault == nil:
+			b.faults.Checked(declared, nil)
+		case stored[i]:
+			row, fault = b.routed.Read(json), nil
+		default:
+			b.faults.Checked(declared, fault)
+			b.service.Apps.Count(b.app, registry.Refused, 1)
+		}
+		if fault == nil {
+			b.append(json, fallbackID(i), row)
+		}
+		report(i, row, fault)
+	}
+	return nil
+}
+
+// check returns an event's fields in the declaring and in the routing version.
+func (b *Batch) check(json string) (declared, routed plan.Row, fault *plan.FieldError) {
+	declared, fault = b.declared.Check(json, b.service.Apps.Now())
 	if fault != nil {
 		fault = b.redactFault(json, fault)
 	} else if !b.can(capability.LenientValues) {
 		fault = b.declared.CheckPlain(json)
 	}
-	routed := row
+	routed = declared
 	if fault == nil && b.routed != b.declared {
 		routed = b.routed.Read(json)
 		fault = b.routed.CheckDecidable(json, routed)
 	}
-	b.faults.Checked(row, fault)
-	if fault != nil {
-		b.service.Apps.Count(b.app, registry.Refused, 1)
-		return nil, fault
-	}
-	row = routed
+	return declared, routed, fault
+}
+
+func (b *Batch) append(json, fallbackID string, row plan.Row) {
 	e := b.newEvent(b.storedText(json))
 	if e.ID, e.Source = b.routed.ID(row), b.source; e.ID == "" && fallbackID != "" {
 		e.ID, e.Source = fallbackID, b.source+"#"
@@ -126,7 +154,6 @@ func (b *Batch) Add(json, fallbackID string) (plan.Row, *plan.FieldError) {
 	b.noteFormerOwners(&e, json, spread)
 	b.steps = max(b.steps, b.routed.Steps(row))
 	b.events = append(b.events, e)
-	return row, nil
 }
 
 // App returns the copy of the app that checks the events.

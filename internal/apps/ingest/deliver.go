@@ -10,6 +10,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -46,13 +47,15 @@ func (s *Service) Deliver(ctx context.Context, name, event string, events, ids [
 	}
 	results := make([]actors.Result, len(events))
 	var valid []int
-	for i, json := range events {
-		_, fault := b.Add(json, ids[i])
+	err = b.Add(ctx, events, func(i int) string { return ids[i] }, func(i int, _ plan.Row, fault *plan.FieldError) {
 		if fault != nil {
 			results[i] = actors.Result{Outcome: actors.Rejected, Reason: fault.Error()}
 		} else {
 			valid = append(valid, i)
 		}
+	})
+	if err != nil {
+		return nil, err
 	}
 	if storedSince != 0 {
 		if err := b.routeRetries(ctx); err != nil {

@@ -8,8 +8,8 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// formerOwner is another grain in which an earlier version may have stored the event with an index.
-type formerOwner struct {
+// possibleOwner is a grain in which some version may have stored the event with an index.
+type possibleOwner struct {
 	event int
 	key   string
 }
@@ -22,37 +22,46 @@ func (b *Batch) noteFormerOwners(e *actors.Event, json string, spread uint64) {
 	now := b.service.Apps.Now().UnixMicro()
 	for _, key := range b.loaded.FormerOwnerKeys(b.routed.Name, json, spread, e.Time/1000, now) {
 		if key != e.Key {
-			b.former = append(b.former, formerOwner{len(b.events), key})
+			b.former = append(b.former, possibleOwner{len(b.events), key})
 		}
 	}
 }
 
 // routeRetries addresses each event whose id a former owner remembers to that owner, which answers it as a retry.
 func (b *Batch) routeRetries(ctx context.Context) error {
-	if len(b.former) == 0 {
-		return nil
+	knowing, err := b.knowing(ctx, b.former)
+	for _, o := range knowing {
+		b.events[o.event].Key = o.key
+	}
+	b.former = nil
+	return err
+}
+
+// knowing returns those among some owners that remember the id of their event, in order.
+func (b *Batch) knowing(ctx context.Context, owners []possibleOwner) (knowing []possibleOwner, _ error) {
+	if len(owners) == 0 {
+		return nil, nil
 	}
 	table, requests := b.service.Grains.Table(), map[uint64]*pb.PrecheckRequest{}
-	for n, f := range b.former {
-		shard, e := table.Shard("", app.EntityKind, f.key), &b.events[f.event]
+	for n, o := range owners {
+		shard, e := table.Shard("", app.EntityKind, o.key), &b.events[o.event]
 		if requests[shard] == nil {
 			requests[shard] = &pb.PrecheckRequest{}
 		}
 		req := requests[shard]
-		req.Events = append(req.Events, &pb.PrecheckEvent{Index: uint32(n), Owner: f.key, Source: e.Source, Id: e.ID})
+		req.Events = append(req.Events, &pb.PrecheckEvent{Index: uint32(n), Owner: o.key, Source: e.Source, Id: e.ID})
 	}
 	responses, err := precheckMethod.OnShards(ctx, b.service.Grains.Caller, requests)
-	known := make([]bool, len(b.former))
+	known := make([]bool, len(owners))
 	for _, res := range responses {
 		for _, n := range res.Known {
 			known[n] = true
 		}
 	}
-	for n, f := range b.former {
+	for n, o := range owners {
 		if known[n] {
-			b.events[f.event].Key = f.key
+			knowing = append(knowing, o)
 		}
 	}
-	b.former = nil
-	return err
+	return knowing, err
 }

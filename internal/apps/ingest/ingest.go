@@ -62,7 +62,7 @@ func (s *Service) Prepare(ctx context.Context, req *appv1.SendEventsRequest) (Re
 	if err := b.configure(req); err != nil {
 		return nil, err
 	}
-	rows, err := b.addRequested()
+	rows, err := b.addRequested(ctx)
 	switch {
 	case err != nil:
 		return nil, err
@@ -102,15 +102,15 @@ func (b *Batch) needsOrder() bool {
 }
 
 // addRequested adds the events of the request. It returns their rows if they need an order.
-func (b *Batch) addRequested() (rows []plan.Row, _ error) {
+func (b *Batch) addRequested(ctx context.Context) (rows []plan.Row, _ error) {
 	var refusal *answer.Refusal
-	for i, json := range b.request.Events {
-		row, fault := b.Add(json, fallbackID(b.request, i))
+	idOf := func(i int) string { return fallbackID(b.request, i) }
+	err := b.Add(ctx, b.request.Events, idOf, func(i int, row plan.Row, fault *plan.FieldError) {
 		if b.needsOrder() {
 			rows = append(rows, row)
 		}
 		if fault == nil {
-			continue
+			return
 		}
 		invalid := registry.ErrInvalidEvent(fmt.Sprintf("events[%d]", i), fault)
 		if refusal == nil {
@@ -118,11 +118,11 @@ func (b *Batch) addRequested() (rows []plan.Row, _ error) {
 		} else {
 			refusal.Violations = append(refusal.Violations, invalid.Violations...)
 		}
-	}
-	if refusal != nil {
+	})
+	if err == nil && refusal != nil {
 		return nil, refusal
 	}
-	return rows, nil
+	return rows, err
 }
 
 func fallbackID(req *appv1.SendEventsRequest, index int) string {

@@ -15,6 +15,34 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
+// findRetries reports for each event whether an owner knows its id. A version may refuse what an earlier one accepted,
+// for example by requiring a field, but a retry must still get its first result.
+func (b *Batch) findRetries(ctx context.Context, events []string, fallbackID func(int) string) ([]bool, error) {
+	stored := make([]bool, len(events))
+	if !b.loaded.MayRememberEarlierVersion(b.service.Apps.Now().UnixMicro()) {
+		return stored, nil
+	}
+	lenient := &Batch{service: b.service, loaded: b.loaded, declared: b.declared, routed: b.routed, source: b.source}
+	var indexes []int
+	for i, json := range events {
+		if plan.CheckObject(json) == nil {
+			lenient.append(json, fallbackID(i), b.routed.Read(json))
+			indexes = append(indexes, i)
+		}
+	}
+	owners := lenient.former
+	for n, e := range lenient.events {
+		if e.ID != "" && plan.ValidID(e.ID) {
+			owners = append(owners, possibleOwner{n, e.Key})
+		}
+	}
+	knowing, err := lenient.knowing(ctx, owners)
+	for _, o := range knowing {
+		stored[indexes[o.event]] = true
+	}
+	return stored, err
+}
+
 // resolveRetries gives each conflict whose values equal those of the stored event that event's result. A shard compares
 // only fingerprints, so the stored bytes are sent again.
 func (b *Batch) resolveRetries(ctx context.Context) error {
@@ -60,15 +88,24 @@ func (b *Batch) original(ctx context.Context, e actors.Event, seq uint64) (_ act
 		return e, false, err
 	}
 	e.Message, e.Payload = stored, r.Payload
-	if b.equal(sent.Json, stored.Json) {
+	_, _, fault := b.check(sent.Json)
+	if fault == nil && b.equal(sent.Json, stored.Json) {
 		return e, true, nil
 	}
-	// The version that stored it may have dropped members that are kept today.
+	// The version that stored it may have accepted values that are refused today, or dropped members that are kept.
 	earlier, err := b.declaredAt(ctx, routing.Applied)
-	if err != nil || !earlier.StoreDeclared {
+	if err != nil || fault == nil && !earlier.StoreDeclared {
 		return e, false, err
 	}
-	return e, b.equal(plan.OnlyDeclared(sent.Json, earlier), plan.OnlyDeclared(stored.Json, earlier)), nil
+	sentText, storedText := sent.Json, stored.Json
+	if earlier.StoreDeclared {
+		sentText, storedText = plan.OnlyDeclared(sentText, earlier), plan.OnlyDeclared(storedText, earlier)
+	}
+	if fault == nil {
+		return e, b.equal(sentText, storedText), nil
+	}
+	_, fault = earlier.Check(sent.Json, b.service.Apps.Now())
+	return e, fault == nil && earlier.Equal(sentText, storedText), nil
 }
 
 // equal compares a sent event with one that may have been stored before store: declared was set.

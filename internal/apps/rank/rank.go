@@ -74,8 +74,12 @@ func (s *Service) Rank(ctx context.Context, req *appv1.RankRequest) (*appv1.Rank
 	if err != nil {
 		return nil, err
 	}
-	_, fault := b.Add(req.Json, req.RequestId)
-	if fault != nil {
+	var fault *plan.FieldError
+	err = b.Add(ctx, []string{req.Json}, func(int) string { return req.RequestId },
+		func(_ int, _ plan.Row, found *plan.FieldError) { fault = found })
+	if err != nil {
+		return nil, err
+	} else if fault != nil {
 		return nil, registry.ErrInvalidEvent("json", fault)
 	}
 	now, e := s.Apps.Now().UnixMicro(), b.Last()
