@@ -16,9 +16,15 @@ const maxRetractIDs = 1000
 // has is listed in Unknown, and is not an error. After an error, some events may be retracted; repeat the call.
 func Retract(ctx context.Context, conn grpc.ClientConnInterface, app, event string, ids ...string,
 ) (*appv1.RetractEventsResponse, error) {
+	return RetractOwned(ctx, conn, app, event, "", ids...)
+}
+
+// RetractOwned is [Retract] for the events of one owner, given as ENTITY/KEY. An id that several owners have needs it.
+func RetractOwned(ctx context.Context, conn grpc.ClientConnInterface, app, event, owner string, ids ...string,
+) (*appv1.RetractEventsResponse, error) {
 	all := &appv1.RetractEventsResponse{}
 	for chunk := range slices.Chunk(ids, maxRetractIDs) {
-		req := &appv1.RetractEventsRequest{App: app, Event: event, Ids: chunk}
+		req := &appv1.RetractEventsRequest{App: app, Event: event, Ids: chunk, Owner: owner}
 		res, err := appv1.NewRetractionServiceClient(conn).RetractEvents(ctx, req)
 		if err != nil {
 			return nil, err

@@ -309,3 +309,31 @@ func TestUndoTakesBackPairs(t *testing.T) {
 		r.want("also", nil, "1", "2", "3")
 	})
 }
+
+func TestRetractingASharedIDNeedsItsOwner(t *testing.T) {
+	for name, source := range map[string]string{"decided": unlabelled + decides, "undecided": unlabelled} {
+		runInBubble(t, name, func(t *testing.T) {
+			r := newLabelRig(t, 2, source)
+			r.send(saleOf(1, "ada", "x", 1), saleOf(1, "bob", "y", 1), saleOf(2, "ada", "z", 1))
+			expect := func(owner, want string, ids ...string) {
+				t.Helper()
+				req := &appv1.RetractEventsRequest{App: "a", Event: "sale", Ids: ids, Owner: owner}
+				res, err := r.Retractions.RetractEvents(t.Context(), req)
+				if got := fmt.Sprint(res.GetRetracted(), res.GetAlreadyRetracted(), err); !strings.Contains(got, want) {
+					t.Fatalf("owner %q: got %s, want %s", owner, got, want)
+				}
+			}
+			const ambiguous = `choose one of "card/ada", "card/bob"`
+			expect("", ambiguous, "2", "1")
+			expect("card/bob", `"2" belongs to "card/ada"`, "1", "2")
+			r.want("n", 1, "x", "y", "z")
+
+			expect("card/bob", "[1] [] <nil>", "1")
+			expect("card/bob", "[] [1] <nil>", "1")
+			r.want("n", 0, "y")
+			r.want("n", 1, "x", "z")
+			expect("card/ada", "[1 2] [] <nil>", "1", "2")
+			r.want("n", 0, "x", "y", "z")
+		})
+	}
+}

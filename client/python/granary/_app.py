@@ -327,13 +327,19 @@ class AsyncApp:
             event["item"] = _text(item)
         await self.send(f"{name}_label", event, timeout=timeout)
 
-    async def retract(self, event: str, ids: Id | Iterable[Id], *, timeout: float | None = None) -> RetractResult:
-        """Take stored events out of all features and training, for good. The call can be repeated."""
+    async def retract(
+        self, event: str, ids: Id | Iterable[Id], *, owner: str | None = None, timeout: float | None = None
+    ) -> RetractResult:
+        """Take stored events out of all features and training, for good. The call can be repeated.
+
+        If several owners have an event with an id, choose one with `owner`, such as "card/ada".
+        """
+        chosen = b"" if owner is None else b',"owner":%b' % dumps(owner)
         many = isinstance(ids, Iterable) and not isinstance(ids, (str, bytes))
         items = [dumps(_text(id)) for id in cast("Iterable[Id]", ids if many else [ids])]
         deadline, responses = self._transport.deadlines(timeout), []
         for batch in _batch.split(items):
-            request = Request(self._path("retract", event), b'{"ids":%b}' % _batch.join(items, batch))
+            request = Request(self._path("retract", event), b'{"ids":%b%b}' % (_batch.join(items, batch), chosen))
             responses.append(await self._transport.call(request, deadline(), hedge=False))
         return RetractResult(
             retracted=[id for r in responses for id in r["retracted"]],

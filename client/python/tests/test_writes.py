@@ -47,6 +47,11 @@ class Writes(TestCase):
         self.assertEqual(app.retract("e", "p17").already_retracted, ["p17"])
         self.failure(TypeError, app.retract, "e", b"p17")
 
+    def test_retract_names_an_owner(self):
+        node = self.node(lambda _: {"retracted": ["p"], "alreadyRetracted": [], "unknown": [], "incompleteKeys": 0})
+        self.client(node).app("a").retract("e", "p", owner="card/ada")
+        self.assertEqual(node.calls[0].body, {"ids": ["p"], "owner": "card/ada"})
+
     def test_rank_and_label_an_item(self):
         node = self.node(LIST, accept, refusal("invalid_argument", "INVALID_EVENT"))
         app = self.client(node).app("a")

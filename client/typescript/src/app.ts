@@ -135,6 +135,12 @@ export interface SendResult {
   decisions: (Decision | null)[];
 }
 
+/** Options of a retraction. */
+export interface RetractOptions extends CallOptions {
+  /** Chooses among several owners that have an event with an id, such as `card/ada`. */
+  owner?: string;
+}
+
 /** The ids of a retraction, as text. Each is in one of the lists. */
 export interface RetractResult {
   retracted: string[];
@@ -244,13 +250,14 @@ export class App {
   }
 
   /** Takes stored events out of all features and training, for good. The call can be repeated. */
-  async retract(event: string, ids: Id | readonly Id[], options: CallOptions = {}): Promise<RetractResult> {
+  async retract(event: string, ids: Id | readonly Id[], options: RetractOptions = {}): Promise<RetractResult> {
     const call = this.#transport.start(options);
     const items = [ids].flat().map((id) => stringify(keyText(id)));
     const path = this.#path('retract', event);
+    const owner = options.owner === undefined ? '' : `,"owner":${stringify(options.owner)}`;
     const result: RetractResult = { retracted: [], alreadyRetracted: [], unknown: [], incompleteKeys: 0 };
     for (const batch of split(items)) {
-      const body = `{"ids":${join(items, batch)}}`;
+      const body = `{"ids":${join(items, batch)}${owner}}`;
       const response = await call.send<RetractResult>({ path, body }, { hedge: false });
       result.retracted.push(...response.retracted);
       result.alreadyRetracted.push(...response.alreadyRetracted);

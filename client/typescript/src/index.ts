@@ -9,6 +9,7 @@ export type {
   Ranking,
   RankOptions,
   ReadOptions,
+  RetractOptions,
   RetractResult,
   SendOptions,
   SendResult,

@@ -41,6 +41,12 @@ test('retract merges its batches', async (t) => {
   await assert.rejects(app.retract('e', undefined), TypeError);
 });
 
+test('retract names an owner', async (t) => {
+  const node = await startNode(t, () => ({ retracted: ['p'], alreadyRetracted: [], unknown: [], incompleteKeys: 0 }));
+  await clientOf(node).app('a').retract('e', 'p', { owner: 'card/ada' });
+  assert.deepEqual(node.calls[0].body, { ids: ['p'], owner: 'card/ada' });
+});
+
 test('rank, and label an item', async (t) => {
   const node = await startNode(t, list, accept, refusal('invalid_argument', 'INVALID_EVENT'));
   const app = clientOf(node).app('a');

@@ -43,8 +43,12 @@ func (s *Retractions) undoImport(ctx context.Context, req *appv1.UndoImportReque
 func auditRetraction(req, res any) string {
 	in := req.(*appv1.RetractEventsRequest)
 	out, _ := res.(*appv1.RetractEventsResponse)
-	return fmt.Sprintf("app:%q event:%q retracted:%d ids:%s", excerpt.Of(in.App), excerpt.Of(in.Event),
+	text := fmt.Sprintf("app:%q event:%q retracted:%d ids:%s", excerpt.Of(in.App), excerpt.Of(in.Event),
 		len(out.GetRetracted()), fewKeys(in.Ids))
+	if in.Owner != "" {
+		text += fmt.Sprintf(" owner:%q", excerpt.Of(in.Owner))
+	}
+	return text
 }
 
 func auditUndo(req, res any) string {
@@ -60,11 +64,14 @@ func parseRetraction(r *http.Request, body []byte, req *appv1.RetractEventsReque
 		return answer.Invalid(answer.RequestTooLarge, "body", "has %d bytes; at most %d are allowed", len(body),
 			maxRetractBytes)
 	}
-	var in struct{ IDs []string }
+	var in struct {
+		IDs   []string
+		Owner string
+	}
 	if err := decodeStrictly(trimBody(body), &in); err != nil {
 		return answer.Invalid(answer.MalformedRequest, "body", `want {"ids": [STRING]}: %v`, err)
 	}
-	req.Ids = in.IDs
+	req.Ids, req.Owner = in.IDs, in.Owner
 	_, err := parseQuery(r.URL.RawQuery)
 	return err
 }

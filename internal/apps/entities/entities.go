@@ -86,3 +86,25 @@ func Replay(ctx context.Context, g *shardcall.Grains, replay *aggregate.Replay, 
 	}
 	return nil
 }
+
+// Cases returns the state of each case with a key.
+func Cases(ctx context.Context, g *shardcall.Grains, keys []string) (cases []*pb.Case, _ error) {
+	for chunk := range slices.Chunk(keys, shardcall.PeekKeys) {
+		var waits []func() (*actors.Get, error)
+		for _, key := range chunk {
+			waits = append(waits, g.StartGet(ctx, app.CaseGrain(key)))
+		}
+		for _, wait := range waits {
+			c := &pb.Case{}
+			get, err := wait()
+			if err == nil {
+				err = c.UnmarshalVT(get.State)
+			}
+			if err != nil {
+				return nil, err
+			}
+			cases = append(cases, c)
+		}
+	}
+	return cases, nil
+}

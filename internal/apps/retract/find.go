@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"math"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -61,13 +60,6 @@ type eventScan struct {
 	expired bool
 }
 
-// cursorAt returns the start of the journal for the hashes from one to the end of its shard.
-func cursorAt(g *shardcall.Grains, hash uint64) *scanv1.Cursor {
-	table := g.Table()
-	_, last := table.Range(table.Of(hash))
-	return &scanv1.Cursor{FirstHash: hash, LastHash: last}
-}
-
 func (s *eventScan) nextPage(ctx context.Context) (events []*ownedEvent, _ error) {
 	name := s.app.Active.Spec.App
 	page, err := scan.ReadPage(ctx, s.grains.Caller, scan.Request{Source: scan.Events, Name: app.EntityKind,
@@ -77,14 +69,7 @@ func (s *eventScan) nextPage(ctx context.Context) (events []*ownedEvent, _ error
 		return nil, err
 	}
 	s.expired = s.expired || page.ExpiredBefore >= max(s.app.State.Created, s.arrived.From)
-	switch {
-	case !page.Done:
-		s.cursor = page.Next
-	case page.Next.LastHash < math.MaxUint64: // after a split, this reads some events again
-		s.cursor = cursorAt(s.grains, page.Next.LastHash+1)
-	default:
-		s.cursor = nil
-	}
+	s.cursor = entities.CursorAfter(s.grains, page)
 	for i := range page.Rows {
 		if page.Rows[i].Outcome != scan.Applied {
 			continue
@@ -105,6 +90,8 @@ type idSearch struct {
 	barrier *barrier.Waiter
 	app     *registry.App
 	event   *plan.Event
+	// owner is as in the request.
+	owner string
 	// found has an entry for each wanted id.
 	found map[string][]*ownedEvent
 	seen  map[entities.RecordID]*ownedEvent
@@ -114,13 +101,14 @@ type idSearch struct {
 	expired bool
 }
 
-func (s *Service) findByID(ctx context.Context, a *registry.App, event *plan.Event, ids []string) (*idSearch, error) {
+func (s *Service) findByID(ctx context.Context, a *registry.App, event *plan.Event, ids []string, owner string,
+) (*idSearch, error) {
 	f := &idSearch{grains: s.Grains, barrier: s.Barrier, app: a, event: event, found: map[string][]*ownedEvent{},
 		seen: map[entities.RecordID]*ownedEvent{}}
 	for _, id := range ids {
 		f.found[id] = nil
 	}
-	f.repeated = f.byTarget()
+	f.repeated, f.owner = f.byTarget(), owner
 	if event.Decider != nil || len(event.Labels) > 0 {
 		if err := f.askCases(ctx, ids); err != nil {
 			return nil, err
@@ -136,8 +124,8 @@ func (s *Service) findByID(ctx context.Context, a *registry.App, event *plan.Eve
 func (f *idSearch) byTarget() bool { return f.event.Id == "" && len(f.event.Gives) > 0 }
 
 func (f *idSearch) complete() bool {
-	for _, events := range f.found {
-		if len(events) == 0 {
+	for id, events := range f.found {
+		if len(events) == 0 || f.owner != "" && !slices.Contains(f.ownersOf(id), f.owner) {
 			return false
 		}
 	}
@@ -172,7 +160,7 @@ func (f *idSearch) consider(e *ownedEvent) {
 
 // scan reads all history, because an id is stored again once it is no longer remembered.
 func (f *idSearch) scan(ctx context.Context) error {
-	pages := eventScan{grains: f.grains, app: f.app, event: f.event.Name, cursor: cursorAt(f.grains, 0)}
+	pages := eventScan{grains: f.grains, app: f.app, event: f.event.Name, cursor: entities.CursorAt(f.grains, 0)}
 	for pages.cursor != nil {
 		events, err := pages.nextPage(ctx)
 		if err != nil {
@@ -203,26 +191,9 @@ func (f *idSearch) askCases(ctx context.Context, ids []string) error {
 }
 
 // openedCases returns those among some cases that have an event.
-func openedCases(ctx context.Context, g *shardcall.Grains, keys []string) (cases []*pb.Case, _ error) {
-	for chunk := range slices.Chunk(keys, shardcall.PeekKeys) {
-		var waits []func() (*actors.Get, error)
-		for _, key := range chunk {
-			waits = append(waits, g.StartGet(ctx, app.CaseGrain(key)))
-		}
-		for _, wait := range waits {
-			c := &pb.Case{}
-			get, err := wait()
-			if err == nil {
-				err = c.UnmarshalVT(get.State)
-			}
-			if err != nil {
-				return nil, err
-			} else if c.Opened != nil {
-				cases = append(cases, c)
-			}
-		}
-	}
-	return cases, nil
+func openedCases(ctx context.Context, g *shardcall.Grains, keys []string) ([]*pb.Case, error) {
+	cases, err := entities.Cases(ctx, g, keys)
+	return slices.DeleteFunc(cases, func(c *pb.Case) bool { return c.Opened == nil }), err
 }
 
 // readOwner considers the records that have the journal time of a case's event.

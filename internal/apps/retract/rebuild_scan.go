@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
@@ -97,7 +98,7 @@ func (k *keyScan) readRecords(ctx context.Context, g shardcall.ShardKeys) error 
 	req := scan.Request{Source: scan.Events, Name: app.EntityKind, Details: true,
 		Keys: scan.KeyRange{From: g.Keys[0], To: scan.Key(g.Keys[len(g.Keys)-1]).To}}
 	first, last := k.service.Grains.Table().Range(g.Shard)
-	cursor := cursorAt(k.service.Grains, first)
+	cursor := entities.CursorAt(k.service.Grains, first)
 	for len(k.keys) > 0 {
 		page, err := scan.ReadPage(ctx, k.service.Grains.Caller, req, cursor)
 		if err != nil {

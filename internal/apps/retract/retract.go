@@ -49,8 +49,11 @@ func (s *Service) RetractEvents(ctx context.Context, req *appv1.RetractEventsReq
 	if err := checkRetraction(a, req); err != nil {
 		return nil, err
 	}
-	search, err := s.findByID(ctx, a, a.Event(req.Event), req.Ids)
+	search, err := s.findByID(ctx, a, a.Event(req.Event), req.Ids, req.Owner)
 	if err != nil {
+		return nil, err
+	}
+	if err := search.selectOwner(req.Ids); err != nil {
 		return nil, err
 	}
 	events := search.events()

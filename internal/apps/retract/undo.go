@@ -59,7 +59,7 @@ func (s *Service) UndoImport(ctx context.Context, req *appv1.UndoImportRequest) 
 	case pages.cursor != nil:
 		progress.Cursor = pages.cursor
 	case !progress.Rebuilding:
-		progress.Cursor, progress.Rebuilding = cursorAt(s.Grains, 0), true
+		progress.Cursor, progress.Rebuilding = entities.CursorAt(s.Grains, 0), true
 	default:
 		return res, nil
 	}
@@ -118,7 +118,7 @@ func (s *Service) undoProgress(req *appv1.UndoImportRequest) (*pb.UndoProgress, 
 	case req.StartTime != nil && !req.StartTime.IsValid():
 		return nil, answer.Invalid(answer.InvalidTime, "start_time", "must be a valid time")
 	case req.PageToken == "":
-		return &pb.UndoProgress{Cursor: cursorAt(s.Grains, 0)}, nil
+		return &pb.UndoProgress{Cursor: entities.CursorAt(s.Grains, 0)}, nil
 	}
 	progress := &pb.UndoProgress{}
 	token, err := base64.RawURLEncoding.DecodeString(req.PageToken)

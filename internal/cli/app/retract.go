@@ -8,23 +8,32 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/granary-dev/granary/client"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/dataset/tabular"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
-// retractTimeout is the default for a request that may search all history.
-const retractTimeout = 10 * time.Minute
+const scanTimeout = 10 * time.Minute
+
+// allowScan raises the default timeout for a request that may search all history.
+func allowScan(cmd *cobra.Command, t *cli.Target) {
+	if !cmd.Flags().Changed("timeout") {
+		t.Timeout = max(t.Timeout, scanTimeout)
+	}
+}
 
 func retractCommand(a *cli.App, t *cli.Target) *cobra.Command {
 	var yes bool
+	var owner string
 	cmd := &cobra.Command{
 		Use:   "retract APP EVENT ID...",
 		Short: "Take events or labels out of features and training",
 		Long: `Retracts stored events, and returns once no feature counts them. Their decisions stay explainable, and a retry
 does not bring them back. For labels, EVENT is LABEL_label and ID is that of the labelled event; if another event gave
 the label (by:), retract that event. The command can be repeated. It fails if an id is unknown, after retracting the
-others. For a file, use "granary import undo".
+others. If several owners have an id, it retracts nothing and lists them; choose one with --owner. For a file, use
+"granary import undo".
 
 JSON output: the lists of ids retracted, alreadyRetracted and unknown, and incompleteKeys.`,
 		Example: `  granary app retract payments payment p17 p18 --yes
@@ -36,17 +45,20 @@ JSON output: the lists of ids retracted, alreadyRetracted and unknown, and incom
 			if !yes {
 				return cli.Usage(cmd, "retracting %s cannot be undone; add --yes to confirm", cli.Plural(len(ids), "event"))
 			}
-			if !cmd.Flags().Changed("timeout") {
-				t.Timeout = max(t.Timeout, retractTimeout)
-			}
-			r, err := client.Retract(cmd.Context(), t.For(cmd), args[0], args[1], ids...)
+			allowScan(cmd, t)
+			r, err := client.RetractOwned(cmd.Context(), t.For(cmd), args[0], args[1], owner, ids...)
 			if err != nil {
-				return err
+				f := cli.AsFailure(err)
+				if f.Reason == registry.AmbiguousID {
+					f.Next = "repeat the command for that id with --owner ENTITY/KEY"
+				}
+				return f
 			}
 			return printRetraction(a, args[1], r)
 		},
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "confirm the retraction; required")
+	cmd.Flags().StringVar(&owner, "owner", "", "retract only the events of the owner with this `name`, as ENTITY/KEY")
 	return cmd
 }
 

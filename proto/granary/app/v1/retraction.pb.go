@@ -30,7 +30,10 @@ type RetractEventsRequest struct {
 	// The type of the events.
 	Event string `protobuf:"bytes,2,opt,name=event,proto3" json:"event,omitempty"`
 	// 1 to 1,000 ids. For a type that gives labels and has no id field, these are the ids of the labelled events.
-	Ids           []string `protobuf:"bytes,3,rep,name=ids,proto3" json:"ids,omitempty"`
+	Ids []string `protobuf:"bytes,3,rep,name=ids,proto3" json:"ids,omitempty"`
+	// If set, only the events of this owner are retracted. It is ENTITY/KEY, as in an explanation. Without it, an id
+	// that several owners have is refused with AMBIGUOUS_ID, and nothing is retracted.
+	Owner         string `protobuf:"bytes,4,opt,name=owner,proto3" json:"owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -84,6 +87,13 @@ func (x *RetractEventsRequest) GetIds() []string {
 		return x.Ids
 	}
 	return nil
+}
+
+func (x *RetractEventsRequest) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
 }
 
 // RetractEventsResponse is the response of RetractEvents. Each id is in one of its lists.
@@ -327,11 +337,12 @@ var File_granary_app_v1_retraction_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_retraction_proto_rawDesc = "" +
 	"\n" +
-	"\x1fgranary/app/v1/retraction.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"P\n" +
+	"\x1fgranary/app/v1/retraction.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"f\n" +
 	"\x14RetractEventsRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x10\n" +
-	"\x03ids\x18\x03 \x03(\tR\x03ids\"\xa5\x01\n" +
+	"\x03ids\x18\x03 \x03(\tR\x03ids\x12\x14\n" +
+	"\x05owner\x18\x04 \x01(\tR\x05owner\"\xa5\x01\n" +
 	"\x15RetractEventsResponse\x12\x1c\n" +
 	"\tretracted\x18\x01 \x03(\tR\tretracted\x12+\n" +
 	"\x11already_retracted\x18\x02 \x03(\tR\x10alreadyRetracted\x12\x18\n" +
