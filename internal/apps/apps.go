@@ -61,7 +61,7 @@ func New(catalog *grains.Catalog, router routing.Router, clock shardcall.Clock) 
 	s.Locate = locate.New(s.Registry, s.Barrier)
 	s.Backfills = &backfill.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Locate: s.Locate}
 	s.Retractions = &retract.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier}
-	s.Erase = &erase.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier}
+	s.Erase = &erase.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Locate: s.Locate}
 	s.Monitor = &monitor.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier}
 	s.Reviews = reviews.Service{Apps: s.Registry, Barrier: s.Barrier, Ingest: s.Ingest, Reads: s.Reads}
 	return s

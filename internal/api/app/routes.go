@@ -190,5 +190,12 @@ func parseDelete(r *http.Request, _ []byte, req *appv1.DeleteEntityRequest) erro
 }
 
 func renderDelete(_ *appv1.DeleteEntityRequest, res *appv1.DeleteEntityResponse) (int, []byte) {
-	return http.StatusOK, appjson.Object{}.With("existed", res.Existed).Close()
+	out := appjson.Object{}.With("existed", res.Existed)
+	if len(res.Remaining) > 0 {
+		out = out.With("remaining", res.Remaining)
+	}
+	if len(res.CopiedBy) > 0 {
+		out = out.With("copiedBy", res.CopiedBy)
+	}
+	return http.StatusOK, out.Close()
 }

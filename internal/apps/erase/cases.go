@@ -76,36 +76,36 @@ var idleMethod = shardcall.NewWrite("granary.entity.v1/DeleteIdle", shardcall.JS
 	})
 
 // deleteOwner deletes an entity with its copies. A key that is never quiet leaves those of its last milliseconds.
-func (s *Service) deleteOwner(ctx context.Context, name, key string) (*v1.DeleteGrainResponse, error) {
-	a, err := s.Apps.Read(ctx, name) // a later backfill knows of the deletion
+func (e *erasure) deleteOwner(ctx context.Context, key string) (*v1.DeleteGrainResponse, error) {
+	a, err := e.Apps.Read(ctx, e.app) // a later backfill knows of the deletion
 	if err != nil {
 		return nil, err
 	}
 	grain := grains.Ref{Kind: app.EntityKind, Key: key}
 	if a.App == nil || !a.State.HasCases && len(a.Quoting()) == 0 {
-		return s.Grains.DeleteGrain(ctx, grain)
+		return e.Grains.DeleteGrain(ctx, grain)
 	}
 	for {
-		res, err := s.closeAndDelete(ctx, a, grain)
+		res, err := e.closeAndDelete(ctx, a, grain)
 		if !errors.Is(err, errOvertaken) { // otherwise another deletion has made progress
 			return res, err
 		}
 	}
 }
 
-func (s *Service) closeAndDelete(ctx context.Context, a *registry.App, grain grains.Ref,
+func (e *erasure) closeAndDelete(ctx context.Context, a *registry.App, grain grains.Ref,
 ) (*v1.DeleteGrainResponse, error) {
-	forgetter, err := s.newForgetter(ctx, a, grain.Key)
+	forgetter, err := e.newForgetter(ctx, a, grain.Key)
 	if err != nil {
 		return nil, err
 	}
-	c := &closer{grains: s.Grains, barrier: s.Barrier, app: a, forgetter: forgetter}
+	c := &closer{grains: e.Grains, barrier: e.Barrier, app: a, forgetter: forgetter, erasure: e}
 	if forgetter != nil {
 		c.next = forgetter.from
 	}
 	for range deleteAttempts {
-		c.shard = s.Grains.Table().Shard("", grain.Kind, grain.Key)
-		sent, err := s.Barrier.Sent(ctx, c.shard)
+		c.shard = e.Grains.Table().Shard("", grain.Kind, grain.Key)
+		sent, err := e.Barrier.Sent(ctx, c.shard)
 		if err == nil {
 			err = c.add(ctx, grain.Key, c.next, 0)
 		}
@@ -115,14 +115,14 @@ func (s *Service) closeAndDelete(ctx context.Context, a *registry.App, grain gra
 		if err != nil {
 			return nil, err
 		}
-		res, err := deleteMethod.OnGrain(ctx, s.Grains.Caller, grain, &deleteRequest{grain.Key, sent.Applied})
+		res, err := deleteMethod.OnGrain(ctx, e.Grains.Caller, grain, &deleteRequest{grain.Key, sent.Applied})
 		if err != nil {
 			return nil, err
 		} else if res.Result != nil {
 			return res.Result, nil
 		}
 	}
-	return s.Grains.DeleteGrain(ctx, grain)
+	return e.Grains.DeleteGrain(ctx, grain)
 }
 
 // deleteIdleOwners deletes a shard's entities under a prefix that have no record since a time, with their cases.
@@ -165,9 +165,13 @@ type closer struct {
 	shard   uint64
 	// forgetter is nil if the other entities keep their values.
 	forgetter *forgetter
+	// erasure is nil if the owners have expired.
+	erasure *erasure
 	// next is the seq after the last record that was added.
 	next   uint64
 	closes []actors.Event
+	// owners has those of the closes by case key.
+	owners map[string][]string
 }
 
 // add covers a range of an owner's seqs, in which 0 is no bound.
@@ -215,7 +219,10 @@ func (c *closer) closeCases(owner string, r *actors.HistoryRecord) error {
 		if err != nil {
 			return err
 		}
-		c.closes = append(c.closes, e)
+		if c.closes == nil {
+			c.owners = map[string][]string{}
+		}
+		c.closes, c.owners[key] = append(c.closes, e), append(c.owners[key], owner)
 	}
 	return nil
 }
@@ -238,6 +245,9 @@ func (c *closer) flush(ctx context.Context) error {
 }
 
 func (c *closer) commitCloses(ctx context.Context) error {
+	if err := c.eraseLabels(ctx); err != nil {
+		return err
+	}
 	results, err := c.grains.CommitAll(ctx, c.closes)
 	c.closes = nil
 	if err != nil {

@@ -5,8 +5,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 
 	"google.golang.org/grpc/codes"
 
@@ -15,6 +13,8 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/apps/backfill"
 	"github.com/granary-dev/granary/internal/apps/barrier"
+	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/apps/locate"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/base/spelling"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
@@ -31,6 +31,7 @@ type Service struct {
 	Grains  *shardcall.Grains
 	Apps    *registry.Registry
 	Barrier *barrier.Waiter
+	Locate  *locate.Service
 }
 
 // DeleteEntity is AppService.DeleteEntity.
@@ -42,13 +43,14 @@ func (s *Service) DeleteEntity(ctx context.Context, req *appv1.DeleteEntityReque
 	}
 	// The grains of an earlier version may store events that have to be erased.
 	const earlier = "to delete a key of an earlier version, use granary grain delete " + app.EntityKind + "/APP/ENTITY/KEY"
-	active, newest := a.Active.Entity(req.Entity), a.Newest().Entity(req.Entity)
-	entity := cmp.Or(active, newest, plan.FindGeneration(a.State, req.Entity))
+	named := cmp.Or(a.Active.Entity(req.Entity), a.Newest().Entity(req.Entity))
+	entity := cmp.Or(named, plan.FindGeneration(a.State, req.Entity))
 	if entity == nil {
 		return nil, answer.InvalidCode(codes.NotFound, registry.UnknownEntity, "entity", "%s; %s",
 			spelling.Unknown("entity", req.Entity, spec.Names(a.Active.Entities)), earlier)
 	}
-	if active != nil && newest != nil && active.Generation != newest.Generation {
+	active, newest := a.Active.ByGrainName(entity.GrainName()), a.Newest().ByGrainName(entity.GrainName())
+	if named != nil && active != nil && newest != nil && active.Generation != newest.Generation {
 		return nil, &answer.Refusal{Code: codes.FailedPrecondition, Reason: registry.KeyChanging, Message: fmt.Sprintf(
 			"version %d changes the key of %s, so the key may stand for two people; repeat the deletion with the new key "+
 				"once that version is active, or roll it back", a.Pending.Number, entity.Name)}
@@ -57,57 +59,23 @@ func (s *Service) DeleteEntity(ctx context.Context, req *appv1.DeleteEntityReque
 	if err != nil {
 		return nil, answer.Invalid(registry.InvalidKey, "key", "%v; %s", err, earlier)
 	}
-	deleted, err := s.DeleteGrain(ctx, key)
-	if err != nil {
+	e := s.newErasure(req.App)
+	if _, err := e.deleteGrains(ctx, key); err != nil {
 		return nil, err
 	}
-	res := &appv1.DeleteEntityResponse{Existed: deleted.GetRecords() > 0}
-	// A name with a generation has no others.
-	for _, g := range plan.GenerationsOf(a.State, req.Entity) {
-		if g.Generation == entity.Generation {
-			continue
-		}
-		deleted, spared, err := s.deleteEqualKey(ctx, a, entity, key, g.Prefix+key[len(entity.Prefix):])
-		if err != nil {
+	if named != nil { // a name with a generation has no others
+		if err := e.deleteOldKeys(ctx, a, entity, key); err != nil {
 			return nil, err
 		}
-		if spared {
-			res.Spared = append(res.Spared, g.GenerationName())
-		}
-		res.Existed = res.Existed || deleted.GetRecords() > 0
 	}
-	return res, nil
-}
-
-// deleteEqualKey deletes the grain that equals a key in another generation, unless it stores an event that now names
-// only other keys of the entity.
-func (s *Service) deleteEqualKey(ctx context.Context, a *registry.App, entity *plan.Entity, key, equal string,
-) (res *v1.DeleteGrainResponse, spared bool, err error) {
-	owns := false
-	ofEntity := func(named string) bool { return strings.HasPrefix(named, entity.Prefix) }
-	shard := s.Grains.Table().Shard("", app.EntityKind, equal)
-	for r, err := range s.Grains.Records(ctx, shard, app.EntityKind, actors.History{Key: equal}) {
-		if err != nil {
-			return nil, false, err
-		}
-		stored, err := app.StoredIn(a.App, &r.Record)
-		if err != nil {
-			return nil, false, err
-		} else if stored == nil {
-			continue
-		}
-		keys, _ := stored.Keys()
-		if slices.ContainsFunc(keys, ofEntity) && !slices.Contains(keys, key) {
-			return nil, true, nil
-		}
-		owns = true
+	if err := e.findRemainingLabels(ctx, a, entity); err != nil {
+		return nil, err
 	}
-	if owns {
-		res, err = s.DeleteGrain(ctx, equal)
-	} else { // the grain may be someone else's, so it gets no marker: a rollback fills it again
-		res, err = s.Grains.DeleteGrain(ctx, grains.Ref{Kind: app.EntityKind, Key: equal})
+	e.response.Remaining = e.countRemaining()
+	if e.response.Existed && active != nil {
+		e.response.CopiedBy = a.Active.CopiedBy(active)
 	}
-	return res, false, err
+	return e.response, nil
 }
 
 // DeleteGrain deletes the entity with a grain key and the copies of its events, so that no backfill or label restores
@@ -124,31 +92,64 @@ func (s *Service) DeleteGrain(ctx context.Context, key string) (*v1.DeleteGrainR
 	if a.App == nil {
 		return s.Grains.DeleteGrain(ctx, grain)
 	}
-	// The second marker names the first, which shows that the deletion has finished.
-	mark := func(first uint64) ([]actors.Result, error) {
-		return s.Grains.CommitToAll(ctx, &pb.Deletion{Hash: app.KeyHash(key), Seq: first}, app.DeletionsKind+"/"+name,
-			app.DeletionRef(key).String())
+	return s.newErasure(name).deleteGrains(ctx, key)
+}
+
+// erasure is one request to delete a key of an app.
+type erasure struct {
+	*Service
+	app      string
+	response *appv1.DeleteEntityResponse
+	// started has the grain keys that it has started to delete, and cases the keys of their events' cases.
+	started, cases map[string]bool
+	// remaining has the type of each event that it cannot erase.
+	remaining map[entities.RecordID]string
+}
+
+func (s *Service) newErasure(name string) *erasure {
+	return &erasure{Service: s, app: name, response: &appv1.DeleteEntityResponse{}, started: map[string]bool{},
+		cases: map[string]bool{}, remaining: map[entities.RecordID]string{}}
+}
+
+// deleteGrains returns the result of the last key.
+func (e *erasure) deleteGrains(ctx context.Context, keys ...string) (*v1.DeleteGrainResponse, error) {
+	deletions := make([]*pb.Deletion, len(keys))
+	var err error
+	for i := 0; err == nil && i < len(keys); i++ {
+		e.started[keys[i]] = true
+		deletions[i] = &pb.Deletion{Hash: app.KeyHash(keys[i])}
+		deletions[i].Seq, err = e.mark(ctx, keys[i], 0)
 	}
-	marked, err := mark(0)
 	if err == nil {
-		err = s.drain(ctx, name, &pb.Deletion{Hash: app.KeyHash(key), Seq: marked[0].Seq})
+		err = e.drain(ctx, e.app, deletions)
 	}
 	var res *v1.DeleteGrainResponse
-	if err == nil {
-		res, err = s.deleteOwner(ctx, name, key)
+	for i := 0; err == nil && i < len(keys); i++ {
+		res, err = e.deleteOwner(ctx, keys[i])
+		if err == nil { // the events that arrived meanwhile were deleted too
+			_, err = e.mark(ctx, keys[i], deletions[i].Seq)
+		}
+		e.response.Existed = e.response.Existed || res.GetRecords() > 0
 	}
 	if err != nil && answer.Of(err).RetryAfter > 0 {
 		return nil, answer.Outcome(actors.Unavailable, "the key may not be deleted yet, because a shard is unavailable or "+
 			"has events on their way; check granary status and repeat the deletion")
-	} else if err != nil {
-		return nil, err
 	}
-	_, err = mark(marked[0].Seq) // the events that arrived meanwhile were deleted too
 	return res, err
 }
 
-// drain returns once no earlier event is on its way to a key, and no running backfill can send one.
-func (s *Service) drain(ctx context.Context, name string, d *pb.Deletion) error {
+// mark returns the seq of a marker. A key's second marker names its first, which shows that the deletion has finished.
+func (e *erasure) mark(ctx context.Context, key string, first uint64) (uint64, error) {
+	marked, err := e.Grains.CommitToAll(ctx, &pb.Deletion{Hash: app.KeyHash(key), Seq: first},
+		app.DeletionsKind+"/"+e.app, app.DeletionRef(key).String())
+	if err != nil {
+		return 0, err
+	}
+	return marked[0].Seq, nil
+}
+
+// drain returns once no earlier event is on its way to some keys, and no running backfill can send one.
+func (s *Service) drain(ctx context.Context, name string, deletions []*pb.Deletion) error {
 	// A backfill that starts after this read loads the marker itself.
 	a, err := s.Apps.Read(ctx, name)
 	if err != nil {
@@ -162,8 +163,10 @@ func (s *Service) drain(ctx context.Context, name string, d *pb.Deletion) error 
 	for _, p := range backfill.RunningParts(name, a) {
 		parts = append(parts, p.Grain())
 	}
-	if _, err := s.Grains.CommitToAll(ctx, d, parts...); err != nil {
-		return err
+	for _, d := range deletions {
+		if _, err := s.Grains.CommitToAll(ctx, d, parts...); err != nil {
+			return err
+		}
 	}
 	if err := s.Barrier.AwaitAll(ctx); err != nil {
 		return err

@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/cluster/expiry"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/storage/retention"
 )
@@ -133,7 +134,7 @@ func (c Cleaner) deleteIdle(ctx context.Context, name string, shards []uint64, n
 			continue
 		}
 		// Another generation gets no events, so it looks idle while its events still count for active keys.
-		prefix := cmp.Or(a.Active.Entity(e.Name), a.Newest().Entity(e.Name)).Prefix
+		prefix := a.ByGrainName(plan.GrainName(e)).Prefix
 		for _, shard := range shards {
 			if app.OwnsCases(a.State, e.Name) {
 				err = c.deleteIdleOwners(ctx, name, shard, prefix, now-e.TtlMicros)

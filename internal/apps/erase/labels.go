@@ -1,0 +1,62 @@
+package erase
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// eraseLabels deletes the [plan.LabelStore] of each case that is about to be closed, such as that with a payment's
+// chargebacks. It comes first, so that a deletion that fails can be repeated.
+func (c *closer) eraseLabels(ctx context.Context) error {
+	stores := map[string]*pb.Entity{}
+	for key := range c.owners {
+		stores[plan.LabelStore(key)] = nil
+	}
+	if err := entities.Inspect(ctx, c.grains, stores); err != nil {
+		return err
+	}
+	hasStore := func(key string) bool { return stores[plan.LabelStore(key)].Born != 0 }
+	keys := slices.Sorted(maps.Keys(c.owners))
+	if c.erasure == nil || len(c.app.Active.LabellingEvents()) == 0 { // no other label has to be reported
+		keys = slices.DeleteFunc(keys, func(key string) bool { return !hasStore(key) })
+	}
+	cases, err := entities.Cases(ctx, c.grains, keys)
+	if err != nil {
+		return err
+	}
+	var erased []string
+	for i, key := range keys {
+		// If several events have an id, its labels belong to the first.
+		if opened := cases[i].Opened; opened != nil && !slices.Contains(c.owners[key], opened.Owner) {
+			continue
+		}
+		if c.erasure != nil {
+			c.erasure.cases[key] = true
+		}
+		if hasStore(key) {
+			erased = append(erased, plan.LabelStore(key))
+		}
+	}
+	return c.deleteStores(ctx, erased)
+}
+
+func (c *closer) deleteStores(ctx context.Context, keys []string) (err error) {
+	if c.erasure == nil { // like their expired owner, they leave their values in other entities
+		for i := 0; err == nil && i < len(keys); i++ {
+			_, err = c.grains.DeleteGrain(ctx, grains.Ref{Kind: app.EntityKind, Key: keys[i]})
+		}
+		return err
+	}
+	keys = slices.DeleteFunc(keys, func(key string) bool { return c.erasure.started[key] })
+	if len(keys) > 0 {
+		_, err = c.erasure.deleteGrains(ctx, keys...)
+	}
+	return err
+}
