@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -71,8 +72,16 @@ type filling struct {
 	volumes []*volume
 }
 
+// oneFilling is held by the running cluster under the race detector. Its rewrites then need more than one CPU, so four
+// at once take longer than one after another, and their calls time out.
+var oneFilling sync.Mutex
+
 func newFilling(t *testing.T, nodes int, connectors *connector.Set) *filling {
 	c := &filling{retaining: &retaining{archiving: newArchiving(t, nodes)}}
+	if underRace {
+		oneFilling.Lock()
+		t.Cleanup(oneFilling.Unlock)
+	}
 	kinds, err := grains.NewCatalog(append(queue.Kinds(), retainedKind.MustDefine(), retention.Kind.MustDefine())...)
 	c.must(err)
 	for _, dir := range c.dirs {
@@ -165,8 +174,10 @@ func (c *filling) drain() {
 	consumer, seen := client.NewConsumer(c.conn, "workers", client.ConsumerOptions{GiveUp: hang}), map[string]bool{}
 	for end := time.Now().Add(hang); len(seen) < jobs; {
 		batch, err := consumer.Pull(c.t.Context(), client.PullOptions{Max: 8, Wait: time.Second})
-		if c.must(err); time.Now().After(end) {
-			c.t.Fatalf("received %d of %d jobs", len(seen), jobs)
+		c.must(err)
+		if time.Now().After(end) {
+			got, err := c.GetSubscription(c.t.Context(), &pb.GetSubscriptionRequest{Subscription: "workers"})
+			c.t.Fatalf("received %d of %d jobs; subscription: %v, %v", len(seen), jobs, got, err)
 		}
 		if len(batch.Messages) == 0 {
 			continue
