@@ -16,8 +16,9 @@ import (
 
 // Durations in microseconds.
 const (
-	hour int64 = 3_600_000_000
-	day        = 24 * hour
+	second int64 = 1_000_000
+	hour         = 3600 * second
+	day          = 24 * hour
 )
 
 const trainDelay = 3 * time.Second
@@ -35,6 +36,11 @@ type Learner struct {
 	// AwaitPause puts a timed training off while examples keep arriving, so that an import or an evaluation trains the
 	// same models at any speed.
 	AwaitPause bool
+	// WeighYoung lets an unlabelled example count in part before it is mature. Without it, a training takes the young
+	// positives without the examples beside them.
+	WeighYoung bool
+	// Usable, if set, selects the examples to train on.
+	Usable func(*fraudv1.Example) bool
 	// Trees says how to fit.
 	Trees boost.Params
 	// Train is called for each training, and fits any number of models.
@@ -77,7 +83,7 @@ func (l *Learner) Offer(t Turn, s *fraudv1.Trainer, offered *fraudv1.Example) (c
 		s.FraudSampler = cmp.Or(s.FraudSampler, &fraudv1.Sampler{})
 		e.Weight = Sample(s.FraudSampler, l.MaxPositives, e.Id, now, importance, weight)
 		if !offered.Stopped { // a reviewer is quicker than the labels of events that took place
-			e.DelayHours = uint32(1 + max(0, now-e.AtMicros)/hour)
+			l.setDelay(e, max(0, now-e.AtMicros))
 		}
 	default:
 		s.ChargeSampler = cmp.Or(s.ChargeSampler, &fraudv1.Sampler{})
@@ -97,11 +103,16 @@ func changesSample(s *fraudv1.Trainer, label *fraudv1.Example) bool {
 	return label.Label != fraudv1.Label_LABEL_UNSPECIFIED && isSampled(s, label)
 }
 
-func isSampled(s *fraudv1.Trainer, e *fraudv1.Example) bool {
-	_, inCharges := find(s.Charges, e)
-	_, inFrauds := find(s.Frauds, e)
-	_, retained := find(s.Retained, e)
-	return inCharges || inFrauds || retained
+func isSampled(s *fraudv1.Trainer, e *fraudv1.Example) bool { return Stored(s, e) != nil }
+
+// Stored returns the copies of an example that the samples have.
+func Stored(s *fraudv1.Trainer, e *fraudv1.Example) (copies []*fraudv1.Example) {
+	for _, sample := range [...][]*fraudv1.Example{s.Charges, s.Frauds, s.Retained} {
+		if i, found := find(sample, e); found {
+			copies = append(copies, sample[i])
+		}
+	}
+	return copies
 }
 
 // Add stores a sampled example, or the label of one, and trains when enough are new.
@@ -218,7 +229,10 @@ func (l *Learner) Rows(s *fraudv1.Trainer) ([]*fraudv1.Example, []boost.Row) {
 		return nil, nil
 	}
 	ordinary, heldOut := scales(frauds)
-	examples := slices.Concat(frauds, genuine)
+	examples, reports := slices.Concat(frauds, genuine), l.reporting(s)
+	if reports != nil {
+		examples = append(examples, l.OnlyUsable(l.young(s, reports))...)
+	}
 	rows := make([]boost.Row, len(examples))
 	for i, e := range examples {
 		scale := ordinary
@@ -226,6 +240,9 @@ func (l *Learner) Rows(s *fraudv1.Trainer) ([]*fraudv1.Example, []boost.Row) {
 			scale = heldOut
 		}
 		rows[i] = boost.Row{Positive: i < len(frauds), Weight: float64(e.Weight) / scale}
+		if reports != nil {
+			reports.weigh(&rows[i], e)
+		}
 	}
 	return examples, rows
 }

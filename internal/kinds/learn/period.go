@@ -74,30 +74,46 @@ func (l *Learner) trainingSet(s *fraudv1.Trainer) (frauds, genuine []*fraudv1.Ex
 	if len(genuine) == 0 {
 		return frauds, genuine
 	}
-	return withRetained(s, l.periodStart(s), frauds, genuine)
+	frauds, genuine = withRetained(s, l.periodStart(s), frauds, genuine)
+	return l.OnlyUsable(frauds), l.OnlyUsable(genuine)
 }
 
-// period returns the examples of the longest period that both samples cover and that is mostly resolved.
-func (l *Learner) period(s *fraudv1.Trainer) (frauds, genuine []*fraudv1.Example) {
-	from, to := l.periodStart(s), int64(-1)
+// OnlyUsable returns the examples that may be trained on. It does not modify its argument.
+func (l *Learner) OnlyUsable(examples []*fraudv1.Example) []*fraudv1.Example {
+	if l.Usable == nil {
+		return examples
+	}
+	return slices.DeleteFunc(slices.Clone(examples), func(e *fraudv1.Example) bool { return !l.Usable(e) })
+}
+
+// periodEnd returns the time after the longest period that is mostly resolved, or 0 if there is none.
+func periodEnd(s *fraudv1.Trainer, from, maturity int64) (end int64) {
 	var all, known float64
-	mature := Maturity(s)
 	for _, e := range s.Charges[countBefore(s.Charges, from):] {
 		all += float64(e.Weight)
-		if resolved(s, e, mature) {
+		if resolved(s, e, maturity) {
 			known += float64(e.Weight)
-			if e.Label != fraudv1.Label_LABEL_FRAUD {
-				genuine = append(genuine, e)
-			}
 		}
-		if known >= minResolved*all || mature == 0 {
-			to = e.AtMicros
+		if known >= minResolved*all || maturity == 0 {
+			end = e.AtMicros + 1
 		}
 	}
-	if to < 0 {
+	return end
+}
+
+// period returns the resolved examples of the longest period that both samples cover and that is mostly resolved.
+func (l *Learner) period(s *fraudv1.Trainer) (frauds, genuine []*fraudv1.Example) {
+	from, maturity := l.periodStart(s), Maturity(s)
+	end := periodEnd(s, from, maturity)
+	if end <= 0 {
 		return nil, nil
 	}
-	return between(s.Frauds, from, to+1), genuine[:countBefore(genuine, to+1)]
+	for _, e := range between(s.Charges, from, end) {
+		if resolved(s, e, maturity) && !isPositive(e) {
+			genuine = append(genuine, e)
+		}
+	}
+	return between(s.Frauds, from, end), genuine
 }
 
 // between returns the examples from one time up to but excluding another.

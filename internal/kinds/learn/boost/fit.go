@@ -34,38 +34,64 @@ type Row struct {
 	Inputs   []float32
 	Positive bool
 	Weight   float64
+	// Unreported is the share of positive labels that take longer than the row's age. It is 0 if the label is final.
+	Unreported float64
 }
+
+// A row counts as 1 - Unreported of an event, and its label counts in full, which makes the loss unbiased for any
+// delay. A young positive row thus cancels some of the unlabelled ones beside it.
 
 // point is a row during training.
 type point struct {
 	bins                   []uint8
 	label, weight, logOdds float64
+	unreported             float64
 	sums
+}
+
+func (p *point) setSums(probability float64) {
+	exposure := 1 - p.unreported
+	expected := float64(exposure * probability)
+	p.sums = sums{gradient: float64(p.weight * (expected - p.label)), rows: 1,
+		hessian: float64(p.weight * expected * (1 - probability))}
+	if p.unreported > 0 {
+		p.pending = float64(p.weight * probability * (exposure - p.label))
+	}
 }
 
 // sums holds the gradient and Hessian of the log loss over some rows.
 type sums struct {
 	gradient, hessian float64
-	rows              int
+	// pending is the part of the gradient from unlabelled young rows, less what young positives cancel.
+	pending float64
+	rows    int
 }
 
 func (s *sums) add(o sums) {
-	*s = sums{s.gradient + o.gradient, s.hessian + o.hessian, s.rows + o.rows}
+	*s = sums{s.gradient + o.gradient, s.hessian + o.hessian, s.pending + o.pending, s.rows + o.rows}
 }
 
 func (s sums) minus(o sums) sums {
-	return sums{s.gradient - o.gradient, s.hessian - o.hessian, s.rows - o.rows}
+	return sums{s.gradient - o.gradient, s.hessian - o.hessian, s.pending - o.pending, s.rows - o.rows}
+}
+
+// slope is the gradient, except that positives cannot cancel rows whose negative labels are known.
+func (s sums) slope() float64 {
+	if s.pending < 0 {
+		return s.gradient - s.pending
+	}
+	return s.gradient
 }
 
 // step is the change in log-odds that lowers the loss most.
 func (s sums) step(l2 float64) float64 {
-	return max(-maxStep, min(maxStep, -s.gradient/(s.hessian+l2)))
+	return max(-maxStep, min(maxStep, -s.slope()/(s.hessian+l2)))
 }
 
 // gain is how much that step lowers the loss.
 func (s sums) gain(l2 float64) float64 {
 	step := s.step(l2)
-	return float64(-step * (s.gradient + float64((s.hessian+l2)*step/2)))
+	return float64(-step * (s.slope() + float64((s.hessian+l2)*step/2)))
 }
 
 // histogram holds sums by input and bin.
@@ -107,7 +133,7 @@ func Extend(model *fraudv1.Model, rows []Row, columns []Column, params Params) {
 	points := f.newPoints(rows, columns)
 	var weights [2]float64
 	for _, p := range points {
-		weights[int(p.label)] += p.weight
+		weights[int(p.label)] += float64(p.weight * max(p.label, 1-p.unreported))
 	}
 	f.model.Bias = portable.Log(weights[1] / weights[0])
 	for range f.Depth + 1 {
@@ -121,8 +147,7 @@ func Extend(model *fraudv1.Model, rows []Row, columns []Column, params Params) {
 		}
 		for i := range points {
 			p := &points[i]
-			probability := portable.Sigmoid(f.model.Bias + p.logOdds)
-			p.sums = sums{float64(p.weight * (probability - p.label)), float64(p.weight * probability * (1 - probability)), 1}
+			p.setSums(portable.Sigmoid(f.model.Bias + p.logOdds))
 		}
 		root := f.addNode()
 		f.model.Roots = append(f.model.Roots, root)
@@ -201,7 +226,7 @@ func (f *fitter) newPoints(rows []Row, columns []Column) []point {
 	}
 	points := make([]point, len(rows))
 	for i, row := range rows {
-		points[i] = point{bins: make([]uint8, len(columns)), weight: row.Weight}
+		points[i] = point{bins: make([]uint8, len(columns)), weight: row.Weight, unreported: row.Unreported}
 		if row.Positive {
 			points[i].label = 1
 		}

@@ -1415,7 +1415,9 @@ type Example struct {
 	// If it was held out, the inverse of its chance to pass. Its weight includes this once it is in a sample.
 	Holdout float32 `protobuf:"fixed32,10,opt,name=holdout,proto3" json:"holdout,omitempty"`
 	// For a retained example, how far its score was from even odds towards the base rate, in log-odds.
-	Remoteness    float32 `protobuf:"fixed32,11,opt,name=remoteness,proto3" json:"remoteness,omitempty"`
+	Remoteness float32 `protobuf:"fixed32,11,opt,name=remoteness,proto3" json:"remoteness,omitempty"`
+	// For a sampled fraud, 1 + the seconds until its label. Only a trainer that weighs young examples sets it.
+	DelaySeconds  uint32 `protobuf:"varint,12,opt,name=delay_seconds,json=delaySeconds,proto3" json:"delay_seconds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1523,6 +1525,13 @@ func (x *Example) GetHoldout() float32 {
 func (x *Example) GetRemoteness() float32 {
 	if x != nil {
 		return x.Remoteness
+	}
+	return 0
+}
+
+func (x *Example) GetDelaySeconds() uint32 {
+	if x != nil {
+		return x.DelaySeconds
 	}
 	return 0
 }
@@ -2008,7 +2017,7 @@ const file_granary_fraud_v1_fraud_proto_rawDesc = "" +
 	"\x06values\x18\a \x03(\x02R\x06values\x12'\n" +
 	"\x0ffeature_version\x18\b \x01(\rR\x0efeatureVersion\"%\n" +
 	"\x0fMaturityChanged\x12\x12\n" +
-	"\x04days\x18\x01 \x01(\rR\x04days\"\xc8\x02\n" +
+	"\x04days\x18\x01 \x01(\rR\x04days\"\xed\x02\n" +
 	"\aExample\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x1b\n" +
 	"\tat_micros\x18\x02 \x01(\x03R\batMicros\x12\x1a\n" +
@@ -2026,7 +2035,8 @@ const file_granary_fraud_v1_fraud_proto_rawDesc = "" +
 	" \x01(\x02R\aholdout\x12\x1e\n" +
 	"\n" +
 	"remoteness\x18\v \x01(\x02R\n" +
-	"remoteness\"\x1d\n" +
+	"remoteness\x12#\n" +
+	"\rdelay_seconds\x18\f \x01(\rR\fdelaySeconds\"\x1d\n" +
 	"\x05Train\x12\x14\n" +
 	"\x05fresh\x18\x01 \x01(\rR\x05fresh\"\x80\x06\n" +
 	"\aTrainer\x123\n" +
