@@ -19,6 +19,7 @@ func (b *backend) appWorkers() []feed.List {
 	cleaner := erase.Cleaner{Service: b.apps.Erase, Time: b.broker.RetentionTime}
 	return []feed.List{
 		{Type: appWorker, Workers: b.paced(b.apps.Backfills.Workers(b.broker.Admit))},
+		{Type: appWorker, Workers: b.paced(b.apps.Retrain.Workers)},
 		{Type: appWorker, Workers: b.paced(cleaner.Workers)},
 	}
 }

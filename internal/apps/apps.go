@@ -22,6 +22,7 @@ import (
 	"github.com/granary-dev/granary/internal/apps/read"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/apps/retract"
+	"github.com/granary-dev/granary/internal/apps/retrain"
 	"github.com/granary-dev/granary/internal/apps/reviews"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 )
@@ -40,6 +41,7 @@ type Services struct {
 	Catalogs    rank.Catalogs
 	Reads       *read.Service
 	Locate      *locate.Service
+	Retrain     *retrain.Service
 	Backfills   *backfill.Service
 	Retractions *retract.Service
 	Erase       *erase.Service
@@ -59,10 +61,11 @@ func New(catalog *grains.Catalog, router routing.Router, clock shardcall.Clock) 
 	s.Catalogs = rank.Catalogs{Apps: s.Registry, Ingest: s.Ingest}
 	s.Reads = &read.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Lists: s.Lists, Rankings: s.Rankings}
 	s.Locate = locate.New(s.Registry, s.Barrier)
-	s.Backfills = &backfill.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Locate: s.Locate}
+	s.Retrain = &retrain.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Lists: s.Lists, Locate: s.Locate}
+	s.Backfills = &backfill.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Locate: s.Locate, Retrain: s.Retrain}
 	s.Retractions = &retract.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier}
 	s.Erase = &erase.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Locate: s.Locate}
-	s.Monitor = &monitor.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier}
+	s.Monitor = &monitor.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Retrain: s.Retrain}
 	s.Reviews = reviews.Service{Apps: s.Registry, Barrier: s.Barrier, Ingest: s.Ingest, Reads: s.Reads}
 	return s
 }

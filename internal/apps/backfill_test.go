@@ -191,6 +191,9 @@ func (r *rig) fill(before func(commit int) error) {
 	for _, p := range r.parts() {
 		r.must(r.run(p, before))
 	}
+	if status, _ := r.Retrain.Status(r.t.Context(), r.app()); status.Blocked != "" {
+		r.t.Fatal(status.Blocked)
+	}
 	testkit.Eventually(r.t, "the new version", func() bool { return r.app().Pending == nil })
 }
 

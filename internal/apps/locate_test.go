@@ -342,7 +342,7 @@ func sealedSales(t *testing.T, days int) *querier {
 			card := []string{"busy", fmt.Sprint("a", day), fmt.Sprint("b", day)}[i%3]
 			events[i] = fmt.Sprintf(`{"ref":%d,"at":"2024-03-%02d 12:00:00","card":%q}`, day*100+i, day, card)
 		}
-		r.store("sale", true, events...)
+		r.sendHistory("sale", events...)
 		if day >= 29 {
 			q.awaitSealed()
 		}

@@ -64,7 +64,7 @@ func atOneShop(from, to int) (all []pastPayment) {
 	return all
 }
 
-// importRouter counts commits and injects faults.
+// importRouter counts the commits of events, and injects faults.
 type importRouter struct {
 	routing.Router
 	commits int
@@ -78,7 +78,9 @@ func (r *importRouter) Publish(ctx context.Context, shard uint64, b *actors.Batc
 	if shard == r.down {
 		return routing.ErrStopping
 	}
-	r.commits++
+	if b.Events[0].Kind.Name == app.EntityKind {
+		r.commits++
+	}
 	for i := 0; i < len(b.Events); i += 2 { // as if they were forwarded
 		e := &b.Events[i]
 		e.Message, err = e.Type.Decode(e.WireMessage())

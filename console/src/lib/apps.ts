@@ -102,7 +102,15 @@ export interface App {
   /** Unset while the app is being deleted. */
   active?: AppVersion;
   pending?: AppVersion;
-  backfill?: { features?: string[]; events?: Int64; fraction?: number; startTime: string };
+  backfill?: {
+    features?: string[];
+    models?: string[];
+    events?: Int64;
+    fraction?: number;
+    startTime: string;
+    blocked?: string;
+    remedy?: string;
+  };
   history?: AppVersion[];
   /** For each type of event, the entities that may store it, in order. */
   owners?: { event: string; entities?: string[] }[];

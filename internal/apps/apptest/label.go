@@ -19,28 +19,27 @@ func (m *memory) joinLabels(r *record, stored *plan.Stored) {
 	if id != "" && m.cases[key] == nil {
 		m.cases[key] = r
 		for _, l := range expected {
-			m.mark(r, nil, m.verdicts[verdictID{key, l.Label, l.Item}])
+			labels := m.verdicts[verdictID{key, l.Label, l.Item}]
+			for _, fact := range eval.Marks(eval.Timeline(labels), r.decision.GetStopped()) {
+				m.mark(r, fact)
+			}
 		}
 	}
 	for _, l := range given {
 		verdict := verdictID{l.Key, l.Label.Id, l.Label.Item}
-		if earlier := m.verdicts[verdict]; plan.Replaces(l.Label, earlier) {
-			m.verdicts[verdict] = l.Label
-			m.mark(m.cases[l.Key], earlier, l.Label)
+		m.verdicts[verdict] = append(m.verdicts[verdict], l.Label)
+		if labelled := m.cases[l.Key]; labelled != nil {
+			for _, fact := range eval.MarksOf(m.verdicts[verdict], labelled.decision.GetStopped()) {
+				m.mark(labelled, fact)
+			}
 		}
 	}
 }
 
-// mark passes a change of a label to the entities that have counted its event. Each argument may be nil.
-func (m *memory) mark(r *record, earlier, label *pb.Label) {
-	if r == nil || label == nil {
-		return
-	}
-	fact, ok := eval.Mark(eval.ValueOf(earlier), label, r.decision.GetStopped())
-	if !ok {
-		return
-	}
-	mark := &pb.Mark{Label: label, Arrived: r.arrived, Stopped: fact.Stopped}
+// mark passes a change of a label to the entities that have counted its event.
+func (m *memory) mark(r *record, fact plan.Fact) {
+	label := fact.Label
+	mark := &pb.Mark{Label: label, Arrived: r.arrived, Stopped: fact.Stopped, Retracted: fact.Retracted}
 	event := r.event
 	if label.Item != 0 {
 		index := plan.ShownIndex(r.ranking, label.Item)

@@ -20,7 +20,7 @@ type memory struct {
 	sent   map[eventID]*record
 	// cases has the first event of each case key, and verdicts its labels, which may come earlier.
 	cases    map[string]*record
-	verdicts map[verdictID]*pb.Label
+	verdicts map[verdictID][]*pb.Label
 	lists    *plan.Lists
 	// listed has the blocked and allowed keys.
 	listed pb.Lists
@@ -38,7 +38,7 @@ type record struct {
 
 func newMemory(app *plan.App, models map[string]*treesv1.Ensemble) *memory {
 	return &memory{Memory: eval.NewMemory(app), app: app, models: models, sent: map[eventID]*record{},
-		cases: map[string]*record{}, verdicts: map[verdictID]*pb.Label{}, lists: plan.NewLists()}
+		cases: map[string]*record{}, verdicts: map[verdictID][]*pb.Label{}, lists: plan.NewLists()}
 }
 
 func (m *memory) get(declared *plan.Entity, key string) (r response) {

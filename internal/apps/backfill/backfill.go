@@ -18,6 +18,7 @@ import (
 	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/apps/locate"
 	"github.com/granary-dev/granary/internal/apps/registry"
+	"github.com/granary-dev/granary/internal/apps/retrain"
 	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
@@ -38,6 +39,7 @@ type Service struct {
 	Apps    *registry.Registry
 	Barrier *barrier.Waiter
 	Locate  *locate.Service
+	Retrain *retrain.Service
 }
 
 // Admit waits until a source of bulk work may commit some events. Call done after the commit.
@@ -69,7 +71,8 @@ type worker struct {
 	retractions bool
 }
 
-// Run returns nil once a part is filled or its backfill has ended. After an error, it resumes where it stopped.
+// Run returns nil once a part is filled, its backfill has ended, or a model blocks the version. Another run resumes
+// where it stopped.
 func (s *Service) Run(ctx context.Context, p Part, admit Admit) error {
 	w := &worker{Service: s, part: p, admit: admit}
 	for {
@@ -104,6 +107,9 @@ func (w *worker) fill(ctx context.Context) error {
 	if err == nil {
 		err = w.awaitRetractions(ctx)
 	}
+	if err == nil && w.state.Revision == 1 && w.demands() == nil { // only models wait for it
+		err = w.commit(ctx, &pb.Advance{})
+	}
 	if err == nil && w.state.Revision == 1 && capability.BackfillCutoffs.ActiveIn(w.Grains.Catalog) {
 		err = w.commitCutoffs(ctx)
 	}
@@ -114,6 +120,10 @@ func (w *worker) fill(ctx context.Context) error {
 		err = w.Barrier.AwaitLabels(ctx, w.part.App)
 	}
 	if err != nil {
+		return err
+	}
+	ready, err := w.finish(ctx)
+	if !ready {
 		return err
 	}
 	return w.commit(ctx, &pb.Advance{})

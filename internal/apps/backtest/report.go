@@ -402,7 +402,8 @@ func (r *reporter) summarize() *appv1.BacktestReport {
 	}
 	if r.corrected > 0 {
 		warn("features of %d of the events were computed again, because their decisions may have counted retracted events "+
-			"or missed those that a backfill skipped; an unchanged learnt model keeps its journaled scores", r.corrected)
+			"or missed those that were loaded later or that a backfill skipped; an unchanged learnt model keeps its "+
+			"journaled scores", r.corrected)
 	}
 	if r.undecided > 0 {
 		warn("%d of the events got no decision at the time; they count as changed unless the outcome is %s", r.undecided,

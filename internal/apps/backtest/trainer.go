@@ -33,8 +33,8 @@ type trainer struct {
 
 func newTrainer(q *Query, label *plan.Label) *trainer {
 	v := q.App.Active
-	t := &trainer{app: v.Spec.App, label: label.Id, state: &pb.Trainer{Offline: true}, held: &pb.Models{},
-		pending: newLabelQueue(q), plan: q.App}
+	t := &trainer{app: v.Spec.App, label: label.Id, state: &pb.Trainer{Offline: true, WeighsYoung: true},
+		held: &pb.Models{}, pending: newLabelQueue(q), plan: q.App}
 	app.Configure(t, t.app, t.state, plan.Training(v.Spec, label.LabelSpec))
 	return t
 }

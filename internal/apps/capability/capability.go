@@ -44,7 +44,10 @@ var (
 
 // Capabilities of release 0.6.0.
 var (
-	Lineage = Capability{app.RegistryKind, 2} // grains, owners and blocks follow a renamed or rekeyed entity
+	HistoryOrder = Capability{app.OrderKind, 1}    // decisions on history that came out of order are computed again
+	Lineage      = Capability{app.RegistryKind, 2} // grains, owners and blocks follow a renamed or rekeyed entity
+	Retraining   = Capability{app.LearnerKind, 3}  // examples get new inputs before their version becomes active
+	TieOrder     = Capability{app.EntityKind, 4}   // a backfill orders the samples of equal times
 )
 
 // ActiveIn reports whether every node of a cluster has the capability.

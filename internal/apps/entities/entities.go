@@ -8,6 +8,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
@@ -26,12 +27,15 @@ var inspectMethod = shardcall.NewPeek("granary.entity.v1/Inspect",
 	func(p actors.Peeker, req *pb.InspectRequest) (*pb.InspectResponse, error) {
 		res := &pb.InspectResponse{}
 		for _, key := range req.Keys {
-			state, _, _, err := p.State(app.EntityKind, key)
+			state, seq, _, err := p.State(app.EntityKind, key)
 			if err != nil {
 				return nil, err
 			}
 			e := state.(*pb.Entity)
 			res.Entities = append(res.Entities, &pb.Entity{Born: e.Born, Rechecks: e.Rechecks})
+			if req.WithTimes {
+				res.Newest, res.Seqs = append(res.Newest, aggregate.Newest(e)), append(res.Seqs, seq)
+			}
 		}
 		return res, nil
 	})
@@ -50,6 +54,43 @@ func Inspect(ctx context.Context, g *shardcall.Grains, entities map[string]*pb.E
 		}
 	}
 	return nil
+}
+
+// Head is how far an entity has come.
+type Head struct {
+	// Newest is the latest event time of its samples, and Seq that of its last record.
+	Newest int64
+	Seq    uint64
+}
+
+// Heads omits the keys whose leader runs an earlier release.
+func Heads(ctx context.Context, g *shardcall.Grains, keys []string) (map[string]Head, error) {
+	heads := make(map[string]Head, len(keys))
+	for chunk := range slices.Chunk(keys, shardcall.PeekKeys) {
+		requests := map[uint64]*pb.InspectRequest{}
+		for _, group := range g.GroupByShard(app.EntityKind, chunk) {
+			requests[group.Shard] = &pb.InspectRequest{Keys: group.Keys, WithTimes: true}
+		}
+		responses, err := inspectMethod.OnShards(ctx, g.Caller, requests)
+		if err != nil {
+			return nil, err
+		}
+		for shard, res := range responses {
+			for i, seq := range res.Seqs {
+				heads[requests[shard].Keys[i]] = Head{res.Newest[i], seq}
+			}
+		}
+	}
+	return heads, nil
+}
+
+// HistoryOrder returns which of an app's decisions on past events are outdated.
+func HistoryOrder(ctx context.Context, g *shardcall.Grains, name string) (*pb.HistoryOrder, error) {
+	order := &pb.HistoryOrder{}
+	if !capability.HistoryOrder.ActiveIn(g.Catalog) {
+		return order, nil
+	}
+	return order, g.Get(ctx, app.OrderGrain(name), order)
 }
 
 // Record returns nil if an entity has no record with the seq.

@@ -25,17 +25,29 @@ func Request(name string, types ...string) scan.Request {
 		Details: true}
 }
 
+// Scanner reads the journals of all shards, as [scan.Cluster] does.
+type Scanner interface {
+	Pages(context.Context, scan.Request) iter.Seq2[*scan.Page, error]
+}
+
+// NewSerialReader returns a reader for background work, which reads one shard after another.
+func NewSerialReader(a *registry.App, l *locate.Service) *Reader {
+	return &Reader{App: a, Locate: l, Scanner: serialScanner{l.Grains}, Scanned: new(atomic.Uint64)}
+}
+
 // Reader is the [training.Source] of an app. It is safe for concurrent use.
 type Reader struct {
 	App     *registry.App
 	Locate  *locate.Service
-	Scanner *scan.Cluster
+	Scanner Scanner
 	// At is as in [scan.Request], and Scanned counts the records that were read.
 	At      int64
 	Scanned *atomic.Uint64
 
 	mu            sync.Mutex
 	expiredBefore int64
+	// order is nil until the first read.
+	order atomic.Pointer[pb.HistoryOrder]
 
 	retractions retractions
 }
@@ -74,6 +86,9 @@ var routingFields = []int32{1, 8, 9, 12}
 
 func (r *Reader) read(ctx context.Context, ranges []training.Range, yield func(training.Event, error) bool) error {
 	selected, err := r.selection(ctx, ranges)
+	if err == nil {
+		err = r.loadOrder(ctx)
+	}
 	if err != nil {
 		return err
 	}

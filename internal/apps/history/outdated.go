@@ -1,7 +1,12 @@
 package history
 
 import (
+	"context"
+	"slices"
+
+	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/apps/training"
+	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 )
 
@@ -11,7 +16,7 @@ var _ training.Corrections = (*Reader)(nil)
 func (r *Reader) Outdated(e training.Event, declared *plan.Event, fields plan.Row) (columns []int) {
 	at := declared.Time(fields, e.Arrived)
 	if !e.IsLive(at) {
-		columns = r.skippedColumns(declared, at)
+		columns = append(r.skippedColumns(declared, at), r.unorderedColumns(e, declared, at)...)
 	}
 	r.retractions.Lock()
 	defer r.retractions.Unlock()
@@ -39,6 +44,38 @@ func (r *Reader) skippedColumns(declared *plan.Event, at int64) (columns []int) 
 			}
 			if column := declared.ColumnByID(active.Columns[t.FirstColumn+i].ID); column >= 0 {
 				columns = append(columns, column)
+			}
+		}
+	}
+	return columns
+}
+
+func (r *Reader) loadOrder(ctx context.Context) error {
+	if r.order.Load() != nil {
+		return nil
+	}
+	order, err := entities.HistoryOrder(ctx, r.Locate.Grains, r.App.Active.Spec.App)
+	if err == nil {
+		r.order.CompareAndSwap(nil, order)
+	}
+	return err
+}
+
+// unorderedColumns returns the features in which the decision on a past event may have missed earlier events: because
+// those came later, or because its keys had moved on.
+func (r *Reader) unorderedColumns(e training.Event, declared *plan.Event, at int64) (columns []int) {
+	var incomplete []uint32
+	all := app.MissedEvents(r.order.Load(), at)
+	if !all {
+		incomplete = plan.IncompleteValues(e.Judgment.GetValues())
+	}
+	if !all && incomplete == nil {
+		return nil
+	}
+	for _, t := range declared.Targets {
+		for i := t.FirstColumn; i < t.FirstColumn+len(t.Queries); i++ {
+			if all || slices.Contains(incomplete, declared.Columns[i].ID) {
+				columns = append(columns, i)
 			}
 		}
 	}

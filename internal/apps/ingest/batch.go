@@ -58,6 +58,8 @@ type Batch struct {
 
 	caller  shardcall.Caller
 	options shardcall.CommitOptions
+	// started is the time before the first commit.
+	started int64
 	// running has the indexes of the events that started last, and finished counts those that have their result.
 	running  []int
 	finished int

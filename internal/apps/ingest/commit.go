@@ -25,6 +25,7 @@ func (b *Batch) connect(ctx context.Context, router routing.Router, bulk bool) {
 	b.caller = shardcall.Caller{Router: router, Clock: b.service.Grains.Clock}
 	b.options = shardcall.CommitOptions{Replies: b.request.GetWaitAll() || b.routed.Decider != nil,
 		Started: bulk || len(b.events) > registry.MaxEvents}
+	b.started = b.service.Apps.Now().UnixMicro()
 	b.err = b.routeRetries(ctx)
 }
 
@@ -38,6 +39,7 @@ func (b *Batch) indexes() []int {
 
 // startCommits commits costly events in small parts, one after another, so that other apps get their turns in between.
 func (b *Batch) startCommits(ctx context.Context, all []actors.Event) {
+	b.replayForLateEvents(ctx, all)
 	size := int(min(registry.MaxEvents, max(1, maxCommitSteps/(1+b.steps))))
 	for events := range slices.Chunk(all, size) {
 		if size < registry.MaxEvents && len(b.commits) > 0 {
@@ -79,6 +81,9 @@ func (b *Batch) outcome(ctx context.Context) (*appv1.SendEventsResponse, error) 
 	b.AwaitCommit(ctx)
 	if b.err == nil {
 		b.err = b.resolveRetries(ctx)
+	}
+	if b.err == nil {
+		b.err = b.notePastEvents(ctx)
 	}
 	if b.err != nil {
 		return nil, b.err

@@ -11,7 +11,6 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
-	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/persistence/entry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -120,11 +119,8 @@ func (b *Batch) incomplete(ctx context.Context) (indexes []uint32, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		for value := range plan.DecodeValues(judgment.GetValues()) {
-			if value.Precision == aggregate.Incomplete {
-				indexes = append(indexes, uint32(i))
-				break
-			}
+		if plan.IncompleteValues(judgment.GetValues()) != nil {
+			indexes = append(indexes, uint32(i))
 		}
 	}
 	return indexes, nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"sync"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
@@ -23,6 +24,9 @@ type Service struct {
 	Grains  *shardcall.Grains
 	Apps    *registry.Registry
 	Barrier *barrier.Waiter
+
+	// times has an *appTimes for each app.
+	times sync.Map
 }
 
 // Request is a checked SendEventsRequest: a [Batch], an orderedBatch or a historyBatch.

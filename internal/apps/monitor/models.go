@@ -56,6 +56,10 @@ func (s *Service) AcceptTraining(ctx context.Context, req *appv1.AcceptTrainingR
 			"%s is pinned to training %d; change or remove pin in the app's file", m.Name, m.Pin)
 	}
 	err = s.Apps.CheckTraining(ctx, a.Active.Version, m, req.Training)
+	if next := spec.Find(registry.LearntModels(a.State.Pending.GetSpec()), m.Name); err != nil && next != nil &&
+		registry.TrainerOf(a.State.Pending, next) == registry.TrainerOf(a.State.Active, m) {
+		err = s.Apps.CheckTraining(ctx, a.State.Pending, next, req.Training)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +97,7 @@ func (s *Service) modelHistories(ctx context.Context, v *plan.Version) (all []*a
 
 // ModelProblem returns what an operator has to do about a model of an app, if anything. The history may be nil.
 func ModelProblem(name string, h *appv1.ModelHistory) (_ problem.Problem, found bool) {
-	p := problem.Problem{Condition: "app_model_held", Subject: name + "/" + h.GetName()}
+	p := problem.Problem{Condition: modelHeld, Subject: name + "/" + h.GetName()}
 	switch {
 	case h != nil && h.Live == 0:
 		p.Message = fmt.Sprintf("app %s: model %s is off: %s", name, h.Name, h.HoldReason)

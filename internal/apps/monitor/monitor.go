@@ -11,6 +11,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps/barrier"
 	"github.com/granary-dev/granary/internal/apps/registry"
+	"github.com/granary-dev/granary/internal/apps/retrain"
 	"github.com/granary-dev/granary/internal/apps/stats"
 	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
@@ -22,6 +23,8 @@ const (
 	faultInterval = 5 * time.Second
 	// maxFaultSeries bounds the metrics and problems of one app.
 	maxFaultSeries = 100
+
+	modelHeld = "app_model_held"
 )
 
 var (
@@ -47,6 +50,7 @@ type Service struct {
 	Grains  *shardcall.Grains
 	Apps    *registry.Registry
 	Barrier *barrier.Waiter
+	Retrain *retrain.Service
 }
 
 // FaultMonitor reports a node's counts of faults. For the apps that the node is responsible for, it also exports the
@@ -64,6 +68,8 @@ type FaultMonitor struct {
 type appHealth struct {
 	faults []*appv1.FaultStats
 	models []*appv1.ModelHistory
+	// pending has what keeps a version from becoming active, if anything.
+	pending retrain.Status
 }
 
 // Run returns when ctx has ended.
@@ -126,8 +132,13 @@ func (m *FaultMonitor) read(ctx context.Context, name string) (appHealth, error)
 	faults := stats.Faults(a.App, state, m.Service.Apps.Now())
 	health.faults = faults[:min(len(faults), maxFaultSeries)]
 	models, err := m.Service.modelHistories(ctx, a.Active)
+	if err != nil {
+		return health, err
+	}
+	health.models = models
+	pending, err := m.Service.Retrain.Status(ctx, a)
 	if err == nil {
-		health.models = models
+		health.pending = pending
 	}
 	return health, err
 }
@@ -142,6 +153,10 @@ func problemsOf(byApp map[string]appHealth) map[problemKey]problem.Problem {
 			if found {
 				problems[problemKey{p.Condition, p.Subject}] = p
 			}
+		}
+		if s := health.pending; s.Blocked != "" { // a held training of that model gets the same key
+			problems[problemKey{modelHeld, name + "/" + s.Model}] = problem.Problem{Condition: modelHeld,
+				Subject: name + "/" + s.Model, Message: "app " + name + ": " + s.Blocked, Remedy: s.Remedy}
 		}
 		for _, f := range health.faults {
 			if !f.Raised {

@@ -84,7 +84,8 @@ func (r *Registry) CheckTraining(ctx context.Context, v *pb.Version, m *appv1.Mo
 	}
 	if rollout.LacksInput(kept, inputsOf(v, m)) {
 		return &answer.Refusal{Code: codes.NotFound, Reason: UnknownTraining, Message: fmt.Sprintf(
-			"training %d of %s needs an input that the file has changed or removed; restore that input", number, m.Name)}
+			"training %d of %s needs an input that the file has changed or removed; restore that input, or choose "+
+				"another training or none", number, m.Name)}
 	}
 	return nil
 }

@@ -40,6 +40,10 @@ func (r *Registry) Apply(ctx context.Context, f *File, dryRun bool, author strin
 		return nil, err
 	}
 	e.Author, e.Bounds = author, r.partBounds()
+	e.Retrains, err = r.retrains(a, e)
+	if err != nil {
+		return nil, err
+	}
 	res, resolved := app.Outcome(a.State, e, r.Now().UnixMicro())
 	if err := checkVersion(a, e); err != nil && !res.Unchanged {
 		return nil, err
@@ -117,6 +121,20 @@ func applyEvent(catalog *grains.Catalog, state *pb.App, f *File) (*pb.Apply, err
 		e.Salt = []byte(rand.Text())
 	}
 	return e, nil
+}
+
+// retrains reports whether the models must be trained for a version before it becomes active.
+func (r *Registry) retrains(a *App, e *pb.Apply) (bool, error) {
+	catalog := r.Grains.Catalog
+	if a.App == nil || !capability.Retraining.ActiveIn(catalog) || !capability.Lineage.ActiveIn(catalog) {
+		return false, nil
+	}
+	_, resolved := app.Outcome(a.State, e, r.Now().UnixMicro())
+	next, err := plan.Compile(resolved.Version)
+	if err != nil {
+		return false, err
+	}
+	return len(plan.Retrainings(a.Active, next)) > 0, nil
 }
 
 func checkVersion(a *App, e *pb.Apply) error {

@@ -36,11 +36,10 @@ func (m *Model) Columns() (ids []uint32) {
 
 // Sample runs on a trainer's shard, and does not modify the state.
 func Sample(state *pb.Trainer, req *pb.SampleRequest) (res *pb.SampleResponse, err error) {
-	own := &pb.Trainer{Sample: state.Sample} // Learner fills in a missing sample
-	learner := app.Learner(req.Key, own)
-	res = &pb.SampleResponse{Maturity: learn.Maturity(own.Sample)}
-	res.Status, err = learner.Status(nil, own.Sample, &fraudv1.GetStatus{})
-	examples := own.Sample.Charges
+	learner, sample := app.Selector(state), cmp.Or(state.Sample, &fraudv1.Trainer{})
+	res = &pb.SampleResponse{Maturity: learn.Maturity(sample)}
+	res.Status, err = learner.Status(nil, sample, &fraudv1.GetStatus{})
+	examples := learner.OnlyUsable(sample.Charges)
 	if len(req.Columns) == 0 || len(examples) == 0 {
 		return res, err
 	}

@@ -129,11 +129,17 @@ func (c *computation) addLabels(declared *plan.Event, o order, r extsort.Record,
 	stopped := r.NextBool()
 	var marks []contribution
 	if c.uses.has(pastRow) {
-		marks = marksOf(o, stopped, changes, pastSamples)
+		for i, fact := range eval.Marks(changes, stopped) {
+			marks = append(marks, markOf(o, i, fact, fact.Label, pastSamples))
+		}
 	}
 	if c.uses.has(liveRow) || c.renews {
 		slices.SortStableFunc(labels, func(a, b *pb.Label) int { return cmp.Compare(a.Arrived, b.Arrived) })
-		marks = append(marks, marksOf(o, stopped, eval.Changes(labels, o.arrived), liveSamples)...)
+		for i, label := range labels {
+			for _, fact := range eval.MarksOf(labels[:i+1], stopped) {
+				marks = append(marks, markOf(o, len(marks), fact, label, liveSamples))
+			}
+		}
 	}
 	if marks == nil {
 		return nil
@@ -156,18 +162,18 @@ func (c *computation) addLabels(declared *plan.Event, o order, r extsort.Record,
 	return nil
 }
 
-// marksOf returns what the changes of an event's labels give its entities in one replay.
-func marksOf(o order, stopped bool, changes []*pb.Label, u use) (marks []contribution) {
-	for i, fact := range eval.Marks(changes, stopped) {
-		// A mark joins its entity as late as possible, because a tile cannot leave out one that came too early.
-		label, at := fact.Label, o
-		at.time, at.arrived, at.seq = max(o.time, label.Time), max(o.arrived, label.Arrived), o.seq+1+int64(i)
-		if label.Untimed { // its time is not comparable to the times of imported events
-			at.time = o.time + max(0, label.Arrived-o.arrived)
-		}
-		marks = append(marks, contribution{event: o, order: at, fact: fact, use: u})
+// markOf returns the mark with an index that a label causes in one replay.
+func markOf(o order, index int, fact plan.Fact, cause *pb.Label, u use) contribution {
+	// A mark joins its entity as late as possible, because a tile cannot leave out one that came too early.
+	at := o
+	at.time, at.arrived, at.seq = max(o.time, cause.Time), max(o.arrived, cause.Arrived), o.seq+1+int64(index)
+	if cause.Untimed { // its time is not comparable to the times of imported events
+		at.time = o.time + max(0, cause.Arrived-o.arrived)
 	}
-	return marks
+	if u.has(liveSamples) && cause.Arrived < o.arrived { // the labels that have waited for the event keep their order
+		at.time = o.time
+	}
+	return contribution{event: o, order: at, fact: fact, use: u}
 }
 
 // setLabels reads what [computation.addLabels] has written.

@@ -116,6 +116,7 @@ func (c *computation) replayByArrival(ctx context.Context) error {
 	defer c.byArrival.Close()
 	var current arrival
 	var state *pb.Entity
+	var past arrivals
 	for record, err := range c.byArrival.All() {
 		err = c.step(ctx, err)
 		if err != nil {
@@ -130,16 +131,50 @@ func (c *computation) replayByArrival(ctx context.Context) error {
 		e := c.entities[index]
 		if key != current.key || life != current.life {
 			current, state = arrival{key: key, life: life}, &pb.Entity{Layout: e.layout}
+			past.reset()
 		}
 		if isRow {
-			err = c.addFeatures(state, arrival{key, life, index, o}, e.liveQueries, eval.Live)
+			seen := past.seenAt(o.time, state, e.liveQueries)
+			err = c.addFeatures(seen, arrival{key, life, index, o}, e.liveQueries, eval.Live)
 		}
 		if err != nil {
 			return err
 		}
 		aggregate.Of(state).Apply(&pb.Update{Samples: r})
+		past.add(r)
 	}
 	return nil
+}
+
+// arrivals has the samples of one key, from which a decision on a very late event computes its features.
+type arrivals struct {
+	samples []byte
+	ends    []int
+}
+
+func (a *arrivals) reset() { a.samples, a.ends = a.samples[:0], a.ends[:0] }
+
+func (a *arrivals) add(samples []byte) {
+	if len(samples) > 0 && len(a.ends) <= eval.MaxLateRecords {
+		a.samples = append(a.samples, samples...)
+		a.ends = append(a.ends, len(a.samples))
+	}
+}
+
+// seenAt returns the state that a live decision at an event time has used.
+func (a *arrivals) seenAt(at int64, state *pb.Entity, queries []*pb.Query) *pb.Entity {
+	if len(a.ends) > eval.MaxLateRecords || !eval.IsLate(at, aggregate.Newest(state), queries) {
+		return state
+	}
+	replay := eval.NewLateReplay(state.Layout, queries, at)
+	for again := true; again; again = replay.Restart() {
+		start := 0
+		for _, end := range a.ends {
+			replay.Add(a.samples[start:end])
+			start = end
+		}
+	}
+	return replay.Entity
 }
 
 // addFeatures evaluates one entity for a row. Labels without a time count if they came by the journal time arrived.

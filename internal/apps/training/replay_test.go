@@ -108,7 +108,7 @@ func TestImportedLabelsLose(t *testing.T) {
 	}
 }
 
-func TestVeryLateRowIsIncompleteAsItWasLive(t *testing.T) {
+func TestVeryLateRowSeesWhatHadArrived(t *testing.T) {
 	const day = 86400
 	q := labelledQuery(t, strings.Replace(labelled, "{count: order}", "{count: order, over: 1h}", 1))
 	events := []Event{arriving("a", 10, 10), arriving("b", 9*day, 9*day), shipped(arriving("late", 20, 9*day+1))}
@@ -118,9 +118,9 @@ func TestVeryLateRowIsIncompleteAsItWasLive(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			seen := row.SeenLive(q.Event.Columns[ordersColumn])
-			if row.ID == "late" && (row.Precisions[ordersColumn] != aggregate.Incomplete || seen != want) {
-				t.Errorf("expired before %d: got %v and %t", expiredBefore, row.Precisions, seen)
+			seen, exact := row.SeenLive(q.Event.Columns[ordersColumn]), row.Precisions[ordersColumn] == aggregate.Exact
+			if row.ID == "late" && (row.Values[ordersColumn] != int64(1) || exact != want || seen != want) {
+				t.Errorf("expired before %d: got %v, %v and %t", expiredBefore, row.Values, row.Precisions, seen)
 			}
 		}
 	}

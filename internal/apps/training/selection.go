@@ -180,6 +180,7 @@ func (s *selection) take(e *parsed) error {
 		return nil
 	}
 	s.dropOutdated(e)
+	s.noteKeys(e)
 	s.rows++
 	s.last = max(s.last, e.time)
 	if s.Unordered && !mayHaveLabel && s.now >= s.matureAt(e.time) {
@@ -187,6 +188,18 @@ func (s *selection) take(e *parsed) error {
 	}
 	s.journal.Restore(s.scratch, s.Event, e.Judgment.GetValues())
 	return s.addRow(e, s.noteGap(e.order))
+}
+
+func (s *selection) noteKeys(row *parsed) {
+	if s.Times == nil {
+		return
+	}
+	if s.keys == nil {
+		s.keys = map[string]bool{}
+	}
+	for _, t := range s.Event.Targets {
+		s.keys[t.GrainKey(row.fields)] = true
+	}
 }
 
 func (s *selection) stream(e *parsed) error {

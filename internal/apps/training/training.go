@@ -90,6 +90,8 @@ type Query struct {
 	WithLabels bool
 	// From and To select the rows by event time, from From up to but excluding To. A bound of 0 is absent.
 	From, To int64
+	// Times, if set, has the only event times of rows. [Query.RowsOf] then computes only the keys of those rows.
+	Times map[int64]bool
 	// ByArrival orders the live rows as they were decided, instead of by event time.
 	ByArrival bool
 	// Unordered lets [Query.RowsOf] yield a journaled row as soon as it is read.
@@ -108,6 +110,8 @@ type Query struct {
 	Progress func()
 
 	corrections Corrections // or nil
+	// keys, if set, has the grain keys of all rows.
+	keys map[string]bool
 }
 
 // Rows reads the app's events of all types, and then yields the rows in order of event time or
@@ -344,7 +348,7 @@ func (c *computation) useOf(e Event, declared *plan.Event, o order) use {
 }
 
 func (c *computation) isRow(declared *plan.Event, o order) bool {
-	return declared == c.Event && o.time >= c.From && !c.late(o)
+	return declared == c.Event && o.time >= c.From && !c.late(o) && (c.Times == nil || c.Times[o.time])
 }
 
 // late reports whether an event follows all rows.
@@ -389,6 +393,9 @@ func (c *computation) addSamples(t *plan.Target, fields plan.Row, from contribut
 	}
 	key := t.GrainKey(fields)
 	if key == "" || c.deletedSince(key, arrived) || slices.Contains(from.fact.Gone, key) {
+		return nil
+	}
+	if c.keys != nil && !c.keys[key] {
 		return nil
 	}
 	var needed *pb.Update

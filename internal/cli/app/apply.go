@@ -210,6 +210,8 @@ func (p *applier) print(v *applyView) error {
 	case v.Version == 1 && !v.Unchanged:
 		text += fmt.Sprintf(" with %s and %s", cli.Plural(count["event"], "event type"),
 			cli.Plural(count["feature"], "feature"))
+	case v.Backfill && backfilled == 0:
+		text += "; it becomes active once its models are trained for it"
 	case v.Backfill:
 		text += "; it becomes active after the backfill of " + cli.Plural(backfilled, "feature")
 	case len(v.Changes) == 0 && !v.Unchanged:
@@ -237,6 +239,8 @@ func (p *applier) awaitActive(ctx context.Context, v *applyView) error {
 		switch {
 		case app.GetActive().GetNumber() == v.Version:
 			return "", nil
+		case app.GetPending().GetNumber() == v.Version && app.Backfill.GetBlocked() != "":
+			return "", cli.Fail(app.Backfill.Remedy, "%s", app.Backfill.Blocked)
 		case app.GetPending().GetNumber() == v.Version:
 			return "backfill: " + progressText(app.Backfill), nil
 		case Newest(app).GetNumber() < v.Version:

@@ -2,6 +2,7 @@ package app
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -10,7 +11,7 @@ import (
 )
 
 const statusFields = "name, status (active, backfilling or deleting), version, pendingVersion, incomplete, and " +
-	"backfill\nwith features, events, fraction and startTime"
+	"backfill\nwith features, events, fraction, startTime, models, blocked and remedy"
 
 type statusView struct {
 	Name           string        `json:"name"`
@@ -26,6 +27,9 @@ type backfillView struct {
 	Events    uint64   `json:"events"`
 	Fraction  float64  `json:"fraction"`
 	StartTime string   `json:"startTime"`
+	Models    []string `json:"models,omitempty"`
+	Blocked   string   `json:"blocked,omitempty"`
+	Remedy    string   `json:"remedy,omitempty"`
 }
 
 // statusOf returns an app's status as JSON and as text.
@@ -33,7 +37,9 @@ func statusOf(app *appv1.App) (statusView, string) {
 	v := statusView{Name: app.Name, Status: "active", Version: app.Active.GetNumber(),
 		PendingVersion: app.Pending.GetNumber(), Incomplete: orEmpty(app.Incomplete)}
 	if b := app.Backfill; b != nil {
-		v.Status, v.Backfill = "backfilling", &backfillView{b.Features, b.Events, b.Fraction, cli.JSONTime(b.StartTime)}
+		v.Status = "backfilling"
+		v.Backfill = &backfillView{orEmpty(b.Features), b.Events, b.Fraction, cli.JSONTime(b.StartTime), b.Models,
+			b.Blocked, b.Remedy}
 		return v, fmt.Sprintf("backfilling version %d: %s", v.PendingVersion, progressText(b))
 	} else if app.Deleting {
 		v.Status = "deleting"
@@ -41,8 +47,18 @@ func statusOf(app *appv1.App) (statusView, string) {
 	return v, v.Status
 }
 
+// readFraction allows for the rounding in the fraction of a backfill that has read all events.
+const readFraction = 0.999
+
 func progressText(b *appv1.Backfill) string {
-	return fmt.Sprintf("%d%%, %s", int(100*b.GetFraction()), cli.Plural(b.GetEvents(), "event"))
+	text := fmt.Sprintf("%d%%, %s", int(100*b.GetFraction()), cli.Plural(b.GetEvents(), "event"))
+	switch {
+	case b.GetBlocked() != "":
+		return text + ", blocked"
+	case len(b.GetModels()) > 0 && b.Fraction > readFraction:
+		return text + ", training " + strings.Join(b.Models, ", ")
+	}
+	return text
 }
 
 func listCommand(a *cli.App, t *cli.Target) *cobra.Command {

@@ -29,8 +29,8 @@ func (r *appImport) warnBefore(f *appFile, all []importer.File) {
 	for _, event := range lacking {
 		pairs = append(pairs, event, "FILE")
 	}
-	f.Schema.Warn(fmt.Sprintf("the decisions on %s can use %s events, which this import lacks, so their windows and the "+
-		"training set miss those that are imported before or after it; import all files together: %s",
+	f.Schema.Warn(fmt.Sprintf("the decisions on %s can use %s events, which this import lacks, so their windows "+
+		"miss those that are imported before or after it; import all files together: %s",
 		f.event, strings.Join(lacking, " and "), r.mergedCommand(pairs...)))
 }
 
@@ -48,12 +48,13 @@ func (r *appImport) warnAfter(f *appFile) {
 	if f.report == nil {
 		return
 	}
-	const remedy = "run granary import undo for each import, then import all files together: "
+	const remedy = "exports, backtests and models compute these features again; to correct the stored decisions too, " +
+		"run granary import undo for each import, then import all files together: "
 	earlier := []string{"EVENT", "FILE"}
 	if late := f.report.LateFor; f.report.Late > 0 {
 		earlier = []string{late.Event, late.File}
-		f.Schema.Warn(fmt.Sprintf("the decisions on %s from an earlier import, and their training rows, lack %s of this "+
-			"one; %s", late.Event, cli.Plural(f.report.Late, "older event"), remedy+r.mergedCommand(earlier...)))
+		f.Schema.Warn(fmt.Sprintf("the decisions on %s from an earlier import lack %s of this one; %s",
+			late.Event, cli.Plural(f.report.Late, "older event"), remedy+r.mergedCommand(earlier...)))
 	}
 	if f.report.Incomplete > 0 {
 		f.Schema.Warn(fmt.Sprintf("%s had incomplete values, usually because much later events were stored first; %s",

@@ -44,6 +44,8 @@ const (
 	TallyKind = "granary.tally"
 	// FaultsKind has a grain for each app.
 	FaultsKind = "granary.faults"
+	// OrderKind has a grain for each app.
+	OrderKind = "granary.order"
 
 	// DecisionStream has the decisions of all apps.
 	DecisionStream = decided.Stream
@@ -68,7 +70,7 @@ const (
 func Kinds() []*grains.Definition {
 	return []*grains.Definition{registry.MustDefine(), index.MustDefine(), entity.MustDefine(), combiner.MustDefine(),
 		part.MustDefine(), deletions.MustDefine(), cases.MustDefine(), trainer.MustDefine(), models.MustDefine(),
-		lists.MustDefine(), listParts.MustDefine(), tallies.MustDefine(), faultShares.MustDefine()}
+		lists.MustDefine(), listParts.MustDefine(), tallies.MustDefine(), faultShares.MustDefine(), order.MustDefine()}
 }
 
 // Hidden reports whether a kind is one of [Kinds] that clients reach only through the app service.

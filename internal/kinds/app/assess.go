@@ -1,7 +1,10 @@
 package app
 
 import (
+	"slices"
 	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -45,8 +48,32 @@ func readAssessment(r *grains.Reader, s *pb.Trainer, e *pb.Assess) (*pb.Assessme
 	if err != nil {
 		return nil, err
 	}
-	return rollout.Assess(rollout.Input{Trainer: s, Learner: &learner, Served: served.State,
-		Policies: rollout.Policies(p, r.Key()), Accepted: e, Now: r.Now()}), nil
+	a := rollout.Assess(rollout.Input{Trainer: s, Learner: Selector(s), Served: served.State,
+		Policies: rollout.Policies(p, r.Key()), Accepted: e, Now: r.Now(), Revised: time.UnixMicro(app.State.Revised)})
+	if active := abandoned(p, r.Key(), s); active != nil {
+		a.Abandoned = true
+		a.Training, err = active.MarshalVT()
+	}
+	return a, err
+}
+
+// abandoned returns the training of the active version if a trainer follows neither that nor the pending one. A Supply
+// may arrive after its version was replaced.
+func abandoned(p *plan.App, key string, s *pb.Trainer) *pb.Training {
+	if p == nil || !s.WeighsYoung {
+		return nil
+	}
+	followed := func(r plan.Retraining) bool { return proto.Equal(r.Training, s.Training) }
+	for _, l := range p.Active.Labels {
+		if plan.LabelKey(p.Active.Spec.App, l.Id) != key {
+			continue
+		}
+		active := p.Active.TrainingOf(l.Id)
+		if !proto.Equal(active, s.Training) && !slices.ContainsFunc(plan.Retrainings(p.Active, p.Newest()), followed) {
+			return active
+		}
+	}
+	return nil
 }
 
 func assess(t *grains.Turn, s *pb.Trainer, e *pb.Assess, a *pb.Assessment) error {
@@ -64,7 +91,15 @@ func assess(t *grains.Turn, s *pb.Trainer, e *pb.Assess, a *pb.Assessment) error
 	if h := spec.Find(a.Histories, e.Model); h != nil {
 		t.Reply(h)
 	}
-	return nil
+	if !a.Abandoned {
+		return nil
+	}
+	active := &pb.Training{}
+	err := active.UnmarshalVT(a.Training)
+	if err == nil {
+		Configure(t, t.Key(), s, active)
+	}
+	return err
 }
 
 // AssessOffline is the turn of an Assess in a backtest. It ignores pins, because a backtest numbers its own trainings.

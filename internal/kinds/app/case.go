@@ -16,12 +16,15 @@ import (
 // A label names only the id of its event, so the case is where the two meet, in either order. Both messages may be
 // repeated without effect, which lets a backfill send them again.
 var cases = grains.Kind[*pb.Case]{
-	Name: CaseKind, Version: 2, Doc: "An event of an app with its decision and labels.",
+	Name: CaseKind, Version: 3, Doc: "An event of an app with its decision and labels.",
 	OneEvent: true, RarelyUsed: true,
 	Streams:  []string{LabelStream},
 	Requires: []*grains.Definition{review.Kind.MustDefine()},
-	Handlers: append(caseHandlers(openOrKeep), grains.On(retractCase), grains.On(retractLabel)),
-	Earlier:  []grains.Logic[*pb.Case]{{Version: 1, Handlers: caseHandlers(open)}},
+	Handlers: timelineHandlers(),
+	Earlier: []grains.Logic[*pb.Case]{
+		{Version: 1, Handlers: caseHandlers(open)},
+		{Version: 2, Handlers: append(caseHandlers(openOrKeep), grains.On(retractCase), grains.On(retractLabel))},
+	},
 }
 
 func caseHandlers(open func(*grains.Turn, *pb.Case, *pb.Open, *pb.Preselection) error) grains.Handlers[*pb.Case] {

@@ -19,13 +19,14 @@ import (
 const firstRecheck, lastRecheck = 2 * MaxAge, 10 * time.Minute
 
 var entity = grains.Kind[*pb.Entity]{
-	Name: EntityKind, Version: uint32(correctable), SmallUpdates: true, RarelyUsed: true,
+	Name: EntityKind, Version: uint32(reorderable), SmallUpdates: true, RarelyUsed: true,
 	Doc:      "An entity of an app, with the key APP/ENTITY/KEY. See granary app.",
 	Streams:  []string{DecisionStream, LabelStream}, // the kinds that publish labels are hidden from clients
-	Handlers: correctable.handlers(),
+	Handlers: reorderable.handlers(),
 	Earlier: []grains.Logic[*pb.Entity]{
 		{Version: uint32(openLoop), Handlers: openLoop.handlers()},
 		{Version: uint32(closedLoop), Handlers: closedLoop.handlers()},
+		{Version: uint32(correctable), Handlers: correctable.handlers()},
 	},
 	Serve: serveFeatures, Fingerprint: fingerprint,
 }
@@ -42,6 +43,8 @@ const (
 	closedLoop ownerVersion = 2
 	// correctable takes a RetractEvent, a FreeID, a Rebuild and the removals of samples, and gives labels their origins.
 	correctable ownerVersion = 3
+	// reorderable takes samples of the kind [aggregate.Earliest].
+	reorderable ownerVersion = 4
 )
 
 func (v ownerVersion) handlers() grains.Handlers[*pb.Entity] {

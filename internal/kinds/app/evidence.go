@@ -23,6 +23,11 @@ type Evidence struct {
 	Values []byte
 }
 
+// ExampleID returns the id by which a trainer knows the event of a case, or one of its items.
+func ExampleID(caseKey string, item uint64) uint64 {
+	return xxhash.Sum64String(exampleKey(caseKey, item))
+}
+
 func (e Evidence) holdout() float32 { return float32(e.Decision.GetHoldout().GetWeight()) }
 
 func (e Evidence) importance(probability float32) float64 {
@@ -37,7 +42,7 @@ func (e Evidence) Preselect(sampler *fraudv1.Sampler, probability float32) float
 	switch {
 	case !e.Decision.GetStopped():
 		importance := float64(e.importance(probability) * float64(max(1, e.holdout())))
-		return learner.Preselect(sampler, xxhash.Sum64String(e.Key), e.Time, importance)
+		return learner.Preselect(sampler, ExampleID(e.Key, 0), e.Time, importance)
 	case learn.ReportsStop(sampler, e.Time):
 		return 1
 	}
@@ -45,7 +50,7 @@ func (e Evidence) Preselect(sampler *fraudv1.Sampler, probability float32) float
 }
 
 func (e Evidence) example() *fraudv1.Example {
-	return &fraudv1.Example{Id: xxhash.Sum64String(e.Key), AtMicros: e.Time, Stopped: e.Decision.GetStopped(),
+	return &fraudv1.Example{Id: ExampleID(e.Key, 0), AtMicros: e.Time, Stopped: e.Decision.GetStopped(),
 		Holdout: e.holdout()}
 }
 

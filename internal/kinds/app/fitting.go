@@ -35,7 +35,7 @@ func fitsTurn(s *pb.Trainer) bool {
 }
 
 func startFitting(t learn.Turn, s *pb.Trainer) {
-	examples, rows := learner.Rows(s.Sample)
+	examples, rows := Selector(s).Rows(s.Sample)
 	f := &pb.Fitting{}
 	var ids []uint32
 	for _, m := range s.Training.Models {
@@ -52,6 +52,9 @@ func startFitting(t learn.Turn, s *pb.Trainer) {
 	for i, row := range rows {
 		if f.Weights = append(f.Weights, row.Weight); row.Positive {
 			f.Positives++
+		}
+		if s.WeighsYoung {
+			f.Unreported = append(f.Unreported, row.Unreported)
 		}
 		for c, value := range read(examples[i].Features) {
 			f.Columns[c].Values[i] = value
@@ -93,6 +96,9 @@ func fitNext(_ *grains.Reader, s *pb.Trainer, _ *pb.Fit) (*pb.Fitted, error) {
 	m, rows, params := unfinished(f), make([]boost.Row, len(f.Weights)), learner.Trees
 	for i, weight := range f.Weights {
 		rows[i] = boost.Row{Positive: i < int(f.Positives), Weight: weight}
+	}
+	for i, unreported := range f.Unreported {
+		rows[i].Unreported = unreported
 	}
 	columns := make([]boost.Column, len(m.Columns))
 	for i, c := range m.Columns {

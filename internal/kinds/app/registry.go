@@ -18,7 +18,7 @@ import (
 // MaxHistory is how many versions an app lists.
 const MaxHistory = 256
 
-// Version 2 differs only for an Apply with owners or renamed entities, which gateways send once it is active.
+// Version 2 differs only for an Apply with owners, retrains or renamed entities, which gateways send once it is active.
 var registry = grains.Kind[*pb.App]{
 	Name: RegistryKind, Version: 2, Doc: "The versions of an app.",
 	Handlers: registryHandlers(),
@@ -43,6 +43,9 @@ func Outcome(s *pb.App, e *pb.Apply, now int64) (*appv1.ApplyAppResponse, plan.R
 	r := plan.Resolve(s, applied, now)
 	if len(e.Owners) > 0 {
 		r.Version.Owners = e.Owners
+	}
+	if e.Retrains && r.Since == 0 {
+		r.Since = r.Version.Applied
 	}
 	res := &appv1.ApplyAppResponse{App: e.Spec.App, Version: Newest(s).GetNumber() + 1, Backfill: r.Since != 0}
 	if newest := Newest(s); newest != nil && newest.Source == e.Source && proto.Equal(newest.Spec, applied) {

@@ -22,11 +22,26 @@ const boundedStateBytes = 16 << 20
 
 // A label has one sample for all its models, so a model that is added later trains at once.
 var trainer = grains.Kind[*pb.Trainer]{
-	Name: LearnerKind, Version: rolloutVersion, Doc: "Trains the models of an app's label.", SnapshotEvery: 1024,
+	Name: LearnerKind, Version: supplyVersion, Doc: "Trains the models of an app's label.", SnapshotEvery: 1024,
 	ExpectedStateBytes: boundedStateBytes,
-	Handlers: append(trainingHandlers(rollout.Start),
-		grains.OnRead(assessLookups, readAssessment, assess), grains.On(assessDue), grains.On(withdraw)),
-	Earlier: []grains.Logic[*pb.Trainer]{{Version: 1, Handlers: trainingHandlers(func(*pb.Trainer) {})}},
+	Handlers:           append(rolloutHandlers(weighYoung), grains.On(supply)),
+	Earlier: []grains.Logic[*pb.Trainer]{
+		{Version: 1, Handlers: trainingHandlers(func(*pb.Trainer) {})},
+		{Version: rolloutVersion, Handlers: rolloutHandlers(rollout.Start)},
+	},
+}
+
+// supplyVersion of the trainer weighs young examples, and takes a Supply.
+const supplyVersion = 3
+
+func weighYoung(s *pb.Trainer) {
+	rollout.Start(s)
+	s.WeighsYoung = true
+}
+
+func rolloutHandlers(prepare func(*pb.Trainer)) grains.Handlers[*pb.Trainer] {
+	return append(trainingHandlers(prepare),
+		grains.OnRead(assessLookups, readAssessment, assess), grains.On(assessDue), grains.On(withdraw))
 }
 
 // trainingHandlers call prepare before each turn that may train. Without a rollout, every training goes live.
@@ -81,10 +96,20 @@ var learner = learn.Learner{
 	Trees: boost.Params{Trees: 70, Depth: 4, LearningRate: 0.15, L2: 1, MinGain: 1.5, MinRows: 15, InputShare: 0.35},
 }
 
+// Selector returns the part of a trainer's logic that chooses and weighs its examples. It does not modify the state.
+func Selector(s *pb.Trainer) *learn.Learner {
+	l := learner
+	l.WeighYoung = s.WeighsYoung
+	if s.InputsVersion != 0 {
+		l.Usable = func(e *fraudv1.Example) bool { return hasInputs(s, e) }
+	}
+	return &l
+}
+
 // Learner returns the logic of the trainer with a key.
 func Learner(key string, s *pb.Trainer) *learn.Learner {
 	s.Sample = cmp.Or(s.Sample, &fraudv1.Trainer{})
-	l := learner
+	l := Selector(s)
 	l.Inputs = func(_ *fraudv1.Trainer, features []byte) []float32 { return plan.ExampleReader(s.Columns)(features) }
 	if s.Fitting != nil {
 		l.Postpone = func() { s.Fitting.Again = true }
@@ -106,7 +131,7 @@ func Learner(key string, s *pb.Trainer) *learn.Learner {
 			finishTraining(t, key, s, trained)
 		}
 	}
-	return &l
+	return l
 }
 
 func finishTraining(t learn.Turn, key string, s *pb.Trainer, trained []*pb.KeptModel) {
@@ -122,7 +147,7 @@ func finishTraining(t learn.Turn, key string, s *pb.Trainer, trained []*pb.KeptM
 // tell which examples resemble the stopped events.
 func serveModels(t learn.Turn, key string, s *pb.Trainer, served []*pb.KeptModel) {
 	set := &pb.SetModels{Histories: s.Rollout.GetHistories()}
-	for _, m := range served {
+	for _, m := range slices.Concat(served, rollout.Fallbacks(s.Rollout)) {
 		set.Models = append(set.Models, &pb.Model{Name: m.Name, Columns: m.Columns, Training: uint64(m.Training),
 			Trees: trees.FromBoost(m.Trees, len(m.Columns))})
 	}
@@ -152,11 +177,17 @@ func Configure(t learn.Turn, key string, s *pb.Trainer, e *pb.Training) {
 		return
 	}
 	l := Learner(key, s)
+	setTraining(s, e)
+	l.Retrain(t, s.Sample)
+}
+
+func setTraining(s *pb.Trainer, e *pb.Training) {
 	s.Training, s.Sample.MaturityMicros, s.Sample.MaturityDays = e, e.After, nil
 	if !e.OtherwiseFalse {
 		s.Sample.MaturityDays = new(uint32)
 	}
-	l.Retrain(t, s.Sample)
+	inputs := plan.ColumnsOf(e.Models)
+	s.Replacements = slices.DeleteFunc(s.Replacements, func(id uint32) bool { return !slices.Contains(inputs, id) })
 }
 
 // turnAt is a turn with another event time.

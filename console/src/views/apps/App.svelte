@@ -63,9 +63,11 @@
               {percent(backfill.fraction)}, {count(backfill.events ?? 0, 'event')}
             </p>
             <p class="muted wrap">
-              Filling {backfill.features?.join(', ')}. Version {active.number} serves until that ends; a
+              Filling {[...(backfill.features ?? []), ...(backfill.models ?? [])].join(', ')}. Version {active.number} serves
+              until that ends; a
               <a href={link('app', { name, tab: 'versions', version: String(active.number) })}>rollback</a> cancels it.
             </p>
+            {#if backfill.blocked}<p class="notice warn">{backfill.blocked}; {backfill.remedy}.</p>{/if}
           </div>
         </Panel>
       {/if}

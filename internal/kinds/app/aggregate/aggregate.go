@@ -159,6 +159,8 @@ func (set Set) add(id uint32, sample Sample, out *outbox) {
 		s.trim(!set.Collecting)
 	case sample.Kind == Visit:
 		s.visit(sample, out)
+	case sample.Kind == Earliest:
+		s.moveFirst(sample)
 	case sample.Kind&removal != 0:
 		s.takeBack(sample, out)
 	default:

@@ -127,3 +127,13 @@ func Read(e *pb.Entity, updates [][]byte, f func(view *pb.Entity)) {
 	}
 	f(&w.entity)
 }
+
+// Newest returns the latest time of an entity's samples, or 0.
+func Newest(e *pb.Entity) (newest int64) {
+	Read(e, nil, func(view *pb.Entity) {
+		for _, s := range view.Series {
+			newest = max(newest, s.Newest)
+		}
+	})
+	return newest
+}

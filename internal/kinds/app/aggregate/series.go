@@ -63,6 +63,33 @@ func (s series) add(sample Sample) {
 	}
 }
 
+// moveFirst puts a sample before the others of its time.
+func (s series) moveFirst(sample Sample) {
+	first := after(s.Times, sample.Time-1)
+	for i := after(s.Times, sample.Time) - 1; i >= first; i-- {
+		if s.Values[i] != sample.Value {
+			continue
+		}
+		rotate(s.Values[first : i+1])
+		if len(s.Texts) > 0 {
+			rotate(s.Texts[first : i+1])
+		}
+		break
+	}
+	for _, t := range summaries(s.Series) {
+		if s.shapeOf(t).First && t.First == sample.Time && !firstOf(t).isForgotten() {
+			t.FirstValue, t.FirstText = sample.Value, sample.Text
+		}
+	}
+}
+
+// rotate moves the last element to the front.
+func rotate[T any](values []T) {
+	last := values[len(values)-1]
+	copy(values[1:], values)
+	values[0] = last
+}
+
 // trim summarizes the samples beyond the cap and, with byAge, those that no window needs.
 func (s series) trim(byAge bool) {
 	if s.shape == nil {

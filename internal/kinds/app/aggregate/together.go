@@ -30,6 +30,8 @@ const (
 	pair
 	// faintPair is a pair from a burst. It ages no entry, and evicts only a lighter one.
 	faintPair
+	// Earliest adds nothing. It says that an equal sample has arrived before all others of its time.
+	Earliest
 )
 
 // similar is the series of together in an item. It has an entry for each other item:

@@ -1,6 +1,8 @@
 package eval
 
 import (
+	"cmp"
+	"math"
 	"slices"
 
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -50,6 +52,38 @@ func Changes(labels []*pb.Label, opened int64) (changes []*pb.Label) {
 		}
 	}
 	return changes
+}
+
+// Timeline returns the [Changes] of labels that arrive in order of their times.
+func Timeline(labels []*pb.Label) []*pb.Label {
+	sorted := slices.Clone(labels)
+	slices.SortStableFunc(sorted, func(a, b *pb.Label) int {
+		return cmp.Or(cmp.Compare(a.Time, b.Time), cmp.Compare(a.Arrived, b.Arrived))
+	})
+	return Changes(sorted, math.MinInt64)
+}
+
+// Revise returns the marks that turn those that were sent for one label into the wanted ones. The removals come first.
+func Revise(sent, wanted []plan.Fact) (marks []plan.Fact) {
+	same := func(a, b plan.Fact) bool {
+		return a.Stopped == b.Stopped && a.Label.Value == b.Label.Value && a.Label.Time == b.Label.Time
+	}
+	kept := 0
+	for kept < min(len(sent), len(wanted)) && same(sent[kept], wanted[kept]) {
+		kept++
+	}
+	for _, mark := range slices.Backward(sent[kept:]) {
+		mark.Retracted = true
+		marks = append(marks, mark)
+	}
+	return append(marks, wanted[kept:]...)
+}
+
+// MarksOf returns what the entities of an event get from the last of its labels, which are in order of arrival.
+func MarksOf(labels []*pb.Label, stopped bool) []plan.Fact {
+	id := labels[len(labels)-1].Id
+	own := slices.DeleteFunc(slices.Clone(labels), func(l *pb.Label) bool { return l.Id != id })
+	return Revise(Marks(Timeline(own[:len(own)-1]), stopped), Marks(Timeline(own), stopped))
 }
 
 // Latest returns the last value of the label with an id, or nil.

@@ -34,6 +34,7 @@ type Model struct {
 	Key string
 	// LabelID is 0 for an imported model.
 	LabelID uint32
+	event   *Event
 	columns []int
 }
 
@@ -88,7 +89,7 @@ func (v *Version) modelsOf(e *Event) (models []*Model) {
 		if !slices.Contains(m.Events, e.Name) {
 			continue
 		}
-		model := &Model{ModelSpec: m, Key: ModelKey(e.app, m.Digest)}
+		model := &Model{ModelSpec: m, Key: ModelKey(e.app, m.Digest), event: e}
 		if m.Label != "" {
 			model.LabelID = v.Label(m.Label).Id
 			model.Key = LabelKey(e.app, model.LabelID)
@@ -123,14 +124,16 @@ func setInputs(inputs []float64, trained *pb.Model, columns []int, row Row) {
 	}
 }
 
-// In returns the model from the state of its grain, or nil if it has not been trained.
-func (m *Model) In(state *pb.Models) *pb.Model {
+// In returns the model from the state of its grain, or nil if it has not been trained. While the app changes, the grain
+// has a training for each version.
+func (m *Model) In(state *pb.Models) (found *pb.Model) {
 	for _, trained := range state.GetModels() {
-		if m.Label == "" || trained.Name == m.Name {
-			return trained
+		named := m.Label == "" || trained.Name == m.Name
+		if named && (found == nil || !m.event.HasColumns(found.Columns)) {
+			found = trained
 		}
 	}
-	return nil
+	return found
 }
 
 // Input is an event with everything that its decision uses.

@@ -37,6 +37,8 @@ type Event struct {
 
 	// featureNames are those of the columns that are not read from the JSON.
 	featureNames []string
+	// stamp starts the journaled values of a decision. It may be empty.
+	stamp []byte
 
 	byID     map[uint32]int
 	file     *appv1.Spec
@@ -217,8 +219,8 @@ type Fact struct {
 	Decision *appv1.Decision
 	// Gone has the grain keys of the event that were deleted or have expired since. No visitor pairs them.
 	Gone []string
-	// retracted says that the samples of a mark are removed.
-	retracted bool
+	// Retracted says that the samples of a mark are removed.
+	Retracted bool
 	// counted is the apply time up to which series have taken the event without that decision.
 	counted int64
 }
@@ -226,13 +228,13 @@ type Fact struct {
 // FactOf returns the fact of a stored event or mark. A mark itself knows whether its event was stopped.
 func FactOf(event *pb.Event, decision *appv1.Decision) Fact {
 	if mark := event.GetMark(); mark != nil {
-		return Fact{Label: mark.Label, Stopped: mark.Stopped, retracted: mark.Retracted}
+		return Fact{Label: mark.Label, Stopped: mark.Stopped, Retracted: mark.Retracted}
 	}
 	return Fact{Stopped: decision.GetStopped(), Decision: decision}
 }
 
 func (f Fact) signed(s aggregate.Sample) aggregate.Sample {
-	if f.retracted {
+	if f.Retracted {
 		return s.Removal()
 	}
 	return s

@@ -101,6 +101,7 @@ func ConsumeValue(data []byte) (value any, rest []byte) {
 // EncodeValues returns what a decision journals of a row of all columns. The other fields are in the event.
 func (e *Event) EncodeValues(row Row, precisions []aggregate.Precision) []byte {
 	data := make([]byte, 0, 1024) // on the stack
+	data = append(data, e.stamp...)
 	for i := range e.Columns {
 		c := &e.Columns[i]
 		if e.IsRead(i) && !c.sampled {
@@ -147,6 +148,16 @@ func DecodeValues(data []byte) iter.Seq[Journaled] {
 	}
 }
 
+// IncompleteValues returns the ids of the journaled values that are incomplete.
+func IncompleteValues(data []byte) (ids []uint32) {
+	for j := range DecodeValues(data) {
+		if j.Precision == aggregate.Incomplete {
+			ids = append(ids, j.ID)
+		}
+	}
+	return ids
+}
+
 // WithoutValues returns a copy of journaled values that lacks the columns with some ids.
 func WithoutValues(data []byte, ids []uint32) []byte {
 	kept := make([]byte, 0, len(data))
@@ -173,8 +184,7 @@ func (e *Event) SetJournaled(row Row, precisions []aggregate.Precision, values [
 func Example(values []byte) (features []byte) {
 	for j := range DecodeValues(values) {
 		if x := inputOf(j.Value, nil); j.sampled && !math.IsNaN(x) {
-			features = binary.LittleEndian.AppendUint32(features, j.ID)
-			features = binary.LittleEndian.AppendUint32(features, math.Float32bits(float32(x)))
+			features = appendFeature(features, j.ID, float32(x))
 		}
 	}
 	return features

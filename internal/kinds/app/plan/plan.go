@@ -274,6 +274,7 @@ func (v *Version) compileEvent(declared *appv1.EventSpec) (*Event, *rule.Fault) 
 		variables = append(variables, rule.Variable{Name: d.Name, Type: expression.Type})
 		e.Columns = append(e.Columns, Column{Name: d.Name, Type: spec.TypeOf(expression)})
 	}
+	e.stamp = v.stampOf(e)
 	return e, cmp.Or(e.identifyColumns(v.Spec), v.compileLabels(e), v.compileDecider(e, variables),
 		v.compileRanker(e, variables))
 }

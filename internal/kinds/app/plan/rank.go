@@ -197,7 +197,7 @@ func (w *ranking) journal(ranked *pb.Ranked, chosen []*choice) {
 		w.out.Items = append(w.out.Items, item)
 		ranked.ItemValues = append(ranked.ItemValues, w.encode(w.own))
 	}
-	ranked.Values = w.encode(w.shared)
+	ranked.Values = slices.Concat(w.Shown.stamp, w.encode(w.shared))
 }
 
 func (w *ranking) encode(columns []int) []byte {

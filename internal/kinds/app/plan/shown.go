@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
@@ -24,6 +25,16 @@ func ItemHash(key string) uint64 { return max(1, xxhash.Sum64String(key)) }
 
 func shownID(list string, item uint64) string {
 	return list + "/" + hex.EncodeToString(binary.BigEndian.AppendUint64(nil, item))
+}
+
+// CaseOf returns the key of the case that has the event with an id. For a shown item, it also returns the item's hash.
+func (e *Event) CaseOf(id string) (key string, item uint64) {
+	if e.ShownBy == "" || len(id) < shownSuffix {
+		return CaseKey(e.app, e.Name, id), 0
+	}
+	list := id[:len(id)-shownSuffix]
+	item, _ = strconv.ParseUint(id[len(list)+1:], 16, 64) // shownID has made it
+	return CaseKey(e.app, e.ShownBy, list), item
 }
 
 // ShownIndex returns the index of an item in a list, or -1.

@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -18,6 +19,8 @@ const (
 	baselineAge = 24 * time.Hour
 	// While all trainings are younger than setupTime, imported history belongs to an app's initial load.
 	setupTime = time.Hour
+	// For switchTime after a change of the app, some nodes may still decide with the version before it.
+	switchTime = time.Minute
 	// A history keeps its newest trainings, and the first one of each of its latest days.
 	keptNewest, keptDays = 10, 7
 )
@@ -32,7 +35,8 @@ type Input struct {
 	Policies map[string]Policy
 	// Accepted may be nil.
 	Accepted *pb.Assess
-	Now      time.Time
+	// Revised is when the app last changed.
+	Now, Revised time.Time
 }
 
 type assessor struct {
@@ -44,7 +48,7 @@ type assessor struct {
 // Assess adds the candidates to their histories, and chooses each model's live training.
 func Assess(in Input) *pb.Assessment {
 	r, out := in.Trainer.Rollout, &pb.Assessment{}
-	a := assessor{Input: in, sample: newSample(in.Trainer), models: slices.Concat(r.Kept, r.Candidates)}
+	a := assessor{Input: in, sample: newSample(in.Trainer, in.Learner), models: slices.Concat(r.Kept, r.Candidates)}
 	for _, name := range spec.Names(in.Trainer.Training.GetModels()) {
 		h := &appv1.ModelHistory{Name: name}
 		if known := spec.Find(r.Histories, name); known != nil {
@@ -56,11 +60,16 @@ func Assess(in Input) *pb.Assessment {
 		if candidate := spec.Find(r.Candidates, name); candidate != nil {
 			h.Trainings = append(h.Trainings, a.measure(candidate))
 		}
-		if len(h.Trainings) > 0 {
-			a.choose(h)
-			prune(h, in.Policies[name].PendingPin)
-			out.Histories = append(out.Histories, h)
+		if len(h.Trainings) == 0 {
+			continue
 		}
+		a.choose(h)
+		fallback := a.fallback(h)
+		if fallback != 0 {
+			out.Fallbacks = append(out.Fallbacks, &pb.KeptModel{Name: name, Training: fallback})
+		}
+		prune(h, in.Policies[name].PendingPin, fallback)
+		out.Histories = append(out.Histories, h)
 	}
 	return out
 }
@@ -111,6 +120,10 @@ func (a *assessor) choose(h *appv1.ModelHistory) {
 		h.HoldReason = "its labels were retracted, and too few remain to retrain it"
 		revert(h, 0)
 		return
+	case h.Baseline != 0 && !a.serves(h, h.Baseline) && a.serves(h, newest.Number):
+		h.Baseline = cmp.Or(a.lastServing(h, h.Baseline), newest.Number)
+	case a.losesInput(h, h.Live):
+		h.Baseline = cmp.Or(h.Baseline, h.Live)
 	case a.outgrown(h):
 		h.Baseline = newest.Number
 	}
@@ -120,6 +133,44 @@ func (a *assessor) choose(h *appv1.ModelHistory) {
 		return
 	}
 	h.Live, newest.Held = newest.Number, false
+	if a.losesInput(h, h.Baseline) { // new examples will lack that input
+		h.Baseline = newest.Number
+	}
+}
+
+// losesInput reports whether a training, which may be 0 for none, has an input that the newest one lacks.
+func (a *assessor) losesInput(h *appv1.ModelHistory, number uint32) bool {
+	m := Model(a.models, h.Name, number)
+	return m != nil && LacksInput(m, Model(a.models, h.Name, Newest(h).Number).Columns)
+}
+
+// serves reports whether the active version has the inputs of a training.
+func (a *assessor) serves(h *appv1.ModelHistory, number uint32) bool {
+	serves := a.Policies[h.Name].Serves
+	return serves == nil || serves(Model(a.models, h.Name, number).GetColumns())
+}
+
+// lastServing returns the latest training before another that the active version can use, or 0.
+func (a *assessor) lastServing(h *appv1.ModelHistory, before uint32) uint32 {
+	for _, t := range slices.Backward(h.Trainings) {
+		if t.Number < before && !t.Held && a.serves(h, t.Number) {
+			return t.Number
+		}
+	}
+	return 0
+}
+
+// fallback returns the training for the decisions that lack an input of the live one, or 0.
+func (a *assessor) fallback(h *appv1.ModelHistory) uint32 {
+	switch {
+	case h.Live == 0 || !a.Trainer.WeighsYoung: // an earlier release would not know it
+		return 0
+	case !a.serves(h, h.Live):
+		return a.lastServing(h, h.Live)
+	case a.Now.Sub(a.Revised) < switchTime:
+		return spec.Find(a.Trainer.Rollout.Fallbacks, h.Name).GetTraining()
+	}
+	return 0
 }
 
 // revert makes a training live and the baseline. The later ones may have learnt from some of the same wrong labels.
@@ -143,7 +194,7 @@ func (a *assessor) unfounded(h *appv1.ModelHistory) bool {
 	return a.Trainer.Rollout.Unfounded && (!labelsWereHeld || len(a.Trainer.Sample.GetFrauds()) < FewLabels)
 }
 
-// outgrown reports whether the baseline has seen too few of the app's events, or needs an input that is gone.
+// outgrown reports whether the baseline has seen too few of the app's events.
 func (a *assessor) outgrown(h *appv1.ModelHistory) bool {
 	baseline, importing := Training(h, h.Baseline), a.Trainer.Rollout.Importing
 	before, after := Model(a.models, h.Name, h.Baseline), Model(a.models, h.Name, Newest(h).Number)
@@ -153,8 +204,6 @@ func (a *assessor) outgrown(h *appv1.ModelHistory) bool {
 	case baseline == nil:
 		return importing
 	case importing && a.Now.Sub(h.Trainings[0].TrainTime.AsTime()) < setupTime:
-		return true
-	case LacksInput(before, after.Columns):
 		return true
 	}
 	surges := func(threshold float64) bool { return a.sample.surges(before, after, threshold) }
@@ -184,7 +233,7 @@ func (a *assessor) holdReason(h *appv1.ModelHistory) string {
 }
 
 // prune keeps a training of each day, so that one reaches baselineAge however frequent they are.
-func prune(h *appv1.ModelHistory, pendingPin uint32) {
+func prune(h *appv1.ModelHistory, needed ...uint32) {
 	var daily []uint32
 	var previous [2]int64
 	for _, t := range h.Trainings {
@@ -194,7 +243,7 @@ func prune(h *appv1.ModelHistory, pendingPin uint32) {
 			daily, previous = append(daily, t.Number), days
 		}
 	}
-	keep := slices.Concat(daily[max(0, len(daily)-keptDays):], []uint32{h.Live, h.Baseline, pendingPin})
+	keep := slices.Concat(daily[max(0, len(daily)-keptDays):], []uint32{h.Live, h.Baseline}, needed)
 	recent := h.Trainings[max(0, len(h.Trainings)-keptNewest)].Number
 	h.Trainings = slices.DeleteFunc(h.Trainings, func(t *appv1.ModelTraining) bool {
 		return t.Number < recent && !slices.Contains(keep, t.Number)

@@ -151,9 +151,21 @@ func TestRetractingHeldLabelsLeavesTheBaselineOn(t *testing.T) {
 	f.want(1, true)
 }
 
-func TestBaselineEndsWithOneOfItsInputs(t *testing.T) {
+func TestLostInputIsNoExemption(t *testing.T) {
 	f := newLiveFixture(t)
 	f.Trainer.Rollout.Kept[0].Columns = []uint32{0, 1}
+	f.train(0)
+	f.want(1, true)
+	f.train(5)
+	if h := f.want(3, false); h.Baseline != 3 {
+		t.Errorf("the baseline %d needs the input", h.Baseline)
+	}
+}
+
+func TestBaselineThatTheAppCannotServeIsReplaced(t *testing.T) {
+	f := newLiveFixture(t)
+	f.Trainer.Rollout.Kept[0].Columns = []uint32{0, 1}
+	f.Policies["risk"] = Policy{Thresholds: []float64{0.8}, Serves: func(ids []uint32) bool { return len(ids) == 1 }}
 	f.train(0)
 	f.want(2, false)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/granary-dev/granary/grains/portable"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/learn"
 	"github.com/granary-dev/granary/internal/kinds/learn/boost"
 	"github.com/granary-dev/granary/internal/kinds/learn/metric"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -43,9 +44,13 @@ type sample struct {
 	scores   map[*pb.KeptModel][]float64
 }
 
-func newSample(t *pb.Trainer) *sample {
+// newSample leaves out the examples that lack inputs. The learner may be nil.
+func newSample(t *pb.Trainer, l *learn.Learner) *sample {
 	s := &sample{time: time.UnixMicro(0), scores: map[*pb.KeptModel][]float64{}}
-	events := t.Sample.GetCharges()
+	events, retained := t.Sample.GetCharges(), t.Sample.GetRetained()
+	if l != nil {
+		events, retained = l.OnlyUsable(events), l.OnlyUsable(retained)
+	}
 	if len(events) == 0 {
 		return s
 	}
@@ -54,7 +59,7 @@ func newSample(t *pb.Trainer) *sample {
 	step := 1 + len(events)*len(latest.Features)*len(t.Training.GetModels())/maxReadBytes
 	s.examples = thin(events, step)
 	s.sampled = len(s.examples)
-	s.examples = append(s.examples, thin(t.Sample.Retained, step)...)
+	s.examples = append(s.examples, thin(retained, step)...)
 	return s
 }
 
@@ -171,6 +176,9 @@ func averagePrecision(scores []float64, rows []boost.Row) float64 {
 	const unitsPerWeight = 1000
 	positives, all := map[float64]int64{}, map[float64]int64{}
 	for i, row := range rows {
+		if !row.Positive {
+			row.Weight *= 1 - row.Unreported
+		}
 		units := int64(row.Weight * unitsPerWeight)
 		all[scores[i]] += units
 		if row.Positive {

@@ -18,6 +18,8 @@ type Policy struct {
 	Thresholds []float64
 	// Pin is that of the active version, and PendingPin that of the pending one. Either may be 0.
 	Pin, PendingPin uint32
+	// Serves, if set, reports whether the active version has the inputs with some ids.
+	Serves func(columns []uint32) bool
 }
 
 // Policies returns the policies of the active models of the trainer with a key. The app may be nil.
@@ -31,6 +33,7 @@ func Policies(p *plan.App, key string) map[string]Policy {
 			continue
 		}
 		policy := Policy{Pin: m.Pin, PendingPin: spec.Find(p.Newest().Spec.Models, m.Name).GetPin()}
+		policy.Serves = v.Event(m.Events[0]).HasColumns
 		if d := v.Event(m.Events[0]).Decider; d != nil {
 			policy.Thresholds = thresholds(d, m.Name)
 		}

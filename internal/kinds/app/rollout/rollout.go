@@ -41,13 +41,21 @@ func Apply(r *pb.Rollout, a *pb.Assessment) (live []*pb.KeptModel) {
 	r.Kept = slices.DeleteFunc(slices.Concat(r.Kept, a.Adopted, r.Candidates), func(m *pb.KeptModel) bool {
 		return Training(spec.Find(a.Histories, m.Name), m.Training) == nil
 	})
-	r.Histories, r.Candidates, r.Paused = a.Histories, nil, false
+	r.Histories, r.Fallbacks, r.Candidates, r.Paused = a.Histories, a.Fallbacks, nil, false
 	for _, h := range r.Histories {
 		if h.Live != 0 {
 			live = append(live, Model(r.Kept, h.Name, h.Live))
 		}
 	}
 	return live
+}
+
+// Fallbacks returns the models for the versions of the app that cannot use the live ones. The rollout may be nil.
+func Fallbacks(r *pb.Rollout) (models []*pb.KeptModel) {
+	for _, m := range r.GetFallbacks() {
+		models = append(models, Model(r.Kept, m.Name, m.Training))
+	}
+	return models
 }
 
 // Training returns a kept training, or nil. The history may be nil.

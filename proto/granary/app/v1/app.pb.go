@@ -314,7 +314,13 @@ type Backfill struct {
 	// The share of the journal that has been read, from 0 to 1.
 	Fraction float64 `protobuf:"fixed64,3,opt,name=fraction,proto3" json:"fraction,omitempty"`
 	// When it started.
-	StartTime     *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=start_time,json=startTime,proto3" json:"start_time,omitempty"`
+	StartTime *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=start_time,json=startTime,proto3" json:"start_time,omitempty"`
+	// The learnt models that are trained for the version before it becomes active.
+	Models []string `protobuf:"bytes,5,rep,name=models,proto3" json:"models,omitempty"`
+	// If set, why one of them cannot replace the model that serves, so that the version stays pending.
+	Blocked string `protobuf:"bytes,6,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	// What to do about that.
+	Remedy        string `protobuf:"bytes,7,opt,name=remedy,proto3" json:"remedy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -375,6 +381,27 @@ func (x *Backfill) GetStartTime() *timestamppb.Timestamp {
 		return x.StartTime
 	}
 	return nil
+}
+
+func (x *Backfill) GetModels() []string {
+	if x != nil {
+		return x.Models
+	}
+	return nil
+}
+
+func (x *Backfill) GetBlocked() string {
+	if x != nil {
+		return x.Blocked
+	}
+	return ""
+}
+
+func (x *Backfill) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
 }
 
 // Change is one difference between two versions.
@@ -1928,13 +1955,16 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12\x1a\n" +
 	"\bentities\x18\x02 \x03(\tR\bentities\x12\x0e\n" +
 	"\x02of\x18\x03 \x01(\tR\x02of\x12\x0e\n" +
-	"\x02by\x18\x04 \x01(\tR\x02by\"\x95\x01\n" +
+	"\x02by\x18\x04 \x01(\tR\x02by\"\xdf\x01\n" +
 	"\bBackfill\x12\x1a\n" +
 	"\bfeatures\x18\x01 \x03(\tR\bfeatures\x12\x16\n" +
 	"\x06events\x18\x02 \x01(\x04R\x06events\x12\x1a\n" +
 	"\bfraction\x18\x03 \x01(\x01R\bfraction\x129\n" +
 	"\n" +
-	"start_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\"|\n" +
+	"start_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x12\x16\n" +
+	"\x06models\x18\x05 \x03(\tR\x06models\x12\x18\n" +
+	"\ablocked\x18\x06 \x01(\tR\ablocked\x12\x16\n" +
+	"\x06remedy\x18\a \x01(\tR\x06remedy\"|\n" +
 	"\x06Change\x12\x16\n" +
 	"\x06action\x18\x01 \x01(\tR\x06action\x12\x12\n" +
 	"\x04item\x18\x02 \x01(\tR\x04item\x12\x12\n" +

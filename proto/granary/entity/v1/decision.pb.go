@@ -679,7 +679,13 @@ type Trainer struct {
 	// The ids of the inputs of sample.model, which is the first of those models.
 	Columns []uint32 `protobuf:"fixed32,6,rep,packed,name=columns,proto3" json:"columns,omitempty"`
 	// The recent trainings, from version 2 of the kind on.
-	Rollout       *Rollout `protobuf:"bytes,7,opt,name=rollout,proto3" json:"rollout,omitempty"`
+	Rollout *Rollout `protobuf:"bytes,7,opt,name=rollout,proto3" json:"rollout,omitempty"`
+	// Young unlabelled examples count in part, from version 3 of the kind on.
+	WeighsYoung bool `protobuf:"varint,8,opt,name=weighs_young,json=weighsYoung,proto3" json:"weighs_young,omitempty"`
+	// The version of the app that last gave the models an input. An example from before it waits for a Supply.
+	InputsVersion uint32 `protobuf:"varint,9,opt,name=inputs_version,json=inputsVersion,proto3" json:"inputs_version,omitempty"`
+	// The inputs with which that version has replaced others. While it has any, an example needs all inputs.
+	Replacements  []uint32 `protobuf:"fixed32,10,rep,packed,name=replacements,proto3" json:"replacements,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -763,6 +769,27 @@ func (x *Trainer) GetRollout() *Rollout {
 	return nil
 }
 
+func (x *Trainer) GetWeighsYoung() bool {
+	if x != nil {
+		return x.WeighsYoung
+	}
+	return false
+}
+
+func (x *Trainer) GetInputsVersion() uint32 {
+	if x != nil {
+		return x.InputsVersion
+	}
+	return 0
+}
+
+func (x *Trainer) GetReplacements() []uint32 {
+	if x != nil {
+		return x.Replacements
+	}
+	return nil
+}
+
 // Training configures a trainer. The app's grain sends it.
 type Training struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -827,6 +854,461 @@ func (x *Training) GetAfter() int64 {
 	return 0
 }
 
+// Supply gives a trainer the inputs that were computed from the history for some of its examples.
+type Supply struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The examples, with only their ids, times and new features.
+	Examples []*v1.Example `protobuf:"bytes,1,rep,name=examples,proto3" json:"examples,omitempty"`
+	// The ids of the columns that the examples keep.
+	Columns []uint32 `protobuf:"fixed32,2,rep,packed,name=columns,proto3" json:"columns,omitempty"`
+	// No further Supply follows at once, so the trainer trains.
+	Last bool `protobuf:"varint,3,opt,name=last,proto3" json:"last,omitempty"`
+	// If not 0, the trainer takes it, the replacements and the training of this pending version.
+	InputsVersion uint32 `protobuf:"varint,4,opt,name=inputs_version,json=inputsVersion,proto3" json:"inputs_version,omitempty"`
+	// As in Trainer.
+	Replacements []uint32 `protobuf:"fixed32,5,rep,packed,name=replacements,proto3" json:"replacements,omitempty"`
+	// What to train.
+	Training      *Training `protobuf:"bytes,6,opt,name=training,proto3" json:"training,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Supply) Reset() {
+	*x = Supply{}
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Supply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Supply) ProtoMessage() {}
+
+func (x *Supply) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Supply.ProtoReflect.Descriptor instead.
+func (*Supply) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Supply) GetExamples() []*v1.Example {
+	if x != nil {
+		return x.Examples
+	}
+	return nil
+}
+
+func (x *Supply) GetColumns() []uint32 {
+	if x != nil {
+		return x.Columns
+	}
+	return nil
+}
+
+func (x *Supply) GetLast() bool {
+	if x != nil {
+		return x.Last
+	}
+	return false
+}
+
+func (x *Supply) GetInputsVersion() uint32 {
+	if x != nil {
+		return x.InputsVersion
+	}
+	return 0
+}
+
+func (x *Supply) GetReplacements() []uint32 {
+	if x != nil {
+		return x.Replacements
+	}
+	return nil
+}
+
+func (x *Supply) GetTraining() *Training {
+	if x != nil {
+		return x.Training
+	}
+	return nil
+}
+
+// OutdatedRequest asks a trainer for the examples whose inputs must be computed.
+type OutdatedRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The trainer's grain key.
+	Key string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	// It applies if it is higher than that of the trainer.
+	InputsVersion uint32 `protobuf:"varint,2,opt,name=inputs_version,json=inputsVersion,proto3" json:"inputs_version,omitempty"`
+	// The order of the app's history.
+	Order         *HistoryOrder `protobuf:"bytes,3,opt,name=order,proto3" json:"order,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OutdatedRequest) Reset() {
+	*x = OutdatedRequest{}
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OutdatedRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OutdatedRequest) ProtoMessage() {}
+
+func (x *OutdatedRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OutdatedRequest.ProtoReflect.Descriptor instead.
+func (*OutdatedRequest) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *OutdatedRequest) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *OutdatedRequest) GetInputsVersion() uint32 {
+	if x != nil {
+		return x.InputsVersion
+	}
+	return 0
+}
+
+func (x *OutdatedRequest) GetOrder() *HistoryOrder {
+	if x != nil {
+		return x.Order
+	}
+	return nil
+}
+
+// OutdatedResponse is the response to an OutdatedRequest.
+type OutdatedResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The examples, with only their ids and times.
+	Examples []*v1.Example `protobuf:"bytes,1,rep,name=examples,proto3" json:"examples,omitempty"`
+	// As in Trainer.
+	InputsVersion uint32 `protobuf:"varint,2,opt,name=inputs_version,json=inputsVersion,proto3" json:"inputs_version,omitempty"`
+	// As in Trainer.
+	Training *Training `protobuf:"bytes,3,opt,name=training,proto3" json:"training,omitempty"`
+	// A training is running, or waits for its assessment.
+	Busy bool `protobuf:"varint,4,opt,name=busy,proto3" json:"busy,omitempty"`
+	// The live trainings, without their trees.
+	Live []*KeptModel `protobuf:"bytes,5,rep,name=live,proto3" json:"live,omitempty"`
+	// The trainings of the models.
+	Histories     []*v11.ModelHistory `protobuf:"bytes,6,rep,name=histories,proto3" json:"histories,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OutdatedResponse) Reset() {
+	*x = OutdatedResponse{}
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OutdatedResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OutdatedResponse) ProtoMessage() {}
+
+func (x *OutdatedResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OutdatedResponse.ProtoReflect.Descriptor instead.
+func (*OutdatedResponse) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *OutdatedResponse) GetExamples() []*v1.Example {
+	if x != nil {
+		return x.Examples
+	}
+	return nil
+}
+
+func (x *OutdatedResponse) GetInputsVersion() uint32 {
+	if x != nil {
+		return x.InputsVersion
+	}
+	return 0
+}
+
+func (x *OutdatedResponse) GetTraining() *Training {
+	if x != nil {
+		return x.Training
+	}
+	return nil
+}
+
+func (x *OutdatedResponse) GetBusy() bool {
+	if x != nil {
+		return x.Busy
+	}
+	return false
+}
+
+func (x *OutdatedResponse) GetLive() []*KeptModel {
+	if x != nil {
+		return x.Live
+	}
+	return nil
+}
+
+func (x *OutdatedResponse) GetHistories() []*v11.ModelHistory {
+	if x != nil {
+		return x.Histories
+	}
+	return nil
+}
+
+// HistoryOrder is the state of granary.order/APP. It says which decisions on past events have missed earlier events.
+type HistoryOrder struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The latest event time of a decision on a past event.
+	Watermark int64 `protobuf:"varint,1,opt,name=watermark,proto3" json:"watermark,omitempty"`
+	// The first event time of the outdated decisions.
+	From int64 `protobuf:"varint,2,opt,name=from,proto3" json:"from,omitempty"`
+	// The last one.
+	Through int64 `protobuf:"varint,3,opt,name=through,proto3" json:"through,omitempty"`
+	// Counts the requests that have outdated some. 0 means that none is outdated.
+	Revision uint32 `protobuf:"varint,4,opt,name=revision,proto3" json:"revision,omitempty"`
+	// The journal time of the last such request.
+	Revised int64 `protobuf:"varint,5,opt,name=revised,proto3" json:"revised,omitempty"`
+	// The journal time of the last PastEvents.
+	Noted int64 `protobuf:"varint,6,opt,name=noted,proto3" json:"noted,omitempty"`
+	// Its first event time.
+	NotedFirst int64 `protobuf:"varint,7,opt,name=noted_first,json=notedFirst,proto3" json:"noted_first,omitempty"`
+	// Its import_hash.
+	ImportHash uint64 `protobuf:"fixed64,8,opt,name=import_hash,json=importHash,proto3" json:"import_hash,omitempty"`
+	// The watermark before that import.
+	BeforeImport  int64 `protobuf:"varint,9,opt,name=before_import,json=beforeImport,proto3" json:"before_import,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryOrder) Reset() {
+	*x = HistoryOrder{}
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryOrder) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryOrder) ProtoMessage() {}
+
+func (x *HistoryOrder) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryOrder.ProtoReflect.Descriptor instead.
+func (*HistoryOrder) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *HistoryOrder) GetWatermark() int64 {
+	if x != nil {
+		return x.Watermark
+	}
+	return 0
+}
+
+func (x *HistoryOrder) GetFrom() int64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *HistoryOrder) GetThrough() int64 {
+	if x != nil {
+		return x.Through
+	}
+	return 0
+}
+
+func (x *HistoryOrder) GetRevision() uint32 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *HistoryOrder) GetRevised() int64 {
+	if x != nil {
+		return x.Revised
+	}
+	return 0
+}
+
+func (x *HistoryOrder) GetNoted() int64 {
+	if x != nil {
+		return x.Noted
+	}
+	return 0
+}
+
+func (x *HistoryOrder) GetNotedFirst() int64 {
+	if x != nil {
+		return x.NotedFirst
+	}
+	return 0
+}
+
+func (x *HistoryOrder) GetImportHash() uint64 {
+	if x != nil {
+		return x.ImportHash
+	}
+	return 0
+}
+
+func (x *HistoryOrder) GetBeforeImport() int64 {
+	if x != nil {
+		return x.BeforeImport
+	}
+	return 0
+}
+
+// PastEvents reports the stored events of a request that lie in the past.
+type PastEvents struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Their first event time.
+	First int64 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
+	// Their last one.
+	Last int64 `protobuf:"varint,2,opt,name=last,proto3" json:"last,omitempty"`
+	// They were decided as past events.
+	Decided bool `protobuf:"varint,3,opt,name=decided,proto3" json:"decided,omitempty"`
+	// Those decisions may have missed events, even if the request came in order.
+	Unordered bool `protobuf:"varint,4,opt,name=unordered,proto3" json:"unordered,omitempty"`
+	// How long ago the request began, in microseconds.
+	Duration int64 `protobuf:"varint,5,opt,name=duration,proto3" json:"duration,omitempty"`
+	// If they are from a file, a hash of the id of its import, which orders its own events.
+	ImportHash    uint64 `protobuf:"fixed64,6,opt,name=import_hash,json=importHash,proto3" json:"import_hash,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PastEvents) Reset() {
+	*x = PastEvents{}
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PastEvents) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PastEvents) ProtoMessage() {}
+
+func (x *PastEvents) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PastEvents.ProtoReflect.Descriptor instead.
+func (*PastEvents) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *PastEvents) GetFirst() int64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *PastEvents) GetLast() int64 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
+}
+
+func (x *PastEvents) GetDecided() bool {
+	if x != nil {
+		return x.Decided
+	}
+	return false
+}
+
+func (x *PastEvents) GetUnordered() bool {
+	if x != nil {
+		return x.Unordered
+	}
+	return false
+}
+
+func (x *PastEvents) GetDuration() int64 {
+	if x != nil {
+		return x.Duration
+	}
+	return 0
+}
+
+func (x *PastEvents) GetImportHash() uint64 {
+	if x != nil {
+		return x.ImportHash
+	}
+	return 0
+}
+
 // Offer gives a trainer an example, or the label of one.
 type Offer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -844,7 +1326,7 @@ type Offer struct {
 
 func (x *Offer) Reset() {
 	*x = Offer{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -856,7 +1338,7 @@ func (x *Offer) String() string {
 func (*Offer) ProtoMessage() {}
 
 func (x *Offer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -869,7 +1351,7 @@ func (x *Offer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Offer.ProtoReflect.Descriptor instead.
 func (*Offer) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{10}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Offer) GetExample() *v1.Example {
@@ -915,7 +1397,7 @@ type Models struct {
 
 func (x *Models) Reset() {
 	*x = Models{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -927,7 +1409,7 @@ func (x *Models) String() string {
 func (*Models) ProtoMessage() {}
 
 func (x *Models) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -940,7 +1422,7 @@ func (x *Models) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Models.ProtoReflect.Descriptor instead.
 func (*Models) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{11}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Models) GetModels() []*Model {
@@ -981,7 +1463,7 @@ type Model struct {
 
 func (x *Model) Reset() {
 	*x = Model{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -993,7 +1475,7 @@ func (x *Model) String() string {
 func (*Model) ProtoMessage() {}
 
 func (x *Model) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1006,7 +1488,7 @@ func (x *Model) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Model.ProtoReflect.Descriptor instead.
 func (*Model) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{12}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Model) GetName() string {
@@ -1050,7 +1532,7 @@ type SetModels struct {
 
 func (x *SetModels) Reset() {
 	*x = SetModels{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1062,7 +1544,7 @@ func (x *SetModels) String() string {
 func (*SetModels) ProtoMessage() {}
 
 func (x *SetModels) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1075,7 +1557,7 @@ func (x *SetModels) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetModels.ProtoReflect.Descriptor instead.
 func (*SetModels) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{13}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SetModels) GetModels() []*Model {
@@ -1107,7 +1589,7 @@ type Lists struct {
 
 func (x *Lists) Reset() {
 	*x = Lists{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1119,7 +1601,7 @@ func (x *Lists) String() string {
 func (*Lists) ProtoMessage() {}
 
 func (x *Lists) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1132,7 +1614,7 @@ func (x *Lists) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lists.ProtoReflect.Descriptor instead.
 func (*Lists) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{14}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Lists) GetLists() []*ListedKeys {
@@ -1173,7 +1655,7 @@ type ListedKeys struct {
 
 func (x *ListedKeys) Reset() {
 	*x = ListedKeys{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1185,7 +1667,7 @@ func (x *ListedKeys) String() string {
 func (*ListedKeys) ProtoMessage() {}
 
 func (x *ListedKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1198,7 +1680,7 @@ func (x *ListedKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedKeys.ProtoReflect.Descriptor instead.
 func (*ListedKeys) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{15}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListedKeys) GetName() string {
@@ -1250,7 +1732,7 @@ type ChangeLists struct {
 
 func (x *ChangeLists) Reset() {
 	*x = ChangeLists{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1262,7 +1744,7 @@ func (x *ChangeLists) String() string {
 func (*ChangeLists) ProtoMessage() {}
 
 func (x *ChangeLists) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1275,7 +1757,7 @@ func (x *ChangeLists) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeLists.ProtoReflect.Descriptor instead.
 func (*ChangeLists) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{16}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ChangeLists) GetName() string {
@@ -1333,7 +1815,7 @@ type ListsChanged struct {
 
 func (x *ListsChanged) Reset() {
 	*x = ListsChanged{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1345,7 +1827,7 @@ func (x *ListsChanged) String() string {
 func (*ListsChanged) ProtoMessage() {}
 
 func (x *ListsChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1358,7 +1840,7 @@ func (x *ListsChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListsChanged.ProtoReflect.Descriptor instead.
 func (*ListsChanged) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{17}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListsChanged) GetChanged() uint32 {
@@ -1429,7 +1911,7 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\athrough\x18\x02 \x01(\x03R\athrough\x12\x16\n" +
 	"\x06review\x18\x03 \x01(\tR\x06review\"(\n" +
 	"\fPreselection\x12\x18\n" +
-	"\aweights\x18\x01 \x03(\x02R\aweights\"\xb6\x02\n" +
+	"\aweights\x18\x01 \x03(\x02R\aweights\"\xa4\x03\n" +
 	"\aTrainer\x121\n" +
 	"\x06sample\x18\x01 \x01(\v2\x19.granary.fraud.v1.TrainerR\x06sample\x127\n" +
 	"\btraining\x18\x02 \x01(\v2\x1b.granary.entity.v1.TrainingR\btraining\x124\n" +
@@ -1438,11 +1920,54 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\vlive_models\x18\x05 \x03(\tR\n" +
 	"liveModels\x12\x18\n" +
 	"\acolumns\x18\x06 \x03(\aR\acolumns\x124\n" +
-	"\arollout\x18\a \x01(\v2\x1a.granary.entity.v1.RolloutR\arollout\"{\n" +
+	"\arollout\x18\a \x01(\v2\x1a.granary.entity.v1.RolloutR\arollout\x12!\n" +
+	"\fweighs_young\x18\b \x01(\bR\vweighsYoung\x12%\n" +
+	"\x0einputs_version\x18\t \x01(\rR\rinputsVersion\x12\"\n" +
+	"\freplacements\x18\n" +
+	" \x03(\aR\freplacements\"{\n" +
 	"\bTraining\x120\n" +
 	"\x06models\x18\x01 \x03(\v2\x18.granary.entity.v1.ModelR\x06models\x12'\n" +
 	"\x0fotherwise_false\x18\x02 \x01(\bR\x0eotherwiseFalse\x12\x14\n" +
-	"\x05after\x18\x03 \x01(\x03R\x05after\"\x8d\x01\n" +
+	"\x05after\x18\x03 \x01(\x03R\x05after\"\xf1\x01\n" +
+	"\x06Supply\x125\n" +
+	"\bexamples\x18\x01 \x03(\v2\x19.granary.fraud.v1.ExampleR\bexamples\x12\x18\n" +
+	"\acolumns\x18\x02 \x03(\aR\acolumns\x12\x12\n" +
+	"\x04last\x18\x03 \x01(\bR\x04last\x12%\n" +
+	"\x0einputs_version\x18\x04 \x01(\rR\rinputsVersion\x12\"\n" +
+	"\freplacements\x18\x05 \x03(\aR\freplacements\x127\n" +
+	"\btraining\x18\x06 \x01(\v2\x1b.granary.entity.v1.TrainingR\btraining\"\x81\x01\n" +
+	"\x0fOutdatedRequest\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12%\n" +
+	"\x0einputs_version\x18\x02 \x01(\rR\rinputsVersion\x125\n" +
+	"\x05order\x18\x03 \x01(\v2\x1f.granary.entity.v1.HistoryOrderR\x05order\"\xab\x02\n" +
+	"\x10OutdatedResponse\x125\n" +
+	"\bexamples\x18\x01 \x03(\v2\x19.granary.fraud.v1.ExampleR\bexamples\x12%\n" +
+	"\x0einputs_version\x18\x02 \x01(\rR\rinputsVersion\x127\n" +
+	"\btraining\x18\x03 \x01(\v2\x1b.granary.entity.v1.TrainingR\btraining\x12\x12\n" +
+	"\x04busy\x18\x04 \x01(\bR\x04busy\x120\n" +
+	"\x04live\x18\x05 \x03(\v2\x1c.granary.entity.v1.KeptModelR\x04live\x12:\n" +
+	"\thistories\x18\x06 \x03(\v2\x1c.granary.app.v1.ModelHistoryR\thistories\"\x8d\x02\n" +
+	"\fHistoryOrder\x12\x1c\n" +
+	"\twatermark\x18\x01 \x01(\x03R\twatermark\x12\x12\n" +
+	"\x04from\x18\x02 \x01(\x03R\x04from\x12\x18\n" +
+	"\athrough\x18\x03 \x01(\x03R\athrough\x12\x1a\n" +
+	"\brevision\x18\x04 \x01(\rR\brevision\x12\x18\n" +
+	"\arevised\x18\x05 \x01(\x03R\arevised\x12\x14\n" +
+	"\x05noted\x18\x06 \x01(\x03R\x05noted\x12\x1f\n" +
+	"\vnoted_first\x18\a \x01(\x03R\n" +
+	"notedFirst\x12\x1f\n" +
+	"\vimport_hash\x18\b \x01(\x06R\n" +
+	"importHash\x12#\n" +
+	"\rbefore_import\x18\t \x01(\x03R\fbeforeImport\"\xab\x01\n" +
+	"\n" +
+	"PastEvents\x12\x14\n" +
+	"\x05first\x18\x01 \x01(\x03R\x05first\x12\x12\n" +
+	"\x04last\x18\x02 \x01(\x03R\x04last\x12\x18\n" +
+	"\adecided\x18\x03 \x01(\bR\adecided\x12\x1c\n" +
+	"\tunordered\x18\x04 \x01(\bR\tunordered\x12\x1a\n" +
+	"\bduration\x18\x05 \x01(\x03R\bduration\x12\x1f\n" +
+	"\vimport_hash\x18\x06 \x01(\x06R\n" +
+	"importHash\"\x8d\x01\n" +
 	"\x05Offer\x123\n" +
 	"\aexample\x18\x01 \x01(\v2\x19.granary.fraud.v1.ExampleR\aexample\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x1f\n" +
@@ -1494,7 +2019,7 @@ func file_granary_entity_v1_decision_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_decision_proto_rawDescData
 }
 
-var file_granary_entity_v1_decision_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_granary_entity_v1_decision_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_granary_entity_v1_decision_proto_goTypes = []any{
 	(*Case)(nil),             // 0: granary.entity.v1.Case
 	(*Verdict)(nil),          // 1: granary.entity.v1.Verdict
@@ -1506,62 +2031,75 @@ var file_granary_entity_v1_decision_proto_goTypes = []any{
 	(*Preselection)(nil),     // 7: granary.entity.v1.Preselection
 	(*Trainer)(nil),          // 8: granary.entity.v1.Trainer
 	(*Training)(nil),         // 9: granary.entity.v1.Training
-	(*Offer)(nil),            // 10: granary.entity.v1.Offer
-	(*Models)(nil),           // 11: granary.entity.v1.Models
-	(*Model)(nil),            // 12: granary.entity.v1.Model
-	(*SetModels)(nil),        // 13: granary.entity.v1.SetModels
-	(*Lists)(nil),            // 14: granary.entity.v1.Lists
-	(*ListedKeys)(nil),       // 15: granary.entity.v1.ListedKeys
-	(*ChangeLists)(nil),      // 16: granary.entity.v1.ChangeLists
-	(*ListsChanged)(nil),     // 17: granary.entity.v1.ListsChanged
-	(*Flag)(nil),             // 18: granary.entity.v1.Flag
-	(*Label)(nil),            // 19: granary.entity.v1.Label
-	(*Mark)(nil),             // 20: granary.entity.v1.Mark
-	(*Event)(nil),            // 21: granary.entity.v1.Event
-	(*Judgment)(nil),         // 22: granary.entity.v1.Judgment
-	(*Expected)(nil),         // 23: granary.entity.v1.Expected
-	(*v1.Trainer)(nil),       // 24: granary.fraud.v1.Trainer
-	(*Fitting)(nil),          // 25: granary.entity.v1.Fitting
-	(*Rollout)(nil),          // 26: granary.entity.v1.Rollout
-	(*v1.Example)(nil),       // 27: granary.fraud.v1.Example
-	(*v1.Sampler)(nil),       // 28: granary.fraud.v1.Sampler
-	(*v11.ModelHistory)(nil), // 29: granary.app.v1.ModelHistory
-	(*v12.Ensemble)(nil),     // 30: granary.trees.v1.Ensemble
-	(*NamedList)(nil),        // 31: granary.entity.v1.NamedList
+	(*Supply)(nil),           // 10: granary.entity.v1.Supply
+	(*OutdatedRequest)(nil),  // 11: granary.entity.v1.OutdatedRequest
+	(*OutdatedResponse)(nil), // 12: granary.entity.v1.OutdatedResponse
+	(*HistoryOrder)(nil),     // 13: granary.entity.v1.HistoryOrder
+	(*PastEvents)(nil),       // 14: granary.entity.v1.PastEvents
+	(*Offer)(nil),            // 15: granary.entity.v1.Offer
+	(*Models)(nil),           // 16: granary.entity.v1.Models
+	(*Model)(nil),            // 17: granary.entity.v1.Model
+	(*SetModels)(nil),        // 18: granary.entity.v1.SetModels
+	(*Lists)(nil),            // 19: granary.entity.v1.Lists
+	(*ListedKeys)(nil),       // 20: granary.entity.v1.ListedKeys
+	(*ChangeLists)(nil),      // 21: granary.entity.v1.ChangeLists
+	(*ListsChanged)(nil),     // 22: granary.entity.v1.ListsChanged
+	(*Flag)(nil),             // 23: granary.entity.v1.Flag
+	(*Label)(nil),            // 24: granary.entity.v1.Label
+	(*Mark)(nil),             // 25: granary.entity.v1.Mark
+	(*Event)(nil),            // 26: granary.entity.v1.Event
+	(*Judgment)(nil),         // 27: granary.entity.v1.Judgment
+	(*Expected)(nil),         // 28: granary.entity.v1.Expected
+	(*v1.Trainer)(nil),       // 29: granary.fraud.v1.Trainer
+	(*Fitting)(nil),          // 30: granary.entity.v1.Fitting
+	(*Rollout)(nil),          // 31: granary.entity.v1.Rollout
+	(*v1.Example)(nil),       // 32: granary.fraud.v1.Example
+	(*KeptModel)(nil),        // 33: granary.entity.v1.KeptModel
+	(*v11.ModelHistory)(nil), // 34: granary.app.v1.ModelHistory
+	(*v1.Sampler)(nil),       // 35: granary.fraud.v1.Sampler
+	(*v12.Ensemble)(nil),     // 36: granary.trees.v1.Ensemble
+	(*NamedList)(nil),        // 37: granary.entity.v1.NamedList
 }
 var file_granary_entity_v1_decision_proto_depIdxs = []int32{
 	2,  // 0: granary.entity.v1.Case.opened:type_name -> granary.entity.v1.Open
 	1,  // 1: granary.entity.v1.Case.verdicts:type_name -> granary.entity.v1.Verdict
-	18, // 2: granary.entity.v1.Case.flag:type_name -> granary.entity.v1.Flag
+	23, // 2: granary.entity.v1.Case.flag:type_name -> granary.entity.v1.Flag
 	2,  // 3: granary.entity.v1.Case.successor:type_name -> granary.entity.v1.Open
-	19, // 4: granary.entity.v1.Verdict.latest:type_name -> granary.entity.v1.Label
-	19, // 5: granary.entity.v1.Verdict.waiting:type_name -> granary.entity.v1.Label
-	19, // 6: granary.entity.v1.Verdict.received:type_name -> granary.entity.v1.Label
-	20, // 7: granary.entity.v1.Verdict.marks:type_name -> granary.entity.v1.Mark
-	21, // 8: granary.entity.v1.Open.event:type_name -> granary.entity.v1.Event
-	22, // 9: granary.entity.v1.Open.judgment:type_name -> granary.entity.v1.Judgment
-	23, // 10: granary.entity.v1.Open.labels:type_name -> granary.entity.v1.Expected
-	18, // 11: granary.entity.v1.Open.flag:type_name -> granary.entity.v1.Flag
+	24, // 4: granary.entity.v1.Verdict.latest:type_name -> granary.entity.v1.Label
+	24, // 5: granary.entity.v1.Verdict.waiting:type_name -> granary.entity.v1.Label
+	24, // 6: granary.entity.v1.Verdict.received:type_name -> granary.entity.v1.Label
+	25, // 7: granary.entity.v1.Verdict.marks:type_name -> granary.entity.v1.Mark
+	26, // 8: granary.entity.v1.Open.event:type_name -> granary.entity.v1.Event
+	27, // 9: granary.entity.v1.Open.judgment:type_name -> granary.entity.v1.Judgment
+	28, // 10: granary.entity.v1.Open.labels:type_name -> granary.entity.v1.Expected
+	23, // 11: granary.entity.v1.Open.flag:type_name -> granary.entity.v1.Flag
 	2,  // 12: granary.entity.v1.Fetched.open:type_name -> granary.entity.v1.Open
-	24, // 13: granary.entity.v1.Trainer.sample:type_name -> granary.fraud.v1.Trainer
+	29, // 13: granary.entity.v1.Trainer.sample:type_name -> granary.fraud.v1.Trainer
 	9,  // 14: granary.entity.v1.Trainer.training:type_name -> granary.entity.v1.Training
-	25, // 15: granary.entity.v1.Trainer.fitting:type_name -> granary.entity.v1.Fitting
-	26, // 16: granary.entity.v1.Trainer.rollout:type_name -> granary.entity.v1.Rollout
-	12, // 17: granary.entity.v1.Training.models:type_name -> granary.entity.v1.Model
-	27, // 18: granary.entity.v1.Offer.example:type_name -> granary.fraud.v1.Example
-	12, // 19: granary.entity.v1.Models.models:type_name -> granary.entity.v1.Model
-	28, // 20: granary.entity.v1.Models.sampler:type_name -> granary.fraud.v1.Sampler
-	29, // 21: granary.entity.v1.Models.histories:type_name -> granary.app.v1.ModelHistory
-	30, // 22: granary.entity.v1.Model.trees:type_name -> granary.trees.v1.Ensemble
-	12, // 23: granary.entity.v1.SetModels.models:type_name -> granary.entity.v1.Model
-	29, // 24: granary.entity.v1.SetModels.histories:type_name -> granary.app.v1.ModelHistory
-	15, // 25: granary.entity.v1.Lists.lists:type_name -> granary.entity.v1.ListedKeys
-	31, // 26: granary.entity.v1.Lists.named:type_name -> granary.entity.v1.NamedList
-	27, // [27:27] is the sub-list for method output_type
-	27, // [27:27] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	30, // 15: granary.entity.v1.Trainer.fitting:type_name -> granary.entity.v1.Fitting
+	31, // 16: granary.entity.v1.Trainer.rollout:type_name -> granary.entity.v1.Rollout
+	17, // 17: granary.entity.v1.Training.models:type_name -> granary.entity.v1.Model
+	32, // 18: granary.entity.v1.Supply.examples:type_name -> granary.fraud.v1.Example
+	9,  // 19: granary.entity.v1.Supply.training:type_name -> granary.entity.v1.Training
+	13, // 20: granary.entity.v1.OutdatedRequest.order:type_name -> granary.entity.v1.HistoryOrder
+	32, // 21: granary.entity.v1.OutdatedResponse.examples:type_name -> granary.fraud.v1.Example
+	9,  // 22: granary.entity.v1.OutdatedResponse.training:type_name -> granary.entity.v1.Training
+	33, // 23: granary.entity.v1.OutdatedResponse.live:type_name -> granary.entity.v1.KeptModel
+	34, // 24: granary.entity.v1.OutdatedResponse.histories:type_name -> granary.app.v1.ModelHistory
+	32, // 25: granary.entity.v1.Offer.example:type_name -> granary.fraud.v1.Example
+	17, // 26: granary.entity.v1.Models.models:type_name -> granary.entity.v1.Model
+	35, // 27: granary.entity.v1.Models.sampler:type_name -> granary.fraud.v1.Sampler
+	34, // 28: granary.entity.v1.Models.histories:type_name -> granary.app.v1.ModelHistory
+	36, // 29: granary.entity.v1.Model.trees:type_name -> granary.trees.v1.Ensemble
+	17, // 30: granary.entity.v1.SetModels.models:type_name -> granary.entity.v1.Model
+	34, // 31: granary.entity.v1.SetModels.histories:type_name -> granary.app.v1.ModelHistory
+	20, // 32: granary.entity.v1.Lists.lists:type_name -> granary.entity.v1.ListedKeys
+	37, // 33: granary.entity.v1.Lists.named:type_name -> granary.entity.v1.NamedList
+	34, // [34:34] is the sub-list for method output_type
+	34, // [34:34] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_decision_proto_init() }
@@ -1579,7 +2117,7 @@ func file_granary_entity_v1_decision_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_decision_proto_rawDesc), len(file_granary_entity_v1_decision_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   18,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

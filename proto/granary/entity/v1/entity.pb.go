@@ -2844,7 +2844,9 @@ func (x *ReadResponse) GetNewest() []int64 {
 type InspectRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The grain keys.
-	Keys          []string `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
+	Keys []string `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
+	// Asks for newest and seqs. Earlier releases ignore it.
+	WithTimes     bool `protobuf:"varint,2,opt,name=with_times,json=withTimes,proto3" json:"with_times,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2886,11 +2888,22 @@ func (x *InspectRequest) GetKeys() []string {
 	return nil
 }
 
+func (x *InspectRequest) GetWithTimes() bool {
+	if x != nil {
+		return x.WithTimes
+	}
+	return false
+}
+
 // InspectResponse is the response to an InspectRequest.
 type InspectResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// One for each key, with only born and rechecks.
-	Entities      []*Entity `protobuf:"bytes,1,rep,name=entities,proto3" json:"entities,omitempty"`
+	Entities []*Entity `protobuf:"bytes,1,rep,name=entities,proto3" json:"entities,omitempty"`
+	// For each key, the latest event time of its samples, if the request has with_times.
+	Newest []int64 `protobuf:"varint,2,rep,packed,name=newest,proto3" json:"newest,omitempty"`
+	// For each key, the seq of its last record, if the request has with_times.
+	Seqs          []uint64 `protobuf:"varint,3,rep,packed,name=seqs,proto3" json:"seqs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2928,6 +2941,20 @@ func (*InspectResponse) Descriptor() ([]byte, []int) {
 func (x *InspectResponse) GetEntities() []*Entity {
 	if x != nil {
 		return x.Entities
+	}
+	return nil
+}
+
+func (x *InspectResponse) GetNewest() []int64 {
+	if x != nil {
+		return x.Newest
+	}
+	return nil
+}
+
+func (x *InspectResponse) GetSeqs() []uint64 {
+	if x != nil {
+		return x.Seqs
 	}
 	return nil
 }
@@ -3572,11 +3599,15 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x04rows\x18\x01 \x03(\v2\x1a.granary.app.v1.FeatureRowR\x04rows\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x16\n" +
 	"\x06replay\x18\x03 \x03(\x04R\x06replay\x12\x16\n" +
-	"\x06newest\x18\x04 \x03(\x03R\x06newest\"$\n" +
+	"\x06newest\x18\x04 \x03(\x03R\x06newest\"C\n" +
 	"\x0eInspectRequest\x12\x12\n" +
-	"\x04keys\x18\x01 \x03(\tR\x04keys\"H\n" +
+	"\x04keys\x18\x01 \x03(\tR\x04keys\x12\x1d\n" +
+	"\n" +
+	"with_times\x18\x02 \x01(\bR\twithTimes\"t\n" +
 	"\x0fInspectResponse\x125\n" +
-	"\bentities\x18\x01 \x03(\v2\x19.granary.entity.v1.EntityR\bentities\"'\n" +
+	"\bentities\x18\x01 \x03(\v2\x19.granary.entity.v1.EntityR\bentities\x12\x16\n" +
+	"\x06newest\x18\x02 \x03(\x03R\x06newest\x12\x12\n" +
+	"\x04seqs\x18\x03 \x03(\x04R\x04seqs\"'\n" +
 	"\vSentRequest\x12\x18\n" +
 	"\aignored\x18\x01 \x03(\x04R\aignored\"F\n" +
 	"\fSentResponse\x12\x18\n" +

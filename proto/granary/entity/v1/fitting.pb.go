@@ -37,7 +37,9 @@ type Fitting struct {
 	// They are fitted in order.
 	Models []*FittingModel `protobuf:"bytes,5,rep,name=models,proto3" json:"models,omitempty"`
 	// Another training is due after this one.
-	Again         bool `protobuf:"varint,6,opt,name=again,proto3" json:"again,omitempty"`
+	Again bool `protobuf:"varint,6,opt,name=again,proto3" json:"again,omitempty"`
+	// For each example, the share of true labels that take longer than its age. Empty if all are 0.
+	Unreported    []float64 `protobuf:"fixed64,7,rep,packed,name=unreported,proto3" json:"unreported,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -112,6 +114,13 @@ func (x *Fitting) GetAgain() bool {
 		return x.Again
 	}
 	return false
+}
+
+func (x *Fitting) GetUnreported() []float64 {
+	if x != nil {
+		return x.Unreported
+	}
+	return nil
 }
 
 // FittingColumn is one input of all examples.
@@ -398,7 +407,9 @@ type Rollout struct {
 	// The true labels withdrawn since a training started or unfounded was set.
 	Withdrawn uint32 `protobuf:"varint,7,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
 	// Many true labels were withdrawn, and too few examples remain to retrain. An Assess clears it.
-	Unfounded     bool `protobuf:"varint,8,opt,name=unfounded,proto3" json:"unfounded,omitempty"`
+	Unfounded bool `protobuf:"varint,8,opt,name=unfounded,proto3" json:"unfounded,omitempty"`
+	// For each model whose live training needs an input that the active version lacks, the one that serves instead.
+	Fallbacks     []*KeptModel `protobuf:"bytes,9,rep,name=fallbacks,proto3" json:"fallbacks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -487,6 +498,13 @@ func (x *Rollout) GetUnfounded() bool {
 		return x.Unfounded
 	}
 	return false
+}
+
+func (x *Rollout) GetFallbacks() []*KeptModel {
+	if x != nil {
+		return x.Fallbacks
+	}
+	return nil
 }
 
 // KeptModel is one training of one model.
@@ -662,7 +680,13 @@ type Assessment struct {
 	// The live models that were trained before the trainer kept any.
 	Adopted []*KeptModel `protobuf:"bytes,2,rep,name=adopted,proto3" json:"adopted,omitempty"`
 	// The app or the live models could not be read, so nothing changes.
-	Postponed     bool `protobuf:"varint,3,opt,name=postponed,proto3" json:"postponed,omitempty"`
+	Postponed bool `protobuf:"varint,3,opt,name=postponed,proto3" json:"postponed,omitempty"`
+	// As in Rollout, with only their names and numbers.
+	Fallbacks []*KeptModel `protobuf:"bytes,4,rep,name=fallbacks,proto3" json:"fallbacks,omitempty"`
+	// The trainer was configured for a version that is no longer pending, and must follow the active one again.
+	Abandoned bool `protobuf:"varint,5,opt,name=abandoned,proto3" json:"abandoned,omitempty"`
+	// With abandoned, the Training of the active version.
+	Training      []byte `protobuf:"bytes,6,opt,name=training,proto3" json:"training,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -716,6 +740,27 @@ func (x *Assessment) GetPostponed() bool {
 		return x.Postponed
 	}
 	return false
+}
+
+func (x *Assessment) GetFallbacks() []*KeptModel {
+	if x != nil {
+		return x.Fallbacks
+	}
+	return nil
+}
+
+func (x *Assessment) GetAbandoned() bool {
+	if x != nil {
+		return x.Abandoned
+	}
+	return false
+}
+
+func (x *Assessment) GetTraining() []byte {
+	if x != nil {
+		return x.Training
+	}
+	return nil
 }
 
 // Withdraw takes a retracted event or label out of a trainer's samples.
@@ -777,14 +822,17 @@ var File_granary_entity_v1_fitting_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_fitting_proto_rawDesc = "" +
 	"\n" +
-	"\x1fgranary/entity/v1/fitting.proto\x12\x11granary.entity.v1\x1a\x1bgranary/app/v1/models.proto\x1a\x1cgranary/fraud/v1/fraud.proto\"\xe4\x01\n" +
+	"\x1fgranary/entity/v1/fitting.proto\x12\x11granary.entity.v1\x1a\x1bgranary/app/v1/models.proto\x1a\x1cgranary/fraud/v1/fraud.proto\"\x84\x02\n" +
 	"\aFitting\x12\x18\n" +
 	"\aweights\x18\x01 \x03(\x01R\aweights\x12\x1c\n" +
 	"\tpositives\x18\x02 \x01(\rR\tpositives\x12:\n" +
 	"\acolumns\x18\x03 \x03(\v2 .granary.entity.v1.FittingColumnR\acolumns\x12\x16\n" +
 	"\x06binned\x18\x04 \x01(\rR\x06binned\x127\n" +
 	"\x06models\x18\x05 \x03(\v2\x1f.granary.entity.v1.FittingModelR\x06models\x12\x14\n" +
-	"\x05again\x18\x06 \x01(\bR\x05again\"Q\n" +
+	"\x05again\x18\x06 \x01(\bR\x05again\x12\x1e\n" +
+	"\n" +
+	"unreported\x18\a \x03(\x01R\n" +
+	"unreported\"Q\n" +
 	"\rFittingColumn\x12\x16\n" +
 	"\x06values\x18\x01 \x03(\x02R\x06values\x12\x14\n" +
 	"\x05edges\x18\x02 \x03(\x02R\x05edges\x12\x12\n" +
@@ -798,7 +846,7 @@ const file_granary_entity_v1_fitting_proto_rawDesc = "" +
 	"\x03Fit\"s\n" +
 	"\x06Fitted\x12:\n" +
 	"\acolumns\x18\x01 \x03(\v2 .granary.entity.v1.FittingColumnR\acolumns\x12-\n" +
-	"\x05trees\x18\x02 \x01(\v2\x17.granary.fraud.v1.ModelR\x05trees\"\xc6\x02\n" +
+	"\x05trees\x18\x02 \x01(\v2\x17.granary.fraud.v1.ModelR\x05trees\"\x82\x03\n" +
 	"\aRollout\x12:\n" +
 	"\thistories\x18\x01 \x03(\v2\x1c.granary.app.v1.ModelHistoryR\thistories\x120\n" +
 	"\x04kept\x18\x02 \x03(\v2\x1c.granary.entity.v1.KeptModelR\x04kept\x12<\n" +
@@ -810,7 +858,8 @@ const file_granary_entity_v1_fitting_proto_rawDesc = "" +
 	"\timporting\x18\x05 \x01(\bR\timporting\x12\x16\n" +
 	"\x06paused\x18\x06 \x01(\bR\x06paused\x12\x1c\n" +
 	"\twithdrawn\x18\a \x01(\rR\twithdrawn\x12\x1c\n" +
-	"\tunfounded\x18\b \x01(\bR\tunfounded\"\x84\x01\n" +
+	"\tunfounded\x18\b \x01(\bR\tunfounded\x12:\n" +
+	"\tfallbacks\x18\t \x03(\v2\x1c.granary.entity.v1.KeptModelR\tfallbacks\"\x84\x01\n" +
 	"\tKeptModel\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\btraining\x18\x02 \x01(\rR\btraining\x12\x18\n" +
@@ -819,12 +868,15 @@ const file_granary_entity_v1_fitting_proto_rawDesc = "" +
 	"\x06Assess\x12\x14\n" +
 	"\x05model\x18\x01 \x01(\tR\x05model\x12\x1a\n" +
 	"\btraining\x18\x02 \x01(\rR\btraining\"\v\n" +
-	"\tAssessDue\"\x9e\x01\n" +
+	"\tAssessDue\"\x94\x02\n" +
 	"\n" +
 	"Assessment\x12:\n" +
 	"\thistories\x18\x01 \x03(\v2\x1c.granary.app.v1.ModelHistoryR\thistories\x126\n" +
 	"\aadopted\x18\x02 \x03(\v2\x1c.granary.entity.v1.KeptModelR\aadopted\x12\x1c\n" +
-	"\tpostponed\x18\x03 \x01(\bR\tpostponed\"^\n" +
+	"\tpostponed\x18\x03 \x01(\bR\tpostponed\x12:\n" +
+	"\tfallbacks\x18\x04 \x03(\v2\x1c.granary.entity.v1.KeptModelR\tfallbacks\x12\x1c\n" +
+	"\tabandoned\x18\x05 \x01(\bR\tabandoned\x12\x1a\n" +
+	"\btraining\x18\x06 \x01(\fR\btraining\"^\n" +
 	"\bWithdraw\x123\n" +
 	"\aexample\x18\x01 \x01(\v2\x19.granary.fraud.v1.ExampleR\aexample\x12\x1d\n" +
 	"\n" +
@@ -869,15 +921,17 @@ var file_granary_entity_v1_fitting_proto_depIdxs = []int32{
 	13, // 5: granary.entity.v1.Rollout.histories:type_name -> granary.app.v1.ModelHistory
 	7,  // 6: granary.entity.v1.Rollout.kept:type_name -> granary.entity.v1.KeptModel
 	7,  // 7: granary.entity.v1.Rollout.candidates:type_name -> granary.entity.v1.KeptModel
-	12, // 8: granary.entity.v1.KeptModel.trees:type_name -> granary.fraud.v1.Model
-	13, // 9: granary.entity.v1.Assessment.histories:type_name -> granary.app.v1.ModelHistory
-	7,  // 10: granary.entity.v1.Assessment.adopted:type_name -> granary.entity.v1.KeptModel
-	14, // 11: granary.entity.v1.Withdraw.example:type_name -> granary.fraud.v1.Example
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	7,  // 8: granary.entity.v1.Rollout.fallbacks:type_name -> granary.entity.v1.KeptModel
+	12, // 9: granary.entity.v1.KeptModel.trees:type_name -> granary.fraud.v1.Model
+	13, // 10: granary.entity.v1.Assessment.histories:type_name -> granary.app.v1.ModelHistory
+	7,  // 11: granary.entity.v1.Assessment.adopted:type_name -> granary.entity.v1.KeptModel
+	7,  // 12: granary.entity.v1.Assessment.fallbacks:type_name -> granary.entity.v1.KeptModel
+	14, // 13: granary.entity.v1.Withdraw.example:type_name -> granary.fraud.v1.Example
+	14, // [14:14] is the sub-list for method output_type
+	14, // [14:14] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_fitting_proto_init() }

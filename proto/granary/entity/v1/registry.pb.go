@@ -940,7 +940,9 @@ type Apply struct {
 	// From now on, the app records when its tables become active. Earlier releases did not.
 	DateTables bool `protobuf:"varint,10,opt,name=date_tables,json=dateTables,proto3" json:"date_tables,omitempty"`
 	// If set, one for each type of event. Earlier releases derived them in the turn.
-	Owners        []*v1.Ownership `protobuf:"bytes,11,rep,name=owners,proto3" json:"owners,omitempty"`
+	Owners []*v1.Ownership `protobuf:"bytes,11,rep,name=owners,proto3" json:"owners,omitempty"`
+	// The version waits for a backfill even without new features, because its models must be trained for it.
+	Retrains      bool `protobuf:"varint,12,opt,name=retrains,proto3" json:"retrains,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1050,6 +1052,13 @@ func (x *Apply) GetOwners() []*v1.Ownership {
 		return x.Owners
 	}
 	return nil
+}
+
+func (x *Apply) GetRetrains() bool {
+	if x != nil {
+		return x.Retrains
+	}
+	return false
 }
 
 // EntryRef locates a journal entry.
@@ -1576,7 +1585,7 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\x0eexpired_before\x18\x04 \x01(\x03R\rexpiredBefore\"8\n" +
 	"\x06HotKey\x12\x12\n" +
 	"\x04hash\x18\x01 \x01(\x06R\x04hash\x12\x1a\n" +
-	"\breported\x18\x02 \x01(\x03R\breported\"\x9a\x03\n" +
+	"\breported\x18\x02 \x01(\x03R\breported\"\xb6\x03\n" +
 	"\x05Apply\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12(\n" +
 	"\x04spec\x18\x02 \x01(\v2\x14.granary.app.v1.SpecR\x04spec\x12\x16\n" +
@@ -1590,7 +1599,8 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\vdate_tables\x18\n" +
 	" \x01(\bR\n" +
 	"dateTables\x121\n" +
-	"\x06owners\x18\v \x03(\v2\x19.granary.app.v1.OwnershipR\x06ownersB\x13\n" +
+	"\x06owners\x18\v \x03(\v2\x19.granary.app.v1.OwnershipR\x06owners\x12\x1a\n" +
+	"\bretrains\x18\f \x01(\bR\bretrainsB\x13\n" +
 	"\x11_expected_version\"6\n" +
 	"\bEntryRef\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x14\n" +

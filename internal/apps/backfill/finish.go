@@ -1,0 +1,49 @@
+package backfill
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/base/retry"
+)
+
+// finish does the work that needs all parts, if this is the last one. That work can be repeated. It reports whether the
+// part may end.
+func (w *worker) finish(ctx context.Context) (ready bool, _ error) {
+	ordered := w.orderedSeries()
+	if w.part.Index < len(w.app.State.Backfill.Done)-1 || len(ordered)+len(w.Retrain.Needed(w.app)) == 0 {
+		return true, nil
+	}
+	err := w.awaitOthers(ctx)
+	if err != nil {
+		return false, err
+	}
+	ready, err = w.Retrain.Prepare(ctx, w.app)
+	if !ready {
+		return false, err
+	}
+	err = w.orderTies(ctx, ordered)
+	if err == nil {
+		err = w.awaitOthers(ctx) // another apply may have kept the backfill, but need other models
+	}
+	return err == nil, err
+}
+
+// awaitOthers returns once all other parts have ended, if the pending version is still the same.
+func (w *worker) awaitOthers(ctx context.Context) error {
+	for attempt := 0; ctx.Err() == nil; attempt++ {
+		a, err := w.Apps.Read(ctx, w.part.App)
+		switch {
+		case err != nil:
+			return err
+		case a.State.Revision != w.app.State.Revision:
+			return errStale
+		case !slices.Contains(a.State.Backfill.Done[:w.part.Index], false):
+			return nil
+		}
+		w.Grains.Clock.Wait(ctx, nil, retry.Nth(attempt, reloadPause, time.Second))
+	}
+	return answer.Routing(context.Cause(ctx))
+}

@@ -1,0 +1,191 @@
+package ingest
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/apps/capability"
+	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/persistence/entry"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// lateReplay computes the features of live events whose keys have moved on, from the keys' histories. The
+// values travel with the events, as prefetched ones do. Without them, a decision lists its features as incomplete.
+type lateReplay struct {
+	*Batch
+	heads map[string]entities.Head
+	// records has the history of each key that was read, and added the samples of the events that were passed.
+	records map[string][]actors.HistoryRecord
+	added   map[string][][]byte
+	// budget is the number of records that may still be replayed.
+	budget int
+}
+
+// lateEvent is one that is older than the allowed lateness.
+type lateEvent struct {
+	*actors.Event
+	row plan.Row
+}
+
+// replayForLateEvents takes the events of the next commits. Loads are left to training sets, which read each key once.
+func (b *Batch) replayForLateEvents(ctx context.Context, events []actors.Event) {
+	if b.routed.Decider == nil || !b.mayHaveLateEvent(events) || b.err != nil || !b.can(capability.HistoryOrder) {
+		return
+	}
+	var late []lateEvent
+	keys, allowed := map[string]bool{}, b.allowedLateness()
+	for i := range events {
+		if e := &events[i]; e.Time != 0 && b.started-e.Time/1000 > allowed {
+			late = append(late, lateEvent{e, b.routed.Read(e.Message.(*pb.Event).Json)})
+			for _, key := range b.routed.AppendGrainKeys(nil, late[len(late)-1].row) {
+				keys[key] = true
+			}
+		}
+	}
+	delete(keys, "")
+	if len(keys) == 0 {
+		return
+	}
+	clock := b.service.Grains.Clock
+	heads, err := entities.Heads(shardcall.WithDeadline(ctx, clock.Now().Add(noteTimeout)), b.service.Grains,
+		slices.Sorted(maps.Keys(keys)))
+	if err != nil {
+		return
+	}
+	for _, head := range heads {
+		raise(&b.times().newest, head.Newest)
+	}
+	r := lateReplay{Batch: b, heads: heads, records: map[string][]actors.HistoryRecord{}, added: map[string][][]byte{},
+		budget: entities.MaxReplayed}
+	ctx = shardcall.WithDeadline(ctx, clock.Now().Add(grains.MaxLookupTimeout))
+	seen := map[eventID]bool{}
+	for _, e := range late {
+		if id := idOf(*e.Event); id.id == "" || !seen[id] {
+			seen[id] = true
+			r.attach(ctx, e)
+		}
+	}
+}
+
+func (b *Batch) mayHaveLateEvent(events []actors.Event) bool {
+	first, last := b.started, int64(0)
+	for i := range events {
+		at := cmp.Or(events[i].Time/1000, b.started)
+		first, last = min(first, at), max(last, at)
+	}
+	times := b.times()
+	defer raise(&times.newest, last)
+	if b.isLoad() || b.started-first <= plan.MaxAhead.Microseconds() {
+		return false
+	}
+	allowed := b.allowedLateness()
+	return b.started-first > allowed && times.mayBeLate(first, b.started, allowed)
+}
+
+func (b *Batch) allowedLateness() int64 {
+	allowed := int64(math.MaxInt64)
+	for _, t := range b.routed.Targets {
+		for _, q := range t.Queries {
+			allowed = min(allowed, eval.AllowedLateness(q))
+		}
+	}
+	return allowed
+}
+
+func (r *lateReplay) attach(ctx context.Context, e lateEvent) {
+	var all []*pb.Prefetched
+	at, replayed := e.Time/1000, false
+	for _, t := range r.routed.Targets {
+		key := t.GrainKey(e.row)
+		if key == "" || t.Repeats(e.row) {
+			continue
+		}
+		p := &pb.Prefetched{Stamp: app.PrefetchStamp(t, key)}
+		if eval.IsLate(at, r.heads[key].Newest, t.Queries) {
+			p.Values = r.features(ctx, t, key, at)
+		}
+		all, replayed = append(all, p), replayed || p.Values != nil
+	}
+	if replayed {
+		e.Message.(*pb.Event).Prefetched = all
+		e.Transient, _ = (&pb.Event{Prefetched: all}).MarshalVT() // it cannot fail
+	}
+	if replayed && !r.isStored(ctx, e) {
+		r.addSamples(e)
+	}
+}
+
+// addSamples lets the later events of the batch count an event.
+func (r *lateReplay) addSamples(e lateEvent) {
+	for _, t := range r.routed.Targets {
+		if key := t.GrainKey(e.row); key != "" {
+			var samples aggregate.Builder
+			t.Sample(&samples, e.row, plan.Fact{}, e.Time/1000, 0)
+			r.added[key] = append(r.added[key], samples.Update.GetSamples())
+		}
+	}
+}
+
+// isStored reports whether an event is a retry, which the histories have already.
+func (r *lateReplay) isStored(ctx context.Context, e lateEvent) bool {
+	if len(r.events) == 1 {
+		return false
+	}
+	req := &pb.PrecheckRequest{Events: []*pb.PrecheckEvent{{Owner: e.Key, Source: e.Source, Id: e.ID}}}
+	res, err := precheckMethod.OnGrain(ctx, r.service.Grains.Caller, grains.Ref{Kind: app.EntityKind, Key: e.Key}, req)
+	return err == nil && len(res.Known) > 0
+}
+
+// features returns nil if the key's history is too long, has expired or cannot be read.
+func (r *lateReplay) features(ctx context.Context, t *plan.Target, key string, at int64) []byte {
+	length := int(r.heads[key].Seq)
+	if length > min(eval.MaxLateRecords, r.budget) {
+		return nil
+	}
+	r.budget -= length
+	records, read := r.records[key]
+	if !read {
+		records = r.history(ctx, key)
+		r.records[key] = records
+	}
+	if records == nil {
+		return nil
+	}
+	_, name, _ := plan.SplitKey(key)
+	queries := t.QueriesFor(false)
+	replay := eval.NewLateReplay(r.loaded.Layout(name), queries, at)
+	for again := true; again; again = replay.Restart() {
+		for i := range records {
+			record := &records[i]
+			if record.Type == entry.Input && app.ReplayRecord(replay, record.Event, record.Payload, record.Value()) != nil {
+				return nil
+			}
+		}
+		for _, samples := range r.added[key] {
+			replay.Add(samples)
+		}
+	}
+	return eval.AppendFeatures(nil, replay.Entity, queries, at, eval.Live)
+}
+
+func (r *lateReplay) history(ctx context.Context, key string) (all []actors.HistoryRecord) {
+	for from, to := uint64(1), r.heads[key].Seq; from <= to; from = all[len(all)-1].Seq + 1 {
+		records, err := r.service.Grains.History(ctx, app.EntityKind, key, from, to)
+		if err != nil {
+			return nil
+		}
+		all = append(all, records...)
+	}
+	return all
+}

@@ -1,0 +1,106 @@
+package ingest
+
+import (
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/internal/apps/capability"
+	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// noteTimeout bounds what the note adds to a live call.
+const noteTimeout = 500 * time.Millisecond
+
+// notePastEvents reports the stored events that earlier decisions on history may have missed, and those that were
+// decided as history themselves. A live call does not fail for it.
+func (b *Batch) notePastEvents(ctx context.Context) error {
+	if !b.can(capability.HistoryOrder) || len(b.loaded.Active.Spec.Decide) == 0 {
+		return nil
+	}
+	note := b.pastEvents()
+	if note == nil {
+		return nil
+	}
+	if b.request.GetFromFile() && b.request.ImportId != "" {
+		note.ImportHash = xxhash.Sum64String(b.request.ImportId)
+	}
+	if b.isLoad() {
+		return b.commitNote(ctx, note)
+	}
+	_ = b.commitNote(shardcall.WithDeadline(ctx, b.service.Grains.Clock.Now().Add(noteTimeout)), note)
+	return nil
+}
+
+// isLoad reports whether the events are history, or come from a file.
+func (b *Batch) isLoad() bool { return b.request.GetHistory() || b.request.GetFromFile() }
+
+// pastEvents returns nil if the batch has none. It counts retries too, because the first attempt may lack its note.
+func (b *Batch) pastEvents() *pb.PastEvents {
+	note := pb.PastEvents{First: math.MaxInt64, Decided: b.routed.Decider != nil && !b.header.Live}
+	before, count := b.started-aggregate.MinLateness, 0
+	if b.header.History {
+		before = math.MaxInt64
+	} else if note.Decided || b.isLoad() {
+		before = b.started - plan.MaxAhead.Microseconds()
+	}
+	for i := range b.events {
+		at := b.events[i].Time / 1000
+		if at == 0 || at >= before || b.results[i].Outcome != actors.Folded {
+			continue
+		}
+		note.Unordered = note.Unordered || note.Decided && (at < note.Last || b.sawIncomplete(i))
+		note.First, note.Last = min(note.First, at), max(note.Last, at)
+		count++
+	}
+	if count == 0 || !note.Decided && !b.isLoad() && !b.times().mayPrecedeHistory(note.First, b.started) {
+		return nil
+	}
+	return &pb.PastEvents{First: note.First, Last: note.Last, Decided: note.Decided,
+		Unordered: note.Unordered || note.Decided && count > 1 && !b.request.GetWaitAll(),
+		Duration:  b.service.Apps.Now().UnixMicro() - b.started}
+}
+
+func (b *Batch) sawIncomplete(index int) bool {
+	stored, err := storedOf(b.results[index])
+	return err != nil || plan.IncompleteValues(stored.Judgment.GetValues()) != nil
+}
+
+func (b *Batch) commitNote(ctx context.Context, note *pb.PastEvents) error {
+	g := b.service.Grains
+	if note.Decided {
+		raise(&b.times().watermark, note.Last)
+	} else {
+		order, err := entities.HistoryOrder(ctx, g, b.app)
+		raise(&b.times().watermark, order.Watermark)
+		watermark := app.WatermarkFor(order, note)
+		if err != nil || note.First >= watermark || !b.feedsBefore(watermark) {
+			return err
+		}
+	}
+	_, err := g.CommitToAll(ctx, note, app.OrderGrain(b.app))
+	return err
+}
+
+// feedsBefore reports whether a new event from before a time can change a feature. An import sends false labels late,
+// because they change none.
+func (b *Batch) feedsBefore(at int64) bool {
+	return slices.ContainsFunc(b.indexes(), func(i int) bool {
+		if b.events[i].Time/1000 >= at {
+			return false
+		}
+		stored := b.stored(i)
+		_, _, given := stored.Labels(0)
+		counts := func(l *pb.Labelling) bool { return l.Label.Value || !l.Label.Imported }
+		return len(stored.Deliveries(0)) > 0 || slices.ContainsFunc(given, counts)
+	})
+}

@@ -1,0 +1,69 @@
+package app
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// timelineHandlers are those of version 3 of the case kind. A value that arrives after a later one changes no current
+// feature, but reads of the time between the two must see it. So each turn ends by revising the marks.
+func timelineHandlers() grains.Handlers[*pb.Case] {
+	return grains.Handlers[*pb.Case]{
+		grains.OnRead(openLookups, preselect, revisingWith(openOrKeep)), grains.On(revising(label)),
+		grains.On(closeCase), grains.On(restoreCase), grains.OnRead(fetchLookups, readFetched, revisingWith(fetched)),
+		grains.On(revising(fetchDue)), grains.On(revising(keepCopy)),
+		grains.On(revising(retractCase)), grains.On(revising(retractLabel)),
+	}
+}
+
+func revising[E proto.Message](handle func(*grains.Turn, *pb.Case, E) error) func(*grains.Turn, *pb.Case, E) error {
+	return func(t *grains.Turn, s *pb.Case, e E) error {
+		err := handle(t, s, e)
+		if err == nil {
+			reviseMarks(t, s)
+		}
+		return err
+	}
+}
+
+func revisingWith[E, V proto.Message](handle func(*grains.Turn, *pb.Case, E, V) error,
+) func(*grains.Turn, *pb.Case, E, V) error {
+	return func(t *grains.Turn, s *pb.Case, e E, value V) error {
+		return revising(func(t *grains.Turn, s *pb.Case, e E) error { return handle(t, s, e, value) })(t, s, e)
+	}
+}
+
+// reviseMarks skips a label whose earliest values were dropped. It bounds its sends, for a list with many labels.
+func reviseMarks(t *grains.Turn, s *pb.Case) {
+	sends := 0
+	for _, v := range s.Verdicts {
+		applied := v.Open && v.Applied != nil && len(v.Waiting) == 0 && !Indexed(s.Opened)
+		if applied && len(v.Received) > 0 && len(v.Received) < maxReceived && sends < maxReceived {
+			sends += revise(t, s, v)
+		}
+	}
+}
+
+func revise(t *grains.Turn, s *pb.Case, v *pb.Verdict) (sends int) {
+	var sent []plan.Fact
+	for _, mark := range v.Marks {
+		sent = append(sent, plan.Fact{Label: mark.Label, Stopped: mark.Stopped})
+	}
+	revisions := eval.Revise(sent, eval.Marks(eval.Timeline(v.Received), wasStopped(s)))
+	for _, fact := range revisions {
+		mark := &pb.Mark{Label: proto.CloneOf(fact.Label), Arrived: s.Opened.Arrived, Stopped: fact.Stopped,
+			Retracted: fact.Retracted}
+		if mark.Retracted {
+			v.Marks = v.Marks[:len(v.Marks)-1]
+		} else {
+			mark.Label.Since = v.Since
+			v.Marks = append(v.Marks, mark)
+		}
+		routeMark(t, s, v, mark)
+	}
+	return len(revisions)
+}
