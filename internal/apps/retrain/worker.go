@@ -2,10 +2,12 @@ package retrain
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/registry"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -58,10 +60,13 @@ func (s *Service) Update(ctx context.Context, name string) error {
 	}
 	start := s.Grains.Clock.Now()
 	for _, label := range a.Active.Labels {
+		if !slices.ContainsFunc(a.Active.Spec.Models, func(m *appv1.ModelSpec) bool { return m.Label == label.Name }) {
+			continue
+		}
 		f := fill{Service: s, app: a, version: a.Active, label: label}
 		res, err := f.find(ctx, 0, loadPause)
-		if err != nil || len(res.Examples) == 0 || len(res.Training.GetModels()) == 0 ||
-			res.InputsVersion > a.Active.Number { // the backfill of the pending version supplies them
+		// The backfill supplies the inputs of a pending version.
+		if err != nil || len(res.Examples) == 0 || res.InputsVersion > a.Active.Number {
 			continue
 		}
 		err = f.supply(ctx, res.Examples, &pb.Supply{})
