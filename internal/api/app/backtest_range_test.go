@@ -26,20 +26,22 @@ func TestBacktestOfTheLastDayIgnoresEarlierHistory(t *testing.T) {
 	for _, days := range []int{3, 30} {
 		server, c := testapp.Serve(t)
 		c.Apply(file)
-		var payments, labels []string
+		var payments []string
 		for i := range days * perDay {
 			n := i * day / perDay
 			payments = append(payments, paymentAt(n, i%100, i%100, 100+i%2*800))
-			if i%(3*perDay) == 3*perDay-1 {
-				labels = append(labels, fmt.Sprintf(`{"id":"p%d","at":%d}`, n, minute(n+30).Unix()))
+			if len(payments) < 3*perDay {
+				continue
 			}
+			history := &appv1.SendEventsRequest{App: c.App, Event: "payment", Events: payments, History: true, WaitAll: true}
+			_, err := c.SendEvents(t.Context(), history)
+			if err != nil {
+				t.Fatal(err)
+			}
+			// The label precedes the next payments, whose features would otherwise be computed again.
+			c.Send("fraud_label", fmt.Sprintf(`{"id":"p%d","at":%d}`, n, minute(n+30).Unix()))
+			payments = nil
 		}
-		history := &appv1.SendEventsRequest{App: c.App, Event: "payment", Events: payments, History: true, WaitAll: true}
-		_, err := c.SendEvents(t.Context(), history)
-		if err != nil {
-			t.Fatal(err)
-		}
-		c.Send("fraud_label", labels...)
 		for name, source := range edits {
 			req := &appv1.BacktestAppRequest{Source: source, From: timestamppb.New(minute((days - 1) * day))}
 			if name == "outcomes" { // otherwise every earlier decision may change

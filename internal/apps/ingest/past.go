@@ -46,11 +46,11 @@ func (b *Batch) isLoad() bool { return b.request.GetHistory() || b.request.GetFr
 
 // pastEvents returns nil if the batch has none. It counts retries too, because the first attempt may lack its note.
 func (b *Batch) pastEvents() *pb.PastEvents {
-	note := pb.PastEvents{First: math.MaxInt64, Decided: b.routed.Decider != nil && !b.header.Live}
+	note := pb.PastEvents{First: math.MaxInt64, Decided: b.routed.Decider != nil && b.isLoad()}
 	before, count := b.started-aggregate.MinLateness, 0
 	if b.header.History {
 		before = math.MaxInt64
-	} else if note.Decided || b.isLoad() {
+	} else if b.isLoad() {
 		before = b.started - plan.MaxAhead.Microseconds()
 	}
 	for i := range b.events {
@@ -62,7 +62,7 @@ func (b *Batch) pastEvents() *pb.PastEvents {
 		note.First, note.Last = min(note.First, at), max(note.Last, at)
 		count++
 	}
-	if count == 0 || !note.Decided && !b.isLoad() && !b.times().mayPrecedeHistory(note.First, b.started) {
+	if count == 0 || !b.isLoad() && !b.times().mayPrecedeHistory(note.First, b.started) {
 		return nil
 	}
 	return &pb.PastEvents{First: note.First, Last: note.Last, Decided: note.Decided,
@@ -94,6 +94,7 @@ func (b *Batch) commitNote(ctx context.Context, note *pb.PastEvents) error {
 // feedsBefore reports whether a new event from before a time can change a feature. An import sends false labels late,
 // because they change none.
 func (b *Batch) feedsBefore(at int64) bool {
+	countsLabels := slices.ContainsFunc(b.loaded.Active.Series, func(s *pb.SeriesSpec) bool { return s.Shape.Labels })
 	return slices.ContainsFunc(b.indexes(), func(i int) bool {
 		if b.events[i].Time/1000 >= at {
 			return false
@@ -101,6 +102,6 @@ func (b *Batch) feedsBefore(at int64) bool {
 		stored := b.stored(i)
 		_, _, given := stored.Labels(0)
 		counts := func(l *pb.Labelling) bool { return l.Label.Value || !l.Label.Imported }
-		return len(stored.Deliveries(0)) > 0 || slices.ContainsFunc(given, counts)
+		return len(stored.Deliveries(0)) > 0 || countsLabels && slices.ContainsFunc(given, counts)
 	})
 }
