@@ -1,6 +1,8 @@
 package app
 
 import (
+	"slices"
+
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
@@ -49,21 +51,27 @@ func reviseMarks(t *grains.Turn, s *pb.Case) {
 }
 
 func revise(t *grains.Turn, s *pb.Case, v *pb.Verdict) (sends int) {
+	v.Marks = slices.DeleteFunc(v.Marks, func(m *pb.Mark) bool { return m.Label.Since != v.Since })
 	var sent []plan.Fact
 	for _, mark := range v.Marks {
-		sent = append(sent, plan.Fact{Label: mark.Label, Stopped: mark.Stopped})
-	}
-	revisions := eval.Revise(sent, eval.Marks(eval.Timeline(v.Received), wasStopped(s)))
-	for _, fact := range revisions {
-		mark := &pb.Mark{Label: proto.CloneOf(fact.Label), Arrived: s.Opened.Arrived, Stopped: fact.Stopped,
-			Retracted: fact.Retracted}
-		if mark.Retracted {
-			v.Marks = v.Marks[:len(v.Marks)-1]
-		} else {
-			mark.Label.Since = v.Since
-			v.Marks = append(v.Marks, mark)
+		if !mark.Stopped || mark.Label.Value {
+			sent = append(sent, plan.Fact{Label: mark.Label})
 		}
+	}
+	revisions := eval.Revise(sent, eval.Marks(eval.Timeline(v.Received), false))
+	for _, fact := range revisions {
+		mark := &pb.Mark{Label: proto.CloneOf(fact.Label), Arrived: s.Opened.Arrived, Retracted: fact.Retracted}
+		mark.Label.Since = v.Since
 		routeMark(t, s, v, mark)
+		switch last := len(v.Marks) - 1; {
+		case !mark.Retracted:
+			v.Marks = append(v.Marks, mark)
+		case v.Marks[last].Stopped: // its event stays in the series, as with a false label
+			v.Marks[last] = proto.CloneOf(v.Marks[last])
+			v.Marks[last].Label.Value = false
+		default:
+			v.Marks = v.Marks[:last]
+		}
 	}
 	return len(revisions)
 }

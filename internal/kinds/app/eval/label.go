@@ -64,10 +64,9 @@ func Timeline(labels []*pb.Label) []*pb.Label {
 }
 
 // Revise returns the marks that turn those that were sent for one label into the wanted ones. The removals come first.
+// None may be that of a stopped event: its removal could overtake it, and the event would then count twice.
 func Revise(sent, wanted []plan.Fact) (marks []plan.Fact) {
-	same := func(a, b plan.Fact) bool {
-		return a.Stopped == b.Stopped && a.Label.Value == b.Label.Value && a.Label.Time == b.Label.Time
-	}
+	same := func(a, b plan.Fact) bool { return a.Label.Value == b.Label.Value && a.Label.Time == b.Label.Time }
 	kept := 0
 	for kept < min(len(sent), len(wanted)) && same(sent[kept], wanted[kept]) {
 		kept++
@@ -83,7 +82,10 @@ func Revise(sent, wanted []plan.Fact) (marks []plan.Fact) {
 func MarksOf(labels []*pb.Label, stopped bool) []plan.Fact {
 	id := labels[len(labels)-1].Id
 	own := slices.DeleteFunc(slices.Clone(labels), func(l *pb.Label) bool { return l.Id != id })
-	return Revise(Marks(Timeline(own[:len(own)-1]), stopped), Marks(Timeline(own), stopped))
+	if len(own) == 1 {
+		return Marks(own, stopped)
+	}
+	return Revise(Marks(Timeline(own[:len(own)-1]), false), Marks(Timeline(own), false))
 }
 
 // Latest returns the last value of the label with an id, or nil.
