@@ -20,8 +20,8 @@ import (
 var hotFiles = strings.Fields(`
 	app/v1/app app/v1/decision app/v1/rank broker/v1/broker
 	entity/v1/backfill entity/v1/decision entity/v1/entity entity/v1/item_index entity/v1/list entity/v1/prefetch
-	merchant/v1/merchant messaging/v1/topic peer/v1/peer product/v1/product remote/v1/request scan/v1/scan
-	v1/event v1/multiplex v1/stream`)
+	merchant/v1/merchant messaging/v1/topic peer/v1/peer product/v1/product remote/v1/request scan/v1/copy
+	scan/v1/scan v1/event v1/multiplex v1/stream`)
 
 func isHot(file *protogen.File) bool {
 	return slices.ContainsFunc(hotFiles, func(name string) bool {

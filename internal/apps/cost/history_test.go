@@ -22,6 +22,9 @@ const paymentsPerDay = 100
 
 var lastDay = time.Date(2025, 6, 1, 0, 0, 0, 0, time.UTC)
 
+// scanned counts records and the bytes of columns. Either grows with what a question reads.
+func scanned() uint64 { return scan.RecordsRead() + scan.ColumnBytesRead() }
+
 // recordsRead seals some days of history, and returns what the shard reads for each question about the last one.
 func recordsRead(t *testing.T, days int) map[string]uint64 {
 	server := testnode.Serve(t, node.ProcessOptions{Options: node.Options{Catalog: testapp.Catalog(), Shards: 1}})
@@ -41,9 +44,9 @@ func recordsRead(t *testing.T, days int) map[string]uint64 {
 	for age := days - 1; age > 0; age-- {
 		sendDay(client, age)
 	}
-	compact(t, server)
+	testapp.Compact(t, server.Conn)
 	sendDay(client, 0)
-	compact(t, server)
+	testapp.Compact(t, server.Conn)
 
 	read := map[string]uint64{}
 	const recent = " WHERE event_time >= '2025-06-01'"
@@ -53,16 +56,16 @@ func recordsRead(t *testing.T, days int) map[string]uint64 {
 		"SELECT * FROM small_payment_features" + recent:           paymentsPerDay,
 		"SELECT * FROM small_payment_decisions WHERE id = 'p1-7'": 1,
 	} {
-		before := scan.RecordsRead()
+		before := scanned()
 		res, err := sqlv1.NewSQLServiceClient(server.Conn).Query(t.Context(), &sqlv1.QueryRequest{Sql: statement})
 		must(t, err)
 		if len(res.Rows) != rows {
 			t.Errorf("%s: %d rows, want %d", statement, len(res.Rows), rows)
 		}
-		read[statement] = scan.RecordsRead() - before
+		read[statement] = scanned() - before
 	}
 
-	before := scan.RecordsRead()
+	before := scanned()
 	edit := &appv1.BacktestAppRequest{Source: strings.Replace(smallApp, ">= 10", ">= 0", 1),
 		From: timestamppb.New(lastDay)}
 	responses, err := appv1.NewBacktestServiceClient(server.Conn).BacktestApp(t.Context(), edit)
@@ -75,7 +78,7 @@ func recordsRead(t *testing.T, days int) map[string]uint64 {
 	if res.Tested != paymentsPerDay {
 		t.Errorf("the backtest tested %d events", res.Tested)
 	}
-	read["backtest"] = scan.RecordsRead() - before
+	read["backtest"] = scanned() - before
 	return read
 }
 

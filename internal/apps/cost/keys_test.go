@@ -13,11 +13,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/granary-dev/granary/cluster/node"
-	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/internal/testkit/testapp"
 	"github.com/granary-dev/granary/internal/testkit/testnode"
 	"github.com/granary-dev/granary/persistence"
-	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 func must(t *testing.T, err error) {
@@ -39,16 +37,6 @@ func metric(t *testing.T, server *testnode.Server, name string) (value int) {
 	_, err = fmt.Sscan(rest, &value)
 	must(t, err)
 	return value
-}
-
-func compact(t *testing.T, server *testnode.Server) {
-	compaction := &v1.CompactStorageRequest{}
-	testkit.Eventually(t, "the compaction", func() bool {
-		res, err := v1.NewStorageServiceClient(server.Conn).CompactStorage(t.Context(), compaction)
-		must(t, err)
-		compaction.Id = res.Id
-		return res.Done
-	})
 }
 
 // permanentKeys counts the keys that contain a text, except for the results that expire with the event ids.
@@ -81,7 +69,7 @@ func TestActivationsAndKeysPerDecision(t *testing.T) {
 			payments = append(payments, fmt.Sprintf(`{"id":"p%d-%d","card":"c%[2]d","device":"d%[2]d"}`, round, card))
 		}
 		client.Send("payment", payments...)
-		compact(t, server)
+		testapp.Compact(t, server.Conn)
 	}
 	entries, activations := metric(t, server, "index_entries_total"), metric(t, server, "activations_total")
 	if entries != rounds*cards || activations > 2*rounds*cards+helpers {

@@ -41,6 +41,17 @@ func Parse(name string) (n Name, ok bool) {
 	return n, err == nil && n.String() == name
 }
 
+const columnsSuffix = ".col"
+
+// ColumnsOf returns the name of a segment's columnar copy.
+func ColumnsOf(segment string) string { return segment + columnsSuffix }
+
+// SegmentOf reverses [ColumnsOf].
+func SegmentOf(columns string) (segment string, ok bool) {
+	segment, ok = strings.CutSuffix(columns, columnsSuffix)
+	return segment, ok && strings.HasSuffix(segment, ".seg")
+}
+
 // IsLocal reports whether a name or prefix is in the data directory.
 func IsLocal(name string) bool { return strings.HasPrefix(name, Local+"/") }
 

@@ -16,8 +16,18 @@ import (
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
-var outcomes = map[entry.Type]Outcome{
-	entry.Input: Applied, entry.Timer: Applied, entry.Void: Rejected, entry.DeadLetter: DeadLettered,
+// outcomeOf returns 0 for a record that is no event.
+func outcomeOf(t entry.Type) Outcome {
+	switch t {
+	case entry.Input, entry.Timer:
+		return Applied
+	case entry.Void:
+		return Rejected
+	case entry.DeadLetter:
+		return DeadLettered
+	default:
+		return 0
+	}
 }
 
 // Extract appends the rows that a journal record has for a request. They alias its entry, and are not projected.
@@ -31,11 +41,11 @@ func Extract(r *Request, lineage, index uint64, record *entry.Record, rows []Row
 	switch {
 	case r.Source == Messages:
 		return r.appendMessages(rows, row, record)
-	case r.Source == Events && outcomes[record.Type] != 0:
-		row.Outcome, row.Deferred = outcomes[record.Type], slices.ContainsFunc(record.Effects, isDefer)
+	case r.Source == Events && outcomeOf(record.Type) != 0:
+		row.Outcome, row.Deferred = outcomeOf(record.Type), slices.ContainsFunc(record.Effects, isDefer)
 	case r.Source == Replies && record.Type == entry.Answer && len(record.Reason) == 0:
 		row.Deferred = true
-	case r.Source == Replies && outcomes[record.Type] == Applied && len(record.Reply) > 0:
+	case r.Source == Replies && outcomeOf(record.Type) == Applied && len(record.Reply) > 0:
 		row.Type, row.Data = unpackAny(record.Reply)
 	default:
 		return rows, nil

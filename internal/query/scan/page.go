@@ -51,12 +51,16 @@ type JournalPage struct {
 	reads int
 }
 
+func (j *JournalPage) hasRoom() bool {
+	return j.reads < pageReads && j.At.Index < j.End && j.Bytes < pageReadBytes
+}
+
 // Read passes entries to add until the range ends, the response is full or the page's bounds are reached. Beside
 // calls, a page is a single read.
 func (j *JournalPage) Read(
 	ctx context.Context, filter persistence.Filter, full func() bool, add func(*entry.Reader) error,
 ) error {
-	for j.reads < pageReads && j.At.Index < j.End && j.Bytes < pageReadBytes && !full() {
+	for j.hasRoom() && !full() {
 		j.reads++
 		entries, end, err := j.Store.ReadCommitted(ctx, j.Shard, j.At, j.End, readBytes, filter)
 		if err != nil {
@@ -179,7 +183,7 @@ func (p *page) readJournal(ctx context.Context, store *persistence.Store, shard 
 	}
 	j := JournalPage{Store: store, Shard: shard, End: c.End,
 		At: persistence.Place{Lineage: shard, Index: c.Index, Data: c.Data}}
-	err := j.Read(ctx, p.filter(), p.full, p.addEntry)
+	err := p.readRows(ctx, &j)
 	recordsRead.Add(p.decoded)
 	if _, expired := errors.AsType[*persistence.ExpiredError](err); expired {
 		return actors.Fail(actors.Expired, "some history of %s has expired", p.Name)
@@ -208,6 +212,11 @@ func (p *page) next(e *entry.Reader, r *entry.Record) (bool, error) {
 	return e.NextOf(p.Name, r)
 }
 
+// hasGrain matters after a split, because both halves have the earlier records.
+func (p *page) hasGrain(hash uint64) bool {
+	return p.cursor.FirstHash <= hash && hash <= p.cursor.LastHash
+}
+
 func (p *page) addEntry(e *entry.Reader) error {
 	p.done = p.done || p.late(e.Header.TimeBase)
 	for r := &p.record; ; {
@@ -219,8 +228,7 @@ func (p *page) addEntry(e *entry.Reader) error {
 		if len(p.AppEvents) > 0 && !p.spans.Wants(segment.SpanOf(r), r.Time, r.Time) {
 			continue
 		}
-		// The halves of a split both have the earlier records.
-		if hash := persistence.GrainHash(r.Tenant, r.Kind, r.Key); hash < p.cursor.FirstHash || hash > p.cursor.LastHash {
+		if !p.hasGrain(persistence.GrainHash(r.Tenant, r.Kind, r.Key)) {
 			continue
 		}
 		if p.Source == records {

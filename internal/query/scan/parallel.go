@@ -40,10 +40,12 @@ func readShards[T any](ctx context.Context, c *Cluster, r *Request, read rangeRe
 			read(working, r, cursor, send, start)
 		})
 	}
-	table := c.Router.Table()
-	for shard := range uint64(table.Len()) {
-		first, last := table.Range(shard + 1)
-		start(&scanv1.Cursor{FirstHash: first, LastHash: last})
+	ranges := c.Shards()
+	if r.Hashes != nil {
+		ranges = []Hashes{*r.Hashes}
+	}
+	for _, h := range ranges {
+		start(&scanv1.Cursor{FirstHash: h.First, LastHash: h.Last})
 	}
 	go func() {
 		workers.Wait()
@@ -54,4 +56,14 @@ func readShards[T any](ctx context.Context, c *Cluster, r *Request, read rangeRe
 			return
 		}
 	}
+}
+
+// Shards returns the hashes of each shard, in the order of their ids.
+func (c *Cluster) Shards() []Hashes {
+	table := c.Router.Table()
+	ranges := make([]Hashes, table.Len())
+	for i := range ranges {
+		ranges[i].First, ranges[i].Last = table.Range(uint64(i + 1))
+	}
+	return ranges
 }

@@ -1,6 +1,9 @@
 package scan
 
-import "github.com/granary-dev/granary/persistence/entry"
+import (
+	"github.com/granary-dev/granary/persistence/entry"
+	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
+)
 
 // Source is what a scan reads.
 type Source uint8
@@ -32,6 +35,8 @@ type Request struct {
 	At int64
 
 	Keys KeyRange
+	// Hashes, if set, limits a scan of all shards to the grains that one of them has, or had before a split.
+	Hashes *Hashes
 	// Time and EventTime select by the row's fields, in their units.
 	Time, EventTime Interval
 
@@ -47,7 +52,12 @@ type Request struct {
 	ValueFields []int32
 	// DecisionFields, with ValueFields, cuts an app's judgment down to these fields of its decision.
 	DecisionFields []int32
+	// Columns, with AppEvents and ValueFields, lets a leader read columnar copies. Their rows have no detail but Value.
+	Columns *scanv1.Columns
 }
+
+// Hashes is a range of grain hashes. Both ends are included.
+type Hashes struct{ First, Last uint64 }
 
 // KeyRange holds the keys from From up to but excluding To, in byte order. An empty To means no upper bound.
 type KeyRange struct{ From, To string }

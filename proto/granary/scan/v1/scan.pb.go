@@ -68,8 +68,10 @@ type PageRequest struct {
 	ValueFields []int32 `protobuf:"varint,21,rep,packed,name=value_fields,json=valueFields,proto3" json:"value_fields,omitempty"`
 	// If there are any, the caller wants only these fields of an app's decision, without its values.
 	DecisionFields []int32 `protobuf:"varint,22,rep,packed,name=decision_fields,json=decisionFields,proto3" json:"decision_fields,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// If set, the leader may read columnar copies.
+	Columns       *Columns `protobuf:"bytes,23,opt,name=columns,proto3" json:"columns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PageRequest) Reset() {
@@ -256,6 +258,214 @@ func (x *PageRequest) GetDecisionFields() []int32 {
 	return nil
 }
 
+func (x *PageRequest) GetColumns() *Columns {
+	if x != nil {
+		return x.Columns
+	}
+	return nil
+}
+
+// Columns names the parts of an app's events that a caller uses. Rows may have others too.
+type Columns struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The JSON as it came. Otherwise only the values at the paths are used.
+	WholeJson bool `protobuf:"varint,1,opt,name=whole_json,json=wholeJson,proto3" json:"whole_json,omitempty"`
+	// Paths in the JSON.
+	Paths []*Path `protobuf:"bytes,2,rep,name=paths,proto3" json:"paths,omitempty"`
+	// Numbers of the fields of a decision.
+	DecisionFields []int32 `protobuf:"varint,3,rep,packed,name=decision_fields,json=decisionFields,proto3" json:"decision_fields,omitempty"`
+	// All journaled values of a decision. Otherwise only the listed ones are used.
+	AllValues bool `protobuf:"varint,4,opt,name=all_values,json=allValues,proto3" json:"all_values,omitempty"`
+	// Ids of journaled values.
+	Values []uint32 `protobuf:"fixed32,5,rep,packed,name=values,proto3" json:"values,omitempty"`
+	// The caller wants only the events that match all of these.
+	Equalities    []*Equality `protobuf:"bytes,6,rep,name=equalities,proto3" json:"equalities,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Columns) Reset() {
+	*x = Columns{}
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Columns) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Columns) ProtoMessage() {}
+
+func (x *Columns) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Columns.ProtoReflect.Descriptor instead.
+func (*Columns) Descriptor() ([]byte, []int) {
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Columns) GetWholeJson() bool {
+	if x != nil {
+		return x.WholeJson
+	}
+	return false
+}
+
+func (x *Columns) GetPaths() []*Path {
+	if x != nil {
+		return x.Paths
+	}
+	return nil
+}
+
+func (x *Columns) GetDecisionFields() []int32 {
+	if x != nil {
+		return x.DecisionFields
+	}
+	return nil
+}
+
+func (x *Columns) GetAllValues() bool {
+	if x != nil {
+		return x.AllValues
+	}
+	return false
+}
+
+func (x *Columns) GetValues() []uint32 {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
+func (x *Columns) GetEqualities() []*Equality {
+	if x != nil {
+		return x.Equalities
+	}
+	return nil
+}
+
+// Path leads to a value in a JSON object.
+type Path struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Names of members, or indexes of elements.
+	Steps         []string `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Path) Reset() {
+	*x = Path{}
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Path) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Path) ProtoMessage() {}
+
+func (x *Path) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Path.ProtoReflect.Descriptor instead.
+func (*Path) Descriptor() ([]byte, []int) {
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Path) GetSteps() []string {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+// Equality compares a field of an event.
+type Equality struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The paths from which the field is read.
+	Paths []*Path `protobuf:"bytes,1,rep,name=paths,proto3" json:"paths,omitempty"`
+	// Its value. An integer is in decimal.
+	Text []byte `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	// The field is an integer instead of a string.
+	Integer       bool `protobuf:"varint,3,opt,name=integer,proto3" json:"integer,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Equality) Reset() {
+	*x = Equality{}
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Equality) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Equality) ProtoMessage() {}
+
+func (x *Equality) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Equality.ProtoReflect.Descriptor instead.
+func (*Equality) Descriptor() ([]byte, []int) {
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Equality) GetPaths() []*Path {
+	if x != nil {
+		return x.Paths
+	}
+	return nil
+}
+
+func (x *Equality) GetText() []byte {
+	if x != nil {
+		return x.Text
+	}
+	return nil
+}
+
+func (x *Equality) GetInteger() bool {
+	if x != nil {
+		return x.Integer
+	}
+	return false
+}
+
 // AppEvents selects stored events of an app. Times are in Unix microseconds, and 0 is no bound.
 type AppEvents struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -279,7 +489,7 @@ type AppEvents struct {
 
 func (x *AppEvents) Reset() {
 	*x = AppEvents{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[1]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -291,7 +501,7 @@ func (x *AppEvents) String() string {
 func (*AppEvents) ProtoMessage() {}
 
 func (x *AppEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[1]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -304,7 +514,7 @@ func (x *AppEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppEvents.ProtoReflect.Descriptor instead.
 func (*AppEvents) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{1}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *AppEvents) GetApp() string {
@@ -377,7 +587,7 @@ type Cursor struct {
 
 func (x *Cursor) Reset() {
 	*x = Cursor{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[2]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -389,7 +599,7 @@ func (x *Cursor) String() string {
 func (*Cursor) ProtoMessage() {}
 
 func (x *Cursor) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[2]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -402,7 +612,7 @@ func (x *Cursor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cursor.ProtoReflect.Descriptor instead.
 func (*Cursor) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{2}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Cursor) GetFirstHash() uint64 {
@@ -464,7 +674,7 @@ type Page struct {
 
 func (x *Page) Reset() {
 	*x = Page{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[3]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -476,7 +686,7 @@ func (x *Page) String() string {
 func (*Page) ProtoMessage() {}
 
 func (x *Page) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[3]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -489,7 +699,7 @@ func (x *Page) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Page.ProtoReflect.Descriptor instead.
 func (*Page) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{3}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Page) GetRows() []byte {
@@ -535,7 +745,7 @@ type ReplaceRequest struct {
 
 func (x *ReplaceRequest) Reset() {
 	*x = ReplaceRequest{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[4]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -547,7 +757,7 @@ func (x *ReplaceRequest) String() string {
 func (*ReplaceRequest) ProtoMessage() {}
 
 func (x *ReplaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[4]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -560,7 +770,7 @@ func (x *ReplaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceRequest) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{4}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ReplaceRequest) GetKind() string {
@@ -601,7 +811,7 @@ type RebuiltState struct {
 
 func (x *RebuiltState) Reset() {
 	*x = RebuiltState{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[5]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -613,7 +823,7 @@ func (x *RebuiltState) String() string {
 func (*RebuiltState) ProtoMessage() {}
 
 func (x *RebuiltState) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[5]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -626,7 +836,7 @@ func (x *RebuiltState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuiltState.ProtoReflect.Descriptor instead.
 func (*RebuiltState) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{5}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RebuiltState) GetKey() string {
@@ -668,7 +878,7 @@ type ReplaceResponse struct {
 
 func (x *ReplaceResponse) Reset() {
 	*x = ReplaceResponse{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[6]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -680,7 +890,7 @@ func (x *ReplaceResponse) String() string {
 func (*ReplaceResponse) ProtoMessage() {}
 
 func (x *ReplaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[6]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -693,7 +903,7 @@ func (x *ReplaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceResponse) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{6}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ReplaceResponse) GetResults() []*ReplaceResult {
@@ -718,7 +928,7 @@ type ReplaceResult struct {
 
 func (x *ReplaceResult) Reset() {
 	*x = ReplaceResult{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[7]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -730,7 +940,7 @@ func (x *ReplaceResult) String() string {
 func (*ReplaceResult) ProtoMessage() {}
 
 func (x *ReplaceResult) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[7]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -743,7 +953,7 @@ func (x *ReplaceResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceResult.ProtoReflect.Descriptor instead.
 func (*ReplaceResult) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{7}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ReplaceResult) GetOutcome() uint32 {
@@ -771,7 +981,7 @@ var File_granary_scan_v1_scan_proto protoreflect.FileDescriptor
 
 const file_granary_scan_v1_scan_proto_rawDesc = "" +
 	"\n" +
-	"\x1agranary/scan/v1/scan.proto\x12\x0fgranary.scan.v1\"\x9e\x05\n" +
+	"\x1agranary/scan/v1/scan.proto\x12\x0fgranary.scan.v1\"\xd2\x05\n" +
 	"\vPageRequest\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\rR\x06source\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -796,7 +1006,25 @@ const file_granary_scan_v1_scan_proto_rawDesc = "" +
 	"\n" +
 	"app_events\x18\x14 \x03(\v2\x1a.granary.scan.v1.AppEventsR\tappEvents\x12!\n" +
 	"\fvalue_fields\x18\x15 \x03(\x05R\vvalueFields\x12'\n" +
-	"\x0fdecision_fields\x18\x16 \x03(\x05R\x0edecisionFields\"\xc9\x01\n" +
+	"\x0fdecision_fields\x18\x16 \x03(\x05R\x0edecisionFields\x122\n" +
+	"\acolumns\x18\x17 \x01(\v2\x18.granary.scan.v1.ColumnsR\acolumns\"\xf0\x01\n" +
+	"\aColumns\x12\x1d\n" +
+	"\n" +
+	"whole_json\x18\x01 \x01(\bR\twholeJson\x12+\n" +
+	"\x05paths\x18\x02 \x03(\v2\x15.granary.scan.v1.PathR\x05paths\x12'\n" +
+	"\x0fdecision_fields\x18\x03 \x03(\x05R\x0edecisionFields\x12\x1d\n" +
+	"\n" +
+	"all_values\x18\x04 \x01(\bR\tallValues\x12\x16\n" +
+	"\x06values\x18\x05 \x03(\aR\x06values\x129\n" +
+	"\n" +
+	"equalities\x18\x06 \x03(\v2\x19.granary.scan.v1.EqualityR\n" +
+	"equalities\"\x1c\n" +
+	"\x04Path\x12\x14\n" +
+	"\x05steps\x18\x01 \x03(\tR\x05steps\"e\n" +
+	"\bEquality\x12+\n" +
+	"\x05paths\x18\x01 \x03(\v2\x15.granary.scan.v1.PathR\x05paths\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\fR\x04text\x12\x18\n" +
+	"\ainteger\x18\x03 \x01(\bR\ainteger\"\xc9\x01\n" +
 	"\tAppEvents\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x14\n" +
@@ -846,28 +1074,35 @@ func file_granary_scan_v1_scan_proto_rawDescGZIP() []byte {
 	return file_granary_scan_v1_scan_proto_rawDescData
 }
 
-var file_granary_scan_v1_scan_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_granary_scan_v1_scan_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_granary_scan_v1_scan_proto_goTypes = []any{
 	(*PageRequest)(nil),     // 0: granary.scan.v1.PageRequest
-	(*AppEvents)(nil),       // 1: granary.scan.v1.AppEvents
-	(*Cursor)(nil),          // 2: granary.scan.v1.Cursor
-	(*Page)(nil),            // 3: granary.scan.v1.Page
-	(*ReplaceRequest)(nil),  // 4: granary.scan.v1.ReplaceRequest
-	(*RebuiltState)(nil),    // 5: granary.scan.v1.RebuiltState
-	(*ReplaceResponse)(nil), // 6: granary.scan.v1.ReplaceResponse
-	(*ReplaceResult)(nil),   // 7: granary.scan.v1.ReplaceResult
+	(*Columns)(nil),         // 1: granary.scan.v1.Columns
+	(*Path)(nil),            // 2: granary.scan.v1.Path
+	(*Equality)(nil),        // 3: granary.scan.v1.Equality
+	(*AppEvents)(nil),       // 4: granary.scan.v1.AppEvents
+	(*Cursor)(nil),          // 5: granary.scan.v1.Cursor
+	(*Page)(nil),            // 6: granary.scan.v1.Page
+	(*ReplaceRequest)(nil),  // 7: granary.scan.v1.ReplaceRequest
+	(*RebuiltState)(nil),    // 8: granary.scan.v1.RebuiltState
+	(*ReplaceResponse)(nil), // 9: granary.scan.v1.ReplaceResponse
+	(*ReplaceResult)(nil),   // 10: granary.scan.v1.ReplaceResult
 }
 var file_granary_scan_v1_scan_proto_depIdxs = []int32{
-	2, // 0: granary.scan.v1.PageRequest.cursor:type_name -> granary.scan.v1.Cursor
-	1, // 1: granary.scan.v1.PageRequest.app_events:type_name -> granary.scan.v1.AppEvents
-	2, // 2: granary.scan.v1.Page.next:type_name -> granary.scan.v1.Cursor
-	5, // 3: granary.scan.v1.ReplaceRequest.states:type_name -> granary.scan.v1.RebuiltState
-	7, // 4: granary.scan.v1.ReplaceResponse.results:type_name -> granary.scan.v1.ReplaceResult
-	5, // [5:5] is the sub-list for method output_type
-	5, // [5:5] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	5,  // 0: granary.scan.v1.PageRequest.cursor:type_name -> granary.scan.v1.Cursor
+	4,  // 1: granary.scan.v1.PageRequest.app_events:type_name -> granary.scan.v1.AppEvents
+	1,  // 2: granary.scan.v1.PageRequest.columns:type_name -> granary.scan.v1.Columns
+	2,  // 3: granary.scan.v1.Columns.paths:type_name -> granary.scan.v1.Path
+	3,  // 4: granary.scan.v1.Columns.equalities:type_name -> granary.scan.v1.Equality
+	2,  // 5: granary.scan.v1.Equality.paths:type_name -> granary.scan.v1.Path
+	5,  // 6: granary.scan.v1.Page.next:type_name -> granary.scan.v1.Cursor
+	8,  // 7: granary.scan.v1.ReplaceRequest.states:type_name -> granary.scan.v1.RebuiltState
+	10, // 8: granary.scan.v1.ReplaceResponse.results:type_name -> granary.scan.v1.ReplaceResult
+	9,  // [9:9] is the sub-list for method output_type
+	9,  // [9:9] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_granary_scan_v1_scan_proto_init() }
@@ -881,7 +1116,7 @@ func file_granary_scan_v1_scan_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_scan_v1_scan_proto_rawDesc), len(file_granary_scan_v1_scan_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
