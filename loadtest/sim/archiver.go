@@ -15,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/archiver"
 	"github.com/granary-dev/granary/internal/cluster/expiry"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/query/columns"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/internal/storage/retention"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
@@ -37,6 +38,7 @@ func (n *node) startArchiver() {
 			return expiry.Forward(ctx, shards, shard, due)
 		}}
 	cfg.Messaging = n.topicRetention
+	cfg.Columns = &archiver.Columns{Enabled: func() bool { return true }, Write: columns.Write}
 	s.upgrade.configure(&cfg, n.id)
 	if s.useShared {
 		cfg.Shared = faultyStore{Store: s.shared, node: n, shared: true}

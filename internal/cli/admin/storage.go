@@ -66,6 +66,8 @@ type nodeStorageJSON struct {
 	MissingSegments uint64 `json:"missingSegments"`
 	Problem         string `json:"problem,omitempty"`
 	Compaction      string `json:"compaction,omitempty"`
+	ColumnBytes     uint64 `json:"columnBytes"`
+	PendingColumns  uint64 `json:"pendingColumns"`
 }
 
 func storageStatus(ctx context.Context, a *cli.App, t *cli.Target) error {
@@ -100,7 +102,7 @@ func storageOf(r *granaryv1.GetStorageResponse) storageJSON {
 	}
 	for _, n := range r.Nodes {
 		out.Nodes = append(out.Nodes, nodeStorageJSON{n.Node, n.Archive, n.StoreBytes, n.SegmentBytes,
-			n.MissingSegments, n.Problem, n.Compaction})
+			n.MissingSegments, n.Problem, n.Compaction, n.ColumnBytes, n.PendingColumns})
 	}
 	return out
 }
@@ -114,10 +116,15 @@ func printStorage(a *cli.App, r *granaryv1.GetStorageResponse) (err error) {
 	}
 	err = cmp.Or(err, shards.Flush())
 	fmt.Fprintln(a.Out)
-	nodes := a.NewTable(">NODE", ">STORE", ">SEGMENTS", ">MISSING", "ARCHIVE", "STATE")
+	nodes := a.NewTable(">NODE", ">STORE", ">SEGMENTS", ">COLUMNS", ">MISSING", "ARCHIVE", "STATE")
 	for _, n := range r.Nodes {
+		state := "ok"
+		if n.PendingColumns > 0 {
+			state += ", " + cli.Plural(n.PendingColumns, "segment") + " without a columnar copy"
+		}
 		err = cmp.Or(err, nodes.Row(fmt.Sprint(n.Node), cli.BytesText(n.StoreBytes), cli.BytesText(n.SegmentBytes),
-			cli.Count(n.MissingSegments), cli.Dash(n.Archive), cmp.Or(n.Problem, n.Compaction, "ok")))
+			cli.BytesText(n.ColumnBytes), cli.Count(n.MissingSegments), cli.Dash(n.Archive),
+			cmp.Or(n.Problem, n.Compaction, state)))
 	}
 	err = cmp.Or(err, nodes.Flush())
 	for _, s := range r.Shards {

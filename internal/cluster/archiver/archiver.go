@@ -76,6 +76,8 @@ type Config struct {
 	Upgraded func() bool
 	// Convert, if set, replaces each new segment. The simulator uses it to act as an earlier release.
 	Convert func([]byte, segment.Info) ([]byte, segment.Info)
+	// Columns may be nil.
+	Columns *Columns
 	Random  func() uint64
 	// Call runs [Archiver.Serve] on another node. It is nil on a standalone node.
 	Call func(ctx context.Context, node uint64, q *peerv1.ArchiveRequest) (*peerv1.ArchiveResponse, error)
@@ -113,11 +115,12 @@ type Archiver struct {
 	claimMu sync.Mutex // held during I/O
 
 	mu         sync.Mutex
-	copies     map[string]copyState // by segment name
-	lost       map[string]loss      // by segment name; their copies are missing
-	failures   map[string]failure   // by job
-	gates      map[uint64]gate      // by shard
-	slow       map[uint64]slowness  // by node
+	copies     map[string]copyState    // by segment name
+	columns    map[string]columnsState // by segment name
+	lost       map[string]loss         // by segment name; their copies are missing
+	failures   map[string]failure      // by job
+	gates      map[uint64]gate         // by shard
+	slow       map[uint64]slowness     // by node
 	released   bool
 	compaction compaction
 }
@@ -131,7 +134,7 @@ func New(cfg Config) *Archiver {
 	}
 	return &Archiver{cfg: cfg, tiers: layout.Tiers{Local: cfg.Local, Shared: cfg.Shared},
 		copies: map[string]copyState{}, failures: map[string]failure{}, gates: map[uint64]gate{},
-		slow: map[uint64]slowness{}, lost: map[string]loss{},
+		slow: map[uint64]slowness{}, lost: map[string]loss{}, columns: map[string]columnsState{},
 		compaction: compaction{shards: map[uint64]uint64{}}}
 }
 

@@ -36,8 +36,10 @@ func (c *collector) step(ctx context.Context) (busy bool) {
 	c.periodically(ctx, &c.localAt, "collect local segments", c.collectLocal)
 	c.periodically(ctx, &c.sharedAt, "access the archive", c.collectShared)
 	c.periodically(ctx, &c.purgedAt, "purge deleted data", c.purge)
-	id := c.compacting()
-	return id != 0 && c.attempt(ctx, "compact", func() error { return c.compact(ctx, id) })
+	if id := c.compacting(); id != 0 {
+		return c.attempt(ctx, "compact", func() error { return c.compact(ctx, id) })
+	}
+	return c.writeColumns(ctx)
 }
 
 func (c *collector) periodically(ctx context.Context, last *int64, job string, run func(context.Context, bool) error) {
@@ -46,14 +48,16 @@ func (c *collector) periodically(ctx context.Context, last *int64, job string, r
 	}
 }
 
-func (a *Archiver) unlisted(ctx context.Context, prefix string, listed map[string]bool) (names []string, err error) {
+// unlisted returns the segments that no local replica needs, and the columnar copies without a segment.
+func (a *Archiver) unlisted(ctx context.Context, prefix string, listed map[string]bool,
+) (names, strays []string, err error) {
 	objects, err := a.tiers.List(ctx, prefix)
 	for _, o := range objects {
 		if _, ok := layout.Parse(o.Name); ok && !listed[o.Name] {
 			names = append(names, o.Name)
 		}
 	}
-	return names, err
+	return names, strayColumns(objects), err
 }
 
 // collectLocal deletes orphans, and the segments of replicas that have moved away.
@@ -61,8 +65,13 @@ func (c *collector) collectLocal(ctx context.Context, _ bool) error {
 	if err := c.removePartial(c.cfg.Local); err != nil {
 		return err
 	}
-	names, err := c.unlisted(ctx, layout.Local+"/", c.listed())
-	if len(names) == 0 {
+	listed := c.listed()
+	c.forgetColumns(listed)
+	names, strays, err := c.unlisted(ctx, layout.Local+"/", listed)
+	if err == nil {
+		err = c.deleteColumns(ctx, strays)
+	}
+	if len(names) == 0 || err != nil {
 		return err
 	}
 	all := c.census(ctx, names)
@@ -73,7 +82,7 @@ func (c *collector) collectLocal(ctx context.Context, _ bool) error {
 		return !all.decided(name) || !all.heldElsewhere(name, c.cfg.Node, every) ||
 			slices.ContainsFunc(all.users[name], c.replicates)
 	})
-	listed := c.listed() // a replica may have arrived meanwhile
+	listed = c.listed() // a replica may have arrived meanwhile
 	return c.delete(ctx, slices.DeleteFunc(names, func(name string) bool { return listed[name] }))
 }
 
@@ -101,7 +110,10 @@ func (c *collector) collectShared(ctx context.Context, forced bool) error {
 	listed := c.listed()
 	for _, h := range c.histories() {
 		if h.Leading || forced {
-			some, err := c.unlisted(ctx, layout.Prefix(c.namespace(), h.Shard), listed)
+			some, strays, err := c.unlisted(ctx, layout.Prefix(c.namespace(), h.Shard), listed)
+			if err == nil {
+				err = c.deleteColumns(ctx, strays) // they are of no use to any copy of the data directory
+			}
 			if err != nil {
 				return err
 			}
@@ -143,8 +155,11 @@ func (c *collector) delete(ctx context.Context, names []string) (spared error) {
 			}
 			continue
 		}
-		if err := c.tiers.Delete(ctx, name); err != nil {
-			return err
+		for _, object := range []string{layout.ColumnsOf(name), name} {
+			err := c.tiers.Delete(ctx, object)
+			if err != nil {
+				return err
+			}
 		}
 		c.setCopy(name, unknown)
 		c.Collected.Add(1)

@@ -136,6 +136,10 @@ func (c *collector) compact(ctx context.Context, id uint64) error {
 	if c.setPhase(id, "waiting for replicas to truncate their logs"); !c.caughtUp() {
 		return nil
 	}
+	c.setPhase(id, "writing columnar copies")
+	if c.writeColumns(ctx) {
+		return nil
+	}
 	c.setPhase(id, "deleting unused segments")
 	if err := errors.Join(c.collectLocal(ctx, true), c.collectShared(ctx, true)); err != nil {
 		return err

@@ -78,7 +78,7 @@ func (a *Archiver) checkGate(ctx context.Context, h replica.History) gate {
 }
 
 func (a *Archiver) dispensable(ctx context.Context) bool {
-	names, err := a.unlisted(ctx, layout.Local+"/", nil)
+	names, _, err := a.unlisted(ctx, layout.Local+"/", nil)
 	if len(names) == 0 {
 		return err == nil
 	}

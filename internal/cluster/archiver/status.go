@@ -29,7 +29,7 @@ func (a *Archiver) Storage(ctx context.Context) *granaryv1.GetStorageResponse {
 // NodeStorage describes this node.
 func (a *Archiver) NodeStorage() *granaryv1.NodeStorage {
 	out := &granaryv1.NodeStorage{Node: a.cfg.Node, StoreBytes: a.cfg.Store.Metrics().DiskSpaceUsage(),
-		Problem: a.Problem()}
+		Problem: a.Problem(), PendingColumns: uint64(len(a.pendingColumns()))}
 	if a.cfg.Shared != nil {
 		out.Archive = a.cfg.Shared.String()
 	}
@@ -45,6 +45,7 @@ func (a *Archiver) NodeStorage() *granaryv1.NodeStorage {
 				out.MissingSegments++
 			case layout.IsLocal(s.Name):
 				out.SegmentBytes += uint64(s.Size)
+				out.ColumnBytes += uint64(a.columns[s.Name].size)
 			}
 			seen[s.Name] = true
 		}

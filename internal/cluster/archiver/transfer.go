@@ -161,11 +161,20 @@ type readerStore struct {
 }
 
 // Suspect is called by package segment when it finds corruption.
-func (s readerStore) Suspect(name string) { s.archiver.suspect(name) }
+func (s readerStore) Suspect(name string) {
+	if of, ok := layout.SegmentOf(name); ok {
+		s.archiver.suspectColumns(of)
+	} else {
+		s.archiver.suspect(name)
+	}
+}
 
 func (s readerStore) Get(ctx context.Context, name string, offset, length int64) (io.ReadCloser, error) {
 	a := s.archiver
 	own, err := s.Tiers.Get(ctx, name, offset, length)
+	if _, derived := layout.SegmentOf(name); derived {
+		return own, err
+	}
 	if errors.Is(err, archive.ErrNotFound) {
 		a.suspect(name)
 	}

@@ -357,9 +357,13 @@ type NodeStorage struct {
 	// Why storage maintenance fails, or why the node did not respond. Empty if neither applies.
 	Problem string `protobuf:"bytes,6,opt,name=problem,proto3" json:"problem,omitempty"`
 	// Human-readable phase of the running compaction. Empty if there is none.
-	Compaction    string `protobuf:"bytes,7,opt,name=compaction,proto3" json:"compaction,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Compaction string `protobuf:"bytes,7,opt,name=compaction,proto3" json:"compaction,omitempty"`
+	// Size of the columnar copies in the data directory.
+	ColumnBytes uint64 `protobuf:"varint,8,opt,name=column_bytes,json=columnBytes,proto3" json:"column_bytes,omitempty"`
+	// Number of segments whose columnar copy the node has yet to write.
+	PendingColumns uint64 `protobuf:"varint,9,opt,name=pending_columns,json=pendingColumns,proto3" json:"pending_columns,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *NodeStorage) Reset() {
@@ -439,6 +443,20 @@ func (x *NodeStorage) GetCompaction() string {
 		return x.Compaction
 	}
 	return ""
+}
+
+func (x *NodeStorage) GetColumnBytes() uint64 {
+	if x != nil {
+		return x.ColumnBytes
+	}
+	return 0
+}
+
+func (x *NodeStorage) GetPendingColumns() uint64 {
+	if x != nil {
+		return x.PendingColumns
+	}
+	return 0
 }
 
 // CompactStorageRequest starts or follows a compaction.
@@ -758,7 +776,7 @@ const file_granary_v1_storage_proto_rawDesc = "" +
 	"\n" +
 	"first_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tfirstTime\x127\n" +
 	"\tlast_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\blastTime\x12\x18\n" +
-	"\acorrupt\x18\x06 \x01(\bR\acorrupt\"\xe6\x01\n" +
+	"\acorrupt\x18\x06 \x01(\bR\acorrupt\"\xb2\x02\n" +
 	"\vNodeStorage\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x04R\x04node\x12\x18\n" +
 	"\aarchive\x18\x02 \x01(\tR\aarchive\x12\x1f\n" +
@@ -769,7 +787,9 @@ const file_granary_v1_storage_proto_rawDesc = "" +
 	"\aproblem\x18\x06 \x01(\tR\aproblem\x12\x1e\n" +
 	"\n" +
 	"compaction\x18\a \x01(\tR\n" +
-	"compaction\"'\n" +
+	"compaction\x12!\n" +
+	"\fcolumn_bytes\x18\b \x01(\x04R\vcolumnBytes\x12'\n" +
+	"\x0fpending_columns\x18\t \x01(\x04R\x0ependingColumns\"'\n" +
 	"\x15CompactStorageRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\"\xa8\x01\n" +
 	"\x16CompactStorageResponse\x12\x0e\n" +

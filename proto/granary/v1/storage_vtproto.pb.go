@@ -322,6 +322,16 @@ func (m *NodeStorage) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.PendingColumns != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.PendingColumns))
+		i--
+		dAtA[i] = 0x48
+	}
+	if m.ColumnBytes != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.ColumnBytes))
+		i--
+		dAtA[i] = 0x40
+	}
 	if len(m.Compaction) > 0 {
 		i -= len(m.Compaction)
 		copy(dAtA[i:], m.Compaction)
@@ -770,6 +780,12 @@ func (m *NodeStorage) SizeVT() (n int) {
 	l = len(m.Compaction)
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.ColumnBytes != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.ColumnBytes))
+	}
+	if m.PendingColumns != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.PendingColumns))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -1752,6 +1768,44 @@ func (m *NodeStorage) UnmarshalVT(dAtA []byte) error {
 			}
 			m.Compaction = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 8:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ColumnBytes", wireType)
+			}
+			m.ColumnBytes = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.ColumnBytes |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 9:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field PendingColumns", wireType)
+			}
+			m.PendingColumns = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.PendingColumns |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
