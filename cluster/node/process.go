@@ -224,6 +224,9 @@ func (p *Process) leave() {
 // Addr is the HOST:PORT it listens at.
 func (p *Process) Addr() string { return p.listener.Addr().String() }
 
+// Node returns the node that the process serves.
+func (p *Process) Node() *Node { return p.node }
+
 // Done yields the reason when the process cannot go on. Call Shutdown then.
 func (p *Process) Done() <-chan error { return p.done }
 

@@ -137,6 +137,17 @@ func (s AppStep) LabelJSON() string {
 	return b.String()
 }
 
+// LabelSteps returns the labels that a row sends.
+func (s *AppSchema) LabelSteps(e AppEvent, p LabelProtocol, now time.Time) (steps []AppStep) {
+	for i, name := range s.Labels {
+		due := e.Truth(i) == True || e.Truth(i) == False && !p.PositivesOnly
+		if due && spec.Index(s.declared.Labels, name) >= 0 {
+			steps = append(steps, AppStep{e, name, e.Truth(i) == True, labelTime(e.Time, p.Delay, now)})
+		}
+	}
+	return steps
+}
+
 // Timeline is like [Timeline]. A label precedes the later rows of its own time, because their features count it.
 func (s *AppSchema) Timeline(set *Set[AppEvent], p LabelProtocol, now time.Time) iter.Seq2[AppStep, error] {
 	labels := func(yield func(AppStep, error) bool) {
@@ -148,10 +159,8 @@ func (s *AppSchema) Timeline(set *Set[AppEvent], p LabelProtocol, now time.Time)
 				yield(AppStep{}, err)
 				return
 			}
-			for i, name := range s.Labels {
-				due := e.Truth(i) == True || e.Truth(i) == False && !p.PositivesOnly
-				step := AppStep{e, name, e.Truth(i) == True, labelTime(e.Time, p.Delay, now)}
-				if due && spec.Index(s.declared.Labels, name) >= 0 && !yield(step, nil) {
+			for _, step := range s.LabelSteps(e, p, now) {
+				if !yield(step, nil) {
 					return
 				}
 			}

@@ -199,9 +199,20 @@ func (w *worker) addLabels(e *missedEvent, event *pb.Event, row *scan.Row) error
 	err := routing.UnmarshalVT(row.Value)
 	if id = cmp.Or(id, routing.Id); id != "" {
 		e.opening = &pb.Opening{Key: plan.CaseKey(w.part.App, event.Type, id), Open: &pb.Open{Event: event, Time: stored.Time,
-			Arrived: e.arrived, Owner: string(row.Key), Judgment: routing.Judgment, Labels: expected, Backfill: true}}
+			Arrived: e.arrived, Owner: string(row.Key), Judgment: routing.Judgment, Labels: expected, Backfill: true,
+			RowLabels: w.rowLabels(routing)}}
 	}
 	return err
+}
+
+// rowLabels returns those of a record with their ids in the pending version.
+func (w *worker) rowLabels(routing *pb.Routing) (labels []*pb.RowLabel) {
+	for _, l := range routing.RowLabels {
+		if declared := w.app.Pending.Label(l.Name); declared != nil {
+			labels = append(labels, &pb.RowLabel{Id: declared.Id, Name: l.Name, Time: l.Time})
+		}
+	}
+	return labels
 }
 
 // newTargets returns, for each type of event, the entities in which it feeds a series of a backfill.

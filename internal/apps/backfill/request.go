@@ -7,12 +7,14 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/query/columns"
 	"github.com/granary-dev/granary/internal/query/scan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
 
 // The fields of a Routing that a backfill reads.
-const appliedField, provisionalField, judgmentField, caseIDField = 1, 3, 8, 9
+const appliedField, provisionalField, judgmentField, caseIDField, rowLabelsField = 1, 3, 8, 9, 21
 
 // demand is what a backfill needs of one type of event.
 type demand struct {
@@ -72,7 +74,8 @@ func hasNewLabel(e *plan.Event, since int64) bool {
 func (w *worker) request() scan.Request {
 	r := scan.Request{Source: scan.Events, Name: app.EntityKind, Types: []string{app.EventType, app.RecheckType},
 		Keys: scan.Prefix(w.part.App + "/"), Details: true,
-		ValueFields: []int32{appliedField, provisionalField, judgmentField, caseIDField}}
+		ValueFields: []int32{appliedField, provisionalField, judgmentField, caseIDField, rowLabelsField},
+		Columns:     w.columns()}
 	for _, d := range w.demands() {
 		wanted := scan.AppEvents{App: w.part.App, Type: d.storedType()}
 		// A turn that did not know the type has journaled the arrival, which may precede the event time.
@@ -84,4 +87,18 @@ func (w *worker) request() scan.Request {
 		}
 	}
 	return r
+}
+
+// columns returns what the part uses of each record. A new label copies whole events to their cases.
+func (w *worker) columns() *scanv1.Columns {
+	if w.app.FillsLabels() {
+		return columns.All()
+	}
+	selected := &scanv1.Columns{DecisionFields: columns.AllDecisionFieldsBut("contributions")}
+	for _, d := range w.demands() {
+		paths, ok := d.event.AllPaths()
+		selected.Paths = append(selected.Paths, columns.Paths(paths)...)
+		selected.WholeJson = selected.WholeJson || !ok
+	}
+	return selected
 }

@@ -149,3 +149,16 @@ func Cases(ctx context.Context, g *shardcall.Grains, keys []string) (cases []*pb
 	}
 	return cases, nil
 }
+
+// Resolve returns the event of a case, which may be nil. It reads that of an indexed case from the owner's history, and
+// returns nil if that no longer has it.
+func Resolve(ctx context.Context, g *shardcall.Grains, opened *pb.Open) (*pb.Open, error) {
+	if !app.Indexed(opened) {
+		return opened, nil
+	}
+	r, err := Record(ctx, g, opened.Owner, opened.Seq)
+	if r == nil {
+		return nil, err
+	}
+	return app.ResolveStored(opened, &r.Record)
+}

@@ -17,7 +17,7 @@ import (
 // maxCopyBytes of events end a batch of copies.
 const maxCopyBytes = 1 << 20
 
-// indexedMethod returns the keys of those cases that have only the position of their event.
+// indexedMethod returns the keys of those cases that rely on the position of their event.
 var indexedMethod = shardcall.NewPeek("granary.entity.v1/Indexed",
 	func(p actors.Peeker, req *pb.InspectRequest) (*pb.InspectRequest, error) {
 		res := &pb.InspectRequest{}
@@ -26,7 +26,7 @@ var indexedMethod = shardcall.NewPeek("granary.entity.v1/Indexed",
 			if err != nil {
 				return nil, err
 			}
-			if app.Indexed(state.(*pb.Case).Opened) {
+			if opened := state.(*pb.Case).Opened; app.Indexed(opened) || opened.GetCopyOf() != 0 {
 				res.Keys = append(res.Keys, key)
 			}
 		}

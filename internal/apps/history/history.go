@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"context"
 	"iter"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -15,8 +16,10 @@ import (
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/apps/training"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/query/columns"
 	"github.com/granary-dev/granary/internal/query/scan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
 
 // Request returns the scan of some types of records in the histories of an app's entities.
@@ -73,18 +76,51 @@ func (r *Reader) Events(ctx context.Context) iter.Seq2[training.Event, error] { 
 
 // Read implements [training.Source].
 func (r *Reader) Read(ctx context.Context, ranges ...training.Range) iter.Seq2[training.Event, error] {
+	return part{r, nil}.Read(ctx, ranges...)
+}
+
+// Part returns the source of the events whose owners have some hashes. It needs a [scan.Cluster] as the scanner.
+func (r *Reader) Part(hashes scan.Hashes) training.Source { return part{r, &hashes} }
+
+type part struct {
+	reader *Reader
+	hashes *scan.Hashes
+}
+
+func (p part) Read(ctx context.Context, ranges ...training.Range) iter.Seq2[training.Event, error] {
 	return func(yield func(training.Event, error) bool) {
-		err := r.read(ctx, ranges, yield)
+		err := p.reader.read(ctx, p.hashes, ranges, yield)
 		if err != nil {
 			yield(training.Event{}, err)
 		}
 	}
 }
 
-// routingFields are those that a decoder uses: applied, judgment, id and undecided.
-var routingFields = []int32{1, 8, 9, 12}
+var (
+	// payloadFields are those that a decoder uses of an Event, up to ranked, and of a Recheck, up to undecided.
+	payloadFields = []int32{1, 2, 3, 4, 5, 6}
+	// routingFields are those that it uses of their value: applied, judgment, id, undecided and row_labels.
+	routingFields = []int32{1, 8, 9, 12, 21}
+)
 
-func (r *Reader) read(ctx context.Context, ranges []training.Range, yield func(training.Event, error) bool) error {
+// columnsOf returns what any of some ranges needs.
+func columnsOf(ranges []training.Range) *scanv1.Columns {
+	all := &scanv1.Columns{DecisionFields: columns.AllDecisionFieldsBut("contributions")}
+	if len(ranges) == 0 || slices.ContainsFunc(ranges, func(r training.Range) bool { return r.Needs == nil }) {
+		all.WholeJson, all.AllValues = true, true
+		return all
+	}
+	for _, r := range ranges {
+		all.Paths = append(all.Paths, columns.Paths(r.Needs.Paths)...)
+		all.WholeJson = all.WholeJson || r.Needs.WholeJSON
+		all.Values = append(all.Values, r.Needs.Values...)
+	}
+	return all
+}
+
+func (r *Reader) read(ctx context.Context, hashes *scan.Hashes, ranges []training.Range,
+	yield func(training.Event, error) bool,
+) error {
 	selected, err := r.selection(ctx, ranges)
 	if err == nil {
 		err = r.loadOrder(ctx)
@@ -93,7 +129,9 @@ func (r *Reader) read(ctx context.Context, ranges []training.Range, yield func(t
 		return err
 	}
 	request := Request(r.App.Active.Spec.App, app.EventType, app.RecheckType)
-	request.At, request.AppEvents, request.ValueFields = r.At, selected, routingFields
+	request.At, request.Hashes, request.AppEvents = r.At, hashes, selected
+	request.Project, request.Fields = true, payloadFields
+	request.ValueFields, request.Columns = routingFields, columnsOf(ranges)
 	d := decoder{created: r.App.State.Created, undecided: map[[2]string]training.Event{}}
 	for page, err := range r.Scanner.Pages(ctx, request) {
 		if err != nil {
@@ -185,7 +223,8 @@ func (d *decoder) decode(row *scan.Row) (e training.Event, ok bool, err error) {
 		return e, false, err
 	}
 	e = training.Event{Type: event.Type, JSON: event.Json, Arrived: row.Time, Owner: string(row.Key), Seq: row.Seq,
-		History: event.History, Live: event.Live || event.Ranked != nil, Judgment: routing.Judgment, Ranked: event.Ranked}
+		History: event.History, Live: event.Live || event.Ranked != nil, Judgment: routing.Judgment, Ranked: event.Ranked,
+		RowLabels: routing.RowLabels}
 	if routing.Undecided {
 		d.undecided[[2]string{e.Owner, routing.Id}] = e
 	}

@@ -120,6 +120,9 @@ func (b *Batch) respond(ctx context.Context, await func(context.Context, []int) 
 	if err == nil && b.request.WaitAll {
 		err = await(ctx, b.running)
 	}
+	if err == nil {
+		res.StoredLabels, err = b.storedLabels()
+	}
 	switch {
 	case err != nil, b.routed.Decider == nil:
 	case !b.request.OmitDecisions:

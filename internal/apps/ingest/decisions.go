@@ -22,15 +22,23 @@ const maxDecisionValues = 1_000_000
 
 // storedOf reads the reply to an event, which is a Stored or the turn's Routing. The result shares the reply's memory.
 func storedOf(r actors.Result) (*pb.Stored, error) {
-	var reply anypb.Any
-	err := reply.UnmarshalVTUnsafe(r.Reply)
-	if err == nil && strings.HasSuffix(reply.TypeUrl, "/granary.entity.v1.Routing") {
-		var routing pb.Routing
-		err = routing.UnmarshalVTUnsafe(reply.Value)
-		return app.Reply(&routing), err
+	routing, err := routingOf(r)
+	if routing != nil {
+		return app.Reply(routing), err
 	}
 	stored := &pb.Stored{}
 	return stored, shardcall.DecodeReply(r.Reply, stored)
+}
+
+// routingOf returns nil unless the reply to an event is the turn's Routing.
+func routingOf(r actors.Result) (*pb.Routing, error) {
+	var reply anypb.Any
+	err := reply.UnmarshalVTUnsafe(r.Reply)
+	if err != nil || !strings.HasSuffix(reply.TypeUrl, "/granary.entity.v1.Routing") {
+		return nil, err
+	}
+	routing := &pb.Routing{}
+	return routing, routing.UnmarshalVTUnsafe(reply.Value)
 }
 
 // decisions returns one for each result. That of a retry has no row if its features can no longer be read.

@@ -67,6 +67,9 @@ func (s *Service) Prepare(ctx context.Context, req *appv1.SendEventsRequest) (Re
 		return nil, err
 	}
 	rows, err := b.addRequested(ctx)
+	if err == nil && len(req.FalseLabels) > 0 {
+		err = b.offerRowLabels()
+	}
 	switch {
 	case err != nil:
 		return nil, err

@@ -158,12 +158,12 @@ func (p *prefetch) nextRequest(shard uint64) (_ *pb.PrefetchRequest, results []*
 	return req, results
 }
 
-// attach gives the events their features. The payloads stay as they are, so that a retry is still a duplicate.
+// attach gives the events their features.
 func (p *prefetch) attach() {
 	for i, results := range p.byEvent {
 		e := &p.batch.events[i]
 		e.Message.(*pb.Event).Prefetched = results
-		e.Transient, _ = (&pb.Event{Prefetched: results}).MarshalVT() // it cannot fail
+		setTransient(e)
 	}
 }
 

@@ -100,8 +100,8 @@ func (s *Service) readCases(ctx context.Context, req *appv1.ExplainDecisionReque
 	for _, event := range events {
 		c := &pb.Case{}
 		err := s.Grains.Get(ctx, app.CaseGrain(plan.CaseKey(req.App, event, req.Id)), c)
-		if err == nil && app.Indexed(c.Opened) {
-			c.Opened, err = s.resolve(ctx, c.Opened)
+		if err == nil {
+			c.Opened, err = entities.Resolve(ctx, s.Grains, c.Opened)
 		}
 		if err != nil {
 			return nil, nil, err
@@ -112,15 +112,6 @@ func (s *Service) readCases(ctx context.Context, req *appv1.ExplainDecisionReque
 		}
 	}
 	return cases, opened, nil
-}
-
-// resolve reads the event of an indexed case from its owner's history. It returns nil if that no longer has it.
-func (s *Service) resolve(ctx context.Context, indexed *pb.Open) (*pb.Open, error) {
-	r, err := entities.Record(ctx, s.Grains, indexed.Owner, indexed.Seq)
-	if r == nil {
-		return nil, err
-	}
-	return app.ResolveStored(indexed, &r.Record)
 }
 
 func errNoDecision(a *registry.App, req *appv1.ExplainDecisionRequest, cases map[string]*pb.Case) error {

@@ -93,9 +93,11 @@ func (s *Service) keysReachedBy(ctx context.Context, a *registry.App, events []*
 		}
 	}
 	cases, err := openedCases(ctx, s.Grains, labelled)
-	for _, c := range cases {
-		if !app.Indexed(c.Opened) {
-			stored := a.Read(c.Opened.Event, c.Opened.Arrived)
+	for i := 0; err == nil && i < len(cases); i++ {
+		var opened *pb.Open
+		opened, err = entities.Resolve(ctx, s.Grains, cases[i].Opened)
+		if opened != nil {
+			stored := a.Read(opened.Event, opened.Arrived)
 			all, _ := stored.Keys()
 			keys = append(keys, all...)
 		}

@@ -66,7 +66,7 @@ func (s *Service) RetractEvents(ctx context.Context, req *appv1.RetractEventsReq
 		case slices.Contains(req.Ids[:i], id):
 		case len(found) == 0:
 			res.Unknown = append(res.Unknown, id)
-		case countRetractedNow(found) > 0:
+		case slices.ContainsFunc(found, func(e *ownedEvent) bool { return e.retractedNow }):
 			res.Retracted = append(res.Retracted, id)
 		default:
 			res.AlreadyRetracted = append(res.AlreadyRetracted, id)
@@ -110,13 +110,16 @@ func errRanked() error {
 	return answer.Invalid(registry.InvalidEvent, "event", "a ranked list and its items cannot be retracted")
 }
 
-func countRetractedNow(events []*ownedEvent) (n uint32) {
+// count includes the labels that rows hold, as an import's report does.
+func count(events []*ownedEvent) (all, retractedNow uint32) {
 	for _, e := range events {
+		n := uint32(1 + len(e.routings[0].RowLabels))
+		all += n
 		if e.retractedNow {
-			n++
+			retractedNow += n
 		}
 	}
-	return n
+	return all, retractedNow
 }
 
 // retractor commits the RetractEvent of each of some events.
@@ -258,6 +261,7 @@ func (r *retractor) message(ctx context.Context, e *ownedEvent) (*pb.RetractEven
 	for _, routing := range e.routings {
 		ids = append(ids, routing.Id, routing.PendingId)
 		labels = withLabels(labels, routing.Labels)
+		m.FalseLabels = append(m.FalseLabels, app.LabelIDs(routing.RowLabels)...)
 		if routing.Judgment != nil {
 			m.Decision, m.Time, m.Review = routing.Judgment.Decision, routing.Time, routing.Flag.GetReview()
 		}

@@ -42,7 +42,8 @@ func (s *Service) UndoImport(ctx context.Context, req *appv1.UndoImportRequest) 
 	if progress.Rebuilding {
 		var inexact []uint64
 		inexact, err = s.rebuildKeysOf(ctx, a, events, maxUndoReplayed, progress.Inexact)
-		res.IncompleteKeys, res.Recomputed = uint32(len(inexact)), uint32(len(events))
+		res.IncompleteKeys = uint32(len(inexact))
+		res.Recomputed, _ = count(events)
 		progress.Inexact = append(progress.Inexact, inexact...)
 		progress.Inexact = progress.Inexact[max(0, len(progress.Inexact)-maxInexact):]
 	} else {
@@ -50,8 +51,8 @@ func (s *Service) UndoImport(ctx context.Context, req *appv1.UndoImportRequest) 
 		if err == nil {
 			err = s.freeKeptIDs(ctx, events)
 		}
-		res.Retracted = countRetractedNow(events)
-		res.AlreadyRetracted = uint32(len(events)) - res.Retracted
+		all, retracted := count(events)
+		res.Retracted, res.AlreadyRetracted = retracted, all-retracted
 	}
 	switch {
 	case err != nil:

@@ -29,7 +29,9 @@ func (c *computation) dropOutdated(e *parsed) {
 			ids = append(ids, c.Event.Columns[i].ID)
 		}
 	}
+	for id := range plan.SplitValues(e.Judgment.Values) {
+		e.Corrected = e.Corrected || slices.Contains(ids, id) && slices.Contains(c.needsByType[c.Event].Values, id)
+	}
 	kept := plan.WithoutValues(e.Judgment.Values, ids)
-	e.Corrected = len(kept) < len(e.Judgment.Values)
 	e.Judgment = &pb.Judgment{Decision: e.Judgment.Decision, Values: kept}
 }

@@ -71,6 +71,7 @@ func (c *computation) addToJoin(e *parsed) error {
 	c.joined.add(e.id)
 	c.firstJoined = min(c.firstJoined, e.arrived)
 	c.record = e.appendTo(c.record[:0].Text(e.id).Text(e.Type).Int(eventRecord).Int(e.arrived))
+	c.record = appendRowLabels(c.record, e.RowLabels)
 	if c.marked[e.Type] {
 		c.record = c.record.Bool(e.Judgment.GetDecision().GetStopped()).Text(e.JSON)
 	}
@@ -99,7 +100,9 @@ func (c *computation) join(ctx context.Context) error {
 			labels = append(labels, label)
 		} else if labels != nil {
 			_ = r.NextInt() // the arrival, which puts the first event first
-			err = c.addLabels(c.App.Active.Event(current[1]), nextOrder(&r), r, labels)
+			declared, o := c.App.Active.Event(current[1]), nextOrder(&r)
+			labels = withRowLabels(labels, declared, nextRowLabels(&r), o.arrived)
+			err = c.addLabels(declared, o, r, labels)
 			labels = nil
 		}
 		if err != nil {

@@ -22,14 +22,32 @@ const (
 
 // rangeOf returns the range that stores some events. Shown items are stored with their request.
 func (c *computation) rangeOf(e *plan.Event, from, to int64) Range {
-	return Range{Type: cmp.Or(e.ShownBy, e.Name), From: max(0, from), To: to, Spec: c.App.Active.Spec}
+	return Range{Type: cmp.Or(e.ShownBy, e.Name), From: max(0, from), To: to, Spec: c.App.Active.Spec,
+		Needs: c.needsByType[e]}
+}
+
+// noteNeeds follows the choice of the needed columns.
+func (c *computation) noteNeeds() {
+	c.needsByType = map[*plan.Event]*Needs{}
+	for _, e := range c.App.Active.Events {
+		paths, ok := e.AllPaths()
+		c.needsByType[e] = &Needs{Paths: paths, WholeJSON: !ok}
+	}
+	own := c.needsByType[c.Event]
+	own.WholeJSON = own.WholeJSON || c.WithJSON
+	for i, column := range c.Event.Columns {
+		if c.needed[i] || slices.Contains(c.fields, i) {
+			own.Values = append(own.Values, column.ID)
+		}
+	}
 }
 
 // labelRanges returns those of the labels for the events from an event time and a journal time on.
 func (c *computation) labelRanges(from, arrivedFrom int64) (ranges []Range) {
 	for _, e := range c.App.Active.Events {
 		if slices.ContainsFunc(e.Gives, func(s *plan.LabelSource) bool { return c.needsLabels(s.Event) }) {
-			ranges = append(ranges, c.rangeOf(e, from-labelLead, 0), Range{Type: e.Name, ArrivedFrom: max(0, arrivedFrom)})
+			byArrival := Range{Type: e.Name, ArrivedFrom: max(0, arrivedFrom), Needs: c.needsByType[e]}
+			ranges = append(ranges, c.rangeOf(e, from-labelLead, 0), byArrival)
 		}
 	}
 	return ranges

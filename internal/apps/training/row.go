@@ -20,6 +20,7 @@ func (c *computation) assemble(ctx context.Context, yield func(*Row, error) bool
 		}
 		c.journal.Restore(row.Row, c.Event, row.Judgment.GetValues())
 		c.journal.Derive(row.Row, c.Columns, c.Lists)
+		c.setRowLabels(row)
 		return yield(row, nil)
 	}
 	for record, err := range c.byTime.All() {
@@ -105,6 +106,7 @@ func (c *computation) nextRow(o order, r extsort.Record) (_ *Row, err error) {
 	row.waiting, row.Owner, row.ID = r.NextBool(), r.NextText(), r.NextText()
 	row.Judgment, err = nextJudgment(&r)
 	row.History, row.Live, row.Corrected = r.NextBool(), r.NextBool(), r.NextBool()
+	row.RowLabels = nextRowLabels(&r)
 	for range r.NextInt() {
 		row.Gone = append(row.Gone, r.NextText())
 	}

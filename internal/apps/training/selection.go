@@ -97,12 +97,11 @@ func (s *selection) readRows(ctx context.Context) error {
 		return err
 	}
 	ranges := append(repeated, s.rangeOf(s.Event, s.From, s.To))
-	err = s.read(ctx, s.source.Read(ctx, ranges...), s.take, func(*parsed) error {
-		if s.hasLabels || s.rows < s.maxWaiting {
-			return nil
-		}
-		return s.readLabelsEarly(ctx, s.From)
-	})
+	if s.Workers != nil {
+		err = s.readParts(ctx, ranges)
+	} else {
+		err = s.take(ctx, s.source.Read(ctx, ranges...), s.sort)
+	}
 	if err == nil && repeated == nil && s.rows > 0 {
 		err = s.joinNewRepeats(ctx)
 	}
@@ -165,29 +164,50 @@ func (c *computation) readLabels(ctx context.Context, s Source, from, arrivedFro
 	return latest, err
 }
 
-// take yields a row at once if nothing that is read later can change it, and otherwise adds it to the sorts.
-func (s *selection) take(e *parsed) error {
-	s.noteTime(e)
-	isRow := s.isRow(e.declared, e.order)
-	mayHaveLabel := isRow && !s.hasLabels || s.labelled.mayHave(e.id)
-	if mayHaveLabel {
-		err := s.addToJoin(e)
-		if err != nil {
-			return err
+// take yields each row at once if nothing that is read later can change it. It passes the other events that matter to
+// sort.
+func (s *selection) take(ctx context.Context, events iter.Seq2[Event, error],
+	sort func(context.Context, *parsed) error,
+) error {
+	return s.read(ctx, events, func(e *parsed) error {
+		s.noteTime(e)
+		if !s.isRow(e.declared, e.order) {
+			if s.labelled.mayHave(e.id) {
+				return sort(ctx, e)
+			}
+			return nil
 		}
-	}
-	if !isRow {
+		s.dropOutdated(e)
+		s.noteKeys(e)
+		s.rows++
+		s.last = max(s.last, e.time)
+		row := s.finalRow(e)
+		switch {
+		case row == nil:
+			return sort(ctx, e)
+		case !s.yield(row, nil):
+			return errStop
+		}
 		return nil
+	})
+}
+
+func (s *selection) mayHaveLabel(e *parsed) bool { return !s.hasLabels || s.labelled.mayHave(e.id) }
+
+// sort adds an event to the sorts, and reads the labels once enough rows wait for them.
+func (s *selection) sort(ctx context.Context, e *parsed) (err error) {
+	if s.mayHaveLabel(e) {
+		err = s.addToJoin(e)
 	}
-	s.dropOutdated(e)
-	s.noteKeys(e)
-	s.rows++
-	s.last = max(s.last, e.time)
-	if s.Unordered && !mayHaveLabel && s.now >= s.matureAt(e.time) {
-		return s.stream(e)
+	if err != nil || !s.isRow(e.declared, e.order) {
+		return err
 	}
 	s.journal.Restore(s.scratch, s.Event, e.Judgment.GetValues())
-	return s.addRow(e, s.noteGap(e.order))
+	err = s.addRow(e, s.noteGap(e.order))
+	if err != nil || s.hasLabels || s.rows < s.maxWaiting {
+		return err
+	}
+	return s.readLabelsEarly(ctx, s.From)
 }
 
 func (s *selection) noteKeys(row *parsed) {
@@ -202,18 +222,20 @@ func (s *selection) noteKeys(row *parsed) {
 	}
 }
 
-func (s *selection) stream(e *parsed) error {
+// finalRow returns nil if the row needs the sorts.
+func (s *selection) finalRow(e *parsed) *Row {
+	if !s.Unordered || s.mayHaveLabel(e) || s.now < s.matureAt(e.time) && !s.holdsAllLabels(e) {
+		return nil
+	}
 	row := s.rowOf(e)
 	s.journal.Restore(row.Row, s.Event, e.Judgment.GetValues())
 	lacks := s.noteGap(e.order)
 	if lacks {
-		return s.addRow(e, true)
+		return nil
 	}
 	s.journal.Derive(row.Row, s.Columns, s.Lists)
-	if !s.yield(row, nil) {
-		return errStop
-	}
-	return nil
+	s.setRowLabels(row)
+	return row
 }
 
 // noteGap follows [eval.Journal.Restore], and reports whether the row lacks a feature or one of its [Row.Lives].
@@ -246,7 +268,7 @@ func (s *selection) noteGap(o order) (lacks bool) {
 // readMaturity looks for one event that makes all rows mature, or else for the latest event.
 func (s *selection) readMaturity(ctx context.Context) error {
 	enough := s.matureAt(s.last)
-	if s.To == 0 || s.rows == 0 || s.now >= enough {
+	if s.To == 0 && !s.Partial || s.rows == 0 || s.now >= enough {
 		return nil
 	}
 	err := s.probe(ctx, enough, enough)

@@ -16,6 +16,16 @@ type Range struct {
 	From, To, ArrivedFrom int64
 	// Spec defines the event time, and may be a draft. Nil means the active version.
 	Spec *appv1.Spec
+	// Needs is nil if the reader uses all of each event.
+	Needs *Needs
+}
+
+// Needs names what a reader uses of each event's JSON and journaled values. A source may leave out the rest.
+type Needs struct {
+	Paths     [][]string
+	WholeJSON bool
+	// Values are the ids of columns.
+	Values []uint32
 }
 
 // Source has the stored events of an app.

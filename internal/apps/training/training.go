@@ -40,11 +40,13 @@ type Event struct {
 	Live bool
 	// Judgment is the event's decision, if it had one. Its values replace the computed ones of the same definition.
 	Judgment *pb.Judgment
-	// Corrected says that a row has lost some of those values to [Corrections].
+	// Corrected says that a row has lost some of the values that it needs to [Corrections].
 	Corrected bool
 	// Ranked is the event's list, if it got one. Its items become events with a Position, from 1. A [Row] lacks it.
 	Ranked   *pb.Ranked
 	Position int
+	// RowLabels are the false labels that its own record holds.
+	RowLabels []*pb.RowLabel
 }
 
 // IsLive reports whether an event at an event time saw what had arrived before it. The rows of an import arrive in no
@@ -96,6 +98,9 @@ type Query struct {
 	ByArrival bool
 	// Unordered lets [Query.RowsOf] yield a journaled row as soon as it is read.
 	Unordered bool
+	// Workers, if set, reads the rows for [Query.RowsOf]. Partial says that it leaves out some owners.
+	Workers Workers
+	Partial bool
 	// Lists are for the derived values that no decision has journaled. They may be nil.
 	Lists *plan.Lists
 
@@ -191,6 +196,8 @@ type computation struct {
 	// needed has the selected columns and their inputs.
 	needed  []bool
 	journal eval.Journal
+	// needsByType has what the computation reads of each type of event.
+	needsByType map[*plan.Event]*Needs
 	// parts has the entities whose features are in byTime. Those of this computation start at firstPart.
 	parts     []*entity
 	firstPart int64
@@ -246,6 +253,7 @@ func newComputation(ctx context.Context, q Query) *computation {
 		}
 	}
 	c.needed, c.parts = needed, c.entities
+	c.noteNeeds()
 	return c
 }
 
@@ -361,7 +369,7 @@ func (c *computation) addRow(e *parsed, waiting bool) error {
 	}
 	c.record = c.rowRecord(e.order).Int(eventPart).Bool(waiting).Text(e.Owner).Text(e.id)
 	c.record = appendJudgment(c.record, e.Judgment).Bool(e.History).Bool(e.Live).Bool(e.Corrected)
-	c.record = c.record.Int(int64(len(e.gone)))
+	c.record = appendRowLabels(c.record, e.RowLabels).Int(int64(len(e.gone)))
 	for _, key := range e.gone {
 		c.record = c.record.Text(key)
 	}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"github.com/granary-dev/granary/internal/apps/appstream"
 	"github.com/granary-dev/granary/internal/dataset"
 	appplan "github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -47,11 +49,12 @@ func AppEvents(s *dataset.Set[dataset.AppEvent], app *appv1.App, schema *dataset
 ) Input {
 	event := schema.Event()
 	onlyLabels := len(event.Gives) > 0 && len(event.Targets) == 0
-	in := newInput(&s.Summary, schema.Timeline(s, p, time.Now()), func(e dataset.AppStep) item {
+	now := time.Now()
+	in := newInput(&s.Summary, schema.Timeline(s, p, now), func(e dataset.AppStep) item {
 		if e.Label != "" {
-			json := e.LabelJSON()
-			return item{line: e.Line, time: e.Time, at: e.At, identity: hash(record().Text("").Text(e.Label).Text(e.CaseID)),
-				content: hash(record().Bool(e.Value)), revisable: true, json: json, size: len(json), label: e.Label,
+			json, logged := e.LabelJSON(), loggedLabel(e)
+			return item{line: e.Line, time: e.Time, at: e.At, identity: logged.identity, content: logged.content,
+				revisable: true, json: json, size: len(json), label: e.Label,
 				gives: []labelValue{newLabelValue(e.Label, e.CaseID, e.Value)}}
 		}
 		identity := record().Text(e.ID).Text(e.Owner)
@@ -61,7 +64,7 @@ func AppEvents(s *dataset.Set[dataset.AppEvent], app *appv1.App, schema *dataset
 		content := record().Int(e.Content).Int(e.Occurrence)
 		return item{line: e.Line, time: e.Time, at: e.At, identity: hash(identity), content: hash(content), json: e.JSON,
 			hasID: e.ID != "", size: len(e.JSON), revisable: onlyLabels && e.ID == "", gives: labelsOf(event, e.JSON),
-			declared: hashDeclared(event, e.JSON)}
+			declared: hashDeclared(event, e.JSON), falseLabels: falseLabels(schema.LabelSteps(e.AppEvent, p, now))}
 	})
 	newest := cmp.Or(app.Pending, app.Active).Spec
 	in.app, in.event = &appTarget{app, newest, featuresOf(newest)}, event
@@ -135,8 +138,11 @@ func (s *appStream) ahead() int {
 func (s *appStream) message(r *appRequest) *appv1.SendEventsRequest {
 	m := &appv1.SendEventsRequest{App: s.app, Event: r.event, WaitAll: true, History: s.History, OmitDecisions: true,
 		FromFile: true, ImportId: r.batch.importID}
-	for _, i := range r.items {
+	for n, i := range r.items {
 		it, id := &r.batch.items[i], ""
+		for _, l := range it.falseLabels {
+			m.FalseLabels = append(m.FalseLabels, &appv1.FalseLabel{Index: uint32(n), Name: l.name, Time: timestamppb.New(l.at)})
+		}
 		if !it.hasID {
 			id = fmt.Sprintf("import:%x:%s", hash(record().Text(it.part.Source)), r.batch.ids[i])
 		}
@@ -153,6 +159,10 @@ func (s *appStream) start(_ context.Context, b *batch) {
 func (s *appStream) wait(ctx context.Context, b *batch) ([]outcome, error) {
 	outcomes := make([]outcome, len(b.items))
 	for len(s.open) > 0 && s.open[0].batch == b {
+		if s.sent == 0 && !s.open[0].dropStoredLabels(outcomes) {
+			s.open = s.open[1:]
+			continue
+		}
 		s.send()
 		result, err := s.stream.Receive(ctx)
 		if err != nil {
@@ -162,6 +172,7 @@ func (s *appStream) wait(ctx context.Context, b *batch) ([]outcome, error) {
 		if result.GetAccepted() > 0 && !result.GetUndoable() {
 			b.items[items[0]].part.untagged = true
 		}
+		s.open[0].noteStoredLabels(result.GetStoredLabels())
 		for _, i := range result.GetDuplicates() {
 			outcomes[items[i]].duplicate = true
 		}

@@ -188,6 +188,7 @@ func execute(ctx context.Context, s *sender) error {
 		}
 		it.urgent = trues.add(it.gives)
 		switch p := it.part; {
+		case p.hasStored(it.line, it.label): // it has counted with its row
 		case it.action == skip:
 			p.report.AlreadyImported++
 		case p.refusedLines.Bit(it.line) == 1: // the label of a refused charge

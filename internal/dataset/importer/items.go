@@ -48,6 +48,8 @@ type item struct {
 	size  int
 	// label is set if the event is a label of its row.
 	label string
+	// falseLabels are those that a row offers to its own record.
+	falseLabels []rowLabel
 	// gives has the labels that the event of an app gives. urgent says that they may change a feature.
 	gives  []labelValue
 	urgent bool

@@ -28,6 +28,8 @@ type part struct {
 	untagged bool
 	// refusedLines is a bit set.
 	refusedLines big.Int
+	// storedLabels has, for each line, a bit for each label that its row holds.
+	storedLabels []uint8
 }
 
 func newPart(f File, o Options) *part {
@@ -68,6 +70,9 @@ func (p *part) steps(ctx context.Context) iter.Seq2[step, error] {
 			data, planErr, planned := next()
 			s := step{it, p.plan.fallback}
 			s.part = p
+			if !p.offersLabels() {
+				s.falseLabels = nil
+			}
 			err = errors.Join(err, planErr, ctx.Err())
 			if r := extsort.Record(data); planned && err == nil {
 				index := int(r.NextInt())

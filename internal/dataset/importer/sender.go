@@ -29,6 +29,8 @@ type batch struct {
 // outcome is what became of an event.
 type outcome struct {
 	duplicate bool
+	// inRow marks a label that was not sent, because its row holds it.
+	inRow bool
 	// incomplete is set if its decision had incomplete values.
 	incomplete bool
 	// problem is why the row is refused. With delivered, it must still not be sent again.
@@ -99,6 +101,9 @@ func (s *sender) finish(ctx context.Context, leave int) error {
 
 func (s *sender) finishBatch(ctx context.Context, b *batch) error {
 	outcomes, err := s.transport.wait(ctx, b)
+	if err == nil {
+		err = s.logStoredLabels(ctx, b, outcomes)
+	}
 	if err != nil {
 		return err
 	}
@@ -128,6 +133,7 @@ func (p *part) count(b *batch, outcomes []outcome) (_ *importlogv1.Finished, err
 		switch {
 		case it.part != p:
 			continue
+		case o.inRow:
 		case o.problem != "":
 			err = cmp.Or(err, p.refuse(it.line, o.problem))
 			for ; !o.delivered && index < next; index++ {

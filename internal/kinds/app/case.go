@@ -20,7 +20,7 @@ var cases = grains.Kind[*pb.Case]{
 	OneEvent: true, RarelyUsed: true,
 	Streams:  []string{LabelStream},
 	Requires: []*grains.Definition{review.Kind.MustDefine()},
-	Handlers: timelineHandlers(),
+	Handlers: borrowingHandlers(),
 	Earlier: []grains.Logic[*pb.Case]{
 		{Version: 1, Handlers: caseHandlers(open)},
 		{Version: 2, Handlers: append(caseHandlers(openOrKeep), grains.On(retractCase), grains.On(retractLabel))},
@@ -96,10 +96,10 @@ func open(t *grains.Turn, s *pb.Case, e *pb.Open, p *pb.Preselection) error {
 	if e.Flag != nil {
 		openReview(t, s, e)
 	}
-	labels := e.Labels
+	labels, rowLabels := e.Labels, e.RowLabels
 	switch {
 	case s.Opened == nil:
-		s.Opened, e.Labels = e, nil
+		s.Opened, e.Labels, e.RowLabels = e, nil, nil
 	case s.Opened.Owner != e.Owner || s.Opened.Arrived != e.Arrived:
 		if !e.Backfill && (wasDecided(e) || !wasDecided(s.Opened)) {
 			s.Repeats++
@@ -130,6 +130,7 @@ func open(t *grains.Turn, s *pb.Case, e *pb.Open, p *pb.Preselection) error {
 			evidence := evidenceOf(exampleKey(t.Key(), v.Item), subjectOf(s, v))
 			offer(t, v, evidence.Unlabelled(l.Probability, p.Weights[i]))
 		}
+		takeRowLabel(s, v, rowLabels, !e.Backfill)
 		if v.Latest == nil {
 			continue
 		}
@@ -170,7 +171,7 @@ func label(t *grains.Turn, s *pb.Case, e *pb.Label) error {
 
 // applyLabel passes a new value on. The owner routes its mark to the entities, as it does with any event.
 func applyLabel(t *grains.Turn, s *pb.Case, v *pb.Verdict) {
-	if !v.Open || v.Latest == nil || v.Applied != nil && *v.Applied == v.Latest.Value {
+	if !v.Open || v.Latest == nil || v.Applied != nil && *v.Applied == v.Latest.Value && len(v.Waiting) == 0 {
 		return
 	} else if Indexed(s.Opened) || len(v.Waiting) > 0 {
 		awaitEvent(t, s, v)
@@ -192,10 +193,12 @@ func applyLabel(t *grains.Turn, s *pb.Case, v *pb.Verdict) {
 }
 
 func wasDecided(e *pb.Open) bool {
-	return e.Judgment != nil || Indexed(e) || e.Event.GetRanked() != nil
+	return e.Judgment != nil || Indexed(e) && !e.Unjudged || e.Event.GetRanked() != nil
 }
 
-func wasStopped(s *pb.Case) bool { return s.Opened.Judgment.GetDecision().GetStopped() }
+func wasStopped(s *pb.Case) bool {
+	return s.Opened.Stopped || s.Opened.Judgment.GetDecision().GetStopped()
+}
 
 // sendMark takes [plan.Fact.Stopped].
 func sendMark(t *grains.Turn, s *pb.Case, v *pb.Verdict, stopped bool) {

@@ -17,9 +17,6 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// maxIndexedBytes of values still fit in the value of a Fetch, together with the largest event.
-const maxIndexedBytes = 64 << 10
-
 func entityRef(key string) grains.Ref { return grains.Ref{Kind: EntityKind, Key: key} }
 func modelRef(key string) grains.Ref  { return grains.Ref{Kind: ModelKind, Key: key} }
 
@@ -51,7 +48,7 @@ func decisionLookups(key string, message proto.Message, app *pb.App, calling boo
 	for _, m := range event.Decider.Models {
 		lookups = append(lookups, grains.Lookup{Grain: modelRef(m.Key), MaxAge: MaxAge, IgnoreEventTime: m.Label == ""})
 	}
-	if calling && rarelyLabelled(event) {
+	if calling && canPreselect(event) {
 		for _, l := range event.Labels {
 			lookups = append(lookups, samplerLookup(key, l.Id))
 		}
@@ -80,15 +77,6 @@ func decisionLookups(key string, message proto.Message, app *pb.App, calling boo
 		lookups = append(lookups, l)
 	}
 	return lookups
-}
-
-// lookupsOf bounds the lookups of a decision.
-func lookupsOf(e *plan.Event) int { return 1 + len(e.Decider.Models) + len(e.Labels) + len(e.Targets) }
-
-// rarelyLabelled reports whether most events of a type are never labelled, so that their cases need no copy of them.
-func rarelyLabelled(e *plan.Event) bool {
-	expectsAll := func(l *plan.Label) bool { return !l.OtherwiseFalse }
-	return !slices.ContainsFunc(e.Labels, expectsAll) && lookupsOf(e) <= grains.MaxLookups
 }
 
 // generateID returns an id for an event that has none. The time tells the record from one of a deleted grain.
@@ -135,25 +123,6 @@ func (r *router) routeCase() {
 	routing.Id = cmp.Or(id, routing.Id)
 	if routing.Id == "" {
 		routing.Expected = nil
-	}
-}
-
-// index gives the case of a decision only the position of its record, if nothing is likely to need more: no review, no
-// trainer, no imported label, and no later turn of the owner.
-func (r *router) index(id string) {
-	event, routing := r.stored.Event, r.routing
-	labelledAtOnce := r.event.Event.History && len(event.Labels) > 0
-	if r.version < closedLoop || !r.first || progressOf(routing) != settled || r.plan.Pending != nil ||
-		!rarelyLabelled(event) || labelledAtOnce {
-		return
-	}
-	routing.Preselected = len(routing.Expected) > 0
-	routing.Indexed = routing.Flag == nil && len(routing.Judgment.Values) <= maxIndexedBytes
-	for _, l := range routing.Expected {
-		evidence := Evidence{Key: plan.CaseKey(appRef(r.Key()).Key, event.Name, id), Time: r.stored.Time,
-			Decision: routing.Judgment.Decision}
-		l.Weight = evidence.Preselect(samplerOf(r.Reader, l.Label), l.Probability)
-		routing.Indexed = routing.Indexed && l.Weight == 0
 	}
 }
 
@@ -263,18 +232,15 @@ func (v ownerVersion) publish(t *grains.Turn, e *pb.Recheck, routing *pb.Routing
 func (v ownerVersion) deliverCase(t *grains.Turn, e *pb.Recheck, routing *pb.Routing) {
 	caseOf := func(id string) string { return CaseGrain(plan.CaseKey(appRef(t.Key()).Key, e.Event.Type, id)) }
 	if routing.Judgment != nil {
-		t.Send(tallyOf(t.Grain()), countOf(e.Event.Type, routing.Time, routing.Judgment.Decision))
+		count := countOf(e.Event.Type, routing.Time, routing.Judgment.Decision)
+		count.FalseLabels = LabelIDs(routing.RowLabels)
+		t.Send(tallyOf(t.Grain()), count)
 	}
 	if routing.Ranked {
 		v.countList(t, e.Event)
 	}
-	switch {
-	case routing.Indexed:
-		t.Send(caseOf(routing.Id), &pb.Open{Seq: t.Seq(), Arrived: e.Arrived, Labels: routing.Expected,
-			Preselected: routing.Preselected})
-	case routing.Judgment != nil || routing.Ranked || len(routing.Expected) > 0:
-		t.Send(caseOf(routing.Id), &pb.Open{Event: e.Event, Time: routing.Time, Arrived: e.Arrived, Owner: t.Key(),
-			Judgment: routing.Judgment, Labels: routing.Expected, Flag: routing.Flag, Preselected: routing.Preselected})
+	if opensCase(routing) {
+		t.Send(caseOf(routing.Id), openOf(t, e, routing))
 	}
 	if routing.PendingId != "" {
 		t.Send(caseOf(routing.PendingId), &pb.Open{Event: e.Event, Time: routing.Time, Arrived: e.Arrived,

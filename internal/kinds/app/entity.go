@@ -45,6 +45,8 @@ const (
 	correctable ownerVersion = 3
 	// reorderable takes samples of the kind [aggregate.Earliest].
 	reorderable ownerVersion = 4
+	// locating gives every case the position of its event, and keeps the false labels of an imported row in its record.
+	locating = reorderable
 )
 
 func (v ownerVersion) handlers() grains.Handlers[*pb.Entity] {
@@ -159,7 +161,7 @@ func Reply(routing *pb.Routing) *pb.Stored {
 }
 
 func (v ownerVersion) event(t *grains.Turn, s *pb.Entity, e *pb.Event, routing *pb.Routing) error {
-	e.Prefetched = nil // a replay lacks them, and the effects copy the event
+	e.Prefetched, e.RowLabels = nil, nil // a replay lacks them, and the effects copy the event
 	switch progress := progressOf(routing); {
 	case progress == orphaned:
 		dropOrphan(t, s, e.Mark)

@@ -11,8 +11,8 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// Most cases never get a label, so they are only an index: from an id to the owner's record. The first label makes the
-// case fetch that record, which may be in the archive.
+// Most cases never get a label, so they are only an index: from an id to the owner's record. A label makes the case
+// fetch that record, which may be in the archive.
 const (
 	// fetchTimeout is short, because later sends wait for a Fetch. A slower read is cached for the next attempt.
 	fetchTimeout = 20 * time.Millisecond
@@ -50,6 +50,11 @@ func awaitEvent(t *grains.Turn, s *pb.Case, v *pb.Verdict) {
 	if n := len(v.Waiting); n == 0 || v.Waiting[n-1].Value != v.Latest.Value {
 		v.Waiting = append(v.Waiting[max(0, n-maxWaiting+1):], v.Latest)
 	}
+	requestEvent(t, s)
+}
+
+// requestEvent causes a later turn in which the case has its event.
+func requestEvent(t *grains.Turn, s *pb.Case) {
 	if s.FetchReminder == 0 && Indexed(s.Opened) {
 		sendFetch(t, s, 0)
 	} else if s.FetchReminder == 0 {
@@ -116,7 +121,7 @@ func keepCopy(t *grains.Turn, s *pb.Case, e *pb.Fetched) error {
 	return nil
 }
 
-// IndexedCase returns the key of the case that got only the position of an owner's record, and the event that it lacks.
+// IndexedCase returns the key of the case that relies on the position of an owner's record, and that record's event.
 // The key is empty if there is no such case.
 func IndexedCase(r *entry.Record) (key string, _ *pb.Open, _ error) {
 	if r.Type != entry.Input || r.Event != EventType {
@@ -124,7 +129,7 @@ func IndexedCase(r *entry.Record) (key string, _ *pb.Open, _ error) {
 	}
 	routing := &pb.Routing{}
 	err := routing.UnmarshalVTUnsafe(r.Value())
-	if err != nil || !routing.Indexed {
+	if err != nil || !routing.Indexed && !routing.Located {
 		return "", nil, err
 	}
 	open, err := ResolveStored(&pb.Open{Owner: string(r.Key), Arrived: r.Time}, r)

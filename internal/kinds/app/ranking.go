@@ -41,7 +41,7 @@ func (r *router) routeRanking(id string) {
 		return
 	}
 	key := plan.CaseKey(appRef(r.Key()).Key, event.Type, id)
-	routing.Preselected, routing.Indexed = true, event.Ranked.SizeVT() <= maxIndexedBytes
+	routing.Preselected, routing.Indexed = true, r.isWhole()
 	for _, l := range routing.Expected {
 		if l.Item != 0 {
 			evidence := Evidence{Key: exampleKey(key, l.Item), Time: r.stored.Time}

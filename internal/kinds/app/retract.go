@@ -93,7 +93,7 @@ func retractEvent(t *grains.Turn, s *pb.Entity, e *pb.RetractEvent, check *pb.Ve
 	}
 	if e.Decision != nil {
 		count := countOf(e.Type, e.Time, e.Decision)
-		count.Retracted = true
+		count.Retracted, count.FalseLabels = true, e.FalseLabels
 		t.Send(tallyOf(t.Grain()), count)
 	}
 	if e.KeepsId {

@@ -96,7 +96,11 @@ func retractCase(t *grains.Turn, s *pb.Case, e *pb.RetractCase) error {
 	if isEvent(s.Successor, sender.Key, e.Arrived) {
 		dropSuccessor(t, s)
 	}
-	if !isEvent(s.Opened, sender.Key, e.Arrived) || s.Retracted != 0 {
+	return retractOpened(t, s, sender.Key, e.Arrived)
+}
+
+func retractOpened(t *grains.Turn, s *pb.Case, owner string, arrived int64) error {
+	if !isEvent(s.Opened, owner, arrived) || s.Retracted != 0 {
 		dropUnused(t, s)
 		return nil
 	}
@@ -109,6 +113,7 @@ func retractCase(t *grains.Turn, s *pb.Case, e *pb.RetractCase) error {
 			countMismatch(t, v.Label, -1)
 		}
 		v.Open, v.Sampled = false, false
+		dropRowLabel(s, v)
 	}
 	cancelFetch(t, s)
 	s.Retracted, s.Flag = t.Now().UnixMicro(), nil
@@ -193,14 +198,18 @@ func replaceReceived(t *grains.Turn, s *pb.Case, v *pb.Verdict, remaining []*pb.
 			applyLabel(t, s, v)
 		}
 	}
-	v.Received, v.Latest = remaining, nil
-	for _, l := range remaining {
+	setReceived(v, remaining)
+	if !v.Open && v.Latest == nil && s.Retracted == 0 {
+		countMismatch(t, v.Label, -1)
+	}
+}
+
+func setReceived(v *pb.Verdict, labels []*pb.Label) {
+	v.Received, v.Latest = labels, nil
+	for _, l := range labels {
 		if plan.Replaces(l, v.Latest) {
 			v.Latest = l
 		}
-	}
-	if !v.Open && v.Latest == nil && s.Retracted == 0 {
-		countMismatch(t, v.Label, -1)
 	}
 }
 

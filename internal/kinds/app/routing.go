@@ -133,6 +133,7 @@ func (r *router) route() (_ *pb.Routing, err error) {
 	if progress != undecided {
 		r.routeCase()
 		r.routePendingCase()
+		r.locate()
 	}
 	return r.routing, r.routeSamples()
 }

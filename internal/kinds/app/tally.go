@@ -6,6 +6,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/tally"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -70,23 +71,20 @@ func countOf(event string, at int64, d *appv1.Decision) *pb.Count {
 
 // countLabel precedes the turn's change of the applied value to the next one, which may be nil.
 func countLabel(t *grains.Turn, opened *pb.Open, v *pb.Verdict, next *pb.Label) {
-	if opened.Judgment == nil && opened.Event.Ranked == nil {
+	if opened.Judgment == nil && opened.Event.GetRanked() == nil {
 		return
 	}
 	change := &pb.LabelCount{Label: v.Label}
-	add := func(value bool, n int64) {
-		if value {
+	add := func(value *bool, n int64) {
+		switch {
+		case value != nil && *value:
 			change.Positives += n
-		} else {
+		case value != nil, v.CountedFalse:
 			change.Negatives += n
 		}
 	}
-	if next != nil {
-		add(next.Value, 1)
-	}
-	if v.Applied != nil {
-		add(*v.Applied, -1)
-	}
+	add(eval.ValueOf(next), 1)
+	add(v.Applied, -1)
 	if opened.Event.Ranked != nil {
 		change.Amount = takeAmountChange(v)
 		countListLabel(t, opened.Event, change)

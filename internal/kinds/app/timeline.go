@@ -11,33 +11,8 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// timelineHandlers are those of version 3 of the case kind. A value that arrives after a later one changes no current
-// feature, but reads of the time between the two must see it. So each turn ends by revising the marks.
-func timelineHandlers() grains.Handlers[*pb.Case] {
-	return grains.Handlers[*pb.Case]{
-		grains.OnRead(openLookups, preselect, revisingWith(openOrKeep)), grains.On(revising(label)),
-		grains.On(closeCase), grains.On(restoreCase), grains.OnRead(fetchLookups, readFetched, revisingWith(fetched)),
-		grains.On(revising(fetchDue)), grains.On(revising(keepCopy)),
-		grains.On(revising(retractCase)), grains.On(revising(retractLabel)),
-	}
-}
-
-func revising[E proto.Message](handle func(*grains.Turn, *pb.Case, E) error) func(*grains.Turn, *pb.Case, E) error {
-	return func(t *grains.Turn, s *pb.Case, e E) error {
-		err := handle(t, s, e)
-		if err == nil {
-			reviseMarks(t, s)
-		}
-		return err
-	}
-}
-
-func revisingWith[E, V proto.Message](handle func(*grains.Turn, *pb.Case, E, V) error,
-) func(*grains.Turn, *pb.Case, E, V) error {
-	return func(t *grains.Turn, s *pb.Case, e E, value V) error {
-		return revising(func(t *grains.Turn, s *pb.Case, e E) error { return handle(t, s, e, value) })(t, s, e)
-	}
-}
+// A value that arrives after a later one changes no current feature, but reads of the time between the two must see it.
+// So each turn of a case ends by revising the marks.
 
 // reviseMarks skips a label whose earliest values were dropped. It bounds its sends, for a list with many labels.
 func reviseMarks(t *grains.Turn, s *pb.Case) {

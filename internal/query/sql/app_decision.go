@@ -193,8 +193,8 @@ func (a App) decisionTable(e *appplan.Event) *Table {
 		source: func(ctx context.Context, r *read) iter.Seq2[batch, error] {
 			r.Fields = append(r.Fields, numbersOf(recheckedField, eventHistoryField)...)
 			r.ValueFields = append(r.ValueFields, numbersOf(routedAtField, judgmentField)...)
-			r.DecisionFields = decisionFields(r, e, parts)
-			return a.computedBy(ctx, r, decisionValues(r, e, parts))
+			selectDecisions(r, e, parts)
+			return a.computedBy(ctx, r, scanned, decisionValues(r, e, parts))
 		},
 	}
 }
@@ -208,18 +208,25 @@ func usesFeatures(r *read, e *appplan.Event, first int) bool {
 	return r.usesAny(0, flagSlots) || r.usesAny(first+len(e.Fields), first+len(e.Columns))
 }
 
-// decisionFields returns [scan.Request.DecisionFields].
-func decisionFields(r *read, e *appplan.Event, parts []decisionPart) []int32 {
-	if usesFeatures(r, e, flagSlots+len(parts)) {
-		return nil
-	}
-	fields := slices.Clone(stopFields)
+// selectDecisions narrows a read to the fields and values of decisions that the statement uses.
+func selectDecisions(r *read, e *appplan.Event, parts []decisionPart) {
+	fields, first := slices.Clone(stopFields), flagSlots+len(parts)
 	for i, p := range parts {
 		if r.uses(flagSlots + i) {
 			fields = append(fields, p.field)
 		}
 	}
-	return numbersOf(fields...)
+	r.Columns.DecisionFields = numbersOf(fields...)
+	if !usesFeatures(r, e, first) {
+		r.DecisionFields = r.Columns.DecisionFields
+		return
+	}
+	r.Columns.AllValues = r.usesAny(0, flagSlots)
+	for i, c := range e.Columns {
+		if r.uses(first+i) && !e.IsRead(i) {
+			r.Columns.Values = append(r.Columns.Values, c.ID)
+		}
+	}
 }
 
 // decisionValues computes only what the statement uses. A journaled value is what the decision saw, so reading an
@@ -247,14 +254,21 @@ func decisionValues(r *read, e *appplan.Event, parts []decisionPart) func(*scan.
 				values[flagSlots+i] = p.of(judgment.Decision)
 			}
 		}
+		var fields appplan.Row
 		if parse {
-			copy(values[first:], e.Read(string(eventJSONField.bytesIn(eventOf(row)))))
+			fields = e.Read(string(eventJSONField.bytesIn(eventOf(row))))
+			copy(values[first:], fields)
 		}
 		if features {
 			precisions := make([]aggregate.Precision, len(e.Columns))
 			e.SetJournaled(values[first:], precisions, judgment.Values)
 			for i, precision := range precisions {
 				flagger.flag(values, first+i, precision)
+			}
+			for i := range fields {
+				if e.IsRead(i) { // a field has one value, whatever else the statement reads
+					values[first+i] = fields[i]
+				}
 			}
 		}
 		if !stops {

@@ -73,15 +73,15 @@ func (a App) eventTable(e *appplan.Event) *Table {
 				a.owns(row)
 		},
 		source: func(ctx context.Context, r *read) iter.Seq2[batch, error] {
-			return a.computedBy(ctx, r, func(row *scan.Row) ([]any, error) {
+			return a.computedBy(ctx, r, a.withRowLabels(e), func(row *scan.Row) ([]any, error) {
 				return e.Read(string(eventJSONField.bytesIn(row.Data))), nil
 			})
 		},
 	}
 }
 
-// remaining is [scanned] without the records of retracted events. A view keeps them, so that it repeats its results.
-func (a App) remaining(ctx context.Context, r *read) iter.Seq2[batch, error] {
+// remaining is a source without the records of retracted events. A view keeps them, so that it repeats its results.
+func (a App) remaining(ctx context.Context, r *read, records source) iter.Seq2[batch, error] {
 	run := r.s.run
 	if _, ok := run.Overlays[r.table]; ok {
 		return scanned(ctx, r)
@@ -92,7 +92,7 @@ func (a App) remaining(ctx context.Context, r *read) iter.Seq2[batch, error] {
 		run.histories[a.name()] = reader
 	}
 	return func(yield func(batch, error) bool) {
-		for b, err := range scanned(ctx, r) {
+		for b, err := range records(ctx, r) {
 			if err == nil {
 				b.rows, err = reader.WithoutRetracted(ctx, b.rows)
 				pace.Resume(ctx)
@@ -105,10 +105,11 @@ func (a App) remaining(ctx context.Context, r *read) iter.Seq2[batch, error] {
 }
 
 // computedBy is [App.remaining] for a table that computes values from each record, if the statement uses any.
-func (a App) computedBy(ctx context.Context, r *read, compute func(*scan.Row) ([]any, error)) iter.Seq2[batch, error] {
+func (a App) computedBy(ctx context.Context, r *read, records source, compute func(*scan.Row) ([]any, error),
+) iter.Seq2[batch, error] {
 	used := slices.ContainsFunc(r.columns, func(i int) bool { return r.table.columns[i].get == nil })
 	return func(yield func(batch, error) bool) {
-		for b, err := range a.remaining(ctx, r) {
+		for b, err := range a.remaining(ctx, r, records) {
 			b.values = make([][]any, len(b.rows))
 			for i := 0; used && err == nil && i < len(b.rows); i++ {
 				b.values[i], err = compute(&b.rows[i])

@@ -45,6 +45,8 @@ func (s storedEvents) markFields(columns []column) {
 		case c.declared != typeText && c.declared != typeInteger:
 		case f.Name == s.event.Id, owner != nil && slices.Contains(owner.KeyFields, i):
 			c.dimension = byField
+		default:
+			c.dimension = byValue
 		}
 	}
 }
@@ -65,7 +67,7 @@ type location struct {
 
 func (s storedEvents) narrow(r *read) {
 	r.Fields = append(r.Fields, numbersOf(eventTypeField, eventMarkField)...)
-	r.ValueFields = numbersOf(appliedField)
+	r.ValueFields, r.Columns = numbersOf(appliedField), s.columns(r)
 	if _, ok := r.s.run.Overlays[r.table]; ok { // its rows may no longer be in the cluster
 		return
 	}

@@ -60,9 +60,9 @@ func (a App) shownTable(e *appplan.Event) *Table {
 	t.Description = fmt.Sprintf("Items that the app %s has returned for each %s", a.name(), e.ShownBy)
 	t.columns = resolveNames(slices.Concat(eventColumns, fields))
 	t.source = func(ctx context.Context, r *read) iter.Seq2[batch, error] {
-		r.Project = false
+		r.Project, r.Columns.WholeJson = false, true
 		return func(yield func(batch, error) bool) {
-			for requests, err := range a.remaining(ctx, r) {
+			for requests, err := range a.remaining(ctx, r, scanned) {
 				if err != nil {
 					yield(batch{}, err)
 					return

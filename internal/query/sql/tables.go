@@ -56,6 +56,8 @@ const (
 	byOwner
 	byCase
 	byField
+	// Columnar copies filter by the value of any other field.
+	byValue
 )
 
 func (d dimension) isTime() bool {
@@ -63,10 +65,10 @@ func (d dimension) isTime() bool {
 }
 
 // isLookup reports whether only equalities can narrow a read.
-func (d dimension) isLookup() bool { return d == byOwner || d == byCase || d == byField }
+func (d dimension) isLookup() bool { return d >= byOwner }
 
 // findsKey reports whether an equality may narrow a read to one grain.
-func (d dimension) findsKey() bool { return d == byKey || d.isLookup() }
+func (d dimension) findsKey() bool { return d == byKey || d.isLookup() && d != byValue }
 
 // getter reads a column. It may build the value in buffer.
 type getter func(r *scan.Row, buffer *[]byte) (value, error)

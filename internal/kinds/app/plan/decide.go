@@ -84,6 +84,19 @@ func (d *Decider) Reads(index int) (reads Reads) {
 	return reads
 }
 
+// Inputs returns the columns that the rules and the imported models read. It may repeat some.
+func (d *Decider) Inputs() (columns []int) {
+	for _, condition := range d.conditions {
+		columns = append(columns, condition.Uses...)
+	}
+	for _, m := range d.Models {
+		if m.Label == "" {
+			columns = append(columns, m.columns...)
+		}
+	}
+	return slices.DeleteFunc(columns, func(i int) bool { return i < 0 || i >= len(d.event.Columns) })
+}
+
 func (v *Version) modelsOf(e *Event) (models []*Model) {
 	for _, m := range v.Spec.Models {
 		if !slices.Contains(m.Events, e.Name) {

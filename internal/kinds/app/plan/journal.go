@@ -148,11 +148,37 @@ func DecodeValues(data []byte) iter.Seq[Journaled] {
 	}
 }
 
+// SplitValues yields the id of each journaled value, and the bytes that follow the id. It may panic on other bytes.
+func SplitValues(data []byte) iter.Seq2[uint32, []byte] {
+	return func(yield func(uint32, []byte) bool) {
+		for len(data) > 0 {
+			end := len(data) - len(skipValue(data[5:]))
+			if !yield(binary.LittleEndian.Uint32(data), data[4:end]) {
+				return
+			}
+			data = data[end:]
+		}
+	}
+}
+
+// skipValue is [ConsumeValue] without the value, which most types need not allocate.
+func skipValue(data []byte) (rest []byte) {
+	switch data[0] {
+	case intTag, timeTag:
+		_, n := binary.Varint(data[1:])
+		return data[1+n:]
+	case doubleTag:
+		return data[9:]
+	}
+	_, rest = ConsumeValue(data)
+	return rest
+}
+
 // IncompleteValues returns the ids of the journaled values that are incomplete.
 func IncompleteValues(data []byte) (ids []uint32) {
-	for j := range DecodeValues(data) {
-		if j.Precision == aggregate.Incomplete {
-			ids = append(ids, j.ID)
+	for id, value := range SplitValues(data) {
+		if aggregate.Precision(value[0]&^sampledFlag) == aggregate.Incomplete {
+			ids = append(ids, id)
 		}
 	}
 	return ids
@@ -161,12 +187,10 @@ func IncompleteValues(data []byte) (ids []uint32) {
 // WithoutValues returns a copy of journaled values that lacks the columns with some ids.
 func WithoutValues(data []byte, ids []uint32) []byte {
 	kept := make([]byte, 0, len(data))
-	for len(data) > 0 {
-		_, rest := ConsumeValue(data[5:])
-		if !slices.Contains(ids, binary.LittleEndian.Uint32(data)) {
-			kept = append(kept, data[:len(data)-len(rest)]...)
+	for id, value := range SplitValues(data) {
+		if !slices.Contains(ids, id) {
+			kept = append(binary.LittleEndian.AppendUint32(kept, id), value...)
 		}
-		data = rest
 	}
 	return kept
 }

@@ -132,3 +132,16 @@ func Replaces(next, earlier *pb.Label) bool {
 	}
 	return cmp.Or(cmp.Compare(next.Time, earlier.Time), cmp.Compare(next.Arrived, earlier.Arrived)) >= 0
 }
+
+// rowOrigin is the origin of the labels that their rows hold.
+const rowOrigin = 1
+
+// LabelOfRow returns the value that a row from a journal time holds for the label with an id.
+func LabelOfRow(l *pb.RowLabel, id uint32, arrived int64) *pb.Label {
+	return &pb.Label{Id: id, Name: l.Name, Time: l.Time, Arrived: arrived, Imported: true, Origin: rowOrigin}
+}
+
+// IsLabelOfRow reports whether [LabelOfRow] has made a label.
+func IsLabelOfRow(l *pb.Label, arrived int64) bool {
+	return l.Origin == rowOrigin && l.Arrived == arrived
+}

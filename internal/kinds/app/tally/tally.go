@@ -26,6 +26,10 @@ const DayMicros = 86_400_000_000
 // Add counts a decision, or the change of its label.
 func Add(s *pb.Tally, e *pb.Count) {
 	decisions, labels := countsOf(e)
+	for _, label := range e.FalseLabels {
+		Add(s, &pb.Count{Event: e.Event, Day: e.Day, Decision: e.Decision,
+			Change: &pb.LabelCount{Label: label, Negatives: decisions}})
+	}
 	addToCell(outcomeOf(dayOf(s, e.Day), e.Event, e.Decision.Outcome), decisions, labels)
 	AddV1(s, e)
 	if e.Retracted {

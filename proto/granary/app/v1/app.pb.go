@@ -1124,7 +1124,9 @@ type SendEventsRequest struct {
 	// The events are rows of a file. Like history, they are left out of the shares of missing fields and failed rules.
 	FromFile bool `protobuf:"varint,9,opt,name=from_file,json=fromFile,proto3" json:"from_file,omitempty"`
 	// Up to 64 bytes that are stored with each new event, by which UndoImport finds it.
-	ImportId      string `protobuf:"bytes,10,opt,name=import_id,json=importId,proto3" json:"import_id,omitempty"`
+	ImportId string `protobuf:"bytes,10,opt,name=import_id,json=importId,proto3" json:"import_id,omitempty"`
+	// With history, the labels that are false for some of the events. The response says which of them were stored.
+	FalseLabels   []*FalseLabel `protobuf:"bytes,11,rep,name=false_labels,json=falseLabels,proto3" json:"false_labels,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1229,6 +1231,77 @@ func (x *SendEventsRequest) GetImportId() string {
 	return ""
 }
 
+func (x *SendEventsRequest) GetFalseLabels() []*FalseLabel {
+	if x != nil {
+		return x.FalseLabels
+	}
+	return nil
+}
+
+// FalseLabel is a label that can be stored with its event, which costs far less than an event of its own.
+type FalseLabel struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The index of the event.
+	Index uint32 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
+	// The label's name.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// The time from which it is known.
+	Time          *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=time,proto3" json:"time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FalseLabel) Reset() {
+	*x = FalseLabel{}
+	mi := &file_granary_app_v1_app_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FalseLabel) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FalseLabel) ProtoMessage() {}
+
+func (x *FalseLabel) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_app_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FalseLabel.ProtoReflect.Descriptor instead.
+func (*FalseLabel) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *FalseLabel) GetIndex() uint32 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *FalseLabel) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *FalseLabel) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
 // SendEventsResponse is the response of SendEvents.
 type SendEventsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1244,14 +1317,17 @@ type SendEventsResponse struct {
 	// With wait_all and omit_decisions, the indexes of the new events whose decisions had incomplete values.
 	Incomplete []uint32 `protobuf:"varint,5,rep,packed,name=incomplete,proto3" json:"incomplete,omitempty"`
 	// The import_id was stored with the new events. It is dropped until every node can undo an import.
-	Undoable      bool `protobuf:"varint,6,opt,name=undoable,proto3" json:"undoable,omitempty"`
+	Undoable bool `protobuf:"varint,6,opt,name=undoable,proto3" json:"undoable,omitempty"`
+	// The indexes of the false_labels that were stored. Send the others as events: their event was not new, or a trainer
+	// must not get them before their time.
+	StoredLabels  []uint32 `protobuf:"varint,7,rep,packed,name=stored_labels,json=storedLabels,proto3" json:"stored_labels,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SendEventsResponse) Reset() {
 	*x = SendEventsResponse{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[17]
+	mi := &file_granary_app_v1_app_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1263,7 +1339,7 @@ func (x *SendEventsResponse) String() string {
 func (*SendEventsResponse) ProtoMessage() {}
 
 func (x *SendEventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[17]
+	mi := &file_granary_app_v1_app_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1276,7 +1352,7 @@ func (x *SendEventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendEventsResponse.ProtoReflect.Descriptor instead.
 func (*SendEventsResponse) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{17}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SendEventsResponse) GetAccepted() uint32 {
@@ -1321,6 +1397,13 @@ func (x *SendEventsResponse) GetUndoable() bool {
 	return false
 }
 
+func (x *SendEventsResponse) GetStoredLabels() []uint32 {
+	if x != nil {
+		return x.StoredLabels
+	}
+	return nil
+}
+
 // StreamEventsRequest is a message of StreamEvents.
 type StreamEventsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1332,7 +1415,7 @@ type StreamEventsRequest struct {
 
 func (x *StreamEventsRequest) Reset() {
 	*x = StreamEventsRequest{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[18]
+	mi := &file_granary_app_v1_app_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1344,7 +1427,7 @@ func (x *StreamEventsRequest) String() string {
 func (*StreamEventsRequest) ProtoMessage() {}
 
 func (x *StreamEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[18]
+	mi := &file_granary_app_v1_app_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1357,7 +1440,7 @@ func (x *StreamEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamEventsRequest.ProtoReflect.Descriptor instead.
 func (*StreamEventsRequest) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{18}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *StreamEventsRequest) GetBatch() *SendEventsRequest {
@@ -1378,7 +1461,7 @@ type StreamEventsResponse struct {
 
 func (x *StreamEventsResponse) Reset() {
 	*x = StreamEventsResponse{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[19]
+	mi := &file_granary_app_v1_app_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1390,7 +1473,7 @@ func (x *StreamEventsResponse) String() string {
 func (*StreamEventsResponse) ProtoMessage() {}
 
 func (x *StreamEventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[19]
+	mi := &file_granary_app_v1_app_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1403,7 +1486,7 @@ func (x *StreamEventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamEventsResponse.ProtoReflect.Descriptor instead.
 func (*StreamEventsResponse) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{19}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *StreamEventsResponse) GetResult() *SendEventsResponse {
@@ -1432,7 +1515,7 @@ type GetFeaturesRequest struct {
 
 func (x *GetFeaturesRequest) Reset() {
 	*x = GetFeaturesRequest{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[20]
+	mi := &file_granary_app_v1_app_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1444,7 +1527,7 @@ func (x *GetFeaturesRequest) String() string {
 func (*GetFeaturesRequest) ProtoMessage() {}
 
 func (x *GetFeaturesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[20]
+	mi := &file_granary_app_v1_app_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1457,7 +1540,7 @@ func (x *GetFeaturesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFeaturesRequest.ProtoReflect.Descriptor instead.
 func (*GetFeaturesRequest) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{20}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetFeaturesRequest) GetApp() string {
@@ -1510,7 +1593,7 @@ type GetFeaturesResponse struct {
 
 func (x *GetFeaturesResponse) Reset() {
 	*x = GetFeaturesResponse{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[21]
+	mi := &file_granary_app_v1_app_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1522,7 +1605,7 @@ func (x *GetFeaturesResponse) String() string {
 func (*GetFeaturesResponse) ProtoMessage() {}
 
 func (x *GetFeaturesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[21]
+	mi := &file_granary_app_v1_app_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1535,7 +1618,7 @@ func (x *GetFeaturesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFeaturesResponse.ProtoReflect.Descriptor instead.
 func (*GetFeaturesResponse) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{21}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GetFeaturesResponse) GetVersion() uint32 {
@@ -1576,7 +1659,7 @@ type PreviewEventRequest struct {
 
 func (x *PreviewEventRequest) Reset() {
 	*x = PreviewEventRequest{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[22]
+	mi := &file_granary_app_v1_app_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1588,7 +1671,7 @@ func (x *PreviewEventRequest) String() string {
 func (*PreviewEventRequest) ProtoMessage() {}
 
 func (x *PreviewEventRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[22]
+	mi := &file_granary_app_v1_app_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1601,7 +1684,7 @@ func (x *PreviewEventRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewEventRequest.ProtoReflect.Descriptor instead.
 func (*PreviewEventRequest) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{22}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PreviewEventRequest) GetApp() string {
@@ -1653,7 +1736,7 @@ type PreviewEventResponse struct {
 
 func (x *PreviewEventResponse) Reset() {
 	*x = PreviewEventResponse{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[23]
+	mi := &file_granary_app_v1_app_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1665,7 +1748,7 @@ func (x *PreviewEventResponse) String() string {
 func (*PreviewEventResponse) ProtoMessage() {}
 
 func (x *PreviewEventResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[23]
+	mi := &file_granary_app_v1_app_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1678,7 +1761,7 @@ func (x *PreviewEventResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewEventResponse.ProtoReflect.Descriptor instead.
 func (*PreviewEventResponse) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{23}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PreviewEventResponse) GetVersion() uint32 {
@@ -1738,7 +1821,7 @@ type DeleteEntityRequest struct {
 
 func (x *DeleteEntityRequest) Reset() {
 	*x = DeleteEntityRequest{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[24]
+	mi := &file_granary_app_v1_app_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1750,7 +1833,7 @@ func (x *DeleteEntityRequest) String() string {
 func (*DeleteEntityRequest) ProtoMessage() {}
 
 func (x *DeleteEntityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[24]
+	mi := &file_granary_app_v1_app_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1763,7 +1846,7 @@ func (x *DeleteEntityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteEntityRequest.ProtoReflect.Descriptor instead.
 func (*DeleteEntityRequest) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{24}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DeleteEntityRequest) GetApp() string {
@@ -1804,7 +1887,7 @@ type DeleteEntityResponse struct {
 
 func (x *DeleteEntityResponse) Reset() {
 	*x = DeleteEntityResponse{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[25]
+	mi := &file_granary_app_v1_app_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1816,7 +1899,7 @@ func (x *DeleteEntityResponse) String() string {
 func (*DeleteEntityResponse) ProtoMessage() {}
 
 func (x *DeleteEntityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[25]
+	mi := &file_granary_app_v1_app_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1829,7 +1912,7 @@ func (x *DeleteEntityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteEntityResponse.ProtoReflect.Descriptor instead.
 func (*DeleteEntityResponse) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{25}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DeleteEntityResponse) GetExisted() bool {
@@ -1875,7 +1958,7 @@ type RemainingEvents struct {
 
 func (x *RemainingEvents) Reset() {
 	*x = RemainingEvents{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[26]
+	mi := &file_granary_app_v1_app_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1887,7 +1970,7 @@ func (x *RemainingEvents) String() string {
 func (*RemainingEvents) ProtoMessage() {}
 
 func (x *RemainingEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[26]
+	mi := &file_granary_app_v1_app_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1900,7 +1983,7 @@ func (x *RemainingEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemainingEvents.ProtoReflect.Descriptor instead.
 func (*RemainingEvents) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{26}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RemainingEvents) GetGrain() string {
@@ -2005,7 +2088,7 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\aversion\x18\x01 \x01(\v2\x1a.granary.app.v1.AppVersionR\aversion\"$\n" +
 	"\x10DeleteAppRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\"\x13\n" +
-	"\x11DeleteAppResponse\"\xa7\x02\n" +
+	"\x11DeleteAppResponse\"\xe6\x02\n" +
 	"\x11SendEventsRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x16\n" +
@@ -2017,7 +2100,13 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\ahistory\x18\b \x01(\bR\ahistory\x12\x1b\n" +
 	"\tfrom_file\x18\t \x01(\bR\bfromFile\x12\x1b\n" +
 	"\timport_id\x18\n" +
-	" \x01(\tR\bimportId\"\xe2\x01\n" +
+	" \x01(\tR\bimportId\x12=\n" +
+	"\ffalse_labels\x18\v \x03(\v2\x1a.granary.app.v1.FalseLabelR\vfalseLabels\"f\n" +
+	"\n" +
+	"FalseLabel\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\rR\x05index\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12.\n" +
+	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\x87\x02\n" +
 	"\x12SendEventsResponse\x12\x1a\n" +
 	"\baccepted\x18\x01 \x01(\rR\baccepted\x12\x1e\n" +
 	"\n" +
@@ -2028,7 +2117,8 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\n" +
 	"incomplete\x18\x05 \x03(\rR\n" +
 	"incomplete\x12\x1a\n" +
-	"\bundoable\x18\x06 \x01(\bR\bundoable\"N\n" +
+	"\bundoable\x18\x06 \x01(\bR\bundoable\x12#\n" +
+	"\rstored_labels\x18\a \x03(\rR\fstoredLabels\"N\n" +
 	"\x13StreamEventsRequest\x127\n" +
 	"\x05batch\x18\x01 \x01(\v2!.granary.app.v1.SendEventsRequestR\x05batch\"R\n" +
 	"\x14StreamEventsResponse\x12:\n" +
@@ -2103,7 +2193,7 @@ func file_granary_app_v1_app_proto_rawDescGZIP() []byte {
 	return file_granary_app_v1_app_proto_rawDescData
 }
 
-var file_granary_app_v1_app_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_granary_app_v1_app_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_granary_app_v1_app_proto_goTypes = []any{
 	(*AppVersion)(nil),              // 0: granary.app.v1.AppVersion
 	(*App)(nil),                     // 1: granary.app.v1.App
@@ -2122,109 +2212,112 @@ var file_granary_app_v1_app_proto_goTypes = []any{
 	(*DeleteAppRequest)(nil),        // 14: granary.app.v1.DeleteAppRequest
 	(*DeleteAppResponse)(nil),       // 15: granary.app.v1.DeleteAppResponse
 	(*SendEventsRequest)(nil),       // 16: granary.app.v1.SendEventsRequest
-	(*SendEventsResponse)(nil),      // 17: granary.app.v1.SendEventsResponse
-	(*StreamEventsRequest)(nil),     // 18: granary.app.v1.StreamEventsRequest
-	(*StreamEventsResponse)(nil),    // 19: granary.app.v1.StreamEventsResponse
-	(*GetFeaturesRequest)(nil),      // 20: granary.app.v1.GetFeaturesRequest
-	(*GetFeaturesResponse)(nil),     // 21: granary.app.v1.GetFeaturesResponse
-	(*PreviewEventRequest)(nil),     // 22: granary.app.v1.PreviewEventRequest
-	(*PreviewEventResponse)(nil),    // 23: granary.app.v1.PreviewEventResponse
-	(*DeleteEntityRequest)(nil),     // 24: granary.app.v1.DeleteEntityRequest
-	(*DeleteEntityResponse)(nil),    // 25: granary.app.v1.DeleteEntityResponse
-	(*RemainingEvents)(nil),         // 26: granary.app.v1.RemainingEvents
-	(*timestamppb.Timestamp)(nil),   // 27: google.protobuf.Timestamp
-	(*Spec)(nil),                    // 28: granary.app.v1.Spec
-	(*Decision)(nil),                // 29: granary.app.v1.Decision
-	(*FeatureRow)(nil),              // 30: granary.app.v1.FeatureRow
-	(*Ranking)(nil),                 // 31: granary.app.v1.Ranking
-	(*MissingItem)(nil),             // 32: granary.app.v1.MissingItem
-	(*GetAppStatsRequest)(nil),      // 33: granary.app.v1.GetAppStatsRequest
-	(*AcceptTrainingRequest)(nil),   // 34: granary.app.v1.AcceptTrainingRequest
-	(*ExplainDecisionRequest)(nil),  // 35: granary.app.v1.ExplainDecisionRequest
-	(*ChangeListsRequest)(nil),      // 36: granary.app.v1.ChangeListsRequest
-	(*GetListsRequest)(nil),         // 37: granary.app.v1.GetListsRequest
-	(*EditListRequest)(nil),         // 38: granary.app.v1.EditListRequest
-	(*ReplaceListRequest)(nil),      // 39: granary.app.v1.ReplaceListRequest
-	(*GetListRowsRequest)(nil),      // 40: granary.app.v1.GetListRowsRequest
-	(*RankRequest)(nil),             // 41: granary.app.v1.RankRequest
-	(*GetAppStatsResponse)(nil),     // 42: granary.app.v1.GetAppStatsResponse
-	(*AcceptTrainingResponse)(nil),  // 43: granary.app.v1.AcceptTrainingResponse
-	(*ExplainDecisionResponse)(nil), // 44: granary.app.v1.ExplainDecisionResponse
-	(*ChangeListsResponse)(nil),     // 45: granary.app.v1.ChangeListsResponse
-	(*GetListsResponse)(nil),        // 46: granary.app.v1.GetListsResponse
-	(*EditListResponse)(nil),        // 47: granary.app.v1.EditListResponse
-	(*ReplaceListResponse)(nil),     // 48: granary.app.v1.ReplaceListResponse
-	(*GetListRowsResponse)(nil),     // 49: granary.app.v1.GetListRowsResponse
-	(*RankResponse)(nil),            // 50: granary.app.v1.RankResponse
+	(*FalseLabel)(nil),              // 17: granary.app.v1.FalseLabel
+	(*SendEventsResponse)(nil),      // 18: granary.app.v1.SendEventsResponse
+	(*StreamEventsRequest)(nil),     // 19: granary.app.v1.StreamEventsRequest
+	(*StreamEventsResponse)(nil),    // 20: granary.app.v1.StreamEventsResponse
+	(*GetFeaturesRequest)(nil),      // 21: granary.app.v1.GetFeaturesRequest
+	(*GetFeaturesResponse)(nil),     // 22: granary.app.v1.GetFeaturesResponse
+	(*PreviewEventRequest)(nil),     // 23: granary.app.v1.PreviewEventRequest
+	(*PreviewEventResponse)(nil),    // 24: granary.app.v1.PreviewEventResponse
+	(*DeleteEntityRequest)(nil),     // 25: granary.app.v1.DeleteEntityRequest
+	(*DeleteEntityResponse)(nil),    // 26: granary.app.v1.DeleteEntityResponse
+	(*RemainingEvents)(nil),         // 27: granary.app.v1.RemainingEvents
+	(*timestamppb.Timestamp)(nil),   // 28: google.protobuf.Timestamp
+	(*Spec)(nil),                    // 29: granary.app.v1.Spec
+	(*Decision)(nil),                // 30: granary.app.v1.Decision
+	(*FeatureRow)(nil),              // 31: granary.app.v1.FeatureRow
+	(*Ranking)(nil),                 // 32: granary.app.v1.Ranking
+	(*MissingItem)(nil),             // 33: granary.app.v1.MissingItem
+	(*GetAppStatsRequest)(nil),      // 34: granary.app.v1.GetAppStatsRequest
+	(*AcceptTrainingRequest)(nil),   // 35: granary.app.v1.AcceptTrainingRequest
+	(*ExplainDecisionRequest)(nil),  // 36: granary.app.v1.ExplainDecisionRequest
+	(*ChangeListsRequest)(nil),      // 37: granary.app.v1.ChangeListsRequest
+	(*GetListsRequest)(nil),         // 38: granary.app.v1.GetListsRequest
+	(*EditListRequest)(nil),         // 39: granary.app.v1.EditListRequest
+	(*ReplaceListRequest)(nil),      // 40: granary.app.v1.ReplaceListRequest
+	(*GetListRowsRequest)(nil),      // 41: granary.app.v1.GetListRowsRequest
+	(*RankRequest)(nil),             // 42: granary.app.v1.RankRequest
+	(*GetAppStatsResponse)(nil),     // 43: granary.app.v1.GetAppStatsResponse
+	(*AcceptTrainingResponse)(nil),  // 44: granary.app.v1.AcceptTrainingResponse
+	(*ExplainDecisionResponse)(nil), // 45: granary.app.v1.ExplainDecisionResponse
+	(*ChangeListsResponse)(nil),     // 46: granary.app.v1.ChangeListsResponse
+	(*GetListsResponse)(nil),        // 47: granary.app.v1.GetListsResponse
+	(*EditListResponse)(nil),        // 48: granary.app.v1.EditListResponse
+	(*ReplaceListResponse)(nil),     // 49: granary.app.v1.ReplaceListResponse
+	(*GetListRowsResponse)(nil),     // 50: granary.app.v1.GetListRowsResponse
+	(*RankResponse)(nil),            // 51: granary.app.v1.RankResponse
 }
 var file_granary_app_v1_app_proto_depIdxs = []int32{
-	27, // 0: granary.app.v1.AppVersion.apply_time:type_name -> google.protobuf.Timestamp
-	28, // 1: granary.app.v1.AppVersion.spec:type_name -> granary.app.v1.Spec
+	28, // 0: granary.app.v1.AppVersion.apply_time:type_name -> google.protobuf.Timestamp
+	29, // 1: granary.app.v1.AppVersion.spec:type_name -> granary.app.v1.Spec
 	0,  // 2: granary.app.v1.App.active:type_name -> granary.app.v1.AppVersion
 	0,  // 3: granary.app.v1.App.pending:type_name -> granary.app.v1.AppVersion
 	3,  // 4: granary.app.v1.App.backfill:type_name -> granary.app.v1.Backfill
 	0,  // 5: granary.app.v1.App.history:type_name -> granary.app.v1.AppVersion
 	2,  // 6: granary.app.v1.App.owners:type_name -> granary.app.v1.Ownership
-	27, // 7: granary.app.v1.App.create_time:type_name -> google.protobuf.Timestamp
-	27, // 8: granary.app.v1.Backfill.start_time:type_name -> google.protobuf.Timestamp
+	28, // 7: granary.app.v1.App.create_time:type_name -> google.protobuf.Timestamp
+	28, // 8: granary.app.v1.Backfill.start_time:type_name -> google.protobuf.Timestamp
 	6,  // 9: granary.app.v1.ApplyAppRequest.files:type_name -> granary.app.v1.ModelFile
 	4,  // 10: granary.app.v1.ApplyAppResponse.changes:type_name -> granary.app.v1.Change
 	1,  // 11: granary.app.v1.ListAppsResponse.apps:type_name -> granary.app.v1.App
 	1,  // 12: granary.app.v1.GetAppResponse.app:type_name -> granary.app.v1.App
 	0,  // 13: granary.app.v1.GetAppVersionResponse.version:type_name -> granary.app.v1.AppVersion
-	29, // 14: granary.app.v1.SendEventsResponse.decisions:type_name -> granary.app.v1.Decision
-	16, // 15: granary.app.v1.StreamEventsRequest.batch:type_name -> granary.app.v1.SendEventsRequest
-	17, // 16: granary.app.v1.StreamEventsResponse.result:type_name -> granary.app.v1.SendEventsResponse
-	27, // 17: granary.app.v1.GetFeaturesRequest.at:type_name -> google.protobuf.Timestamp
-	30, // 18: granary.app.v1.GetFeaturesResponse.rows:type_name -> granary.app.v1.FeatureRow
-	30, // 19: granary.app.v1.PreviewEventResponse.row:type_name -> granary.app.v1.FeatureRow
-	29, // 20: granary.app.v1.PreviewEventResponse.decision:type_name -> granary.app.v1.Decision
-	31, // 21: granary.app.v1.PreviewEventResponse.ranking:type_name -> granary.app.v1.Ranking
-	32, // 22: granary.app.v1.PreviewEventResponse.missing:type_name -> granary.app.v1.MissingItem
-	26, // 23: granary.app.v1.DeleteEntityResponse.remaining:type_name -> granary.app.v1.RemainingEvents
-	5,  // 24: granary.app.v1.AppService.ApplyApp:input_type -> granary.app.v1.ApplyAppRequest
-	8,  // 25: granary.app.v1.AppService.ListApps:input_type -> granary.app.v1.ListAppsRequest
-	10, // 26: granary.app.v1.AppService.GetApp:input_type -> granary.app.v1.GetAppRequest
-	12, // 27: granary.app.v1.AppService.GetAppVersion:input_type -> granary.app.v1.GetAppVersionRequest
-	33, // 28: granary.app.v1.AppService.GetAppStats:input_type -> granary.app.v1.GetAppStatsRequest
-	34, // 29: granary.app.v1.AppService.AcceptTraining:input_type -> granary.app.v1.AcceptTrainingRequest
-	14, // 30: granary.app.v1.AppService.DeleteApp:input_type -> granary.app.v1.DeleteAppRequest
-	16, // 31: granary.app.v1.AppService.SendEvents:input_type -> granary.app.v1.SendEventsRequest
-	18, // 32: granary.app.v1.AppService.StreamEvents:input_type -> granary.app.v1.StreamEventsRequest
-	20, // 33: granary.app.v1.AppService.GetFeatures:input_type -> granary.app.v1.GetFeaturesRequest
-	22, // 34: granary.app.v1.AppService.PreviewEvent:input_type -> granary.app.v1.PreviewEventRequest
-	24, // 35: granary.app.v1.AppService.DeleteEntity:input_type -> granary.app.v1.DeleteEntityRequest
-	35, // 36: granary.app.v1.AppService.ExplainDecision:input_type -> granary.app.v1.ExplainDecisionRequest
-	36, // 37: granary.app.v1.AppService.ChangeLists:input_type -> granary.app.v1.ChangeListsRequest
-	37, // 38: granary.app.v1.AppService.GetLists:input_type -> granary.app.v1.GetListsRequest
-	38, // 39: granary.app.v1.AppService.EditList:input_type -> granary.app.v1.EditListRequest
-	39, // 40: granary.app.v1.AppService.ReplaceList:input_type -> granary.app.v1.ReplaceListRequest
-	40, // 41: granary.app.v1.AppService.GetListRows:input_type -> granary.app.v1.GetListRowsRequest
-	41, // 42: granary.app.v1.AppService.Rank:input_type -> granary.app.v1.RankRequest
-	7,  // 43: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
-	9,  // 44: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
-	11, // 45: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
-	13, // 46: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
-	42, // 47: granary.app.v1.AppService.GetAppStats:output_type -> granary.app.v1.GetAppStatsResponse
-	43, // 48: granary.app.v1.AppService.AcceptTraining:output_type -> granary.app.v1.AcceptTrainingResponse
-	15, // 49: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
-	17, // 50: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
-	19, // 51: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
-	21, // 52: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
-	23, // 53: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
-	25, // 54: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
-	44, // 55: granary.app.v1.AppService.ExplainDecision:output_type -> granary.app.v1.ExplainDecisionResponse
-	45, // 56: granary.app.v1.AppService.ChangeLists:output_type -> granary.app.v1.ChangeListsResponse
-	46, // 57: granary.app.v1.AppService.GetLists:output_type -> granary.app.v1.GetListsResponse
-	47, // 58: granary.app.v1.AppService.EditList:output_type -> granary.app.v1.EditListResponse
-	48, // 59: granary.app.v1.AppService.ReplaceList:output_type -> granary.app.v1.ReplaceListResponse
-	49, // 60: granary.app.v1.AppService.GetListRows:output_type -> granary.app.v1.GetListRowsResponse
-	50, // 61: granary.app.v1.AppService.Rank:output_type -> granary.app.v1.RankResponse
-	43, // [43:62] is the sub-list for method output_type
-	24, // [24:43] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	17, // 14: granary.app.v1.SendEventsRequest.false_labels:type_name -> granary.app.v1.FalseLabel
+	28, // 15: granary.app.v1.FalseLabel.time:type_name -> google.protobuf.Timestamp
+	30, // 16: granary.app.v1.SendEventsResponse.decisions:type_name -> granary.app.v1.Decision
+	16, // 17: granary.app.v1.StreamEventsRequest.batch:type_name -> granary.app.v1.SendEventsRequest
+	18, // 18: granary.app.v1.StreamEventsResponse.result:type_name -> granary.app.v1.SendEventsResponse
+	28, // 19: granary.app.v1.GetFeaturesRequest.at:type_name -> google.protobuf.Timestamp
+	31, // 20: granary.app.v1.GetFeaturesResponse.rows:type_name -> granary.app.v1.FeatureRow
+	31, // 21: granary.app.v1.PreviewEventResponse.row:type_name -> granary.app.v1.FeatureRow
+	30, // 22: granary.app.v1.PreviewEventResponse.decision:type_name -> granary.app.v1.Decision
+	32, // 23: granary.app.v1.PreviewEventResponse.ranking:type_name -> granary.app.v1.Ranking
+	33, // 24: granary.app.v1.PreviewEventResponse.missing:type_name -> granary.app.v1.MissingItem
+	27, // 25: granary.app.v1.DeleteEntityResponse.remaining:type_name -> granary.app.v1.RemainingEvents
+	5,  // 26: granary.app.v1.AppService.ApplyApp:input_type -> granary.app.v1.ApplyAppRequest
+	8,  // 27: granary.app.v1.AppService.ListApps:input_type -> granary.app.v1.ListAppsRequest
+	10, // 28: granary.app.v1.AppService.GetApp:input_type -> granary.app.v1.GetAppRequest
+	12, // 29: granary.app.v1.AppService.GetAppVersion:input_type -> granary.app.v1.GetAppVersionRequest
+	34, // 30: granary.app.v1.AppService.GetAppStats:input_type -> granary.app.v1.GetAppStatsRequest
+	35, // 31: granary.app.v1.AppService.AcceptTraining:input_type -> granary.app.v1.AcceptTrainingRequest
+	14, // 32: granary.app.v1.AppService.DeleteApp:input_type -> granary.app.v1.DeleteAppRequest
+	16, // 33: granary.app.v1.AppService.SendEvents:input_type -> granary.app.v1.SendEventsRequest
+	19, // 34: granary.app.v1.AppService.StreamEvents:input_type -> granary.app.v1.StreamEventsRequest
+	21, // 35: granary.app.v1.AppService.GetFeatures:input_type -> granary.app.v1.GetFeaturesRequest
+	23, // 36: granary.app.v1.AppService.PreviewEvent:input_type -> granary.app.v1.PreviewEventRequest
+	25, // 37: granary.app.v1.AppService.DeleteEntity:input_type -> granary.app.v1.DeleteEntityRequest
+	36, // 38: granary.app.v1.AppService.ExplainDecision:input_type -> granary.app.v1.ExplainDecisionRequest
+	37, // 39: granary.app.v1.AppService.ChangeLists:input_type -> granary.app.v1.ChangeListsRequest
+	38, // 40: granary.app.v1.AppService.GetLists:input_type -> granary.app.v1.GetListsRequest
+	39, // 41: granary.app.v1.AppService.EditList:input_type -> granary.app.v1.EditListRequest
+	40, // 42: granary.app.v1.AppService.ReplaceList:input_type -> granary.app.v1.ReplaceListRequest
+	41, // 43: granary.app.v1.AppService.GetListRows:input_type -> granary.app.v1.GetListRowsRequest
+	42, // 44: granary.app.v1.AppService.Rank:input_type -> granary.app.v1.RankRequest
+	7,  // 45: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
+	9,  // 46: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
+	11, // 47: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
+	13, // 48: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
+	43, // 49: granary.app.v1.AppService.GetAppStats:output_type -> granary.app.v1.GetAppStatsResponse
+	44, // 50: granary.app.v1.AppService.AcceptTraining:output_type -> granary.app.v1.AcceptTrainingResponse
+	15, // 51: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
+	18, // 52: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
+	20, // 53: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
+	22, // 54: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
+	24, // 55: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
+	26, // 56: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
+	45, // 57: granary.app.v1.AppService.ExplainDecision:output_type -> granary.app.v1.ExplainDecisionResponse
+	46, // 58: granary.app.v1.AppService.ChangeLists:output_type -> granary.app.v1.ChangeListsResponse
+	47, // 59: granary.app.v1.AppService.GetLists:output_type -> granary.app.v1.GetListsResponse
+	48, // 60: granary.app.v1.AppService.EditList:output_type -> granary.app.v1.EditListResponse
+	49, // 61: granary.app.v1.AppService.ReplaceList:output_type -> granary.app.v1.ReplaceListResponse
+	50, // 62: granary.app.v1.AppService.GetListRows:output_type -> granary.app.v1.GetListRowsResponse
+	51, // 63: granary.app.v1.AppService.Rank:output_type -> granary.app.v1.RankResponse
+	45, // [45:64] is the sub-list for method output_type
+	26, // [26:45] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_app_proto_init() }
@@ -2246,7 +2339,7 @@ func file_granary_app_v1_app_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_app_proto_rawDesc), len(file_granary_app_v1_app_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   27,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

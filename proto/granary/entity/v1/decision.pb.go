@@ -40,7 +40,9 @@ type Case struct {
 	// The journal time at which the event was retracted, or 0. The next event with the id replaces it.
 	Retracted int64 `protobuf:"varint,6,opt,name=retracted,proto3" json:"retracted,omitempty"`
 	// The latest of the other events, which takes the place of a retracted first one.
-	Successor     *Open `protobuf:"bytes,7,opt,name=successor,proto3" json:"successor,omitempty"`
+	Successor *Open `protobuf:"bytes,7,opt,name=successor,proto3" json:"successor,omitempty"`
+	// The retractions that wait for the case to fetch its event, in order.
+	Retractions   []*WaitingRetraction `protobuf:"bytes,8,rep,name=retractions,proto3" json:"retractions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -124,6 +126,77 @@ func (x *Case) GetSuccessor() *Open {
 	return nil
 }
 
+func (x *Case) GetRetractions() []*WaitingRetraction {
+	if x != nil {
+		return x.Retractions
+	}
+	return nil
+}
+
+// WaitingRetraction is that of an event or of a label.
+type WaitingRetraction struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The grain key of the retracted event's owner.
+	Owner string `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"`
+	// The journal time of that event's record.
+	Arrived int64 `protobuf:"varint,2,opt,name=arrived,proto3" json:"arrived,omitempty"`
+	// If set, this label is retracted instead.
+	Label         *Label `protobuf:"bytes,3,opt,name=label,proto3" json:"label,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WaitingRetraction) Reset() {
+	*x = WaitingRetraction{}
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WaitingRetraction) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WaitingRetraction) ProtoMessage() {}
+
+func (x *WaitingRetraction) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WaitingRetraction.ProtoReflect.Descriptor instead.
+func (*WaitingRetraction) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *WaitingRetraction) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *WaitingRetraction) GetArrived() int64 {
+	if x != nil {
+		return x.Arrived
+	}
+	return 0
+}
+
+func (x *WaitingRetraction) GetLabel() *Label {
+	if x != nil {
+		return x.Label
+	}
+	return nil
+}
+
 // Verdict is what a case knows of one label.
 type Verdict struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -149,13 +222,15 @@ type Verdict struct {
 	Marks []*Mark `protobuf:"bytes,10,rep,name=marks,proto3" json:"marks,omitempty"`
 	// The amount that the tally has, scaled as in Label.
 	CountedAmount int64 `protobuf:"zigzag64,11,opt,name=counted_amount,json=countedAmount,proto3" json:"counted_amount,omitempty"`
+	// The event's owner has counted the label as false, so the case counts only differences from that.
+	CountedFalse  bool `protobuf:"varint,12,opt,name=counted_false,json=countedFalse,proto3" json:"counted_false,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Verdict) Reset() {
 	*x = Verdict{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[1]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -167,7 +242,7 @@ func (x *Verdict) String() string {
 func (*Verdict) ProtoMessage() {}
 
 func (x *Verdict) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[1]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -180,7 +255,7 @@ func (x *Verdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verdict.ProtoReflect.Descriptor instead.
 func (*Verdict) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{1}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Verdict) GetLabel() uint32 {
@@ -260,6 +335,13 @@ func (x *Verdict) GetCountedAmount() int64 {
 	return 0
 }
 
+func (x *Verdict) GetCountedFalse() bool {
+	if x != nil {
+		return x.CountedFalse
+	}
+	return false
+}
+
 // Open gives a case its event. It may be repeated with further labels.
 type Open struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -282,14 +364,22 @@ type Open struct {
 	// If set, the event, its time and its decision are only in the owner's record with this seq.
 	Seq uint64 `protobuf:"varint,9,opt,name=seq,proto3" json:"seq,omitempty"`
 	// The labels have their weights.
-	Preselected   bool `protobuf:"varint,10,opt,name=preselected,proto3" json:"preselected,omitempty"`
+	Preselected bool `protobuf:"varint,10,opt,name=preselected,proto3" json:"preselected,omitempty"`
+	// The labels that the event's record holds.
+	RowLabels []*RowLabel `protobuf:"bytes,11,rep,name=row_labels,json=rowLabels,proto3" json:"row_labels,omitempty"`
+	// If set, the event, its time and its decision are a copy of the owner's record with this seq.
+	CopyOf uint64 `protobuf:"varint,12,opt,name=copy_of,json=copyOf,proto3" json:"copy_of,omitempty"`
+	// With seq, the event was neither decided nor ranked.
+	Unjudged bool `protobuf:"varint,13,opt,name=unjudged,proto3" json:"unjudged,omitempty"`
+	// With seq, its decision has stopped it. A case sets this when it drops its copy.
+	Stopped       bool `protobuf:"varint,14,opt,name=stopped,proto3" json:"stopped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Open) Reset() {
 	*x = Open{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[2]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -301,7 +391,7 @@ func (x *Open) String() string {
 func (*Open) ProtoMessage() {}
 
 func (x *Open) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[2]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -314,7 +404,7 @@ func (x *Open) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Open.ProtoReflect.Descriptor instead.
 func (*Open) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{2}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Open) GetEvent() *Event {
@@ -387,6 +477,34 @@ func (x *Open) GetPreselected() bool {
 	return false
 }
 
+func (x *Open) GetRowLabels() []*RowLabel {
+	if x != nil {
+		return x.RowLabels
+	}
+	return nil
+}
+
+func (x *Open) GetCopyOf() uint64 {
+	if x != nil {
+		return x.CopyOf
+	}
+	return 0
+}
+
+func (x *Open) GetUnjudged() bool {
+	if x != nil {
+		return x.Unjudged
+	}
+	return false
+}
+
+func (x *Open) GetStopped() bool {
+	if x != nil {
+		return x.Stopped
+	}
+	return false
+}
+
 // Fetch makes a case read its event from the owner's history. The case sends it to itself.
 type Fetch struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -402,7 +520,7 @@ type Fetch struct {
 
 func (x *Fetch) Reset() {
 	*x = Fetch{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[3]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -414,7 +532,7 @@ func (x *Fetch) String() string {
 func (*Fetch) ProtoMessage() {}
 
 func (x *Fetch) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[3]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -427,7 +545,7 @@ func (x *Fetch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fetch.ProtoReflect.Descriptor instead.
 func (*Fetch) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{3}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Fetch) GetOwner() string {
@@ -462,7 +580,7 @@ type FetchDue struct {
 
 func (x *FetchDue) Reset() {
 	*x = FetchDue{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[4]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -474,7 +592,7 @@ func (x *FetchDue) String() string {
 func (*FetchDue) ProtoMessage() {}
 
 func (x *FetchDue) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[4]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -487,7 +605,7 @@ func (x *FetchDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchDue.ProtoReflect.Descriptor instead.
 func (*FetchDue) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{4}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *FetchDue) GetAttempts() uint32 {
@@ -511,7 +629,7 @@ type Fetched struct {
 
 func (x *Fetched) Reset() {
 	*x = Fetched{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[5]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -523,7 +641,7 @@ func (x *Fetched) String() string {
 func (*Fetched) ProtoMessage() {}
 
 func (x *Fetched) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[5]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -536,7 +654,7 @@ func (x *Fetched) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fetched.ProtoReflect.Descriptor instead.
 func (*Fetched) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{5}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Fetched) GetOpen() *Open {
@@ -568,7 +686,7 @@ type Close struct {
 
 func (x *Close) Reset() {
 	*x = Close{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[6]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -580,7 +698,7 @@ func (x *Close) String() string {
 func (*Close) ProtoMessage() {}
 
 func (x *Close) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[6]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -593,7 +711,7 @@ func (x *Close) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Close.ProtoReflect.Descriptor instead.
 func (*Close) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{6}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Close) GetOwner() uint64 {
@@ -628,7 +746,7 @@ type Preselection struct {
 
 func (x *Preselection) Reset() {
 	*x = Preselection{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -640,7 +758,7 @@ func (x *Preselection) String() string {
 func (*Preselection) ProtoMessage() {}
 
 func (x *Preselection) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -653,7 +771,7 @@ func (x *Preselection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preselection.ProtoReflect.Descriptor instead.
 func (*Preselection) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{7}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Preselection) GetWeights() []float32 {
@@ -692,7 +810,7 @@ type Trainer struct {
 
 func (x *Trainer) Reset() {
 	*x = Trainer{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -704,7 +822,7 @@ func (x *Trainer) String() string {
 func (*Trainer) ProtoMessage() {}
 
 func (x *Trainer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -717,7 +835,7 @@ func (x *Trainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trainer.ProtoReflect.Descriptor instead.
 func (*Trainer) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{8}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Trainer) GetSample() *v1.Trainer {
@@ -805,7 +923,7 @@ type Training struct {
 
 func (x *Training) Reset() {
 	*x = Training{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -817,7 +935,7 @@ func (x *Training) String() string {
 func (*Training) ProtoMessage() {}
 
 func (x *Training) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -830,7 +948,7 @@ func (x *Training) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Training.ProtoReflect.Descriptor instead.
 func (*Training) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{9}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Training) GetModels() []*Model {
@@ -875,7 +993,7 @@ type Supply struct {
 
 func (x *Supply) Reset() {
 	*x = Supply{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -887,7 +1005,7 @@ func (x *Supply) String() string {
 func (*Supply) ProtoMessage() {}
 
 func (x *Supply) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -900,7 +1018,7 @@ func (x *Supply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Supply.ProtoReflect.Descriptor instead.
 func (*Supply) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{10}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Supply) GetExamples() []*v1.Example {
@@ -960,7 +1078,7 @@ type OutdatedRequest struct {
 
 func (x *OutdatedRequest) Reset() {
 	*x = OutdatedRequest{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -972,7 +1090,7 @@ func (x *OutdatedRequest) String() string {
 func (*OutdatedRequest) ProtoMessage() {}
 
 func (x *OutdatedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -985,7 +1103,7 @@ func (x *OutdatedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutdatedRequest.ProtoReflect.Descriptor instead.
 func (*OutdatedRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{11}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *OutdatedRequest) GetKey() string {
@@ -1030,7 +1148,7 @@ type OutdatedResponse struct {
 
 func (x *OutdatedResponse) Reset() {
 	*x = OutdatedResponse{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1042,7 +1160,7 @@ func (x *OutdatedResponse) String() string {
 func (*OutdatedResponse) ProtoMessage() {}
 
 func (x *OutdatedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1055,7 +1173,7 @@ func (x *OutdatedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutdatedResponse.ProtoReflect.Descriptor instead.
 func (*OutdatedResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{12}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *OutdatedResponse) GetExamples() []*v1.Example {
@@ -1127,7 +1245,7 @@ type HistoryOrder struct {
 
 func (x *HistoryOrder) Reset() {
 	*x = HistoryOrder{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1139,7 +1257,7 @@ func (x *HistoryOrder) String() string {
 func (*HistoryOrder) ProtoMessage() {}
 
 func (x *HistoryOrder) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1152,7 +1270,7 @@ func (x *HistoryOrder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryOrder.ProtoReflect.Descriptor instead.
 func (*HistoryOrder) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{13}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *HistoryOrder) GetWatermark() int64 {
@@ -1239,7 +1357,7 @@ type PastEvents struct {
 
 func (x *PastEvents) Reset() {
 	*x = PastEvents{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1251,7 +1369,7 @@ func (x *PastEvents) String() string {
 func (*PastEvents) ProtoMessage() {}
 
 func (x *PastEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1264,7 +1382,7 @@ func (x *PastEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastEvents.ProtoReflect.Descriptor instead.
 func (*PastEvents) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{14}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PastEvents) GetFirst() int64 {
@@ -1326,7 +1444,7 @@ type Offer struct {
 
 func (x *Offer) Reset() {
 	*x = Offer{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1338,7 +1456,7 @@ func (x *Offer) String() string {
 func (*Offer) ProtoMessage() {}
 
 func (x *Offer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1351,7 +1469,7 @@ func (x *Offer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Offer.ProtoReflect.Descriptor instead.
 func (*Offer) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{15}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Offer) GetExample() *v1.Example {
@@ -1397,7 +1515,7 @@ type Models struct {
 
 func (x *Models) Reset() {
 	*x = Models{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1409,7 +1527,7 @@ func (x *Models) String() string {
 func (*Models) ProtoMessage() {}
 
 func (x *Models) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1422,7 +1540,7 @@ func (x *Models) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Models.ProtoReflect.Descriptor instead.
 func (*Models) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{16}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Models) GetModels() []*Model {
@@ -1463,7 +1581,7 @@ type Model struct {
 
 func (x *Model) Reset() {
 	*x = Model{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1475,7 +1593,7 @@ func (x *Model) String() string {
 func (*Model) ProtoMessage() {}
 
 func (x *Model) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1488,7 +1606,7 @@ func (x *Model) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Model.ProtoReflect.Descriptor instead.
 func (*Model) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{17}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Model) GetName() string {
@@ -1532,7 +1650,7 @@ type SetModels struct {
 
 func (x *SetModels) Reset() {
 	*x = SetModels{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[18]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1544,7 +1662,7 @@ func (x *SetModels) String() string {
 func (*SetModels) ProtoMessage() {}
 
 func (x *SetModels) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[18]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1557,7 +1675,7 @@ func (x *SetModels) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetModels.ProtoReflect.Descriptor instead.
 func (*SetModels) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{18}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SetModels) GetModels() []*Model {
@@ -1589,7 +1707,7 @@ type Lists struct {
 
 func (x *Lists) Reset() {
 	*x = Lists{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1601,7 +1719,7 @@ func (x *Lists) String() string {
 func (*Lists) ProtoMessage() {}
 
 func (x *Lists) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1614,7 +1732,7 @@ func (x *Lists) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lists.ProtoReflect.Descriptor instead.
 func (*Lists) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{19}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Lists) GetLists() []*ListedKeys {
@@ -1655,7 +1773,7 @@ type ListedKeys struct {
 
 func (x *ListedKeys) Reset() {
 	*x = ListedKeys{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1667,7 +1785,7 @@ func (x *ListedKeys) String() string {
 func (*ListedKeys) ProtoMessage() {}
 
 func (x *ListedKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1680,7 +1798,7 @@ func (x *ListedKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedKeys.ProtoReflect.Descriptor instead.
 func (*ListedKeys) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{20}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListedKeys) GetName() string {
@@ -1732,7 +1850,7 @@ type ChangeLists struct {
 
 func (x *ChangeLists) Reset() {
 	*x = ChangeLists{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1744,7 +1862,7 @@ func (x *ChangeLists) String() string {
 func (*ChangeLists) ProtoMessage() {}
 
 func (x *ChangeLists) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1757,7 +1875,7 @@ func (x *ChangeLists) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeLists.ProtoReflect.Descriptor instead.
 func (*ChangeLists) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{21}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ChangeLists) GetName() string {
@@ -1815,7 +1933,7 @@ type ListsChanged struct {
 
 func (x *ListsChanged) Reset() {
 	*x = ListsChanged{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1827,7 +1945,7 @@ func (x *ListsChanged) String() string {
 func (*ListsChanged) ProtoMessage() {}
 
 func (x *ListsChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1840,7 +1958,7 @@ func (x *ListsChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListsChanged.ProtoReflect.Descriptor instead.
 func (*ListsChanged) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{22}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListsChanged) GetChanged() uint32 {
@@ -1861,7 +1979,7 @@ var File_granary_entity_v1_decision_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\n" +
-	" granary/entity/v1/decision.proto\x12\x11granary.entity.v1\x1a\x1bgranary/app/v1/models.proto\x1a\x1egranary/entity/v1/entity.proto\x1a\x1fgranary/entity/v1/fitting.proto\x1a\x1cgranary/entity/v1/list.proto\x1a\x1cgranary/fraud/v1/fraud.proto\x1a\x1cgranary/trees/v1/trees.proto\"\xb2\x02\n" +
+	" granary/entity/v1/decision.proto\x12\x11granary.entity.v1\x1a\x1bgranary/app/v1/models.proto\x1a\x1egranary/entity/v1/entity.proto\x1a\x1fgranary/entity/v1/fitting.proto\x1a\x1cgranary/entity/v1/list.proto\x1a\x1cgranary/fraud/v1/fraud.proto\x1a\x1cgranary/trees/v1/trees.proto\"\xfa\x02\n" +
 	"\x04Case\x12/\n" +
 	"\x06opened\x18\x01 \x01(\v2\x17.granary.entity.v1.OpenR\x06opened\x126\n" +
 	"\bverdicts\x18\x02 \x03(\v2\x1a.granary.entity.v1.VerdictR\bverdicts\x12\x18\n" +
@@ -1869,7 +1987,12 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\x04flag\x18\x04 \x01(\v2\x17.granary.entity.v1.FlagR\x04flag\x12%\n" +
 	"\x0efetch_reminder\x18\x05 \x01(\x04R\rfetchReminder\x12\x1c\n" +
 	"\tretracted\x18\x06 \x01(\x03R\tretracted\x125\n" +
-	"\tsuccessor\x18\a \x01(\v2\x17.granary.entity.v1.OpenR\tsuccessor\"\x94\x03\n" +
+	"\tsuccessor\x18\a \x01(\v2\x17.granary.entity.v1.OpenR\tsuccessor\x12F\n" +
+	"\vretractions\x18\b \x03(\v2$.granary.entity.v1.WaitingRetractionR\vretractions\"s\n" +
+	"\x11WaitingRetraction\x12\x14\n" +
+	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x18\n" +
+	"\aarrived\x18\x02 \x01(\x03R\aarrived\x12.\n" +
+	"\x05label\x18\x03 \x01(\v2\x18.granary.entity.v1.LabelR\x05label\"\xb9\x03\n" +
 	"\aVerdict\x12\x14\n" +
 	"\x05label\x18\x01 \x01(\aR\x05label\x120\n" +
 	"\x06latest\x18\x02 \x01(\v2\x18.granary.entity.v1.LabelR\x06latest\x12\x12\n" +
@@ -1882,9 +2005,10 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\breceived\x18\t \x03(\v2\x18.granary.entity.v1.LabelR\breceived\x12-\n" +
 	"\x05marks\x18\n" +
 	" \x03(\v2\x17.granary.entity.v1.MarkR\x05marks\x12%\n" +
-	"\x0ecounted_amount\x18\v \x01(\x12R\rcountedAmountB\n" +
+	"\x0ecounted_amount\x18\v \x01(\x12R\rcountedAmount\x12#\n" +
+	"\rcounted_false\x18\f \x01(\bR\fcountedFalseB\n" +
 	"\n" +
-	"\b_applied\"\xe5\x02\n" +
+	"\b_applied\"\xf0\x03\n" +
 	"\x04Open\x12.\n" +
 	"\x05event\x18\x01 \x01(\v2\x18.granary.entity.v1.EventR\x05event\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x18\n" +
@@ -1896,7 +2020,12 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\x04flag\x18\b \x01(\v2\x17.granary.entity.v1.FlagR\x04flag\x12\x10\n" +
 	"\x03seq\x18\t \x01(\x04R\x03seq\x12 \n" +
 	"\vpreselected\x18\n" +
-	" \x01(\bR\vpreselected\"A\n" +
+	" \x01(\bR\vpreselected\x12:\n" +
+	"\n" +
+	"row_labels\x18\v \x03(\v2\x1b.granary.entity.v1.RowLabelR\trowLabels\x12\x17\n" +
+	"\acopy_of\x18\f \x01(\x04R\x06copyOf\x12\x1a\n" +
+	"\bunjudged\x18\r \x01(\bR\bunjudged\x12\x18\n" +
+	"\astopped\x18\x0e \x01(\bR\astopped\"A\n" +
 	"\x05Fetch\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x10\n" +
@@ -2019,87 +2148,92 @@ func file_granary_entity_v1_decision_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_decision_proto_rawDescData
 }
 
-var file_granary_entity_v1_decision_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_granary_entity_v1_decision_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_granary_entity_v1_decision_proto_goTypes = []any{
-	(*Case)(nil),             // 0: granary.entity.v1.Case
-	(*Verdict)(nil),          // 1: granary.entity.v1.Verdict
-	(*Open)(nil),             // 2: granary.entity.v1.Open
-	(*Fetch)(nil),            // 3: granary.entity.v1.Fetch
-	(*FetchDue)(nil),         // 4: granary.entity.v1.FetchDue
-	(*Fetched)(nil),          // 5: granary.entity.v1.Fetched
-	(*Close)(nil),            // 6: granary.entity.v1.Close
-	(*Preselection)(nil),     // 7: granary.entity.v1.Preselection
-	(*Trainer)(nil),          // 8: granary.entity.v1.Trainer
-	(*Training)(nil),         // 9: granary.entity.v1.Training
-	(*Supply)(nil),           // 10: granary.entity.v1.Supply
-	(*OutdatedRequest)(nil),  // 11: granary.entity.v1.OutdatedRequest
-	(*OutdatedResponse)(nil), // 12: granary.entity.v1.OutdatedResponse
-	(*HistoryOrder)(nil),     // 13: granary.entity.v1.HistoryOrder
-	(*PastEvents)(nil),       // 14: granary.entity.v1.PastEvents
-	(*Offer)(nil),            // 15: granary.entity.v1.Offer
-	(*Models)(nil),           // 16: granary.entity.v1.Models
-	(*Model)(nil),            // 17: granary.entity.v1.Model
-	(*SetModels)(nil),        // 18: granary.entity.v1.SetModels
-	(*Lists)(nil),            // 19: granary.entity.v1.Lists
-	(*ListedKeys)(nil),       // 20: granary.entity.v1.ListedKeys
-	(*ChangeLists)(nil),      // 21: granary.entity.v1.ChangeLists
-	(*ListsChanged)(nil),     // 22: granary.entity.v1.ListsChanged
-	(*Flag)(nil),             // 23: granary.entity.v1.Flag
-	(*Label)(nil),            // 24: granary.entity.v1.Label
-	(*Mark)(nil),             // 25: granary.entity.v1.Mark
-	(*Event)(nil),            // 26: granary.entity.v1.Event
-	(*Judgment)(nil),         // 27: granary.entity.v1.Judgment
-	(*Expected)(nil),         // 28: granary.entity.v1.Expected
-	(*v1.Trainer)(nil),       // 29: granary.fraud.v1.Trainer
-	(*Fitting)(nil),          // 30: granary.entity.v1.Fitting
-	(*Rollout)(nil),          // 31: granary.entity.v1.Rollout
-	(*v1.Example)(nil),       // 32: granary.fraud.v1.Example
-	(*KeptModel)(nil),        // 33: granary.entity.v1.KeptModel
-	(*v11.ModelHistory)(nil), // 34: granary.app.v1.ModelHistory
-	(*v1.Sampler)(nil),       // 35: granary.fraud.v1.Sampler
-	(*v12.Ensemble)(nil),     // 36: granary.trees.v1.Ensemble
-	(*NamedList)(nil),        // 37: granary.entity.v1.NamedList
+	(*Case)(nil),              // 0: granary.entity.v1.Case
+	(*WaitingRetraction)(nil), // 1: granary.entity.v1.WaitingRetraction
+	(*Verdict)(nil),           // 2: granary.entity.v1.Verdict
+	(*Open)(nil),              // 3: granary.entity.v1.Open
+	(*Fetch)(nil),             // 4: granary.entity.v1.Fetch
+	(*FetchDue)(nil),          // 5: granary.entity.v1.FetchDue
+	(*Fetched)(nil),           // 6: granary.entity.v1.Fetched
+	(*Close)(nil),             // 7: granary.entity.v1.Close
+	(*Preselection)(nil),      // 8: granary.entity.v1.Preselection
+	(*Trainer)(nil),           // 9: granary.entity.v1.Trainer
+	(*Training)(nil),          // 10: granary.entity.v1.Training
+	(*Supply)(nil),            // 11: granary.entity.v1.Supply
+	(*OutdatedRequest)(nil),   // 12: granary.entity.v1.OutdatedRequest
+	(*OutdatedResponse)(nil),  // 13: granary.entity.v1.OutdatedResponse
+	(*HistoryOrder)(nil),      // 14: granary.entity.v1.HistoryOrder
+	(*PastEvents)(nil),        // 15: granary.entity.v1.PastEvents
+	(*Offer)(nil),             // 16: granary.entity.v1.Offer
+	(*Models)(nil),            // 17: granary.entity.v1.Models
+	(*Model)(nil),             // 18: granary.entity.v1.Model
+	(*SetModels)(nil),         // 19: granary.entity.v1.SetModels
+	(*Lists)(nil),             // 20: granary.entity.v1.Lists
+	(*ListedKeys)(nil),        // 21: granary.entity.v1.ListedKeys
+	(*ChangeLists)(nil),       // 22: granary.entity.v1.ChangeLists
+	(*ListsChanged)(nil),      // 23: granary.entity.v1.ListsChanged
+	(*Flag)(nil),              // 24: granary.entity.v1.Flag
+	(*Label)(nil),             // 25: granary.entity.v1.Label
+	(*Mark)(nil),              // 26: granary.entity.v1.Mark
+	(*Event)(nil),             // 27: granary.entity.v1.Event
+	(*Judgment)(nil),          // 28: granary.entity.v1.Judgment
+	(*Expected)(nil),          // 29: granary.entity.v1.Expected
+	(*RowLabel)(nil),          // 30: granary.entity.v1.RowLabel
+	(*v1.Trainer)(nil),        // 31: granary.fraud.v1.Trainer
+	(*Fitting)(nil),           // 32: granary.entity.v1.Fitting
+	(*Rollout)(nil),           // 33: granary.entity.v1.Rollout
+	(*v1.Example)(nil),        // 34: granary.fraud.v1.Example
+	(*KeptModel)(nil),         // 35: granary.entity.v1.KeptModel
+	(*v11.ModelHistory)(nil),  // 36: granary.app.v1.ModelHistory
+	(*v1.Sampler)(nil),        // 37: granary.fraud.v1.Sampler
+	(*v12.Ensemble)(nil),      // 38: granary.trees.v1.Ensemble
+	(*NamedList)(nil),         // 39: granary.entity.v1.NamedList
 }
 var file_granary_entity_v1_decision_proto_depIdxs = []int32{
-	2,  // 0: granary.entity.v1.Case.opened:type_name -> granary.entity.v1.Open
-	1,  // 1: granary.entity.v1.Case.verdicts:type_name -> granary.entity.v1.Verdict
-	23, // 2: granary.entity.v1.Case.flag:type_name -> granary.entity.v1.Flag
-	2,  // 3: granary.entity.v1.Case.successor:type_name -> granary.entity.v1.Open
-	24, // 4: granary.entity.v1.Verdict.latest:type_name -> granary.entity.v1.Label
-	24, // 5: granary.entity.v1.Verdict.waiting:type_name -> granary.entity.v1.Label
-	24, // 6: granary.entity.v1.Verdict.received:type_name -> granary.entity.v1.Label
-	25, // 7: granary.entity.v1.Verdict.marks:type_name -> granary.entity.v1.Mark
-	26, // 8: granary.entity.v1.Open.event:type_name -> granary.entity.v1.Event
-	27, // 9: granary.entity.v1.Open.judgment:type_name -> granary.entity.v1.Judgment
-	28, // 10: granary.entity.v1.Open.labels:type_name -> granary.entity.v1.Expected
-	23, // 11: granary.entity.v1.Open.flag:type_name -> granary.entity.v1.Flag
-	2,  // 12: granary.entity.v1.Fetched.open:type_name -> granary.entity.v1.Open
-	29, // 13: granary.entity.v1.Trainer.sample:type_name -> granary.fraud.v1.Trainer
-	9,  // 14: granary.entity.v1.Trainer.training:type_name -> granary.entity.v1.Training
-	30, // 15: granary.entity.v1.Trainer.fitting:type_name -> granary.entity.v1.Fitting
-	31, // 16: granary.entity.v1.Trainer.rollout:type_name -> granary.entity.v1.Rollout
-	17, // 17: granary.entity.v1.Training.models:type_name -> granary.entity.v1.Model
-	32, // 18: granary.entity.v1.Supply.examples:type_name -> granary.fraud.v1.Example
-	9,  // 19: granary.entity.v1.Supply.training:type_name -> granary.entity.v1.Training
-	13, // 20: granary.entity.v1.OutdatedRequest.order:type_name -> granary.entity.v1.HistoryOrder
-	32, // 21: granary.entity.v1.OutdatedResponse.examples:type_name -> granary.fraud.v1.Example
-	9,  // 22: granary.entity.v1.OutdatedResponse.training:type_name -> granary.entity.v1.Training
-	33, // 23: granary.entity.v1.OutdatedResponse.live:type_name -> granary.entity.v1.KeptModel
-	34, // 24: granary.entity.v1.OutdatedResponse.histories:type_name -> granary.app.v1.ModelHistory
-	32, // 25: granary.entity.v1.Offer.example:type_name -> granary.fraud.v1.Example
-	17, // 26: granary.entity.v1.Models.models:type_name -> granary.entity.v1.Model
-	35, // 27: granary.entity.v1.Models.sampler:type_name -> granary.fraud.v1.Sampler
-	34, // 28: granary.entity.v1.Models.histories:type_name -> granary.app.v1.ModelHistory
-	36, // 29: granary.entity.v1.Model.trees:type_name -> granary.trees.v1.Ensemble
-	17, // 30: granary.entity.v1.SetModels.models:type_name -> granary.entity.v1.Model
-	34, // 31: granary.entity.v1.SetModels.histories:type_name -> granary.app.v1.ModelHistory
-	20, // 32: granary.entity.v1.Lists.lists:type_name -> granary.entity.v1.ListedKeys
-	37, // 33: granary.entity.v1.Lists.named:type_name -> granary.entity.v1.NamedList
-	34, // [34:34] is the sub-list for method output_type
-	34, // [34:34] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	3,  // 0: granary.entity.v1.Case.opened:type_name -> granary.entity.v1.Open
+	2,  // 1: granary.entity.v1.Case.verdicts:type_name -> granary.entity.v1.Verdict
+	24, // 2: granary.entity.v1.Case.flag:type_name -> granary.entity.v1.Flag
+	3,  // 3: granary.entity.v1.Case.successor:type_name -> granary.entity.v1.Open
+	1,  // 4: granary.entity.v1.Case.retractions:type_name -> granary.entity.v1.WaitingRetraction
+	25, // 5: granary.entity.v1.WaitingRetraction.label:type_name -> granary.entity.v1.Label
+	25, // 6: granary.entity.v1.Verdict.latest:type_name -> granary.entity.v1.Label
+	25, // 7: granary.entity.v1.Verdict.waiting:type_name -> granary.entity.v1.Label
+	25, // 8: granary.entity.v1.Verdict.received:type_name -> granary.entity.v1.Label
+	26, // 9: granary.entity.v1.Verdict.marks:type_name -> granary.entity.v1.Mark
+	27, // 10: granary.entity.v1.Open.event:type_name -> granary.entity.v1.Event
+	28, // 11: granary.entity.v1.Open.judgment:type_name -> granary.entity.v1.Judgment
+	29, // 12: granary.entity.v1.Open.labels:type_name -> granary.entity.v1.Expected
+	24, // 13: granary.entity.v1.Open.flag:type_name -> granary.entity.v1.Flag
+	30, // 14: granary.entity.v1.Open.row_labels:type_name -> granary.entity.v1.RowLabel
+	3,  // 15: granary.entity.v1.Fetched.open:type_name -> granary.entity.v1.Open
+	31, // 16: granary.entity.v1.Trainer.sample:type_name -> granary.fraud.v1.Trainer
+	10, // 17: granary.entity.v1.Trainer.training:type_name -> granary.entity.v1.Training
+	32, // 18: granary.entity.v1.Trainer.fitting:type_name -> granary.entity.v1.Fitting
+	33, // 19: granary.entity.v1.Trainer.rollout:type_name -> granary.entity.v1.Rollout
+	18, // 20: granary.entity.v1.Training.models:type_name -> granary.entity.v1.Model
+	34, // 21: granary.entity.v1.Supply.examples:type_name -> granary.fraud.v1.Example
+	10, // 22: granary.entity.v1.Supply.training:type_name -> granary.entity.v1.Training
+	14, // 23: granary.entity.v1.OutdatedRequest.order:type_name -> granary.entity.v1.HistoryOrder
+	34, // 24: granary.entity.v1.OutdatedResponse.examples:type_name -> granary.fraud.v1.Example
+	10, // 25: granary.entity.v1.OutdatedResponse.training:type_name -> granary.entity.v1.Training
+	35, // 26: granary.entity.v1.OutdatedResponse.live:type_name -> granary.entity.v1.KeptModel
+	36, // 27: granary.entity.v1.OutdatedResponse.histories:type_name -> granary.app.v1.ModelHistory
+	34, // 28: granary.entity.v1.Offer.example:type_name -> granary.fraud.v1.Example
+	18, // 29: granary.entity.v1.Models.models:type_name -> granary.entity.v1.Model
+	37, // 30: granary.entity.v1.Models.sampler:type_name -> granary.fraud.v1.Sampler
+	36, // 31: granary.entity.v1.Models.histories:type_name -> granary.app.v1.ModelHistory
+	38, // 32: granary.entity.v1.Model.trees:type_name -> granary.trees.v1.Ensemble
+	18, // 33: granary.entity.v1.SetModels.models:type_name -> granary.entity.v1.Model
+	36, // 34: granary.entity.v1.SetModels.histories:type_name -> granary.app.v1.ModelHistory
+	21, // 35: granary.entity.v1.Lists.lists:type_name -> granary.entity.v1.ListedKeys
+	39, // 36: granary.entity.v1.Lists.named:type_name -> granary.entity.v1.NamedList
+	37, // [37:37] is the sub-list for method output_type
+	37, // [37:37] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_decision_proto_init() }
@@ -2110,14 +2244,14 @@ func file_granary_entity_v1_decision_proto_init() {
 	file_granary_entity_v1_entity_proto_init()
 	file_granary_entity_v1_fitting_proto_init()
 	file_granary_entity_v1_list_proto_init()
-	file_granary_entity_v1_decision_proto_msgTypes[1].OneofWrappers = []any{}
+	file_granary_entity_v1_decision_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_decision_proto_rawDesc), len(file_granary_entity_v1_decision_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -816,7 +816,9 @@ type Event struct {
 	// If the gateway has read features for the event's batch, one for each of its keys. It is never journaled.
 	Prefetched []*Prefetched `protobuf:"bytes,8,rep,name=prefetched,proto3" json:"prefetched,omitempty"`
 	// As in SendEventsRequest.
-	ImportId      string `protobuf:"bytes,9,opt,name=import_id,json=importId,proto3" json:"import_id,omitempty"`
+	ImportId string `protobuf:"bytes,9,opt,name=import_id,json=importId,proto3" json:"import_id,omitempty"`
+	// The false labels that its row has in a file, without their ids. They are never journaled here.
+	RowLabels     []*RowLabel `protobuf:"bytes,10,rep,name=row_labels,json=rowLabels,proto3" json:"row_labels,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -912,6 +914,13 @@ func (x *Event) GetImportId() string {
 		return x.ImportId
 	}
 	return ""
+}
+
+func (x *Event) GetRowLabels() []*RowLabel {
+	if x != nil {
+		return x.RowLabels
+	}
+	return nil
 }
 
 // Prefetched is the features of one key, after the earlier events of a batch.
@@ -1114,6 +1123,70 @@ func (x *Label) GetAmount() int64 {
 	return 0
 }
 
+// RowLabel is a false label that the record of an imported row holds, instead of an event of its own.
+type RowLabel struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The label's id.
+	Id uint32 `protobuf:"fixed32,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Its name.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// The time from which it is known.
+	Time          int64 `protobuf:"varint,3,opt,name=time,proto3" json:"time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RowLabel) Reset() {
+	*x = RowLabel{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RowLabel) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RowLabel) ProtoMessage() {}
+
+func (x *RowLabel) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RowLabel.ProtoReflect.Descriptor instead.
+func (*RowLabel) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *RowLabel) GetId() uint32 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *RowLabel) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RowLabel) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
 // Mark says that an event's label has become true, or is true no longer.
 type Mark struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1131,7 +1204,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1143,7 +1216,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1156,7 +1229,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{9}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Mark) GetLabel() *Label {
@@ -1200,7 +1273,7 @@ type Labelling struct {
 
 func (x *Labelling) Reset() {
 	*x = Labelling{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1212,7 +1285,7 @@ func (x *Labelling) String() string {
 func (*Labelling) ProtoMessage() {}
 
 func (x *Labelling) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1225,7 +1298,7 @@ func (x *Labelling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Labelling.ProtoReflect.Descriptor instead.
 func (*Labelling) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{10}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Labelling) GetKey() string {
@@ -1261,7 +1334,7 @@ type Expected struct {
 
 func (x *Expected) Reset() {
 	*x = Expected{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1273,7 +1346,7 @@ func (x *Expected) String() string {
 func (*Expected) ProtoMessage() {}
 
 func (x *Expected) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1286,7 +1359,7 @@ func (x *Expected) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expected.ProtoReflect.Descriptor instead.
 func (*Expected) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{11}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Expected) GetLabel() uint32 {
@@ -1337,7 +1410,7 @@ type Judgment struct {
 
 func (x *Judgment) Reset() {
 	*x = Judgment{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1349,7 +1422,7 @@ func (x *Judgment) String() string {
 func (*Judgment) ProtoMessage() {}
 
 func (x *Judgment) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1362,7 +1435,7 @@ func (x *Judgment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Judgment.ProtoReflect.Descriptor instead.
 func (*Judgment) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{12}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Judgment) GetDecision() *v1.Decision {
@@ -1423,14 +1496,18 @@ type Routing struct {
 	// The case gets only the position of this record.
 	Indexed bool `protobuf:"varint,19,opt,name=indexed,proto3" json:"indexed,omitempty"`
 	// The turn opens the case of a ranked event, and counts its list.
-	Ranked        bool `protobuf:"varint,20,opt,name=ranked,proto3" json:"ranked,omitempty"`
+	Ranked bool `protobuf:"varint,20,opt,name=ranked,proto3" json:"ranked,omitempty"`
+	// The labels that the record holds. The turn counts them in the tally.
+	RowLabels []*RowLabel `protobuf:"bytes,21,rep,name=row_labels,json=rowLabels,proto3" json:"row_labels,omitempty"`
+	// The case gets the position of this record with its copy, so that it can drop the copy.
+	Located       bool `protobuf:"varint,22,opt,name=located,proto3" json:"located,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Routing) Reset() {
 	*x = Routing{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1442,7 +1519,7 @@ func (x *Routing) String() string {
 func (*Routing) ProtoMessage() {}
 
 func (x *Routing) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1455,7 +1532,7 @@ func (x *Routing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Routing.ProtoReflect.Descriptor instead.
 func (*Routing) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{13}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Routing) GetApplied() int64 {
@@ -1598,6 +1675,20 @@ func (x *Routing) GetRanked() bool {
 	return false
 }
 
+func (x *Routing) GetRowLabels() []*RowLabel {
+	if x != nil {
+		return x.RowLabels
+	}
+	return nil
+}
+
+func (x *Routing) GetLocated() bool {
+	if x != nil {
+		return x.Located
+	}
+	return false
+}
+
 // Flag puts a decision into the review queue.
 type Flag struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1617,7 +1708,7 @@ type Flag struct {
 
 func (x *Flag) Reset() {
 	*x = Flag{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1629,7 +1720,7 @@ func (x *Flag) String() string {
 func (*Flag) ProtoMessage() {}
 
 func (x *Flag) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1642,7 +1733,7 @@ func (x *Flag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flag.ProtoReflect.Descriptor instead.
 func (*Flag) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{14}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Flag) GetReview() string {
@@ -1693,7 +1784,7 @@ type NewLayout struct {
 
 func (x *NewLayout) Reset() {
 	*x = NewLayout{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1705,7 +1796,7 @@ func (x *NewLayout) String() string {
 func (*NewLayout) ProtoMessage() {}
 
 func (x *NewLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1718,7 +1809,7 @@ func (x *NewLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NewLayout.ProtoReflect.Descriptor instead.
 func (*NewLayout) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{15}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *NewLayout) GetLayout() []byte {
@@ -1750,7 +1841,7 @@ type Stored struct {
 
 func (x *Stored) Reset() {
 	*x = Stored{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1762,7 +1853,7 @@ func (x *Stored) String() string {
 func (*Stored) ProtoMessage() {}
 
 func (x *Stored) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1775,7 +1866,7 @@ func (x *Stored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stored.ProtoReflect.Descriptor instead.
 func (*Stored) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{16}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Stored) GetJudgment() *Judgment {
@@ -1822,7 +1913,7 @@ type Recheck struct {
 
 func (x *Recheck) Reset() {
 	*x = Recheck{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1834,7 +1925,7 @@ func (x *Recheck) String() string {
 func (*Recheck) ProtoMessage() {}
 
 func (x *Recheck) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1847,7 +1938,7 @@ func (x *Recheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recheck.ProtoReflect.Descriptor instead.
 func (*Recheck) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{17}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Recheck) GetEvent() *Event {
@@ -1910,7 +2001,7 @@ type RecheckDue struct {
 
 func (x *RecheckDue) Reset() {
 	*x = RecheckDue{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[18]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1922,7 +2013,7 @@ func (x *RecheckDue) String() string {
 func (*RecheckDue) ProtoMessage() {}
 
 func (x *RecheckDue) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[18]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1935,7 +2026,7 @@ func (x *RecheckDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecheckDue.ProtoReflect.Descriptor instead.
 func (*RecheckDue) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{18}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RecheckDue) GetRecheck() *Recheck {
@@ -1967,7 +2058,7 @@ type Update struct {
 
 func (x *Update) Reset() {
 	*x = Update{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1979,7 +2070,7 @@ func (x *Update) String() string {
 func (*Update) ProtoMessage() {}
 
 func (x *Update) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1992,7 +2083,7 @@ func (x *Update) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Update.ProtoReflect.Descriptor instead.
 func (*Update) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{19}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Update) GetSamples() []byte {
@@ -2054,7 +2145,7 @@ type Retract struct {
 
 func (x *Retract) Reset() {
 	*x = Retract{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2066,7 +2157,7 @@ func (x *Retract) String() string {
 func (*Retract) ProtoMessage() {}
 
 func (x *Retract) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2079,7 +2170,7 @@ func (x *Retract) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retract.ProtoReflect.Descriptor instead.
 func (*Retract) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{20}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Retract) GetBorn() int64 {
@@ -2121,7 +2212,7 @@ type Forget struct {
 
 func (x *Forget) Reset() {
 	*x = Forget{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2133,7 +2224,7 @@ func (x *Forget) String() string {
 func (*Forget) ProtoMessage() {}
 
 func (x *Forget) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2146,7 +2237,7 @@ func (x *Forget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forget.ProtoReflect.Descriptor instead.
 func (*Forget) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{21}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Forget) GetSamples() []byte {
@@ -2177,7 +2268,7 @@ type EvaluateRequest struct {
 
 func (x *EvaluateRequest) Reset() {
 	*x = EvaluateRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2189,7 +2280,7 @@ func (x *EvaluateRequest) String() string {
 func (*EvaluateRequest) ProtoMessage() {}
 
 func (x *EvaluateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2202,7 +2293,7 @@ func (x *EvaluateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvaluateRequest.ProtoReflect.Descriptor instead.
 func (*EvaluateRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{22}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *EvaluateRequest) GetQueries() []*Query {
@@ -2262,7 +2353,7 @@ type EvaluateResponse struct {
 
 func (x *EvaluateResponse) Reset() {
 	*x = EvaluateResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2274,7 +2365,7 @@ func (x *EvaluateResponse) String() string {
 func (*EvaluateResponse) ProtoMessage() {}
 
 func (x *EvaluateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2287,7 +2378,7 @@ func (x *EvaluateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvaluateResponse.ProtoReflect.Descriptor instead.
 func (*EvaluateResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{23}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *EvaluateResponse) GetValues() []byte {
@@ -2324,7 +2415,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2336,7 +2427,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2349,7 +2440,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{24}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Delivery) GetKey() string {
@@ -2383,7 +2474,7 @@ type Combined struct {
 
 func (x *Combined) Reset() {
 	*x = Combined{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2395,7 +2486,7 @@ func (x *Combined) String() string {
 func (*Combined) ProtoMessage() {}
 
 func (x *Combined) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2408,7 +2499,7 @@ func (x *Combined) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Combined.ProtoReflect.Descriptor instead.
 func (*Combined) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{25}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Combined) GetKey() string {
@@ -2452,7 +2543,7 @@ type Combiner struct {
 
 func (x *Combiner) Reset() {
 	*x = Combiner{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2464,7 +2555,7 @@ func (x *Combiner) String() string {
 func (*Combiner) ProtoMessage() {}
 
 func (x *Combiner) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2477,7 +2568,7 @@ func (x *Combiner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Combiner.ProtoReflect.Descriptor instead.
 func (*Combiner) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{26}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Combiner) GetPending() []*Combined {
@@ -2503,7 +2594,7 @@ type Flush struct {
 
 func (x *Flush) Reset() {
 	*x = Flush{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2515,7 +2606,7 @@ func (x *Flush) String() string {
 func (*Flush) ProtoMessage() {}
 
 func (x *Flush) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2528,7 +2619,7 @@ func (x *Flush) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flush.ProtoReflect.Descriptor instead.
 func (*Flush) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{27}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{28}
 }
 
 // Query is a feature with its series.
@@ -2566,7 +2657,7 @@ type Query struct {
 
 func (x *Query) Reset() {
 	*x = Query{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2578,7 +2669,7 @@ func (x *Query) String() string {
 func (*Query) ProtoMessage() {}
 
 func (x *Query) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2591,7 +2682,7 @@ func (x *Query) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Query.ProtoReflect.Descriptor instead.
 func (*Query) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{28}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Query) GetSeries() uint32 {
@@ -2704,7 +2795,7 @@ type ReadRequest struct {
 
 func (x *ReadRequest) Reset() {
 	*x = ReadRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2716,7 +2807,7 @@ func (x *ReadRequest) String() string {
 func (*ReadRequest) ProtoMessage() {}
 
 func (x *ReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2729,7 +2820,7 @@ func (x *ReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRequest.ProtoReflect.Descriptor instead.
 func (*ReadRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{29}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ReadRequest) GetKeys() []string {
@@ -2784,7 +2875,7 @@ type ReadResponse struct {
 
 func (x *ReadResponse) Reset() {
 	*x = ReadResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2796,7 +2887,7 @@ func (x *ReadResponse) String() string {
 func (*ReadResponse) ProtoMessage() {}
 
 func (x *ReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2809,7 +2900,7 @@ func (x *ReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadResponse.ProtoReflect.Descriptor instead.
 func (*ReadResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{30}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ReadResponse) GetRows() []*v1.FeatureRow {
@@ -2853,7 +2944,7 @@ type InspectRequest struct {
 
 func (x *InspectRequest) Reset() {
 	*x = InspectRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2865,7 +2956,7 @@ func (x *InspectRequest) String() string {
 func (*InspectRequest) ProtoMessage() {}
 
 func (x *InspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2878,7 +2969,7 @@ func (x *InspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectRequest.ProtoReflect.Descriptor instead.
 func (*InspectRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{31}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *InspectRequest) GetKeys() []string {
@@ -2910,7 +3001,7 @@ type InspectResponse struct {
 
 func (x *InspectResponse) Reset() {
 	*x = InspectResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2922,7 +3013,7 @@ func (x *InspectResponse) String() string {
 func (*InspectResponse) ProtoMessage() {}
 
 func (x *InspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2935,7 +3026,7 @@ func (x *InspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectResponse.ProtoReflect.Descriptor instead.
 func (*InspectResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{32}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *InspectResponse) GetEntities() []*Entity {
@@ -2970,7 +3061,7 @@ type SentRequest struct {
 
 func (x *SentRequest) Reset() {
 	*x = SentRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2982,7 +3073,7 @@ func (x *SentRequest) String() string {
 func (*SentRequest) ProtoMessage() {}
 
 func (x *SentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2995,7 +3086,7 @@ func (x *SentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SentRequest.ProtoReflect.Descriptor instead.
 func (*SentRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{33}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SentRequest) GetIgnored() []uint64 {
@@ -3018,7 +3109,7 @@ type SentResponse struct {
 
 func (x *SentResponse) Reset() {
 	*x = SentResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3030,7 +3121,7 @@ func (x *SentResponse) String() string {
 func (*SentResponse) ProtoMessage() {}
 
 func (x *SentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3043,7 +3134,7 @@ func (x *SentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SentResponse.ProtoReflect.Descriptor instead.
 func (*SentResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{34}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SentResponse) GetApplied() uint64 {
@@ -3079,7 +3170,7 @@ type Ranked struct {
 
 func (x *Ranked) Reset() {
 	*x = Ranked{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3091,7 +3182,7 @@ func (x *Ranked) String() string {
 func (*Ranked) ProtoMessage() {}
 
 func (x *Ranked) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3104,7 +3195,7 @@ func (x *Ranked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ranked.ProtoReflect.Descriptor instead.
 func (*Ranked) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{35}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Ranked) GetRanking() *v1.Ranking {
@@ -3161,7 +3252,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3173,7 +3264,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3186,7 +3277,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{36}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Assignment) GetExperiment() uint64 {
@@ -3243,7 +3334,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3255,7 +3346,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3268,7 +3359,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{37}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *CopyRequest) GetKeys() []string {
@@ -3317,7 +3408,7 @@ type CopyResponse struct {
 
 func (x *CopyResponse) Reset() {
 	*x = CopyResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[38]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3329,7 +3420,7 @@ func (x *CopyResponse) String() string {
 func (*CopyResponse) ProtoMessage() {}
 
 func (x *CopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[38]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3342,7 +3433,7 @@ func (x *CopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
 func (*CopyResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{38}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *CopyResponse) GetValues() []byte {
@@ -3436,7 +3527,7 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x05first\x18\x03 \x01(\x03R\x05first\x12\x12\n" +
 	"\x04last\x18\x04 \x01(\x03R\x04last\x12\x14\n" +
 	"\x05timed\x18\x05 \x01(\x03R\x05timed\x12\x18\n" +
-	"\auntimed\x18\x06 \x01(\x03R\auntimed\"\xb3\x02\n" +
+	"\auntimed\x18\x06 \x01(\x03R\auntimed\"\xef\x02\n" +
 	"\x05Event\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x12\n" +
 	"\x04json\x18\x02 \x01(\tR\x04json\x12\x18\n" +
@@ -3448,7 +3539,10 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\n" +
 	"prefetched\x18\b \x03(\v2\x1d.granary.entity.v1.PrefetchedR\n" +
 	"prefetched\x12\x1b\n" +
-	"\timport_id\x18\t \x01(\tR\bimportId\":\n" +
+	"\timport_id\x18\t \x01(\tR\bimportId\x12:\n" +
+	"\n" +
+	"row_labels\x18\n" +
+	" \x03(\v2\x1b.granary.entity.v1.RowLabelR\trowLabels\":\n" +
 	"\n" +
 	"Prefetched\x12\x14\n" +
 	"\x05stamp\x18\x01 \x01(\x06R\x05stamp\x12\x16\n" +
@@ -3466,7 +3560,11 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\apublish\x18\n" +
 	" \x01(\bR\apublish\x12\x16\n" +
 	"\x06origin\x18\v \x01(\aR\x06origin\x12\x16\n" +
-	"\x06amount\x18\f \x01(\x12R\x06amount\"\x88\x01\n" +
+	"\x06amount\x18\f \x01(\x12R\x06amount\"B\n" +
+	"\bRowLabel\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\aR\x02id\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
+	"\x04time\x18\x03 \x01(\x03R\x04time\"\x88\x01\n" +
 	"\x04Mark\x12.\n" +
 	"\x05label\x18\x01 \x01(\v2\x18.granary.entity.v1.LabelR\x05label\x12\x18\n" +
 	"\aarrived\x18\x02 \x01(\x03R\aarrived\x12\x18\n" +
@@ -3483,7 +3581,7 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x04item\x18\x05 \x01(\x06R\x04item\"X\n" +
 	"\bJudgment\x124\n" +
 	"\bdecision\x18\x01 \x01(\v2\x18.granary.app.v1.DecisionR\bdecision\x12\x16\n" +
-	"\x06values\x18\x02 \x01(\fR\x06values\"\xad\x05\n" +
+	"\x06values\x18\x02 \x01(\fR\x06values\"\x83\x06\n" +
 	"\aRouting\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x10R\aapplied\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x10R\x04time\x12 \n" +
@@ -3508,7 +3606,10 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x05token\x18\x11 \x01(\x06R\x05token\x12 \n" +
 	"\vpreselected\x18\x12 \x01(\bR\vpreselected\x12\x18\n" +
 	"\aindexed\x18\x13 \x01(\bR\aindexed\x12\x16\n" +
-	"\x06ranked\x18\x14 \x01(\bR\x06ranked\"\x89\x01\n" +
+	"\x06ranked\x18\x14 \x01(\bR\x06ranked\x12:\n" +
+	"\n" +
+	"row_labels\x18\x15 \x03(\v2\x1b.granary.entity.v1.RowLabelR\trowLabels\x12\x18\n" +
+	"\alocated\x18\x16 \x01(\bR\alocated\"\x89\x01\n" +
 	"\x04Flag\x12\x16\n" +
 	"\x06review\x18\x01 \x01(\tR\x06review\x12\x1a\n" +
 	"\bentities\x18\x02 \x03(\tR\bentities\x12\x14\n" +
@@ -3652,7 +3753,7 @@ func file_granary_entity_v1_entity_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_entity_proto_rawDescData
 }
 
-var file_granary_entity_v1_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_granary_entity_v1_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_granary_entity_v1_entity_proto_goTypes = []any{
 	(*Entity)(nil),           // 0: granary.entity.v1.Entity
 	(*Layout)(nil),           // 1: granary.entity.v1.Layout
@@ -3663,41 +3764,42 @@ var file_granary_entity_v1_entity_proto_goTypes = []any{
 	(*Event)(nil),            // 6: granary.entity.v1.Event
 	(*Prefetched)(nil),       // 7: granary.entity.v1.Prefetched
 	(*Label)(nil),            // 8: granary.entity.v1.Label
-	(*Mark)(nil),             // 9: granary.entity.v1.Mark
-	(*Labelling)(nil),        // 10: granary.entity.v1.Labelling
-	(*Expected)(nil),         // 11: granary.entity.v1.Expected
-	(*Judgment)(nil),         // 12: granary.entity.v1.Judgment
-	(*Routing)(nil),          // 13: granary.entity.v1.Routing
-	(*Flag)(nil),             // 14: granary.entity.v1.Flag
-	(*NewLayout)(nil),        // 15: granary.entity.v1.NewLayout
-	(*Stored)(nil),           // 16: granary.entity.v1.Stored
-	(*Recheck)(nil),          // 17: granary.entity.v1.Recheck
-	(*RecheckDue)(nil),       // 18: granary.entity.v1.RecheckDue
-	(*Update)(nil),           // 19: granary.entity.v1.Update
-	(*Retract)(nil),          // 20: granary.entity.v1.Retract
-	(*Forget)(nil),           // 21: granary.entity.v1.Forget
-	(*EvaluateRequest)(nil),  // 22: granary.entity.v1.EvaluateRequest
-	(*EvaluateResponse)(nil), // 23: granary.entity.v1.EvaluateResponse
-	(*Delivery)(nil),         // 24: granary.entity.v1.Delivery
-	(*Combined)(nil),         // 25: granary.entity.v1.Combined
-	(*Combiner)(nil),         // 26: granary.entity.v1.Combiner
-	(*Flush)(nil),            // 27: granary.entity.v1.Flush
-	(*Query)(nil),            // 28: granary.entity.v1.Query
-	(*ReadRequest)(nil),      // 29: granary.entity.v1.ReadRequest
-	(*ReadResponse)(nil),     // 30: granary.entity.v1.ReadResponse
-	(*InspectRequest)(nil),   // 31: granary.entity.v1.InspectRequest
-	(*InspectResponse)(nil),  // 32: granary.entity.v1.InspectResponse
-	(*SentRequest)(nil),      // 33: granary.entity.v1.SentRequest
-	(*SentResponse)(nil),     // 34: granary.entity.v1.SentResponse
-	(*Ranked)(nil),           // 35: granary.entity.v1.Ranked
-	(*Assignment)(nil),       // 36: granary.entity.v1.Assignment
-	(*CopyRequest)(nil),      // 37: granary.entity.v1.CopyRequest
-	(*CopyResponse)(nil),     // 38: granary.entity.v1.CopyResponse
-	(*v1.Decision)(nil),      // 39: granary.app.v1.Decision
-	(v1.Aggregate)(0),        // 40: granary.app.v1.Aggregate
-	(v1.Type)(0),             // 41: granary.app.v1.Type
-	(*v1.FeatureRow)(nil),    // 42: granary.app.v1.FeatureRow
-	(*v1.Ranking)(nil),       // 43: granary.app.v1.Ranking
+	(*RowLabel)(nil),         // 9: granary.entity.v1.RowLabel
+	(*Mark)(nil),             // 10: granary.entity.v1.Mark
+	(*Labelling)(nil),        // 11: granary.entity.v1.Labelling
+	(*Expected)(nil),         // 12: granary.entity.v1.Expected
+	(*Judgment)(nil),         // 13: granary.entity.v1.Judgment
+	(*Routing)(nil),          // 14: granary.entity.v1.Routing
+	(*Flag)(nil),             // 15: granary.entity.v1.Flag
+	(*NewLayout)(nil),        // 16: granary.entity.v1.NewLayout
+	(*Stored)(nil),           // 17: granary.entity.v1.Stored
+	(*Recheck)(nil),          // 18: granary.entity.v1.Recheck
+	(*RecheckDue)(nil),       // 19: granary.entity.v1.RecheckDue
+	(*Update)(nil),           // 20: granary.entity.v1.Update
+	(*Retract)(nil),          // 21: granary.entity.v1.Retract
+	(*Forget)(nil),           // 22: granary.entity.v1.Forget
+	(*EvaluateRequest)(nil),  // 23: granary.entity.v1.EvaluateRequest
+	(*EvaluateResponse)(nil), // 24: granary.entity.v1.EvaluateResponse
+	(*Delivery)(nil),         // 25: granary.entity.v1.Delivery
+	(*Combined)(nil),         // 26: granary.entity.v1.Combined
+	(*Combiner)(nil),         // 27: granary.entity.v1.Combiner
+	(*Flush)(nil),            // 28: granary.entity.v1.Flush
+	(*Query)(nil),            // 29: granary.entity.v1.Query
+	(*ReadRequest)(nil),      // 30: granary.entity.v1.ReadRequest
+	(*ReadResponse)(nil),     // 31: granary.entity.v1.ReadResponse
+	(*InspectRequest)(nil),   // 32: granary.entity.v1.InspectRequest
+	(*InspectResponse)(nil),  // 33: granary.entity.v1.InspectResponse
+	(*SentRequest)(nil),      // 34: granary.entity.v1.SentRequest
+	(*SentResponse)(nil),     // 35: granary.entity.v1.SentResponse
+	(*Ranked)(nil),           // 36: granary.entity.v1.Ranked
+	(*Assignment)(nil),       // 37: granary.entity.v1.Assignment
+	(*CopyRequest)(nil),      // 38: granary.entity.v1.CopyRequest
+	(*CopyResponse)(nil),     // 39: granary.entity.v1.CopyResponse
+	(*v1.Decision)(nil),      // 40: granary.app.v1.Decision
+	(v1.Aggregate)(0),        // 41: granary.app.v1.Aggregate
+	(v1.Type)(0),             // 42: granary.app.v1.Type
+	(*v1.FeatureRow)(nil),    // 43: granary.app.v1.FeatureRow
+	(*v1.Ranking)(nil),       // 44: granary.app.v1.Ranking
 }
 var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	1,  // 0: granary.entity.v1.Entity.layout:type_name -> granary.entity.v1.Layout
@@ -3706,40 +3808,42 @@ var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	4,  // 3: granary.entity.v1.Series.tiles:type_name -> granary.entity.v1.Tile
 	4,  // 4: granary.entity.v1.Series.rest:type_name -> granary.entity.v1.Tile
 	5,  // 5: granary.entity.v1.Tile.marks:type_name -> granary.entity.v1.Marks
-	9,  // 6: granary.entity.v1.Event.mark:type_name -> granary.entity.v1.Mark
-	35, // 7: granary.entity.v1.Event.ranked:type_name -> granary.entity.v1.Ranked
+	10, // 6: granary.entity.v1.Event.mark:type_name -> granary.entity.v1.Mark
+	36, // 7: granary.entity.v1.Event.ranked:type_name -> granary.entity.v1.Ranked
 	7,  // 8: granary.entity.v1.Event.prefetched:type_name -> granary.entity.v1.Prefetched
-	8,  // 9: granary.entity.v1.Mark.label:type_name -> granary.entity.v1.Label
-	8,  // 10: granary.entity.v1.Labelling.label:type_name -> granary.entity.v1.Label
-	39, // 11: granary.entity.v1.Judgment.decision:type_name -> granary.app.v1.Decision
-	12, // 12: granary.entity.v1.Routing.judgment:type_name -> granary.entity.v1.Judgment
-	11, // 13: granary.entity.v1.Routing.expected:type_name -> granary.entity.v1.Expected
-	10, // 14: granary.entity.v1.Routing.labels:type_name -> granary.entity.v1.Labelling
-	14, // 15: granary.entity.v1.Routing.flag:type_name -> granary.entity.v1.Flag
-	11, // 16: granary.entity.v1.Routing.pending_expected:type_name -> granary.entity.v1.Expected
-	12, // 17: granary.entity.v1.Stored.judgment:type_name -> granary.entity.v1.Judgment
-	6,  // 18: granary.entity.v1.Recheck.event:type_name -> granary.entity.v1.Event
-	39, // 19: granary.entity.v1.Recheck.decision:type_name -> granary.app.v1.Decision
-	17, // 20: granary.entity.v1.RecheckDue.recheck:type_name -> granary.entity.v1.Recheck
-	24, // 21: granary.entity.v1.Retract.deliveries:type_name -> granary.entity.v1.Delivery
-	28, // 22: granary.entity.v1.EvaluateRequest.queries:type_name -> granary.entity.v1.Query
-	19, // 23: granary.entity.v1.Delivery.update:type_name -> granary.entity.v1.Update
-	3,  // 24: granary.entity.v1.Combined.series:type_name -> granary.entity.v1.Series
-	1,  // 25: granary.entity.v1.Combined.layout:type_name -> granary.entity.v1.Layout
-	25, // 26: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
-	40, // 27: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
-	41, // 28: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
-	28, // 29: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
-	42, // 30: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
-	0,  // 31: granary.entity.v1.InspectResponse.entities:type_name -> granary.entity.v1.Entity
-	43, // 32: granary.entity.v1.Ranked.ranking:type_name -> granary.app.v1.Ranking
-	36, // 33: granary.entity.v1.Ranked.assignment:type_name -> granary.entity.v1.Assignment
-	28, // 34: granary.entity.v1.CopyRequest.queries:type_name -> granary.entity.v1.Query
-	35, // [35:35] is the sub-list for method output_type
-	35, // [35:35] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	9,  // 9: granary.entity.v1.Event.row_labels:type_name -> granary.entity.v1.RowLabel
+	8,  // 10: granary.entity.v1.Mark.label:type_name -> granary.entity.v1.Label
+	8,  // 11: granary.entity.v1.Labelling.label:type_name -> granary.entity.v1.Label
+	40, // 12: granary.entity.v1.Judgment.decision:type_name -> granary.app.v1.Decision
+	13, // 13: granary.entity.v1.Routing.judgment:type_name -> granary.entity.v1.Judgment
+	12, // 14: granary.entity.v1.Routing.expected:type_name -> granary.entity.v1.Expected
+	11, // 15: granary.entity.v1.Routing.labels:type_name -> granary.entity.v1.Labelling
+	15, // 16: granary.entity.v1.Routing.flag:type_name -> granary.entity.v1.Flag
+	12, // 17: granary.entity.v1.Routing.pending_expected:type_name -> granary.entity.v1.Expected
+	9,  // 18: granary.entity.v1.Routing.row_labels:type_name -> granary.entity.v1.RowLabel
+	13, // 19: granary.entity.v1.Stored.judgment:type_name -> granary.entity.v1.Judgment
+	6,  // 20: granary.entity.v1.Recheck.event:type_name -> granary.entity.v1.Event
+	40, // 21: granary.entity.v1.Recheck.decision:type_name -> granary.app.v1.Decision
+	18, // 22: granary.entity.v1.RecheckDue.recheck:type_name -> granary.entity.v1.Recheck
+	25, // 23: granary.entity.v1.Retract.deliveries:type_name -> granary.entity.v1.Delivery
+	29, // 24: granary.entity.v1.EvaluateRequest.queries:type_name -> granary.entity.v1.Query
+	20, // 25: granary.entity.v1.Delivery.update:type_name -> granary.entity.v1.Update
+	3,  // 26: granary.entity.v1.Combined.series:type_name -> granary.entity.v1.Series
+	1,  // 27: granary.entity.v1.Combined.layout:type_name -> granary.entity.v1.Layout
+	26, // 28: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
+	41, // 29: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
+	42, // 30: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
+	29, // 31: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
+	43, // 32: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
+	0,  // 33: granary.entity.v1.InspectResponse.entities:type_name -> granary.entity.v1.Entity
+	44, // 34: granary.entity.v1.Ranked.ranking:type_name -> granary.app.v1.Ranking
+	37, // 35: granary.entity.v1.Ranked.assignment:type_name -> granary.entity.v1.Assignment
+	29, // 36: granary.entity.v1.CopyRequest.queries:type_name -> granary.entity.v1.Query
+	37, // [37:37] is the sub-list for method output_type
+	37, // [37:37] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_entity_proto_init() }
@@ -3753,7 +3857,7 @@ func file_granary_entity_v1_entity_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_entity_proto_rawDesc), len(file_granary_entity_v1_entity_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   39,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

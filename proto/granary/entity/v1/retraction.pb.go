@@ -57,7 +57,9 @@ type RetractEvent struct {
 	// The source of freed_id.
 	Source string `protobuf:"bytes,15,opt,name=source,proto3" json:"source,omitempty"`
 	// The event was imported, and keeps its id until the import is undone.
-	KeepsId       bool `protobuf:"varint,16,opt,name=keeps_id,json=keepsId,proto3" json:"keeps_id,omitempty"`
+	KeepsId bool `protobuf:"varint,16,opt,name=keeps_id,json=keepsId,proto3" json:"keeps_id,omitempty"`
+	// As in Count.
+	FalseLabels   []uint32 `protobuf:"fixed32,17,rep,packed,name=false_labels,json=falseLabels,proto3" json:"false_labels,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -202,6 +204,13 @@ func (x *RetractEvent) GetKeepsId() bool {
 		return x.KeepsId
 	}
 	return false
+}
+
+func (x *RetractEvent) GetFalseLabels() []uint32 {
+	if x != nil {
+		return x.FalseLabels
+	}
+	return nil
 }
 
 // FreeID frees the id of an event that was retracted before its import was undone. A repeat has no effect.
@@ -666,7 +675,7 @@ var File_granary_entity_v1_retraction_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_retraction_proto_rawDesc = "" +
 	"\n" +
-	"\"granary/entity/v1/retraction.proto\x12\x11granary.entity.v1\x1a\x1dgranary/app/v1/decision.proto\x1a\x1egranary/entity/v1/entity.proto\x1a\x1agranary/scan/v1/scan.proto\"\xe3\x03\n" +
+	"\"granary/entity/v1/retraction.proto\x12\x11granary.entity.v1\x1a\x1dgranary/app/v1/decision.proto\x1a\x1egranary/entity/v1/entity.proto\x1a\x1agranary/scan/v1/scan.proto\"\x86\x04\n" +
 	"\fRetractEvent\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x18\n" +
 	"\aarrived\x18\x02 \x01(\x03R\aarrived\x12\x1a\n" +
@@ -686,7 +695,8 @@ const file_granary_entity_v1_retraction_proto_rawDesc = "" +
 	"\bdecision\x18\r \x01(\v2\x18.granary.app.v1.DecisionR\bdecision\x12\x12\n" +
 	"\x04keys\x18\x0e \x03(\x06R\x04keys\x12\x16\n" +
 	"\x06source\x18\x0f \x01(\tR\x06source\x12\x19\n" +
-	"\bkeeps_id\x18\x10 \x01(\bR\akeepsId\"\\\n" +
+	"\bkeeps_id\x18\x10 \x01(\bR\akeepsId\x12!\n" +
+	"\ffalse_labels\x18\x11 \x03(\aR\vfalseLabels\"\\\n" +
 	"\x06FreeID\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x18\n" +
 	"\aarrived\x18\x02 \x01(\x03R\aarrived\x12\x16\n" +

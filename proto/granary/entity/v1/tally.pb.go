@@ -194,7 +194,9 @@ type Count struct {
 	// If set, the decision has been counted, and this is the change of its label.
 	Change *LabelCount `protobuf:"bytes,4,opt,name=change,proto3" json:"change,omitempty"`
 	// The decision has been counted, and is subtracted.
-	Retracted     bool `protobuf:"varint,5,opt,name=retracted,proto3" json:"retracted,omitempty"`
+	Retracted bool `protobuf:"varint,5,opt,name=retracted,proto3" json:"retracted,omitempty"`
+	// The ids of the labels that are false for the decision. They are counted or subtracted with it.
+	FalseLabels   []uint32 `protobuf:"fixed32,6,rep,packed,name=false_labels,json=falseLabels,proto3" json:"false_labels,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -262,6 +264,13 @@ func (x *Count) GetRetracted() bool {
 		return x.Retracted
 	}
 	return false
+}
+
+func (x *Count) GetFalseLabels() []uint32 {
+	if x != nil {
+		return x.FalseLabels
+	}
+	return nil
 }
 
 // LabelCount counts the decisions that have a label.
@@ -1123,13 +1132,14 @@ const file_granary_entity_v1_tally_proto_rawDesc = "" +
 	"\n" +
 	"mismatches\x18\x04 \x03(\v2\x1b.granary.entity.v1.MismatchR\n" +
 	"mismatches\x122\n" +
-	"\x05lists\x18\x05 \x03(\v2\x1c.granary.entity.v1.ListCountR\x05lists\"\xba\x01\n" +
+	"\x05lists\x18\x05 \x03(\v2\x1c.granary.entity.v1.ListCountR\x05lists\"\xdd\x01\n" +
 	"\x05Count\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12\x10\n" +
 	"\x03day\x18\x02 \x01(\x03R\x03day\x124\n" +
 	"\bdecision\x18\x03 \x01(\v2\x18.granary.app.v1.DecisionR\bdecision\x125\n" +
 	"\x06change\x18\x04 \x01(\v2\x1d.granary.entity.v1.LabelCountR\x06change\x12\x1c\n" +
-	"\tretracted\x18\x05 \x01(\bR\tretracted\"v\n" +
+	"\tretracted\x18\x05 \x01(\bR\tretracted\x12!\n" +
+	"\ffalse_labels\x18\x06 \x03(\aR\vfalseLabels\"v\n" +
 	"\n" +
 	"LabelCount\x12\x14\n" +
 	"\x05label\x18\x01 \x01(\aR\x05label\x12\x1c\n" +

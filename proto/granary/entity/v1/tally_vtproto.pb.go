@@ -138,6 +138,15 @@ func (m *Count) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.FalseLabels) > 0 {
+		for iNdEx := len(m.FalseLabels) - 1; iNdEx >= 0; iNdEx-- {
+			i -= 4
+			binary.LittleEndian.PutUint32(dAtA[i:], uint32(m.FalseLabels[iNdEx]))
+		}
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.FalseLabels)*4))
+		i--
+		dAtA[i] = 0x32
+	}
 	if m.Retracted {
 		i--
 		if m.Retracted {
@@ -991,6 +1000,9 @@ func (m *Count) SizeVT() (n int) {
 	if m.Retracted {
 		n += 2
 	}
+	if len(m.FalseLabels) > 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(len(m.FalseLabels)*4)) + len(m.FalseLabels)*4
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -1674,6 +1686,58 @@ func (m *Count) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Retracted = bool(v != 0)
+		case 6:
+			if wireType == 5 {
+				var v uint32
+				if (iNdEx + 4) > l {
+					return io.ErrUnexpectedEOF
+				}
+				v = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
+				iNdEx += 4
+				m.FalseLabels = append(m.FalseLabels, v)
+			} else if wireType == 2 {
+				var packedLen int
+				for shift := uint(0); ; shift += 7 {
+					if shift >= 64 {
+						return protohelpers.ErrIntOverflow
+					}
+					if iNdEx >= l {
+						return io.ErrUnexpectedEOF
+					}
+					b := dAtA[iNdEx]
+					iNdEx++
+					packedLen |= int(b&0x7F) << shift
+					if b < 0x80 {
+						break
+					}
+				}
+				if packedLen < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				postIndex := iNdEx + packedLen
+				if postIndex < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				if postIndex > l {
+					return io.ErrUnexpectedEOF
+				}
+				var elementCount int
+				elementCount = packedLen / 4
+				if elementCount != 0 && len(m.FalseLabels) == 0 {
+					m.FalseLabels = make([]uint32, 0, elementCount)
+				}
+				for iNdEx < postIndex {
+					var v uint32
+					if (iNdEx + 4) > l {
+						return io.ErrUnexpectedEOF
+					}
+					v = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
+					iNdEx += 4
+					m.FalseLabels = append(m.FalseLabels, v)
+				}
+			} else {
+				return fmt.Errorf("proto: wrong wireType = %d for field FalseLabels", wireType)
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
