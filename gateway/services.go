@@ -43,7 +43,8 @@ type backend struct {
 	broker       *broker.Broker
 	apps         *apps.Services
 	scanner      *scan.Cluster
-	budget       pace.Budget // may be nil
+	budget       pace.Budget     // may be nil
+	tasks        shardcall.Tasks // may be nil
 	ask          api.AskHidden
 }
 
@@ -113,7 +114,7 @@ func (g *Gateway) wire() []api.Method {
 	}
 	provide(w, func() app.Backtests {
 		return app.Backtests{Apps: b.apps, Scanner: b.scanner, Guard: g.guard, Life: &g.life, Limits: queries(),
-			Budget: b.budget}
+			Budget: b.budget, Tasks: b.tasks}
 	})
 	tables := provide(w, func() sql.Service {
 		return sql.Service{Catalog: b.catalog, Scanner: b.scanner, Broker: b.broker, Guard: g.guard, Life: &g.life,

@@ -56,6 +56,7 @@ func (g *Gateway) Attach(all *grains.Catalog, router routing.Router, cluster Clu
 	if source, ok := cluster.(interface{ Budget() pace.Budget }); ok {
 		b.budget, pub.background = source.Budget(), source.Budget()
 	}
+	b.tasks, _ = cluster.(shardcall.Tasks)
 	if source, ok := cluster.(interface{ Problems() *problem.Board }); ok {
 		b.broker.Problems = source.Problems()
 	}

@@ -174,6 +174,9 @@ func New(o Options) (*Transport, error) {
 	if control, ok := o.Control.(ArchiveControl); ok {
 		peerv1.RegisterArchiveServiceServer(t.server, archiveService{peers: service{t: t}, control: control})
 	}
+	if control, ok := o.Control.(TaskControl); ok {
+		peerv1.RegisterTaskServiceServer(t.server, taskService{peers: service{t: t}, control: control})
+	}
 	t.wg.Add(1)
 	go func() {
 		defer t.wg.Done()

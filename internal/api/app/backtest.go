@@ -3,6 +3,7 @@ package app
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -21,6 +22,7 @@ import (
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/base/spelling"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/query/scan"
@@ -29,7 +31,7 @@ import (
 )
 
 const (
-	// maxBacktests run on a node at once. Each keeps one CPU busy.
+	// maxBacktests run on a node at once. One of rules uses all CPUs, and any other one.
 	maxBacktests          = 2
 	backtestProgressEvery = 500 * time.Millisecond
 	changedBatchBytes     = 128 << 10
@@ -44,8 +46,9 @@ type Backtests struct {
 	Life    *api.Lifecycle
 	// Limits bound the time and temporary space of a backtest, as they do for a training set.
 	Limits sql.Limits
-	// Budget may be nil.
+	// Budget and Tasks may be nil.
 	Budget pace.Budget
+	Tasks  shardcall.Tasks
 
 	running atomic.Int32
 }
@@ -58,20 +61,32 @@ func (s *Backtests) Methods() []api.Method {
 	}
 }
 
-// backtestApp sends from another goroutine, so a client that does not read loses its slot after a timeout.
-func (s *Backtests) backtestApp(req *appv1.BacktestAppRequest, srv grpc.ServerStream) error {
+// admit takes one of the node's slots. Call done at the end of the backtest.
+func (s *Backtests) admit(ctx context.Context) (_ context.Context, done func(), _ error) {
 	if s.running.Add(1) > maxBacktests {
 		s.running.Add(-1)
-		return &answer.Refusal{Code: codes.ResourceExhausted, Reason: answer.GatewayOverloaded, RetryAfter: time.Second,
-			Message: "this node is running too many backtests; retry when one has ended, or use another node"}
+		return nil, nil, &answer.Refusal{Code: codes.ResourceExhausted, Reason: answer.GatewayOverloaded,
+			RetryAfter: time.Second,
+			Message:    "this node is running too many backtests; retry when one has ended, or use another node"}
 	}
-	defer s.running.Add(-1)
-	ctx, stop := s.Life.UntilStopping(srv.Context())
-	defer stop()
+	ctx, stop := s.Life.UntilStopping(ctx)
 	ctx, cancel := s.Limits.WithHistoryTimeout(pace.With(ctx, s.Budget))
-	defer cancel()
-	b := &backtestCall{limits: s.Limits, responses: make(chan *appv1.BacktestAppResponse)}
-	err := s.prepare(ctx, req, b)
+	return ctx, func() {
+		cancel()
+		stop()
+		s.running.Add(-1)
+	}, nil
+}
+
+// backtestApp sends from another goroutine, so a client that does not read loses its slot after a timeout.
+func (s *Backtests) backtestApp(req *appv1.BacktestAppRequest, srv grpc.ServerStream) error {
+	ctx, done, err := s.admit(srv.Context())
+	if err != nil {
+		return err
+	}
+	defer done()
+	b := &backtestCall{Backtests: s, request: req, responses: make(chan *appv1.BacktestAppResponse)}
+	err = b.prepare(ctx, func(name string) error { return s.Guard.Authorize(ctx, auth.Read, api.Target{App: name}) })
 	if err == nil {
 		sent := make(chan error, 1)
 		s.Life.Go(func() { sent <- b.send(srv) })
@@ -87,20 +102,21 @@ func (s *Backtests) backtestApp(req *appv1.BacktestAppRequest, srv grpc.ServerSt
 
 // backtestCall is one running backtest.
 type backtestCall struct {
-	query      backtest.Query
-	label      int
-	limits     sql.Limits
-	withEdited bool
-	events     *history.Reader
-	read       atomic.Uint64
-	progress   backtest.Progress
-	responses  chan *appv1.BacktestAppResponse
+	*Backtests
+	request   *appv1.BacktestAppRequest
+	query     backtest.Query
+	label     int
+	events    *history.Reader
+	read      atomic.Uint64
+	progress  backtest.Progress
+	responses chan *appv1.BacktestAppResponse
+	// alone is set once another node has failed at its share.
+	alone bool
 }
 
-func (s *Backtests) prepare(ctx context.Context, req *appv1.BacktestAppRequest, b *backtestCall) error {
-	file, err := s.Apps.Registry.Parse(ctx, req.Source, req.Files, func(name string) error {
-		return s.Guard.Authorize(ctx, auth.Read, api.Target{App: name})
-	})
+func (b *backtestCall) prepare(ctx context.Context, authorize func(app string) error) error {
+	s, req := b.Backtests, b.request
+	file, err := s.Apps.Registry.Parse(ctx, req.Source, req.Files, authorize)
 	if err != nil {
 		return err
 	}
@@ -121,7 +137,6 @@ func (s *Backtests) prepare(ctx context.Context, req *appv1.BacktestAppRequest, 
 	if err != nil {
 		return err
 	}
-	b.withEdited = req.WithEdited
 	b.events = &history.Reader{App: a, Locate: s.Apps.Locate, Scanner: s.Scanner, Scanned: &b.read}
 	q.Models, q.Journaled, q.WithJSON = file.Models, backtest.Unchanged(a.Active, q.App.Active), req.WithChanged
 	q.SpecOf = func(number uint32) (*appv1.Spec, error) {
@@ -134,7 +149,7 @@ func (s *Backtests) prepare(ctx context.Context, req *appv1.BacktestAppRequest, 
 	q.ExpiredBefore = b.events.ExpiredBefore(q.App.Active.Version)
 	q.Active, q.ExpiredBeforeIn = a.Active, b.events.ExpiredBefore
 	q.Freeze = func() { b.events.At = s.Apps.Registry.Now().UnixMicro() }
-	q.Reserve = (&sql.TempSpace{Limit: s.Limits.TempBytes}).Reserve
+	q.Reserve = sharedSpace(s.Limits.TempBytes)
 	q.CacheBytes, q.Progress = backtestCacheBytes, &b.progress
 	q.Deleted, err = b.events.Deleted(ctx)
 	if err != nil {
@@ -194,7 +209,7 @@ func boundOf(field string, t *timestamppb.Timestamp) (int64, error) {
 
 func (b *backtestCall) run(ctx context.Context) error {
 	next, size := &appv1.BacktestAppResponse{}, 0
-	out := backtest.Output{Label: b.label, WithEdited: b.withEdited}
+	out := b.output()
 	if b.query.WithJSON {
 		out.Changed = func(decision *appv1.ChangedDecision) error {
 			next.Changed = append(next.Changed, decision)
@@ -207,7 +222,13 @@ func (b *backtestCall) run(ctx context.Context) error {
 			return b.enqueue(ctx, batch)
 		}
 	}
-	report, err := backtest.Compare(ctx, b.query, b.events, out)
+	q := b.query
+	q.Spread = b.spread
+	report, err := backtest.Compare(ctx, q, b.events, out)
+	if errors.Is(err, errShareFailed) {
+		b.alone = true
+		report, err = backtest.Compare(ctx, q, b.events, out)
+	}
 	err = cmp.Or(err, ctx.Err())
 	if err != nil {
 		return err
@@ -217,7 +238,7 @@ func (b *backtestCall) run(ctx context.Context) error {
 }
 
 func (b *backtestCall) enqueue(ctx context.Context, res *appv1.BacktestAppResponse) error {
-	ctx, cancel := b.limits.WithTimeout(ctx)
+	ctx, cancel := b.Limits.WithTimeout(ctx)
 	defer cancel()
 	select {
 	case b.responses <- res:
@@ -228,7 +249,7 @@ func (b *backtestCall) enqueue(ctx context.Context, res *appv1.BacktestAppRespon
 }
 
 func (b *backtestCall) awaitSender(ctx context.Context, sent <-chan error) error {
-	ctx, cancel := b.limits.WithTimeout(ctx)
+	ctx, cancel := b.Limits.WithTimeout(ctx)
 	defer cancel()
 	select {
 	case err := <-sent:

@@ -48,6 +48,9 @@ type Query struct {
 	// CacheBytes, unless it is 0, bounds the memory of each table that grows with the history, such as the keys with
 	// features of outcomes. The rest spills to temporary space.
 	CacheBytes int
+	// Spread, if set, has [TestShare] test all events, and passes each part of the results to merge. It may call that
+	// concurrently. [Compare] uses it if the events can be tested in any order.
+	Spread func(ctx context.Context, merge func(*pb.BacktestPart) error) error
 	// Progress may be nil.
 	Progress *Progress
 

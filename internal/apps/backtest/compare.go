@@ -3,6 +3,7 @@ package backtest
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -31,12 +32,10 @@ func Compare(ctx context.Context, q Query, source training.Source, out Output) (
 // compareFrom uses no pass that is cheaper than least.
 func compareFrom(ctx context.Context, least pass, q Query, source training.Source, out Output,
 ) (report *appv1.BacktestReport, err error) {
-	c := &comparison{Query: q, source: source, out: out, active: q.Active.Event(q.Event.Name),
-		earlier: map[uint32]*plan.Event{}, edited: !proto.Equal(q.Active.Spec, q.App.Active.Spec),
-		verdicts: spillMap[verdict]{query: &q, encode: (*verdict).encode, decode: decodeVerdict}}
+	c, err := newComparison(q, source, out)
 	defer c.verdicts.close()
-	if c.edited && deciderOf(c.active) != nil {
-		err = c.prepareActive(ctx, least)
+	if err == nil && c.separate != nil {
+		err = c.testSeparately(ctx, least)
 	}
 	if err != nil {
 		return nil, err
@@ -56,10 +55,20 @@ type comparison struct {
 	active  *plan.Event
 	earlier map[uint32]*plan.Event
 	edited  bool
-	// alongside tests the active version on the rows of the file. If their rows differ, it is nil, and verdicts has
-	// those of the active version that differ from the decision at the time.
-	alongside *Query
-	verdicts  spillMap[verdict]
+	// alongside tests the active version on the rows of the file. If their rows differ, separate does instead, and
+	// verdicts has those of the active version that differ from the decision at the time.
+	alongside, separate *Query
+	verdicts            spillMap[verdict]
+}
+
+func newComparison(q Query, source training.Source, out Output) (*comparison, error) {
+	c := &comparison{Query: q, source: source, out: out, active: q.Active.Event(q.Event.Name),
+		earlier: map[uint32]*plan.Event{}, edited: !proto.Equal(q.Active.Spec, q.App.Active.Spec),
+		verdicts: spillMap[verdict]{query: &q, encode: (*verdict).encode, decode: decodeVerdict}}
+	if !c.edited || deciderOf(c.active) == nil {
+		return c, nil
+	}
+	return c, c.prepareActive()
 }
 
 func deciderOf(e *plan.Event) *plan.Decider {
@@ -73,8 +82,8 @@ func identify(row *training.Row) string {
 	return string(extsort.Record(row.Owner).Int(int64(row.Seq)).Int(row.Arrived))
 }
 
-// prepareActive sets alongside or fills verdicts.
-func (c *comparison) prepareActive(ctx context.Context, least pass) (err error) {
+// prepareActive sets alongside or separate.
+func (c *comparison) prepareActive() (err error) {
 	q := c.Query
 	q.App, err = c.Active.Redraft()
 	if err != nil {
@@ -87,11 +96,17 @@ func (c *comparison) prepareActive(ctx context.Context, least pass) (err error) 
 	}
 	if sameRows(q.App.Active, c.App.Active) {
 		c.alongside = &q
-		return nil
+	} else {
+		c.separate = &q
 	}
+	return nil
+}
+
+func (c *comparison) testSeparately(ctx context.Context, least pass) error {
 	if c.Freeze != nil {
 		c.Freeze()
 	}
+	q := *c.separate
 	return escalate(max(least, q.cheapestPass()), func(p pass) error { return c.testActive(ctx, q, p) })
 }
 
@@ -121,29 +136,69 @@ func (c *comparison) testActive(ctx context.Context, q Query, p pass) error {
 
 func (c *comparison) testFile(ctx context.Context, p pass) (*appv1.BacktestReport, error) {
 	c.Progress.setTested(0)
-	file, reporter := newRun(c.Query, p), newReporter(ctx, c.Query, p, c.out)
-	defer file.close()
-	defer reporter.close()
-	rows := file.rows()
-	var active *run
+	t := c.newTester(ctx, p)
+	defer t.close()
+	var err error
+	if p == streamed && c.separate == nil && c.Spread != nil {
+		err = c.Spread(ctx, t.reporter.merge)
+	} else {
+		err = t.addAll(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return t.reporter.finish(ctx)
+}
+
+// tester tests rows in both versions, and counts the results.
+type tester struct {
+	*comparison
+	rows training.Query
+	// activeRun is nil unless the active version is tested alongside.
+	fileRun, activeRun *run
+	reporter           *reporter
+}
+
+func (c *comparison) newTester(ctx context.Context, p pass) *tester {
+	t := &tester{comparison: c, fileRun: newRun(c.Query, p), reporter: newReporter(ctx, c.Query, p, c.out)}
+	t.rows = t.fileRun.rows()
+	t.reporter.columns = t.rows.Columns
 	if c.alongside != nil {
-		active = newRun(*c.alongside, p)
-		defer active.close()
-		rows.From = min(rows.From, active.firstNeeded())
+		t.activeRun = newRun(*c.alongside, p)
+		t.rows.From = min(t.rows.From, t.activeRun.firstNeeded())
+		t.rows.Columns = slices.Concat(t.rows.Columns, t.activeRun.rows().Columns)
+		slices.Sort(t.rows.Columns)
+		t.rows.Columns = slices.Compact(t.rows.Columns)
 	}
-	for row, err := range rows.RowsOf(ctx, c.source) {
-		if err != nil {
-			return nil, err
+	return t
+}
+
+func (t *tester) close() {
+	t.fileRun.close()
+	t.reporter.close()
+	if t.activeRun != nil {
+		t.activeRun.close()
+	}
+}
+
+func (t *tester) addAll(ctx context.Context) error {
+	for row, err := range t.rows.RowsOf(ctx, t.source) {
+		if err == nil {
+			err = t.add(row)
 		}
-		result, err := c.test(row, file, active)
-		if err == nil && c.covers(row) {
-			err = reporter.add(result)
-		}
 		if err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return reporter.finish(ctx)
+	return nil
+}
+
+func (t *tester) add(row *training.Row) error {
+	result, err := t.test(row, t.fileRun, t.activeRun)
+	if err != nil || !t.covers(row) {
+		return err
+	}
+	return t.reporter.add(result)
 }
 
 // test decides on a row in both versions. The active one may have no run.

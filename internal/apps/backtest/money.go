@@ -36,18 +36,26 @@ func moreFrequent(a, b *appv1.TallyMoney) bool {
 	return a.Events > b.Events || a.Events == b.Events && a.Currency < b.Currency
 }
 
-// tally keeps the most frequent currency first.
+// moneyOf counts some events in a currency of a tally, and keeps the most frequent currency first.
+func moneyOf(t *appv1.Tally, currency string, events uint64) *appv1.TallyMoney {
+	i := slices.IndexFunc(t.Money, func(m *appv1.TallyMoney) bool { return m.Currency == currency })
+	if i < 0 {
+		i = len(t.Money)
+		t.Money = append(t.Money, &appv1.TallyMoney{Currency: currency})
+	}
+	m := t.Money[i]
+	m.Events += events
+	for ; i > 0 && moreFrequent(m, t.Money[i-1]); i-- {
+		t.Money[i-1], t.Money[i] = m, t.Money[i-1]
+	}
+	return m
+}
+
 func (l *ledger) tally(e item, t *appv1.Tally) {
 	if !e.priced {
 		return
 	}
-	i := slices.IndexFunc(t.Money, func(m *appv1.TallyMoney) bool { return m.Currency == e.currency })
-	if i < 0 {
-		i = len(t.Money)
-		t.Money = append(t.Money, &appv1.TallyMoney{Currency: e.currency})
-	}
-	m := t.Money[i]
-	m.Events++
+	m := moneyOf(t, e.currency, 1)
 	switch {
 	case e.label == nil:
 		l.sum(&m.Unlabelled, e.amount)
@@ -55,9 +63,6 @@ func (l *ledger) tally(e item, t *appv1.Tally) {
 		l.sum(&m.Positive, e.amount)
 	default:
 		l.sum(&m.Negative, e.amount)
-	}
-	for ; i > 0 && moreFrequent(m, t.Money[i-1]); i-- {
-		t.Money[i-1], t.Money[i] = m, t.Money[i-1]
 	}
 }
 
@@ -108,19 +113,22 @@ func (l *ledger) add(result Result, e item, tested, active *plan.Decider) {
 	}
 }
 
+func (l *ledger) sumOf(decisions, currency string) *appv1.BacktestMoney {
+	sums := l.sums[currency]
+	if i := slices.IndexFunc(sums, func(m *appv1.BacktestMoney) bool { return m.Decisions == decisions }); i >= 0 {
+		return sums[i]
+	}
+	m := &appv1.BacktestMoney{Decisions: decisions, Currency: currency}
+	l.sums[currency] = append(sums, m)
+	return m
+}
+
 // book lets an event without an outcome pass.
 func (l *ledger) book(decisions string, e item, d *plan.Decider, outcome string) {
-	sums := l.sums[e.currency]
-	i := slices.IndexFunc(sums, func(m *appv1.BacktestMoney) bool { return m.Decisions == decisions })
-	if i < 0 {
-		i = len(sums)
-		sums = append(sums, &appv1.BacktestMoney{Decisions: decisions, Currency: e.currency})
-		l.sums[e.currency] = sums
-	}
 	stops := spec.Stops(d.DecideSpec, outcome)
 	passes := !stops && (outcome == "" || outcome == d.Otherwise || outcome == d.Allowed)
 	positive := e.label != nil && *e.label
-	switch m := sums[i]; {
+	switch m := l.sumOf(decisions, e.currency); {
 	case passes && positive:
 		l.sum(&m.Missed, e.amount)
 	case passes:

@@ -62,8 +62,12 @@ func (r *run) rows() training.Query {
 	rows := training.Query{App: r.App, Event: r.Event, From: r.firstNeeded(), To: r.To, WithLabels: true,
 		WithJSON: r.WithJSON, ByArrival: r.ByArrival(), Unordered: r.pass == streamed, Lists: r.Lists,
 		ExpiredBefore: r.ExpiredBefore, Deleted: r.Deleted, Reserve: r.Reserve, Progress: r.Progress.step}
+	inputs := r.Event.Decider.Inputs()
 	for i := range r.Event.Columns {
-		rows.Columns = append(rows.Columns, i)
+		// The other passes train models, or count outcomes.
+		if r.pass != streamed || i < len(r.Event.Fields) || slices.Contains(inputs, i) {
+			rows.Columns = append(rows.Columns, i)
+		}
 	}
 	if rows.ByArrival && r.To != 0 {
 		rows.To += plan.MaxAhead.Microseconds() // the last rows may look ahead

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -23,6 +24,7 @@ type stored struct {
 	events []training.Event
 	app    *plan.App
 	read   int
+	mu     sync.Mutex
 }
 
 func (s *stored) Read(_ context.Context, ranges ...training.Range) iter.Seq2[training.Event, error] {
@@ -36,6 +38,8 @@ func (s *stored) Read(_ context.Context, ranges ...training.Range) iter.Seq2[tra
 			return (r.Type == "" || r.Type == e.Type) && at >= r.From && (r.To == 0 || at < r.To) && e.Arrived >= r.ArrivedFrom
 		})
 	})
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.read += len(events)
 	return sequence(events)
 }
@@ -147,7 +151,10 @@ func TestCheapPassesReportAsTheFullOne(t *testing.T) {
 		if r := want.Report; len(r.EditChanges) < 2 || r.OtherChanges == nil || r.Models[0].AveragePrecision == nil {
 			t.Fatalf("seed %d tests too little: %v", seed, r)
 		}
-		for _, q := range []Query{query(file, 1), query(file+apart, 3*entryBytes)} {
+		for i, q := range []Query{query(file, 1), query(file+apart, 3*entryBytes), query(file, 1)} {
+			if i == 2 {
+				q.Spread = spreadOver(q, events, decider)
+			}
 			got := response(t, streamed, q, &stored{events: events, app: decider})
 			if !proto.Equal(got, want) {
 				t.Fatalf("seed %d:\ngot  %v\nwant %v", seed, got, want)

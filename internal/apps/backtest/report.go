@@ -37,14 +37,20 @@ type reporter struct {
 	lastRetrained int64
 	undecided     uint64
 	corrected     uint64
-	incomplete    []uint64 // by column
-	rankings      []ranking
-	immature      maturity
+	// incomplete has a count for each column, but only the tested columns get any.
+	incomplete []uint64
+	columns    []int
+	rankings   []ranking
+	immature   maturity
 	// deferred has the scores that may be too new to measure, and changed the decisions for [Output.Changed].
 	deferred, changed *sorter
 	// order sorts the entries that follow the file's own outcomes and rules.
 	order                 firstUses
 	ownOutcomes, ownRules int
+
+	// share is set for a reporter that passes its results on, and merging for the one that takes them.
+	share   *shareWriter
+	merging merging
 }
 
 func newReporter(ctx context.Context, q Query, p pass, out Output) *reporter {
@@ -60,6 +66,9 @@ func newReporter(ctx context.Context, q Query, p pass, out Output) *reporter {
 	if q.Active != nil {
 		r.report.ActiveVersion = q.Active.Number
 		r.active = deciderOf(q.Active.Event(q.Event.Name))
+	}
+	for i := range q.Event.Columns {
+		r.columns = append(r.columns, i)
 	}
 	r.money = newLedger(q.Event)
 	r.outcome(d.Otherwise)
@@ -157,8 +166,12 @@ func (r *reporter) add(result Result) error {
 	if r.streamed && len(r.money.sums) == maxCurrencies { // the report has the first ones
 		return errNeedsOrder
 	}
+	err := cmp.Or(r.addScores(result, e), r.addChanges(result, e))
+	if err == nil && r.share != nil {
+		return r.share.count()
+	}
 	r.query.Progress.setTested(r.report.Tested.Events)
-	return cmp.Or(r.addScores(result, e), r.addChanges(result, e))
+	return err
 }
 
 // addChanges counts an outcome that differs from the active version's or from that at the time.
@@ -221,8 +234,8 @@ func (r *reporter) addEvent(result Result) item {
 	}
 	r.first, r.last = min(r.first, result.Time), max(r.last, result.Time)
 	r.count(e, r.report.Tested)
-	for i, precision := range result.Precisions {
-		if precision == aggregate.Incomplete {
+	for _, i := range r.columns {
+		if result.Precisions[i] == aggregate.Incomplete {
 			r.incomplete[i]++
 		}
 	}
@@ -310,17 +323,21 @@ func (r *reporter) addScores(result Result, e item) (err error) {
 }
 
 func (r *reporter) addChange(actual string, d *appv1.Decision, e item) {
+	c := r.change(actual, d.Outcome)
+	r.count(e, c.Events)
+	r.order.offer(&c.Examples, d.Id)
+}
+
+func (r *reporter) change(actual, outcome string) *appv1.BacktestChange {
 	i := slices.IndexFunc(r.report.Changes, func(c *appv1.BacktestChange) bool {
-		return c.ActualOutcome == actual && c.Outcome == d.Outcome
+		return c.ActualOutcome == actual && c.Outcome == outcome
 	})
 	if i < 0 {
 		i, r.report.Changes = len(r.report.Changes), append(r.report.Changes,
-			&appv1.BacktestChange{ActualOutcome: actual, Outcome: d.Outcome, Events: &appv1.Tally{}})
+			&appv1.BacktestChange{ActualOutcome: actual, Outcome: outcome, Events: &appv1.Tally{}})
 	}
-	c := r.report.Changes[i]
-	r.count(e, c.Events)
-	r.order.note(c)
-	r.order.offer(&c.Examples, d.Id)
+	r.order.note(r.report.Changes[i])
+	return r.report.Changes[i]
 }
 
 // addDifference does nothing without a cause.
@@ -330,6 +347,13 @@ func (r *reporter) addDifference(all *[]*appv1.BacktestDifference, from, to stri
 	if cause == nil {
 		return
 	}
+	d := r.difference(all, from, to, cause)
+	r.count(e, d.Events)
+	r.order.offer(&d.Examples, id)
+}
+
+func (r *reporter) difference(all *[]*appv1.BacktestDifference, from, to string, cause *appv1.Cause,
+) *appv1.BacktestDifference {
 	i := slices.IndexFunc(*all, func(d *appv1.BacktestDifference) bool {
 		return d.FromOutcome == from && d.ToOutcome == to && d.Cause.Reason == cause.Reason
 	})
@@ -338,10 +362,8 @@ func (r *reporter) addDifference(all *[]*appv1.BacktestDifference, from, to stri
 		*all = append(*all,
 			&appv1.BacktestDifference{FromOutcome: from, ToOutcome: to, Cause: cause, Events: &appv1.Tally{}})
 	}
-	d := (*all)[i]
-	r.count(e, d.Events)
-	r.order.note(d)
-	r.order.offer(&d.Examples, id)
+	r.order.note((*all)[i])
+	return (*all)[i]
 }
 
 // finish sends the changed decisions and returns the report. Call it once, after the last result.

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 
+	"google.golang.org/protobuf/encoding/protowire"
+
 	"github.com/granary-dev/granary/internal/base/extsort"
 	"github.com/granary-dev/granary/internal/base/pace"
 )
@@ -12,6 +14,8 @@ import (
 type sorter struct {
 	records  extsort.Sorter
 	progress *Progress
+	// forwarded, if set, gets the records instead, each after its length.
+	forwarded *[]byte
 }
 
 func newSorter(ctx context.Context, q Query) *sorter {
@@ -21,7 +25,13 @@ func newSorter(ctx context.Context, q Query) *sorter {
 	return s
 }
 
-func (s *sorter) add(record extsort.Record) error { return s.records.Add(record) }
+func (s *sorter) add(record extsort.Record) error {
+	if s.forwarded == nil {
+		return s.records.Add(record)
+	}
+	*s.forwarded = protowire.AppendBytes(*s.forwarded, record)
+	return nil
+}
 
 // each visits the records in order.
 func (s *sorter) each(ctx context.Context, visit func(extsort.Record) error) error {

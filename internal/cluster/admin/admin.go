@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -37,6 +38,7 @@ type Cluster struct {
 	net      *peer.Network
 	versions *versions.Tracker
 	health   *leadership.Health
+	tasks    sync.Map // shardcall.Task by name
 }
 
 // NewCluster returns the service of a member. Except for Heat, its methods need a placement table.
