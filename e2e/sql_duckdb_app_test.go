@@ -98,6 +98,11 @@ func TestSQLEqualsDuckDBOnAnApp(t *testing.T) {
 		expectRows(t, c.duck(t, "SELECT "+columns+` FROM '`+file+`' ORDER BY event_time`),
 			c.duck(t, "SELECT "+columns+` FROM features ORDER BY "at"`))
 	}
+	c.run("storage", "compact", "--wait")
+	c.run("export", "pay_payment_features", "--to", "lake/")
+	const lake = "read_parquet('lake/*/*.parquet', hive_partitioning = true)"
+	expectRows(t, c.duck(t, "SELECT day, "+columns+" FROM "+lake+" ORDER BY event_time"),
+		c.duck(t, `SELECT DATE '1970-01-01' + ("at" // 86400)::int, `+columns+` FROM features ORDER BY "at"`))
 	expectRows(t, c.duck(t, `SELECT typeof("at"), typeof(card), typeof(card_spend), typeof(card_mean), typeof(ratio)
 		FROM 'training.parquet' LIMIT 1`), [][]string{{"TIMESTAMP WITH TIME ZONE", "VARCHAR", "BIGINT", "DOUBLE", "DOUBLE"}})
 	expectRows(t, parseCSV(t, c.run("sql", "-o", "csv",

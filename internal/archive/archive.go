@@ -45,12 +45,12 @@ type Object struct {
 	Versioned bool
 }
 
-var validName = regexp.MustCompile(`^[\w-][\w.-]*(/[\w-][\w.-]*)*$`)
+var validName = regexp.MustCompile(`^[\w-][\w.=-]*(/[\w-][\w.=-]*)*$`)
 
 // CheckName rejects names that could leave the store or that are not portable between stores.
 func CheckName(name string) error {
 	if !validName.MatchString(name) {
-		return fmt.Errorf("invalid object name %.200q: use letters, digits, '.', '_' and '-' between slashes, "+
+		return fmt.Errorf("invalid object name %.200q: use letters, digits, '.', '_', '=' and '-' between slashes, "+
 			"without a leading dot", name)
 	}
 	return nil

@@ -30,13 +30,14 @@ type exportFlags struct {
 	csv, raw    bool
 	nanoseconds bool
 	types       map[string]sqlv1.ColumnType
+	dayOf       string
 }
 
 func exportCommand(a *cli.App) *cobra.Command {
 	t, in, e := &cli.Target{}, &sqlInput{}, &exportFlags{types: map[string]sqlv1.ColumnType{}}
 	cmd := &cobra.Command{
-		Use:   "export [TABLE | STATEMENT] --to FILE",
-		Short: "Write a table or query to a Parquet or CSV file",
+		Use:   "export [TABLE | STATEMENT] --to FILE | DIRECTORY/ | URL",
+		Short: "Write a table or query as Parquet or CSV",
 		Long: `Writes a table, or the result of a statement as for "granary sql", to a Parquet file. The file appears only
 when it is complete. Until then the rows are kept in TMPDIR.
 
@@ -47,17 +48,25 @@ if that drops digits.
 
 A FILE that ends in .csv gets CSV, as from "granary sql -o csv". Prefer Parquet for training: it keeps texts and types.
 
-JSON output: file, rows, bytes, columns (name, type).`,
+A DIRECTORY that exists or ends in "/", or a URL as for "granary backup", gets a Parquet file for each day in UTC, as in
+day=2026-03-01/data.parquet. Spark, Trino and DuckDB read that as a partitioned table. The day is that of event_time or
+time, or of the column in --day-of. The export replaces whole days, and leaves the days for which it has no rows.
+
+JSON output: file, rows, bytes, columns (name, type), and for a directory or URL days and keptDays.`,
 		Example: `  granary export account --to accounts.parquet
   granary export 'SELECT key, max(time) AS t FROM account_charged GROUP BY key' --type t=timestamp --to last.parquet
   granary export payments_payment_features --to training.parquet
   granary export payments_payment_decisions --to decisions.csv
+  granary export payments_payment_decisions --to s3://lake/decisions
   granary export -f training.sql -p until:timestamp=2026-03-01 --to training.parquet`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if e.path == "" || e.path == "-" {
 				return cli.Usage(cmd, "name the Parquet or CSV file with --to FILE")
 			}
 			switch extension := strings.ToLower(filepath.Ext(e.path)); {
+			case e.byDay():
+			case e.dayOf != "":
+				return cli.Usage(cmd, "--day-of needs a directory or a URL; end a directory's name with /")
 			case slices.Contains([]string{".tsv", ".json", ".jsonl"}, extension):
 				return cli.Usage(cmd, "export writes Parquet or CSV; for %s, use granary sql with -o json", e.path)
 			case extension == ".csv" && (e.nanoseconds || len(e.types) > 0):
@@ -89,9 +98,10 @@ JSON output: file, rows, bytes, columns (name, type).`,
 	t.AddTo(cmd)
 	in.addTo(cmd)
 	in.addAt(cmd)
-	cmd.Flags().StringVar(&e.path, "to", "", "Parquet or CSV `file` to write")
+	cmd.Flags().StringVar(&e.path, "to", "", "Parquet or CSV `file` to write, or a directory or URL for a file per day")
+	cmd.Flags().StringVar(&e.dayOf, "day-of", "", "`column` whose day names the file of a row (default event_time or time)")
 	cmd.Flags().BoolVar(&e.raw, "raw", false, "in CSV, do not put a ' before text that a spreadsheet would misread")
-	cmd.Flags().BoolVar(&e.force, "force", false, "replace the file if it exists")
+	cmd.Flags().BoolVar(&e.force, "force", false, "replace the file, or the files of the exported days")
 	cmd.Flags().BoolVar(&e.nanoseconds, "nanoseconds", false, "write timestamps in nanoseconds, which Spark cannot read")
 	cmd.Flags().Func("type", "set a column's type, as `column=type`; repeatable", e.setType)
 	return cmd
@@ -107,6 +117,9 @@ func (e *exportFlags) setType(flag string) (err error) {
 }
 
 func (c *sqlClient) export(ctx context.Context, request *sqlv1.StreamQueryRequest, e *exportFlags) error {
+	if e.byDay() {
+		return c.exportDays(ctx, request, e)
+	}
 	file, err := export.Create(e.path, e.force)
 	if err != nil {
 		return err
@@ -128,7 +141,8 @@ func (c *sqlClient) export(ctx context.Context, request *sqlv1.StreamQueryReques
 	if err := file.Commit(); err != nil {
 		return err
 	}
-	return reportExport(c.App, e.path, info.Size(), rows, columns)
+	return c.Resultf(exportResult(e.path, info.Size(), rows, columns), "wrote %s and %s to %s (%s)",
+		cli.Plural(rows, "row"), cli.Plural(len(columns), "column"), cli.Plain(e.path), cli.BytesText(uint64(info.Size())))
 }
 
 func (c *sqlClient) writeCSV(ctx context.Context, request *sqlv1.StreamQueryRequest, e *exportFlags, file io.Writer,
@@ -156,7 +170,7 @@ func (c *sqlClient) writeCSV(ctx context.Context, request *sqlv1.StreamQueryRequ
 
 func (c *sqlClient) writeParquet(ctx context.Context, request *sqlv1.StreamQueryRequest, e *exportFlags, file io.Writer,
 ) (int64, []*sqlv1.Column, error) {
-	spool, err := c.spool(ctx, request, e)
+	spool, err := c.spool(ctx, request, e, func(*sqlv1.StreamQueryResponse) error { return nil })
 	if err != nil {
 		return 0, nil, err
 	}
@@ -168,6 +182,11 @@ func (c *sqlClient) writeParquet(ctx context.Context, request *sqlv1.StreamQuery
 	if line.Clear(); err != nil {
 		return 0, nil, err
 	}
+	c.warnOfLostDigits(spool)
+	return spool.Rows(), spool.Columns(), nil
+}
+
+func (c *sqlClient) warnOfLostDigits(spool *export.Spool) {
 	truncated, rounded := spool.Truncated(), spool.Rounded()
 	for _, column := range spool.Columns() {
 		if n := truncated[column.Name]; n > 0 {
@@ -179,14 +198,19 @@ func (c *sqlClient) writeParquet(ctx context.Context, request *sqlv1.StreamQuery
 				"all digits\n", column.Name, cli.Plural(n, "integer"))
 		}
 	}
-	return spool.Rows(), spool.Columns(), nil
 }
 
-func (c *sqlClient) spool(ctx context.Context, request *sqlv1.StreamQueryRequest,
-	e *exportFlags) (spool *export.Spool, err error) {
+// spool passes each response to check first.
+func (c *sqlClient) spool(ctx context.Context, request *sqlv1.StreamQueryRequest, e *exportFlags,
+	check func(*sqlv1.StreamQueryResponse) error,
+) (spool *export.Spool, err error) {
 	line := c.NewLiveLine()
 	defer line.Clear()
 	err = c.stream(ctx, request, func(r *sqlv1.StreamQueryResponse) (err error) {
+		err = check(r)
+		if err != nil {
+			return err
+		}
 		if spool == nil {
 			if spool, err = export.NewSpool(r.Columns, e.types, e.nanoseconds); err != nil {
 				return err
@@ -206,12 +230,10 @@ func (c *sqlClient) spool(ctx context.Context, request *sqlv1.StreamQueryRequest
 	return spool, err
 }
 
-func reportExport(a *cli.App, path string, size, rows int64, written []*sqlv1.Column) error {
+func exportResult(path string, size, rows int64, written []*sqlv1.Column) map[string]any {
 	var columns []map[string]string
 	for i, name := range sqlvalue.UniqueNames(written) {
 		columns = append(columns, map[string]string{"name": name, "type": export.TypeName(written[i].Type)})
 	}
-	return a.Resultf(map[string]any{"file": path, "rows": rows, "bytes": size, "columns": columns},
-		"wrote %s and %s to %s (%s)",
-		cli.Plural(rows, "row"), cli.Plural(len(columns), "column"), cli.Plain(path), cli.BytesText(uint64(size)))
+	return map[string]any{"file": path, "rows": rows, "bytes": size, "columns": columns}
 }

@@ -6,6 +6,7 @@
 package export
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -27,6 +28,8 @@ const (
 	groupRows  = 128 << 10
 	groupBytes = 32 << 20
 )
+
+const progressRows = 16 << 10
 
 // Spool collects the rows of one result.
 type Spool struct {
@@ -103,41 +106,65 @@ func (s *Spool) Rounded() map[string]int64 {
 
 // WriteParquet writes all rows, and reports how many are done from time to time.
 func (s *Spool) WriteParquet(ctx context.Context, out io.Writer, progress func(rows int64)) error {
+	w := s.newWriter(out)
+	err := s.each(ctx, progress, w.add)
+	if err != nil {
+		return err
+	}
+	return w.Close()
+}
+
+// each visits the rows in order.
+func (s *Spool) each(ctx context.Context, progress func(rows int64), visit func(*sqlv1.Row) error) error {
 	if err := s.buffer.Flush(); err != nil {
 		return err
 	}
 	if _, err := s.file.Seek(0, io.SeekStart); err != nil {
 		return err
 	}
+	in := s2.NewReader(s.file)
+	for n := range s.rows {
+		if n%progressRows == 0 {
+			progress(n)
+		}
+		var row sqlv1.Row
+		err := cmp.Or(ctx.Err(), protodelim.UnmarshalOptions{MaxSize: -1}.UnmarshalFrom(in, &row))
+		if err == nil {
+			err = visit(&row)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// writer writes one Parquet file.
+type writer struct {
+	*parquet.Writer
+	columns  []*column
+	values   parquet.Row
+	buffered int
+}
+
+func (s *Spool) newWriter(out io.Writer) *writer {
 	// More readers support version 1 pages and plain strings than the library's defaults.
 	w := parquet.NewWriter(out, s.schema(), parquet.Compression(&parquet.Zstd), parquet.MaxRowsPerRowGroup(groupRows),
 		parquet.DataPageVersion(1), parquet.DefaultEncodingFor(parquet.ByteArray, &parquet.Plain))
-	in, values, buffered := s2.NewReader(s.file), make(parquet.Row, len(s.columns)), 0
-	for n := range s.rows {
-		if n%(16<<10) == 0 {
-			progress(n)
-		}
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		var row sqlv1.Row
-		if err := (protodelim.UnmarshalOptions{MaxSize: -1}).UnmarshalFrom(in, &row); err != nil {
-			return err
-		}
-		for i, c := range s.columns {
-			values[i] = c.encode(row.Values[i], i)
-		}
-		if _, err := w.WriteRows([]parquet.Row{values}); err != nil {
-			return err
-		}
-		if buffered += row.SizeVT(); buffered >= groupBytes {
-			buffered = 0
-			if err := w.Flush(); err != nil {
-				return err
-			}
-		}
+	return &writer{Writer: w, columns: s.columns, values: make(parquet.Row, len(s.columns))}
+}
+
+func (w *writer) add(row *sqlv1.Row) error {
+	for i, c := range w.columns {
+		w.values[i] = c.encode(row.Values[i], i)
 	}
-	return w.Close()
+	_, err := w.WriteRows([]parquet.Row{w.values})
+	w.buffered += row.SizeVT()
+	if err != nil || w.buffered < groupBytes {
+		return err
+	}
+	w.buffered = 0
+	return w.Flush()
 }
 
 // Close discards the rows.

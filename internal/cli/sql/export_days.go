@@ -1,0 +1,67 @@
+package sql
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/granary-dev/granary/internal/archive/location"
+	"github.com/granary-dev/granary/internal/cli"
+	"github.com/granary-dev/granary/internal/dataset/export"
+	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
+)
+
+// byDay reports whether the export goes to a directory or a bucket.
+func (e *exportFlags) byDay() bool {
+	info, err := os.Stat(e.path)
+	return strings.HasSuffix(e.path, "/") || strings.Contains(e.path, "://") || err == nil && info.IsDir()
+}
+
+func (c *sqlClient) exportDays(ctx context.Context, request *sqlv1.StreamQueryRequest, e *exportFlags) error {
+	store, err := location.Open(e.path)
+	if err == nil {
+		_, err = store.List(ctx, "day=") // a wrong bucket or credential fails before the query
+	}
+	if err != nil {
+		return err
+	}
+	var days *export.Days
+	spool, err := c.spool(ctx, request, e, func(r *sqlv1.StreamQueryResponse) (err error) {
+		if days == nil {
+			days, err = export.NewDays(store, r.Columns, e.dayOf)
+		}
+		if err == nil && len(r.Rows) > 0 {
+			_, err = days.DayOf(r.Rows[0])
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	defer spool.Close()
+	days.Replace = e.force
+	line := c.NewLiveLine()
+	report, err := spool.WriteDays(ctx, days, func(phase string, rows int64) {
+		line.Show(fmt.Sprintf("%s row %s of %s", phase, cli.Count(rows+1), cli.Count(spool.Rows())))
+	})
+	line.Clear()
+	if err != nil && report.Files > 0 {
+		return fmt.Errorf("only %s written; repeat the export with --force: %w", cli.Plural(report.Files, "day"), err)
+	} else if err != nil {
+		return err
+	}
+	c.warnOfLostDigits(spool)
+	return c.reportDays(store.String(), spool, report)
+}
+
+func (c *sqlClient) reportDays(target string, spool *export.Spool, report export.DaysReport) error {
+	result := exportResult(target, report.Bytes, spool.Rows(), spool.Columns())
+	result["days"], result["keptDays"] = report.Files, report.Kept
+	kept := ""
+	if report.Kept > 0 {
+		kept = ", and kept " + cli.Plural(report.Kept, "other day")
+	}
+	return c.Resultf(result, "wrote %s of %s to %s (%s)%s", cli.Plural(spool.Rows(), "row"),
+		cli.Plural(report.Files, "day"), cli.Plain(target), cli.BytesText(uint64(report.Bytes)), kept)
+}

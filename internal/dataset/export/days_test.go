@@ -1,0 +1,76 @@
+package export
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/parquet-go/parquet-go"
+
+	"github.com/granary-dev/granary/internal/archive"
+	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
+)
+
+// writeDays exports pairs of a time and a number.
+func writeDays(t *testing.T, store archive.Store, replace bool, all ...*sqlv1.Value) (DaysReport, error) {
+	columns := []*sqlv1.Column{{Name: "time"}, {Name: "n"}}
+	s, err := NewSpool(columns, nil, false)
+	must(t, err)
+	defer s.Close()
+	for row := range slices.Chunk(all, 2) {
+		must(t, s.Add(&sqlv1.Row{Values: row}))
+	}
+	days, err := NewDays(store, columns, "")
+	must(t, err)
+	days.Replace = replace
+	return s.WriteDays(t.Context(), days, func(string, int64) {})
+}
+
+func describeDays(t *testing.T, store archive.Store) (text string) {
+	objects, err := store.List(t.Context(), "")
+	must(t, err)
+	for _, o := range objects {
+		data, err := archive.ReadAll(t.Context(), store, o.Name)
+		must(t, err)
+		f, err := parquet.OpenFile(bytes.NewReader(data), o.Size)
+		must(t, err)
+		text += fmt.Sprintln(o.Name, f.Schema().Fields()[1].Type(), read(t, f))
+	}
+	return text
+}
+
+func TestExportReplacesOnlyItsOwnDays(t *testing.T) {
+	store := archive.NewDir(vfs.NewMem(), "lake")
+	first, second := text("2024-03-01 23:59:59"), text("2024-03-02 00:00:00")
+	_, err := writeDays(t, store, false, second, integer(1), first, integer(2), &sqlv1.Value{}, integer(3), second, double(.5))
+	must(t, err)
+	want := `day=2024-03-01/data.parquet DOUBLE 2024-03-01 23:59:59,2
+day=2024-03-02/data.parquet DOUBLE 2024-03-02 00:00:00,1,2024-03-02 00:00:00,0.5
+day=__HIVE_DEFAULT_PARTITION__/data.parquet DOUBLE <null>,3
+`
+	_, err = writeDays(t, store, false, text("2024-02-01 00:00:00"), double(1), first, double(7))
+	if got := describeDays(t, store); got != want || !errors.Is(err, fs.ErrExist) {
+		t.Fatalf("got %v and\n%s", err, got)
+	}
+	_, err = writeDays(t, store, true, text("soon"), double(1))
+	if err == nil || !strings.Contains(err.Error(), `"soon" is no time`) {
+		t.Errorf("got %v", err)
+	}
+	report, err := writeDays(t, store, true, first, double(7))
+	want = strings.Replace(want, ":59,2", ":59,7", 1)
+	if got := describeDays(t, store); got != want || err != nil || report.Files != 1 || report.Kept != 2 {
+		t.Errorf("got %+v, %v and\n%s", report, err, got)
+	}
+}
+
+func TestPartitionKeyIsNoColumn(t *testing.T) {
+	days, err := NewDays(nil, []*sqlv1.Column{{Name: "time"}, {Name: "Day"}, {Name: "event_time"}}, "")
+	if err != nil || days.Key != "partition_day" || days.Column != 2 {
+		t.Errorf("got %+v, %v", days, err)
+	}
+}
