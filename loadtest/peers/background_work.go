@@ -40,6 +40,8 @@ var phases = []phase{
 // Files in the host's directory.
 const stricterFile, paymentsFile = "stricter.yaml", "payments.jsonl"
 
+const stricterApp = smallApp + "      - {name: large, when: cents > 5 * card.most, then: review}\n"
+
 const erasedCards = 100
 
 func (b *backgroundRun) wait(ctx context.Context) error {
@@ -72,7 +74,7 @@ func (b *backgroundRun) writeFile(name, text string) error {
 }
 
 func (b *backgroundRun) writeStricterApp(context.Context) error {
-	return b.writeFile(stricterFile, smallApp+"      - {name: large, when: cents > 5 * card.most, then: review}\n")
+	return b.writeFile(stricterFile, stricterApp)
 }
 
 func (b *backgroundRun) backtest(ctx context.Context) error {

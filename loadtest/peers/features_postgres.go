@@ -35,16 +35,16 @@ var sqlAggregates = map[string]string{
 	"last":     "(array_agg($x ORDER BY at DESC) $f)[1]",
 }
 
-// postgresReadQuery computes all features of an entity in one scan of an index.
-func postgresReadQuery(entity *appv1.EntitySpec) string {
+// postgresReadQuery computes all features of an entity in one scan of an index. key and at are expressions.
+func postgresReadQuery(entity *appv1.EntitySpec, key, at string) string {
 	var columns []string
 	for _, f := range entity.Features {
-		filter := fmt.Sprintf("FILTER (WHERE at > $2::bigint - %d)", f.WindowMicros)
+		filter := fmt.Sprintf("FILTER (WHERE at > %s - %d)", at, f.WindowMicros)
 		names := strings.NewReplacer("$x", f.Field.GetName(), "$f", filter)
 		columns = append(columns, names.Replace(sqlAggregates[spec.AggregateName(f.Aggregate)]))
 	}
-	return fmt.Sprintf("SELECT %s FROM payments WHERE %s = $1 AND at > $2 - %d AND at <= $2",
-		strings.Join(columns, ", "), entity.Name, longestWindow.Microseconds())
+	return fmt.Sprintf("SELECT %s FROM payments WHERE %s = %s AND at > %[4]s - %[5]d AND at <= %[4]s",
+		strings.Join(columns, ", "), entity.Name, key, at, windowOf(entity))
 }
 
 type postgresFeatures struct{ conn *pgx.Conn }
@@ -75,6 +75,7 @@ func (c postgresFeatures) write(ctx context.Context, events []payment, _ bool) e
 }
 
 func (c postgresFeatures) read(ctx context.Context, entity *appv1.EntitySpec, key string, at int64) ([]any, error) {
-	rows, _ := c.conn.Query(ctx, postgresReadQuery(entity), key, at) // CollectOneRow returns the error
+	query := postgresReadQuery(entity, "$1", "$2::bigint")
+	rows, _ := c.conn.Query(ctx, query, key, at) // CollectOneRow returns the error
 	return pgx.CollectOneRow(rows, func(row pgx.CollectableRow) ([]any, error) { return row.Values() })
 }

@@ -78,6 +78,9 @@ func startPostgres(ctx context.Context, h *host, v variant) (server, error) {
 		current_setting('synchronous_commit') = 'on'`).Scan(&durable); err != nil || !durable {
 		return nil, errors.Join(err, errors.New("postgres does not sync every commit; check PGOPTIONS"))
 	}
+	if v.small {
+		return startSmallPostgres(ctx, s)
+	}
 	s.dial = func(ctx context.Context) (writer, error) {
 		conn, err := open(ctx)
 		// pgx prepares a statement on its first use and sends the parameters in binary form.

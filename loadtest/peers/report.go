@@ -52,6 +52,13 @@ const (
 	workSeconds figure = "work_seconds"
 	cutOff      figure = "work_cut_off" // 1 or 0
 
+	callerRate      figure = "calls_per_second"
+	callP50         figure = "call_p50_ms"
+	outcomeSeconds  figure = "count_by_outcome_seconds"
+	shopSeconds     figure = "sum_by_shop_seconds"
+	deviceSeconds   figure = "one_device_seconds"
+	backtestSeconds figure = "backtest_seconds"
+
 	readP50  figure = "read_p50_ms"
 	readRate figure = "reads_per_second"
 	busyP50  figure = "busy_read_p50_ms"
@@ -71,7 +78,9 @@ func (f figure) unit() string {
 		askP99: "ms Authorize p99", refused: "refused calls",
 		degraded: "degraded decisions", trainings: "trainings", countLag: "s until all are counted",
 		readP50: "ms p50 per read", readRate: "reads/s", busyP50: "ms p50 per busy read", busyRate: "busy reads/s",
-		memory:      "peak MiB",
+		memory:     "peak MiB",
+		callerRate: "calls/s of 64 callers", callP50: "ms p50 of one caller", outcomeSeconds: "s to count by outcome",
+		shopSeconds: "s to sum by shop", deviceSeconds: "s for one device", backtestSeconds: "s to backtest a rule",
 		storedBytes: "B stored/event", cardHeap: "B of heap/card", lateCPU: "late server µs/event",
 		lateWritten: "late B written/event", writtenBytes: "B written/event", allocBytes: "B allocated/event",
 		medianP99: "ms p99 of the median interval", worstP99: "ms p99 of the worst interval",
@@ -80,7 +89,7 @@ func (f figure) unit() string {
 }
 
 func (f figure) higherIsBetter() bool {
-	return slices.Contains([]figure{rate, readRate, busyRate}, f)
+	return slices.Contains([]figure{rate, callerRate, readRate, busyRate}, f)
 }
 
 // result holds the figures of one run. Those that do not apply are absent.
@@ -153,6 +162,9 @@ func newTable(w workload, runs map[rowID][]result) table {
 	compare := func(subject, reference string, f figure, target *float64) {
 		var ratios []float64
 		for i, run := range runsOf(subject) {
+			if _, measured := run[f]; !measured && f == backtestSeconds {
+				continue
+			}
 			if others := runsOf(reference); reference == "" {
 				ratios = append(ratios, run[f])
 			} else if i < len(others) && others[i][f] > 0 {

@@ -11,7 +11,7 @@ import (
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
-// smallApp has no labels or models, so that a Lua script can make the same decisions.
+// smallApp has no labels or models, so that a Lua script or an SQL function can make the same decisions.
 const smallApp = `
 app: small
 events:
@@ -79,7 +79,7 @@ func smallWorkloads(o *options, calls variant) []workload {
 	}
 	withClient := func(v variant) []variant {
 		client := v.with(func(v *variant) { v.combined = true })
-		return slices.Concat(granary(v, "granary"), granary(client, "granary-client"), v.as("redis"))
+		return slices.Concat(granary(v, "granary"), granary(client, "granary-client"), v.as("redis", "postgres"))
 	}
 	streams := calls.with(func(v *variant) { v.lanes, v.batch = historyInFlight/appBatch, appBatch })
 	single := calls.with(func(v *variant) { v.lanes = 1 })
@@ -93,13 +93,22 @@ func smallWorkloads(o *options, calls variant) []workload {
 		v.figures = []figure{serverCPU, writtenBytes, memory, allocs, allocBytes}
 	})
 	few.compacted, many.compacted = true, true // it takes minutes, so the other workloads omit the stored size
+	million := many.with(func(v *variant) {
+		v.asked = true
+		v.figures = []figure{rate, callerRate, callP50, outcomeSeconds, shopSeconds, deviceSeconds, backtestSeconds}
+	})
 	return []workload{
 		{"small-streams", "Decisions of a small app in streams of 100", rate,
-			slices.Concat(granary(streams, "granary"), streams.as("redis")), []goal{{"granary", "redis", 6}}},
+			slices.Concat(granary(streams, "granary"), streams.as("redis", "postgres")),
+			[]goal{{"granary", "redis", 6}, {"granary", "postgres", 0}}},
 		{"small-callers", "Decisions of a small app for 64 callers", rate,
-			withClient(calls), []goal{{"granary-client", "redis", 1.5}, {"granary", "redis", 0}}},
+			withClient(calls),
+			[]goal{{"granary-client", "redis", 1.5}, {"granary", "redis", 0}, {"granary-client", "postgres", 0}}},
 		{"small-single", "Decisions of a small app for one caller", rate,
-			withClient(single), []goal{{"granary-client", "redis", 0.8}, {"granary", "redis", 0}}},
+			withClient(single),
+			[]goal{{"granary-client", "redis", 0.8}, {"granary", "redis", 0}, {"granary-client", "postgres", 0}}},
+		{"small-million", "Decisions of a small app with many cards, and questions about them", rate,
+			million.as("granary", "postgres"), []goal{{"granary", "postgres", 0}}},
 		{"small-cards", "Decisions of a small app with few and with many cards", serverCPU,
 			slices.Concat(granary(few, "granary"),
 				granary(many, "granary-many", limit{storedBytes, new(1000.0)}, limit{cardHeap, new(2000.0)}),
@@ -132,6 +141,9 @@ func driveSmall(ctx context.Context, v variant, s smallServer, h *host) (result,
 	} else {
 		r, err = l.measureSmall(ctx, f, s, h, scripted)
 	}
+	if err == nil && v.asked {
+		err = l.measureCalls(ctx, f, s, h, r)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -142,6 +154,9 @@ func driveSmall(ctx context.Context, v variant, s smallServer, h *host) (result,
 	}
 	size, err := s.compact(ctx)
 	r[storedBytes] = size / v.replicas() / float64(decisions)
+	if err == nil && v.asked {
+		err = measureQuestions(ctx, s.(historian), f.payments, decisions, r)
+	}
 	return r, err
 }
 

@@ -62,7 +62,7 @@ func decideAll(ctx context.Context, s smallServer, payments []payment, size int)
 }
 
 // checkServer holds every system to the same decisions on scriptedPayments, and returns their number. The shops'
-// features may be stale in Granary, so only those of Redis are checked.
+// features may be stale in Granary and PostgreSQL, so only those of Redis are checked.
 func checkServer(ctx context.Context, v variant, s smallServer) (int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*stallTimeout)
 	defer cancel()
@@ -77,7 +77,7 @@ func checkServer(ctx context.Context, v variant, s smallServer) (int64, error) {
 			unique++
 		}
 	}
-	return unique, checkDecisions(payments, decisions, v.system() == "granary")
+	return unique, checkDecisions(payments, decisions, v.system() != "redis")
 }
 
 // checkDecisions compares the decisions on sequential payments with brute force.

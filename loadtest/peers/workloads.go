@@ -63,6 +63,7 @@ type variant struct {
 	app, trained         bool // payments to decidingApp instead; it first gets a history and a model
 	small                bool // payments to smallApp instead; the keys are cards, which the history creates
 	compacted            bool // the server of smallApp compacts its data at the end, to measure their size
+	asked                bool // single calls follow the streams of smallApp, and questions the compaction
 	background           bool // single calls to smallApp at the rate follow the history, in phases
 	seed                 uint64
 	rate                 float64 // 0 is a closed loop
