@@ -106,7 +106,7 @@ func (d *Definition) CheckState(data []byte) (err error) {
 	switch {
 	case d.state.flat && len(d.state.texts) > 0:
 		err = d.state.checkTexts(data)
-	case d.recursive:
+	case d.recursive && len(data) >= recursionLimit: // each level takes at least one byte
 		_, err = d.state.Decode(data)
 	}
 	return err

@@ -40,6 +40,7 @@ var headSlots = sync.Pool{New: func() any { return &headSlot{} }}
 func (x *Index) newSlot(grain []byte) *headSlot {
 	slot := headSlots.Get().(*headSlot)
 	x.heads[string(grain)] = slot
+	x.headFilter.note(grain)
 	return slot
 }
 
@@ -94,9 +95,14 @@ func (x *Index) Load(grain []byte) (h Head, s State, err error) {
 	if changed && slot.snapshot.present() {
 		return slot.Head, slot.snapshot.state(), nil
 	}
+	if x.headFilter.lacks(grain) {
+		return Head{}, State{}, nil
+	}
 	v, err := x.store.get(k)
 	if err == nil && v != nil {
 		h, s, err = decodeHeadWithState(v)
+	} else if err == nil && !changed {
+		x.missHead()
 	}
 	if changed {
 		h, err = slot.Head, nil

@@ -86,6 +86,7 @@ type Index struct {
 	recent    []recentEntry // the entries behind the last checkpoint, consecutive
 	opened    opened        // some of those before it
 
+	headFilter       headFilter
 	hasHeadSnapshots bool // the store's format is known to allow them
 
 	reader   entry.Reader

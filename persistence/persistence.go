@@ -318,8 +318,10 @@ func pebbleOptions(o Options, cache *pebble.Cache, lock *pebble.Lock, found *dam
 		p.Levels[i].BlockSize, p.Levels[i].IndexBlockSize = blockBytes, indexBlockBytes
 	}
 	p.MaxManifestFileSize = maxManifestBytes
-	// Most bytes are log entries, which are read twice and deleted within minutes.
-	p.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionNone })
+	// The upper levels have mostly log entries, which are read twice and deleted within minutes. Permanent keys sink.
+	compression := pebble.DBCompressionNone
+	compression.Name, compression.Levels[len(p.Levels)-1] = "LastLevel", dataCompression()
+	p.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return compression })
 	p.Experimental.CompactionScheduler = &compactionScheduler{found: found}
 	p.CompactionConcurrencyRange = func() (int, int) { return 1, max(1, o.MaxCompactions) }
 	p.Experimental.L0CompactionConcurrency = 4 // sublevels for each additional compaction
@@ -339,11 +341,18 @@ func pebbleOptions(o Options, cache *pebble.Cache, lock *pebble.Lock, found *dam
 	return p
 }
 
+// dataCompression applies Snappy to data blocks, but not to indexes and filters.
+func dataCompression() *block.CompressionProfile {
+	c := *block.SnappyCompression
+	c.OtherBlocks = block.NoCompression.OtherBlocks
+	return &c
+}
+
 // snapshotCompression is for the tables of Raft snapshots, which cross the network. It applies where it saves a third.
 func snapshotCompression() *block.CompressionProfile {
-	c := *block.SnappyCompression
-	c.OtherBlocks, c.AdaptiveReductionCutoffPercent = block.NoCompression.OtherBlocks, 34
-	return &c
+	c := dataCompression()
+	c.AdaptiveReductionCutoffPercent = 34
+	return c
 }
 
 // damage says in one line what Pebble found damaged, and where.

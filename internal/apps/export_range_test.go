@@ -10,7 +10,6 @@ import (
 
 	"github.com/granary-dev/granary/internal/apps/history"
 	"github.com/granary-dev/granary/internal/kinds/app"
-	"github.com/granary-dev/granary/internal/query/scan"
 	"github.com/granary-dev/granary/internal/testkit"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -21,9 +20,9 @@ func TestExportCostDoesNotGrowWithHistory(t *testing.T) {
 	const rows = 90 // no history can take fewer records
 	q := sealedSales(t, 10)
 	testkit.SucceedsSoon(t, func() error { // the records of the tallies count until they are sealed
-		before := scan.RecordsRead()
+		before := rowsRead()
 		got := len(q.rows(lastDay))
-		read := scan.RecordsRead() - before
+		read := rowsRead() - before
 		if got != rows {
 			t.Fatalf("got %d rows", got)
 		}

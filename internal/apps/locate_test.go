@@ -366,6 +366,9 @@ func (q *querier) awaitSealed() {
 	})
 }
 
+// rowsRead counts the records that scans have decoded, from the journal or from its columnar copies.
+func rowsRead() uint64 { return scan.RecordsRead() + scan.ColumnRowsRead() }
+
 // It is not parallel, because the count of records is that of the process.
 func TestQueryCostDoesNotGrowWithHistory(t *testing.T) {
 	short, long := sealedSales(t, 2), sealedSales(t, 20)
@@ -376,9 +379,9 @@ func TestQueryCostDoesNotGrowWithHistory(t *testing.T) {
 		} {
 			var read [2]uint64
 			for i, q := range []*querier{short, long} {
-				before := scan.RecordsRead()
+				before := rowsRead()
 				got := len(q.rows("SELECT 1 FROM " + table + " WHERE " + where))
-				read[i] = scan.RecordsRead() - before
+				read[i] = rowsRead() - before
 				if got != want {
 					t.Errorf("%s WHERE %s: %d rows, want %d", table, where, got, want)
 				}

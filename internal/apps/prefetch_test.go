@@ -14,6 +14,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/internal/apps/appload/bruteforce"
+	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/apps/erase"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/testkit/testapp"
@@ -284,11 +285,14 @@ func TestEarlierAttemptCommitsDuringAPrefetch(t *testing.T) {
 
 func TestPrefetchedFeaturesAreNotStoredWithTheEvent(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		r, c := newImportRig(t, 1), &pb.Case{}
+		r, c, e := newImportRig(t, 1), &pb.Case{}, &pb.Event{}
 		r.decisions("a", atOneShop(0, 10)...)
 		r.must(r.Grains.Get(t.Context(), app.CaseGrain("a/pay/5"), c))
-		if e := c.Opened.GetEvent(); e == nil || e.Prefetched != nil {
-			t.Errorf("the case has the event %v", e)
+		record, err := entities.Record(t.Context(), r.Grains, c.Opened.Owner, max(c.Opened.Seq, c.Opened.CopyOf))
+		r.must(err)
+		r.must(e.UnmarshalVT(record.Payload))
+		if e.Json == "" || e.Prefetched != nil || c.Opened.GetEvent().GetPrefetched() != nil {
+			t.Errorf("the record has the event %v, and the case %v", e, c)
 		}
 	})
 }

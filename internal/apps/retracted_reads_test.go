@@ -80,9 +80,10 @@ func TestHistoryOmitsARetractedEvent(t *testing.T) {
 		}
 
 		// The other decisions came before or after the event counted, or have other keys or windows.
+		// No rule reads the feature of the shop.
 		report := r.backtestActive()
 		if report.Tested.Events != 6 || report.Rules[0].Actual.Events != 1 || report.Rules[0].Tested.Events != 0 ||
-			!strings.Contains(fmt.Sprint(report.Warnings), "features of 2 of the events were computed again") {
+			!strings.Contains(fmt.Sprint(report.Warnings), "features of 1 of the events were computed again") {
 			t.Errorf("got %v", report)
 		}
 

@@ -23,9 +23,10 @@ const (
 )
 
 // scriptedPayments returns payments that fire each rule, fall on the edges of windows, outlast the longest one, and
-// repeat earlier ones. Their keys have negative numbers, so no load uses them.
+// repeat earlier ones. Their keys have negative numbers, so no load uses them. They end before the load, which would
+// otherwise be a backlog of late events.
 func scriptedPayments() (payments []payment) {
-	random, at := rand.New(rand.NewPCG(1, 1)), int64(firstPayment)
+	random, at := rand.New(rand.NewPCG(1, 1)), firstPayment-(150*24*time.Hour).Microseconds()
 	for i := range 240 {
 		if i%25 == 24 {
 			payments = append(payments, payments[i-7])

@@ -28,15 +28,11 @@ func (c memoryCluster) saleCase(id string) *pb.Case {
 
 func TestCaseFetchesItsEventForALabel(t *testing.T) {
 	c := newIndexingCluster(t, decidingShop)
-	want := c.decideSale("late").Judgment
-	if first, late := c.saleCase("first").Opened, c.saleCase("late").Opened; Indexed(first) || !Indexed(late) ||
-		late.Event != nil || late.Judgment != nil {
-		t.Fatalf("only the flagged sale needs a copy: %v, %v", first, late)
-	}
+	c.decideSale("late")
 	c.Advance(90 * 24 * time.Hour)
 	c.labelSale("late", true, 1)
 	c.expect("till", "t", "[2 1]")
-	if got := c.saleCase("late"); got.FetchReminder != 0 || got.Opened.Judgment.String() != want.String() {
+	if got := c.saleCase("late"); got.FetchReminder != 0 || !Indexed(got.Opened) {
 		t.Errorf("got %v", got)
 	}
 
@@ -92,11 +88,31 @@ func TestLabelIsPublishedAgainIfTheRecordIsGone(t *testing.T) {
 	}
 }
 
-func TestCasesKeepEventsThatAllGetLabels(t *testing.T) {
-	c := newIndexingCluster(t, strings.Replace(decidingShop, ", otherwise: false", "", 1))
-	c.decideSale("1")
-	if got := c.saleCase("1"); Indexed(got.Opened) {
-		t.Errorf("got %v", got)
+func TestNoCaseKeepsACopy(t *testing.T) {
+	for name, source := range map[string]string{
+		"rare labels":           decidingShop,
+		"a label for each sale": strings.Replace(decidingShop, ", otherwise: false", "", 1),
+	} {
+		c := newMemoryCluster(t)
+		c.apply(source)
+		check := func(when string) {
+			for _, id := range []string{"reviewed", "sampled"} {
+				if got := c.saleCase(id).Opened; !Indexed(got) || got.Event != nil || got.Judgment != nil {
+					t.Errorf("%s: %s, the %s sale has %v", name, when, id, got)
+				}
+			}
+		}
+		c.decideSale("reviewed")
+		c.decideSale("sampled")
+		if c.saleCase("reviewed").Flag == nil || !c.saleCase("sampled").Verdicts[0].Sampled {
+			t.Fatalf("%s: got %v and %v", name, c.saleCase("reviewed"), c.saleCase("sampled"))
+		}
+		check("after the decision")
+		c.labelSale("reviewed", true, 1)
+		c.labelSale("sampled", true, 1)
+		c.labelSale("sampled", false, 2)
+		c.expect("till", "t", "[2 1]")
+		check("after the labels")
 	}
 }
 

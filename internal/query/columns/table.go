@@ -42,7 +42,7 @@ type Table struct {
 	whole    []*cells
 	members  []selectedMember
 
-	payload, value, json, decision, values []byte
+	payload, value, json, judgment, decision, values []byte
 }
 
 // Table reads the selected columns of one of a group's tables. It returns nil if no row can match.
@@ -150,6 +150,9 @@ func (t *Table) Next() {
 	}
 }
 
+// Len returns the number of rows that were decoded.
+func (t *Table) Len() int { return t.rows }
+
 // Done reports whether the rows have ended.
 func (t *Table) Done() bool { return t.row >= t.rows }
 
@@ -213,10 +216,9 @@ func (t *Table) appendJudgment() {
 			t.values = append(binary.LittleEndian.AppendUint32(t.values, t.ids[i]), cell...)
 		}
 	}
-	size := protowire.SizeTag(decisionField) + protowire.SizeBytes(len(t.decision)) +
-		protowire.SizeTag(valuesField) + protowire.SizeBytes(len(t.values))
-	t.value = protowire.AppendTag(t.value, judgmentField, protowire.BytesType)
-	t.value = protowire.AppendVarint(t.value, uint64(size))
-	t.value = appendField(t.value, decisionField, t.decision)
-	t.value = appendField(t.value, valuesField, t.values)
+	t.judgment = appendField(t.judgment[:0], decisionField, t.decision)
+	if len(t.values) > 0 {
+		t.judgment = appendField(t.judgment, valuesField, t.values)
+	}
+	t.value = appendField(t.value, judgmentField, t.judgment)
 }

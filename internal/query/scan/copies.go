@@ -15,7 +15,10 @@ import (
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
 
-var columnBytesRead atomic.Uint64
+var columnBytesRead, columnRowsRead atomic.Uint64
+
+// ColumnRowsRead returns how many rows of columnar copies this process has decoded for scans.
+func ColumnRowsRead() uint64 { return columnRowsRead.Load() }
 
 // ColumnBytesRead returns how many bytes of columnar copies this process has decoded for scans.
 func ColumnBytesRead() uint64 { return columnBytesRead.Load() }
@@ -112,6 +115,7 @@ func (p *page) openTables(ctx context.Context, r *columns.Reader, group *scanv1.
 		}
 		if t != nil {
 			tables = append(tables, t)
+			columnRowsRead.Add(uint64(t.Len()))
 		}
 	}
 	return tables, nil
