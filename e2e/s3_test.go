@@ -145,6 +145,11 @@ done
 rm lost
 for n in 0 1 2; do eventually save after --target 127.0.0.1:7${n}80; cmp before after; done
 
+lake="s3://test/lake?endpoint=$endpoint"
+granary export 'SELECT * FROM probe_events' --to "$lake" | grep 'wrote 160 rows'
+shows 'force' granary export 'SELECT * FROM probe_events' --to "$lake"
+granary export 'SELECT * FROM probe_events' --to "$lake" --force | grep 'wrote 160 rows'
+
 granary backup create "$backups"
 granary backup verify "$backups"
 granary replay probe --exit-code --from-backup "$backups" | grep 'replayed 160 events of 2 grains'

@@ -149,6 +149,8 @@ type messageType struct {
 	elem reflect.Type
 	// flat messages hold no message fields and no maps: their generated code is deterministic and cannot recurse.
 	flat bool
+	// generated is set if the type is a [fastDecoder].
+	generated bool
 	// texts are the numbers of the string fields of a flat message: the fast decoder does not check that they are UTF-8.
 	texts map[protowire.Number]bool
 }
@@ -158,6 +160,7 @@ func newMessageType(t protoreflect.MessageType) messageType {
 	if generated, ok := t.(*protoimpl.MessageInfo); ok {
 		m.elem = generated.GoReflectType.Elem()
 	}
+	_, m.generated = t.Zero().Interface().(fastDecoder)
 	for i := range t.Descriptor().Fields().Len() {
 		if f := t.Descriptor().Fields().Get(i); f.Kind() == protoreflect.StringKind {
 			m.texts[f.Number()] = true
@@ -238,7 +241,7 @@ func appendFast(dst []byte, f fastAppender) ([]byte, error) {
 // Decode reads a message. The result does not alias data.
 func (m *messageType) Decode(data []byte) (proto.Message, error) {
 	msg := m.New()
-	if f, ok := msg.(interface{ UnmarshalVT([]byte) error }); ok && m.flat {
+	if f, ok := msg.(fastDecoder); ok && m.flat {
 		err := f.UnmarshalVT(data)
 		if err == nil && len(m.texts) > 0 {
 			err = m.checkTexts(data)
@@ -253,6 +256,18 @@ func (m *messageType) Decode(data []byte) (proto.Message, error) {
 	}
 	return msg, nil
 }
+
+// decodeOwn is [messageType.Decode] for bytes that a turn has encoded. The encoder has checked the texts of a message
+// that is not flat, so its generated decoder may skip them.
+func (m *messageType) decodeOwn(data []byte) (proto.Message, error) {
+	if m.flat || !m.generated {
+		return m.Decode(data)
+	}
+	msg := m.New()
+	return msg, msg.(fastDecoder).UnmarshalVT(data)
+}
+
+type fastDecoder interface{ UnmarshalVT([]byte) error }
 
 // Catalog is the set of kinds that a node runs.
 type Catalog struct {

@@ -118,7 +118,7 @@ func OnRead[S, E, V proto.Message](
 			}
 		}
 		// The live turn also decodes the value, so it equals a replay's and shares no memory with a Copy.
-		value, err := reads.value.Decode(t.value)
+		value, err := reads.value.decodeOwn(t.value)
 		if err != nil {
 			return fmt.Errorf("the turn's value: %w", err)
 		}

@@ -35,17 +35,18 @@ func scriptedDecisions(t *testing.T, system string) []decision {
 	return decisions
 }
 
-func TestRedisDecidesAsGranary(t *testing.T) {
+func TestPeersDecideAsGranary(t *testing.T) {
 	if *granaryPath == "" {
 		t.Skip("needs real servers; run make test-peers")
 	}
 	payments, granary, redis := scriptedPayments(), scriptedDecisions(t, "granary"), scriptedDecisions(t, "redis")
-	rules := map[string]int{}
+	rules, postgres := map[string]int{}, scriptedDecisions(t, "postgres")
 	for i, g := range granary {
-		r := redis[i]
-		const fresh = deviceCards + 1 // the shop's features follow
-		if g.outcome != r.outcome || g.rule != r.rule || !slices.Equal(g.values[:fresh], r.values[:fresh]) {
-			t.Fatalf("%s: Granary decided %v, and Redis %v", payments[i].json(), g, r)
+		for name, r := range map[string]decision{"Redis": redis[i], "PostgreSQL": postgres[i]} {
+			const fresh = deviceCards + 1 // the shop's features follow
+			if g.outcome != r.outcome || g.rule != r.rule || !slices.Equal(g.values[:fresh], r.values[:fresh]) {
+				t.Fatalf("%s: Granary decided %v, and %s %v", payments[i].json(), g, name, r)
+			}
 		}
 		rules[g.rule]++
 	}

@@ -241,11 +241,17 @@ func decisionValues(r *read, e *appplan.Event, parts []decisionPart) func(*scan.
 	parse := slices.Contains(used[first:first+len(e.Fields)], true)
 	features := usesFeatures(r, e, first)
 	stops := r.usesAny(len(used), len(used)+stopSlots)
-	if !parse && !features && !stops {
+	switch {
+	case features, stops:
+	case parse:
+		used = used[:first+len(e.Fields)]
+	default:
 		used = used[:first]
 	}
+	judgment, decision := &pb.Judgment{}, &appv1.Decision{}
 	return func(row *scan.Row) ([]any, error) {
-		values, judgment := make([]any, len(used), len(used)+stopSlots), &pb.Judgment{}
+		values := make([]any, len(used), len(used)+stopSlots)
+		*decision, *judgment = appv1.Decision{}, pb.Judgment{Decision: decision}
 		if err := judgment.UnmarshalVTUnsafe(judgmentField.bytesIn(row.Value)); err != nil {
 			return nil, err
 		}
