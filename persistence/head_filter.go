@@ -7,8 +7,8 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// After each missesPerStep loads that found no head, the filter reads headsPerStep keys. Filling it therefore costs about
-// as much as those loads did, and a shard without new grains needs none.
+// After each missesPerStep loads that found no head, the filter reads headsPerStep keys. Filling it therefore costs
+// about as much as those loads did, and a shard without new grains needs none.
 const missesPerStep, headsPerStep = 64, 512
 
 // headFilter spares the disk lookup for a new grain, such as the id of each decision.

@@ -225,3 +225,20 @@ func TestAppDecisionsSurviveSplitsAndABackup(t *testing.T) {
 	})
 	c.stopAndVerify()
 }
+
+func TestLabelIsCorrectedAfterItsEventHasExpired(t *testing.T) {
+	c := newDecidingCluster(t, nil)
+	c.setPolicy(&retention.Policy{Kind: app.EntityKind, MaxAge: durationpb.New(10 * oneDay)})
+	c.send("pay", appPayment(1, "ada", "s"))
+	c.compact()
+	c.pass(8 * oneDay)
+	c.label("1")
+	c.compact()
+	c.pass(4 * oneDay)
+	c.compact()
+	c.expectCounts("pay", "ada", "s", 1, 1)
+	correction := frauds(true)
+	correction.Events = []string{`{"id":"1","value":false}`}
+	c.retry(codes.OK, func() error { return errorOf(c.api().SendEvents(t.Context(), correction)) })
+	c.expectCounts("pay", "ada", "s", 1, 0)
+}

@@ -180,6 +180,11 @@ func (l *load) measureSmall(ctx context.Context, f *appFeed, s smallServer, h *h
 	if isGranary {
 		err = g.addFigures(ctx, r, decisions)
 	}
+	if l.system() == "postgres" { // these omit its child processes, which do the work
+		delete(r, writtenBytes)
+		delete(r, memory)
+		delete(r, memoryBytes)
+	}
 	return r, err
 }
 

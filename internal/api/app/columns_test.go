@@ -211,7 +211,8 @@ func TestAnswersAreEqualWithAndWithoutColumns(t *testing.T) {
 	before := c.objects()
 	testapp.Compact(t, c.server.Conn)
 	c.compare("erased")
-	if after := c.objects(); !slices.ContainsFunc(before, func(name string) bool { return !slices.Contains(after, name) }) {
+	after := c.objects()
+	if !slices.ContainsFunc(before, func(name string) bool { return !slices.Contains(after, name) }) {
 		t.Error("the erasure has replaced no copy")
 	}
 	if rows := testapp.Query(t, c.server.Conn, "SELECT id FROM a_sale WHERE _json LIKE '%\"c1\"%'"); len(rows) > 0 {

@@ -22,7 +22,8 @@ func concurrently(ctx context.Context, n int, work func(context.Context, int) er
 }
 
 // spreadOver gives the six cards of a journal to three nodes, and passes their results in wire form.
-func spreadOver(q Query, events []training.Event, a *plan.App) func(context.Context, func(*pb.BacktestPart) error) error {
+func spreadOver(q Query, events []training.Event, a *plan.App,
+) func(context.Context, func(*pb.BacktestPart) error) error {
 	out := Output{WithEdited: true, Changed: func(*appv1.ChangedDecision) error { return nil }}
 	return func(ctx context.Context, merge func(*pb.BacktestPart) error) error {
 		return concurrently(ctx, 3, func(ctx context.Context, node int) error {

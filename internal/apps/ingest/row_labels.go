@@ -28,7 +28,8 @@ func (b *Batch) offerRowLabels() error {
 		if spec.Find(m.RowLabels, l.Name) != nil {
 			return answer.Invalid(registry.InvalidEvent, fmt.Sprintf("false_labels[%d]", i), "repeats a label of its event")
 		}
-		if usable && spec.Find(b.routed.Labels, l.Name) != nil && at.UnixMicro() > 0 && !at.After(latest) {
+		dated := e.Time != 0 && at.UnixMicro() > 0 && !at.After(latest)
+		if usable && dated && spec.Find(b.routed.Labels, l.Name) != nil {
 			m.RowLabels = append(m.RowLabels, &pb.RowLabel{Name: l.Name, Time: at.UnixMicro()})
 			setTransient(e)
 		}

@@ -99,7 +99,8 @@ JSON output: file, rows, bytes, columns (name, type), and for a directory or URL
 	in.addTo(cmd)
 	in.addAt(cmd)
 	cmd.Flags().StringVar(&e.path, "to", "", "Parquet or CSV `file` to write, or a directory or URL for a file per day")
-	cmd.Flags().StringVar(&e.dayOf, "day-of", "", "`column` whose day names the file of a row (default event_time or time)")
+	cmd.Flags().StringVar(&e.dayOf, "day-of", "",
+		"`column` whose day names the file of a row (default event_time or time)")
 	cmd.Flags().BoolVar(&e.raw, "raw", false, "in CSV, do not put a ' before text that a spreadsheet would misread")
 	cmd.Flags().BoolVar(&e.force, "force", false, "replace the file, or the files of the exported days")
 	cmd.Flags().BoolVar(&e.nanoseconds, "nanoseconds", false, "write timestamps in nanoseconds, which Spark cannot read")

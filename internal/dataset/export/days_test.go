@@ -47,7 +47,8 @@ func describeDays(t *testing.T, store archive.Store) (text string) {
 func TestExportReplacesOnlyItsOwnDays(t *testing.T) {
 	store := archive.NewDir(vfs.NewMem(), "lake")
 	first, second := text("2024-03-01 23:59:59"), text("2024-03-02 00:00:00")
-	_, err := writeDays(t, store, false, second, integer(1), first, integer(2), &sqlv1.Value{}, integer(3), second, double(.5))
+	_, err := writeDays(t, store, false, second, integer(1), first, integer(2), &sqlv1.Value{}, integer(3),
+		second, double(.5))
 	must(t, err)
 	want := `day=2024-03-01/data.parquet DOUBLE 2024-03-01 23:59:59,2
 day=2024-03-02/data.parquet DOUBLE 2024-03-02 00:00:00,1,2024-03-02 00:00:00,0.5

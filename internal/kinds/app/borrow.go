@@ -64,11 +64,18 @@ func finishTurn(t *grains.Turn, s *pb.Case) error {
 			countAmount(t, s, v)
 		}
 	}
-	if o := s.Opened; o.CopyOf != 0 && s.FetchReminder == 0 {
+	if o := s.Opened; o.CopyOf != 0 && !needsCopy(s) {
 		o.Seq, o.CopyOf, o.Stopped = o.CopyOf, 0, wasStopped(s)
 		o.Event, o.Time, o.Judgment = nil, 0, nil
 	}
 	return nil
+}
+
+// needsCopy also covers a review and a label that counts in features. A label restarts the idle time of its case, which
+// may then outlive the owner's record, and only the event can take the label back.
+func needsCopy(s *pb.Case) bool {
+	isMarked := func(v *pb.Verdict) bool { return len(sentMarks(s, v)) > 0 }
+	return s.FetchReminder != 0 || s.Flag != nil || slices.ContainsFunc(s.Verdicts, isMarked)
 }
 
 // labelAndFetch also fetches for a value that leaves the latest one as it is, because it may revise marks or amounts.
@@ -121,8 +128,7 @@ func retractCaseOrWait(t *grains.Turn, s *pb.Case, e *pb.RetractCase) error {
 }
 
 func retractLabelOrWait(t *grains.Turn, s *pb.Case, e *pb.RetractLabel) error {
-	mayReopenReview := Indexed(s.Opened) && s.Flag != nil
-	if !retractionWaits(s) && !mayReopenReview {
+	if !retractionWaits(s) {
 		return retractLabel(t, s, e)
 	}
 	s.Retractions = append(s.Retractions, &pb.WaitingRetraction{Label: e.Label})

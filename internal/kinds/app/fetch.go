@@ -2,6 +2,7 @@ package app
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/granary-dev/granary/grains"
@@ -101,7 +102,8 @@ func fetched(t *grains.Turn, s *pb.Case, _ *pb.Fetch, result *pb.Fetched) error 
 		fill(t, s, result.Open)
 	case result.Gone: // the labels start over, as those of an unknown event
 		for _, v := range s.Verdicts {
-			if v.Latest != nil {
+			retracts := func(r *pb.WaitingRetraction) bool { return r.Label != nil && sameLabel(r.Label, v.Latest) }
+			if v.Latest != nil && !slices.ContainsFunc(s.Retractions, retracts) {
 				t.Send(t.Grain().String(), v.Latest)
 			}
 		}

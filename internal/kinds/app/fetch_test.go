@@ -28,11 +28,15 @@ func (c memoryCluster) saleCase(id string) *pb.Case {
 
 func TestCaseFetchesItsEventForALabel(t *testing.T) {
 	c := newIndexingCluster(t, decidingShop)
-	c.decideSale("late")
+	want := c.decideSale("late").Judgment
+	if first, late := c.saleCase("first").Opened, c.saleCase("late").Opened; Indexed(first) || !Indexed(late) ||
+		late.Event != nil || late.Judgment != nil {
+		t.Fatalf("only the flagged sale needs a copy: %v, %v", first, late)
+	}
 	c.Advance(90 * 24 * time.Hour)
 	c.labelSale("late", true, 1)
 	c.expect("till", "t", "[2 1]")
-	if got := c.saleCase("late"); got.FetchReminder != 0 || !Indexed(got.Opened) {
+	if got := c.saleCase("late"); got.FetchReminder != 0 || got.Opened.Judgment.String() != want.String() {
 		t.Errorf("got %v", got)
 	}
 
@@ -88,31 +92,25 @@ func TestLabelIsPublishedAgainIfTheRecordIsGone(t *testing.T) {
 	}
 }
 
-func TestNoCaseKeepsACopy(t *testing.T) {
+func TestCaseKeepsACopyOnlyForAReviewOrAMark(t *testing.T) {
 	for name, source := range map[string]string{
 		"rare labels":           decidingShop,
 		"a label for each sale": strings.Replace(decidingShop, ", otherwise: false", "", 1),
 	} {
 		c := newMemoryCluster(t)
 		c.apply(source)
-		check := func(when string) {
-			for _, id := range []string{"reviewed", "sampled"} {
-				if got := c.saleCase(id).Opened; !Indexed(got) || got.Event != nil || got.Judgment != nil {
-					t.Errorf("%s: %s, the %s sale has %v", name, when, id, got)
-				}
+		ids := []string{"reviewed", "unlabelled", "genuine", "fraud"}
+		for _, id := range ids {
+			c.decideSale(id)
+		}
+		c.labelSale("genuine", false, 1)
+		c.labelSale("fraud", true, 1)
+		for _, id := range ids {
+			got, want := c.saleCase(id), id == "reviewed" || id == "fraud"
+			if !got.Verdicts[0].Sampled || (got.Opened.Event != nil) != want || (got.Opened.Judgment != nil) != want {
+				t.Errorf("%s: the %s sale has %v", name, id, got)
 			}
 		}
-		c.decideSale("reviewed")
-		c.decideSale("sampled")
-		if c.saleCase("reviewed").Flag == nil || !c.saleCase("sampled").Verdicts[0].Sampled {
-			t.Fatalf("%s: got %v and %v", name, c.saleCase("reviewed"), c.saleCase("sampled"))
-		}
-		check("after the decision")
-		c.labelSale("reviewed", true, 1)
-		c.labelSale("sampled", true, 1)
-		c.labelSale("sampled", false, 2)
-		c.expect("till", "t", "[2 1]")
-		check("after the labels")
 	}
 }
 

@@ -143,7 +143,7 @@ func openOrKeep(t *grains.Turn, s *pb.Case, e *pb.Open, p *pb.Preselection) erro
 		for i, l := range e.Labels {
 			l.Weight = p.Weights[i]
 		}
-		s.Successor = e
+		s.Successor, e.CopyOf = e, 0 // retention would not preserve its record
 	}
 	return err
 }

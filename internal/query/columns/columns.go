@@ -21,7 +21,7 @@
 //	each member of the JSON, as it came; nested objects give their own members
 //	the shape, which is the rest of the JSON: texts, each followed by the number of a column plus 1, or by 0 at the end
 //
-// An empty cell is an absent part. A column is three vectors. The first has the length of each cell and all but its last
-// 8 bytes, and the second has those as a big-endian number. If the third is not empty, the cells are a dictionary, and it
-// has the number of each row's cell.
+// An empty cell is an absent part. A column is three vectors. The first has the length of each cell and all but its
+// last 8 bytes, and the second has those as a big-endian number. If the third is not empty, the cells are a dictionary,
+// and it has the number of each row's cell.
 package columns

@@ -1,6 +1,7 @@
 package columns
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -221,5 +222,44 @@ func TestCorruptionIsDetected(t *testing.T) {
 				t.Fatalf("corruption at byte %d gives %v, %v", i, got, err)
 			}
 		}
+	}
+}
+
+func TestValuesKeepTheirStampAndSampling(t *testing.T) {
+	const stamp, feature, sampled = 1, 77, 0x80
+	value := func(id uint32, flags byte, n int64) []byte {
+		return plan.AppendValue(append(binary.LittleEndian.AppendUint32(nil, id), flags), n)
+	}
+	all := [][]byte{
+		value(feature, sampled, 5),
+		slices.Concat(value(stamp, sampled, 2), value(feature, sampled, 6)),
+		slices.Concat(value(feature, 0, 7), value(feature, sampled, 7)),
+	}
+	w := &writer{index: scanv1.CopyIndex{Segment: info.Checksum}}
+	for _, values := range all {
+		routing, err := (&pb.Routing{Judgment: &pb.Judgment{Values: values}}).MarshalVT()
+		must(t, err)
+		must(t, w.addRecord(&entry.Header{Index: 1}, &entry.Record{Type: entry.Input, Kind: app.EntityKind,
+			Key: []byte("a/k/x"), Event: app.EventType,
+			Extensions: []entry.Extension{{ID: entry.ExtensionValue, Data: routing}}}))
+	}
+	w.closeGroup(t.Context(), 1)
+	data, err := w.finish()
+	must(t, err)
+	store := archive.NewDir(vfs.NewMem(), "archive")
+	must(t, archive.PutBytes(t.Context(), store, layout.ColumnsOf(info.Name), data))
+	r, err := Open(t.Context(), store, info)
+	must(t, err)
+	defer r.Close()
+	table, err := r.Table(t.Context(), r.Groups()[0].Tables[0],
+		&Selection{Columns: All(), RoutingFields: []int32{int32(judgmentField)}})
+	must(t, err)
+	for _, values := range all {
+		routing := &pb.Routing{}
+		must(t, routing.UnmarshalVT(table.Value()))
+		if got, want := plan.Example(routing.Judgment.Values), plan.Example(values); !slices.Equal(got, want) {
+			t.Errorf("got the example %x, want %x", got, want)
+		}
+		table.Next()
 	}
 }

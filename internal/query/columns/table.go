@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/persistence/entry"
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
@@ -125,6 +126,8 @@ func (t *Table) readColumns(ctx context.Context, r *Reader, described *scanv1.Co
 		switch {
 		case err != nil:
 			return err
+		case from == valueSource:
+			t.addValue(c.Number, column)
 		case from != memberSource:
 			t.bySource[from] = append(t.bySource[from], column)
 		case forWhole:
@@ -132,14 +135,21 @@ func (t *Table) readColumns(ctx context.Context, r *Reader, described *scanv1.Co
 		default:
 			t.members = append(t.members, selectMember(column, c.Path))
 		}
-		if from == valueSource {
-			t.ids = append(t.ids, c.Number)
-		}
 	}
 	if len(t.bySource[keySource]) == 0 || t.whole != nil && len(t.bySource[shapeSource]) == 0 {
 		return ErrCorrupt
 	}
 	return nil
+}
+
+// addValue puts a stamp first, even if the table's first rows have none.
+func (t *Table) addValue(id uint32, column *cells) {
+	at := len(t.ids)
+	if plan.IsStamp(id) {
+		at = 0
+	}
+	t.ids = slices.Insert(t.ids, at, id)
+	t.bySource[valueSource] = slices.Insert(t.bySource[valueSource], at, column)
 }
 
 // Next moves to the next row.

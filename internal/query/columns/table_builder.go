@@ -113,8 +113,10 @@ func (t *tableBuilder) addRoutingField(number protowire.Number, field []byte) er
 	t.column(judgedSource, 0).add(t.rows, []byte{1})
 	for id, value := range plan.SplitValues(pbwire.Bytes(judgment, valuesField)) {
 		c := t.column(valueSource, id)
-		if len(c.ends) <= t.rows { // columns with one definition have one id and one value
+		if len(c.ends) <= t.rows {
 			c.add(t.rows, value)
+		} else { // columns with one definition have one id and one value, but trainers may sample only one of them
+			c.cell(t.rows)[0] |= value[0]
 		}
 	}
 	return eachField(pbwire.Bytes(judgment, decisionField), func(number protowire.Number, field []byte) error {

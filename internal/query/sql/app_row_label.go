@@ -46,7 +46,8 @@ func (a App) scanRowLabels(ctx context.Context, r *read, label *appplan.Label, y
 	}
 	request := history.Request(a.name(), app.EventType)
 	request.At, request.Time, request.Project = r.At, r.Time, true
-	request.AppEvents = []scan.AppEvents{{App: a.name(), Type: label.Event, EventTime: scan.Interval{To: order.Watermark + 1}}}
+	decided := scan.Interval{To: order.Watermark + 1}
+	request.AppEvents = []scan.AppEvents{{App: a.name(), Type: label.Event, EventTime: decided}}
 	request.ValueFields, request.Columns = numbersOf(appliedField, routedIDField, rowLabelsField), &scanv1.Columns{}
 	for rows, err := range r.scan(ctx, request) {
 		var b batch

@@ -18,6 +18,9 @@ const (
 
 const featureBytes = 8
 
+// IsStamp reports whether a journaled value must precede the others.
+func IsStamp(id uint32) bool { return id == versionColumn }
+
 // Stamp says how current the inputs of an example are.
 type Stamp struct {
 	// Version is the version of the app that has journaled or computed them. It is 0 for the first one, and for
