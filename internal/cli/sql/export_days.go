@@ -52,6 +52,10 @@ func (c *sqlClient) exportDays(ctx context.Context, request *sqlv1.StreamQueryRe
 		return err
 	}
 	c.warnOfLostDigits(spool)
+	if len(report.Unshared) > 0 {
+		fmt.Fprintf(c.Err, "warning: not all days have the columns %q; merge the schemas when you read them, as with "+
+			"union_by_name in DuckDB, or export all days again\n", report.Unshared)
+	}
 	return c.reportDays(store.String(), spool, report)
 }
 

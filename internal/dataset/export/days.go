@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"slices"
 	"strings"
@@ -40,20 +39,25 @@ type DaysReport struct {
 	Bytes int64
 	// Kept counts the days that were there before, and for which the export had no rows.
 	Kept int
+	// Unshared has the columns that only the new files have, or only the last of the kept days.
+	Unshared []string
 }
 
 // NewDays chooses the column with a name, or else event_time or time.
 func NewDays(store archive.Store, columns []*sqlv1.Column, name string) (*Days, error) {
 	names := sqlvalue.UniqueNames(columns)
-	d := &Days{Store: store, Column: slices.Index(names, cmp.Or(name, "event_time")), Key: "day"}
+	index := func(name string) int {
+		return slices.IndexFunc(names, func(other string) bool { return strings.EqualFold(name, other) })
+	}
+	d := &Days{Store: store, Column: index(cmp.Or(name, "event_time")), Key: "day"}
 	if d.Column < 0 && name == "" {
-		d.Column = slices.Index(names, "time")
+		d.Column = index("time")
 	}
 	if d.Column < 0 {
 		return nil, fmt.Errorf("the result has no column %q for the day; choose one of %s with --day-of",
 			cmp.Or(name, "event_time"), strings.Join(names, ", "))
 	}
-	for slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, d.Key) }) {
+	for index(d.Key) >= 0 {
 		d.Key = "partition_" + d.Key
 	}
 	return d, nil
@@ -82,7 +86,7 @@ func (s *Spool) WriteDays(ctx context.Context, d *Days, progress func(phase stri
 	if err != nil {
 		return DaysReport{}, err
 	}
-	kept, err := d.check(ctx, files)
+	report, err := d.check(ctx, files, s.schema())
 	if err != nil {
 		return DaysReport{}, err
 	}
@@ -91,7 +95,7 @@ func (s *Spool) WriteDays(ctx context.Context, d *Days, progress func(phase stri
 		return DaysReport{}, err
 	}
 	defer temp.Close()
-	w := &dayWriter{spool: s, store: d.Store, temp: temp, report: DaysReport{Kept: kept}}
+	w := &dayWriter{spool: s, store: d.Store, temp: temp, report: report}
 	var rows int64
 	for record, err := range sorted.All() {
 		if rows%progressRows == 0 {
@@ -129,27 +133,6 @@ func (s *Spool) sortByDay(ctx context.Context, d *Days, sorted *extsort.Sorter, 
 		record = append(record[:0].Text(d.fileOf(day)).Int(number), data...)
 		return sorted.Add(record)
 	})
-}
-
-// check returns the number of days that the store has besides those of some files.
-func (d *Days) check(ctx context.Context, files map[string]bool) (kept int, _ error) {
-	objects, err := d.Store.List(ctx, d.Key+"=")
-	if err != nil {
-		return 0, err
-	}
-	for _, o := range objects {
-		directory, name, _ := strings.Cut(o.Name, "/")
-		switch own := files[directory+"/"+dayFile]; {
-		case own && name != dayFile && strings.HasSuffix(name, ".parquet"):
-			return 0, fmt.Errorf("%v has %s from another writer, which readers would add to that day's rows", d.Store, o.Name)
-		case name != dayFile:
-		case !own:
-			kept++
-		case !d.Replace:
-			return 0, fmt.Errorf("%v has %s: %w", d.Store, o.Name, fs.ErrExist)
-		}
-	}
-	return kept, nil
 }
 
 // dayWriter writes each day to a temporary file, because a store needs an object's size first.

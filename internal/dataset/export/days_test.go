@@ -18,7 +18,12 @@ import (
 
 // writeDays exports pairs of a time and a number.
 func writeDays(t *testing.T, store archive.Store, replace bool, all ...*sqlv1.Value) (DaysReport, error) {
-	columns := []*sqlv1.Column{{Name: "time"}, {Name: "n"}}
+	return writeColumn(t, store, "n", replace, all...)
+}
+
+func writeColumn(t *testing.T, store archive.Store, name string, replace bool, all ...*sqlv1.Value,
+) (DaysReport, error) {
+	columns := []*sqlv1.Column{{Name: "time"}, {Name: name}}
 	s, err := NewSpool(columns, nil, false)
 	must(t, err)
 	defer s.Close()
@@ -73,5 +78,39 @@ func TestPartitionKeyIsNoColumn(t *testing.T) {
 	days, err := NewDays(nil, []*sqlv1.Column{{Name: "time"}, {Name: "Day"}, {Name: "event_time"}}, "")
 	if err != nil || days.Key != "partition_day" || days.Column != 2 {
 		t.Errorf("got %+v, %v", days, err)
+	}
+}
+
+func TestExportChecksTheDaysThatItKeeps(t *testing.T) {
+	store := archive.NewDir(vfs.NewMem(), "lake")
+	first, second := text("2024-03-01 00:00:00"), text("2024-03-02 00:00:00")
+	_, err := writeDays(t, store, false, first, integer(1))
+	must(t, err)
+	want := describeDays(t, store)
+	for name, refusal := range map[string]string{"n": `column "n" is DOUBLE, but INT`, "day": `"partition_day"`} {
+		_, err = writeColumn(t, store, name, true, second, double(.5))
+		if err == nil || !strings.Contains(err.Error(), refusal) || describeDays(t, store) != want {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+	report, err := writeColumn(t, store, "m", false, second, double(.5))
+	if err != nil || fmt.Sprint(report.Unshared) != "[m n]" {
+		t.Errorf("got %+v, %v", report, err)
+	}
+}
+
+func TestEveryTypeEqualsItselfInAKeptDay(t *testing.T) {
+	for kind := range sqlv1.ColumnType_name {
+		store := archive.NewDir(vfs.NewMem(), "lake")
+		columns := []*sqlv1.Column{{Name: "Time"}, {Name: "n", Type: sqlv1.ColumnType(kind)}}
+		for _, day := range []string{"2024-03-01 00:00:00", "2024-03-02 00:00:00"} {
+			s, err := NewSpool(columns, nil, false)
+			must(t, err)
+			must(t, s.Add(&sqlv1.Row{Values: []*sqlv1.Value{text(day), {}}}))
+			days, err := NewDays(store, columns, "")
+			must(t, err)
+			_, err = s.WriteDays(t.Context(), days, func(string, int64) {})
+			must(t, errors.Join(err, s.Close()))
+		}
 	}
 }
