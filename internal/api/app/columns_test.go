@@ -225,6 +225,8 @@ func TestMissingAndCorruptCopiesAreWrittenAgain(t *testing.T) {
 	c.send(true)
 	c.send(false)
 	testapp.Compact(t, c.server.Conn)
+	c.must(c.store.Delete(t.Context(), c.objects()[0]))
+	testapp.Compact(t, c.server.Conn) // it notices the loss without a reader
 	want, intact := c.answers(), map[string][]byte{}
 	for i, name := range c.objects() {
 		data, err := archive.ReadAll(t.Context(), c.store, name)

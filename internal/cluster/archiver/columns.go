@@ -168,3 +168,10 @@ func (a *Archiver) forgetColumns(listed map[string]bool) {
 	defer a.mu.Unlock()
 	maps.DeleteFunc(a.columns, func(name string, _ columnsState) bool { return !listed[name] })
 }
+
+// recheckColumns makes the collector look for every copy again.
+func (a *Archiver) recheckColumns() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	maps.DeleteFunc(a.columns, func(_ string, state columnsState) bool { return !state.suspected })
+}

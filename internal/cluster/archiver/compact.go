@@ -163,6 +163,7 @@ func (c *collector) awaitLeaders(ctx context.Context, id uint64) {
 		c.join(id + 1)
 	default:
 		c.goal, c.goalID = all, id
+		c.recheckColumns()
 	}
 }
 
