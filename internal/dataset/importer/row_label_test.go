@@ -86,7 +86,10 @@ func (f appFixture) describe() []string {
 	return slices.Concat(totals, []string{fmt.Sprint(explained.GetLabels(), status.Code(err)),
 		fmt.Sprint(f.Features("shop", "s", time.Time{}))},
 		testapp.Query(f.T, f.conn, "SELECT id, shop_frauds, fraud, _fraud_time FROM shop_sale_features ORDER BY id"),
-		testapp.Query(f.T, f.conn, "SELECT event_time, id, value, _json FROM shop_fraud_label ORDER BY 1, 2, 3"))
+		testapp.Query(f.T, f.conn, "SELECT event_time, id, value, _json FROM shop_fraud_label ORDER BY 1, 2, 3"),
+		testapp.Query(f.T, f.conn, "SELECT event_time, id, value FROM shop_fraud_label_features "+
+			"WHERE event_time > '2023-11-22 00:00' ORDER BY 1, 2, 3"),
+		testapp.Query(f.T, f.conn, "SELECT count(*) FROM shop_fraud_label_features"))
 }
 
 func TestRowsThatHoldTheirLabelsActAsLabelEvents(t *testing.T) {

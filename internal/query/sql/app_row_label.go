@@ -8,6 +8,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/apps/history"
+	"github.com/granary-dev/granary/internal/apps/training"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	appplan "github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -71,10 +72,51 @@ func appendRowLabel(rows []scan.Row, record scan.Row, name string) (_ []scan.Row
 	if held == nil {
 		return rows, err
 	}
-	at := time.UnixMicro(held.Time).UTC()
-	json := fmt.Sprintf(`{%q:%s,%q:false,%q:%q,%q:true}`, spec.LabelIDField, appendString(nil, routing.Id),
-		spec.LabelValueField, spec.LabelTimeField, at.Format(time.RFC3339Nano), spec.LabelImportedMember)
-	record.EventTime = at.UnixNano()
-	record.Data, err = (&pb.Event{Type: spec.LabelEvent(name), Json: json}).MarshalVT()
+	record.EventTime = time.UnixMicro(held.Time).UnixNano()
+	record.Data, err = (&pb.Event{Type: spec.LabelEvent(name), Json: rowLabelJSON(routing.Id, held)}).MarshalVT()
 	return append(rows, record), err
+}
+
+func rowLabelJSON(id string, held *pb.RowLabel) string {
+	at := time.UnixMicro(held.Time).UTC().Format(time.RFC3339Nano)
+	return fmt.Sprintf(`{%q:%s,%q:false,%q:%q,%q:true}`, spec.LabelIDField, appendString(nil, id),
+		spec.LabelValueField, spec.LabelTimeField, at, spec.LabelImportedMember)
+}
+
+// trainingSource is [App.withRowLabels] for a training set.
+func trainingSource(events *history.Reader, e *appplan.Event) training.Source {
+	if !e.Implicit || len(e.Gives) == 0 {
+		return events
+	}
+	return rowLabelSource{events, e.Gives[0].Label}
+}
+
+type rowLabelSource struct {
+	*history.Reader
+	label *appplan.Label
+}
+
+func (s rowLabelSource) Read(ctx context.Context, ranges ...training.Range) iter.Seq2[training.Event, error] {
+	return func(yield func(training.Event, error) bool) {
+		for e, err := range s.Reader.Read(ctx, ranges...) {
+			if !yield(e, err) {
+				return
+			}
+		}
+		for row, err := range s.Reader.Read(ctx, training.Range{Type: s.label.Event, Needs: &training.Needs{}}) {
+			if err != nil {
+				yield(training.Event{}, err)
+				return
+			}
+			held := spec.Find(row.RowLabels, s.label.Name)
+			if held == nil || row.Type != s.label.Event {
+				continue
+			}
+			e := training.Event{Type: spec.LabelEvent(held.Name), JSON: rowLabelJSON(row.Judgment.GetDecision().GetId(), held),
+				Arrived: row.Arrived, Owner: row.Owner, Seq: row.Seq, History: true}
+			if !yield(e, nil) {
+				return
+			}
+		}
+	}
 }

@@ -92,7 +92,7 @@ func (a App) trainingSet(ctx context.Context, r *read, e *appplan.Event, yield f
 			return err
 		}
 	}
-	for row, err := range q.RowsOf(ctx, events) {
+	for row, err := range q.RowsOf(ctx, trainingSource(events, e)) {
 		if err != nil {
 			return err
 		}
