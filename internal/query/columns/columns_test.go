@@ -72,10 +72,10 @@ func read(t testing.TB, data []byte, selected *scanv1.Columns) (events map[uint6
 	store := archive.NewDir(vfs.NewMem(), "archive")
 	must(t, archive.PutBytes(t.Context(), store, layout.ColumnsOf(info.Name), data))
 	r, err := Open(t.Context(), store, info)
-	defer r.Close()
 	if err != nil {
 		return nil, 0, err
 	}
+	defer r.Close()
 	table, err := r.Table(t.Context(), r.Groups()[0].Tables[0], &Selection{Columns: selected, AllEventFields: true})
 	events = map[uint64]string{}
 	for ; table != nil && !table.Done(); table.Next() {
