@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -84,7 +85,9 @@ entities:
 	}
 	const withShop = source + "  shop: {key: shop, features: {n: {count: sale}}}\n"
 	expect("a backtest of rules", events, backtest(source))
-	expect("a backtest of a feature", 4*events, backtest(withShop)) // in each pass of its training set
+	usesShop := strings.Replace(withShop, "otherwise:",
+		"rules: [{name: busy, when: shop.n > 3, then: stop}], otherwise:", 1)
+	expect("a backtest of a feature", 4*events, backtest(usesShop)) // in each pass of its training set
 
 	c.Apply(withShop)
 	c.AwaitBackfill()

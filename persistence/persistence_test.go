@@ -290,7 +290,7 @@ func TestFailedSyncIsFatal(t *testing.T) {
 	t.Errorf("the write returned: %v", err)
 }
 
-func TestOnlyRaftSnapshotsAreCompressed(t *testing.T) {
+func TestOnlyTheLastLevelAndRaftSnapshotsAreCompressed(t *testing.T) {
 	const size = 1 << 20
 	s := openStore(t, vfs.NewMem())
 	defer s.Close()
@@ -304,6 +304,7 @@ func TestOnlyRaftSnapshotsAreCompressed(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	flushed := s.Metrics().Total().TablesSize
 	b := s.NewBatch()
 	x, err := s.OpenIndex(1, 1)
 	if err == nil {
@@ -315,7 +316,8 @@ func TestOnlyRaftSnapshotsAreCompressed(t *testing.T) {
 		t.Fatal(err)
 	}
 	stored, sent := s.Metrics().Total().TablesSize, len(slices.Concat(chunks(t, s, 1)...))
-	if stored < size || sent > size/4 {
-		t.Errorf("%d zero bytes take %d in the store and %d in a Raft snapshot", size, stored, sent)
+	if flushed < size || stored > size/4 || sent > size/4 {
+		t.Errorf("%d zero bytes take %d after a flush, %d after a compaction and %d in a Raft snapshot",
+			size, flushed, stored, sent)
 	}
 }
