@@ -16,7 +16,7 @@ var granaryPath = flag.String("granary", "", "absolute `path` of a binary, for t
 // scriptedDecisions returns a real server's decisions on scriptedPayments.
 func scriptedDecisions(t *testing.T, system string) []decision {
 	t.Helper()
-	h, err := newHost(t.TempDir())
+	h, err := newHost(os.TempDir()) // as root, PostgreSQL runs as a user that cannot reach t.TempDir
 	if err != nil {
 		t.Fatal(err)
 	}
