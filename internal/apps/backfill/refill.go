@@ -107,7 +107,7 @@ func (w *worker) newRefill(ctx context.Context, rows []scan.Row, r *pb.Range) (*
 	needsDecisions := slices.ContainsFunc(version.Entities, func(e *plan.Entity) bool {
 		return slices.ContainsFunc(e.Features, spec.OfDecisions)
 	})
-	retracted, err := w.retractedAmong(ctx, rows)
+	rows, err := w.withoutRetracted(ctx, rows)
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +116,7 @@ func (w *worker) newRefill(ctx context.Context, rows []scan.Row, r *pb.Range) (*
 		row := &rows[i]
 		applied, provisional := RoutedWith(row.Value)
 		if row.Outcome != scan.Applied || provisional || applied < w.app.State.Created || applied >= b.since ||
-			!used.Less(row.Position) || retracted[entities.RecordID{Owner: string(row.Key), Seq: row.Seq}] {
+			!used.Less(row.Position) {
 			continue
 		}
 		record, err := storedEvent(row)
@@ -157,15 +157,15 @@ func (w *worker) newRefill(ctx context.Context, rows []scan.Row, r *pb.Range) (*
 	return b, entities.Inspect(ctx, w.Grains, b.aged)
 }
 
-func (w *worker) retractedAmong(ctx context.Context, rows []scan.Row) (map[entities.RecordID]bool, error) {
+func (w *worker) withoutRetracted(ctx context.Context, rows []scan.Row) ([]scan.Row, error) {
 	if !w.retractions {
-		return nil, nil
+		return rows, nil
 	}
-	ids := make([]entities.RecordID, len(rows))
-	for i := range rows {
-		ids[i] = entities.RecordID{Owner: string(rows[i].Key), Seq: rows[i].Seq}
+	all := make([]int, len(rows))
+	for i := range all {
+		all[i] = i
 	}
-	return entities.Retracted(ctx, w.Grains, ids)
+	return entities.Remaining(ctx, w.Grains, rows, all)
 }
 
 // recoverDecision completes a Recheck from its case. Version 1 of the entity kind did not pass the decision on to it.

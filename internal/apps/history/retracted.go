@@ -2,7 +2,6 @@ package history
 
 import (
 	"context"
-	"slices"
 	"sync"
 
 	"github.com/granary-dev/granary/internal/apps/entities"
@@ -39,19 +38,14 @@ func (r *Reader) withoutRetracted(ctx context.Context, rows []scan.Row, limit in
 		return rows, nil
 	}
 	candidates, err := r.candidates(ctx, rows, limit)
-	if err != nil || candidates == nil {
-		return rows, err
+	if err != nil {
+		return nil, err
 	}
-	retracted, err := entities.Retracted(ctx, r.Locate.Grains, candidates)
-	return slices.DeleteFunc(slices.Clone(rows), func(row scan.Row) bool { return retracted[recordID(&row)] }), err
+	return entities.Remaining(ctx, r.Locate.Grains, rows, candidates)
 }
 
-func recordID(row *scan.Row) entities.RecordID {
-	return entities.RecordID{Owner: string(row.Key), Seq: row.Seq}
-}
-
-// candidates returns the records that may be retracted.
-func (r *Reader) candidates(ctx context.Context, rows []scan.Row, limit int) (ids []entities.RecordID, _ error) {
+// candidates returns the indexes of the records that may be retracted, wholly or in part.
+func (r *Reader) candidates(ctx context.Context, rows []scan.Row, limit int) (indexes []int, _ error) {
 	known := &r.retractions
 	known.Lock()
 	defer known.Unlock()
@@ -78,10 +72,10 @@ func (r *Reader) candidates(ctx context.Context, rows []scan.Row, limit int) (id
 			}
 		}
 		if known.index.mayHave(row) {
-			ids = append(ids, recordID(row))
+			indexes = append(indexes, i)
 		}
 	}
-	return ids, nil
+	return indexes, nil
 }
 
 // extendIndex adds the retractions from a journal time on. Earlier ones affect no later record.

@@ -78,7 +78,7 @@ func (x *retractionIndex) add(row *scan.Row, e *pb.RetractEvent) {
 		x.records, x.counted = make([]byte, recordBits/8), map[subject][]span{}
 	}
 	for _, seq := range append(e.Rechecks, e.Seq) {
-		i, mask := recordBit(row.Key, seq)
+		i, mask := recordBit(row.Key, app.RecordSeq(seq))
 		x.records[i] |= mask
 	}
 	s := span{e.Arrived - deliveryLag, row.Time + deliveryLag, e.Time, e.Time}

@@ -32,6 +32,10 @@ type ownedEvent struct {
 	// routings has the value of its first turn, and then those of the rechecks with these seqs.
 	routings []*pb.Routing
 	rechecks []uint64
+	// rowLabel, if set, is all that is retracted of the event. The seq is then an [app.RowLabelSeq].
+	rowLabel *pb.RowLabel
+	// remainingLabels counts the labels that the record held before this call.
+	remainingLabels uint32
 	// retractedNow says that this call has retracted it.
 	retractedNow bool
 }

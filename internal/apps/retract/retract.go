@@ -56,6 +56,10 @@ func (s *Service) RetractEvents(ctx context.Context, req *appv1.RetractEventsReq
 	if err := search.selectOwner(req.Ids); err != nil {
 		return nil, err
 	}
+	err = s.addRowLabels(ctx, search, req.Ids)
+	if err != nil {
+		return nil, err
+	}
 	events := search.events()
 	if err := (&retractor{Service: s, name: req.App}).retract(ctx, events); err != nil {
 		return nil, err
@@ -113,10 +117,9 @@ func errRanked() error {
 // count includes the labels that rows hold, as an import's report does.
 func count(events []*ownedEvent) (all, retractedNow uint32) {
 	for _, e := range events {
-		n := uint32(1 + len(e.routings[0].RowLabels))
-		all += n
+		all += uint32(1 + len(e.routings[0].RowLabels))
 		if e.retractedNow {
-			retractedNow += n
+			retractedNow += 1 + e.remainingLabels
 		}
 	}
 	return all, retractedNow
@@ -176,12 +179,13 @@ func unfinished(err error) error {
 
 // prepare returns the events that are not retracted yet, once no removal can overtake one of their samples.
 func (r *retractor) prepare(ctx context.Context, events []*ownedEvent) (remaining []*ownedEvent, _ error) {
-	ids := make([]entities.RecordID, len(events))
-	for i, e := range events {
+	var ids []entities.RecordID
+	for _, e := range events {
 		if e.event.Ranked != nil {
 			return nil, errRanked()
 		}
-		ids[i] = e.RecordID
+		ids = append(ids, e.RecordID)
+		ids = append(ids, e.rowLabelIDs()...)
 	}
 	if err := r.Barrier.AwaitLabels(ctx, r.name); err != nil {
 		return nil, unfinished(err)
@@ -191,6 +195,11 @@ func (r *retractor) prepare(ctx context.Context, events []*ownedEvent) (remainin
 	for _, e := range events {
 		if err == nil && e.lastRouting().Provisional {
 			err = r.readRechecks(ctx, e, claimed)
+		}
+		for _, id := range e.rowLabelIDs() {
+			if !retracted[id] {
+				e.remainingLabels++
+			}
 		}
 		if !retracted[e.RecordID] {
 			remaining = append(remaining, e)
@@ -245,6 +254,9 @@ func (r *retractor) message(ctx context.Context, e *ownedEvent) (*pb.RetractEven
 		return nil, &answer.Refusal{Code: codes.FailedPrecondition, Reason: BackfillRunning, Message: fmt.Sprintf(
 			"the retraction is unfinished, because version %d is backfilling some of the events; repeat it once that "+
 				"version is active (granary app show %s)", r.app.Pending.Number, r.name)}
+	}
+	if e.rowLabel != nil {
+		return r.rowLabelMessage(e), nil
 	}
 	stored := r.app.Read(e.event, e.arrived)
 	m := &pb.RetractEvent{Seq: e.Seq, Arrived: e.arrived, Rechecks: e.rechecks, Type: e.event.Type,

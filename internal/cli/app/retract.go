@@ -3,7 +3,6 @@ package app
 import (
 	"fmt"
 	"math"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,7 +11,6 @@ import (
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/dataset/tabular"
-	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -73,9 +71,6 @@ func printRetraction(a *cli.App, event string, r *appv1.RetractEventsResponse) e
 		return err
 	}
 	hint := "check the ids; if the event declares no id, give its decision's; an event that arrives later will count"
-	if strings.HasSuffix(event, spec.LabelEvent("")) {
-		hint = "check the ids; an imported row may hold its false label itself: send a new label, or retract the row"
-	}
 	return cli.Fail(hint, "app retract: no stored %s has the id %s", event, cli.Plain(tabular.List(r.Unknown)))
 }
 

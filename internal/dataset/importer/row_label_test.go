@@ -18,6 +18,8 @@ import (
 	"github.com/granary-dev/granary/internal/testkit/testapp"
 	"github.com/granary-dev/granary/internal/testkit/testnode"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
+	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
 const labelledSales = `
@@ -92,6 +94,26 @@ func (f appFixture) describe() []string {
 		testapp.Query(f.T, f.conn, "SELECT count(*) FROM shop_fraud_label_features"))
 }
 
+// follow returns the first rows of a continuous query with one column of text, in sorted order.
+func (f appFixture) follow(statement string, rows int) (texts []string) {
+	ctx, cancel := context.WithTimeout(f.T.Context(), time.Minute)
+	defer cancel()
+	stream, err := sqlv1.NewViewServiceClient(f.conn).Follow(ctx, &sqlv1.FollowRequest{
+		Query: &sqlv1.ContinuousQuery{Sql: statement}, Start: &messagingv1.Start{Beginning: true}})
+	for err == nil && len(texts) < rows {
+		var res *sqlv1.FollowResponse
+		res, err = stream.Recv()
+		for _, row := range res.GetRows() {
+			texts = append(texts, row.Values[0].GetText())
+		}
+	}
+	if err != nil {
+		f.T.Fatalf("after %d rows: %v", len(texts), err)
+	}
+	slices.Sort(texts)
+	return texts
+}
+
 func TestRowsThatHoldTheirLabelsActAsLabelEvents(t *testing.T) {
 	t.Parallel()
 	held, sent := startLabelled(t), startLabelled(t)
@@ -131,14 +153,30 @@ func TestRowsThatHoldTheirLabelsActAsLabelEvents(t *testing.T) {
 	if events(held) != "7" || events(sent) != "58" {
 		t.Fatalf("%s and %s labels are events", events(held), events(sent))
 	}
+	compare("a continuous query", func(f appFixture) any {
+		return f.follow("SELECT id || ' ' || value || ' ' || event_time FROM shop_fraud_label", 58)
+	})
 	compare("its repetition", load(first))
 	compare("a correction", load(corrected))
+	retract := func(event string, ids ...string) func(appFixture) any {
+		return func(f appFixture) any {
+			res, err := appv1.NewRetractionServiceClient(f.conn).RetractEvents(t.Context(),
+				&appv1.RetractEventsRequest{App: f.App, Event: event, Ids: ids})
+			return fmt.Sprint(res.GetRetracted(), res.GetAlreadyRetracted(), res.GetUnknown(), err)
+		}
+	}
+	compare("the retraction of labels", retract("fraud_label", "s2", "s3", "s11", "s19", "s20", "none"))
+	compare("its repetition", retract("fraud_label", "s3", "s4"))
+	compare("a label after its retraction", func(f appFixture) any {
+		return f.Send("fraud_label", `{"id":"s4","at":1700900000}`).Accepted
+	})
 	compare("the undo of the correction", undo(1))
 	compare("a redefinition of the label", func(f appFixture) any {
 		f.Apply(strings.NewReplacer("{of: sale}", "{of: sale, by: report.sale}",
 			"events:\n", "events:\n  report: {fields: {sale: string}}\n").Replace(labelledSales))
 		return f.AwaitBackfill().Active.Number
 	})
+	compare("the retraction of a redefined label", retract("fraud_label", "s1", "s5"))
 	compare("the undo of the import", undo(0))
 	compare("another import", load(corrected))
 }

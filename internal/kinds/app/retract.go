@@ -24,8 +24,10 @@ const maxRetractedRanges = 1 << 20
 // FirstRetractionGrain returns the grain that gets a Deletion before an app's first RetractEvent.
 func FirstRetractionGrain(app string) string { return DeletionsKind + "/" + app + "/retractions" }
 
-// Retracted reports whether an owner has retracted the Event or Recheck with a seq.
-func Retracted(s *pb.Entity, seq uint64) bool { return hasSeq(s.RetractedSeqs, seq) }
+// Retracted reports whether an owner has retracted the Event or Recheck with a seq, or the label with a [RowLabelSeq].
+func Retracted(s *pb.Entity, seq uint64) bool {
+	return hasSeq(s.RetractedSeqs, seq) || hasSeq(s.RetractedSeqs, RecordSeq(seq))
+}
 
 // KeepsID reports whether the Event with a seq is retracted, and an undo of its import has yet to free its id.
 func KeepsID(s *pb.Entity, seq uint64) bool { return hasSeq(s.KeptIdSeqs, seq) }
@@ -92,9 +94,7 @@ func retractEvent(t *grains.Turn, s *pb.Entity, e *pb.RetractEvent, check *pb.Ve
 		t.Send(CaseGrain(l.Key), &pb.RetractLabel{Label: l.Label})
 	}
 	if e.Decision != nil {
-		count := countOf(e.Type, e.Time, e.Decision)
-		count.Retracted, count.FalseLabels = true, e.FalseLabels
-		t.Send(tallyOf(t.Grain()), count)
+		t.Send(tallyOf(t.Grain()), retractedCount(s, e))
 	}
 	if e.KeepsId {
 		s.KeptIdSeqs = toggleSeq(s.KeptIdSeqs, e.Seq)

@@ -180,6 +180,7 @@ func retractLabel(t *grains.Turn, s *pb.Case, e *pb.RetractLabel) error {
 			announceRestored(t, s, v, was)
 		}
 	}
+	forgetRowLabel(t, s, v, e.Label)
 	dropUnused(t, s)
 	return nil
 }

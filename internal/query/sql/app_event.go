@@ -72,6 +72,7 @@ func (a App) eventTable(e *appplan.Event) *Table {
 			return string(eventTypeField.bytesIn(row.Data)) == e.Name && len(eventMarkField.bytesIn(row.Data)) == 0 &&
 				a.owns(row)
 		},
+		derive: func(row *scan.Row) bool { return a.toRowLabel(row, rowLabelOf(e)) },
 		source: func(ctx context.Context, r *read) iter.Seq2[batch, error] {
 			return a.computedBy(ctx, r, a.withRowLabels(e), func(row *scan.Row) ([]any, error) {
 				return e.Read(string(eventJSONField.bytesIn(row.Data))), nil

@@ -19,10 +19,19 @@ import (
 
 var rowLabelsField = wireFieldNamed(&pb.Routing{}, "row_labels")
 
+// rowLabelOf returns the label whose own event is of a type, or nil.
+func rowLabelOf(e *appplan.Event) *appplan.Label {
+	if !e.Implicit || len(e.Gives) == 0 {
+		return nil
+	}
+	return e.Gives[0].Label
+}
+
 // withRowLabels returns the source of a type of event. That of a label's own event also has the labels that imported
 // rows hold, each as the event that it stands for.
 func (a App) withRowLabels(e *appplan.Event) source {
-	if !e.Implicit || len(e.Gives) == 0 {
+	label := rowLabelOf(e)
+	if label == nil {
 		return scanned
 	}
 	return func(ctx context.Context, r *read) iter.Seq2[batch, error] {
@@ -32,49 +41,62 @@ func (a App) withRowLabels(e *appplan.Event) source {
 					return
 				}
 			}
-			err := a.scanRowLabels(ctx, r, e.Gives[0].Label, yield)
+			for b, err := range a.remaining(ctx, r, a.decidedHistory(label.Event)) {
+				var events batch
+				for _, row := range b.rows {
+					if a.toRowLabel(&row, label) {
+						events.rows = append(events.rows, row)
+					}
+				}
+				if !yield(events, err) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// decidedHistory returns the source of the records of one type of event that may hold labels.
+func (a App) decidedHistory(event string) source {
+	return func(ctx context.Context, r *read) iter.Seq2[batch, error] {
+		return func(yield func(batch, error) bool) {
+			order, err := entities.HistoryOrder(ctx, a.Services.Locate.Grains, a.name())
 			if err != nil {
 				yield(batch{}, err)
+				return
+			}
+			if order.Watermark == 0 { // no history was decided
+				return
+			}
+			request := history.Request(a.name(), app.EventType)
+			request.At, request.Time, request.Project = r.At, r.Time, true
+			decided := scan.Interval{To: order.Watermark + 1}
+			request.AppEvents = []scan.AppEvents{{App: a.name(), Type: event, EventTime: decided}}
+			request.ValueFields, request.Columns = numbersOf(appliedField, routedIDField, rowLabelsField), &scanv1.Columns{}
+			for rows, err := range r.scan(ctx, request) {
+				if !yield(batch{rows: rows}, err) {
+					return
+				}
 			}
 		}
 	}
 }
 
-func (a App) scanRowLabels(ctx context.Context, r *read, label *appplan.Label, yield func(batch, error) bool) error {
-	order, err := entities.HistoryOrder(ctx, a.Services.Locate.Grains, a.name())
-	if err != nil || order.Watermark == 0 { // no history was decided
-		return err
+// toRowLabel turns a record into the event of a label, if it holds that label. The label may be nil.
+func (a App) toRowLabel(row *scan.Row, label *appplan.Label) bool {
+	if label == nil || len(rowLabelsField.bytesIn(row.Value)) == 0 || !a.owns(row) {
+		return false
 	}
-	request := history.Request(a.name(), app.EventType)
-	request.At, request.Time, request.Project = r.At, r.Time, true
-	decided := scan.Interval{To: order.Watermark + 1}
-	request.AppEvents = []scan.AppEvents{{App: a.name(), Type: label.Event, EventTime: decided}}
-	request.ValueFields, request.Columns = numbersOf(appliedField, routedIDField, rowLabelsField), &scanv1.Columns{}
-	for rows, err := range r.scan(ctx, request) {
-		var b batch
-		for i := 0; err == nil && i < len(rows); i++ {
-			if len(rowLabelsField.bytesIn(rows[i].Value)) > 0 && a.owns(&rows[i]) {
-				b.rows, err = appendRowLabel(b.rows, rows[i], label.Name)
-			}
-		}
-		if err != nil || !yield(b, nil) {
-			return err
-		}
-	}
-	return nil
-}
-
-// appendRowLabel appends the event of a label, if a record holds it.
-func appendRowLabel(rows []scan.Row, record scan.Row, name string) (_ []scan.Row, err error) {
 	routing := &pb.Routing{}
-	err = routing.UnmarshalVTUnsafe(record.Value)
-	held := spec.Find(routing.RowLabels, name)
+	_ = routing.UnmarshalVTUnsafe(row.Value) // a turn has encoded it
+	held := spec.Find(routing.RowLabels, label.Name)
 	if held == nil {
-		return rows, err
+		return false
 	}
-	record.EventTime = time.UnixMicro(held.Time).UnixNano()
-	record.Data, err = (&pb.Event{Type: spec.LabelEvent(name), Json: rowLabelJSON(routing.Id, held)}).MarshalVT()
-	return append(rows, record), err
+	event := &pb.Event{Type: spec.LabelEvent(label.Name), Json: rowLabelJSON(routing.Id, held)}
+	row.EventTime = time.UnixMicro(held.Time).UnixNano()
+	row.Data, _ = event.MarshalVT() // it cannot fail
+	return true
 }
 
 func rowLabelJSON(id string, held *pb.RowLabel) string {
@@ -85,10 +107,11 @@ func rowLabelJSON(id string, held *pb.RowLabel) string {
 
 // trainingSource is [App.withRowLabels] for a training set.
 func trainingSource(events *history.Reader, e *appplan.Event) training.Source {
-	if !e.Implicit || len(e.Gives) == 0 {
+	label := rowLabelOf(e)
+	if label == nil {
 		return events
 	}
-	return rowLabelSource{events, e.Gives[0].Label}
+	return rowLabelSource{events, label}
 }
 
 type rowLabelSource struct {

@@ -33,6 +33,8 @@ type Table struct {
 	columns []column
 	source  source               // nil means scanned
 	has     func(*scan.Row) bool // may be nil
+	// derive, if set, rewrites a record of the scan into the row that it stands for, and reports whether it did.
+	derive func(*scan.Row) bool
 	// narrow, if set, applies the conditions of a read that only the table can translate into its scan.
 	narrow func(*read)
 	// eventTime, if set, replaces that of the records.
@@ -74,6 +76,11 @@ func (t *Table) Has(row *scan.Row) bool {
 		return false
 	}
 	return t.has == nil || t.has(row)
+}
+
+// Admits is [Table.Has] for a caller that owns the row. It also rewrites a record that stands for a row of the table.
+func (t *Table) Admits(row *scan.Row) bool {
+	return t.Has(row) || t.derive != nil && t.derive(row) && t.Has(row)
 }
 
 // EventTime returns the event time of one of the table's rows, in Unix nanoseconds.

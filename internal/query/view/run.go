@@ -209,7 +209,7 @@ func (r *runner) read(ctx context.Context) (caughtUp bool, err error) {
 
 // admit counts a row, and returns its window unless it is skipped.
 func (r *runner) admit(row *scan.Row, hops uint64, repeated bool) (w *window) {
-	if !r.table.Has(row) {
+	if !r.table.Admits(row) {
 		return nil
 	}
 	p, now, at := r.progress, row.Time*1000, r.table.EventTime(row)

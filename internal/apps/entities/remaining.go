@@ -1,0 +1,67 @@
+package entities
+
+import (
+	"context"
+
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/query/scan"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// RowLabelID returns the id under which the label with an index in a record is retracted.
+func (id RecordID) RowLabelID(index int) RecordID {
+	return RecordID{Owner: id.Owner, Seq: app.RowLabelSeq(id.Seq, index)}
+}
+
+// Remaining returns Event and Recheck records without the retracted ones, and without the retracted labels of the
+// others. It asks only for the rows with some indexes, and modifies none.
+func Remaining(ctx context.Context, g *shardcall.Grains, rows []scan.Row, candidates []int) ([]scan.Row, error) {
+	if len(candidates) == 0 {
+		return rows, nil
+	}
+	var ids []RecordID
+	holders := map[int]*pb.Routing{}
+	for _, i := range candidates {
+		routing := &pb.Routing{}
+		err := routing.UnmarshalVTUnsafe(rows[i].Value)
+		if err != nil {
+			return nil, err
+		}
+		id := idOf(&rows[i])
+		ids = append(ids, id)
+		for label := range routing.RowLabels {
+			ids = append(ids, id.RowLabelID(label))
+			holders[i] = routing
+		}
+	}
+	retracted, err := Retracted(ctx, g, ids)
+	if err != nil || len(retracted) == 0 {
+		return rows, err
+	}
+	kept := make([]scan.Row, 0, len(rows))
+	for i, row := range rows {
+		if retracted[idOf(&row)] {
+			continue
+		}
+		if routing := holders[i]; routing != nil {
+			row.Value = withoutRetractedLabels(routing, idOf(&row), retracted)
+		}
+		kept = append(kept, row)
+	}
+	return kept, nil
+}
+
+func idOf(row *scan.Row) RecordID { return RecordID{Owner: string(row.Key), Seq: row.Seq} }
+
+func withoutRetractedLabels(routing *pb.Routing, id RecordID, retracted map[RecordID]bool) []byte {
+	var kept []*pb.RowLabel
+	for i, label := range routing.RowLabels {
+		if !retracted[id.RowLabelID(i)] {
+			kept = append(kept, label)
+		}
+	}
+	routing.RowLabels = kept
+	value, _ := routing.MarshalVT() // it cannot fail
+	return value
+}
