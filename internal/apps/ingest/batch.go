@@ -142,6 +142,9 @@ func (b *Batch) check(json string) (declared, routed plan.Row, fault *plan.Field
 
 func (b *Batch) append(json, fallbackID string, row plan.Row) {
 	e := b.newEvent(b.storedText(json))
+	if b.header.Live && !b.declared.StoreDeclared {
+		b.routed.Share(e.Message.(*pb.Event), row)
+	}
 	if e.ID, e.Source = b.routed.ID(row), b.source; e.ID == "" && fallbackID != "" {
 		e.ID, e.Source = fallbackID, b.source+"#"
 	}

@@ -53,7 +53,7 @@ func decisionLookups(key string, message proto.Message, app *pb.App, calling boo
 			lookups = append(lookups, samplerLookup(key, l.Id))
 		}
 	}
-	row := event.Read(stored.Json)
+	row := event.ReadShared(stored)
 	token := tokenOf(key, stored, event.ID(row))
 	calls := make([]grains.Call, 0, others)
 	for i, other := range event.AppendGrainKeys(make([]string, 0, 8), row) {

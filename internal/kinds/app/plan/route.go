@@ -60,7 +60,7 @@ func (a *App) ReadInto(b *Buffers, event *pb.Event, arrived int64) Stored {
 	s := Stored{Time: arrived, Event: a.Active.Event(event.Type), pending: a.Pending.Event(event.Type), app: a,
 		event: event, arrived: arrived}
 	if s.Event != nil {
-		b.row = s.Event.DefaultTime(s.Event.readInto(b.row, event.Json), arrived)
+		b.row = s.Event.DefaultTime(s.Event.readLast(b.row, event), arrived)
 		b.keys = s.Event.AppendGrainKeys(b.keys[:0], b.row)
 		s.Row, s.GrainKeys = b.row, b.keys
 		s.Time = s.Event.Time(s.Row, arrived)
