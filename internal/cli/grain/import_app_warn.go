@@ -2,6 +2,7 @@ package grain
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -53,6 +54,9 @@ func (r *appImport) warnAfter(f *appFile) {
 	earlier := []string{"EVENT", "FILE"}
 	if late := f.report.LateFor; f.report.Late > 0 {
 		earlier = []string{late.Event, late.File}
+		if late.Event == f.event && late.File == filepath.Base(f.path) { // this file is an edit of that one
+			earlier = nil
+		}
 		f.Schema.Warn(fmt.Sprintf("the decisions on %s from an earlier import lack %s of this one; %s",
 			late.Event, cli.Plural(f.report.Late, "older event"), remedy+r.mergedCommand(earlier...)))
 	}

@@ -190,7 +190,7 @@ func execute(ctx context.Context, s *sender) error {
 		switch p := it.part; {
 		case p.hasStored(it.line, it.label): // it has counted with its row
 		case it.action == skip:
-			p.report.AlreadyImported++
+			p.countSkipped(&it.item)
 		case p.refusedLines.Bit(it.line) == 1: // the label of a refused charge
 			p.report.Refused++
 		case it.action == publish || s.Force:

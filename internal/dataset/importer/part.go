@@ -28,8 +28,8 @@ type part struct {
 	untagged bool
 	// refusedLines is a bit set.
 	refusedLines big.Int
-	// storedLabels has, for each line, a bit for each label that its row holds.
-	storedLabels []uint8
+	// storedLabels are those that their rows hold, and skippedLabels those that an earlier run has logged.
+	storedLabels, skippedLabels labelSet
 }
 
 func newPart(f File, o Options) *part {

@@ -38,11 +38,29 @@ func falseLabels(steps []dataset.AppStep) (labels []rowLabel) {
 // offersLabels reports whether a node may store labels with the rows.
 func (p *part) offersLabels() bool { return p.History && p.event != nil && p.event.Decider != nil }
 
+// labelSet has a bit for each label of each line.
+type labelSet []uint8
+
 func (p *part) labelBit(name string) uint8 { return 1 << spec.Index(p.event.Labels, name) }
 
+func (p *part) addLabel(set *labelSet, line int, label string) {
+	*set = append(*set, make([]uint8, max(0, line+1-len(*set)))...)
+	(*set)[line] |= p.labelBit(label)
+}
+
+func (p *part) hasLabel(set labelSet, line int, label string) bool {
+	return label != "" && line < len(set) && set[line]&p.labelBit(label) != 0
+}
+
 // hasStored reports whether the row of a line holds a label.
-func (p *part) hasStored(line int, label string) bool {
-	return label != "" && line < len(p.storedLabels) && p.storedLabels[line]&p.labelBit(label) != 0
+func (p *part) hasStored(line int, label string) bool { return p.hasLabel(p.storedLabels, line, label) }
+
+// countSkipped counts an event of an earlier run. If it is a label, its row may still be on its way.
+func (p *part) countSkipped(it *item) {
+	p.report.AlreadyImported++
+	if it.label != "" && p.offersLabels() {
+		p.addLabel(&p.skippedLabels, it.line, it.label)
+	}
 }
 
 // noteStoredLabels takes ascending indexes among the labels that the request has offered.
@@ -52,9 +70,7 @@ func (r *appRequest) noteStoredLabels(stored []uint32) {
 		it := &r.batch.items[i]
 		for _, l := range it.falseLabels {
 			if _, found := slices.BinarySearch(stored, offered); found {
-				p := it.part
-				p.storedLabels = append(p.storedLabels, make([]uint8, max(0, it.line+1-len(p.storedLabels)))...)
-				p.storedLabels[it.line] |= p.labelBit(l.name)
+				it.part.addLabel(&it.part.storedLabels, it.line, l.name)
 			}
 			offered++
 		}
@@ -81,9 +97,11 @@ func (s *sender) logStoredLabels(ctx context.Context, b *batch, outcomes []outco
 				continue
 			}
 			labels = append(labels, item{part: row.part, time: row.time, identity: l.identity, content: l.content})
-			if outcomes[i].duplicate {
+			switch {
+			case row.part.hasLabel(row.part.skippedLabels, row.line, l.name):
+			case outcomes[i].duplicate:
 				row.part.report.AlreadyImported++
-			} else {
+			default:
 				row.part.report.Published++
 			}
 		}

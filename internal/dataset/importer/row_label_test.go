@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -195,5 +196,37 @@ func TestResumedImportHasEachLabelOnce(t *testing.T) {
 	got := testapp.Query(t, f.conn, "SELECT count(*), count(DISTINCT id), sum(value) FROM shop_fraud_label")
 	if got[0] != "190 190 4" {
 		t.Errorf("the labels, their ids and the frauds are %s", got)
+	}
+}
+
+// refusingConn fails its writes to the import log from the nth on, before they reach the node.
+type refusingConn struct {
+	grpc.ClientConnInterface
+	n *atomic.Int32
+}
+
+func (c refusingConn) Invoke(ctx context.Context, method string, req, res any, options ...grpc.CallOption) error {
+	if strings.Contains(method, "EventService") && c.n.Add(-1) <= 0 {
+		return status.Error(codes.PermissionDenied, "killed")
+	}
+	return c.ClientConnInterface.Invoke(ctx, method, req, res, options...)
+}
+
+func TestResumedImportCountsEachLabelOnce(t *testing.T) {
+	t.Parallel()
+	f := startLabelled(t)
+	for calls := range int32(8) {
+		file := strings.ReplaceAll(labelledFile(10, func(int) bool { return false }), "\ns", fmt.Sprint("\n", calls, "-"))
+		first, n := f, new(atomic.Int32)
+		n.Store(calls)
+		first.conn = refusingConn{f.conn, n}
+		_, err := first.merge(t.Context(), nil, "sale", file)
+		if calls == 0 && err == nil {
+			t.Fatal("the import has ended")
+		}
+		reports, err := f.merge(t.Context(), nil, "sale", file)
+		if err != nil || reports[0].Published+reports[0].AlreadyImported != 20 {
+			t.Fatalf("after %d calls: %+v, %v", calls, reports, err)
+		}
 	}
 }
