@@ -129,7 +129,7 @@ func startNode(ctx context.Context, o commands.NodeOptions) (commands.Node, erro
 			DataDir: o.DataDir, Catalog: o.Catalog, Shards: o.Shards, MemoryBudget: o.MemoryBudget,
 			MaxStateBytes: o.MaxStateSize, TurnLimit: o.TurnLimit, Logger: o.Logger, Version: o.Version,
 			CacheBytes: o.Storage.CacheSize, MaxCompactions: o.Storage.MaxCompactions,
-			Archive: archive, Tuning: o.Tuning,
+			Archive: archive, Tuning: o.Tuning, HoldUpgrade: o.HoldUpgrade,
 		},
 		Cluster:  cluster,
 		Listen:   o.Listen.API,

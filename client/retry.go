@@ -40,6 +40,8 @@ const laterMethods = `      {"service": "granary.app.v1.AppService", "method": "
       {"service": "granary.review.v1.ReviewService", "method": "ListCases"},
       {"service": "granary.review.v1.ReviewService", "method": "GetCase"},
       {"service": "granary.review.v1.ReviewService", "method": "MarkCase"},
+      {"service": "granary.upgrade.v1.UpgradeService", "method": "HoldUpgrade"},
+      {"service": "granary.upgrade.v1.UpgradeService", "method": "FinalizeUpgrade"},
 `
 
 // RetryServiceConfig is [RetryConfig] without the methods of apps.

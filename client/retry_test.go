@@ -10,6 +10,7 @@ import (
 
 	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
+	upgradev1 "github.com/granary-dev/granary/proto/granary/upgrade/v1"
 )
 
 // notIdempotent are the unary methods whose repetition has a second effect, or fails although the call succeeded.
@@ -71,6 +72,7 @@ func TestEveryRPCIsClassifiedForRetries(t *testing.T) {
 	protoregistry.GlobalFiles.RangeFilesByPackage("granary.app.v1", check)
 	protoregistry.GlobalFiles.RangeFilesByPackage(sqlv1.File_granary_sql_v1_view_proto.Package(), check)
 	protoregistry.GlobalFiles.RangeFilesByPackage(reviewv1.File_granary_review_v1_review_proto.Package(), check)
+	protoregistry.GlobalFiles.RangeFilesByPackage(upgradev1.File_granary_upgrade_v1_upgrade_proto.Package(), check)
 	if len(retried) > 0 {
 		t.Errorf("methodConfig names whole services or unknown methods: %v", retried)
 	}

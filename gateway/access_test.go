@@ -74,7 +74,7 @@ var permitted = map[string]string{
 	"admin": `/debug/pprof/ ClusterService/DrainNode ClusterService/SplitShard ClusterService/MoveShard
 		BackupService/ListJournals BackupService/ExportCheckpoint BackupService/ExportJournal BackupService/ExportSegment
 		AuthService/CreateKey AuthService/ListKeys AuthService/RevokeKey AuthService/RevokeCertificate
-		RetentionService/ResumeRetention
+		RetentionService/ResumeRetention UpgradeService/HoldUpgrade UpgradeService/FinalizeUpgrade
 		AuthService/ListRevokedCertificates StorageService/CompactStorage StorageService/AbandonSegment`,
 }
 

@@ -87,7 +87,7 @@ func (g *Gateway) wire() []api.Method {
 			cluster: b.cluster, ready: o.Ready, slots: readers, life: &g.life, log: g.log, metrics: g.metrics}
 	})
 	provide(w, func() history.Service {
-		return history.Service{Intake: b.intake, Shards: b.shards, Exporter: g.exporter, Now: o.Now}
+		return history.Service{Intake: b.intake, Shards: b.shards, Exporter: g.exporter, Now: o.Now, Cluster: b.cluster}
 	})
 	provide(w, func() history.Rebuilds {
 		return history.Rebuilds{Catalog: b.catalog, Intake: b.intake, Scanner: b.scanner, Broker: b.broker,

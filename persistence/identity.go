@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"runtime"
 	"slices"
 
@@ -54,6 +55,25 @@ type Identity struct {
 	// Restored is set by [Store.Detach], and Replaces is the cluster that the store belonged to until then, if any.
 	Restored bool   `json:"restored,omitempty"`
 	Replaces uint64 `json:"replaces,omitempty"`
+	// Active is set by [Store.SetActiveVersions], and must not be modified. Releases up to 0.5.0 drop it when they start.
+	Active *Versions `json:"active,omitempty"`
+}
+
+// Versions are the cluster version and the kind versions that a node runs.
+type Versions struct {
+	Cluster uint32            `json:"cluster"`
+	Kinds   map[string]uint32 `json:"kinds"`
+	// Held keeps them when the node starts with another binary.
+	Held bool `json:"held,omitempty"`
+}
+
+// SetActiveVersions records the versions durably, unless they are unchanged. It keeps their map.
+func (s *Store) SetActiveVersions(v Versions) error {
+	return s.change(func(id *Identity) (bool, error) {
+		changed := !reflect.DeepEqual(id.Active, &v)
+		id.Active = &v
+		return changed, nil
+	})
 }
 
 // checkIdentity sets what is not said of the identity of a store that is made.

@@ -46,7 +46,7 @@ func (n *Node) startMember(ctx context.Context, boot bootstrap.Config, peers pee
 		return err
 	}
 	c := &cluster{net: network, endpoint: peer.NewEndpoint(network, e),
-		boot: bootstrap.New(boot, n.store, n.dir, network), versions: versions.New(n.opts.Catalog, n.dir, network)}
+		boot: bootstrap.New(boot, n.store, n.dir, network), versions: versions.New(n.versions, n.dir, network)}
 	c.control = controller.New(controller.Config{Engine: e, Network: network, Endpoint: c.endpoint,
 		Versions: c.versions, Meter: n.meter, Recovery: recoveryTime, RebalancePause: rebalancePause})
 	c.endpoint.ShareFlow(n.meter.Flow)
@@ -67,17 +67,22 @@ func (n *Node) startMember(ctx context.Context, boot bootstrap.Config, peers pee
 	if err := e.Open(c.endpoint, n.opts.Catalog); err != nil {
 		return err
 	}
+	err = n.versions.Open(false)
+	if err != nil {
+		return err
+	}
 	if err := c.boot.CheckNotCopy(ctx); err != nil {
 		return err
 	}
 	network.PingClocks(ctx)
 	c.endpoint.StartRouter(n.opts.Catalog)
 	n.run()
-	return n.await(ctx, c.run(e))
+	return n.await(ctx, c.run(e, n.versions.Active()))
 }
 
-// run starts a member's background tasks. The result is closed when the node may serve clients.
-func (c *cluster) run(e *engine.Engine) <-chan struct{} {
+// run starts a member's background tasks. The result is closed when the node may serve clients. A new cluster
+// starts with the initial versions.
+func (c *cluster) run(e *engine.Engine, initial placement.Versions) <-chan struct{} {
 	c.net.CompareClocks()
 	c.control.CheckHealth()
 	e.Tasks.Go(c.control.Run)
@@ -97,9 +102,17 @@ func (c *cluster) run(e *engine.Engine) <-chan struct{} {
 			e.Tasks.Fail(c.boot.Fence())
 		}
 	})
+	e.Tasks.Go(func(ctx context.Context) {
+		for retry.Sleep(ctx, directory.ReportInterval) {
+			err := c.versions.Sync(ctx)
+			if err != nil {
+				e.Logger.Info("cannot record the active versions yet; retrying", "error", err)
+			}
+		}
+	})
 	ready := make(chan struct{})
 	e.Tasks.Go(func(ctx context.Context) {
-		if !c.boot.AwaitReady(ctx, e.Meta.Leading, c.versions.Supported()) {
+		if !c.boot.AwaitReady(ctx, e.Meta.Leading, initial) {
 			return
 		}
 		known := c.versions.Infer(ctx)

@@ -21,7 +21,6 @@ import (
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/internal/apps/decisionmetrics"
 	"github.com/granary-dev/granary/internal/base/actorsystem"
-	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/admin"
 	"github.com/granary-dev/granary/internal/cluster/admission"
@@ -33,6 +32,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
 	"github.com/granary-dev/granary/internal/cluster/tuner"
+	"github.com/granary-dev/granary/internal/cluster/versions"
 	"github.com/granary-dev/granary/persistence"
 )
 
@@ -52,6 +52,9 @@ type Node struct {
 	tuner   *tuner.Tuner // nil without tuning options
 	admin   gateway.Cluster
 	cluster *cluster // nil on a standalone node
+
+	// versions are in force on a standalone node. A member follows its cluster.
+	versions *versions.Local
 
 	decisions decisionmetrics.Counter
 	// loadingRules is why a starting node is not ready yet, or nil.
@@ -89,6 +92,7 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 func newNode(o Options, store *persistence.Store) *Node {
 	n := &Node{opts: o, store: store, tasks: tasks.NewGroup(), pool: actors.NewPool(o.MemoryBudget)}
 	n.dir = directory.New(func() int64 { return o.Now().UnixMicro() })
+	n.versions = versions.NewLocal(o.Catalog, store, o.HoldUpgrade)
 	n.system = actorsystem.New()
 	cfg := engine.Config{Store: store, Directory: n.dir, Tasks: n.tasks, Logger: o.Logger, DataDir: o.DataDir,
 		Admission: admission.New(admission.Sampler(store.Metrics)), RecordTurns: o.FS == nil, TurnLimit: o.TurnLimit,
@@ -115,7 +119,8 @@ func (n *Node) machineConfig(index *persistence.Index, shards int) actors.Config
 		Pool:              n.pool,
 		Observe:           n.decisions.Observe,
 		CheckpointRecords: cmp.Or(o.CheckpointRecords, min(max(128<<10/shards, 4<<10), 16<<10)),
-		ClusterVersion:    func() uint32 { return clusterversion.Latest }}
+		ClusterVersion:    n.versions.Cluster}
+	n.versions.Observe(index)
 	if n.tuner != nil {
 		cfg.BatchSize = n.engine.BatchSize.Load
 	}
@@ -127,10 +132,16 @@ func (n *Node) machineConfig(index *persistence.Index, shards int) actors.Config
 }
 
 func (n *Node) startStandalone(ctx context.Context) error {
-	if err := n.engine.Open(nil, n.opts.Catalog); err != nil {
+	n.opts.Catalog = n.opts.Catalog.WithActive(n.versions.Kind)
+	err := n.engine.Open(nil, n.opts.Catalog)
+	if err != nil {
 		return err
 	}
-	n.admin = admin.NewStandalone(n.engine, n.meter, n.opts.Version)
+	err = n.versions.Open(true)
+	if err != nil {
+		return err
+	}
+	n.admin = admin.NewStandalone(n.engine, n.meter, n.versions, n.opts.Version)
 	n.run()
 	for _, r := range n.engine.All() {
 		if err := n.await(ctx, r.Started()); err != nil {

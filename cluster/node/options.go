@@ -67,6 +67,8 @@ type Options struct {
 	APIAddress string
 	// Version of Granary, which clients and other nodes are told. Nodes of a cluster may differ by one minor version.
 	Version string
+	// HoldUpgrade keeps the versions that this binary adds inactive until the upgrade is finalized.
+	HoldUpgrade bool
 	// Fatal is called when the store cannot go on, such as after a failed fsync. It must not return. By default it
 	// panics, which ends the process.
 	Fatal func(msg string)

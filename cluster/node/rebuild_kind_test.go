@@ -33,7 +33,7 @@ func (c *tallies) upgrade() {
 	}
 	c.start(all...)
 	c.dial()
-	c.await("version 2 is active", func(n *Node) bool { return n.cluster == nil || n.cluster.versions.Pending() == "" })
+	c.await("version 2 is active", func(n *Node) bool { return n.admin.View().PendingUpgrade == "" })
 }
 
 // rebuild runs a rebuild next to node 1, and calls during with each report.

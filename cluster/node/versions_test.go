@@ -98,7 +98,7 @@ func TestKindVersionWaitsForEveryMember(t *testing.T) {
 	}
 
 	c.start(2)
-	c.await("version 2 is active", func(n *Node) bool { return n.cluster.versions.Pending() == "" })
+	c.await("version 2 is active", func(n *Node) bool { return n.admin.View().PendingUpgrade == "" })
 	check("v2 counts 4")
 	if err := publishAdded(); err != nil {
 		t.Error(err)

@@ -14,7 +14,12 @@ import (
 type Versions struct {
 	Cluster uint32
 	Kinds   map[string]uint32
+	// Held keeps the active versions from changing by themselves. It has no meaning for supported versions.
+	Held bool
 }
+
+// heldKind encodes Held. Earlier releases stop at an unknown field in the meta group, but ignore an unknown kind.
+const heldKind = "(held)"
 
 // VersionsOf decodes a message, which may be nil.
 func VersionsOf(m *metav1.Versions) Versions {
@@ -25,6 +30,8 @@ func VersionsOf(m *metav1.Versions) Versions {
 	for _, k := range m.GetKinds() {
 		v.Kinds[k.GetKind()] = k.GetVersion()
 	}
+	v.Held = v.Kinds[heldKind] != 0
+	delete(v.Kinds, heldKind)
 	return v
 }
 
@@ -34,8 +41,13 @@ func (v Versions) Message() *metav1.Versions {
 		return nil
 	}
 	m := &metav1.Versions{Cluster: v.Cluster}
-	for _, kind := range slices.Sorted(maps.Keys(v.Kinds)) {
-		m.Kinds = append(m.Kinds, &metav1.KindVersion{Kind: kind, Version: v.Kinds[kind]})
+	kinds := map[string]uint32{}
+	maps.Copy(kinds, v.Kinds)
+	if v.Held {
+		kinds[heldKind] = 1
+	}
+	for _, kind := range slices.Sorted(maps.Keys(kinds)) {
+		m.Kinds = append(m.Kinds, &metav1.KindVersion{Kind: kind, Version: kinds[kind]})
 	}
 	return m
 }
@@ -57,7 +69,7 @@ func NextVersions(t *Table, supported func(*Node) Versions) *metav1.SetVersions 
 			highest[kind] = max(highest[kind], version)
 		}
 	}
-	if len(members) == 0 || next.Cluster == 0 || next.Cluster < t.Active.Cluster {
+	if t.Active.Held || len(members) == 0 || next.Cluster == 0 || next.Cluster < t.Active.Cluster {
 		return nil
 	}
 	for kind, high := range highest {

@@ -240,8 +240,8 @@ func (in *Intake) eventType(kind *grains.Definition, name string) (*grains.Event
 
 func notActive(kind *grains.Definition, message string) *answer.Refusal {
 	return answer.InvalidCode(codes.FailedPrecondition, answer.LogicMissing, "type",
-		"%s needs version %d of kind %q, which becomes active when every node has it", message, kind.Version, kind.Name).
-		With("kind", kind.Name)
+		"%s needs version %d of kind %q, which becomes active when every node has it and no upgrade is held",
+		message, kind.Version, kind.Name).With("kind", kind.Name)
 }
 
 func unknownType(kind *grains.Definition, name string) *answer.Refusal {

@@ -35,7 +35,10 @@ func (v *View) notices() (text string) {
 		text += fmt.Sprintf("; journal time is %v ahead of the clock and is slowed until the clock catches up",
 			ahead.Round(time.Second))
 	}
-	if v.PendingUpgrade != "" {
+	if v.UpgradeHeld {
+		text += "; upgrade held until granary upgrade finalize"
+	}
+	if v.PendingUpgrade != "" && !v.UpgradeHeld {
 		text += "; inactive until every node is upgraded: " + v.PendingUpgrade
 	} else if v.hasMixedReleases() {
 		text += "; the nodes run different releases (see granary node ls)"

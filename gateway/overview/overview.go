@@ -34,6 +34,8 @@ type View struct {
 	ClusterVersion uint32
 	// PendingUpgrade lists what this node supports and the cluster has not activated; empty if nothing.
 	PendingUpgrade string
+	// UpgradeHeld is set while new versions wait for granary upgrade finalize.
+	UpgradeHeld bool
 }
 
 // NodeStatus is whether a node can be reached.

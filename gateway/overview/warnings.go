@@ -41,7 +41,19 @@ func (v *View) Warnings() (all []*granaryv1.Warning) {
 			}
 		}
 	}
+	if v.UpgradeHeld {
+		all = append(all, v.holdWarning())
+	}
 	return append(all, v.problems()...)
+}
+
+func (v *View) holdWarning() *granaryv1.Warning {
+	w := &granaryv1.Warning{Condition: "upgrade_held", NodeId: v.Self, Message: "the next upgrade is held",
+		Remedy: "once every node runs the new binary and you need no rollback, run granary upgrade finalize"}
+	if v.PendingUpgrade != "" {
+		w.Message = "the upgrade is held; inactive: " + v.PendingUpgrade
+	}
+	return w
 }
 
 // warningNotices has no measurements, so that the sentence changes only when a condition does.

@@ -82,7 +82,7 @@ var ReasonHints = map[string]string{
 	"TOPIC_IN_USE":          "delete its subscriptions first with: granary subscription rm NAME",
 	"PUSH_SUBSCRIPTION":     "create another subscription to the same stream",
 	"REGISTRY_FULL":         "delete unused topics or subscriptions",
-	"UPGRADE_PENDING":       "check the versions of the nodes with: granary node ls",
+	"UPGRADE_PENDING":       "see what the upgrade waits for with: granary status",
 	"INVALID_SQL":           TablesHint,
 	"SQL_LIMIT_EXCEEDED":    "narrow the query; the node's --limit flag raises the limits named sql-*",
 	"INVALID_PAYLOAD":       kindHint,

@@ -216,6 +216,11 @@ func Keys() []Key {
 		{Name: keyTurnLimit, Flag: "turn-limit", Usage: "time limit for an event handler", Alone: true,
 			Doc:   "Time limit for an event handler, at least 10ms. An event that exceeds it becomes a dead letter.",
 			value: func(c *Config) Value { return period{&c.TurnLimit} }},
+		{Name: "hold_upgrade", Flag: "hold-upgrade", Alone: true,
+			Usage: "keep new versions inactive until granary upgrade finalize",
+			Doc: "Keep the versions that this binary adds inactive until granary upgrade finalize, so that nodes can " +
+				"be rolled back. Without effect if it adds none.",
+			value: func(c *Config) Value { return flag{&c.HoldUpgrade} }},
 		{Name: "supervise", Flag: "supervise", Usage: "run the node as a child process and restart it after a crash",
 			Alone: true,
 			Doc:   "Run the node as a child process and restart it after a crash.",

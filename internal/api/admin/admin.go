@@ -14,6 +14,7 @@ import (
 	"github.com/granary-dev/granary/gateway/overview"
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/auth"
+	upgradev1 "github.com/granary-dev/granary/proto/granary/upgrade/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -31,7 +32,7 @@ type Cluster interface {
 	Plan() overview.Plan
 }
 
-// Service serves ClusterService, StorageService and TuningService.
+// Service serves ClusterService, StorageService, TuningService and UpgradeService.
 type Service struct {
 	// Cluster may be nil. The gateway then leaves ClusterService out.
 	Cluster Cluster
@@ -59,6 +60,11 @@ func (s *Service) Methods() []api.Method {
 			Needs(api.AdminCluster).WithoutRetries(),
 
 		api.Unary(v1.TuningService_GetTuning_FullMethodName, "GetTuning", s.getTuning).Needs(api.Monitoring),
+
+		api.Unary(upgradev1.UpgradeService_HoldUpgrade_FullMethodName, "HoldUpgrade", s.holdUpgrade).
+			Needs(api.AdminCluster),
+		api.Unary(upgradev1.UpgradeService_FinalizeUpgrade_FullMethodName, "FinalizeUpgrade", s.finalizeUpgrade).
+			Needs(api.AdminCluster),
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
+	"github.com/granary-dev/granary/gateway/overview"
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/base/clusterversion"
@@ -36,6 +37,8 @@ type Service struct {
 	Shards   shardcall.Caller
 	Exporter Exporter // may be nil
 	Now      func() time.Time
+	// Cluster may be nil.
+	Cluster interface{ View() *overview.View }
 }
 
 // Methods implements [api.Service].
@@ -63,7 +66,7 @@ func (s *Service) listJournals(ctx context.Context, req *v1.ListJournalsRequest)
 		return nil, noExporter()
 	}
 	out := &v1.ListJournalsResponse{ClusterId: s.Exporter.ClusterID(), Goarch: runtime.GOARCH,
-		Version: clusterversion.Latest, Time: timestamppb.New(s.Now())}
+		Time: timestamppb.New(s.Now())}
 	for part, err := range journalEnds.OnAll(ctx, s.Shards, s.Shards.Table(), req) {
 		if err != nil {
 			return nil, err
@@ -75,7 +78,17 @@ func (s *Service) listJournals(ctx context.Context, req *v1.ListJournalsRequest)
 			return nil, answer.Outcome(actors.Moved, "this node has not learned of a split yet")
 		}
 	}
+	out.Version = s.backupVersion() // after the ends, so that it covers their records
 	return out, nil
+}
+
+// backupVersion follows the active version, so that the previous release can restore a backup of a held upgrade.
+// Releases before HeadSnapshots cannot read what this binary exports.
+func (s *Service) backupVersion() uint32 {
+	if s.Cluster == nil {
+		return clusterversion.Latest
+	}
+	return max(s.Cluster.View().ClusterVersion, clusterversion.HeadSnapshots)
 }
 
 func journalOf(s *actors.Shard, _ *v1.ListJournalsRequest) (*v1.ListJournalsResponse, error) {

@@ -19,7 +19,7 @@ import (
 // Commands returns the top-level commands of this group.
 func Commands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{statusCommand(a), topCommand(a), nodeCommand(a), shardCommand(a),
-		planCommand(a), storageCommand(a), tuningCommand(a), authCommand(a)}
+		planCommand(a), storageCommand(a), tuningCommand(a), upgradeCommand(a), authCommand(a)}
 }
 
 // statusCommand is `granary status`.

@@ -44,7 +44,9 @@ type Cluster struct {
 // NewCluster returns the service of a member. Except for Heat, its methods need a placement table.
 func NewCluster(e *engine.Engine, m *metrics.Meter, n *peer.Network, v *versions.Tracker, h *leadership.Health,
 ) *Cluster {
-	return &Cluster{storage: storage{e}, engine: e, dir: e.Directory, meter: m, net: n, versions: v, health: h}
+	c := &Cluster{storage: storage{e}, engine: e, dir: e.Directory, meter: m, net: n, versions: v, health: h}
+	c.HandleTask(versionsTask, c.sendVersions)
+	return c
 }
 
 // Flow returns the flow control for the node's gateway.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"strings"
 	"sync"
 	"time"
 
@@ -15,13 +16,13 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/overview"
-	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/cluster/engine"
 	"github.com/granary-dev/granary/internal/cluster/flow"
 	"github.com/granary-dev/granary/internal/cluster/metrics"
 	"github.com/granary-dev/granary/internal/cluster/split"
+	"github.com/granary-dev/granary/internal/cluster/versions"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -34,14 +35,16 @@ type Standalone struct {
 	storage
 	engine    *engine.Engine
 	meter     *metrics.Meter
+	versions  *versions.Local
 	splitting sync.Mutex
 	lastSplit *split.Copy // the last one proposed
 }
 
 // NewStandalone returns the service of an open engine.
-func NewStandalone(e *engine.Engine, m *metrics.Meter, version string) *Standalone {
-	return &Standalone{engine: e, meter: m, Self: overview.Node{ID: e.Node, Version: version, GoArch: runtime.GOARCH,
-		Status: overview.Up, Since: time.UnixMicro(e.Directory.Now())}, storage: storage{e}}
+func NewStandalone(e *engine.Engine, m *metrics.Meter, v *versions.Local, version string) *Standalone {
+	self := overview.Node{ID: e.Node, Version: version, GoArch: runtime.GOARCH, Status: overview.Up,
+		Since: time.UnixMicro(e.Directory.Now())}
+	return &Standalone{engine: e, meter: m, versions: v, Self: self, storage: storage{e}}
 }
 
 // Flow returns the flow control for the node's gateway.
@@ -58,7 +61,8 @@ func (s *Standalone) View() *overview.View {
 	self := s.Self
 	self.Load, self.Tuning = s.meter.Load(), s.meter.Tuning()
 	view := &overview.View{Name: cmp.Or(s.Name, "granary"), Self: self.ID, ReplicationFactor: 1,
-		ClusterVersion: clusterversion.Latest, Nodes: []overview.Node{self}}
+		ClusterVersion: s.versions.Cluster(), Nodes: []overview.Node{self},
+		PendingUpgrade: strings.Join(s.versions.Inactive(), ", "), UpgradeHeld: s.versions.Active().Held}
 	for _, l := range s.Leaders() {
 		st := s.engine.Get(l.Shard).Status()
 		view.Shards = append(view.Shards, overview.Shard{ID: l.Shard, First: l.First, Last: l.Last, Leader: l.Node,

@@ -19,7 +19,7 @@ func (c *Cluster) View() *overview.View {
 	t := c.dir.Placement()
 	view := &overview.View{ID: t.Cluster.ID, Name: t.Cluster.Name, Self: c.engine.Node, Nodes: c.nodes(t),
 		ReplicationFactor: t.Cluster.ReplicationFactor, ClusterVersion: c.versions.Cluster(),
-		PendingUpgrade: c.versions.Pending()}
+		PendingUpgrade: strings.Join(c.versions.Inactive(), ", "), UpgradeHeld: c.versions.Held()}
 	for s := range t.Shards() {
 		view.Shards = append(view.Shards, c.shard(s))
 	}

@@ -75,12 +75,12 @@ func (b *Bootstrapper) seeds() string { return strings.Join(b.net.Gossip.Seeds, 
 
 // AwaitReady returns true when the node may serve clients. On a new cluster's first node it also writes the first
 // placement table.
-func (b *Bootstrapper) AwaitReady(ctx context.Context, leadsMeta func() bool, supported placement.Versions) bool {
+func (b *Bootstrapper) AwaitReady(ctx context.Context, leadsMeta func() bool, initial placement.Versions) bool {
 	warned := time.Now()
 	return tasks.Poll(ctx, readyPoll, func() bool {
 		leads := leadsMeta()
 		if leads && b.dir.Placement() == nil && !b.mayBeDuplicate(leads) {
-			b.initialize(ctx, supported)
+			b.initialize(ctx, initial)
 		}
 		reason := b.notReady(leads)
 		if reason == "" {
@@ -108,10 +108,10 @@ func (b *Bootstrapper) notReady(leadsMeta bool) string {
 	return ""
 }
 
-func (b *Bootstrapper) initialize(ctx context.Context, supported placement.Versions) {
+func (b *Bootstrapper) initialize(ctx context.Context, initial placement.Versions) {
 	id := b.store.Identity()
 	birth := &metav1.Birth{ClusterId: id.ClusterID, ClusterName: id.ClusterName, Shards: uint32(id.Shards),
-		ReplicationFactor: uint32(b.cfg.ReplicationFactor), Versions: supported.Message(),
+		ReplicationFactor: uint32(b.cfg.ReplicationFactor), Versions: initial.Message(),
 		First:           nodeInfo(b.net.Self(), b.net.StoreID[:], b.net.Place()),
 		BootstrapVoters: uint32(placement.BootstrapVoters(b.cfg.Founders, b.cfg.ReplicationFactor))}
 	birth.Splits = b.cfg.splits

@@ -126,7 +126,7 @@ func (c *Controller) endSplit(ctx context.Context, cmd *metav1.Command) {
 // report adds measurements to a report and sends it to the meta leader.
 func (c *Controller) report(ctx context.Context, r *peerv1.ReportRequest) error {
 	c.Meter.Annotate(r)
-	r.Supported = c.Versions.Supported().Message()
+	r.Supported = c.Versions.Report()
 	for _, s := range r.Shards {
 		for _, p := range s.Replicas {
 			progress := c.Endpoint.SnapshotProgress(s.Shard, p.Replica)

@@ -34,7 +34,8 @@ func (g Grains) Kind(name string) (*grains.Definition, error) {
 // UpgradePending refuses a feature that some node lacks.
 func UpgradePending() error {
 	return &answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.UpgradePending,
-		Message: "this feature becomes available when every node supports it; finish the upgrade first"}
+		Message: "this feature becomes available when every node supports it; finish the upgrade first, " +
+			"with granary upgrade finalize if it is held"}
 }
 
 // StartGet returns a function that waits for a grain's state.

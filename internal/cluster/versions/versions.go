@@ -1,10 +1,9 @@
-// Package versions tracks which cluster version and kind versions are active during a rolling upgrade.
+// Package versions tracks which cluster version and kind versions are active, and holds an upgrade.
 package versions
 
 import (
 	"context"
 	"fmt"
-	"strings"
 	"sync"
 	"time"
 
@@ -12,7 +11,6 @@ import (
 
 	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/cluster/transport"
-	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/cluster/directory"
 	"github.com/granary-dev/granary/internal/cluster/peer"
@@ -23,7 +21,7 @@ import (
 
 // Tracker is safe for concurrent use.
 type Tracker struct {
-	catalog  *grains.Catalog
+	local    *Local
 	dir      *directory.Directory
 	net      *peer.Network
 	inferred legacy.Versions
@@ -38,19 +36,13 @@ type report struct {
 	at        time.Time
 }
 
-// New returns the tracker for this binary's catalog.
-func New(catalog *grains.Catalog, dir *directory.Directory, network *peer.Network) *Tracker {
-	return &Tracker{catalog: catalog, dir: dir, net: network, reports: map[uint64]report{}}
+// New returns the tracker of a cluster member.
+func New(local *Local, dir *directory.Directory, network *peer.Network) *Tracker {
+	return &Tracker{local: local, dir: dir, net: network, reports: map[uint64]report{}}
 }
 
 // Supported returns the newest versions in this binary.
-func (v *Tracker) Supported() placement.Versions {
-	out := placement.Versions{Cluster: clusterversion.Latest, Kinds: map[string]uint32{}}
-	for _, kind := range v.catalog.Kinds() {
-		out.Kinds[kind.Name] = kind.Version
-	}
-	return out
-}
+func (v *Tracker) Supported() placement.Versions { return v.local.Supported() }
 
 // Cluster returns the version that every member supports.
 func (v *Tracker) Cluster() uint32 {
@@ -62,9 +54,9 @@ func (v *Tracker) Cluster() uint32 {
 
 // Kind returns the version of a kind that the cluster runs, or 0 if some member lacks the kind.
 func (v *Tracker) Kind(name string) uint32 {
-	kind, _ := v.catalog.Kind(name)
+	kind, _ := v.local.catalog.Kind(name)
 	switch t := v.dir.Placement(); {
-	case v.net.SoleMember():
+	case t != nil && v.activatesAtOnce(t):
 		return kind.Version
 	case t != nil && t.Active.Cluster != 0:
 		return t.Active.Kinds[name]
@@ -74,7 +66,7 @@ func (v *Tracker) Kind(name string) uint32 {
 
 // Missing describes an active kind version that this binary lacks, or returns "".
 func (v *Tracker) Missing() string {
-	for _, kind := range v.catalog.Kinds() {
+	for _, kind := range v.local.catalog.Kinds() {
 		version := v.Kind(kind.Name)
 		if _, ok := kind.At(version); version != 0 && !ok {
 			return fmt.Sprintf("the cluster runs version %d of kind %q, which is neither its Version nor in Earlier",
@@ -84,18 +76,13 @@ func (v *Tracker) Missing() string {
 	return ""
 }
 
-// Pending lists what this binary supports and the cluster has not activated, or returns "".
-func (v *Tracker) Pending() string {
-	var pending []string
-	if v.Cluster() < clusterversion.Latest {
-		pending = append(pending, fmt.Sprintf("cluster version %d", clusterversion.Latest))
+// Inactive lists the versions in this binary that the cluster has not activated.
+func (v *Tracker) Inactive() []string {
+	active := placement.Versions{Cluster: v.Cluster(), Kinds: map[string]uint32{}}
+	for _, kind := range v.local.catalog.Kinds() {
+		active.Kinds[kind.Name] = v.Kind(kind.Name)
 	}
-	for _, kind := range v.catalog.Kinds() {
-		if v.Kind(kind.Name) < kind.Version {
-			pending = append(pending, fmt.Sprintf("%s version %d", kind.Name, kind.Version))
-		}
-	}
-	return strings.Join(pending, ", ")
+	return v.local.newerThan(active)
 }
 
 // Observe records the kind versions that a shard's journal has used.

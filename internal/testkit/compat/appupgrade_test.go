@@ -130,12 +130,20 @@ func (u *appUpgrade) expectCases(n *fleet.Node, decisions []any) {
 	u.awaitFeature(n, "shop", "live", "frauds", len(decisions))
 }
 
-// finish runs once the new versions are active. It checks that each decision was made once, and counted once.
+// finish runs once the new versions are active.
 func (u *appUpgrade) finish(n *fleet.Node) {
 	u.t.Helper()
 	u.awaitBackfill(n)
 	u.expectNewForms(n)
-	decisions := u.stopClient()
+	decisions := u.expectLedger(n)
+	u.resume(n)
+	u.expectCases(n, decisions)
+}
+
+// expectLedger stops the client, and checks that each decision was made once, and counted once.
+func (u *appUpgrade) expectLedger(n *fleet.Node) (decisions []any) {
+	u.t.Helper()
+	decisions = u.stopClient()
 	payments := livePayments(0, len(decisions))
 	must(u.t, includesEach("retries of the client", u.send(n, "payment", payments...), decisions))
 	stored := u.rows(n, "SELECT id FROM checkout_payment_decisions WHERE shop = 'live'")
@@ -144,6 +152,5 @@ func (u *appUpgrade) finish(n *fleet.Node) {
 	u.awaitFeature(n, "shop", "live", "frauds", len(decisions)/liveBurst)
 	u.t.Logf("the client's %d decisions are intact", len(decisions))
 	u.expectAnswers(n, u.want)
-	u.resume(n)
-	u.expectCases(n, decisions)
+	return decisions
 }
