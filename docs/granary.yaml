@@ -178,6 +178,10 @@ limits:
 # Time limit for an event handler, at least 10ms. An event that exceeds it becomes a dead letter.
 turn_limit: 10s
 
+# Keep the versions that this binary adds inactive until granary upgrade finalize, so that nodes can
+# be rolled back. Without effect if it adds none.
+hold_upgrade: false
+
 # Run the node as a child process and restart it after a crash.
 supervise: true
 
