@@ -76,7 +76,7 @@ func TestAppOwnerIsErasedWithItsDecisions(t *testing.T) {
 		t.Errorf("the stream has %d decisions, want the other card's", messages)
 	}
 	c.compact()
-	c.pass(3 * time.Hour) // until then, a tally's history names its senders
+	c.pass(retention.BookkeepingAge + 2*time.Hour) // until then, a tally's history names its senders
 	c.compact()
 	c.expectErased(c.dirs[0], ".seg")
 	c.stopAndVerify()

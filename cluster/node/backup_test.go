@@ -218,7 +218,7 @@ func TestBackupIsIncrementalAndSurvivesPrune(t *testing.T) {
 	}
 }
 
-func TestRestoreAtRefusesErasedHistory(t *testing.T) {
+func TestBackupDuringAnErasure(t *testing.T) {
 	t.Parallel()
 	b, r := standaloneBank(t, t.TempDir(), ArchiveOptions{}), newRepository(t)
 	b.transfer(0, bankRound)
@@ -238,9 +238,7 @@ func TestRestoreAtRefusesErasedHistory(t *testing.T) {
 		}
 	}
 	b.backUp(r)
-	_, err := r.Restore(t.Context(), backup.RestoreOptions{Dir: t.TempDir(), At: at})
-	wantErrorWith(t, err, "restore at "+first.Time.Format(time.RFC3339Nano))
-	for at, want := range map[time.Time]bool{first.Time: true, {}: false} {
+	for at, want := range map[time.Time]bool{first.Time: true, at: false, {}: false} {
 		restored := standaloneBank(t, b.restore(r, backup.RestoreOptions{At: at}), ArchiveOptions{})
 		if exists := restored.seq(t.Context(), restored.conn, 0, "1") > 0; exists != want {
 			t.Errorf("restored at %v: the deleted grain exists: %v", at, exists)

@@ -47,12 +47,8 @@ func (v *revisions) observed(rec *entry.Record) (entry.Position, error) {
 }
 
 func (v *revisions) load() error {
-	v.table, v.replayed = routing.NewTable((&Manifest{Shards: v.shards}).initialShards()), map[revision]entry.Position{}
+	v.table, v.replayed = tableOf(v.shards), map[revision]entry.Position{}
 	for _, s := range v.shards {
-		if s.Parent != 0 { // a split always halves its shard
-			first, last := v.table.Range(s.Parent)
-			v.table = v.table.Split(s.Parent, routing.Half{Shard: s.ID, Middle: first + (last-first)/2 + 1})
-		}
 		err := v.entries(s.ID, func(r *entry.Reader) error {
 			for rec, err := range journal.Records(r) {
 				if err != nil {

@@ -28,8 +28,8 @@ func TestFormat1Restores(t *testing.T) {
 		restored, err := r.Restore(ctx, RestoreOptions{Dir: t.TempDir(), At: at})
 		must(t, err)
 		report, err := verify.Run(ctx, verify.Options{Dir: restored.Dir, Catalog: catalog.Builtin()})
-		if must(t, err); !report.OK() || restored.Shards != 2 || report.Turns != turns {
-			t.Errorf("at %v: restored %d shards: %+v", at, restored.Shards, report)
+		if must(t, err); !report.OK() || restored.Shards != 2 || report.Turns != turns || restored.Unchecked != nil {
+			t.Errorf("at %v: restored %+v: %+v", at, restored, report)
 		}
 	}
 }

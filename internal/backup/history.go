@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 
 	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/segment"
@@ -41,5 +40,5 @@ func (r *Repository) Division(ctx context.Context, s *Shard) (d entry.Division, 
 
 // History calls fn with all data entries of a shard, including those from before its split.
 func (r *Repository) History(ctx context.Context, m *Manifest, shard uint64, fn func(*entry.Reader) error) error {
-	return r.entriesAfter(ctx, m, shard, Place{}, math.MinInt64, fn)
+	return r.entriesAfter(ctx, m, shard, Place{}, func(r *entry.Reader, _ bool) error { return fn(r) })
 }

@@ -15,7 +15,7 @@ import (
 )
 
 var (
-	// errHistoryGone means that entries which a replay needs were expired, erased or lost before the backup.
+	// errHistoryGone means that records which a replay needs were expired, erased or lost before the backup.
 	errHistoryGone = errors.New("retention, a deletion or a quorum loss has removed history")
 	// errStop ends a scan early.
 	errStop = errors.New("stop")
@@ -92,13 +92,20 @@ type replay struct {
 
 // entries calls fn with the data entries of a shard, until it returns errStop.
 func (p *replay) entries(ctx context.Context, shard uint64, fn func(*entry.Reader) error) error {
+	return p.storedEntries(ctx, shard, func(r *entry.Reader, _ bool) error { return fn(r) })
+}
+
+// storedFunc receives a data entry, and whether retention or an erasure has rewritten it.
+type storedFunc func(r *entry.Reader, rewritten bool) error
+
+func (p *replay) storedEntries(ctx context.Context, shard uint64, fn storedFunc) error {
 	target := p.target.shard(shard)
 	from, sources := Place{target.SplitIndex, target.SplitIndex}, []*Manifest{p.target}
 	if base := p.base.shard(shard); base != nil {
 		from, sources = base.Checkpoint, []*Manifest{p.base, p.target}
 	}
 	for _, m := range sources {
-		err := p.entriesAfter(ctx, m, shard, from, p.until, fn)
+		err := p.entriesAfter(ctx, m, shard, from, fn)
 		if errors.Is(err, errStop) {
 			return nil
 		}
@@ -110,10 +117,8 @@ func (p *replay) entries(ctx context.Context, shard uint64, fn func(*entry.Reade
 	return nil
 }
 
-// entriesAfter calls fn with a shard's data entries after a place. Those up to a journal time must not be rewritten.
-func (r *Repository) entriesAfter(ctx context.Context, m *Manifest, shard uint64, from Place, intactUntil int64,
-	fn func(*entry.Reader) error,
-) error {
+// entriesAfter calls fn with a shard's data entries after a place.
+func (r *Repository) entriesAfter(ctx context.Context, m *Manifest, shard uint64, from Place, fn storedFunc) error {
 	s, chain := m.shard(shard), m.chain(shard, from.Data)
 	err := r.scan(ctx, s, from.Index, func(e segment.Entry) error {
 		typ := raftpb.EntryType(e.Type)
@@ -123,10 +128,8 @@ func (r *Repository) entriesAfter(ctx context.Context, m *Manifest, shard uint64
 			return fmt.Errorf("%w before index %d", errHistoryGone, e.Index)
 		case r == nil:
 			return err
-		case e.Rewritten && r.Header.TimeBase <= intactUntil:
-			return fmt.Errorf("%w at index %d", errHistoryGone, e.Index)
 		}
-		return fn(r)
+		return fn(r, e.Rewritten)
 	})
 	if err == nil && chain.Data != s.End.Data {
 		err = fmt.Errorf("%w: the journal ends at entry %d instead of %d", entry.ErrCorrupt, chain.Data, s.End.Data)

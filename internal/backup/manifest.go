@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/internal/archive/layout"
 	"github.com/granary-dev/granary/internal/segment"
 )
@@ -134,6 +135,18 @@ func (m *Manifest) initialShards() int {
 		return n
 	}
 	return len(m.Shards)
+}
+
+// tableOf returns the routing table of the first shards of a backup.
+func tableOf(shards []*Shard) routing.Table {
+	table := routing.NewTable((&Manifest{Shards: shards}).initialShards())
+	for _, s := range shards {
+		if s.Parent != 0 { // a split always halves its shard
+			first, last := table.Range(s.Parent)
+			table = table.Split(s.Parent, routing.Half{Shard: s.ID, Middle: first + (last-first)/2 + 1})
+		}
+	}
+	return table
 }
 
 // envelope is a stored manifest. The checksum covers Backup without white space.

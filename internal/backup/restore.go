@@ -13,6 +13,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/archive"
 	"github.com/granary-dev/granary/internal/archive/layout"
 	"github.com/granary-dev/granary/internal/backup/offline"
@@ -45,6 +47,18 @@ type Restored struct {
 	LastRecord time.Time `json:"lastRecord,omitzero"`
 	// LostSegments counts the segments that the directory lists and lacks.
 	LostSegments int `json:"lostSegments,omitempty"`
+	// RevokedKeys and RevokedCertificates were revoked after the restored moment, and stay revoked.
+	RevokedKeys         []string `json:"revokedKeys,omitempty"`
+	RevokedCertificates []string `json:"revokedCertificates,omitempty"`
+	// Erasures are the deletions that the restore has undone. ErasuresFile lists them too.
+	Erasures     []Erasure `json:"erasures,omitempty"`
+	ErasuresFile string    `json:"erasuresFile,omitempty"`
+	// SkippedErased is set if the replay met erased records. Every grain that was erased before the backup then stays
+	// deleted. StillErased has those that are known by name and may have existed at the restored moment.
+	SkippedErased bool      `json:"skippedErased,omitempty"`
+	StillErased   []Erasure `json:"stillErased,omitempty"`
+	// Unchecked names the later backups whose revocations or deletions could not be read, with the causes.
+	Unchecked []string `json:"unchecked,omitempty"`
 }
 
 // Restore creates the data directory of a new cluster's first node. No node starts on it before it is complete.
@@ -59,34 +73,25 @@ func (r *Repository) Restore(ctx context.Context, o RestoreOptions) (*Restored, 
 	}
 	ends, err := p.findCut(ctx)
 	if err != nil {
-		return nil, err
+		return nil, p.explain(err)
 	}
 	if err := prepare(dir); err != nil {
 		return nil, err
 	}
-	store, err := persistence.Open(persistence.Options{Dir: o.Dir, Shards: p.target.initialShards(),
-		StoreID: offline.NewStoreID()})
+	w, err := p.newRestoration(o.Dir, ends)
 	if err != nil {
 		return nil, err
 	}
-	w := &restoration{replay: p, store: store, segments: layout.LocalDir(dir.FS, o.Dir), namespace: layout.Local}
+	w.segments, w.namespace = layout.LocalDir(dir.FS, o.Dir), layout.Local
 	if o.Archive != nil {
-		w.segments, w.namespace = o.Archive, store.Identity().StoreID
+		w.segments, w.namespace = o.Archive, w.store.Identity().StoreID
 	}
-	last, err := w.run(ctx, ends)
-	if err := errors.Join(err, store.Close()); err != nil {
+	err = w.run(ctx)
+	err = errors.Join(p.explain(err), w.closeLater(), w.store.Close())
+	if err != nil {
 		return nil, err
 	}
-	result := &Restored{Dir: o.Dir, Backup: p.target.ID, Shards: len(ends)}
-	if p.base != nil {
-		result.LostSegments = len(p.base.Lost())
-	}
-	if last != 0 {
-		result.LastRecord = time.UnixMicro(last).UTC()
-	} else if p.base == nil {
-		return nil, fmt.Errorf("backup %s has no record as early as %s", p.target.ID, timeText(o.At))
-	}
-	return result, dir.Unmark(datadir.Restoring)
+	return &w.result, dir.Unmark(datadir.Restoring)
 }
 
 func timeText(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
@@ -109,7 +114,7 @@ func leftovers(dir datadir.Dir) ([]string, error) {
 		return nil, fmt.Errorf("data directory %s is not empty: restore into a new one", dir.Path)
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return !storeFile.MatchString(name) })
-	return append(names, dir.FS.PathJoin("segments", layout.Local)), err
+	return append(names, dir.FS.PathJoin("segments", layout.Local), laterDir, erasuresFile), err
 }
 
 func prepare(dir datadir.Dir) error {
@@ -196,53 +201,120 @@ func (p *replay) findCut(ctx context.Context) (cut, error) {
 	ends, err := findCut(p.target.Shards, p.until, func(shard uint64, fn func(*entry.Reader) error) error {
 		return p.entries(ctx, shard, fn)
 	})
-	if errors.Is(err, errHistoryGone) {
-		nearest := timeText(p.target.Time)
-		if p.base != nil {
-			nearest = timeText(p.base.Time) + " or " + nearest
-		}
-		return nil, fmt.Errorf("cannot replay up to %s: %w; restore at %s instead",
-			timeText(time.UnixMicro(p.until)), err, nearest)
-	}
 	return slices.DeleteFunc(ends, entry.Position.IsZero), err
+}
+
+// explain adds the remedy to an error that is caused by missing history.
+func (p *replay) explain(err error) error {
+	if !errors.Is(err, errHistoryGone) {
+		return err
+	}
+	nearest := timeText(p.target.Time)
+	if p.base != nil {
+		nearest = timeText(p.base.Time) + " or " + nearest
+	}
+	return fmt.Errorf("cannot replay up to %s: %w; restore at %s instead",
+		timeText(time.UnixMicro(p.until)), err, nearest)
 }
 
 // restoration writes a replay to a new store.
 type restoration struct {
 	*replay
+	ends      cut
+	table     routing.Table
 	store     *persistence.Store
-	segments  archive.Store
+	shards    []persistence.Rebuild
+	segments  archive.Store // nil leaves the segments out
 	namespace string
+	// firstHole has the index of each shard's first replayed entry that lacks records.
+	firstHole map[uint64]uint64
+	later     map[*Manifest]*laterState
+	result    Restored
 }
 
-func (w *restoration) run(ctx context.Context, ends cut) (lastRecord int64, err error) {
-	if err := w.store.SplitOff(uint64(len(ends))); err != nil {
-		return 0, err
+func (p *replay) newRestoration(dir string, ends cut) (*restoration, error) {
+	store, err := persistence.Open(persistence.Options{Dir: dir, Shards: p.target.initialShards(),
+		StoreID: offline.NewStoreID()})
+	if err != nil {
+		return nil, err
+	}
+	return &restoration{replay: p, ends: ends, table: tableOf(p.target.Shards[:len(ends)]), store: store,
+		shards: make([]persistence.Rebuild, len(ends)), firstHole: map[uint64]uint64{},
+		later: map[*Manifest]*laterState{}, result: Restored{Dir: dir, Backup: p.target.ID, Shards: len(ends)}}, nil
+}
+
+func (w *restoration) run(ctx context.Context) error {
+	err := w.rebuild(ctx, w.ends)
+	if err != nil {
+		return err
+	}
+	var last int64
+	for _, x := range w.shards {
+		last = max(last, x.LastTime())
+	}
+	if last != 0 {
+		w.result.LastRecord = time.UnixMicro(last).UTC()
+	} else if w.base == nil {
+		return fmt.Errorf("backup %s has no record as early as %s", w.target.ID, timeText(time.UnixMicro(w.until)))
 	}
 	if w.base != nil {
-		w.begin("loading checkpoints", len(w.base.Shards))
-		for _, s := range w.base.Shards {
-			if err := w.load(ctx, s); err != nil {
-				return 0, fmt.Errorf("shard %d: %w", s.ID, err)
-			}
-			w.advance(1, 0)
-		}
+		w.result.LostSegments = len(w.base.Lost())
 	}
-	w.begin("replaying journals", len(ends))
-	shards := make([]persistence.Rebuild, len(ends))
-	for i, end := range ends {
-		if shards[i], err = w.store.Rebuild(end.Lineage); err != nil {
-			return 0, err
-		}
-		if err := w.apply(ctx, shards[i], end); err != nil {
-			return 0, err
-		}
-		lastRecord = max(lastRecord, shards[i].LastTime())
-		w.advance(1, 0)
+	err = w.completeErasures(ctx)
+	if err != nil {
+		return err
+	}
+	err = w.compareWithLater(ctx)
+	if err != nil {
+		return err
 	}
 	w.begin("finding undelivered sends", 0)
-	return lastRecord, offline.Finish(ctx, w.store, shards, w.store.Identity().StoreID)
+	return offline.Finish(ctx, w.store, w.shards, w.store.Identity().StoreID)
 }
+
+// rebuild loads some shards and replays each up to its end.
+func (w *restoration) rebuild(ctx context.Context, ends []entry.Position) error {
+	err := w.store.SplitOff(uint64(len(w.shards)))
+	if err != nil {
+		return err
+	}
+	w.begin("loading checkpoints", len(ends))
+	for _, end := range ends {
+		if s := w.base.shard(end.Lineage); s != nil {
+			err = w.load(ctx, s)
+		}
+		if err != nil {
+			return fmt.Errorf("shard %d: %w", end.Lineage, err)
+		}
+		w.advance(1, 0)
+	}
+	w.begin("replaying journals", len(ends))
+	for _, end := range ends {
+		x, err := w.store.Rebuild(end.Lineage)
+		if err != nil {
+			return err
+		}
+		w.shards[end.Lineage-1] = x
+		err = w.apply(ctx, x, end)
+		if err != nil {
+			return err
+		}
+		w.advance(1, 0)
+	}
+	return nil
+}
+
+// shardOf returns the shard that owns a grain.
+func (w *restoration) shardOf(g grains.Ref) persistence.Rebuild {
+	return w.shards[w.table.Shard("", g.Kind, g.Key)-1]
+}
+
+// headOf returns the zero head if the shard has no such grain.
+func headOf(x persistence.Rebuild, g grains.Ref) (persistence.Head, error) {
+	return x.Head(persistence.AppendGrain(nil, "", g.Kind, g.Key))
+}
+
+func grainOf(rec *entry.Record) grains.Ref { return grains.Ref{Kind: rec.Kind, Key: string(rec.Key)} }
 
 func (w *restoration) load(ctx context.Context, s *Shard) error {
 	for _, c := range slices.Concat(s.Log, s.State) {
@@ -253,6 +325,9 @@ func (w *restoration) load(ctx context.Context, s *Shard) error {
 		if err != nil {
 			return err
 		}
+	}
+	if w.segments == nil {
+		return nil
 	}
 	for _, seg := range s.Segments {
 		if err := w.copySegment(ctx, seg); err != nil {
@@ -286,13 +361,16 @@ func (w *restoration) copySegment(ctx context.Context, seg Segment) error {
 // apply replays a shard up to end. It leaves out sealing, whose segments the backup may not have, and which may
 // assume deliveries beyond the cut. The new cluster seals that history again.
 func (w *restoration) apply(ctx context.Context, x persistence.Rebuild, end entry.Position) error {
-	err := w.entries(ctx, end.Lineage, func(r *entry.Reader) error {
+	err := w.storedEntries(ctx, end.Lineage, func(r *entry.Reader, rewritten bool) error {
 		keep := r.Count
 		if r.Header.Index == end.Index {
 			keep = int(end.Ordinal)
 		}
 		if keep > 0 {
 			e, err := offline.Trim(r, keep, entry.Manifest, entry.Floor, entry.Prune)
+			if err == nil && (rewritten || len(w.firstHole) > 0) {
+				e.Data, err = w.bridgeHoles(ctx, x, e.Data, rewritten)
+			}
 			if err == nil {
 				err = x.Append(e)
 			}

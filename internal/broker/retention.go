@@ -20,11 +20,7 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
-const (
-	tombstoneAge = 24 * time.Hour
-	// bookkeepingAge is how long the records of subscriptions, producers and views are kept. Some copy messages.
-	bookkeepingAge = time.Hour
-)
+const tombstoneAge = 24 * time.Hour
 
 // Retention prepares the subscriptions for a shard's expiry at a retention time. It returns the given policies together
 // with the rules that remove messages and bookkeeping. They stay valid as time passes. After an error they are valid
@@ -58,7 +54,7 @@ func (b *Broker) Retention(
 		}
 		e.rules[topic.Id] = r
 	}
-	age := durationpb.New(bookkeepingAge)
+	age := durationpb.New(retention.BookkeepingAge)
 	bookkeeping := retention.Policies{
 		{Kind: queue.SubscriptionKind, MaxAge: age}, {Kind: queue.ProducerKind, MaxAge: age},
 		{Kind: queue.ViewKind, MaxAge: age},

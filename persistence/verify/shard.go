@@ -350,7 +350,8 @@ func (s *shard) entry(index uint64, f frame) error {
 		return !isVoid
 	}, func(rec *record) bool {
 		// Outside a rewritten entry, a placeholder stands for a record that a restore left out and that never applied.
-		if rec.kindOf == compaction && f.originalCRC != nil {
+		// A restore gives a reason to those that stand for erased records.
+		if rec.kindOf == compaction && (f.originalCRC != nil || len(rec.reason) > 0) {
 			s.placeholder()
 		}
 		s.record(rec)

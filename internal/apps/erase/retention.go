@@ -19,8 +19,6 @@ import (
 )
 
 const (
-	// bookkeepingAge is how long the records of [app.BookkeepingKinds] are kept.
-	bookkeepingAge = time.Hour
 	// orphanAge is how long the model of an app that does not exist waits for its version.
 	orphanAge = time.Hour
 	// A time to live up to shortTTL does not wait for the retention pass. It is checked checksPerTTL times in its
@@ -44,7 +42,7 @@ func (c Cleaner) Policies(ctx context.Context) (policies retention.Policies, _ e
 		return nil, err
 	}
 	for _, kind := range app.BookkeepingKinds {
-		policies = append(policies, &retention.Policy{Kind: kind, MaxAge: durationpb.New(bookkeepingAge)})
+		policies = append(policies, &retention.Policy{Kind: kind, MaxAge: durationpb.New(retention.BookkeepingAge)})
 	}
 	return policies, nil
 }

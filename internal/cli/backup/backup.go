@@ -29,7 +29,8 @@ func backupCommand(a *cli.App) *cobra.Command {
 		Long: `A backup location is a path, file:///PATH or s3://BUCKET/PREFIX. These commands open it themselves, with the
 AWS_ variables of their own environment; nodes need no access to it.`,
 		Example: "  granary backup create /backups/prod\n  granary backup ls /backups/prod",
-	}, backupCreateCommand(a), backupListCommand(a), backupVerifyCommand(a), backupPruneCommand(a), restoreCommand(a))
+	}, backupCreateCommand(a), backupListCommand(a), backupVerifyCommand(a), backupPruneCommand(a), restoreCommand(a),
+		repeatErasuresCommand(a))
 }
 
 // inRepository runs an operation on a backup location and shows its progress.
@@ -269,65 +270,4 @@ func showPruned(a *cli.App, p *backup.Pruned) error {
 		fmt.Fprintln(a.Err, "the bucket is versioned: the data stays until a lifecycle rule expires noncurrent versions")
 	}
 	return err
-}
-
-func restoreCommand(a *cli.App) *cobra.Command {
-	var o backup.RestoreOptions
-	var at, shared string
-	cmd := &cobra.Command{
-		Use:   "restore URL --data-dir DIR",
-		Short: "Create a data directory from a backup",
-		Long: `Restores the newest backup, or an earlier moment, into an empty directory. A node started on it forms a new
-cluster, which empty nodes can join. Every send between grains takes effect exactly once. The new cluster needs
-neither the backup nor the old cluster's archive. If the command is interrupted, run it again.
-
-JSON output: dir, backup, shards, lastRecord.`,
-		Example: `  granary restore s3://backups/prod --data-dir ./data
-  granary restore s3://backups/prod --data-dir ./data --at 2026-03-01T12:00:00Z`,
-		Args: cli.NamedArgs("URL"),
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if o.Dir == "" {
-				return cli.Usage(cmd, "%s requires --data-dir DIR", cmd.CommandPath())
-			}
-			for _, name := range []string{"backup", "at"} { // an unset shell variable must not select the newest state
-				if f := cmd.Flag(name); f.Changed && f.Value.String() == "" {
-					return cli.Usage(cmd, "--%s is empty; omit it to restore the newest backup", name)
-				}
-			}
-			if o.At, err = cli.TimeFlag(cmd, "at", at); err != nil {
-				return err
-			}
-			o.Now = time.Now()
-			if shared != "" {
-				if o.Archive, err = location.Open(shared); err != nil {
-					return cli.Usage(cmd, "--archive: %w", err)
-				}
-			}
-			r, err := inRepository(a, cmd, args[0], func(r *backup.Repository) (*backup.Restored, error) {
-				return r.Restore(cmd.Context(), o)
-			})
-			if err != nil {
-				return err
-			}
-			if r.LostSegments > 0 {
-				fmt.Fprintf(a.Err, "warning: the backup lacks %s; granary storage status will name the remedy\n",
-					cli.Plural(r.LostSegments, "lost segment"))
-			}
-			return a.Resultf(r, "restored %s from backup %s; last record: %s\nnext: start a node on %s",
-				cli.Plural(r.Shards, "shard"), r.Backup, lastRecordText(r.LastRecord), cli.Plain(r.Dir))
-		},
-	}
-	cmd.Flags().StringVar(&o.Dir, "data-dir", "", "new or empty `directory` to restore into")
-	cmd.Flags().StringVar(&o.Backup, "backup", "", "`id` of the backup; default: the newest, or the first after --at")
-	cmd.Flags().StringVar(&at, "at", "", "restore the records up to this journal `time` (UTC), or an age such as 2h")
-	cmd.Flags().StringVar(&shared, "archive", "", "put segments in the shared archive at this `URL` instead of DIR")
-	_ = cmd.MarkFlagDirname("data-dir")
-	return cmd
-}
-
-func lastRecordText(t time.Time) string {
-	if t.IsZero() {
-		return "none"
-	}
-	return t.Format(cli.TableTime)
 }

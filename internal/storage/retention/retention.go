@@ -18,6 +18,10 @@ import (
 // DefaultTombstoneAge is how long a stream keeps a tombstone unless its policy says otherwise.
 const DefaultTombstoneAge = 24 * time.Hour
 
+// BookkeepingAge is how long the records of the helper kinds of apps and messaging are kept. Only a point-in-time
+// restore reads them, from the next backup, so the age must exceed the time between nightly backups.
+const BookkeepingAge = 48 * time.Hour
+
 const maxDuration = 100 * 366 * 24 * time.Hour
 
 var streamName = regexp.MustCompile(`^[a-z][a-z0-9._-]{0,127}$`)
