@@ -103,7 +103,8 @@ type Report struct {
 	Duplicates uint64 `json:"duplicates"`
 	// Reconnects is how often a stream was opened again.
 	Reconnects uint64 `json:"reconnects"`
-	// Seconds from the first event, or the end of the warm-up, to the last answer; after failures, to the end of the run.
+	// Seconds from the first event, or the end of the warm-up, to the last answer. With a rate or after failures, they
+	// last at least to the end of the run.
 	Seconds float64 `json:"seconds"`
 	// Rate is how many events were acknowledged in Seconds, by these.
 	Rate float64 `json:"events_per_second"`

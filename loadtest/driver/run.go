@@ -88,11 +88,16 @@ func (r *run[T]) run(ctx context.Context, progress func(Progress)) error {
 	stopProgress := r.reportProgress(progress)
 	finishReads := r.startReaders(limited)
 	group, work := errgroup.WithContext(limited)
-	group.Go(func() error { return r.deal(work) })
+	s := &schedule{plan: r.tally.plan, begin: r.begin}
+	group.Go(func() error { return r.deal(work, s) })
 	for _, l := range r.lanes {
 		group.Go(func() error { return l.send(work) })
 	}
 	err := group.Wait()
+	// A paced batch stands for the time until the next one, so the run does not end with the last send.
+	if err == nil && retry.Sleep(ctx, time.Until(s.end())) {
+		r.tally.cover(s.end())
+	}
 	if cause := context.Cause(limited); cause != nil && (err == nil || errors.Is(err, limited.Err())) {
 		err = cause
 	}
@@ -122,13 +127,12 @@ func (r *run[T]) start(ctx context.Context) (context.Context, context.CancelFunc
 }
 
 // deal reads the feed and gives each lane its owners' events, in batches.
-func (r *run[T]) deal(ctx context.Context) error {
+func (r *run[T]) deal(ctx context.Context, s *schedule) error {
 	defer func() {
 		for _, l := range r.lanes {
 			close(l.queue)
 		}
 	}()
-	s := schedule{plan: r.tally.plan, begin: r.begin}
 	// pass queues a lane's full batches and, at the end of the feed, the rest. It is false once the schedule ends.
 	pass := func(l *lane[T], all bool) (more bool, err error) {
 		for {
@@ -190,6 +194,7 @@ func (l *lane[T]) publish(ctx context.Context, b batch[T]) error {
 	}
 	if !b.unpaced {
 		t.late(time.Since(b.due))
+		t.cover(b.next)
 	} else {
 		select {
 		case l.window <- struct{}{}:
@@ -250,7 +255,10 @@ func (r *run[T]) drain(ctx context.Context) error {
 func (r *run[T]) reportProgress(progress func(Progress)) (stop func()) {
 	var reporter sync.WaitGroup
 	done := make(chan struct{})
-	tell := func() {
+	tell := func(last bool) {
+		if last {
+			r.tally.reopenInterval(r.o.Every / 2)
+		}
 		p := r.tally.interval()
 		p.Reconnects = r.reconnects()
 		progress(p)
@@ -261,7 +269,7 @@ func (r *run[T]) reportProgress(progress func(Progress)) (stop func()) {
 		for {
 			select {
 			case <-ticker.C:
-				tell()
+				tell(false)
 			case <-done:
 				return
 			}
@@ -270,7 +278,7 @@ func (r *run[T]) reportProgress(progress func(Progress)) (stop func()) {
 	return func() {
 		close(done)
 		reporter.Wait()
-		tell()
+		tell(true)
 	}
 }
 

@@ -10,6 +10,9 @@ import (
 // forever is the length in seconds of a run that only its feed ends. It fits a time.Duration.
 const forever = 1e9
 
+// roundingError is the part of an event that is not worth a batch.
+const roundingError = 1e-6
+
 // span is a phase placed in a run. Times are seconds since the run began.
 type span struct {
 	phase
@@ -26,7 +29,11 @@ func newPlan(o Options) plan {
 		if o.For > 0 {
 			only.length = warmUp + measured
 		}
-		return plan{only}
+		if only.unpaced || warmUp == 0 {
+			return plan{only}
+		}
+		// The warm-up is a span of its own, so that none of its batches takes events from the measurement.
+		return plan{{only.phase, 0, warmUp}, {only.phase, warmUp, only.length - warmUp}}
 	}
 	p := plan{{phase: o.Profile.phases[0], length: warmUp}}
 	p[0].to = p[0].from
@@ -100,7 +107,8 @@ type slot struct {
 	unpaced   bool
 }
 
-// batchSize moves on to the span of the next batch and returns its batch size, or 0 after the last span.
+// batchSize moves on to the span of the next batch and returns its batch size, or 0 after the last span. The last
+// batch of a paced span is cut short, so that the span does not exceed its rate.
 func (s *schedule) batchSize() int {
 	for ; s.index < len(s.plan); s.index, s.dealt = s.index+1, 0 {
 		c := &s.plan[s.index]
@@ -108,8 +116,8 @@ func (s *schedule) batchSize() int {
 		if c.unpaced && (s.index == len(s.plan)-1 || max(time.Since(s.begin).Seconds(), c.start) < c.end()) {
 			return c.batch
 		}
-		if !c.unpaced && s.dealt < c.events(c.length) {
-			return c.batch
+		if left := math.Ceil(c.events(c.length) - s.dealt - roundingError); !c.unpaced && left > 0 {
+			return int(min(float64(c.batch), left))
 		}
 	}
 	return 0
@@ -118,11 +126,25 @@ func (s *schedule) batchSize() int {
 // take schedules a batch of n events. Call batchSize first.
 func (s *schedule) take(n int) slot {
 	c := s.plan[s.index]
-	at := func(t float64) time.Time { return s.begin.Add(time.Duration(t * float64(time.Second))) }
 	if c.unpaced {
-		return slot{span: s.index, due: at(c.start), unpaced: true}
+		return slot{span: s.index, due: s.at(c.start), unpaced: true}
 	}
-	due := at(c.timeOf(s.dealt))
+	due := s.at(c.timeOf(s.dealt))
 	s.dealt += float64(n)
-	return slot{span: s.index, due: due, next: at(c.timeOf(s.dealt))}
+	return slot{span: s.index, due: due, next: s.at(c.timeOf(s.dealt))}
+}
+
+// end returns the time that the scheduled batches and pauses reach.
+func (s *schedule) end() time.Time {
+	if s.index == len(s.plan) {
+		return s.at(s.plan[s.index-1].end())
+	}
+	if c := s.plan[s.index]; !c.unpaced {
+		return s.at(c.timeOf(s.dealt))
+	}
+	return s.begin
+}
+
+func (s *schedule) at(t float64) time.Time {
+	return s.begin.Add(time.Duration(t * float64(time.Second)))
 }

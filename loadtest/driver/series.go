@@ -17,12 +17,15 @@ type series struct {
 	completed uint64
 	measured  *hdrhistogram.Histogram // after the warm-up
 	recent    *hdrhistogram.Histogram // in the current interval
+	previous  *hdrhistogram.Histogram // in the interval before
 	last      time.Time
 }
 
 func newHistogram() *hdrhistogram.Histogram { return hdrhistogram.New(1, longest.Microseconds(), 3) }
 
-func newSeries() series { return series{measured: newHistogram(), recent: newHistogram()} }
+func newSeries() series {
+	return series{measured: newHistogram(), recent: newHistogram(), previous: newHistogram()}
+}
 
 func record(h *hdrhistogram.Histogram, latency time.Duration, n int) {
 	_ = h.RecordValues(min(max(latency, 0), longest).Microseconds(), int64(n)) // in range, so it cannot fail
@@ -42,10 +45,14 @@ func (s *series) add(from time.Time, latency time.Duration, n int) {
 func (s *series) flush(seconds float64) (rate float64, latency Latency) {
 	if n := s.recent.TotalCount(); n > 0 && seconds > 0 {
 		rate, latency = float64(n)/seconds, latencyOf(s.recent)
-		s.recent.Reset()
 	}
+	s.recent, s.previous = s.previous, s.recent
+	s.recent.Reset()
 	return rate, latency
 }
+
+// reopen undoes the last flush.
+func (s *series) reopen() { s.recent.Merge(s.previous) }
 
 // summary describes the time from the start of measurement to the last completion, or to until if that is later.
 func (s *series) summary(from, until time.Time) (seconds, rate float64, latency Latency, curve []Percentile) {

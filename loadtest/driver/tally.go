@@ -29,6 +29,7 @@ type tally struct {
 	firstRefusal  string
 	failedReads   map[string]uint64 // nil without reads
 	mostLate      time.Duration
+	covered       time.Time   // how far the schedule has been carried out
 	spans         []spanTally // nil without a profile
 	timeline      []Interval
 	flushed       float64 // the end of the last interval, in seconds
@@ -59,6 +60,15 @@ func (t *tally) late(by time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mostLate = max(t.mostLate, by)
+}
+
+// cover extends the measurement to a time of the schedule.
+func (t *tally) cover(until time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if until.After(t.covered) {
+		t.covered = until
+	}
 }
 
 // answer counts the outcome of a batch and says what each exception means for the ledger.
@@ -130,6 +140,24 @@ func codeAndReason(err error) string {
 	return what
 }
 
+// reopenInterval joins the current interval to the previous one if it is shorter than least. One batch in a sliver of
+// time would show as a spike.
+func (t *tally) reopenInterval(least time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	last := len(t.timeline) - 1
+	if last < 0 || time.Since(t.begin).Seconds()-t.flushed >= least.Seconds() {
+		return
+	}
+	t.flushed = t.timeline[last].Start
+	t.recentErrors += t.timeline[last].Errors
+	t.timeline = t.timeline[:last]
+	t.events.reopen()
+	if t.failedReads != nil {
+		t.reads.reopen()
+	}
+}
+
 // interval ends the current interval of the timeline and returns the run's progress.
 func (t *tally) interval() Progress {
 	t.mu.Lock()
@@ -153,10 +181,13 @@ func (t *tally) interval() Progress {
 // answering halfway would keep its earlier rate.
 func (t *tally) until(failures bool) time.Time {
 	if !failures {
-		return t.from
+		return t.covered
 	}
-	return t.begin.Add(time.Duration(min(t.flushed, t.plan[len(t.plan)-1].end()) * float64(time.Second)))
+	return t.begin.Add(time.Duration(min(t.elapsed(), t.plan[len(t.plan)-1].end()) * float64(time.Second)))
 }
+
+// elapsed is the length of the run in seconds. That of an interrupted one includes the time of its last batch.
+func (t *tally) elapsed() float64 { return max(t.flushed, t.covered.Sub(t.begin).Seconds()) }
 
 func (t *tally) report() *Report {
 	t.mu.Lock()
@@ -173,7 +204,7 @@ func (t *tally) report() *Report {
 		_, r.Reads.Rate, r.Reads.Latency, r.Reads.Percentiles = t.reads.summary(t.from, t.until(len(t.failedReads) > 0))
 	}
 	for i := 1; i < len(t.spans) && t.plan[i].start < t.flushed; i++ { // span 0 is the warm-up
-		s, seconds := t.plan[i], min(t.plan[i].length, t.flushed-t.plan[i].start)
+		s, seconds := t.plan[i], min(t.plan[i].length, t.elapsed()-t.plan[i].start)
 		r.Phases = append(r.Phases, PhaseReport{
 			Target: s.target(), Batch: s.batch, Start: s.start, Seconds: seconds,
 			Rate: float64(t.spans[i].acknowledged) / seconds, Latency: latencyOf(t.spans[i].latency),
