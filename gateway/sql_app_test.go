@@ -1,7 +1,9 @@
 package gateway_test
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/granary-dev/granary/gateway"
@@ -23,13 +25,27 @@ func TestSQLTablesOfAppsNeedTheirRole(t *testing.T) {
 		orPanic(client.SendEvents(t.Context(), &appv1.SendEventsRequest{App: name, Event: "e",
 			Events: []string{`{"k":"a"}`}, WaitAll: true}))
 	}
-	reader := s.admin.withToken(s.key("reader", "read:app/mine")).withCertificate("")
+	reader := s.admin.withToken(s.key("reader", "read:app/mine", "admin:stream/v")).withCertificate("")
 	for _, table := range []string{"_k", "_e", "_e_features"} {
 		reader.expectSQL("SELECT k FROM mine"+table, "a")
-		reader.expectSQL("SELECT k FROM other"+table, denied+"*")
+		reader.expectSQL("SELECT k FROM other"+table, sql.InvalidSQL+" sql: no such table*")
 	}
 	reader.expectSQL("SELECT count(*) FROM mine_e_decisions", "0")
-	reader.expectSQL("SELECT count(*) FROM other_e_decisions", denied+"*")
+	for _, table := range []string{"APP_e", "APP_e_decisions", `"app:APP/e"`} {
+		refusals := func(app string) string {
+			statement := "SELECT * FROM " + strings.ReplaceAll(table, "APP", app)
+			query := &sqlv1.ContinuousQuery{Sql: statement}
+			text := fmt.Sprint(
+				reader.expect(sql.InvalidSQL, sqlv1.SQLService_Query_FullMethodName, &sqlv1.QueryRequest{Sql: statement}),
+				reader.call(sqlv1.SQLService_StreamQuery_FullMethodName, &sqlv1.StreamQueryRequest{Sql: statement}),
+				reader.call(sqlv1.ViewService_Follow_FullMethodName, &sqlv1.FollowRequest{Query: query}),
+				reader.call(sqlv1.ViewService_CreateView_FullMethodName, &sqlv1.CreateViewRequest{View: "v", Query: query}))
+			return strings.ReplaceAll(text, app, "APP")
+		}
+		if existing, absent := refusals("other"), refusals("absent"); existing != absent {
+			t.Errorf("an app that exists gets %s, and one that does not %s", existing, absent)
+		}
+	}
 	list := orPanic(sqlv1.NewSQLServiceClient(reader.conn).ListTables(reader.sqlContext(), &sqlv1.ListTablesRequest{}))
 	var names []string
 	for _, table := range list.Tables {

@@ -90,7 +90,8 @@ func (s *Service) Methods() []api.Method {
 // Start makes the tables.
 func (s *Service) Start() {
 	s.tables, s.slots = sql.NewCatalog(s.Catalog, s.systemTables()...), make(chan struct{}, s.Queries)
-	s.Views = &view.Service{Broker: s.Broker, Scanner: s.Scanner, Catalog: s.catalogFor, Limits: s.Limits,
+	s.Views = &view.Service{Broker: s.Broker, Scanner: s.Scanner, Limits: s.Limits,
+		Catalog: s.fullCatalog, CallerCatalog: s.callerCatalog,
 		Upgraded: func() bool {
 			return s.Admin.Cluster == nil || s.Admin.Cluster.View().ClusterVersion >= clusterversion.RowSegments
 		}}
@@ -110,7 +111,8 @@ func (s *Service) prepareSQL(ctx context.Context, text string, allow func(*sql.T
 	if statement, err = sql.Prepare(ctx, catalog, text, opts); !sql.IsMissingTable(err) {
 		return statement, err
 	}
-	if catalog, err = s.withApps(ctx, catalog, text); err != nil {
+	catalog, err = s.withApps(ctx, catalog, text, s.readableApps(ctx))
+	if err != nil {
 		return nil, err
 	}
 	return sql.Prepare(ctx, catalog, text, opts)

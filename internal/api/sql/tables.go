@@ -23,24 +23,40 @@ import (
 
 const shardTable = "system_shards"
 
+// callerCatalog has only the apps that the caller may read, so that no error shows whether another exists.
+func (s *Service) callerCatalog(ctx context.Context, statement string) (*sql.Catalog, error) {
+	return s.catalogFor(ctx, statement, s.readableApps(ctx))
+}
+
+// fullCatalog is for stored views, which run without a caller.
+func (s *Service) fullCatalog(ctx context.Context, statement string) (*sql.Catalog, error) {
+	return s.catalogFor(ctx, statement, func(string) bool { return true })
+}
+
+func (s *Service) readableApps(ctx context.Context) func(app string) bool {
+	return func(app string) bool { return s.Guard.Visible(ctx, api.Target{App: app}) }
+}
+
 // catalogFor returns at least the tables that a statement may name, or all if it is empty.
-func (s *Service) catalogFor(ctx context.Context, statement string) (*sql.Catalog, error) {
+func (s *Service) catalogFor(ctx context.Context, statement string, selects func(app string) bool,
+) (*sql.Catalog, error) {
 	catalog, err := s.withTopics(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return s.withApps(ctx, catalog, statement)
+	return s.withApps(ctx, catalog, statement, selects)
 }
 
-// withApps reads only the apps that a statement may name, or all if it is empty.
-func (s *Service) withApps(ctx context.Context, catalog *sql.Catalog, statement string) (*sql.Catalog, error) {
+// withApps reads only the selected apps that a statement may name, or all if it is empty.
+func (s *Service) withApps(ctx context.Context, catalog *sql.Catalog, statement string, selects func(app string) bool,
+) (*sql.Catalog, error) {
 	listings, err := s.Apps.Registry.LoadIndex(ctx) // a query that uses no app must not need the index's shard
 	if err != nil {
 		return nil, err
 	}
 	var all []sql.App
 	for _, l := range listings {
-		if statement != "" && !sql.MayName(statement, l.Name) {
+		if !selects(l.Name) || statement != "" && !sql.MayName(statement, l.Name) {
 			continue
 		}
 		if a, err := s.Apps.Registry.Read(ctx, l.Name); err != nil {
@@ -93,7 +109,7 @@ func (s *Service) allowTables(ctx context.Context) view.Allow {
 
 // listTables is SQLService.ListTables.
 func (s *Service) listTables(ctx context.Context, _ *sqlv1.ListTablesRequest) (*sqlv1.ListTablesResponse, error) {
-	catalog, err := s.catalogFor(ctx, "")
+	catalog, err := s.callerCatalog(ctx, "")
 	if err != nil {
 		return nil, err
 	}

@@ -20,7 +20,7 @@ const (
 func (s *Service) Follow(
 	ctx context.Context, req *sqlv1.FollowRequest, allow Allow, send func(*sqlv1.FollowResponse) error,
 ) error {
-	q, err := s.prepare(ctx, req.Query, allow)
+	q, err := s.prepare(ctx, s.CallerCatalog, req.Query, allow)
 	if err != nil {
 		return err
 	}

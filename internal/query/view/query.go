@@ -70,13 +70,13 @@ func withDefaults(settings *sqlv1.ContinuousQuery) (*sqlv1.ContinuousQuery, erro
 }
 
 // prepare compiles a query, which for a stored view has pinned tables. The caller must close its statement.
-func (s *Service) prepare(ctx context.Context, settings *sqlv1.ContinuousQuery, allow Allow,
+func (s *Service) prepare(ctx context.Context, tables CatalogFunc, settings *sqlv1.ContinuousQuery, allow Allow,
 	pinned ...*sqlv1.Table) (_ *query, err error) {
 	q := &query{Service: s}
 	if q.settings, err = withDefaults(settings); err != nil {
 		return nil, err
 	}
-	catalog, err := s.Catalog(ctx, q.settings.Sql)
+	catalog, err := tables(ctx, q.settings.Sql)
 	if err != nil {
 		return nil, err
 	}

@@ -34,12 +34,15 @@ const maxQueryBytes = 32 << 10
 // Allow returns an error for a table that a query may not read.
 type Allow = func(*sql.Table) error
 
+// CatalogFunc returns the current tables, or at least those that a statement may name.
+type CatalogFunc = func(ctx context.Context, statement string) (*sql.Catalog, error)
+
 // Service runs a node's continuous queries. It is safe for concurrent use.
 type Service struct {
 	Broker  *broker.Broker
 	Scanner scan.Scanner
-	// Catalog returns the current tables, or at least those that a statement may name.
-	Catalog func(ctx context.Context, statement string) (*sql.Catalog, error)
+	// Catalog is for stored views. CallerCatalog is for requests, and omits what the caller must not know of.
+	Catalog, CallerCatalog CatalogFunc
 	// Limits apply to each run of a statement.
 	Limits sql.Limits
 	// Upgraded reports whether every node understands closed_ahead and skip in a checkpoint.
@@ -56,7 +59,7 @@ func (s *Service) Create(ctx context.Context, req *sqlv1.CreateViewRequest, allo
 		return nil, invalid("sql", "a view's statement and parameters may have at most %d bytes", maxQueryBytes)
 	}
 	d := &viewv1.Definition{Name: req.View}
-	q, err := s.prepare(ctx, req.Query, func(t *sql.Table) error {
+	q, err := s.prepare(ctx, s.CallerCatalog, req.Query, func(t *sql.Table) error {
 		if t.Type == sqlv1.TableType_TABLE_TYPE_SYSTEM { // their rows depend on the caller
 			return invalid("sql", "a view cannot read the system table %s", t.Name)
 		}
@@ -115,7 +118,7 @@ func (s *Service) resume(ctx context.Context, d *viewv1.Definition, state *viewv
 	}
 	state.Outbox, state.Staged = nil, nil
 	// A name can come to mean another table, which the view's creator may not be allowed to read.
-	q, err := s.prepare(ctx, d.Query, func(t *sql.Table) error {
+	q, err := s.prepare(ctx, s.Catalog, d.Query, func(t *sql.Table) error {
 		if !slices.ContainsFunc(d.Tables, t.Is) {
 			return invalid("sql", "%s is not the table that the view was created with", t.Name)
 		}
