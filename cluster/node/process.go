@@ -116,6 +116,7 @@ func Serve(ctx context.Context, o ProcessOptions) (*Process, error) {
 		s.Name = o.Cluster.Name
 		s.Self.Name, s.Self.Zone, s.Self.API = o.Cluster.NodeName, o.Cluster.Zone, o.Cluster.AdvertiseAPI
 	}
+	n.tasks.Every(time.Second, func() { o.Cluster.TLS.Report(&n.engine.Problems, n.engine.Node, time.Now()) })
 	p.node = n
 	p.started.Store(true)
 	p.gate.SetExporter(exporter.Exporter{Engine: n.engine, Segments: n.engine.Archiver.Store()})

@@ -98,6 +98,9 @@ func (v *View) Health() Health {
 		if l := n.Load; l != nil && l.DiskTotal > 0 && persistence.Low(l.DiskFree, l.DiskReserve) {
 			up[n.ID] = false // it may lack the room to catch up
 		}
+		if n.cannotReconnect() {
+			up[n.ID] = false
+		}
 	}
 	for i := range v.Shards {
 		s := &v.Shards[i]
@@ -171,6 +174,7 @@ func (h *Health) sentence(v *View) {
 			bad = append(bad, fmt.Sprintf("%s is refusing new events: %s", n.called(), n.Load.Refuses))
 		}
 	}
+	bad = append(bad, v.certificateFaults()...)
 	if n := h.unreported; n > 0 {
 		bad = append(bad, of(n, all, "have", "has")+" not been reported by a leader yet")
 	}

@@ -35,6 +35,8 @@ type Store struct {
 	current atomic.Pointer[certs.Node]
 	// lastRefusal is when a refused peer was last logged, in Unix seconds.
 	lastRefusal atomic.Int64
+	// unusable is why the files have not loaded for several seconds, or nil.
+	unusable atomic.Pointer[error]
 }
 
 // Open loads a certificate directory. [Store.Watch] keeps it current.
@@ -60,7 +62,7 @@ func (s *Store) Reload() error {
 
 // Watch reloads until ctx ends. It polls, because file events miss swapped symlinks and network file systems.
 func (s *Store) Watch(ctx context.Context) {
-	const failuresPerLog = 60
+	const failuresPerLog, failuresPerProblem = 60, 3
 	var failures int
 	var warned time.Time
 	for tick := time.Tick(reloadInterval); ; {
@@ -69,13 +71,21 @@ func (s *Store) Watch(ctx context.Context) {
 			return
 		case <-tick:
 		}
-		if err := s.Reload(); err == nil {
+		err := s.Reload()
+		if err == nil {
 			failures = 0
-		} else if failures++; failures%failuresPerLog == 2 { // a single failure may be a copy in progress
+			s.unusable.Store(nil)
+		} else {
+			failures++
+		}
+		if failures%failuresPerLog == 2 { // a single failure may be a copy in progress
 			s.log.Error("cannot reload certificates; keeping the previous ones", "err", err)
 		}
+		if failures >= failuresPerProblem {
+			s.unusable.Store(&err)
+		}
 		leaf := s.current.Load().Pair.Leaf
-		if time.Until(leaf.NotAfter) < leaf.NotAfter.Sub(leaf.NotBefore)/10 && time.Since(warned) > 24*time.Hour {
+		if expiresSoon(leaf, time.Now()) && time.Since(warned) > 24*time.Hour {
 			warned = time.Now()
 			s.log.Warn("the node certificate expires soon; renew it", "dir", s.dir, "expires", leaf.NotAfter)
 		}
@@ -121,5 +131,5 @@ func (s *Store) Collect(ch chan<- prometheus.Metric) {
 	}
 	n := s.current.Load()
 	ch <- prometheus.MustNewConstMetric(expiry, prometheus.GaugeValue, float64(n.Pair.Leaf.NotAfter.Unix()), "node")
-	ch <- prometheus.MustNewConstMetric(expiry, prometheus.GaugeValue, float64(n.CAExpires.Unix()), "ca")
+	ch <- prometheus.MustNewConstMetric(expiry, prometheus.GaugeValue, float64(n.CA.NotAfter.Unix()), "ca")
 }

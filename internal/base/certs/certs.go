@@ -14,6 +14,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"golang.org/x/text/encoding/unicode"
@@ -165,8 +166,8 @@ func ClientFiles(dir string) (certFile, keyFile string) {
 type Node struct {
 	Pair  *tls.Certificate
 	Roots *x509.CertPool
-	// CAExpires is when the first of the certificate's issuers expires.
-	CAExpires time.Time
+	// CA is the one of the certificate's issuers that expires first.
+	CA *x509.Certificate
 }
 
 // LoadNode reads a node's directory and checks that peers with the same CA would accept its certificate.
@@ -197,7 +198,7 @@ func LoadNode(dir string) (*Node, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s does not verify against %s: %w", certFile, caFile, err)
 		}
-		n.CAExpires = firstExpiry(verified[min(1, len(verified)-1):])
+		n.CA = firstToExpire(verified[min(1, len(verified)-1):])
 	}
 	return n, nil
 }
@@ -225,12 +226,6 @@ func (n *Node) verify(chain []*x509.Certificate, usage x509.ExtKeyUsage) ([]*x50
 	return chains[0], nil
 }
 
-func firstExpiry(chain []*x509.Certificate) time.Time {
-	first := chain[0].NotAfter
-	for _, cert := range chain {
-		if cert.NotAfter.Before(first) {
-			first = cert.NotAfter
-		}
-	}
-	return first
+func firstToExpire(chain []*x509.Certificate) *x509.Certificate {
+	return slices.MinFunc(chain, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
 }

@@ -121,8 +121,8 @@ func TestKubernetesSecretWithIntermediateAndRSA(t *testing.T) {
 	}
 	node := must(LoadNode(dir))
 	check(node.VerifyPeer(must(x509.ParseCertificates(slices.Concat(node.Pair.Certificate...)))))
-	if !node.CAExpires.Equal(intermediate.Leaf.NotAfter) {
-		t.Errorf("CAExpires is %v, want the intermediate's %v", node.CAExpires, intermediate.Leaf.NotAfter)
+	if !node.CA.NotAfter.Equal(intermediate.Leaf.NotAfter) {
+		t.Errorf("the CA expires at %v, want the intermediate's %v", node.CA.NotAfter, intermediate.Leaf.NotAfter)
 	}
 }
 

@@ -204,7 +204,7 @@ func generate(t *x509.Certificate, signer *tls.Certificate, validity time.Durati
 func sign(t *x509.Certificate, key crypto.PublicKey, signer *tls.Certificate, validity time.Duration) ([]byte, error) {
 	now := time.Now()
 	t.NotBefore, t.NotAfter, t.BasicConstraintsValid = now.Add(-backdate), now.Add(validity), true
-	t.NotAfter = firstExpiry([]*x509.Certificate{t, signer.Leaf})
+	t.NotAfter = firstToExpire([]*x509.Certificate{t, signer.Leaf}).NotAfter
 	der, err := x509.CreateCertificate(rand.Reader, t, signer.Leaf, key, signer.PrivateKey)
 	return encodeCert(der), err
 }

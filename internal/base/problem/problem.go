@@ -12,6 +12,12 @@ import (
 // maxTextBytes bounds a node's report to its peers.
 const maxTextBytes = 400
 
+// Conditions that degrade the cluster, because a restart is not safe while they last.
+const (
+	CertificateExpired  = "certificate_expired"
+	CertificateUnusable = "certificate_unusable"
+)
+
 // Problem is shown to every caller with the monitor role, so it must not quote payloads or credentials.
 type Problem struct {
 	// Condition is a fixed name in snake case, such as "view_failing". It is part of the API.
