@@ -18,6 +18,7 @@ func withLaterMethods(config string) string {
 }
 
 const laterMethods = `      {"service": "granary.app.v1.AppService", "method": "ApplyApp"},
+      {"service": "granary.messaging.v1.SubscriptionService", "method": "RestrictSubscription"},
       {"service": "granary.app.v1.AppService", "method": "ListApps"},
       {"service": "granary.app.v1.AppService", "method": "GetApp"},
       {"service": "granary.app.v1.AppService", "method": "GetAppVersion"},

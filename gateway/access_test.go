@@ -53,7 +53,7 @@ var permitted = map[string]string{
 		AppService/DeleteApp AppService/DeleteEntity DELETE:/apps/{app}/entities/{entity}/{key}
 		SubscriptionService/CreateSubscription ViewService/CreateView ViewService/DeleteView ViewService/SkipViewRows`,
 	"admin:app/a admin admin:account admin:user": `SubscriptionService/Seek SubscriptionService/DeleteSubscription
-		SubscriptionService/Resume`,
+		SubscriptionService/Resume SubscriptionService/RestrictSubscription`,
 	"admin admin:account admin:user admin:app/a read read:account read:user read:stream/fraud.alerts read:app/a " +
 		"analyst:app/a": `
 		SubscriptionService/Pull

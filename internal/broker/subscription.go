@@ -10,7 +10,6 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/kinds/queue"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
@@ -30,6 +29,7 @@ func WithDefaults(settings *pb.Subscription) *pb.Subscription {
 	if _, prefix := SplitStream(s.Stream); prefix != "" { // as granary tail takes it
 		s.Stream = strings.TrimSuffix(s.Stream, "/")
 	}
+	s.AllowedConsumers = sortedSet(s.AllowedConsumers)
 	s.Mode = cmp.Or(s.Mode, pb.Mode_MODE_KEY_SHARED)
 	s.LeaseDuration = cmp.Or(s.LeaseDuration, durationpb.New(defaultLease))
 	s.MaxBackoff = cmp.Or(s.MaxBackoff, durationpb.New(max(defaultMaxBackoff, s.MinBackoff.AsDuration())))
@@ -51,7 +51,7 @@ func (b *Broker) checkSettings(ctx context.Context, s *pb.Subscription) error {
 		checkDuration(invalid, "lease_duration", s.LeaseDuration, minLease, maxHold),
 		checkDuration(invalid, "min_backoff", s.MinBackoff, 0, maxHold),
 		checkDuration(invalid, "max_backoff", s.MaxBackoff, s.MinBackoff.AsDuration(), maxHold),
-		b.checkSink(ctx, s),
+		b.checkSink(ctx, s), b.checkAllowedConsumers(s),
 	); {
 	case err != nil:
 		return err
@@ -97,7 +97,8 @@ func (b *Broker) CreateSubscription(
 	b.StartUnexpired(ctx, source, start)
 	event := &brokerv1.Register{Settings: proto.CloneOf(s), FromTopic: source.topic != nil, Start: start}
 	result, err := b.call(ctx, registryGrain, event)
-	return &pb.CreateSubscriptionResponse{Subscription: s, Existed: result.GetExisted()}, err
+	return &pb.CreateSubscriptionResponse{Subscription: s, Existed: result.GetExisted(),
+		Restricted: len(s.AllowedConsumers) > 0}, err
 }
 
 // ResolveStart returns the cursors of a starting point.
@@ -168,18 +169,6 @@ func (b *Broker) update(ctx context.Context, name string, event proto.Message, c
 	}
 	_, err := b.call(ctx, subscriptionGrain(name), event)
 	return err
-}
-
-// Registration returns the registry's summary of a subscription.
-func (b *Broker) Registration(ctx context.Context, name string) (*brokerv1.Registration, error) {
-	registry, err := b.Registry(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if r := queue.Find(registry.Subscriptions, name); r != nil {
-		return r, nil
-	}
-	return nil, errorOf(queue.NoSubscription(name))
 }
 
 // Pushed returns the subscriptions that the cluster delivers. It omits new ones that cannot be read yet. The caller

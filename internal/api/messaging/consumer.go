@@ -40,8 +40,12 @@ func (s *Service) mayConsume(ctx context.Context, sub *pb.Subscription) error {
 	if err := s.Guard.Recheck(ctx, consume.Fallback); err != nil {
 		return err
 	}
-	if err := s.Guard.Authorize(ctx, auth.Read, targetOf(sub.Stream)); err != nil || sub.Push == nil {
+	err := s.Guard.Authorize(ctx, auth.Read, targetOf(sub.Stream))
+	if err != nil {
 		return err
+	}
+	if sub.Push == nil {
+		return s.authorizeConsumer(ctx, sub)
 	}
 	return &answer.Refusal{Code: codes.FailedPrecondition, Reason: broker.PushSubscription,
 		Message: fmt.Sprintf("the cluster delivers the messages of %q; create another subscription to pull them", sub.Name)}

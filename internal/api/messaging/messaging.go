@@ -64,11 +64,12 @@ func (s *Service) Methods() []api.Method {
 		onSubscription(s, "DeleteSubscription", adminSubscription, (*broker.Broker).DeleteSubscription),
 		onSubscription(s, "Seek", adminSubscription, (*broker.Broker).Seek).WithoutRetries(),
 		onSubscription(s, "Resume", adminSubscription, (*broker.Broker).Resume),
+		onSubscription(s, "RestrictSubscription", adminSubscription, s.restrictSubscription),
 		onSubscription(s, "GetSubscription", consume, (*broker.Broker).GetSubscription),
-		onSubscription(s, "Ack", consume, (*broker.Broker).Ack),
-		onSubscription(s, "Nack", consume, (*broker.Broker).Nack),
-		onSubscription(s, "Extend", consume, (*broker.Broker).Extend),
-		onSubscription(s, "Release", consume, (*broker.Broker).Release),
+		onSubscription(s, "Ack", consume, (*broker.Broker).Ack, s.authorizeConsumer),
+		onSubscription(s, "Nack", consume, (*broker.Broker).Nack, s.authorizeConsumer),
+		onSubscription(s, "Extend", consume, (*broker.Broker).Extend, s.authorizeConsumer),
+		onSubscription(s, "Release", consume, (*broker.Broker).Release, s.authorizeConsumer),
 	}
 }
 
@@ -94,12 +95,18 @@ func onTopic[Req, Res any](s *Service, name string, a api.Access, f brokerMethod
 	}).Needs(a).HoldsShutdown()
 }
 
+// subscriptionCheck authorizes a caller that has the role for a subscription.
+type subscriptionCheck = func(context.Context, *pb.Subscription) error
+
 // onSubscription declares a method whose request names a subscription.
-func onSubscription[Req, Res any](s *Service, name string, a api.Access, f brokerMethod[Req, Res]) api.Method {
+func onSubscription[Req, Res any](
+	s *Service, name string, a api.Access, f brokerMethod[Req, Res], checks ...subscriptionCheck,
+) api.Method {
 	return api.Unary(subscriptions+name, name, func(ctx context.Context, req *Req) (*Res, error) {
 		if !s.Guard.IsAdmin(ctx) {
 			name := any(req).(interface{ GetSubscription() string }).GetSubscription()
-			if err := s.authorizeNamed(ctx, a.Action, name); err != nil {
+			err := s.authorizeNamed(ctx, a.Action, name, checks)
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -107,18 +114,17 @@ func onSubscription[Req, Res any](s *Service, name string, a api.Access, f broke
 	}).Needs(a).HoldsShutdown()
 }
 
-func (s *Service) authorizeNamed(ctx context.Context, action auth.Action, name string) error {
-	r, err := s.Broker.Registration(ctx, name)
+func (s *Service) authorizeNamed(ctx context.Context, action auth.Action, name string, checks []subscriptionCheck,
+) error {
+	sub, err := s.Broker.Settings(ctx, name)
 	if err != nil {
 		return err
 	}
-	sub := &pb.Subscription{Stream: r.Stream}
-	if r.Push {
-		if sub, err = s.Broker.Settings(ctx, name); err != nil {
-			return err
-		}
+	err = s.authorizeSubscription(ctx, action, sub.Stream, sub)
+	for i := 0; i < len(checks) && err == nil; i++ {
+		err = checks[i](ctx, sub)
 	}
-	return s.authorizeSubscription(ctx, action, sub.Stream, sub)
+	return err
 }
 
 // authorizeSubscription reserves push subscriptions for administrators: they act with the cluster's own authority, and
@@ -153,7 +159,8 @@ func (s *Service) createSubscription(
 			return nil, err
 		}
 	}
-	if err := s.checkConnector(sub); err != nil {
+	err := cmp.Or(s.checkConnector(sub), s.checkEnforceable(sub.AllowedConsumers))
+	if err != nil {
 		return nil, err
 	}
 	return s.Broker.CreateSubscription(ctx, req)

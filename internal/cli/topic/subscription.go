@@ -22,8 +22,41 @@ func subscriptionCommand(a *cli.App) *cobra.Command {
 		Short: "Manage durable subscriptions",
 		Example: `  granary subscription create billing --stream orders --from beginning
   granary subscription ls`,
-	}, subscriptionCreateCommand(a, t), subscriptionListCommand(a, t), seekCommand(a, t), resumeSubscriptionCommand(a, t),
-		subscriptionRemoveCommand(a, t))
+	}, subscriptionCreateCommand(a, t), subscriptionListCommand(a, t), subscriptionShowCommand(a, t), seekCommand(a, t),
+		restrictCommand(a, t), resumeSubscriptionCommand(a, t), subscriptionRemoveCommand(a, t))
+}
+
+const allowConsumerUsage = "let only this `principal` consume, such as key:checkout; repeatable"
+
+func restrictCommand(a *cli.App, t *cli.Target) *cobra.Command {
+	req := &messagingv1.RestrictSubscriptionRequest{}
+	var anyReader bool
+	cmd := &cobra.Command{
+		Use:   "restrict NAME",
+		Short: "Change who may consume a subscription",
+		Long: `Replaces the principals that may pull and acknowledge a subscription's messages, and keeps its position.
+They also need the role to read its stream. The unscoped admin role may always consume.
+
+JSON output: name, allowedConsumers.`,
+		Example: `  granary subscription restrict verdicts --allow-consumer key:checkout
+  granary subscription restrict verdicts --any-reader`,
+		Args: oneSubscription,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if anyReader == (len(req.AllowedConsumers) > 0) {
+				return cli.Usage(cmd, "use either --allow-consumer or --any-reader")
+			}
+			req.Subscription = args[0]
+			_, err := messagingv1.NewSubscriptionServiceClient(t.For(cmd)).RestrictSubscription(cmd.Context(), req)
+			if err != nil {
+				return err
+			}
+			return a.Result(map[string]any{"name": args[0], "allowedConsumers": req.AllowedConsumers},
+				"subscription "+args[0]+" may be consumed by "+allowedText(req.AllowedConsumers))
+		},
+	}
+	cmd.Flags().StringArrayVar(&req.AllowedConsumers, "allow-consumer", []string{}, allowConsumerUsage)
+	cmd.Flags().BoolVar(&anyReader, "any-reader", false, "let every reader of the stream consume")
+	return cmd
 }
 
 func seekCommand(a *cli.App, t *cli.Target) *cobra.Command {
@@ -140,6 +173,10 @@ JSON output: ` + subscriptionFields + ".",
 			} else if err != nil {
 				return err
 			}
+			if len(s.AllowedConsumers) > 0 && !r.GetRestricted() {
+				return errors.New("the subscription exists, but the node's release ignores --allow-consumer: " +
+					"any reader can consume it until every node is upgraded")
+			}
 			if r.GetExisted() && cmd.Flags().Changed("from") {
 				fmt.Fprintf(a.Err, "--from does not move an existing subscription; use: granary subscription seek %s --to %q\n",
 					args[0], from)
@@ -158,6 +195,7 @@ JSON output: ` + subscriptionFields + ".",
 	f.Uint32Var(&s.MaxAttempts, "max-attempts", 0,
 		"move a message to the dead-letter topic after this `number` of attempts")
 	f.StringVar(&s.DeadLetterTopic, "dead-letter-topic", "", "`name` of the dead-letter topic (default NAME.dead)")
+	f.StringArrayVar(&s.AllowedConsumers, "allow-consumer", nil, allowConsumerUsage)
 	f.StringVar(&push.kind.Kind, "kind", "", "deliver to the grains of this `kind`, exactly once")
 	f.StringVar(&push.kind.Type, "type", "", "event `type` for --kind; required for a topic")
 	f.StringVar(&push.kind.Key, "key", "", "`CEL` expression for the grain's key (default: the message's key)")

@@ -1,7 +1,9 @@
 package topic
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,7 +13,7 @@ import (
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
-const subscriptionFields = "name, stream, mode, filter, lease, maxAttempts, deadLetterTopic, push"
+const subscriptionFields = "name, stream, mode, filter, lease, maxAttempts, deadLetterTopic, push,\nallowedConsumers"
 
 type subscriptionView struct {
 	Name            string `json:"name"`
@@ -22,6 +24,8 @@ type subscriptionView struct {
 	MaxAttempts     uint32 `json:"maxAttempts"`
 	DeadLetterTopic string `json:"deadLetterTopic,omitempty"`
 	Push            string `json:"push,omitempty"`
+
+	AllowedConsumers []string `json:"allowedConsumers,omitempty"`
 }
 
 func viewOfSubscription(s *messagingv1.Subscription) subscriptionView {
@@ -36,7 +40,11 @@ func viewOfSubscription(s *messagingv1.Subscription) subscriptionView {
 	return subscriptionView{Name: s.GetName(), Stream: s.GetStream(),
 		Mode:   cli.EnumText(s.GetMode(), cli.SubscriptionModes),
 		Filter: s.GetFilter(), Lease: cli.OptionalDuration(s.GetLeaseDuration()), MaxAttempts: s.GetMaxAttempts(),
-		DeadLetterTopic: s.GetDeadLetterTopic(), Push: push}
+		DeadLetterTopic: s.GetDeadLetterTopic(), Push: push, AllowedConsumers: s.GetAllowedConsumers()}
+}
+
+func allowedText(principals []string) string {
+	return cli.Plain(cmp.Or(strings.Join(principals, ", "), "any reader of the stream"))
 }
 
 type subscriptionStatusView struct {
@@ -94,35 +102,90 @@ stalled (shard, reason), filterFailures, filterError.`,
 	return cmd
 }
 
-func printSubscription(a *cli.App, t *cli.Table, s *messagingv1.SubscriptionStatus) error {
+func subscriptionShowCommand(a *cli.App, t *cli.Target) *cobra.Command {
+	return &cobra.Command{
+		Use:   "show NAME",
+		Short: "Show a subscription's settings and progress",
+		Long: `Shows a subscription's settings, who may consume it, and its progress.
+
+JSON output: as for granary subscription ls.`,
+		Example: "  granary subscription show billing",
+		Args:    oneSubscription,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			req := &messagingv1.GetSubscriptionRequest{Subscription: args[0]}
+			r, err := messagingv1.NewSubscriptionServiceClient(t.For(cmd)).GetSubscription(cmd.Context(), req)
+			if err != nil {
+				return err
+			}
+			v := viewOfStatus(r.GetStatus())
+			if a.JSON() {
+				return a.PrintJSON(v)
+			}
+			return a.PrintFigures(v.figures()...)
+		},
+	}
+}
+
+// figures omits the settings that are not set.
+func (v subscriptionStatusView) figures() []cli.Figure {
+	delivery := cli.Figure{"allowed consumers", allowedText(v.AllowedConsumers)}
+	if v.Push != "" {
+		delivery = cli.Figure{"push", cli.Plain(v.Push)}
+	}
+	all := []cli.Figure{{"name", v.Name}, {"stream", v.Stream}, {"mode", v.Mode}, {"filter", cli.Plain(v.Filter)},
+		{"lease", v.Lease}, {"dead-letter topic", v.DeadLetterTopic}, delivery,
+		{"active consumers", cli.Plain(strings.Join(v.Consumers, ", "))}, {"lag", v.lagText()},
+		{"leased", cli.Count(v.Leased)}, {"acked", cli.Count(v.Acked)}, {"dead", cli.Count(v.DeadLettered)},
+		{"expired", cli.Count(v.Expired)}, {"last error", cli.Plain(v.errorText())}}
+	return slices.DeleteFunc(all, func(f cli.Figure) bool { return f[1] == "" })
+}
+
+func viewOfStatus(s *messagingv1.SubscriptionStatus) subscriptionStatusView {
 	v := subscriptionStatusView{subscriptionView: viewOfSubscription(s.GetSubscription()),
 		Lag: s.GetLag(), LagTruncated: s.GetLagTruncated(), Oldest: cli.JSONTime(s.GetOldestTime()), Leased: s.GetLeased(),
 		Acked: s.GetAcked(), DeadLettered: s.GetDeadLettered(), Consumers: s.GetConsumers(), LastError: s.GetLastError(),
 		Paused: s.GetPaused(), Expired: s.GetExpired(), FilterFailures: s.GetFilterFailures(),
 		FilterError: s.GetFilterError(), Gaps: s.GetGaps()}
-	var stalled []string
 	for _, shard := range s.GetStalled() {
 		v.Stalled = append(v.Stalled, stalledShardView{shard.GetShard(), shard.GetReason()})
-		stalled = append(stalled, fmt.Sprint(shard.GetShard()))
 	}
-	if a.JSON() {
-		return a.PrintJSONLine(v)
-	}
-	lag, oldest := cli.Count(v.Lag), "-"
+	return v
+}
+
+func (v subscriptionStatusView) lagText() string {
 	if v.LagTruncated {
-		lag += "+"
+		return cli.Count(v.Lag) + "+"
+	}
+	return cli.Count(v.Lag)
+}
+
+// errorText returns what most needs an operator, or "".
+func (v subscriptionStatusView) errorText() string {
+	var stalled []string
+	for _, s := range v.Stalled {
+		stalled = append(stalled, fmt.Sprint(s.Shard))
 	}
 	switch {
 	case v.Paused != "":
-		v.LastError = "paused: " + v.Paused
+		return "paused: " + v.Paused
 	case len(stalled) > 0:
-		v.LastError = fmt.Sprintf("stalled on shard %s: %s", strings.Join(stalled, ", "), v.Stalled[0].Reason)
+		return fmt.Sprintf("stalled on shard %s: %s", strings.Join(stalled, ", "), v.Stalled[0].Reason)
 	case v.Gaps > 0:
-		v.LastError = strings.TrimSuffix("skipped "+cli.Plural(v.Gaps, "abandoned segment")+"; "+v.LastError, "; ")
+		return strings.TrimSuffix("skipped "+cli.Plural(v.Gaps, "abandoned segment")+"; "+v.LastError, "; ")
 	}
+	return v.LastError
+}
+
+func printSubscription(a *cli.App, t *cli.Table, s *messagingv1.SubscriptionStatus) error {
+	v := viewOfStatus(s)
+	if a.JSON() {
+		return a.PrintJSONLine(v)
+	}
+	oldest := "-"
 	if s.GetOldestTime() != nil {
 		oldest = max(time.Since(s.GetOldestTime().AsTime()), 0).Round(time.Second).String()
 	}
-	return t.Row(v.Name, v.Stream, v.Mode, lag, oldest, cli.Count(v.Leased), cli.Count(v.Acked), cli.Count(v.DeadLettered),
-		cli.Count(v.Expired), cli.CountOrDash(v.FilterFailures), cli.Clip(cli.Dash(v.LastError), 40), cli.Dash(v.Push))
+	return t.Row(v.Name, v.Stream, v.Mode, v.lagText(), oldest, cli.Count(v.Leased), cli.Count(v.Acked),
+		cli.Count(v.DeadLettered), cli.Count(v.Expired), cli.CountOrDash(v.FilterFailures),
+		cli.Clip(cli.Dash(v.errorText()), 40), cli.Dash(v.Push))
 }

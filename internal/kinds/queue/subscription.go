@@ -2,6 +2,7 @@ package queue
 
 import (
 	"cmp"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -10,12 +11,20 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
+// RestrictVersion is the version of [SubscriptionKind] from which every node enforces the allowed consumers.
+const RestrictVersion = 3
+
 var subscriptionKind = grains.Kind[*brokerv1.Subscription]{
-	Name: SubscriptionKind, Version: 2, Doc: "the cursors and leases of a durable subscription",
+	Name: SubscriptionKind, Version: RestrictVersion, Doc: "the cursors and leases of a durable subscription",
 	SnapshotEvery: 256,
-	Handlers: append(subscriptionV1(), on(state.pause), on(state.resume), on(state.expire),
-		on(state.postpone), on(state.gap)),
-	Earlier: []grains.Logic[*brokerv1.Subscription]{{Version: 1, Handlers: subscriptionV1()}},
+	Handlers:      append(subscriptionV2(), on(state.restrict)),
+	Earlier: []grains.Logic[*brokerv1.Subscription]{
+		{Version: 1, Handlers: subscriptionV1()}, {Version: 2, Handlers: subscriptionV2()},
+	},
+}
+
+func subscriptionV2() grains.Handlers[*brokerv1.Subscription] {
+	return append(subscriptionV1(), on(state.pause), on(state.resume), on(state.expire), on(state.postpone), on(state.gap))
 }
 
 func subscriptionV1() grains.Handlers[*brokerv1.Subscription] {
@@ -61,6 +70,12 @@ func configure(t *grains.Turn, s *brokerv1.Subscription, e *brokerv1.Configure) 
 		result = failure(NameTaken, "subscription %q already exists with other settings", t.Key())
 	}
 	t.Answer(e.Token, result)
+	return nil
+}
+
+func (s state) restrict(_ *grains.Turn, e *brokerv1.Restrict) *brokerv1.Result {
+	s.Config = proto.CloneOf(s.Config) // it is part of the event that created the subscription
+	s.Config.Settings.AllowedConsumers = slices.Clone(e.AllowedConsumers)
 	return nil
 }
 

@@ -232,7 +232,7 @@ func (x *Register) GetStart() *Seek {
 	return nil
 }
 
-// Config is the immutable part of a subscription.
+// Config is the part of a subscription that is immutable, except for the allowed consumers.
 type Config struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As in Registration.
@@ -2028,6 +2028,52 @@ func (*Resume) Descriptor() ([]byte, []int) {
 	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{25}
 }
 
+// Restrict replaces the allowed consumers.
+type Restrict struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Validated and sorted.
+	AllowedConsumers []string `protobuf:"bytes,1,rep,name=allowed_consumers,json=allowedConsumers,proto3" json:"allowed_consumers,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *Restrict) Reset() {
+	*x = Restrict{}
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Restrict) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Restrict) ProtoMessage() {}
+
+func (x *Restrict) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Restrict.ProtoReflect.Descriptor instead.
+func (*Restrict) Descriptor() ([]byte, []int) {
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *Restrict) GetAllowedConsumers() []string {
+	if x != nil {
+		return x.AllowedConsumers
+	}
+	return nil
+}
+
 // Envelope is an encoded event with its destination.
 type Envelope struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2043,7 +2089,7 @@ type Envelope struct {
 
 func (x *Envelope) Reset() {
 	*x = Envelope{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[26]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2055,7 +2101,7 @@ func (x *Envelope) String() string {
 func (*Envelope) ProtoMessage() {}
 
 func (x *Envelope) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[26]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2068,7 +2114,7 @@ func (x *Envelope) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Envelope.ProtoReflect.Descriptor instead.
 func (*Envelope) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{26}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Envelope) GetGrain() string {
@@ -2105,7 +2151,7 @@ type Producer struct {
 
 func (x *Producer) Reset() {
 	*x = Producer{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[27]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2117,7 +2163,7 @@ func (x *Producer) String() string {
 func (*Producer) ProtoMessage() {}
 
 func (x *Producer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[27]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2130,7 +2176,7 @@ func (x *Producer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Producer.ProtoReflect.Descriptor instead.
 func (*Producer) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{27}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Producer) GetLastSequence() uint64 {
@@ -2166,7 +2212,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[28]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2178,7 +2224,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[28]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2191,7 +2237,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{28}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Checkpoint) GetTopicId() []byte {
@@ -2244,7 +2290,7 @@ type Advance struct {
 
 func (x *Advance) Reset() {
 	*x = Advance{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[29]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2256,7 +2302,7 @@ func (x *Advance) String() string {
 func (*Advance) ProtoMessage() {}
 
 func (x *Advance) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[29]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2269,7 +2315,7 @@ func (x *Advance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Advance.ProtoReflect.Descriptor instead.
 func (*Advance) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{29}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Advance) GetProduce() *Produce {
@@ -2306,7 +2352,7 @@ type Produce struct {
 
 func (x *Produce) Reset() {
 	*x = Produce{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[30]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2318,7 +2364,7 @@ func (x *Produce) String() string {
 func (*Produce) ProtoMessage() {}
 
 func (x *Produce) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[30]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2331,7 +2377,7 @@ func (x *Produce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Produce.ProtoReflect.Descriptor instead.
 func (*Produce) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{30}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Produce) GetEnvelopes() []*Envelope {
@@ -2367,7 +2413,7 @@ type Forward struct {
 
 func (x *Forward) Reset() {
 	*x = Forward{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[31]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2379,7 +2425,7 @@ func (x *Forward) String() string {
 func (*Forward) ProtoMessage() {}
 
 func (x *Forward) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[31]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2392,7 +2438,7 @@ func (x *Forward) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forward.ProtoReflect.Descriptor instead.
 func (*Forward) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{31}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Forward) GetLease() uint64 {
@@ -2592,7 +2638,9 @@ const file_granary_broker_v1_broker_proto_rawDesc = "" +
 	"\x03Gap\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x18\n" +
 	"\athrough\x18\x02 \x01(\x04R\athrough\"\b\n" +
-	"\x06Resume\"N\n" +
+	"\x06Resume\"7\n" +
+	"\bRestrict\x12+\n" +
+	"\x11allowed_consumers\x18\x01 \x03(\tR\x10allowedConsumers\"N\n" +
 	"\bEnvelope\x12\x14\n" +
 	"\x05grain\x18\x01 \x01(\tR\x05grain\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x18\n" +
@@ -2638,7 +2686,7 @@ func file_granary_broker_v1_broker_proto_rawDescGZIP() []byte {
 	return file_granary_broker_v1_broker_proto_rawDescData
 }
 
-var file_granary_broker_v1_broker_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_granary_broker_v1_broker_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_granary_broker_v1_broker_proto_goTypes = []any{
 	(*Registry)(nil),        // 0: granary.broker.v1.Registry
 	(*Registration)(nil),    // 1: granary.broker.v1.Registration
@@ -2666,38 +2714,39 @@ var file_granary_broker_v1_broker_proto_goTypes = []any{
 	(*Postpone)(nil),        // 23: granary.broker.v1.Postpone
 	(*Gap)(nil),             // 24: granary.broker.v1.Gap
 	(*Resume)(nil),          // 25: granary.broker.v1.Resume
-	(*Envelope)(nil),        // 26: granary.broker.v1.Envelope
-	(*Producer)(nil),        // 27: granary.broker.v1.Producer
-	(*Checkpoint)(nil),      // 28: granary.broker.v1.Checkpoint
-	(*Advance)(nil),         // 29: granary.broker.v1.Advance
-	(*Produce)(nil),         // 30: granary.broker.v1.Produce
-	(*Forward)(nil),         // 31: granary.broker.v1.Forward
-	nil,                     // 32: granary.broker.v1.Cursor.ParkedEntry
-	nil,                     // 33: granary.broker.v1.Subscription.LastGapEntry
-	(*v1.Topic)(nil),        // 34: granary.messaging.v1.Topic
-	(*v1.Subscription)(nil), // 35: granary.messaging.v1.Subscription
+	(*Restrict)(nil),        // 26: granary.broker.v1.Restrict
+	(*Envelope)(nil),        // 27: granary.broker.v1.Envelope
+	(*Producer)(nil),        // 28: granary.broker.v1.Producer
+	(*Checkpoint)(nil),      // 29: granary.broker.v1.Checkpoint
+	(*Advance)(nil),         // 30: granary.broker.v1.Advance
+	(*Produce)(nil),         // 31: granary.broker.v1.Produce
+	(*Forward)(nil),         // 32: granary.broker.v1.Forward
+	nil,                     // 33: granary.broker.v1.Cursor.ParkedEntry
+	nil,                     // 34: granary.broker.v1.Subscription.LastGapEntry
+	(*v1.Topic)(nil),        // 35: granary.messaging.v1.Topic
+	(*v1.Subscription)(nil), // 36: granary.messaging.v1.Subscription
 }
 var file_granary_broker_v1_broker_proto_depIdxs = []int32{
-	34, // 0: granary.broker.v1.Registry.topics:type_name -> granary.messaging.v1.Topic
+	35, // 0: granary.broker.v1.Registry.topics:type_name -> granary.messaging.v1.Topic
 	1,  // 1: granary.broker.v1.Registry.subscriptions:type_name -> granary.broker.v1.Registration
-	35, // 2: granary.broker.v1.Register.settings:type_name -> granary.messaging.v1.Subscription
+	36, // 2: granary.broker.v1.Register.settings:type_name -> granary.messaging.v1.Subscription
 	13, // 3: granary.broker.v1.Register.start:type_name -> granary.broker.v1.Seek
-	35, // 4: granary.broker.v1.Config.settings:type_name -> granary.messaging.v1.Subscription
-	34, // 5: granary.broker.v1.Config.topic:type_name -> granary.messaging.v1.Topic
-	34, // 6: granary.broker.v1.Config.dead_letters:type_name -> granary.messaging.v1.Topic
+	36, // 4: granary.broker.v1.Config.settings:type_name -> granary.messaging.v1.Subscription
+	35, // 5: granary.broker.v1.Config.topic:type_name -> granary.messaging.v1.Topic
+	35, // 6: granary.broker.v1.Config.dead_letters:type_name -> granary.messaging.v1.Topic
 	3,  // 7: granary.broker.v1.Configure.config:type_name -> granary.broker.v1.Config
 	13, // 8: granary.broker.v1.Configure.start:type_name -> granary.broker.v1.Seek
 	10, // 9: granary.broker.v1.Result.spans:type_name -> granary.broker.v1.Span
 	6,  // 10: granary.broker.v1.Schedule.append:type_name -> granary.broker.v1.Append
 	8,  // 11: granary.broker.v1.Cursor.point:type_name -> granary.broker.v1.Point
-	32, // 12: granary.broker.v1.Cursor.parked:type_name -> granary.broker.v1.Cursor.ParkedEntry
+	33, // 12: granary.broker.v1.Cursor.parked:type_name -> granary.broker.v1.Cursor.ParkedEntry
 	8,  // 13: granary.broker.v1.Span.point:type_name -> granary.broker.v1.Point
 	3,  // 14: granary.broker.v1.Subscription.config:type_name -> granary.broker.v1.Config
 	9,  // 15: granary.broker.v1.Subscription.cursors:type_name -> granary.broker.v1.Cursor
 	10, // 16: granary.broker.v1.Subscription.window:type_name -> granary.broker.v1.Span
 	11, // 17: granary.broker.v1.Subscription.leases:type_name -> granary.broker.v1.Lease
 	11, // 18: granary.broker.v1.Subscription.active:type_name -> granary.broker.v1.Lease
-	33, // 19: granary.broker.v1.Subscription.last_gap:type_name -> granary.broker.v1.Subscription.LastGapEntry
+	34, // 19: granary.broker.v1.Subscription.last_gap:type_name -> granary.broker.v1.Subscription.LastGapEntry
 	8,  // 20: granary.broker.v1.Seek.points:type_name -> granary.broker.v1.Point
 	8,  // 21: granary.broker.v1.Scan.from:type_name -> granary.broker.v1.Point
 	8,  // 22: granary.broker.v1.Scan.to:type_name -> granary.broker.v1.Point
@@ -2709,11 +2758,11 @@ var file_granary_broker_v1_broker_proto_depIdxs = []int32{
 	9,  // 28: granary.broker.v1.Expire.from:type_name -> granary.broker.v1.Cursor
 	8,  // 29: granary.broker.v1.Expire.to:type_name -> granary.broker.v1.Point
 	8,  // 30: granary.broker.v1.Ack.stored:type_name -> granary.broker.v1.Point
-	28, // 31: granary.broker.v1.Producer.checkpoint:type_name -> granary.broker.v1.Checkpoint
-	30, // 32: granary.broker.v1.Advance.produce:type_name -> granary.broker.v1.Produce
-	28, // 33: granary.broker.v1.Advance.checkpoint:type_name -> granary.broker.v1.Checkpoint
-	26, // 34: granary.broker.v1.Produce.envelopes:type_name -> granary.broker.v1.Envelope
-	26, // 35: granary.broker.v1.Forward.envelope:type_name -> granary.broker.v1.Envelope
+	29, // 31: granary.broker.v1.Producer.checkpoint:type_name -> granary.broker.v1.Checkpoint
+	31, // 32: granary.broker.v1.Advance.produce:type_name -> granary.broker.v1.Produce
+	29, // 33: granary.broker.v1.Advance.checkpoint:type_name -> granary.broker.v1.Checkpoint
+	27, // 34: granary.broker.v1.Produce.envelopes:type_name -> granary.broker.v1.Envelope
+	27, // 35: granary.broker.v1.Forward.envelope:type_name -> granary.broker.v1.Envelope
 	8,  // 36: granary.broker.v1.Cursor.ParkedEntry.value:type_name -> granary.broker.v1.Point
 	37, // [37:37] is the sub-list for method output_type
 	37, // [37:37] is the sub-list for method input_type
@@ -2734,7 +2783,7 @@ func file_granary_broker_v1_broker_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_broker_v1_broker_proto_rawDesc), len(file_granary_broker_v1_broker_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   34,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

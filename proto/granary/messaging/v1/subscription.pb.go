@@ -109,9 +109,12 @@ type Subscription struct {
 	//	*Subscription_Kind
 	//	*Subscription_Webhook
 	//	*Subscription_Kafka
-	Push          isSubscription_Push `protobuf_oneof:"push"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Push isSubscription_Push `protobuf_oneof:"push"`
+	// If set, only these principals and the unscoped admin role may consume. They still need to read the stream.
+	// At most 32, each as "key:NAME", "cert:CN" or "oidc:SUBJECT". It needs TLS, and cannot be combined with push.
+	AllowedConsumers []string `protobuf:"bytes,13,rep,name=allowed_consumers,json=allowedConsumers,proto3" json:"allowed_consumers,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Subscription) Reset() {
@@ -237,6 +240,13 @@ func (x *Subscription) GetKafka() *KafkaSink {
 		if x, ok := x.Push.(*Subscription_Kafka); ok {
 			return x.Kafka
 		}
+	}
+	return nil
+}
+
+func (x *Subscription) GetAllowedConsumers() []string {
+	if x != nil {
+		return x.AllowedConsumers
 	}
 	return nil
 }
@@ -682,7 +692,9 @@ type CreateSubscriptionResponse struct {
 	// The subscription, with defaults filled in.
 	Subscription *Subscription `protobuf:"bytes,1,opt,name=subscription,proto3" json:"subscription,omitempty"`
 	// True if it already existed.
-	Existed       bool `protobuf:"varint,2,opt,name=existed,proto3" json:"existed,omitempty"`
+	Existed bool `protobuf:"varint,2,opt,name=existed,proto3" json:"existed,omitempty"`
+	// True if allowed_consumers is enforced. A node of a release before 0.6.0 accepts that field and ignores it.
+	Restricted    bool `protobuf:"varint,3,opt,name=restricted,proto3" json:"restricted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -727,6 +739,13 @@ func (x *CreateSubscriptionResponse) GetSubscription() *Subscription {
 func (x *CreateSubscriptionResponse) GetExisted() bool {
 	if x != nil {
 		return x.Existed
+	}
+	return false
+}
+
+func (x *CreateSubscriptionResponse) GetRestricted() bool {
+	if x != nil {
+		return x.Restricted
 	}
 	return false
 }
@@ -1191,6 +1210,98 @@ func (x *ResumeResponse) GetWasPaused() bool {
 	return false
 }
 
+// RestrictSubscriptionRequest says who may consume a subscription.
+type RestrictSubscriptionRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Subscription name.
+	Subscription string `protobuf:"bytes,1,opt,name=subscription,proto3" json:"subscription,omitempty"`
+	// As in Subscription. Empty allows every reader of the stream.
+	AllowedConsumers []string `protobuf:"bytes,2,rep,name=allowed_consumers,json=allowedConsumers,proto3" json:"allowed_consumers,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *RestrictSubscriptionRequest) Reset() {
+	*x = RestrictSubscriptionRequest{}
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestrictSubscriptionRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestrictSubscriptionRequest) ProtoMessage() {}
+
+func (x *RestrictSubscriptionRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestrictSubscriptionRequest.ProtoReflect.Descriptor instead.
+func (*RestrictSubscriptionRequest) Descriptor() ([]byte, []int) {
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *RestrictSubscriptionRequest) GetSubscription() string {
+	if x != nil {
+		return x.Subscription
+	}
+	return ""
+}
+
+func (x *RestrictSubscriptionRequest) GetAllowedConsumers() []string {
+	if x != nil {
+		return x.AllowedConsumers
+	}
+	return nil
+}
+
+// RestrictSubscriptionResponse is empty.
+type RestrictSubscriptionResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestrictSubscriptionResponse) Reset() {
+	*x = RestrictSubscriptionResponse{}
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestrictSubscriptionResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestrictSubscriptionResponse) ProtoMessage() {}
+
+func (x *RestrictSubscriptionResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestrictSubscriptionResponse.ProtoReflect.Descriptor instead.
+func (*RestrictSubscriptionResponse) Descriptor() ([]byte, []int) {
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{18}
+}
+
 // PullRequest asks for a batch.
 type PullRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1212,7 +1323,7 @@ type PullRequest struct {
 
 func (x *PullRequest) Reset() {
 	*x = PullRequest{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[17]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1224,7 +1335,7 @@ func (x *PullRequest) String() string {
 func (*PullRequest) ProtoMessage() {}
 
 func (x *PullRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[17]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1237,7 +1348,7 @@ func (x *PullRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PullRequest.ProtoReflect.Descriptor instead.
 func (*PullRequest) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{17}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PullRequest) GetSubscription() string {
@@ -1299,7 +1410,7 @@ type PullResponse struct {
 
 func (x *PullResponse) Reset() {
 	*x = PullResponse{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[18]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1311,7 +1422,7 @@ func (x *PullResponse) String() string {
 func (*PullResponse) ProtoMessage() {}
 
 func (x *PullResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[18]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1324,7 +1435,7 @@ func (x *PullResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PullResponse.ProtoReflect.Descriptor instead.
 func (*PullResponse) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{18}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PullResponse) GetMessages() []*Message {
@@ -1386,7 +1497,7 @@ type Message struct {
 
 func (x *Message) Reset() {
 	*x = Message{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[19]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1398,7 +1509,7 @@ func (x *Message) String() string {
 func (*Message) ProtoMessage() {}
 
 func (x *Message) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[19]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1411,7 +1522,7 @@ func (x *Message) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Message.ProtoReflect.Descriptor instead.
 func (*Message) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{19}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Message) GetId() string {
@@ -1506,7 +1617,7 @@ type AckRequest struct {
 
 func (x *AckRequest) Reset() {
 	*x = AckRequest{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[20]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1518,7 +1629,7 @@ func (x *AckRequest) String() string {
 func (*AckRequest) ProtoMessage() {}
 
 func (x *AckRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[20]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1531,7 +1642,7 @@ func (x *AckRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckRequest.ProtoReflect.Descriptor instead.
 func (*AckRequest) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{20}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *AckRequest) GetSubscription() string {
@@ -1564,7 +1675,7 @@ type AckResponse struct {
 
 func (x *AckResponse) Reset() {
 	*x = AckResponse{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[21]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1576,7 +1687,7 @@ func (x *AckResponse) String() string {
 func (*AckResponse) ProtoMessage() {}
 
 func (x *AckResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[21]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1589,7 +1700,7 @@ func (x *AckResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckResponse.ProtoReflect.Descriptor instead.
 func (*AckResponse) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{21}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{23}
 }
 
 // NackRequest reports failed attempts.
@@ -1613,7 +1724,7 @@ type NackRequest struct {
 
 func (x *NackRequest) Reset() {
 	*x = NackRequest{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[22]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1625,7 +1736,7 @@ func (x *NackRequest) String() string {
 func (*NackRequest) ProtoMessage() {}
 
 func (x *NackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[22]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1638,7 +1749,7 @@ func (x *NackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NackRequest.ProtoReflect.Descriptor instead.
 func (*NackRequest) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{22}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *NackRequest) GetSubscription() string {
@@ -1692,7 +1803,7 @@ type NackResponse struct {
 
 func (x *NackResponse) Reset() {
 	*x = NackResponse{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[23]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1704,7 +1815,7 @@ func (x *NackResponse) String() string {
 func (*NackResponse) ProtoMessage() {}
 
 func (x *NackResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[23]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1717,7 +1828,7 @@ func (x *NackResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NackResponse.ProtoReflect.Descriptor instead.
 func (*NackResponse) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{23}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{25}
 }
 
 // ExtendRequest renews a lease.
@@ -1735,7 +1846,7 @@ type ExtendRequest struct {
 
 func (x *ExtendRequest) Reset() {
 	*x = ExtendRequest{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[24]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1747,7 +1858,7 @@ func (x *ExtendRequest) String() string {
 func (*ExtendRequest) ProtoMessage() {}
 
 func (x *ExtendRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[24]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1760,7 +1871,7 @@ func (x *ExtendRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendRequest.ProtoReflect.Descriptor instead.
 func (*ExtendRequest) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{24}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ExtendRequest) GetSubscription() string {
@@ -1793,7 +1904,7 @@ type ExtendResponse struct {
 
 func (x *ExtendResponse) Reset() {
 	*x = ExtendResponse{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[25]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1805,7 +1916,7 @@ func (x *ExtendResponse) String() string {
 func (*ExtendResponse) ProtoMessage() {}
 
 func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[25]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1818,7 +1929,7 @@ func (x *ExtendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendResponse.ProtoReflect.Descriptor instead.
 func (*ExtendResponse) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{25}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{27}
 }
 
 // ReleaseRequest names a consumer.
@@ -1834,7 +1945,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[26]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1846,7 +1957,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[26]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1859,7 +1970,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{26}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReleaseRequest) GetSubscription() string {
@@ -1885,7 +1996,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[27]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1897,7 +2008,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[27]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1910,7 +2021,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{27}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{29}
 }
 
 // AttachRequest names a consumer.
@@ -1926,7 +2037,7 @@ type AttachRequest struct {
 
 func (x *AttachRequest) Reset() {
 	*x = AttachRequest{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[28]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1938,7 +2049,7 @@ func (x *AttachRequest) String() string {
 func (*AttachRequest) ProtoMessage() {}
 
 func (x *AttachRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[28]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1951,7 +2062,7 @@ func (x *AttachRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachRequest.ProtoReflect.Descriptor instead.
 func (*AttachRequest) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{28}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AttachRequest) GetSubscription() string {
@@ -1977,7 +2088,7 @@ type AttachResponse struct {
 
 func (x *AttachResponse) Reset() {
 	*x = AttachResponse{}
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[29]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1989,7 +2100,7 @@ func (x *AttachResponse) String() string {
 func (*AttachResponse) ProtoMessage() {}
 
 func (x *AttachResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[29]
+	mi := &file_granary_messaging_v1_subscription_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2002,14 +2113,14 @@ func (x *AttachResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttachResponse.ProtoReflect.Descriptor instead.
 func (*AttachResponse) Descriptor() ([]byte, []int) {
-	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{29}
+	return file_granary_messaging_v1_subscription_proto_rawDescGZIP(), []int{31}
 }
 
 var File_granary_messaging_v1_subscription_proto protoreflect.FileDescriptor
 
 const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	"\n" +
-	"'granary/messaging/v1/subscription.proto\x12\x14granary.messaging.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a$granary/messaging/v1/connector.proto\"\xbd\x04\n" +
+	"'granary/messaging/v1/subscription.proto\x12\x14granary.messaging.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a$granary/messaging/v1/connector.proto\"\xea\x04\n" +
 	"\fSubscription\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06stream\x18\x02 \x01(\tR\x06stream\x12.\n" +
@@ -2025,7 +2136,8 @@ const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	"\x04kind\x18\n" +
 	" \x01(\v2\x1e.granary.messaging.v1.KindSinkH\x00R\x04kind\x129\n" +
 	"\awebhook\x18\v \x01(\v2\x1d.granary.messaging.v1.WebhookH\x00R\awebhook\x127\n" +
-	"\x05kafka\x18\f \x01(\v2\x1f.granary.messaging.v1.KafkaSinkH\x00R\x05kafkaB\x06\n" +
+	"\x05kafka\x18\f \x01(\v2\x1f.granary.messaging.v1.KafkaSinkH\x00R\x05kafka\x12+\n" +
+	"\x11allowed_consumers\x18\r \x03(\tR\x10allowedConsumersB\x06\n" +
 	"\x04push\"V\n" +
 	"\bKindSink\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
@@ -2059,10 +2171,13 @@ const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x96\x01\n" +
 	"\x19CreateSubscriptionRequest\x12F\n" +
 	"\fsubscription\x18\x01 \x01(\v2\".granary.messaging.v1.SubscriptionR\fsubscription\x121\n" +
-	"\x05start\x18\x02 \x01(\v2\x1b.granary.messaging.v1.StartR\x05start\"~\n" +
+	"\x05start\x18\x02 \x01(\v2\x1b.granary.messaging.v1.StartR\x05start\"\x9e\x01\n" +
 	"\x1aCreateSubscriptionResponse\x12F\n" +
 	"\fsubscription\x18\x01 \x01(\v2\".granary.messaging.v1.SubscriptionR\fsubscription\x12\x18\n" +
-	"\aexisted\x18\x02 \x01(\bR\aexisted\"<\n" +
+	"\aexisted\x18\x02 \x01(\bR\aexisted\x12\x1e\n" +
+	"\n" +
+	"restricted\x18\x03 \x01(\bR\n" +
+	"restricted\"<\n" +
 	"\x16GetSubscriptionRequest\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\"[\n" +
 	"\x17GetSubscriptionResponse\x12@\n" +
@@ -2085,7 +2200,11 @@ const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\"/\n" +
 	"\x0eResumeResponse\x12\x1d\n" +
 	"\n" +
-	"was_paused\x18\x01 \x01(\bR\twasPaused\"\xd6\x01\n" +
+	"was_paused\x18\x01 \x01(\bR\twasPaused\"n\n" +
+	"\x1bRestrictSubscriptionRequest\x12\"\n" +
+	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12+\n" +
+	"\x11allowed_consumers\x18\x02 \x03(\tR\x10allowedConsumers\"\x1e\n" +
+	"\x1cRestrictSubscriptionResponse\"\xd6\x01\n" +
 	"\vPullRequest\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\x12\x1a\n" +
 	"\bconsumer\x18\x02 \x01(\tR\bconsumer\x12!\n" +
@@ -2146,14 +2265,15 @@ const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	"\x10MODE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rMODE_FAILOVER\x10\x01\x12\x0f\n" +
 	"\vMODE_SHARED\x10\x02\x12\x13\n" +
-	"\x0fMODE_KEY_SHARED\x10\x032\xff\b\n" +
+	"\x0fMODE_KEY_SHARED\x10\x032\xfe\t\n" +
 	"\x13SubscriptionService\x12w\n" +
 	"\x12CreateSubscription\x12/.granary.messaging.v1.CreateSubscriptionRequest\x1a0.granary.messaging.v1.CreateSubscriptionResponse\x12n\n" +
 	"\x0fGetSubscription\x12,.granary.messaging.v1.GetSubscriptionRequest\x1a-.granary.messaging.v1.GetSubscriptionResponse\x12t\n" +
 	"\x11ListSubscriptions\x12..granary.messaging.v1.ListSubscriptionsRequest\x1a/.granary.messaging.v1.ListSubscriptionsResponse\x12w\n" +
 	"\x12DeleteSubscription\x12/.granary.messaging.v1.DeleteSubscriptionRequest\x1a0.granary.messaging.v1.DeleteSubscriptionResponse\x12M\n" +
 	"\x04Seek\x12!.granary.messaging.v1.SeekRequest\x1a\".granary.messaging.v1.SeekResponse\x12S\n" +
-	"\x06Resume\x12#.granary.messaging.v1.ResumeRequest\x1a$.granary.messaging.v1.ResumeResponse\x12M\n" +
+	"\x06Resume\x12#.granary.messaging.v1.ResumeRequest\x1a$.granary.messaging.v1.ResumeResponse\x12}\n" +
+	"\x14RestrictSubscription\x121.granary.messaging.v1.RestrictSubscriptionRequest\x1a2.granary.messaging.v1.RestrictSubscriptionResponse\x12M\n" +
 	"\x04Pull\x12!.granary.messaging.v1.PullRequest\x1a\".granary.messaging.v1.PullResponse\x12J\n" +
 	"\x03Ack\x12 .granary.messaging.v1.AckRequest\x1a!.granary.messaging.v1.AckResponse\x12M\n" +
 	"\x04Nack\x12!.granary.messaging.v1.NackRequest\x1a\".granary.messaging.v1.NackResponse\x12S\n" +
@@ -2174,57 +2294,59 @@ func file_granary_messaging_v1_subscription_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_messaging_v1_subscription_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_granary_messaging_v1_subscription_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_granary_messaging_v1_subscription_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_granary_messaging_v1_subscription_proto_goTypes = []any{
-	(Mode)(0),                          // 0: granary.messaging.v1.Mode
-	(*Subscription)(nil),               // 1: granary.messaging.v1.Subscription
-	(*KindSink)(nil),                   // 2: granary.messaging.v1.KindSink
-	(*Start)(nil),                      // 3: granary.messaging.v1.Start
-	(*SubscriptionStatus)(nil),         // 4: granary.messaging.v1.SubscriptionStatus
-	(*StalledShard)(nil),               // 5: granary.messaging.v1.StalledShard
-	(*CreateSubscriptionRequest)(nil),  // 6: granary.messaging.v1.CreateSubscriptionRequest
-	(*CreateSubscriptionResponse)(nil), // 7: granary.messaging.v1.CreateSubscriptionResponse
-	(*GetSubscriptionRequest)(nil),     // 8: granary.messaging.v1.GetSubscriptionRequest
-	(*GetSubscriptionResponse)(nil),    // 9: granary.messaging.v1.GetSubscriptionResponse
-	(*ListSubscriptionsRequest)(nil),   // 10: granary.messaging.v1.ListSubscriptionsRequest
-	(*ListSubscriptionsResponse)(nil),  // 11: granary.messaging.v1.ListSubscriptionsResponse
-	(*DeleteSubscriptionRequest)(nil),  // 12: granary.messaging.v1.DeleteSubscriptionRequest
-	(*DeleteSubscriptionResponse)(nil), // 13: granary.messaging.v1.DeleteSubscriptionResponse
-	(*SeekRequest)(nil),                // 14: granary.messaging.v1.SeekRequest
-	(*SeekResponse)(nil),               // 15: granary.messaging.v1.SeekResponse
-	(*ResumeRequest)(nil),              // 16: granary.messaging.v1.ResumeRequest
-	(*ResumeResponse)(nil),             // 17: granary.messaging.v1.ResumeResponse
-	(*PullRequest)(nil),                // 18: granary.messaging.v1.PullRequest
-	(*PullResponse)(nil),               // 19: granary.messaging.v1.PullResponse
-	(*Message)(nil),                    // 20: granary.messaging.v1.Message
-	(*AckRequest)(nil),                 // 21: granary.messaging.v1.AckRequest
-	(*AckResponse)(nil),                // 22: granary.messaging.v1.AckResponse
-	(*NackRequest)(nil),                // 23: granary.messaging.v1.NackRequest
-	(*NackResponse)(nil),               // 24: granary.messaging.v1.NackResponse
-	(*ExtendRequest)(nil),              // 25: granary.messaging.v1.ExtendRequest
-	(*ExtendResponse)(nil),             // 26: granary.messaging.v1.ExtendResponse
-	(*ReleaseRequest)(nil),             // 27: granary.messaging.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),            // 28: granary.messaging.v1.ReleaseResponse
-	(*AttachRequest)(nil),              // 29: granary.messaging.v1.AttachRequest
-	(*AttachResponse)(nil),             // 30: granary.messaging.v1.AttachResponse
-	nil,                                // 31: granary.messaging.v1.Message.HeadersEntry
-	(*durationpb.Duration)(nil),        // 32: google.protobuf.Duration
-	(*Webhook)(nil),                    // 33: granary.messaging.v1.Webhook
-	(*KafkaSink)(nil),                  // 34: granary.messaging.v1.KafkaSink
-	(*timestamppb.Timestamp)(nil),      // 35: google.protobuf.Timestamp
-	(*structpb.Value)(nil),             // 36: google.protobuf.Value
+	(Mode)(0),                            // 0: granary.messaging.v1.Mode
+	(*Subscription)(nil),                 // 1: granary.messaging.v1.Subscription
+	(*KindSink)(nil),                     // 2: granary.messaging.v1.KindSink
+	(*Start)(nil),                        // 3: granary.messaging.v1.Start
+	(*SubscriptionStatus)(nil),           // 4: granary.messaging.v1.SubscriptionStatus
+	(*StalledShard)(nil),                 // 5: granary.messaging.v1.StalledShard
+	(*CreateSubscriptionRequest)(nil),    // 6: granary.messaging.v1.CreateSubscriptionRequest
+	(*CreateSubscriptionResponse)(nil),   // 7: granary.messaging.v1.CreateSubscriptionResponse
+	(*GetSubscriptionRequest)(nil),       // 8: granary.messaging.v1.GetSubscriptionRequest
+	(*GetSubscriptionResponse)(nil),      // 9: granary.messaging.v1.GetSubscriptionResponse
+	(*ListSubscriptionsRequest)(nil),     // 10: granary.messaging.v1.ListSubscriptionsRequest
+	(*ListSubscriptionsResponse)(nil),    // 11: granary.messaging.v1.ListSubscriptionsResponse
+	(*DeleteSubscriptionRequest)(nil),    // 12: granary.messaging.v1.DeleteSubscriptionRequest
+	(*DeleteSubscriptionResponse)(nil),   // 13: granary.messaging.v1.DeleteSubscriptionResponse
+	(*SeekRequest)(nil),                  // 14: granary.messaging.v1.SeekRequest
+	(*SeekResponse)(nil),                 // 15: granary.messaging.v1.SeekResponse
+	(*ResumeRequest)(nil),                // 16: granary.messaging.v1.ResumeRequest
+	(*ResumeResponse)(nil),               // 17: granary.messaging.v1.ResumeResponse
+	(*RestrictSubscriptionRequest)(nil),  // 18: granary.messaging.v1.RestrictSubscriptionRequest
+	(*RestrictSubscriptionResponse)(nil), // 19: granary.messaging.v1.RestrictSubscriptionResponse
+	(*PullRequest)(nil),                  // 20: granary.messaging.v1.PullRequest
+	(*PullResponse)(nil),                 // 21: granary.messaging.v1.PullResponse
+	(*Message)(nil),                      // 22: granary.messaging.v1.Message
+	(*AckRequest)(nil),                   // 23: granary.messaging.v1.AckRequest
+	(*AckResponse)(nil),                  // 24: granary.messaging.v1.AckResponse
+	(*NackRequest)(nil),                  // 25: granary.messaging.v1.NackRequest
+	(*NackResponse)(nil),                 // 26: granary.messaging.v1.NackResponse
+	(*ExtendRequest)(nil),                // 27: granary.messaging.v1.ExtendRequest
+	(*ExtendResponse)(nil),               // 28: granary.messaging.v1.ExtendResponse
+	(*ReleaseRequest)(nil),               // 29: granary.messaging.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),              // 30: granary.messaging.v1.ReleaseResponse
+	(*AttachRequest)(nil),                // 31: granary.messaging.v1.AttachRequest
+	(*AttachResponse)(nil),               // 32: granary.messaging.v1.AttachResponse
+	nil,                                  // 33: granary.messaging.v1.Message.HeadersEntry
+	(*durationpb.Duration)(nil),          // 34: google.protobuf.Duration
+	(*Webhook)(nil),                      // 35: granary.messaging.v1.Webhook
+	(*KafkaSink)(nil),                    // 36: granary.messaging.v1.KafkaSink
+	(*timestamppb.Timestamp)(nil),        // 37: google.protobuf.Timestamp
+	(*structpb.Value)(nil),               // 38: google.protobuf.Value
 }
 var file_granary_messaging_v1_subscription_proto_depIdxs = []int32{
 	0,  // 0: granary.messaging.v1.Subscription.mode:type_name -> granary.messaging.v1.Mode
-	32, // 1: granary.messaging.v1.Subscription.lease_duration:type_name -> google.protobuf.Duration
-	32, // 2: granary.messaging.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
-	32, // 3: granary.messaging.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
+	34, // 1: granary.messaging.v1.Subscription.lease_duration:type_name -> google.protobuf.Duration
+	34, // 2: granary.messaging.v1.Subscription.min_backoff:type_name -> google.protobuf.Duration
+	34, // 3: granary.messaging.v1.Subscription.max_backoff:type_name -> google.protobuf.Duration
 	2,  // 4: granary.messaging.v1.Subscription.kind:type_name -> granary.messaging.v1.KindSink
-	33, // 5: granary.messaging.v1.Subscription.webhook:type_name -> granary.messaging.v1.Webhook
-	34, // 6: granary.messaging.v1.Subscription.kafka:type_name -> granary.messaging.v1.KafkaSink
-	35, // 7: granary.messaging.v1.Start.time:type_name -> google.protobuf.Timestamp
+	35, // 5: granary.messaging.v1.Subscription.webhook:type_name -> granary.messaging.v1.Webhook
+	36, // 6: granary.messaging.v1.Subscription.kafka:type_name -> granary.messaging.v1.KafkaSink
+	37, // 7: granary.messaging.v1.Start.time:type_name -> google.protobuf.Timestamp
 	1,  // 8: granary.messaging.v1.SubscriptionStatus.subscription:type_name -> granary.messaging.v1.Subscription
-	35, // 9: granary.messaging.v1.SubscriptionStatus.oldest_time:type_name -> google.protobuf.Timestamp
+	37, // 9: granary.messaging.v1.SubscriptionStatus.oldest_time:type_name -> google.protobuf.Timestamp
 	5,  // 10: granary.messaging.v1.SubscriptionStatus.stalled:type_name -> granary.messaging.v1.StalledShard
 	1,  // 11: granary.messaging.v1.CreateSubscriptionRequest.subscription:type_name -> granary.messaging.v1.Subscription
 	3,  // 12: granary.messaging.v1.CreateSubscriptionRequest.start:type_name -> granary.messaging.v1.Start
@@ -2232,40 +2354,42 @@ var file_granary_messaging_v1_subscription_proto_depIdxs = []int32{
 	4,  // 14: granary.messaging.v1.GetSubscriptionResponse.status:type_name -> granary.messaging.v1.SubscriptionStatus
 	4,  // 15: granary.messaging.v1.ListSubscriptionsResponse.subscriptions:type_name -> granary.messaging.v1.SubscriptionStatus
 	3,  // 16: granary.messaging.v1.SeekRequest.start:type_name -> granary.messaging.v1.Start
-	32, // 17: granary.messaging.v1.PullRequest.wait:type_name -> google.protobuf.Duration
-	20, // 18: granary.messaging.v1.PullResponse.messages:type_name -> granary.messaging.v1.Message
-	32, // 19: granary.messaging.v1.PullResponse.lease_duration:type_name -> google.protobuf.Duration
-	31, // 20: granary.messaging.v1.Message.headers:type_name -> granary.messaging.v1.Message.HeadersEntry
-	35, // 21: granary.messaging.v1.Message.time:type_name -> google.protobuf.Timestamp
-	36, // 22: granary.messaging.v1.Message.json:type_name -> google.protobuf.Value
-	32, // 23: granary.messaging.v1.NackRequest.delay:type_name -> google.protobuf.Duration
-	32, // 24: granary.messaging.v1.ExtendRequest.lease_duration:type_name -> google.protobuf.Duration
+	34, // 17: granary.messaging.v1.PullRequest.wait:type_name -> google.protobuf.Duration
+	22, // 18: granary.messaging.v1.PullResponse.messages:type_name -> granary.messaging.v1.Message
+	34, // 19: granary.messaging.v1.PullResponse.lease_duration:type_name -> google.protobuf.Duration
+	33, // 20: granary.messaging.v1.Message.headers:type_name -> granary.messaging.v1.Message.HeadersEntry
+	37, // 21: granary.messaging.v1.Message.time:type_name -> google.protobuf.Timestamp
+	38, // 22: granary.messaging.v1.Message.json:type_name -> google.protobuf.Value
+	34, // 23: granary.messaging.v1.NackRequest.delay:type_name -> google.protobuf.Duration
+	34, // 24: granary.messaging.v1.ExtendRequest.lease_duration:type_name -> google.protobuf.Duration
 	6,  // 25: granary.messaging.v1.SubscriptionService.CreateSubscription:input_type -> granary.messaging.v1.CreateSubscriptionRequest
 	8,  // 26: granary.messaging.v1.SubscriptionService.GetSubscription:input_type -> granary.messaging.v1.GetSubscriptionRequest
 	10, // 27: granary.messaging.v1.SubscriptionService.ListSubscriptions:input_type -> granary.messaging.v1.ListSubscriptionsRequest
 	12, // 28: granary.messaging.v1.SubscriptionService.DeleteSubscription:input_type -> granary.messaging.v1.DeleteSubscriptionRequest
 	14, // 29: granary.messaging.v1.SubscriptionService.Seek:input_type -> granary.messaging.v1.SeekRequest
 	16, // 30: granary.messaging.v1.SubscriptionService.Resume:input_type -> granary.messaging.v1.ResumeRequest
-	18, // 31: granary.messaging.v1.SubscriptionService.Pull:input_type -> granary.messaging.v1.PullRequest
-	21, // 32: granary.messaging.v1.SubscriptionService.Ack:input_type -> granary.messaging.v1.AckRequest
-	23, // 33: granary.messaging.v1.SubscriptionService.Nack:input_type -> granary.messaging.v1.NackRequest
-	25, // 34: granary.messaging.v1.SubscriptionService.Extend:input_type -> granary.messaging.v1.ExtendRequest
-	27, // 35: granary.messaging.v1.SubscriptionService.Release:input_type -> granary.messaging.v1.ReleaseRequest
-	29, // 36: granary.messaging.v1.SubscriptionService.Attach:input_type -> granary.messaging.v1.AttachRequest
-	7,  // 37: granary.messaging.v1.SubscriptionService.CreateSubscription:output_type -> granary.messaging.v1.CreateSubscriptionResponse
-	9,  // 38: granary.messaging.v1.SubscriptionService.GetSubscription:output_type -> granary.messaging.v1.GetSubscriptionResponse
-	11, // 39: granary.messaging.v1.SubscriptionService.ListSubscriptions:output_type -> granary.messaging.v1.ListSubscriptionsResponse
-	13, // 40: granary.messaging.v1.SubscriptionService.DeleteSubscription:output_type -> granary.messaging.v1.DeleteSubscriptionResponse
-	15, // 41: granary.messaging.v1.SubscriptionService.Seek:output_type -> granary.messaging.v1.SeekResponse
-	17, // 42: granary.messaging.v1.SubscriptionService.Resume:output_type -> granary.messaging.v1.ResumeResponse
-	19, // 43: granary.messaging.v1.SubscriptionService.Pull:output_type -> granary.messaging.v1.PullResponse
-	22, // 44: granary.messaging.v1.SubscriptionService.Ack:output_type -> granary.messaging.v1.AckResponse
-	24, // 45: granary.messaging.v1.SubscriptionService.Nack:output_type -> granary.messaging.v1.NackResponse
-	26, // 46: granary.messaging.v1.SubscriptionService.Extend:output_type -> granary.messaging.v1.ExtendResponse
-	28, // 47: granary.messaging.v1.SubscriptionService.Release:output_type -> granary.messaging.v1.ReleaseResponse
-	30, // 48: granary.messaging.v1.SubscriptionService.Attach:output_type -> granary.messaging.v1.AttachResponse
-	37, // [37:49] is the sub-list for method output_type
-	25, // [25:37] is the sub-list for method input_type
+	18, // 31: granary.messaging.v1.SubscriptionService.RestrictSubscription:input_type -> granary.messaging.v1.RestrictSubscriptionRequest
+	20, // 32: granary.messaging.v1.SubscriptionService.Pull:input_type -> granary.messaging.v1.PullRequest
+	23, // 33: granary.messaging.v1.SubscriptionService.Ack:input_type -> granary.messaging.v1.AckRequest
+	25, // 34: granary.messaging.v1.SubscriptionService.Nack:input_type -> granary.messaging.v1.NackRequest
+	27, // 35: granary.messaging.v1.SubscriptionService.Extend:input_type -> granary.messaging.v1.ExtendRequest
+	29, // 36: granary.messaging.v1.SubscriptionService.Release:input_type -> granary.messaging.v1.ReleaseRequest
+	31, // 37: granary.messaging.v1.SubscriptionService.Attach:input_type -> granary.messaging.v1.AttachRequest
+	7,  // 38: granary.messaging.v1.SubscriptionService.CreateSubscription:output_type -> granary.messaging.v1.CreateSubscriptionResponse
+	9,  // 39: granary.messaging.v1.SubscriptionService.GetSubscription:output_type -> granary.messaging.v1.GetSubscriptionResponse
+	11, // 40: granary.messaging.v1.SubscriptionService.ListSubscriptions:output_type -> granary.messaging.v1.ListSubscriptionsResponse
+	13, // 41: granary.messaging.v1.SubscriptionService.DeleteSubscription:output_type -> granary.messaging.v1.DeleteSubscriptionResponse
+	15, // 42: granary.messaging.v1.SubscriptionService.Seek:output_type -> granary.messaging.v1.SeekResponse
+	17, // 43: granary.messaging.v1.SubscriptionService.Resume:output_type -> granary.messaging.v1.ResumeResponse
+	19, // 44: granary.messaging.v1.SubscriptionService.RestrictSubscription:output_type -> granary.messaging.v1.RestrictSubscriptionResponse
+	21, // 45: granary.messaging.v1.SubscriptionService.Pull:output_type -> granary.messaging.v1.PullResponse
+	24, // 46: granary.messaging.v1.SubscriptionService.Ack:output_type -> granary.messaging.v1.AckResponse
+	26, // 47: granary.messaging.v1.SubscriptionService.Nack:output_type -> granary.messaging.v1.NackResponse
+	28, // 48: granary.messaging.v1.SubscriptionService.Extend:output_type -> granary.messaging.v1.ExtendResponse
+	30, // 49: granary.messaging.v1.SubscriptionService.Release:output_type -> granary.messaging.v1.ReleaseResponse
+	32, // 50: granary.messaging.v1.SubscriptionService.Attach:output_type -> granary.messaging.v1.AttachResponse
+	38, // [38:51] is the sub-list for method output_type
+	25, // [25:38] is the sub-list for method input_type
 	25, // [25:25] is the sub-list for extension type_name
 	25, // [25:25] is the sub-list for extension extendee
 	0,  // [0:25] is the sub-list for field type_name
@@ -2288,7 +2412,7 @@ func file_granary_messaging_v1_subscription_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_messaging_v1_subscription_proto_rawDesc), len(file_granary_messaging_v1_subscription_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   31,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

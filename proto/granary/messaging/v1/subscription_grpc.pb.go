@@ -19,18 +19,19 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	SubscriptionService_CreateSubscription_FullMethodName = "/granary.messaging.v1.SubscriptionService/CreateSubscription"
-	SubscriptionService_GetSubscription_FullMethodName    = "/granary.messaging.v1.SubscriptionService/GetSubscription"
-	SubscriptionService_ListSubscriptions_FullMethodName  = "/granary.messaging.v1.SubscriptionService/ListSubscriptions"
-	SubscriptionService_DeleteSubscription_FullMethodName = "/granary.messaging.v1.SubscriptionService/DeleteSubscription"
-	SubscriptionService_Seek_FullMethodName               = "/granary.messaging.v1.SubscriptionService/Seek"
-	SubscriptionService_Resume_FullMethodName             = "/granary.messaging.v1.SubscriptionService/Resume"
-	SubscriptionService_Pull_FullMethodName               = "/granary.messaging.v1.SubscriptionService/Pull"
-	SubscriptionService_Ack_FullMethodName                = "/granary.messaging.v1.SubscriptionService/Ack"
-	SubscriptionService_Nack_FullMethodName               = "/granary.messaging.v1.SubscriptionService/Nack"
-	SubscriptionService_Extend_FullMethodName             = "/granary.messaging.v1.SubscriptionService/Extend"
-	SubscriptionService_Release_FullMethodName            = "/granary.messaging.v1.SubscriptionService/Release"
-	SubscriptionService_Attach_FullMethodName             = "/granary.messaging.v1.SubscriptionService/Attach"
+	SubscriptionService_CreateSubscription_FullMethodName   = "/granary.messaging.v1.SubscriptionService/CreateSubscription"
+	SubscriptionService_GetSubscription_FullMethodName      = "/granary.messaging.v1.SubscriptionService/GetSubscription"
+	SubscriptionService_ListSubscriptions_FullMethodName    = "/granary.messaging.v1.SubscriptionService/ListSubscriptions"
+	SubscriptionService_DeleteSubscription_FullMethodName   = "/granary.messaging.v1.SubscriptionService/DeleteSubscription"
+	SubscriptionService_Seek_FullMethodName                 = "/granary.messaging.v1.SubscriptionService/Seek"
+	SubscriptionService_Resume_FullMethodName               = "/granary.messaging.v1.SubscriptionService/Resume"
+	SubscriptionService_RestrictSubscription_FullMethodName = "/granary.messaging.v1.SubscriptionService/RestrictSubscription"
+	SubscriptionService_Pull_FullMethodName                 = "/granary.messaging.v1.SubscriptionService/Pull"
+	SubscriptionService_Ack_FullMethodName                  = "/granary.messaging.v1.SubscriptionService/Ack"
+	SubscriptionService_Nack_FullMethodName                 = "/granary.messaging.v1.SubscriptionService/Nack"
+	SubscriptionService_Extend_FullMethodName               = "/granary.messaging.v1.SubscriptionService/Extend"
+	SubscriptionService_Release_FullMethodName              = "/granary.messaging.v1.SubscriptionService/Release"
+	SubscriptionService_Attach_FullMethodName               = "/granary.messaging.v1.SubscriptionService/Attach"
 )
 
 // SubscriptionServiceClient is the client API for SubscriptionService service.
@@ -51,6 +52,8 @@ type SubscriptionServiceClient interface {
 	Seek(ctx context.Context, in *SeekRequest, opts ...grpc.CallOption) (*SeekResponse, error)
 	// Resume continues the deliveries of a webhook that a 410 response has paused. Safe to repeat.
 	Resume(ctx context.Context, in *ResumeRequest, opts ...grpc.CallOption) (*ResumeResponse, error)
+	// RestrictSubscription replaces a subscription's allowed_consumers and keeps its position. Safe to repeat.
+	RestrictSubscription(ctx context.Context, in *RestrictSubscriptionRequest, opts ...grpc.CallOption) (*RestrictSubscriptionResponse, error)
 	// Pull leases a batch of messages.
 	Pull(ctx context.Context, in *PullRequest, opts ...grpc.CallOption) (*PullResponse, error)
 	// Ack acknowledges all the listed messages or none. After it succeeds they are not leased again. Safe to repeat.
@@ -127,6 +130,16 @@ func (c *subscriptionServiceClient) Resume(ctx context.Context, in *ResumeReques
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ResumeResponse)
 	err := c.cc.Invoke(ctx, SubscriptionService_Resume_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *subscriptionServiceClient) RestrictSubscription(ctx context.Context, in *RestrictSubscriptionRequest, opts ...grpc.CallOption) (*RestrictSubscriptionResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RestrictSubscriptionResponse)
+	err := c.cc.Invoke(ctx, SubscriptionService_RestrictSubscription_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -220,6 +233,8 @@ type SubscriptionServiceServer interface {
 	Seek(context.Context, *SeekRequest) (*SeekResponse, error)
 	// Resume continues the deliveries of a webhook that a 410 response has paused. Safe to repeat.
 	Resume(context.Context, *ResumeRequest) (*ResumeResponse, error)
+	// RestrictSubscription replaces a subscription's allowed_consumers and keeps its position. Safe to repeat.
+	RestrictSubscription(context.Context, *RestrictSubscriptionRequest) (*RestrictSubscriptionResponse, error)
 	// Pull leases a batch of messages.
 	Pull(context.Context, *PullRequest) (*PullResponse, error)
 	// Ack acknowledges all the listed messages or none. After it succeeds they are not leased again. Safe to repeat.
@@ -259,6 +274,9 @@ func (UnimplementedSubscriptionServiceServer) Seek(context.Context, *SeekRequest
 }
 func (UnimplementedSubscriptionServiceServer) Resume(context.Context, *ResumeRequest) (*ResumeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Resume not implemented")
+}
+func (UnimplementedSubscriptionServiceServer) RestrictSubscription(context.Context, *RestrictSubscriptionRequest) (*RestrictSubscriptionResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RestrictSubscription not implemented")
 }
 func (UnimplementedSubscriptionServiceServer) Pull(context.Context, *PullRequest) (*PullResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Pull not implemented")
@@ -407,6 +425,24 @@ func _SubscriptionService_Resume_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _SubscriptionService_RestrictSubscription_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RestrictSubscriptionRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SubscriptionServiceServer).RestrictSubscription(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SubscriptionService_RestrictSubscription_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SubscriptionServiceServer).RestrictSubscription(ctx, req.(*RestrictSubscriptionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _SubscriptionService_Pull_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(PullRequest)
 	if err := dec(in); err != nil {
@@ -538,6 +574,10 @@ var SubscriptionService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Resume",
 			Handler:    _SubscriptionService_Resume_Handler,
+		},
+		{
+			MethodName: "RestrictSubscription",
+			Handler:    _SubscriptionService_RestrictSubscription_Handler,
 		},
 		{
 			MethodName: "Pull",
