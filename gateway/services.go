@@ -80,7 +80,7 @@ func (g *Gateway) wire() []api.Method {
 	})
 	provide(w, func() grain.Retention {
 		return grain.Retention{Intake: b.intake, Shards: b.shards, Kinds: kinds, Broker: b.broker, Erase: b.apps.Erase,
-			Reviews: b.apps.Reviews, Ask: b.ask, Now: o.Now}
+			Reviews: b.apps.Reviews, Guard: g.guard, Ask: b.ask, Now: o.Now}
 	})
 	provide(w, func() subscriptions {
 		return subscriptions{catalog: b.catalog, intake: b.intake, shards: b.shards, kinds: kinds, broker: b.broker,

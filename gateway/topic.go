@@ -11,6 +11,7 @@ import (
 	"github.com/granary-dev/granary/gateway/subscription"
 	"github.com/granary-dev/granary/internal/api/render"
 	"github.com/granary-dev/granary/internal/broker"
+	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/persistence/entry"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -100,6 +101,8 @@ func (subs *subscriptions) hideExpired(
 	s := &unexpiredStream{ServerStream: srv, broker: subs.broker, source: broker.NewSource(req.GetStream(), nil)}
 	if topic != nil {
 		s.source = topic.source
+	} else if name, _, ok := strings.Cut(req.GetKeyPrefix(), "/"); ok && app.IsStream(req.GetStream()) {
+		s.source.Prefix = name + "/"
 	}
 	if req.GetPosition() == "" {
 		s.oldest = subs.broker.ExpiredBefore(srv.Context(), s.source)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/granary-dev/granary/internal/segment"
 )
@@ -13,7 +14,7 @@ import (
 // filter reads the journal as it is stored.
 type Filter struct {
 	Stream, Kind string
-	// Prefix of the keys of Kind.
+	// Prefix of the keys of Kind, or of the grains that publish to Stream.
 	Prefix string
 	// NotBefore is a journal time in Unix microseconds.
 	NotBefore int64
@@ -46,13 +47,14 @@ func (e *ExpiredError) Error() string {
 func (x *Index) Expired(f Filter) uint64 { return f.expiredIn(x.Manifest()) }
 
 func (f Filter) expiredIn(m Manifest) uint64 {
+	group := f.Prefix[:strings.IndexByte(f.Prefix, '/')+1] // topics and apps expire separately
 	switch {
 	case f.Retained:
 		return 0
 	case f.Stream != "":
-		return m.Marks["stream/"+f.Stream]
+		return max(m.Marks["stream/"+f.Stream], m.Marks["stream/"+f.Stream+"/"+group])
 	}
-	return max(m.Marks["kind/"+f.Kind], m.Marks["kind/"+f.Kind+"/"+f.Prefix]) // topics expire separately
+	return max(m.Marks["kind/"+f.Kind], m.Marks["kind/"+f.Kind+"/"+group])
 }
 
 func (f Filter) isZero() bool { return f == Filter{} }

@@ -47,7 +47,8 @@ func connectRetention(cfg *archiver.Config, b *broker.Broker, shards shardcall.C
 		defer cancel()
 		p = slices.Concat(p, erase.CasePolicies(p, now))
 		_, err := expiry.DeleteIdle(ctx, shards, shard, p, now)
-		return errors.Join(err, cleaner.Sweep(ctx, shard), services.Reviews.Expire(ctx, shard, p, now))
+		return errors.Join(err, cleaner.ExpireCases(ctx, shard, p, now), cleaner.Sweep(ctx, shard),
+			services.Reviews.Expire(ctx, shard, p, now))
 	}
 	cfg.Preserve = func(ctx context.Context, shard uint64, r *retention.Rewrite) error {
 		ctx, cancel := context.WithTimeout(ctx, enforceTimeout)

@@ -19,7 +19,7 @@ const (
 // cachedLimits is immutable. Its times are the cluster's, in Unix microseconds.
 type cachedLimits struct {
 	limits   Limits
-	policies map[string]*retention.Policy // by stream name, or by key prefix for a topic
+	policies policyIndex
 	// It is used between from and until, so that a clock jump in either direction causes a reload.
 	from, until int64
 }
@@ -36,7 +36,7 @@ func (b *Broker) ExpiredBefore(ctx context.Context, s Source) int64 {
 	}
 	l := c.limits
 	l.clock.Now = min(now, l.clock.Now+limitsTTL.Microseconds())
-	return retention.ExpiredBefore(c.policies[cmp.Or(s.Stream, s.Prefix)], l.Time())
+	return c.policies.expiredBefore(s, l.Time())
 }
 
 // StartUnexpired moves a starting point past the messages that have expired, so that they do not count as missed.
@@ -60,11 +60,20 @@ func (b *Broker) reloadLimits(ctx context.Context, old *cachedLimits, now int64)
 	return &c
 }
 
-func messagePolicies(l *Limits) map[string]*retention.Policy {
-	all := map[string]*retention.Policy{}
+// policyIndex holds the limits of messages by stream name, or by key prefix for a topic or an app.
+type policyIndex map[string]*retention.Policy
+
+func (x policyIndex) expiredBefore(s Source, now int64) int64 {
+	return max(retention.ExpiredBefore(x[s.Stream], now), retention.ExpiredBefore(x[s.Prefix], now))
+}
+
+func messagePolicies(l *Limits) policyIndex {
+	all := policyIndex{}
 	for _, p := range l.Policies {
 		if p.Stream != "" {
 			all[p.Stream] = p
+		} else if p.App != "" {
+			all[retention.AppPrefix(p)] = p
 		}
 	}
 	for _, t := range l.topics {

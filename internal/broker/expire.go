@@ -27,13 +27,13 @@ func (b *Broker) skipExpired(
 	byName := messagePolicies(&Limits{Policies: policies, topics: registry.Topics})
 	for _, r := range registry.Subscriptions {
 		source := NewSource(r.Stream, queue.Find(registry.Topics, r.Stream))
-		before := retention.ExpiredBefore(byName[cmp.Or(source.Stream, source.Prefix)], now)
+		before := byName.expiredBefore(source, now)
 		var err error
 		for more := before > 0; more && err == nil; {
 			more, err = b.skipSome(ctx, r, shard, before)
 		}
 		if err != nil && answer.Of(err).Reason != queue.UnknownSubscription {
-			uncounted[r.Stream] = true
+			uncounted[cmp.Or(source.Stream, r.Stream)] = true
 			failed = cmp.Or(failed, fmt.Errorf("cannot count the expired messages of subscription %q: %w", r.Name, err))
 		}
 	}

@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -53,6 +54,8 @@ func (b *Broker) Limits(ctx context.Context) (*Limits, error) {
 	for _, p := range l.Policies {
 		switch {
 		case !retention.LimitsAge(p):
+		case p.App != "":
+			l.aging = append(l.aging, "app "+p.App)
 		case p.Stream != "":
 			l.aging = append(l.aging, "stream "+p.Stream)
 		default:
@@ -65,7 +68,7 @@ func (b *Broker) Limits(ctx context.Context) (*Limits, error) {
 		}
 	}
 	for _, a := range l.apps {
-		if a.Ttl != 0 {
+		if a.Ttl != 0 && !slices.Contains(l.aging, "app "+a.Name) {
 			l.aging = append(l.aging, "app "+a.Name)
 		}
 	}

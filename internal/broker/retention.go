@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/internal/storage/retention"
@@ -68,7 +69,8 @@ func (b *Broker) Retention(
 // withoutAges leaves out the policies by which some streams expire by age.
 func withoutAges(policies retention.Policies, now int64, selects func(stream string) bool) retention.Policies {
 	return slices.DeleteFunc(slices.Clone(policies), func(p *retention.Policy) bool {
-		return p.Stream != "" && selects(p.Stream) && retention.ExpiredBefore(p, now) > 0
+		ofApp := p.App != "" && (selects(app.DecisionStream) || selects(app.LabelStream))
+		return (ofApp || p.Stream != "" && selects(p.Stream)) && retention.ExpiredBefore(p, now) > 0
 	})
 }
 

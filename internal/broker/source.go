@@ -76,7 +76,7 @@ func (b *Broker) Source(ctx context.Context, stream string) (Source, error) {
 
 func (s Source) filter(notBefore int64) routing.Filter {
 	if s.Kind == "" {
-		return routing.Filter{Stream: s.Stream, NotBefore: notBefore, NoSnapshots: true}
+		return routing.Filter{Stream: s.Stream, Prefix: s.Prefix, NotBefore: notBefore, NoSnapshots: true}
 	}
 	return routing.Filter{Kind: s.Kind, Prefix: s.Prefix, NotBefore: notBefore, NoSnapshots: true}
 }

@@ -24,6 +24,7 @@ var adminPolicy = api.Access{Action: auth.Admin, Target: policyTarget}
 
 // Retention serves RetentionService.
 type Retention struct {
+	Guard   *api.Guard
 	Intake  *intake.Intake
 	Shards  shardcall.Caller
 	Kinds   *Kinds
@@ -54,6 +55,9 @@ func (s *Retention) setPolicy(ctx context.Context, req *v1.SetPolicyRequest) (*v
 	}
 	if p.GetExpireBefore().AsTime().After(s.Now()) {
 		return nil, answer.Invalid(answer.InvalidPolicy, "policy.expire_before", "must not be in the future")
+	}
+	if p.GetApp() != "" {
+		return s.setAppPolicy(ctx, p)
 	}
 	// A policy can be removed even after its kind or stream was.
 	refusal := s.checkPolicyTarget(p)
@@ -108,7 +112,9 @@ func (s *Retention) listPolicies(ctx context.Context, _ *v1.ListPoliciesRequest)
 	if err != nil {
 		return nil, err
 	}
-	return &v1.ListPoliciesResponse{Policies: limits.Policies, Pause: limits.Pause()}, nil
+	res := &v1.ListPoliciesResponse{Policies: limits.Policies, Pause: limits.Pause()}
+	s.hideOtherApps(ctx, res)
+	return res, nil
 }
 
 // resumeRetention is RetentionService.ResumeRetention.
@@ -120,7 +126,11 @@ func (s *Retention) resumeRetention(
 }
 
 func policyTarget(req any) api.Target {
-	return api.Target{Kind: req.(*v1.SetPolicyRequest).GetPolicy().GetKind()}
+	p := req.(*v1.SetPolicyRequest).GetPolicy()
+	if p.GetApp() != "" {
+		return api.Target{App: p.GetApp()}
+	}
+	return api.Target{Kind: p.GetKind()}
 }
 
 // deleteGrain is RetentionService.DeleteGrain. It also reaches the grains of kinds that this binary no longer has.

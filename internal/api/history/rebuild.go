@@ -15,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/broker"
+	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/rerun"
 	"github.com/granary-dev/granary/internal/query/rebuild"
 	"github.com/granary-dev/granary/internal/query/scan"
@@ -117,6 +118,9 @@ func (s *Rebuilds) rebuildable(ctx context.Context, name string) (*grains.Defini
 	for _, p := range limits.Policies {
 		if p.GetKind() == name && p.GetLatestPerKey() {
 			return nil, rebuild.Expired(name, "its retention policy keeps only the latest records")
+		}
+		if p.GetApp() != "" && name == app.EntityKind {
+			return nil, rebuild.Expired(name, "an app has a retention policy")
 		}
 	}
 	return newest, nil

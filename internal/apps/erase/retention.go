@@ -15,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/review"
 	"github.com/granary-dev/granary/internal/storage/retention"
 )
 
@@ -53,6 +54,24 @@ func CasePolicies(policies retention.Policies, now int64) retention.Policies {
 		if before := retention.ExpiredBefore(p, now); p.Kind == app.EntityKind && before > 0 && before < now {
 			ttl := time.Duration(now-before) * time.Microsecond
 			return retention.Policies{{Kind: app.CaseKind, IdleTtl: durationpb.New(ttl)}}
+		}
+	}
+	return nil
+}
+
+// ExpireCases deletes the id grains and review cases of a shard that are too old for the policies of their apps.
+func (c Cleaner) ExpireCases(ctx context.Context, shard uint64, policies retention.Policies, now int64) error {
+	for _, p := range policies {
+		before := retention.ExpiredBefore(p, now)
+		if p.App == "" || before == 0 {
+			continue
+		}
+		ttl := time.Duration(now-before) * time.Microsecond
+		for _, kind := range []string{app.CaseKind, review.KindName} {
+			_, err := expiry.DeleteIdleUnder(ctx, c.Grains.Caller, shard, kind, retention.AppPrefix(p), ttl, now)
+			if err != nil {
+				return fmt.Errorf("app %s: %w", p.App, err)
+			}
 		}
 	}
 	return nil

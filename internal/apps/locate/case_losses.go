@@ -15,6 +15,7 @@ import (
 
 // caseLosses summarizes the deletions and retention policies, which remove a case before its event.
 type caseLosses struct {
+	app     string
 	created int64
 	// deletions and policies are the last seqs that were read of the two histories.
 	deletions, policies uint64
@@ -27,7 +28,7 @@ type caseLosses struct {
 // caseLosses continues where the last call ended, also if that failed.
 func (s *Service) caseLosses(ctx context.Context, a *registry.App) (*caseLosses, error) {
 	name := a.Active.Spec.App
-	l := &caseLosses{created: a.State.Created, unfinished: map[uint64]uint64{}}
+	l := &caseLosses{app: name, created: a.State.Created, unfinished: map[uint64]uint64{}}
 	if last := s.losses.Get(name); last != nil && last.created == l.created {
 		*l = *last
 		l.unfinished = maps.Clone(last.unfinished)
@@ -61,7 +62,7 @@ func (l *caseLosses) addPolicy(r *entry.Record) error {
 	if err := proto.Unmarshal(r.Payload, p); err != nil {
 		return err
 	}
-	if (p.Kind == app.EntityKind || p.Kind == app.CaseKind) && !retention.Forever(p) {
+	if (p.Kind == app.EntityKind || p.Kind == app.CaseKind || p.App == l.app) && !retention.Forever(p) {
 		l.retention = true
 	}
 	return nil

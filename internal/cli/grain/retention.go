@@ -26,7 +26,7 @@ func retentionCommand(a *cli.App) *cobra.Command {
 	}, retentionSetCommand(a, t), retentionListCommand(a, t), retentionResumeCommand(a, t))
 }
 
-const retentionFields = "kind or stream, and those that are set of maxAgeSeconds, expireBefore,\n" +
+const retentionFields = "app, kind or stream, and those that are set of maxAgeSeconds, expireBefore,\n" +
 	"latestPerKey, tombstoneAgeSeconds, idleTtlSeconds."
 
 func retentionSetCommand(a *cli.App, t *cli.Target) *cobra.Command {
@@ -34,15 +34,20 @@ func retentionSetCommand(a *cli.App, t *cli.Target) *cobra.Command {
 	var forever bool
 	cmd := &cobra.Command{
 		Use:   "set",
-		Short: "Set the retention policy of a kind or stream",
-		Long: `Replaces the whole policy of a kind or stream. Data expires in the background once any limit applies to it,
-and cannot be brought back. Expiring history never changes a grain's state; --idle-ttl deletes whole grains.
+		Short: "Set the retention policy of an app, kind or stream",
+		Long: `Replaces the whole policy of an app, kind or stream. Data expires in the background once any limit
+applies to it, and cannot be brought back. Expiring history never changes a grain's state; --idle-ttl deletes whole
+grains.
+
+--app takes --max-age and --before. It covers the app's events, decisions, ids, review cases and messages, and warns of
+windows and labels that need older events.
 
 JSON output: ` + retentionFields,
-		Example: `  granary retention set --kind account --max-age 90d --idle-ttl 365d
+		Example: `  granary retention set --app payments --max-age 400d
+  granary retention set --kind account --max-age 90d --idle-ttl 365d
   granary retention set --stream fraud.alerts --latest
   granary retention set --kind account --forever`,
-		Args: cli.ExactArgs(0, "no arguments; use --kind or --stream"),
+		Args: cli.ExactArgs(0, "no arguments; use --app, --kind or --stream"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := retention.Validate(p); err != nil {
 				return cli.Usage(cmd, "retention set: %v", err)
@@ -55,6 +60,9 @@ JSON output: ` + retentionFields,
 				SetPolicy(cmd.Context(), &granaryv1.SetPolicyRequest{Policy: p})
 			if err != nil {
 				return err
+			}
+			for _, warning := range r.GetWarnings() {
+				fmt.Fprintf(a.Err, "warning: %s\n", cli.Plain(warning))
 			}
 			if a.JSON() {
 				return a.PrintJSON(viewOfRetention(p))
@@ -76,6 +84,7 @@ JSON output: ` + retentionFields,
 			return nil
 		})
 	}
+	f.StringVar(&p.App, "app", "", "limit the data of the app with this `name`")
 	f.StringVar(&p.Kind, "kind", "", "limit the history of this `kind`")
 	f.StringVar(&p.Stream, "stream", "", "limit the messages of the stream with this `name`")
 	age("max-age", "expire what is older than this `duration`, such as 12h or 90d", &p.MaxAge)
@@ -95,7 +104,7 @@ func retentionListCommand(a *cli.App, t *cli.Target) *cobra.Command {
 	return &cobra.Command{
 		Use:   "ls",
 		Short: "List retention policies",
-		Long: `Lists all policies. Kinds and streams without one are kept forever.
+		Long: `Lists all policies. Apps, kinds and streams without one are kept forever.
 
 JSON output, one object per line: ` + retentionFields,
 		Example: "  granary retention ls",
@@ -172,6 +181,7 @@ func printResumed(a *cli.App, ended *granaryv1.RetentionPause) error {
 }
 
 type retentionView struct {
+	App          string  `json:"app,omitempty"`
 	Kind         string  `json:"kind,omitempty"`
 	Stream       string  `json:"stream,omitempty"`
 	MaxAge       float64 `json:"maxAgeSeconds,omitempty"`
@@ -182,12 +192,16 @@ type retentionView struct {
 }
 
 func viewOfRetention(p *retention.Policy) retentionView {
-	return retentionView{Kind: p.GetKind(), Stream: p.GetStream(), MaxAge: p.GetMaxAge().AsDuration().Seconds(),
+	return retentionView{App: p.GetApp(), Kind: p.GetKind(), Stream: p.GetStream(),
+		MaxAge:       p.GetMaxAge().AsDuration().Seconds(),
 		ExpireBefore: cli.JSONTime(p.GetExpireBefore()), LatestPerKey: p.GetLatestPerKey(),
 		TombstoneAge: p.GetTombstoneAge().AsDuration().Seconds(), IdleTTL: p.GetIdleTtl().AsDuration().Seconds()}
 }
 
 func retentionTarget(p *retention.Policy) (typ, name string) {
+	if p.GetApp() != "" {
+		return "app", p.GetApp()
+	}
 	if p.GetStream() != "" {
 		return "stream", p.GetStream()
 	}

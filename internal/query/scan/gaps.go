@@ -3,6 +3,7 @@ package scan
 import (
 	"context"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/granary-dev/granary/actors"
@@ -34,6 +35,12 @@ func (p *page) findExpired(store *persistence.Store, shard, after uint64) error 
 	m, err := store.Manifest(shard)
 	superseded := retention.Superseded(persistence.Filter{Kind: p.Name}).Stream
 	through := max(m.Marks["kind/"+p.Name], m.Marks["stream/"+superseded])
+	for name, last := range m.Marks { // apps expire separately
+		group, ok := strings.CutPrefix(name, "kind/"+p.Name+"/")
+		if shared := p.Keys.Intersect(Prefix(group)); ok && shared.From < shared.To {
+			through = max(through, last)
+		}
+	}
 	for _, s := range m.Segments {
 		if after < through && s.First <= through {
 			p.expiredBefore = max(p.expiredBefore, s.MaxTime)

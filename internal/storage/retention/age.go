@@ -2,6 +2,7 @@ package retention
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -33,6 +34,9 @@ func (p *plan) surveyCutoffs(ctx context.Context, r *segment.Reader) error {
 	for _, stream := range r.Streams() {
 		policies = append(policies, p.streams[stream])
 	}
+	if holdsApps(r.Kinds(), r.Streams()) {
+		policies = slices.AppendSeq(policies, maps.Values(p.apps))
+	}
 	for _, policy := range policies {
 		limit := cutoff(policy, p.Now-p.Now%partialStep.Microseconds())
 		if s := r.Info(); s.MinTime < limit && !p.aged(policy, s) {
@@ -59,11 +63,15 @@ func (p *plan) locateCutoff(ctx context.Context, r *segment.Reader, policy *Poli
 		if index > p.agedThrough[policy] {
 			return false
 		}
-		if slices.ContainsFunc(rec.Effects, func(e entry.Effect) bool { return p.streams[e.Stream] == policy }) {
+		applies := func(e entry.Effect) bool {
+			return p.streams[e.Stream] == policy || p.messagePolicy(e.Stream, rec.Key) == policy
+		}
+		if slices.ContainsFunc(rec.Effects, applies) {
 			p.superseded[r.Info().Name] = true
 		}
-		if p.kinds[rec.Kind] == policy && rec.Type.Numbered() {
-			p.agedSeqs[string(persistence.AppendGrain(nil, rec.Tenant, rec.Kind, rec.Key))] = rec.Seq
+		if (p.kinds[rec.Kind] == policy || p.historyPolicy(rec.Kind, rec.Key) == policy) && rec.Type.Numbered() {
+			name := string(persistence.AppendGrain(nil, rec.Tenant, rec.Kind, rec.Key))
+			p.agedSeqs[name] = max(p.agedSeqs[name], rec.Seq)
 		}
 		return true
 	})

@@ -56,14 +56,19 @@ func (h history) expires(r *entry.Record) bool {
 	return r.Type.Numbered() && r.Seq <= h.through
 }
 
-// limits reports whether records of a kind in a segment may expire.
-func (p *plan) limits(kind string, s segment.Info) bool {
+// limits reports whether records of a grain in a segment may expire.
+func (p *plan) limits(kind string, key []byte, s segment.Info) bool {
+	return p.limitsKind(kind, s) || p.agedAt(p.historyPolicy(kind, key), s, s.First)
+}
+
+func (p *plan) limitsKind(kind string, s segment.Info) bool {
 	_, filtered := p.Filters[kind]
 	return filtered || p.kinds[kind].GetLatestPerKey() || p.agedAt(p.kinds[kind], s, s.First)
 }
 
 func (p *plan) limitsAny(r *segment.Reader) bool {
-	return slices.ContainsFunc(r.Kinds(), func(kind string) bool { return p.limits(kind, r.Info()) })
+	return slices.ContainsFunc(r.Kinds(), func(kind string) bool { return p.limitsKind(kind, r.Info()) }) ||
+		holdsApps(r.Kinds(), nil) && p.agedForAnApp(r.Info())
 }
 
 // surveyGrains advances each grain's expiry to the newest snapshot that covers only expired records. A grain that gets
@@ -78,14 +83,16 @@ func (p *plan) surveyGrains(ctx context.Context, r *segment.Reader) error {
 		}
 		kind, key := persistence.CutGrain(g.Name)
 		// Until a deleted grain is erased, its seqs are also those of its successor.
-		if _, deleted := p.erasures[g.Name]; deleted || !p.limits(kind, r.Info()) && !p.awaitsBase[g.Name] {
+		if _, deleted := p.erasures[g.Name]; deleted || !p.limits(kind, []byte(key), r.Info()) && !p.awaitsBase[g.Name] {
 			continue
 		}
 		h, policy, needsBase := p.histories[g.Name], p.kinds[kind], p.needsBase(kind, g.Name)
 		h.aged = max(h.aged, p.agedSeqs[g.Name])
 		closed := p.Filters[kind].Closed != nil && p.Filters[kind].Closed(key)
+		ofApp := p.historyPolicy(kind, []byte(key))
 		for _, run := range g.Runs {
-			aged := closed || p.agedAt(policy, r.Info(), r.Blocks()[run.Block].Last)
+			last := r.Blocks()[run.Block].Last
+			aged := closed || p.agedAt(policy, r.Info(), last) || p.agedAt(ofApp, r.Info(), last)
 			h.add(run, aged, policy.GetLatestPerKey(), needsBase)
 		}
 		if p.histories[g.Name] = h; h.through < h.aged && h.aged == h.last && !p.isOwnBase(kind, h) {

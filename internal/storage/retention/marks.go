@@ -1,7 +1,6 @@
 package retention
 
 import (
-	"bytes"
 	"math"
 	"strings"
 
@@ -31,9 +30,10 @@ func groupMark(kind, prefix string) string {
 }
 
 // Marks returns the last index at which [Rewrite.Edit] removed something, for each kind, stream and group. They belong
-// in the manifest change, so that a reader that missed the data is told. A group, such as a topic, is the grains of a
-// [Filter] whose keys agree up to their first slash. The marks of a deleted group are 0.
+// in the manifest change, so that a reader that missed the data is told. A group, such as a topic or an app, is the
+// grains whose keys agree up to their first slash. The marks of a group that a [Filter] has deleted are 0.
 func (w *Rewrite) Marks() map[string]uint64 {
+	w.markSwept()
 	for name := range w.plan.Manifest.Marks {
 		kind, prefix, grouped := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(name, supersededMark), "kind/"), "/")
 		if f, ok := w.plan.Filters[kind]; ok && grouped && f.deleted([]byte(prefix)) {
@@ -51,7 +51,7 @@ func (w *Rewrite) mark(name string, index uint64) {
 
 // markFiltered notes a record that a [Filter] has dropped.
 func (w *Rewrite) markFiltered(index uint64, r *entry.Record) {
-	f, prefix := w.plan.Filters[r.Kind], r.Key[:bytes.IndexByte(r.Key, '/')+1]
+	f, prefix := w.plan.Filters[r.Kind], keyPrefix(r.Key)
 	switch {
 	case len(prefix) == 0 || f.deleted(prefix):
 	case f.expired(index, r.Key, r.Time):

@@ -58,6 +58,7 @@ type Input struct {
 type plan struct {
 	Input
 	kinds, streams map[string]*Policy
+	apps           map[string]*Policy // by [AppPrefix]
 	erasures       map[string]Erasure // the newest that is due; zero if a deleted grain has none due
 	histories      map[string]history
 	awaitsBase     map[string]bool // grains whose last record is too old, but precedes no snapshot so far
@@ -76,7 +77,7 @@ type plan struct {
 // what remains of a grain is always a suffix of its records, and no value outlives its tombstone.
 func Plan(ctx context.Context, in Input) ([]*Rewrite, error) {
 	p := newPlan(in)
-	if len(p.kinds)+len(p.streams)+len(p.Filters) == 0 && in.EraseThrough == 0 {
+	if len(p.kinds)+len(p.streams)+len(p.apps)+len(p.Filters) == 0 && in.EraseThrough == 0 {
 		return nil, nil
 	}
 	if err := p.eachSegment(ctx, p.surveyCutoffs, p.surveyGrains, p.surveyStreams); err != nil {
@@ -103,7 +104,7 @@ func newPlan(in Input) *plan {
 	p := &plan{Input: in, kinds: map[string]*Policy{}, streams: map[string]*Policy{}, erasures: map[string]Erasure{},
 		histories: map[string]history{}, messages: map[messageKey]message{}, superseded: map[string]bool{},
 		awaitsBase: map[string]bool{}, agedThrough: map[*Policy]uint64{}, agedSeqs: map[string]uint64{}}
-	p.lost = map[string]bool{}
+	p.apps, p.lost = map[string]*Policy{}, map[string]bool{}
 	for _, s := range in.Lost {
 		p.lost[s.Name] = true
 	}
@@ -116,6 +117,8 @@ func newPlan(in Input) *plan {
 		}
 		switch {
 		case !expires(policy):
+		case policy.GetApp() != "":
+			p.apps[AppPrefix(policy)] = policy
 		case policy.GetStream() != "":
 			p.streams[policy.GetStream()] = policy
 		default:
@@ -166,7 +169,7 @@ func (p *plan) afterLoss(index uint64) bool { return len(p.Lost) > 0 && p.Lost[0
 // needsRewrite decides from the segment's index where it can.
 func (p *plan) needsRewrite(ctx context.Context, r *segment.Reader) (bool, error) {
 	s := r.Info()
-	if p.superseded[s.Name] || p.hasAgedMessages(r) {
+	if p.superseded[s.Name] || p.hasAgedMessages(r) || p.needsSweep(r) {
 		return true, nil
 	}
 	if s.First > p.EraseThrough && !p.limitsAny(r) {

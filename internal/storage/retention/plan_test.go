@@ -18,13 +18,15 @@ import (
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/archive"
+	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
 // A journal is written as words, one entry each, with | between segments. Entry n has the journal time n seconds.
 //
-//	a1     record 1 of grain a; z is of a stateless kind, o of one with one event, and all others are carts
+//	a1     record 1 of grain a; z is of a stateless kind, o of one with one event, p and q are entities of two
+//	       apps, and all others are carts
 //	a1S    its snapshot; T a tombstone, E a forwarded erasure, A an answer, P a placeholder with messages
 //	a1:xY  it publishes a value for key x and a tombstone for key y; _ is a dropped effect
 //	-      a dropped record
@@ -43,17 +45,20 @@ func must[T any](v T, err error) T {
 func parseRecord(text string) *entry.Record {
 	m := word.FindStringSubmatch(text)
 	r := &entry.Record{Type: types[m[3]], Kind: "cart", Key: []byte(m[1]), Seq: uint64(must(strconv.Atoi(m[2])))}
+	stream := "s"
 	switch m[1] {
 	case "z":
 		r.Kind = "log"
 	case "o":
 		r.Kind = "receipt"
+	case "p", "q":
+		r.Kind, r.Key, stream = app.EntityKind, []byte(m[1]+"/"), app.LabelStream
 	}
 	if r.Type == entry.Snapshot {
 		r.Snapshot = entry.SnapshotMeta{Chunk: 1, Chunks: 1}
 	}
 	for _, key := range []byte(m[4]) {
-		e := entry.Effect{Type: entry.Publish, Stream: "s", Event: "m", Token: bytes.ToLower([]byte{key})}
+		e := entry.Effect{Type: entry.Publish, Stream: stream, Event: "m", Token: bytes.ToLower([]byte{key})}
 		if key < 'a' {
 			e.Timer = grains.TombstoneMark
 		}
@@ -66,7 +71,7 @@ func recordText(r *entry.Record) string {
 	if r.Kind == "" {
 		return "-"
 	}
-	text := fmt.Sprintf("%s%d", r.Key, r.Seq)
+	text := fmt.Sprintf("%s%d", r.Key[:1], r.Seq)
 	for letter, typ := range types {
 		if typ == r.Type {
 			text += letter + ":"
@@ -197,6 +202,12 @@ func TestPlan(t *testing.T) {
 		"message outlives record": {with(old), "a1:x a1S", "a1P:x a1S", "kind/cart:1"},
 		"record outlives message": {with(&Policy{Stream: "s", ExpireBefore: at(4)}),
 			"a1P:x a2:xy a3 | a4:x", "- a2:__ a3 | a4:x", "stream/s:2"},
+		"one app": {with(&Policy{App: "p", MaxAge: before(6)}),
+			"p1:x q1:x a1:x p1S q1S | p2:x p2S", "- q1:x a1:x p1S q1S | p2:x p2S",
+			"kind/granary.entity/p/:1 stream/app.labels/p/:1 stream/superseded/stream/app.labels:1 swept/p/:5"},
+		"an app's cutoff within a segment": {with(&Policy{App: "p", ExpireBefore: at(3)}),
+			"q1:x p1:x p2:x q2 p2S", "q1:x p1:_ p2:x q2 p2S",
+			"stream/app.labels/p/:2 stream/superseded/stream/app.labels:2 swept/p/:2"},
 		"latest message": {with(latest), "a1:xy b1:x | a2:xx", "a1:_y b1:x | a2:_x", "stream/superseded/stream/s:3"},
 		"tombstones":     {with(latest), "a1:xy a2 | a3:X a4:Y", "a1:__ a2 | a3:_ a4:Y", "stream/superseded/stream/s:3"},
 		"tombstone after a split": {Input{Policies: Policies{latest}, SplitIndex: 1},

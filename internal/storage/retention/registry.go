@@ -24,15 +24,19 @@ const maxPolicies = 10_000
 // ClockVersion is the version of [Kind] from which it stores [Clock.Confirmed].
 const ClockVersion = 2
 
+// AppVersion is the version of [Kind] from which every node applies the policies of apps.
+const AppVersion = 3
+
 // Kind stores the policies and the confirmed time. It is part of every binary made by granary.Main, and the gateway
 // hides it. The reply to a [Policy] is the policy that it replaced.
 var Kind = grains.Kind[*retentionv1.Registry]{
 	Name:     kindName,
-	Version:  ClockVersion,
+	Version:  AppVersion,
 	Doc:      "retention policies",
 	Handlers: grains.Handlers[*retentionv1.Registry]{grains.On(setPolicy), grains.On(confirm)},
 	Earlier: []grains.Logic[*retentionv1.Registry]{
 		{Version: 1, Handlers: grains.Handlers[*retentionv1.Registry]{grains.On(setPolicy)}},
+		{Version: ClockVersion, Handlers: grains.Handlers[*retentionv1.Registry]{grains.On(setPolicy), grains.On(confirm)}},
 	},
 }
 
@@ -49,7 +53,7 @@ func confirm(t *grains.Turn, r *retentionv1.Registry, e *retentionv1.Confirm) er
 
 func setPolicy(t *grains.Turn, r *retentionv1.Registry, p *Policy) error {
 	// An application's kind might send to an address that a client chose.
-	if from, sent := t.Sender(); sent && (!strings.HasPrefix(from.Kind, "granary.") || p.GetKind() != "") {
+	if from, sent := t.Sender(); sent && (!strings.HasPrefix(from.Kind, "granary.") || p.GetKind()+p.GetApp() != "") {
 		return grains.Reject("this policy can be changed only through RetentionService")
 	}
 	if err := Validate(p); err != nil {
@@ -59,7 +63,8 @@ func setPolicy(t *grains.Turn, r *retentionv1.Registry, p *Policy) error {
 		return grains.Reject("the expiry time is in the future")
 	}
 	i, found := slices.BinarySearchFunc(r.GetPolicies(), p, func(a, b *Policy) int {
-		return cmp.Or(cmp.Compare(a.GetStream(), b.GetStream()), cmp.Compare(a.GetKind(), b.GetKind()))
+		return cmp.Or(cmp.Compare(a.GetStream(), b.GetStream()), cmp.Compare(a.GetKind(), b.GetKind()),
+			cmp.Compare(a.GetApp(), b.GetApp()))
 	})
 	switch {
 	case found:
@@ -68,7 +73,7 @@ func setPolicy(t *grains.Turn, r *retentionv1.Registry, p *Policy) error {
 	case len(r.Policies) >= maxPolicies && !Forever(p):
 		return grains.Reject("the cluster is at its limit of 10,000 retention policies; remove unused ones")
 	default:
-		t.Reply(&Policy{Kind: p.GetKind(), Stream: p.GetStream()})
+		t.Reply(&Policy{Kind: p.GetKind(), Stream: p.GetStream(), App: p.GetApp()})
 	}
 	if !Forever(p) {
 		r.Policies = slices.Insert(r.Policies, i, proto.CloneOf(p))

@@ -26,18 +26,22 @@ const maxDuration = 100 * 366 * 24 * time.Hour
 
 var streamName = regexp.MustCompile(`^[a-z][a-z0-9._-]{0,127}$`)
 
-// Policy limits the history of a kind or the messages of a stream.
+// Policy limits the history of a kind, the messages of a stream, or the data of an app.
 type Policy = granaryv1.RetentionPolicy
 
-// Policies holds at most one policy for each kind and stream.
+// Policies holds at most one policy for each kind, stream and app.
 type Policies []*Policy
 
-// Validate checks the form of a policy, but not whether its kind or stream exists.
+// Validate checks the form of a policy, but not whether its kind, stream or app exists.
 func Validate(p *Policy) error {
 	stream := p.GetStream() != ""
 	switch {
-	case stream == (p.GetKind() != ""):
-		return errors.New("exactly one of kind and stream is required")
+	case p.GetApp() != "" && (stream || p.GetKind() != ""):
+		return errors.New("a policy for an app cannot also name a kind or stream")
+	case p.GetApp() != "" && (p.GetLatestPerKey() || p.GetIdleTtl() != nil):
+		return errors.New("an app takes only a maximum age and an expiry time; set an entity's ttl in the app file")
+	case p.GetApp() == "" && stream == (p.GetKind() != ""):
+		return errors.New("exactly one of app, kind and stream is required")
 	case stream && !streamName.MatchString(p.GetStream()):
 		return fmt.Errorf("a stream's name must match %v", streamName)
 	case stream && p.GetIdleTtl() != nil:

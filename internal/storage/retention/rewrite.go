@@ -37,7 +37,8 @@ func (w *Rewrite) Preserve(ctx context.Context, kind string, save func(iter.Seq[
 	if err == nil && slices.Contains(src.Kinds(), kind) {
 		failed := save(func(yield func(*entry.Record) bool) {
 			err = eachRecord(ctx, src, 0, func(index uint64, r *entry.Record) bool {
-				return r.Kind != kind || p.agedAt(policy, w.Segment, index) || yield(r)
+				aged := p.agedAt(policy, w.Segment, index) || p.agedAt(p.historyPolicy(kind, r.Key), w.Segment, index)
+				return r.Kind != kind || aged || yield(r)
 			})
 		})
 		err = errors.Join(err, failed)
@@ -83,11 +84,12 @@ func (w *Rewrite) Edit(index uint64, r *entry.Record) segment.Action {
 func (w *Rewrite) expires(index uint64, r *entry.Record) bool {
 	p := w.plan
 	h, aged := p.histories[string(w.name)], p.agedAt(p.kinds[r.Kind], w.Segment, index)
-	if r.Type == entry.Answer && len(r.Reason) > 0 && aged { // it had no effect, and its grain may not exist
+	agedForApp := p.agedAt(p.historyPolicy(r.Kind, r.Key), w.Segment, index)
+	if r.Type == entry.Answer && len(r.Reason) > 0 && (aged || agedForApp) { // it had no effect; its grain may not exist
 		return true
 	}
 	if r.Type == entry.Answer || r.Type == entry.Settlement { // they go with the record that they refer to
-		return h.through > 0 && r.Seq <= h.through && p.limits(r.Kind, w.Segment)
+		return h.through > 0 && r.Seq <= h.through && p.limits(r.Kind, r.Key, w.Segment)
 	}
 	if !h.expires(r) {
 		dropped := p.filters(index, r)
@@ -98,6 +100,8 @@ func (w *Rewrite) expires(index uint64, r *entry.Record) bool {
 	}
 	if aged && r.Type.Numbered() {
 		w.mark("kind/"+r.Kind, index)
+	} else if agedForApp && r.Type.Numbered() {
+		w.mark(groupMark(r.Kind, string(keyPrefix(r.Key))), index)
 	} else if r.Type.Numbered() && p.kinds[r.Kind].GetLatestPerKey() {
 		w.mark(supersededMark+"kind/"+r.Kind, index)
 	}
@@ -116,6 +120,9 @@ func (w *Rewrite) editMessages(index uint64, r *entry.Record) (kept, dropped int
 			w.mark(supersededMark+"stream/"+stream, index)
 		case w.plan.agedAt(w.plan.streams[stream], w.Segment, index):
 			w.mark("stream/"+stream, index)
+		case w.plan.agedAt(w.plan.messagePolicy(stream, r.Key), w.Segment, index):
+			w.mark("stream/"+stream+"/"+string(keyPrefix(r.Key)), index)
+			w.mark(supersededMark+"stream/"+stream, index) // a reader of all apps must not skip the others' messages
 		default:
 			kept++
 			continue

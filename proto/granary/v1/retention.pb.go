@@ -23,11 +23,11 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// RetentionPolicy limits the history of a kind or the messages of a stream. Data expires once any limit applies to it.
-// All times are journal times.
+// RetentionPolicy limits the history of a kind, the messages of a stream, or the data of an app. Data expires once any
+// limit applies to it. All times are journal times.
 type RetentionPolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Kind that the policy applies to. Exactly one of kind and stream is required.
+	// Kind that the policy applies to. Exactly one of kind, stream and app is required.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Stream that the policy applies to.
 	Stream string `protobuf:"bytes,2,opt,name=stream,proto3" json:"stream,omitempty"`
@@ -40,7 +40,9 @@ type RetentionPolicy struct {
 	// Delete grains of the kind that have no pending reminder or open dead letter, and no record for this long.
 	IdleTtl *durationpb.Duration `protobuf:"bytes,6,opt,name=idle_ttl,json=idleTtl,proto3" json:"idle_ttl,omitempty"`
 	// Expire records or messages from before this time, which must not be in the future.
-	ExpireBefore  *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=expire_before,json=expireBefore,proto3" json:"expire_before,omitempty"`
+	ExpireBefore *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=expire_before,json=expireBefore,proto3" json:"expire_before,omitempty"`
+	// App whose events, decisions, ids, cases and messages the policy applies to. It takes max_age and expire_before.
+	App           string `protobuf:"bytes,8,opt,name=app,proto3" json:"app,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -124,6 +126,13 @@ func (x *RetentionPolicy) GetExpireBefore() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *RetentionPolicy) GetApp() string {
+	if x != nil {
+		return x.App
+	}
+	return ""
+}
+
 // SetPolicyRequest holds the new policy.
 type SetPolicyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -174,7 +183,9 @@ func (x *SetPolicyRequest) GetPolicy() *RetentionPolicy {
 type SetPolicyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The policy that was replaced. It has no limits if there was none.
-	Previous      *RetentionPolicy `protobuf:"bytes,1,opt,name=previous,proto3" json:"previous,omitempty"`
+	Previous *RetentionPolicy `protobuf:"bytes,1,opt,name=previous,proto3" json:"previous,omitempty"`
+	// The windows and labels of an app that need events for longer than the policy keeps them.
+	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -212,6 +223,13 @@ func (*SetPolicyResponse) Descriptor() ([]byte, []int) {
 func (x *SetPolicyResponse) GetPrevious() *RetentionPolicy {
 	if x != nil {
 		return x.Previous
+	}
+	return nil
+}
+
+func (x *SetPolicyResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -256,7 +274,7 @@ func (*ListPoliciesRequest) Descriptor() ([]byte, []int) {
 // ListPoliciesResponse holds all policies.
 type ListPoliciesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Kinds, then streams, each ordered by name.
+	// Apps, kinds, then streams, each ordered by name.
 	Policies []*RetentionPolicy `protobuf:"bytes,1,rep,name=policies,proto3" json:"policies,omitempty"`
 	// Unset unless retention is paused.
 	Pause         *RetentionPause `protobuf:"bytes,2,opt,name=pause,proto3" json:"pause,omitempty"`
@@ -316,7 +334,7 @@ type RetentionPause struct {
 	Since *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=since,proto3" json:"since,omitempty"`
 	// The cluster's clock.
 	Now *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=now,proto3" json:"now,omitempty"`
-	// What has a limit by age, each as "kind NAME", "stream NAME" or "topic NAME".
+	// What has a limit by age, each as "app NAME", "kind NAME", "stream NAME" or "topic NAME".
 	Affected      []string `protobuf:"bytes,3,rep,name=affected,proto3" json:"affected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -571,7 +589,7 @@ var File_granary_v1_retention_proto protoreflect.FileDescriptor
 const file_granary_v1_retention_proto_rawDesc = "" +
 	"\n" +
 	"\x1agranary/v1/retention.proto\x12\n" +
-	"granary.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xce\x02\n" +
+	"granary.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe0\x02\n" +
 	"\x0fRetentionPolicy\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x16\n" +
 	"\x06stream\x18\x02 \x01(\tR\x06stream\x122\n" +
@@ -579,11 +597,13 @@ const file_granary_v1_retention_proto_rawDesc = "" +
 	"\x0elatest_per_key\x18\x04 \x01(\bR\flatestPerKey\x12>\n" +
 	"\rtombstone_age\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\ftombstoneAge\x124\n" +
 	"\bidle_ttl\x18\x06 \x01(\v2\x19.google.protobuf.DurationR\aidleTtl\x12?\n" +
-	"\rexpire_before\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\fexpireBefore\"G\n" +
+	"\rexpire_before\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\fexpireBefore\x12\x10\n" +
+	"\x03app\x18\b \x01(\tR\x03app\"G\n" +
 	"\x10SetPolicyRequest\x123\n" +
-	"\x06policy\x18\x01 \x01(\v2\x1b.granary.v1.RetentionPolicyR\x06policy\"L\n" +
+	"\x06policy\x18\x01 \x01(\v2\x1b.granary.v1.RetentionPolicyR\x06policy\"h\n" +
 	"\x11SetPolicyResponse\x127\n" +
-	"\bprevious\x18\x01 \x01(\v2\x1b.granary.v1.RetentionPolicyR\bprevious\"\x15\n" +
+	"\bprevious\x18\x01 \x01(\v2\x1b.granary.v1.RetentionPolicyR\bprevious\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\x15\n" +
 	"\x13ListPoliciesRequest\"\x81\x01\n" +
 	"\x14ListPoliciesResponse\x127\n" +
 	"\bpolicies\x18\x01 \x03(\v2\x1b.granary.v1.RetentionPolicyR\bpolicies\x120\n" +

@@ -31,9 +31,10 @@ const (
 //
 // RetentionService decides how long data is kept, and deletes grains.
 type RetentionServiceClient interface {
-	// SetPolicy replaces the policy of a kind or stream. A policy without limits keeps everything, which is the default.
+	// SetPolicy replaces the policy of a kind, stream or app. One without limits keeps everything, which is the default.
 	SetPolicy(ctx context.Context, in *SetPolicyRequest, opts ...grpc.CallOption) (*SetPolicyResponse, error)
-	// ListPolicies returns the policies that have a limit: kinds, then streams, each by name. It is not paginated.
+	// ListPolicies returns the policies that have a limit: apps, kinds, then streams, each by name. It is not paginated.
+	// It omits the apps on which the caller has no role.
 	ListPolicies(ctx context.Context, in *ListPoliciesRequest, opts ...grpc.CallOption) (*ListPoliciesResponse, error)
 	// ResumeRetention ends a pause, after which everything that is too old by the cluster's clock expires.
 	ResumeRetention(ctx context.Context, in *ResumeRetentionRequest, opts ...grpc.CallOption) (*ResumeRetentionResponse, error)
@@ -96,9 +97,10 @@ func (c *retentionServiceClient) DeleteGrain(ctx context.Context, in *DeleteGrai
 //
 // RetentionService decides how long data is kept, and deletes grains.
 type RetentionServiceServer interface {
-	// SetPolicy replaces the policy of a kind or stream. A policy without limits keeps everything, which is the default.
+	// SetPolicy replaces the policy of a kind, stream or app. One without limits keeps everything, which is the default.
 	SetPolicy(context.Context, *SetPolicyRequest) (*SetPolicyResponse, error)
-	// ListPolicies returns the policies that have a limit: kinds, then streams, each by name. It is not paginated.
+	// ListPolicies returns the policies that have a limit: apps, kinds, then streams, each by name. It is not paginated.
+	// It omits the apps on which the caller has no role.
 	ListPolicies(context.Context, *ListPoliciesRequest) (*ListPoliciesResponse, error)
 	// ResumeRetention ends a pause, after which everything that is too old by the cluster's clock expires.
 	ResumeRetention(context.Context, *ResumeRetentionRequest) (*ResumeRetentionResponse, error)

@@ -27,7 +27,7 @@ const (
 // Registry holds the cluster's retention policies.
 type Registry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Kinds, then streams, each ordered by name.
+	// Apps, kinds, then streams, each ordered by name.
 	Policies []*v1.RetentionPolicy `protobuf:"bytes,1,rep,name=policies,proto3" json:"policies,omitempty"`
 	// The last time at which retention was known to run, in Unix microseconds, or 0.
 	Confirmed     int64 `protobuf:"varint,2,opt,name=confirmed,proto3" json:"confirmed,omitempty"`

@@ -49,9 +49,10 @@ const (
 
 // RetentionServiceClient is a client for the granary.v1.RetentionService service.
 type RetentionServiceClient interface {
-	// SetPolicy replaces the policy of a kind or stream. A policy without limits keeps everything, which is the default.
+	// SetPolicy replaces the policy of a kind, stream or app. One without limits keeps everything, which is the default.
 	SetPolicy(context.Context, *connect.Request[v1.SetPolicyRequest]) (*connect.Response[v1.SetPolicyResponse], error)
-	// ListPolicies returns the policies that have a limit: kinds, then streams, each by name. It is not paginated.
+	// ListPolicies returns the policies that have a limit: apps, kinds, then streams, each by name. It is not paginated.
+	// It omits the apps on which the caller has no role.
 	ListPolicies(context.Context, *connect.Request[v1.ListPoliciesRequest]) (*connect.Response[v1.ListPoliciesResponse], error)
 	// ResumeRetention ends a pause, after which everything that is too old by the cluster's clock expires.
 	ResumeRetention(context.Context, *connect.Request[v1.ResumeRetentionRequest]) (*connect.Response[v1.ResumeRetentionResponse], error)
@@ -128,9 +129,10 @@ func (c *retentionServiceClient) DeleteGrain(ctx context.Context, req *connect.R
 
 // RetentionServiceHandler is an implementation of the granary.v1.RetentionService service.
 type RetentionServiceHandler interface {
-	// SetPolicy replaces the policy of a kind or stream. A policy without limits keeps everything, which is the default.
+	// SetPolicy replaces the policy of a kind, stream or app. One without limits keeps everything, which is the default.
 	SetPolicy(context.Context, *connect.Request[v1.SetPolicyRequest]) (*connect.Response[v1.SetPolicyResponse], error)
-	// ListPolicies returns the policies that have a limit: kinds, then streams, each by name. It is not paginated.
+	// ListPolicies returns the policies that have a limit: apps, kinds, then streams, each by name. It is not paginated.
+	// It omits the apps on which the caller has no role.
 	ListPolicies(context.Context, *connect.Request[v1.ListPoliciesRequest]) (*connect.Response[v1.ListPoliciesResponse], error)
 	// ResumeRetention ends a pause, after which everything that is too old by the cluster's clock expires.
 	ResumeRetention(context.Context, *connect.Request[v1.ResumeRetentionRequest]) (*connect.Response[v1.ResumeRetentionResponse], error)

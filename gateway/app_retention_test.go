@@ -1,0 +1,43 @@
+package gateway_test
+
+import (
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/granary-dev/granary/gateway"
+	"github.com/granary-dev/granary/internal/storage/retention"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	v1 "github.com/granary-dev/granary/proto/granary/v1"
+)
+
+func TestAnAppsPolicyNeedsItsRoleAndUpgradedNodes(t *testing.T) {
+	t.Parallel()
+	s := startSecured(t)
+	s.admin.expect("", applyApp, &appv1.ApplyAppRequest{Source: "app: a" + labelledApp})
+	const set = "RetentionService/SetPolicy"
+	limit := func(app string) *v1.SetPolicyRequest {
+		return &v1.SetPolicyRequest{Policy: &retention.Policy{App: app, MaxAge: durationpb.New(time.Hour)}}
+	}
+	owner, stranger := s.admin.withToken(s.key("owner", "admin:app/a")), s.admin.withToken(s.key("kim", "admin:app/b"))
+	stranger.expect(denied, set, limit("a"))
+	stranger.expect("UNKNOWN_APP", set, limit("b"))
+	owner.expect("", set, limit("a"))
+	for want, c := range []caller{stranger, owner} {
+		res := &v1.ListPoliciesResponse{}
+		orPanic(0, c.open("RetentionService/ListPolicies", &v1.ListPoliciesRequest{}).RecvMsg(res))
+		if len(res.Policies) != want {
+			t.Errorf("got %v, want %d policies", res.Policies, want)
+		}
+	}
+	mixed := s.serve(func(o *gateway.Options) {
+		o.Catalog = s.catalog.WithActive(func(name string) uint32 {
+			if name == retention.Kind.Name {
+				return retention.AppVersion - 1
+			}
+			return 1
+		})
+	}).withCertificate(s.dir)
+	mixed.expect("UPGRADE_PENDING", set, limit("a"))
+}
