@@ -70,7 +70,7 @@ linters:
     presets: [std-error-handling]
     rules:
       # Only the pure packages are held to it; `go` statements in them are found by architecture_test.go.
-      - path-except: ^(actors|client/session|cluster/agreement|cluster/placement|cluster/replication|cluster/routing|cluster/transport/frame|gateway/session|gateway/subscription|grains|internal/cluster/archiver|internal/cluster/directory|internal/cluster/expiry|internal/cluster/flow|internal/cluster/leadership|internal/cluster/lookup|internal/cluster/multiraft|internal/cluster/reconciler|internal/cluster/replica|internal/cluster/split|internal/cluster/tuning|internal/kinds|internal/storage/retention|loadtest/judge|loadtest/workload|persistence/entry)/
+      - path-except: ^(actors|client/session|cluster/agreement|cluster/placement|cluster/replication|cluster/routing|cluster/transport/frame|gateway/session|gateway/subscription|grains|internal/cluster/archiver|internal/cluster/directory|internal/cluster/expiry|internal/cluster/flow|internal/cluster/leadership|internal/cluster/linkhealth|internal/cluster/lookup|internal/cluster/multiraft|internal/cluster/reconciler|internal/cluster/replica|internal/cluster/split|internal/cluster/tuning|internal/kinds|internal/storage/retention|loadtest/judge|loadtest/workload|persistence/entry)/
         linters: [forbidigo]
       - path: _test\.go$
         linters: [forbidigo]

@@ -243,6 +243,10 @@ sim: ## Simulate SEEDS (1000) seeds from SEED (1) on NODES (1; 35 means 3 to 5),
 chaos: ## Inject faults into NODES (1) real processes for TIME (60s); some faults need root
 	go test ./loadtest/chaos -run TestChaos -count=1 -timeout=0 -v -for=$(TIME) -nodes=$(NODES) $(if $(filter file,$(origin SEED)),,-seed=$(SEED))
 
+.PHONY: chaos-partial
+chaos-partial: ## Check an app's decisions with a link down, a lossy node and lost large packets (needs root, ip, nft)
+	go test ./loadtest/chaos -run TestPartialFailures -count=1 -timeout=20m -v -partial
+
 .PHONY: failover
 failover: ## Measure failover after ROUNDS (9) node kills, a pause, a partition and a full disk
 	go test ./loadtest/chaos -run TestFailover -count=1 -timeout=0 -v -rounds=$(ROUNDS)

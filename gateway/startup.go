@@ -57,6 +57,9 @@ func (g *Gateway) Attach(all *grains.Catalog, router routing.Router, cluster Clu
 		b.budget, pub.background = source.Budget(), source.Budget()
 	}
 	b.tasks, _ = cluster.(shardcall.Tasks)
+	if b.tasks != nil {
+		b.apps.Registry.ConfirmCopiesWith(b.tasks)
+	}
 	if source, ok := cluster.(interface{ Problems() *problem.Board }); ok {
 		b.broker.Problems = source.Problems()
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/controller"
 	"github.com/granary-dev/granary/internal/cluster/directory"
 	"github.com/granary-dev/granary/internal/cluster/engine"
+	"github.com/granary-dev/granary/internal/cluster/linkhealth"
 	"github.com/granary-dev/granary/internal/cluster/peer"
 	"github.com/granary-dev/granary/internal/cluster/versions"
 )
@@ -86,6 +87,7 @@ func (c *cluster) run(e *engine.Engine, initial placement.Versions) <-chan struc
 	c.net.CompareClocks()
 	c.control.CheckHealth()
 	e.Tasks.Go(c.control.Run)
+	e.Tasks.Every(linkhealth.Interval, c.control.ProbeLinks)
 	e.Tasks.Go(func(ctx context.Context) {
 		e.Tasks.Fail(c.boot.Register(ctx))
 		e.Tasks.Fail(c.boot.WatchMembership(ctx, c.control.LastReport, c.control.Drained))

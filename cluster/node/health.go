@@ -27,6 +27,22 @@ func (n *Node) Ready() error {
 	if loading := n.loadingRules.Load(); loading != nil {
 		return *loading
 	}
+	return n.checkLinks()
+}
+
+// checkLinks spares the sound end of a bad link, so that one faulty node does not take the others out of service.
+func (n *Node) checkLinks() error {
+	if n.cluster == nil {
+		return nil
+	}
+	view, self := n.cluster.net.LinkView(), n.engine.Node
+	overBadLink := func(r *replica.Replica) bool {
+		leader, _ := n.engine.Leader(r.Shard)
+		return view.Links[self][leader] != 0
+	}
+	if view.Excluded[self] && slices.ContainsFunc(n.engine.All(), overBadLink) {
+		return errors.New("this node cannot reach every leader reliably: " + n.cluster.net.LinkProblem(view, self))
+	}
 	return nil
 }
 
@@ -48,6 +64,7 @@ func (n *Node) checkHealth() {
 	n.engine.CheckDisks()
 	n.checkCorruption()
 	n.engine.CheckSealing()
+	n.decisions.CheckDegraded(&n.engine.Problems)
 	var roundTrip time.Duration
 	if c := n.cluster; c != nil {
 		c.net.CompareClocks()

@@ -17,6 +17,9 @@ type RefusalReceiver interface {
 // connect dials the peer and notes a refusal.
 func (p *peer) connect(ctx context.Context, addr string) (net.Conn, error) {
 	conn, err := p.t.o.Dial(ctx, addr)
+	if tcp, ok := conn.(*net.TCPConn); ok && err == nil {
+		p.socket.Store(tcp)
+	}
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		p.mu.Lock()
 		p.refused = true
@@ -42,4 +45,18 @@ func (t *Transport) Disconnect(node uint64) {
 			l.cut(errors.New("the node did not respond, and other nodes took over its shards"))
 		}
 	}
+}
+
+// Retransmits returns how many packets the kernel has sent again on the connection to a node. It is 0 where the
+// operating system does not tell.
+func (t *Transport) Retransmits(node uint64) (n uint64) {
+	p := t.peer(node)
+	if p == nil || p.socket.Load() == nil {
+		return 0
+	}
+	raw, err := p.socket.Load().SyscallConn()
+	if err == nil {
+		_ = raw.Control(func(fd uintptr) { n = retransmitsOf(fd) }) // a closed connection has none
+	}
+	return n
 }

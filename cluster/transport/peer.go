@@ -39,6 +39,8 @@ type peer struct {
 	// lookAt is when its clock is to be looked at again, in monotonic nanoseconds since created.
 	lookAt  atomic.Int64
 	created time.Time
+	// socket is that of the latest link to the node, or nil.
+	socket atomic.Pointer[net.TCPConn]
 
 	mu    sync.Mutex
 	queue *frame.Queue

@@ -98,7 +98,7 @@ func (v *View) Health() Health {
 		if l := n.Load; l != nil && l.DiskTotal > 0 && persistence.Low(l.DiskFree, l.DiskReserve) {
 			up[n.ID] = false // it may lack the room to catch up
 		}
-		if n.cannotReconnect() {
+		if n.cannotReconnect() || n.BadLinks != "" { // it may not reach the other survivors
 			up[n.ID] = false
 		}
 	}
@@ -164,6 +164,8 @@ func (h *Health) sentence(v *View) {
 	}
 	for _, n := range v.Nodes {
 		switch {
+		case n.BadLinks != "":
+			bad = append(bad, fmt.Sprintf("%s is unfit to lead: %s", n.called(), n.BadLinks))
 		case n.Status == Down:
 			bad = append(bad, n.called()+" is down")
 		case n.Status == Suspect:

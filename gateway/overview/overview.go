@@ -67,6 +67,8 @@ type Node struct {
 	Epoch uint64
 	// Ails is why it should lead nothing for now, as it says; empty if it may.
 	Ails string
+	// BadLinks names the links that keep the node from leading, if there are any.
+	BadLinks string
 	// Load; nil where it is not known.
 	Load *Load
 	// Tuning is nil where it is off or Load is not known. It must not be modified.

@@ -70,6 +70,8 @@ func (s *scope) add(m *metric, event, name []byte, version, n uint64) {
 type Counter struct {
 	mu     sync.Mutex
 	scopes map[string]*scope
+	shares map[string]*degradedShare
+	checks int
 }
 
 // scope takes the name of an app, or nil for the fraud kinds.
@@ -123,6 +125,7 @@ func (c *Counter) countList(e *entry.Effect) {
 func (c *Counter) count(d decision, outcomes, rules, degraded *metric) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.countShare(d)
 	s := c.scope(d.app)
 	s.outdated = s.outdated || s.declared == nil || d.version > *s.declared
 	s.add(outcomes, d.event, d.outcome, d.version, 1)

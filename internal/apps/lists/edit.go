@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/table"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -34,7 +33,7 @@ func (s *Service) Edit(ctx context.Context, req *appv1.EditListRequest) (*appv1.
 			return nil, err
 		}
 		if !reply.Conflict {
-			return &appv1.EditListResponse{Changed: reply.Changed, Size: reply.Rows}, s.pause(ctx, app.MaxAge)
+			return &appv1.EditListResponse{Changed: reply.Changed, Size: reply.Rows}, s.awaitNodes(ctx, req.App)
 		}
 	}
 }

@@ -104,7 +104,7 @@ func (s *Service) Change(ctx context.Context, req *appv1.ChangeListsRequest) (*a
 		return nil, err
 	}
 	// A retry changes nothing, but must wait too.
-	return &appv1.ChangeListsResponse{Changed: reply.Changed, Kept: reply.Kept}, s.pause(ctx, app.MaxAge)
+	return &appv1.ChangeListsResponse{Changed: reply.Changed, Kept: reply.Kept}, s.awaitNodes(ctx, req.App)
 }
 
 // askLists reports a rejection as a fault in a field of the request.
@@ -115,6 +115,19 @@ func (s *Service) askLists(ctx context.Context, name, field string, event, reply
 		return answer.Invalid(InvalidList, field, "%s", why)
 	}
 	return err
+}
+
+// awaitNodes returns once every node uses the current lists of an app.
+func (s *Service) awaitNodes(ctx context.Context, name string) error {
+	err := s.pause(ctx, app.MaxAge)
+	if err != nil {
+		return err
+	}
+	a, err := s.apps.Load(ctx, name)
+	if err != nil || len(a.Active.Spec.Decide) == 0 { // only the lists of decisions are kept
+		return err
+	}
+	return s.apps.ConfirmCopies(ctx, grains.Ref{Kind: app.ListsKind, Key: name})
 }
 
 func (s *Service) pause(ctx context.Context, d time.Duration) error {

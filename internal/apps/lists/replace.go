@@ -94,7 +94,7 @@ func (s *Service) Replace(ctx context.Context, req *appv1.ReplaceListRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	return &appv1.ReplaceListResponse{Size: size}, s.pause(ctx, app.MaxAge)
+	return &appv1.ReplaceListResponse{Size: size}, s.awaitNodes(ctx, req.App)
 }
 
 // refuseErrorText catches a failed download. A list may have such phrases as keys, so it refuses only a new one that

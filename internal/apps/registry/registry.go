@@ -36,7 +36,8 @@ type Registry struct {
 	// LastCopy, if set, supplies the apps that this registry has not read lately and cannot read now.
 	LastCopy func(grains.Ref) (proto.Message, actors.Revision)
 
-	cache sync.Map // name to *cacheEntry, for apps that exist
+	tasks shardcall.Tasks // nil on a standalone node
+	cache sync.Map        // name to *cacheEntry, for apps that exist
 	index atomic.Pointer[pb.Index]
 }
 

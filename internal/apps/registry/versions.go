@@ -94,7 +94,10 @@ func (r *Registry) Apply(ctx context.Context, f *File, dryRun bool, author strin
 		})
 	}
 	_, err = r.Settled(ctx, res.App)
-	return res, err
+	if err != nil {
+		return nil, err
+	}
+	return res, r.ConfirmCopies(ctx, grains.Ref{Kind: app.RegistryKind, Key: res.App})
 }
 
 // applyEvent returns the event that applies a file, with only what every node understands.

@@ -2,7 +2,10 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
+
+	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/cluster/transport"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
@@ -25,6 +28,22 @@ func (c *Cluster) OtherLeader(shard uint64) uint64 {
 	return node
 }
 
+// OtherLeaders implements [shardcall.Tasks]. It leaves out a leader that gossip has declared dead.
+func (c *Cluster) OtherLeaders() map[uint64]string {
+	alive := map[uint64]bool{}
+	for _, m := range c.net.Seen() {
+		alive[m.Node] = alive[m.Node] || m.Status.Up()
+	}
+	leaders := map[uint64]string{}
+	for _, r := range c.engine.All() {
+		node, known := c.dir.Leader(r.Shard)
+		if known && node != c.engine.Node && alive[node] {
+			leaders[node] = c.net.Label(node)
+		}
+	}
+	return leaders
+}
+
 // RunTask implements [shardcall.Tasks].
 func (c *Cluster) RunTask(ctx context.Context, node uint64, name string, request []byte, receive func([]byte) error,
 ) error {
@@ -32,7 +51,11 @@ func (c *Cluster) RunTask(ctx context.Context, node uint64, name string, request
 	if !ok {
 		return transport.ErrUnlinked
 	}
-	return c.net.Links.RunTask(ctx, addr, name, request, receive)
+	err := c.net.Links.RunTask(ctx, addr, name, request, receive)
+	if r, ok := errors.AsType[*transport.Refusal](err); ok && r.Code == codes.Unimplemented {
+		return shardcall.ErrUnknownTask
+	}
+	return err
 }
 
 // ServeTask implements [transport.TaskControl].

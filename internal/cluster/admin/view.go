@@ -31,6 +31,7 @@ func (c *Cluster) nodes(t *placement.Table) (all []overview.Node) {
 	for _, m := range c.net.Seen() {
 		gossip[m.Node] = m
 	}
+	links := c.net.LinkView()
 	for m := range t.Members() {
 		n := overview.Node{ID: m.ID, Name: m.Name, API: m.Client, Peer: m.Peer, Gossip: m.Gossip, Zone: m.Zone,
 			GoArch: t.Cluster.GOARCH, Epoch: m.Epoch, Drain: drainState(m.Drain),
@@ -48,6 +49,7 @@ func (c *Cluster) nodes(t *placement.Table) (all []overview.Node) {
 		} else if l, ok := c.dir.NodeLoad(m.ID); ok {
 			n.Load, n.Tuning = overview.LoadOf(l), c.dir.NodeTuning(m.ID)
 		}
+		n.BadLinks = c.net.LinkProblem(links, m.ID)
 		all = append(all, n)
 	}
 	return all

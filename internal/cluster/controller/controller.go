@@ -51,6 +51,7 @@ type Controller struct {
 	stopping    atomic.Bool
 	rebalancing atomic.Bool
 	repairing   atomic.Bool
+	unfit       atomic.Bool // for a reason other than its links
 }
 
 // New returns a controller that can serve peer calls before it runs.

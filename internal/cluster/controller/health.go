@@ -19,7 +19,10 @@ const repairPoll = 500 * time.Millisecond
 
 // CheckHealth updates whether the node is fit to lead. It runs every second.
 func (c *Controller) CheckHealth() {
-	reason, changed := c.Health.Observe(time.Now(), c.problem())
+	problem := c.problem()
+	c.unfit.Store(problem != "")
+	problem = cmp.Or(problem, c.Network.LinkProblem(c.Network.LinkView(), c.Engine.Node))
+	reason, changed := c.Health.Observe(time.Now(), problem)
 	if !changed {
 		return
 	}
@@ -30,6 +33,9 @@ func (c *Controller) CheckHealth() {
 	}
 	c.Engine.Changed.Notify()
 }
+
+// ProbeLinks runs every linkhealth.Interval.
+func (c *Controller) ProbeLinks() { c.Network.ProbeLinks(c.unfit.Load() || c.stopping.Load()) }
 
 func (c *Controller) problem() string {
 	if err := routing.Takes(c.Engine.Store); err != nil {

@@ -132,9 +132,16 @@ func (p *Endpoint) Input(from, shard uint64, kind uint32, data []byte) {
 	if !p.engine.Running() {
 		return
 	}
-	if shard == flowShard && kind == flowKind {
+	var err error
+	switch {
+	case shard == flowShard && kind == flowKind:
 		p.observeFlow(from, data)
-	} else if err := p.engine.Receive(from, shard, kind, data); err != nil {
+	case shard == flowShard && kind == probeKind:
+		p.net.receiveProbe(from, data)
+	default:
+		err = p.engine.Receive(from, shard, kind, data)
+	}
+	if err != nil {
 		p.net.log.Error("cannot decode a message from a peer", "node", from, "shard", shard, "kind", kind, "error", err)
 	}
 }

@@ -27,6 +27,7 @@ import (
 	"github.com/granary-dev/granary/internal/base/fdlimit"
 	"github.com/granary-dev/granary/internal/cluster/directory"
 	"github.com/granary-dev/granary/internal/cluster/engine"
+	"github.com/granary-dev/granary/internal/cluster/linkhealth"
 	"github.com/granary-dev/granary/internal/cluster/replica"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
 	"github.com/granary-dev/granary/persistence"
@@ -81,6 +82,7 @@ type Network struct {
 	tasks   *tasks.Group
 	log     *slog.Logger
 	self    atomic.Pointer[transport.Hello]
+	monitor atomic.Pointer[linkhealth.Monitor] // nil until the node is a member
 	sole    atomic.Bool
 	joining bool // the store had no node id at startup
 	serving sync.WaitGroup

@@ -1,6 +1,12 @@
 package shardcall
 
-import "context"
+import (
+	"context"
+	"errors"
+)
+
+// ErrUnknownTask means that a node is of an older release.
+var ErrUnknownTask = errors.New("the node runs no tasks")
 
 // Task is long work that a member does for another. It changes nothing. send is not safe for concurrent use.
 type Task func(ctx context.Context, request []byte, send func(result []byte) error) error
@@ -11,6 +17,8 @@ type Tasks interface {
 	HandleTask(name string, t Task)
 	// OtherLeader returns the node that leads a shard, or 0 if that is this node or unknown.
 	OtherLeader(shard uint64) (node uint64)
+	// OtherLeaders returns the names of the other nodes that are known to lead shards, by their ids.
+	OtherLeaders() map[uint64]string
 	// RunTask returns an error of receive unchanged.
 	RunTask(ctx context.Context, node uint64, name string, request []byte, receive func(result []byte) error) error
 }

@@ -1,0 +1,158 @@
+package linkhealth
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
+)
+
+// Each probe changes the score of its link. A link is bad from badScore on, until its score is 0 again.
+const (
+	failedScore = 1.0
+	// busyScore replaces failedScore while either node is short of CPU time.
+	busyScore = 0.25
+	// delayedScore is for a probe that was delayed while the kernel retransmitted, which no busy CPU causes.
+	delayedScore = 4.0
+	passedScore  = -0.25
+	badScore     = 12.0
+	// Each relapse within relapseTime adds badScore to the score from which the link has to recover.
+	maxRelapses = 2
+	relapseTime = 10 * time.Minute
+)
+
+const (
+	probeTimeout = 1500 * time.Millisecond
+	// minDelay is below the time that TCP takes to repair a loss on a quiet connection.
+	minDelay = 100 * time.Millisecond
+	// retransmitTime is how long a retransmission may explain a delay.
+	retransmitTime = 2 * time.Second
+	largeInterval  = 2 * time.Second
+	// reconnectTime is what a node that has returned may take to reach every other.
+	reconnectTime = 3 * time.Second
+)
+
+type sentProbe struct {
+	seq   uint64
+	at    time.Time
+	large bool
+}
+
+// link is the evidence on the link to one node.
+type link struct {
+	// report is the node's latest one, or nil. It arrived at heard, and the first after a silence at returned.
+	report          *peerv1.LinkReport
+	heard, returned time.Time
+
+	wasLinked   bool
+	waiting     []sentProbe
+	largePassed time.Time
+	// fastest is the recent minimum of the round trips.
+	fastest time.Duration
+
+	counted                          uint64
+	retransmitted, peerRetransmitted time.Time
+
+	score              float64
+	bad                bool
+	relapses           int
+	recovered, delayed time.Time
+}
+
+func (l *link) noteReport(now time.Time, r *peerv1.LinkReport) {
+	if cmp.Or(cmp.Compare(r.Epoch, l.report.GetEpoch()), cmp.Compare(r.Seq, l.report.GetSeq())) <= 0 {
+		return
+	}
+	if r.Epoch != l.report.GetEpoch() {
+		*l = link{counted: l.counted}
+	}
+	if now.Sub(l.heard) >= reportTTL {
+		l.returned = now
+	}
+	l.report, l.heard = r, now
+}
+
+// tick returns the next probe without its reports, or nil.
+func (l *link) tick(now time.Time, p Peer, own *peerv1.LinkReport) *peerv1.LinkProbe {
+	if p.Retransmits > l.counted {
+		l.retransmitted = now
+	}
+	l.counted = p.Retransmits
+	for len(l.waiting) > 0 && now.Sub(l.waiting[0].at) >= probeTimeout {
+		l.waiting = l.waiting[1:]
+		l.fail(now, own.Busy)
+	}
+	wasLinked := l.wasLinked
+	l.wasLinked = p.Linked
+	if !p.Linked {
+		l.fail(now, own.Busy)
+		return nil
+	}
+	// A large probe may stall its connection, so the first one is small and delivers the reports.
+	large := wasLinked && now.Sub(l.largePassed) >= largeInterval &&
+		!slices.ContainsFunc(l.waiting, func(p sentProbe) bool { return p.large })
+	l.waiting = append(l.waiting, sentProbe{own.Seq, now, large})
+	probe := &peerv1.LinkProbe{Seq: own.Seq, Retransmitting: l.retransmits(now)}
+	if large {
+		probe.Padding = padding
+	}
+	return probe
+}
+
+func (l *link) retransmits(now time.Time) bool { return now.Sub(l.retransmitted) < retransmitTime }
+
+func (l *link) isLossy(now time.Time) bool { return l.wasLinked && now.Sub(l.delayed) < time.Minute }
+
+// fail counts a probe without an echo, if the node is alive. A node of an older release never reports.
+func (l *link) fail(now time.Time, busy bool) {
+	switch {
+	case now.Sub(l.heard) >= aliveFor, now.Sub(l.returned) < reconnectTime:
+	case busy || l.report.Busy:
+		l.add(now, busyScore)
+	default:
+		l.add(now, failedScore)
+	}
+}
+
+func (l *link) noteMessage(now time.Time, p *peerv1.LinkProbe) {
+	if p.Retransmitting {
+		l.peerRetransmitted = now
+	}
+	i := slices.IndexFunc(l.waiting, func(sent sentProbe) bool { return sent.seq == p.Seq })
+	if !p.Echo || i < 0 {
+		return
+	}
+	sent := l.waiting[i]
+	l.waiting = slices.Delete(l.waiting, i, i+1)
+	if sent.large {
+		l.largePassed = now
+	}
+	roundTrip := now.Sub(sent.at)
+	l.fastest = min(roundTrip, cmp.Or(l.fastest, roundTrip)+time.Millisecond) // it follows a longer route slowly
+	lostPackets := l.retransmits(now) || now.Sub(l.peerRetransmitted) < retransmitTime
+	if lostPackets && roundTrip > 2*l.fastest+minDelay {
+		l.delayed = now
+		l.add(now, delayedScore)
+		return
+	}
+	l.add(now, passedScore)
+}
+
+func (l *link) add(now time.Time, score float64) {
+	l.score = max(0, l.score+score)
+	switch {
+	case l.bad && l.score == 0:
+		l.bad, l.recovered = false, now
+	case l.bad:
+		l.score = min(l.score, l.maxScore())
+	case l.score >= badScore:
+		l.relapses = min(l.relapses+1, maxRelapses)
+		if now.Sub(l.recovered) >= relapseTime {
+			l.relapses = 0
+		}
+		l.bad, l.score = true, l.maxScore()
+	}
+}
+
+func (l *link) maxScore() float64 { return badScore * float64(1+l.relapses) }
