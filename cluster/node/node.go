@@ -169,6 +169,7 @@ func (n *Node) run() {
 		n.loadingRules.Store(&errLoadingRules)
 	}
 	n.tasks.Go(n.keepRules)
+	n.tasks.Go(n.rebuildApps)
 }
 
 func (n *Node) await(ctx context.Context, ready <-chan struct{}) error {

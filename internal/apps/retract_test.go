@@ -12,7 +12,7 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/apps/retract"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/review"
@@ -270,7 +270,7 @@ func TestBackfillSkipsRetractedEventsAndLabels(t *testing.T) {
 		r.apply(labelled(amountFeatures) + decides)
 		_, err := r.Retractions.RetractEvents(t.Context(),
 			&appv1.RetractEventsRequest{App: "a", Event: "sale", Ids: []string{"4"}})
-		if err == nil || answer.Of(err).Reason != retract.BackfillRunning {
+		if err == nil || answer.Of(err).Reason != registry.BackfillRunning {
 			t.Errorf("a retraction of an event that the backfill reads returned %v", err)
 		}
 		r.send(saleOf(5, "ada", "x", 16))

@@ -10,6 +10,7 @@ import (
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/auth"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 // progressTimeout keeps an unavailable shard from holding up the status of an app.
@@ -52,6 +53,7 @@ func (s *Service) Methods() []api.Method {
 			Needs(readApp).AlsoAt(statsRoute),
 		api.Unary(appv1.AppService_AcceptTraining_FullMethodName, "AcceptTraining", s.acceptTraining).
 			Needs(adminApp).HoldsShutdown(),
+		api.Unary(appv1.AppService_RebuildApp_FullMethodName, "RebuildApp", s.rebuildApp).Needs(adminApp).HoldsShutdown(),
 		api.Unary(appv1.AppService_DeleteApp_FullMethodName, "DeleteApp", s.deleteApp).Needs(adminApp).HoldsShutdown(),
 		api.Unary(appv1.AppService_DeleteEntity_FullMethodName, "DeleteEntity", s.deleteEntity).
 			Needs(adminApp).HoldsShutdown().AlsoAt(deleteRoute),
@@ -146,6 +148,15 @@ func (s *Service) getAppVersion(ctx context.Context, req *appv1.GetAppVersionReq
 ) (*appv1.GetAppVersionResponse, error) {
 	version, err := s.Apps.Registry.Version(ctx, req.App, req.Version)
 	return &appv1.GetAppVersionResponse{Version: version}, err
+}
+
+func (s *Service) rebuildApp(ctx context.Context, req *appv1.RebuildAppRequest) (*appv1.RebuildAppResponse, error) {
+	author := ""
+	if s.Guard != nil {
+		author = api.CallerOf(ctx).Principal.String()
+	}
+	version, err := s.Apps.Registry.Rebuild(ctx, req.App, &pb.AppRebuild{DropExpired: req.DropExpired}, author)
+	return &appv1.RebuildAppResponse{Version: version}, err
 }
 
 func (s *Service) deleteApp(ctx context.Context, req *appv1.DeleteAppRequest) (*appv1.DeleteAppResponse, error) {

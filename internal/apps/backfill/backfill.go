@@ -110,7 +110,9 @@ func (w *worker) fill(ctx context.Context) error {
 	if err == nil && w.state.Revision == 1 && w.demands() == nil { // only models wait for it
 		err = w.commit(ctx, &pb.Advance{})
 	}
-	if err == nil && w.state.Revision == 1 && capability.BackfillCutoffs.ActiveIn(w.Grains.Catalog) {
+	// A rebuild must not make reads of the past incomplete that were complete before.
+	maySkip := capability.BackfillCutoffs.ActiveIn(w.Grains.Catalog) && w.app.State.Backfill.Rebuild == nil
+	if err == nil && w.state.Revision == 1 && maySkip {
 		err = w.commitCutoffs(ctx)
 	}
 	for err == nil && len(w.state.Ranges) > 0 {

@@ -13,10 +13,15 @@ import (
 // part may end.
 func (w *worker) finish(ctx context.Context) (ready bool, _ error) {
 	ordered := w.orderedSeries()
-	if w.part.Index < len(w.app.State.Backfill.Done)-1 || len(ordered)+len(w.Retrain.Needed(w.app)) == 0 {
+	recovered := w.app.State.Backfill.Rebuild.GetRecovered()
+	needed := recovered || len(ordered)+len(w.Retrain.Needed(w.app)) > 0
+	if w.part.Index < len(w.app.State.Backfill.Done)-1 || !needed {
 		return true, nil
 	}
 	err := w.awaitOthers(ctx)
+	if err == nil && recovered {
+		err = w.repairReviews(ctx)
+	}
 	if err != nil {
 		return false, err
 	}

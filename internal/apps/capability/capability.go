@@ -47,6 +47,7 @@ var (
 	ColumnCopies = Capability{app.EntityKind, 4}   // every node deletes a segment's columnar copy with it
 	HistoryOrder = Capability{app.OrderKind, 1}    // decisions on history that came out of order are computed again
 	Lineage      = Capability{app.RegistryKind, 2} // grains, owners and blocks follow a renamed or rekeyed entity
+	Rebuilds     = Capability{app.CaseKind, 3}     // a case repeats its labels for a rebuild
 	Retraining   = Capability{app.LearnerKind, 3}  // examples get new inputs before their version becomes active
 	RowLabels    = Capability{app.EntityKind, 4}   // an imported row's record can hold its false labels
 	TieOrder     = Capability{app.EntityKind, 4}   // a backfill orders the samples of equal times

@@ -213,6 +213,7 @@ func (r *Registry) Status(name string, a *App) *appv1.App {
 		return status
 	}
 	status.Active, status.Owners = describe(a.State, a.State.Active), a.Active.Owners
+	status.NotRebuilt = app.NotRebuilt(a.State)
 	status.CreateTime = timestamppb.New(time.UnixMicro(a.State.Created))
 	for _, applied := range a.State.History {
 		status.History = append(status.History, summarize(applied))

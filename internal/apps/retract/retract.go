@@ -26,9 +26,6 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// BackfillRunning is the error reason for a retraction of an event that the running backfill reads.
-const BackfillRunning = "BACKFILL_RUNNING"
-
 // retractBatch events share a commit. Decisions get their turns between two commits.
 const retractBatch = 128
 
@@ -251,7 +248,7 @@ func (r *retractor) commit(ctx context.Context, batch []*ownedEvent) (done bool,
 // message computes the samples and labels again, because a backfill leaves no trace of its own in the owner.
 func (r *retractor) message(ctx context.Context, e *ownedEvent) (*pb.RetractEvent, error) {
 	if e.lastRouting().Applied < r.app.State.Backfill.GetSince() {
-		return nil, &answer.Refusal{Code: codes.FailedPrecondition, Reason: BackfillRunning, Message: fmt.Sprintf(
+		return nil, &answer.Refusal{Code: codes.FailedPrecondition, Reason: registry.BackfillRunning, Message: fmt.Sprintf(
 			"the retraction is unfinished, because version %d is backfilling some of the events; repeat it once that "+
 				"version is active (granary app show %s)", r.app.Pending.Number, r.name)}
 	}

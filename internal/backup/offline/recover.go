@@ -52,6 +52,10 @@ func (p *Plan) Apply(ctx context.Context, progress func(shard uint64)) error {
 			return err
 		}
 	}
+	err := own.dir.Mark(datadir.Recovered)
+	if err != nil {
+		return err
+	}
 	return own.dir.Unmark(datadir.Recovering)
 }
 

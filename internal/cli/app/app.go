@@ -30,7 +30,8 @@ func Commands(a *cli.App) []*cobra.Command {
 		rollbackCommand(a, t), removeCommand(a, t), sendCommand(a, t), getCommand(a, t), previewCommand(a, t),
 		deleteCommand(a, t), explainCommand(a, t), labelCommand(a, t), blockCommand(a, t), allowCommand(a, t),
 		unlistCommand(a, t), listsCommand(a, t), namedListCommand(a, t), backtestCommand(a, t), testCommand(a),
-		rankCommand(a, t), retractCommand(a, t), modelsCommand(a, t), acceptCommand(a, t), schemaCommand(a))}
+		rankCommand(a, t), retractCommand(a, t), rebuildCommand(a, t), modelsCommand(a, t), acceptCommand(a, t),
+		schemaCommand(a))}
 }
 
 var oneApp = cli.ExactArgs(1, "one app name, for example payments")

@@ -191,6 +191,7 @@ func printApp(a *cli.App, app *appv1.App, version *appv1.AppVersion) error {
 	}
 	figures := []cli.Figure{{"app", v.Name}, {"version", shown}, {"status", status},
 		{"backfilling", strings.Join(app.Backfill.GetFeatures(), ", ")}, {"incomplete", strings.Join(v.Incomplete, ", ")},
+		{"not rebuilt", strings.Join(app.NotRebuilt, ", ")},
 		{"blocked", app.Backfill.GetBlocked()}, {"remedy", app.Backfill.GetRemedy()}}
 	if err := a.PrintFigures(slices.DeleteFunc(figures, func(f cli.Figure) bool { return f[1] == "" })...); err != nil {
 		return err

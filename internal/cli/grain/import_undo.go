@@ -12,6 +12,7 @@ import (
 	appcli "github.com/granary-dev/granary/internal/cli/app"
 	"github.com/granary-dev/granary/internal/cli/datafile"
 	"github.com/granary-dev/granary/internal/dataset/importer"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 type importUndo struct {
@@ -19,6 +20,7 @@ type importUndo struct {
 	target  cli.Target
 	options importer.Options
 	yes     bool
+	rebuild bool
 }
 
 func importUndoCommand(a *cli.App) *cobra.Command {
@@ -39,6 +41,8 @@ JSON output: id, retracted, alreadyRetracted, incompleteKeys.`,
 	u.target.AddTo(cmd)
 	addRetryFor(cmd, &u.options.RetryFor)
 	cmd.Flags().BoolVarP(&u.yes, "yes", "y", false, "confirm; without it, the import is only described")
+	cmd.Flags().BoolVar(&u.rebuild, "rebuild", false,
+		`remove expired events too, by "granary app rebuild --drop-expired"`)
 	return cmd
 }
 
@@ -60,10 +64,17 @@ func (u *importUndo) run(cmd *cobra.Command, id string) error {
 
 	progress := &datafile.File{Line: u.app.NewLiveLine()}
 	u.options.Progress = progress.ShowProgress
+	if u.rebuild {
+		u.options.Rebuild = func(ctx context.Context, app string) error {
+			progress.Line.Clear()
+			return u.rebuildApp(ctx, app)
+		}
+	}
 	report, err := u.options.Undo(cmd.Context(), i)
 	progress.Line.Clear()
 	if errors.Is(err, importer.ErrHistoryExpired) {
-		return cli.Fail("import the corrected file into a new app", "import undo: %s of %s, but %w",
+		return cli.Fail("repeat the command with --rebuild; the features then lose all expired events, also those of "+
+			"other imports", "import undo: %s of %s, but %w",
 			appcli.RetractedText(report.Retracted, report.AlreadyRetracted), id, err)
 	}
 	if err == nil {
@@ -102,9 +113,9 @@ func (u *importUndo) find(ctx context.Context, id string) (i importer.Import, _ 
 func (u *importUndo) show(i importer.Import, r importer.UndoReport) error {
 	appcli.WarnOfIncompleteKeys(u.app, r.IncompleteKeys)
 	events, published := i.Counts()
-	if gone := published - r.Found(); gone > 0 {
+	if gone := published - r.Found(); gone > 0 && !u.rebuild {
 		fmt.Fprintf(u.app.Err, "warning: could not retract %s whose owner has been deleted or has expired; other "+
-			"entities still count such events, and their ids stay in use\n", cli.Plural(gone, "event"))
+			"entities count such events until granary app rebuild, and their ids stay in use\n", cli.Plural(gone, "event"))
 	}
 	if others := events - max(published, r.Found()); others > 0 {
 		fmt.Fprintf(u.app.Err, "warning: this import did not store %s of its files; any that another import or a live "+
@@ -115,4 +126,13 @@ func (u *importUndo) show(i importer.Import, r importer.UndoReport) error {
 		importer.UndoReport
 	}{i.ID, r}
 	return u.app.Resultf(view, "undid import %s: %s", i.ID, appcli.RetractedText(r.Retracted, r.AlreadyRetracted))
+}
+
+func (u *importUndo) rebuildApp(ctx context.Context, app string) error {
+	r, err := appv1.NewAppServiceClient(u.options.Conn).RebuildApp(ctx,
+		&appv1.RebuildAppRequest{App: app, DropExpired: true})
+	if err != nil {
+		return err
+	}
+	return appcli.AwaitVersion(ctx, u.app, &u.target, app, r.Version)
 }

@@ -41,6 +41,8 @@ type Options struct {
 	History bool
 	// Complete is nil unless the import removes the items that its files lack.
 	Complete *Complete
+	// Rebuild, if set, ends an undo by rebuilding the app without the events that can no longer be read.
+	Rebuild func(ctx context.Context, app string) error
 	// DryRun only counts.
 	DryRun bool
 	// RetryFor is how long to wait for an unavailable cluster, and Timeout how long for one request.

@@ -70,8 +70,13 @@ func (o Options) Undo(ctx context.Context, i Import) (report UndoReport, _ error
 		expired = expired || page.HistoryExpired
 		req.PageToken = page.NextPageToken
 	}
-	if expired && report.Found() < atMost && !i.undone() {
-		return report, ErrHistoryExpired
+	if o.Rebuild != nil {
+		err = o.Rebuild(ctx, app)
+	} else if expired && report.Found() < atMost && !i.undone() {
+		err = ErrHistoryExpired
+	}
+	if err != nil {
+		return report, err
 	}
 	return report, o.writeLog(ctx, i.grain(), &importlogv1.Undo{Finished: true})
 }

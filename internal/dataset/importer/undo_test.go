@@ -186,3 +186,26 @@ func TestImportBeforeTheLogHasSummaries(t *testing.T) {
 		t.Error(imports)
 	}
 }
+
+func TestRebuildFinishesAnUndoOfExpiredEvents(t *testing.T) {
+	f := startApp(t)
+	const file = "id,user,shop\na,u,s\n"
+	f.expect(file, counts(1, 0, 0), 1)
+	o := f.options(nil)
+	o.Conn = pageConn{f.conn, func(page *appv1.UndoImportResponse) error {
+		page.Retracted, page.HistoryExpired = 0, true
+		return nil
+	}}
+	o.Rebuild = func(context.Context, string) error { return errKilled }
+	_, undoErr := o.Undo(t.Context(), f.imports()[0])
+	_, err := f.run(t.Context(), file, nil)
+	if !errors.Is(undoErr, errKilled) || !errors.Is(err, ErrPartlyUndone) {
+		t.Fatalf("undo: %v; import: %v", undoErr, err)
+	}
+	o.Rebuild = func(context.Context, string) error { return nil }
+	_, err = o.Undo(t.Context(), f.imports()[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.expect(file, counts(1, 0, 0), 1)
+}

@@ -13,11 +13,11 @@ import (
 // needs one, and fetches the event again for the next.
 func borrowingHandlers() grains.Handlers[*pb.Case] {
 	return grains.Handlers[*pb.Case]{
-		grains.OnRead(openLookups, preselect, borrowing(openOrKeep)),
-		grains.OnRead(fetchLookups, readFetched, borrowing(fetched)),
-		grains.On(finishing(labelAndFetch)), grains.On(finishing(fetchDue)), grains.On(finishing(keepCopyForGood)),
+		grains.OnRead(openLookups, preselect, borrowing(openAndCheck)),
+		grains.OnRead(fetchLookups, readFetchedOrChecked, borrowing(fetchedOrChecked)),
+		grains.On(finishing(labelAndFetch)), grains.On(finishing(fetchOrCheckDue)), grains.On(finishing(keepCopyForGood)),
 		grains.On(finishing(retractCaseOrWait)), grains.On(finishing(retractLabelOrWait)),
-		grains.On(closeCase), grains.On(finishing(restoreAndFetch)),
+		grains.On(closeCase), grains.On(finishing(restoreAndFetch)), grains.On(adoptReview),
 	}
 }
 
@@ -118,6 +118,9 @@ func retractionWaits(s *pb.Case) bool {
 
 func retractCaseOrWait(t *grains.Turn, s *pb.Case, e *pb.RetractCase) error {
 	sender, _ := t.Sender()
+	if own := s.Flag.GetReview(); own != e.Review && isEvent(s.Opened, sender.Key, e.Arrived) { // that of a lost event
+		removeReview(t, own)
+	}
 	if !retractionWaits(s) || !isEvent(s.Opened, sender.Key, e.Arrived) {
 		return retractCase(t, s, e)
 	}

@@ -118,8 +118,8 @@ func open(t *grains.Turn, s *pb.Case, e *pb.Open, p *pb.Preselection) error {
 		again := l.Since > v.Since
 		if v.Since = max(v.Since, l.Since); v.Open {
 			// The label was added again, and its new series are empty.
-			if again && (v.GetApplied() || v.Applied != nil && wasStopped(s)) {
-				sendMark(t, s, v, wasStopped(s))
+			if again {
+				repeatMarks(t, s, v, l.Rebuilt)
 			}
 			continue
 		} else if v.Latest != nil && v.Item == 0 {
@@ -205,6 +205,19 @@ func sendMark(t *grains.Turn, s *pb.Case, v *pb.Verdict, stopped bool) {
 	mark := newMark(s, v, stopped)
 	noteMark(v, mark)
 	routeMark(t, s, v, mark)
+}
+
+// repeatMarks sends the value of a label to its new series. In a rebuild, no older series may take any of the marks.
+func repeatMarks(t *grains.Turn, s *pb.Case, v *pb.Verdict, rebuilt bool) {
+	if v.GetApplied() || v.Applied != nil && wasStopped(s) {
+		noteMark(v, newMark(s, v, wasStopped(s)))
+		mark := newMark(s, v, wasStopped(s))
+		mark.Label.Refill = rebuilt
+		routeMark(t, s, v, mark)
+	}
+	if rebuilt && v.Item == 0 && isRevisable(s, v) {
+		revise(t, s, v, true)
+	}
 }
 
 func newMark(s *pb.Case, v *pb.Verdict, stopped bool) *pb.Mark {

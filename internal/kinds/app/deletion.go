@@ -113,7 +113,7 @@ func closeCase(t *grains.Turn, s *pb.Case, e *pb.Close) error {
 		t.Delete()
 	} else if s.Opened != nil && KeyHash(s.Opened.Owner) != e.Owner {
 		// The history has the deleted owner's event with the same id, and only a deletion erases history.
-		s.Successor = nil
+		s.Successor, s.SuccessorFlag = nil, nil
 		t.Send(EntityGrain(s.Opened.Owner), s)
 		t.Delete()
 	}

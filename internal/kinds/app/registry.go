@@ -18,7 +18,8 @@ import (
 // MaxHistory is how many versions an app lists.
 const MaxHistory = 256
 
-// Version 2 differs only for an Apply with owners, retrains or renamed entities, which gateways send once it is active.
+// Version 2 differs only for an Apply with owners, retrains, a rebuild or renamed entities. Gateways send those once it
+// is active.
 var registry = grains.Kind[*pb.App]{
 	Name: RegistryKind, Version: 2, Doc: "The versions of an app.",
 	Handlers: registryHandlers(),
@@ -36,6 +37,10 @@ func Newest(s *pb.App) *pb.Version { return cmp.Or(s.Pending, s.Active) }
 
 // Outcome returns what applying a file at a journal time does, without its changes and warnings.
 func Outcome(s *pb.App, e *pb.Apply, now int64) (*appv1.ApplyAppResponse, plan.Resolution) {
+	if e.Rebuild != nil {
+		res := &appv1.ApplyAppResponse{App: e.Spec.App, Version: Newest(s).GetNumber() + 1, Backfill: true}
+		return res, resolveRebuild(s, e, now)
+	}
 	applied := e.Spec
 	if e.SeparateKeys {
 		applied = plan.WithGenerations(s, applied)
@@ -108,7 +113,11 @@ func apply(t *grains.Turn, s *pb.App, e *pb.Apply) error {
 		s.Pending = v
 	default:
 		s.Pending = v
-		setBackfill(t, s, &pb.Backfill{Since: r.Since, Bounds: e.Bounds, Done: make([]bool, len(e.Bounds))})
+		setBackfill(t, s, &pb.Backfill{Since: r.Since, Bounds: e.Bounds, Done: make([]bool, len(e.Bounds)),
+			Rebuild: e.Rebuild})
+	}
+	if e.Rebuild.GetRecovered() {
+		s.Revision += lostRevisions
 	}
 	return changed(t, s)
 }
@@ -128,6 +137,9 @@ func partFilled(t *grains.Turn, s *pb.App, e *pb.PartFilled) error {
 		if series.Since == b.Since {
 			series.IncompleteBefore = incompleteBefore(t, s, series)
 		}
+	}
+	if b.Rebuild != nil {
+		finishRebuild(s, t.Now().UnixMicro())
 	}
 	activate(s, s.Pending, t.Now().UnixMicro())
 	setBackfill(t, s, nil)

@@ -149,7 +149,7 @@ func openOrKeep(t *grains.Turn, s *pb.Case, e *pb.Open, p *pb.Preselection) erro
 }
 
 func dropSuccessor(t *grains.Turn, s *pb.Case) {
-	s.Successor = nil
+	s.Successor, s.SuccessorFlag = nil, nil
 	s.Repeats--
 	countMismatch(t, 0, -1)
 }

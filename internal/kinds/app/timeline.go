@@ -14,18 +14,23 @@ import (
 // A value that arrives after a later one changes no current feature, but reads of the time between the two must see it.
 // So each turn of a case ends by revising the marks.
 
-// reviseMarks skips a label whose earliest values were dropped. It bounds its sends, for a list with many labels.
+// reviseMarks bounds its sends, for a list with many labels.
 func reviseMarks(t *grains.Turn, s *pb.Case) {
 	sends := 0
 	for _, v := range s.Verdicts {
-		applied := v.Open && v.Applied != nil && len(v.Waiting) == 0 && !Indexed(s.Opened)
-		if applied && len(v.Received) > 0 && len(v.Received) < maxReceived && sends < maxReceived {
-			sends += revise(t, s, v)
+		if isRevisable(s, v) && sends < maxReceived {
+			sends += revise(t, s, v, false)
 		}
 	}
 }
 
-func revise(t *grains.Turn, s *pb.Case, v *pb.Verdict) (sends int) {
+// isRevisable is false for a label whose earliest values were dropped.
+func isRevisable(s *pb.Case, v *pb.Verdict) bool {
+	applied := v.Open && v.Applied != nil && len(v.Waiting) == 0 && !Indexed(s.Opened)
+	return applied && len(v.Received) > 0 && len(v.Received) < maxReceived
+}
+
+func revise(t *grains.Turn, s *pb.Case, v *pb.Verdict, refill bool) (sends int) {
 	v.Marks = slices.DeleteFunc(v.Marks, func(m *pb.Mark) bool { return m.Label.Since != v.Since })
 	var sent []plan.Fact
 	for _, mark := range v.Marks {
@@ -37,7 +42,9 @@ func revise(t *grains.Turn, s *pb.Case, v *pb.Verdict) (sends int) {
 	for _, fact := range revisions {
 		mark := &pb.Mark{Label: proto.CloneOf(fact.Label), Arrived: s.Opened.Arrived, Retracted: fact.Retracted}
 		mark.Label.Since = v.Since
-		routeMark(t, s, v, mark)
+		routed := proto.CloneOf(mark)
+		routed.Label.Refill = refill
+		routeMark(t, s, v, routed)
 		switch last := len(v.Marks) - 1; {
 		case !mark.Retracted:
 			v.Marks = append(v.Marks, mark)

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Marker is a file that keeps a node from starting.
+// Marker is a file that tells a node about its directory. All but [Recovered] keep it from starting.
 type Marker string
 
 // The markers.
@@ -14,6 +14,7 @@ const (
 	Restoring  Marker = "RESTORING"
 	Recovering Marker = "RECOVERING"
 	Fenced     Marker = "FENCED"
+	Recovered  Marker = "RECOVERED"
 )
 
 func (m Marker) advice() string {
@@ -22,6 +23,8 @@ func (m Marker) advice() string {
 		return "granary restore has not finished: run it again"
 	case Recovering:
 		return "granary recover has not finished: run it again"
+	case Recovered:
+		return "granary recover has finished: the node rebuilds all apps, and then removes this file"
 	}
 	return "its cluster was replaced by granary recover: move the directory aside and join with an empty one"
 }

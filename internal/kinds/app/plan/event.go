@@ -137,7 +137,15 @@ func (s *source) takes(fact Fact) bool {
 	if l == nil {
 		return s.label == nil || !fact.Stopped
 	}
-	return s.label != nil && l.Id == s.label.Id && (l.Since == 0 || l.Since == s.label.Since)
+	return s.label != nil && l.Id == s.label.Id && s.takesMark(l)
+}
+
+// takesMark lets a series from before a rebuild of its label take every change, but no value that it has already.
+func (s *source) takesMark(l *pb.Label) bool {
+	if l.Refill {
+		return l.Since == s.label.Since && s.Since >= l.Since
+	}
+	return l.Since == 0 || l.Since >= s.label.Since || s.label.Rebuilt && s.Since < s.label.Since
 }
 
 // ID returns the event's id, or "".

@@ -112,7 +112,7 @@ func (r *Resolution) resolveLabels(app *pb.App, since int64) {
 		version := &pb.LabelVersion{Id: labelID(s, l), Since: since}
 		hasEvents := func(source *appv1.LabelSource) bool { return mayHaveEvents(app, source.Event) }
 		if known := labelIn(app.Active, version.Id); known != nil {
-			version.Since = known.Since
+			version.Since, version.Rebuilt = known.Since, known.Rebuilt
 		} else if mayHaveEvents(app, l.Event) || slices.ContainsFunc(l.Sources, hasEvents) {
 			r.Since, r.Backfilled = since, append(r.Backfilled, l.Name)
 		}

@@ -102,7 +102,8 @@ func (r *Ranker) expected(ranking *appv1.Ranking, after int64) (all []*pb.Expect
 	for _, label := range r.Shown.Labels {
 		for _, item := range ranking.Items {
 			if label.Since > after {
-				all = append(all, &pb.Expected{Label: label.Id, Since: label.Since, Item: ItemHash(item.Key)})
+				all = append(all, &pb.Expected{Label: label.Id, Since: label.Since, Rebuilt: label.Rebuilt,
+					Item: ItemHash(item.Key)})
 			}
 		}
 	}

@@ -133,7 +133,9 @@ type App struct {
 	// The app was deleted, and some of its entities remain.
 	Deleting bool `protobuf:"varint,8,opt,name=deleting,proto3" json:"deleting,omitempty"`
 	// When its first version was applied. It tells the app from a deleted one of the same name.
-	CreateTime    *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=create_time,json=createTime,proto3" json:"create_time,omitempty"`
+	CreateTime *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=create_time,json=createTime,proto3" json:"create_time,omitempty"`
+	// The features that the last rebuild has left as they were, because some of their events had expired.
+	NotRebuilt    []string `protobuf:"bytes,10,rep,name=not_rebuilt,json=notRebuilt,proto3" json:"not_rebuilt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -227,6 +229,13 @@ func (x *App) GetDeleting() bool {
 func (x *App) GetCreateTime() *timestamppb.Timestamp {
 	if x != nil {
 		return x.CreateTime
+	}
+	return nil
+}
+
+func (x *App) GetNotRebuilt() []string {
+	if x != nil {
+		return x.NotRebuilt
 	}
 	return nil
 }
@@ -1019,6 +1028,107 @@ func (x *GetAppVersionResponse) GetVersion() *AppVersion {
 	return nil
 }
 
+// RebuildAppRequest is the request of RebuildApp. While an equal rebuild runs, it starts no other.
+type RebuildAppRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The app.
+	App string `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	// Also replaces the features that count expired events. They then lack those events, and read as incomplete.
+	DropExpired   bool `protobuf:"varint,2,opt,name=drop_expired,json=dropExpired,proto3" json:"drop_expired,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RebuildAppRequest) Reset() {
+	*x = RebuildAppRequest{}
+	mi := &file_granary_app_v1_app_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RebuildAppRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RebuildAppRequest) ProtoMessage() {}
+
+func (x *RebuildAppRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_app_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RebuildAppRequest.ProtoReflect.Descriptor instead.
+func (*RebuildAppRequest) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *RebuildAppRequest) GetApp() string {
+	if x != nil {
+		return x.App
+	}
+	return ""
+}
+
+func (x *RebuildAppRequest) GetDropExpired() bool {
+	if x != nil {
+		return x.DropExpired
+	}
+	return false
+}
+
+// RebuildAppResponse is the response of RebuildApp.
+type RebuildAppResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The version that becomes active when the rebuild ends. It has the file of the active one.
+	Version       uint32 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RebuildAppResponse) Reset() {
+	*x = RebuildAppResponse{}
+	mi := &file_granary_app_v1_app_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RebuildAppResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RebuildAppResponse) ProtoMessage() {}
+
+func (x *RebuildAppResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_app_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RebuildAppResponse.ProtoReflect.Descriptor instead.
+func (*RebuildAppResponse) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *RebuildAppResponse) GetVersion() uint32 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
 // DeleteAppRequest is the request of DeleteApp.
 type DeleteAppRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1030,7 +1140,7 @@ type DeleteAppRequest struct {
 
 func (x *DeleteAppRequest) Reset() {
 	*x = DeleteAppRequest{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[14]
+	mi := &file_granary_app_v1_app_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1042,7 +1152,7 @@ func (x *DeleteAppRequest) String() string {
 func (*DeleteAppRequest) ProtoMessage() {}
 
 func (x *DeleteAppRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[14]
+	mi := &file_granary_app_v1_app_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1055,7 +1165,7 @@ func (x *DeleteAppRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteAppRequest.ProtoReflect.Descriptor instead.
 func (*DeleteAppRequest) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{14}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DeleteAppRequest) GetApp() string {
@@ -1074,7 +1184,7 @@ type DeleteAppResponse struct {
 
 func (x *DeleteAppResponse) Reset() {
 	*x = DeleteAppResponse{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[15]
+	mi := &file_granary_app_v1_app_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1086,7 +1196,7 @@ func (x *DeleteAppResponse) String() string {
 func (*DeleteAppResponse) ProtoMessage() {}
 
 func (x *DeleteAppResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[15]
+	mi := &file_granary_app_v1_app_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1099,7 +1209,7 @@ func (x *DeleteAppResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteAppResponse.ProtoReflect.Descriptor instead.
 func (*DeleteAppResponse) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{15}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{17}
 }
 
 // SendEventsRequest is the request of SendEvents.
@@ -1133,7 +1243,7 @@ type SendEventsRequest struct {
 
 func (x *SendEventsRequest) Reset() {
 	*x = SendEventsRequest{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[16]
+	mi := &file_granary_app_v1_app_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1145,7 +1255,7 @@ func (x *SendEventsRequest) String() string {
 func (*SendEventsRequest) ProtoMessage() {}
 
 func (x *SendEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[16]
+	mi := &file_granary_app_v1_app_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1158,7 +1268,7 @@ func (x *SendEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendEventsRequest.ProtoReflect.Descriptor instead.
 func (*SendEventsRequest) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{16}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SendEventsRequest) GetApp() string {
@@ -1253,7 +1363,7 @@ type FalseLabel struct {
 
 func (x *FalseLabel) Reset() {
 	*x = FalseLabel{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[17]
+	mi := &file_granary_app_v1_app_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1265,7 +1375,7 @@ func (x *FalseLabel) String() string {
 func (*FalseLabel) ProtoMessage() {}
 
 func (x *FalseLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[17]
+	mi := &file_granary_app_v1_app_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1278,7 +1388,7 @@ func (x *FalseLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FalseLabel.ProtoReflect.Descriptor instead.
 func (*FalseLabel) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{17}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *FalseLabel) GetIndex() uint32 {
@@ -1327,7 +1437,7 @@ type SendEventsResponse struct {
 
 func (x *SendEventsResponse) Reset() {
 	*x = SendEventsResponse{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[18]
+	mi := &file_granary_app_v1_app_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1339,7 +1449,7 @@ func (x *SendEventsResponse) String() string {
 func (*SendEventsResponse) ProtoMessage() {}
 
 func (x *SendEventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[18]
+	mi := &file_granary_app_v1_app_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1352,7 +1462,7 @@ func (x *SendEventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendEventsResponse.ProtoReflect.Descriptor instead.
 func (*SendEventsResponse) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{18}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SendEventsResponse) GetAccepted() uint32 {
@@ -1415,7 +1525,7 @@ type StreamEventsRequest struct {
 
 func (x *StreamEventsRequest) Reset() {
 	*x = StreamEventsRequest{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[19]
+	mi := &file_granary_app_v1_app_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1427,7 +1537,7 @@ func (x *StreamEventsRequest) String() string {
 func (*StreamEventsRequest) ProtoMessage() {}
 
 func (x *StreamEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[19]
+	mi := &file_granary_app_v1_app_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1440,7 +1550,7 @@ func (x *StreamEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamEventsRequest.ProtoReflect.Descriptor instead.
 func (*StreamEventsRequest) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{19}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *StreamEventsRequest) GetBatch() *SendEventsRequest {
@@ -1461,7 +1571,7 @@ type StreamEventsResponse struct {
 
 func (x *StreamEventsResponse) Reset() {
 	*x = StreamEventsResponse{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[20]
+	mi := &file_granary_app_v1_app_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1473,7 +1583,7 @@ func (x *StreamEventsResponse) String() string {
 func (*StreamEventsResponse) ProtoMessage() {}
 
 func (x *StreamEventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[20]
+	mi := &file_granary_app_v1_app_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1486,7 +1596,7 @@ func (x *StreamEventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamEventsResponse.ProtoReflect.Descriptor instead.
 func (*StreamEventsResponse) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{20}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *StreamEventsResponse) GetResult() *SendEventsResponse {
@@ -1515,7 +1625,7 @@ type GetFeaturesRequest struct {
 
 func (x *GetFeaturesRequest) Reset() {
 	*x = GetFeaturesRequest{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[21]
+	mi := &file_granary_app_v1_app_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1527,7 +1637,7 @@ func (x *GetFeaturesRequest) String() string {
 func (*GetFeaturesRequest) ProtoMessage() {}
 
 func (x *GetFeaturesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[21]
+	mi := &file_granary_app_v1_app_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1540,7 +1650,7 @@ func (x *GetFeaturesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFeaturesRequest.ProtoReflect.Descriptor instead.
 func (*GetFeaturesRequest) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{21}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GetFeaturesRequest) GetApp() string {
@@ -1593,7 +1703,7 @@ type GetFeaturesResponse struct {
 
 func (x *GetFeaturesResponse) Reset() {
 	*x = GetFeaturesResponse{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[22]
+	mi := &file_granary_app_v1_app_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1605,7 +1715,7 @@ func (x *GetFeaturesResponse) String() string {
 func (*GetFeaturesResponse) ProtoMessage() {}
 
 func (x *GetFeaturesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[22]
+	mi := &file_granary_app_v1_app_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1618,7 +1728,7 @@ func (x *GetFeaturesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFeaturesResponse.ProtoReflect.Descriptor instead.
 func (*GetFeaturesResponse) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{22}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GetFeaturesResponse) GetVersion() uint32 {
@@ -1659,7 +1769,7 @@ type PreviewEventRequest struct {
 
 func (x *PreviewEventRequest) Reset() {
 	*x = PreviewEventRequest{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[23]
+	mi := &file_granary_app_v1_app_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1671,7 +1781,7 @@ func (x *PreviewEventRequest) String() string {
 func (*PreviewEventRequest) ProtoMessage() {}
 
 func (x *PreviewEventRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[23]
+	mi := &file_granary_app_v1_app_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1684,7 +1794,7 @@ func (x *PreviewEventRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewEventRequest.ProtoReflect.Descriptor instead.
 func (*PreviewEventRequest) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{23}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PreviewEventRequest) GetApp() string {
@@ -1736,7 +1846,7 @@ type PreviewEventResponse struct {
 
 func (x *PreviewEventResponse) Reset() {
 	*x = PreviewEventResponse{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[24]
+	mi := &file_granary_app_v1_app_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1748,7 +1858,7 @@ func (x *PreviewEventResponse) String() string {
 func (*PreviewEventResponse) ProtoMessage() {}
 
 func (x *PreviewEventResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[24]
+	mi := &file_granary_app_v1_app_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1761,7 +1871,7 @@ func (x *PreviewEventResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewEventResponse.ProtoReflect.Descriptor instead.
 func (*PreviewEventResponse) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{24}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PreviewEventResponse) GetVersion() uint32 {
@@ -1821,7 +1931,7 @@ type DeleteEntityRequest struct {
 
 func (x *DeleteEntityRequest) Reset() {
 	*x = DeleteEntityRequest{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[25]
+	mi := &file_granary_app_v1_app_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1833,7 +1943,7 @@ func (x *DeleteEntityRequest) String() string {
 func (*DeleteEntityRequest) ProtoMessage() {}
 
 func (x *DeleteEntityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[25]
+	mi := &file_granary_app_v1_app_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1846,7 +1956,7 @@ func (x *DeleteEntityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteEntityRequest.ProtoReflect.Descriptor instead.
 func (*DeleteEntityRequest) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{25}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DeleteEntityRequest) GetApp() string {
@@ -1887,7 +1997,7 @@ type DeleteEntityResponse struct {
 
 func (x *DeleteEntityResponse) Reset() {
 	*x = DeleteEntityResponse{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[26]
+	mi := &file_granary_app_v1_app_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1899,7 +2009,7 @@ func (x *DeleteEntityResponse) String() string {
 func (*DeleteEntityResponse) ProtoMessage() {}
 
 func (x *DeleteEntityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[26]
+	mi := &file_granary_app_v1_app_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1912,7 +2022,7 @@ func (x *DeleteEntityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteEntityResponse.ProtoReflect.Descriptor instead.
 func (*DeleteEntityResponse) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{26}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DeleteEntityResponse) GetExisted() bool {
@@ -1958,7 +2068,7 @@ type RemainingEvents struct {
 
 func (x *RemainingEvents) Reset() {
 	*x = RemainingEvents{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[27]
+	mi := &file_granary_app_v1_app_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1970,7 +2080,7 @@ func (x *RemainingEvents) String() string {
 func (*RemainingEvents) ProtoMessage() {}
 
 func (x *RemainingEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[27]
+	mi := &file_granary_app_v1_app_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1983,7 +2093,7 @@ func (x *RemainingEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemainingEvents.ProtoReflect.Descriptor instead.
 func (*RemainingEvents) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{27}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RemainingEvents) GetGrain() string {
@@ -2020,7 +2130,7 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\x06author\x18\x03 \x01(\tR\x06author\x12\x16\n" +
 	"\x06source\x18\x04 \x01(\tR\x06source\x12(\n" +
 	"\x04spec\x18\x05 \x01(\v2\x14.granary.app.v1.SpecR\x04spec\x12\x18\n" +
-	"\amessage\x18\x06 \x01(\tR\amessage\"\x9b\x03\n" +
+	"\amessage\x18\x06 \x01(\tR\amessage\"\xbc\x03\n" +
 	"\x03App\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x122\n" +
 	"\x06active\x18\x02 \x01(\v2\x1a.granary.app.v1.AppVersionR\x06active\x124\n" +
@@ -2033,7 +2143,10 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"incomplete\x12\x1a\n" +
 	"\bdeleting\x18\b \x01(\bR\bdeleting\x12;\n" +
 	"\vcreate_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\n" +
-	"createTime\"]\n" +
+	"createTime\x12\x1f\n" +
+	"\vnot_rebuilt\x18\n" +
+	" \x03(\tR\n" +
+	"notRebuilt\"]\n" +
 	"\tOwnership\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12\x1a\n" +
 	"\bentities\x18\x02 \x03(\tR\bentities\x12\x0e\n" +
@@ -2085,7 +2198,12 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\"M\n" +
 	"\x15GetAppVersionResponse\x124\n" +
-	"\aversion\x18\x01 \x01(\v2\x1a.granary.app.v1.AppVersionR\aversion\"$\n" +
+	"\aversion\x18\x01 \x01(\v2\x1a.granary.app.v1.AppVersionR\aversion\"H\n" +
+	"\x11RebuildAppRequest\x12\x10\n" +
+	"\x03app\x18\x01 \x01(\tR\x03app\x12!\n" +
+	"\fdrop_expired\x18\x02 \x01(\bR\vdropExpired\".\n" +
+	"\x12RebuildAppResponse\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\rR\aversion\"$\n" +
 	"\x10DeleteAppRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\"\x13\n" +
 	"\x11DeleteAppResponse\"\xe6\x02\n" +
@@ -2157,7 +2275,7 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\x0fRemainingEvents\x12\x14\n" +
 	"\x05grain\x18\x01 \x01(\tR\x05grain\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x14\n" +
-	"\x05count\x18\x03 \x01(\rR\x05count2\xeb\f\n" +
+	"\x05count\x18\x03 \x01(\rR\x05count2\xc0\r\n" +
 	"\n" +
 	"AppService\x12M\n" +
 	"\bApplyApp\x12\x1f.granary.app.v1.ApplyAppRequest\x1a .granary.app.v1.ApplyAppResponse\x12M\n" +
@@ -2165,7 +2283,9 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\x06GetApp\x12\x1d.granary.app.v1.GetAppRequest\x1a\x1e.granary.app.v1.GetAppResponse\x12\\\n" +
 	"\rGetAppVersion\x12$.granary.app.v1.GetAppVersionRequest\x1a%.granary.app.v1.GetAppVersionResponse\x12V\n" +
 	"\vGetAppStats\x12\".granary.app.v1.GetAppStatsRequest\x1a#.granary.app.v1.GetAppStatsResponse\x12_\n" +
-	"\x0eAcceptTraining\x12%.granary.app.v1.AcceptTrainingRequest\x1a&.granary.app.v1.AcceptTrainingResponse\x12P\n" +
+	"\x0eAcceptTraining\x12%.granary.app.v1.AcceptTrainingRequest\x1a&.granary.app.v1.AcceptTrainingResponse\x12S\n" +
+	"\n" +
+	"RebuildApp\x12!.granary.app.v1.RebuildAppRequest\x1a\".granary.app.v1.RebuildAppResponse\x12P\n" +
 	"\tDeleteApp\x12 .granary.app.v1.DeleteAppRequest\x1a!.granary.app.v1.DeleteAppResponse\x12S\n" +
 	"\n" +
 	"SendEvents\x12!.granary.app.v1.SendEventsRequest\x1a\".granary.app.v1.SendEventsResponse\x12]\n" +
@@ -2193,7 +2313,7 @@ func file_granary_app_v1_app_proto_rawDescGZIP() []byte {
 	return file_granary_app_v1_app_proto_rawDescData
 }
 
-var file_granary_app_v1_app_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_granary_app_v1_app_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_granary_app_v1_app_proto_goTypes = []any{
 	(*AppVersion)(nil),              // 0: granary.app.v1.AppVersion
 	(*App)(nil),                     // 1: granary.app.v1.App
@@ -2209,112 +2329,116 @@ var file_granary_app_v1_app_proto_goTypes = []any{
 	(*GetAppResponse)(nil),          // 11: granary.app.v1.GetAppResponse
 	(*GetAppVersionRequest)(nil),    // 12: granary.app.v1.GetAppVersionRequest
 	(*GetAppVersionResponse)(nil),   // 13: granary.app.v1.GetAppVersionResponse
-	(*DeleteAppRequest)(nil),        // 14: granary.app.v1.DeleteAppRequest
-	(*DeleteAppResponse)(nil),       // 15: granary.app.v1.DeleteAppResponse
-	(*SendEventsRequest)(nil),       // 16: granary.app.v1.SendEventsRequest
-	(*FalseLabel)(nil),              // 17: granary.app.v1.FalseLabel
-	(*SendEventsResponse)(nil),      // 18: granary.app.v1.SendEventsResponse
-	(*StreamEventsRequest)(nil),     // 19: granary.app.v1.StreamEventsRequest
-	(*StreamEventsResponse)(nil),    // 20: granary.app.v1.StreamEventsResponse
-	(*GetFeaturesRequest)(nil),      // 21: granary.app.v1.GetFeaturesRequest
-	(*GetFeaturesResponse)(nil),     // 22: granary.app.v1.GetFeaturesResponse
-	(*PreviewEventRequest)(nil),     // 23: granary.app.v1.PreviewEventRequest
-	(*PreviewEventResponse)(nil),    // 24: granary.app.v1.PreviewEventResponse
-	(*DeleteEntityRequest)(nil),     // 25: granary.app.v1.DeleteEntityRequest
-	(*DeleteEntityResponse)(nil),    // 26: granary.app.v1.DeleteEntityResponse
-	(*RemainingEvents)(nil),         // 27: granary.app.v1.RemainingEvents
-	(*timestamppb.Timestamp)(nil),   // 28: google.protobuf.Timestamp
-	(*Spec)(nil),                    // 29: granary.app.v1.Spec
-	(*Decision)(nil),                // 30: granary.app.v1.Decision
-	(*FeatureRow)(nil),              // 31: granary.app.v1.FeatureRow
-	(*Ranking)(nil),                 // 32: granary.app.v1.Ranking
-	(*MissingItem)(nil),             // 33: granary.app.v1.MissingItem
-	(*GetAppStatsRequest)(nil),      // 34: granary.app.v1.GetAppStatsRequest
-	(*AcceptTrainingRequest)(nil),   // 35: granary.app.v1.AcceptTrainingRequest
-	(*ExplainDecisionRequest)(nil),  // 36: granary.app.v1.ExplainDecisionRequest
-	(*ChangeListsRequest)(nil),      // 37: granary.app.v1.ChangeListsRequest
-	(*GetListsRequest)(nil),         // 38: granary.app.v1.GetListsRequest
-	(*EditListRequest)(nil),         // 39: granary.app.v1.EditListRequest
-	(*ReplaceListRequest)(nil),      // 40: granary.app.v1.ReplaceListRequest
-	(*GetListRowsRequest)(nil),      // 41: granary.app.v1.GetListRowsRequest
-	(*RankRequest)(nil),             // 42: granary.app.v1.RankRequest
-	(*GetAppStatsResponse)(nil),     // 43: granary.app.v1.GetAppStatsResponse
-	(*AcceptTrainingResponse)(nil),  // 44: granary.app.v1.AcceptTrainingResponse
-	(*ExplainDecisionResponse)(nil), // 45: granary.app.v1.ExplainDecisionResponse
-	(*ChangeListsResponse)(nil),     // 46: granary.app.v1.ChangeListsResponse
-	(*GetListsResponse)(nil),        // 47: granary.app.v1.GetListsResponse
-	(*EditListResponse)(nil),        // 48: granary.app.v1.EditListResponse
-	(*ReplaceListResponse)(nil),     // 49: granary.app.v1.ReplaceListResponse
-	(*GetListRowsResponse)(nil),     // 50: granary.app.v1.GetListRowsResponse
-	(*RankResponse)(nil),            // 51: granary.app.v1.RankResponse
+	(*RebuildAppRequest)(nil),       // 14: granary.app.v1.RebuildAppRequest
+	(*RebuildAppResponse)(nil),      // 15: granary.app.v1.RebuildAppResponse
+	(*DeleteAppRequest)(nil),        // 16: granary.app.v1.DeleteAppRequest
+	(*DeleteAppResponse)(nil),       // 17: granary.app.v1.DeleteAppResponse
+	(*SendEventsRequest)(nil),       // 18: granary.app.v1.SendEventsRequest
+	(*FalseLabel)(nil),              // 19: granary.app.v1.FalseLabel
+	(*SendEventsResponse)(nil),      // 20: granary.app.v1.SendEventsResponse
+	(*StreamEventsRequest)(nil),     // 21: granary.app.v1.StreamEventsRequest
+	(*StreamEventsResponse)(nil),    // 22: granary.app.v1.StreamEventsResponse
+	(*GetFeaturesRequest)(nil),      // 23: granary.app.v1.GetFeaturesRequest
+	(*GetFeaturesResponse)(nil),     // 24: granary.app.v1.GetFeaturesResponse
+	(*PreviewEventRequest)(nil),     // 25: granary.app.v1.PreviewEventRequest
+	(*PreviewEventResponse)(nil),    // 26: granary.app.v1.PreviewEventResponse
+	(*DeleteEntityRequest)(nil),     // 27: granary.app.v1.DeleteEntityRequest
+	(*DeleteEntityResponse)(nil),    // 28: granary.app.v1.DeleteEntityResponse
+	(*RemainingEvents)(nil),         // 29: granary.app.v1.RemainingEvents
+	(*timestamppb.Timestamp)(nil),   // 30: google.protobuf.Timestamp
+	(*Spec)(nil),                    // 31: granary.app.v1.Spec
+	(*Decision)(nil),                // 32: granary.app.v1.Decision
+	(*FeatureRow)(nil),              // 33: granary.app.v1.FeatureRow
+	(*Ranking)(nil),                 // 34: granary.app.v1.Ranking
+	(*MissingItem)(nil),             // 35: granary.app.v1.MissingItem
+	(*GetAppStatsRequest)(nil),      // 36: granary.app.v1.GetAppStatsRequest
+	(*AcceptTrainingRequest)(nil),   // 37: granary.app.v1.AcceptTrainingRequest
+	(*ExplainDecisionRequest)(nil),  // 38: granary.app.v1.ExplainDecisionRequest
+	(*ChangeListsRequest)(nil),      // 39: granary.app.v1.ChangeListsRequest
+	(*GetListsRequest)(nil),         // 40: granary.app.v1.GetListsRequest
+	(*EditListRequest)(nil),         // 41: granary.app.v1.EditListRequest
+	(*ReplaceListRequest)(nil),      // 42: granary.app.v1.ReplaceListRequest
+	(*GetListRowsRequest)(nil),      // 43: granary.app.v1.GetListRowsRequest
+	(*RankRequest)(nil),             // 44: granary.app.v1.RankRequest
+	(*GetAppStatsResponse)(nil),     // 45: granary.app.v1.GetAppStatsResponse
+	(*AcceptTrainingResponse)(nil),  // 46: granary.app.v1.AcceptTrainingResponse
+	(*ExplainDecisionResponse)(nil), // 47: granary.app.v1.ExplainDecisionResponse
+	(*ChangeListsResponse)(nil),     // 48: granary.app.v1.ChangeListsResponse
+	(*GetListsResponse)(nil),        // 49: granary.app.v1.GetListsResponse
+	(*EditListResponse)(nil),        // 50: granary.app.v1.EditListResponse
+	(*ReplaceListResponse)(nil),     // 51: granary.app.v1.ReplaceListResponse
+	(*GetListRowsResponse)(nil),     // 52: granary.app.v1.GetListRowsResponse
+	(*RankResponse)(nil),            // 53: granary.app.v1.RankResponse
 }
 var file_granary_app_v1_app_proto_depIdxs = []int32{
-	28, // 0: granary.app.v1.AppVersion.apply_time:type_name -> google.protobuf.Timestamp
-	29, // 1: granary.app.v1.AppVersion.spec:type_name -> granary.app.v1.Spec
+	30, // 0: granary.app.v1.AppVersion.apply_time:type_name -> google.protobuf.Timestamp
+	31, // 1: granary.app.v1.AppVersion.spec:type_name -> granary.app.v1.Spec
 	0,  // 2: granary.app.v1.App.active:type_name -> granary.app.v1.AppVersion
 	0,  // 3: granary.app.v1.App.pending:type_name -> granary.app.v1.AppVersion
 	3,  // 4: granary.app.v1.App.backfill:type_name -> granary.app.v1.Backfill
 	0,  // 5: granary.app.v1.App.history:type_name -> granary.app.v1.AppVersion
 	2,  // 6: granary.app.v1.App.owners:type_name -> granary.app.v1.Ownership
-	28, // 7: granary.app.v1.App.create_time:type_name -> google.protobuf.Timestamp
-	28, // 8: granary.app.v1.Backfill.start_time:type_name -> google.protobuf.Timestamp
+	30, // 7: granary.app.v1.App.create_time:type_name -> google.protobuf.Timestamp
+	30, // 8: granary.app.v1.Backfill.start_time:type_name -> google.protobuf.Timestamp
 	6,  // 9: granary.app.v1.ApplyAppRequest.files:type_name -> granary.app.v1.ModelFile
 	4,  // 10: granary.app.v1.ApplyAppResponse.changes:type_name -> granary.app.v1.Change
 	1,  // 11: granary.app.v1.ListAppsResponse.apps:type_name -> granary.app.v1.App
 	1,  // 12: granary.app.v1.GetAppResponse.app:type_name -> granary.app.v1.App
 	0,  // 13: granary.app.v1.GetAppVersionResponse.version:type_name -> granary.app.v1.AppVersion
-	17, // 14: granary.app.v1.SendEventsRequest.false_labels:type_name -> granary.app.v1.FalseLabel
-	28, // 15: granary.app.v1.FalseLabel.time:type_name -> google.protobuf.Timestamp
-	30, // 16: granary.app.v1.SendEventsResponse.decisions:type_name -> granary.app.v1.Decision
-	16, // 17: granary.app.v1.StreamEventsRequest.batch:type_name -> granary.app.v1.SendEventsRequest
-	18, // 18: granary.app.v1.StreamEventsResponse.result:type_name -> granary.app.v1.SendEventsResponse
-	28, // 19: granary.app.v1.GetFeaturesRequest.at:type_name -> google.protobuf.Timestamp
-	31, // 20: granary.app.v1.GetFeaturesResponse.rows:type_name -> granary.app.v1.FeatureRow
-	31, // 21: granary.app.v1.PreviewEventResponse.row:type_name -> granary.app.v1.FeatureRow
-	30, // 22: granary.app.v1.PreviewEventResponse.decision:type_name -> granary.app.v1.Decision
-	32, // 23: granary.app.v1.PreviewEventResponse.ranking:type_name -> granary.app.v1.Ranking
-	33, // 24: granary.app.v1.PreviewEventResponse.missing:type_name -> granary.app.v1.MissingItem
-	27, // 25: granary.app.v1.DeleteEntityResponse.remaining:type_name -> granary.app.v1.RemainingEvents
+	19, // 14: granary.app.v1.SendEventsRequest.false_labels:type_name -> granary.app.v1.FalseLabel
+	30, // 15: granary.app.v1.FalseLabel.time:type_name -> google.protobuf.Timestamp
+	32, // 16: granary.app.v1.SendEventsResponse.decisions:type_name -> granary.app.v1.Decision
+	18, // 17: granary.app.v1.StreamEventsRequest.batch:type_name -> granary.app.v1.SendEventsRequest
+	20, // 18: granary.app.v1.StreamEventsResponse.result:type_name -> granary.app.v1.SendEventsResponse
+	30, // 19: granary.app.v1.GetFeaturesRequest.at:type_name -> google.protobuf.Timestamp
+	33, // 20: granary.app.v1.GetFeaturesResponse.rows:type_name -> granary.app.v1.FeatureRow
+	33, // 21: granary.app.v1.PreviewEventResponse.row:type_name -> granary.app.v1.FeatureRow
+	32, // 22: granary.app.v1.PreviewEventResponse.decision:type_name -> granary.app.v1.Decision
+	34, // 23: granary.app.v1.PreviewEventResponse.ranking:type_name -> granary.app.v1.Ranking
+	35, // 24: granary.app.v1.PreviewEventResponse.missing:type_name -> granary.app.v1.MissingItem
+	29, // 25: granary.app.v1.DeleteEntityResponse.remaining:type_name -> granary.app.v1.RemainingEvents
 	5,  // 26: granary.app.v1.AppService.ApplyApp:input_type -> granary.app.v1.ApplyAppRequest
 	8,  // 27: granary.app.v1.AppService.ListApps:input_type -> granary.app.v1.ListAppsRequest
 	10, // 28: granary.app.v1.AppService.GetApp:input_type -> granary.app.v1.GetAppRequest
 	12, // 29: granary.app.v1.AppService.GetAppVersion:input_type -> granary.app.v1.GetAppVersionRequest
-	34, // 30: granary.app.v1.AppService.GetAppStats:input_type -> granary.app.v1.GetAppStatsRequest
-	35, // 31: granary.app.v1.AppService.AcceptTraining:input_type -> granary.app.v1.AcceptTrainingRequest
-	14, // 32: granary.app.v1.AppService.DeleteApp:input_type -> granary.app.v1.DeleteAppRequest
-	16, // 33: granary.app.v1.AppService.SendEvents:input_type -> granary.app.v1.SendEventsRequest
-	19, // 34: granary.app.v1.AppService.StreamEvents:input_type -> granary.app.v1.StreamEventsRequest
-	21, // 35: granary.app.v1.AppService.GetFeatures:input_type -> granary.app.v1.GetFeaturesRequest
-	23, // 36: granary.app.v1.AppService.PreviewEvent:input_type -> granary.app.v1.PreviewEventRequest
-	25, // 37: granary.app.v1.AppService.DeleteEntity:input_type -> granary.app.v1.DeleteEntityRequest
-	36, // 38: granary.app.v1.AppService.ExplainDecision:input_type -> granary.app.v1.ExplainDecisionRequest
-	37, // 39: granary.app.v1.AppService.ChangeLists:input_type -> granary.app.v1.ChangeListsRequest
-	38, // 40: granary.app.v1.AppService.GetLists:input_type -> granary.app.v1.GetListsRequest
-	39, // 41: granary.app.v1.AppService.EditList:input_type -> granary.app.v1.EditListRequest
-	40, // 42: granary.app.v1.AppService.ReplaceList:input_type -> granary.app.v1.ReplaceListRequest
-	41, // 43: granary.app.v1.AppService.GetListRows:input_type -> granary.app.v1.GetListRowsRequest
-	42, // 44: granary.app.v1.AppService.Rank:input_type -> granary.app.v1.RankRequest
-	7,  // 45: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
-	9,  // 46: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
-	11, // 47: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
-	13, // 48: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
-	43, // 49: granary.app.v1.AppService.GetAppStats:output_type -> granary.app.v1.GetAppStatsResponse
-	44, // 50: granary.app.v1.AppService.AcceptTraining:output_type -> granary.app.v1.AcceptTrainingResponse
-	15, // 51: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
-	18, // 52: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
-	20, // 53: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
-	22, // 54: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
-	24, // 55: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
-	26, // 56: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
-	45, // 57: granary.app.v1.AppService.ExplainDecision:output_type -> granary.app.v1.ExplainDecisionResponse
-	46, // 58: granary.app.v1.AppService.ChangeLists:output_type -> granary.app.v1.ChangeListsResponse
-	47, // 59: granary.app.v1.AppService.GetLists:output_type -> granary.app.v1.GetListsResponse
-	48, // 60: granary.app.v1.AppService.EditList:output_type -> granary.app.v1.EditListResponse
-	49, // 61: granary.app.v1.AppService.ReplaceList:output_type -> granary.app.v1.ReplaceListResponse
-	50, // 62: granary.app.v1.AppService.GetListRows:output_type -> granary.app.v1.GetListRowsResponse
-	51, // 63: granary.app.v1.AppService.Rank:output_type -> granary.app.v1.RankResponse
-	45, // [45:64] is the sub-list for method output_type
-	26, // [26:45] is the sub-list for method input_type
+	36, // 30: granary.app.v1.AppService.GetAppStats:input_type -> granary.app.v1.GetAppStatsRequest
+	37, // 31: granary.app.v1.AppService.AcceptTraining:input_type -> granary.app.v1.AcceptTrainingRequest
+	14, // 32: granary.app.v1.AppService.RebuildApp:input_type -> granary.app.v1.RebuildAppRequest
+	16, // 33: granary.app.v1.AppService.DeleteApp:input_type -> granary.app.v1.DeleteAppRequest
+	18, // 34: granary.app.v1.AppService.SendEvents:input_type -> granary.app.v1.SendEventsRequest
+	21, // 35: granary.app.v1.AppService.StreamEvents:input_type -> granary.app.v1.StreamEventsRequest
+	23, // 36: granary.app.v1.AppService.GetFeatures:input_type -> granary.app.v1.GetFeaturesRequest
+	25, // 37: granary.app.v1.AppService.PreviewEvent:input_type -> granary.app.v1.PreviewEventRequest
+	27, // 38: granary.app.v1.AppService.DeleteEntity:input_type -> granary.app.v1.DeleteEntityRequest
+	38, // 39: granary.app.v1.AppService.ExplainDecision:input_type -> granary.app.v1.ExplainDecisionRequest
+	39, // 40: granary.app.v1.AppService.ChangeLists:input_type -> granary.app.v1.ChangeListsRequest
+	40, // 41: granary.app.v1.AppService.GetLists:input_type -> granary.app.v1.GetListsRequest
+	41, // 42: granary.app.v1.AppService.EditList:input_type -> granary.app.v1.EditListRequest
+	42, // 43: granary.app.v1.AppService.ReplaceList:input_type -> granary.app.v1.ReplaceListRequest
+	43, // 44: granary.app.v1.AppService.GetListRows:input_type -> granary.app.v1.GetListRowsRequest
+	44, // 45: granary.app.v1.AppService.Rank:input_type -> granary.app.v1.RankRequest
+	7,  // 46: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
+	9,  // 47: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
+	11, // 48: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
+	13, // 49: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
+	45, // 50: granary.app.v1.AppService.GetAppStats:output_type -> granary.app.v1.GetAppStatsResponse
+	46, // 51: granary.app.v1.AppService.AcceptTraining:output_type -> granary.app.v1.AcceptTrainingResponse
+	15, // 52: granary.app.v1.AppService.RebuildApp:output_type -> granary.app.v1.RebuildAppResponse
+	17, // 53: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
+	20, // 54: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
+	22, // 55: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
+	24, // 56: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
+	26, // 57: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
+	28, // 58: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
+	47, // 59: granary.app.v1.AppService.ExplainDecision:output_type -> granary.app.v1.ExplainDecisionResponse
+	48, // 60: granary.app.v1.AppService.ChangeLists:output_type -> granary.app.v1.ChangeListsResponse
+	49, // 61: granary.app.v1.AppService.GetLists:output_type -> granary.app.v1.GetListsResponse
+	50, // 62: granary.app.v1.AppService.EditList:output_type -> granary.app.v1.EditListResponse
+	51, // 63: granary.app.v1.AppService.ReplaceList:output_type -> granary.app.v1.ReplaceListResponse
+	52, // 64: granary.app.v1.AppService.GetListRows:output_type -> granary.app.v1.GetListRowsResponse
+	53, // 65: granary.app.v1.AppService.Rank:output_type -> granary.app.v1.RankResponse
+	46, // [46:66] is the sub-list for method output_type
+	26, // [26:46] is the sub-list for method input_type
 	26, // [26:26] is the sub-list for extension type_name
 	26, // [26:26] is the sub-list for extension extendee
 	0,  // [0:26] is the sub-list for field type_name
@@ -2339,7 +2463,7 @@ func file_granary_app_v1_app_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_app_proto_rawDesc), len(file_granary_app_v1_app_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   28,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -25,6 +25,7 @@ const (
 	AppService_GetAppVersion_FullMethodName   = "/granary.app.v1.AppService/GetAppVersion"
 	AppService_GetAppStats_FullMethodName     = "/granary.app.v1.AppService/GetAppStats"
 	AppService_AcceptTraining_FullMethodName  = "/granary.app.v1.AppService/AcceptTraining"
+	AppService_RebuildApp_FullMethodName      = "/granary.app.v1.AppService/RebuildApp"
 	AppService_DeleteApp_FullMethodName       = "/granary.app.v1.AppService/DeleteApp"
 	AppService_SendEvents_FullMethodName      = "/granary.app.v1.AppService/SendEvents"
 	AppService_StreamEvents_FullMethodName    = "/granary.app.v1.AppService/StreamEvents"
@@ -58,6 +59,8 @@ type AppServiceClient interface {
 	GetAppStats(ctx context.Context, in *GetAppStatsRequest, opts ...grpc.CallOption) (*GetAppStatsResponse, error)
 	// AcceptTraining makes a kept training the baseline of its model, which releases it if it is held back.
 	AcceptTraining(ctx context.Context, in *AcceptTrainingRequest, opts ...grpc.CallOption) (*AcceptTrainingResponse, error)
+	// RebuildApp starts to compute all features, labels and cases again from the stored events. The app serves meanwhile.
+	RebuildApp(ctx context.Context, in *RebuildAppRequest, opts ...grpc.CallOption) (*RebuildAppResponse, error)
 	// DeleteApp deletes an app with all its entities and events.
 	DeleteApp(ctx context.Context, in *DeleteAppRequest, opts ...grpc.CallOption) (*DeleteAppResponse, error)
 	// SendEvents journals events. If one is invalid, none is stored.
@@ -148,6 +151,16 @@ func (c *appServiceClient) AcceptTraining(ctx context.Context, in *AcceptTrainin
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(AcceptTrainingResponse)
 	err := c.cc.Invoke(ctx, AppService_AcceptTraining_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *appServiceClient) RebuildApp(ctx context.Context, in *RebuildAppRequest, opts ...grpc.CallOption) (*RebuildAppResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RebuildAppResponse)
+	err := c.cc.Invoke(ctx, AppService_RebuildApp_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -305,6 +318,8 @@ type AppServiceServer interface {
 	GetAppStats(context.Context, *GetAppStatsRequest) (*GetAppStatsResponse, error)
 	// AcceptTraining makes a kept training the baseline of its model, which releases it if it is held back.
 	AcceptTraining(context.Context, *AcceptTrainingRequest) (*AcceptTrainingResponse, error)
+	// RebuildApp starts to compute all features, labels and cases again from the stored events. The app serves meanwhile.
+	RebuildApp(context.Context, *RebuildAppRequest) (*RebuildAppResponse, error)
 	// DeleteApp deletes an app with all its entities and events.
 	DeleteApp(context.Context, *DeleteAppRequest) (*DeleteAppResponse, error)
 	// SendEvents journals events. If one is invalid, none is stored.
@@ -358,6 +373,9 @@ func (UnimplementedAppServiceServer) GetAppStats(context.Context, *GetAppStatsRe
 }
 func (UnimplementedAppServiceServer) AcceptTraining(context.Context, *AcceptTrainingRequest) (*AcceptTrainingResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method AcceptTraining not implemented")
+}
+func (UnimplementedAppServiceServer) RebuildApp(context.Context, *RebuildAppRequest) (*RebuildAppResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RebuildApp not implemented")
 }
 func (UnimplementedAppServiceServer) DeleteApp(context.Context, *DeleteAppRequest) (*DeleteAppResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteApp not implemented")
@@ -523,6 +541,24 @@ func _AppService_AcceptTraining_Handler(srv interface{}, ctx context.Context, de
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AppServiceServer).AcceptTraining(ctx, req.(*AcceptTrainingRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _AppService_RebuildApp_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RebuildAppRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AppServiceServer).RebuildApp(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AppService_RebuildApp_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AppServiceServer).RebuildApp(ctx, req.(*RebuildAppRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -780,6 +816,10 @@ var AppService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "AcceptTraining",
 			Handler:    _AppService_AcceptTraining_Handler,
+		},
+		{
+			MethodName: "RebuildApp",
+			Handler:    _AppService_RebuildApp_Handler,
 		},
 		{
 			MethodName: "DeleteApp",

@@ -42,7 +42,9 @@ type Case struct {
 	// The latest of the other events, which takes the place of a retracted first one.
 	Successor *Open `protobuf:"bytes,7,opt,name=successor,proto3" json:"successor,omitempty"`
 	// The retractions that wait for the case to fetch its event, in order.
-	Retractions   []*WaitingRetraction `protobuf:"bytes,8,rep,name=retractions,proto3" json:"retractions,omitempty"`
+	Retractions []*WaitingRetraction `protobuf:"bytes,8,rep,name=retractions,proto3" json:"retractions,omitempty"`
+	// The flag of the successor, if it has one.
+	SuccessorFlag *Flag `protobuf:"bytes,9,opt,name=successor_flag,json=successorFlag,proto3" json:"successor_flag,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -129,6 +131,13 @@ func (x *Case) GetSuccessor() *Open {
 func (x *Case) GetRetractions() []*WaitingRetraction {
 	if x != nil {
 		return x.Retractions
+	}
+	return nil
+}
+
+func (x *Case) GetSuccessorFlag() *Flag {
+	if x != nil {
+		return x.SuccessorFlag
 	}
 	return nil
 }
@@ -513,7 +522,9 @@ type Fetch struct {
 	// The seq of the event's record.
 	Seq uint64 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
 	// The age of the event, in microseconds. An older read may have seen a deleted owner with the same key.
-	Age           int64 `protobuf:"varint,3,opt,name=age,proto3" json:"age,omitempty"`
+	Age int64 `protobuf:"varint,3,opt,name=age,proto3" json:"age,omitempty"`
+	// If not 0, it only checks that the record exists, and counts the attempts to do so.
+	Check         uint32 `protobuf:"varint,4,opt,name=check,proto3" json:"check,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -569,11 +580,20 @@ func (x *Fetch) GetAge() int64 {
 	return 0
 }
 
+func (x *Fetch) GetCheck() uint32 {
+	if x != nil {
+		return x.Check
+	}
+	return 0
+}
+
 // FetchDue is the reminder that repeats a Fetch.
 type FetchDue struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The fetches so far.
-	Attempts      uint32 `protobuf:"varint,1,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	Attempts uint32 `protobuf:"varint,1,opt,name=attempts,proto3" json:"attempts,omitempty"`
+	// It repeats a check.
+	Check         bool `protobuf:"varint,2,opt,name=check,proto3" json:"check,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -613,6 +633,13 @@ func (x *FetchDue) GetAttempts() uint32 {
 		return x.Attempts
 	}
 	return 0
+}
+
+func (x *FetchDue) GetCheck() bool {
+	if x != nil {
+		return x.Check
+	}
+	return false
 }
 
 // Fetched is the value of a Fetch. It is empty if the history could not be read. A retention pass sends it
@@ -1979,7 +2006,7 @@ var File_granary_entity_v1_decision_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\n" +
-	" granary/entity/v1/decision.proto\x12\x11granary.entity.v1\x1a\x1bgranary/app/v1/models.proto\x1a\x1egranary/entity/v1/entity.proto\x1a\x1fgranary/entity/v1/fitting.proto\x1a\x1cgranary/entity/v1/list.proto\x1a\x1cgranary/fraud/v1/fraud.proto\x1a\x1cgranary/trees/v1/trees.proto\"\xfa\x02\n" +
+	" granary/entity/v1/decision.proto\x12\x11granary.entity.v1\x1a\x1bgranary/app/v1/models.proto\x1a\x1egranary/entity/v1/entity.proto\x1a\x1fgranary/entity/v1/fitting.proto\x1a\x1cgranary/entity/v1/list.proto\x1a\x1cgranary/fraud/v1/fraud.proto\x1a\x1cgranary/trees/v1/trees.proto\"\xba\x03\n" +
 	"\x04Case\x12/\n" +
 	"\x06opened\x18\x01 \x01(\v2\x17.granary.entity.v1.OpenR\x06opened\x126\n" +
 	"\bverdicts\x18\x02 \x03(\v2\x1a.granary.entity.v1.VerdictR\bverdicts\x12\x18\n" +
@@ -1988,7 +2015,8 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\x0efetch_reminder\x18\x05 \x01(\x04R\rfetchReminder\x12\x1c\n" +
 	"\tretracted\x18\x06 \x01(\x03R\tretracted\x125\n" +
 	"\tsuccessor\x18\a \x01(\v2\x17.granary.entity.v1.OpenR\tsuccessor\x12F\n" +
-	"\vretractions\x18\b \x03(\v2$.granary.entity.v1.WaitingRetractionR\vretractions\"s\n" +
+	"\vretractions\x18\b \x03(\v2$.granary.entity.v1.WaitingRetractionR\vretractions\x12>\n" +
+	"\x0esuccessor_flag\x18\t \x01(\v2\x17.granary.entity.v1.FlagR\rsuccessorFlag\"s\n" +
 	"\x11WaitingRetraction\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x18\n" +
 	"\aarrived\x18\x02 \x01(\x03R\aarrived\x12.\n" +
@@ -2025,13 +2053,15 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"row_labels\x18\v \x03(\v2\x1b.granary.entity.v1.RowLabelR\trowLabels\x12\x17\n" +
 	"\acopy_of\x18\f \x01(\x04R\x06copyOf\x12\x1a\n" +
 	"\bunjudged\x18\r \x01(\bR\bunjudged\x12\x18\n" +
-	"\astopped\x18\x0e \x01(\bR\astopped\"A\n" +
+	"\astopped\x18\x0e \x01(\bR\astopped\"W\n" +
 	"\x05Fetch\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x10\n" +
-	"\x03age\x18\x03 \x01(\x03R\x03age\"&\n" +
+	"\x03age\x18\x03 \x01(\x03R\x03age\x12\x14\n" +
+	"\x05check\x18\x04 \x01(\rR\x05check\"<\n" +
 	"\bFetchDue\x12\x1a\n" +
-	"\battempts\x18\x01 \x01(\rR\battempts\"J\n" +
+	"\battempts\x18\x01 \x01(\rR\battempts\x12\x14\n" +
+	"\x05check\x18\x02 \x01(\bR\x05check\"J\n" +
 	"\aFetched\x12+\n" +
 	"\x04open\x18\x01 \x01(\v2\x17.granary.entity.v1.OpenR\x04open\x12\x12\n" +
 	"\x04gone\x18\x02 \x01(\bR\x04gone\"O\n" +
@@ -2197,43 +2227,44 @@ var file_granary_entity_v1_decision_proto_depIdxs = []int32{
 	24, // 2: granary.entity.v1.Case.flag:type_name -> granary.entity.v1.Flag
 	3,  // 3: granary.entity.v1.Case.successor:type_name -> granary.entity.v1.Open
 	1,  // 4: granary.entity.v1.Case.retractions:type_name -> granary.entity.v1.WaitingRetraction
-	25, // 5: granary.entity.v1.WaitingRetraction.label:type_name -> granary.entity.v1.Label
-	25, // 6: granary.entity.v1.Verdict.latest:type_name -> granary.entity.v1.Label
-	25, // 7: granary.entity.v1.Verdict.waiting:type_name -> granary.entity.v1.Label
-	25, // 8: granary.entity.v1.Verdict.received:type_name -> granary.entity.v1.Label
-	26, // 9: granary.entity.v1.Verdict.marks:type_name -> granary.entity.v1.Mark
-	27, // 10: granary.entity.v1.Open.event:type_name -> granary.entity.v1.Event
-	28, // 11: granary.entity.v1.Open.judgment:type_name -> granary.entity.v1.Judgment
-	29, // 12: granary.entity.v1.Open.labels:type_name -> granary.entity.v1.Expected
-	24, // 13: granary.entity.v1.Open.flag:type_name -> granary.entity.v1.Flag
-	30, // 14: granary.entity.v1.Open.row_labels:type_name -> granary.entity.v1.RowLabel
-	3,  // 15: granary.entity.v1.Fetched.open:type_name -> granary.entity.v1.Open
-	31, // 16: granary.entity.v1.Trainer.sample:type_name -> granary.fraud.v1.Trainer
-	10, // 17: granary.entity.v1.Trainer.training:type_name -> granary.entity.v1.Training
-	32, // 18: granary.entity.v1.Trainer.fitting:type_name -> granary.entity.v1.Fitting
-	33, // 19: granary.entity.v1.Trainer.rollout:type_name -> granary.entity.v1.Rollout
-	18, // 20: granary.entity.v1.Training.models:type_name -> granary.entity.v1.Model
-	34, // 21: granary.entity.v1.Supply.examples:type_name -> granary.fraud.v1.Example
-	10, // 22: granary.entity.v1.Supply.training:type_name -> granary.entity.v1.Training
-	14, // 23: granary.entity.v1.OutdatedRequest.order:type_name -> granary.entity.v1.HistoryOrder
-	34, // 24: granary.entity.v1.OutdatedResponse.examples:type_name -> granary.fraud.v1.Example
-	10, // 25: granary.entity.v1.OutdatedResponse.training:type_name -> granary.entity.v1.Training
-	35, // 26: granary.entity.v1.OutdatedResponse.live:type_name -> granary.entity.v1.KeptModel
-	36, // 27: granary.entity.v1.OutdatedResponse.histories:type_name -> granary.app.v1.ModelHistory
-	34, // 28: granary.entity.v1.Offer.example:type_name -> granary.fraud.v1.Example
-	18, // 29: granary.entity.v1.Models.models:type_name -> granary.entity.v1.Model
-	37, // 30: granary.entity.v1.Models.sampler:type_name -> granary.fraud.v1.Sampler
-	36, // 31: granary.entity.v1.Models.histories:type_name -> granary.app.v1.ModelHistory
-	38, // 32: granary.entity.v1.Model.trees:type_name -> granary.trees.v1.Ensemble
-	18, // 33: granary.entity.v1.SetModels.models:type_name -> granary.entity.v1.Model
-	36, // 34: granary.entity.v1.SetModels.histories:type_name -> granary.app.v1.ModelHistory
-	21, // 35: granary.entity.v1.Lists.lists:type_name -> granary.entity.v1.ListedKeys
-	39, // 36: granary.entity.v1.Lists.named:type_name -> granary.entity.v1.NamedList
-	37, // [37:37] is the sub-list for method output_type
-	37, // [37:37] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	24, // 5: granary.entity.v1.Case.successor_flag:type_name -> granary.entity.v1.Flag
+	25, // 6: granary.entity.v1.WaitingRetraction.label:type_name -> granary.entity.v1.Label
+	25, // 7: granary.entity.v1.Verdict.latest:type_name -> granary.entity.v1.Label
+	25, // 8: granary.entity.v1.Verdict.waiting:type_name -> granary.entity.v1.Label
+	25, // 9: granary.entity.v1.Verdict.received:type_name -> granary.entity.v1.Label
+	26, // 10: granary.entity.v1.Verdict.marks:type_name -> granary.entity.v1.Mark
+	27, // 11: granary.entity.v1.Open.event:type_name -> granary.entity.v1.Event
+	28, // 12: granary.entity.v1.Open.judgment:type_name -> granary.entity.v1.Judgment
+	29, // 13: granary.entity.v1.Open.labels:type_name -> granary.entity.v1.Expected
+	24, // 14: granary.entity.v1.Open.flag:type_name -> granary.entity.v1.Flag
+	30, // 15: granary.entity.v1.Open.row_labels:type_name -> granary.entity.v1.RowLabel
+	3,  // 16: granary.entity.v1.Fetched.open:type_name -> granary.entity.v1.Open
+	31, // 17: granary.entity.v1.Trainer.sample:type_name -> granary.fraud.v1.Trainer
+	10, // 18: granary.entity.v1.Trainer.training:type_name -> granary.entity.v1.Training
+	32, // 19: granary.entity.v1.Trainer.fitting:type_name -> granary.entity.v1.Fitting
+	33, // 20: granary.entity.v1.Trainer.rollout:type_name -> granary.entity.v1.Rollout
+	18, // 21: granary.entity.v1.Training.models:type_name -> granary.entity.v1.Model
+	34, // 22: granary.entity.v1.Supply.examples:type_name -> granary.fraud.v1.Example
+	10, // 23: granary.entity.v1.Supply.training:type_name -> granary.entity.v1.Training
+	14, // 24: granary.entity.v1.OutdatedRequest.order:type_name -> granary.entity.v1.HistoryOrder
+	34, // 25: granary.entity.v1.OutdatedResponse.examples:type_name -> granary.fraud.v1.Example
+	10, // 26: granary.entity.v1.OutdatedResponse.training:type_name -> granary.entity.v1.Training
+	35, // 27: granary.entity.v1.OutdatedResponse.live:type_name -> granary.entity.v1.KeptModel
+	36, // 28: granary.entity.v1.OutdatedResponse.histories:type_name -> granary.app.v1.ModelHistory
+	34, // 29: granary.entity.v1.Offer.example:type_name -> granary.fraud.v1.Example
+	18, // 30: granary.entity.v1.Models.models:type_name -> granary.entity.v1.Model
+	37, // 31: granary.entity.v1.Models.sampler:type_name -> granary.fraud.v1.Sampler
+	36, // 32: granary.entity.v1.Models.histories:type_name -> granary.app.v1.ModelHistory
+	38, // 33: granary.entity.v1.Model.trees:type_name -> granary.trees.v1.Ensemble
+	18, // 34: granary.entity.v1.SetModels.models:type_name -> granary.entity.v1.Model
+	36, // 35: granary.entity.v1.SetModels.histories:type_name -> granary.app.v1.ModelHistory
+	21, // 36: granary.entity.v1.Lists.lists:type_name -> granary.entity.v1.ListedKeys
+	39, // 37: granary.entity.v1.Lists.named:type_name -> granary.entity.v1.NamedList
+	38, // [38:38] is the sub-list for method output_type
+	38, // [38:38] is the sub-list for method input_type
+	38, // [38:38] is the sub-list for extension type_name
+	38, // [38:38] is the sub-list for extension extendee
+	0,  // [0:38] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_decision_proto_init() }

@@ -1004,7 +1004,9 @@ type Label struct {
 	// A hash of the event that gave it. If it is set, the case keeps what it needs to retract the label.
 	Origin uint32 `protobuf:"fixed32,11,opt,name=origin,proto3" json:"origin,omitempty"`
 	// The amount of the event that gave it, in ten-thousandths.
-	Amount        int64 `protobuf:"zigzag64,12,opt,name=amount,proto3" json:"amount,omitempty"`
+	Amount int64 `protobuf:"zigzag64,12,opt,name=amount,proto3" json:"amount,omitempty"`
+	// Its mark repeats a value for the series of a rebuild. Older series have that value already.
+	Refill        bool `protobuf:"varint,13,opt,name=refill,proto3" json:"refill,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1121,6 +1123,13 @@ func (x *Label) GetAmount() int64 {
 		return x.Amount
 	}
 	return 0
+}
+
+func (x *Label) GetRefill() bool {
+	if x != nil {
+		return x.Refill
+	}
+	return false
 }
 
 // RowLabel is a false label that the record of an imported row holds, instead of an event of its own.
@@ -1327,7 +1336,9 @@ type Expected struct {
 	// If the owner has preselected the event, as in Preselection.
 	Weight float32 `protobuf:"fixed32,4,opt,name=weight,proto3" json:"weight,omitempty"`
 	// As in Label.
-	Item          uint64 `protobuf:"fixed64,5,opt,name=item,proto3" json:"item,omitempty"`
+	Item uint64 `protobuf:"fixed64,5,opt,name=item,proto3" json:"item,omitempty"`
+	// As in LabelVersion.
+	Rebuilt       bool `protobuf:"varint,6,opt,name=rebuilt,proto3" json:"rebuilt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1395,6 +1406,13 @@ func (x *Expected) GetItem() uint64 {
 		return x.Item
 	}
 	return 0
+}
+
+func (x *Expected) GetRebuilt() bool {
+	if x != nil {
+		return x.Rebuilt
+	}
+	return false
 }
 
 // Judgment is a decision as it is journaled.
@@ -3546,7 +3564,7 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\n" +
 	"Prefetched\x12\x14\n" +
 	"\x05stamp\x18\x01 \x01(\x06R\x05stamp\x12\x16\n" +
-	"\x06values\x18\x02 \x01(\fR\x06values\"\x99\x02\n" +
+	"\x06values\x18\x02 \x01(\fR\x06values\"\xb1\x02\n" +
 	"\x05Label\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\aR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -3560,7 +3578,8 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\apublish\x18\n" +
 	" \x01(\bR\apublish\x12\x16\n" +
 	"\x06origin\x18\v \x01(\aR\x06origin\x12\x16\n" +
-	"\x06amount\x18\f \x01(\x12R\x06amount\"B\n" +
+	"\x06amount\x18\f \x01(\x12R\x06amount\x12\x16\n" +
+	"\x06refill\x18\r \x01(\bR\x06refill\"B\n" +
 	"\bRowLabel\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\aR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -3572,13 +3591,14 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\tretracted\x18\x04 \x01(\bR\tretracted\"M\n" +
 	"\tLabelling\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12.\n" +
-	"\x05label\x18\x02 \x01(\v2\x18.granary.entity.v1.LabelR\x05label\"\x84\x01\n" +
+	"\x05label\x18\x02 \x01(\v2\x18.granary.entity.v1.LabelR\x05label\"\x9e\x01\n" +
 	"\bExpected\x12\x14\n" +
 	"\x05label\x18\x01 \x01(\aR\x05label\x12 \n" +
 	"\vprobability\x18\x02 \x01(\x02R\vprobability\x12\x14\n" +
 	"\x05since\x18\x03 \x01(\x03R\x05since\x12\x16\n" +
 	"\x06weight\x18\x04 \x01(\x02R\x06weight\x12\x12\n" +
-	"\x04item\x18\x05 \x01(\x06R\x04item\"X\n" +
+	"\x04item\x18\x05 \x01(\x06R\x04item\x12\x18\n" +
+	"\arebuilt\x18\x06 \x01(\bR\arebuilt\"X\n" +
 	"\bJudgment\x124\n" +
 	"\bdecision\x18\x01 \x01(\v2\x18.granary.app.v1.DecisionR\bdecision\x12\x16\n" +
 	"\x06values\x18\x02 \x01(\fR\x06values\"\x83\x06\n" +

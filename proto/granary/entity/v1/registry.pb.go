@@ -63,7 +63,9 @@ type App struct {
 	// Set from the first Apply with date_tables on.
 	TableDates *TableDates `protobuf:"bytes,18,opt,name=table_dates,json=tableDates,proto3" json:"table_dates,omitempty"`
 	// The owners that were replaced while table_dates was set, and may still remember ids. Oldest first.
-	FormerOwners  []*FormerOwners `protobuf:"bytes,19,rep,name=former_owners,json=formerOwners,proto3" json:"former_owners,omitempty"`
+	FormerOwners []*FormerOwners `protobuf:"bytes,19,rep,name=former_owners,json=formerOwners,proto3" json:"former_owners,omitempty"`
+	// The since of the last rebuild that has ended.
+	Rebuilt       int64 `protobuf:"varint,20,opt,name=rebuilt,proto3" json:"rebuilt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -229,6 +231,13 @@ func (x *App) GetFormerOwners() []*FormerOwners {
 		return x.FormerOwners
 	}
 	return nil
+}
+
+func (x *App) GetRebuilt() int64 {
+	if x != nil {
+		return x.Rebuilt
+	}
+	return 0
 }
 
 // FormerOwners says where an earlier version stored one type of event.
@@ -566,7 +575,9 @@ type LabelVersion struct {
 	// A hash of its definition.
 	Id uint32 `protobuf:"fixed32,1,opt,name=id,proto3" json:"id,omitempty"`
 	// As in SeriesSpec.
-	Since         int64 `protobuf:"varint,2,opt,name=since,proto3" json:"since,omitempty"`
+	Since int64 `protobuf:"varint,2,opt,name=since,proto3" json:"since,omitempty"`
+	// A rebuild has set since, so the label has older series too.
+	Rebuilt       bool `protobuf:"varint,3,opt,name=rebuilt,proto3" json:"rebuilt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -613,6 +624,13 @@ func (x *LabelVersion) GetSince() int64 {
 		return x.Since
 	}
 	return 0
+}
+
+func (x *LabelVersion) GetRebuilt() bool {
+	if x != nil {
+		return x.Rebuilt
+	}
+	return false
 }
 
 // SeriesSpec says which samples a series takes.
@@ -799,6 +817,8 @@ type Backfill struct {
 	Done []bool `protobuf:"varint,3,rep,packed,name=done,proto3" json:"done,omitempty"`
 	// The latest expired_before of the parts.
 	ExpiredBefore int64 `protobuf:"varint,4,opt,name=expired_before,json=expiredBefore,proto3" json:"expired_before,omitempty"`
+	// As in Apply.
+	Rebuild       *AppRebuild `protobuf:"bytes,5,opt,name=rebuild,proto3" json:"rebuild,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -859,6 +879,13 @@ func (x *Backfill) GetExpiredBefore() int64 {
 		return x.ExpiredBefore
 	}
 	return 0
+}
+
+func (x *Backfill) GetRebuild() *AppRebuild {
+	if x != nil {
+		return x.Rebuild
+	}
+	return nil
 }
 
 // HotKey is an entity that receives very many events.
@@ -942,7 +969,9 @@ type Apply struct {
 	// If set, one for each type of event. Earlier releases derived them in the turn.
 	Owners []*v1.Ownership `protobuf:"bytes,11,rep,name=owners,proto3" json:"owners,omitempty"`
 	// The version waits for a backfill even without new features, because its models must be trained for it.
-	Retrains      bool `protobuf:"varint,12,opt,name=retrains,proto3" json:"retrains,omitempty"`
+	Retrains bool `protobuf:"varint,12,opt,name=retrains,proto3" json:"retrains,omitempty"`
+	// If set, the file is that of the active version, and all features and labels are computed again.
+	Rebuild       *AppRebuild `protobuf:"bytes,13,opt,name=rebuild,proto3" json:"rebuild,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1061,6 +1090,68 @@ func (x *Apply) GetRetrains() bool {
 	return false
 }
 
+func (x *Apply) GetRebuild() *AppRebuild {
+	if x != nil {
+		return x.Rebuild
+	}
+	return nil
+}
+
+// AppRebuild has the options of a rebuild.
+type AppRebuild struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A series is replaced even if some of its events have expired.
+	DropExpired bool `protobuf:"varint,1,opt,name=drop_expired,json=dropExpired,proto3" json:"drop_expired,omitempty"`
+	// It follows a recovery, so entities may know later versions than the app's grain.
+	Recovered     bool `protobuf:"varint,2,opt,name=recovered,proto3" json:"recovered,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AppRebuild) Reset() {
+	*x = AppRebuild{}
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AppRebuild) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AppRebuild) ProtoMessage() {}
+
+func (x *AppRebuild) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AppRebuild.ProtoReflect.Descriptor instead.
+func (*AppRebuild) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *AppRebuild) GetDropExpired() bool {
+	if x != nil {
+		return x.DropExpired
+	}
+	return false
+}
+
+func (x *AppRebuild) GetRecovered() bool {
+	if x != nil {
+		return x.Recovered
+	}
+	return false
+}
+
 // EntryRef locates a journal entry.
 type EntryRef struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1074,7 +1165,7 @@ type EntryRef struct {
 
 func (x *EntryRef) Reset() {
 	*x = EntryRef{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1086,7 +1177,7 @@ func (x *EntryRef) String() string {
 func (*EntryRef) ProtoMessage() {}
 
 func (x *EntryRef) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1099,7 +1190,7 @@ func (x *EntryRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntryRef.ProtoReflect.Descriptor instead.
 func (*EntryRef) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{12}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *EntryRef) GetShard() uint64 {
@@ -1133,7 +1224,7 @@ type PartFilled struct {
 
 func (x *PartFilled) Reset() {
 	*x = PartFilled{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1145,7 +1236,7 @@ func (x *PartFilled) String() string {
 func (*PartFilled) ProtoMessage() {}
 
 func (x *PartFilled) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1158,7 +1249,7 @@ func (x *PartFilled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartFilled.ProtoReflect.Descriptor instead.
 func (*PartFilled) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{13}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PartFilled) GetSince() int64 {
@@ -1202,7 +1293,7 @@ type Cutoff struct {
 
 func (x *Cutoff) Reset() {
 	*x = Cutoff{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1214,7 +1305,7 @@ func (x *Cutoff) String() string {
 func (*Cutoff) ProtoMessage() {}
 
 func (x *Cutoff) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1227,7 +1318,7 @@ func (x *Cutoff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cutoff.ProtoReflect.Descriptor instead.
 func (*Cutoff) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{14}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Cutoff) GetEvent() string {
@@ -1255,7 +1346,7 @@ type ReportHot struct {
 
 func (x *ReportHot) Reset() {
 	*x = ReportHot{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1267,7 +1358,7 @@ func (x *ReportHot) String() string {
 func (*ReportHot) ProtoMessage() {}
 
 func (x *ReportHot) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1280,7 +1371,7 @@ func (x *ReportHot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportHot.ProtoReflect.Descriptor instead.
 func (*ReportHot) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{15}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReportHot) GetHash() uint64 {
@@ -1299,7 +1390,7 @@ type Remove struct {
 
 func (x *Remove) Reset() {
 	*x = Remove{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1311,7 +1402,7 @@ func (x *Remove) String() string {
 func (*Remove) ProtoMessage() {}
 
 func (x *Remove) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1324,7 +1415,7 @@ func (x *Remove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Remove.ProtoReflect.Descriptor instead.
 func (*Remove) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{16}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{17}
 }
 
 // Removed reports that a deleted app has no entities left.
@@ -1338,7 +1429,7 @@ type Removed struct {
 
 func (x *Removed) Reset() {
 	*x = Removed{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1350,7 +1441,7 @@ func (x *Removed) String() string {
 func (*Removed) ProtoMessage() {}
 
 func (x *Removed) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1363,7 +1454,7 @@ func (x *Removed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Removed.ProtoReflect.Descriptor instead.
 func (*Removed) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{17}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Removed) GetRevision() uint64 {
@@ -1384,7 +1475,7 @@ type Index struct {
 
 func (x *Index) Reset() {
 	*x = Index{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[18]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1396,7 +1487,7 @@ func (x *Index) String() string {
 func (*Index) ProtoMessage() {}
 
 func (x *Index) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[18]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1409,7 +1500,7 @@ func (x *Index) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Index.ProtoReflect.Descriptor instead.
 func (*Index) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{18}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Index) GetApps() []*Listing {
@@ -1440,7 +1531,7 @@ type Listing struct {
 
 func (x *Listing) Reset() {
 	*x = Listing{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1452,7 +1543,7 @@ func (x *Listing) String() string {
 func (*Listing) ProtoMessage() {}
 
 func (x *Listing) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1465,7 +1556,7 @@ func (x *Listing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Listing.ProtoReflect.Descriptor instead.
 func (*Listing) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{19}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Listing) GetName() string {
@@ -1514,7 +1605,7 @@ var File_granary_entity_v1_registry_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\n" +
-	" granary/entity/v1/registry.proto\x12\x11granary.entity.v1\x1a\x18granary/app/v1/app.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1egranary/entity/v1/entity.proto\"\x8b\x06\n" +
+	" granary/entity/v1/registry.proto\x12\x11granary.entity.v1\x1a\x18granary/app/v1/app.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1egranary/entity/v1/entity.proto\"\xa5\x06\n" +
 	"\x03App\x122\n" +
 	"\x06active\x18\x01 \x01(\v2\x1a.granary.entity.v1.VersionR\x06active\x124\n" +
 	"\apending\x18\x02 \x01(\v2\x1a.granary.entity.v1.VersionR\apending\x127\n" +
@@ -1538,7 +1629,8 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\vgenerations\x18\x11 \x03(\v2\x14.granary.app.v1.SpecR\vgenerations\x12>\n" +
 	"\vtable_dates\x18\x12 \x01(\v2\x1d.granary.entity.v1.TableDatesR\n" +
 	"tableDates\x12D\n" +
-	"\rformer_owners\x18\x13 \x03(\v2\x1f.granary.entity.v1.FormerOwnersR\fformerOwners\"Z\n" +
+	"\rformer_owners\x18\x13 \x03(\v2\x1f.granary.entity.v1.FormerOwnersR\fformerOwners\x12\x18\n" +
+	"\arebuilt\x18\x14 \x01(\x03R\arebuilt\"Z\n" +
 	"\fFormerOwners\x124\n" +
 	"\aversion\x18\x01 \x01(\v2\x1a.granary.entity.v1.VersionR\aversion\x12\x14\n" +
 	"\x05until\x18\x02 \x01(\x03R\x05until\"|\n" +
@@ -1560,10 +1652,11 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\x06series\x18\x05 \x03(\v2\x1d.granary.entity.v1.SeriesSpecR\x06series\x121\n" +
 	"\x06owners\x18\x06 \x03(\v2\x19.granary.app.v1.OwnershipR\x06owners\x127\n" +
 	"\x06labels\x18\a \x03(\v2\x1f.granary.entity.v1.LabelVersionR\x06labels\x12+\n" +
-	"\x04salt\x18\b \x01(\v2\x17.granary.entity.v1.SaltR\x04salt\"4\n" +
+	"\x04salt\x18\b \x01(\v2\x17.granary.entity.v1.SaltR\x04salt\"N\n" +
 	"\fLabelVersion\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\aR\x02id\x12\x14\n" +
-	"\x05since\x18\x02 \x01(\x03R\x05since\"\xda\x01\n" +
+	"\x05since\x18\x02 \x01(\x03R\x05since\x12\x18\n" +
+	"\arebuilt\x18\x03 \x01(\bR\arebuilt\"\xda\x01\n" +
 	"\n" +
 	"SeriesSpec\x12.\n" +
 	"\x05shape\x18\x01 \x01(\v2\x18.granary.entity.v1.ShapeR\x05shape\x12\x14\n" +
@@ -1577,15 +1670,16 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x10\n" +
 	"\x03seq\x18\x03 \x01(\x04R\x03seq\x12\x16\n" +
 	"\x06author\x18\x04 \x01(\tR\x06author\x12\x18\n" +
-	"\amessage\x18\x05 \x01(\tR\amessage\"s\n" +
+	"\amessage\x18\x05 \x01(\tR\amessage\"\xac\x01\n" +
 	"\bBackfill\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x03R\x05since\x12\x16\n" +
 	"\x06bounds\x18\x02 \x03(\x06R\x06bounds\x12\x12\n" +
 	"\x04done\x18\x03 \x03(\bR\x04done\x12%\n" +
-	"\x0eexpired_before\x18\x04 \x01(\x03R\rexpiredBefore\"8\n" +
+	"\x0eexpired_before\x18\x04 \x01(\x03R\rexpiredBefore\x127\n" +
+	"\arebuild\x18\x05 \x01(\v2\x1d.granary.entity.v1.AppRebuildR\arebuild\"8\n" +
 	"\x06HotKey\x12\x12\n" +
 	"\x04hash\x18\x01 \x01(\x06R\x04hash\x12\x1a\n" +
-	"\breported\x18\x02 \x01(\x03R\breported\"\xb6\x03\n" +
+	"\breported\x18\x02 \x01(\x03R\breported\"\xef\x03\n" +
 	"\x05Apply\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12(\n" +
 	"\x04spec\x18\x02 \x01(\v2\x14.granary.app.v1.SpecR\x04spec\x12\x16\n" +
@@ -1600,8 +1694,13 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	" \x01(\bR\n" +
 	"dateTables\x121\n" +
 	"\x06owners\x18\v \x03(\v2\x19.granary.app.v1.OwnershipR\x06owners\x12\x1a\n" +
-	"\bretrains\x18\f \x01(\bR\bretrainsB\x13\n" +
-	"\x11_expected_version\"6\n" +
+	"\bretrains\x18\f \x01(\bR\bretrains\x127\n" +
+	"\arebuild\x18\r \x01(\v2\x1d.granary.entity.v1.AppRebuildR\arebuildB\x13\n" +
+	"\x11_expected_version\"M\n" +
+	"\n" +
+	"AppRebuild\x12!\n" +
+	"\fdrop_expired\x18\x01 \x01(\bR\vdropExpired\x12\x1c\n" +
+	"\trecovered\x18\x02 \x01(\bR\trecovered\"6\n" +
 	"\bEntryRef\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\"\x92\x01\n" +
@@ -1641,7 +1740,7 @@ func file_granary_entity_v1_registry_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_registry_proto_rawDescData
 }
 
-var file_granary_entity_v1_registry_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_granary_entity_v1_registry_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_granary_entity_v1_registry_proto_goTypes = []any{
 	(*App)(nil),          // 0: granary.entity.v1.App
 	(*FormerOwners)(nil), // 1: granary.entity.v1.FormerOwners
@@ -1655,17 +1754,18 @@ var file_granary_entity_v1_registry_proto_goTypes = []any{
 	(*Backfill)(nil),     // 9: granary.entity.v1.Backfill
 	(*HotKey)(nil),       // 10: granary.entity.v1.HotKey
 	(*Apply)(nil),        // 11: granary.entity.v1.Apply
-	(*EntryRef)(nil),     // 12: granary.entity.v1.EntryRef
-	(*PartFilled)(nil),   // 13: granary.entity.v1.PartFilled
-	(*Cutoff)(nil),       // 14: granary.entity.v1.Cutoff
-	(*ReportHot)(nil),    // 15: granary.entity.v1.ReportHot
-	(*Remove)(nil),       // 16: granary.entity.v1.Remove
-	(*Removed)(nil),      // 17: granary.entity.v1.Removed
-	(*Index)(nil),        // 18: granary.entity.v1.Index
-	(*Listing)(nil),      // 19: granary.entity.v1.Listing
-	(*v1.Spec)(nil),      // 20: granary.app.v1.Spec
-	(*v1.Ownership)(nil), // 21: granary.app.v1.Ownership
-	(*Shape)(nil),        // 22: granary.entity.v1.Shape
+	(*AppRebuild)(nil),   // 12: granary.entity.v1.AppRebuild
+	(*EntryRef)(nil),     // 13: granary.entity.v1.EntryRef
+	(*PartFilled)(nil),   // 14: granary.entity.v1.PartFilled
+	(*Cutoff)(nil),       // 15: granary.entity.v1.Cutoff
+	(*ReportHot)(nil),    // 16: granary.entity.v1.ReportHot
+	(*Remove)(nil),       // 17: granary.entity.v1.Remove
+	(*Removed)(nil),      // 18: granary.entity.v1.Removed
+	(*Index)(nil),        // 19: granary.entity.v1.Index
+	(*Listing)(nil),      // 20: granary.entity.v1.Listing
+	(*v1.Spec)(nil),      // 21: granary.app.v1.Spec
+	(*v1.Ownership)(nil), // 22: granary.app.v1.Ownership
+	(*Shape)(nil),        // 23: granary.entity.v1.Shape
 }
 var file_granary_entity_v1_registry_proto_depIdxs = []int32{
 	5,  // 0: granary.entity.v1.App.active:type_name -> granary.entity.v1.Version
@@ -1673,28 +1773,30 @@ var file_granary_entity_v1_registry_proto_depIdxs = []int32{
 	9,  // 2: granary.entity.v1.App.backfill:type_name -> granary.entity.v1.Backfill
 	8,  // 3: granary.entity.v1.App.history:type_name -> granary.entity.v1.Applied
 	10, // 4: granary.entity.v1.App.hot:type_name -> granary.entity.v1.HotKey
-	20, // 5: granary.entity.v1.App.generations:type_name -> granary.app.v1.Spec
+	21, // 5: granary.entity.v1.App.generations:type_name -> granary.app.v1.Spec
 	2,  // 6: granary.entity.v1.App.table_dates:type_name -> granary.entity.v1.TableDates
 	1,  // 7: granary.entity.v1.App.former_owners:type_name -> granary.entity.v1.FormerOwners
 	5,  // 8: granary.entity.v1.FormerOwners.version:type_name -> granary.entity.v1.Version
 	3,  // 9: granary.entity.v1.TableDates.entities:type_name -> granary.entity.v1.TableDate
 	3,  // 10: granary.entity.v1.TableDates.events:type_name -> granary.entity.v1.TableDate
-	20, // 11: granary.entity.v1.Version.spec:type_name -> granary.app.v1.Spec
+	21, // 11: granary.entity.v1.Version.spec:type_name -> granary.app.v1.Spec
 	7,  // 12: granary.entity.v1.Version.series:type_name -> granary.entity.v1.SeriesSpec
-	21, // 13: granary.entity.v1.Version.owners:type_name -> granary.app.v1.Ownership
+	22, // 13: granary.entity.v1.Version.owners:type_name -> granary.app.v1.Ownership
 	6,  // 14: granary.entity.v1.Version.labels:type_name -> granary.entity.v1.LabelVersion
 	4,  // 15: granary.entity.v1.Version.salt:type_name -> granary.entity.v1.Salt
-	22, // 16: granary.entity.v1.SeriesSpec.shape:type_name -> granary.entity.v1.Shape
-	20, // 17: granary.entity.v1.Apply.spec:type_name -> granary.app.v1.Spec
-	12, // 18: granary.entity.v1.Apply.models:type_name -> granary.entity.v1.EntryRef
-	21, // 19: granary.entity.v1.Apply.owners:type_name -> granary.app.v1.Ownership
-	14, // 20: granary.entity.v1.PartFilled.cutoffs:type_name -> granary.entity.v1.Cutoff
-	19, // 21: granary.entity.v1.Index.apps:type_name -> granary.entity.v1.Listing
-	22, // [22:22] is the sub-list for method output_type
-	22, // [22:22] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	23, // 16: granary.entity.v1.SeriesSpec.shape:type_name -> granary.entity.v1.Shape
+	12, // 17: granary.entity.v1.Backfill.rebuild:type_name -> granary.entity.v1.AppRebuild
+	21, // 18: granary.entity.v1.Apply.spec:type_name -> granary.app.v1.Spec
+	13, // 19: granary.entity.v1.Apply.models:type_name -> granary.entity.v1.EntryRef
+	22, // 20: granary.entity.v1.Apply.owners:type_name -> granary.app.v1.Ownership
+	12, // 21: granary.entity.v1.Apply.rebuild:type_name -> granary.entity.v1.AppRebuild
+	15, // 22: granary.entity.v1.PartFilled.cutoffs:type_name -> granary.entity.v1.Cutoff
+	20, // 23: granary.entity.v1.Index.apps:type_name -> granary.entity.v1.Listing
+	24, // [24:24] is the sub-list for method output_type
+	24, // [24:24] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_registry_proto_init() }
@@ -1710,7 +1812,7 @@ func file_granary_entity_v1_registry_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_registry_proto_rawDesc), len(file_granary_entity_v1_registry_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
