@@ -67,21 +67,7 @@ func (pub *publisher) prepare(ctx context.Context, req *appv1.SendEventsRequest)
 	if err != nil || pub.guard.Visible(ctx, api.Target{App: req.GetApp()}) {
 		return batch, err
 	}
-	return withoutListColumns{batch}, nil
-}
-
-// withoutListColumns answers a caller that may not read the app's lists. It still learns which entries matched.
-type withoutListColumns struct{ ingest.Request }
-
-// Wait implements [ingest.Request].
-func (r withoutListColumns) Wait(ctx context.Context) (*appv1.SendEventsResponse, error) {
-	res, err := r.Request.Wait(ctx)
-	for _, decision := range res.GetDecisions() {
-		for _, lookup := range decision.GetLookups() {
-			lookup.Columns, lookup.Values = nil, nil
-		}
-	}
-	return res, err
+	return publisherRequest{batch, pub.apps.Registry, req.GetApp()}, nil
 }
 
 // sendEvents is AppService.SendEvents.

@@ -14,15 +14,20 @@ app: shop
 edition: 2
 events: {pay: {fields: {id: string, card: string}, id: id}}
 entities: {card: {key: card, features: {n: {count: pay}}}}
-lists: {watch: {type: string, columns: {note: string}}}
-decide: {pay: {rules: [{name: r, when: "card in lists.watch", then: decline}]}}
+lists: {watch: {type: string, columns: {note: string, level: string}}}
+decide:
+  pay:
+    rules:
+      - {name: r, when: "card in lists.watch && lists.watch[card].level != ''", then: decline}
+      - {name: s, when: "card in lists.watch && lists.watch[card].note != ''", then: review, shadow: true}
 `
 
-func TestOnlyReadersGetListColumnsInDecisions(t *testing.T) {
+func TestPublisherGetsOnlyTheListColumnsThatRulesRead(t *testing.T) {
 	t.Parallel()
 	s := startSecured(t)
 	s.admin.expect("", applyApp, &appv1.ApplyAppRequest{Source: watchingApp})
-	added := s.admin.fetch("POST /apps/shop/lists/watch/edit", "application/json", `{"add":[{"key":"c","note":"secret"}]}`)
+	added := s.admin.fetch("POST /apps/shop/lists/watch/edit", "application/json",
+		`{"add":[{"key":"c","note":"secret","level":"high"}]}`)
 	if added.code != 0 {
 		t.Fatal(added)
 	}
@@ -50,7 +55,8 @@ func TestOnlyReadersGetListColumnsInDecisions(t *testing.T) {
 		req := payment()
 		for i, c := range []caller{publisher, publisher, reader} { // the later ones are retries
 			d, mayRead := send(c, req), c.token == reader.token
-			if len(d.Lookups) != 1 || d.Lookups[0].Entry != "c" || strings.Contains(d.String(), "secret") != mayRead {
+			if len(d.Lookups) != 1 || d.Lookups[0].Values[1].GetStringValue() != "high" ||
+				strings.Contains(d.String(), "secret") != mayRead {
 				t.Errorf("attempt %d got %v", i+1, d)
 			}
 		}
