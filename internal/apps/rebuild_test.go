@@ -2,6 +2,7 @@ package apps_test
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
@@ -30,43 +31,63 @@ func (r *rig) addPhantom(sale string) {
 	}
 }
 
+// reportAll reveals a doubled or a missing mark, which a count hides while it cannot exceed the events.
+func (l *ledger) reportAll(fraud bool) {
+	l.clock += 300_000
+	var reports []string
+	for id := range l.sales {
+		reports = append(reports, reportAt(id, l.clock, fraud))
+		l.fraud[id] = fraud
+	}
+	l.sendAs("report", true, reports...)
+}
+
 func TestRebuildRepairsFeaturesWhileTheAppServes(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		const again = "again: {count: fraud, where: cents > 0}, "
-		l := newLedger(t, 2)
-		l.apply(labelled(""))
-		l.fill(nil)
-		l.step(700)
-		l.addPhantom(saleOf(5, 5, 0, 1))
-		l.want("n", 141, "0")
+	for seed := range uint64(3) {
+		runInBubble(t, fmt.Sprint("seed ", seed), func(t *testing.T) { rebuildWhileServing(t, seed) })
+	}
+}
 
-		version := l.startRebuild(&pb.AppRebuild{})
-		if repeated := l.startRebuild(&pb.AppRebuild{}); repeated != version {
-			t.Errorf("a repeated request has started version %d after %d", repeated, version)
-		}
-		l.fill(func(int) error {
-			if l.sales < 850 {
-				l.step(30)
-			}
-			l.check("frauds") // from the old series
-			return nil
-		})
-		l.check("frauds")
-		l.want("n", l.sales/ledgerShops, "0", "1")
-		l.step(30)
-		l.check("frauds")
+func rebuildWhileServing(t *testing.T, seed uint64) {
+	const again = "again: {count: fraud, where: cents > 0}, "
+	l := newLedger(t, 2)
+	l.random = rand.New(rand.NewPCG(seed, 2))
+	l.apply(labelled(""))
+	l.fill(nil)
+	l.step(700)
+	l.addPhantom(saleOf(5, 5, 0, 1))
+	l.want("n", 141, "0")
 
-		l.startRebuild(&pb.AppRebuild{})
-		l.must(l.run(l.parts()[0], nil))
-		l.step(30)
-		l.apply(labelled(again)) // cancels the rebuild, and reads the marks of both
-		_, err := l.Registry.Rebuild(t.Context(), "a", &pb.AppRebuild{}, "")
-		if err == nil || answer.Of(err).Reason != registry.BackfillRunning {
-			t.Errorf("a rebuild during a backfill: %v", err)
+	version := l.startRebuild(&pb.AppRebuild{})
+	if repeated := l.startRebuild(&pb.AppRebuild{}); repeated != version {
+		t.Errorf("a repeated request has started version %d after %d", repeated, version)
+	}
+	l.fill(func(int) error {
+		if l.sales < 850 {
+			l.step(30)
 		}
-		l.fill(at(1, func() { l.step(30) }))
-		l.check("frauds", "again")
+		l.check("frauds") // from the old series
+		return nil
 	})
+	l.check("frauds")
+	l.want("n", l.sales/ledgerShops, "0", "1")
+	l.step(30)
+	l.check("frauds")
+
+	l.startRebuild(&pb.AppRebuild{})
+	l.must(l.run(l.parts()[0], nil))
+	l.step(30)
+	l.apply(labelled(again)) // cancels the rebuild, and reads the marks of both
+	_, err := l.Registry.Rebuild(t.Context(), "a", &pb.AppRebuild{}, "")
+	if err == nil || answer.Of(err).Reason != registry.BackfillRunning {
+		t.Errorf("a rebuild during a backfill: %v", err)
+	}
+	l.fill(at(1, func() { l.step(30) }))
+	l.check("frauds", "again")
+	for _, fraud := range []bool{false, true} {
+		l.reportAll(fraud)
+		l.check("frauds", "again")
+	}
 }
 
 func TestRebuildLeavesOutRetractionsAndTakesLaterOnes(t *testing.T) {

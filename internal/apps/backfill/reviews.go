@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/kinds/app"
@@ -78,14 +77,10 @@ func (w *worker) isLost(ctx context.Context, event *pb.Open) (bool, error) {
 	if event.CopyOf == 0 {
 		return false, nil
 	}
-	records, err := w.Grains.History(ctx, app.EntityKind, event.Owner, event.CopyOf, event.CopyOf)
-	switch {
-	case err == nil:
-		return records[0].Time != event.Arrived, nil
-	case entities.IsExpired(err):
-		return false, nil
-	case answer.Of(err).Reason == answer.SeqOutOfRange:
-		return true, nil
+	owner, err := w.Grains.StartGet(ctx, app.EntityGrain(event.Owner))()
+	if err != nil || owner.Seq < event.CopyOf {
+		return err == nil, err
 	}
-	return false, err
+	record, err := entities.Record(ctx, w.Grains, event.Owner, event.CopyOf)
+	return record != nil && record.Time != event.Arrived, err
 }
