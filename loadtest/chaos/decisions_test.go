@@ -173,11 +173,17 @@ func (p *payer) finish(ctx context.Context, t *testing.T) error {
 	published := func(item *granaryv1.SubscribeItem) (*appv1.Decision, error) {
 		decided := &appv1.Decided{}
 		err := decided.UnmarshalVT(item.GetMessage().PayloadProtobuf)
+		if decided.App != "pay" {
+			return nil, err
+		}
 		return decided.Decision, err
 	}
 	journal := &granaryv1.SubscribeRequest{Source: &granaryv1.SubscribeRequest_Kind{Kind: app.EntityKind},
 		Types: []string{app.EventType, app.RecheckType}}
 	journaled := func(item *granaryv1.SubscribeItem) (*appv1.Decision, error) {
+		if !strings.HasPrefix(item.GetGrain(), app.EntityGrain("pay/")) {
+			return nil, nil
+		}
 		routing := &entityv1.Routing{}
 		err := routing.UnmarshalVT(item.GetRecord().GetValue().GetPayloadProtobuf())
 		if _, labelled := p.labelled.Load(routing.Id); labelled && routing.Indexed {
