@@ -198,7 +198,7 @@ func (s *Shard) lacking() *Unfit {
 }
 
 // cutSome goes on with the first cut that is not through.
-func (s *Shard) cutSome(fx *Effects) error {
+func (s *Shard) cutSome(now int64, fx *Effects) error {
 	if len(s.cuts) == 0 || !s.leading || s.pending > cutPending {
 		return nil // where much is uncommitted, the next entry that lands brings an Idle with it
 	}
@@ -213,6 +213,7 @@ func (s *Shard) cutSome(fx *Effects) error {
 	for _, c := range s.cuts {
 		if !c.through && s.Applied()+1 >= c.from { // the index lists a grain only after its records are applied
 			fx.Again = true
+			s.advance(now, 0) // a restore to an earlier moment must leave the migration out
 			return s.cutKind(c, fx)
 		}
 	}

@@ -423,7 +423,7 @@ func (s *Shard) Step(now int64, input any, fx *Effects) error {
 			}
 		}
 		if !in.Hold && s.gives == nil {
-			if err := s.cutSome(fx); err != nil {
+			if err := s.cutSome(now, fx); err != nil {
 				return err
 			}
 			if err := s.fireSome(now, fx); err != nil {

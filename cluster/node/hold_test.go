@@ -5,7 +5,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/internal/testkit"
 	upgradev1 "github.com/granary-dev/granary/proto/granary/upgrade/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -217,4 +219,23 @@ func TestStandaloneUpgradeIsAutomatic(t *testing.T) {
 	r.countAndExpect("v1 counts 1")
 	r.restart(2, false, 0)
 	r.countAndExpect("v2 counts 3")
+}
+
+// A point-in-time restore cuts the journal by time, so it must see when the migration ran.
+func TestMigrationHasItsOwnTime(t *testing.T) {
+	t.Parallel()
+	r := newUpgradeRig(t, 1)
+	r.standalone = true
+	r.restart(1, false, 0)
+	r.countAndExpect("v1 counts 1")
+	r.restart(2, true, 0)
+	held := time.Now().UnixMicro()
+	r.finalize()
+	testkit.Eventually(t, "a record from after the hold", func() bool {
+		var last int64
+		for _, replica := range r.procs[0].node.engine.All() {
+			replica.Inspect(t.Context(), func(s *actors.Shard) { last = max(last, s.LastTime()) })
+		}
+		return last >= held
+	})
 }

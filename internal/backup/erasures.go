@@ -61,7 +61,7 @@ func (w *restoration) listErasures(ctx context.Context, l *laterState) error {
 				if err != nil {
 					return err
 				}
-				if f != alive {
+				if f != alive || g.Kind == app.EntityKind { // its records may have expired, but its marker proves it
 					w.result.Erasures = append(w.result.Erasures, Erasure{Grain: g.String()})
 				}
 			}

@@ -240,3 +240,23 @@ func TestRestoreAcrossABackfillAndReplacedLists(t *testing.T) {
 	}
 	restored.stopAndVerify()
 }
+
+func TestRestoreListsADeletionWhoseRecordsHaveExpired(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.app.Apply(shopApp)
+	c.pay(1, payment{card: "back", shop: "s", cents: 7})
+	c.awaitSends()
+	first := c.backUp()
+	c.deleteCard("back")
+	c.pay(2, payment{card: "back", shop: "s", cents: 7})
+	c.compact()
+	policy := &retention.Policy{App: "shop", MaxAge: durationpb.New(time.Minute)}
+	_, err := v1.NewRetentionServiceClient(c.Conn).SetPolicy(t.Context(), &v1.SetPolicyRequest{Policy: policy})
+	c.must(err)
+	c.compact()
+	c.advance(time.Hour)
+	c.compact()
+	c.backUp()
+	wantText(t, "erasures", c.restore(backup.RestoreOptions{Backup: first.ID}).Erasures, "[granary.entity/shop/card/back]")
+}
