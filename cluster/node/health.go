@@ -37,8 +37,8 @@ func (n *Node) checkLinks() error {
 	}
 	view, self := n.cluster.net.LinkView(), n.engine.Node
 	overBadLink := func(r *replica.Replica) bool {
-		leader, _ := n.engine.Leader(r.Shard)
-		return view.Links[self][leader] != 0
+		leader, known := n.engine.Leader(r.Shard)
+		return !known || view.Links[self][leader] != 0 // a bad link may hide the leader
 	}
 	if view.Excluded[self] && slices.ContainsFunc(n.engine.All(), overBadLink) {
 		return errors.New("this node cannot reach every leader reliably: " + n.cluster.net.LinkProblem(view, self))

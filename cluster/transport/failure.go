@@ -47,8 +47,8 @@ func (t *Transport) Disconnect(node uint64) {
 	}
 }
 
-// Retransmits returns how many packets the kernel has sent again on the connection to a node. It is 0 where the
-// operating system does not tell.
+// Retransmits returns how many packets the kernel has sent again on the connection to a node, less those that the
+// node had received already, which a starved CPU causes. It is 0 where the operating system does not tell.
 func (t *Transport) Retransmits(node uint64) (n uint64) {
 	p := t.peer(node)
 	if p == nil || p.socket.Load() == nil {

@@ -7,5 +7,5 @@ func retransmitsOf(fd uintptr) uint64 {
 	if err != nil {
 		return 0
 	}
-	return uint64(info.Total_retrans)
+	return uint64(info.Total_retrans - min(info.Dsack_dups, info.Total_retrans))
 }

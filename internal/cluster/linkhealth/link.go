@@ -10,13 +10,13 @@ import (
 
 // Each probe changes the score of its link. A link is bad from badScore on, until its score is 0 again.
 const (
-	failedScore = 1.0
-	// busyScore replaces failedScore while either node is short of CPU time.
-	busyScore = 0.25
-	// delayedScore is for a probe that was delayed while the kernel retransmitted, which no busy CPU causes.
-	delayedScore = 4.0
-	passedScore  = -0.25
-	badScore     = 12.0
+	// The lower scores apply while either node is short of CPU time.
+	failedScore, busyFailedScore = 1.0, 0.25
+	// A probe is delayed if it was late while the kernel retransmitted lost packets.
+	delayedScore, busyDelayedScore = 4.0, 2.0
+
+	passedScore = -0.25
+	badScore    = 12.0
 	// Each relapse within relapseTime adds badScore to the score from which the link has to recover.
 	maxRelapses = 2
 	relapseTime = 10 * time.Minute
@@ -45,6 +45,8 @@ type link struct {
 	report          *peerv1.LinkReport
 	heard, returned time.Time
 
+	// busy says that either node is short of CPU time.
+	busy        bool
 	wasLinked   bool
 	waiting     []sentProbe
 	largePassed time.Time
@@ -78,15 +80,15 @@ func (l *link) tick(now time.Time, p Peer, own *peerv1.LinkReport) *peerv1.LinkP
 	if p.Retransmits > l.counted {
 		l.retransmitted = now
 	}
-	l.counted = p.Retransmits
+	l.counted, l.busy = p.Retransmits, own.Busy || l.report.GetBusy()
 	for len(l.waiting) > 0 && now.Sub(l.waiting[0].at) >= probeTimeout {
 		l.waiting = l.waiting[1:]
-		l.fail(now, own.Busy)
+		l.fail(now)
 	}
 	wasLinked := l.wasLinked
 	l.wasLinked = p.Linked
 	if !p.Linked {
-		l.fail(now, own.Busy)
+		l.fail(now)
 		return nil
 	}
 	// A large probe may stall its connection, so the first one is small and delivers the reports.
@@ -105,13 +107,9 @@ func (l *link) retransmits(now time.Time) bool { return now.Sub(l.retransmitted)
 func (l *link) isLossy(now time.Time) bool { return l.wasLinked && now.Sub(l.delayed) < time.Minute }
 
 // fail counts a probe without an echo, if the node is alive. A node of an older release never reports.
-func (l *link) fail(now time.Time, busy bool) {
-	switch {
-	case now.Sub(l.heard) >= aliveFor, now.Sub(l.returned) < reconnectTime:
-	case busy || l.report.Busy:
-		l.add(now, busyScore)
-	default:
-		l.add(now, failedScore)
+func (l *link) fail(now time.Time) {
+	if now.Sub(l.heard) < aliveFor && now.Sub(l.returned) >= reconnectTime {
+		l.add(now, l.pick(failedScore, busyFailedScore))
 	}
 }
 
@@ -133,10 +131,17 @@ func (l *link) noteMessage(now time.Time, p *peerv1.LinkProbe) {
 	lostPackets := l.retransmits(now) || now.Sub(l.peerRetransmitted) < retransmitTime
 	if lostPackets && roundTrip > 2*l.fastest+minDelay {
 		l.delayed = now
-		l.add(now, delayedScore)
+		l.add(now, l.pick(delayedScore, busyDelayedScore))
 		return
 	}
 	l.add(now, passedScore)
+}
+
+func (l *link) pick(usual, busy float64) float64 {
+	if l.busy {
+		return busy
+	}
+	return usual
 }
 
 func (l *link) add(now time.Time, score float64) {

@@ -7,6 +7,9 @@ import (
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 )
 
+// usualReplicas is the default replication factor. Any shard has a voter outside a smaller set of nodes.
+const usualReplicas = 3
+
 // State is that of a bad link.
 type State uint8
 
@@ -72,14 +75,14 @@ func (v View) worst() (nodes []uint64) {
 	return nodes
 }
 
-// exclude takes both ends of a single bad link, so that both still reach every leader. If no node would be left to
-// lead, it takes only one, and prefers one that is unfit anyway.
+// exclude takes both ends of a single bad link, so that both still reach every leader. If a shard could be left
+// without a leader, it takes only one, and prefers one that is unfit anyway.
 func (v View) exclude(worst []uint64) {
 	spare := false
 	for node, fit := range v.Fit {
 		spare = spare || fit && !v.Excluded[node] && !slices.Contains(worst, node)
 	}
-	if !spare {
+	if !spare || len(v.Excluded)+len(worst) >= usualReplicas {
 		i := slices.IndexFunc(worst, func(node uint64) bool { return !v.Fit[node] })
 		if i < 0 {
 			i = len(worst) - 1
