@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/apps/monitor"
 	"github.com/granary-dev/granary/internal/apps/registry"
+	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -117,20 +119,24 @@ func TestRebuildKeepsFeaturesOfExpiredEvents(t *testing.T) {
 		r.sendAs("sale", true, saleOf(1, "ada", "s", 1), saleOf(2, "bob", "s", 1))
 		r.ahead.Add(int64(31 * 24 * time.Hour))
 		r.expire(app.EntityKind, "a/card/ada")
+		watcher := &monitor.FaultMonitor{Service: r.Monitor, Selects: func(string) bool { return true },
+			Problems: &problem.Board{}}
 		rebuild := func(options *pb.AppRebuild, want string) {
 			t.Helper()
 			r.startRebuild(options)
 			r.fill(nil)
 			status := r.Registry.Status("a", r.app())
-			if got := fmt.Sprint(status.NotRebuilt, status.Incomplete); got != want {
-				t.Errorf("not rebuilt and incomplete: %s, want %s", got, want)
+			watcher.Check(t.Context())
+			if got := fmt.Sprint(status.NotRebuilt, status.Incomplete, len(watcher.Problems.List())); got != want {
+				t.Errorf("not rebuilt, incomplete and problems: %s, want %s", got, want)
 			}
 		}
-		rebuild(&pb.AppRebuild{}, "[shop.frauds shop.n] []")
+		rebuild(&pb.AppRebuild{Recovered: true}, "[shop.frauds shop.n] [] 1")
+		rebuild(&pb.AppRebuild{}, "[shop.frauds shop.n] [] 0")
 		r.want("n", 2, "s")
 		r.report(2)
 		r.want("frauds", 1, "s")
-		rebuild(&pb.AppRebuild{DropExpired: true}, "[] [shop.frauds shop.n]")
+		rebuild(&pb.AppRebuild{DropExpired: true}, "[] [shop.frauds shop.n] 0")
 		r.want("n", 1, "s")
 		r.want("frauds", 1, "s")
 	})

@@ -3,6 +3,7 @@ package monitor
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/granary-dev/granary/internal/apps/stats"
 	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/kinds/app"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -70,6 +72,8 @@ type appHealth struct {
 	models []*appv1.ModelHistory
 	// pending has what keeps a version from becoming active, if anything.
 	pending retrain.Status
+	// unrepaired has the features that the rebuild after a recovery has left as they were.
+	unrepaired []string
 }
 
 // Run returns when ctx has ended.
@@ -124,6 +128,10 @@ func (m *FaultMonitor) read(ctx context.Context, name string) (appHealth, error)
 	if err != nil {
 		return health, err
 	}
+	health.unrepaired = nil
+	if a.State.Recovered {
+		health.unrepaired = app.NotRebuilt(a.State)
+	}
 	state := &pb.Faults{}
 	err = m.Service.startFaults(name, state)(ctx)
 	if err != nil {
@@ -143,6 +151,8 @@ func (m *FaultMonitor) read(ctx context.Context, name string) (appHealth, error)
 	return health, err
 }
 
+const notRebuilt = "app_not_rebuilt"
+
 type problemKey struct{ condition, subject string }
 
 func problemsOf(byApp map[string]appHealth) map[problemKey]problem.Problem {
@@ -157,6 +167,12 @@ func problemsOf(byApp map[string]appHealth) map[problemKey]problem.Problem {
 		if s := health.pending; s.Blocked != "" { // a held training of that model gets the same key
 			problems[problemKey{modelHeld, name + "/" + s.Model}] = problem.Problem{Condition: modelHeld,
 				Subject: name + "/" + s.Model, Message: "app " + name + ": " + s.Blocked, Remedy: s.Remedy}
+		}
+		if len(health.unrepaired) > 0 {
+			problems[problemKey{notRebuilt, name}] = problem.Problem{Condition: notRebuilt, Subject: name,
+				Message: "app " + name + ": these features count expired events, so they were not rebuilt after the " +
+					"recovery, and may lack its last events or count them twice: " + strings.Join(health.unrepaired, ", "),
+				Remedy: "run granary app rebuild " + name + " to accept their values, or with --drop-expired to replace them"}
 		}
 		for _, f := range health.faults {
 			if !f.Raised {

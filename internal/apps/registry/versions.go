@@ -55,6 +55,9 @@ func (r *Registry) Apply(ctx context.Context, f *File, dryRun bool, author strin
 	if err != nil {
 		return nil, err
 	}
+	if res.Unchanged { // it cancels no rebuild
+		resolved.Since = a.State.Backfill.GetSince()
+	}
 	res.Changes = plan.Changes(a.State.Active.GetSpec(), resolved)
 	risks = append(risks, plan.OutcomeRisks(app.Newest(a.State).GetSpec(), parsed)...)
 	res.Warnings, res.Risky = slices.Concat(f.warnings, plan.Warnings(a.State, resolved), risks), len(risks) > 0

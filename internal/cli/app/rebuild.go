@@ -25,7 +25,7 @@ func rebuildCommand(a *cli.App, t *cli.Target) *cobra.Command {
 		Short: "Compute features, labels and cases again from the stored events",
 		Long: `Adds a version with the active file, and backfills all its features and labels. The app serves its old values
 until that ends. Stored decisions do not change. A feature that counts expired events keeps its old values, unless you
-pass --drop-expired. Applying a file cancels the rebuild.
+pass --drop-expired. Applying a changed file cancels the rebuild.
 
 JSON output: app, version, active, notRebuilt.`,
 		Example:           `  granary app rebuild payments --wait`,

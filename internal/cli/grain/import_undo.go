@@ -20,7 +20,8 @@ type importUndo struct {
 	target  cli.Target
 	options importer.Options
 	yes     bool
-	rebuild bool
+	// rebuild allows a rebuild, and rebuilt says that one has run.
+	rebuild, rebuilt bool
 }
 
 func importUndoCommand(a *cli.App) *cobra.Command {
@@ -42,7 +43,7 @@ JSON output: id, retracted, alreadyRetracted, incompleteKeys.`,
 	addRetryFor(cmd, &u.options.RetryFor)
 	cmd.Flags().BoolVarP(&u.yes, "yes", "y", false, "confirm; without it, the import is only described")
 	cmd.Flags().BoolVar(&u.rebuild, "rebuild", false,
-		`remove expired events too, by "granary app rebuild --drop-expired"`)
+		"if its events have expired, rebuild the app; its features then lose all expired events for good")
 	return cmd
 }
 
@@ -113,7 +114,7 @@ func (u *importUndo) find(ctx context.Context, id string) (i importer.Import, _ 
 func (u *importUndo) show(i importer.Import, r importer.UndoReport) error {
 	appcli.WarnOfIncompleteKeys(u.app, r.IncompleteKeys)
 	events, published := i.Counts()
-	if gone := published - r.Found(); gone > 0 && !u.rebuild {
+	if gone := published - r.Found(); gone > 0 && !u.rebuilt {
 		fmt.Fprintf(u.app.Err, "warning: could not retract %s whose owner has been deleted or has expired; other "+
 			"entities count such events until granary app rebuild, and their ids stay in use\n", cli.Plural(gone, "event"))
 	}
@@ -129,6 +130,8 @@ func (u *importUndo) show(i importer.Import, r importer.UndoReport) error {
 }
 
 func (u *importUndo) rebuildApp(ctx context.Context, app string) error {
+	u.rebuilt = true
+	fmt.Fprintf(u.app.Err, "some events have expired; rebuilding %s without any of its expired events\n", app)
 	r, err := appv1.NewAppServiceClient(u.options.Conn).RebuildApp(ctx,
 		&appv1.RebuildAppRequest{App: app, DropExpired: true})
 	if err != nil {

@@ -119,7 +119,7 @@ JSON output, one object per line: ` + retentionFields,
 				fmt.Fprintf(a.Err, "warning: %s; see granary retention resume --help\n", cli.Plain(retention.PauseText(pause)))
 			}
 			if len(r.GetPolicies()) == 0 && !a.JSON() {
-				_, err = fmt.Fprintln(a.Out, "no retention policies: everything is kept forever")
+				_, err = fmt.Fprintln(a.Out, "no retention policies that you may see: without one, everything is kept forever")
 				return err
 			}
 			table := a.NewTable("TYPE", "NAME", "POLICY")

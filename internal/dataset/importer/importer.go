@@ -41,7 +41,7 @@ type Options struct {
 	History bool
 	// Complete is nil unless the import removes the items that its files lack.
 	Complete *Complete
-	// Rebuild, if set, ends an undo by rebuilding the app without the events that can no longer be read.
+	// Rebuild, if set, ends an undo whose events have expired, by rebuilding the app without them.
 	Rebuild func(ctx context.Context, app string) error
 	// DryRun only counts.
 	DryRun bool

@@ -70,10 +70,12 @@ func (o Options) Undo(ctx context.Context, i Import) (report UndoReport, _ error
 		expired = expired || page.HistoryExpired
 		req.PageToken = page.NextPageToken
 	}
-	if o.Rebuild != nil {
-		err = o.Rebuild(ctx, app)
-	} else if expired && report.Found() < atMost && !i.undone() {
+	switch {
+	case !expired || report.Found() >= atMost || i.undone():
+	case o.Rebuild == nil:
 		err = ErrHistoryExpired
+	default:
+		err = o.Rebuild(ctx, app)
 	}
 	if err != nil {
 		return report, err

@@ -187,15 +187,23 @@ func TestImportBeforeTheLogHasSummaries(t *testing.T) {
 	}
 }
 
+// expiredConn reports that an undo has found none of its events.
+type expiredConn struct{ grpc.ClientConnInterface }
+
+func (c expiredConn) Invoke(ctx context.Context, method string, args, reply any, options ...grpc.CallOption) error {
+	err := c.ClientConnInterface.Invoke(ctx, method, args, reply, options...)
+	if page, ok := reply.(*appv1.UndoImportResponse); ok {
+		page.Retracted, page.AlreadyRetracted, page.HistoryExpired = 0, 0, true
+	}
+	return err
+}
+
 func TestRebuildFinishesAnUndoOfExpiredEvents(t *testing.T) {
 	f := startApp(t)
 	const file = "id,user,shop\na,u,s\n"
 	f.expect(file, counts(1, 0, 0), 1)
 	o := f.options(nil)
-	o.Conn = pageConn{f.conn, func(page *appv1.UndoImportResponse) error {
-		page.Retracted, page.HistoryExpired = 0, true
-		return nil
-	}}
+	o.Conn = expiredConn{f.conn}
 	o.Rebuild = func(context.Context, string) error { return errKilled }
 	_, undoErr := o.Undo(t.Context(), f.imports()[0])
 	_, err := f.run(t.Context(), file, nil)
@@ -208,4 +216,15 @@ func TestRebuildFinishesAnUndoOfExpiredEvents(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.expect(file, counts(1, 0, 0), 1)
+}
+
+func TestUndoRebuildsOnlyForExpiredEvents(t *testing.T) {
+	f := startApp(t)
+	f.expect(threeSales, counts(3, 0, 0), 3)
+	o := f.options(nil)
+	o.Rebuild = func(context.Context, string) error { return errKilled }
+	_, err := o.Undo(t.Context(), f.imports()[0])
+	if err != nil {
+		t.Fatal(err)
+	}
 }

@@ -29,7 +29,7 @@ func resolveRebuild(s *pb.App, e *pb.Apply, now int64) plan.Resolution {
 
 // finishRebuild keeps the active series in place of each new one that lacks expired events, unless asked not to.
 func finishRebuild(s *pb.App, now int64) {
-	s.Rebuilt = s.Backfill.Since
+	s.Rebuilt, s.Recovered = s.Backfill.Since, s.Backfill.Rebuild.Recovered
 	if s.Backfill.Rebuild.DropExpired {
 		return
 	}

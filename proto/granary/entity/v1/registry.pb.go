@@ -65,7 +65,9 @@ type App struct {
 	// The owners that were replaced while table_dates was set, and may still remember ids. Oldest first.
 	FormerOwners []*FormerOwners `protobuf:"bytes,19,rep,name=former_owners,json=formerOwners,proto3" json:"former_owners,omitempty"`
 	// The since of the last rebuild that has ended.
-	Rebuilt       int64 `protobuf:"varint,20,opt,name=rebuilt,proto3" json:"rebuilt,omitempty"`
+	Rebuilt int64 `protobuf:"varint,20,opt,name=rebuilt,proto3" json:"rebuilt,omitempty"`
+	// That rebuild followed a recovery.
+	Recovered     bool `protobuf:"varint,21,opt,name=recovered,proto3" json:"recovered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -238,6 +240,13 @@ func (x *App) GetRebuilt() int64 {
 		return x.Rebuilt
 	}
 	return 0
+}
+
+func (x *App) GetRecovered() bool {
+	if x != nil {
+		return x.Recovered
+	}
+	return false
 }
 
 // FormerOwners says where an earlier version stored one type of event.
@@ -1605,7 +1614,7 @@ var File_granary_entity_v1_registry_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\n" +
-	" granary/entity/v1/registry.proto\x12\x11granary.entity.v1\x1a\x18granary/app/v1/app.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1egranary/entity/v1/entity.proto\"\xa5\x06\n" +
+	" granary/entity/v1/registry.proto\x12\x11granary.entity.v1\x1a\x18granary/app/v1/app.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1egranary/entity/v1/entity.proto\"\xc3\x06\n" +
 	"\x03App\x122\n" +
 	"\x06active\x18\x01 \x01(\v2\x1a.granary.entity.v1.VersionR\x06active\x124\n" +
 	"\apending\x18\x02 \x01(\v2\x1a.granary.entity.v1.VersionR\apending\x127\n" +
@@ -1630,7 +1639,8 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\vtable_dates\x18\x12 \x01(\v2\x1d.granary.entity.v1.TableDatesR\n" +
 	"tableDates\x12D\n" +
 	"\rformer_owners\x18\x13 \x03(\v2\x1f.granary.entity.v1.FormerOwnersR\fformerOwners\x12\x18\n" +
-	"\arebuilt\x18\x14 \x01(\x03R\arebuilt\"Z\n" +
+	"\arebuilt\x18\x14 \x01(\x03R\arebuilt\x12\x1c\n" +
+	"\trecovered\x18\x15 \x01(\bR\trecovered\"Z\n" +
 	"\fFormerOwners\x124\n" +
 	"\aversion\x18\x01 \x01(\v2\x1a.granary.entity.v1.VersionR\aversion\x12\x14\n" +
 	"\x05until\x18\x02 \x01(\x03R\x05until\"|\n" +
