@@ -26,7 +26,7 @@ func subscriptionCommand(a *cli.App) *cobra.Command {
 		restrictCommand(a, t), resumeSubscriptionCommand(a, t), subscriptionRemoveCommand(a, t))
 }
 
-const allowConsumerUsage = "let only this `principal` consume, such as key:checkout; repeatable"
+const allowConsumerUsage = "let only the principal with this `name` consume, such as key:checkout; repeatable"
 
 func restrictCommand(a *cli.App, t *cli.Target) *cobra.Command {
 	req := &messagingv1.RestrictSubscriptionRequest{}
