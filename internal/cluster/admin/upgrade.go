@@ -8,9 +8,9 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/cluster/placement"
-	"github.com/granary-dev/granary/cluster/transport"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/cluster/peer"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
 	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
 )
@@ -95,8 +95,7 @@ func (c *Cluster) checkUpgraded(ctx context.Context, m *placement.Node) error {
 	defer cancel()
 	reply := &metav1.Versions{}
 	err := c.RunTask(ctx, m.ID, versionsTask, nil, reply.UnmarshalVT)
-	refusal, _ := errors.AsType[*transport.Refusal](err)
-	predatesTasks := refusal != nil && refusal.Code == codes.Unimplemented
+	predatesTasks := errors.Is(err, shardcall.ErrUnknownTask)
 	if err != nil && !predatesTasks {
 		return refuse(codes.FailedPrecondition, answer.UpgradePending,
 			"cannot finalize the upgrade: node %d (%s) does not respond; start or drain it first", m.ID, m.Name)
