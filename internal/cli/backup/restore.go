@@ -38,12 +38,14 @@ erasuresFile, skippedErased, stillErased, unchecked.`,
 					return cli.Usage(cmd, "--%s is empty; omit it to restore the newest backup", name)
 				}
 			}
-			if o.At, err = cli.TimeFlag(cmd, "at", at); err != nil {
+			o.At, err = cli.TimeFlag(cmd, "at", at)
+			if err != nil {
 				return err
 			}
 			o.Now = time.Now()
 			if shared != "" {
-				if o.Archive, err = location.Open(shared); err != nil {
+				o.Archive, err = location.Open(shared)
+				if err != nil {
 					return cli.Usage(cmd, "--archive: %w", err)
 				}
 			}
