@@ -12,6 +12,7 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/api"
+	"github.com/granary-dev/granary/internal/api/app"
 	"github.com/granary-dev/granary/internal/apps/ingest"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/auth"
@@ -72,6 +73,10 @@ func (pub *publisher) prepare(ctx context.Context, req *appv1.SendEventsRequest)
 
 // sendEvents is AppService.SendEvents.
 func (pub *publisher) sendEvents(ctx context.Context, req *appv1.SendEventsRequest) (*appv1.SendEventsResponse, error) {
+	err := app.ObjectsToText(req)
+	if err != nil {
+		return nil, err
+	}
 	if err := pub.authorizeBatch(ctx, req); err != nil {
 		return nil, err
 	}
@@ -111,6 +116,11 @@ const costOfList = 32 << 10
 
 // rank is AppService.Rank.
 func (pub *publisher) rank(ctx context.Context, req *appv1.RankRequest) (*appv1.RankResponse, error) {
+	text, err := app.EventText(req.Json, req.Object)
+	if err != nil {
+		return nil, err
+	}
+	req.Json, req.Object = text, nil
 	cost := int64(min(req.SizeVT()+costOfList, minInFlight))
 	if !pub.budget.TryAcquire(cost) {
 		return nil, answer.Overloaded()
@@ -198,6 +208,10 @@ func (s *appStream) startAll() error {
 // start waits for room only until open ends. A batch that has started is answered even if the gateway stops.
 func (s *appStream) start(open context.Context, req *appv1.SendEventsRequest) (err error) {
 	pub, b := s.pub, startedBatch{arrived: time.Now()}
+	err = app.ObjectsToText(req)
+	if err != nil {
+		return err
+	}
 	if err := pub.authorizeBatch(s.ctx, req); err != nil {
 		return err
 	}

@@ -48,7 +48,8 @@ func (e *endpoint) screenProto(ctx context.Context, data []byte) error {
 	}
 	err := e.screenRole(ctx, string(name))
 	limit := e.valueLimit(ctx)
-	if err != nil || len(data) <= limit {
+	// Apps' requests use the generated decoder, which does not limit the nesting of their objects.
+	if err != nil || len(data) <= limit && !e.ofApps() {
 		return err
 	}
 	values, err := pbwire.CountValues(request, data, maxBodyNesting)
@@ -110,8 +111,10 @@ func (e *endpoint) screenRole(ctx context.Context, name string) error {
 	return e.g.guard.Authorize(ctx, e.Access.Action, e.Access.Target(head.Interface()))
 }
 
+func (e *endpoint) ofApps() bool { return strings.HasPrefix(e.Path, "/granary.app.") }
+
 func (e *endpoint) valueLimit(ctx context.Context) int {
-	if e.Access.Action == auth.Publish && !strings.HasPrefix(e.Path, "/granary.app.") {
+	if e.Access.Action == auth.Publish && !e.ofApps() {
 		return batchValues(ctx, e.g.guard)
 	}
 	return cmp.Or(valueLimits[e.Path], maxValues)

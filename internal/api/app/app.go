@@ -174,5 +174,10 @@ func (s *Service) getFeatures(ctx context.Context, req *appv1.GetFeaturesRequest
 
 func (s *Service) previewEvent(ctx context.Context, req *appv1.PreviewEventRequest,
 ) (*appv1.PreviewEventResponse, error) {
+	text, err := EventText(req.Json, req.Object)
+	if err != nil {
+		return nil, err
+	}
+	req.Json, req.Object = text, nil
 	return s.Apps.Reads.Preview(ctx, req)
 }

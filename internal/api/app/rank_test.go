@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/internal/apps/appjson"
@@ -143,4 +144,22 @@ func TestExplainAList(t *testing.T) {
 	} {
 		equal(t, gjson.GetBytes(text, path).Raw, want)
 	}
+}
+
+func TestRankAndPreviewTakeAnObject(t *testing.T) {
+	w, _ := serveRankedShop(t)
+	object, err := structpb.NewStruct(map[string]any{"user": "u", "items": []any{"a", "b"}, "limit": 1})
+	equal(t, err, nil)
+	list, err := client.Rank(t.Context(), w.conn, &appv1.RankRequest{App: "shop", Event: "home", Object: object})
+	equal(t, err, nil)
+	equal(t, len(list.Items), 1)
+	equal(t, list.Items[0].Key, "b")
+
+	req := &appv1.PreviewEventRequest{App: "shop", Event: "home", Object: object}
+	preview, err := appv1.NewAppServiceClient(w.conn).PreviewEvent(t.Context(), req)
+	equal(t, err, nil)
+	equal(t, preview.Ranking.Items[0].Key, "b")
+	req.Json = "{}"
+	_, err = appv1.NewAppServiceClient(w.conn).PreviewEvent(t.Context(), req)
+	equal(t, status.Code(err), codes.InvalidArgument)
 }

@@ -9,6 +9,7 @@ package appv1
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	structpb "google.golang.org/protobuf/types/known/structpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
@@ -1237,7 +1238,7 @@ type SendEventsRequest struct {
 	App string `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
 	// The type of the events.
 	Event string `protobuf:"bytes,2,opt,name=event,proto3" json:"event,omitempty"`
-	// Up to 10,000 JSON objects, of 4 MiB in all.
+	// Up to 10,000 JSON objects as text, of 4 MiB in all.
 	Events []string `protobuf:"bytes,3,rep,name=events,proto3" json:"events,omitempty"`
 	// Answer only once every entity has the events. Each decision then also sees the earlier events of the request.
 	WaitAll bool `protobuf:"varint,4,opt,name=wait_all,json=waitAll,proto3" json:"wait_all,omitempty"`
@@ -1254,7 +1255,9 @@ type SendEventsRequest struct {
 	// Up to 64 bytes that are stored with each new event, by which UndoImport finds it.
 	ImportId string `protobuf:"bytes,10,opt,name=import_id,json=importId,proto3" json:"import_id,omitempty"`
 	// With history, the labels that are false for some of the events. The response says which of them were stored.
-	FalseLabels   []*FalseLabel `protobuf:"bytes,11,rep,name=false_labels,json=falseLabels,proto3" json:"false_labels,omitempty"`
+	FalseLabels []*FalseLabel `protobuf:"bytes,11,rep,name=false_labels,json=falseLabels,proto3" json:"false_labels,omitempty"`
+	// Instead of events, up to 1,000 objects, which need no escaping in JSON. Write a number of 2^53 or more as a string.
+	Objects       []*structpb.Struct `protobuf:"bytes,12,rep,name=objects,proto3" json:"objects,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1362,6 +1365,13 @@ func (x *SendEventsRequest) GetImportId() string {
 func (x *SendEventsRequest) GetFalseLabels() []*FalseLabel {
 	if x != nil {
 		return x.FalseLabels
+	}
+	return nil
+}
+
+func (x *SendEventsRequest) GetObjects() []*structpb.Struct {
+	if x != nil {
+		return x.Objects
 	}
 	return nil
 }
@@ -1782,7 +1792,9 @@ type PreviewEventRequest struct {
 	// For a ranked event, up to 100 keys of items whose absence from the list is to be explained.
 	Why []string `protobuf:"bytes,4,rep,name=why,proto3" json:"why,omitempty"`
 	// For a ranked event, the variant to use instead of the one that the split gives.
-	Variant       string `protobuf:"bytes,5,opt,name=variant,proto3" json:"variant,omitempty"`
+	Variant string `protobuf:"bytes,5,opt,name=variant,proto3" json:"variant,omitempty"`
+	// Instead of json, the event as in SendEventsRequest.objects.
+	Object        *structpb.Struct `protobuf:"bytes,6,opt,name=object,proto3" json:"object,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1850,6 +1862,13 @@ func (x *PreviewEventRequest) GetVariant() string {
 		return x.Variant
 	}
 	return ""
+}
+
+func (x *PreviewEventRequest) GetObject() *structpb.Struct {
+	if x != nil {
+		return x.Object
+	}
+	return nil
 }
 
 // PreviewEventResponse is the response of PreviewEvent.
@@ -2148,7 +2167,7 @@ var File_granary_app_v1_app_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\n" +
-	"\x18granary/app/v1/app.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dgranary/app/v1/decision.proto\x1a\x1cgranary/app/v1/explain.proto\x1a\x1agranary/app/v1/lists.proto\x1a\x1bgranary/app/v1/models.proto\x1a\x19granary/app/v1/rank.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1agranary/app/v1/stats.proto\"\xf4\x01\n" +
+	"\x18granary/app/v1/app.proto\x12\x0egranary.app.v1\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dgranary/app/v1/decision.proto\x1a\x1cgranary/app/v1/explain.proto\x1a\x1agranary/app/v1/lists.proto\x1a\x1bgranary/app/v1/models.proto\x1a\x19granary/app/v1/rank.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1agranary/app/v1/stats.proto\"\xf4\x01\n" +
 	"\n" +
 	"AppVersion\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x129\n" +
@@ -2237,7 +2256,7 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\aversion\x18\x01 \x01(\rR\aversion\"$\n" +
 	"\x10DeleteAppRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\"\x13\n" +
-	"\x11DeleteAppResponse\"\xe6\x02\n" +
+	"\x11DeleteAppResponse\"\x99\x03\n" +
 	"\x11SendEventsRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x16\n" +
@@ -2250,7 +2269,8 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\tfrom_file\x18\t \x01(\bR\bfromFile\x12\x1b\n" +
 	"\timport_id\x18\n" +
 	" \x01(\tR\bimportId\x12=\n" +
-	"\ffalse_labels\x18\v \x03(\v2\x1a.granary.app.v1.FalseLabelR\vfalseLabels\"f\n" +
+	"\ffalse_labels\x18\v \x03(\v2\x1a.granary.app.v1.FalseLabelR\vfalseLabels\x121\n" +
+	"\aobjects\x18\f \x03(\v2\x17.google.protobuf.StructR\aobjects\"f\n" +
 	"\n" +
 	"FalseLabel\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12\x12\n" +
@@ -2281,13 +2301,14 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\x13GetFeaturesResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1a\n" +
 	"\bfeatures\x18\x02 \x03(\tR\bfeatures\x12.\n" +
-	"\x04rows\x18\x03 \x03(\v2\x1a.granary.app.v1.FeatureRowR\x04rows\"}\n" +
+	"\x04rows\x18\x03 \x03(\v2\x1a.granary.app.v1.FeatureRowR\x04rows\"\xae\x01\n" +
 	"\x13PreviewEventRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x12\n" +
 	"\x04json\x18\x03 \x01(\tR\x04json\x12\x10\n" +
 	"\x03why\x18\x04 \x03(\tR\x03why\x12\x18\n" +
-	"\avariant\x18\x05 \x01(\tR\avariant\"\x9a\x02\n" +
+	"\avariant\x18\x05 \x01(\tR\avariant\x12/\n" +
+	"\x06object\x18\x06 \x01(\v2\x17.google.protobuf.StructR\x06object\"\x9a\x02\n" +
 	"\x14PreviewEventResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1a\n" +
 	"\bfeatures\x18\x02 \x03(\tR\bfeatures\x12,\n" +
@@ -2379,28 +2400,29 @@ var file_granary_app_v1_app_proto_goTypes = []any{
 	(*RemainingEvents)(nil),         // 29: granary.app.v1.RemainingEvents
 	(*timestamppb.Timestamp)(nil),   // 30: google.protobuf.Timestamp
 	(*Spec)(nil),                    // 31: granary.app.v1.Spec
-	(*Decision)(nil),                // 32: granary.app.v1.Decision
-	(*FeatureRow)(nil),              // 33: granary.app.v1.FeatureRow
-	(*Ranking)(nil),                 // 34: granary.app.v1.Ranking
-	(*MissingItem)(nil),             // 35: granary.app.v1.MissingItem
-	(*GetAppStatsRequest)(nil),      // 36: granary.app.v1.GetAppStatsRequest
-	(*AcceptTrainingRequest)(nil),   // 37: granary.app.v1.AcceptTrainingRequest
-	(*ExplainDecisionRequest)(nil),  // 38: granary.app.v1.ExplainDecisionRequest
-	(*ChangeListsRequest)(nil),      // 39: granary.app.v1.ChangeListsRequest
-	(*GetListsRequest)(nil),         // 40: granary.app.v1.GetListsRequest
-	(*EditListRequest)(nil),         // 41: granary.app.v1.EditListRequest
-	(*ReplaceListRequest)(nil),      // 42: granary.app.v1.ReplaceListRequest
-	(*GetListRowsRequest)(nil),      // 43: granary.app.v1.GetListRowsRequest
-	(*RankRequest)(nil),             // 44: granary.app.v1.RankRequest
-	(*GetAppStatsResponse)(nil),     // 45: granary.app.v1.GetAppStatsResponse
-	(*AcceptTrainingResponse)(nil),  // 46: granary.app.v1.AcceptTrainingResponse
-	(*ExplainDecisionResponse)(nil), // 47: granary.app.v1.ExplainDecisionResponse
-	(*ChangeListsResponse)(nil),     // 48: granary.app.v1.ChangeListsResponse
-	(*GetListsResponse)(nil),        // 49: granary.app.v1.GetListsResponse
-	(*EditListResponse)(nil),        // 50: granary.app.v1.EditListResponse
-	(*ReplaceListResponse)(nil),     // 51: granary.app.v1.ReplaceListResponse
-	(*GetListRowsResponse)(nil),     // 52: granary.app.v1.GetListRowsResponse
-	(*RankResponse)(nil),            // 53: granary.app.v1.RankResponse
+	(*structpb.Struct)(nil),         // 32: google.protobuf.Struct
+	(*Decision)(nil),                // 33: granary.app.v1.Decision
+	(*FeatureRow)(nil),              // 34: granary.app.v1.FeatureRow
+	(*Ranking)(nil),                 // 35: granary.app.v1.Ranking
+	(*MissingItem)(nil),             // 36: granary.app.v1.MissingItem
+	(*GetAppStatsRequest)(nil),      // 37: granary.app.v1.GetAppStatsRequest
+	(*AcceptTrainingRequest)(nil),   // 38: granary.app.v1.AcceptTrainingRequest
+	(*ExplainDecisionRequest)(nil),  // 39: granary.app.v1.ExplainDecisionRequest
+	(*ChangeListsRequest)(nil),      // 40: granary.app.v1.ChangeListsRequest
+	(*GetListsRequest)(nil),         // 41: granary.app.v1.GetListsRequest
+	(*EditListRequest)(nil),         // 42: granary.app.v1.EditListRequest
+	(*ReplaceListRequest)(nil),      // 43: granary.app.v1.ReplaceListRequest
+	(*GetListRowsRequest)(nil),      // 44: granary.app.v1.GetListRowsRequest
+	(*RankRequest)(nil),             // 45: granary.app.v1.RankRequest
+	(*GetAppStatsResponse)(nil),     // 46: granary.app.v1.GetAppStatsResponse
+	(*AcceptTrainingResponse)(nil),  // 47: granary.app.v1.AcceptTrainingResponse
+	(*ExplainDecisionResponse)(nil), // 48: granary.app.v1.ExplainDecisionResponse
+	(*ChangeListsResponse)(nil),     // 49: granary.app.v1.ChangeListsResponse
+	(*GetListsResponse)(nil),        // 50: granary.app.v1.GetListsResponse
+	(*EditListResponse)(nil),        // 51: granary.app.v1.EditListResponse
+	(*ReplaceListResponse)(nil),     // 52: granary.app.v1.ReplaceListResponse
+	(*GetListRowsResponse)(nil),     // 53: granary.app.v1.GetListRowsResponse
+	(*RankResponse)(nil),            // 54: granary.app.v1.RankResponse
 }
 var file_granary_app_v1_app_proto_depIdxs = []int32{
 	30, // 0: granary.app.v1.AppVersion.apply_time:type_name -> google.protobuf.Timestamp
@@ -2418,62 +2440,64 @@ var file_granary_app_v1_app_proto_depIdxs = []int32{
 	1,  // 12: granary.app.v1.GetAppResponse.app:type_name -> granary.app.v1.App
 	0,  // 13: granary.app.v1.GetAppVersionResponse.version:type_name -> granary.app.v1.AppVersion
 	19, // 14: granary.app.v1.SendEventsRequest.false_labels:type_name -> granary.app.v1.FalseLabel
-	30, // 15: granary.app.v1.FalseLabel.time:type_name -> google.protobuf.Timestamp
-	32, // 16: granary.app.v1.SendEventsResponse.decisions:type_name -> granary.app.v1.Decision
-	18, // 17: granary.app.v1.StreamEventsRequest.batch:type_name -> granary.app.v1.SendEventsRequest
-	20, // 18: granary.app.v1.StreamEventsResponse.result:type_name -> granary.app.v1.SendEventsResponse
-	30, // 19: granary.app.v1.GetFeaturesRequest.at:type_name -> google.protobuf.Timestamp
-	33, // 20: granary.app.v1.GetFeaturesResponse.rows:type_name -> granary.app.v1.FeatureRow
-	33, // 21: granary.app.v1.PreviewEventResponse.row:type_name -> granary.app.v1.FeatureRow
-	32, // 22: granary.app.v1.PreviewEventResponse.decision:type_name -> granary.app.v1.Decision
-	34, // 23: granary.app.v1.PreviewEventResponse.ranking:type_name -> granary.app.v1.Ranking
-	35, // 24: granary.app.v1.PreviewEventResponse.missing:type_name -> granary.app.v1.MissingItem
-	29, // 25: granary.app.v1.DeleteEntityResponse.remaining:type_name -> granary.app.v1.RemainingEvents
-	5,  // 26: granary.app.v1.AppService.ApplyApp:input_type -> granary.app.v1.ApplyAppRequest
-	8,  // 27: granary.app.v1.AppService.ListApps:input_type -> granary.app.v1.ListAppsRequest
-	10, // 28: granary.app.v1.AppService.GetApp:input_type -> granary.app.v1.GetAppRequest
-	12, // 29: granary.app.v1.AppService.GetAppVersion:input_type -> granary.app.v1.GetAppVersionRequest
-	36, // 30: granary.app.v1.AppService.GetAppStats:input_type -> granary.app.v1.GetAppStatsRequest
-	37, // 31: granary.app.v1.AppService.AcceptTraining:input_type -> granary.app.v1.AcceptTrainingRequest
-	14, // 32: granary.app.v1.AppService.RebuildApp:input_type -> granary.app.v1.RebuildAppRequest
-	16, // 33: granary.app.v1.AppService.DeleteApp:input_type -> granary.app.v1.DeleteAppRequest
-	18, // 34: granary.app.v1.AppService.SendEvents:input_type -> granary.app.v1.SendEventsRequest
-	21, // 35: granary.app.v1.AppService.StreamEvents:input_type -> granary.app.v1.StreamEventsRequest
-	23, // 36: granary.app.v1.AppService.GetFeatures:input_type -> granary.app.v1.GetFeaturesRequest
-	25, // 37: granary.app.v1.AppService.PreviewEvent:input_type -> granary.app.v1.PreviewEventRequest
-	27, // 38: granary.app.v1.AppService.DeleteEntity:input_type -> granary.app.v1.DeleteEntityRequest
-	38, // 39: granary.app.v1.AppService.ExplainDecision:input_type -> granary.app.v1.ExplainDecisionRequest
-	39, // 40: granary.app.v1.AppService.ChangeLists:input_type -> granary.app.v1.ChangeListsRequest
-	40, // 41: granary.app.v1.AppService.GetLists:input_type -> granary.app.v1.GetListsRequest
-	41, // 42: granary.app.v1.AppService.EditList:input_type -> granary.app.v1.EditListRequest
-	42, // 43: granary.app.v1.AppService.ReplaceList:input_type -> granary.app.v1.ReplaceListRequest
-	43, // 44: granary.app.v1.AppService.GetListRows:input_type -> granary.app.v1.GetListRowsRequest
-	44, // 45: granary.app.v1.AppService.Rank:input_type -> granary.app.v1.RankRequest
-	7,  // 46: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
-	9,  // 47: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
-	11, // 48: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
-	13, // 49: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
-	45, // 50: granary.app.v1.AppService.GetAppStats:output_type -> granary.app.v1.GetAppStatsResponse
-	46, // 51: granary.app.v1.AppService.AcceptTraining:output_type -> granary.app.v1.AcceptTrainingResponse
-	15, // 52: granary.app.v1.AppService.RebuildApp:output_type -> granary.app.v1.RebuildAppResponse
-	17, // 53: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
-	20, // 54: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
-	22, // 55: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
-	24, // 56: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
-	26, // 57: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
-	28, // 58: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
-	47, // 59: granary.app.v1.AppService.ExplainDecision:output_type -> granary.app.v1.ExplainDecisionResponse
-	48, // 60: granary.app.v1.AppService.ChangeLists:output_type -> granary.app.v1.ChangeListsResponse
-	49, // 61: granary.app.v1.AppService.GetLists:output_type -> granary.app.v1.GetListsResponse
-	50, // 62: granary.app.v1.AppService.EditList:output_type -> granary.app.v1.EditListResponse
-	51, // 63: granary.app.v1.AppService.ReplaceList:output_type -> granary.app.v1.ReplaceListResponse
-	52, // 64: granary.app.v1.AppService.GetListRows:output_type -> granary.app.v1.GetListRowsResponse
-	53, // 65: granary.app.v1.AppService.Rank:output_type -> granary.app.v1.RankResponse
-	46, // [46:66] is the sub-list for method output_type
-	26, // [26:46] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	32, // 15: granary.app.v1.SendEventsRequest.objects:type_name -> google.protobuf.Struct
+	30, // 16: granary.app.v1.FalseLabel.time:type_name -> google.protobuf.Timestamp
+	33, // 17: granary.app.v1.SendEventsResponse.decisions:type_name -> granary.app.v1.Decision
+	18, // 18: granary.app.v1.StreamEventsRequest.batch:type_name -> granary.app.v1.SendEventsRequest
+	20, // 19: granary.app.v1.StreamEventsResponse.result:type_name -> granary.app.v1.SendEventsResponse
+	30, // 20: granary.app.v1.GetFeaturesRequest.at:type_name -> google.protobuf.Timestamp
+	34, // 21: granary.app.v1.GetFeaturesResponse.rows:type_name -> granary.app.v1.FeatureRow
+	32, // 22: granary.app.v1.PreviewEventRequest.object:type_name -> google.protobuf.Struct
+	34, // 23: granary.app.v1.PreviewEventResponse.row:type_name -> granary.app.v1.FeatureRow
+	33, // 24: granary.app.v1.PreviewEventResponse.decision:type_name -> granary.app.v1.Decision
+	35, // 25: granary.app.v1.PreviewEventResponse.ranking:type_name -> granary.app.v1.Ranking
+	36, // 26: granary.app.v1.PreviewEventResponse.missing:type_name -> granary.app.v1.MissingItem
+	29, // 27: granary.app.v1.DeleteEntityResponse.remaining:type_name -> granary.app.v1.RemainingEvents
+	5,  // 28: granary.app.v1.AppService.ApplyApp:input_type -> granary.app.v1.ApplyAppRequest
+	8,  // 29: granary.app.v1.AppService.ListApps:input_type -> granary.app.v1.ListAppsRequest
+	10, // 30: granary.app.v1.AppService.GetApp:input_type -> granary.app.v1.GetAppRequest
+	12, // 31: granary.app.v1.AppService.GetAppVersion:input_type -> granary.app.v1.GetAppVersionRequest
+	37, // 32: granary.app.v1.AppService.GetAppStats:input_type -> granary.app.v1.GetAppStatsRequest
+	38, // 33: granary.app.v1.AppService.AcceptTraining:input_type -> granary.app.v1.AcceptTrainingRequest
+	14, // 34: granary.app.v1.AppService.RebuildApp:input_type -> granary.app.v1.RebuildAppRequest
+	16, // 35: granary.app.v1.AppService.DeleteApp:input_type -> granary.app.v1.DeleteAppRequest
+	18, // 36: granary.app.v1.AppService.SendEvents:input_type -> granary.app.v1.SendEventsRequest
+	21, // 37: granary.app.v1.AppService.StreamEvents:input_type -> granary.app.v1.StreamEventsRequest
+	23, // 38: granary.app.v1.AppService.GetFeatures:input_type -> granary.app.v1.GetFeaturesRequest
+	25, // 39: granary.app.v1.AppService.PreviewEvent:input_type -> granary.app.v1.PreviewEventRequest
+	27, // 40: granary.app.v1.AppService.DeleteEntity:input_type -> granary.app.v1.DeleteEntityRequest
+	39, // 41: granary.app.v1.AppService.ExplainDecision:input_type -> granary.app.v1.ExplainDecisionRequest
+	40, // 42: granary.app.v1.AppService.ChangeLists:input_type -> granary.app.v1.ChangeListsRequest
+	41, // 43: granary.app.v1.AppService.GetLists:input_type -> granary.app.v1.GetListsRequest
+	42, // 44: granary.app.v1.AppService.EditList:input_type -> granary.app.v1.EditListRequest
+	43, // 45: granary.app.v1.AppService.ReplaceList:input_type -> granary.app.v1.ReplaceListRequest
+	44, // 46: granary.app.v1.AppService.GetListRows:input_type -> granary.app.v1.GetListRowsRequest
+	45, // 47: granary.app.v1.AppService.Rank:input_type -> granary.app.v1.RankRequest
+	7,  // 48: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
+	9,  // 49: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
+	11, // 50: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
+	13, // 51: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
+	46, // 52: granary.app.v1.AppService.GetAppStats:output_type -> granary.app.v1.GetAppStatsResponse
+	47, // 53: granary.app.v1.AppService.AcceptTraining:output_type -> granary.app.v1.AcceptTrainingResponse
+	15, // 54: granary.app.v1.AppService.RebuildApp:output_type -> granary.app.v1.RebuildAppResponse
+	17, // 55: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
+	20, // 56: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
+	22, // 57: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
+	24, // 58: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
+	26, // 59: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
+	28, // 60: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
+	48, // 61: granary.app.v1.AppService.ExplainDecision:output_type -> granary.app.v1.ExplainDecisionResponse
+	49, // 62: granary.app.v1.AppService.ChangeLists:output_type -> granary.app.v1.ChangeListsResponse
+	50, // 63: granary.app.v1.AppService.GetLists:output_type -> granary.app.v1.GetListsResponse
+	51, // 64: granary.app.v1.AppService.EditList:output_type -> granary.app.v1.EditListResponse
+	52, // 65: granary.app.v1.AppService.ReplaceList:output_type -> granary.app.v1.ReplaceListResponse
+	53, // 66: granary.app.v1.AppService.GetListRows:output_type -> granary.app.v1.GetListRowsResponse
+	54, // 67: granary.app.v1.AppService.Rank:output_type -> granary.app.v1.RankResponse
+	48, // [48:68] is the sub-list for method output_type
+	28, // [28:48] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_app_proto_init() }

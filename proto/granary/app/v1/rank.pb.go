@@ -9,6 +9,7 @@ package appv1
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	structpb "google.golang.org/protobuf/types/known/structpb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -33,7 +34,9 @@ type RankRequest struct {
 	// If the event has no id, a retry is recognized by this value.
 	RequestId string `protobuf:"bytes,4,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	// Read every item instead of using the node's copies, which is slower.
-	Fresh         bool `protobuf:"varint,5,opt,name=fresh,proto3" json:"fresh,omitempty"`
+	Fresh bool `protobuf:"varint,5,opt,name=fresh,proto3" json:"fresh,omitempty"`
+	// Instead of json, the event as in SendEventsRequest.objects.
+	Object        *structpb.Struct `protobuf:"bytes,6,opt,name=object,proto3" json:"object,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -101,6 +104,13 @@ func (x *RankRequest) GetFresh() bool {
 		return x.Fresh
 	}
 	return false
+}
+
+func (x *RankRequest) GetObject() *structpb.Struct {
+	if x != nil {
+		return x.Object
+	}
+	return nil
 }
 
 // RankResponse is the response of Rank.
@@ -955,14 +965,15 @@ var File_granary_app_v1_rank_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_rank_proto_rawDesc = "" +
 	"\n" +
-	"\x19granary/app/v1/rank.proto\x12\x0egranary.app.v1\x1a\x19granary/app/v1/spec.proto\"~\n" +
+	"\x19granary/app/v1/rank.proto\x12\x0egranary.app.v1\x1a\x1cgoogle/protobuf/struct.proto\x1a\x19granary/app/v1/spec.proto\"\xaf\x01\n" +
 	"\vRankRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x12\n" +
 	"\x04json\x18\x03 \x01(\tR\x04json\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x04 \x01(\tR\trequestId\x12\x14\n" +
-	"\x05fresh\x18\x05 \x01(\bR\x05fresh\"_\n" +
+	"\x05fresh\x18\x05 \x01(\bR\x05fresh\x12/\n" +
+	"\x06object\x18\x06 \x01(\v2\x17.google.protobuf.StructR\x06object\"_\n" +
 	"\fRankResponse\x121\n" +
 	"\aranking\x18\x01 \x01(\v2\x17.granary.app.v1.RankingR\aranking\x12\x1c\n" +
 	"\tduplicate\x18\x02 \x01(\bR\tduplicate\"\x87\x03\n" +
@@ -1056,36 +1067,38 @@ func file_granary_app_v1_rank_proto_rawDescGZIP() []byte {
 
 var file_granary_app_v1_rank_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_granary_app_v1_rank_proto_goTypes = []any{
-	(*RankRequest)(nil),   // 0: granary.app.v1.RankRequest
-	(*RankResponse)(nil),  // 1: granary.app.v1.RankResponse
-	(*Ranking)(nil),       // 2: granary.app.v1.Ranking
-	(*RankedItem)(nil),    // 3: granary.app.v1.RankedItem
-	(*MissingItem)(nil),   // 4: granary.app.v1.MissingItem
-	(*Experiment)(nil),    // 5: granary.app.v1.Experiment
-	(*VariantStats)(nil),  // 6: granary.app.v1.VariantStats
-	(*VariantRate)(nil),   // 7: granary.app.v1.VariantRate
-	(*VariantAmount)(nil), // 8: granary.app.v1.VariantAmount
-	(*Estimate)(nil),      // 9: granary.app.v1.Estimate
-	(*FeatureRow)(nil),    // 10: granary.app.v1.FeatureRow
+	(*RankRequest)(nil),     // 0: granary.app.v1.RankRequest
+	(*RankResponse)(nil),    // 1: granary.app.v1.RankResponse
+	(*Ranking)(nil),         // 2: granary.app.v1.Ranking
+	(*RankedItem)(nil),      // 3: granary.app.v1.RankedItem
+	(*MissingItem)(nil),     // 4: granary.app.v1.MissingItem
+	(*Experiment)(nil),      // 5: granary.app.v1.Experiment
+	(*VariantStats)(nil),    // 6: granary.app.v1.VariantStats
+	(*VariantRate)(nil),     // 7: granary.app.v1.VariantRate
+	(*VariantAmount)(nil),   // 8: granary.app.v1.VariantAmount
+	(*Estimate)(nil),        // 9: granary.app.v1.Estimate
+	(*structpb.Struct)(nil), // 10: google.protobuf.Struct
+	(*FeatureRow)(nil),      // 11: granary.app.v1.FeatureRow
 }
 var file_granary_app_v1_rank_proto_depIdxs = []int32{
-	2,  // 0: granary.app.v1.RankResponse.ranking:type_name -> granary.app.v1.Ranking
-	3,  // 1: granary.app.v1.Ranking.items:type_name -> granary.app.v1.RankedItem
-	10, // 2: granary.app.v1.RankedItem.row:type_name -> granary.app.v1.FeatureRow
-	6,  // 3: granary.app.v1.Experiment.variants:type_name -> granary.app.v1.VariantStats
-	7,  // 4: granary.app.v1.VariantStats.rates:type_name -> granary.app.v1.VariantRate
-	9,  // 5: granary.app.v1.VariantRate.rate:type_name -> granary.app.v1.Estimate
-	9,  // 6: granary.app.v1.VariantRate.difference:type_name -> granary.app.v1.Estimate
-	9,  // 7: granary.app.v1.VariantRate.per_unit:type_name -> granary.app.v1.Estimate
-	9,  // 8: granary.app.v1.VariantRate.per_unit_difference:type_name -> granary.app.v1.Estimate
-	8,  // 9: granary.app.v1.VariantRate.amount:type_name -> granary.app.v1.VariantAmount
-	9,  // 10: granary.app.v1.VariantAmount.per_unit:type_name -> granary.app.v1.Estimate
-	9,  // 11: granary.app.v1.VariantAmount.per_unit_difference:type_name -> granary.app.v1.Estimate
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	10, // 0: granary.app.v1.RankRequest.object:type_name -> google.protobuf.Struct
+	2,  // 1: granary.app.v1.RankResponse.ranking:type_name -> granary.app.v1.Ranking
+	3,  // 2: granary.app.v1.Ranking.items:type_name -> granary.app.v1.RankedItem
+	11, // 3: granary.app.v1.RankedItem.row:type_name -> granary.app.v1.FeatureRow
+	6,  // 4: granary.app.v1.Experiment.variants:type_name -> granary.app.v1.VariantStats
+	7,  // 5: granary.app.v1.VariantStats.rates:type_name -> granary.app.v1.VariantRate
+	9,  // 6: granary.app.v1.VariantRate.rate:type_name -> granary.app.v1.Estimate
+	9,  // 7: granary.app.v1.VariantRate.difference:type_name -> granary.app.v1.Estimate
+	9,  // 8: granary.app.v1.VariantRate.per_unit:type_name -> granary.app.v1.Estimate
+	9,  // 9: granary.app.v1.VariantRate.per_unit_difference:type_name -> granary.app.v1.Estimate
+	8,  // 10: granary.app.v1.VariantRate.amount:type_name -> granary.app.v1.VariantAmount
+	9,  // 11: granary.app.v1.VariantAmount.per_unit:type_name -> granary.app.v1.Estimate
+	9,  // 12: granary.app.v1.VariantAmount.per_unit_difference:type_name -> granary.app.v1.Estimate
+	13, // [13:13] is the sub-list for method output_type
+	13, // [13:13] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_rank_proto_init() }
