@@ -243,6 +243,14 @@ func (s *Store) Join(cluster uint64, name string, node uint64, shards int) error
 	})
 }
 
+// HasStandaloneData reports whether the store has shards but no cluster. It can bootstrap a cluster, but not join one.
+func (s *Store) HasStandaloneData() (bool, error) {
+	if s.Identity().ClusterID != 0 {
+		return false, nil
+	}
+	return s.used()
+}
+
 // used tells whether the store holds anything of a shard.
 func (s *Store) used() (bool, error) {
 	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: key(1, 0)[:8]})

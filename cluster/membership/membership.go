@@ -71,6 +71,7 @@ type Membership struct {
 	changes chan struct{} // for the owner: the view is another one
 	tell    chan struct{} // what this node says of itself is another, and is to be told now
 	wake    chan struct{} // somebody is gone or new: try to join now
+	tried   chan struct{} // see SeedsTried
 
 	ctx     context.Context // ends when Close or Kill begins
 	cancel  context.CancelFunc
@@ -103,6 +104,7 @@ func Start(o Options) (*Membership, error) {
 		changes: make(chan struct{}, 1),
 		tell:    make(chan struct{}, 1),
 		wake:    make(chan struct{}, 1),
+		tried:   make(chan struct{}),
 		failure: map[string]string{}, started: o.Now(),
 	}
 	m.view = newView(m.name, o.Now())

@@ -23,11 +23,13 @@ const triesARound = 8
 // are a second apart, then ever longer, up to five seconds while somebody is missed and thirty when nobody is.
 func (m *Membership) rejoin() {
 	p := m.o.pace
+	markTried := sync.OnceFunc(func() { close(m.tried) })
 	for delay := time.Duration(0); ; {
 		longest := p.rejoinIdle
 		if m.round() {
 			longest = p.rejoinLost
 		}
+		markTried()
 		delay = retry.Next(delay, p.rejoinSoon, longest)
 		select {
 		case <-m.ctx.Done():
@@ -42,6 +44,9 @@ func (m *Membership) rejoin() {
 		}
 	}
 }
+
+// SeedsTried is closed after the first attempt to join. Members then includes the seeds that answered.
+func (m *Membership) SeedsTried() <-chan struct{} { return m.tried }
 
 // round tries some of those that are not there, all at a time, and says whether anybody is missed.
 func (m *Membership) round() bool {

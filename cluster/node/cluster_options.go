@@ -20,8 +20,8 @@ type ClusterOptions struct {
 	// AdvertiseAPI, AdvertisePeer and AdvertiseGossip are the HOST:PORT by which clients and nodes reach this one. Empty:
 	// as it listens.
 	AdvertiseAPI, AdvertisePeer, AdvertiseGossip string
-	// Seeds are gossip addresses of other nodes, of which one that answers is enough; its own may be among them. A node
-	// with seeds never forms a cluster alone.
+	// Seeds are gossip addresses of other nodes, of which one that answers is enough; its own may be among them. An
+	// empty node with seeds never forms a cluster alone.
 	Seeds []string
 	// Expect is how many empty nodes form a new cluster together. With seeds and 0 the node joins one that is there;
 	// without seeds it is 0 or 1, and the node forms a cluster of one. A node that is in a cluster does not look at it.

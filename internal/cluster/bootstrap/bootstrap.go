@@ -59,7 +59,7 @@ type Bootstrapper struct {
 // New returns a bootstrapper. The network need not be open yet.
 func New(cfg Config, store *persistence.Store, dir *directory.Directory, network *peer.Network) *Bootstrapper {
 	b := &Bootstrapper{cfg: cfg, store: store, dir: dir, net: network}
-	if store.Identity().Restored { // it has the data, so it forms the cluster whatever its seeds are
+	if network.BringsData || store.Identity().Restored { // it cannot join, so it forms the cluster
 		b.cfg.Founders = 1
 	} else if !b.member() && network.ExpectsPeers {
 		vote, _ := peer.ParseStoreID(store.Identity().BirthVote) // zero if there is none

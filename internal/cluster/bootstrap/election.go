@@ -26,7 +26,7 @@ func (b *Bootstrapper) elect(ctx context.Context, members []membership.Member, r
 	for _, m := range members {
 		store, ok := peer.ParseStoreID(m.Store)
 		if ok && !m.Self && m.Status.Up() && (m.Cluster != 0 || m.Status == membership.Alive) {
-			seen = append(seen, placement.Peer{Store: store, Formed: m.Cluster != 0, Joins: m.Cluster == 0 && m.Joins})
+			seen = append(seen, placement.Peer{Store: store, Formed: hasData(m), Joins: m.Cluster == 0 && m.Joins})
 			addresses[store] = m.PeerAddress
 		}
 	}

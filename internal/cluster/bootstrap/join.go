@@ -27,6 +27,11 @@ func (b *Bootstrapper) Enter(ctx context.Context) error {
 	if b.member() {
 		return nil
 	}
+	if b.net.BringsData && b.net.ExpectsPeers && !b.store.Identity().Restored {
+		if err := b.checkOnlyData(ctx); err != nil {
+			return err
+		}
+	}
 	if b.election == nil {
 		return b.form()
 	}

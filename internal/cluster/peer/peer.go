@@ -64,6 +64,9 @@ type Config struct {
 // Network is a node's access to its cluster. It is safe for concurrent use.
 type Network struct {
 	Config
+	// BringsData is set if the node started with the data of a standalone node or of a restore.
+	BringsData bool
+
 	StoreID placement.StoreID
 	// Nonce distinguishes processes on copies of one data directory.
 	Nonce   uint64
@@ -104,7 +107,9 @@ func New(cfg Config, e *engine.Engine) (*Network, error) {
 		store: e.Store, dir: e.Directory, meta: e.Meta, tasks: e.Tasks, log: e.Logger,
 		joining: id.ClusterID == 0 && cfg.ExpectsPeers}
 	n.loadIdentity()
-	return n, nil
+	var err error
+	n.BringsData, err = e.Store.HasStandaloneData()
+	return n, err
 }
 
 // RandomID returns 16 random bytes.
@@ -130,7 +135,10 @@ func (n *Network) Open(ctx context.Context, receiver transport.Receiver, control
 		return fmt.Errorf("cannot listen for other nodes: %w", err)
 	}
 	id, g := n.store.Identity(), &n.Gossip
-	g.Store, g.Epoch, g.Node, g.ClusterID = id.StoreID, id.BootEpoch, id.NodeID, id.ClusterID
+	g.Store, g.Epoch, g.Node, g.ClusterID = id.StoreID, id.BootEpoch, n.Self().Node, id.ClusterID
+	if n.BringsData {
+		g.Node = 1 // keeps empty nodes from bootstrapping
+	}
 	g.PeerAddress, g.Known, g.Remember = n.Advertise(listener.Addr().String()), id.Peers, n.savePeers
 	if n.Members, err = membership.Start(*g); err != nil {
 		return errors.Join(err, listener.Close())
