@@ -138,6 +138,7 @@ func startNode(ctx context.Context, o commands.NodeOptions) (commands.Node, erro
 		Profiles: o.Profiles,
 
 		TrustedOrigins: o.TrustedOrigins,
+		ShutdownDelay:  o.ShutdownDelay,
 	})
 }
 

@@ -34,6 +34,7 @@ import (
 func TestMain(m *testing.M) {
 	recoveryTime, rebalancePause = 500*time.Millisecond, 200*time.Millisecond
 	archiveInterval = 200 * time.Millisecond
+	minDrainDelay = 100 * time.Millisecond
 	parallel := "4"
 	if !underRace {
 		parallel = "10"

@@ -21,6 +21,9 @@ func (n *Node) Ready() error {
 	if n.engine.Stopping.Load() {
 		return routing.ErrStopping
 	}
+	if n.draining() {
+		return errors.New("this node is being drained: send calls to another node")
+	}
 	if !n.reachesAnyLeader() {
 		return errors.New("no shard has a leader that this node can reach: see granary status")
 	}
@@ -28,6 +31,15 @@ func (n *Node) Ready() error {
 		return *loading
 	}
 	return n.checkLinks()
+}
+
+func (n *Node) draining() bool {
+	table := n.dir.Placement()
+	if table == nil {
+		return false
+	}
+	self := table.Node(n.engine.Node)
+	return self != nil && self.Draining()
 }
 
 // checkLinks spares the sound end of a bad link, so that one faulty node does not take the others out of service.

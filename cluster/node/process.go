@@ -20,6 +20,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/internal/base/fdlimit"
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cluster/admin"
 	"github.com/granary-dev/granary/internal/cluster/exporter"
 )
@@ -33,6 +34,10 @@ const (
 
 // gatewayStopTimeout is how long the calls in flight may take when a node stops or leaves.
 const gatewayStopTimeout = 10 * time.Second
+
+// minDrainDelay is how long a drained node still serves, so that load balancers see that it is not ready before its
+// port closes. It outlasts three probes of the Helm chart. Tests shorten it.
+var minDrainDelay = 10 * time.Second
 
 // ProcessOptions are those of a node and its gateway.
 type ProcessOptions struct {
@@ -59,6 +64,8 @@ type ProcessOptions struct {
 	Auth gateway.AuthOptions
 	// Connectors of the gateway; may be nil.
 	Connectors gateway.Connectors
+	// ShutdownDelay is how long a stopping node reports that it is not ready, but still serves.
+	ShutdownDelay time.Duration
 }
 
 // Process is a node with its gateway on one port.
@@ -69,6 +76,10 @@ type Process struct {
 	served   chan error
 	done     chan error
 	closed   chan struct{}
+
+	shutdownDelay time.Duration
+	stopping      atomic.Bool // Shutdown was called
+	ended         atomic.Bool // the node has failed or left, so a delay would serve no call
 
 	started atomic.Bool            // node is set
 	waiting atomic.Pointer[string] // what Start is doing until then
@@ -95,6 +106,7 @@ func Serve(ctx context.Context, o ProcessOptions) (*Process, error) {
 	}
 	p := &Process{listener: listener, served: make(chan error, 1), done: make(chan error, 1)}
 	p.closed = make(chan struct{})
+	p.shutdownDelay = o.ShutdownDelay
 	p.setWaiting("opening the store and replaying the journal")
 	notify := o.Waiting
 	o.Waiting = func(reason string) {
@@ -162,6 +174,9 @@ func (p *Process) newGateway(o *ProcessOptions, registry *prometheus.Registry) *
 func (p *Process) setWaiting(reason string) { p.waiting.Store(&reason) }
 
 func (p *Process) ready() error {
+	if p.stopping.Load() {
+		return routing.ErrStopping
+	}
 	if p.started.Load() {
 		return p.node.Ready()
 	}
@@ -182,16 +197,21 @@ func profiles() http.Handler {
 func (p *Process) watch() {
 	select {
 	case err := <-p.node.Failed():
-		p.done <- err
+		p.fail(err)
 	case err := <-p.served:
 		p.served <- err // Shutdown waits for it too
 		if err != nil {
-			p.done <- err
+			p.fail(err)
 		}
 	case <-p.node.Drained():
 		p.leave()
 	case <-p.closed:
 	}
+}
+
+func (p *Process) fail(err error) {
+	p.ended.Store(true)
+	p.done <- err
 }
 
 // leave lets the clients of a drained node go to others, and takes it out of the cluster. The process runs on, so that
@@ -201,20 +221,24 @@ func (p *Process) leave() {
 	defer cancel()
 	left := make(chan error, 1)
 	go func() {
+		if !retry.Sleep(ctx, max(minDrainDelay, p.shutdownDelay)) {
+			return
+		}
 		door, end := context.WithTimeout(ctx, gatewayStopTimeout)
 		p.gate.Stop(door)
 		end()
+		p.ended.Store(true)
 		left <- p.node.Leave(ctx)
 	}()
 	for {
 		select {
 		case err := <-left:
 			if err != nil {
-				p.done <- err
+				p.fail(err)
 				return
 			}
 		case err := <-p.node.Failed(): // it had left before, and was started again
-			p.done <- err
+			p.fail(err)
 			return
 		case <-p.closed:
 			return
@@ -234,7 +258,11 @@ func (p *Process) Done() <-chan error { return p.done }
 // Shutdown refuses new events with a retryable error, waits until those in flight are answered, for gatewayStopTimeout at most, hands over what
 // the node leads, waits until all is committed and sent on (or ctx is done), and closes everything.
 func (p *Process) Shutdown(ctx context.Context) error {
+	p.stopping.Store(true)
 	p.node.Leaving()
+	if p.shutdownDelay > 0 && !p.ended.Load() {
+		retry.Sleep(ctx, p.shutdownDelay)
+	}
 	close(p.closed)
 	// Clients go first, while their shards still answer as fast as ever: with the shards on their way they would wait here for the slowest of
 	// them, and then send all that is unanswered again.

@@ -49,6 +49,7 @@ type Config struct {
 	Tuning            tuning.Options
 	Limits            map[string]string
 	TurnLimit         time.Duration
+	ShutdownDelay     time.Duration
 	HoldUpgrade       bool
 	Supervise         bool
 	Metrics           bool

@@ -223,6 +223,10 @@ func Keys() []Key {
 		{Name: keyTurnLimit, Flag: "turn-limit", Usage: "time limit for an event handler", Alone: true,
 			Doc:   "Time limit for an event handler, at least 10ms. An event that exceeds it becomes a dead letter.",
 			value: func(c *Config) Value { return period{&c.TurnLimit} }},
+		{Name: "shutdown_delay", Flag: "shutdown-delay", Usage: "time to keep serving, but not ready, before stopping",
+			Doc: "How long a node keeps serving after SIGTERM while it reports that it is not ready, so that load " +
+				"balancers stop using it first. A drained node waits at least 10s.",
+			value: func(c *Config) Value { return delay{period{&c.ShutdownDelay}} }},
 		{Name: "hold_upgrade", Flag: "hold-upgrade", Alone: true,
 			Usage: "keep new versions inactive until granary upgrade finalize",
 			Doc: "Keep the versions that this binary adds inactive until granary upgrade finalize, so that nodes can " +

@@ -102,6 +102,18 @@ func (v period) Set(text string) error {
 	return nil
 }
 
+// delay is a period that may be 0.
+type delay struct{ period }
+
+func (v delay) Set(text string) error {
+	d, err := time.ParseDuration(text)
+	if err != nil || d != 0 {
+		return v.period.Set(text)
+	}
+	*v.to = 0
+	return nil
+}
+
 // Size is an amount of memory.
 type Size struct{ To *int64 }
 

@@ -132,7 +132,7 @@ func serveNode(ctx context.Context, a *cli.App, h *Host, n *nodeRun) (err error)
 		return cli.Fail("check the log above, then restart with the same data directory",
 			"%s: the node at %s stopped: %w", n.command, node.Addr(), err)
 	case <-ctx.Done():
-		return stopNode(ctx, a, n.command, node)
+		return stopNode(ctx, a, n, node)
 	}
 }
 
@@ -150,15 +150,18 @@ func limitTable(h *Host) string {
 }
 
 // stopNode shuts the node down. Nothing acknowledged is lost however it ends.
-func stopNode(ctx context.Context, a *cli.App, command string, node Node) error {
+func stopNode(ctx context.Context, a *cli.App, n *nodeRun, node Node) error {
 	if !a.JSON() {
+		if n.ShutdownDelay > 0 {
+			fmt.Fprintf(a.Err, "stopping: no longer ready; serving for up to %v (shutdown_delay)\n", n.ShutdownDelay)
+		}
 		fmt.Fprintln(a.Err, "stopping: committing in-flight events; signal again to exit immediately")
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTime)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), n.ShutdownDelay+shutdownTime)
 	defer cancel()
 	if err := node.Shutdown(ctx); err != nil {
 		return cli.Fail("restart with the same data directory; acknowledged events are safe",
-			"%s: the node at %s did not stop cleanly: %w", command, node.Addr(), err)
+			"%s: the node at %s did not stop cleanly: %w", n.command, node.Addr(), err)
 	}
 	return nil
 }
