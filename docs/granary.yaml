@@ -185,6 +185,10 @@ limits:
 # Time limit for an event handler, at least 10ms. An event that exceeds it becomes a dead letter.
 turn_limit: 10s
 
+# How long a node keeps serving after SIGTERM while it reports that it is not ready, so that load
+# balancers stop using it first. A drained node waits at least 10s.
+shutdown_delay: 0s
+
 # Keep the versions that this binary adds inactive until granary upgrade finalize, so that nodes can
 # be rolled back. Without effect if it adds none.
 hold_upgrade: false
