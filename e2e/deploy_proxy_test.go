@@ -7,6 +7,19 @@ import (
 	"testing"
 )
 
+func TestReadmeCluster(t *testing.T) {
+	runTool(t, "grpcurl", "-version")
+	out := newPageShell(t).run(shellBlocks(t, "README.md"))
+	wantOutput(t, out,
+		`"accepted": 1,`,
+		`"outcome": "approve"`,
+		"(n2) has left the cluster",
+		"n2 draining at",
+		"errors>0: passed, measured 0",
+		"verified: the features match the acknowledged events",
+		"healthy: 3 nodes")
+}
+
 func TestDeployGrpcurlPage(t *testing.T) {
 	t.Parallel()
 	runTool(t, "grpcurl", "-version")
