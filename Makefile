@@ -11,7 +11,7 @@ export GOFLAGS := $(caller_goflags) -pgo=off -gcflags=all=-dwarf=false -ldflags=
 build dist bench profile: export GOFLAGS := $(caller_goflags)
 
 # Compilers, linkers and tests have small heaps, and would spend much of their time on GC.
-quick-build install tools test test-long race race-compile race-long compat-api build/e2e.test build/dist: export GOGC ?= 400
+quick-build install tools test test-core test-long race race-long compat-api build/e2e.test build/dist: export GOGC ?= 400
 
 SEEDS    ?= 1000
 SEED     ?= 1
@@ -33,8 +33,8 @@ go_test  := go test -vet=off
 e2e_tags := deploy,dist,examples,feast,models,s3,sql
 e2e      := cd e2e && "$(CURDIR)/build/e2e.test" -test.timeout=10m -test.run
 
-buf      := go tool -modfile=tools/buf.mod buf
-golangci := go tool -modfile=tools/lint.mod -n golangci-lint
+buf      := "$$("$(CURDIR)/scripts/tool.sh" buf)"
+golangci := scripts/tool.sh golangci-lint
 
 # In a workspace, the other modules share Granary's compiled packages even with -trimpath.
 modules   := . ./examples/ownkind ./loadtest/peers
@@ -76,8 +76,12 @@ ifeq ($(chosen_packages),)
 	$(workspace) $(go_test) ./examples/ownkind/...
 endif
 
+.PHONY: test-core
+test-core: ## Run those long tests of PKG (all) that CI runs for every change
+	scripts/test.sh core $(chosen_packages)
+
 .PHONY: test-long
-test-long: ## Run the long simulation and fault tests of PKG (all)
+test-long: ## Run all long tests, with the simulation and fault tests, of PKG (all)
 	scripts/test.sh long $(chosen_packages)
 
 # Go links it again only after a change.
@@ -92,9 +96,10 @@ test-examples: build/e2e.test ## Test the exported .proto files and the Kafka ex
 check-clients test-clients: export PATH := $(CURDIR)/build/client-tools/bin:$(PATH)
 
 .PHONY: check-clients
-check-clients: client/typescript/node_modules ## Lint and type-check the Python and TypeScript clients (needs micromamba, npm)
+check-clients: client/typescript/node_modules ## Lint all Python files, and lint and type-check the clients (needs micromamba, npm)
 	scripts/python-tools.sh client
-	cd client/python && ruff check --no-cache --quiet . && ruff format --no-cache --check --quiet . && mypy --cache-dir ../../build/mypy
+	ruff check --no-cache --quiet $$(git ls-files --cached --others --exclude-standard '*.py')
+	cd client/python && ruff format --no-cache --check --quiet . && mypy --cache-dir ../../build/mypy
 	cd client/typescript && npm run --silent build && npm run --silent lint
 
 .PHONY: test-clients
@@ -103,8 +108,13 @@ test-clients: check-clients e2e/testdata/senders/node_modules build/e2e.test ## 
 	cd client/typescript && npm run --silent test
 	$(e2e) '^Test(Clients|Tutorial|Senders)$$'
 
+test-readme test-deploy: export PATH := $(CURDIR)/build/deploy-tools/bin:$(PATH)
+
+.PHONY: test-readme
+test-readme: build/e2e.test ## Start, load and scale a cluster as the README does (needs grpcurl)
+	$(e2e) '^TestReadmeCluster$$'
+
 .PHONY: test-deploy
-test-deploy: export PATH := $(CURDIR)/build/deploy-tools/bin:$(PATH)
 test-deploy: build/e2e.test ## Test the Helm chart, the alert rules, and the pages on nginx and grpcurl (needs Linux: see scripts/deploy-tools.sh)
 	$(e2e) '^TestDeploy'
 
@@ -140,7 +150,6 @@ test-sql: build/e2e.test ## Compare SQL answers and exports with DuckDB's (needs
 test-models: export MODELS_PYTHON := $(CURDIR)/build/model-tools/bin/python
 test-models: build/e2e.test ## Compare imported models with XGBoost and LightGBM, which it installs (needs micromamba)
 	scripts/python-tools.sh model
-	build/model-tools/bin/ruff check --no-cache --quiet $$(git ls-files --cached --others --exclude-standard '*.py')
 	$(go_test) -tags models -count=1 -run '^TestModels' ./internal/kinds/learn/trees
 	$(e2e) '^TestModels'
 
@@ -169,11 +178,17 @@ build/compat.test:
 	$(go_test) -c -tags compat -o $@ ./internal/testkit/compat
 
 .PHONY: compat-api
-compat-api: build/proto build/compat.test ## Compare the APIs with those of every release (needs the git history)
+compat-api: build/proto build/compat.test ## Compare the APIs with those of the newest release (needs the git history)
 	$(compat) -test.run 'API$$'
 
 .PHONY: compat
-compat: compat-api ## Also test their data, and a rolling upgrade from the newest (GRANARY_COMPAT=full: from each)
+compat: compat-api ## Also test its data, and rolling and held upgrades from it
+	$(compat) -test.skip 'API$$' -test.v
+
+.PHONY: compat-all
+compat-all: export GRANARY_COMPAT := full
+compat-all: build/proto build/compat.test ## Like compat, for every release
+	$(compat) -test.run 'API$$'
 	$(compat) -test.skip 'API$$' -test.v
 
 .PHONY: walkthrough
@@ -183,10 +198,6 @@ walkthrough: ## Follow docs/kinds.md in an empty directory (downloads Go modules
 .PHONY: race
 race: ## Test nodes, storage, SQL and the client with the race detector (needs a C compiler)
 	scripts/test.sh race $(chosen_packages)
-
-.PHONY: race-compile
-race-compile:
-	scripts/test.sh race-compile
 
 .PHONY: race-long
 race-long: ## Like race, with all concurrent packages and all long tests
@@ -300,7 +311,7 @@ profile: ## Record the CPU profile for profile-guided optimization (cmd/granary/
 .PHONY: generate
 generate: build/proto ## Generate Go code from the .proto files
 	$(buf) generate
-	cd examples/ownkind && go tool -modfile=../../tools/buf.mod buf generate
+	cd examples/ownkind && $(buf) generate
 
 # Third-party .proto files that ours import. Never checked in: rendered from their Go modules.
 build/proto: tools/renderproto.go tools/gen.mod

@@ -10,7 +10,7 @@ cp -R Makefile go.mod go.sum buf.yaml buf.gen.yaml tools proto examples "$copy"
 find "$copy/proto" -mindepth 2 -name '*.go' -delete
 find "$copy/examples" -name '*.pb.go' -delete
 
-make --no-print-directory -s -C "$copy" generate
+make --no-print-directory -s -C "$copy" generate buf="'$(scripts/tool.sh buf)'"
 if ! diff -r proto "$copy/proto" || ! diff -r examples "$copy/examples"; then
 	echo "generated code is out of date: run 'make generate' and delete any obsolete files listed above" >&2
 	exit 1

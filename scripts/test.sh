@@ -1,22 +1,19 @@
 #!/usr/bin/env bash
-# Runs a suite of Go tests for the Makefile. Usage: test.sh short|long|race|race-long|race-compile [PACKAGE...]
+# Runs a suite of Go tests for the Makefile. Usage: test.sh short|core|long|race|race-long [PACKAGE...]
 #
 # Packages with real clusters run last, once the compiler and the other packages no longer need the CPU.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-suite=${1:?usage: test.sh short|long|race|race-long|race-compile [PACKAGE...]}
+suite=${1:?usage: test.sh short|core|long|race|race-long [PACKAGE...]}
 shift
 
 # Elections and failure detectors run on real time in these packages. The slowest is first.
 timing=(./cluster/node ./e2e ./loadtest/chaos ./internal/cli/replay ./cluster/membership ./cluster/transport)
 
-# To fit in CI, `race` tests whole nodes, their network, storage, queries and the client. Its long tests cover each way
-# that replicas start, move and stop, and apps through a failover.
+# To fit in CI, `race` tests whole nodes, their network, storage, queries and the client.
 race_packages=(./cluster/node ./gateway ./client ./cluster/membership ./cluster/transport ./internal/auth
 	./internal/cluster/admission ./internal/broker/... ./persistence ./internal/query/... ./internal/cli/replay
 	./internal/api/app)
-race_long='TestDrain|TestHangingTurnOfADeposedLeader|TestMend|TestPublishWhileClosing|TestReadWhileClosing'
-race_long+='|TestSplitShard|TestAppShopThroughAFailover|TestFeaturesEqualBruteForceAfterMistakes'
 # These test data volume or follow the manual, which the race detector makes very slow. Other suites run them.
 no_race='TestLargeEntries|TestLargeStateThroughEveryNode|TestPendingRemindersAreOnDisk|TestRatings|TestApplications'
 no_race+='|TestQuarantine|TestQuickStart|Test.*Page'
@@ -29,16 +26,18 @@ race_flags=(-race '-gcflags=all=-dwarf=false -d=checkptr=0' '-gcflags=github.com
 	'-gcflags=github.com/ncruces/go-sqlite3-wasm/...=-dwarf=false -race=false'
 	'-gcflags=github.com/klauspost/compress/...=-dwarf=false -race=false')
 
-long_tests() { grep '^Test' scripts/long-tests.txt; }
 any_of() { paste -sd '|' -; }
+core_tests=$(grep '^Test' scripts/core-tests.txt | any_of)
+other_long_tests=$(grep '^Test' scripts/long-tests.txt | any_of)
+long_tests="$core_tests|$other_long_tests"
 
 # with_tests expands package patterns to the directories that have tests.
 with_tests() {
 	go list -f '{{if or .TestGoFiles .XTestGoFiles}}.{{slice .ImportPath (len .Module.Path)}}{{end}}' "$@"
 }
 
-long_packages() {
-	git grep --untracked -lE "^func ($(long_tests | any_of))\(" -- '*_test.go' | sed 's|^|./|; s|/[^/]*$||' | sort -u
+packages_of() {
+	git grep --untracked -lE "^func ($1)\(" -- '*_test.go' | sed 's|^|./|; s|/[^/]*$||' | sort -u
 }
 
 # The pure packages of ARCHITECTURE.md and the simulation start no goroutines, and chaos tests drive other processes.
@@ -74,22 +73,25 @@ fi
 # Slow packages are named first, so that none is left to run alone at the end.
 case $suite in
 short)
-	flags=(-test.timeout=10m "-test.skip=^($(long_tests | any_of))$")
+	flags=(-test.timeout=10m "-test.skip=^($long_tests)$")
 	patterns='./internal/apps/... ./gateway ./internal/api/... ./persistence/... ./...'
 	;;
+core)
+	flags=(-test.timeout=10m "-test.run=^($core_tests)$")
+	patterns=$(packages_of "$core_tests")
+	;;
 long)
-	flags=(-test.timeout=20m "-test.run=^($(long_tests | any_of))$")
-	patterns="./loadtest/sim $(long_packages)"
+	flags=(-test.timeout=20m "-test.run=^($long_tests)$")
+	patterns="./loadtest/sim $(packages_of "$long_tests")"
 	;;
 race)
-	flags=(-test.timeout=25m "-test.skip=^($no_race|$(long_tests | grep -vxE "$race_long" | any_of))$")
+	flags=(-test.timeout=25m "-test.skip=^($no_race|$other_long_tests)$")
 	patterns=${race_packages[*]}
 	;;
 race-long)
 	flags=(-test.timeout=60m "-test.skip=^($no_race)$")
 	patterns=$(concurrent_packages)
 	;;
-race-compile) exec go list "${race_flags[@]}" -export -deps -test "${race_packages[@]}" >/dev/null ;;
 *) echo "test.sh: unknown suite $suite" >&2 && exit 2 ;;
 esac
 [ $# -eq 0 ] || exec "${go_test[@]}" "$@" "${flags[@]}"
@@ -98,10 +100,11 @@ packages=$(with_tests $patterns)
 clusters=$(printf '%s\n' "${timing[@]}" | grep -xF "$packages")
 others=$(grep -vxF "$clusters" <<<"$packages")
 status=0
+[[ $suite != race* ]] || go list "${race_flags[@]}" -export -deps -test $packages >/dev/null # compile before any test
 "${go_test[@]}" $others "${flags[@]}" || status=1
 # The binaries are kept, so the long suite does not link them again.
 "${go_test[@]}" -c -o "$binaries/" $clusters
-[ "$suite" != long ] || go build -o "$binaries/granary" ./cmd/granary # for the chaos tests
+[[ $suite != core && $suite != long ]] || go build -o "$binaries/granary" ./cmd/granary # for the chaos tests
 unset GOGC # nodes pace their own GC
 xargs -n1 -P2 bash -c 'run_linked "$@"' - "$binaries" "${flags[@]}" <<<"$clusters" || status=1
 exit $status

@@ -1,4 +1,4 @@
-# go run github.com/bufbuild/buf/cmd/buf@v1.73.0 generate
+# go run github.com/bufbuild/buf/cmd/buf@v1.66.0 generate
 version: v2
 plugins:
   - local: [go, tool, protoc-gen-go]
