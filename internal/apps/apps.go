@@ -36,13 +36,13 @@ type Services struct {
 	Grains      *shardcall.Grains
 	Registry    *registry.Registry
 	Barrier     *barrier.Waiter
+	Locate      *locate.Service
 	Ingest      *ingest.Service
 	Sources     *source.Service
 	Lists       *lists.Service
 	Rankings    *rank.Service
 	Catalogs    rank.Catalogs
 	Reads       *read.Service
-	Locate      *locate.Service
 	Retrain     *retrain.Service
 	Backfills   *backfill.Service
 	Retractions *retract.Service
@@ -57,13 +57,13 @@ func New(catalog *grains.Catalog, router routing.Router, clock shardcall.Clock) 
 	s := &Services{Grains: g}
 	s.Registry = &registry.Registry{Grains: g, Now: clock.Now}
 	s.Barrier = &barrier.Waiter{Grains: g, Apps: s.Registry}
-	s.Ingest = &ingest.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier}
+	s.Locate = locate.New(s.Registry, s.Barrier)
+	s.Ingest = &ingest.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Locate: s.Locate}
 	s.Sources = &source.Service{Grains: g, Apps: s.Registry, Ingest: s.Ingest}
 	s.Lists = lists.New(s.Registry)
 	s.Rankings = rank.New(s.Registry, s.Lists, s.Ingest)
 	s.Catalogs = rank.Catalogs{Apps: s.Registry, Ingest: s.Ingest}
 	s.Reads = &read.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Lists: s.Lists, Rankings: s.Rankings}
-	s.Locate = locate.New(s.Registry, s.Barrier)
 	s.Retrain = &retrain.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Lists: s.Lists, Locate: s.Locate}
 	s.Backfills = &backfill.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Lists: s.Lists, Locate: s.Locate,
 		Retrain: s.Retrain}

@@ -13,11 +13,9 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps/registry"
-	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/query/scan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
-	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 // variant is a file in which people own the sales, under any name and key.
@@ -185,31 +183,6 @@ func TestNewEntityWithAFormerNameHasItsOwnKeys(t *testing.T) {
 	})
 }
 
-// beforeLineage calls f while the gateway takes the cluster for one with a node of release 0.5.0.
-func (r *rig) beforeLineage(f func()) {
-	all := r.Grains.Catalog
-	defer func() { r.Grains.Catalog = all }()
-	r.Grains.Catalog = all.WithActive(func(name string) uint32 {
-		if kind, _ := all.Kind(name); name != app.RegistryKind {
-			return kind.Version
-		}
-		return 1
-	})
-	f()
-}
-
-func TestRenameWaitsForTheUpgrade(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		r := newLabelRig(t, 1, byCard.file())
-		r.beforeLineage(func() {
-			_, err := r.tryApply(variant{"customer", "card", "30d"}.file())
-			if err == nil || answer.Of(err).Reason != answer.UpgradePending {
-				t.Errorf("got %v", err)
-			}
-		})
-	})
-}
-
 func TestBlocksOutlastANewKey(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newLabelRig(t, 1, byCard.file())
@@ -344,7 +317,7 @@ func TestChargebacksOfAnUpgradedApp(t *testing.T) {
 		r := &rig{t: t, fs: vfs.NewCrashableMem(), shards: 2, settles: true}
 		r.start()
 		source := strings.Replace(byCard.file(), "note: string", "card: string, note: string", 1)
-		r.beforeLineage(func() { r.apply(source) })
+		r.applyAsOldNode(source)
 		const keyless = `{"id":"old","sale":"1"}`
 		r.buy(1, "ada", "1")
 		r.sendAs("report", true, keyless)
@@ -367,10 +340,7 @@ func TestErasureAfterAnEarlierReleaseRenamedTheOwner(t *testing.T) {
 		r := newLabelRig(t, 1, byCard.file())
 		r.buy(1, "ada", "1")
 		renamed := variant{"customer", "card", "30d"}.file()
-		file, err := r.Registry.Parse(t.Context(), renamed, nil, registry.Anyone)
-		r.must(err)
-		old := &pb.Apply{Spec: file.Spec, Bounds: []uint64{0}, SeparateKeys: true}
-		r.must(r.Grains.Ask(t.Context(), app.RegistryGrain("a"), old, &appv1.ApplyAppResponse{}))
+		r.applyAsOldNode(renamed)
 		r.fill(nil)
 		r.apply(renamed)
 		r.buy(2, "ada", "1")

@@ -2,7 +2,6 @@ package apps_test
 
 import (
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/granary-dev/granary/gateway/answer"
@@ -29,26 +28,5 @@ func TestMatchLabels(t *testing.T) {
 				t.Errorf("%q: got %v", bad[:2], err)
 			}
 		}
-	})
-}
-
-func TestFoldAndMatchLabelsWaitForTheUpgrade(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		r := newLabelRig(t, 1, byCard.file())
-		folding := strings.Replace(byCard.file(), "user.n > 1000", "fold(login) == 'x'", 1)
-		current := r.Grains.Catalog
-		r.Grains.Catalog = current.WithActive(func(name string) uint32 {
-			kind, _ := current.Kind(name)
-			return min(kind.Version, 3)
-		})
-		_, applyErr := r.tryApply(folding)
-		_, matchErr := r.Ingest.MatchLabels(t.Context(), &appv1.MatchLabelsRequest{App: "a", Label: "fraud"})
-		for _, err := range []error{applyErr, matchErr} {
-			if err == nil || answer.Of(err).Reason != answer.UpgradePending {
-				t.Errorf("got %v, want %s", err, answer.UpgradePending)
-			}
-		}
-		r.Grains.Catalog = current
-		r.apply(folding)
 	})
 }

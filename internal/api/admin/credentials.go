@@ -122,7 +122,7 @@ func (s *Credentials) checkRoles(ctx context.Context, texts []string) *answer.Re
 		var r *answer.Refusal
 		switch {
 		case role.Action == auth.Analyst && !capability.AnalystRole.ActiveIn(s.All): // older nodes would refuse the key
-			r = answer.Of(shardcall.UpgradePending())
+			r = answer.Of(capability.Refusal("granting the role analyst"))
 		case role.Kind != "":
 			_, r = s.Intake.Kind("roles", role.Kind)
 		case role.Stream != "" && role.Action != auth.Admin: // an admin may create the topic later

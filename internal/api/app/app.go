@@ -123,7 +123,7 @@ func (s *Service) status(ctx context.Context, name string, a *registry.App) *app
 		b.Events, b.Fraction = s.Apps.Backfills.Progress(ctx, name, a)
 		training, _ := s.Apps.Retrain.Status(ctx, a) // an unavailable trainer blocks nothing for good
 		b.Models = training.Models
-		if s.Guard.Visible(ctx, api.Target{App: name}) { // the reason names a threshold of the rules
+		if b.Blocked == "" && s.Guard.Visible(ctx, api.Target{App: name}) { // the reason names a threshold of the rules
 			b.Blocked, b.Remedy = training.Blocked, training.Remedy
 		}
 	}

@@ -200,7 +200,8 @@ func TestMarksDuringAnUpgrade(t *testing.T) {
 	s := apps.New(mixed, n.Router(), shardcall.SystemClock{}).Reviews
 	file, err := s.Apps.Parse(ctx, labelled, nil, registry.Anyone)
 	d.must(file, err)
-	d.must(s.Apps.Apply(ctx, file, false, ""))
+	upgraded := apps.New(catalog, n.Router(), shardcall.SystemClock{}) // an upgrade refuses a new app with chargebacks
+	d.must(upgraded.Registry.Apply(ctx, file, false, ""))
 	d.must(s.Ingest.Send(ctx, &appv1.SendEventsRequest{App: "pay", Event: "payment",
 		Events: []string{payment("a", 1, "ada", "x", 100)}}))
 	var cases []*pb.Case

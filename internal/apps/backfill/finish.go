@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/kinds/app"
 )
@@ -13,10 +14,16 @@ import (
 // finish does the work that needs all parts, if this is the last one. That work can be repeated. It reports whether the
 // part may end.
 func (w *worker) finish(ctx context.Context) (ready bool, _ error) {
-	ordered := w.orderedSeries()
+	if w.part.Index < len(w.app.State.Backfill.Done)-1 {
+		return true, nil
+	}
+	if w.Apps.NeedsUpgrade(w.app.Active, w.app.Pending, w.part.Since) != "" { // an older node has accepted the version
+		return false, nil
+	}
+	ordered := registry.OrderedSeries(w.app.Pending, w.part.Since)
 	recovered := w.app.State.Backfill.Rebuild.GetRecovered()
 	needed := recovered || len(ordered)+len(w.Retrain.Needed(w.app))+len(app.Unsupplied(w.app.State.Pending)) > 0
-	if w.part.Index < len(w.app.State.Backfill.Done)-1 || !needed {
+	if !needed {
 		return true, nil
 	}
 	err := w.awaitOthers(ctx)

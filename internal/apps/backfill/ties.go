@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/history"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/apps/training"
@@ -14,31 +13,11 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
-	"github.com/granary-dev/granary/internal/kinds/app/spec"
-	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 // An entity keeps samples of equal times in order of arrival, but the parts of a backfill run side by side, and beside
 // new events. So the last part sorts the samples of first and last, and tells the keys with ties their order.
-
-// orderedSeries returns the type of event for each new series whose features depend on that order.
-func (w *worker) orderedSeries() map[uint32]string {
-	if !capability.TieOrder.ActiveIn(w.Grains.Catalog) {
-		return nil
-	}
-	ordered, v := map[uint32]string{}, w.app.Pending
-	for _, series := range v.Series {
-		for _, name := range series.Features {
-			f := spec.Find(v.Entity(series.Entity).Features, name)
-			picks := f.Aggregate == appv1.Aggregate_AGGREGATE_FIRST || f.Aggregate == appv1.Aggregate_AGGREGATE_LAST
-			if picks && series.Since == w.part.Since {
-				ordered[series.Shape.Id] = f.Event
-			}
-		}
-	}
-	return ordered
-}
 
 func (w *worker) orderTies(ctx context.Context, ordered map[uint32]string) error {
 	if len(ordered) == 0 {

@@ -59,6 +59,9 @@ func (s *Service) DeleteEntity(ctx context.Context, req *appv1.DeleteEntityReque
 	if err != nil {
 		return nil, answer.Invalid(registry.InvalidKey, "key", "%v; %s", err, earlier)
 	}
+	if err := s.checkForgetting(a); err != nil {
+		return nil, err
+	}
 	e := s.newErasure(req.App)
 	if _, err := e.deleteGrains(ctx, key); err != nil {
 		return nil, err
@@ -91,6 +94,9 @@ func (s *Service) DeleteGrain(ctx context.Context, key string) (*v1.DeleteGrainR
 	}
 	if a.App == nil {
 		return s.Grains.DeleteGrain(ctx, grain)
+	}
+	if err := s.checkForgetting(a); err != nil {
+		return nil, err
 	}
 	return s.newErasure(name).deleteGrains(ctx, key)
 }

@@ -56,6 +56,14 @@ type quote struct {
 	samples []byte
 }
 
+// checkForgetting refuses a deletion that could leave the key's values in other entities for good.
+func (s *Service) checkForgetting(a *registry.App) error {
+	if !capability.Forgetting.ActiveIn(s.Grains.Catalog) && len(a.Quoting()) > 0 {
+		return capability.Refusal("deleting a key of an app that has features with last or top")
+	}
+	return nil
+}
+
 // newForgetter returns nil if the owner cannot take a Retract.
 func (s *Service) newForgetter(ctx context.Context, a *registry.App, owner string) (*forgetter, error) {
 	if !capability.Forgetting.ActiveIn(s.Grains.Catalog) {

@@ -95,9 +95,10 @@ func (b *historyBatch) mayPrefetch() bool {
 	if replaced && b.service.Apps.Now().UnixMicro()-state.Revised < app.Fence.Microseconds() {
 		return false
 	}
-	byTime := func(i, j int) int { return cmp.Compare(b.events[i].Time, b.events[j].Time) }
-	return b.events[b.unscheduled[0]].Time != 0 && slices.IsSortedFunc(b.unscheduled, byTime)
+	return b.events[b.unscheduled[0]].Time != 0 && slices.IsSortedFunc(b.unscheduled, b.byTime)
 }
+
+func (b *Batch) byTime(i, j int) int { return cmp.Compare(b.events[i].Time, b.events[j].Time) }
 
 // schedulePrefetched returns nil if the events need plain waves. Those also handle every failure, such as an older
 // node or an unavailable shard.

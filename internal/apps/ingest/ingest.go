@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/internal/apps/barrier"
 	"github.com/granary-dev/granary/internal/apps/capability"
+	"github.com/granary-dev/granary/internal/apps/locate"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -24,6 +25,7 @@ type Service struct {
 	Grains  *shardcall.Grains
 	Apps    *registry.Registry
 	Barrier *barrier.Waiter
+	Locate  *locate.Service
 
 	// times has an *appTimes for each app.
 	times sync.Map
@@ -69,6 +71,9 @@ func (s *Service) Prepare(ctx context.Context, req *appv1.SendEventsRequest) (Re
 	rows, err := b.addRequested(ctx)
 	if err == nil && len(req.FalseLabels) > 0 {
 		err = b.offerRowLabels()
+	}
+	if err == nil {
+		err = b.checkOrder(ctx)
 	}
 	switch {
 	case err != nil:

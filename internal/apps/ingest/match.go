@@ -26,7 +26,7 @@ var openedMethod = shardcall.NewPeek("granary.entity.v1/Opened",
 			if err != nil {
 				return nil, err
 			}
-			if c := state.(*pb.Case); c.Opened != nil && c.Retracted == 0 {
+			if hasEvent(state.(*pb.Case)) {
 				opened.Keys = append(opened.Keys, key)
 			}
 		}
@@ -35,9 +35,6 @@ var openedMethod = shardcall.NewPeek("granary.entity.v1/Opened",
 
 // MatchLabels is LabelService.MatchLabels.
 func (s *Service) MatchLabels(ctx context.Context, req *appv1.MatchLabelsRequest) (*appv1.MatchLabelsResponse, error) {
-	if !capability.LabelMatches.ActiveIn(s.Grains.Catalog) {
-		return nil, shardcall.UpgradePending()
-	}
 	if len(req.Ids) > maxMatchedIDs {
 		return nil, answer.Invalid(registry.InvalidEvent, "ids", "must have at most %d elements", maxMatchedIDs)
 	}
@@ -61,15 +58,9 @@ func (s *Service) MatchLabels(ctx context.Context, req *appv1.MatchLabelsRequest
 	if err != nil {
 		return nil, err
 	}
-	responses, err := peekCases(ctx, s, openedMethod, keys)
+	opened, err := s.openedCases(ctx, keys)
 	if err != nil {
 		return nil, err
-	}
-	opened := map[string]bool{}
-	for _, res := range responses {
-		for _, key := range res.Keys {
-			opened[key] = true
-		}
 	}
 	res := &appv1.MatchLabelsResponse{}
 	for i, key := range keys {
@@ -78,4 +69,35 @@ func (s *Service) MatchLabels(ctx context.Context, req *appv1.MatchLabelsRequest
 		}
 	}
 	return res, nil
+}
+
+func hasEvent(c *pb.Case) bool { return c.Opened != nil && c.Retracted == 0 }
+
+// openedCases returns those of some cases that have their event.
+func (s *Service) openedCases(ctx context.Context, keys []string) (map[string]bool, error) {
+	if !capability.LabelMatches.ActiveIn(s.Grains.Catalog) {
+		return s.readOpenedCases(ctx, keys)
+	}
+	responses, err := peekCases(ctx, s, openedMethod, keys)
+	opened := map[string]bool{}
+	for _, res := range responses {
+		for _, key := range res.GetKeys() {
+			opened[key] = true
+		}
+	}
+	return opened, err
+}
+
+// readOpenedCases reads each case's state, which the leaders of all releases serve.
+func (s *Service) readOpenedCases(ctx context.Context, keys []string) (map[string]bool, error) {
+	opened := map[string]bool{}
+	for _, key := range keys {
+		c := &pb.Case{}
+		err := s.Grains.Get(ctx, app.CaseGrain(key), c)
+		if err != nil {
+			return nil, err
+		}
+		opened[key] = hasEvent(c)
+	}
+	return opened, nil
 }

@@ -44,15 +44,21 @@ func (b *Batch) notePastEvents(ctx context.Context) error {
 // isLoad reports whether the events are history, or come from a file.
 func (b *Batch) isLoad() bool { return b.request.GetHistory() || b.request.GetFromFile() }
 
+// pastBefore returns the time before which an event of the batch belongs to the past.
+func (b *Batch) pastBefore(now int64) int64 {
+	switch {
+	case b.header.History:
+		return math.MaxInt64
+	case b.isLoad():
+		return now - plan.MaxAhead.Microseconds()
+	}
+	return now - aggregate.MinLateness
+}
+
 // pastEvents returns nil if the batch has none. It counts retries too, because the first attempt may lack its note.
 func (b *Batch) pastEvents() *pb.PastEvents {
 	note := pb.PastEvents{First: math.MaxInt64, Decided: b.routed.Decider != nil && b.isLoad()}
-	before, count := b.started-aggregate.MinLateness, 0
-	if b.header.History {
-		before = math.MaxInt64
-	} else if b.isLoad() {
-		before = b.started - plan.MaxAhead.Microseconds()
-	}
+	before, count := b.pastBefore(b.started), 0
 	for i := range b.events {
 		at := b.events[i].Time / 1000
 		if at == 0 || at >= before || b.results[i].Outcome != actors.Folded {
@@ -91,19 +97,17 @@ func (b *Batch) commitNote(ctx context.Context, note *pb.PastEvents) error {
 	return err
 }
 
-// feedsBefore reports whether a new event from before a time can change a feature. An import sends false labels late,
-// because they change none.
+// feedsBefore reports whether a new event from before a time can change a feature.
 func (b *Batch) feedsBefore(at int64) bool {
-	countsLabels := slices.ContainsFunc(b.loaded.Active.Series, func(s *pb.SeriesSpec) bool {
-		return s.Shape.Labels || s.Shape.Adjusted
-	})
-	return slices.ContainsFunc(b.indexes(), func(i int) bool {
-		if b.events[i].Time/1000 >= at {
-			return false
-		}
-		stored := b.stored(i)
-		_, _, given := stored.Labels(0)
-		counts := func(l *pb.Labelling) bool { return l.Label.Value || !l.Label.Imported }
-		return len(stored.Deliveries(0)) > 0 || countsLabels && slices.ContainsFunc(given, counts)
-	})
+	return slices.ContainsFunc(b.indexes(), func(i int) bool { return b.events[i].Time/1000 < at && b.feeds(i) })
+}
+
+// feeds reports whether an event can change a feature. An import sends false labels late, because they change none.
+func (b *Batch) feeds(index int) bool {
+	stored := b.stored(index)
+	_, _, given := stored.Labels(0)
+	counts := func(l *pb.Labelling) bool { return l.Label.Value || !l.Label.Imported }
+	countsLabels := func(s *pb.SeriesSpec) bool { return s.Shape.Labels || s.Shape.Adjusted }
+	return len(stored.Deliveries(0)) > 0 ||
+		slices.ContainsFunc(given, counts) && slices.ContainsFunc(b.loaded.Active.Series, countsLabels)
 }

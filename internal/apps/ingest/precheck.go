@@ -35,7 +35,7 @@ func servePrecheck(p actors.Peeker, req *pb.PrecheckRequest) (*pb.PrecheckRespon
 
 // precheck tests what a prefetch assumes: that each event adds its own samples and no others. It returns the indexes
 // of those whose ids are taken, and whether a true label waits for one. It fails if an owner cannot take events.
-func (b *historyBatch) precheck(ctx context.Context, indexes []int) (known []int, labelled bool, _ error) {
+func (b *Batch) precheck(ctx context.Context, indexes []int) (known []int, labelled bool, _ error) {
 	table, requests := b.service.Grains.Table(), map[uint64]*pb.PrecheckRequest{}
 	requestFor := func(kind, key string) *pb.PrecheckRequest {
 		shard := table.Shard("", kind, key)

@@ -13,6 +13,9 @@ type appTimes struct {
 	newest, watermark atomic.Int64
 	// keysRead and orderRead are the times of the last reads.
 	keysRead, orderRead atomic.Int64
+	// allNoted says that the watermark covers all history. Until then, ordered is the result of the last search.
+	allNoted atomic.Bool
+	ordered  atomic.Pointer[orderedImport]
 }
 
 func (b *Batch) times() *appTimes {

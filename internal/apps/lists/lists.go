@@ -98,6 +98,10 @@ func (s *Service) Change(ctx context.Context, req *appv1.ChangeListsRequest) (*a
 	}
 	slices.Sort(change.Keys)
 	change.Keys = slices.Compact(change.Keys)
+	err = s.checkLongerBlocks(ctx, req, change)
+	if err != nil {
+		return nil, err
+	}
 	reply := &pb.ListsChanged{}
 	err = s.askLists(ctx, req.App, "keys", change, reply)
 	if err != nil {
@@ -105,6 +109,24 @@ func (s *Service) Change(ctx context.Context, req *appv1.ChangeListsRequest) (*a
 	}
 	// A retry changes nothing, but must wait too.
 	return &appv1.ChangeListsResponse{Changed: reply.Changed, Kept: reply.Kept}, s.awaitNodes(ctx, req.App)
+}
+
+// checkLongerBlocks refuses a change with which an earlier version of the kind would shorten a block by accident.
+func (s *Service) checkLongerBlocks(ctx context.Context, req *appv1.ChangeListsRequest, change *pb.ChangeLists) error {
+	if change.Remove || req.Shorten || capability.LongerBlocks.ActiveIn(s.grains.Catalog) {
+		return nil
+	}
+	lists, err := s.builtInLists(ctx, req.App)
+	if err != nil {
+		return err
+	}
+	for _, key := range change.Keys {
+		old, _ := lists.Get(change.Name, key)
+		if old.Blocked && table.CompareEnds(change.Until, old.Until) < 0 {
+			return capability.Refusal(fmt.Sprintf("listing %q, which has a longer block, without shorten", key))
+		}
+	}
+	return nil
 }
 
 // askLists reports a rejection as a fault in a field of the request.

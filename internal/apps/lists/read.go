@@ -9,7 +9,6 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/registry"
-	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -154,7 +153,7 @@ func (s *Service) openToChange(ctx context.Context, appName, name string) (*name
 		return nil, err
 	}
 	if !capability.NamedLists.ActiveIn(s.grains.Catalog) {
-		return nil, shardcall.UpgradePending()
+		return nil, capability.Refusal("using a named list")
 	}
 	return l, nil
 }

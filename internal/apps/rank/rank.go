@@ -93,7 +93,7 @@ func (s *Service) Rank(ctx context.Context, req *appv1.RankRequest) (*appv1.Rank
 		return nil, registry.ErrInvalidEvent("json", fault)
 	}
 	if request.Offset > 0 && !capability.RankPaging.ActiveIn(s.Grains.Catalog) {
-		return nil, shardcall.UpgradePending() // older nodes would count the positions from 1
+		return nil, capability.Refusal("paging a ranking") // older nodes would count the positions from 1
 	}
 	if request.ID == "" {
 		request.ID = s.generateListID(e, ranker.Request)

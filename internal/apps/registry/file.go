@@ -41,7 +41,7 @@ type File struct {
 	Models map[string]*treesv1.Ensemble
 	// sent has the digests of those that came with the file.
 	sent map[string]bool
-	// warnings start with "line L, column C".
+	// warnings from the parser start with "line L, column C".
 	warnings []string
 }
 

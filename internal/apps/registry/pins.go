@@ -70,7 +70,7 @@ func (r *Registry) checkPins(ctx context.Context, active, v *pb.Version) error {
 // CheckTraining checks that a training is kept, and that a version has all its inputs.
 func (r *Registry) CheckTraining(ctx context.Context, v *pb.Version, m *appv1.ModelSpec, number uint32) error {
 	if !capability.KeptTrainings.ActiveIn(r.Grains.Catalog) {
-		return shardcall.UpgradePending()
+		return capability.Refusal("pinning or accepting a training")
 	}
 	trainer := TrainerOf(v, m)
 	res, err := keptMethod.OnGrain(ctx, r.Grains.Caller, trainer, &pb.ModelsRequest{Key: trainer.Key})

@@ -8,7 +8,6 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps/capability"
-	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -20,7 +19,7 @@ const BackfillRunning = "BACKFILL_RUNNING"
 // Rebuild starts a rebuild unless an equal one is running, and returns the number of its version.
 func (r *Registry) Rebuild(ctx context.Context, name string, options *pb.AppRebuild, author string) (uint32, error) {
 	if !capability.Rebuilds.ActiveIn(r.Grains.Catalog) || !capability.Lineage.ActiveIn(r.Grains.Catalog) {
-		return 0, shardcall.UpgradePending()
+		return 0, capability.Refusal("rebuilding an app")
 	}
 	for {
 		a, err := r.LoadFresh(ctx, name)

@@ -14,7 +14,6 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/apps/capability"
-	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -35,6 +34,9 @@ func (r *Registry) Apply(ctx context.Context, f *File, dryRun bool, author strin
 	if err != nil {
 		return nil, err
 	}
+	if !canRetrain(r.Grains.Catalog) {
+		f.keepInputs(a.State.Active.GetSpec())
+	}
 	e, err := applyEvent(r.Grains.Catalog, a.State, f)
 	if err != nil {
 		return nil, err
@@ -49,6 +51,9 @@ func (r *Registry) Apply(ctx context.Context, f *File, dryRun bool, author strin
 	}
 	res, resolved := app.Outcome(a.State, e, r.Now().UnixMicro())
 	if err := checkVersion(a, e); err != nil && !res.Unchanged {
+		return nil, err
+	}
+	if err := r.checkResolved(ctx, a, resolved); err != nil && !res.Unchanged {
 		return nil, err
 	}
 	if err := r.checkPins(ctx, a.State.Active, resolved.Version); err != nil {
@@ -108,43 +113,24 @@ func (r *Registry) Apply(ctx context.Context, f *File, dryRun bool, author strin
 
 // applyEvent returns the event that applies a file, with only what every node understands.
 func applyEvent(catalog *grains.Catalog, state *pb.App, f *File) (*pb.Apply, error) {
-	if !capability.ClosedLoopKeys.ActiveIn(catalog) && spec.HasNewKeys(plan.WithGenerations(state, f.Spec)) {
-		return nil, shardcall.UpgradePending()
-	}
-	if !capability.CorrectionKeys.ActiveIn(catalog) && (f.Message != "" || spec.HasCorrectionKeys(f.Spec)) {
-		return nil, shardcall.UpgradePending()
-	}
-	if !capability.Folding.ActiveIn(catalog) && f.Spec.Folds {
-		return nil, shardcall.UpgradePending()
-	}
-	if !capability.Sources.ActiveIn(catalog) && len(f.Spec.Sources) > 0 {
-		return nil, shardcall.UpgradePending()
-	}
-	merchandising := capability.Merchandising.ActiveIn(catalog)
-	if !merchandising && spec.HasMerchandisingKeys(f.Spec) {
-		return nil, shardcall.UpgradePending()
+	if err := checkFile(catalog, state, f); err != nil {
+		return nil, err
 	}
 	if !hasLifeKeys(catalog) {
-		if spec.HasLifeKeys(f.Spec) {
-			return nil, shardcall.UpgradePending()
-		}
 		for _, label := range f.Spec.Labels {
 			label.Fact = false
 		}
 	}
 	e := &pb.Apply{Source: f.Source, Spec: f.Spec, Message: f.Message, ExpectedVersion: f.Replaces,
 		SeparateKeys: capability.KeyGenerations.ActiveIn(catalog), DateTables: capability.TableDates.ActiveIn(catalog)}
-	continued := plan.WithLineage(state, f.Spec)
-	isRenamed := func(entity *appv1.EntitySpec) bool { return entity.StoredAs != "" }
 	if capability.Lineage.ActiveIn(catalog) {
-		e.Spec, e.Owners = continued, plan.NextOwners(state, continued)
-	} else if slices.ContainsFunc(continued.Entities, isRenamed) {
-		return nil, shardcall.UpgradePending()
+		e.Spec = plan.WithLineage(state, f.Spec)
+		e.Owners = plan.NextOwners(state, e.Spec)
 	}
 	if capability.Experiments.ActiveIn(catalog) {
 		e.Spec = plan.WithExperiments(state, e.Spec)
 	}
-	if merchandising {
+	if capability.Merchandising.ActiveIn(catalog) {
 		e.Spec = plan.WithAllocations(state, e.Spec)
 	}
 	if capability.HoldoutSalt.ActiveIn(catalog) && plan.HasHoldout(f.Spec) && app.Newest(state).GetSalt() == nil {
@@ -153,16 +139,9 @@ func applyEvent(catalog *grains.Catalog, state *pb.App, f *File) (*pb.Apply, err
 	return e, nil
 }
 
-// hasLifeKeys needs the versions of the three kinds that act on those keys.
-func hasLifeKeys(catalog *grains.Catalog) bool {
-	return capability.LifeKeys.ActiveIn(catalog) && capability.Lineage.ActiveIn(catalog) &&
-		capability.RowLabels.ActiveIn(catalog)
-}
-
 // retrains reports whether the models must be trained for a version before it becomes active.
 func (r *Registry) retrains(a *App, e *pb.Apply) (bool, error) {
-	catalog := r.Grains.Catalog
-	if a.App == nil || !capability.Retraining.ActiveIn(catalog) || !capability.Lineage.ActiveIn(catalog) {
+	if a.App == nil || !canRetrain(r.Grains.Catalog) {
 		return false, nil
 	}
 	_, resolved := app.Outcome(a.State, e, r.Now().UnixMicro())
@@ -171,6 +150,21 @@ func (r *Registry) retrains(a *App, e *pb.Apply) (bool, error) {
 		return false, err
 	}
 	return len(plan.Retrainings(a.Active, next)) > 0, nil
+}
+
+// OrderedSeries returns the type of event for each series of a backfill whose features depend on the order of ties.
+func OrderedSeries(v *plan.Version, since int64) map[uint32]string {
+	ordered := map[uint32]string{}
+	for _, series := range v.Series {
+		for _, name := range series.Features {
+			f := spec.Find(v.Entity(series.Entity).Features, name)
+			picks := f.Aggregate == appv1.Aggregate_AGGREGATE_FIRST || f.Aggregate == appv1.Aggregate_AGGREGATE_LAST
+			if picks && series.Since == since {
+				ordered[series.Shape.Id] = f.Event
+			}
+		}
+	}
+	return ordered
 }
 
 func checkVersion(a *App, e *pb.Apply) error {
@@ -267,6 +261,11 @@ func (r *Registry) Status(name string, a *App) *appv1.App {
 	since := a.State.Backfill.Since
 	status.Pending = describe(a.State, a.State.Pending)
 	status.Backfill = &appv1.Backfill{StartTime: timestamppb.New(time.UnixMicro(since))}
+	if work := r.NeedsUpgrade(a.Active, a.Pending, since); work != "" {
+		status.Backfill.Blocked = fmt.Sprintf("version %d stays pending, because %s is not possible during the upgrade",
+			a.Pending.Number, work)
+		status.Backfill.Remedy = capability.Remedy
+	}
 	for _, label := range a.Pending.Labels {
 		if label.Since == since {
 			status.Backfill.Features = append(status.Backfill.Features, label.Name)
@@ -310,14 +309,19 @@ func (r *Registry) Version(ctx context.Context, name string, number uint32) (*ap
 		return nil, answer.InvalidCode(codes.NotFound, UnknownVersion, "version", "%s has the versions %d to %d, not %d",
 			name, a.State.History[0].Number, a.Newest().Number, number)
 	}
+	e, err := r.readApply(ctx, name, applied)
+	version := summarize(applied)
+	version.Source, version.Spec = e.Source, e.Spec
+	return version, err
+}
+
+func (r *Registry) readApply(ctx context.Context, name string, applied *pb.Applied) (*pb.Apply, error) {
 	records, err := r.Grains.History(ctx, app.RegistryKind, name, applied.Seq, applied.Seq)
 	e := &pb.Apply{}
 	if err == nil {
 		err = e.UnmarshalVT(records[0].Payload)
 	}
-	version := summarize(applied)
-	version.Source, version.Spec = e.Source, e.Spec
-	return version, err
+	return e, err
 }
 
 // EventAt returns a type of event as a version declares it, which has the names of that version's features. If the app

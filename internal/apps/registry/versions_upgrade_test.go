@@ -14,11 +14,13 @@ func TestApplyWaitsForTheLastNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	holdout := &appv1.Spec{Decide: []*appv1.DecideSpec{{Holdout: 0.1}}}
 	for active, upgraded := range map[uint32]bool{2: false, 3: true} {
 		catalog := kinds.WithActive(func(string) uint32 { return active })
 		for name, f := range map[string]*File{
 			"store":   {Spec: &appv1.Spec{Events: []*appv1.EventSpec{{StoreDeclared: true}}}},
 			"pin":     {Spec: &appv1.Spec{Models: []*appv1.ModelSpec{{Pin: 1}}}},
+			"holdout": {Spec: holdout},
 			"message": {Spec: &appv1.Spec{}, Message: "why"},
 		} {
 			_, err := applyEvent(catalog, &pb.App{}, f)
@@ -26,7 +28,7 @@ func TestApplyWaitsForTheLastNode(t *testing.T) {
 				t.Errorf("%s at version %d: %v", name, active, err)
 			}
 		}
-		e, err := applyEvent(catalog, &pb.App{}, &File{Spec: &appv1.Spec{Decide: []*appv1.DecideSpec{{Holdout: 0.1}}}})
+		e, err := applyEvent(catalog, &pb.App{Active: &pb.Version{Spec: holdout}}, &File{Spec: holdout})
 		if err != nil || e.DateTables != upgraded || (e.Salt != nil) != upgraded {
 			t.Errorf("a released file at version %d: %v, %v", active, e, err)
 		}

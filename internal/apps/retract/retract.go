@@ -89,7 +89,7 @@ func (s *Service) RetractEvents(ctx context.Context, req *appv1.RetractEventsReq
 
 func (s *Service) loadApp(ctx context.Context, name string) (*registry.App, error) {
 	if !capability.Retraction.ActiveIn(s.Grains.Catalog) {
-		return nil, shardcall.UpgradePending()
+		return nil, capability.Refusal("retracting events")
 	}
 	return s.Apps.LoadFresh(ctx, name)
 }

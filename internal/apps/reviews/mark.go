@@ -11,7 +11,6 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/registry"
-	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/kinds/review"
@@ -39,7 +38,7 @@ func (s Service) Mark(ctx context.Context, req *reviewv1.MarkCaseRequest, review
 	case length > MaxNote:
 		return answer.Invalid(InvalidNote, "note", "has %d characters; at most %d are allowed", length, MaxNote)
 	case length > 0 && !capability.Verdicts.ActiveIn(s.Apps.Grains.Catalog):
-		return shardcall.UpgradePending()
+		return capability.Refusal("adding a note to a verdict")
 	}
 	if !capability.DisplayNames.ActiveIn(s.Apps.Grains.Catalog) {
 		reviewer.Name = ""

@@ -3,6 +3,7 @@ package plan
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
@@ -58,6 +59,16 @@ func WithExperiments(app *pb.App, s *appv1.Spec) *appv1.Spec {
 	return next
 }
 
+// MixesExperiments reports whether a new spec would count changed lists in a running experiment, unless it gets
+// [WithExperiments]. The spec before it may be nil.
+func MixesExperiments(before, after *appv1.Spec) bool {
+	return slices.ContainsFunc(before.GetRank(), func(running *appv1.RankSpec) bool {
+		next := spec.Find(after.Rank, running.Name)
+		return next != nil && len(running.Variants) > 1 && experimentID(running) == experimentID(next) &&
+			len(rankEdits(before, after, running.Name)) > 0
+	})
+}
+
 // ExperimentWarnings describes the comparisons that a new spec affects. The one before it may be nil.
 func ExperimentWarnings(before, after *appv1.Spec) (warnings []string) {
 	for _, running := range before.GetRank() {
@@ -70,12 +81,7 @@ func ExperimentWarnings(before, after *appv1.Spec) (warnings []string) {
 		if len(edits) > maxNamedEdits {
 			named += fmt.Sprintf(" and %d more", len(edits)-maxNamedEdits)
 		}
-		switch {
-		case len(edits) == 0:
-		case experimentID(running) == experimentID(next):
-			warnings = append(warnings, fmt.Sprintf("the experiment on %s will mix lists from before and after the change "+
-				"of %s, because some nodes run an earlier release; rename a variant to start a new one", next.Name, named))
-		default:
+		if len(edits) > 0 {
 			warnings = append(warnings, fmt.Sprintf("the experiment on %s ends and its counts start again, because its "+
 				"lists depend on the change of %s", next.Name, named))
 		}

@@ -122,8 +122,8 @@ func TestExperimentsAcrossVersions(t *testing.T) {
 	if continues(&pb.App{Active: second, Revision: 3}, original, first) {
 		t.Error("a reverted edit resumes an ended experiment")
 	}
-	if said := fmt.Sprint(ExperimentWarnings(original, edited)); !strings.Contains(said, "will mix lists") {
-		t.Errorf("during an upgrade, got the warnings %s", said)
+	if !MixesExperiments(original, edited) || MixesExperiments(original, original) {
+		t.Error("during an upgrade, only the edit must mix lists")
 	}
 }
 
