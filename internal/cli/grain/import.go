@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/cli/datafile"
 	"github.com/granary-dev/granary/internal/dataset"
@@ -257,7 +258,10 @@ func (r *importRun) send(ctx context.Context, files ...*importFile) error {
 		return cli.Fail(incomplete.Remedy, "%w", err)
 	}
 	f := conn.Failure("import", err)
-	if !cli.AccessDenied(err) {
+	switch {
+	case f.Reason == answer.UpgradePending:
+		f.Next = "run the command again after the upgrade; rows that were already imported are skipped"
+	case !cli.AccessDenied(err):
 		f.Next = "run the command again; rows that were already imported are skipped"
 	}
 	return f

@@ -2,7 +2,6 @@ package grain
 
 import (
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -49,20 +48,16 @@ func (r *appImport) warnAfter(f *appFile) {
 	if f.report == nil {
 		return
 	}
-	const remedy = "exports, backtests and models compute these features again; to correct the stored decisions too, " +
-		"run granary import undo for each import, then import all files together: "
-	earlier := []string{"EVENT", "FILE"}
+	remedy := "exports, backtests and models compute these features again; to correct the stored decisions too, " +
+		"undo this import and every import of later events (see granary import ls), then import all those files " +
+		"together, each with its options: " + r.mergedCommand("EVENT", "FILE")
 	if late := f.report.LateFor; f.report.Late > 0 {
-		earlier = []string{late.Event, late.File}
-		if late.Event == f.event && late.File == filepath.Base(f.path) { // this file is an edit of that one
-			earlier = nil
-		}
-		f.Schema.Warn(fmt.Sprintf("the decisions on %s from an earlier import lack %s of this one; %s",
-			late.Event, cli.Plural(f.report.Late, "older event"), remedy+r.mergedCommand(earlier...)))
+		f.Schema.Warn(fmt.Sprintf("the decisions on %s from earlier imports, up to %s, lack %s of this one; %s",
+			late.Event, cli.ShellQuote(late.File), cli.Plural(f.report.Late, "older event"), remedy))
 	}
 	if f.report.Incomplete > 0 {
 		f.Schema.Warn(fmt.Sprintf("%s had incomplete values, usually because much later events were stored first; %s",
-			cli.Plural(f.report.Incomplete, "decision"), remedy+r.mergedCommand(earlier...)))
+			cli.Plural(f.report.Incomplete, "decision"), remedy))
 	}
 }
 
@@ -74,6 +69,15 @@ func (r *appImport) mergedCommand(pairs ...string) string {
 	command := "granary import app " + r.name
 	for _, word := range pairs {
 		command += " " + cli.ShellQuote(word)
+	}
+	for _, o := range r.fileOptions {
+		if len(r.files) == 1 { // it must not apply to the added files
+			o.value = r.files[0].path + ":" + o.value
+		}
+		command += " --" + o.flag + "=" + cli.ShellQuote(o.value)
+	}
+	if r.options.Source != "" {
+		command += " --source=" + cli.ShellQuote(r.options.Source)
 	}
 	return command + " --history"
 }
