@@ -86,7 +86,7 @@ rank:
 		"chargebacks":      {release5, people, "report", "dispute", "storing each dispute"},
 		"owner":            {release5, withShops, "card: {key: card,", "pair: {key: [card, shop],", "owner of sale"},
 		"last":             {release5, people, "last: sale.card", "last: sale.login", "first or last"},
-		"changed input":    {release5, learnt, "1h", "90m", "learns fraud"},
+		"changed input":    {release5, learnt, "1h", "90m", "changed input (card.n)"},
 		"removed input":    {release5, learnt, "learn: fraud", "learn: fraud, inputs: [cents]", "learns fraud"},
 		"renamed input":    {release5, learnt, "{n:", "{sales:", ""},
 		"journaled input":  {release5, listed, "[cents]", "[cents, card.n]", ""},

@@ -125,13 +125,27 @@ func (r *Registry) checkTables(ctx context.Context, a *App, file *appv1.Spec) er
 func (r *Registry) NeedsUpgrade(active, next *plan.Version, since int64) (work string) {
 	if !canRetrain(r.Grains.Catalog) {
 		if needed := plan.Retrainings(active, next); needed != nil {
-			return "adding, changing or removing an input of a model that learns " + needed[0].Label.Name
+			return describeRetraining(needed[0])
 		}
 	}
 	if !capability.TieOrder.ActiveIn(r.Grains.Catalog) && len(OrderedSeries(next, since)) > 0 {
 		return "backfilling a feature with first or last"
 	}
 	return ""
+}
+
+func describeRetraining(r plan.Retraining) string {
+	var added []string
+	for _, column := range r.Event.Columns {
+		if slices.Contains(r.Added, column.ID) {
+			added = append(added, column.Name)
+		}
+	}
+	if added == nil {
+		return "removing an input of a model that learns " + r.Label.Name
+	}
+	return fmt.Sprintf("giving a model that learns %s a new or changed input (%s)", r.Label.Name,
+		strings.Join(added, ", "))
 }
 
 // canRetrain also needs the registry's version, which keeps an app's version pending for its models.
