@@ -63,7 +63,8 @@ linters:
 
     staticcheck:
       # ST1000: package comments are revive's. ST1003: names as protobuf makes them. QF…: matters of taste.
-      checks: [all, -ST1000, -ST1003, -QF1001, -QF1008]
+      # SA5011: staticcheck 0.8 withdrew it for its false positives.
+      checks: [all, -SA5011, -ST1000, -ST1003, -QF1001, -QF1008]
 
   exclusions:
     generated: strict
