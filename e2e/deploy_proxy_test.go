@@ -9,8 +9,10 @@ import (
 
 func TestReadmeCluster(t *testing.T) {
 	runTool(t, "grpcurl", "-version")
-	out := newPageShell(t).run(shellBlocks(t, "README.md"))
+	const probe = "(: <>/dev/tcp/$(tr : / <<<127.0.0.1:7280)) || echo the drained port is closed\n"
+	out := newPageShell(t).run(strings.Replace(shellBlocks(t, "README.md"), "wait $load", probe+"wait $load", 1))
 	wantOutput(t, out,
+		"the drained port is closed",
 		`"accepted": 1,`,
 		`"outcome": "approve"`,
 		"(n2) has left the cluster",

@@ -258,7 +258,7 @@ func FromEnvironment(exit func()) (*Child, error) {
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		exit()
 	}()
-	c := &Child{Listener: listener}
+	c := &Child{Listener: shared(listener)}
 	if where != kept {
 		c.Temporary = where
 	}
