@@ -258,6 +258,16 @@ func (v *view) members() []Member {
 	return all
 }
 
+// Processes is like Members, in any order, but includes those that a later start of the same data directory hides.
+func (m *Membership) Processes() (all []Member) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, l := range m.view.lives {
+		all = append(all, l.Member)
+	}
+	return all
+}
+
 // stranger says, once for each process, whether it is of another cluster than this node.
 func (v *view) stranger(name string, cluster uint64) bool {
 	l := v.lives[name]

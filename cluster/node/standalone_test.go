@@ -3,7 +3,9 @@ package node
 import (
 	"fmt"
 	"net"
+	"os"
 	"testing"
+	"time"
 )
 
 // runStandalone publishes events to a standalone node, stops it and returns how many it has.
@@ -47,7 +49,8 @@ func TestStandaloneDataIsNotMerged(t *testing.T) {
 	t.Parallel()
 	c := newThree(t, 2, 2)
 	c.runStandalone(0, 10)
-	c.runStandalone(1, 20)
+	c.must(os.CopyFS(c.dirs[1], os.DirFS(c.dirs[0]))) // gossip hides the original behind a copy with more starts
+	c.runStandalone(1, 10)
 	c.start(0)
 	says(t, refused(t, c.options(1)), "standalone node's data", c.gossip[0], "already belongs to a cluster")
 	if first, second := c.total(0), c.runStandalone(1, 0); first != 10 || second != 20 {
@@ -75,4 +78,14 @@ func TestEmptyNodesWaitForStandaloneData(t *testing.T) {
 	if got := c.total(2); got != 100 {
 		t.Errorf("the cluster has %d events, want 100", got)
 	}
+}
+
+func TestRefusedNodeJoinsUnderAnotherName(t *testing.T) {
+	t.Parallel()
+	c := founded(t, 2)
+	o := c.options(1)
+	o.Cluster.NodeName, o.Cluster.namePatience = "n1", time.Millisecond
+	says(t, refused(t, o), "choose another name")
+	c.start(1)
+	c.await("n2 is a member", func(n *Node) bool { return n.dir.Placement().Named("n2") != nil })
 }

@@ -125,13 +125,16 @@ func (b *Bootstrapper) Join(ctx context.Context, from transport.Hello, r *peerv1
 		return nil, err
 	}
 	register := &metav1.RegisterNode{Node: nodeInfo(from, r.GetStore(), r.GetPlace())}
+	var nameHolder uint64
 	if old := t.Named(register.Node.Name); old != nil && !bytes.Equal(old.Store[:], r.GetStore()) {
+		nameHolder = old.ID
 		view := b.net.PlannerInput()
 		register.Replaces = view.Replaces(old.Name)
 	}
 	cmd := &metav1.Command{What: &metav1.Command_RegisterNode{RegisterNode: register}}
 	if register.Replaces == 0 { // a fixed id registers the store once, whichever members it asks
-		id := sha256.Sum256(append([]byte("register "), r.GetStore()...))
+		// An id keeps its refusal, so it must change with the name and its holder.
+		id := sha256.Sum256(fmt.Appendf(nil, "register %x %q %d", r.GetStore(), register.Node.Name, nameHolder))
 		cmd.Id = id[:16]
 	}
 	result, err := b.relay(ctx, cmd)

@@ -20,8 +20,8 @@ func (b *Bootstrapper) checkOnlyData(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	for _, m := range b.net.Members.Members() {
-		if m.Store == b.net.StoreID.String() || !m.Status.Up() || !hasData(m) {
+	for _, m := range b.net.Members.Processes() { // a copy of this directory counts too
+		if m.Address == b.net.Members.Address() || !m.Status.Up() || !hasData(m) {
 			continue
 		}
 		other := "has its own data"
