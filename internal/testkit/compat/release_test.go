@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"golang.org/x/mod/semver"
@@ -30,6 +31,7 @@ var releases = []*release{
 	{version: "0.3.0", commit: "228a2a28", clusterVersion: 5, edition: 1},
 	{version: "0.4.0", commit: "104dbe4c", clusterVersion: 5, edition: 2},
 	{version: "0.5.0", commit: "ce6b81bd", clusterVersion: 6, edition: 2},
+	{version: "0.6.0", commit: "009a2938", clusterVersion: 6, edition: 2, suffix: "-dev"},
 }
 
 // current is the working tree.
@@ -39,8 +41,14 @@ type release struct {
 	version, commit string
 	clusterVersion  uint32 // the highest that it supports
 	edition         int    // the latest of its app files, or 0 without apps
-	source, binary  string // set by TestMain
+	suffix          string // follows the version in its VERSION file
+	source, binary  string // set by TestMain and buildAll
 }
+
+func (r *release) atLeast(number string) bool { return semver.Compare("v"+r.version, "v"+number) >= 0 }
+
+// knowsVersion reports whether the release has a VERSION file.
+func (r *release) knowsVersion() bool { return r.atLeast("0.6.0") }
 
 // seals reports whether the release has sealed history. Those that do also have the features of [application].
 func (r *release) seals() bool { return r.clusterVersion >= clusterversion.Storage }
@@ -49,17 +57,20 @@ func (r *release) seals() bool { return r.clusterVersion >= clusterversion.Stora
 func (r *release) hasApps() bool { return r.edition > 0 }
 
 // hasCorrections reports whether the release can run a [depot].
-func (r *release) hasCorrections() bool { return semver.Compare("v"+r.version, "v0.5.0") >= 0 }
+func (r *release) hasCorrections() bool { return r.atLeast("0.5.0") }
+
+// hasSources reports whether the release can run a [kiosk].
+func (r *release) hasSources() bool { return r.atLeast("0.6.0") }
 
 // reportedVersion is what the binary calls itself. Up to 0.5.0, a build in a clone has a Go pseudo-version.
 func (r *release) reportedVersion() string {
-	if semver.Compare("v"+r.version, "v0.5.0") <= 0 {
+	if !r.knowsVersion() {
 		return "v0.0.0-" + r.commit
 	}
-	return "v" + r.version
+	return "v" + r.version + r.suffix
 }
 
-// selectReleases drops the releases that -run leaves out by naming others, so that they are not built.
+// selectReleases keeps the releases that -run names, or else the newest, or all with GRANARY_COMPAT=full.
 func selectReleases() {
 	flag.Parse()
 	pattern := flag.Lookup("test.run").Value.String()
@@ -68,6 +79,8 @@ func selectReleases() {
 	})
 	if len(named) > 0 {
 		releases = named
+	} else if os.Getenv("GRANARY_COMPAT") != "full" {
+		releases = releases[len(releases)-1:]
 	}
 }
 
@@ -78,11 +91,13 @@ func TestMain(m *testing.M) {
 	if current.source, err = filepath.Abs("../../.."); err != nil {
 		log.Fatal(err)
 	}
-	// A fixed path lets Go's build cache recognize the releases' packages. The binaries stay, to save linking them.
-	dir := filepath.Join(current.source, "build", "compat")
-	sources := filepath.Join(dir, "source")
-	if err := buildAll(sources, dir); err != nil {
-		log.Fatal(errors.Join(err, os.RemoveAll(sources)))
+	sources := buildPath("source")
+	for _, r := range releases {
+		r.source = filepath.Join(sources, r.version)
+		err := r.extract()
+		if err != nil {
+			log.Fatal(errors.Join(err, os.RemoveAll(sources)))
+		}
 	}
 	m.Run()
 	if err := os.RemoveAll(sources); err != nil {
@@ -90,18 +105,19 @@ func TestMain(m *testing.M) {
 	}
 }
 
-func buildAll(sources, dir string) error {
+// buildPath is fixed, so that Go's build cache recognizes the releases' packages and does not link them again.
+func buildPath(name string) string { return filepath.Join(current.source, "build", "compat", name) }
+
+// buildAll builds the binaries for the first test that runs a node. The API tests need only the sources.
+var buildAll = sync.OnceValue(func() error {
 	for _, r := range releases {
-		r.source = filepath.Join(sources, r.version)
-		if err := r.extract(); err != nil {
-			return err
-		}
-		if err := r.build(filepath.Join(dir, r.version+".bin"), ""); err != nil {
+		err := r.build(buildPath(r.version+".bin"), "")
+		if err != nil {
 			return err
 		}
 	}
-	return current.build(filepath.Join(dir, "current.bin"), "-X main.upgraded=true")
-}
+	return current.build(buildPath("current.bin"), "-X main.upgraded=true")
+})
 
 func (r *release) extract() error {
 	if err := os.MkdirAll(r.source, 0o700); err != nil {
@@ -119,6 +135,9 @@ func (r *release) extract() error {
 
 // stampVersion gives the extracted source the version of a build in a clone. As "(devel)", it would accept any peer.
 func (r *release) stampVersion() error {
+	if r.knowsVersion() {
+		return nil
+	}
 	path := filepath.Join(r.source, "cmd/granary/commands/version.go")
 	source, err := os.ReadFile(path)
 	if err != nil {
@@ -147,24 +166,19 @@ func eachRelease(t *testing.T, test func(t *testing.T, old *release)) {
 	}
 }
 
-// eachDirectory runs a test of stored data for all releases, in parallel.
+// eachDirectory runs a test of stored data for the selected releases, in parallel.
 func eachDirectory(t *testing.T, test func(t *testing.T, old *release)) {
-	t.Parallel()
-	eachRelease(t, func(t *testing.T, old *release) {
+	eachUpgrade(t, func(t *testing.T, old *release) {
 		t.Parallel()
 		test(t, old)
 	})
 }
 
-// eachUpgrade runs a test of a mixed cluster for the newest release, or with GRANARY_COMPAT=full for all.
+// eachUpgrade runs a test that needs binaries for the selected releases, one at a time.
 func eachUpgrade(t *testing.T, test func(t *testing.T, old *release)) {
+	must(t, buildAll())
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, old *release) {
-		if old != releases[len(releases)-1] && os.Getenv("GRANARY_COMPAT") != "full" {
-			t.Skip("needs GRANARY_COMPAT=full")
-		}
-		test(t, old)
-	})
+	eachRelease(t, test)
 }
 
 // output runs a command in dir and returns its standard output.
