@@ -22,7 +22,8 @@ func TestAppDirectory(t *testing.T) {
 		a := newCheckout(c, old, n)
 		run(t, "", old.binary, "storage", "compact", "--wait", "--target", n.API)
 		a.write(n)
-		want, preview := c.settled(func() object { return a.read(n) }), a.preview(n)
+		want := c.settled(func() object { return a.read(n) })
+		preview := a.finishTraining(n)
 		run(t, "", old.binary, "backup", "create", backups, "--target", n.API)
 		a.startBackfill(n)
 		c.stop(n, syscall.SIGKILL)
@@ -42,7 +43,7 @@ func TestAppDirectory(t *testing.T) {
 
 		n = c.restore(backups)
 		a.expectAnswers(n, want)
-		a.expectPreview(n, preview)
+		must(t, includesEach("preview by the old models", a.preview(n), preview))
 		a.resume(n)
 		c.stop(n, syscall.SIGTERM)
 		c.verifyEveryTurn(n, historyPayments)

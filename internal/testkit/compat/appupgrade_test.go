@@ -42,7 +42,7 @@ func newAppUpgrade(c *cluster, old *release) *appUpgrade {
 
 const (
 	liveCards = 2 * shards
-	// The first payment of a burst is large, so it is declined, and gets a chargeback.
+	// The first payment of a burst is large, so the model declines it. It also gets a chargeback.
 	liveBurst = 5
 	// One case in explainEvery is read, counting from the last.
 	explainEvery = 7
@@ -137,7 +137,7 @@ func (u *appUpgrade) finish(n *fleet.Node) {
 	u.expectNewForms(n)
 	decisions := u.expectLedger(n)
 	u.resume(n)
-	u.expectCases(n, decisions)
+	u.expectCases(n, decisions) // last, because its labels change the model
 }
 
 // expectLedger stops the client, and checks that each decision was made once, and counted once.

@@ -25,13 +25,15 @@ type checkout struct {
 	decisions []any
 	// added counts the features that later versions have added.
 	added int
+	// addedModel is the definition of a model that a later version has added.
+	addedModel string
 }
 
 const (
 	historyPayments = 400 // an eighth are frauds: enough to train a model
 	fraudCents      = 90000
-	// A batch's payments reach a shop in any order. If one is over a day late, an old release exports incomplete
-	// features, which the current one corrects. So a batch spans less than a day.
+	// A batch's payments reach a shop in any order. A batch spans less than a day, so that chance makes none of them
+	// very late. TestLateEvents sends such events in a fixed order.
 	batchHours = 20
 )
 
@@ -81,6 +83,7 @@ func (a *checkout) apply(n *fleet.Node) object {
 		features = append(features, fmt.Sprintf("revenue%d: {sum: payment.cents, where: cents > %[1]d}", i))
 	}
 	text := strings.Replace(string(source), "# more features", strings.Join(features, "\n      "), 1)
+	text = strings.Replace(text, "# more models", a.addedModel, 1)
 	return a.retry(n, appService+"ApplyApp",
 		object{"source": text, "files": []object{{"path": "model.txt", "data": model}}})
 }
@@ -104,12 +107,13 @@ func (c *cluster) sendTo(n *fleet.Node, app, event string, events []string) (dec
 	return decisions
 }
 
-// awaitModel waits until a learnt model scores payments.
+// awaitModel waits for a model that scores a fraud well above its rule's threshold.
 func (a *checkout) awaitModel(n *fleet.Node) {
 	a.t.Helper()
 	testkit.SucceedsSoon(a.t, func() error {
 		decision := a.preview(n)
-		return expect(decision["rule"] == "learnt", "not a decision of the learnt model: %v", decision)
+		return expect(decision["rule"] == "learnt" && scoreOf(decision, "own") > 0.4,
+			"not a decision of the learnt model: %v", decision)
 	})
 }
 
@@ -120,17 +124,27 @@ func (a *checkout) preview(n *fleet.Node) object {
 	return a.retry(n, appService+"PreviewEvent", request)["decision"].(object)
 }
 
-// expectPreview compares a new decision with one of the old release. If a training was still due, the learnt model's
-// scores differ.
-func (a *checkout) expectPreview(n *fleet.Node, want object) {
-	a.t.Helper()
-	training := func(decision object) any { return decision["scores"].([]any)[0].(object)["training"] }
-	got := a.preview(n)
-	if training(got) != training(want) {
-		a.t.Log("the model has been trained again")
-		want = object{"outcome": want["outcome"], "rule": want["rule"], "row": want["row"]}
+// scoreOf returns 0 if the model has not scored the event.
+func scoreOf(decision object, model string) (value float64) {
+	for _, score := range decision["scores"].([]any) {
+		if score.(object)["model"] == model {
+			value, _ = score.(object)["value"].(float64)
+		}
 	}
-	must(a.t, includesEach("preview", got, want))
+	return value
+}
+
+// finishTraining returns a preview whose scores no due training can change. The API hides a trainer's reminders, but
+// adding a model trains all models of the label at once, which leaves those reminders without new examples.
+func (a *checkout) finishTraining(n *fleet.Node) (preview object) {
+	a.t.Helper()
+	a.addedModel = "added: {learn: fraud}"
+	a.apply(n)
+	testkit.SucceedsSoon(a.t, func() error {
+		preview = a.preview(n)
+		return expect(scoreOf(preview, "added") > 0, "the added model is not trained: %v", preview)
+	})
+	return preview
 }
 
 // decideAll sends a payment for each way to decide, and returns them with their decisions. Their ids end in a suffix.
@@ -196,19 +210,24 @@ func (a *checkout) awaitLabel(n *fleet.Node, id string, want bool) {
 }
 
 // rows returns the result of a statement as the old release prints it, with an object for each row.
-func (a *checkout) rows(n *fleet.Node, statement string) (rows []any) {
+func (a *checkout) rows(n *fleet.Node, statement string) []any {
 	a.t.Helper()
+	return a.rowsBy(a.old, n, statement)
+}
+
+func (c *cluster) rowsBy(client *release, n *fleet.Node, statement string) (rows []any) {
+	c.t.Helper()
 	var out string
-	testkit.SucceedsSoon(a.t, func() (err error) {
-		out, err = output("", a.old.binary, "sql", "-o=json", statement, "--target", n.API)
+	testkit.SucceedsSoon(c.t, func() (err error) {
+		out, err = output("", client.binary, "sql", "-o=json", statement, "--target", n.API)
 		return err
 	})
 	for line := range strings.Lines(out) {
 		row := object{}
-		must(a.t, json.Unmarshal([]byte(line), &row))
+		must(c.t, json.Unmarshal([]byte(line), &row))
 		rows = append(rows, row)
 	}
-	must(a.t, expect(len(rows) > 0, "%s: no rows", statement))
+	must(c.t, expect(len(rows) > 0, "%s: no rows", statement))
 	return rows
 }
 
@@ -286,7 +305,12 @@ func (a *checkout) resume(n *fleet.Node) {
 		review := a.reviewOf(n, "checkout", "learnt-1")
 		return expect(review["state"] == "STATE_FRAUD", "the chargeback has not resolved the review: %v", review)
 	})
-	a.awaitTotals(n)
+	if a.running[n].atLeast("0.5.0") {
+		a.awaitTotals(n)
+	}
+	if !a.running[n].atLeast("0.4.0") { // rolled back to a release without stops
+		return
+	}
 
 	// A decline of the old release has no mark, but is no evidence either.
 	got := jsonText(a.rows(n, `SELECT stopped, fraud FROM checkout_payment_features

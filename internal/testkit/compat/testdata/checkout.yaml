@@ -28,13 +28,15 @@ derive:
 labels:
   fraud: {of: payment, by: chargeback.payment, otherwise: false, after: 1d}
 models:
-  own: {learn: fraud}
+  # The amount alone separates the frauds, so the order in which examples arrive cannot bias this model.
+  own: {learn: fraud, inputs: [cents]}
+  wide: {learn: fraud}
   theirs: {file: model.txt}
+  # more models
 decide:
   payment:
     entity: card
     rules:
-      # Any score will do, because a training depends on the order in which its examples arrive.
-      - {name: learnt, when: own >= 0.0 && cents > 50000, then: decline}
+      - {name: learnt, when: own > 0.2, then: decline}
       - {name: imported, when: theirs > 0.5, then: review}
       - {name: spree, when: card.spent_1h + cents > 5000, then: review, shadow: true}
