@@ -13,31 +13,25 @@ import (
 	"github.com/granary-dev/granary/internal/testkit"
 )
 
-// eachHold runs a test for the releases that a held upgrade can return to from any kind of node.
-func eachHold(t *testing.T, test func(t *testing.T, old *release)) {
-	eachUpgrade(t, func(t *testing.T, old *release) {
-		if !old.hasCorrections() {
-			t.Skip("holds are tested from 0.5.0 on")
-		}
-		test(t, old)
-	})
-}
+// sealsWhileHeld reports whether the working tree can write the segments of a release.
+func (r *release) sealsWhileHeld() bool { return r.segmentFormat() == current.segmentFormat() }
+
+// recordsHold reports whether the release's meta group can record a hold. If not, each start needs the setting.
+func (r *release) recordsHold() bool { return r.clusterVersion > 1 }
 
 func TestHeldUpgrade(t *testing.T) {
-	eachHold(t, func(t *testing.T, old *release) {
+	eachUpgrade(t, func(t *testing.T, old *release) {
+		if !old.hasApps() {
+			testHoldWithoutApps(startCluster(t, old, 3), old)
+			return
+		}
 		c, backups := startCluster(t, old, 3, "archive: {seal_size: 64KiB}"), "file://"+t.TempDir()
 		first := c.nodes[0]
 		app, counters := newAppUpgrade(c, old), &counters{cluster: c}
 		counters.check(1)
 		run(t, "", old.binary, "backup", "create", backups, "--target", first.API)
 
-		// Only the first node has the setting. The hold must outlast its restart without it.
-		c.replaceHolding(first)
-		_, err := output("", current.binary, "upgrade", "finalize", "--target", first.API)
-		must(t, expect(strings.Contains(fmt.Sprint(err), "runs another binary"), "finalize with old nodes: %v", err))
-		for _, n := range []*fleet.Node{c.nodes[1], c.nodes[2], first} {
-			c.replace(n, current)
-		}
+		c.upgradeHolding(old)
 		app.startBackfill(first)
 		app.awaitBackfill(first)
 		c.compact(first)
@@ -62,53 +56,138 @@ func TestHeldUpgrade(t *testing.T) {
 		n := restored.nodes[0]
 		restored.stop(n, syscall.SIGTERM)
 		must(t, os.RemoveAll(n.Data))
-		run(t, "", old.binary, "restore", backups, "--data-dir", n.Data)
-		restored.start(n, old)
-		restored.awaitHealthy()
+		_, err := output("", old.binary, "restore", backups, "--data-dir", n.Data)
+		if old.atLeast("0.5.0") {
+			must(t, err)
+			restored.start(n, old)
+			restored.awaitHealthy()
+		} else { // it cannot read the checkpoints that the working tree exports
+			must(t, expect(strings.Contains(fmt.Sprint(err), "written by a later version"), "restore: %v", err))
+			n = restored.restore(backups)
+		}
 		app.cluster = restored
 		app.expectAnswers(n, app.want)
 	})
 }
 
+func testHoldWithoutApps(c *cluster, old *release) {
+	finishLoad, counters := c.startLoad(), &counters{cluster: c}
+	counters.check(1)
+	c.upgradeHolding(old)
+	c.expectNoApps(c.nodes[0])
+	c.awaitConsistencyChecks()
+	c.expectHeld(old)
+	counters.check(1)
+
+	for _, n := range c.nodes {
+		c.replace(n, old)
+	}
+	counters.check(1)
+	c.awaitConsistencyChecks()
+	finishLoad()
+	c.stopAndVerify()
+	for _, n := range c.nodes {
+		run(c.t, "", old.binary, "verify", "--data-dir", n.Data)
+	}
+}
+
+// upgradeHolding upgrades three nodes under a hold. If the release lacks the command, the first node has the setting,
+// and a recorded hold must outlast its restart without it.
+func (c *cluster) upgradeHolding(old *release) {
+	first := c.nodes[0]
+	if old.atLeast("0.6.0") {
+		run(c.t, "", old.binary, "upgrade", "hold", "--target", first.API)
+		c.replace(first, current)
+	} else {
+		c.replaceHolding(first)
+	}
+	_, err := output("", current.binary, "upgrade", "finalize", "--target", first.API)
+	must(c.t, expect(strings.Contains(fmt.Sprint(err), "runs another binary"), "finalize with old nodes: %v", err))
+	for _, n := range []*fleet.Node{c.nodes[1], c.nodes[2], first} {
+		if old.recordsHold() {
+			c.replace(n, current)
+		} else {
+			c.replaceHolding(n)
+		}
+	}
+}
+
 // A standalone node must infer from its journals what a cluster of one finds in its meta group.
 func TestHeldSingleNode(t *testing.T) {
-	eachHold(t, func(t *testing.T, old *release) {
-		var inactive []string
-		for _, size := range []int{standalone, 1} {
-			c := startCluster(t, old, size)
-			n, counters := c.nodes[0], &counters{cluster: c}
-			counters.check(1)
-			c.publish(n, event("blob/a", "Append", 1, object{"value": 1}))
-
-			c.replaceHolding(n)
-			c.expectApps(n)
-			counters.check(1)
-			c.compact(n)
-			c.expectHeld(old)
-			c.replace(n, old)
-			c.expectApps(n)
-			counters.check(1)
-
-			c.replaceHolding(n)
-			counters.check(1)
-			inactive = append(inactive, run(t, "", current.binary, "upgrade", "hold", "--target", n.API))
-			out := run(t, "", current.binary, "upgrade", "finalize", "-o=json", "--target", n.API)
-			must(t, expect(strings.Contains(out, `"counter version 2"`), "finalize: %s", out))
-			counters.check(2)
-			c.stopAndVerify()
+	eachUpgrade(t, func(t *testing.T, old *release) {
+		want := testHeldSingleNode(startCluster(t, old, 1), old)
+		if old.atLeast("0.5.0") {
+			got := testHeldSingleNode(startCluster(t, old, standalone), old)
+			must(t, expect(got == want, "standalone: %s\ncluster of one: %s", got, want))
+		} else if old.hasApps() {
+			testRefusedHold(startCluster(t, old, standalone), old)
 		}
-		must(t, expect(inactive[0] == inactive[1], "standalone: %s\ncluster of one: %s", inactive[0], inactive[1]))
 	})
+}
+
+// testHeldSingleNode returns the versions that the hold has kept inactive.
+func testHeldSingleNode(c *cluster, old *release) (inactive string) {
+	t, n, counters := c.t, c.nodes[0], &counters{cluster: c}
+	counters.check(1)
+	c.publish(n, event("blob/a", "Append", 1, object{"value": 1}))
+
+	c.replaceHolding(n)
+	if old.hasApps() {
+		c.expectApps(n)
+	}
+	counters.check(1)
+	if old.sealsWhileHeld() {
+		c.compact(n)
+	}
+	c.expectHeld(old)
+	c.replace(n, old)
+	if old.hasApps() {
+		c.expectApps(n)
+	}
+	counters.check(1)
+
+	c.replaceHolding(n)
+	counters.check(1)
+	if old.recordsHold() {
+		inactive = run(t, "", current.binary, "upgrade", "hold", "--target", n.API)
+	}
+	out := run(t, "", current.binary, "upgrade", "finalize", "-o=json", "--target", n.API)
+	must(t, expect(strings.Contains(out, `"counter version 2"`), "finalize: %s", out))
+	counters.check(2)
+	c.stopAndVerify()
+	return inactive
+}
+
+// A standalone node from before 0.5.0 cannot hold. It must exit, and leave its directory usable by the old release.
+func testRefusedHold(c *cluster, old *release) {
+	n := c.nodes[0]
+	c.expectApps(n)
+	c.stop(n, syscall.SIGTERM)
+	unset := c.setHold(n)
+	c.start(n, current)
+	how := c.awaitExit(n)
+	must(c.t, expect(strings.Contains(n.LastWords(), "cannot hold the upgrade"), "the hold was not refused: %s", how))
+
+	unset()
+	c.start(n, old)
+	c.awaitHealthy()
+	c.expectApps(n)
+	c.stopAndVerify()
 }
 
 // replaceHolding upgrades a node with hold_upgrade, for this start only.
 func (c *cluster) replaceHolding(n *fleet.Node) {
 	c.t.Helper()
+	unset := c.setHold(n)
+	c.replace(n, current)
+	unset()
+}
+
+func (c *cluster) setHold(n *fleet.Node) (unset func()) {
 	config, err := os.ReadFile(n.Config)
 	must(c.t, err)
 	must(c.t, os.WriteFile(n.Config, fmt.Appendf(nil, "hold_upgrade: true\n%s", config), 0o600))
-	c.replace(n, current)
-	must(c.t, os.WriteFile(n.Config, config, 0o600))
+	return func() { must(c.t, os.WriteFile(n.Config, config, 0o600)) }
 }
 
 func (c *cluster) expectHeld(old *release) {
