@@ -189,7 +189,11 @@ func call(n *fleet.Node, method string, request object) (response object, err er
 	if !strings.HasPrefix(method, "granary.") {
 		method = "granary.v1." + method
 	}
-	body, err = readBody(httpClient.Post("http://"+n.API+"/"+method, "application/json", bytes.NewReader(body)))
+	return readObject(httpClient.Post("http://"+n.API+"/"+method, "application/json", bytes.NewReader(body)))
+}
+
+func readObject(r *http.Response, err error) (response object, _ error) {
+	body, err := readBody(r, err)
 	if err == nil {
 		err = json.Unmarshal(body, &response)
 	}

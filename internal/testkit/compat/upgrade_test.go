@@ -35,6 +35,10 @@ func TestRollingUpgrade(t *testing.T) {
 			d := newDepot(c, c.nodes[0])
 			checkDepot, finishDepot = d.check, d.finish
 		}
+		useKiosk := func(*fleet.Node) {}
+		if old.hasSources() {
+			useKiosk = newKiosk(c, c.nodes[0]).round
+		}
 		replace, afterUpgrade := c.replace, func() {}
 		if old.seals() {
 			u := newSealedUpgrade(c, old)
@@ -54,6 +58,7 @@ func TestRollingUpgrade(t *testing.T) {
 			replace(c.nodes[step.node], step.to)
 			c.awaitReportedVersions()
 			useMarket(c.nodes[step.node])
+			useKiosk(c.nodes[step.node])
 			checkDepot(c.nodes[step.node])
 			counters.check(1)
 			c.awaitConsistencyChecks()
@@ -79,6 +84,7 @@ func TestRollingUpgrade(t *testing.T) {
 		afterUpgrade()
 		finishMarket(last)
 		finishDepot(last)
+		useKiosk(last)
 		if old.hasApps() {
 			app.finish(last)
 		} else {
