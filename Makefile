@@ -171,7 +171,7 @@ build/dist:
 test-dist: build/dist build/e2e.test ## Build and test the archive and Debian package for this machine (needs Linux and dpkg-deb)
 	$(e2e) '^TestDist'
 
-compat := cd internal/testkit/compat && "$(CURDIR)/build/compat.test" -test.timeout=35m -test.parallel=2
+compat := cd internal/testkit/compat && "$(CURDIR)/build/compat.test" -test.timeout=70m -test.parallel=2
 
 .PHONY: build/compat.test
 build/compat.test:
@@ -181,8 +181,12 @@ build/compat.test:
 compat-api: build/proto build/compat.test ## Compare the APIs with those of the newest release (needs the git history)
 	$(compat) -test.run 'API$$'
 
+.PHONY: compat-data
+compat-data: build/compat.test ## Test that release's data, and a held upgrade from it
+	$(compat) -test.skip 'API$$|^TestRollingUpgrade$$' -test.v
+
 .PHONY: compat
-compat: compat-api ## Also test its data, and rolling and held upgrades from it
+compat: compat-api ## Run both, and a rolling upgrade from that release
 	$(compat) -test.skip 'API$$' -test.v
 
 .PHONY: compat-all

@@ -15,7 +15,7 @@ const module = "github.com/granary-dev/granary"
 
 // tool returns the path of a pinned tool.
 func tool(t *testing.T, name string) string {
-	return run(t, current.source, "go", "tool", "-modfile=tools/"+name+".mod", "-n", name)
+	return run(t, current.source, "scripts/tool.sh", name)
 }
 
 // The API tests run compilers. They are not parallel, so they end before the first cluster starts.
