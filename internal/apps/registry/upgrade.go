@@ -125,7 +125,7 @@ func (r *Registry) checkTables(ctx context.Context, a *App, file *appv1.Spec) er
 func (r *Registry) NeedsUpgrade(active, next *plan.Version, since int64) (work string) {
 	if !canRetrain(r.Grains.Catalog) {
 		if needed := plan.Retrainings(active, next); needed != nil {
-			return describeRetraining(needed[0])
+			return describeRetraining(active, needed[0])
 		}
 	}
 	if !capability.TieOrder.ActiveIn(r.Grains.Catalog) && len(OrderedSeries(next, since)) > 0 {
@@ -134,18 +134,21 @@ func (r *Registry) NeedsUpgrade(active, next *plan.Version, since int64) (work s
 	return ""
 }
 
-func describeRetraining(r plan.Retraining) string {
-	var added []string
-	for _, column := range r.Event.Columns {
-		if slices.Contains(r.Added, column.ID) {
-			added = append(added, column.Name)
+func describeRetraining(active *plan.Version, r plan.Retraining) string {
+	var names []string
+	addNames := func(e *plan.Event, ids []uint32) {
+		for _, column := range e.Columns {
+			if slices.Contains(ids, column.ID) && !slices.Contains(names, column.Name) {
+				names = append(names, column.Name)
+			}
 		}
 	}
-	if added == nil {
-		return "removing an input of a model that learns " + r.Label.Name
+	addNames(r.Event, r.Added)
+	for _, m := range active.TrainingOf(r.Label.Id).GetModels() {
+		addNames(active.Event(r.Label.Event), r.Lost(m.Name, m.Columns))
 	}
-	return fmt.Sprintf("giving a model that learns %s a new or changed input (%s)", r.Label.Name,
-		strings.Join(added, ", "))
+	return fmt.Sprintf("retraining a model that learns %s for a new, removed or changed input (%s)", r.Label.Name,
+		strings.Join(names, ", "))
 }
 
 // canRetrain also needs the registry's version, which keeps an app's version pending for its models.
