@@ -345,9 +345,9 @@ func TestCopiedFolder(t *testing.T) {
 	o := options(a.Address())
 	b, c := start(t, o), start(t, o)
 	until(t, a, "both are seen", func(all []Member) bool { return len(all) == 3 })
-	if !strings.Contains(log.String(), "copies of the same data directory") {
-		t.Errorf("not told: %s", log)
-	}
+	until(t, a, "the copy is logged", func([]Member) bool { // that follows the change of the view
+		return strings.Contains(log.String(), "copies of the same data directory")
+	})
 	_ = c.Kill()
 	until(t, a, "the one that is left is seen", func(all []Member) bool { return len(all) == 2 && find(all, o.Store).Name == b.Name() })
 }
