@@ -13,7 +13,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
-	"github.com/granary-dev/granary/internal/apps/appload/bruteforce"
+	"github.com/granary-dev/granary/internal/appload/bruteforce"
 	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/apps/erase"
 	"github.com/granary-dev/granary/internal/kinds/app"

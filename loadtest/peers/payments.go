@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/granary-dev/granary/internal/apps/appload/bruteforce"
+	"github.com/granary-dev/granary/internal/appload/bruteforce"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )

@@ -20,7 +20,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/granary-dev/granary/cluster/node"
-	"github.com/granary-dev/granary/internal/apps/appstream"
+	"github.com/granary-dev/granary/internal/appstream"
 	"github.com/granary-dev/granary/internal/base/rpcretry"
 	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/internal/testkit/testapp"

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
-	"github.com/granary-dev/granary/internal/apps/appload"
+	"github.com/granary-dev/granary/internal/appload"
 	"github.com/granary-dev/granary/internal/cli"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )

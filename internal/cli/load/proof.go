@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
 
-	"github.com/granary-dev/granary/internal/apps/appload"
+	"github.com/granary-dev/granary/internal/appload"
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/cli/loadreport"
 	"github.com/granary-dev/granary/loadtest/driver"

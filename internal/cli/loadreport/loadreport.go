@@ -13,7 +13,7 @@ import (
 	"golang.org/x/text/language"
 	"golang.org/x/text/message"
 
-	"github.com/granary-dev/granary/internal/apps/appload"
+	"github.com/granary-dev/granary/internal/appload"
 	"github.com/granary-dev/granary/loadtest/driver"
 	"github.com/granary-dev/granary/loadtest/ledger"
 	"github.com/granary-dev/granary/loadtest/measurements"

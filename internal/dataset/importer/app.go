@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/granary-dev/granary/internal/apps/appstream"
+	"github.com/granary-dev/granary/internal/appstream"
 	"github.com/granary-dev/granary/internal/dataset"
 	appplan "github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"

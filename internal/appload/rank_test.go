@@ -39,7 +39,7 @@ func (c faultyLists) Invoke(ctx context.Context, method string, req, res any, op
 
 func TestLedgerOfLists(t *testing.T) {
 	t.Parallel()
-	example, err := os.ReadFile("../../../examples/apps/store/app.yaml")
+	example, err := os.ReadFile("../../examples/apps/store/app.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}

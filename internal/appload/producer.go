@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/client"
-	"github.com/granary-dev/granary/internal/apps/appstream"
+	"github.com/granary-dev/granary/internal/appstream"
 	"github.com/granary-dev/granary/internal/base/rpcretry"
 	"github.com/granary-dev/granary/loadtest/driver"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
