@@ -348,7 +348,9 @@ type Backfill struct {
 	// If set, why one of them cannot replace the model that serves, so that the version stays pending.
 	Blocked string `protobuf:"bytes,6,opt,name=blocked,proto3" json:"blocked,omitempty"`
 	// What to do about that.
-	Remedy        string `protobuf:"bytes,7,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	Remedy string `protobuf:"bytes,7,opt,name=remedy,proto3" json:"remedy,omitempty"`
+	// The lists that must be loaded or cleared before the version becomes active. blocked and remedy say so too.
+	AwaitedLists  []string `protobuf:"bytes,8,rep,name=awaited_lists,json=awaitedLists,proto3" json:"awaited_lists,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -430,6 +432,13 @@ func (x *Backfill) GetRemedy() string {
 		return x.Remedy
 	}
 	return ""
+}
+
+func (x *Backfill) GetAwaitedLists() []string {
+	if x != nil {
+		return x.AwaitedLists
+	}
+	return nil
 }
 
 // Change is one difference between two versions.
@@ -2201,7 +2210,7 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12\x1a\n" +
 	"\bentities\x18\x02 \x03(\tR\bentities\x12\x0e\n" +
 	"\x02of\x18\x03 \x01(\tR\x02of\x12\x0e\n" +
-	"\x02by\x18\x04 \x01(\tR\x02by\"\xdf\x01\n" +
+	"\x02by\x18\x04 \x01(\tR\x02by\"\x84\x02\n" +
 	"\bBackfill\x12\x1a\n" +
 	"\bfeatures\x18\x01 \x03(\tR\bfeatures\x12\x16\n" +
 	"\x06events\x18\x02 \x01(\x04R\x06events\x12\x1a\n" +
@@ -2210,7 +2219,8 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"start_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x12\x16\n" +
 	"\x06models\x18\x05 \x03(\tR\x06models\x12\x18\n" +
 	"\ablocked\x18\x06 \x01(\tR\ablocked\x12\x16\n" +
-	"\x06remedy\x18\a \x01(\tR\x06remedy\"|\n" +
+	"\x06remedy\x18\a \x01(\tR\x06remedy\x12#\n" +
+	"\rawaited_lists\x18\b \x03(\tR\fawaitedLists\"|\n" +
 	"\x06Change\x12\x16\n" +
 	"\x06action\x18\x01 \x01(\tR\x06action\x12\x12\n" +
 	"\x04item\x18\x02 \x01(\tR\x04item\x12\x12\n" +

@@ -900,7 +900,11 @@ type Backfill struct {
 	// The latest expired_before of the parts.
 	ExpiredBefore int64 `protobuf:"varint,4,opt,name=expired_before,json=expiredBefore,proto3" json:"expired_before,omitempty"`
 	// As in Apply.
-	Rebuild       *AppRebuild `protobuf:"bytes,5,opt,name=rebuild,proto3" json:"rebuild,omitempty"`
+	Rebuild *AppRebuild `protobuf:"bytes,5,opt,name=rebuild,proto3" json:"rebuild,omitempty"`
+	// Decisions also journal the pending version's values of this stage and the earlier ones.
+	Stage uint32 `protobuf:"varint,6,opt,name=stage,proto3" json:"stage,omitempty"`
+	// The lists that were cleared during the backfill, which therefore does not wait for their rows.
+	ClearedLists  []string `protobuf:"bytes,7,rep,name=cleared_lists,json=clearedLists,proto3" json:"cleared_lists,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -970,6 +974,130 @@ func (x *Backfill) GetRebuild() *AppRebuild {
 	return nil
 }
 
+func (x *Backfill) GetStage() uint32 {
+	if x != nil {
+		return x.Stage
+	}
+	return 0
+}
+
+func (x *Backfill) GetClearedLists() []string {
+	if x != nil {
+		return x.ClearedLists
+	}
+	return nil
+}
+
+// StartStage reports that the inputs of more of a pending version's values are complete.
+type StartStage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The backfill.
+	Since int64 `protobuf:"varint,1,opt,name=since,proto3" json:"since,omitempty"`
+	// As in Backfill.
+	Stage uint32 `protobuf:"varint,2,opt,name=stage,proto3" json:"stage,omitempty"`
+	// As in PartFilled, for the last part.
+	ExpiredBefore int64 `protobuf:"varint,3,opt,name=expired_before,json=expiredBefore,proto3" json:"expired_before,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StartStage) Reset() {
+	*x = StartStage{}
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StartStage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StartStage) ProtoMessage() {}
+
+func (x *StartStage) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StartStage.ProtoReflect.Descriptor instead.
+func (*StartStage) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *StartStage) GetSince() int64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+func (x *StartStage) GetStage() uint32 {
+	if x != nil {
+		return x.Stage
+	}
+	return 0
+}
+
+func (x *StartStage) GetExpiredBefore() int64 {
+	if x != nil {
+		return x.ExpiredBefore
+	}
+	return 0
+}
+
+// ListCleared tells the running backfill that a list is meant to be empty.
+type ListCleared struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The list's name.
+	List          string `protobuf:"bytes,1,opt,name=list,proto3" json:"list,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListCleared) Reset() {
+	*x = ListCleared{}
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListCleared) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListCleared) ProtoMessage() {}
+
+func (x *ListCleared) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListCleared.ProtoReflect.Descriptor instead.
+func (*ListCleared) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ListCleared) GetList() string {
+	if x != nil {
+		return x.List
+	}
+	return ""
+}
+
 // HotKey is an entity that receives very many events.
 type HotKey struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -983,7 +1111,7 @@ type HotKey struct {
 
 func (x *HotKey) Reset() {
 	*x = HotKey{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -995,7 +1123,7 @@ func (x *HotKey) String() string {
 func (*HotKey) ProtoMessage() {}
 
 func (x *HotKey) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1008,7 +1136,7 @@ func (x *HotKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HotKey.ProtoReflect.Descriptor instead.
 func (*HotKey) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{11}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *HotKey) GetHash() uint64 {
@@ -1062,7 +1190,7 @@ type Apply struct {
 
 func (x *Apply) Reset() {
 	*x = Apply{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1074,7 +1202,7 @@ func (x *Apply) String() string {
 func (*Apply) ProtoMessage() {}
 
 func (x *Apply) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1087,7 +1215,7 @@ func (x *Apply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Apply.ProtoReflect.Descriptor instead.
 func (*Apply) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{12}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Apply) GetSource() string {
@@ -1201,7 +1329,7 @@ type AppRebuild struct {
 
 func (x *AppRebuild) Reset() {
 	*x = AppRebuild{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1213,7 +1341,7 @@ func (x *AppRebuild) String() string {
 func (*AppRebuild) ProtoMessage() {}
 
 func (x *AppRebuild) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1226,7 +1354,7 @@ func (x *AppRebuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppRebuild.ProtoReflect.Descriptor instead.
 func (*AppRebuild) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{13}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *AppRebuild) GetDropExpired() bool {
@@ -1256,7 +1384,7 @@ type EntryRef struct {
 
 func (x *EntryRef) Reset() {
 	*x = EntryRef{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1268,7 +1396,7 @@ func (x *EntryRef) String() string {
 func (*EntryRef) ProtoMessage() {}
 
 func (x *EntryRef) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1281,7 +1409,7 @@ func (x *EntryRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntryRef.ProtoReflect.Descriptor instead.
 func (*EntryRef) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{14}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *EntryRef) GetShard() uint64 {
@@ -1315,7 +1443,7 @@ type PartFilled struct {
 
 func (x *PartFilled) Reset() {
 	*x = PartFilled{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1327,7 +1455,7 @@ func (x *PartFilled) String() string {
 func (*PartFilled) ProtoMessage() {}
 
 func (x *PartFilled) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1340,7 +1468,7 @@ func (x *PartFilled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartFilled.ProtoReflect.Descriptor instead.
 func (*PartFilled) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{15}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PartFilled) GetSince() int64 {
@@ -1384,7 +1512,7 @@ type Cutoff struct {
 
 func (x *Cutoff) Reset() {
 	*x = Cutoff{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1396,7 +1524,7 @@ func (x *Cutoff) String() string {
 func (*Cutoff) ProtoMessage() {}
 
 func (x *Cutoff) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1409,7 +1537,7 @@ func (x *Cutoff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cutoff.ProtoReflect.Descriptor instead.
 func (*Cutoff) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{16}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Cutoff) GetEvent() string {
@@ -1437,7 +1565,7 @@ type ReportHot struct {
 
 func (x *ReportHot) Reset() {
 	*x = ReportHot{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1449,7 +1577,7 @@ func (x *ReportHot) String() string {
 func (*ReportHot) ProtoMessage() {}
 
 func (x *ReportHot) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1462,7 +1590,7 @@ func (x *ReportHot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportHot.ProtoReflect.Descriptor instead.
 func (*ReportHot) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{17}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ReportHot) GetHash() uint64 {
@@ -1481,7 +1609,7 @@ type Remove struct {
 
 func (x *Remove) Reset() {
 	*x = Remove{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[18]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1493,7 +1621,7 @@ func (x *Remove) String() string {
 func (*Remove) ProtoMessage() {}
 
 func (x *Remove) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[18]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1506,7 +1634,7 @@ func (x *Remove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Remove.ProtoReflect.Descriptor instead.
 func (*Remove) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{18}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{20}
 }
 
 // Removed reports that a deleted app has no entities left.
@@ -1520,7 +1648,7 @@ type Removed struct {
 
 func (x *Removed) Reset() {
 	*x = Removed{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1532,7 +1660,7 @@ func (x *Removed) String() string {
 func (*Removed) ProtoMessage() {}
 
 func (x *Removed) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1545,7 +1673,7 @@ func (x *Removed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Removed.ProtoReflect.Descriptor instead.
 func (*Removed) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{19}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Removed) GetRevision() uint64 {
@@ -1566,7 +1694,7 @@ type Index struct {
 
 func (x *Index) Reset() {
 	*x = Index{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1578,7 +1706,7 @@ func (x *Index) String() string {
 func (*Index) ProtoMessage() {}
 
 func (x *Index) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1591,7 +1719,7 @@ func (x *Index) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Index.ProtoReflect.Descriptor instead.
 func (*Index) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{20}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Index) GetApps() []*Listing {
@@ -1622,7 +1750,7 @@ type Listing struct {
 
 func (x *Listing) Reset() {
 	*x = Listing{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1634,7 +1762,7 @@ func (x *Listing) String() string {
 func (*Listing) ProtoMessage() {}
 
 func (x *Listing) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1647,7 +1775,7 @@ func (x *Listing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Listing.ProtoReflect.Descriptor instead.
 func (*Listing) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{21}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Listing) GetName() string {
@@ -1768,13 +1896,22 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\x06author\x18\x04 \x01(\tR\x06author\x12\x18\n" +
 	"\amessage\x18\x05 \x01(\tR\amessage\x12\x1f\n" +
 	"\vauthor_name\x18\x06 \x01(\tR\n" +
-	"authorName\"\xac\x01\n" +
+	"authorName\"\xe7\x01\n" +
 	"\bBackfill\x12\x14\n" +
 	"\x05since\x18\x01 \x01(\x03R\x05since\x12\x16\n" +
 	"\x06bounds\x18\x02 \x03(\x06R\x06bounds\x12\x12\n" +
 	"\x04done\x18\x03 \x03(\bR\x04done\x12%\n" +
 	"\x0eexpired_before\x18\x04 \x01(\x03R\rexpiredBefore\x127\n" +
-	"\arebuild\x18\x05 \x01(\v2\x1d.granary.entity.v1.AppRebuildR\arebuild\"8\n" +
+	"\arebuild\x18\x05 \x01(\v2\x1d.granary.entity.v1.AppRebuildR\arebuild\x12\x14\n" +
+	"\x05stage\x18\x06 \x01(\rR\x05stage\x12#\n" +
+	"\rcleared_lists\x18\a \x03(\tR\fclearedLists\"_\n" +
+	"\n" +
+	"StartStage\x12\x14\n" +
+	"\x05since\x18\x01 \x01(\x03R\x05since\x12\x14\n" +
+	"\x05stage\x18\x02 \x01(\rR\x05stage\x12%\n" +
+	"\x0eexpired_before\x18\x03 \x01(\x03R\rexpiredBefore\"!\n" +
+	"\vListCleared\x12\x12\n" +
+	"\x04list\x18\x01 \x01(\tR\x04list\"8\n" +
 	"\x06HotKey\x12\x12\n" +
 	"\x04hash\x18\x01 \x01(\x06R\x04hash\x12\x1a\n" +
 	"\breported\x18\x02 \x01(\x03R\breported\"\x90\x04\n" +
@@ -1840,7 +1977,7 @@ func file_granary_entity_v1_registry_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_registry_proto_rawDescData
 }
 
-var file_granary_entity_v1_registry_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_granary_entity_v1_registry_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_granary_entity_v1_registry_proto_goTypes = []any{
 	(*App)(nil),          // 0: granary.entity.v1.App
 	(*FormerOwners)(nil), // 1: granary.entity.v1.FormerOwners
@@ -1853,46 +1990,48 @@ var file_granary_entity_v1_registry_proto_goTypes = []any{
 	(*Supplied)(nil),     // 8: granary.entity.v1.Supplied
 	(*Applied)(nil),      // 9: granary.entity.v1.Applied
 	(*Backfill)(nil),     // 10: granary.entity.v1.Backfill
-	(*HotKey)(nil),       // 11: granary.entity.v1.HotKey
-	(*Apply)(nil),        // 12: granary.entity.v1.Apply
-	(*AppRebuild)(nil),   // 13: granary.entity.v1.AppRebuild
-	(*EntryRef)(nil),     // 14: granary.entity.v1.EntryRef
-	(*PartFilled)(nil),   // 15: granary.entity.v1.PartFilled
-	(*Cutoff)(nil),       // 16: granary.entity.v1.Cutoff
-	(*ReportHot)(nil),    // 17: granary.entity.v1.ReportHot
-	(*Remove)(nil),       // 18: granary.entity.v1.Remove
-	(*Removed)(nil),      // 19: granary.entity.v1.Removed
-	(*Index)(nil),        // 20: granary.entity.v1.Index
-	(*Listing)(nil),      // 21: granary.entity.v1.Listing
-	(*v1.Spec)(nil),      // 22: granary.app.v1.Spec
-	(*v1.Ownership)(nil), // 23: granary.app.v1.Ownership
-	(*Shape)(nil),        // 24: granary.entity.v1.Shape
+	(*StartStage)(nil),   // 11: granary.entity.v1.StartStage
+	(*ListCleared)(nil),  // 12: granary.entity.v1.ListCleared
+	(*HotKey)(nil),       // 13: granary.entity.v1.HotKey
+	(*Apply)(nil),        // 14: granary.entity.v1.Apply
+	(*AppRebuild)(nil),   // 15: granary.entity.v1.AppRebuild
+	(*EntryRef)(nil),     // 16: granary.entity.v1.EntryRef
+	(*PartFilled)(nil),   // 17: granary.entity.v1.PartFilled
+	(*Cutoff)(nil),       // 18: granary.entity.v1.Cutoff
+	(*ReportHot)(nil),    // 19: granary.entity.v1.ReportHot
+	(*Remove)(nil),       // 20: granary.entity.v1.Remove
+	(*Removed)(nil),      // 21: granary.entity.v1.Removed
+	(*Index)(nil),        // 22: granary.entity.v1.Index
+	(*Listing)(nil),      // 23: granary.entity.v1.Listing
+	(*v1.Spec)(nil),      // 24: granary.app.v1.Spec
+	(*v1.Ownership)(nil), // 25: granary.app.v1.Ownership
+	(*Shape)(nil),        // 26: granary.entity.v1.Shape
 }
 var file_granary_entity_v1_registry_proto_depIdxs = []int32{
 	5,  // 0: granary.entity.v1.App.active:type_name -> granary.entity.v1.Version
 	5,  // 1: granary.entity.v1.App.pending:type_name -> granary.entity.v1.Version
 	10, // 2: granary.entity.v1.App.backfill:type_name -> granary.entity.v1.Backfill
 	9,  // 3: granary.entity.v1.App.history:type_name -> granary.entity.v1.Applied
-	11, // 4: granary.entity.v1.App.hot:type_name -> granary.entity.v1.HotKey
-	22, // 5: granary.entity.v1.App.generations:type_name -> granary.app.v1.Spec
+	13, // 4: granary.entity.v1.App.hot:type_name -> granary.entity.v1.HotKey
+	24, // 5: granary.entity.v1.App.generations:type_name -> granary.app.v1.Spec
 	2,  // 6: granary.entity.v1.App.table_dates:type_name -> granary.entity.v1.TableDates
 	1,  // 7: granary.entity.v1.App.former_owners:type_name -> granary.entity.v1.FormerOwners
 	5,  // 8: granary.entity.v1.FormerOwners.version:type_name -> granary.entity.v1.Version
 	3,  // 9: granary.entity.v1.TableDates.entities:type_name -> granary.entity.v1.TableDate
 	3,  // 10: granary.entity.v1.TableDates.events:type_name -> granary.entity.v1.TableDate
-	22, // 11: granary.entity.v1.Version.spec:type_name -> granary.app.v1.Spec
+	24, // 11: granary.entity.v1.Version.spec:type_name -> granary.app.v1.Spec
 	7,  // 12: granary.entity.v1.Version.series:type_name -> granary.entity.v1.SeriesSpec
-	23, // 13: granary.entity.v1.Version.owners:type_name -> granary.app.v1.Ownership
+	25, // 13: granary.entity.v1.Version.owners:type_name -> granary.app.v1.Ownership
 	6,  // 14: granary.entity.v1.Version.labels:type_name -> granary.entity.v1.LabelVersion
 	4,  // 15: granary.entity.v1.Version.salt:type_name -> granary.entity.v1.Salt
-	24, // 16: granary.entity.v1.SeriesSpec.shape:type_name -> granary.entity.v1.Shape
-	13, // 17: granary.entity.v1.Backfill.rebuild:type_name -> granary.entity.v1.AppRebuild
-	22, // 18: granary.entity.v1.Apply.spec:type_name -> granary.app.v1.Spec
-	14, // 19: granary.entity.v1.Apply.models:type_name -> granary.entity.v1.EntryRef
-	23, // 20: granary.entity.v1.Apply.owners:type_name -> granary.app.v1.Ownership
-	13, // 21: granary.entity.v1.Apply.rebuild:type_name -> granary.entity.v1.AppRebuild
-	16, // 22: granary.entity.v1.PartFilled.cutoffs:type_name -> granary.entity.v1.Cutoff
-	21, // 23: granary.entity.v1.Index.apps:type_name -> granary.entity.v1.Listing
+	26, // 16: granary.entity.v1.SeriesSpec.shape:type_name -> granary.entity.v1.Shape
+	15, // 17: granary.entity.v1.Backfill.rebuild:type_name -> granary.entity.v1.AppRebuild
+	24, // 18: granary.entity.v1.Apply.spec:type_name -> granary.app.v1.Spec
+	16, // 19: granary.entity.v1.Apply.models:type_name -> granary.entity.v1.EntryRef
+	25, // 20: granary.entity.v1.Apply.owners:type_name -> granary.app.v1.Ownership
+	15, // 21: granary.entity.v1.Apply.rebuild:type_name -> granary.entity.v1.AppRebuild
+	18, // 22: granary.entity.v1.PartFilled.cutoffs:type_name -> granary.entity.v1.Cutoff
+	23, // 23: granary.entity.v1.Index.apps:type_name -> granary.entity.v1.Listing
 	24, // [24:24] is the sub-list for method output_type
 	24, // [24:24] is the sub-list for method input_type
 	24, // [24:24] is the sub-list for extension type_name
@@ -1906,14 +2045,14 @@ func file_granary_entity_v1_registry_proto_init() {
 		return
 	}
 	file_granary_entity_v1_entity_proto_init()
-	file_granary_entity_v1_registry_proto_msgTypes[12].OneofWrappers = []any{}
+	file_granary_entity_v1_registry_proto_msgTypes[14].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_registry_proto_rawDesc), len(file_granary_entity_v1_registry_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   22,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
