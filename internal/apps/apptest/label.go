@@ -45,7 +45,7 @@ func (m *memory) joinLabels(r *record, stored *plan.Stored) {
 // mark passes a change of a label to the entities that have counted its event.
 func (m *memory) mark(r *record, fact plan.Fact) {
 	label := fact.Label
-	mark := &pb.Mark{Label: label, Arrived: r.arrived, Stopped: fact.Stopped, Retracted: fact.Retracted}
+	mark := &pb.Mark{Label: label, Arrived: r.arrived, Stopped: fact.Stopped, Dated: true, Retracted: fact.Retracted}
 	event := r.event
 	if label.Item != 0 {
 		index := plan.ShownIndex(r.ranking, label.Item)

@@ -94,6 +94,13 @@ var (
 	TieOrder = Capability{app.EntityKind, 4, refused | waits}
 )
 
+// Capabilities of release 0.7.0.
+var (
+	ErasedRetractions = Capability{app.DeletionsKind, 2, refused} // a retraction outlives its owner
+	LabelPaths        = Capability{app.RegistryKind, 3, refused}  // a label whose paths change is backfilled
+	Remnants          = Capability{app.CaseKind, 4, refused}      // labels still adjust an erased owner's recent events
+)
+
 // Remedy says how to activate a capability.
 const Remedy = "finish the upgrade first, with granary upgrade finalize if it is held"
 

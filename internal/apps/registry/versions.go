@@ -127,6 +127,12 @@ func applyEvent(catalog *grains.Catalog, state *pb.App, f *File) (*pb.Apply, err
 		e.Spec = plan.WithLineage(state, f.Spec)
 		e.Owners = plan.NextOwners(state, e.Spec)
 	}
+	hashed, changed := plan.WithLabelPaths(state, e.Spec)
+	if capability.LabelPaths.ActiveIn(catalog) {
+		e.Spec = hashed
+	} else if len(changed) > 0 {
+		return nil, capability.Refusal("changing a path that the label " + changed[0] + " reads")
+	}
 	if capability.Experiments.ActiveIn(catalog) {
 		e.Spec = plan.WithExperiments(state, e.Spec)
 	}

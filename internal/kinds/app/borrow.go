@@ -9,15 +9,17 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// borrowingHandlers are those of version 3 of the case kind. It keeps a copy of its event only while it has work that
+// borrowingHandlers are those of the case kind from version 3 on. It keeps a copy of its event only while some work
 // needs one, and fetches the event again for the next.
-func borrowingHandlers() grains.Handlers[*pb.Case] {
+func borrowingHandlers(onLabel func(*grains.Turn, *pb.Case, *pb.Label) error,
+	onClose func(*grains.Turn, *pb.Case, *pb.Close) error,
+) grains.Handlers[*pb.Case] {
 	return grains.Handlers[*pb.Case]{
 		grains.OnRead(openLookups, preselect, borrowing(openAndCheck)),
 		grains.OnRead(fetchLookups, readFetchedOrChecked, borrowing(fetchedOrChecked)),
-		grains.On(finishing(labelAndFetch)), grains.On(finishing(fetchOrCheckDue)), grains.On(finishing(keepCopyForGood)),
+		grains.On(finishing(onLabel)), grains.On(finishing(fetchOrCheckDue)), grains.On(finishing(keepCopyForGood)),
 		grains.On(finishing(retractCaseOrWait)), grains.On(finishing(retractLabelOrWait)),
-		grains.On(closeCase), grains.On(finishing(restoreAndFetch)), grains.On(adoptReview), grains.On(keepValues),
+		grains.On(onClose), grains.On(finishing(restoreAndFetch)), grains.On(adoptReview), grains.On(keepValues),
 	}
 }
 
@@ -49,7 +51,12 @@ func borrowing[E, V proto.Message](handle func(*grains.Turn, *pb.Case, E, V) err
 
 // finishTurn does the work that has waited for the event, and then drops the copy.
 func finishTurn(t *grains.Turn, s *pb.Case) error {
-	if s.Opened == nil || Indexed(s.Opened) {
+	if s.Opened == nil {
+		adjustRemnant(t, s)
+		return nil
+	}
+	s.Remnant = nil // the labels of the id belong to its new event
+	if Indexed(s.Opened) {
 		return nil
 	}
 	if len(s.Retractions) > 0 && s.FetchReminder == 0 {

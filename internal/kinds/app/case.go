@@ -16,14 +16,15 @@ import (
 // A label names only the id of its event, so the case is where the two meet, in either order. Both messages may be
 // repeated without effect, which lets a backfill send them again.
 var cases = grains.Kind[*pb.Case]{
-	Name: CaseKind, Version: 3, Doc: "An event of an app with its decision and labels.",
+	Name: CaseKind, Version: 4, Doc: "An event of an app with its decision and labels.",
 	OneEvent: true, RarelyUsed: true,
 	Streams:  []string{LabelStream},
 	Requires: []*grains.Definition{review.Kind.MustDefine()},
-	Handlers: borrowingHandlers(),
+	Handlers: append(borrowingHandlers(datedLabel, closeWithRemnant), grains.On(finishing(keepRemnant))),
 	Earlier: []grains.Logic[*pb.Case]{
 		{Version: 1, Handlers: caseHandlers(open)},
 		{Version: 2, Handlers: append(caseHandlers(openOrKeep), grains.On(retractCase), grains.On(retractLabel))},
+		{Version: 3, Handlers: borrowingHandlers(labelAndFetch, closeCase)},
 	},
 }
 
@@ -253,7 +254,7 @@ func repeatMarks(t *grains.Turn, s *pb.Case, v *pb.Verdict, rebuilt bool) {
 func newMark(s *pb.Case, v *pb.Verdict, stopped bool) *pb.Mark {
 	label := proto.CloneOf(v.Latest)
 	label.Since = v.Since
-	return &pb.Mark{Label: label, Arrived: s.Opened.Arrived, Stopped: stopped}
+	return &pb.Mark{Label: label, Arrived: s.Opened.Arrived, Stopped: stopped, Dated: stopped && v.Dated}
 }
 
 func routeMark(t *grains.Turn, s *pb.Case, v *pb.Verdict, mark *pb.Mark) {

@@ -36,7 +36,7 @@ func TestFirstEventsKeepTheirStates(t *testing.T) {
 			`verdicts {label: 7 open: true sampled: true since: 3} verdicts {label: 8 open: true sampled: true}`)},
 		{sale, parse(&pb.Open{}, event+labels+`backfill: true`), parse(&pb.Case{}, `opened {`+event+`backfill: true}`+
 			`verdicts {label: 7 open: true since: 3} verdicts {label: 8 open: true}`)},
-		{sale, parse(&pb.Label{}, early), parse(&pb.Case{}, `verdicts {label: 7 latest {`+early+`}}`)},
+		{sale, parse(&pb.Label{}, early), parse(&pb.Case{}, `verdicts {label: 7 latest {`+early+`} dated: true}`)},
 		{review.Grain("r"), parse(&pb.OpenReview{}, `event {`+judged+flag+`} repeat: true`),
 			parse(&pb.Review{}, `opened {event {`+judged+flag+`} repeat: true}`)},
 	} {

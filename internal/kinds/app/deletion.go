@@ -16,14 +16,18 @@ import (
 
 // The grain APP lists the deletions in its history, which must never expire. Turns read the grain APP/HASH of one key.
 var deletions = grains.Kind[*pb.Deleted]{
-	Name: DeletionsKind, Version: 1, Doc: "The hashes of an app's deleted keys.",
-	Handlers: grains.Handlers[*pb.Deleted]{
-		grains.On(func(t *grains.Turn, s *pb.Deleted, _ *pb.Deletion) error {
-			s.Time = t.Now().UnixMicro()
-			return nil
-		}),
-	},
+	Name: DeletionsKind, Version: 2, Doc: "The hashes of an app's deleted keys.",
+	Handlers: grains.Handlers[*pb.Deleted]{grains.On(stampDeletion), grains.On(keepRetractions)},
+	Earlier:  []grains.Logic[*pb.Deleted]{{Version: 1, Handlers: grains.Handlers[*pb.Deleted]{grains.On(stampDeletion)}}},
 }
+
+func stampDeletion(t *grains.Turn, s *pb.Deleted, _ *pb.Deletion) error {
+	s.Time = t.Now().UnixMicro()
+	return nil
+}
+
+// keepRetractions only journals its event, for the readers of history.
+func keepRetractions(*grains.Turn, *pb.Deleted, *pb.ErasedRetractions) error { return nil }
 
 // DeletionRef returns the grain that knows when the entity with a grain key was last deleted.
 func DeletionRef(key string) grains.Ref {
@@ -88,8 +92,8 @@ func toSameLife(r *grains.Reader, p *plan.App, mark *pb.Mark, aliases []plan.Ali
 		}
 		// A backfill may not have created the key yet, and an event that was stopped or lacked its value may have had no
 		// sample for it.
-		mayCreate := p.Pending != nil || mark.Stopped || mark.Supplied != nil
-		d.Update.OnlyExisting = !mayCreate || d.Update.BornBefore != 0 || mark.Retracted
+		mayCreate := p.Pending != nil || mark.Stopped && !mark.Retracted || mark.Supplied != nil
+		d.Update.OnlyExisting = !mayCreate || d.Update.BornBefore != 0
 		kept = append(kept, d)
 	}
 	return kept, true
@@ -105,10 +109,13 @@ func dropOrphan(t *grains.Turn, s *pb.Entity, mark *pb.Mark) {
 	}
 }
 
+func isClosedBy(s *pb.Case, e *pb.Close) bool {
+	return s.Opened != nil && KeyHash(s.Opened.Owner) == e.Owner && s.Opened.Arrived <= e.Through
+}
+
 func closeCase(t *grains.Turn, s *pb.Case, e *pb.Close) error {
 	removeReview(t, e.Review)
-	if s.Opened == nil && len(s.Verdicts) == 0 ||
-		s.Opened != nil && KeyHash(s.Opened.Owner) == e.Owner && s.Opened.Arrived <= e.Through {
+	if s.Opened == nil && len(s.Verdicts) == 0 || isClosedBy(s, e) {
 		if own := s.Flag.GetReview(); own != e.Review {
 			removeReview(t, own)
 		}

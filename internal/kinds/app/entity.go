@@ -20,14 +20,15 @@ import (
 const firstRecheck, lastRecheck = 2 * MaxAge, 10 * time.Minute
 
 var entity = grains.Kind[*pb.Entity]{
-	Name: EntityKind, Version: uint32(reorderable), SmallUpdates: true, RarelyUsed: true,
+	Name: EntityKind, Version: uint32(dating), SmallUpdates: true, RarelyUsed: true,
 	Doc:      "An entity of an app, with the key APP/ENTITY/KEY. See granary app.",
 	Streams:  []string{DecisionStream, LabelStream}, // the kinds that publish labels are hidden from clients
-	Handlers: reorderable.handlers(),
+	Handlers: dating.handlers(),
 	Earlier: []grains.Logic[*pb.Entity]{
 		{Version: uint32(openLoop), Handlers: openLoop.handlers()},
 		{Version: uint32(closedLoop), Handlers: closedLoop.handlers()},
 		{Version: uint32(correctable), Handlers: correctable.handlers()},
+		{Version: uint32(reorderable), Handlers: reorderable.handlers()},
 	},
 	Serve: serveFeatures, Fingerprint: fingerprint,
 }
@@ -50,6 +51,8 @@ const (
 	locating = reorderable
 	// adjustable lets files use the keys of [spec.HasLifeKeys].
 	adjustable = reorderable
+	// dating takes the marks with which a stopped event counts only from its first label on.
+	dating ownerVersion = 5
 )
 
 func (v ownerVersion) handlers() grains.Handlers[*pb.Entity] {

@@ -30,11 +30,22 @@ func encodedLayoutAfter(app *pb.App, key string, known *pb.Layout, now time.Time
 		return nil, err
 	}
 	_, name, _ := plan.SplitKey(key)
-	// Until every node has the new version, decisions may still read the series that it retires.
 	next := aggregate.Set{Layout: p.Layout(name)}
-	if now.UnixMicro()-app.Revised < Fence.Microseconds() &&
-		slices.ContainsFunc(known.GetShapes(), func(s *pb.Shape) bool { return next.Retired(s.Id) }) {
-		return nil, nil
+	isRetired := func(s *pb.Shape) bool { return next.Retired(s.Id) }
+	if now.UnixMicro()-app.Revised >= Fence.Microseconds() || !slices.ContainsFunc(known.GetShapes(), isRetired) {
+		return p.EncodedLayout(name), nil
 	}
-	return p.EncodedLayout(name), nil
+	// Until every node has the new version, decisions may still read the series that it retires.
+	return withNewShapes(known, next.Layout).MarshalVT()
+}
+
+// withNewShapes returns a layout that retires none of the known series, or nil if the next one adds none. A series
+// needs its shape at once, because a removal depends on it.
+func withNewShapes(known, next *pb.Layout) *pb.Layout {
+	first := slices.IndexFunc(next.Shapes, func(s *pb.Shape) bool { return s.Id > known.LastSeries })
+	if first < 0 {
+		return nil
+	}
+	return &pb.Layout{Revision: known.Revision, LastSeries: next.LastSeries,
+		Shapes: slices.Concat(known.Shapes, next.Shapes[first:])}
 }

@@ -19,11 +19,14 @@ import (
 const MaxHistory = 256
 
 // Version 2 differs only for an Apply with owners, retrains, a rebuild or renamed entities. Gateways send those once it
-// is active.
+// is active. The same holds for version 3 and the hashes of labels' paths.
 var registry = grains.Kind[*pb.App]{
-	Name: RegistryKind, Version: 2, Doc: "The versions of an app.",
+	Name: RegistryKind, Version: 3, Doc: "The versions of an app.",
 	Handlers: append(registryHandlers(), grains.On(noteSupplied)),
-	Earlier:  []grains.Logic[*pb.App]{{Version: 1, Handlers: registryHandlers()}},
+	Earlier: []grains.Logic[*pb.App]{
+		{Version: 1, Handlers: registryHandlers()},
+		{Version: 2, Handlers: append(registryHandlers(), grains.On(noteSupplied))},
+	},
 }
 
 func registryHandlers() grains.Handlers[*pb.App] {

@@ -20,8 +20,15 @@ const (
 // maxRetractedRanges keeps an owner far from the size at which its turns would fail.
 const maxRetractedRanges = 1 << 20
 
-// FirstRetractionGrain returns the grain that gets a Deletion before an app's first RetractEvent.
+// FirstRetractionGrain returns the grain that gets a Deletion before an app's first RetractEvent. Its history has
+// the retractions of deleted owners.
 func FirstRetractionGrain(app string) string { return DeletionsKind + "/" + app + "/retractions" }
+
+// ScopeOf returns the decisions that a retraction at a journal time makes outdated.
+func ScopeOf(e *pb.RetractEvent, retracted int64) *pb.RetractionScope {
+	return &pb.RetractionScope{Type: e.Type, Time: e.Time, Arrived: e.Arrived, Retracted: retracted, Keys: e.Keys,
+		Labels: len(e.Labels) > 0}
+}
 
 // Retracted reports whether an owner has retracted the Event or Recheck with a seq, or the label with a [RowLabelSeq].
 func Retracted(s *pb.Entity, seq uint64) bool {

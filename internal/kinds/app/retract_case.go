@@ -171,7 +171,7 @@ func vacate(t *grains.Turn, s *pb.Case) {
 // dropUnused deletes the verdicts that have neither an event nor a value, and a case that has nothing left.
 func dropUnused(t *grains.Turn, s *pb.Case) {
 	s.Verdicts = slices.DeleteFunc(s.Verdicts, func(v *pb.Verdict) bool { return !v.Open && v.Latest == nil })
-	if s.Opened == nil && len(s.Verdicts) == 0 {
+	if s.Opened == nil && s.Remnant == nil && len(s.Verdicts) == 0 {
 		t.Delete()
 	}
 }

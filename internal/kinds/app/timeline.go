@@ -14,6 +14,15 @@ import (
 // A value that arrives after a later one changes no current feature, but reads of the time between the two must see it.
 // So each turn of a case ends by revising the marks.
 
+// datedLabel is [labelAndFetch] for version 4. A label keeps the form of its first mark, so that it can take that back.
+func datedLabel(t *grains.Turn, s *pb.Case, e *pb.Label) error {
+	if e.Item == 0 { // a shown item is never stopped
+		v := verdictOf(s, e.Id, 0)
+		v.Dated = v.Dated || v.Latest == nil
+	}
+	return labelAndFetch(t, s, e)
+}
+
 // reviseMarks bounds its sends, for a list with many labels.
 func reviseMarks(t *grains.Turn, s *pb.Case) {
 	sends := 0
@@ -34,13 +43,14 @@ func revise(t *grains.Turn, s *pb.Case, v *pb.Verdict, refill bool) (sends int) 
 	v.Marks = slices.DeleteFunc(v.Marks, func(m *pb.Mark) bool { return m.Label.Since != v.Since })
 	var sent []plan.Fact
 	for _, mark := range v.Marks {
-		if !mark.Stopped || mark.Label.Value {
-			sent = append(sent, plan.Fact{Label: mark.Label})
+		if !mark.Stopped || mark.Dated || mark.Label.Value {
+			sent = append(sent, plan.Fact{Label: mark.Label, Stopped: mark.Dated})
 		}
 	}
-	revisions := eval.Revise(sent, eval.Marks(eval.Timeline(v.Received), false))
+	revisions := eval.Revise(sent, eval.Marks(eval.Timeline(v.Received), v.Dated && wasStopped(s)))
 	for _, fact := range revisions {
-		mark := &pb.Mark{Label: proto.CloneOf(fact.Label), Arrived: s.Opened.Arrived, Retracted: fact.Retracted}
+		mark := &pb.Mark{Label: proto.CloneOf(fact.Label), Arrived: s.Opened.Arrived, Retracted: fact.Retracted,
+			Stopped: fact.Stopped, Dated: fact.Stopped}
 		mark.Label.Since = v.Since
 		routed := proto.CloneOf(mark)
 		routed.Label.Refill = refill
@@ -48,7 +58,7 @@ func revise(t *grains.Turn, s *pb.Case, v *pb.Verdict, refill bool) (sends int) 
 		switch last := len(v.Marks) - 1; {
 		case !mark.Retracted:
 			v.Marks = append(v.Marks, mark)
-		case v.Marks[last].Stopped: // its event stays in the series, as with a false label
+		case v.Marks[last].Stopped && !v.Dated: // its event stays in the series, as with a false label
 			v.Marks[last] = proto.CloneOf(v.Marks[last])
 			v.Marks[last].Label.Value = false
 		default:

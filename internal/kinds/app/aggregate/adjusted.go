@@ -25,6 +25,15 @@ func (s Sample) Adjusting(change *pb.Adjustment, takesOut bool) Sample {
 	return Sample{Time: s.Time, Value: s.Value, Text: strconv.FormatInt(mark, markBase), Kind: adjustment}
 }
 
+// Adjust appends what the changes of a label do to the sample of an event, in a series that leaves out the true ones.
+func (b *Builder) Adjust(series uint32, s Sample, changes []*pb.Adjustment) {
+	for _, change := range changes {
+		for range max(change.Truth, -change.Truth) {
+			b.Add(series, s.Adjusting(change, change.Truth > 0))
+		}
+	}
+}
+
 // mark takes a sample of an adjusted series, and returns 0 for an event.
 func (s Sample) mark() int64 {
 	if s.Text == "" {

@@ -39,21 +39,43 @@ func known(mark, at, arrived int64) bool {
 	return mark>>markBits <= at
 }
 
-// marksOf summarizes one sample. It returns nil for an event.
+// marksOf summarizes one sample. It returns nil for an event that counts at all times.
 func marksOf(s Sample) *pb.Marks {
-	if s.Value == 0 {
+	mark := cmp.Or(s.Value, s.mark())
+	if mark == 0 {
 		return nil
 	}
-	m := &pb.Marks{Withdrawn: 1}
-	if s.Value&withdraws == 0 {
-		m = &pb.Marks{Set: 1, First: s.Time, Last: s.Time}
+	m := &pb.Marks{}
+	switch {
+	case s.Value == 0 && weightOf(mark) > 0:
+		m.Joined = 1
+	case s.Value == 0:
+		m.Left = 1
+	case mark&withdraws == 0:
+		m.Set, m.First, m.Last = 1, s.Time, s.Time
+	default:
+		m.Withdrawn = 1
 	}
-	if s.Value&untimed == 0 {
-		m.Timed = s.Value >> markBits
+	if mark&untimed == 0 {
+		m.Timed = mark >> markBits
 	} else {
-		m.Untimed = s.Value >> markBits
+		m.Untimed = mark >> markBits
 	}
 	return m
+}
+
+// eventsIn returns the number of events in a tile of a label's series.
+func eventsIn(t *pb.Tile) int64 {
+	return int64(t.Count - t.Marks.GetSet() - t.Marks.GetWithdrawn() - 2*t.Marks.GetLeft())
+}
+
+// eventsOf returns what a sample with the value 0 adds to the events. A stopped one counts from its first label on.
+func (w *window) eventsOf(index int) int64 {
+	mark := sampleAt(w.series, index).mark()
+	if !known(mark, w.at, w.arrived) {
+		return 0
+	}
+	return weightOf(mark)
 }
 
 func mergeMarks(t *pb.Tile, from *pb.Marks) {
@@ -68,6 +90,7 @@ func mergeMarks(t *pb.Tile, from *pb.Marks) {
 		m.First = min(m.First, from.First)
 	}
 	m.Set, m.Withdrawn, m.Last = m.Set+from.Set, m.Withdrawn+from.Withdrawn, max(m.Last, from.Last)
+	m.Joined, m.Left = m.Joined+from.Joined, m.Left+from.Left
 	m.Timed, m.Untimed = max(m.Timed, from.Timed), max(m.Untimed, from.Untimed)
 }
 
@@ -107,10 +130,10 @@ func (w *window) labelled() labelled {
 		positives := int64(m.GetSet() - m.GetWithdrawn())
 		if m.GetTimed() > w.at || m.GetUntimed() > w.arrived { // no label may count too early
 			w.precision, positives = Incomplete, 0
-		} else if m != nil && !w.exactFrom(m) {
+		} else if m.GetSet()+m.GetWithdrawn() > 0 && !w.exactFrom(m) {
 			w.precision = max(w.precision, Approximate)
 		}
-		l.add(int64(t.Count-m.GetSet()-m.GetWithdrawn()), positives, max(m.GetFirst(), w.start), min(m.GetLast(), w.end),
+		l.add(eventsIn(t), positives, max(m.GetFirst(), w.start), min(m.GetLast(), w.end),
 			max(m.GetTimed(), m.GetUntimed()))
 	}
 	summarized := summarizedUntil(w.series)
@@ -118,7 +141,7 @@ func (w *window) labelled() labelled {
 	for times, i := w.series.Times, w.from; i < w.to; i++ {
 		switch value := w.series.Values[i]; {
 		case value == 0:
-			events++
+			events += w.eventsOf(i)
 		case known(value, w.at, w.arrived):
 			positives, reported = positives+1-2*(value&withdraws), max(reported, value>>markBits)
 		}
@@ -126,6 +149,7 @@ func (w *window) labelled() labelled {
 			if times[i] > summarized {
 				// A mark whose event was deleted, or a withdrawal of a label that is not known yet, must not count for
 				// other events.
+				events = max(0, events)
 				positives = max(0, min(positives, events))
 			} else if positives < 0 && !w.exactFrom(&pb.Marks{Withdrawn: 1}) {
 				w.precision = max(w.precision, Approximate)
@@ -175,12 +199,12 @@ func (w *window) labelValue() any {
 func (w *window) eventsBetween(start, end int64) (n int64) {
 	for _, t := range w.tiles {
 		if t.First > start && t.Last <= end {
-			n += int64(t.Count - t.Marks.GetSet() - t.Marks.GetWithdrawn())
+			n += eventsIn(t)
 		}
 	}
 	for i := after(w.series.Times, start); i < w.to && w.series.Times[i] <= end; i++ {
 		if w.series.Values[i] == 0 {
-			n++
+			n += w.eventsOf(i)
 		}
 	}
 	return n

@@ -80,7 +80,7 @@ func (s series) takeBack(sample Sample, out *outbox) {
 func (s series) removeKept(sample Sample) (found bool) {
 	for i := after(s.Times, sample.Time) - 1; i >= 0 && s.Times[i] == sample.Time; i-- {
 		kept := sampleAt(s.Series, i)
-		isAdjustment := s.shape.GetAdjusted() && kept.Text != ""
+		isAdjustment := (s.shape.GetAdjusted() || s.shape.GetLabels()) && kept.Text != ""
 		if kept.Value == sample.Value && !kept.isForgotten() && !isAdjustment {
 			s.remove(i)
 			return true
@@ -137,11 +137,15 @@ func mayHave(t *pb.Tile, shape *pb.Shape, s Sample) bool {
 	case !shape.Labels && !shape.Adjusted:
 		return true
 	case s.Value == 0 || shape.Adjusted:
-		return t.Count > t.Marks.GetSet()+t.Marks.GetWithdrawn()
+		return t.Count > markCount(t.Marks)
 	case s.Value&withdraws == 0:
 		return t.Marks.GetSet() > 0
 	}
 	return t.Marks.GetWithdrawn() > 0
+}
+
+func markCount(m *pb.Marks) uint64 {
+	return m.GetSet() + m.GetWithdrawn() + m.GetJoined() + m.GetLeft()
 }
 
 func flagIf(t *pb.Tile, flag uint32, condition bool) {
@@ -180,7 +184,7 @@ func subtractMark(t *pb.Tile, s Sample) {
 	}
 	t.Marks.Set -= m.Set
 	t.Marks.Withdrawn -= m.Withdrawn
-	if t.Marks.Set+t.Marks.Withdrawn == 0 {
+	if markCount(t.Marks) == 0 {
 		t.Marks = nil
 		t.Stale &^= staleMarks
 		return

@@ -66,7 +66,6 @@ func inOrderOfTime(labels []*pb.Label) []*pb.Label {
 }
 
 // Revise returns the marks that turn those that were sent for one label into the wanted ones. The removals come first.
-// None may be that of a stopped event: its removal could overtake it, and the event would then count twice.
 func Revise(sent, wanted []plan.Fact) (marks []plan.Fact) {
 	same := func(a, b plan.Fact) bool { return a.Label.Value == b.Label.Value && a.Label.Time == b.Label.Time }
 	kept := 0
@@ -84,10 +83,7 @@ func Revise(sent, wanted []plan.Fact) (marks []plan.Fact) {
 func MarksOf(labels []*pb.Label, stopped bool) []plan.Fact {
 	id := labels[len(labels)-1].Id
 	own := slices.DeleteFunc(slices.Clone(labels), func(l *pb.Label) bool { return l.Id != id })
-	if len(own) == 1 {
-		return Marks(own, stopped)
-	}
-	return Revise(Marks(Timeline(own[:len(own)-1]), false), Marks(Timeline(own), false))
+	return Revise(Marks(Timeline(own[:len(own)-1]), stopped), Marks(Timeline(own), stopped))
 }
 
 // Latest returns the last value of the label with an id, or nil.

@@ -20,20 +20,32 @@ func (s *source) add(b *aggregate.Builder, sample aggregate.Sample, fact Fact) {
 		b.Add(s.Shape.Id, fact.signed(sample))
 		return
 	}
-	if s.feature.AmountOf != "" && fact.Adjustments.Incomplete {
+	if s.feature.AmountOf == "" {
+		b.Adjust(s.Shape.Id, sample, fact.Adjustments.Changes)
+		return
+	}
+	if fact.Adjustments.Incomplete {
 		b.Add(s.Shape.Id, aggregate.NewGap(sample.Time))
 	}
 	for _, change := range fact.Adjustments.Changes {
-		switch {
-		case s.feature.AmountOf == "":
-			for range max(change.Truth, -change.Truth) {
-				b.Add(s.Shape.Id, sample.Adjusting(change, change.Truth > 0))
-			}
-		case change.Amount != 0:
+		if change.Amount != 0 {
 			sample.Value = change.Amount
 			b.Add(s.Shape.Id, sample.Adjusting(change, false))
 		}
 	}
+}
+
+// SeriesByUnless returns the ids of the series of either version that leave out the events with a label, by its id.
+func (a *App) SeriesByUnless() map[uint32][]uint32 {
+	byLabel := map[uint32][]uint32{}
+	for _, v := range []*Version{a.Active, a.Newest()} {
+		for _, series := range v.Series {
+			if label := v.Label(FeatureOf(v.Spec, series).Unless); label != nil {
+				byLabel[label.Id] = append(byLabel[label.Id], series.Shape.Id)
+			}
+		}
+	}
+	return byLabel
 }
 
 // amountType returns [pb.Query.Amount].

@@ -256,13 +256,17 @@ type Fact struct {
 	counted int64
 	// held says that the event has yet to be decided.
 	held bool
+	// undated says that a stopped event counts at all times once it has a label, as before release 0.7.0.
+	undated bool
+	// pending says that a backfill may have yet to add the samples that the fact removes.
+	pending bool
 }
 
 // FactOf returns the fact of a stored event or mark. A mark itself has what it needs of its event's decision.
 func FactOf(event *pb.Event, decision *appv1.Decision, values []byte) Fact {
 	if mark := event.GetMark(); mark != nil {
 		return Fact{Label: mark.Label, Stopped: mark.Stopped, Retracted: mark.Retracted, Adjustments: mark.Adjustments,
-			Decision: mark.Judgment.GetDecision(), Values: mark.Judgment.GetValues(), Only: mark.Supplied}
+			Decision: mark.Judgment.GetDecision(), Values: mark.Judgment.GetValues(), Only: mark.Supplied, undated: !mark.Dated}
 	}
 	return Fact{Stopped: decision.GetStopped(), Decision: decision, Values: values}
 }
@@ -288,14 +292,32 @@ func (t *Target) Sample(b *aggregate.Builder, row Row, fact Fact, at, after int6
 		if s.role != nil && !t.sameKey(s.role, row) || !s.selects(row, &budget) {
 			continue
 		}
-		if s.kind != aggregate.Plain {
+		switch {
+		case s.kind != aggregate.Plain:
 			s.sampleTogether(b, row, fact, at)
-		} else if fact.Label == nil || fact.Stopped {
+		case fact.Label == nil:
 			s.sample(b, row, fact, at)
+		default:
+			s.sampleMark(b, fact, at)
 		}
-		if fact.Label != nil && (fact.Label.Value || !fact.Stopped) { // a first false value has nothing to withdraw
-			b.Add(s.Shape.Id, fact.signed(aggregate.NewMark(at, fact.Label)))
-		}
+	}
+}
+
+// sampleMark adds the change of a label to the series of that label.
+func (s *source) sampleMark(b *aggregate.Builder, fact Fact, at int64) {
+	label, event := fact.Label, aggregate.Sample{Time: at}
+	switch {
+	case fact.Stopped && fact.undated:
+		b.Add(s.Shape.Id, fact.signed(event))
+	case fact.Stopped:
+		b.Add(s.Shape.Id, event.Adjusting(&pb.Adjustment{Time: label.Time, Untimed: label.Untimed}, fact.Retracted))
+	}
+	switch {
+	case fact.Stopped && !label.Value: // a first false value has nothing to withdraw
+	case fact.Retracted && fact.pending: // the opposite mark cancels it in either order
+		b.Add(s.Shape.Id, aggregate.NewMark(at, &pb.Label{Value: !label.Value, Time: label.Time, Untimed: label.Untimed}))
+	default:
+		b.Add(s.Shape.Id, fact.signed(aggregate.NewMark(at, label)))
 	}
 }
 

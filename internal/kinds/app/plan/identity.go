@@ -156,6 +156,10 @@ func describeGenerations(entity, visitor *appv1.EntitySpec) string {
 }
 
 func labelID(s *appv1.Spec, label *appv1.LabelSpec) uint32 {
+	return max(1, uint32(xxhash.Sum64String(describeLabel(s, label)))^label.PathsHash)
+}
+
+func describeLabel(s *appv1.Spec, label *appv1.LabelSpec) string {
 	definition := label.Event + " " + spec.Find(s.Events, label.Event).Id
 	for _, source := range label.Sources {
 		event := spec.Find(s.Events, source.Event)
@@ -179,7 +183,7 @@ func labelID(s *appv1.Spec, label *appv1.LabelSpec) uint32 {
 	if label.Running {
 		definition += " running"
 	}
-	return max(1, uint32(xxhash.Sum64String(definition)))
+	return definition
 }
 
 var qualifiedName = regexp.MustCompile(`\w+(\.\w+)?`)

@@ -5,8 +5,6 @@ import (
 	"iter"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -165,25 +163,13 @@ func (s *Stored) collect(b *Buffers, after int64) {
 	}
 	for r := range s.readings(after) {
 		at := r.Time(r.row, s.arrived)
-		if r.Event == s.pending {
-			fact = fact.withoutRemoval()
-		}
+		fact.pending = r.Event == s.pending
 		for i, t := range r.Targets {
 			if r.keys[i] != "" {
 				t.Sample(b.builder(r.keys[i]), r.row, fact, at, r.after)
 			}
 		}
 	}
-}
-
-// withoutRemoval turns the removal of a mark into the opposite mark. A backfill may have yet to add the mark, to an
-// entity that does not know the shape of its series.
-func (f Fact) withoutRemoval() Fact {
-	if f.Retracted && !f.Stopped {
-		f.Label, f.Retracted = proto.CloneOf(f.Label), false
-		f.Label.Value = !f.Label.Value
-	}
-	return f
 }
 
 // Labels covers the labels that were added after an apply time. It returns the event's id, if it has one, the labels

@@ -1226,7 +1226,9 @@ type LabelSpec struct {
 	// Each amount is the total so far.
 	Running bool `protobuf:"varint,6,opt,name=running,proto3" json:"running,omitempty"`
 	// No model learns it and no review asks for it, so it has no trainer.
-	Fact          bool `protobuf:"varint,7,opt,name=fact,proto3" json:"fact,omitempty"`
+	Fact bool `protobuf:"varint,7,opt,name=fact,proto3" json:"fact,omitempty"`
+	// Distinguishes labels that differ only in the paths of their fields. The server sets it.
+	PathsHash     uint32 `protobuf:"fixed32,8,opt,name=paths_hash,json=pathsHash,proto3" json:"paths_hash,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1308,6 +1310,13 @@ func (x *LabelSpec) GetFact() bool {
 		return x.Fact
 	}
 	return false
+}
+
+func (x *LabelSpec) GetPathsHash() uint32 {
+	if x != nil {
+		return x.PathsHash
+	}
+	return 0
 }
 
 // LabelSource is a type of event that gives a label.
@@ -2655,7 +2664,7 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\n" +
 	"expression\x18\x02 \x01(\tR\n" +
 	"expression\x12\x16\n" +
-	"\x06events\x18\x03 \x03(\tR\x06events\"\xe6\x01\n" +
+	"\x06events\x18\x03 \x03(\tR\x06events\"\x85\x02\n" +
 	"\tLabelSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x125\n" +
@@ -2663,7 +2672,9 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\x0fotherwise_false\x18\x04 \x01(\bR\x0eotherwiseFalse\x12!\n" +
 	"\fafter_micros\x18\x05 \x01(\x03R\vafterMicros\x12\x18\n" +
 	"\arunning\x18\x06 \x01(\bR\arunning\x12\x12\n" +
-	"\x04fact\x18\a \x01(\bR\x04fact\"\x91\x01\n" +
+	"\x04fact\x18\a \x01(\bR\x04fact\x12\x1d\n" +
+	"\n" +
+	"paths_hash\x18\b \x01(\aR\tpathsHash\"\x91\x01\n" +
 	"\vLabelSource\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12\x14\n" +
 	"\x05field\x18\x02 \x01(\tR\x05field\x12\x14\n" +

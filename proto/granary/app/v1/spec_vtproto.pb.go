@@ -992,6 +992,12 @@ func (m *LabelSpec) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.PathsHash != 0 {
+		i -= 4
+		binary.LittleEndian.PutUint32(dAtA[i:], uint32(m.PathsHash))
+		i--
+		dAtA[i] = 0x45
+	}
 	if m.Fact {
 		i--
 		if m.Fact {
@@ -2658,6 +2664,9 @@ func (m *LabelSpec) SizeVT() (n int) {
 	}
 	if m.Fact {
 		n += 2
+	}
+	if m.PathsHash != 0 {
+		n += 5
 	}
 	n += len(m.unknownFields)
 	return n
@@ -5956,6 +5965,16 @@ func (m *LabelSpec) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Fact = bool(v != 0)
+		case 8:
+			if wireType != 5 {
+				return fmt.Errorf("proto: wrong wireType = %d for field PathsHash", wireType)
+			}
+			m.PathsHash = 0
+			if (iNdEx + 4) > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.PathsHash = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
+			iNdEx += 4
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -45,6 +45,8 @@ type Case struct {
 	Retractions []*WaitingRetraction `protobuf:"bytes,8,rep,name=retractions,proto3" json:"retractions,omitempty"`
 	// The flag of the successor, if it has one.
 	SuccessorFlag *Flag `protobuf:"bytes,9,opt,name=successor_flag,json=successorFlag,proto3" json:"successor_flag,omitempty"`
+	// Set if the event was erased with its owner, but still counts in other entities' features with unless.
+	Remnant       *Remnant `protobuf:"bytes,10,opt,name=remnant,proto3" json:"remnant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -142,6 +144,142 @@ func (x *Case) GetSuccessorFlag() *Flag {
 	return nil
 }
 
+func (x *Case) GetRemnant() *Remnant {
+	if x != nil {
+		return x.Remnant
+	}
+	return nil
+}
+
+// Remnant lets the labels of an erased event adjust other entities. A case sends it to itself, past its own deletion.
+// An empty one is the reminder that ends it.
+type Remnant struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The journal time of the event's record.
+	Arrived int64 `protobuf:"varint,1,opt,name=arrived,proto3" json:"arrived,omitempty"`
+	// One for each label that unless names.
+	Labels        []*RemnantLabel `protobuf:"bytes,2,rep,name=labels,proto3" json:"labels,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Remnant) Reset() {
+	*x = Remnant{}
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Remnant) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Remnant) ProtoMessage() {}
+
+func (x *Remnant) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Remnant.ProtoReflect.Descriptor instead.
+func (*Remnant) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Remnant) GetArrived() int64 {
+	if x != nil {
+		return x.Arrived
+	}
+	return 0
+}
+
+func (x *Remnant) GetLabels() []*RemnantLabel {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+// RemnantLabel is the part of a Remnant that one label adjusts.
+type RemnantLabel struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The label's id.
+	Id uint32 `protobuf:"fixed32,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The event's samples in the series that the label adjusts.
+	Deliveries []*Delivery `protobuf:"bytes,2,rep,name=deliveries,proto3" json:"deliveries,omitempty"`
+	// The label's values from before the erasure, without amounts.
+	Received []*Label `protobuf:"bytes,3,rep,name=received,proto3" json:"received,omitempty"`
+	// The sum of the adjustments that the entities have.
+	Sent          []*Adjustment `protobuf:"bytes,4,rep,name=sent,proto3" json:"sent,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemnantLabel) Reset() {
+	*x = RemnantLabel{}
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemnantLabel) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemnantLabel) ProtoMessage() {}
+
+func (x *RemnantLabel) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemnantLabel.ProtoReflect.Descriptor instead.
+func (*RemnantLabel) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *RemnantLabel) GetId() uint32 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *RemnantLabel) GetDeliveries() []*Delivery {
+	if x != nil {
+		return x.Deliveries
+	}
+	return nil
+}
+
+func (x *RemnantLabel) GetReceived() []*Label {
+	if x != nil {
+		return x.Received
+	}
+	return nil
+}
+
+func (x *RemnantLabel) GetSent() []*Adjustment {
+	if x != nil {
+		return x.Sent
+	}
+	return nil
+}
+
 // WaitingRetraction is that of an event or of a label.
 type WaitingRetraction struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -157,7 +295,7 @@ type WaitingRetraction struct {
 
 func (x *WaitingRetraction) Reset() {
 	*x = WaitingRetraction{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[1]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -169,7 +307,7 @@ func (x *WaitingRetraction) String() string {
 func (*WaitingRetraction) ProtoMessage() {}
 
 func (x *WaitingRetraction) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[1]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -182,7 +320,7 @@ func (x *WaitingRetraction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingRetraction.ProtoReflect.Descriptor instead.
 func (*WaitingRetraction) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{1}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *WaitingRetraction) GetOwner() string {
@@ -243,14 +381,16 @@ type Verdict struct {
 	LostAmount bool `protobuf:"varint,16,opt,name=lost_amount,json=lostAmount,proto3" json:"lost_amount,omitempty"`
 	// If set, a backfill has opened the case again after it had expired. The series with an earlier since keep what they
 	// got from its first life.
-	OldestSeries  int64 `protobuf:"varint,17,opt,name=oldest_series,json=oldestSeries,proto3" json:"oldest_series,omitempty"`
+	OldestSeries int64 `protobuf:"varint,17,opt,name=oldest_series,json=oldestSeries,proto3" json:"oldest_series,omitempty"`
+	// As in Mark. It is unset if the first value arrived before version 4 of the kind.
+	Dated         bool `protobuf:"varint,18,opt,name=dated,proto3" json:"dated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Verdict) Reset() {
 	*x = Verdict{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[2]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -262,7 +402,7 @@ func (x *Verdict) String() string {
 func (*Verdict) ProtoMessage() {}
 
 func (x *Verdict) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[2]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -275,7 +415,7 @@ func (x *Verdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verdict.ProtoReflect.Descriptor instead.
 func (*Verdict) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{2}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Verdict) GetLabel() uint32 {
@@ -397,6 +537,13 @@ func (x *Verdict) GetOldestSeries() int64 {
 	return 0
 }
 
+func (x *Verdict) GetDated() bool {
+	if x != nil {
+		return x.Dated
+	}
+	return false
+}
+
 // KeepValues gives a case the values that a backfill has supplied for an event of the sender.
 type KeepValues struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -410,7 +557,7 @@ type KeepValues struct {
 
 func (x *KeepValues) Reset() {
 	*x = KeepValues{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[3]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -422,7 +569,7 @@ func (x *KeepValues) String() string {
 func (*KeepValues) ProtoMessage() {}
 
 func (x *KeepValues) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[3]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -435,7 +582,7 @@ func (x *KeepValues) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeepValues.ProtoReflect.Descriptor instead.
 func (*KeepValues) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{3}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *KeepValues) GetArrived() int64 {
@@ -491,7 +638,7 @@ type Open struct {
 
 func (x *Open) Reset() {
 	*x = Open{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[4]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -503,7 +650,7 @@ func (x *Open) String() string {
 func (*Open) ProtoMessage() {}
 
 func (x *Open) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[4]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -516,7 +663,7 @@ func (x *Open) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Open.ProtoReflect.Descriptor instead.
 func (*Open) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{4}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Open) GetEvent() *Event {
@@ -641,7 +788,7 @@ type Fetch struct {
 
 func (x *Fetch) Reset() {
 	*x = Fetch{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[5]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -653,7 +800,7 @@ func (x *Fetch) String() string {
 func (*Fetch) ProtoMessage() {}
 
 func (x *Fetch) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[5]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -666,7 +813,7 @@ func (x *Fetch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fetch.ProtoReflect.Descriptor instead.
 func (*Fetch) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{5}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Fetch) GetOwner() string {
@@ -710,7 +857,7 @@ type FetchDue struct {
 
 func (x *FetchDue) Reset() {
 	*x = FetchDue{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[6]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -722,7 +869,7 @@ func (x *FetchDue) String() string {
 func (*FetchDue) ProtoMessage() {}
 
 func (x *FetchDue) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[6]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -735,7 +882,7 @@ func (x *FetchDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchDue.ProtoReflect.Descriptor instead.
 func (*FetchDue) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{6}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *FetchDue) GetAttempts() uint32 {
@@ -766,7 +913,7 @@ type Fetched struct {
 
 func (x *Fetched) Reset() {
 	*x = Fetched{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -778,7 +925,7 @@ func (x *Fetched) String() string {
 func (*Fetched) ProtoMessage() {}
 
 func (x *Fetched) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -791,7 +938,7 @@ func (x *Fetched) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fetched.ProtoReflect.Descriptor instead.
 func (*Fetched) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{7}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Fetched) GetOpen() *Open {
@@ -816,14 +963,16 @@ type Close struct {
 	// The owner's events that arrived up to this journal time are deleted.
 	Through int64 `protobuf:"varint,2,opt,name=through,proto3" json:"through,omitempty"`
 	// The key of the event's granary.review, which is deleted even if the case has another event.
-	Review        string `protobuf:"bytes,3,opt,name=review,proto3" json:"review,omitempty"`
+	Review string `protobuf:"bytes,3,opt,name=review,proto3" json:"review,omitempty"`
+	// What the case keeps of the event, with only the ids and deliveries of its labels.
+	Remnant       *Remnant `protobuf:"bytes,4,opt,name=remnant,proto3" json:"remnant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Close) Reset() {
 	*x = Close{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -835,7 +984,7 @@ func (x *Close) String() string {
 func (*Close) ProtoMessage() {}
 
 func (x *Close) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -848,7 +997,7 @@ func (x *Close) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Close.ProtoReflect.Descriptor instead.
 func (*Close) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{8}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Close) GetOwner() uint64 {
@@ -872,6 +1021,13 @@ func (x *Close) GetReview() string {
 	return ""
 }
 
+func (x *Close) GetRemnant() *Remnant {
+	if x != nil {
+		return x.Remnant
+	}
+	return nil
+}
+
 // Preselection is the value of an Open.
 type Preselection struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -883,7 +1039,7 @@ type Preselection struct {
 
 func (x *Preselection) Reset() {
 	*x = Preselection{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -895,7 +1051,7 @@ func (x *Preselection) String() string {
 func (*Preselection) ProtoMessage() {}
 
 func (x *Preselection) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -908,7 +1064,7 @@ func (x *Preselection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preselection.ProtoReflect.Descriptor instead.
 func (*Preselection) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{9}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Preselection) GetWeights() []float32 {
@@ -947,7 +1103,7 @@ type Trainer struct {
 
 func (x *Trainer) Reset() {
 	*x = Trainer{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -959,7 +1115,7 @@ func (x *Trainer) String() string {
 func (*Trainer) ProtoMessage() {}
 
 func (x *Trainer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -972,7 +1128,7 @@ func (x *Trainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trainer.ProtoReflect.Descriptor instead.
 func (*Trainer) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{10}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Trainer) GetSample() *v1.Trainer {
@@ -1060,7 +1216,7 @@ type Training struct {
 
 func (x *Training) Reset() {
 	*x = Training{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1072,7 +1228,7 @@ func (x *Training) String() string {
 func (*Training) ProtoMessage() {}
 
 func (x *Training) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1085,7 +1241,7 @@ func (x *Training) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Training.ProtoReflect.Descriptor instead.
 func (*Training) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{11}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Training) GetModels() []*Model {
@@ -1130,7 +1286,7 @@ type Supply struct {
 
 func (x *Supply) Reset() {
 	*x = Supply{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1142,7 +1298,7 @@ func (x *Supply) String() string {
 func (*Supply) ProtoMessage() {}
 
 func (x *Supply) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1155,7 +1311,7 @@ func (x *Supply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Supply.ProtoReflect.Descriptor instead.
 func (*Supply) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{12}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Supply) GetExamples() []*v1.Example {
@@ -1215,7 +1371,7 @@ type OutdatedRequest struct {
 
 func (x *OutdatedRequest) Reset() {
 	*x = OutdatedRequest{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1227,7 +1383,7 @@ func (x *OutdatedRequest) String() string {
 func (*OutdatedRequest) ProtoMessage() {}
 
 func (x *OutdatedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1240,7 +1396,7 @@ func (x *OutdatedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutdatedRequest.ProtoReflect.Descriptor instead.
 func (*OutdatedRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{13}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *OutdatedRequest) GetKey() string {
@@ -1285,7 +1441,7 @@ type OutdatedResponse struct {
 
 func (x *OutdatedResponse) Reset() {
 	*x = OutdatedResponse{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1297,7 +1453,7 @@ func (x *OutdatedResponse) String() string {
 func (*OutdatedResponse) ProtoMessage() {}
 
 func (x *OutdatedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1310,7 +1466,7 @@ func (x *OutdatedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutdatedResponse.ProtoReflect.Descriptor instead.
 func (*OutdatedResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{14}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *OutdatedResponse) GetExamples() []*v1.Example {
@@ -1382,7 +1538,7 @@ type HistoryOrder struct {
 
 func (x *HistoryOrder) Reset() {
 	*x = HistoryOrder{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1394,7 +1550,7 @@ func (x *HistoryOrder) String() string {
 func (*HistoryOrder) ProtoMessage() {}
 
 func (x *HistoryOrder) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1407,7 +1563,7 @@ func (x *HistoryOrder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryOrder.ProtoReflect.Descriptor instead.
 func (*HistoryOrder) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{15}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *HistoryOrder) GetWatermark() int64 {
@@ -1494,7 +1650,7 @@ type PastEvents struct {
 
 func (x *PastEvents) Reset() {
 	*x = PastEvents{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1506,7 +1662,7 @@ func (x *PastEvents) String() string {
 func (*PastEvents) ProtoMessage() {}
 
 func (x *PastEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1519,7 +1675,7 @@ func (x *PastEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastEvents.ProtoReflect.Descriptor instead.
 func (*PastEvents) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{16}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PastEvents) GetFirst() int64 {
@@ -1581,7 +1737,7 @@ type Offer struct {
 
 func (x *Offer) Reset() {
 	*x = Offer{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1593,7 +1749,7 @@ func (x *Offer) String() string {
 func (*Offer) ProtoMessage() {}
 
 func (x *Offer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1606,7 +1762,7 @@ func (x *Offer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Offer.ProtoReflect.Descriptor instead.
 func (*Offer) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{17}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Offer) GetExample() *v1.Example {
@@ -1652,7 +1808,7 @@ type Models struct {
 
 func (x *Models) Reset() {
 	*x = Models{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[18]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1664,7 +1820,7 @@ func (x *Models) String() string {
 func (*Models) ProtoMessage() {}
 
 func (x *Models) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[18]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1677,7 +1833,7 @@ func (x *Models) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Models.ProtoReflect.Descriptor instead.
 func (*Models) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{18}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Models) GetModels() []*Model {
@@ -1718,7 +1874,7 @@ type Model struct {
 
 func (x *Model) Reset() {
 	*x = Model{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1730,7 +1886,7 @@ func (x *Model) String() string {
 func (*Model) ProtoMessage() {}
 
 func (x *Model) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1743,7 +1899,7 @@ func (x *Model) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Model.ProtoReflect.Descriptor instead.
 func (*Model) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{19}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Model) GetName() string {
@@ -1787,7 +1943,7 @@ type SetModels struct {
 
 func (x *SetModels) Reset() {
 	*x = SetModels{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1799,7 +1955,7 @@ func (x *SetModels) String() string {
 func (*SetModels) ProtoMessage() {}
 
 func (x *SetModels) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1812,7 +1968,7 @@ func (x *SetModels) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetModels.ProtoReflect.Descriptor instead.
 func (*SetModels) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{20}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SetModels) GetModels() []*Model {
@@ -1844,7 +2000,7 @@ type Lists struct {
 
 func (x *Lists) Reset() {
 	*x = Lists{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1856,7 +2012,7 @@ func (x *Lists) String() string {
 func (*Lists) ProtoMessage() {}
 
 func (x *Lists) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1869,7 +2025,7 @@ func (x *Lists) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lists.ProtoReflect.Descriptor instead.
 func (*Lists) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{21}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Lists) GetLists() []*ListedKeys {
@@ -1910,7 +2066,7 @@ type ListedKeys struct {
 
 func (x *ListedKeys) Reset() {
 	*x = ListedKeys{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1922,7 +2078,7 @@ func (x *ListedKeys) String() string {
 func (*ListedKeys) ProtoMessage() {}
 
 func (x *ListedKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1935,7 +2091,7 @@ func (x *ListedKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedKeys.ProtoReflect.Descriptor instead.
 func (*ListedKeys) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{22}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListedKeys) GetName() string {
@@ -1987,7 +2143,7 @@ type ChangeLists struct {
 
 func (x *ChangeLists) Reset() {
 	*x = ChangeLists{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[23]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1999,7 +2155,7 @@ func (x *ChangeLists) String() string {
 func (*ChangeLists) ProtoMessage() {}
 
 func (x *ChangeLists) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[23]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2012,7 +2168,7 @@ func (x *ChangeLists) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeLists.ProtoReflect.Descriptor instead.
 func (*ChangeLists) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{23}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ChangeLists) GetName() string {
@@ -2070,7 +2226,7 @@ type ListsChanged struct {
 
 func (x *ListsChanged) Reset() {
 	*x = ListsChanged{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[24]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2082,7 +2238,7 @@ func (x *ListsChanged) String() string {
 func (*ListsChanged) ProtoMessage() {}
 
 func (x *ListsChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[24]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2095,7 +2251,7 @@ func (x *ListsChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListsChanged.ProtoReflect.Descriptor instead.
 func (*ListsChanged) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{24}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListsChanged) GetChanged() uint32 {
@@ -2116,7 +2272,7 @@ var File_granary_entity_v1_decision_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\n" +
-	" granary/entity/v1/decision.proto\x12\x11granary.entity.v1\x1a\x1bgranary/app/v1/models.proto\x1a\x1egranary/entity/v1/entity.proto\x1a\x1fgranary/entity/v1/fitting.proto\x1a\x1cgranary/entity/v1/list.proto\x1a\x1cgranary/fraud/v1/fraud.proto\x1a\x1cgranary/trees/v1/trees.proto\"\xba\x03\n" +
+	" granary/entity/v1/decision.proto\x12\x11granary.entity.v1\x1a\x1bgranary/app/v1/models.proto\x1a\x1egranary/entity/v1/entity.proto\x1a\x1fgranary/entity/v1/fitting.proto\x1a\x1cgranary/entity/v1/list.proto\x1a\x1cgranary/fraud/v1/fraud.proto\x1a\x1cgranary/trees/v1/trees.proto\"\xf0\x03\n" +
 	"\x04Case\x12/\n" +
 	"\x06opened\x18\x01 \x01(\v2\x17.granary.entity.v1.OpenR\x06opened\x126\n" +
 	"\bverdicts\x18\x02 \x03(\v2\x1a.granary.entity.v1.VerdictR\bverdicts\x12\x18\n" +
@@ -2126,11 +2282,23 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\tretracted\x18\x06 \x01(\x03R\tretracted\x125\n" +
 	"\tsuccessor\x18\a \x01(\v2\x17.granary.entity.v1.OpenR\tsuccessor\x12F\n" +
 	"\vretractions\x18\b \x03(\v2$.granary.entity.v1.WaitingRetractionR\vretractions\x12>\n" +
-	"\x0esuccessor_flag\x18\t \x01(\v2\x17.granary.entity.v1.FlagR\rsuccessorFlag\"s\n" +
+	"\x0esuccessor_flag\x18\t \x01(\v2\x17.granary.entity.v1.FlagR\rsuccessorFlag\x124\n" +
+	"\aremnant\x18\n" +
+	" \x01(\v2\x1a.granary.entity.v1.RemnantR\aremnant\"\\\n" +
+	"\aRemnant\x12\x18\n" +
+	"\aarrived\x18\x01 \x01(\x03R\aarrived\x127\n" +
+	"\x06labels\x18\x02 \x03(\v2\x1f.granary.entity.v1.RemnantLabelR\x06labels\"\xc4\x01\n" +
+	"\fRemnantLabel\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\aR\x02id\x12;\n" +
+	"\n" +
+	"deliveries\x18\x02 \x03(\v2\x1b.granary.entity.v1.DeliveryR\n" +
+	"deliveries\x124\n" +
+	"\breceived\x18\x03 \x03(\v2\x18.granary.entity.v1.LabelR\breceived\x121\n" +
+	"\x04sent\x18\x04 \x03(\v2\x1d.granary.entity.v1.AdjustmentR\x04sent\"s\n" +
 	"\x11WaitingRetraction\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x18\n" +
 	"\aarrived\x18\x02 \x01(\x03R\aarrived\x12.\n" +
-	"\x05label\x18\x03 \x01(\v2\x18.granary.entity.v1.LabelR\x05label\"\xe9\x04\n" +
+	"\x05label\x18\x03 \x01(\v2\x18.granary.entity.v1.LabelR\x05label\"\xff\x04\n" +
 	"\aVerdict\x12\x14\n" +
 	"\x05label\x18\x01 \x01(\aR\x05label\x120\n" +
 	"\x06latest\x18\x02 \x01(\v2\x18.granary.entity.v1.LabelR\x06latest\x12\x12\n" +
@@ -2150,7 +2318,8 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\badjusted\x18\x0f \x01(\v2\x1e.granary.entity.v1.AdjustmentsR\badjusted\x12\x1f\n" +
 	"\vlost_amount\x18\x10 \x01(\bR\n" +
 	"lostAmount\x12#\n" +
-	"\roldest_series\x18\x11 \x01(\x03R\foldestSeriesB\n" +
+	"\roldest_series\x18\x11 \x01(\x03R\foldestSeries\x12\x14\n" +
+	"\x05dated\x18\x12 \x01(\bR\x05datedB\n" +
 	"\n" +
 	"\b_applied\"B\n" +
 	"\n" +
@@ -2185,11 +2354,12 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\x05check\x18\x02 \x01(\bR\x05check\"J\n" +
 	"\aFetched\x12+\n" +
 	"\x04open\x18\x01 \x01(\v2\x17.granary.entity.v1.OpenR\x04open\x12\x12\n" +
-	"\x04gone\x18\x02 \x01(\bR\x04gone\"O\n" +
+	"\x04gone\x18\x02 \x01(\bR\x04gone\"\x85\x01\n" +
 	"\x05Close\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\x06R\x05owner\x12\x18\n" +
 	"\athrough\x18\x02 \x01(\x03R\athrough\x12\x16\n" +
-	"\x06review\x18\x03 \x01(\tR\x06review\"(\n" +
+	"\x06review\x18\x03 \x01(\tR\x06review\x124\n" +
+	"\aremnant\x18\x04 \x01(\v2\x1a.granary.entity.v1.RemnantR\aremnant\"(\n" +
 	"\fPreselection\x12\x18\n" +
 	"\aweights\x18\x01 \x03(\x02R\aweights\"\xa4\x03\n" +
 	"\aTrainer\x121\n" +
@@ -2299,96 +2469,106 @@ func file_granary_entity_v1_decision_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_decision_proto_rawDescData
 }
 
-var file_granary_entity_v1_decision_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_granary_entity_v1_decision_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_granary_entity_v1_decision_proto_goTypes = []any{
 	(*Case)(nil),              // 0: granary.entity.v1.Case
-	(*WaitingRetraction)(nil), // 1: granary.entity.v1.WaitingRetraction
-	(*Verdict)(nil),           // 2: granary.entity.v1.Verdict
-	(*KeepValues)(nil),        // 3: granary.entity.v1.KeepValues
-	(*Open)(nil),              // 4: granary.entity.v1.Open
-	(*Fetch)(nil),             // 5: granary.entity.v1.Fetch
-	(*FetchDue)(nil),          // 6: granary.entity.v1.FetchDue
-	(*Fetched)(nil),           // 7: granary.entity.v1.Fetched
-	(*Close)(nil),             // 8: granary.entity.v1.Close
-	(*Preselection)(nil),      // 9: granary.entity.v1.Preselection
-	(*Trainer)(nil),           // 10: granary.entity.v1.Trainer
-	(*Training)(nil),          // 11: granary.entity.v1.Training
-	(*Supply)(nil),            // 12: granary.entity.v1.Supply
-	(*OutdatedRequest)(nil),   // 13: granary.entity.v1.OutdatedRequest
-	(*OutdatedResponse)(nil),  // 14: granary.entity.v1.OutdatedResponse
-	(*HistoryOrder)(nil),      // 15: granary.entity.v1.HistoryOrder
-	(*PastEvents)(nil),        // 16: granary.entity.v1.PastEvents
-	(*Offer)(nil),             // 17: granary.entity.v1.Offer
-	(*Models)(nil),            // 18: granary.entity.v1.Models
-	(*Model)(nil),             // 19: granary.entity.v1.Model
-	(*SetModels)(nil),         // 20: granary.entity.v1.SetModels
-	(*Lists)(nil),             // 21: granary.entity.v1.Lists
-	(*ListedKeys)(nil),        // 22: granary.entity.v1.ListedKeys
-	(*ChangeLists)(nil),       // 23: granary.entity.v1.ChangeLists
-	(*ListsChanged)(nil),      // 24: granary.entity.v1.ListsChanged
-	(*Flag)(nil),              // 25: granary.entity.v1.Flag
-	(*Label)(nil),             // 26: granary.entity.v1.Label
-	(*Mark)(nil),              // 27: granary.entity.v1.Mark
-	(*Adjustments)(nil),       // 28: granary.entity.v1.Adjustments
-	(*Event)(nil),             // 29: granary.entity.v1.Event
-	(*Judgment)(nil),          // 30: granary.entity.v1.Judgment
-	(*Expected)(nil),          // 31: granary.entity.v1.Expected
-	(*RowLabel)(nil),          // 32: granary.entity.v1.RowLabel
-	(*v1.Trainer)(nil),        // 33: granary.fraud.v1.Trainer
-	(*Fitting)(nil),           // 34: granary.entity.v1.Fitting
-	(*Rollout)(nil),           // 35: granary.entity.v1.Rollout
-	(*v1.Example)(nil),        // 36: granary.fraud.v1.Example
-	(*KeptModel)(nil),         // 37: granary.entity.v1.KeptModel
-	(*v11.ModelHistory)(nil),  // 38: granary.app.v1.ModelHistory
-	(*v1.Sampler)(nil),        // 39: granary.fraud.v1.Sampler
-	(*v12.Ensemble)(nil),      // 40: granary.trees.v1.Ensemble
-	(*NamedList)(nil),         // 41: granary.entity.v1.NamedList
+	(*Remnant)(nil),           // 1: granary.entity.v1.Remnant
+	(*RemnantLabel)(nil),      // 2: granary.entity.v1.RemnantLabel
+	(*WaitingRetraction)(nil), // 3: granary.entity.v1.WaitingRetraction
+	(*Verdict)(nil),           // 4: granary.entity.v1.Verdict
+	(*KeepValues)(nil),        // 5: granary.entity.v1.KeepValues
+	(*Open)(nil),              // 6: granary.entity.v1.Open
+	(*Fetch)(nil),             // 7: granary.entity.v1.Fetch
+	(*FetchDue)(nil),          // 8: granary.entity.v1.FetchDue
+	(*Fetched)(nil),           // 9: granary.entity.v1.Fetched
+	(*Close)(nil),             // 10: granary.entity.v1.Close
+	(*Preselection)(nil),      // 11: granary.entity.v1.Preselection
+	(*Trainer)(nil),           // 12: granary.entity.v1.Trainer
+	(*Training)(nil),          // 13: granary.entity.v1.Training
+	(*Supply)(nil),            // 14: granary.entity.v1.Supply
+	(*OutdatedRequest)(nil),   // 15: granary.entity.v1.OutdatedRequest
+	(*OutdatedResponse)(nil),  // 16: granary.entity.v1.OutdatedResponse
+	(*HistoryOrder)(nil),      // 17: granary.entity.v1.HistoryOrder
+	(*PastEvents)(nil),        // 18: granary.entity.v1.PastEvents
+	(*Offer)(nil),             // 19: granary.entity.v1.Offer
+	(*Models)(nil),            // 20: granary.entity.v1.Models
+	(*Model)(nil),             // 21: granary.entity.v1.Model
+	(*SetModels)(nil),         // 22: granary.entity.v1.SetModels
+	(*Lists)(nil),             // 23: granary.entity.v1.Lists
+	(*ListedKeys)(nil),        // 24: granary.entity.v1.ListedKeys
+	(*ChangeLists)(nil),       // 25: granary.entity.v1.ChangeLists
+	(*ListsChanged)(nil),      // 26: granary.entity.v1.ListsChanged
+	(*Flag)(nil),              // 27: granary.entity.v1.Flag
+	(*Delivery)(nil),          // 28: granary.entity.v1.Delivery
+	(*Label)(nil),             // 29: granary.entity.v1.Label
+	(*Adjustment)(nil),        // 30: granary.entity.v1.Adjustment
+	(*Mark)(nil),              // 31: granary.entity.v1.Mark
+	(*Adjustments)(nil),       // 32: granary.entity.v1.Adjustments
+	(*Event)(nil),             // 33: granary.entity.v1.Event
+	(*Judgment)(nil),          // 34: granary.entity.v1.Judgment
+	(*Expected)(nil),          // 35: granary.entity.v1.Expected
+	(*RowLabel)(nil),          // 36: granary.entity.v1.RowLabel
+	(*v1.Trainer)(nil),        // 37: granary.fraud.v1.Trainer
+	(*Fitting)(nil),           // 38: granary.entity.v1.Fitting
+	(*Rollout)(nil),           // 39: granary.entity.v1.Rollout
+	(*v1.Example)(nil),        // 40: granary.fraud.v1.Example
+	(*KeptModel)(nil),         // 41: granary.entity.v1.KeptModel
+	(*v11.ModelHistory)(nil),  // 42: granary.app.v1.ModelHistory
+	(*v1.Sampler)(nil),        // 43: granary.fraud.v1.Sampler
+	(*v12.Ensemble)(nil),      // 44: granary.trees.v1.Ensemble
+	(*NamedList)(nil),         // 45: granary.entity.v1.NamedList
 }
 var file_granary_entity_v1_decision_proto_depIdxs = []int32{
-	4,  // 0: granary.entity.v1.Case.opened:type_name -> granary.entity.v1.Open
-	2,  // 1: granary.entity.v1.Case.verdicts:type_name -> granary.entity.v1.Verdict
-	25, // 2: granary.entity.v1.Case.flag:type_name -> granary.entity.v1.Flag
-	4,  // 3: granary.entity.v1.Case.successor:type_name -> granary.entity.v1.Open
-	1,  // 4: granary.entity.v1.Case.retractions:type_name -> granary.entity.v1.WaitingRetraction
-	25, // 5: granary.entity.v1.Case.successor_flag:type_name -> granary.entity.v1.Flag
-	26, // 6: granary.entity.v1.WaitingRetraction.label:type_name -> granary.entity.v1.Label
-	26, // 7: granary.entity.v1.Verdict.latest:type_name -> granary.entity.v1.Label
-	26, // 8: granary.entity.v1.Verdict.waiting:type_name -> granary.entity.v1.Label
-	26, // 9: granary.entity.v1.Verdict.received:type_name -> granary.entity.v1.Label
-	27, // 10: granary.entity.v1.Verdict.marks:type_name -> granary.entity.v1.Mark
-	28, // 11: granary.entity.v1.Verdict.adjusted:type_name -> granary.entity.v1.Adjustments
-	29, // 12: granary.entity.v1.Open.event:type_name -> granary.entity.v1.Event
-	30, // 13: granary.entity.v1.Open.judgment:type_name -> granary.entity.v1.Judgment
-	31, // 14: granary.entity.v1.Open.labels:type_name -> granary.entity.v1.Expected
-	25, // 15: granary.entity.v1.Open.flag:type_name -> granary.entity.v1.Flag
-	32, // 16: granary.entity.v1.Open.row_labels:type_name -> granary.entity.v1.RowLabel
-	4,  // 17: granary.entity.v1.Fetched.open:type_name -> granary.entity.v1.Open
-	33, // 18: granary.entity.v1.Trainer.sample:type_name -> granary.fraud.v1.Trainer
-	11, // 19: granary.entity.v1.Trainer.training:type_name -> granary.entity.v1.Training
-	34, // 20: granary.entity.v1.Trainer.fitting:type_name -> granary.entity.v1.Fitting
-	35, // 21: granary.entity.v1.Trainer.rollout:type_name -> granary.entity.v1.Rollout
-	19, // 22: granary.entity.v1.Training.models:type_name -> granary.entity.v1.Model
-	36, // 23: granary.entity.v1.Supply.examples:type_name -> granary.fraud.v1.Example
-	11, // 24: granary.entity.v1.Supply.training:type_name -> granary.entity.v1.Training
-	15, // 25: granary.entity.v1.OutdatedRequest.order:type_name -> granary.entity.v1.HistoryOrder
-	36, // 26: granary.entity.v1.OutdatedResponse.examples:type_name -> granary.fraud.v1.Example
-	11, // 27: granary.entity.v1.OutdatedResponse.training:type_name -> granary.entity.v1.Training
-	37, // 28: granary.entity.v1.OutdatedResponse.live:type_name -> granary.entity.v1.KeptModel
-	38, // 29: granary.entity.v1.OutdatedResponse.histories:type_name -> granary.app.v1.ModelHistory
-	36, // 30: granary.entity.v1.Offer.example:type_name -> granary.fraud.v1.Example
-	19, // 31: granary.entity.v1.Models.models:type_name -> granary.entity.v1.Model
-	39, // 32: granary.entity.v1.Models.sampler:type_name -> granary.fraud.v1.Sampler
-	38, // 33: granary.entity.v1.Models.histories:type_name -> granary.app.v1.ModelHistory
-	40, // 34: granary.entity.v1.Model.trees:type_name -> granary.trees.v1.Ensemble
-	19, // 35: granary.entity.v1.SetModels.models:type_name -> granary.entity.v1.Model
-	38, // 36: granary.entity.v1.SetModels.histories:type_name -> granary.app.v1.ModelHistory
-	22, // 37: granary.entity.v1.Lists.lists:type_name -> granary.entity.v1.ListedKeys
-	41, // 38: granary.entity.v1.Lists.named:type_name -> granary.entity.v1.NamedList
-	39, // [39:39] is the sub-list for method output_type
-	39, // [39:39] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	6,  // 0: granary.entity.v1.Case.opened:type_name -> granary.entity.v1.Open
+	4,  // 1: granary.entity.v1.Case.verdicts:type_name -> granary.entity.v1.Verdict
+	27, // 2: granary.entity.v1.Case.flag:type_name -> granary.entity.v1.Flag
+	6,  // 3: granary.entity.v1.Case.successor:type_name -> granary.entity.v1.Open
+	3,  // 4: granary.entity.v1.Case.retractions:type_name -> granary.entity.v1.WaitingRetraction
+	27, // 5: granary.entity.v1.Case.successor_flag:type_name -> granary.entity.v1.Flag
+	1,  // 6: granary.entity.v1.Case.remnant:type_name -> granary.entity.v1.Remnant
+	2,  // 7: granary.entity.v1.Remnant.labels:type_name -> granary.entity.v1.RemnantLabel
+	28, // 8: granary.entity.v1.RemnantLabel.deliveries:type_name -> granary.entity.v1.Delivery
+	29, // 9: granary.entity.v1.RemnantLabel.received:type_name -> granary.entity.v1.Label
+	30, // 10: granary.entity.v1.RemnantLabel.sent:type_name -> granary.entity.v1.Adjustment
+	29, // 11: granary.entity.v1.WaitingRetraction.label:type_name -> granary.entity.v1.Label
+	29, // 12: granary.entity.v1.Verdict.latest:type_name -> granary.entity.v1.Label
+	29, // 13: granary.entity.v1.Verdict.waiting:type_name -> granary.entity.v1.Label
+	29, // 14: granary.entity.v1.Verdict.received:type_name -> granary.entity.v1.Label
+	31, // 15: granary.entity.v1.Verdict.marks:type_name -> granary.entity.v1.Mark
+	32, // 16: granary.entity.v1.Verdict.adjusted:type_name -> granary.entity.v1.Adjustments
+	33, // 17: granary.entity.v1.Open.event:type_name -> granary.entity.v1.Event
+	34, // 18: granary.entity.v1.Open.judgment:type_name -> granary.entity.v1.Judgment
+	35, // 19: granary.entity.v1.Open.labels:type_name -> granary.entity.v1.Expected
+	27, // 20: granary.entity.v1.Open.flag:type_name -> granary.entity.v1.Flag
+	36, // 21: granary.entity.v1.Open.row_labels:type_name -> granary.entity.v1.RowLabel
+	6,  // 22: granary.entity.v1.Fetched.open:type_name -> granary.entity.v1.Open
+	1,  // 23: granary.entity.v1.Close.remnant:type_name -> granary.entity.v1.Remnant
+	37, // 24: granary.entity.v1.Trainer.sample:type_name -> granary.fraud.v1.Trainer
+	13, // 25: granary.entity.v1.Trainer.training:type_name -> granary.entity.v1.Training
+	38, // 26: granary.entity.v1.Trainer.fitting:type_name -> granary.entity.v1.Fitting
+	39, // 27: granary.entity.v1.Trainer.rollout:type_name -> granary.entity.v1.Rollout
+	21, // 28: granary.entity.v1.Training.models:type_name -> granary.entity.v1.Model
+	40, // 29: granary.entity.v1.Supply.examples:type_name -> granary.fraud.v1.Example
+	13, // 30: granary.entity.v1.Supply.training:type_name -> granary.entity.v1.Training
+	17, // 31: granary.entity.v1.OutdatedRequest.order:type_name -> granary.entity.v1.HistoryOrder
+	40, // 32: granary.entity.v1.OutdatedResponse.examples:type_name -> granary.fraud.v1.Example
+	13, // 33: granary.entity.v1.OutdatedResponse.training:type_name -> granary.entity.v1.Training
+	41, // 34: granary.entity.v1.OutdatedResponse.live:type_name -> granary.entity.v1.KeptModel
+	42, // 35: granary.entity.v1.OutdatedResponse.histories:type_name -> granary.app.v1.ModelHistory
+	40, // 36: granary.entity.v1.Offer.example:type_name -> granary.fraud.v1.Example
+	21, // 37: granary.entity.v1.Models.models:type_name -> granary.entity.v1.Model
+	43, // 38: granary.entity.v1.Models.sampler:type_name -> granary.fraud.v1.Sampler
+	42, // 39: granary.entity.v1.Models.histories:type_name -> granary.app.v1.ModelHistory
+	44, // 40: granary.entity.v1.Model.trees:type_name -> granary.trees.v1.Ensemble
+	21, // 41: granary.entity.v1.SetModels.models:type_name -> granary.entity.v1.Model
+	42, // 42: granary.entity.v1.SetModels.histories:type_name -> granary.app.v1.ModelHistory
+	24, // 43: granary.entity.v1.Lists.lists:type_name -> granary.entity.v1.ListedKeys
+	45, // 44: granary.entity.v1.Lists.named:type_name -> granary.entity.v1.NamedList
+	45, // [45:45] is the sub-list for method output_type
+	45, // [45:45] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_decision_proto_init() }
@@ -2399,14 +2579,14 @@ func file_granary_entity_v1_decision_proto_init() {
 	file_granary_entity_v1_entity_proto_init()
 	file_granary_entity_v1_fitting_proto_init()
 	file_granary_entity_v1_list_proto_init()
-	file_granary_entity_v1_decision_proto_msgTypes[2].OneofWrappers = []any{}
+	file_granary_entity_v1_decision_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_decision_proto_rawDesc), len(file_granary_entity_v1_decision_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   25,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

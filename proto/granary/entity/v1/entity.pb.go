@@ -329,6 +329,7 @@ type Shape struct {
 	Texts bool `protobuf:"varint,10,opt,name=texts,proto3" json:"texts,omitempty"`
 	// The samples are events, with the value 0, and the marks of one label. A mark has the time of its event. Its value
 	// is the label's time times 4, plus 2 if that is a journal time, plus 1 if it withdraws an earlier mark.
+	// A stopped event is an adjustment with the value 0.
 	Labels bool `protobuf:"varint,11,opt,name=labels,proto3" json:"labels,omitempty"`
 	// Tiles keep their earliest value.
 	First bool `protobuf:"varint,12,opt,name=first,proto3" json:"first,omitempty"`
@@ -800,7 +801,11 @@ type Marks struct {
 	// The latest time of a label that has its own time.
 	Timed int64 `protobuf:"varint,5,opt,name=timed,proto3" json:"timed,omitempty"`
 	// The latest journal time of a label that has none.
-	Untimed       int64 `protobuf:"varint,6,opt,name=untimed,proto3" json:"untimed,omitempty"`
+	Untimed int64 `protobuf:"varint,6,opt,name=untimed,proto3" json:"untimed,omitempty"`
+	// In the series of a label, the number of samples that add a stopped event from its first label on.
+	Joined uint64 `protobuf:"varint,7,opt,name=joined,proto3" json:"joined,omitempty"`
+	// The number of samples that cancel one of those.
+	Left          uint64 `protobuf:"varint,8,opt,name=left,proto3" json:"left,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -873,6 +878,20 @@ func (x *Marks) GetTimed() int64 {
 func (x *Marks) GetUntimed() int64 {
 	if x != nil {
 		return x.Untimed
+	}
+	return 0
+}
+
+func (x *Marks) GetJoined() uint64 {
+	if x != nil {
+		return x.Joined
+	}
+	return 0
+}
+
+func (x *Marks) GetLeft() uint64 {
+	if x != nil {
+		return x.Left
 	}
 	return 0
 }
@@ -1480,7 +1499,9 @@ type Mark struct {
 	// If a backfill has sent the mark, the seq of the event's record.
 	Seq uint64 `protobuf:"varint,8,opt,name=seq,proto3" json:"seq,omitempty"`
 	// The key of the event's case, if that needs the supplied values.
-	Case          string `protobuf:"bytes,9,opt,name=case,proto3" json:"case,omitempty"`
+	Case string `protobuf:"bytes,9,opt,name=case,proto3" json:"case,omitempty"`
+	// With stopped, the event counts from the label's time on. Otherwise it counts at all times.
+	Dated         bool `protobuf:"varint,10,opt,name=dated,proto3" json:"dated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1576,6 +1597,13 @@ func (x *Mark) GetCase() string {
 		return x.Case
 	}
 	return ""
+}
+
+func (x *Mark) GetDated() bool {
+	if x != nil {
+		return x.Dated
+	}
+	return false
 }
 
 // Labelling is a label with its target.
@@ -3895,14 +3923,16 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"firstValue\x12\x1d\n" +
 	"\n" +
 	"first_text\x18\x12 \x01(\tR\tfirstText\x12\x14\n" +
-	"\x05stale\x18\x13 \x01(\rR\x05stale\"\x91\x01\n" +
+	"\x05stale\x18\x13 \x01(\rR\x05stale\"\xbd\x01\n" +
 	"\x05Marks\x12\x10\n" +
 	"\x03set\x18\x01 \x01(\x04R\x03set\x12\x1c\n" +
 	"\twithdrawn\x18\x02 \x01(\x04R\twithdrawn\x12\x14\n" +
 	"\x05first\x18\x03 \x01(\x03R\x05first\x12\x12\n" +
 	"\x04last\x18\x04 \x01(\x03R\x04last\x12\x14\n" +
 	"\x05timed\x18\x05 \x01(\x03R\x05timed\x12\x18\n" +
-	"\auntimed\x18\x06 \x01(\x03R\auntimed\"\xef\x02\n" +
+	"\auntimed\x18\x06 \x01(\x03R\auntimed\x12\x16\n" +
+	"\x06joined\x18\a \x01(\x04R\x06joined\x12\x12\n" +
+	"\x04left\x18\b \x01(\x04R\x04left\"\xef\x02\n" +
 	"\x05Event\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x12\n" +
 	"\x04json\x18\x02 \x01(\tR\x04json\x12\x18\n" +
@@ -3957,7 +3987,7 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\bRowLabel\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\aR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
-	"\x04time\x18\x03 \x01(\x03R\x04time\"\xc5\x02\n" +
+	"\x04time\x18\x03 \x01(\x03R\x04time\"\xdb\x02\n" +
 	"\x04Mark\x12.\n" +
 	"\x05label\x18\x01 \x01(\v2\x18.granary.entity.v1.LabelR\x05label\x12\x18\n" +
 	"\aarrived\x18\x02 \x01(\x03R\aarrived\x12\x18\n" +
@@ -3967,7 +3997,9 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\bjudgment\x18\x06 \x01(\v2\x1b.granary.entity.v1.JudgmentR\bjudgment\x12\x1a\n" +
 	"\bsupplied\x18\a \x01(\fR\bsupplied\x12\x10\n" +
 	"\x03seq\x18\b \x01(\x04R\x03seq\x12\x12\n" +
-	"\x04case\x18\t \x01(\tR\x04case\"M\n" +
+	"\x04case\x18\t \x01(\tR\x04case\x12\x14\n" +
+	"\x05dated\x18\n" +
+	" \x01(\bR\x05dated\"M\n" +
 	"\tLabelling\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12.\n" +
 	"\x05label\x18\x02 \x01(\v2\x18.granary.entity.v1.LabelR\x05label\"\xcc\x01\n" +

@@ -40,9 +40,9 @@ type RetractEvent struct {
 	FreedId string `protobuf:"bytes,6,opt,name=freed_id,json=freedId,proto3" json:"freed_id,omitempty"`
 	// The apply time of the newest version from which the samples were computed.
 	Applied int64 `protobuf:"varint,7,opt,name=applied,proto3" json:"applied,omitempty"`
-	// The removals of the owner's samples, as in Update.
+	// The removals of the owner's samples, as in Update. From 0.7.0 on, they are among the deliveries.
 	Own []byte `protobuf:"bytes,8,opt,name=own,proto3" json:"own,omitempty"`
-	// The removals of the other entities' samples.
+	// The removals of the entities' samples.
 	Deliveries []*Delivery `protobuf:"bytes,9,rep,name=deliveries,proto3" json:"deliveries,omitempty"`
 	// The grain keys of the cases that may have the event.
 	Cases []string `protobuf:"bytes,10,rep,name=cases,proto3" json:"cases,omitempty"`
@@ -213,6 +213,143 @@ func (x *RetractEvent) GetFalseLabels() []uint32 {
 	return nil
 }
 
+// ErasedRetractions keeps the retractions of deleted owners in force. It goes to granary.deletions/APP/retractions.
+type ErasedRetractions struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In any order. A repeated deletion may repeat some.
+	Scopes        []*RetractionScope `protobuf:"bytes,1,rep,name=scopes,proto3" json:"scopes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ErasedRetractions) Reset() {
+	*x = ErasedRetractions{}
+	mi := &file_granary_entity_v1_retraction_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ErasedRetractions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ErasedRetractions) ProtoMessage() {}
+
+func (x *ErasedRetractions) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_retraction_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ErasedRetractions.ProtoReflect.Descriptor instead.
+func (*ErasedRetractions) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_retraction_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ErasedRetractions) GetScopes() []*RetractionScope {
+	if x != nil {
+		return x.Scopes
+	}
+	return nil
+}
+
+// RetractionScope says which decisions may have counted a retracted event.
+type RetractionScope struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in RetractEvent.
+	Type string `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
+	// As in RetractEvent.
+	Time int64 `protobuf:"varint,2,opt,name=time,proto3" json:"time,omitempty"`
+	// As in RetractEvent.
+	Arrived int64 `protobuf:"varint,3,opt,name=arrived,proto3" json:"arrived,omitempty"`
+	// The journal time of the RetractEvent.
+	Retracted int64 `protobuf:"varint,4,opt,name=retracted,proto3" json:"retracted,omitempty"`
+	// As in RetractEvent.
+	Keys []uint64 `protobuf:"fixed64,5,rep,packed,name=keys,proto3" json:"keys,omitempty"`
+	// The event has given a label.
+	Labels        bool `protobuf:"varint,6,opt,name=labels,proto3" json:"labels,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetractionScope) Reset() {
+	*x = RetractionScope{}
+	mi := &file_granary_entity_v1_retraction_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetractionScope) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetractionScope) ProtoMessage() {}
+
+func (x *RetractionScope) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_retraction_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetractionScope.ProtoReflect.Descriptor instead.
+func (*RetractionScope) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_retraction_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *RetractionScope) GetType() string {
+	if x != nil {
+		return x.Type
+	}
+	return ""
+}
+
+func (x *RetractionScope) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *RetractionScope) GetArrived() int64 {
+	if x != nil {
+		return x.Arrived
+	}
+	return 0
+}
+
+func (x *RetractionScope) GetRetracted() int64 {
+	if x != nil {
+		return x.Retracted
+	}
+	return 0
+}
+
+func (x *RetractionScope) GetKeys() []uint64 {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+func (x *RetractionScope) GetLabels() bool {
+	if x != nil {
+		return x.Labels
+	}
+	return false
+}
+
 // FreeID frees the id of an event that was retracted before its import was undone. A repeat has no effect.
 type FreeID struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -230,7 +367,7 @@ type FreeID struct {
 
 func (x *FreeID) Reset() {
 	*x = FreeID{}
-	mi := &file_granary_entity_v1_retraction_proto_msgTypes[1]
+	mi := &file_granary_entity_v1_retraction_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -242,7 +379,7 @@ func (x *FreeID) String() string {
 func (*FreeID) ProtoMessage() {}
 
 func (x *FreeID) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_retraction_proto_msgTypes[1]
+	mi := &file_granary_entity_v1_retraction_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -255,7 +392,7 @@ func (x *FreeID) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FreeID.ProtoReflect.Descriptor instead.
 func (*FreeID) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_retraction_proto_rawDescGZIP(), []int{1}
+	return file_granary_entity_v1_retraction_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *FreeID) GetSeq() uint64 {
@@ -297,7 +434,7 @@ type VersionCheck struct {
 
 func (x *VersionCheck) Reset() {
 	*x = VersionCheck{}
-	mi := &file_granary_entity_v1_retraction_proto_msgTypes[2]
+	mi := &file_granary_entity_v1_retraction_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -309,7 +446,7 @@ func (x *VersionCheck) String() string {
 func (*VersionCheck) ProtoMessage() {}
 
 func (x *VersionCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_retraction_proto_msgTypes[2]
+	mi := &file_granary_entity_v1_retraction_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -322,7 +459,7 @@ func (x *VersionCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionCheck.ProtoReflect.Descriptor instead.
 func (*VersionCheck) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_retraction_proto_rawDescGZIP(), []int{2}
+	return file_granary_entity_v1_retraction_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *VersionCheck) GetOutdated() bool {
@@ -345,7 +482,7 @@ type RetractCase struct {
 
 func (x *RetractCase) Reset() {
 	*x = RetractCase{}
-	mi := &file_granary_entity_v1_retraction_proto_msgTypes[3]
+	mi := &file_granary_entity_v1_retraction_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -357,7 +494,7 @@ func (x *RetractCase) String() string {
 func (*RetractCase) ProtoMessage() {}
 
 func (x *RetractCase) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_retraction_proto_msgTypes[3]
+	mi := &file_granary_entity_v1_retraction_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -370,7 +507,7 @@ func (x *RetractCase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetractCase.ProtoReflect.Descriptor instead.
 func (*RetractCase) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_retraction_proto_rawDescGZIP(), []int{3}
+	return file_granary_entity_v1_retraction_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RetractCase) GetArrived() int64 {
@@ -398,7 +535,7 @@ type RetractLabel struct {
 
 func (x *RetractLabel) Reset() {
 	*x = RetractLabel{}
-	mi := &file_granary_entity_v1_retraction_proto_msgTypes[4]
+	mi := &file_granary_entity_v1_retraction_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -410,7 +547,7 @@ func (x *RetractLabel) String() string {
 func (*RetractLabel) ProtoMessage() {}
 
 func (x *RetractLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_retraction_proto_msgTypes[4]
+	mi := &file_granary_entity_v1_retraction_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -423,7 +560,7 @@ func (x *RetractLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetractLabel.ProtoReflect.Descriptor instead.
 func (*RetractLabel) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_retraction_proto_rawDescGZIP(), []int{4}
+	return file_granary_entity_v1_retraction_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RetractLabel) GetLabel() *Label {
@@ -448,7 +585,7 @@ type Rebuild struct {
 
 func (x *Rebuild) Reset() {
 	*x = Rebuild{}
-	mi := &file_granary_entity_v1_retraction_proto_msgTypes[5]
+	mi := &file_granary_entity_v1_retraction_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -460,7 +597,7 @@ func (x *Rebuild) String() string {
 func (*Rebuild) ProtoMessage() {}
 
 func (x *Rebuild) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_retraction_proto_msgTypes[5]
+	mi := &file_granary_entity_v1_retraction_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -473,7 +610,7 @@ func (x *Rebuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rebuild.ProtoReflect.Descriptor instead.
 func (*Rebuild) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_retraction_proto_rawDescGZIP(), []int{5}
+	return file_granary_entity_v1_retraction_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Rebuild) GetBorn() int64 {
@@ -512,7 +649,7 @@ type RetractedRequest struct {
 
 func (x *RetractedRequest) Reset() {
 	*x = RetractedRequest{}
-	mi := &file_granary_entity_v1_retraction_proto_msgTypes[6]
+	mi := &file_granary_entity_v1_retraction_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -524,7 +661,7 @@ func (x *RetractedRequest) String() string {
 func (*RetractedRequest) ProtoMessage() {}
 
 func (x *RetractedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_retraction_proto_msgTypes[6]
+	mi := &file_granary_entity_v1_retraction_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -537,7 +674,7 @@ func (x *RetractedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetractedRequest.ProtoReflect.Descriptor instead.
 func (*RetractedRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_retraction_proto_rawDescGZIP(), []int{6}
+	return file_granary_entity_v1_retraction_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RetractedRequest) GetKeys() []string {
@@ -572,7 +709,7 @@ type RetractedResponse struct {
 
 func (x *RetractedResponse) Reset() {
 	*x = RetractedResponse{}
-	mi := &file_granary_entity_v1_retraction_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_retraction_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -584,7 +721,7 @@ func (x *RetractedResponse) String() string {
 func (*RetractedResponse) ProtoMessage() {}
 
 func (x *RetractedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_retraction_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_retraction_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -597,7 +734,7 @@ func (x *RetractedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetractedResponse.ProtoReflect.Descriptor instead.
 func (*RetractedResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_retraction_proto_rawDescGZIP(), []int{7}
+	return file_granary_entity_v1_retraction_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RetractedResponse) GetRetracted() []bool {
@@ -622,7 +759,7 @@ type UndoProgress struct {
 
 func (x *UndoProgress) Reset() {
 	*x = UndoProgress{}
-	mi := &file_granary_entity_v1_retraction_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_retraction_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -634,7 +771,7 @@ func (x *UndoProgress) String() string {
 func (*UndoProgress) ProtoMessage() {}
 
 func (x *UndoProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_retraction_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_retraction_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -647,7 +784,7 @@ func (x *UndoProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndoProgress.ProtoReflect.Descriptor instead.
 func (*UndoProgress) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_retraction_proto_rawDescGZIP(), []int{8}
+	return file_granary_entity_v1_retraction_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *UndoProgress) GetRebuilding() bool {
@@ -696,7 +833,16 @@ const file_granary_entity_v1_retraction_proto_rawDesc = "" +
 	"\x04keys\x18\x0e \x03(\x06R\x04keys\x12\x16\n" +
 	"\x06source\x18\x0f \x01(\tR\x06source\x12\x19\n" +
 	"\bkeeps_id\x18\x10 \x01(\bR\akeepsId\x12!\n" +
-	"\ffalse_labels\x18\x11 \x03(\aR\vfalseLabels\"\\\n" +
+	"\ffalse_labels\x18\x11 \x03(\aR\vfalseLabels\"O\n" +
+	"\x11ErasedRetractions\x12:\n" +
+	"\x06scopes\x18\x01 \x03(\v2\".granary.entity.v1.RetractionScopeR\x06scopes\"\x9d\x01\n" +
+	"\x0fRetractionScope\x12\x12\n" +
+	"\x04type\x18\x01 \x01(\tR\x04type\x12\x12\n" +
+	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x18\n" +
+	"\aarrived\x18\x03 \x01(\x03R\aarrived\x12\x1c\n" +
+	"\tretracted\x18\x04 \x01(\x03R\tretracted\x12\x12\n" +
+	"\x04keys\x18\x05 \x03(\x06R\x04keys\x12\x16\n" +
+	"\x06labels\x18\x06 \x01(\bR\x06labels\"\\\n" +
 	"\x06FreeID\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x18\n" +
 	"\aarrived\x18\x02 \x01(\x03R\aarrived\x12\x16\n" +
@@ -738,36 +884,39 @@ func file_granary_entity_v1_retraction_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_retraction_proto_rawDescData
 }
 
-var file_granary_entity_v1_retraction_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_granary_entity_v1_retraction_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_granary_entity_v1_retraction_proto_goTypes = []any{
 	(*RetractEvent)(nil),      // 0: granary.entity.v1.RetractEvent
-	(*FreeID)(nil),            // 1: granary.entity.v1.FreeID
-	(*VersionCheck)(nil),      // 2: granary.entity.v1.VersionCheck
-	(*RetractCase)(nil),       // 3: granary.entity.v1.RetractCase
-	(*RetractLabel)(nil),      // 4: granary.entity.v1.RetractLabel
-	(*Rebuild)(nil),           // 5: granary.entity.v1.Rebuild
-	(*RetractedRequest)(nil),  // 6: granary.entity.v1.RetractedRequest
-	(*RetractedResponse)(nil), // 7: granary.entity.v1.RetractedResponse
-	(*UndoProgress)(nil),      // 8: granary.entity.v1.UndoProgress
-	(*Delivery)(nil),          // 9: granary.entity.v1.Delivery
-	(*Labelling)(nil),         // 10: granary.entity.v1.Labelling
-	(*v1.Decision)(nil),       // 11: granary.app.v1.Decision
-	(*Label)(nil),             // 12: granary.entity.v1.Label
-	(*Series)(nil),            // 13: granary.entity.v1.Series
-	(*v11.Cursor)(nil),        // 14: granary.scan.v1.Cursor
+	(*ErasedRetractions)(nil), // 1: granary.entity.v1.ErasedRetractions
+	(*RetractionScope)(nil),   // 2: granary.entity.v1.RetractionScope
+	(*FreeID)(nil),            // 3: granary.entity.v1.FreeID
+	(*VersionCheck)(nil),      // 4: granary.entity.v1.VersionCheck
+	(*RetractCase)(nil),       // 5: granary.entity.v1.RetractCase
+	(*RetractLabel)(nil),      // 6: granary.entity.v1.RetractLabel
+	(*Rebuild)(nil),           // 7: granary.entity.v1.Rebuild
+	(*RetractedRequest)(nil),  // 8: granary.entity.v1.RetractedRequest
+	(*RetractedResponse)(nil), // 9: granary.entity.v1.RetractedResponse
+	(*UndoProgress)(nil),      // 10: granary.entity.v1.UndoProgress
+	(*Delivery)(nil),          // 11: granary.entity.v1.Delivery
+	(*Labelling)(nil),         // 12: granary.entity.v1.Labelling
+	(*v1.Decision)(nil),       // 13: granary.app.v1.Decision
+	(*Label)(nil),             // 14: granary.entity.v1.Label
+	(*Series)(nil),            // 15: granary.entity.v1.Series
+	(*v11.Cursor)(nil),        // 16: granary.scan.v1.Cursor
 }
 var file_granary_entity_v1_retraction_proto_depIdxs = []int32{
-	9,  // 0: granary.entity.v1.RetractEvent.deliveries:type_name -> granary.entity.v1.Delivery
-	10, // 1: granary.entity.v1.RetractEvent.labels:type_name -> granary.entity.v1.Labelling
-	11, // 2: granary.entity.v1.RetractEvent.decision:type_name -> granary.app.v1.Decision
-	12, // 3: granary.entity.v1.RetractLabel.label:type_name -> granary.entity.v1.Label
-	13, // 4: granary.entity.v1.Rebuild.series:type_name -> granary.entity.v1.Series
-	14, // 5: granary.entity.v1.UndoProgress.cursor:type_name -> granary.scan.v1.Cursor
-	6,  // [6:6] is the sub-list for method output_type
-	6,  // [6:6] is the sub-list for method input_type
-	6,  // [6:6] is the sub-list for extension type_name
-	6,  // [6:6] is the sub-list for extension extendee
-	0,  // [0:6] is the sub-list for field type_name
+	11, // 0: granary.entity.v1.RetractEvent.deliveries:type_name -> granary.entity.v1.Delivery
+	12, // 1: granary.entity.v1.RetractEvent.labels:type_name -> granary.entity.v1.Labelling
+	13, // 2: granary.entity.v1.RetractEvent.decision:type_name -> granary.app.v1.Decision
+	2,  // 3: granary.entity.v1.ErasedRetractions.scopes:type_name -> granary.entity.v1.RetractionScope
+	14, // 4: granary.entity.v1.RetractLabel.label:type_name -> granary.entity.v1.Label
+	15, // 5: granary.entity.v1.Rebuild.series:type_name -> granary.entity.v1.Series
+	16, // 6: granary.entity.v1.UndoProgress.cursor:type_name -> granary.scan.v1.Cursor
+	7,  // [7:7] is the sub-list for method output_type
+	7,  // [7:7] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_retraction_proto_init() }
@@ -782,7 +931,7 @@ func file_granary_entity_v1_retraction_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_retraction_proto_rawDesc), len(file_granary_entity_v1_retraction_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
