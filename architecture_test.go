@@ -292,3 +292,29 @@ func TestProductionUsesNoTestHooks(t *testing.T) {
 		}
 	}
 }
+
+// Readers that each put an event together from its records come to disagree about it.
+func TestOnlyEventlogDecodesStoredEvents(t *testing.T) {
+	// The kinds write the records, and the simulation's checker must not share the reader's mistakes.
+	allowed := []string{"internal/apps/eventlog", "internal/kinds/app", "internal/kinds/app/decided", "loadtest/sim"}
+	imported := regexp.MustCompile(`(\w+) "` + module + `/proto/granary/entity/v1"`)
+	for _, p := range listPackages(t, "./...") {
+		if slices.Contains(allowed, p.path()) {
+			continue
+		}
+		for _, name := range p.GoFiles {
+			source, err := os.ReadFile(filepath.Join(p.Dir, name))
+			if err != nil {
+				t.Fatal(err)
+			}
+			alias := "entityv1"
+			if match := imported.FindSubmatch(source); match != nil {
+				alias = string(match[1])
+			}
+			use := regexp.MustCompile(alias + `\.(Routing|Recheck)\b`).Find(source)
+			if use != nil {
+				t.Errorf("%s/%s uses %s: read stored events with package eventlog", p.path(), name, use)
+			}
+		}
+	}
+}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/granary-dev/granary/internal/kinds/app/decided/wire"
+	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 

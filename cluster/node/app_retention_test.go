@@ -8,7 +8,6 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/query/scan"
 	"github.com/granary-dev/granary/internal/storage/retention"
@@ -22,13 +21,10 @@ func (c appCluster) storedEvents(name string) string {
 	request := scan.Request{Source: scan.Events, Name: app.EntityKind, Types: []string{app.EventType},
 		Keys: scan.Prefix(name + "/")}
 	events, expired := 0, false
-	grains := c.service().Grains
-	for cursor := entities.CursorAt(grains, 0); cursor != nil; {
-		page, err := scan.ReadPage(c.t.Context(), grains.Caller, request, cursor)
+	for page, err := range scan.Serial(c.service().Grains.Caller).Pages(c.t.Context(), request) {
 		c.must(err)
 		events += len(page.Rows)
 		expired = expired || page.ExpiredBefore != 0
-		cursor = entities.CursorAfter(grains, page)
 	}
 	return fmt.Sprint(events, expired)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/apps/barrier"
+	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/apps/history"
 	"github.com/granary-dev/granary/internal/apps/training"
 	"github.com/granary-dev/granary/internal/cluster/archiver"
@@ -101,7 +102,7 @@ func backfillCost(t *testing.T, sales int) (records uint64, sends int) {
 	// The recent sales follow a seal, so the count does not depend on where a block ends.
 	minutes, old := everyTenMinutes(sales), sales-400
 	r.sellAt(minutes[:old], 499)
-	page, err := scan.ReadPage(t.Context(), r.Grains.Caller, history.Request("a"), &scanv1.Cursor{})
+	page, err := scan.ReadPage(t.Context(), r.Grains.Caller, eventlog.Request("a"), &scanv1.Cursor{})
 	r.must(err)
 	testkit.Eventually(t, "the seal", func() bool {
 		r.ahead.Add(int64(time.Second))

@@ -7,20 +7,16 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/granary-dev/granary/internal/base/pbwire"
+	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
-// All apps store their events in one kind and two messages, so summaries look inside them. These names and field
-// numbers are part of the format.
+// All apps store their events in one kind and two messages, so summaries look inside them. These names are
+// part of the format.
 const (
 	appKind        = "granary.entity"
 	eventMessage   = "granary.entity.v1.Event"
 	recheckMessage = "granary.entity.v1.Recheck"
-
-	eventTypeField    = 1
-	eventMarkField    = 4
-	recheckEventField = 1
-	routingTimeField  = 2
 )
 
 // Tag is the hash of a name. It is never 0. A collision only makes a reader read more.
@@ -60,14 +56,14 @@ func SpanOf(r *entry.Record) Span {
 	switch r.Event {
 	case eventMessage:
 	case recheckMessage:
-		event = pbwire.Bytes(event, recheckEventField)
+		event = pbwire.Bytes(event, wire.RecheckEvent)
 	default:
 		return s
 	}
-	s.Type = tagOfBytes(pbwire.Bytes(event, eventTypeField))
-	s.Mark = pbwire.Bytes(event, eventMarkField) != nil
+	s.Type = tagOfBytes(pbwire.Bytes(event, wire.EventType))
+	s.Mark = pbwire.Bytes(event, wire.EventMark) != nil
 	if routing := r.Value(); len(routing) > 0 {
-		routed := int64(pbwire.Fixed64(routing, routingTimeField))
+		routed := wire.Time(routing)
 		s.include(routed, routed)
 	}
 	return s

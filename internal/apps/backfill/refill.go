@@ -3,15 +3,13 @@ package backfill
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
-
-	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
@@ -114,24 +112,22 @@ func (w *worker) newRefill(ctx context.Context, rows []scan.Row, r *pb.Range) (*
 	for i := range rows {
 		pace.Yield(ctx)
 		row := &rows[i]
-		applied, provisional := RoutedWith(row.Value)
-		if row.Outcome != scan.Applied || provisional || applied < w.app.State.Created || applied >= b.since ||
-			!used.Less(row.Position) {
+		record, err := eventlog.Decode(row)
+		if err != nil {
+			return nil, err
+		}
+		if record == nil || !Missed(record, b.since) || record.Applied < w.app.State.Created || !used.Less(row.Position) {
 			continue
 		}
-		record, err := storedEvent(row)
-		if err != nil {
-			return nil, fmt.Errorf("the record at index %d is not a valid event: %w", row.Position.Index, err)
-		}
 		if needsDecisions {
-			err = w.recoverDecision(ctx, record, string(row.Key))
+			err = w.recoverDecision(ctx, record)
 		}
 		if err != nil {
 			return nil, err
 		}
 		stored := record.Event
 		arrived := cmp.Or(stored.GetMark().GetArrived(), record.Arrived)
-		e := missedEvent{position: row.Position, arrived: arrived, owner: app.KeyHash(string(row.Key)),
+		e := missedEvent{position: row.Position, arrived: arrived, owner: app.KeyHash(record.Owner),
 			fact: plan.FactOf(stored, record.Decision, record.Values)}
 		w.addTargets(&e, targets[stored.GetType()], stored)
 		if shown := targets[spec.ShownEvent(stored.GetType())]; len(shown) > 0 {
@@ -139,10 +135,8 @@ func (w *worker) newRefill(ctx context.Context, rows []scan.Row, r *pb.Range) (*
 				w.addTargets(&e, shown, plan.Shown(stored, i))
 			}
 		}
-		if labels && stored != nil {
-			if err := w.addLabels(&e, stored, row); err != nil {
-				return nil, fmt.Errorf("the record at index %d has no valid routing: %w", row.Position.Index, err)
-			}
+		if labels {
+			w.addLabels(&e, record)
 		}
 		if len(e.targets)+len(targets[stored.GetType()]) == 0 && e.opening == nil && len(e.given) == 0 {
 			continue
@@ -165,50 +159,46 @@ func (w *worker) withoutRetracted(ctx context.Context, rows []scan.Row) ([]scan.
 	for i := range all {
 		all[i] = i
 	}
-	return entities.Remaining(ctx, w.Grains, rows, all)
+	return eventlog.Remaining(ctx, w.Grains, rows, all)
 }
 
 // recoverDecision completes a Recheck from its case. Earlier versions of the entity kind passed less of the decision on
 // to it.
-func (w *worker) recoverDecision(ctx context.Context, e *pb.Recheck, owner string) error {
-	if e.Values != nil || e.Undecided || e.Id == "" {
+func (w *worker) recoverDecision(ctx context.Context, e *eventlog.Event) error {
+	if e.Values != nil || !e.DecidedEarlier() || e.CaseID == "" {
 		return nil
 	}
 	c := &pb.Case{}
-	err := w.Grains.Get(ctx, app.CaseGrain(plan.CaseKey(w.part.App, e.Event.GetType(), e.Id)), c)
-	if c.Opened.GetOwner() == owner && c.Opened.Arrived == e.Arrived {
+	err := w.Grains.Get(ctx, app.CaseGrain(plan.CaseKey(w.part.App, e.Type, e.CaseID)), c)
+	if c.Opened.GetOwner() == e.Owner && c.Opened.Arrived == e.Arrived {
 		e.Decision, e.Values = cmp.Or(c.Opened.Judgment.GetDecision(), e.Decision), c.Opened.Judgment.GetValues()
 	}
 	return err
 }
 
 // addLabels adds what the owner's turn would have sent to cases for the labels of the backfill.
-func (w *worker) addLabels(e *missedEvent, event *pb.Event, row *scan.Row) error {
-	stored := w.app.Read(event, e.arrived)
+func (w *worker) addLabels(e *missedEvent, record *eventlog.Event) {
+	stored := w.app.Read(record.Event, e.arrived)
 	id, expected, given := stored.Labels(w.part.Since - 1)
 	for _, l := range given {
 		l.Label.Imported = l.Label.Imported && capability.ImportedLabels.ActiveIn(w.Grains.Catalog)
 	}
 	if capability.Retraction.ActiveIn(w.Grains.Catalog) {
-		app.SetOrigins(given, event)
+		app.SetOrigins(given, record.Event)
 	}
 	e.given = given
-	if len(expected) == 0 {
-		return nil
+	id = cmp.Or(id, record.CaseID)
+	if len(expected) == 0 || id == "" {
+		return
 	}
-	routing := &pb.Routing{}
-	err := routing.UnmarshalVT(row.Value)
-	if id = cmp.Or(id, routing.Id); id != "" {
-		e.opening = &pb.Opening{Key: plan.CaseKey(w.part.App, event.Type, id), Open: &pb.Open{Event: event, Time: stored.Time,
-			Arrived: e.arrived, Owner: string(row.Key), Judgment: routing.Judgment, Labels: expected, Backfill: true,
-			RowLabels: w.rowLabels(routing)}}
-	}
-	return err
+	open := &pb.Open{Event: record.Event, Time: stored.Time, Arrived: e.arrived, Owner: record.Owner,
+		Judgment: record.Judgment, Labels: expected, Backfill: true, RowLabels: w.rowLabels(record)}
+	e.opening = &pb.Opening{Key: plan.CaseKey(w.part.App, record.Type, id), Open: open}
 }
 
 // rowLabels returns those of a record with their ids in the pending version.
-func (w *worker) rowLabels(routing *pb.Routing) (labels []*pb.RowLabel) {
-	for _, l := range routing.RowLabels {
+func (w *worker) rowLabels(record *eventlog.Event) (labels []*pb.RowLabel) {
+	for _, l := range record.RowLabels {
 		if declared := w.app.Pending.Label(l.Name); declared != nil {
 			labels = append(labels, &pb.RowLabel{Id: declared.Id, Name: l.Name, Time: l.Time})
 		}
@@ -231,37 +221,9 @@ func newTargets(v *plan.Version, since int64) map[string][]*plan.Target {
 	return targets
 }
 
-// RoutedWith reads two fields of a [pb.Routing] without decoding its samples.
-func RoutedWith(routing []byte) (applied int64, provisional bool) {
-	for {
-		number, _, n := protowire.ConsumeField(routing)
-		switch {
-		case n < 0:
-			return applied, provisional
-		case number == appliedField:
-			bits, _ := protowire.ConsumeFixed64(routing[1:n])
-			applied = int64(bits)
-		case number == provisionalField:
-			provisional = true
-		}
-		routing = routing[n:]
-	}
-}
-
-// storedEvent returns the event of an Event or a Recheck, with its arrival and its decision.
-func storedEvent(row *scan.Row) (_ *pb.Recheck, err error) {
-	record, routing := &pb.Recheck{}, &pb.Routing{}
-	if row.Type == app.EventType {
-		record.Event, record.Arrived = &pb.Event{}, row.Time
-		err = record.Event.UnmarshalVTUnsafe(row.Data)
-	} else {
-		err = record.UnmarshalVTUnsafe(row.Data)
-	}
-	if err == nil {
-		err = routing.UnmarshalVTUnsafe(row.Value)
-	}
-	record.Decision, record.Values = app.DecisionOf(record, routing), app.ValuesOf(record, routing)
-	return record, err
+// Missed reports whether a backfill must add a record: it is its event's last turn, and did not know the new series.
+func Missed(record *eventlog.Event, since int64) bool {
+	return !record.Provisional && record.Applied < since
 }
 
 func (b *refill) predatesTTL(t missedTarget, arrived int64) bool {

@@ -4,17 +4,16 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	"github.com/granary-dev/granary/internal/query/columns"
 	"github.com/granary-dev/granary/internal/query/scan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
-
-// The fields of a Routing that a backfill reads.
-const appliedField, provisionalField, judgmentField, caseIDField, rowLabelsField = 1, 3, 8, 9, 21
 
 // demand is what a backfill needs of one type of event.
 type demand struct {
@@ -78,10 +77,8 @@ func hasNewLabel(e *plan.Event, since int64) bool {
 
 // request returns the scan of the records that the part needs.
 func (w *worker) request() scan.Request {
-	r := scan.Request{Source: scan.Events, Name: app.EntityKind, Types: []string{app.EventType, app.RecheckType},
-		Keys: scan.Prefix(w.part.App + "/"), Details: true,
-		ValueFields: []int32{appliedField, provisionalField, judgmentField, caseIDField, rowLabelsField},
-		Columns:     w.columns()}
+	r := eventlog.ColumnRequest(w.part.App, w.columns())
+	r.ValueFields = append(r.ValueFields, wire.RoutingProvisional)
 	for _, d := range w.demands() {
 		wanted := scan.AppEvents{App: w.part.App, Type: d.storedType()}
 		// A turn that did not know the type has journaled the arrival, which may precede the event time.

@@ -5,8 +5,10 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/granary-dev/granary/internal/base/pbwire"
 	"github.com/granary-dev/granary/internal/kinds/app/decided"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	"github.com/granary-dev/granary/persistence/entry"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
 )
@@ -59,9 +61,7 @@ func appDecision(r *entry.Record, e *entry.Effect) decision {
 	app, event, encoded := message[1].bytes, message[2].bytes, message[5].bytes
 	if decided.Derived(r, e) {
 		app, _, _ = bytes.Cut(r.Key, []byte("/"))
-		event = fieldsOf(r.Payload)[1].bytes
-		judgment := fieldsOf(r.Value())[8].bytes
-		encoded = fieldsOf(judgment)[1].bytes
+		event, encoded = pbwire.Bytes(r.Payload, wire.EventType), wire.Decision(r.Value())
 	}
 	d := fieldsOf(encoded)
 	return decision{app: app, event: event, outcome: d[2].bytes, rule: d[3].bytes, version: d[4].varint,

@@ -12,7 +12,6 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
-	"github.com/granary-dev/granary/persistence/entry"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -106,27 +105,6 @@ func Record(ctx context.Context, g *shardcall.Grains, key string, seq uint64) (*
 
 // IsExpired reports whether a read has failed because retention removed its records.
 func IsExpired(err error) bool { return err != nil && answer.Of(err).Reason == answer.HistoryExpired }
-
-// Replay continues a replay with a range of an entity's seqs.
-func Replay(ctx context.Context, g *shardcall.Grains, replay *aggregate.Replay, key string, from, to uint64) error {
-	for from <= to {
-		records, err := g.History(ctx, app.EntityKind, key, from, to)
-		for i := 0; err == nil && i < len(records); i++ {
-			r := &records[i]
-			from = r.Seq + 1
-			if r.Type == entry.Input {
-				err = app.ReplayRecord(replay, r.Event, r.Payload, r.Value())
-			}
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if replay.Restart() {
-		return Replay(ctx, g, replay, key, 1, to)
-	}
-	return nil
-}
 
 // Cases returns the state of each case with a key.
 func Cases(ctx context.Context, g *shardcall.Grains, keys []string) (cases []*pb.Case, _ error) {

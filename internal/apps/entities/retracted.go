@@ -18,6 +18,11 @@ type RecordID struct {
 	Seq   uint64
 }
 
+// RowLabelID returns the id under which the label with an index in a record is retracted.
+func (id RecordID) RowLabelID(index int) RecordID {
+	return RecordID{Owner: id.Owner, Seq: app.RowLabelSeq(id.Seq, index)}
+}
+
 // FirstRetraction returns the journal time at which an app's first retraction started, or 0.
 func FirstRetraction(ctx context.Context, g *shardcall.Grains, name string) (int64, error) {
 	marker := &pb.Deleted{}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/granary-dev/granary/actors"
@@ -14,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/internal/apps/barrier"
 	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
@@ -109,14 +111,13 @@ func (s *Service) unreadRange(ctx context.Context, a *registry.App, owner string
 }
 
 // seriesOf returns the quoting series that have got a record, live or from a backfill.
-func (f *forgetter) seriesOf(record *actors.HistoryRecord) []uint32 {
+func (f *forgetter) seriesOf(record *actors.HistoryRecord, event *eventlog.Event) []uint32 {
 	if f.unread == nil {
 		return f.quoting
 	}
-	applied, provisional := backfill.RoutedWith(record.Value())
 	used := entry.Position{Index: f.unread.UsedIndex, Ordinal: f.unread.UsedOrdinal}
 	isAhead := used.Less(entry.Position{Index: record.Index, Ordinal: record.Ordinal})
-	if isAhead && !provisional && applied < f.app.State.Backfill.Since {
+	if isAhead && backfill.Missed(event, f.app.State.Backfill.Since) {
 		return f.filled
 	}
 	return f.quoting
@@ -127,13 +128,20 @@ func (f *forgetter) quotesOf(record *actors.HistoryRecord) (quotes []quote, _ er
 	if f == nil || len(f.quoting) == 0 || app.Retracted(f.state, record.Seq) {
 		return nil, nil
 	}
-	deliveries, err := app.DeliveriesOf(f.app.App, &record.Record)
-	for _, d := range deliveries {
-		if e := plan.ForgetOf(d.Update, f.seriesOf(record)); e != nil && d.Key != f.owner {
+	event, err := eventlog.DecodeRecord(record)
+	if event == nil || event.Mark != nil && event.Mark.Seq == 0 { // of the marks, only supplied values can be quoted
+		return nil, err
+	}
+	stored, after := event.Read(f.app.App), int64(0)
+	if event.IsRecheck() { // the first record covers all series but those of a late decision
+		stored.JustDecided, after = event.Judgment != nil, math.MaxInt64
+	}
+	for _, d := range stored.Deliveries(after) {
+		if e := plan.ForgetOf(d.Update, f.seriesOf(record, event)); e != nil && d.Key != f.owner {
 			quotes = append(quotes, quote{d.Key, record.Time, e.Samples})
 		}
 	}
-	return quotes, err
+	return quotes, nil
 }
 
 // hasRoom reports whether the next Retract can take some more quotes. It accepts a nil forgetter.

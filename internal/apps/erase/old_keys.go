@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -41,17 +41,11 @@ func (e *erasure) deleteOldKeys(ctx context.Context, a *registry.App, entity *pl
 
 // eachEvent visits the events in a grain's history.
 func (e *erasure) eachEvent(ctx context.Context, a *registry.App, key string, visit visitor) error {
-	shard := e.Grains.Table().Shard("", app.EntityKind, key)
-	for r, err := range e.Grains.Records(ctx, shard, app.EntityKind, actors.History{Key: key}) {
+	for event, err := range (eventlog.Join{}).Owned(ctx, e.Grains, key, 0) {
 		if err != nil {
 			return err
 		}
-		stored, err := app.StoredIn(a.App, &r.Record)
-		if err != nil {
-			return err
-		} else if stored != nil {
-			visit(entities.RecordID{Owner: key, Seq: r.Seq}, stored)
-		}
+		visit(event.RecordID, new(event.Read(a.App)))
 	}
 	return nil
 }

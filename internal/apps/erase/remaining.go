@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -16,21 +17,16 @@ import (
 
 type visitor func(entities.RecordID, *plan.Stored)
 
-// scanEvents visits the selected events, if the active version declares them. It may repeat some.
+// scanEvents visits the selected events, if the active version declares them.
 func (e *erasure) scanEvents(ctx context.Context, a *registry.App, selected []scan.AppEvents, visit visitor) error {
-	req := scan.Request{Source: scan.Events, Name: app.EntityKind, Types: []string{app.EventType},
-		Keys: scan.Prefix(e.app + "/"), AppEvents: selected}
-	for row, err := range entities.Scan(ctx, e.Grains, req) {
-		event := &pb.Event{}
-		if err == nil {
-			err = event.UnmarshalVT(row.Data)
-		}
+	req := eventlog.Request(e.app, app.EventType)
+	req.AppEvents, req.Details = selected, false
+	for event, err := range (eventlog.Join{}).Events(ctx, scan.Serial(e.Grains.Caller).Pages(ctx, req)) {
 		if err != nil {
 			return err
 		}
-		stored := a.Read(event, row.Time)
-		if event.Mark == nil && stored.Event != nil {
-			visit(entities.RecordID{Owner: string(row.Key), Seq: row.Seq}, &stored)
+		if stored := event.Read(a.App); stored.Event != nil {
+			visit(event.RecordID, &stored)
 		}
 	}
 	return nil

@@ -4,19 +4,20 @@ import (
 	"bytes"
 
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/granary-dev/granary/internal/base/pbwire"
+	"github.com/granary-dev/granary/internal/kinds/app/wire"
 )
 
 // Numbers of fields.
 const (
-	anyTypeURL       = 1
-	routingJudgment  = 8
-	anyValue         = 2
-	storedJudgment   = 1
-	judgmentDecision = 1
-	decisionVersion  = 4
-	decisionScores   = 5
-	decisionFailed   = 9
-	scoreValue       = 2
+	anyTypeURL      = 1
+	anyValue        = 2
+	storedJudgment  = 1
+	decisionVersion = 4
+	decisionScores  = 5
+	decisionFailed  = 9
+	scoreValue      = 2
 )
 
 // decision is an encoded granary.app.v1.Decision. Decoding it would cost a stream some 20 allocations per event.
@@ -24,14 +25,11 @@ type decision []byte
 
 // decisionIn takes a granary.entity.v1.Stored or Routing in an Any.
 func decisionIn(reply []byte) decision {
-	stored, _ := nextField(reply, anyValue)
-	field := protowire.Number(storedJudgment)
-	if url, _ := nextField(reply, anyTypeURL); bytes.HasSuffix(url, []byte(".Routing")) {
-		field = routingJudgment
+	value := pbwire.Bytes(reply, anyValue)
+	if bytes.HasSuffix(pbwire.Bytes(reply, anyTypeURL), []byte(".Routing")) {
+		return wire.Decision(value)
 	}
-	judgment, _ := nextField(stored, field)
-	d, _ := nextField(judgment, judgmentDecision)
-	return d
+	return pbwire.Bytes(pbwire.Bytes(value, storedJudgment), wire.JudgmentDecision)
 }
 
 func (d decision) version() uint32 {

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/apps/locate"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/apps/training"
@@ -22,12 +23,6 @@ import (
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
 
-// Request returns the scan of some types of records in the histories of an app's entities.
-func Request(name string, types ...string) scan.Request {
-	return scan.Request{Source: scan.Events, Name: app.EntityKind, Types: types, Keys: scan.Prefix(name + "/"),
-		Details: true}
-}
-
 // Scanner reads the journals of all shards, as [scan.Cluster] does.
 type Scanner interface {
 	Pages(context.Context, scan.Request) iter.Seq2[*scan.Page, error]
@@ -35,7 +30,7 @@ type Scanner interface {
 
 // NewSerialReader returns a reader for background work, which reads one shard after another.
 func NewSerialReader(a *registry.App, l *locate.Service) *Reader {
-	return &Reader{App: a, Locate: l, Scanner: serialScanner{l.Grains}, Scanned: new(atomic.Uint64)}
+	return &Reader{App: a, Locate: l, Scanner: scan.Serial(l.Grains.Caller), Scanned: new(atomic.Uint64)}
 }
 
 // Reader is the [training.Source] of an app. It is safe for concurrent use.
@@ -89,19 +84,25 @@ type part struct {
 
 func (p part) Read(ctx context.Context, ranges ...training.Range) iter.Seq2[training.Event, error] {
 	return func(yield func(training.Event, error) bool) {
-		err := p.reader.read(ctx, p.hashes, ranges, yield)
-		if err != nil {
-			yield(training.Event{}, err)
+		for e, err := range (eventlog.Join{}).Events(ctx, p.pages(ctx, ranges)) {
+			if err != nil {
+				yield(training.Event{}, err)
+				return
+			}
+			if e.BelongsTo(p.reader.App.State) && !yield(p.reader.trainingEvent(e), nil) {
+				return
+			}
 		}
 	}
 }
 
-var (
-	// payloadFields are those that a decoder uses of an Event, up to ranked, and of a Recheck, up to undecided.
-	payloadFields = []int32{1, 2, 3, 4, 5, 6}
-	// routingFields are those that it uses of their value: applied, judgment, id, undecided and row_labels.
-	routingFields = []int32{1, 8, 9, 12, 21}
-)
+func (r *Reader) trainingEvent(e *eventlog.Event) training.Event {
+	if e.Decision != nil {
+		e.Decision.Contributions = nil // no reader needs them, and they would be sorted with their rows
+	}
+	return training.Event{Type: e.Type, JSON: e.Json, Arrived: e.Arrived, Owner: e.Owner, Seq: e.Seq, History: e.History,
+		Live: e.Live || e.Ranked != nil, Judgment: e.Judgment, Ranked: e.Ranked, RowLabels: e.RowLabels}
+}
 
 // columnsOf returns what any of some ranges needs.
 func columnsOf(ranges []training.Range) *scanv1.Columns {
@@ -118,43 +119,30 @@ func columnsOf(ranges []training.Range) *scanv1.Columns {
 	return all
 }
 
-func (r *Reader) read(ctx context.Context, hashes *scan.Hashes, ranges []training.Range,
-	yield func(training.Event, error) bool,
-) error {
-	selected, err := r.selection(ctx, ranges)
-	if err == nil {
-		err = r.loadOrder(ctx)
-	}
-	if err != nil {
-		return err
-	}
-	request := Request(r.App.Active.Spec.App, app.EventType, app.RecheckType)
-	request.At, request.Hashes, request.AppEvents = r.At, hashes, selected
-	request.Project, request.Fields = true, payloadFields
-	request.ValueFields, request.Columns = routingFields, columnsOf(ranges)
-	d := decoder{created: r.App.State.Created, undecided: map[[2]string]training.Event{}}
-	for page, err := range r.Scanner.Pages(ctx, request) {
-		if err != nil {
-			return err
+// pages yields the records of some ranges, without the retracted ones.
+func (p part) pages(ctx context.Context, ranges []training.Range) iter.Seq2[*scan.Page, error] {
+	r := p.reader
+	return func(yield func(*scan.Page, error) bool) {
+		selected, err := r.selection(ctx, ranges)
+		if err == nil {
+			err = r.loadOrder(ctx)
 		}
-		r.notePage(page)
-		rows, err := r.withoutRetracted(ctx, page.Rows, 0) // Outdated needs the index
 		if err != nil {
-			return err
+			yield(nil, err)
+			return
 		}
-		for i := range rows {
-			e, ok, err := d.decode(&rows[i])
-			if err != nil || ok && !yield(e, nil) {
-				return err
+		request := eventlog.ColumnRequest(r.App.Active.Spec.App, columnsOf(ranges))
+		request.At, request.Hashes, request.AppEvents = r.At, p.hashes, selected
+		for page, err := range r.Scanner.Pages(ctx, request) {
+			if err == nil {
+				r.notePage(page)
+				page.Rows, err = r.withoutRetracted(ctx, page.Rows, 0) // Outdated needs the index
+			}
+			if !yield(page, err) {
+				return
 			}
 		}
 	}
-	for _, e := range d.undecided {
-		if !yield(e, nil) {
-			break
-		}
-	}
-	return nil
 }
 
 // selection drops the bounds of event time for a type whose records may have been stored under another time.
@@ -186,47 +174,4 @@ func (r *Reader) notePage(page *scan.Page) {
 	if page.ExpiredBefore >= r.App.State.Created {
 		r.expiredBefore = max(r.expiredBefore, page.ExpiredBefore)
 	}
-}
-
-// decoder turns the records of one read into events. These share no memory with a page, because callers keep some.
-type decoder struct {
-	created int64
-	// undecided has the events whose Recheck has not been read yet, by owner and generated id.
-	undecided map[[2]string]training.Event
-}
-
-// decode returns the event that a record completes, if any. A mark is no event, nor is an event of a deleted app.
-func (d *decoder) decode(row *scan.Row) (e training.Event, ok bool, err error) {
-	var routing pb.Routing
-	err = routing.UnmarshalVT(row.Value)
-	if err != nil || row.Outcome != scan.Applied || routing.Applied != 0 && routing.Applied < d.created {
-		return e, false, err
-	}
-	if decision := routing.Judgment.GetDecision(); decision != nil {
-		decision.Contributions = nil // no reader needs them, and they would be sorted with their rows
-	}
-	if row.Type == app.RecheckType {
-		var recheck pb.Recheck
-		err = recheck.UnmarshalVTUnsafe(row.Data)
-		if err != nil || !recheck.Undecided || routing.Undecided {
-			return e, false, err
-		}
-		key := [2]string{string(row.Key), recheck.Id}
-		e, ok = d.undecided[key]
-		e.Judgment = routing.Judgment
-		delete(d.undecided, key)
-		return e, ok, nil
-	}
-	var event pb.Event
-	err = event.UnmarshalVT(row.Data)
-	if err != nil || event.Mark != nil {
-		return e, false, err
-	}
-	e = training.Event{Type: event.Type, JSON: event.Json, Arrived: row.Time, Owner: string(row.Key), Seq: row.Seq,
-		History: event.History, Live: event.Live || event.Ranked != nil, Judgment: routing.Judgment, Ranked: event.Ranked,
-		RowLabels: routing.RowLabels}
-	if routing.Undecided {
-		d.undecided[[2]string{e.Owner, routing.Id}] = e
-	}
-	return e, !routing.Undecided, nil
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/query/scan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -41,7 +42,7 @@ func (r *Reader) withoutRetracted(ctx context.Context, rows []scan.Row, limit in
 	if err != nil {
 		return nil, err
 	}
-	return entities.Remaining(ctx, r.Locate.Grains, rows, candidates)
+	return eventlog.Remaining(ctx, r.Locate.Grains, rows, candidates)
 }
 
 // candidates returns the indexes of the records that may be retracted, wholly or in part.
@@ -86,7 +87,7 @@ func (r *Reader) extendIndex(ctx context.Context, from int64) error {
 	}
 	age := max(0, r.Locate.Apps.Now().UnixMicro()-from)
 	from = max(1, from-age/4) // the records of the other shards then rarely need another scan
-	request := Request(r.App.Active.Spec.App, app.RetractEventType)
+	request := eventlog.Request(r.App.Active.Spec.App, app.RetractEventType)
 	request.Time = scan.Interval{From: from, To: index.from}
 	request.Details, request.Project, request.Fields = false, true, retractionFields
 	for page, err := range r.Scanner.Pages(ctx, request) {

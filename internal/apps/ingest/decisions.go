@@ -2,44 +2,20 @@ package ingest
 
 import (
 	"context"
-	"strings"
 
-	"github.com/planetscale/vtprotobuf/types/known/anypb"
 	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
-	"github.com/granary-dev/granary/persistence/entry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 // maxDecisionValues bounds the features in one response.
 const maxDecisionValues = 1_000_000
-
-// storedOf reads the reply to an event, which is a Stored or the turn's Routing. The result shares the reply's memory.
-func storedOf(r actors.Result) (*pb.Stored, error) {
-	routing, err := routingOf(r)
-	if routing != nil {
-		return app.Reply(routing), err
-	}
-	stored := &pb.Stored{}
-	return stored, shardcall.DecodeReply(r.Reply, stored)
-}
-
-// routingOf returns nil unless the reply to an event is the turn's Routing.
-func routingOf(r actors.Result) (*pb.Routing, error) {
-	var reply anypb.Any
-	err := reply.UnmarshalVTUnsafe(r.Reply)
-	if err != nil || !strings.HasSuffix(reply.TypeUrl, "/granary.entity.v1.Routing") {
-		return nil, err
-	}
-	routing := &pb.Routing{}
-	return routing, routing.UnmarshalVTUnsafe(reply.Value)
-}
 
 // decisions returns one for each result. That of a retry has no row if its features can no longer be read.
 func (b *Batch) decisions(ctx context.Context) ([]*appv1.Decision, error) {
@@ -83,7 +59,7 @@ func (b *Batch) decisions(ctx context.Context) ([]*appv1.Decision, error) {
 
 // judgment returns that of the event with an index, or nil.
 func (b *Batch) judgment(ctx context.Context, index int) (*pb.Judgment, error) {
-	stored, err := storedOf(b.results[index])
+	stored, _, err := eventlog.DecodeReply(b.results[index].Reply)
 	if err == nil && stored.UndecidedId != "" {
 		return b.service.lateJudgment(ctx, b.events[index].Key, b.results[index].Seq, stored.UndecidedId)
 	}
@@ -92,15 +68,13 @@ func (b *Batch) judgment(ctx context.Context, index int) (*pb.Judgment, error) {
 
 // sealedJudgment reads the decision of a duplicate from its owner's history, or else from its case.
 func (b *Batch) sealedJudgment(ctx context.Context, e actors.Event, seq uint64) (*pb.Judgment, error) {
-	r, err := b.originalRecord(ctx, e, seq)
+	stored, _, err := b.storedEvent(ctx, e, seq)
 	if err != nil {
 		return nil, err
-	} else if r == nil {
+	} else if stored == nil {
 		return b.copiedJudgment(ctx, e)
 	}
-	routing := &pb.Routing{}
-	err = routing.UnmarshalVT(r.Value())
-	return routing.Judgment, err
+	return stored.Judgment, nil
 }
 
 // copiedJudgment returns nil unless the event's case has a copy of it.
@@ -137,21 +111,18 @@ func (b *Batch) incomplete(ctx context.Context) (indexes []uint32, _ error) {
 // lateJudgment waits for the Recheck that decides on the event at a seq. The case cannot tell: it may belong to another
 // event with the same id.
 func (s *Service) lateJudgment(ctx context.Context, owner string, seq uint64, id string) (*pb.Judgment, error) {
-	var routing *pb.Routing
+	var judgment *pb.Judgment
 	err := s.Barrier.Poll(ctx, func() (bool, error) {
 		records, err := s.Grains.History(ctx, app.EntityKind, owner, seq, 0)
-		for _, r := range records {
-			recheck := &pb.Recheck{}
-			if seq = r.Seq; r.Type != entry.Input || r.Event != app.RecheckType {
-				continue
-			} else if err := recheck.UnmarshalVT(r.Payload); err != nil {
+		for i := range records {
+			seq = records[i].Seq
+			e, err := eventlog.DecodeRecord(&records[i])
+			if err != nil {
 				return false, err
-			} else if recheck.Id != id {
-				continue
 			}
-			routing = &pb.Routing{}
-			if err := routing.UnmarshalVT(r.Value()); err != nil || !routing.Undecided {
-				return true, err
+			if e != nil && e.Decides(id) {
+				judgment = e.Judgment
+				return true, nil
 			}
 		}
 		return false, err
@@ -160,5 +131,5 @@ func (s *Service) lateJudgment(ctx context.Context, owner string, seq uint64, id
 		err = answer.Outcome(actors.Unavailable,
 			"the event is stored, but its decision waits for the shard of the app; send it again with the same id")
 	}
-	return routing.GetJudgment(), err
+	return judgment, err
 }

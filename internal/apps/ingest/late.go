@@ -11,12 +11,12 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
-	"github.com/granary-dev/granary/persistence/entry"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -26,8 +26,8 @@ type lateReplay struct {
 	*Batch
 	heads map[string]entities.Head
 	// records has the history of each key that was read, and added the samples of the events that were passed.
-	records map[string][]actors.HistoryRecord
-	added   map[string][][]byte
+	records map[string][]eventlog.Record
+	added   map[string][]eventlog.Record
 	// budget is the number of records that may still be replayed.
 	budget int
 }
@@ -66,8 +66,8 @@ func (b *Batch) replayForLateEvents(ctx context.Context, events []actors.Event) 
 	for _, head := range heads {
 		raise(&b.times().newest, head.Newest)
 	}
-	r := lateReplay{Batch: b, heads: heads, records: map[string][]actors.HistoryRecord{}, added: map[string][][]byte{},
-		budget: entities.MaxReplayed}
+	r := lateReplay{Batch: b, heads: heads, records: map[string][]eventlog.Record{},
+		added: map[string][]eventlog.Record{}, budget: entities.MaxReplayed}
 	ctx = shardcall.WithDeadline(ctx, clock.Now().Add(grains.MaxLookupTimeout))
 	seen := map[eventID]bool{}
 	for _, e := range late {
@@ -132,7 +132,8 @@ func (r *lateReplay) addSamples(e lateEvent) {
 		if key := t.GrainKey(e.row); key != "" {
 			var samples aggregate.Builder
 			t.Sample(&samples, e.row, plan.Fact{}, e.Time/1000, 0)
-			r.added[key] = append(r.added[key], samples.Update.GetSamples())
+			update, _ := samples.Update.MarshalVT() // it cannot fail
+			r.added[key] = append(r.added[key], eventlog.Record{Type: app.UpdateType, Payload: update})
 		}
 	}
 }
@@ -165,27 +166,19 @@ func (r *lateReplay) features(ctx context.Context, t *plan.Target, key string, a
 	_, name, _ := plan.SplitKey(key)
 	queries := t.QueriesFor(false)
 	replay := eval.NewLateReplay(r.loaded.Layout(name), queries, at)
-	for again := true; again; again = replay.Restart() {
-		for i := range records {
-			record := &records[i]
-			if record.Type == entry.Input && app.ReplayRecord(replay, record.Event, record.Payload, record.Value()) != nil {
-				return nil
-			}
-		}
-		for _, samples := range r.added[key] {
-			replay.Add(samples)
-		}
+	err := eventlog.ReplayAll(replay, slices.Concat(records, r.added[key]))
+	if err != nil {
+		return nil
 	}
 	return eval.AppendFeatures(nil, replay.Entity, queries, at, eval.Live)
 }
 
-func (r *lateReplay) history(ctx context.Context, key string) (all []actors.HistoryRecord) {
-	for from, to := uint64(1), r.heads[key].Seq; from <= to; from = all[len(all)-1].Seq + 1 {
-		records, err := r.service.Grains.History(ctx, app.EntityKind, key, from, to)
+func (r *lateReplay) history(ctx context.Context, key string) (all []eventlog.Record) {
+	for record, err := range eventlog.Records(ctx, r.service.Grains, key, 1, r.heads[key].Seq) {
 		if err != nil {
 			return nil
 		}
-		all = append(all, records...)
+		all = append(all, record)
 	}
 	return all
 }

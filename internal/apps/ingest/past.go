@@ -11,6 +11,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
@@ -77,7 +78,7 @@ func (b *Batch) pastEvents() *pb.PastEvents {
 }
 
 func (b *Batch) sawIncomplete(index int) bool {
-	stored, err := storedOf(b.results[index])
+	stored, _, err := eventlog.DecodeReply(b.results[index].Reply)
 	return err != nil || plan.IncompleteValues(stored.Judgment.GetValues()) != nil
 }
 

@@ -2,12 +2,12 @@ package ingest
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -78,22 +78,22 @@ func (b *Batch) resolveRetries(ctx context.Context) error {
 
 // original returns an event with the body that its owner has stored at a seq, and whether the two are equal.
 func (b *Batch) original(ctx context.Context, e actors.Event, seq uint64) (_ actors.Event, same bool, _ error) {
-	r, err := b.originalRecord(ctx, e, seq)
-	if r == nil {
+	stored, payload, err := b.storedEvent(ctx, e, seq)
+	if stored == nil {
 		return e, false, err
 	}
-	sent, stored, routing := &pb.Event{}, &pb.Event{}, &pb.Routing{}
-	err = errors.Join(sent.UnmarshalVT(e.Payload), stored.UnmarshalVT(r.Payload), routing.UnmarshalVT(r.Value()))
+	sent := &pb.Event{}
+	err = sent.UnmarshalVT(e.Payload)
 	if err != nil {
 		return e, false, err
 	}
-	e.Message, e.Payload = stored, r.Payload
+	e.Message, e.Payload = stored.Event, payload
 	_, _, fault := b.check(sent.Json)
 	if fault == nil && b.equal(sent.Json, stored.Json) {
 		return e, true, nil
 	}
 	// The version that stored it may have accepted values that are refused today, or dropped members that are kept.
-	earlier, err := b.declaredAt(ctx, routing.Applied)
+	earlier, err := b.declaredAt(ctx, stored.Applied)
 	if err != nil || fault == nil && !earlier.StoreDeclared {
 		return e, false, err
 	}
@@ -136,13 +136,14 @@ func (b *Batch) declaredAt(ctx context.Context, applied int64) (_ *plan.Event, e
 	return b.applied[applied], err
 }
 
-// originalRecord returns the owner's record at a seq, or nil if it has expired or the owner was deleted since.
-func (b *Batch) originalRecord(ctx context.Context, e actors.Event, seq uint64) (*actors.HistoryRecord, error) {
+// storedEvent returns the owner's event at a seq and its bytes, or nil if it has expired or was deleted since.
+func (b *Batch) storedEvent(ctx context.Context, e actors.Event, seq uint64) (*eventlog.Event, []byte, error) {
 	r, err := entities.Record(ctx, b.service.Grains, e.Key, seq)
 	if r == nil || r.Event != app.EventType || r.Source != e.Source || string(r.ID) != e.ID {
-		return nil, err
+		return nil, nil, err
 	}
-	return r, nil
+	stored, err := eventlog.DecodeRecord(r)
+	return stored, r.Payload, err
 }
 
 // CommitRanking returns the list that the owner has stored. For a retry, that is the first one.

@@ -7,6 +7,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps/capability"
+	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -46,12 +47,12 @@ func setTransient(e *actors.Event) {
 // storedLabels returns the indexes of the request's false labels that the records of their events hold.
 func (b *Batch) storedLabels() (indexes []uint32, _ error) {
 	for i, l := range b.request.FalseLabels {
-		routing, err := routingOf(b.results[l.Index])
+		_, labels, err := eventlog.DecodeReply(b.results[l.Index].Reply)
 		if err != nil {
 			return nil, err
 		}
 		same := func(held *pb.RowLabel) bool { return held.Name == l.Name }
-		if slices.ContainsFunc(routing.GetRowLabels(), same) {
+		if slices.ContainsFunc(labels, same) {
 			indexes = append(indexes, uint32(i))
 		}
 	}

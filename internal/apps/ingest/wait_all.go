@@ -7,6 +7,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/internal/apps/capability"
+	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/persistence/entry"
@@ -46,7 +47,7 @@ func (b *Batch) awaitOwners(ctx context.Context, indexes []int) (rechecked bool,
 	var results []actors.Result
 	for _, i := range indexes {
 		r, owner := b.results[i], b.events[i].Key
-		stored, err := storedOf(r)
+		stored, _, err := eventlog.DecodeReply(r.Reply)
 		if err != nil {
 			return false, err
 		}

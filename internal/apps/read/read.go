@@ -10,6 +10,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps/barrier"
 	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/apps/lists"
 	"github.com/granary-dev/granary/internal/apps/rank"
 	"github.com/granary-dev/granary/internal/apps/registry"
@@ -213,7 +214,7 @@ func (s *Service) replay(ctx context.Context, key string, seq uint64, layout *pb
 		return row, nil
 	}
 	replay := aggregate.NewReplay(layout, req.At, max(req.At, req.Arrived))
-	err := entities.Replay(ctx, s.Grains, replay, key, 1, seq)
+	err := eventlog.Replay(ctx, s.Grains, replay, key, 1, seq)
 	if entities.IsExpired(err) {
 		return row, nil
 	} else if err != nil {

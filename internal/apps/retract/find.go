@@ -3,89 +3,30 @@ package retract
 import (
 	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps/barrier"
 	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/query/scan"
-	"github.com/granary-dev/granary/persistence/entry"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
-	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
 
-// ownedEvent is an event as its owner has journaled it.
+// ownedEvent is a stored event that a call retracts.
 type ownedEvent struct {
-	entities.RecordID
-	arrived    int64
-	source, id string
-	event      *pb.Event
-	// routings has the value of its first turn, and then those of the rechecks with these seqs.
-	routings []*pb.Routing
-	rechecks []uint64
+	eventlog.Event
 	// rowLabel, if set, is all that is retracted of the event. The seq is then an [app.RowLabelSeq].
 	rowLabel *pb.RowLabel
 	// remainingLabels counts the labels that the record held before this call.
 	remainingLabels uint32
 	// retractedNow says that this call has retracted it.
 	retractedNow bool
-}
-
-// decodeOwned returns nil for a mark, and for an event of a deleted app.
-func decodeOwned(a *registry.App, row *scan.Row) (*ownedEvent, error) {
-	event, routing := &pb.Event{}, &pb.Routing{}
-	err := errors.Join(event.UnmarshalVT(row.Data), routing.UnmarshalVT(row.Value))
-	if err != nil || event.Mark != nil || routing.Applied != 0 && routing.Applied < a.State.Created {
-		return nil, err
-	}
-	return &ownedEvent{RecordID: entities.RecordID{Owner: string(row.Key), Seq: row.Seq}, arrived: row.Time,
-		source: string(row.Source),
-		id:     string(row.ID), event: event, routings: []*pb.Routing{routing}}, nil
-}
-
-// eventScan reads the events of an app, one shard after another.
-type eventScan struct {
-	grains *shardcall.Grains
-	app    *registry.App
-	// event is a type, or empty for all.
-	event   string
-	arrived scan.Interval
-	// cursor is nil after the last page.
-	cursor  *scanv1.Cursor
-	expired bool
-}
-
-func (s *eventScan) nextPage(ctx context.Context) (events []*ownedEvent, _ error) {
-	name := s.app.Active.Spec.App
-	page, err := scan.ReadPage(ctx, s.grains.Caller, scan.Request{Source: scan.Events, Name: app.EntityKind,
-		Types: []string{app.EventType}, Keys: scan.Prefix(name + "/"), Time: s.arrived, Details: true,
-		AppEvents: []scan.AppEvents{{App: name, Type: s.event}}}, s.cursor)
-	if err != nil {
-		return nil, err
-	}
-	s.expired = s.expired || page.ExpiredBefore >= max(s.app.State.Created, s.arrived.From)
-	s.cursor = entities.CursorAfter(s.grains, page)
-	for i := range page.Rows {
-		if page.Rows[i].Outcome != scan.Applied {
-			continue
-		}
-		e, err := decodeOwned(s.app, &page.Rows[i])
-		if err != nil {
-			return nil, err
-		} else if e != nil {
-			events = append(events, e)
-		}
-	}
-	return events, nil
 }
 
 // idSearch finds the events of one type that have some ids.
@@ -143,15 +84,20 @@ func (f *idSearch) events() []*ownedEvent {
 	})
 }
 
-// consider accepts nil.
-func (f *idSearch) consider(e *ownedEvent) {
-	if e == nil || e.event.Type != f.event.Name || f.seen[e.RecordID] != nil {
+// isEventOf reports whether a record, which may be nil, is the first one of an app's event.
+func isEventOf(a *registry.App, e *eventlog.Event) bool {
+	return e != nil && e.Mark == nil && !e.IsRecheck() && e.BelongsTo(a.State)
+}
+
+func (f *idSearch) consider(event *eventlog.Event) {
+	if !isEventOf(f.app, event) || event.Type != f.event.Name || f.seen[event.RecordID] != nil {
 		return
 	}
-	ids := []string{cmp.Or(f.event.ID(f.event.Read(e.event.Json)), e.id), e.routings[0].Id}
+	e := &ownedEvent{Event: *event}
+	ids := []string{cmp.Or(f.event.ID(f.event.Read(e.Json)), e.ID), e.CaseID}
 	if f.byTarget() {
 		for _, source := range f.event.Gives {
-			target, _ := source.Read(e.event.Json, e.arrived)
+			target, _ := source.Read(e.Json, e.Arrived)
 			ids = append(ids, target)
 		}
 	}
@@ -164,18 +110,28 @@ func (f *idSearch) consider(e *ownedEvent) {
 
 // scan reads all history, because an id is stored again once it is no longer remembered.
 func (f *idSearch) scan(ctx context.Context) error {
-	pages := eventScan{grains: f.grains, app: f.app, event: f.event.Name, cursor: entities.CursorAt(f.grains, 0)}
-	for pages.cursor != nil {
-		events, err := pages.nextPage(ctx)
+	pages := func(yield func(*scan.Page, error) bool) {
+		for page, err := range scan.Serial(f.grains.Caller).Pages(ctx, eventRequest(f.app, f.event.Name)) {
+			f.expired = f.expired || page.ExpiredBefore >= f.app.State.Created
+			if !yield(page, err) {
+				return
+			}
+		}
+	}
+	for e, err := range (eventlog.Join{}).Events(ctx, pages) {
 		if err != nil {
 			return err
 		}
-		for _, e := range events {
-			f.consider(e)
-		}
+		f.consider(e)
 	}
-	f.expired = f.expired || pages.expired
 	return nil
+}
+
+// eventRequest returns the scan of the first records of one type of event, or of all types for "".
+func eventRequest(a *registry.App, event string) scan.Request {
+	r := eventlog.Request(a.Active.Spec.App, app.EventType)
+	r.AppEvents = []scan.AppEvents{{App: a.Active.Spec.App, Type: event}}
+	return r
 }
 
 func (f *idSearch) askCases(ctx context.Context, ids []string) error {
@@ -212,12 +168,8 @@ func (f *idSearch) readOwner(ctx context.Context, o *pb.Open) (err error) {
 		if r == nil || r.Time != o.Arrived {
 			break
 		}
-		if r.Type != entry.Input || r.Event != app.EventType {
-			continue
-		}
-		var e *ownedEvent
-		e, err = decodeOwned(f.app, &scan.Row{Key: []byte(o.Owner), Seq: seq, Time: r.Time, Data: r.Payload,
-			Value: r.Value(), Source: []byte(r.Source), ID: r.ID})
+		var e *eventlog.Event
+		e, err = eventlog.DecodeRecord(r)
 		f.consider(e)
 	}
 	return err
@@ -244,32 +196,3 @@ func (f *idSearch) firstSeqAt(ctx context.Context, key string, at int64) (uint64
 	}
 	return from, nil
 }
-
-// readRechecks completes a provisional event whose rechecks have ended. claimed has the rechecks of equal events.
-func (s *Service) readRechecks(ctx context.Context, e *ownedEvent, claimed map[entities.RecordID]bool) error {
-	shard := s.Grains.Table().Shard("", app.EntityKind, e.Owner)
-	for r, err := range s.Grains.Records(ctx, shard, app.EntityKind, actors.History{Key: e.Owner, From: e.Seq}) {
-		if err != nil {
-			return err
-		}
-		if r.Type != entry.Input || r.Event != app.RecheckType || claimed[entities.RecordID{Owner: e.Owner, Seq: r.Seq}] {
-			continue
-		}
-		recheck, routing := &pb.Recheck{}, &pb.Routing{}
-		if err := errors.Join(recheck.UnmarshalVT(r.Payload), routing.UnmarshalVT(r.Value())); err != nil {
-			return err
-		}
-		if recheck.Arrived != e.arrived || int(recheck.Attempts) != len(e.rechecks) ||
-			recheck.Id != e.lastRouting().Id || !proto.Equal(recheck.Event, e.event) {
-			continue
-		}
-		claimed[entities.RecordID{Owner: e.Owner, Seq: r.Seq}] = true
-		e.routings, e.rechecks = append(e.routings, routing), append(e.rechecks, r.Seq)
-		if !routing.Provisional {
-			return nil
-		}
-	}
-	return answer.Outcome(actors.Unavailable, "an event still waits for the shard of its app; repeat the call")
-}
-
-func (e *ownedEvent) lastRouting() *pb.Routing { return e.routings[len(e.routings)-1] }

@@ -10,6 +10,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
@@ -84,7 +85,7 @@ func (s *Service) keysReachedBy(ctx context.Context, a *registry.App, events []*
 ) (keys, visitors []string, _ error) {
 	var labelled []string
 	for _, e := range events {
-		stored := a.Read(e.event, e.arrived)
+		stored := e.Read(a.App)
 		all, visiting := stored.Keys()
 		keys, visitors = append(keys, all...), append(visitors, visiting...)
 		_, _, given := stored.Labels(0)
@@ -125,7 +126,7 @@ func (s *Service) rebuildKey(ctx context.Context, key string, maxRecords uint64)
 		if state.Born != last.Born || state.LastRemoval != last.LastRemoval {
 			replay, replayed = aggregate.NewReplay(aggregate.LayoutOf(state), math.MaxInt64, math.MaxInt64), 0
 		}
-		err = entities.Replay(ctx, s.Grains, replay, key, replayed+1, get.Seq)
+		err = eventlog.Replay(ctx, s.Grains, replay, key, replayed+1, get.Seq)
 		if err == nil {
 			err = s.commitRebuild(ctx, key, state, replay)
 		}

@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
@@ -21,16 +21,11 @@ const (
 	scannedOverhead = 64
 )
 
-type scannedRecord struct {
-	messageType    string
-	payload, value []byte
-}
-
 // scannedKey is a state, and the applied records up to its seq.
 type scannedKey struct {
 	state   *pb.Entity
 	seq     uint64
-	records []scannedRecord
+	records []eventlog.Record
 	size    int
 }
 
@@ -47,7 +42,7 @@ func rebuildByScan(ctx context.Context, s *Service, g shardcall.ShardKeys, maxRe
 		return nil
 	}
 	k := &keyScan{service: s, keys: map[string]*scannedKey{}}
-	if err := k.readStates(ctx, g.Keys, maxRecords); err != nil {
+	if err := k.readStates(ctx, g.Keys, maxRecords); err != nil || len(k.keys) == 0 {
 		return err
 	}
 	if err := k.readRecords(ctx, g); err != nil {
@@ -93,27 +88,18 @@ func (k *keyScan) drop(key string) {
 	delete(k.keys, key)
 }
 
-// readRecords drops all keys if a split ends the scan early for some of them.
 func (k *keyScan) readRecords(ctx context.Context, g shardcall.ShardKeys) error {
 	req := scan.Request{Source: scan.Events, Name: app.EntityKind, Details: true,
 		Keys: scan.KeyRange{From: g.Keys[0], To: scan.Key(g.Keys[len(g.Keys)-1]).To}}
 	first, last := k.service.Grains.Table().Range(g.Shard)
-	cursor := entities.CursorAt(k.service.Grains, first)
-	for len(k.keys) > 0 {
-		page, err := scan.ReadPage(ctx, k.service.Grains.Caller, req, cursor)
-		if err != nil {
+	req.Hashes = &scan.Hashes{First: first, Last: last}
+	for page, err := range scan.Serial(k.service.Grains.Caller).Pages(ctx, req) {
+		if err != nil || len(k.keys) == 0 {
 			return err
-		}
-		if page.Next.LastHash != last {
-			clear(k.keys)
 		}
 		for i := range page.Rows {
 			k.add(&page.Rows[i], page.ExpiredBefore)
 		}
-		if page.Done {
-			break
-		}
-		cursor = page.Next
 	}
 	return nil
 }
@@ -125,7 +111,8 @@ func (k *keyScan) add(row *scan.Row, expiredBefore int64) {
 	case expiredBefore >= found.state.Born:
 		k.drop(string(row.Key))
 	default:
-		found.records = append(found.records, scannedRecord{row.Type, slices.Clone(row.Data), slices.Clone(row.Value)})
+		record := eventlog.Record{Type: row.Type, Payload: slices.Clone(row.Data), Value: slices.Clone(row.Value)}
+		found.records = append(found.records, record)
 		k.grow(string(row.Key), len(row.Data)+len(row.Value)+scannedOverhead)
 	}
 }
@@ -136,12 +123,9 @@ func (k *keyScan) commit(ctx context.Context, key string) error {
 		return nil
 	}
 	replay := aggregate.NewReplay(aggregate.LayoutOf(found.state), math.MaxInt64, math.MaxInt64)
-	for again := true; again; again = replay.Restart() {
-		for _, r := range found.records {
-			if err := app.ReplayRecord(replay, r.messageType, r.payload, r.value); err != nil {
-				return err
-			}
-		}
+	err := eventlog.ReplayAll(replay, found.records)
+	if err != nil {
+		return err
 	}
 	return k.service.commitRebuild(ctx, key, found.state, replay)
 }

@@ -119,7 +119,7 @@ func errRanked() error {
 // count includes the labels that rows hold, as an import's report does.
 func count(events []*ownedEvent) (all, retractedNow uint32) {
 	for _, e := range events {
-		all += uint32(1 + len(e.routings[0].RowLabels))
+		all += uint32(1 + len(e.RowLabels))
 		if e.retractedNow {
 			retractedNow += 1 + e.remainingLabels
 		}
@@ -136,8 +136,6 @@ type retractor struct {
 	app *registry.App
 	// deleted caches the journal time of each grain of [app.DeletionsKind].
 	deleted map[string]int64
-	// supplied caches the values that backfills have supplied to the events of each owner, by their seqs.
-	supplied map[string]map[uint64][]byte
 }
 
 // retract returns once the entities have removed the events and the marks of their labels.
@@ -185,7 +183,7 @@ func unfinished(err error) error {
 func (r *retractor) prepare(ctx context.Context, events []*ownedEvent) (remaining []*ownedEvent, _ error) {
 	var ids []entities.RecordID
 	for _, e := range events {
-		if e.event.Ranked != nil {
+		if e.Ranked != nil {
 			return nil, errRanked()
 		}
 		ids = append(ids, e.RecordID)
@@ -195,11 +193,10 @@ func (r *retractor) prepare(ctx context.Context, events []*ownedEvent) (remainin
 		return nil, unfinished(err)
 	}
 	retracted, err := entities.Retracted(ctx, r.Grains, ids)
-	claimed := map[entities.RecordID]bool{}
+	if err == nil {
+		err = r.addRechecks(ctx, events)
+	}
 	for _, e := range events {
-		if err == nil && e.lastRouting().Provisional {
-			err = r.readRechecks(ctx, e, claimed)
-		}
 		for _, id := range e.rowLabelIDs() {
 			if !retracted[id] {
 				e.remainingLabels++
@@ -218,10 +215,13 @@ func (r *retractor) prepare(ctx context.Context, events []*ownedEvent) (remainin
 // commit reports false if it must be repeated with a newer copy of the app.
 func (r *retractor) commit(ctx context.Context, batch []*ownedEvent) (done bool, err error) {
 	r.app, err = r.Apps.LoadFresh(ctx, r.name)
+	if err == nil {
+		err = r.addSupplied(ctx, batch)
+	}
 	if err != nil {
 		return false, err
 	}
-	r.deleted, r.supplied = map[string]int64{}, map[string]map[uint64][]byte{}
+	r.deleted = map[string]int64{}
 	events := make([]actors.Event, len(batch))
 	for i, e := range batch {
 		message, err := r.message(ctx, e)
@@ -254,7 +254,7 @@ func (r *retractor) commit(ctx context.Context, batch []*ownedEvent) (done bool,
 
 // message computes the samples and labels again, because a backfill leaves no trace of its own in the owner.
 func (r *retractor) message(ctx context.Context, e *ownedEvent) (*pb.RetractEvent, error) {
-	if e.lastRouting().Applied < r.app.State.Backfill.GetSince() {
+	if e.Applied < r.app.State.Backfill.GetSince() {
 		return nil, &answer.Refusal{Code: codes.FailedPrecondition, Reason: registry.BackfillRunning, Message: fmt.Sprintf(
 			"the retraction is unfinished, because version %d is backfilling some of the events; repeat it once that "+
 				"version is active (granary app show %s)", r.app.Pending.Number, r.name)}
@@ -262,38 +262,26 @@ func (r *retractor) message(ctx context.Context, e *ownedEvent) (*pb.RetractEven
 	if e.rowLabel != nil {
 		return r.rowLabelMessage(e), nil
 	}
-	stored := r.app.Read(e.event, e.arrived)
-	m := &pb.RetractEvent{Seq: e.Seq, Arrived: e.arrived, Rechecks: e.rechecks, Type: e.event.Type,
-		Time: stored.Time, Applied: r.app.Newest().Applied, KeepsId: !r.freesIDs && e.event.ImportId != ""}
+	stored := e.Read(r.app.App)
+	m := &pb.RetractEvent{Seq: e.Seq, Arrived: e.Arrived, Rechecks: e.Rechecks, Type: e.Type,
+		Time: stored.Time, Applied: r.app.Newest().Applied, KeepsId: !r.freesIDs && e.ImportId != ""}
 	if r.freesIDs {
-		m.Source, m.FreedId = e.source, e.id
+		m.Source, m.FreedId = e.Source, e.ID
 	}
 	keys, _ := stored.Keys()
 	for _, key := range keys {
 		m.Keys = append(m.Keys, app.KeyHash(key))
 	}
 	id, _, labels := stored.Labels(0)
-	ids := []string{id}
-	for _, routing := range e.routings {
-		ids = append(ids, routing.Id, routing.PendingId)
-		labels = withLabels(labels, routing.Labels)
-		m.FalseLabels = append(m.FalseLabels, app.LabelIDs(routing.RowLabels)...)
-		if routing.Judgment != nil {
-			m.Decision, m.Time, m.Review = routing.Judgment.Decision, routing.Time, routing.Flag.GetReview()
-			stored.Values = routing.Judgment.Values
-		}
+	m.Labels, m.FalseLabels = withLabels(labels, e.Labels), app.LabelIDs(e.RowLabels)
+	app.SetOrigins(m.Labels, e.Event.Event)
+	if e.Judgment != nil {
+		m.Decision, m.Time, m.Review = e.Decision, e.Time, e.Review
 	}
-	app.SetOrigins(labels, e.event)
-	m.Labels = labels
-	for _, id := range ids {
+	for _, id := range append([]string{id}, e.CaseIDs...) {
 		if key := plan.CaseKey(r.name, m.Type, id); id != "" && !slices.Contains(m.Cases, key) {
 			m.Cases = append(m.Cases, key)
 		}
-	}
-	stored.Decision = m.Decision
-	err := r.addSupplied(ctx, e, &stored)
-	if err != nil {
-		return nil, err
 	}
 	return m, r.addRemovals(ctx, m, e.Owner, stored.Deliveries(0))
 }

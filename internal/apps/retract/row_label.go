@@ -25,12 +25,12 @@ func (s *Service) addRowLabels(ctx context.Context, f *idSearch, ids []string) e
 	}
 	for id, events := range rows.found {
 		for _, row := range events {
-			i := slices.IndexFunc(row.routings[0].RowLabels, func(l *pb.RowLabel) bool { return l.Name == label.Name })
+			i := slices.IndexFunc(row.RowLabels, func(l *pb.RowLabel) bool { return l.Name == label.Name })
 			if i < 0 {
 				continue
 			}
 			e := *row
-			e.RecordID, e.rowLabel = row.RowLabelID(i), row.routings[0].RowLabels[i]
+			e.RecordID, e.rowLabel = row.RowLabelID(i), row.RowLabels[i]
 			f.found[id] = append(f.found[id], &e)
 			f.seen[e.RecordID] = &e
 		}
@@ -40,16 +40,15 @@ func (s *Service) addRowLabels(ctx context.Context, f *idSearch, ids []string) e
 
 // rowLabelMessage names the label by its journaled id, and by its current one if it was redefined.
 func (r *retractor) rowLabelMessage(e *ownedEvent) *pb.RetractEvent {
-	routing := e.routings[0]
-	m := &pb.RetractEvent{Seq: e.Seq, Arrived: e.arrived, Type: e.event.Type, Time: routing.Time,
-		Applied: r.app.Newest().Applied, Decision: routing.Judgment.Decision, FalseLabels: []uint32{e.rowLabel.Id}}
+	m := &pb.RetractEvent{Seq: e.Seq, Arrived: e.Arrived, Type: e.Type, Time: e.Time,
+		Applied: r.app.Newest().Applied, Decision: e.Decision, FalseLabels: []uint32{e.rowLabel.Id}}
 	ids := []uint32{e.rowLabel.Id}
 	if current := r.app.Active.Label(e.rowLabel.Name); current != nil && current.Id != e.rowLabel.Id {
 		ids = append(ids, current.Id)
 	}
-	key := plan.CaseKey(r.name, e.event.Type, routing.Id)
+	key := plan.CaseKey(r.name, e.Type, e.CaseID)
 	for _, id := range ids {
-		m.Labels = append(m.Labels, &pb.Labelling{Key: key, Label: plan.LabelOfRow(e.rowLabel, id, e.arrived)})
+		m.Labels = append(m.Labels, &pb.Labelling{Key: key, Label: plan.LabelOfRow(e.rowLabel, id, e.Arrived)})
 	}
 	return m
 }
@@ -59,7 +58,7 @@ func (e *ownedEvent) rowLabelIDs() (ids []entities.RecordID) {
 	if e.rowLabel != nil {
 		return nil
 	}
-	for i := range e.routings[0].RowLabels {
+	for i := range e.RowLabels {
 		ids = append(ids, e.RowLabelID(i))
 	}
 	return ids

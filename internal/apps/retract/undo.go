@@ -3,16 +3,20 @@ package retract
 import (
 	"context"
 	"encoding/base64"
+	"math"
 	"slices"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/query/scan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
 
 // maxUndoReplayed is the longest history from which an undo recomputes a key. It does so once for all its events.
@@ -31,14 +35,17 @@ func (s *Service) UndoImport(ctx context.Context, req *appv1.UndoImportRequest) 
 	if err != nil {
 		return nil, err
 	}
-	pages := eventScan{grains: s.Grains, app: a, cursor: progress.Cursor}
-	pages.arrived.From = max(0, req.StartTime.AsTime().UnixMicro())
-	events, err := pages.nextPage(ctx)
+	request := eventRequest(a, "")
+	request.Time.From = max(0, req.StartTime.AsTime().UnixMicro())
+	page, err := scan.ReadPage(ctx, s.Grains.Caller, request, progress.Cursor)
 	if err != nil {
 		return nil, err
 	}
-	events = slices.DeleteFunc(events, func(e *ownedEvent) bool { return e.event.ImportId != req.ImportId })
-	res := &appv1.UndoImportResponse{HistoryExpired: pages.expired}
+	events, err := importedIn(page, a, req.ImportId)
+	if err != nil {
+		return nil, err
+	}
+	res := &appv1.UndoImportResponse{HistoryExpired: page.ExpiredBefore >= max(a.State.Created, request.Time.From)}
 	if progress.Rebuilding {
 		var inexact []uint64
 		inexact, err = s.rebuildKeysOf(ctx, a, events, maxUndoReplayed, progress.Inexact)
@@ -57,16 +64,38 @@ func (s *Service) UndoImport(ctx context.Context, req *appv1.UndoImportRequest) 
 	switch {
 	case err != nil:
 		return nil, err
-	case pages.cursor != nil:
-		progress.Cursor = pages.cursor
+	case !page.Done:
+		progress.Cursor = page.Next
+	case page.Next.LastHash < math.MaxUint64: // after a split, this repeats some rows
+		progress.Cursor = cursorAt(s.Grains, page.Next.LastHash+1)
 	case !progress.Rebuilding:
-		progress.Cursor, progress.Rebuilding = entities.CursorAt(s.Grains, 0), true
+		progress.Cursor, progress.Rebuilding = cursorAt(s.Grains, 0), true
 	default:
 		return res, nil
 	}
 	token, err := progress.MarshalVT()
 	res.NextPageToken = base64.RawURLEncoding.EncodeToString(token)
 	return res, err
+}
+
+// cursorAt returns the start of the journal for the hashes from one to the end of its shard.
+func cursorAt(g *shardcall.Grains, hash uint64) *scanv1.Cursor {
+	table := g.Table()
+	_, last := table.Range(table.Of(hash))
+	return &scanv1.Cursor{FirstHash: hash, LastHash: last}
+}
+
+func importedIn(page *scan.Page, a *registry.App, importID string) (events []*ownedEvent, _ error) {
+	for i := range page.Rows {
+		e, err := eventlog.Decode(&page.Rows[i])
+		if err != nil {
+			return nil, err
+		}
+		if isEventOf(a, e) && e.ImportId == importID {
+			events = append(events, &ownedEvent{Event: *e})
+		}
+	}
+	return events, nil
 }
 
 // freeKeptIDs frees the ids of those among some imported events that RetractEvents has retracted.
@@ -93,7 +122,7 @@ func (s *Service) freeKeptIDs(ctx context.Context, events []*ownedEvent) error {
 func (s *Service) commitFreeIDs(ctx context.Context, batch []*ownedEvent) (err error) {
 	events := make([]actors.Event, len(batch))
 	for i, e := range batch {
-		message := &pb.FreeID{Seq: e.Seq, Arrived: e.arrived, Source: e.source, Id: e.id}
+		message := &pb.FreeID{Seq: e.Seq, Arrived: e.Arrived, Source: e.Source, Id: e.ID}
 		events[i], err = s.Grains.Event(app.EntityGrain(e.Owner), message)
 		if err != nil {
 			return err
@@ -119,7 +148,7 @@ func (s *Service) undoProgress(req *appv1.UndoImportRequest) (*pb.UndoProgress, 
 	case req.StartTime != nil && !req.StartTime.IsValid():
 		return nil, answer.Invalid(answer.InvalidTime, "start_time", "must be a valid time")
 	case req.PageToken == "":
-		return &pb.UndoProgress{Cursor: entities.CursorAt(s.Grains, 0)}, nil
+		return &pb.UndoProgress{Cursor: cursorAt(s.Grains, 0)}, nil
 	}
 	progress := &pb.UndoProgress{}
 	token, err := base64.RawURLEncoding.DecodeString(req.PageToken)

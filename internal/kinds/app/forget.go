@@ -5,8 +5,6 @@ import (
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
-	"github.com/granary-dev/granary/internal/kinds/app/plan"
-	"github.com/granary-dev/granary/persistence/entry"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -41,46 +39,4 @@ func forget(t *grains.Turn, s *pb.Entity, e *pb.Forget) error {
 		s.LastRemoval = t.Seq()
 	}
 	return nil
-}
-
-// StoredIn returns the event that a record of its owner stores, without its decision, or nil. A mark is no event.
-func StoredIn(p *plan.App, r *entry.Record) (*plan.Stored, error) {
-	if r.Type != entry.Input || r.Event != EventType {
-		return nil, nil
-	}
-	e := &pb.Event{}
-	if err := e.UnmarshalVT(r.Payload); err != nil || e.Mark != nil {
-		return nil, err
-	}
-	return new(p.Read(e, r.Time)), nil
-}
-
-// DeliveriesOf returns what the series of an app have taken from a record of an owner, live or in a backfill.
-func DeliveriesOf(p *plan.App, r *entry.Record) ([]*pb.Delivery, error) {
-	if r.Type != entry.Input || r.Event != EventType && r.Event != RecheckType {
-		return nil, nil
-	}
-	routing := &pb.Routing{}
-	if err := routing.UnmarshalVT(r.Value()); err != nil {
-		return nil, err
-	}
-	decision := routing.Judgment.GetDecision()
-	if r.Event == EventType {
-		e := &pb.Event{}
-		err := e.UnmarshalVT(r.Payload)
-		if err != nil || e.Mark != nil && e.Mark.Seq == 0 { // of the marks, only supplied values can be quoted
-			return nil, err
-		}
-		stored := p.Read(e, r.Time)
-		stored.Decision, stored.Values = decision, routing.Judgment.GetValues()
-		return stored.Deliveries(0), nil
-	}
-	recheck := &pb.Recheck{}
-	if err := recheck.UnmarshalVT(r.Payload); err != nil || decision == nil {
-		return nil, err
-	}
-	// The record of the event covers all series but those of its late decision.
-	stored := p.Read(recheck.Event, recheck.Arrived)
-	stored.Decision, stored.Values, stored.JustDecided = decision, routing.Judgment.Values, true
-	return stored.Deliveries(math.MaxInt64), nil
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/persistence/entry"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -252,7 +253,7 @@ func TestValuesKeepTheirStampAndSampling(t *testing.T) {
 	must(t, err)
 	defer r.Close()
 	table, err := r.Table(t.Context(), r.Groups()[0].Tables[0],
-		&Selection{Columns: All(), RoutingFields: []int32{int32(judgmentField)}})
+		&Selection{Columns: All(), RoutingFields: []int32{wire.RoutingJudgment}})
 	must(t, err)
 	for _, values := range all {
 		routing := &pb.Routing{}

@@ -3,7 +3,7 @@ package columns
 import (
 	"errors"
 
-	"google.golang.org/protobuf/encoding/protowire"
+	"github.com/granary-dev/granary/internal/kinds/app/wire"
 )
 
 const (
@@ -50,12 +50,6 @@ const (
 	numberVectors
 )
 
-// The fields of an Event, a Routing and a Judgment that a copy takes apart.
-const (
-	typeField, jsonField       protowire.Number = 1, 2
-	judgmentField              protowire.Number = 8
-	decisionField, valuesField protowire.Number = 1, 2
-)
-
-// routingFields are those that a copy has: applied, time, provisional, judgment, id, undecided and row_labels.
-var routingFields = []int32{1, 2, 3, int32(judgmentField), 9, 12, 21}
+// routingFields are those that a copy has.
+var routingFields = []int32{wire.RoutingApplied, wire.RoutingTime, wire.RoutingProvisional, wire.RoutingJudgment,
+	wire.RoutingID, wire.RoutingUndecided, wire.RoutingRowLabels}

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
@@ -26,7 +27,7 @@ func (s *Selection) Covered() bool {
 
 // wants takes any column but those of the JSON.
 func (s *Selection) wants(c *scanv1.CopyColumn) bool {
-	number, judged := int32(c.Number), slices.Contains(s.RoutingFields, int32(judgmentField))
+	number, judged := int32(c.Number), slices.Contains(s.RoutingFields, wire.RoutingJudgment)
 	switch source(c.Source) {
 	case keySource, payloadSource:
 		return true

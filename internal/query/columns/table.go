@@ -9,6 +9,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/persistence/entry"
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
@@ -58,11 +59,11 @@ func (r *Reader) table(ctx context.Context, info *scanv1.CopyTable, s *Selection
 	if err != nil || described.Rows > maxRows {
 		return nil, ErrCorrupt
 	}
-	t := &Table{row: -1, rows: int(described.Rows), message: app.EventType, withJSON: s.wantsField(int32(jsonField))}
+	t := &Table{row: -1, rows: int(described.Rows), message: app.EventType, withJSON: s.wantsField(wire.EventJSON)}
 	if info.Rechecks {
 		t.message, t.withJSON = app.RecheckType, false
-	} else if s.wantsField(int32(typeField)) {
-		t.start = protowire.AppendString(protowire.AppendTag(nil, typeField, protowire.BytesType), info.Type)
+	} else if s.wantsField(wire.EventType) {
+		t.start = protowire.AppendString(protowire.AppendTag(nil, wire.EventType, protowire.BytesType), info.Type)
 	}
 	for i := 0; i < len(s.Equalities) && !info.Rechecks && !described.Irregular; i++ {
 		found, err := t.filter(ctx, r, described.Columns, s.Equalities[i])
@@ -201,7 +202,7 @@ func (t *Table) Payload() (_ []byte, err error) {
 		t.json = appendSelected(t.json[:0], t.members, t.row)
 	}
 	if t.withJSON {
-		t.payload = appendField(t.payload, jsonField, t.json)
+		t.payload = appendField(t.payload, wire.EventJSON, t.json)
 	}
 	t.payload = t.appendCells(t.payload, eventSource)
 	return t.payload, err
@@ -226,9 +227,9 @@ func (t *Table) appendJudgment() {
 			t.values = append(binary.LittleEndian.AppendUint32(t.values, t.ids[i]), cell...)
 		}
 	}
-	t.judgment = appendField(t.judgment[:0], decisionField, t.decision)
+	t.judgment = appendField(t.judgment[:0], wire.JudgmentDecision, t.decision)
 	if len(t.values) > 0 {
-		t.judgment = appendField(t.judgment, valuesField, t.values)
+		t.judgment = appendField(t.judgment, wire.JudgmentValues, t.values)
 	}
-	t.value = appendField(t.value, judgmentField, t.judgment)
+	t.value = appendField(t.value, wire.RoutingJudgment, t.judgment)
 }

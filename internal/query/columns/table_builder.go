@@ -8,6 +8,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/base/pbwire"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/persistence/entry"
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
@@ -93,9 +94,9 @@ func (t *tableBuilder) addPayload(payload []byte) error {
 		t.column(payloadSource, 0).add(t.rows, payload)
 		return nil
 	}
-	t.addJSON(string(pbwire.Bytes(payload, jsonField)))
+	t.addJSON(string(pbwire.Bytes(payload, wire.EventJSON)))
 	return eachField(payload, func(number protowire.Number, field []byte) error {
-		if number != typeField && number != jsonField {
+		if number != wire.EventType && number != wire.EventJSON {
 			t.column(eventSource, uint32(number)).add(t.rows, field)
 		}
 		return nil
@@ -103,15 +104,15 @@ func (t *tableBuilder) addPayload(payload []byte) error {
 }
 
 func (t *tableBuilder) addRoutingField(number protowire.Number, field []byte) error {
-	if number != judgmentField {
+	if number != wire.RoutingJudgment {
 		if slices.Contains(routingFields, int32(number)) {
 			t.column(routingSource, uint32(number)).add(t.rows, field)
 		}
 		return nil
 	}
-	judgment := pbwire.Bytes(field, judgmentField)
+	judgment := wire.Judgment(field)
 	t.column(judgedSource, 0).add(t.rows, []byte{1})
-	for id, value := range plan.SplitValues(pbwire.Bytes(judgment, valuesField)) {
+	for id, value := range plan.SplitValues(pbwire.Bytes(judgment, wire.JudgmentValues)) {
 		c := t.column(valueSource, id)
 		if len(c.ends) <= t.rows {
 			c.add(t.rows, value)
@@ -119,7 +120,7 @@ func (t *tableBuilder) addRoutingField(number protowire.Number, field []byte) er
 			c.cell(t.rows)[0] |= value[0]
 		}
 	}
-	return eachField(pbwire.Bytes(judgment, decisionField), func(number protowire.Number, field []byte) error {
+	return eachField(pbwire.Bytes(judgment, wire.JudgmentDecision), func(number protowire.Number, field []byte) error {
 		t.column(decisionSource, uint32(number)).add(t.rows, field)
 		return nil
 	})

@@ -11,13 +11,11 @@ import (
 	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/base/pbwire"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/persistence/entry"
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
-
-// recheckedField is the Event in a Recheck.
-const recheckedField = 1
 
 // Write returns the copy of a segment. Equal segments give equal copies.
 func Write(ctx context.Context, r *segment.Reader) ([]byte, error) {
@@ -73,10 +71,10 @@ func isStoredEvent(r *entry.Record) bool {
 func (w *writer) addRecord(h *entry.Header, r *entry.Record) error {
 	span, rechecks, event := segment.SpanOf(r), r.Event == app.RecheckType, r.Payload
 	if rechecks {
-		event = pbwire.Bytes(event, recheckedField)
+		event = pbwire.Bytes(event, wire.RecheckEvent)
 	}
 	name, _, _ := bytes.Cut(r.Key, []byte("/"))
-	eventType := pbwire.Bytes(event, typeField)
+	eventType := pbwire.Bytes(event, wire.EventType)
 	i := slices.IndexFunc(w.tables, func(t *tableBuilder) bool {
 		return t.info.Type == string(eventType) && t.info.App == string(name) && t.info.Marks == span.Mark &&
 			t.info.Rechecks == rechecks
@@ -87,7 +85,7 @@ func (w *writer) addRecord(h *entry.Header, r *entry.Record) error {
 			info: &scanv1.CopyTable{App: string(name), Type: string(eventType), Marks: span.Mark, Rechecks: rechecks}})
 	}
 	w.rows++
-	w.bytes += len(r.Payload) + len(pbwire.Bytes(r.Value(), judgmentField))
+	w.bytes += len(r.Payload) + len(wire.Judgment(r.Value()))
 	return w.tables[i].add(h, r, span)
 }
 

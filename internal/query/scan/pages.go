@@ -41,3 +41,25 @@ func (c *Cluster) rangePages(
 		}
 	}
 }
+
+// Serial reads one shard after another, for background work. It starts no goroutines.
+type Serial shardcall.Caller
+
+// Pages is like [Cluster.Pages].
+func (s Serial) Pages(ctx context.Context, r Request) iter.Seq2[*Page, error] {
+	return func(yield func(*Page, error) bool) {
+		for unread := r.cursors(s.Table()); len(unread) > 0; {
+			page, err := ReadPage(ctx, shardcall.Caller(s), r, unread[0])
+			if !yield(page, err) || err != nil {
+				return
+			}
+			unread[0] = page.Next
+			if page.Done {
+				unread = unread[1:]
+			}
+			if page.Rest != nil {
+				unread = append(unread, page.Rest)
+			}
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/granary-dev/granary/cluster/routing"
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
 
@@ -40,12 +41,8 @@ func readShards[T any](ctx context.Context, c *Cluster, r *Request, read rangeRe
 			read(working, r, cursor, send, start)
 		})
 	}
-	ranges := c.Shards()
-	if r.Hashes != nil {
-		ranges = []Hashes{*r.Hashes}
-	}
-	for _, h := range ranges {
-		start(&scanv1.Cursor{FirstHash: h.First, LastHash: h.Last})
+	for _, cursor := range r.cursors(c.Router.Table()) {
+		start(cursor)
 	}
 	go func() {
 		workers.Wait()
@@ -66,4 +63,16 @@ func (c *Cluster) Shards() []Hashes {
 		ranges[i].First, ranges[i].Last = table.Range(uint64(i + 1))
 	}
 	return ranges
+}
+
+// cursors returns the start of each shard that a request reads.
+func (r *Request) cursors(table routing.Table) (cursors []*scanv1.Cursor) {
+	if r.Hashes != nil {
+		return []*scanv1.Cursor{{FirstHash: r.Hashes.First, LastHash: r.Hashes.Last}}
+	}
+	for shard := range uint64(table.Len()) {
+		first, last := table.Range(shard + 1)
+		cursors = append(cursors, &scanv1.Cursor{FirstHash: first, LastHash: last})
+	}
+	return cursors
 }

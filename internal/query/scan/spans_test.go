@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/persistence/entry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -45,7 +46,7 @@ func TestHintsSurviveTheWire(t *testing.T) {
 func TestProjectValue(t *testing.T) {
 	value, _ := proto.Marshal(&pb.Routing{Applied: 1, Time: 2, Id: "a",
 		Judgment: &pb.Judgment{Values: []byte("values"), Decision: &appv1.Decision{Id: "a", Outcome: "review"}}})
-	r := Request{ValueFields: []int32{2, judgmentField}, DecisionFields: []int32{2}}
+	r := Request{ValueFields: []int32{2, wire.RoutingJudgment}, DecisionFields: []int32{2}}
 	got, want := &pb.Routing{}, &pb.Routing{Time: 2, Judgment: &pb.Judgment{Decision: &appv1.Decision{Outcome: "review"}}}
 	err := proto.Unmarshal(r.projectValue(nil, value), got)
 	if err != nil || !proto.Equal(got, want) {

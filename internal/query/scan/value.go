@@ -6,10 +6,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/granary-dev/granary/internal/base/pbwire"
+	"github.com/granary-dev/granary/internal/kinds/app/wire"
 )
-
-// The path from the value of an app's event to its decision.
-const judgmentField, decisionField = 8, 1
 
 // projectValue appends what ValueFields and DecisionFields keep of a value. Malformed data stays.
 func (r *Request) projectValue(dst, value []byte) []byte {
@@ -19,8 +17,8 @@ func (r *Request) projectValue(dst, value []byte) []byte {
 		case n < 0:
 			return append(dst, value...)
 		case !slices.Contains(r.ValueFields, int32(number)):
-		case number == judgmentField && len(r.DecisionFields) > 0:
-			dst = r.projectJudgment(dst, pbwire.Bytes(value[:n], judgmentField))
+		case number == wire.RoutingJudgment && len(r.DecisionFields) > 0:
+			dst = r.projectJudgment(dst, wire.Judgment(value[:n]))
 		default:
 			dst = append(dst, value[:n]...)
 		}
@@ -30,9 +28,9 @@ func (r *Request) projectValue(dst, value []byte) []byte {
 }
 
 func (r *Request) projectJudgment(dst, judgment []byte) []byte {
-	decision := appendFields(make([]byte, 0, 256), pbwire.Bytes(judgment, decisionField), r.DecisionFields)
-	dst = protowire.AppendTag(dst, judgmentField, protowire.BytesType)
-	dst = protowire.AppendVarint(dst, uint64(protowire.SizeTag(decisionField)+protowire.SizeBytes(len(decision))))
-	dst = protowire.AppendTag(dst, decisionField, protowire.BytesType)
+	decision := appendFields(make([]byte, 0, 256), pbwire.Bytes(judgment, wire.JudgmentDecision), r.DecisionFields)
+	dst = protowire.AppendTag(dst, wire.RoutingJudgment, protowire.BytesType)
+	dst = protowire.AppendVarint(dst, uint64(protowire.SizeTag(wire.JudgmentDecision)+protowire.SizeBytes(len(decision))))
+	dst = protowire.AppendTag(dst, wire.JudgmentDecision, protowire.BytesType)
 	return protowire.AppendBytes(dst, decision)
 }

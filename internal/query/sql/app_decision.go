@@ -11,24 +11,21 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/granary-dev/granary/internal/apps/history"
+	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/apps/training"
+	"github.com/granary-dev/granary/internal/base/pbwire"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	appplan "github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	"github.com/granary-dev/granary/internal/query/scan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
-var (
-	judgmentField     = wireFieldNamed(&pb.Routing{}, "judgment")
-	routedAtField     = wireFieldNamed(&pb.Routing{}, "time")
-	eventHistoryField = wireFieldNamed(&pb.Event{}, "history")
-	recheckedField    = wireFieldNamed(&pb.Recheck{}, "event")
-)
+var eventHistoryField = wireFieldNamed(&pb.Event{}, "history")
 
 // decisionPart is a column that is computed from one field of a decision.
 type decisionPart struct {
@@ -147,16 +144,13 @@ func scorePart(model string) decisionPart {
 // eventOf returns the encoded Event of a record. A Recheck decides if the event's own turn could not.
 func eventOf(row *scan.Row) []byte {
 	if row.Type == app.RecheckType {
-		return recheckedField.bytesIn(row.Data)
+		return pbwire.Bytes(row.Data, wire.RecheckEvent)
 	}
 	return row.Data
 }
 
 // decidedTime returns the time of the event in Unix nanoseconds, which the record of a Recheck lacks.
-func decidedTime(row *scan.Row) int64 {
-	at, _ := routedAtField.find(row.Value)
-	return int64(at.number) * 1000
-}
+func decidedTime(row *scan.Row) int64 { return wire.Time(row.Value) * 1000 }
 
 // The values of a decision are the flags, the parts, the columns of the event's plan, and the stopColumns.
 func (a App) decisionTable(e *appplan.Event) *Table {
@@ -186,13 +180,13 @@ func (a App) decisionTable(e *appplan.Event) *Table {
 	}
 	return &Table{
 		Description: fmt.Sprintf("Decisions of the app %s on each %s, with the features that they saw", a.name(), e.Name),
-		Type:        sqlv1.TableType_TABLE_TYPE_EVENT, Scan: history.Request(a.name(), app.EventType, app.RecheckType),
+		Type:        sqlv1.TableType_TABLE_TYPE_EVENT, Scan: eventlog.Request(a.name(), app.EventType, app.RecheckType),
 		columns: resolveNames(slices.Concat(columns, planned, stops)), unlisted: e.Decider == nil, eventTime: decidedTime,
 		has:    func(row *scan.Row) bool { return isDecision(row, e) && a.owns(row) },
 		narrow: stored.narrow,
 		source: func(ctx context.Context, r *read) iter.Seq2[batch, error] {
-			r.Fields = append(r.Fields, numbersOf(recheckedField, eventHistoryField)...)
-			r.ValueFields = append(r.ValueFields, numbersOf(routedAtField, judgmentField)...)
+			r.Fields = append(r.Fields, wire.RecheckEvent, int32(eventHistoryField.number))
+			r.ValueFields = append(r.ValueFields, wire.RoutingTime, wire.RoutingJudgment)
 			selectDecisions(r, e, parts)
 			return a.computedBy(ctx, r, scanned, decisionValues(r, e, parts))
 		},
@@ -200,7 +194,7 @@ func (a App) decisionTable(e *appplan.Event) *Table {
 }
 
 func isDecision(row *scan.Row, e *appplan.Event) bool {
-	return len(judgmentField.bytesIn(row.Value)) > 0 && string(eventTypeField.bytesIn(eventOf(row))) == e.Name
+	return len(wire.Judgment(row.Value)) > 0 && string(eventTypeField.bytesIn(eventOf(row))) == e.Name
 }
 
 // usesFeatures reports whether a read of decisions needs their journaled values. first is the slot of the first field.
@@ -252,7 +246,7 @@ func decisionValues(r *read, e *appplan.Event, parts []decisionPart) func(*scan.
 	return func(row *scan.Row) ([]any, error) {
 		values := make([]any, len(used), len(used)+stopSlots)
 		*decision, *judgment = appv1.Decision{}, pb.Judgment{Decision: decision}
-		if err := judgment.UnmarshalVTUnsafe(judgmentField.bytesIn(row.Value)); err != nil {
+		if err := judgment.UnmarshalVTUnsafe(wire.Judgment(row.Value)); err != nil {
 			return nil, err
 		}
 		for i, p := range parts {

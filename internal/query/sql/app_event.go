@@ -10,10 +10,13 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/apps/history"
 	"github.com/granary-dev/granary/internal/base/pace"
+	"github.com/granary-dev/granary/internal/base/pbwire"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	appplan "github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	"github.com/granary-dev/granary/internal/query/scan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
@@ -33,7 +36,6 @@ var (
 	eventTypeField = wireFieldNamed(&pb.Event{}, "type")
 	eventJSONField = wireFieldNamed(&pb.Event{}, "json")
 	eventMarkField = wireFieldNamed(&pb.Event{}, "mark")
-	appliedField   = wireFieldNamed(&pb.Routing{}, "applied")
 
 	// ownerColumn is the ENTITY/KEY in whose history an event is stored.
 	ownerColumn = metadata("owner", typeText, func(r *scan.Row, _ *[]byte) value {
@@ -47,8 +49,8 @@ var (
 
 // owns reports whether a record is of the app, and not of a deleted one with its name.
 func (a App) owns(row *scan.Row) bool {
-	applied, _ := appliedField.find(row.Value)
-	return applied.number == 0 || int64(applied.number) >= a.State.Created
+	applied := int64(pbwire.Fixed64(row.Value, wire.RoutingApplied))
+	return applied == 0 || applied >= a.State.Created
 }
 
 func (a App) eventTable(e *appplan.Event) *Table {
@@ -66,7 +68,7 @@ func (a App) eventTable(e *appplan.Event) *Table {
 	}
 	return &Table{
 		Description: fmt.Sprintf("Stored %s events of the app %s", e.Name, a.name()),
-		Type:        sqlv1.TableType_TABLE_TYPE_EVENT, Scan: history.Request(a.name(), app.EventType),
+		Type:        sqlv1.TableType_TABLE_TYPE_EVENT, Scan: eventlog.Request(a.name(), app.EventType),
 		columns: resolveNames(columns), narrow: stored.narrow,
 		has: func(row *scan.Row) bool {
 			return string(eventTypeField.bytesIn(row.Data)) == e.Name && len(eventMarkField.bytesIn(row.Data)) == 0 &&

@@ -9,19 +9,18 @@ import (
 	"github.com/ncruces/go-sqlite3"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/apps/history"
+	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/apps/locate"
 	"github.com/granary-dev/granary/internal/base/pace"
+	"github.com/granary-dev/granary/internal/base/pbwire"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	appplan "github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	"github.com/granary-dev/granary/internal/query/scan"
-	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 // locateTimeout is how long a read waits to learn where its rows are, before it scans for them.
 const locateTimeout = 10 * time.Second
-
-var routedIDField = wireFieldNamed(&pb.Routing{}, "id")
 
 // storedEvents narrows the reads of a table whose rows come from the records of one type of event.
 type storedEvents struct {
@@ -67,7 +66,7 @@ type location struct {
 
 func (s storedEvents) narrow(r *read) {
 	r.Fields = append(r.Fields, numbersOf(eventTypeField, eventMarkField)...)
-	r.ValueFields, r.Columns = numbersOf(appliedField), s.columns(r)
+	r.ValueFields, r.Columns = []int32{wire.RoutingApplied}, s.columns(r)
 	if _, ok := r.s.run.Overlays[r.table]; ok { // its rows may no longer be in the cluster
 		return
 	}
@@ -164,14 +163,14 @@ func (s storedEvents) locateID(r *read, id string) location {
 
 // decidedAt reports whether the decision with an id is known to be at a location.
 func (s storedEvents) decidedAt(ctx context.Context, at location, id string) bool {
-	request := history.Request(s.name(), app.EventType)
+	request := eventlog.Request(s.name(), app.EventType)
 	request.Keys, request.Time = scan.Key(at.owner), at.time
 	for rows, err := range s.Scanner.Scan(ctx, request) {
 		if err != nil {
 			return false
 		}
 		for _, row := range rows {
-			if string(routedIDField.bytesIn(row.Value)) == id && isDecision(&row, s.event) {
+			if string(pbwire.Bytes(row.Value, wire.RoutingID)) == id && isDecision(&row, s.event) {
 				return true
 			}
 		}

@@ -7,17 +7,18 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/apps/history"
 	"github.com/granary-dev/granary/internal/apps/training"
+	"github.com/granary-dev/granary/internal/base/pbwire"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	appplan "github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	"github.com/granary-dev/granary/internal/query/scan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
-
-var rowLabelsField = wireFieldNamed(&pb.Routing{}, "row_labels")
 
 // rowLabelOf returns the label whose own event is of a type, or nil.
 func rowLabelOf(e *appplan.Event) *appplan.Label {
@@ -68,11 +69,12 @@ func (a App) decidedHistory(event string) source {
 			if order.Watermark == 0 { // no history was decided
 				return
 			}
-			request := history.Request(a.name(), app.EventType)
+			request := eventlog.Request(a.name(), app.EventType)
 			request.At, request.Time, request.Project = r.At, r.Time, true
 			decided := scan.Interval{To: order.Watermark + 1}
 			request.AppEvents = []scan.AppEvents{{App: a.name(), Type: event, EventTime: decided}}
-			request.ValueFields, request.Columns = numbersOf(appliedField, routedIDField, rowLabelsField), &scanv1.Columns{}
+			request.ValueFields = []int32{wire.RoutingApplied, wire.RoutingID, wire.RoutingRowLabels}
+			request.Columns = &scanv1.Columns{}
 			for rows, err := range r.scan(ctx, request) {
 				if !yield(batch{rows: rows}, err) {
 					return
@@ -84,16 +86,18 @@ func (a App) decidedHistory(event string) source {
 
 // toRowLabel turns a record into the event of a label, if it holds that label. The label may be nil.
 func (a App) toRowLabel(row *scan.Row, label *appplan.Label) bool {
-	if label == nil || len(rowLabelsField.bytesIn(row.Value)) == 0 || !a.owns(row) {
+	if label == nil || pbwire.Bytes(row.Value, wire.RoutingRowLabels) == nil || !a.owns(row) {
 		return false
 	}
-	routing := &pb.Routing{}
-	_ = routing.UnmarshalVTUnsafe(row.Value) // a turn has encoded it
-	held := spec.Find(routing.RowLabels, label.Name)
+	labelled, _ := eventlog.Decode(row) // a turn has encoded it
+	if labelled == nil {
+		return false
+	}
+	held := spec.Find(labelled.RowLabels, label.Name)
 	if held == nil {
 		return false
 	}
-	event := &pb.Event{Type: spec.LabelEvent(label.Name), Json: rowLabelJSON(routing.Id, held)}
+	event := &pb.Event{Type: spec.LabelEvent(label.Name), Json: rowLabelJSON(labelled.CaseID, held)}
 	row.EventTime = time.UnixMicro(held.Time).UnixNano()
 	row.Data, _ = event.MarshalVT() // it cannot fail
 	return true

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/apps/history"
 	"github.com/granary-dev/granary/internal/apps/training"
 	"github.com/granary-dev/granary/internal/kinds/app"
@@ -53,7 +54,7 @@ func (a App) trainingTable(e *appplan.Event) *Table {
 	}
 	return &Table{
 		Description: fmt.Sprintf("Training set of the app %s: each %s with the features before it", a.name(), e.Name),
-		Type:        sqlv1.TableType_TABLE_TYPE_EVENT, Scan: history.Request(a.name(), app.EventType), NeedsHistory: true,
+		Type:        sqlv1.TableType_TABLE_TYPE_EVENT, Scan: eventlog.Request(a.name(), app.EventType), NeedsHistory: true,
 		columns: resolveNames(columns),
 		source: func(ctx context.Context, r *read) iter.Seq2[batch, error] {
 			return func(yield func(batch, error) bool) {

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/granary-dev/granary/internal/kinds/app/decided/wire"
+	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	"github.com/granary-dev/granary/persistence/entry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"

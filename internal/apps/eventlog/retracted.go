@@ -1,18 +1,13 @@
-package entities
+package eventlog
 
 import (
 	"context"
 
+	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
-	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/query/scan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
-
-// RowLabelID returns the id under which the label with an index in a record is retracted.
-func (id RecordID) RowLabelID(index int) RecordID {
-	return RecordID{Owner: id.Owner, Seq: app.RowLabelSeq(id.Seq, index)}
-}
 
 // Remaining returns Event and Recheck records without the retracted ones, and without the retracted labels of the
 // others. It asks only for the rows with some indexes, and modifies none.
@@ -20,7 +15,7 @@ func Remaining(ctx context.Context, g *shardcall.Grains, rows []scan.Row, candid
 	if len(candidates) == 0 {
 		return rows, nil
 	}
-	var ids []RecordID
+	var ids []entities.RecordID
 	holders := map[int]*pb.Routing{}
 	for _, i := range candidates {
 		routing := &pb.Routing{}
@@ -35,7 +30,7 @@ func Remaining(ctx context.Context, g *shardcall.Grains, rows []scan.Row, candid
 			holders[i] = routing
 		}
 	}
-	retracted, err := Retracted(ctx, g, ids)
+	retracted, err := entities.Retracted(ctx, g, ids)
 	if err != nil || len(retracted) == 0 {
 		return rows, err
 	}
@@ -52,9 +47,7 @@ func Remaining(ctx context.Context, g *shardcall.Grains, rows []scan.Row, candid
 	return kept, nil
 }
 
-func idOf(row *scan.Row) RecordID { return RecordID{Owner: string(row.Key), Seq: row.Seq} }
-
-func withoutRetractedLabels(routing *pb.Routing, id RecordID, retracted map[RecordID]bool) []byte {
+func withoutRetractedLabels(routing *pb.Routing, id entities.RecordID, retracted map[entities.RecordID]bool) []byte {
 	var kept []*pb.RowLabel
 	for i, label := range routing.RowLabels {
 		if !retracted[id.RowLabelID(i)] {

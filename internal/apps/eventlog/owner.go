@@ -1,0 +1,75 @@
+package eventlog
+
+import (
+	"context"
+	"iter"
+	"maps"
+	"slices"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/query/scan"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// OfOwner yields the whole events in the remaining history of one entity, including the retracted ones.
+func OfOwner(ctx context.Context, g *shardcall.Grains, key string) iter.Seq2[*Event, error] {
+	return func(yield func(*Event, error) bool) {
+		state := &pb.Entity{}
+		err := g.Get(ctx, app.EntityGrain(key), state)
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		whole := Join{NeedsSupplied: func(*Event) bool { return true }}
+		for e, err := range whole.Owned(ctx, g, key, 0) {
+			if err == nil {
+				e.Retracted = app.Retracted(state, e.Seq)
+			}
+			if !yield(e, err) {
+				return
+			}
+		}
+	}
+}
+
+// Owned is [Join.Events] for the history of one entity from a seq on. With 0, it starts at the oldest record.
+func (j Join) Owned(ctx context.Context, g *shardcall.Grains, key string, from uint64) iter.Seq2[*Event, error] {
+	return j.Events(ctx, func(yield func(*scan.Page, error) bool) {
+		shard, page := g.Table().Shard("", app.EntityKind, key), &scan.Page{Rows: make([]scan.Row, 1)}
+		for r, err := range g.Records(ctx, shard, app.EntityKind, actors.History{Key: key, From: from}) {
+			if err == nil {
+				page.Rows[0] = rowOf(r)
+			}
+			if !yield(page, err) {
+				return
+			}
+		}
+	})
+}
+
+// Find returns the events with some first records. It reads each owner once, and no further than it must.
+func (j Join) Find(ctx context.Context, g *shardcall.Grains, ids []entities.RecordID,
+) (map[entities.RecordID]*Event, error) {
+	seqs, found := map[string][]uint64{}, map[entities.RecordID]*Event{}
+	for _, id := range ids {
+		seqs[id.Owner] = append(seqs[id.Owner], id.Seq)
+	}
+	for _, owner := range slices.Sorted(maps.Keys(seqs)) {
+		wanted := len(found) + len(seqs[owner])
+		for e, err := range j.Owned(ctx, g, owner, slices.Min(seqs[owner])) {
+			if err != nil {
+				return nil, err
+			}
+			if slices.Contains(seqs[owner], e.Seq) {
+				found[e.RecordID] = e
+			}
+			if len(found) == wanted {
+				break
+			}
+		}
+	}
+	return found, nil
+}
