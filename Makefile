@@ -250,6 +250,10 @@ fuzz: ## Run each fuzz target for FUZZTIME (10s)
 crash: ## Run the power-cut test with SEEDS (1000) seeds
 	go test ./loadtest/crash -run TestPowerCuts -count=1 -timeout=0 -seeds=$(SEEDS)
 
+.PHONY: lives
+lives: ## Compare SEEDS (1000) random lives of an app, from SEED (1), with a model; WITHOUT=a,b leaves out operations
+	set -o pipefail; go test ./internal/apps/lives -run TestRandomLives -count=1 -timeout=0 -v -seeds=$(SEEDS) -seed=$(SEED) -without=$(WITHOUT) | grep -v '^ *--- PASS\|^=== '
+
 .PHONY: sim
 sim: ## Simulate SEEDS (1000) seeds from SEED (1) on NODES (1; 35 means 3 to 5), TIME each (60s; clusters 20s)
 	set -o pipefail; go test ./loadtest/sim -run TestSeeds -count=1 -timeout=0 -v -seeds=$(SEEDS) -seed=$(SEED) -nodes=$(NODES) $(if $(filter file,$(origin TIME)),,-virtual=$(TIME)) | grep -v '^ *--- PASS\|^=== RUN\|, hash '

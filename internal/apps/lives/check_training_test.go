@@ -1,0 +1,56 @@
+package lives_test
+
+import (
+	"slices"
+	"time"
+
+	model "github.com/granary-dev/granary/internal/apps/lives"
+)
+
+func (r *run) trainingSet() map[string]readings {
+	return r.match("training set", r.query(selectAll+"a_pay_features"), r.model.Stored("pay"))
+}
+
+func (r *run) checkTrainingSet() {
+	rows, payments := r.trainingSet(), r.model.Stored("pay")
+	for i, p := range payments {
+		if isSampled(i, len(payments)) {
+			r.checkTrainingRow(p, rows[p.ID])
+		}
+	}
+}
+
+func (r *run) checkTrainingRow(p *model.Record, row readings) {
+	const reader = "training set"
+	a := r.app()
+	for name, column := range sorted(a.Columns()) {
+		r.compareFeature(reader, name+" of "+p.ID, column.Definition, row.get(sqlName(name)), r.model.Row(column, p))
+	}
+	if count, ok := row.get(a.Name("device") + "_devicepays").Value.(float64); ok {
+		r.compare(reader, "more of "+p.ID, row.get("more").Value, model.Exactly(count+float64(p.Cents)))
+	}
+	for _, label := range a.Labels() {
+		r.compare("training label", label+" of "+p.ID, row.get(label).Value, r.model.Label(a, label, p))
+	}
+}
+
+// checkRangedExport checks that a range selects rows and changes none.
+func (r *run) checkRangedExport(from time.Duration) {
+	const reader = "ranged export"
+	whole := r.trainingSet()
+	rows := r.query(selectAll+"a_pay_features WHERE event_time >= '%s'", sqlTime(from))
+	for id, row := range sorted(r.match(reader, rows, r.paymentsFrom(from))) {
+		for name, column := range sorted(r.app().Columns()) {
+			got, want := row.get(sqlName(name)), whole[id].get(sqlName(name))
+			got.Approximate = got.Approximate || want.Approximate
+			r.compareFeature(reader, name+" of "+id, column.Definition, got, model.Exactly(want.Value))
+		}
+		for _, label := range r.app().Labels() {
+			r.compare(reader, label+" of "+id, row.get(label).Value, model.Exactly(whole[id].get(label).Value))
+		}
+	}
+}
+
+func (r *run) paymentsFrom(from time.Duration) []*model.Record {
+	return slices.DeleteFunc(r.model.Stored("pay"), func(p *model.Record) bool { return p.At < from })
+}

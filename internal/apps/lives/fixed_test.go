@@ -1,0 +1,33 @@
+package lives_test
+
+import (
+	"hash/crc32"
+	"testing"
+)
+
+// fixedLives have each shown a fault. The checksum of the story reveals a change of the generator after which the seed
+// may no longer do so.
+var fixedLives = []struct {
+	name     string
+	seed     uint64
+	without  string
+	checksum uint32
+}{
+	{"a retracted failure stays out after two edits", 3674, "", 0x3ff47a4b},
+	{"a corrected path backfills the label", 6, "", 0xb90d83ff},
+	{"the label of a stopped payment leaves earlier rates alone", 80, "", 0x2270e9a1},
+}
+
+func TestFixedLives(t *testing.T) {
+	for _, l := range fixedLives {
+		t.Run(l.name, func(t *testing.T) {
+			t.Parallel()
+			checksum := crc32.ChecksumIEEE([]byte(format(storyOf(t, l.seed, l.without))))
+			if checksum != l.checksum {
+				t.Errorf("the story of seed %d now has the checksum %#x; list the new operation or trait in without",
+					l.seed, checksum)
+			}
+			live(t, l.seed, l.without)
+		})
+	}
+}

@@ -1,0 +1,121 @@
+package lives
+
+import "time"
+
+// view is the part of the history that one reader sees.
+type view struct {
+	*choices
+	// at ends the windows, which also take the events up to ahead later.
+	at, ahead time.Duration
+	// asOf is a moment in the life of the key.
+	asOf Tick
+	// sees selects events and news.
+	sees func(*Record) bool
+	// keepsErased reports whether an event still counts after the erasure of its owner.
+	keepsErased func(*Record) bool
+	// outcomes replaces the stored ones in a backtest.
+	outcomes map[string]string
+}
+
+// value computes a feature of a key.
+func (m *Model) value(d Definition, key int, v view) any {
+	if key == 0 {
+		return nil
+	}
+	born, deleted := m.lifeOf(d.Entity, key, v.asOf)
+	var samples []sample
+	for _, r := range m.Records {
+		if r.Arrived < born || r.Arrived > deleted || !d.selects(r, key) || !v.counts(d, r) {
+			continue
+		}
+		value, ok := m.input(d, r, v)
+		if ok {
+			samples = append(samples, sample{r.At, value})
+		}
+	}
+	return aggregate(d.Aggregate, samples, v.at)
+}
+
+// lifeOf returns the deletions of a key just before and after a moment.
+func (m *Model) lifeOf(entity string, key int, moment Tick) (born, deleted Tick) {
+	for _, d := range m.deletions {
+		if d.entity != entity || d.key != key {
+			continue
+		}
+		if d.at > moment {
+			return born, d.at
+		}
+		born = d.at
+	}
+	return born, never
+}
+
+// selects applies the conditions on the event itself.
+func (d *Definition) selects(r *Record, key int) bool {
+	eventType := d.Source
+	if d.ofLabel() {
+		eventType = "pay"
+	}
+	if r.Type != eventType || d.Above > 0 && r.Cents <= d.Above {
+		return false
+	}
+	return d.As != "payee" && r.Keys[d.Entity] == key || d.roles && d.As != "payer" && r.Keys["recipient"] == key
+}
+
+func (v *view) counts(d Definition, r *Record) bool {
+	outcome, replaced := v.outcomes[r.ID]
+	if !replaced {
+		outcome = r.Outcome
+	}
+	switch {
+	case r.Retracted != 0, d.Outcome != "" && outcome != d.Outcome:
+		return false
+	case r.At > v.at+v.ahead, d.Over > 0 && r.At <= v.at-d.Over:
+		return false
+	}
+	return v.sees(r) && (r.Erased == 0 || v.keepsErased(r))
+}
+
+// input returns what a feature takes from an event, unless its label leaves it out.
+func (m *Model) input(d Definition, r *Record, v view) (_ any, ok bool) {
+	label := m.verdict(d.label, r, func(n *Record) bool {
+		reaches := r.Erased == 0 || n.Arrived < r.Erased || d.Unless != ""
+		return reaches && n.At <= v.at+v.ahead && v.sees(n)
+	})
+	switch {
+	case d.Aggregate == "rate" && label.value:
+		return 1.0, true
+	case d.Aggregate == "rate":
+		return 0.0, label.known || !r.stopped()
+	case d.ofLabel():
+		return float64(label.amount), label.value
+	}
+	return m.field(d, r, v.choices), !label.value
+}
+
+func (m *Model) field(d Definition, r *Record, c *choices) any {
+	switch d.Field {
+	case "town":
+		return r.Town
+	case "fee":
+		return float64(r.Cents*d.feeFactor + 1)
+	case "taxed":
+		return float64(r.Cents * m.taxOf(d, r, c))
+	case "hop":
+		saw, ok := r.Saw[Column{Definition{Feature: DevicePayments, rekeyed: d.deviceRekeyed}, "device"}]
+		if !ok || saw.Incomplete {
+			return Unspecified{}
+		}
+		return saw.Value
+	}
+	return float64(r.Cents)
+}
+
+// taxOf returns the list's value that a payment's decision saw, or else the one that the backfill supplied.
+func (m *Model) taxOf(d Definition, r *Record, c *choices) int {
+	supplied := m.backfills[d].tax
+	if r.App.uses("taxed") || r.tax == supplied || r.duringEdit && c.choose("journaled for the edit", r.Arrived) {
+		return r.tax
+	}
+	return supplied
+}

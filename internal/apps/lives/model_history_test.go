@@ -1,0 +1,207 @@
+package lives
+
+import (
+	"math"
+	"slices"
+	"time"
+)
+
+// Tick orders all that happens to an app, from 1.
+type Tick int
+
+const never Tick = math.MaxInt
+
+// Route is how an event was sent.
+type Route string
+
+// The routes.
+const (
+	Live     Route = "live"
+	Batch    Route = "batch"
+	Imported Route = "import"
+)
+
+// Record is a stored event.
+type Record struct {
+	Event
+	Route Route
+	// App is the version that stored it.
+	App *App
+	// Retracted and Erased are 0 until that happens.
+	Arrived, Retracted, Erased Tick
+	// Undone is set if the retraction has freed the id.
+	Undone bool
+	Decision
+
+	tax int
+	// duringEdit is set if a version may have been pending.
+	duringEdit bool
+}
+
+// Decision is the answer to a payment, which the driver has compared with the model.
+type Decision struct {
+	Outcome string
+	Saw     map[Column]Reading
+}
+
+// Reading is a value that the product has returned.
+type Reading struct {
+	Value                   any
+	Approximate, Incomplete bool
+}
+
+func (r *Record) stopped() bool { return r.App.Stops && r.Route != Imported && r.Outcome == "decline" }
+
+func (r *Record) ownedBy(entity string, key int) bool {
+	if r.Keys["card"] == 0 {
+		return entity == "device" && r.Keys["device"] == key
+	}
+	return entity == "card" && r.Keys["card"] == key
+}
+
+// deletion is the end of a key, by an erasure or by its ttl.
+type deletion struct {
+	entity  string
+	key     int
+	at      Tick
+	expired bool
+}
+
+// backfill is the period in which a feature was filled from the stored events, with the list's value at that time.
+type backfill struct {
+	from, until Tick
+	tax         int
+}
+
+// Model keeps everything that has happened, and answers each question by brute force.
+type Model struct {
+	// Records is in order of arrival.
+	Records []*Record
+	// Tax is the factor in every row of the list.
+	Tax int
+	// Blocked is a set of towns.
+	Blocked map[string]bool
+	// Editing is set from Apply until Activate.
+	Editing bool
+
+	now        Tick
+	news       map[string][]*Record // by payment
+	deletions  []deletion
+	rebuilding Tick
+	backfills  map[Definition]*backfill
+}
+
+// New returns the model of an app without events.
+func New() *Model {
+	return &Model{Tax: 1, Blocked: map[string]bool{}, news: map[string][]*Record{},
+		backfills: map[Definition]*backfill{}}
+}
+
+func (m *Model) tick() Tick {
+	m.now++
+	return m.now
+}
+
+// Store adds an event.
+func (m *Model) Store(a *App, e Event, route Route, d Decision) *Record {
+	r := &Record{Event: e, Route: route, App: a, Arrived: m.tick(), Decision: d, tax: m.Tax, duringEdit: m.Editing}
+	m.Records = append(m.Records, r)
+	if e.Pay != "" {
+		m.news[e.Pay] = append(m.news[e.Pay], r)
+	}
+	return r
+}
+
+// Retract takes an event back.
+func (m *Model) Retract(r *Record) {
+	if r.Retracted == 0 {
+		r.Retracted = m.tick()
+	}
+}
+
+// Erase deletes a key with the events that it owns, and their news.
+func (m *Model) Erase(a *App, entity string, key int) {
+	now := m.tick()
+	m.deletions = append(m.deletions, deletion{entity: entity, key: key, at: now})
+	for _, r := range m.Records {
+		if r.Erased != 0 || !r.ownedBy(entity, key) {
+			continue
+		}
+		r.Erased = now
+		for _, n := range m.news[r.ID] {
+			if n.Type != "dispute" || !a.WrongPath || !n.App.WrongPath {
+				n.Erased = now
+			}
+		}
+	}
+}
+
+// Expire deletes an idle key, which owns no events.
+func (m *Model) Expire(entity string, key int) {
+	m.deletions = append(m.deletions, deletion{entity: entity, key: key, at: m.tick(), expired: true})
+}
+
+// Apply starts the backfill of a version's new features. A removed feature may keep its state if a further version
+// restores it before the activation.
+func (m *Model) Apply(a *App) {
+	m.Editing = true
+	m.rebuilding = 0 // an edit cancels it, unless it has ended
+	for _, f := range a.Features {
+		if m.backfills[a.Define(f)] == nil {
+			m.backfills[a.Define(f)] = &backfill{from: m.tick(), until: never, tax: m.Tax}
+		}
+	}
+	for d, b := range m.backfills {
+		if !a.defines(d) {
+			b.until = never
+		}
+	}
+}
+
+// Rebuild starts a backfill of all features. Their old values may serve until the activation.
+func (m *Model) Rebuild() {
+	m.Editing = true
+	m.rebuilding = m.tick()
+	for _, b := range m.backfills {
+		b.until = never
+	}
+}
+
+// Activate ends all backfills.
+func (m *Model) Activate(a *App) {
+	m.Editing = false
+	for d, b := range m.backfills {
+		b.from = max(b.from, m.rebuilding)
+		b.until = min(b.until, m.tick())
+		if !a.defines(d) {
+			delete(m.backfills, d)
+		}
+	}
+}
+
+func (a *App) defines(d Definition) bool {
+	for _, f := range a.Features {
+		if a.Define(f) == d {
+			return true
+		}
+	}
+	return false
+}
+
+// Select returns the records that meet a condition.
+func (m *Model) Select(wanted func(*Record) bool) []*Record {
+	return slices.DeleteFunc(slices.Clone(m.Records), func(r *Record) bool { return !wanted(r) })
+}
+
+// Stored returns the events of a type that are neither retracted nor erased.
+func (m *Model) Stored(eventType string) []*Record {
+	return m.Select(func(r *Record) bool { return r.Type == eventType && r.Retracted == 0 && r.Erased == 0 })
+}
+
+// Latest returns the latest event time.
+func (m *Model) Latest() (at time.Duration) {
+	for _, r := range m.Records {
+		at = max(at, r.At)
+	}
+	return at
+}

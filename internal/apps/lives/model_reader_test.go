@@ -1,0 +1,125 @@
+package lives
+
+import (
+	"slices"
+	"time"
+)
+
+// lookAhead is how far past its own time a live decision counts events.
+const lookAhead = 5 * time.Minute
+
+func (r Route) ahead() time.Duration {
+	if r == Imported {
+		return 0
+	}
+	return lookAhead
+}
+
+// Read returns a feature of a key, with windows that end at a time.
+func (m *Model) Read(d Definition, key int, at time.Duration) Allowed { return m.serve(d, key, at, 0) }
+
+// Decision returns a column of the decision on a payment that arrives now.
+func (m *Model) Decision(column Column, p Event, route Route) Allowed {
+	return m.serve(column.Definition, p.Keys[column.KeyField], p.At, route.ahead())
+}
+
+func (m *Model) serve(d Definition, key int, at, ahead time.Duration) Allowed {
+	return either(func(c *choices) any {
+		return m.value(d, key, view{choices: c, at: at, ahead: ahead, asOf: never,
+			sees:        func(*Record) bool { return true },
+			keepsErased: func(r *Record) bool { return m.outlivesOwner(d, r, c) }})
+	})
+}
+
+// outlivesOwner reports whether another entity still counts an erased event.
+func (m *Model) outlivesOwner(d Definition, r *Record, c *choices) bool {
+	filled := m.backfills[d]
+	switch {
+	case d.Aggregate == "last", d.Aggregate == "top", r.Erased < filled.from:
+		return false
+	case r.Erased > filled.until:
+		return true
+	}
+	return c.choose("filled before the erasure", r.Erased)
+}
+
+// Row returns a column of a payment's row in the training set.
+func (m *Model) Row(column Column, p *Record) Allowed {
+	return either(func(c *choices) any {
+		saw, journaled := p.Saw[column]
+		if m.keyErasedSince(column, p) && (!journaled || c.choose("an erasure hides the journaled value", 0)) {
+			return nil
+		}
+		if journaled && p.Route != Imported && !m.followsRetracted(p) {
+			return saw.Value
+		}
+		return m.value(column.Definition, p.Keys[column.KeyField], rowView(p, journaled, c))
+	})
+}
+
+// rowView returns what a stored payment sees. A journaled value stands if nothing has made it wrong, so the view of the
+// decision is also allowed, with the corrections that the manual promises.
+func rowView(p *Record, journaled bool, c *choices) view {
+	stands := journaled && c.choose("the journaled value stands", 0)
+	v := view{choices: c, at: p.At, asOf: p.Arrived}
+	v.keepsErased = func(r *Record) bool {
+		return stands && (r.Erased > p.Arrived || c.choose("the decision counted erased events", r.Erased))
+	}
+	precedes := func(r *Record) bool { return r.At < p.At || r.At == p.At && r.Arrived < p.Arrived }
+	if p.Route != Live && !stands {
+		v.sees = precedes
+		return v
+	}
+	v.ahead = p.Route.ahead()
+	v.sees = func(r *Record) bool {
+		return r.Arrived < p.Arrived || p.Route == Imported && r.Route == Imported && precedes(r)
+	}
+	return v
+}
+
+func (m *Model) keyErasedSince(column Column, p *Record) bool {
+	return slices.ContainsFunc(m.deletions, func(d deletion) bool {
+		return !d.expired && d.entity == column.Entity && d.key == p.Keys[column.KeyField] && d.at > p.Arrived
+	})
+}
+
+// followsRetracted reports whether a decision may have counted an event that is now retracted.
+func (m *Model) followsRetracted(p *Record) bool {
+	return slices.ContainsFunc(m.Records, func(r *Record) bool { return r.Arrived < p.Arrived && r.Retracted != 0 })
+}
+
+// Decide returns the outcome of a payment, given its card's Spent, which is nil for a guest.
+func (m *Model) Decide(a *App, p Event, spent any) string {
+	sum, known := spent.(float64)
+	if m.Blocked[p.Town] || p.Cents > a.Limit || a.Budget > 0 && known && int(sum)+p.Cents > a.Budget {
+		return "decline"
+	}
+	return "approve"
+}
+
+// Backtest returns the outcome that a version gives a stored payment, if it gives the others these outcomes.
+func (m *Model) Backtest(a *App, p *Record, outcomes map[string]string) Allowed {
+	return either(func(c *choices) any {
+		v := rowView(p, true, c)
+		v.outcomes = outcomes
+		return m.Decide(a, p.Event, m.value(a.Define(Spent), p.Keys["card"], v))
+	})
+}
+
+// Influences reports whether the outcome of one payment can change the decision on another.
+func (a *App) Influences(earlier, p *Record) bool {
+	spent := a.Define(Spent)
+	inWindow := earlier.At > p.At-spent.Over && earlier.At <= p.At+lookAhead
+	return a.Budget > 0 && earlier != p && inWindow && spent.selects(earlier, p.Keys["card"])
+}
+
+// exactEvents is the number of a key's events up to which its features are exact.
+const exactEvents = 1024
+
+// Excuses reports whether the manual has a reason for the marks of an inexact value. Any other value must be right.
+func (m *Model) Excuses(d Definition, got Reading) bool {
+	if len(m.Records) > exactEvents {
+		return got.Approximate || got.Incomplete
+	}
+	return got.Incomplete && (d.Aggregate == "first" && len(m.deletions) > 0 || d.OfDecisions() && m.Editing)
+}
