@@ -143,7 +143,8 @@ func (s *Store) Image(shard uint64) (*Image, error) {
 	if m.at.index == 0 {
 		return fail(fmt.Errorf("shard %d: %w", shard, ErrNoImage))
 	}
-	size, err := s.db.EstimateDiskUsage(lower, upper)
+	// The truncated log stays on disk until a compaction. Counting it would make a full follower refuse what fits.
+	size, err := s.db.EstimateDiskUsage(logKey(nil, shard, m.at.floor+1), upper)
 	if err != nil {
 		return fail(fmt.Errorf("shard %d: cannot estimate its size: %w", shard, damage(err)))
 	}
