@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -73,7 +72,7 @@ func (s *shell) run(script string) string {
 	must(s.t, err)
 	ctx, cancel := context.WithTimeout(s.t.Context(), 4*time.Minute)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "bash", "-euxo", "pipefail", "-c", s.remap(script))
+	cmd := tracedBash(ctx, s.remap(script))
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "GRANARY_") })
 	cmd.Env = append(cmd.Env, asNode+"=demo", "TEST_BINARY="+binary, "TMPDIR="+s.t.TempDir(),
 		"PATH="+s.bin+":"+os.Getenv("PATH"), "no_proxy=127.0.0.1,"+os.Getenv("no_proxy"))
@@ -83,7 +82,7 @@ func (s *shell) run(script string) string {
 	must(s.t, cmd.Start())
 	if err := cmd.Wait(); err != nil {
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // the script's background jobs
-		s.t.Fatalf("%v\nstdout:\n%s\nstderr:\n%s", err, &stdout, &stderr)
+		s.t.Fatalf("%v %s\nstdout:\n%s\nstderr:\n%s", err, describeFailure(script, stderr.String()), &stdout, &stderr)
 	}
 	s.t.Log(&stdout)
 	s.stderr = stderr.String()
