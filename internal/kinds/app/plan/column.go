@@ -40,8 +40,8 @@ func (e *Event) ColumnByID(id uint32) int {
 
 // identifyColumns also samples the numbers that no model takes yet, as far as there is room. A model that a later
 // version adds can then learn from the earlier decisions.
-func (e *Event) identifyColumns(s *appv1.Spec) *rule.Fault {
-	hashes, needed := columnHashes(s, e.EventSpec), spec.LearntInputs(s.Models, e.Name)
+func (e *Event) identifyColumns(s *appv1.Spec, features []feature) *rule.Fault {
+	hashes, needed := hashColumns(s, e.EventSpec, features), spec.LearntInputs(s.Models, e.Name)
 	room := spec.MaxLearntInputs - len(needed)
 	e.byID = make(map[uint32]int, len(e.Columns))
 	for i := range e.Columns {

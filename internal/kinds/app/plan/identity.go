@@ -41,7 +41,11 @@ func featuresOf(s *appv1.Spec) []feature {
 		if len(hashes) == 0 {
 			break
 		}
+		previous := all
 		all = describeFeatures(s, hashes)
+		if slices.EqualFunc(all, previous, func(a, b feature) bool { return a.column == b.column }) {
+			break
+		}
 	}
 	return all
 }
@@ -225,9 +229,9 @@ func hashColumns(s *appv1.Spec, event *appv1.EventSpec, features []feature) map[
 // Training returns what the trainer of a label must do.
 func Training(s *appv1.Spec, label *appv1.LabelSpec) *pb.Training {
 	t := &pb.Training{OtherwiseFalse: label.OtherwiseFalse, After: label.AfterMicros}
-	hashes := columnHashes(s, spec.Find(s.Events, label.Event))
 	for _, m := range s.Models {
 		if m.Label == label.Name {
+			hashes := columnHashes(s, spec.Find(s.Events, label.Event))
 			model := &pb.Model{Name: m.Name}
 			for _, name := range m.Inputs {
 				if id := uint32(hashes[name]); !slices.Contains(model.Columns, id) {

@@ -241,8 +241,9 @@ func Compile(version *pb.Version) (*Version, error) {
 	for _, e := range v.Entities {
 		e.encoded, e.liveEncoded = encodeQueries(e.Queries), encodeQueries(e.liveQueries)
 	}
+	features := featuresOf(version.Spec)
 	for _, e := range version.Spec.Events {
-		event, fault := v.compileEvent(e)
+		event, fault := v.compileEvent(e, features)
 		if fault != nil {
 			return nil, fmt.Errorf("version %d of app %s does not compile: %w", version.Number, version.Spec.App, fault)
 		}
@@ -251,7 +252,7 @@ func Compile(version *pb.Version) (*Version, error) {
 	return v, nil
 }
 
-func (v *Version) compileEvent(declared *appv1.EventSpec) (*Event, *rule.Fault) {
+func (v *Version) compileEvent(declared *appv1.EventSpec, features []feature) (*Event, *rule.Fault) {
 	e := &Event{EventSpec: declared, file: v.Spec, app: v.Spec.App, fields: map[string]int{},
 		id: spec.Index(declared.Fields, declared.Id), time: spec.Index(declared.Fields, declared.Time),
 		members: membersOf(declared.Fields), trims: meaningOf(v.Spec).trims}
@@ -288,7 +289,7 @@ func (v *Version) compileEvent(declared *appv1.EventSpec) (*Event, *rule.Fault) 
 		e.Columns = append(e.Columns, Column{Name: d.Name, Type: spec.TypeOf(expression)})
 	}
 	e.stamp = v.stampOf(e)
-	fault = cmp.Or(e.identifyColumns(v.Spec), v.compileLabels(e), v.compileDecider(e, variables),
+	fault = cmp.Or(e.identifyColumns(v.Spec, features), v.compileLabels(e), v.compileDecider(e, variables),
 		v.compileRanker(e, variables))
 	e.compileAggregated()
 	return e, fault

@@ -196,9 +196,11 @@ func chooseOwners(s *appv1.Spec, event *appv1.EventSpec, earlier *appv1.Ownershi
 	candidates := earlier.GetEntities()
 	if earlier == nil {
 		needed := minOwnerTTL.Microseconds()
-		for _, f := range featuresOf(s) {
-			if f.Event == event.Name {
-				needed = max(needed, f.WindowMicros)
+		for _, entity := range s.Entities {
+			for _, f := range entity.Features {
+				if f.Event == event.Name {
+					needed = max(needed, f.WindowMicros)
+				}
 			}
 		}
 		for _, entity := range s.Entities {
