@@ -33,10 +33,10 @@ func newHeldRig(t *testing.T, release map[string]uint32, source string) (r *rig,
 		switch {
 		case name == app.OrderKind, name == app.SourcesKind:
 			return 0
-		case name == app.RegistryKind:
-			return 1
 		case release[name] > 0:
 			return release[name]
+		case name == app.RegistryKind:
+			return 1
 		}
 		kind, _ := all.Kind(name)
 		return kind.Version

@@ -5,6 +5,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/persistence/entry"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -28,4 +29,36 @@ func (d *Deletions) Update(ctx context.Context, g *shardcall.Grains, name string
 		d.Times[deletion.Hash] = r.Time
 		return err
 	})
+}
+
+// DeletionTimes caches the journal time of each grain of [app.DeletionsKind].
+type DeletionTimes map[string]int64
+
+// Undeleted returns the deliveries of an event whose keys were not deleted since its arrival.
+func (t DeletionTimes) Undeleted(ctx context.Context, g *shardcall.Grains, arrived int64, all []*pb.Delivery,
+) (kept []*pb.Delivery, _ error) {
+	for _, d := range all {
+		name, _, _ := plan.SplitKey(d.Key)
+		deleted, err := t.of(ctx, g, app.DeletionsKind+"/"+name) // that of any key
+		if err == nil && deleted >= arrived {
+			deleted, err = t.of(ctx, g, app.DeletionRef(d.Key).String())
+		}
+		if err != nil {
+			return nil, err
+		}
+		if deleted < arrived {
+			kept = append(kept, d)
+		}
+	}
+	return kept, nil
+}
+
+func (t DeletionTimes) of(ctx context.Context, g *shardcall.Grains, grain string) (int64, error) {
+	if at, ok := t[grain]; ok {
+		return at, nil
+	}
+	state := &pb.Deleted{}
+	err := g.Get(ctx, grain, state)
+	t[grain] = state.Time
+	return state.Time, err
 }

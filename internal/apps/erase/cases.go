@@ -102,6 +102,10 @@ func (e *erasure) closeAndDelete(ctx context.Context, a *registry.App, grain gra
 	c := &closer{grains: e.Grains, barrier: e.Barrier, app: a, forgetter: forgetter, erasure: e}
 	if forgetter != nil {
 		c.next = forgetter.from
+		c.remnants, err = forgetter.remnants(ctx)
+	}
+	if err != nil {
+		return nil, err
 	}
 	for range deleteAttempts {
 		c.shard = e.Grains.Table().Shard("", grain.Kind, grain.Key)
@@ -172,6 +176,10 @@ type closer struct {
 	closes []actors.Event
 	// owners has those of the closes by case key.
 	owners map[string][]string
+	// remnants go with the closes of the records with their seqs.
+	remnants map[uint64]*pb.Remnant
+	// retractions has those that were added since the last flush.
+	retractions []*pb.RetractionScope
 }
 
 // add covers a range of an owner's seqs, in which 0 is no bound.
@@ -190,7 +198,7 @@ func (c *closer) add(ctx context.Context, owner string, from, to uint64) error {
 
 func (c *closer) addRecord(ctx context.Context, owner string, r *actors.HistoryRecord) error {
 	quotes, err := c.forgetter.quotesOf(r)
-	if err == nil && (len(c.closes) >= registry.MaxEvents || !c.forgetter.hasRoom(quotes)) {
+	if err == nil && (max(len(c.closes), len(c.retractions)) >= registry.MaxEvents || !c.forgetter.hasRoom(quotes)) {
 		err = c.flush(ctx)
 	}
 	if err != nil {
@@ -201,6 +209,10 @@ func (c *closer) addRecord(ctx context.Context, owner string, r *actors.HistoryR
 	}
 	if !c.app.State.HasCases {
 		return nil
+	}
+	err = c.addRetraction(owner, r)
+	if err != nil {
+		return err
 	}
 	return c.closeCases(owner, r)
 }
@@ -215,7 +227,8 @@ func (c *closer) closeCases(owner string, r *actors.HistoryRecord) error {
 		return err
 	}
 	for _, key := range keys {
-		e, err := c.grains.Event(app.CaseGrain(key), &pb.Close{Owner: app.KeyHash(owner), Through: r.Time, Review: review})
+		e, err := c.grains.Event(app.CaseGrain(key),
+			&pb.Close{Owner: app.KeyHash(owner), Through: r.Time, Review: review, Remnant: c.remnants[r.Seq]})
 		if err != nil {
 			return err
 		}
@@ -228,13 +241,17 @@ func (c *closer) closeCases(owner string, r *actors.HistoryRecord) error {
 }
 
 func (c *closer) flush(ctx context.Context) error {
+	err := c.commitRetractions(ctx)
+	if err != nil {
+		return err
+	}
 	// A full batch of cases also moves the owner's cursor, so that a repeated deletion continues after it.
 	forgets := c.forgetter != nil && (len(c.forgetter.quotes) > 0 || len(c.closes) >= registry.MaxEvents)
 	if len(c.closes) == 0 && !forgets {
 		return nil
 	}
 	// A Close must not overtake its Open, nor a Forget its Update.
-	err := c.barrier.AwaitShards(ctx, c.shard)
+	err = c.barrier.AwaitShards(ctx, c.shard)
 	if err == nil && len(c.closes) > 0 {
 		err = c.commitCloses(ctx)
 	}

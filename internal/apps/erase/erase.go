@@ -59,7 +59,7 @@ func (s *Service) DeleteEntity(ctx context.Context, req *appv1.DeleteEntityReque
 	if err != nil {
 		return nil, answer.Invalid(registry.InvalidKey, "key", "%v; %s", err, earlier)
 	}
-	if err := s.checkForgetting(a); err != nil {
+	if err := s.checkUpgrade(ctx, a, key); err != nil {
 		return nil, err
 	}
 	e := s.newErasure(req.App)
@@ -95,7 +95,7 @@ func (s *Service) DeleteGrain(ctx context.Context, key string) (*v1.DeleteGrainR
 	if a.App == nil {
 		return s.Grains.DeleteGrain(ctx, grain)
 	}
-	if err := s.checkForgetting(a); err != nil {
+	if err := s.checkUpgrade(ctx, a, key); err != nil {
 		return nil, err
 	}
 	return s.newErasure(name).deleteGrains(ctx, key)

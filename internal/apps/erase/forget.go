@@ -58,14 +58,6 @@ type quote struct {
 	samples []byte
 }
 
-// checkForgetting refuses a deletion that could leave the key's values in other entities for good.
-func (s *Service) checkForgetting(a *registry.App) error {
-	if !capability.Forgetting.ActiveIn(s.Grains.Catalog) && len(a.Quoting()) > 0 {
-		return capability.Refusal("deleting a key of an app that has features with last or top")
-	}
-	return nil
-}
-
 // newForgetter returns nil if the owner cannot take a Retract.
 func (s *Service) newForgetter(ctx context.Context, a *registry.App, owner string) (*forgetter, error) {
 	if !capability.Forgetting.ActiveIn(s.Grains.Catalog) {
@@ -137,8 +129,8 @@ func (f *forgetter) quotesOf(record *actors.HistoryRecord) (quotes []quote, _ er
 		stored.JustDecided, after = event.Judgment != nil, math.MaxInt64
 	}
 	for _, d := range stored.Deliveries(after) {
-		if e := plan.ForgetOf(d.Update, f.seriesOf(record, event)); e != nil && d.Key != f.owner {
-			quotes = append(quotes, quote{d.Key, record.Time, e.Samples})
+		if samples := plan.ValuesIn(d.Update, f.seriesOf(record, event)); samples != nil && d.Key != f.owner {
+			quotes = append(quotes, quote{d.Key, record.Time, samples})
 		}
 	}
 	return quotes, nil

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/kinds/app"
@@ -50,13 +51,31 @@ func (c *closer) eraseLabels(ctx context.Context) error {
 func (c *closer) deleteStores(ctx context.Context, keys []string) (err error) {
 	if c.erasure == nil { // like their expired owner, they leave their values in other entities
 		for i := 0; err == nil && i < len(keys); i++ {
-			_, err = c.grains.DeleteGrain(ctx, grains.Ref{Kind: app.EntityKind, Key: keys[i]})
+			err = c.expireStore(ctx, keys[i])
 		}
 		return err
 	}
 	keys = slices.DeleteFunc(keys, func(key string) bool { return c.erasure.started[key] })
 	if len(keys) > 0 {
 		_, err = c.erasure.deleteGrains(ctx, keys...)
+	}
+	return err
+}
+
+// expireStore deletes a label store, and keeps its retractions in force.
+func (c *closer) expireStore(ctx context.Context, key string) error {
+	shard := c.grains.Table().Shard("", app.EntityKind, key)
+	for r, err := range c.grains.Records(ctx, shard, app.EntityKind, actors.History{Key: key}) {
+		if err == nil {
+			err = c.addRetraction(key, r)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	err := c.commitRetractions(ctx)
+	if err == nil {
+		_, err = c.grains.DeleteGrain(ctx, grains.Ref{Kind: app.EntityKind, Key: key})
 	}
 	return err
 }

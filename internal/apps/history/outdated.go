@@ -24,8 +24,17 @@ func (r *Reader) Outdated(e training.Event, declared *plan.Event, fields plan.Ro
 	if index == nil || index.spans == 0 {
 		return columns
 	}
+	aliases := declared.Aliases(e.JSON, fields)
 	for _, t := range declared.Targets {
-		columns = index.appendAffected(columns, t, fields, at, e.Arrived)
+		key := t.GrainKey(fields)
+		if key != "" {
+			columns = index.appendAffected(columns, t, key, at, e.Arrived)
+		}
+		for _, alias := range aliases {
+			if alias.Key == key {
+				columns = index.appendAffected(columns, t, alias.Other, at, e.Arrived)
+			}
+		}
 	}
 	return columns
 }

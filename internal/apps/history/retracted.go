@@ -4,6 +4,9 @@ import (
 	"context"
 	"sync"
 
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/kinds/app"
@@ -108,6 +111,31 @@ func (r *Reader) extendIndex(ctx context.Context, from int64) error {
 			index.add(row, e)
 		}
 	}
-	index.from = from
+	err := r.addErased(ctx, from) // after the scan, because a deletion copies them before it erases them
+	if err == nil {
+		index.from = from
+	}
+	return err
+}
+
+// addErased adds the retractions of the owners that were deleted from a journal time on.
+func (r *Reader) addErased(ctx context.Context, from int64) error {
+	g, key := r.Locate.Grains, app.RetractionsKey(r.App.Active.Spec.App)
+	shard := g.Table().Shard("", app.DeletionsKind, key)
+	for record, err := range g.Records(ctx, shard, app.DeletionsKind, actors.History{Key: key, NewestFirst: true}) {
+		if err != nil || record.Time < from {
+			return err
+		}
+		e := &pb.ErasedRetractions{}
+		if record.Event == string(proto.MessageName(e)) {
+			err = e.UnmarshalVT(record.Payload)
+		}
+		if err != nil {
+			return err
+		}
+		for _, scope := range e.Scopes {
+			r.retractions.index.addScope(scope)
+		}
+	}
 	return nil
 }

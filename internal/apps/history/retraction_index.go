@@ -75,15 +75,22 @@ func (x *retractionIndex) mayHave(row *scan.Row) bool {
 // add takes the record of a retraction, and its payload.
 func (x *retractionIndex) add(row *scan.Row, e *pb.RetractEvent) {
 	if x.records == nil {
-		x.records, x.counted = make([]byte, recordBits/8), map[subject][]span{}
+		x.records = make([]byte, recordBits/8)
 	}
 	for _, seq := range append(e.Rechecks, e.Seq) {
 		i, mask := recordBit(row.Key, app.RecordSeq(seq))
 		x.records[i] |= mask
 	}
-	s := span{e.Arrived - deliveryLag, row.Time + deliveryLag, e.Time, e.Time}
+	x.addScope(app.ScopeOf(e, row.Time))
+}
+
+func (x *retractionIndex) addScope(e *pb.RetractionScope) {
+	if x.counted == nil {
+		x.counted = map[subject][]span{}
+	}
+	s := span{e.Arrived - deliveryLag, e.Retracted + deliveryLag, e.Time, e.Time}
 	x.addSpan(subject{event: e.Type, scope: allPairs}, s)
-	if len(e.Labels) > 0 {
+	if e.Labels {
 		x.addSpan(subject{scope: allLabels}, s)
 	}
 	if x.spans >= maxSpans {
@@ -124,11 +131,8 @@ func (s *span) inWindow(q *pb.Query, at int64) bool {
 }
 
 // appendAffected appends the columns of a target in which a decision may have counted a retracted event or label.
-func (x *retractionIndex) appendAffected(columns []int, t *plan.Target, fields plan.Row, at, arrived int64) []int {
-	key := t.GrainKey(fields)
-	if key == "" {
-		return columns
-	}
+// The decision may have read the target under the key of any generation, so the caller tries each of them.
+func (x *retractionIndex) appendAffected(columns []int, t *plan.Target, key string, at, arrived int64) []int {
 	hash := app.KeyHash(key)
 	for i, f := range t.Features {
 		q := t.Queries[i]

@@ -133,9 +133,11 @@ type retractor struct {
 	name     string
 	freesIDs bool
 
-	app *registry.App
-	// deleted caches the journal time of each grain of [app.DeletionsKind].
-	deleted map[string]int64
+	app     *registry.App
+	deleted entities.DeletionTimes
+	// former has the earlier versions with other labels, and loaded the numbers of all that were read.
+	former []*plan.App
+	loaded []uint32
 }
 
 // retract returns once the entities have removed the events and the marks of their labels.
@@ -221,7 +223,7 @@ func (r *retractor) commit(ctx context.Context, batch []*ownedEvent) (done bool,
 	if err != nil {
 		return false, err
 	}
-	r.deleted = map[string]int64{}
+	r.deleted = entities.DeletionTimes{}
 	events := make([]actors.Event, len(batch))
 	for i, e := range batch {
 		message, err := r.message(ctx, e)
@@ -259,6 +261,10 @@ func (r *retractor) message(ctx context.Context, e *ownedEvent) (*pb.RetractEven
 			"the retraction is unfinished, because version %d is backfilling some of the events; repeat it once that "+
 				"version is active (granary app show %s)", r.app.Pending.Number, r.name)}
 	}
+	err := r.loadFormer(ctx, e.Applied)
+	if err != nil {
+		return nil, err
+	}
 	if e.rowLabel != nil {
 		return r.rowLabelMessage(e), nil
 	}
@@ -268,65 +274,27 @@ func (r *retractor) message(ctx context.Context, e *ownedEvent) (*pb.RetractEven
 	if r.freesIDs {
 		m.Source, m.FreedId = e.Source, e.ID
 	}
-	keys, _ := stored.Keys()
-	for _, key := range keys {
+	for _, key := range r.app.EveryKey(e.Event.Event) {
 		m.Keys = append(m.Keys, app.KeyHash(key))
 	}
-	id, _, labels := stored.Labels(0)
-	m.Labels, m.FalseLabels = withLabels(labels, e.Labels), app.LabelIDs(e.RowLabels)
+	ids, labels := r.labelsOf(e)
+	m.Labels, m.FalseLabels = labels, app.LabelIDs(e.RowLabels)
 	app.SetOrigins(m.Labels, e.Event.Event)
 	if e.Judgment != nil {
 		m.Decision, m.Time, m.Review = e.Decision, e.Time, e.Review
 	}
-	for _, id := range append([]string{id}, e.CaseIDs...) {
+	for _, id := range ids {
 		if key := plan.CaseKey(r.name, m.Type, id); id != "" && !slices.Contains(m.Cases, key) {
 			m.Cases = append(m.Cases, key)
 		}
 	}
-	return m, r.addRemovals(ctx, m, e.Owner, stored.Deliveries(0))
-}
-
-// withLabels adds the journaled labels that the app no longer has. A rollback would bring them back.
-func withLabels(labels, journaled []*pb.Labelling) []*pb.Labelling {
-	for _, l := range journaled {
-		if !slices.ContainsFunc(labels, func(other *pb.Labelling) bool { return other.Label.Id == l.Label.Id }) {
-			labels = append(labels, l)
-		}
+	// Even the owner gets its removals in an update, which brings its layout up to date.
+	m.Deliveries, err = r.deleted.Undeleted(ctx, r.Grains, e.Arrived, stored.Deliveries(0))
+	for _, d := range m.Deliveries {
+		d.Update = &pb.Update{Samples: aggregate.Removals(d.Update), OnlyExisting: true, Backfill: true,
+			BornBefore: eval.NextLife(e.Arrived, r.app.TTL(d.Key))}
 	}
-	return labels
-}
-
-// addRemovals spares the keys that were deleted or have expired since the event, because they no longer have it.
-func (r *retractor) addRemovals(ctx context.Context, m *pb.RetractEvent, owner string, all []*pb.Delivery) error {
-	for _, d := range all {
-		u := &pb.Update{Samples: aggregate.Removals(d.Update), OnlyExisting: true, Backfill: true}
-		if d.Key == owner {
-			m.Own = u.Samples
-			continue
-		}
-		deleted, err := r.deletionTime(ctx, app.DeletionsKind+"/"+r.name) // that of any key
-		if err == nil && deleted >= m.Arrived {
-			deleted, err = r.deletionTime(ctx, app.DeletionRef(d.Key).String())
-		}
-		if err != nil {
-			return err
-		} else if deleted >= m.Arrived {
-			continue
-		}
-		u.BornBefore = eval.NextLife(m.Arrived, r.app.TTL(d.Key))
-		m.Deliveries = append(m.Deliveries, &pb.Delivery{Key: d.Key, Update: u})
-	}
-	return nil
-}
-
-func (r *retractor) deletionTime(ctx context.Context, grain string) (int64, error) {
-	if at, ok := r.deleted[grain]; ok {
-		return at, nil
-	}
-	state := &pb.Deleted{}
-	err := r.Grains.Get(ctx, grain, state)
-	r.deleted[grain] = state.Time
-	return state.Time, err
+	return m, err
 }
 
 // announceRetractions must precede the read of the app from which a retraction is computed.

@@ -38,13 +38,15 @@ func (s *Service) addRowLabels(ctx context.Context, f *idSearch, ids []string) e
 	return nil
 }
 
-// rowLabelMessage names the label by its journaled id, and by its current one if it was redefined.
+// rowLabelMessage names the label by its journaled id, and by those of its later definitions.
 func (r *retractor) rowLabelMessage(e *ownedEvent) *pb.RetractEvent {
 	m := &pb.RetractEvent{Seq: e.Seq, Arrived: e.Arrived, Type: e.Type, Time: e.Time,
 		Applied: r.app.Newest().Applied, Decision: e.Decision, FalseLabels: []uint32{e.rowLabel.Id}}
 	ids := []uint32{e.rowLabel.Id}
-	if current := r.app.Active.Label(e.rowLabel.Name); current != nil && current.Id != e.rowLabel.Id {
-		ids = append(ids, current.Id)
+	for _, a := range r.versions() {
+		if l := a.Active.Label(e.rowLabel.Name); l != nil && !slices.Contains(ids, l.Id) {
+			ids = append(ids, l.Id)
+		}
 	}
 	key := plan.CaseKey(r.name, e.Type, e.CaseID)
 	for _, id := range ids {

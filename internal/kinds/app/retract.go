@@ -22,7 +22,10 @@ const maxRetractedRanges = 1 << 20
 
 // FirstRetractionGrain returns the grain that gets a Deletion before an app's first RetractEvent. Its history has
 // the retractions of deleted owners.
-func FirstRetractionGrain(app string) string { return DeletionsKind + "/" + app + "/retractions" }
+func FirstRetractionGrain(app string) string { return DeletionsKind + "/" + RetractionsKey(app) }
+
+// RetractionsKey returns the key of the [FirstRetractionGrain].
+func RetractionsKey(app string) string { return app + "/retractions" }
 
 // ScopeOf returns the decisions that a retraction at a journal time makes outdated.
 func ScopeOf(e *pb.RetractEvent, retracted int64) *pb.RetractionScope {

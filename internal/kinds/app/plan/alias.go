@@ -12,21 +12,28 @@ type Alias struct{ Key, Other string }
 
 // compileGenerations gives each entity of an app its other generations.
 func (a *App) compileGenerations(state *pb.App) error {
-	generations := Generations(state)
-	for _, v := range slices.Compact([]*Version{a.Active, a.Newest()}) {
-		for _, g := range generations {
+	for _, g := range Generations(state) {
+		generation, err := Compile(&pb.Version{Spec: g})
+		if err != nil {
+			return err
+		}
+		a.generations = append(a.generations, generation)
+		for _, v := range slices.Compact([]*Version{a.Active, a.Newest()}) {
 			entity := v.ByGrainName(GrainName(g.Entities[0]))
-			if entity == nil || entity.Generation == g.Entities[0].Generation {
-				continue
+			if entity != nil && entity.Generation != g.Entities[0].Generation {
+				entity.others = append(entity.others, generation)
 			}
-			other, err := Compile(&pb.Version{Spec: g})
-			if err != nil {
-				return err
-			}
-			entity.others = append(entity.others, other)
 		}
 	}
 	return nil
+}
+
+// EveryKey returns the grain keys that an event has in each generation of each entity, also of a removed one.
+func (a *App) EveryKey(event *pb.Event) (keys []string) {
+	for _, g := range a.generations {
+		keys = append(keys, g.Event(event.Type).keysAs("", event.Json)...)
+	}
+	return keys
 }
 
 // Aliases takes the JSON of an event and its fields. It returns nil unless the key of an entity has changed.

@@ -26,18 +26,15 @@ func (a *App) Quoting() (series []uint32) {
 	return series
 }
 
-// ForgetOf returns the event that takes an update back from some series, or nil if it has no sample of them.
-func ForgetOf(u *pb.Update, series []uint32) *pb.Forget {
+// ValuesIn returns the encoded samples that an update adds to some series, without their texts, or nil.
+func ValuesIn(u *pb.Update, series []uint32) []byte {
 	var b aggregate.Builder
 	aggregate.Samples(u, func(id uint32, s aggregate.Sample) {
-		if slices.Contains(series, id) {
+		if s.Kind == aggregate.Plain && slices.Contains(series, id) {
 			b.Add(id, aggregate.Sample{Time: s.Time, Value: s.Value})
 		}
 	})
-	if b.Update == nil {
-		return nil
-	}
-	return &pb.Forget{Samples: b.Update.Samples}
+	return b.Update.GetSamples()
 }
 
 // CopiedBy returns each ENTITY.FEATURE that may copy values of an entity's events into the decisions of other owners.

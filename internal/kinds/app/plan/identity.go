@@ -159,6 +159,14 @@ func describeGenerations(entity, visitor *appv1.EntitySpec) string {
 	return fmt.Sprintf(" generations %d %d", entity.Generation, visitor.GetGeneration())
 }
 
+// LabelIDs returns the ids of a spec's labels.
+func LabelIDs(s *appv1.Spec) (ids []uint32) {
+	for _, label := range s.Labels {
+		ids = append(ids, labelID(s, label))
+	}
+	return ids
+}
+
 func labelID(s *appv1.Spec, label *appv1.LabelSpec) uint32 {
 	return max(1, uint32(xxhash.Sum64String(describeLabel(s, label)))^label.PathsHash)
 }

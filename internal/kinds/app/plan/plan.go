@@ -33,6 +33,8 @@ type App struct {
 	layouts         map[string]*pb.Layout
 	encoded         map[string][]byte
 	former          []formerOwners
+	// generations compute the keys that the app's entities have, or once had.
+	generations []*Version
 }
 
 // Version is one compiled version.

@@ -1,0 +1,117 @@
+package erase
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/internal/apps/capability"
+	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/apps/eventlog"
+	"github.com/granary-dev/granary/internal/apps/registry"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/persistence/entry"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// An owner's events have counted in other entities and their decisions, so the corrections of those events outlive it:
+// its earlier retractions, and the later voids of its recent payments.
+
+// checkUpgrade refuses a deletion that would lose corrections, or leave the key's values in other entities for good.
+func (s *Service) checkUpgrade(ctx context.Context, a *registry.App, key string) error {
+	if !capability.Forgetting.ActiveIn(s.Grains.Catalog) && len(a.Quoting()) > 0 {
+		return capability.Refusal("deleting a key of an app that has features with last or top")
+	}
+	if !a.State.HasCases || capability.Remnants.ActiveIn(s.Grains.Catalog) {
+		return nil
+	}
+	f, err := s.newForgetter(ctx, a, key)
+	if f == nil || err != nil {
+		return err
+	}
+	if len(f.state.RetractedSeqs) > 0 {
+		return errRetractions()
+	}
+	_, err = f.remnants(ctx)
+	return err
+}
+
+func errRetractions() error { return capability.Refusal("deleting a key that owns a retracted event") }
+
+// addRetraction notes a record if it is a retraction. It leaves out the owner's own key.
+func (c *closer) addRetraction(owner string, r *actors.HistoryRecord) error {
+	if r.Type != entry.Input || r.Event != app.RetractEventType {
+		return nil
+	}
+	if !capability.ErasedRetractions.ActiveIn(c.grains.Catalog) {
+		return errRetractions()
+	}
+	e := &pb.RetractEvent{}
+	err := e.UnmarshalVT(r.Payload)
+	e.Keys = slices.DeleteFunc(e.Keys, func(key uint64) bool { return key == app.KeyHash(owner) })
+	c.retractions = append(c.retractions, app.ScopeOf(e, r.Time))
+	return err
+}
+
+func (c *closer) commitRetractions(ctx context.Context) error {
+	if len(c.retractions) == 0 {
+		return nil
+	}
+	e := &pb.ErasedRetractions{Scopes: c.retractions}
+	c.retractions = nil
+	_, err := c.grains.CommitToAll(ctx, e, app.FirstRetractionGrain(c.app.Active.Spec.App))
+	return err
+}
+
+// remnants returns what the cases of the owner's recent events must keep, by the seqs of those events.
+func (f *forgetter) remnants(ctx context.Context) (map[uint64]*pb.Remnant, error) {
+	byLabel := f.app.SeriesByUnless()
+	if len(byLabel) == 0 {
+		return nil, nil
+	}
+	oldest := f.grains.Clock.Now().Add(-app.RemnantAge).UnixMicro()
+	counts := func(e *eventlog.Event) bool { return e.Arrived > oldest && !app.Retracted(f.state, e.Seq) }
+	join := eventlog.Join{NeedsSupplied: func(e *eventlog.Event) bool {
+		return counts(e) && len(f.app.Lacking(e.Type, e.Values)) > 0
+	}}
+	remnants, deletions := map[uint64]*pb.Remnant{}, entities.DeletionTimes{}
+	for e, err := range join.Owned(ctx, f.grains, f.owner, 0) {
+		if err != nil {
+			return nil, err
+		}
+		if !counts(e) {
+			continue
+		}
+		stored := e.Read(f.app.App)
+		others := slices.DeleteFunc(stored.Deliveries(0), func(d *pb.Delivery) bool { return d.Key == f.owner })
+		others, err = deletions.Undeleted(ctx, f.grains, e.Arrived, others)
+		if err != nil {
+			return nil, err
+		}
+		if labels := remnantLabels(others, byLabel); labels != nil {
+			remnants[e.Seq] = &pb.Remnant{Arrived: e.Arrived, Labels: labels}
+		}
+	}
+	if len(remnants) > 0 && !capability.Remnants.ActiveIn(f.grains.Catalog) {
+		return nil, capability.Refusal("deleting a key whose recent events count in another entity's feature with unless")
+	}
+	return remnants, nil
+}
+
+// remnantLabels returns the samples that each label adjusts, given the ids of its series.
+func remnantLabels(deliveries []*pb.Delivery, byLabel map[uint32][]uint32) (labels []*pb.RemnantLabel) {
+	for _, id := range slices.Sorted(maps.Keys(byLabel)) {
+		l := &pb.RemnantLabel{Id: id}
+		for _, d := range deliveries {
+			if samples := plan.ValuesIn(d.Update, byLabel[id]); samples != nil {
+				l.Deliveries = append(l.Deliveries, &pb.Delivery{Key: d.Key, Update: &pb.Update{Samples: samples}})
+			}
+		}
+		if l.Deliveries != nil {
+			labels = append(labels, l)
+		}
+	}
+	return labels
+}
