@@ -2,10 +2,15 @@
 package barrier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
 	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
@@ -148,7 +153,7 @@ func (w *Waiter) awaitRechecks(ctx context.Context, keys []string) error {
 func (w *Waiter) AwaitProvisional(ctx context.Context, name string, shards []uint64,
 	selects func(owner string, e *pb.Event) bool,
 ) error {
-	pending, err := w.Reminders(ctx, app.EntityKind, name, shards)
+	pending, err := w.Reminders(ctx, app.EntityKind, name+"/", shards)
 	if err != nil {
 		return err
 	}
@@ -169,13 +174,16 @@ func (w *Waiter) AwaitProvisional(ctx context.Context, name string, shards []uin
 func (w *Waiter) AwaitFetches(ctx context.Context, name string, shards []uint64, waiting map[string]bool) error {
 	bounded := waiting == nil
 	return w.Poll(ctx, func() (bool, error) {
-		pending, err := w.Reminders(ctx, app.CaseKind, name, shards)
+		pending, err := w.Reminders(ctx, app.CaseKind, cmp.Or(sharedPrefix(waiting), name+"/"), shards)
 		if err != nil {
 			return false, err
 		}
 		still := map[string]bool{}
 		for _, reminder := range pending {
 			due := &pb.FetchDue{}
+			if reminder.Event != string(proto.MessageName(due)) {
+				continue
+			}
 			if err := due.UnmarshalVT(reminder.Payload); err != nil {
 				return false, err
 			}
@@ -191,12 +199,24 @@ func (w *Waiter) AwaitFetches(ctx context.Context, name string, shards []uint64,
 	})
 }
 
-// Reminders lists those of an app's grains of one kind.
-func (w *Waiter) Reminders(ctx context.Context, kind, name string, shards []uint64,
+// sharedPrefix keeps a call with one label from listing the reminders of all remnants.
+func sharedPrefix(keys map[string]bool) (prefix string) {
+	for key := range keys {
+		prefix = cmp.Or(prefix, key)
+		for !strings.HasPrefix(key, prefix) {
+			_, size := utf8.DecodeLastRuneInString(prefix)
+			prefix = prefix[:len(prefix)-size]
+		}
+	}
+	return prefix
+}
+
+// Reminders lists those of the grains with a kind and a key prefix.
+func (w *Waiter) Reminders(ctx context.Context, kind, prefix string, shards []uint64,
 ) (all []actors.PendingReminder, _ error) {
 	for _, shard := range shards {
 		for after, more := (actors.PendingReminder{}), true; more; {
-			page := &actors.Reminders{Kind: kind, Prefix: name + "/", AfterKey: after.Key, AfterID: after.ID,
+			page := &actors.Reminders{Kind: kind, Prefix: prefix, AfterKey: after.Key, AfterID: after.ID,
 				Limit: 1000, Bytes: 1 << 20}
 			if err := w.Grains.Fetch(ctx, shard, &actors.Read{Reminders: page}); err != nil {
 				return nil, err

@@ -121,7 +121,7 @@ func (l *Locator) checkCases(ctx context.Context) (complete bool, _ error) {
 	l.lostOwners = losses.deletions > 0
 	const hops = 2 // a Recheck to its owner, and from there to the case
 	for range hops {
-		rechecks, err := s.Barrier.Reminders(ctx, app.EntityKind, l.app, s.Grains.AllShards())
+		rechecks, err := s.Barrier.Reminders(ctx, app.EntityKind, l.app+"/", s.Grains.AllShards())
 		if err != nil {
 			return false, err
 		}
