@@ -433,7 +433,7 @@ func TestApplyWarnsOfABackfillThatReadsAList(t *testing.T) {
 		l.play(1)
 		for _, c := range []struct{ from, to, want string }{
 			{"eur: cents *", "eur: 1.0 * cents *", "the present rows of the list rates"},
-			{"rates", "prices", "the new list prices, which is empty"},
+			{"rates", "prices", "needs the rows of the list prices"},
 			{"n: {count: pay}", "n: {max: pay.eur}", ""}, // the decisions have journaled it
 		} {
 			file, err := l.Registry.Parse(t.Context(), strings.ReplaceAll(withLife, c.from, c.to), nil, registry.Anyone)
@@ -441,7 +441,7 @@ func TestApplyWarnsOfABackfillThatReadsAList(t *testing.T) {
 			res, err := l.Registry.Apply(t.Context(), file, true, "")
 			l.must(err)
 			said := fmt.Sprint(res.Warnings)
-			if !strings.Contains(said, c.want) || strings.Contains(said, "the backfill of") != (c.want != "") {
+			if !strings.Contains(said, c.want) || strings.Contains(said, "the backfill") != (c.want != "") {
 				t.Errorf("%s: got %s, want %q", c.to, said, c.want)
 			}
 		}

@@ -125,6 +125,7 @@ func (s *Service) status(ctx context.Context, name string, a *registry.App) *app
 		b.Models = training.Models
 		if b.Blocked == "" && s.Guard.Visible(ctx, api.Target{App: name}) { // the reason names a threshold of the rules
 			b.Blocked, b.Remedy = training.Blocked, training.Remedy
+			s.Apps.Lists.DescribeAwaited(ctx, a, b)
 		}
 	}
 	return status

@@ -73,8 +73,8 @@ type worker struct {
 	retractions bool
 }
 
-// Run returns nil once a part is filled, its backfill has ended, or a model or an upgrade blocks the version. Another
-// run resumes where it stopped.
+// Run returns nil once a part is filled, its backfill has ended, or a list, a model or an upgrade blocks the version.
+// Another run resumes where it stopped.
 func (s *Service) Run(ctx context.Context, p Part, admit Admit) error {
 	w := &worker{Service: s, part: p, admit: admit}
 	if p.Index == CatchUp {

@@ -33,6 +33,10 @@ func (w *worker) finish(ctx context.Context) (ready bool, _ error) {
 	if err != nil {
 		return false, err
 	}
+	ready, err = w.listsLoaded(ctx)
+	if !ready {
+		return false, err
+	}
 	ready, err = w.Retrain.Prepare(ctx, w.app)
 	if !ready {
 		return false, err
@@ -45,6 +49,24 @@ func (w *worker) finish(ctx context.Context) (ready bool, _ error) {
 		err = w.awaitOthers(ctx) // another apply may have kept the backfill, but need other models
 	}
 	return err == nil, err
+}
+
+// listsLoaded reports whether the new lists have their rows. It waits while they grow, as under a series of edits.
+func (w *worker) listsLoaded(ctx context.Context) (bool, error) {
+	const quietTime, maxWaits = 3 * time.Second, 20
+	var before uint32
+	for range maxWaits {
+		awaited, rows, err := w.Lists.Awaited(ctx, w.app)
+		if err != nil || len(awaited) > 0 {
+			return false, err
+		}
+		if rows == before {
+			break
+		}
+		before = rows
+		w.Grains.Clock.Wait(ctx, nil, quietTime)
+	}
+	return true, nil
 }
 
 // awaitOthers returns once all other parts have ended, if the pending version is still the same.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/history"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/apps/training"
@@ -18,19 +19,57 @@ import (
 
 // The parts take a derived value or a feature from the decision that has journaled it. For the other events, the last
 // part computes the value as a training set does, and gives it to the event's owner in a mark. The mark has an id, so
-// it counts once. The active version may decide without the value until it is replaced, so a last round follows that.
+// it counts once. Stage by stage, decisions then journal the values themselves. One that is degraded may still lack
+// them, so a last round follows the activation.
 
 const (
-	// The rounds before the activation end with the first that takes less than shortRound.
+	// The rounds of a stage end with the first that takes less than shortRound.
 	maxSupplyRounds = 4
 	shortRound      = 2 * time.Second
 	supplySource    = "granary.backfill"
 )
 
 func (w *worker) supplyPending(ctx context.Context) error {
+	for {
+		err := w.supplyStage(ctx)
+		next := w.app.State.Backfill.Stage + 1
+		if err != nil || next > w.app.LastStage || !capability.BackfillStages.ActiveIn(w.Grains.Catalog) {
+			return err
+		}
+		err = w.startStage(ctx, next)
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func (w *worker) startStage(ctx context.Context, stage uint32) error {
+	e := &pb.StartStage{Since: w.part.Since, Stage: stage, ExpiredBefore: w.state.ExpiredBefore}
+	err := w.Grains.Ask(ctx, app.RegistryGrain(w.part.App), e, nil)
+	if err != nil {
+		return err
+	}
+	applied := w.app.Pending.Applied
+	w.app, err = w.Apps.Read(ctx, w.part.App)
+	if err == nil && w.app.State.Pending.GetApplied() != applied {
+		return errStale
+	}
+	return err
+}
+
+// awaitOwners waits until no owner decides with an earlier revision of the app.
+func (w *worker) awaitOwners(ctx context.Context) {
+	if wait := time.UnixMicro(w.app.State.Revised).Add(app.Fence).Sub(w.Apps.Now()); wait > 0 {
+		w.Grains.Clock.Wait(ctx, nil, min(wait, app.Fence))
+	}
+}
+
+// supplyStage completes the series whose values decisions journal at the current stage.
+func (w *worker) supplyStage(ctx context.Context) error {
 	v := w.app.Pending
 	from := w.unsuppliedFrom(w.app.State.Pending)
 	for round, short := 0, false; from != 0 && round < maxSupplyRounds && !short; round++ {
+		w.awaitOwners(ctx)
 		start := w.Apps.Now()
 		err := w.supply(ctx, v, from)
 		if err != nil {
@@ -48,15 +87,13 @@ func (w *worker) supplyPending(ctx context.Context) error {
 	return nil
 }
 
-// catchUp waits until no owner decides with the replaced version.
+// catchUp runs the last round.
 func (w *worker) catchUp(ctx context.Context) (err error) {
 	w.app, err = w.Apps.Read(ctx, w.part.App)
 	if err != nil || w.unsuppliedFrom(w.app.State.Active) == 0 {
 		return err
 	}
-	if wait := time.UnixMicro(w.app.State.Revised).Add(app.Fence).Sub(w.Apps.Now()); wait > 0 {
-		w.Grains.Clock.Wait(ctx, nil, min(wait, app.Fence))
-	}
+	w.awaitOwners(ctx)
 	err = w.supply(ctx, w.app.Active, w.unsuppliedFrom(w.app.State.Active))
 	if err != nil {
 		return err
@@ -86,7 +123,7 @@ func (w *worker) newAggregated(e *plan.Event) []*plan.Aggregated {
 func (w *worker) activeJournalsAll(pending *plan.Version) bool {
 	for _, e := range pending.Events {
 		for _, a := range w.newAggregated(e) {
-			if !w.app.Decides(e.Name) || w.app.Active.Event(e.Name).ColumnByID(e.Columns[a.Column].ID) < 0 {
+			if !w.app.Journals(e, a.Column) {
 				return false
 			}
 		}

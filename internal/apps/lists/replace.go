@@ -91,6 +91,9 @@ func (s *Service) Replace(ctx context.Context, req *appv1.ReplaceListRequest) (*
 		}
 	}
 	size, err := s.finishUpload(ctx, l, u, rows)
+	if err == nil && size == 0 {
+		err = s.noteCleared(ctx, req.App, req.List)
+	}
 	if err != nil {
 		return nil, err
 	}

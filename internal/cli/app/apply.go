@@ -19,7 +19,7 @@ At a terminal, it asks before it undoes someone else's changes, adds an unusual 
 the decisions of an event. Elsewhere it only warns, so pass --if-version in scripts.
 
 JSON output: app, version, dryRun, unchanged, backfill (the version needs one), active, warnings, and changes with
-action, item, name, detail and backfill.`
+action, item, name, detail and backfill. With --wait, awaitedLists has the lists that keep the version pending.`
 
 // applier is what apply and rollback share.
 type applier struct {
@@ -38,7 +38,7 @@ type applier struct {
 func (p *applier) command(cmd *cobra.Command) *cobra.Command {
 	cmd.Long += applyHelp
 	cmd.Flags().BoolVar(&p.dryRun, "dry-run", false, "show what would change, and change nothing")
-	cmd.Flags().BoolVar(&p.wait, "wait", false, "wait until the backfill has ended and the version is active")
+	cmd.Flags().BoolVar(&p.wait, "wait", false, "wait until the version is active, or needs the rows of a new list")
 	cmd.Flags().Uint32Var(&p.ifVersion, "if-version", 0,
 		"fail unless the newest version has this `number`; 0 for a new app")
 	cmd.Flags().StringVarP(&p.message, "message", "m", "", "`text` that says why the app changes, for its history")
@@ -138,6 +138,8 @@ type applyView struct {
 	Active    bool         `json:"active"`
 	Warnings  []string     `json:"warnings"`
 	Changes   []changeView `json:"changes"`
+	// AwaitedLists have ended the wait, because a script loads them only after the apply.
+	AwaitedLists []string `json:"awaitedLists,omitempty"`
 }
 
 type changeView struct {
@@ -175,6 +177,10 @@ func (p *applier) apply(cmd *cobra.Command, source string, models []*appv1.Model
 	if p.wait && v.Backfill && !p.dryRun {
 		if err := p.awaitActive(cmd.Context(), v); err != nil {
 			return err
+		}
+		if len(v.AwaitedLists) > 0 {
+			return p.app.Resultf(v, "version %d of %s stays pending until you load or clear %s", v.Version, v.App,
+				strings.Join(v.AwaitedLists, ", "))
 		}
 		v.Active = true
 		return p.app.Resultf(v, "version %d of %s is active", v.Version, v.App)
@@ -241,6 +247,9 @@ func (p *applier) awaitActive(ctx context.Context, v *applyView) error {
 		case app.GetActive().GetNumber() == v.Version && len(app.CatchingUp) > 0:
 			return "adding the latest decisions to " + strings.Join(app.CatchingUp, ", "), nil
 		case app.GetActive().GetNumber() == v.Version:
+			return "", nil
+		case app.GetPending().GetNumber() == v.Version && p.wait && len(app.Backfill.GetAwaitedLists()) > 0:
+			v.AwaitedLists = app.Backfill.AwaitedLists
 			return "", nil
 		case app.GetPending().GetNumber() == v.Version && app.Backfill.GetBlocked() != "":
 			return "", cli.Fail(app.Backfill.Remedy, "%s", app.Backfill.Blocked)

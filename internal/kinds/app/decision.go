@@ -44,7 +44,7 @@ func decisionLookups(key string, message proto.Message, app *pb.App, calling boo
 	_, isRecheck := message.(*pb.Recheck)
 	others := max(0, len(event.Targets)-1) // usually one target is the owner
 	lookups := make([]grains.Lookup, 0, 1+len(event.Decider.Models)+len(event.Labels)+others)
-	lookups = append(lookups, listLookup(key, p.Active.Spec, !isRecheck))
+	lookups = append(lookups, listLookup(key, p.DecisionLists, !isRecheck))
 	for _, m := range event.Decider.Models {
 		lookups = append(lookups, grains.Lookup{Grain: modelRef(m.Key), MaxAge: MaxAge, IgnoreEventTime: m.Label == ""})
 	}
@@ -78,7 +78,7 @@ func decisionLookups(key string, message proto.Message, app *pb.App, calling boo
 		}
 		lookups = append(lookups, l)
 	}
-	return lookups
+	return append(lookups, pendingLookups(key, app, p, stored, token)...)
 }
 
 // generateID returns an id for an event that has none. The time tells the record from one of a deleted grain.
@@ -147,7 +147,7 @@ func (r *router) routePendingCase() {
 func (r *router) decide(id string) *pb.Judgment {
 	event, counted := r.stored.Event, r.event.Applied != 0
 	r.noteDegraded("app", r.app.Degraded || counted)
-	listsDegraded := readLists(r.Reader, r.plan.Active.Spec, &r.lists)
+	listsDegraded := readLists(r.Reader, r.plan.DecisionLists, &r.lists)
 	r.row.Reset(event, r.stored.Row)
 	r.row.Assemble(event, r.stored.GrainKeys, r, &r.lists)
 	trained := make([]*pb.Model, len(event.Decider.Models))
@@ -166,7 +166,7 @@ func (r *router) decide(id string) *pb.Judgment {
 		decision.Untrained = nil
 	}
 	values := event.EncodeValues(r.row.Values, r.row.Precisions)
-	return &pb.Judgment{Decision: decision, Values: r.stored.WithAnticipated(values, &r.lists)}
+	return &pb.Judgment{Decision: decision, Values: r.withAnticipated(values)}
 }
 
 func (r *router) noteDegraded(name string, degraded bool) {
@@ -197,19 +197,21 @@ func (r *router) readFeatures(t *plan.Target, key string, into columns) (degrade
 		into.fromResponse(response, stampOf(r.plan, r.stored.Event.Name), r.token, r.stored.Time)
 		return response.Degraded
 	}
-	other := grains.Copy[*pb.Entity]{State: r.owner}
-	var held [][]byte
-	if key == r.Key() {
-		held = heldByOwner(r.Reader, r.owner)
-	} else {
-		other = grains.Other[*pb.Entity](r.Reader, entityRef(key))
-	}
+	other, held := r.stateOf(key)
 	at, counted := r.stored.Time, r.event.Applied != 0
 	if counted {
 		at--
 	}
 	into.fromCopy(other, held, t.QueriesFor(r.event.Event.History || counted), at)
 	return other.Degraded
+}
+
+// stateOf returns the owner's state with its held samples, or the copy of another entity.
+func (r *router) stateOf(key string) (_ grains.Copy[*pb.Entity], held [][]byte) {
+	if key == r.Key() {
+		return grains.Copy[*pb.Entity]{State: r.owner}, heldByOwner(r.Reader, r.owner)
+	}
+	return grains.Other[*pb.Entity](r.Reader, entityRef(key)), nil
 }
 
 // derivedMessage stands for the message that package decided derives from the record of an Event.

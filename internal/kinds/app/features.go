@@ -47,8 +47,12 @@ func featureRequest(p *plan.App, stored *pb.Event, t *plan.Target, row plan.Row,
 		update := newUpdate()
 		defer updates.Put(update)
 		row = event.WithTime(row, now)
-		fact := event.HeldFact(row, func() *plan.Lists { return LastLists(last, p.Active.Spec, now) })
-		t.Sample(&aggregate.Builder{Update: update}, row, fact, event.Time(row, now), 0)
+		held := aggregate.Builder{Update: update}
+		lists := func() *plan.Lists { return LastLists(last, p.DecisionLists, now) }
+		t.Sample(&held, row, event.HeldFact(row, lists), event.Time(row, now), 0)
+		if p.Pending != nil {
+			holdPending(&held, p, stored, t.GrainKey(row), now, lists)
+		}
 		req.Samples = update.Samples
 	}
 	queries := t.EncodedQueriesFor(stored.History)

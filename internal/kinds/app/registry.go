@@ -20,9 +20,10 @@ const MaxHistory = 256
 
 // Version 2 differs only for an Apply with owners, retrains, a rebuild or renamed entities. Gateways send those once it
 // is active. The same holds for version 3 and the hashes of labels' paths.
+// It also takes the stages and the cleared lists of a backfill.
 var registry = grains.Kind[*pb.App]{
 	Name: RegistryKind, Version: 3, Doc: "The versions of an app.",
-	Handlers: append(registryHandlers(), grains.On(noteSupplied)),
+	Handlers: append(registryHandlers(), grains.On(noteSupplied), grains.On(startStage), grains.On(listCleared)),
 	Earlier: []grains.Logic[*pb.App]{
 		{Version: 1, Handlers: registryHandlers()},
 		{Version: 2, Handlers: append(registryHandlers(), grains.On(noteSupplied))},
@@ -137,17 +138,39 @@ func partFilled(t *grains.Turn, s *pb.App, e *pb.PartFilled) error {
 	if slices.Contains(b.Done, false) {
 		return nil
 	}
-	for _, series := range s.Pending.Series {
-		if series.Since == b.Since {
-			series.IncompleteBefore = incompleteBefore(t, s, series)
-		}
-	}
+	noteIncomplete(t, s)
 	if b.Rebuild != nil {
 		finishRebuild(s, t.Now().UnixMicro())
 	}
 	activate(s, s.Pending, t.Now().UnixMicro())
 	setBackfill(t, s, nil)
 	return changed(t, s)
+}
+
+// noteIncomplete records in the new series which events their backfill has missed.
+func noteIncomplete(t *grains.Turn, s *pb.App) {
+	for _, series := range s.Pending.Series {
+		if series.Since == s.Backfill.Since {
+			series.IncompleteBefore = incompleteBefore(t, s, series)
+		}
+	}
+}
+
+func startStage(t *grains.Turn, s *pb.App, e *pb.StartStage) error {
+	b := s.Backfill
+	if b == nil || b.Since != e.Since || e.Stage <= b.Stage {
+		return nil
+	}
+	b.Stage, b.ExpiredBefore = e.Stage, max(b.ExpiredBefore, e.ExpiredBefore)
+	noteIncomplete(t, s) // decisions now read the new series
+	return changed(t, s)
+}
+
+func listCleared(_ *grains.Turn, s *pb.App, e *pb.ListCleared) error {
+	if b := s.Backfill; b != nil && !slices.Contains(b.ClearedLists, e.List) {
+		b.ClearedLists = append(b.ClearedLists, e.List)
+	}
+	return nil
 }
 
 func remove(t *grains.Turn, s *pb.App, _ *pb.Remove) error {

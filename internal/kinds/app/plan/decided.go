@@ -152,7 +152,7 @@ func ForFeatures(d *appv1.Decision) *appv1.Decision {
 		Unavailable: d.Unavailable}
 }
 
-// filledFromListWarnings finds the features whose backfill gives earlier events the present rows of a list.
+// filledFromListWarnings names the lists that a backfill reads.
 func filledFromListWarnings(before *appv1.Spec, r Resolution) (warnings []string) {
 	isUnsupplied := func(s *pb.SeriesSpec) bool { return s.UnsuppliedFrom != 0 && s.Since == r.Since }
 	if !slices.ContainsFunc(r.Version.Series, isUnsupplied) {
@@ -162,20 +162,51 @@ func filledFromListWarnings(before *appv1.Spec, r Resolution) (warnings []string
 	if err != nil {
 		return nil // the file is refused elsewhere
 	}
-	for _, e := range v.Events {
-		journaled := journaledColumns(before, e.Name)
-		for _, a := range e.Aggregated {
-			for n, list := range v.Spec.Lists {
-				reads := func(column int) bool {
-					return slices.Contains(e.listsOf(column), n) && !journaled[e.Columns[column].ID]
-				}
-				if isUnsupplied(a.SeriesSpec) && e.DependsOn(a.Column, reads) {
-					warnings = append(warnings, listWarning(a, list.Name, spec.Index(before.GetLists(), list.Name) < 0))
-				}
-			}
-		}
+	known, added := v.backfilledLists(before, r.Since)
+	for _, list := range known {
+		warnings = append(warnings, fmt.Sprintf("the backfill gives earlier events the present rows of the list %s, not "+
+			"those of their time", list.Name))
+	}
+	for _, list := range added {
+		warnings = append(warnings, fmt.Sprintf("the backfill needs the rows of the list %s; %s", list.Name,
+			LoadRemedy(v.Spec.App, list.Name)))
 	}
 	return warnings
+}
+
+// LoadRemedy says how to end a backfill's wait for a list.
+func LoadRemedy(app, list string) string {
+	return fmt.Sprintf("run granary app list %s %s with --from FILE, or with --clear to leave it empty", app, list)
+}
+
+// backfilledLists returns the lists from which a backfill computes the values that an earlier spec did not journal.
+func (v *Version) backfilledLists(before *appv1.Spec, since int64) (known, added []*appv1.ListSpec) {
+	for n, list := range v.Spec.Lists {
+		isRead := slices.ContainsFunc(v.Events, func(e *Event) bool {
+			reads := func(column int) bool {
+				return slices.Contains(e.listsOf(column), n) && !journaledColumns(before, e.Name)[e.Columns[column].ID]
+			}
+			return slices.ContainsFunc(e.Aggregated, func(a *Aggregated) bool {
+				return a.UnsuppliedFrom != 0 && a.Since == since && e.DependsOn(a.Column, reads)
+			})
+		})
+		if isRead && isNewList(before, list) {
+			added = append(added, list)
+		} else if isRead {
+			known = append(known, list)
+		}
+	}
+	return known, added
+}
+
+func isNewList(before *appv1.Spec, list *appv1.ListSpec) bool {
+	return !CoversList(spec.Find(before.GetLists(), list.Name), list)
+}
+
+// CoversList reports whether a declaration exists, and has all columns of another.
+func CoversList(list, other *appv1.ListSpec) bool {
+	isMissing := func(column string) bool { return spec.Index(list.Columns, column) < 0 }
+	return list != nil && !slices.ContainsFunc(spec.Names(other.Columns), isMissing)
 }
 
 // journaledColumns returns the ids of the columns that a spec's decisions on a type of event have.
@@ -187,13 +218,4 @@ func journaledColumns(s *appv1.Spec, event string) map[uint32]bool {
 		}
 	}
 	return ids
-}
-
-func listWarning(a *Aggregated, list string, isNew bool) string {
-	if isNew {
-		return fmt.Sprintf("the backfill of %s.%s reads the new list %s, which is empty; first apply a file with only the "+
-			"list and load its rows, or run granary app rebuild after loading them", a.Entity, a.Features[0], list)
-	}
-	return fmt.Sprintf("the backfill of %s.%s gives earlier events the present rows of the list %s, not those of "+
-		"their time", a.Entity, a.Features[0], list)
 }

@@ -44,6 +44,8 @@ type Event struct {
 	stamp []byte
 	// anticipated has the columns of a pending version that the active one's decisions journal too.
 	anticipated []int
+	// Unread has the targets with new features that those columns need.
+	Unread []*Target
 
 	byID     map[uint32]int
 	file     *appv1.Spec

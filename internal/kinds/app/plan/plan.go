@@ -30,9 +30,16 @@ const CatchingUp = math.MaxInt64
 type App struct {
 	// Active is served. Pending is nil unless a backfill runs.
 	Active, Pending *Version
-	layouts         map[string]*pb.Layout
-	encoded         map[string][]byte
-	former          []formerOwners
+	// DecisionLists declares the lists that decisions read.
+	DecisionLists *appv1.Spec
+	// NewLists are those that the backfill reads, and that the active version lacks or has with fewer columns.
+	NewLists []*appv1.ListSpec
+	// LastStage is the stage of the backfill from which decisions journal all the values that they can.
+	LastStage uint32
+
+	layouts map[string]*pb.Layout
+	encoded map[string][]byte
+	former  []formerOwners
 	// generations compute the keys that the app's entities have, or once had.
 	generations []*Version
 }
@@ -140,10 +147,10 @@ func compileApp(state *pb.App) (*App, error) {
 	}
 	a.Active.AlsoRead(state.Pending.GetSpec())
 	a.Active.ignoreOtherSeries(state.LastSeries)
+	a.DecisionLists = a.Active.Spec
 	if a.Pending != nil {
-		for _, e := range a.Pending.Events {
-			e.anticipate(a.Active.Event(e.Name))
-		}
+		a.anticipate(state.Backfill.GetStage())
+		_, a.NewLists = a.Pending.backfilledLists(a.Active.Spec, state.Backfill.GetSince())
 	}
 	a.layouts[""] = &pb.Layout{Revision: state.Revision, LastSeries: state.LastSeries}
 	for _, v := range []*pb.Version{state.Active, state.Pending} {
