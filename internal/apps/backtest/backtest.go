@@ -59,6 +59,7 @@ type Query struct {
 	ExpiredBefore func(*pb.SeriesSpec) int64
 	Deleted       func(key string) int64
 	Reserve       func(bytes int64) error
+	recomputed    []uint32
 }
 
 // Progress counts the work of a backtest. Other goroutines may read it.
@@ -110,6 +111,7 @@ func Run(ctx context.Context, q Query, events iter.Seq2[training.Event, error]) 
 	return func(yield func(Result, error) bool) {
 		r := newRun(q, full)
 		defer r.close()
+		r.outcomes.unsupplied = true
 		loop := newClosedLoop(r)
 		for row, err := range r.rows().Rows(ctx, events) {
 			result := Result{Row: row}
@@ -230,11 +232,11 @@ func (r *run) test(row *training.Row) (*appv1.Decision, error) {
 		return nil, errNeedsHistory
 	}
 	lists, decision := r.Lists.Fresh(), actual
-	r.outcomes.correct(row, lists)
+	stored := r.outcomes.correct(row, lists)
 	if r.pass == full || row.Time >= r.start {
 		decision = r.decide(row, lists, row.History || r.ClosedLoop)
 	}
-	r.outcomes.count(row, decision)
+	r.outcomes.count(row, decision, stored)
 	r.learn(row, decision, actual)
 	return decision, r.trim()
 }

@@ -84,12 +84,17 @@ func identify(row *training.Row) string {
 
 // prepareActive sets alongside or separate.
 func (c *comparison) prepareActive() (err error) {
+	c.recomputed = replacedColumns(c.Active, c.App.Active, c.Event.Name)
 	q := c.Query
 	q.App, err = c.Active.Redraft()
 	if err != nil {
 		return err
 	}
 	q.Event, q.Journaled, q.WithJSON = q.App.Event(c.Event.Name), Unchanged(c.Active, q.App.Active), false
+	isRetrained := func(m *plan.Model) bool { return m.Label != "" && !m.Shadow && !c.Journaled[m.Name] }
+	if slices.ContainsFunc(c.Event.Decider.Models, isRetrained) { // both must then learn from today's history
+		q.Journaled = c.Journaled
+	}
 	q.Active = c.App.Active // for the same order
 	if c.ExpiredBeforeIn != nil {
 		q.ExpiredBefore = c.ExpiredBeforeIn(q.App.Active.Version)
@@ -231,7 +236,7 @@ func (c *comparison) activeVerdict(row *training.Row, active *run) (verdict, err
 		}
 		return *v, c.verdicts.trim()
 	}
-	if !active.outcomes.keys.empty() { // each version counts its own outcomes
+	if len(active.outcomes.series) > 0 { // each version counts its own outcomes
 		row = new(*row)
 		row.Row = row.Clone()
 	}

@@ -1,11 +1,11 @@
 package backtest
 
 import (
-	"bytes"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/granary-dev/granary/internal/apps/training"
-	"github.com/granary-dev/granary/internal/base/extsort"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -14,8 +14,8 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// outcomes computes the features that count earlier decisions from those of the backtest. Until these differ from the
-// stored ones for a key, its rows keep their journaled values.
+// outcomes makes the features of earlier decisions count those of the backtest. It changes a value only by the
+// decisions that differ from the stored ones, and that the row could have seen.
 type outcomes struct {
 	*Query
 	// start is [Query.firstDecided].
@@ -26,70 +26,19 @@ type outcomes struct {
 	keys spillMap[decidedKey]
 	// unaffected has the derived values that depend on none of the series. They keep the lists that their decisions saw.
 	unaffected []int
-}
-
-type decidedKey struct {
-	state *pb.Entity
-	// life is renewed by the counted rows, and born as in [training.Row.Lives].
-	life     eval.Life
-	diverged bool
-	// pending has what labels will do to the counted rows.
-	pending []adjustment
-}
-
-// adjustment has the samples that a label causes.
-type adjustment struct {
-	// time is the earliest event time from which they count, or 0 if the label has none. arrived is its journal time.
-	time, arrived int64
-	samples       string
-}
-
-// isDue reports whether the decision on a row could have seen the label.
-func (a adjustment) isDue(row *training.Row) bool {
-	if a.time == 0 || row.IsLive(row.Time) {
-		return a.arrived < row.Arrived
-	}
-	return a.time <= row.Time
-}
-
-// adjust adds the pending samples that are due for a row.
-func (k *decidedKey) adjust(row *training.Row) {
-	waiting := k.pending[:0]
-	for _, a := range k.pending {
-		if a.isDue(row) {
-			aggregate.Of(k.state).Apply(&pb.Update{Samples: []byte(a.samples)})
-		} else {
-			waiting = append(waiting, a)
-		}
-	}
-	k.pending = waiting
-}
-
-// encode leaves out the layout, which all keys of an entity share.
-func (k *decidedKey) encode() extsort.Record {
-	series, _ := (&pb.Entity{Series: k.state.Series}).MarshalVT() // it cannot fail
-	r := extsort.Record{}.Int(k.life.TTL).Int(k.life.Born).Int(k.life.Renewed).Bool(k.diverged)
-	for _, a := range k.pending {
-		r = r.Bool(true).Int(a.time).Int(a.arrived).Text(a.samples)
-	}
-	return append(r.Bool(false), series...)
-}
-
-func decodeKey(r extsort.Record) (*decidedKey, error) {
-	k := &decidedKey{state: &pb.Entity{}}
-	k.life = eval.Life{TTL: r.NextInt(), Born: r.NextInt(), Renewed: r.NextInt()}
-	k.diverged = r.NextBool()
-	for r.NextBool() {
-		k.pending = append(k.pending, adjustment{r.NextInt(), r.NextInt(), r.NextText()})
-	}
-	return k, k.state.UnmarshalVT(r)
+	// unsupplied says that the rows' features count only journaled values, as those of [training.Query.Rows] do.
+	unsupplied bool
+	// layouts is by grain name.
+	layouts map[string]*pb.Layout
 }
 
 func newOutcomes(q Query) *outcomes {
 	keys := spillMap[decidedKey]{query: &q, encode: (*decidedKey).encode, decode: decodeKey}
-	o := &outcomes{Query: &q, start: q.firstDecided(), series: decisionSeries(q.Event), keys: keys}
+	o := &outcomes{Query: &q, start: q.firstDecided(), series: decisionSeries(q.Event), keys: keys,
+		layouts: map[string]*pb.Layout{}}
 	affected := map[int]bool{}
 	for _, t := range q.Event.Targets {
+		o.layouts[t.GrainName()] = keepingOldSamples(q.App.Layout(t.GrainName()))
 		for i, query := range t.Queries {
 			affected[t.FirstColumn+i] = o.series[query.Series]
 		}
@@ -100,6 +49,15 @@ func newOutcomes(q Query) *outcomes {
 		}
 	}
 	return o
+}
+
+// keepingOldSamples returns a layout in which a very late event still finds the samples of its windows.
+func keepingOldSamples(layout *pb.Layout) *pb.Layout {
+	layout = proto.CloneOf(layout)
+	for _, shape := range layout.Shapes {
+		shape.Windows = append(shape.Windows, spec.MaxWindow.Microseconds())
+	}
+	return layout
 }
 
 // decisionSeries returns the ids of the series that count the decisions on a type of event.
@@ -130,9 +88,11 @@ func (o *outcomes) find(t *plan.Target, row *training.Row) *decidedKey {
 	if k == nil || born > k.life.Born && k.life.Expired(row.Arrived) {
 		return nil
 	}
-	k.life.Born = max(k.life.Born, born)
-	k.state.Layout = o.App.Layout(t.GrainName())
-	k.adjust(row)
+	if born > k.life.Born {
+		k.life.Born = born
+		k.expireStored()
+	}
+	k.setLayout(o.layouts[t.GrainName()])
 	return k
 }
 
@@ -153,21 +113,25 @@ func (o *outcomes) withExpiry(q *pb.Query) *pb.Query {
 	return plan.MissingBefore(q, before)
 }
 
-// correct replaces the features of a row's diverged keys.
-func (o *outcomes) correct(row *training.Row, lists *plan.Lists) {
-	if o.keys.empty() {
-		return
+// correct changes the features of a row's diverged keys, and returns the row's fact as it was stored. It derives the
+// values of those features again in any case, so that all versions do so with the same lists.
+func (o *outcomes) correct(row *training.Row, lists *plan.Lists) (stored plan.Fact) {
+	if len(o.series) == 0 {
+		return stored
 	}
-	keys, diverged := make([]string, len(o.Event.Targets)), false
+	stored = factOf(o.Event, row, row.Judgment.GetDecision())
+	if o.unsupplied {
+		stored = row.Fact()
+	}
+	keys := make([]string, len(o.Event.Targets))
 	for i, t := range o.Event.Targets {
 		k := o.find(t, row)
 		if k != nil && k.diverged {
-			keys[i], diverged = o.keyOf(t, row), true
+			keys[i] = o.keyOf(t, row)
 		}
 	}
-	if diverged {
-		row.Assemble(o.Event, keys, outcomeStore{o, row}, lists, o.unaffected...)
-	}
+	row.Assemble(o.Event, keys, outcomeStore{o, row}, lists, o.unaffected...)
+	return stored
 }
 
 // outcomeStore is the [eval.Store] of one row.
@@ -177,40 +141,57 @@ type outcomeStore struct {
 }
 
 func (s outcomeStore) Read(t *plan.Target, key string, features eval.Row) {
-	for i, q := range t.QueriesFor(!s.row.IsLive(s.row.Time)) {
-		if s.series[q.Series] {
-			features.Values[i], features.Precisions[i] = eval.Feature(s.keys.get(key).state, s.withExpiry(q), s.row.Time)
+	k, row := s.keys.get(key), s.row
+	v, now, arrived := &k.past, row.Time, row.Arrived
+	if row.IsLive(row.Time) {
+		v, now, arrived = &k.live, row.Arrived, eval.Live
+	}
+	v.advance(now)
+	for i, q := range t.QueriesFor(v == &k.past) {
+		if !s.series[q.Series] {
+			continue
 		}
+		own, precision := plan.EvaluateFor(&v.own, s.withExpiry(q), row.Time, arrived)
+		stored, _ := aggregate.EvaluateFor(&v.stored, q, row.Time, arrived)
+		features.Values[i] = rebase(q.Aggregate, features.Values[i], stored, own)
+		features.Precisions[i] = max(features.Precisions[i], precision)
 	}
 }
 
 // count adds the decision on a row to its keys. Before the start, the stored decision stands.
-func (o *outcomes) count(row *training.Row, decision *appv1.Decision) {
+func (o *outcomes) count(row *training.Row, decision *appv1.Decision, stored plan.Fact) {
 	if len(o.series) == 0 {
 		return
 	}
-	actual := row.Judgment.GetDecision()
-	if row.Time < o.start && actual != nil {
-		decision = actual
+	own := stored
+	if row.Time >= o.start || row.Judgment == nil {
+		own = factOf(o.Event, row, decision)
 	}
-	fact := factOf(o.Event, row, decision)
 	for _, t := range o.Event.Targets {
-		own, _ := o.series.Samples(t, row.Values, fact, row.Time)
-		stored, _ := o.series.Samples(t, row.Values, row.Fact(), row.Time)
-		name := o.keyOf(t, row)
-		if name == "" || own == nil && stored == nil {
+		c, name := o.changeOf(t, row, own, stored), o.keyOf(t, row)
+		if name == "" || c.own == "" && c.stored == "" {
 			continue
 		}
 		k := o.find(t, row)
 		if k == nil {
-			k = &decidedKey{state: &pb.Entity{Layout: o.App.Layout(t.GrainName())},
-				life: eval.Life{TTL: t.TtlMicros, Born: row.Lives[t.Role]}}
+			k = &decidedKey{life: eval.Life{TTL: t.TtlMicros, Born: row.Lives[t.Role]}}
+			k.setLayout(o.layouts[t.GrainName()])
 		}
-		aggregate.Of(k.state).Apply(own)
-		o.keys.put(name, k, len(own.GetSamples())+o.schedule(k, t, row, fact))
+		k.live.add(c, row.Arrived, row.Time)
+		k.past.add(c, row.Time, row.Time)
+		labelBytes := o.schedule(k, t, row, own, stored)
+		o.keys.put(name, k, c.size()+labelBytes)
 		k.life.Renew(row.Arrived)
-		k.diverged = k.diverged || !bytes.Equal(own.GetSamples(), stored.GetSamples())
+		k.diverged = k.diverged || c.own != c.stored
 	}
+}
+
+func (o *outcomes) changeOf(t *plan.Target, row *training.Row, own, stored plan.Fact) change {
+	samples := func(fact plan.Fact) string {
+		update, _ := o.series.Samples(t, row.Values, fact, row.Time)
+		return string(update.GetSamples())
+	}
+	return change{time: row.Time, own: samples(own), stored: samples(stored)}
 }
 
 // factOf returns the fact of a row with a decision of the backtest.
@@ -219,19 +200,17 @@ func factOf(e *plan.Event, row *training.Row, decision *appv1.Decision) plan.Fac
 }
 
 // schedule gives a key the adjustments of a row, and returns their size.
-func (o *outcomes) schedule(k *decidedKey, t *plan.Target, row *training.Row, fact plan.Fact) (size int) {
+func (o *outcomes) schedule(k *decidedKey, t *plan.Target, row *training.Row, own, stored plan.Fact) (size int) {
 	for cause, adjustments := range eval.Adjusting(o.Event, row.Adjusting) {
-		fact.Adjustments = adjustments
-		update, _ := o.series.Samples(t, row.Values, fact, row.Time)
-		if update == nil {
-			continue
+		own.Adjustments, stored.Adjustments = adjustments, adjustments
+		c := o.changeOf(t, row, own, stored)
+		c.time = max(row.Time, adjustments.Changes[0].Time)
+		k.live.add(c, max(row.Arrived, cause.Arrived+1), row.Time)
+		if cause.Untimed { // a read compares its arrival with that of the row
+			c.time = row.Time
 		}
-		a := adjustment{arrived: cause.Arrived, samples: string(update.Samples)}
-		if !cause.Untimed {
-			a.time = adjustments.Changes[0].Time
-		}
-		k.pending = append(k.pending, a)
-		size += len(a.samples)
+		k.past.add(c, c.time, row.Time)
+		size += c.size()
 	}
 	return size
 }

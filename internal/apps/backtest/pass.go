@@ -61,7 +61,8 @@ func escalate(p pass, attempt func(pass) error) error {
 func (r *run) rows() training.Query {
 	rows := training.Query{App: r.App, Event: r.Event, From: r.firstNeeded(), To: r.To, WithLabels: true,
 		WithJSON: r.WithJSON, ByArrival: r.ByArrival(), Unordered: r.pass == streamed, Lists: r.Lists,
-		ExpiredBefore: r.ExpiredBefore, Deleted: r.Deleted, Reserve: r.Reserve, Progress: r.Progress.step}
+		ExpiredBefore: r.ExpiredBefore, Deleted: r.Deleted, Reserve: r.Reserve, Progress: r.Progress.step,
+		Recomputed: r.recomputed}
 	inputs := r.Event.Decider.Inputs()
 	for i := range r.Event.Columns {
 		// The other passes train models, or count outcomes.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 // Range selects the stored events of one type. Times are in Unix microseconds, and a bound of 0 is absent.
@@ -92,6 +93,9 @@ func (c *computation) read(ctx context.Context, events iter.Seq2[Event, error], 
 }
 
 func (c *computation) parse(e Event, declared *plan.Event) parsed {
+	if c.Recomputed != nil && e.Judgment != nil {
+		e.Judgment = &pb.Judgment{Decision: e.Judgment.Decision, Values: plan.WithoutValues(e.Judgment.Values, c.Recomputed)}
+	}
 	p := parsed{Event: e, declared: declared, fields: declared.Read(e.JSON)}
 	at := declared.Time(p.fields, e.Arrived)
 	p.order = order{at, e.Arrived, ownerHash(e.Owner), int64(e.Seq), itemAt(e.Position), e.IsLive(at)}

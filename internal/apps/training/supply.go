@@ -83,7 +83,8 @@ func (c *computation) splitRanges(ranges []Range) (plain []Range, nested []*Quer
 			plain = append(plain, r)
 		case i < 0:
 			nested = append(nested, &Query{App: c.App, Event: c.App.Active.Event(r.Type), From: r.From, To: r.To,
-				Lists: c.Lists, ExpiredBefore: c.ExpiredBefore, Deleted: c.Deleted, Reserve: c.Reserve, Progress: c.Progress})
+				Lists: c.Lists, ExpiredBefore: c.ExpiredBefore, Deleted: c.Deleted, Reserve: c.Reserve, Progress: c.Progress,
+				Recomputed: c.Recomputed})
 		case r.To == 0 || nested[i].To == 0:
 			nested[i].From, nested[i].To = min(nested[i].From, r.From), 0
 		default:

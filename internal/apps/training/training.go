@@ -107,6 +107,8 @@ type Query struct {
 	Partial bool
 	// Lists are for the derived values that no decision has journaled. They may be nil.
 	Lists *plan.Lists
+	// Recomputed has the ids of the columns whose stored values are ignored.
+	Recomputed []uint32
 
 	// ExpiredBefore, if set, returns a time before which events of a series may be missing, or 0. Windows that reach it
 	// are incomplete. It is called after the events have been read, because they may expire meanwhile.
