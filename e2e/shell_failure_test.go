@@ -37,7 +37,7 @@ func describeFailure(script, stderr string) string {
 		case failed != nil:
 			n, _ := strconv.Atoi(failed[1])
 			place = fmt.Sprintf("at line %d: %s", n, source[min(max(n, 1), len(source))-1])
-		case !strings.HasPrefix(line, "+") && !stderrNoise.MatchString(line):
+		case !strings.HasPrefix(line, "+") && !stderrNoise.MatchString(line), strings.Contains(line, "[cause]: "):
 			messages = append(messages, line)
 		case strings.HasPrefix(line, "+") && !strings.HasPrefix(place, "at line"): // background jobs keep tracing
 			place = "after " + strings.TrimLeft(line, "+ ")

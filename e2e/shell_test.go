@@ -92,8 +92,8 @@ func (s *shell) run(script string) string {
 // reservePorts returns the address prefix of a free block of 1,000 ports below the ephemeral range. A listener on the
 // block's first port keeps concurrent tests out.
 func reservePorts(t *testing.T) string {
-	for _, block := range rand.Perm(22) {
-		prefix := fmt.Sprint("127.0.0.1:", 10+block)
+	for _, block := range rand.Perm(21) {
+		prefix := fmt.Sprint("127.0.0.1:", 11+block) // fetch and browsers refuse port 10080
 		lock, err := net.Listen("tcp", prefix+"000")
 		if err != nil {
 			continue
@@ -103,7 +103,7 @@ func reservePorts(t *testing.T) string {
 			return prefix
 		}
 	}
-	t.Fatal("no free block of ports between 10000 and 31999")
+	t.Fatal("no free block of ports between 11000 and 31999")
 	return ""
 }
 
