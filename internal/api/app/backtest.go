@@ -150,6 +150,7 @@ func (b *backtestCall) prepare(ctx context.Context, authorize func(app string) e
 	q.Active, q.ExpiredBeforeIn = a.Active, b.events.ExpiredBefore
 	q.Freeze = func() { b.events.At = s.Apps.Registry.Now().UnixMicro() }
 	q.Reserve = sharedSpace(s.Limits.TempBytes)
+	b.events.Reserve = q.Reserve
 	q.CacheBytes, q.Progress = backtestCacheBytes, &b.progress
 	q.Deleted, err = b.events.Deleted(ctx)
 	if err != nil {

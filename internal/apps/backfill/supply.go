@@ -214,7 +214,8 @@ func (s *supplier) add(ctx context.Context, row *training.Row) error {
 		Judgment: &pb.Judgment{Decision: plan.ForFeatures(row.Judgment.GetDecision()), Values: row.Supplied}}
 	event := &pb.Event{Type: row.Type, Json: row.JSON, Mark: mark}
 	stored := s.app.Read(event, row.Arrived)
-	if len(stored.Deliveries(0)) == 0 {
+	// A value from a list is kept even without a sample, because a later row could give it one.
+	if len(stored.Deliveries(0)) == 0 && !slices.ContainsFunc(s.series, (*plan.Aggregated).ReadsList) {
 		return nil
 	}
 	if row.ID != "" && slices.ContainsFunc(s.series, func(a *plan.Aggregated) bool { return a.Shape.Adjusted }) {

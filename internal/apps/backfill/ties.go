@@ -63,6 +63,9 @@ func (w *worker) sortSamples(ctx context.Context, ordered map[uint32]string, sor
 		pace.Yield(ctx)
 		stored := w.app.ReadInto(&buffers, &pb.Event{Type: e.Type, Json: e.JSON, Ranked: e.Ranked}, e.Arrived)
 		stored.Decision, stored.Values = e.Judgment.GetDecision(), e.Judgment.GetValues()
+		if declared := w.app.Pending.Event(e.Type); declared != nil {
+			stored.Values = slices.Concat(stored.Values, declared.SuppliedTo(declared.Aggregated, e.Backfilled))
+		}
 		for _, d := range stored.DeliveriesInto(&buffers, w.part.Since-1) {
 			index := int64(0) // the items of a list have one arrival
 			aggregate.Samples(d.Update, func(series uint32, s aggregate.Sample) {

@@ -17,6 +17,7 @@ import (
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/apps/training"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/query/columns"
 	"github.com/granary-dev/granary/internal/query/scan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -30,7 +31,8 @@ type Scanner interface {
 
 // NewSerialReader returns a reader for background work, which reads one shard after another.
 func NewSerialReader(a *registry.App, l *locate.Service) *Reader {
-	return &Reader{App: a, Locate: l, Scanner: scan.Serial(l.Grains.Caller), Scanned: new(atomic.Uint64)}
+	return &Reader{App: a, Locate: l, Scanner: scan.Serial(l.Grains.Caller), Scanned: new(atomic.Uint64),
+		background: true}
 }
 
 // Reader is the [training.Source] of an app. It is safe for concurrent use.
@@ -41,6 +43,10 @@ type Reader struct {
 	// At is as in [scan.Request], and Scanned counts the records that were read.
 	At      int64
 	Scanned *atomic.Uint64
+	// Reserve is as in [training.Query].
+	Reserve func(bytes int64) error
+	// background is set if the reader may work for the pending version.
+	background bool
 
 	mu            sync.Mutex
 	expiredBefore int64
@@ -84,24 +90,45 @@ type part struct {
 
 func (p part) Read(ctx context.Context, ranges ...training.Range) iter.Seq2[training.Event, error] {
 	return func(yield func(training.Event, error) bool) {
-		for e, err := range (eventlog.Join{}).Events(ctx, p.pages(ctx, ranges)) {
+		join, supplies := eventlog.Join{Reserve: p.reader.Reserve}, p.reader.supplies(ranges)
+		if len(supplies) > 0 {
+			join.NeedsSupplied = func(e *eventlog.Event) bool { return supplies.Needed(e.Type, e.Values) }
+		}
+		for e, err := range join.Events(ctx, p.pages(ctx, ranges)) {
 			if err != nil {
 				yield(training.Event{}, err)
 				return
 			}
-			if e.BelongsTo(p.reader.App.State) && !yield(p.reader.trainingEvent(e), nil) {
+			if e.BelongsTo(p.reader.App.State) && !yield(trainingEvent(e, supplies), nil) {
 				return
 			}
 		}
 	}
 }
 
-func (r *Reader) trainingEvent(e *eventlog.Event) training.Event {
+func trainingEvent(e *eventlog.Event, supplies plan.Supplies) training.Event {
 	if e.Decision != nil {
 		e.Decision.Contributions = nil // no reader needs them, and they would be sorted with their rows
 	}
 	return training.Event{Type: e.Type, JSON: e.Json, Arrived: e.Arrived, Owner: e.Owner, Seq: e.Seq, History: e.History,
-		Live: e.Live || e.Ranked != nil, Judgment: e.Judgment, Ranked: e.Ranked, RowLabels: e.RowLabels}
+		Live: e.Live || e.Ranked != nil, Judgment: e.Judgment, Ranked: e.Ranked, RowLabels: e.RowLabels,
+		Backfilled: supplies.Backfilled(e.Supplied)}
+}
+
+// supplies returns the series whose supplied values some ranges need.
+func (r *Reader) supplies(ranges []training.Range) plan.Supplies {
+	versions := []*plan.Version{r.App.Active}
+	if r.background {
+		versions = append(versions, r.App.Pending)
+	}
+	if r.background && r.App.State.Backfill.GetRebuild() != nil { // a rebuild computes them again
+		versions = versions[1:]
+	}
+	return plan.SuppliesOf(versions, r.App.State.Created, func(event string, column uint32) bool {
+		return len(ranges) == 0 || slices.ContainsFunc(ranges, func(r training.Range) bool {
+			return (r.Type == "" || r.Type == event) && (r.Needs == nil || slices.Contains(r.Needs.Values, column))
+		})
+	})
 }
 
 // columnsOf returns what any of some ranges needs.
@@ -163,6 +190,10 @@ func (r *Reader) selection(ctx context.Context, ranges []training.Range) (select
 			}
 		}
 		selected = append(selected, events)
+		if supplies := r.supplies([]training.Range{wanted}); len(supplies) > 0 {
+			events.Marks, events.Time.From = true, max(wanted.ArrivedFrom, supplies[0].Since-deliveryLag)
+			selected = append(selected, events)
+		}
 	}
 	return selected, nil
 }

@@ -128,16 +128,8 @@ func (s *Service) commitFreeIDs(ctx context.Context, batch []*ownedEvent) (err e
 			return err
 		}
 	}
-	results, err := s.Grains.StartCommit(ctx, events, shardcall.CommitOptions{Started: true}).Wait(ctx)
-	if err != nil {
-		return err
-	}
-	for _, result := range results {
-		if refusal := answer.Outcome(result.Outcome, result.Reason); refusal != nil {
-			return refusal
-		}
-	}
-	return nil
+	_, err = s.Grains.CommitAll(ctx, events)
+	return err
 }
 
 // undoProgress checks a request, and returns where it continues.

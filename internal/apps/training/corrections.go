@@ -3,8 +3,8 @@ package training
 import (
 	"slices"
 
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
-	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 // Corrections is implemented by a source in which a decision may have seen another history than the one that it yields.
@@ -22,16 +22,13 @@ func (c *computation) dropOutdated(e *parsed) {
 	if columns == nil {
 		return
 	}
-	var ids []uint32
-	isDropped := func(input int) bool { return slices.Contains(ids, c.Event.Columns[input].ID) }
-	for i := range c.Event.Columns {
-		if slices.Contains(columns, i) || slices.ContainsFunc(c.Event.Inputs(i), isDropped) {
-			ids = append(ids, c.Event.Columns[i].ID)
-		}
-	}
+	standing, ids := eval.Withdraw(c.Event, e.Judgment, columns)
 	for id := range plan.SplitValues(e.Judgment.Values) {
 		e.Corrected = e.Corrected || slices.Contains(ids, id) && slices.Contains(c.needsByType[c.Event].Values, id)
 	}
-	kept := plan.WithoutValues(e.Judgment.Values, ids)
-	e.Judgment = &pb.Judgment{Decision: e.Judgment.Decision, Values: kept}
+	e.Judgment, e.served = standing, e.Judgment.Values
+}
+
+func (e *Event) recorded() eval.Recorded {
+	return eval.Recorded{Judgment: e.Judgment, Backfilled: e.Backfilled, Served: e.served}
 }

@@ -18,7 +18,7 @@ func (c *computation) assemble(ctx context.Context, yield func(*Row, error) bool
 		if row == nil || row.waiting { // it was deleted or has expired between the reads
 			return true
 		}
-		c.journal.Restore(row.Row, c.Event, row.Judgment.GetValues())
+		c.journal.Restore(row.Row, c.Event, row.recorded())
 		c.journal.Derive(row.Row, c.Columns, c.Lists)
 		c.setRowLabels(row)
 		return yield(row, nil)
@@ -106,6 +106,7 @@ func (c *computation) nextRow(o order, r extsort.Record) (_ *Row, err error) {
 	row.waiting, row.Owner, row.ID = r.NextBool(), r.NextText(), r.NextText()
 	row.Judgment, err = nextJudgment(&r)
 	row.History, row.Live, row.Corrected = r.NextBool(), r.NextBool(), r.NextBool()
+	row.Backfilled, row.served = []byte(r.NextText()), []byte(r.NextText())
 	row.RowLabels = nextRowLabels(&r)
 	for range r.NextInt() {
 		row.Gone = append(row.Gone, r.NextText())
@@ -128,7 +129,7 @@ func (c *computation) missesHistory(at int64) bool {
 // SeenLive reports whether a value is the one that a decision on the row saw, or would have seen. Even an incomplete
 // one is then right for training, and one degraded decision or very late event must not fail every export.
 func (r *Row) SeenLive(c plan.Column) bool {
-	for j := range plan.DecodeValues(r.Judgment.GetValues()) {
+	for j := range plan.DecodeValues(slices.Concat(r.Judgment.GetValues(), r.Backfilled)) {
 		if j.ID == c.ID {
 			return true
 		}

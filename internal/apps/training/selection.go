@@ -202,7 +202,7 @@ func (s *selection) sort(ctx context.Context, e *parsed) (err error) {
 	if err != nil || !s.isRow(e.declared, e.order) {
 		return err
 	}
-	s.journal.Restore(s.scratch, s.Event, e.Judgment.GetValues())
+	s.journal.Restore(s.scratch, s.Event, e.recorded())
 	err = s.addRow(e, s.noteGap(e.order))
 	if err != nil || s.hasLabels || s.rows < s.maxWaiting {
 		return err
@@ -228,7 +228,7 @@ func (s *selection) finalRow(e *parsed) *Row {
 		return nil
 	}
 	row := s.rowOf(e)
-	s.journal.Restore(row.Row, s.Event, e.Judgment.GetValues())
+	s.journal.Restore(row.Row, s.Event, e.recorded())
 	lacks := s.noteGap(e.order)
 	if lacks {
 		return nil
@@ -280,7 +280,9 @@ func (s *selection) readMaturity(ctx context.Context) error {
 
 // probe reads the rows' type of event from a time on, until it finds one that is late enough.
 func (s *selection) probe(ctx context.Context, from, enough int64) error {
-	err := s.read(ctx, s.source.Read(ctx, s.rangeOf(s.Event, from, 0)), func(e *parsed) error {
+	r := s.rangeOf(s.Event, from, 0)
+	r.Needs = &Needs{Paths: r.Needs.Paths, WholeJSON: r.Needs.WholeJSON} // no event has to wait for supplied values
+	err := s.read(ctx, s.source.Read(ctx, r), func(e *parsed) error {
 		s.noteTime(e)
 		if s.now >= max(from, enough) {
 			return errStop

@@ -18,7 +18,7 @@ func (q Query) Supplied(ctx context.Context, source Source, series []*plan.Aggre
 	return func(yield func(*Row, error) bool) {
 		for row, err := range q.rowsOf(ctx, source, manyRows) {
 			if err == nil {
-				row.Supplied = q.Event.Supply(series, row.Judgment.GetValues(), row.Values, row.Precisions)
+				row.Supplied = row.recorded().Supply(q.Event, series, row.Row)
 			}
 			if !yield(row, err) {
 				return

@@ -40,7 +40,9 @@ type Event struct {
 	Live bool
 	// Judgment is the event's decision, if it had one. Its values replace the computed ones of the same definition.
 	Judgment *pb.Judgment
-	// Supplied has the values that the decision lacks for some series, from [plan.Event.Supply].
+	// Backfilled and served are as in [eval.Recorded].
+	Backfilled, served []byte
+	// Supplied has the values that the decision lacks for some series, from [eval.Recorded.Supply].
 	Supplied []byte
 	// Corrected says that a row has lost some of the values that it needs to [Corrections].
 	Corrected bool
@@ -105,7 +107,7 @@ type Query struct {
 	// Workers, if set, reads the rows for [Query.RowsOf]. Partial says that it leaves out some owners.
 	Workers Workers
 	Partial bool
-	// Lists are for the derived values that no decision has journaled. They may be nil.
+	// Lists are for the derived values that were never recorded. They may be nil.
 	Lists *plan.Lists
 	// Recomputed has the ids of the columns whose stored values are ignored.
 	Recomputed []uint32
@@ -375,6 +377,7 @@ func (c *computation) addRow(e *parsed, waiting bool) error {
 	}
 	c.record = c.rowRecord(e.order).Int(eventPart).Bool(waiting).Text(e.Owner).Text(e.id)
 	c.record = appendJudgment(c.record, e.Judgment).Bool(e.History).Bool(e.Live).Bool(e.Corrected)
+	c.record = c.record.Text(string(e.Backfilled)).Text(string(e.served))
 	c.record = appendRowLabels(c.record, e.RowLabels).Int(int64(len(e.gone)))
 	for _, key := range e.gone {
 		c.record = c.record.Text(key)

@@ -70,7 +70,7 @@ func (a App) trainingTable(e *appplan.Event) *Table {
 func (a App) trainingSet(ctx context.Context, r *read, e *appplan.Event, yield func(batch, error) bool) (err error) {
 	flagger := newFlagger(r)
 	events := &history.Reader{App: a.App, Locate: a.Services.Locate, Scanner: a.Scanner, At: r.At,
-		Scanned: r.s.run.Scanned}
+		Scanned: r.s.run.Scanned, Reserve: r.s.files.reserve}
 	q := training.Query{App: a.App.App, Event: e, WithJSON: r.uses(jsonSlot), From: r.EventTime.From / 1000,
 		ExpiredBefore: events.ExpiredBefore(a.State.Active), Reserve: r.s.files.reserve, Progress: r.s.run.Progress}
 	if r.EventTime.To != 0 {

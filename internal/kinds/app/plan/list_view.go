@@ -20,6 +20,8 @@ type Lists struct {
 	builtIn table.BuiltIn
 	// tables has nil for a list that could not be read. An empty list needs no entry.
 	tables map[string]*table.Table
+	// served has the lookups of an earlier decision, which override the tables.
+	served []*appv1.ListLookup
 
 	lookups []*appv1.ListLookup
 	bytes   int
@@ -60,6 +62,13 @@ func (l *Lists) Fresh() *Lists {
 		return nil
 	}
 	return &Lists{builtIn: l.builtIn, tables: l.tables}
+}
+
+// AsServed returns the lists with the rows that a decision has looked up, and without the keys that it did not find.
+func (l *Lists) AsServed(d *appv1.Decision) *Lists {
+	lists := cmp.Or(l.Fresh(), NewLists())
+	lists.served = d.GetLookups()
+	return lists
 }
 
 // Empty reports whether nothing is listed.
@@ -127,6 +136,11 @@ type namedList struct {
 var _ rule.Table = (*namedList)(nil)
 
 func (n *namedList) Lookup(key string) (columns map[string]any, found bool) {
+	for _, served := range n.view.served {
+		if served.List == n.declared.Name && served.Key == key {
+			return columnsIn(served), served.Entry != ""
+		}
+	}
 	lookup := &appv1.ListLookup{List: n.declared.Name, Key: key}
 	row, found := n.rows.Find(key)
 	if found {
@@ -140,6 +154,16 @@ func (n *namedList) Lookup(key string) (columns map[string]any, found bool) {
 	}
 	n.view.record(lookup)
 	return columns, found
+}
+
+func columnsIn(lookup *appv1.ListLookup) map[string]any {
+	columns := map[string]any{}
+	for i, name := range lookup.Columns {
+		if value := FromProto(lookup.Values[i]); value != nil {
+			columns[name] = value
+		}
+	}
+	return columns
 }
 
 // Accepts takes an empty text, which in edition 1 stands for no address.
