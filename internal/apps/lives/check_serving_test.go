@@ -50,8 +50,8 @@ func decisionOf(a *model.App, outcome string, row readings) model.Decision {
 
 func (r *run) checkDecision(reader string, a *model.App, p model.Event, route model.Route, d model.Decision) {
 	for name, column := range sorted(a.Columns()) {
-		if d.Saw[column].Incomplete && route == model.Imported && p.At < r.model.Latest() {
-			r.counts["left out as history out of order"]++ // the training set must have the right value
+		if d.Saw[column].Incomplete && r.model.TooLate(column, p, route) {
+			r.counts["left out as incomplete in a late decision: "+string(route)]++
 			continue
 		}
 		r.compareFeature(reader, name+" of "+p.ID, column.Definition, d.Saw[column], r.model.Decision(column, p, route))

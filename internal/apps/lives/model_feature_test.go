@@ -90,17 +90,17 @@ func (m *Model) input(d Definition, r *Record, v view) (_ any, ok bool) {
 	case d.ofLabel():
 		return float64(label.amount), label.value
 	}
-	return m.field(d, r, v.choices), !label.value
+	return d.field(r, v.choices), !label.value
 }
 
-func (m *Model) field(d Definition, r *Record, c *choices) any {
+func (d *Definition) field(r *Record, c *choices) any {
 	switch d.Field {
 	case "town":
 		return r.Town
 	case "fee":
 		return float64(r.Cents*d.feeFactor + 1)
 	case "taxed":
-		return float64(r.Cents * m.taxOf(d, r, c))
+		return float64(r.Cents * r.taxFactor(c))
 	case "hop":
 		saw, ok := r.Saw[Column{Definition{Feature: DevicePayments, rekeyed: d.deviceRekeyed}, "device"}]
 		if !ok || saw.Incomplete {
@@ -109,13 +109,4 @@ func (m *Model) field(d Definition, r *Record, c *choices) any {
 		return saw.Value
 	}
 	return float64(r.Cents)
-}
-
-// taxOf returns the list's value that a payment's decision saw, or else the one that the backfill supplied.
-func (m *Model) taxOf(d Definition, r *Record, c *choices) int {
-	supplied := m.backfills[d].tax
-	if r.App.uses("taxed") || r.tax == supplied || r.duringEdit && c.choose("journaled for the edit", r.Arrived) {
-		return r.tax
-	}
-	return supplied
 }

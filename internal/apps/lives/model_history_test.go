@@ -33,7 +33,9 @@ type Record struct {
 	Undone bool
 	Decision
 
-	tax int
+	// tax is the list's value at the arrival, and supplied has those that a backfill may have given it.
+	tax      int
+	supplied []int
 	// duringEdit is set if a version may have been pending.
 	duringEdit bool
 }
@@ -52,6 +54,9 @@ type Reading struct {
 
 func (r *Record) stopped() bool { return r.App.Stops && r.Route != Imported && r.Outcome == "decline" }
 
+// Misfiled reports whether an event is stored under a wrong payment's id, so that an erasure can only list it.
+func (r *Record) Misfiled() bool { return r.Type == "dispute" && r.App.WrongPath }
+
 func (r *Record) ownedBy(entity string, key int) bool {
 	if r.Keys["card"] == 0 {
 		return entity == "device" && r.Keys["device"] == key
@@ -67,12 +72,6 @@ type deletion struct {
 	expired bool
 }
 
-// backfill is the period in which a feature was filled from the stored events, with the list's value at that time.
-type backfill struct {
-	from, until Tick
-	tax         int
-}
-
 // Model keeps everything that has happened, and answers each question by brute force.
 type Model struct {
 	// Records is in order of arrival.
@@ -84,11 +83,13 @@ type Model struct {
 	// Editing is set from Apply until Activate.
 	Editing bool
 
-	now        Tick
-	news       map[string][]*Record // by payment
-	deletions  []deletion
+	now       Tick
+	news      map[string][]*Record // by payment
+	deletions []deletion
+	backfills map[Definition]*backfill
+	newest    *App
+	// rebuilding is the start of the running rebuild, or 0.
 	rebuilding Tick
-	backfills  map[Definition]*backfill
 }
 
 // New returns the model of an app without events.
@@ -105,6 +106,9 @@ func (m *Model) tick() Tick {
 // Store adds an event.
 func (m *Model) Store(a *App, e Event, route Route, d Decision) *Record {
 	r := &Record{Event: e, Route: route, App: a, Arrived: m.tick(), Decision: d, tax: m.Tax, duringEdit: m.Editing}
+	if m.Editing {
+		r.supplied = []int{m.Tax}
+	}
 	m.Records = append(m.Records, r)
 	if e.Pay != "" {
 		m.news[e.Pay] = append(m.news[e.Pay], r)
@@ -120,7 +124,7 @@ func (m *Model) Retract(r *Record) {
 }
 
 // Erase deletes a key with the events that it owns, and their news.
-func (m *Model) Erase(a *App, entity string, key int) {
+func (m *Model) Erase(entity string, key int) {
 	now := m.tick()
 	m.deletions = append(m.deletions, deletion{entity: entity, key: key, at: now})
 	for _, r := range m.Records {
@@ -129,7 +133,7 @@ func (m *Model) Erase(a *App, entity string, key int) {
 		}
 		r.Erased = now
 		for _, n := range m.news[r.ID] {
-			if n.Type != "dispute" || !a.WrongPath || !n.App.WrongPath {
+			if n.Erased == 0 && !n.Misfiled() {
 				n.Erased = now
 			}
 		}
@@ -139,53 +143,6 @@ func (m *Model) Erase(a *App, entity string, key int) {
 // Expire deletes an idle key, which owns no events.
 func (m *Model) Expire(entity string, key int) {
 	m.deletions = append(m.deletions, deletion{entity: entity, key: key, at: m.tick(), expired: true})
-}
-
-// Apply starts the backfill of a version's new features. A removed feature may keep its state if a further version
-// restores it before the activation.
-func (m *Model) Apply(a *App) {
-	m.Editing = true
-	m.rebuilding = 0 // an edit cancels it, unless it has ended
-	for _, f := range a.Features {
-		if m.backfills[a.Define(f)] == nil {
-			m.backfills[a.Define(f)] = &backfill{from: m.tick(), until: never, tax: m.Tax}
-		}
-	}
-	for d, b := range m.backfills {
-		if !a.defines(d) {
-			b.until = never
-		}
-	}
-}
-
-// Rebuild starts a backfill of all features. Their old values may serve until the activation.
-func (m *Model) Rebuild() {
-	m.Editing = true
-	m.rebuilding = m.tick()
-	for _, b := range m.backfills {
-		b.until = never
-	}
-}
-
-// Activate ends all backfills.
-func (m *Model) Activate(a *App) {
-	m.Editing = false
-	for d, b := range m.backfills {
-		b.from = max(b.from, m.rebuilding)
-		b.until = min(b.until, m.tick())
-		if !a.defines(d) {
-			delete(m.backfills, d)
-		}
-	}
-}
-
-func (a *App) defines(d Definition) bool {
-	for _, f := range a.Features {
-		if a.Define(f) == d {
-			return true
-		}
-	}
-	return false
 }
 
 // Select returns the records that meet a condition.

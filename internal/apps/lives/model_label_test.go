@@ -64,7 +64,8 @@ func (m *Model) verdict(l label, p *Record, knows func(*Record) bool) (v verdict
 	overrulesColumn := false
 	for _, n := range news {
 		value, ok := l.says(n.Event)
-		if !ok || n.Retracted != 0 || n.FromColumn && overrulesColumn || !knows(n) {
+		isGone := n.Retracted != 0 || n.Erased != 0 && n.Erased < p.Arrived
+		if !ok || isGone || n.FromColumn && overrulesColumn || !knows(n) {
 			continue
 		}
 		overrulesColumn = !n.FromColumn

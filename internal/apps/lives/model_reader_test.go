@@ -50,7 +50,7 @@ func (m *Model) Row(column Column, p *Record) Allowed {
 		if m.keyErasedSince(column, p) && (!journaled || c.choose("an erasure hides the journaled value", 0)) {
 			return nil
 		}
-		if journaled && p.Route != Imported && !m.followsRetracted(p) {
+		if journaled && p.Route != Imported && !m.hasRetractions() {
 			return saw.Value
 		}
 		return m.value(column.Definition, p.Keys[column.KeyField], rowView(p, journaled, c))
@@ -83,9 +83,10 @@ func (m *Model) keyErasedSince(column Column, p *Record) bool {
 	})
 }
 
-// followsRetracted reports whether a decision may have counted an event that is now retracted.
-func (m *Model) followsRetracted(p *Record) bool {
-	return slices.ContainsFunc(m.Records, func(r *Record) bool { return r.Arrived < p.Arrived && r.Retracted != 0 })
+// hasRetractions reports whether a decision "may have counted" a retracted event. The node allows for skewed clocks, and
+// a life takes only seconds, so that holds for every decision.
+func (m *Model) hasRetractions() bool {
+	return slices.ContainsFunc(m.Records, func(r *Record) bool { return r.Retracted != 0 })
 }
 
 // Decide returns the outcome of a payment, given its card's Spent, which is nil for a guest.
@@ -111,15 +112,4 @@ func (a *App) Influences(earlier, p *Record) bool {
 	spent := a.Define(Spent)
 	inWindow := earlier.At > p.At-spent.Over && earlier.At <= p.At+lookAhead
 	return a.Budget > 0 && earlier != p && inWindow && spent.selects(earlier, p.Keys["card"])
-}
-
-// exactEvents is the number of a key's events up to which its features are exact.
-const exactEvents = 1024
-
-// Excuses reports whether the manual has a reason for the marks of an inexact value. Any other value must be right.
-func (m *Model) Excuses(d Definition, got Reading) bool {
-	if len(m.Records) > exactEvents {
-		return got.Approximate || got.Incomplete
-	}
-	return got.Incomplete && (d.Aggregate == "first" && len(m.deletions) > 0 || d.OfDecisions() && m.Editing)
 }

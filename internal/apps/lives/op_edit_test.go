@@ -46,7 +46,7 @@ func (r *run) settle() {
 	})
 	time.Sleep(time.Second) // the age of a node's copy of the app
 	r.settled = r.newest
-	r.model.Activate(r.app())
+	r.model.Activate()
 }
 
 // anyVersion reports whether a version from some number on meets a condition.

@@ -1,0 +1,26 @@
+package lives
+
+import "slices"
+
+// exactEvents is the number of a key's events up to which its features are exact.
+const exactEvents = 1024
+
+// Excuses reports whether the manual has a reason for the marks of an inexact value. Any other value must be right.
+func (m *Model) Excuses(d Definition, got Reading) bool {
+	if len(m.Records) > exactEvents {
+		return got.Approximate || got.Incomplete
+	}
+	return got.Incomplete && (d.Aggregate == "first" && len(m.deletions) > 0 || d.OfDecisions() && m.Editing)
+}
+
+// TooLate reports whether a payment follows events that may make a column of its decision incomplete: any later one if
+// it is history, or else a later label of the key.
+func (m *Model) TooLate(column Column, p Event, route Route) bool {
+	isLater := func(r *Record) bool { return r.At > p.At }
+	if route == Imported {
+		return slices.ContainsFunc(m.Records, isLater)
+	}
+	return column.label.name != "" && slices.ContainsFunc(m.Records, func(r *Record) bool {
+		return column.selects(r, p.Keys[column.KeyField]) && slices.ContainsFunc(m.news[r.ID], isLater)
+	})
+}
