@@ -127,3 +127,21 @@ func TestBacktestTrainsBothModelsOnLaterHistory(t *testing.T) {
 		}
 	})
 }
+
+func TestBacktestOfAnEditedValueIgnoresTheRatesOfItsBackfill(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newTill(t, tillFile{top: tillRates})
+		r.setRate(1)
+		r.pay("first", "c", 0, 400)
+		r.pay("second", "c", 0, 300)
+		file := tillFile{top: tillAtRate, card: "spent: {sum: pay.v}",
+			rules: "{name: limit, when: card.spent + v > 1000, then: decline}"}.String()
+		r.apply(file)
+		r.fill(nil)
+		r.setRate(2)
+		got := r.editChanges(strings.Replace(file, "cents *", "1 * cents *", 1))
+		if got != "" {
+			t.Errorf("a factor of 1 changes %q", got)
+		}
+	})
+}

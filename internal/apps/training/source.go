@@ -96,6 +96,9 @@ func (c *computation) parse(e Event, declared *plan.Event) parsed {
 	if c.Recomputed != nil && e.Judgment != nil {
 		e.Judgment = &pb.Judgment{Decision: e.Judgment.Decision, Values: plan.WithoutValues(e.Judgment.Values, c.Recomputed)}
 	}
+	if c.Recomputed != nil {
+		e.Backfilled = declared.WithoutBackfilled(e.Backfilled, c.Recomputed)
+	}
 	p := parsed{Event: e, declared: declared, fields: declared.Read(e.JSON)}
 	at := declared.Time(p.fields, e.Arrived)
 	p.order = order{at, e.Arrived, ownerHash(e.Owner), int64(e.Seq), itemAt(e.Position), e.IsLive(at)}

@@ -86,3 +86,13 @@ func withValue(values []byte, id uint32, value []byte) []byte {
 
 // ReadsList reports whether the series' column depends on a list.
 func (a *Aggregated) ReadsList() bool { return a.lookedUp }
+
+// WithoutBackfilled removes some columns from the result of [Supplies.Backfilled], also for the series that take them.
+func (e *Event) WithoutBackfilled(backfilled []byte, ids []uint32) []byte {
+	for _, a := range e.Aggregated {
+		if id := e.Columns[a.Column].ID; slices.Contains(ids, id) {
+			ids = append(slices.Clip(ids), a.featureID(id))
+		}
+	}
+	return WithoutValues(backfilled, ids)
+}
