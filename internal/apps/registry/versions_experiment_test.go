@@ -19,7 +19,9 @@ func TestExperimentsWaitForTheLastNode(t *testing.T) {
 		for _, s := range []*appv1.Spec{
 			{Rank: []*appv1.RankSpec{{Variants: []*appv1.Variant{{Share: 0.1}}}}},
 			{Rank: []*appv1.RankSpec{{Name: "home"}},
-				Labels: []*appv1.LabelSpec{{Event: "home", Sources: []*appv1.LabelSource{{Amount: "cents"}}}}},
+				Events: []*appv1.EventSpec{{Name: "home"}, {Name: "buy", Fields: []*appv1.Field{{Name: "id"}, {Name: "cents"}}}},
+				Labels: []*appv1.LabelSpec{{Event: "home",
+					Sources: []*appv1.LabelSource{{Event: "buy", Field: "id", Amount: "cents"}}}}},
 		} {
 			_, err := applyEvent(catalog, &pb.App{}, &File{Spec: s})
 			if (err == nil) != upgraded {

@@ -53,7 +53,8 @@ func TestLifeKeysWaitForTheLastKind(t *testing.T) {
 			return newest[kind]
 		})
 		file := func(source *appv1.LabelSource) *File {
-			return &File{Spec: &appv1.Spec{Labels: []*appv1.LabelSpec{{Fact: true, Sources: []*appv1.LabelSource{source}}}}}
+			return &File{Spec: &appv1.Spec{Events: []*appv1.EventSpec{{Fields: []*appv1.Field{{}}}},
+				Labels: []*appv1.LabelSpec{{Fact: true, Sources: []*appv1.LabelSource{source}}}}}
 		}
 		_, err := applyEvent(catalog, &pb.App{}, file(&appv1.LabelSource{Where: "true"}))
 		if (err == nil) != (lagging == "") {
