@@ -3,6 +3,7 @@ package backtest
 import (
 	"slices"
 
+	"github.com/granary-dev/granary/internal/apps/training"
 	"github.com/granary-dev/granary/internal/base/extsort"
 )
 
@@ -19,6 +20,21 @@ func (p position) appendTo(r extsort.Record) extsort.Record {
 
 func nextPosition(r *extsort.Record) position {
 	return position{r.NextInt(), r.NextInt(), r.NextInt(), r.NextInt()}
+}
+
+// overtaken counts the live rows that [Query.ByArrival] puts after a past row whose windows may have them.
+type overtaken struct {
+	count      uint64
+	latestPast int64
+}
+
+func (o *overtaken) note(row *training.Row) {
+	switch {
+	case !row.IsLive(row.Time):
+		o.latestPast = max(o.latestPast, row.Time)
+	case row.Time <= o.latestPast:
+		o.count++
+	}
 }
 
 // firstUses orders the entries and examples of a report by their first row, whichever order the rows come in.

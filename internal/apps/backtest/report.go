@@ -37,6 +37,7 @@ type reporter struct {
 	lastRetrained int64
 	undecided     uint64
 	corrected     uint64
+	overtaken     overtaken
 	// incomplete has a count for each column, but only the tested columns get any.
 	incomplete []uint64
 	columns    []int
@@ -220,6 +221,7 @@ func (r *reporter) addEvent(result Result) item {
 			r.immature.note(result)
 		}
 	}
+	r.overtaken.note(result.Row)
 	if result.Corrected {
 		r.corrected++
 	}
@@ -426,6 +428,10 @@ func (r *reporter) summarize() *appv1.BacktestReport {
 		warn("features of %d of the events were computed again, because their decisions may have counted retracted events "+
 			"or missed those that were loaded later or that a backfill skipped; an unchanged learnt model keeps its "+
 			"journaled scores", r.corrected)
+	}
+	if r.overtaken.count > 0 && r.query.ByArrival() {
+		warn("%d of the live events arrived late, and were tested after later events from imports or batches; features "+
+			"of earlier decisions in those count their stored decisions", r.overtaken.count)
 	}
 	if r.undecided > 0 {
 		warn("%d of the events got no decision at the time; they count as changed unless the outcome is %s", r.undecided,
