@@ -129,13 +129,14 @@ func TestOwnerHasWholeEvents(t *testing.T) {
 		r.applyAndSupply(ratedSales("most: {max: sale.eur}", euroValue))
 		r.takeBack("sale", "2")
 		var got []string
-		for e, err := range eventlog.OfOwner(t.Context(), r.Grains, "a/card/ada") {
+		whole := eventlog.Join{NeedsSupplied: func(*eventlog.Event) bool { return true }}
+		for e, err := range whole.Owned(t.Context(), r.Grains, "a/card/ada", 0) {
 			r.must(err)
 			for supplied := range plan.DecodeValues(e.Supplied) {
-				got = append(got, fmt.Sprint(e.ID, " ", e.Decision.GetOutcome(), " ", supplied.Value, e.Retracted))
+				got = append(got, fmt.Sprint(e.ID, " ", e.Decision.GetOutcome(), " ", supplied.Value))
 			}
 		}
-		if want := []string{"1 approve 20 false", "2 approve 40 true"}; !slices.Equal(got, want) {
+		if want := []string{"1 approve 20", "2 approve 40"}; !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	})

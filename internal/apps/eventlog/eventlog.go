@@ -54,8 +54,6 @@ type Event struct {
 	// Labels are those that it gives to other events, and RowLabels its own false labels from an import.
 	Labels    []*pb.Labelling
 	RowLabels []*pb.RowLabel
-	// Retracted is set only by [OfOwner]. A scan leaves such events out with [Remaining].
-	Retracted bool
 
 	recheck *pb.Recheck
 }

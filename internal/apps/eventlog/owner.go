@@ -11,29 +11,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/query/scan"
-	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
-
-// OfOwner yields the whole events in the remaining history of one entity, including the retracted ones.
-func OfOwner(ctx context.Context, g *shardcall.Grains, key string) iter.Seq2[*Event, error] {
-	return func(yield func(*Event, error) bool) {
-		state := &pb.Entity{}
-		err := g.Get(ctx, app.EntityGrain(key), state)
-		if err != nil {
-			yield(nil, err)
-			return
-		}
-		whole := Join{NeedsSupplied: func(*Event) bool { return true }}
-		for e, err := range whole.Owned(ctx, g, key, 0) {
-			if err == nil {
-				e.Retracted = app.Retracted(state, e.Seq)
-			}
-			if !yield(e, err) {
-				return
-			}
-		}
-	}
-}
 
 // Owned is [Join.Events] for the history of one entity from a seq on. With 0, it starts at the oldest record.
 func (j Join) Owned(ctx context.Context, g *shardcall.Grains, key string, from uint64) iter.Seq2[*Event, error] {
