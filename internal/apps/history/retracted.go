@@ -2,7 +2,6 @@ package history
 
 import (
 	"context"
-	"sync"
 
 	"google.golang.org/protobuf/proto"
 
@@ -22,7 +21,7 @@ var retractionFields = []int32{1, 2, 3, 4, 5, 12, 14}
 
 // retractions is what a reader knows of an app's retractions.
 type retractions struct {
-	sync.Mutex
+	scanLock
 	// index is nil if the app has none, or until that is checked.
 	checked bool
 	index   *retractionIndex
