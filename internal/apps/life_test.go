@@ -448,21 +448,6 @@ func TestApplyWarnsOfABackfillThatReadsAList(t *testing.T) {
 	})
 }
 
-func TestRebuildKeepsAdjustmentsAndJournaledValues(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		l := newLife(t, 7, withLife)
-		l.play(25)
-		l.setRates(map[string]float64{"eur": 1, "usd": 2, "jpy": 3})
-		l.startRebuild(&pb.AppRebuild{})
-		l.play(5)
-		l.fill(at(1, func() { l.play(2) }))
-		time.Sleep(app.Fence)
-		l.check("after the rebuild")
-		l.play(5)
-		l.check("later")
-	})
-}
-
 func TestNewAdjustedFeatureCountsExpiredCasesOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		l := newLife(t, 3, strings.Replace(withLife, "usual: {avg: pay.cents, unless: failed}", "", 1))

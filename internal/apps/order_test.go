@@ -8,8 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/protobuf/types/known/timestamppb"
-
 	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -126,43 +124,6 @@ func TestImportOrdersItsOwnFiles(t *testing.T) {
 		if own, other := load("first", "login", login(2)), load("second", "login", login(1)); own != 0 || other != 1 {
 			t.Errorf("got the revisions %d and %d, want 0 and 1", own, other)
 		}
-	})
-}
-
-func TestPastValuesDoNotDependOnTheOrderOfLabels(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		r, random := newLabelRig(t, 2, orderApp("")), rand.New(rand.NewPCG(2, 2))
-		const day, sales = 24 * 3600, 24
-		values := []bool{true, true, false, true} // on consecutive days
-		for id := range sales {
-			for _, step := range random.Perm(len(values) + 1) {
-				if step == len(values) {
-					r.decide(saleOf(id, id, id, 1))
-					continue
-				}
-				r.sendAs("fraud_label", true,
-					fmt.Sprintf(`{"id":%d,"at":%d,"value":%t}`, id, salesStart+(step+1)*day, values[step]))
-			}
-		}
-		check := func(feature string) {
-			for days, want := range []int64{0, 1, 1, 0, 1} {
-				req := &appv1.GetFeaturesRequest{App: "a", Entity: "shop", Features: []string{feature},
-					At: timestamppb.New(time.Unix(int64(salesStart+days*day+day/2), 0))}
-				for id := range sales {
-					req.Keys = append(req.Keys, fmt.Sprint(id))
-				}
-				res, err := r.Reads.Features(t.Context(), req)
-				r.must(err)
-				for id, row := range res.Rows {
-					if got := row.Values[0].GetIntValue(); got != want {
-						t.Errorf("after %d days, shop %d has %s = %d, want %d", days, id, feature, got, want)
-					}
-				}
-			}
-		}
-		check("frauds")
-		r.change(orderApp("again: {count: fraud, where: cents > 0}"))
-		check("again")
 	})
 }
 

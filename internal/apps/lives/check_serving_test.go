@@ -61,6 +61,7 @@ func (r *run) checkDecision(reader string, a *model.App, p model.Event, route mo
 }
 
 func (r *run) checkPreview(p model.Event) {
+	p.At = min(p.At, r.clock().Truncate(time.Second))
 	res := must(r.apps().PreviewEvent(r.ctx, &appv1.PreviewEventRequest{App: "a", Event: "pay", Json: p.JSON()}))
 	a := r.versions[res.Version]
 	r.checkDecision("preview", a, p, model.Live, decisionOf(a, res.Decision.Outcome, readingsOf(res.Features, res.Row)))

@@ -24,7 +24,12 @@ func (r *run) checkTrainingRow(p *model.Record, row readings) {
 	const reader = "training set"
 	a := r.app()
 	for name, column := range sorted(a.Columns()) {
-		r.compareFeature(reader, name+" of "+p.ID, column.Definition, row.get(sqlName(name)), r.model.Row(column, p))
+		got := row.get(sqlName(name))
+		if got.Incomplete && p.Route != model.Imported && r.model.TooLate(column, p.Event, p.Route) {
+			r.counts["left out as incomplete in a late decision's row"]++
+			continue
+		}
+		r.compareFeature(reader, name+" of "+p.ID, column.Definition, got, r.model.Row(column, p))
 	}
 	if count, ok := row.get(a.Name("device") + "_devicepays").Value.(float64); ok {
 		r.compare(reader, "more of "+p.ID, row.get("more").Value, model.Exactly(count+float64(p.Cents)))

@@ -11,15 +11,12 @@ import (
 
 var (
 	firstSeed = flag.Uint64("seed", 1, "the first `seed` of TestRandomLives")
-	seeds     = flag.Uint64("seeds", 0, "the `number` of random lives")
+	seeds     = flag.Uint64("seeds", 100, "the `number` of random lives")
 	without   = flag.String("without", "", "the `names` of operations and traits to leave out, separated by commas")
 	shrinks   = flag.Bool("shrink", true, "shorten the story of a life that fails")
 )
 
 func TestRandomLives(t *testing.T) {
-	if *seeds == 0 {
-		t.Skip("needs -seeds")
-	}
 	var mu sync.Mutex
 	total := map[string]int{}
 	t.Cleanup(func() {

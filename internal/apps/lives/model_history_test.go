@@ -33,6 +33,8 @@ type Record struct {
 	Undone bool
 	Decision
 
+	// sent is the node's time just before the arrival.
+	sent time.Duration
 	// tax is the list's value at the arrival, and supplied has those that a backfill may have given it.
 	tax      int
 	supplied []int
@@ -78,6 +80,8 @@ type Model struct {
 	Records []*Record
 	// Tax is the factor in every row of the list.
 	Tax int
+	// Clock is the node's time.
+	Clock time.Duration
 	// Blocked is a set of towns.
 	Blocked map[string]bool
 	// Editing is set from Apply until Activate.
@@ -105,7 +109,8 @@ func (m *Model) tick() Tick {
 
 // Store adds an event.
 func (m *Model) Store(a *App, e Event, route Route, d Decision) *Record {
-	r := &Record{Event: e, Route: route, App: a, Arrived: m.tick(), Decision: d, tax: m.Tax, duringEdit: m.Editing}
+	r := &Record{Event: e, Route: route, App: a, Arrived: m.tick(), Decision: d, sent: m.Clock, tax: m.Tax,
+		duringEdit: m.Editing}
 	if m.Editing {
 		r.supplied = []int{m.Tax}
 	}

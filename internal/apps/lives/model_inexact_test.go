@@ -24,3 +24,11 @@ func (m *Model) TooLate(column Column, p Event, route Route) bool {
 		return column.selects(r, p.Keys[column.KeyField]) && slices.ContainsFunc(m.news[r.ID], isLater)
 	})
 }
+
+// TestedTooEarly reports a known fault of backtests. They order live payments by arrival and the others by event time,
+// so one of the others misses the changed outcome of an earlier live payment that arrived after its own time.
+func (m *Model) TestedTooEarly(a *App, p *Record, outcomes map[string]string) bool {
+	return p.Route != Live && slices.ContainsFunc(m.Stored("pay"), func(r *Record) bool {
+		return r.isLive(&choices{}) && r.sent >= p.At && outcomes[r.ID] != r.Outcome && a.Influences(r, p)
+	})
+}

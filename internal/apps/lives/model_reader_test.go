@@ -50,7 +50,7 @@ func (m *Model) Row(column Column, p *Record) Allowed {
 		if m.keyErasedSince(column, p) && (!journaled || c.choose("an erasure hides the journaled value", 0)) {
 			return nil
 		}
-		if journaled && p.Route != Imported && !m.hasRetractions() {
+		if journaled && !m.hasRetractions() && (p.isLive(c) || !m.hasImports() && !saw.Incomplete) {
 			return saw.Value
 		}
 		return m.value(column.Definition, p.Keys[column.KeyField], rowView(p, journaled, c))
@@ -66,7 +66,7 @@ func rowView(p *Record, journaled bool, c *choices) view {
 		return stands && (r.Erased > p.Arrived || c.choose("the decision counted erased events", r.Erased))
 	}
 	precedes := func(r *Record) bool { return r.At < p.At || r.At == p.At && r.Arrived < p.Arrived }
-	if p.Route != Live && !stands {
+	if !stands && !p.isLive(c) {
 		v.sees = precedes
 		return v
 	}
@@ -75,6 +75,15 @@ func rowView(p *Record, journaled bool, c *choices) view {
 		return r.Arrived < p.Arrived || p.Route == Imported && r.Route == Imported && precedes(r)
 	}
 	return v
+}
+
+// isLive reports whether a row sees what arrived before it, instead of what precedes it in event time.
+func (r *Record) isLive(c *choices) bool {
+	if r.Route != Batch {
+		return r.Route == Live
+	}
+	spare := r.At + lookAhead - r.sent
+	return spare > time.Minute || spare > 0 && c.choose("the batch was stored in time", r.Arrived)
 }
 
 func (m *Model) keyErasedSince(column Column, p *Record) bool {
@@ -87,6 +96,11 @@ func (m *Model) keyErasedSince(column Column, p *Record) bool {
 // a life takes only seconds, so that holds for every decision.
 func (m *Model) hasRetractions() bool {
 	return slices.ContainsFunc(m.Records, func(r *Record) bool { return r.Retracted != 0 })
+}
+
+// hasImports reports whether history may have come out of order, so that rows which are not live are computed again.
+func (m *Model) hasImports() bool {
+	return slices.ContainsFunc(m.Records, func(r *Record) bool { return r.Route == Imported })
 }
 
 // Decide returns the outcome of a payment, given its card's Spent, which is nil for a guest.

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/granary-dev/granary/cluster/node"
+	model "github.com/granary-dev/granary/internal/apps/lives"
 	"github.com/granary-dev/granary/internal/testkit/testapp"
 )
 
@@ -38,10 +39,17 @@ func (s *server) skip(d time.Duration) {
 	time.Sleep(2 * s.retentionInterval)
 }
 
+// clock returns the node's time as an event time.
+func (s *server) clock() time.Duration { return s.now().Sub(model.Epoch) }
+
+// reach moves the node's clock to an event time, unless that has passed.
+func (s *server) reach(at time.Duration) { s.ahead.Add(int64(max(0, at-s.clock()))) }
+
 func (s *server) start(ctx context.Context) {
 	listener := bufconn.Listen(64 << 10)
 	o := node.Options{Catalog: catalog, Shards: 2, DataDir: "data", FS: s.disk, Now: s.now}
 	o.Archive.RewriteInterval = s.retentionInterval
+	o.Archive.SealAge = 30 * 24 * time.Hour // only on request
 	s.process = must(node.Serve(ctx, node.ProcessOptions{Options: o, Listener: listener}))
 	dial := func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }
 	s.conn = must(grpc.NewClient("passthrough:///memory", grpc.WithContextDialer(dial),

@@ -53,6 +53,9 @@ func (g *generator) createApp() {
 	if g.uses["path"] {
 		g.draft("dispute.pay has a wrong path", func(a *model.App) { a.WrongPath = true })
 	}
+	if g.include("punctual", 0.4) && !g.uses["ttl"] { // a gap in time would pause the ttl
+		g.story = append(g.story, step{text: "the node's clock follows the events", do: func(r *run) { r.punctual = true }})
+	}
 	entities := []string{"card", "device"}
 	if g.uses["ttl"] {
 		entities = model.Entities
@@ -70,6 +73,9 @@ func (g *generator) createApp() {
 func (r *run) createApp() {
 	if r.draft.ShopsExpire {
 		r.retentionInterval = 5 * time.Second
+	}
+	if !r.punctual {
+		r.reach(12 * 24 * time.Hour) // after all event times
 	}
 	r.start(r.ctx)
 	r.apply()

@@ -61,6 +61,7 @@ func (r *run) importFile(f importedFile) {
 
 // importRows also offers the rows' false labels from the later events, which the node may store with the rows.
 func (r *run) importRows(id string, rows, later []model.Event) []*model.Record {
+	r.prepare(slices.Concat(rows, later))
 	req := newRequest(rows...)
 	req.History = true
 	req.FromFile = true

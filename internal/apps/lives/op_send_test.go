@@ -86,11 +86,37 @@ func newRequest(events ...model.Event) *appv1.SendEventsRequest {
 }
 
 func (r *run) send(events ...model.Event) {
+	r.prepare(events)
 	route := model.Live
 	if len(events) > 1 {
 		route = model.Batch
 	}
 	r.store(events, route, must(r.apps().SendEvents(r.ctx, newRequest(events...))))
+}
+
+// prepare waits until some events can be sent.
+func (r *run) prepare(events []model.Event) {
+	r.settlePath(events[0])
+	for _, e := range events {
+		r.reachEvent(e)
+	}
+	r.model.Clock = r.clock()
+}
+
+// reachEvent keeps the clock from jumping during an edit, whose safety depends on the age of the shards' copies.
+func (r *run) reachEvent(e model.Event) {
+	if e.At > r.clock() {
+		r.settle()
+		r.reach(e.At)
+	}
+}
+
+// settlePath waits if a dispute's owner is about to change, because the response does not name the version.
+func (r *run) settlePath(e model.Event) {
+	differs := func(a *model.App) bool { return a.WrongPath != r.app().WrongPath }
+	if e.Type == "dispute" && r.anyVersion(r.settled, differs) {
+		r.settle()
+	}
 }
 
 // store checks the response to some events, and adds them to the model.

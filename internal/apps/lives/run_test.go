@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"runtime/debug"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -13,6 +14,11 @@ import (
 
 	model "github.com/granary-dev/granary/internal/apps/lives"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+const (
+	stepTimeout = 10 * time.Minute // simulated
+	hangTimeout = 5 * time.Minute  // real
 )
 
 // divergence is the first difference between the node and the model. It ends a life, as a panic.
@@ -39,7 +45,9 @@ type run struct {
 	versions map[uint32]*model.App
 	// Any version from settled to newest may be the active one.
 	settled, newest uint32
-	imports         map[string][]*model.Record
+	// punctual makes the newest events arrive on time. Otherwise all are days late.
+	punctual bool
+	imports  map[string][]*model.Record
 }
 
 // play runs a story on a new node.
@@ -47,16 +55,18 @@ func play(t *testing.T, story []step) result {
 	r := &run{model: model.New(), draft: model.NewApp(), versions: map[uint32]*model.App{},
 		imports: map[string][]*model.Record{}}
 	r.counts = map[string]int{}
+	watchdog := time.AfterFunc(hangTimeout, func() {
+		debug.SetTraceback("all")
+		panic(t.Name() + " hangs; a goroutine that waits for a sync.Mutex stops simulated time")
+	})
+	defer watchdog.Stop()
 	synctest.Test(t, func(t *testing.T) {
-		time.Sleep(time.Until(model.Epoch.AddDate(0, 0, 12))) // after all event times
-		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
-		defer cancel()
-		r.ctx = ctx
+		time.Sleep(time.Until(model.Epoch))
 		r.disk = vfs.NewCrashableMem()
 		for i := 0; i < len(story) && r.divergence == nil; i++ {
-			r.take(i, story[i])
+			r.take(t.Context(), i, story[i])
 		}
-		err := r.stop(ctx)
+		err := r.stop(t.Context())
 		if err != nil {
 			t.Errorf("stopping the node: %v", err)
 		}
@@ -64,7 +74,10 @@ func play(t *testing.T, story []step) result {
 	return r.result
 }
 
-func (r *run) take(index int, s step) {
+func (r *run) take(ctx context.Context, index int, s step) {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	r.ctx = ctx
 	defer func() {
 		switch cause := recover().(type) {
 		case nil:
