@@ -92,8 +92,8 @@ func (m *Model) keyErasedSince(column Column, p *Record) bool {
 	})
 }
 
-// hasRetractions reports whether a decision "may have counted" a retracted event. The node allows for skewed clocks, and
-// a life takes only seconds, so that holds for every decision.
+// hasRetractions reports whether a decision "may have counted" a retracted event. The node allows for skewed clocks,
+// and a life takes only seconds, so that holds for every decision.
 func (m *Model) hasRetractions() bool {
 	return slices.ContainsFunc(m.Records, func(r *Record) bool { return r.Retracted != 0 })
 }
