@@ -99,6 +99,18 @@ func TestRetractionStaysInForce(t *testing.T) {
 	}
 }
 
+func TestRetractedLabelCorrectsOnlyItsOwnKeys(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 2, corrected(netSum))
+		r.sendApart("sale", saleOf(1, "ada", "x", 10), saleOf(2, "bob", "y", 20))
+		r.tell(3, 2, true)
+		r.sendApart("sale", saleOf(4, "cy", "x", 1), saleOf(5, "cy", "y", 1))
+		r.erase("card", "ada") // computing the row of her shop again would now change it
+		r.takeBack("news", "3")
+		r.wantRows("SELECT shop_spent FROM a_sale_features WHERE card = 'cy' ORDER BY id", "(10), (20)")
+	})
+}
+
 func TestRollbackRestoresNoRetractedLabel(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		second := corrected(failures, "value: bad", "where: bad")

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"slices"
 	"sort"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/query/scan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -32,6 +34,8 @@ type retractionIndex struct {
 	// counted has disjoint spans in order of journal time.
 	counted map[subject][]span
 	spans   int
+	// types has those of the retracted events.
+	types []string
 }
 
 // subject is a set of features: those over one type of event, within a scope.
@@ -47,7 +51,7 @@ type scope uint8
 const (
 	oneKey scope = iota
 	allKeys
-	// A retraction does not name the keys that its pairs and labels have reached.
+	// A retraction does not name the keys that its pairs have reached, nor always those of its labels.
 	allPairs
 	allLabels // of every type of event
 )
@@ -88,9 +92,12 @@ func (x *retractionIndex) addScope(e *pb.RetractionScope) {
 	if x.counted == nil {
 		x.counted = map[subject][]span{}
 	}
+	if !slices.Contains(x.types, e.Type) {
+		x.types = append(x.types, e.Type)
+	}
 	s := span{e.Arrived - deliveryLag, e.Retracted + deliveryLag, e.Time, e.Time}
 	x.addSpan(subject{event: e.Type, scope: allPairs}, s)
-	if e.Labels {
+	if e.Labels || x.spans >= maxSpans {
 		x.addSpan(subject{scope: allLabels}, s)
 	}
 	if x.spans >= maxSpans {
@@ -124,6 +131,13 @@ func (x *retractionIndex) spanAt(of subject, arrived int64) *span {
 	return &spans[i]
 }
 
+// countedLabel reports whether a key may have had a retracted value of a label at a journal time.
+func (x *retractionIndex) countedLabel(key, label string, arrived int64) bool {
+	hash := app.LabelHash(key, label)
+	gave := func(event string) bool { return x.spanAt(subject{event, oneKey, hash}, arrived) != nil }
+	return x.spanAt(subject{scope: allLabels}, arrived) != nil || slices.ContainsFunc(x.types, gave)
+}
+
 // inWindow reports whether a feature at an event time may cover a span, which may be nil. The tile on the edge of a
 // window reaches beyond it.
 func (s *span) inWindow(q *pb.Query, at int64) bool {
@@ -138,7 +152,7 @@ func (x *retractionIndex) appendAffected(columns []int, t *plan.Target, key stri
 		q := t.Queries[i]
 		find := func(in scope, key uint64) *span { return x.spanAt(subject{f.Event, in, key}, arrived) }
 		switch {
-		case (q.Labels || q.Adjusted) && x.spanAt(subject{scope: allLabels}, arrived) != nil,
+		case (q.Labels || q.Adjusted) && x.countedLabel(key, cmp.Or(f.Label, spec.AdjustedBy(f)), arrived),
 			f.By != "" && find(allPairs, 0) != nil,
 			find(oneKey, hash).inWindow(q, at),
 			find(allKeys, 0).inWindow(q, at):

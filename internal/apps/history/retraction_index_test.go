@@ -36,7 +36,7 @@ func TestFullIndexCoversAllKeys(t *testing.T) {
 			t.Fatalf("record %d is missing", n)
 		}
 	}
-	if len(x.counted) > 101 || x.spanAt(subject{event: "sale", scope: allKeys}, 5) == nil {
+	if len(x.counted) > 102 || x.spanAt(subject{event: "sale", scope: allKeys}, 5) == nil {
 		t.Errorf("the index has %d subjects, or none for all keys", len(x.counted))
 	}
 }

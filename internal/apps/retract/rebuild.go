@@ -93,15 +93,11 @@ func (s *Service) keysReachedBy(ctx context.Context, a *registry.App, events []*
 			labelled = append(labelled, l.Key)
 		}
 	}
-	cases, err := openedCases(ctx, s.Grains, labelled)
-	for i := 0; err == nil && i < len(cases); i++ {
-		var opened *pb.Open
-		opened, err = entities.Resolve(ctx, s.Grains, cases[i].Opened)
-		if opened != nil {
-			stored := a.Read(opened.Event, opened.Arrived)
-			all, _ := stored.Keys()
-			keys = append(keys, all...)
-		}
+	byCase, err := s.eventsOfCases(ctx, labelled)
+	for _, opened := range byCase {
+		stored := a.Read(opened.Event, opened.Arrived)
+		all, _ := stored.Keys()
+		keys = append(keys, all...)
 	}
 	slices.Sort(keys)
 	return slices.Compact(keys), visitors, err

@@ -223,17 +223,9 @@ func (r *retractor) commit(ctx context.Context, batch []*ownedEvent) (done bool,
 	if err != nil {
 		return false, err
 	}
-	r.deleted = entities.DeletionTimes{}
-	events := make([]actors.Event, len(batch))
-	for i, e := range batch {
-		message, err := r.message(ctx, e)
-		if err == nil {
-			events[i], err = r.Grains.Event(app.EntityGrain(e.Owner), message)
-		}
-		if err != nil {
-			return false, err
-		}
-		events[i].Time = max(1, message.Time*1000) // 0 would mean none
+	events, err := r.encode(ctx, batch)
+	if err != nil {
+		return false, err
 	}
 	results, err := r.Grains.StartCommit(ctx, events, shardcall.CommitOptions{}).Wait(ctx)
 	if err != nil {
@@ -252,6 +244,25 @@ func (r *retractor) commit(ctx context.Context, batch []*ownedEvent) (done bool,
 		}
 	}
 	return done, err
+}
+
+// encode returns the RetractEvent for the owner of each event.
+func (r *retractor) encode(ctx context.Context, batch []*ownedEvent) (_ []actors.Event, err error) {
+	r.deleted = entities.DeletionTimes{}
+	messages := make([]*pb.RetractEvent, len(batch))
+	for i, e := range batch {
+		messages[i], err = r.message(ctx, e)
+		if err != nil {
+			return nil, err
+		}
+	}
+	err = r.addLabelledKeys(ctx, messages)
+	events := make([]actors.Event, len(batch))
+	for i := 0; err == nil && i < len(batch); i++ {
+		events[i], err = r.Grains.Event(app.EntityGrain(batch[i].Owner), messages[i])
+		events[i].Time = max(1, messages[i].Time*1000) // 0 would mean none
+	}
+	return events, err
 }
 
 // message computes the samples and labels again, because a backfill leaves no trace of its own in the owner.

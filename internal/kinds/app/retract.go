@@ -27,10 +27,15 @@ func FirstRetractionGrain(app string) string { return DeletionsKind + "/" + Retr
 // RetractionsKey returns the key of the [FirstRetractionGrain].
 func RetractionsKey(app string) string { return app + "/retractions" }
 
+// LabelHash stands for one label's features in a key. A retraction has it among its keys for each key of the labelled
+// event, and for that event's case to show that the list is complete.
+func LabelHash(key, label string) uint64 { return KeyHash(key + "\x00" + label) }
+
 // ScopeOf returns the decisions that a retraction at a journal time makes outdated.
 func ScopeOf(e *pb.RetractEvent, retracted int64) *pb.RetractionScope {
+	lacksKeys := func(l *pb.Labelling) bool { return !slices.Contains(e.Keys, LabelHash(l.Key, l.Label.GetName())) }
 	return &pb.RetractionScope{Type: e.Type, Time: e.Time, Arrived: e.Arrived, Retracted: retracted, Keys: e.Keys,
-		Labels: len(e.Labels) > 0}
+		Labels: slices.ContainsFunc(e.Labels, lacksKeys)}
 }
 
 // Retracted reports whether an owner has retracted the Event or Recheck with a seq, or the label with a [RowLabelSeq].
