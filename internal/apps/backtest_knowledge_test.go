@@ -12,10 +12,10 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
-// editChanges returns the ids of the payments whose outcome a file changes.
-func (r till) editChanges(source string) string {
+func (r till) backtest(source string) *appv1.BacktestReport {
 	ctx, a := r.t.Context(), r.app()
 	parsed, err := spec.Parse(source)
 	r.must(err)
@@ -31,8 +31,13 @@ func (r till) editChanges(source string) string {
 	r.must(err)
 	report, err := backtest.Compare(ctx, q, reader, backtest.Output{})
 	r.must(err)
+	return report
+}
+
+// editChanges returns the ids of the payments whose outcome a file changes.
+func (r till) editChanges(source string) string {
 	var ids []string
-	for _, change := range report.EditChanges {
+	for _, change := range r.backtest(source).EditChanges {
 		ids = append(ids, change.Examples...)
 	}
 	slices.Sort(ids)
@@ -139,9 +144,9 @@ func TestBacktestOfAnEditedValueIgnoresTheRatesOfItsBackfill(t *testing.T) {
 		r.apply(file)
 		r.fill(nil)
 		r.setRate(2)
-		got := r.editChanges(strings.Replace(file, "cents *", "1 * cents *", 1))
-		if got != "" {
-			t.Errorf("a factor of 1 changes %q", got)
+		got := r.backtest(strings.Replace(file, "cents *", "1 * cents *", 1))
+		if len(got.EditChanges) > 0 || !strings.Contains(fmt.Sprint(got.Warnings), "replaces card.spent, v,") {
+			t.Errorf("a factor of 1 changes %v, with the warnings %q", got.EditChanges, got.Warnings)
 		}
 	})
 }

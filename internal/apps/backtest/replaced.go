@@ -1,6 +1,9 @@
 package backtest
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 )
@@ -24,6 +27,19 @@ func replacedColumns(active, file *plan.Version, event string) (ids []uint32) {
 		}
 	}
 	return ids
+}
+
+// replacedNames lists the active version's columns among the [replacedColumns].
+func (q *Query) replacedNames() string {
+	var names []string
+	active := q.Active.Event(q.Event.Name)
+	for _, id := range q.recomputed {
+		if column := active.ColumnByID(id); column >= 0 {
+			names = append(names, active.Columns[column].Name)
+		}
+	}
+	slices.Sort(names)
+	return strings.Join(names, ", ")
 }
 
 // usedColumns maps the ids of the features and derived values that live rules depend on to their types of event.

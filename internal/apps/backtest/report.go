@@ -429,9 +429,13 @@ func (r *reporter) summarize() *appv1.BacktestReport {
 			"or missed those that were loaded later or that a backfill skipped; an unchanged learnt model keeps its "+
 			"journaled scores", r.corrected)
 	}
+	if names := r.query.replacedNames(); names != "" && len(out.OtherChanges) > 0 {
+		warn("the file replaces %s, so both versions were tested with values from today's lists and history; applying it "+
+			"computes the new values in the same way, so changes that are listed without the edit may follow from it", names)
+	}
 	if r.overtaken.count > 0 && r.query.ByArrival() {
-		warn("%d of the live events arrived late, and were tested after later events from imports or batches; features "+
-			"of earlier decisions in those count their stored decisions", r.overtaken.count)
+		warn("%d of the live events arrived late; if their outcomes change, the report misses the effect of that on "+
+			"later events from imports and batches", r.overtaken.count)
 	}
 	if r.undecided > 0 {
 		warn("%d of the events got no decision at the time; they count as changed unless the outcome is %s", r.undecided,

@@ -69,7 +69,7 @@ func (r *run) checkBacktestOfEdit(limit int, from time.Duration) {
 	edited.Limit = limit
 	b := r.backtest(edited.File(), nil)
 	r.checkBlame(&edited, b)
-	warned := strings.Contains(fmt.Sprint(b.Warnings), "were tested after later events")
+	warned := strings.Contains(fmt.Sprint(b.Warnings), "of the live events arrived late")
 	r.checkOutcomes("the active outcome of ", r.app(), b.active, warned)
 	r.checkOutcomes("the file's outcome of ", &edited, b.tested, warned)
 	ranged := r.backtest(edited.File(), timestamp(from))
