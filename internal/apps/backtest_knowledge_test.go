@@ -12,7 +12,6 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
-	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 func (r till) backtest(source string) *appv1.BacktestReport {

@@ -177,6 +177,22 @@ func TestNewsOfAnErasedSaleAdjustsASharedLimit(t *testing.T) {
 	})
 }
 
+// Both lives of the card have a sale at seq 1, and the first label leaves that record in the node's cache.
+func TestLabelFindsTheNextLifeOfAnErasedOwnerAfterAClockJump(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 1, corrected(failures, "labels: {", "labels: {fraud: {of: news}, "))
+		r.sendApart("sale", saleOf(1, "ada", "y", 1))
+		r.ahead.Add(int64(time.Hour))
+		r.tell(2, 1, true)
+		r.erase("card", "ada")
+		r.sendApart("sale", saleOf(3, "ada", "x", 1))
+		r.ahead.Add(int64(time.Hour))
+		r.sendAs("news", false, `{"id":"4","sale":"3","bad":true}`)
+		time.Sleep(12 * time.Minute)
+		r.wantExact(nil, "failures", "1")
+	})
+}
+
 func TestRemnantEnds(t *testing.T) {
 	for name, end := range map[string]func(*rig){
 		"with its last entity": func(r *rig) { r.erase("shop", "x") },

@@ -210,7 +210,7 @@ func (c *closer) addRecord(ctx context.Context, owner string, r *actors.HistoryR
 	if !c.app.State.HasCases {
 		return nil
 	}
-	err = c.addRetraction(owner, r)
+	err = c.addRetraction(r)
 	if err != nil {
 		return err
 	}

@@ -40,8 +40,8 @@ func (s *Service) checkUpgrade(ctx context.Context, a *registry.App, key string)
 
 func errRetractions() error { return capability.Refusal("deleting a key that owns a retracted event") }
 
-// addRetraction notes a record if it is a retraction. It leaves out the owner's own key.
-func (c *closer) addRetraction(owner string, r *actors.HistoryRecord) error {
+// addRetraction notes a record if it is a retraction.
+func (c *closer) addRetraction(r *actors.HistoryRecord) error {
 	if r.Type != entry.Input || r.Event != app.RetractEventType {
 		return nil
 	}
@@ -50,7 +50,6 @@ func (c *closer) addRetraction(owner string, r *actors.HistoryRecord) error {
 	}
 	e := &pb.RetractEvent{}
 	err := e.UnmarshalVT(r.Payload)
-	e.Keys = slices.DeleteFunc(e.Keys, func(key uint64) bool { return key == app.KeyHash(owner) })
 	c.retractions = append(c.retractions, app.ScopeOf(e, r.Time))
 	return err
 }

@@ -34,6 +34,9 @@ func (c *closer) eraseLabels(ctx context.Context) error {
 	}
 	var erased []string
 	for i, key := range keys {
+		if cases[i].Remnant != nil { // its event had another owner, or is already erased
+			continue
+		}
 		// If several events have an id, its labels belong to the first.
 		if opened := cases[i].Opened; opened != nil && !slices.Contains(c.owners[key], opened.Owner) {
 			continue
@@ -67,7 +70,7 @@ func (c *closer) expireStore(ctx context.Context, key string) error {
 	shard := c.grains.Table().Shard("", app.EntityKind, key)
 	for r, err := range c.grains.Records(ctx, shard, app.EntityKind, actors.History{Key: key}) {
 		if err == nil {
-			err = c.addRetraction(key, r)
+			err = c.addRetraction(r)
 		}
 		if err != nil {
 			return err

@@ -20,6 +20,8 @@ var fixedLives = []struct {
 	{"a backtest does not blame the edit for a later import", 546, "", 0x785729a},
 	{"the label of a stopped payment leaves earlier rates alone", 80, "punctual", 0x2270e9a1},
 	{"a backfill waits for its new list", 41, "", 0x8d72d5c2},
+	{"a retraction outlives an owner that is also a payee", 10002, "", 0x405a1446},
+	{"erasing a remnant's device keeps later news", 10219, "", 0xd994ecdb},
 }
 
 func TestFixedLives(t *testing.T) {

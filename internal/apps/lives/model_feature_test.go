@@ -9,6 +9,8 @@ type view struct {
 	at, ahead time.Duration
 	// asOf is a moment in the life of the key.
 	asOf Tick
+	// computed is set for a row whose value comes from the remaining history.
+	computed bool
 	// sees selects events and news.
 	sees func(*Record) bool
 	// keepsErased reports whether an event still counts after the erasure of its owner.
@@ -23,6 +25,9 @@ func (m *Model) value(d Definition, key int, v view) any {
 		return nil
 	}
 	born, deleted := m.lifeOf(d.Entity, key, v.asOf)
+	if v.computed && d.Entity == "shop" && m.newest.ShopsExpire {
+		born, deleted = m.betweenPauses(key, v, born, deleted)
+	}
 	var samples []sample
 	for _, r := range m.Records {
 		if r.Arrived < born || r.Arrived > deleted || !d.selects(r, key) || !v.counts(d, r) {
@@ -48,6 +53,23 @@ func (m *Model) lifeOf(entity string, key int, moment Tick) (born, deleted Tick)
 		born = d.at
 	}
 	return born, never
+}
+
+// betweenPauses shortens a shop's life if only retracted or erased events have kept it from expiring. News may have
+// renewed it too, which the model does not track.
+func (m *Model) betweenPauses(key int, v view, born, deleted Tick) (_, _ Tick) {
+	remaining := m.Select(func(r *Record) bool { return r.Keys["shop"] == key && r.Retracted == 0 && r.Erased == 0 })
+	for i := 1; i < len(remaining); i++ {
+		before, after := remaining[i-1], remaining[i]
+		switch {
+		case after.sent-before.sent <= ShopTTL || v.choose("news has renewed the key", after.Arrived):
+		case after.Arrived <= v.asOf:
+			born = max(born, after.Arrived)
+		default:
+			deleted = min(deleted, before.Arrived)
+		}
+	}
+	return born, deleted
 }
 
 // selects applies the conditions on the event itself.
@@ -78,9 +100,13 @@ func (v *view) counts(d Definition, r *Record) bool {
 
 // input returns what a feature takes from an event, unless its label leaves it out.
 func (m *Model) input(d Definition, r *Record, v view) (_ any, ok bool) {
+	until := v.at
+	if d.Unless != "" || d.Aggregate == "sum" {
+		until += v.ahead
+	}
 	label := m.verdict(d.label, r, func(n *Record) bool {
 		reaches := r.Erased == 0 || n.Arrived < r.Erased || d.Unless != ""
-		return reaches && n.At <= v.at+v.ahead && v.sees(n)
+		return reaches && n.At <= until && v.sees(n)
 	})
 	switch {
 	case d.Aggregate == "rate" && label.value:

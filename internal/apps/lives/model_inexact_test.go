@@ -10,14 +10,15 @@ func (m *Model) Excuses(d Definition, got Reading) bool {
 	if len(m.Records) > exactEvents {
 		return got.Approximate || got.Incomplete
 	}
-	return got.Incomplete && (d.Aggregate == "first" && len(m.deletions) > 0 || d.OfDecisions() && m.Editing)
+	keepsOneValue := d.Aggregate == "first" || d.Aggregate == "last" && d.Over == 0
+	return got.Incomplete && (keepsOneValue && len(m.deletions) > 0 || d.OfDecisions() && m.Editing)
 }
 
 // TooLate reports whether a payment follows events that may make a column of its decision incomplete: any later one if
-// it is history, or else a later label of the key.
+// it is history or may meet an activation, or else a later label of the key.
 func (m *Model) TooLate(column Column, p Event, route Route) bool {
 	isLater := func(r *Record) bool { return r.At > p.At }
-	if route == Imported {
+	if route == Imported || m.Editing {
 		return slices.ContainsFunc(m.Records, isLater)
 	}
 	return column.label.name != "" && slices.ContainsFunc(m.Records, func(r *Record) bool {

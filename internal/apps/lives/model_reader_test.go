@@ -61,17 +61,26 @@ func (m *Model) Row(column Column, p *Record) Allowed {
 // decision is also allowed, with the corrections that the manual promises.
 func rowView(p *Record, journaled bool, c *choices) view {
 	stands := journaled && c.choose("the journaled value stands", 0)
-	v := view{choices: c, at: p.At, asOf: p.Arrived}
+	v := view{choices: c, at: p.At, asOf: p.Arrived, computed: !stands}
 	v.keepsErased = func(r *Record) bool {
 		return stands && (r.Erased > p.Arrived || c.choose("the decision counted erased events", r.Erased))
 	}
-	precedes := func(r *Record) bool { return r.At < p.At || r.At == p.At && r.Arrived < p.Arrived }
+	precedes := func(r *Record) bool {
+		if r.At != p.At {
+			return r.At < p.At
+		}
+		return r.Arrived < p.Arrived && (r.Pay == "" || !c.choose("the news has waited for its payment", r.Arrived))
+	}
 	if !stands && !p.isLive(c) {
 		v.sees = precedes
 		return v
 	}
 	v.ahead = p.Route.ahead()
 	v.sees = func(r *Record) bool {
+		sameRequest := p.Route == Batch && r.sent == p.sent && r.Arrived < p.Arrived
+		if sameRequest && !stands && c.choose("they share a commit", r.Arrived) {
+			return false
+		}
 		return r.Arrived < p.Arrived || p.Route == Imported && r.Route == Imported && precedes(r)
 	}
 	return v

@@ -54,6 +54,9 @@ func (r *run) erase(entity string, key int) {
 	}
 	r.compare("erasure", "what remains", fmt.Sprint(res.Remaining), model.Exactly("[]"))
 	r.model.Erase(entity, key)
+	if r.punctual || r.app().ShopsExpire { // a clock jump does not age the erased records in the node's cache
+		r.restart(r.ctx, false)
+	}
 }
 
 // idle lets all shops expire except one, which logins keep alive.

@@ -90,6 +90,9 @@ func readFetched(r *grains.Reader, s *pb.Case, e *pb.Fetch) (*pb.Fetched, error)
 	if found.Degraded || s.FetchReminder == 0 || s.Opened.Owner != e.Owner || s.Opened.Seq != e.Seq {
 		return &pb.Fetched{}, nil
 	}
+	if found.Record != nil && found.Record.Time.UnixMicro() < s.Opened.Arrived {
+		return &pb.Fetched{}, nil // after a clock jump, the cache may still have the record of a deleted owner
+	}
 	open, err := Resolve(s.Opened, found.Record)
 	return &pb.Fetched{Open: open, Gone: open == nil}, err
 }
