@@ -214,6 +214,9 @@ check: check-generated lint tidy vuln ## Run check-generated, lint, tidy and vul
 check-generated: ## Check that the generated code is up to date
 	scripts/check-generated.sh
 
+# The linter's cache has absolute paths, so a shared one fails once another checkout is deleted.
+lint: export GOLANGCI_LINT_CACHE := $(CURDIR)/build/lint-cache
+
 .PHONY: lint
 lint: build/proto build/modules.work ## Run buf lint, gofmt, the line length check and golangci-lint
 	$(buf) lint

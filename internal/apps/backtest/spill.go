@@ -75,8 +75,6 @@ type cached[V any] struct {
 	bytes int
 }
 
-func (m *spillMap[V]) empty() bool { return len(m.cache) == 0 && m.disk == nil }
-
 // peek returns nil for an unknown key, and the encoded size of a spilled value. The next trim reports a failed read.
 func (m *spillMap[V]) peek(key string) (value *V, spilled int) {
 	if c, ok := m.cache[key]; ok || m.disk == nil || m.err != nil {
