@@ -40,7 +40,7 @@ func TestRandomLives(t *testing.T) {
 func storyOf(t *testing.T, seed uint64, without string) []step {
 	g := generate(seed, strings.FieldsFunc(without, func(r rune) bool { return r == ',' }))
 	for _, name := range g.without {
-		if _, ok := g.uses[name]; !ok {
+		if _, ok := g.uses[name]; !ok && !strings.HasSuffix(name, "/") {
 			t.Fatalf("there is no operation or trait %q", name)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"hash/crc32"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	model "github.com/granary-dev/granary/internal/apps/lives"
@@ -115,10 +116,11 @@ func generate(seed uint64, without []string) *generator {
 }
 
 // include decides whether the life has an operation or a trait. That depends only on the seed and the name, so a new
-// name does not change the lives that lack it.
+// name does not change the lives that lack it. Leaving out "GROUP/" leaves out all names that start with it.
 func (g *generator) include(name string, share float64) bool {
 	own := rand.New(rand.NewPCG(g.seed, uint64(crc32.ChecksumIEEE([]byte(name)))))
-	g.uses[name] = own.Float64() < share && !slices.Contains(g.without, name)
+	group, _, _ := strings.Cut(name, "/")
+	g.uses[name] = own.Float64() < share && !slices.Contains(g.without, name) && !slices.Contains(g.without, group+"/")
 	return g.uses[name]
 }
 
