@@ -13,7 +13,7 @@ func file() node {
 			doc("The app's name: up to 64 of a-z, 0-9, '-' and '_', starting with a letter."),
 		"edition": integer(1, spec.LatestEdition).with("examples", []int{spec.LatestEdition}).
 			doc("The version of the file's semantics. New files should use the latest. The default is 1."),
-		"events":   named(event(), spec.MaxEvents).nonEmpty().doc("The types of events that the app receives."),
+		"events":   named(anyEvent(), spec.MaxEvents).nonEmpty().doc("The types of events that the app receives."),
 		"entities": named(entity(), spec.MaxEntities).nonEmpty().doc("The things that have features, such as cards."),
 		"lists":    named(list(), spec.MaxLists).doc("Lists and lookup tables, which expressions read as lists.NAME."),
 		"labels":   named(label(), spec.MaxLabels).doc("Facts that arrive after an event, such as fraud or a click."),
@@ -27,6 +27,18 @@ func file() node {
 		"tests": mapOf(listOf(step()).with("minItems", 1)).
 			doc("Named tests for granary app test. Each is a list of steps, and starts with an empty app."),
 	}, "app", "events", "entities")
+}
+
+func anyEvent() node { return anyOf(event(), timer()) }
+
+func timer() node {
+	return object(keys{
+		"after":  reference().doc("Makes this event a timer, which each event of that type restarts."),
+		"wait":   duration().doc("The event time after which the timer fires."),
+		"per":    reference().doc("The entity or role whose keys each have a timer."),
+		"unless": oneOrMore(reference()).doc("The types of events that cancel the timer."),
+		"where":  text().doc("A CEL condition that selects the events which restart the timer."),
+	}, "after", "wait", "per")
 }
 
 func event() node {

@@ -80,6 +80,7 @@ func (p *parser) file(root *yaml.Node) {
 	for _, e := range p.pairs(sections["events"], "events", MaxEvents) {
 		eventOptions = append(eventOptions, p.event(e))
 	}
+	p.resolveChildren(eventOptions)
 	if len(p.problems) > 0 {
 		return
 	}
@@ -106,6 +107,7 @@ func (p *parser) file(root *yaml.Node) {
 	for i, o := range eventOptions {
 		p.owner(p.spec.Events[i], o["owner"])
 		p.addDelisting(p.spec.Events[i], o["replaces"])
+		p.checkTimer(p.spec.Events[i], o)
 	}
 	for i, r := range p.spec.Rank {
 		p.rankedEntities(r, p.rankOptions[i])
@@ -168,6 +170,10 @@ func (p *parser) decisions(sections map[string]*yaml.Node, labelled []*yaml.Node
 // event returns the keys of the event, some of which can be checked only once the entities are known.
 func (p *parser) event(e pair) map[string]*yaml.Node {
 	event := &appv1.EventSpec{Name: p.name(e.key, "an event", plainName, Names(p.spec.Events))}
+	p.spec.Events = append(p.spec.Events, event)
+	if o := p.childOptions(e.value); o != nil {
+		return o
+	}
 	o := p.options(e.value, "an event", "fields", "id", "time", "owner", "store", "replaces")
 	before := len(p.problems)
 	var values []*yaml.Node
@@ -188,7 +194,6 @@ func (p *parser) event(e pair) map[string]*yaml.Node {
 	}
 	event.StoreDeclared = p.storesDeclared(o["store"])
 	p.replaces(event, o["replaces"])
-	p.spec.Events = append(p.spec.Events, event)
 	return o
 }
 

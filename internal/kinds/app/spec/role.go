@@ -147,10 +147,14 @@ func (p *parser) checkRoleTypes(entity *appv1.EntitySpec, event *appv1.EventSpec
 }
 
 func (p *parser) owner(event *appv1.EventSpec, n *yaml.Node) {
-	if n == nil {
-		return
+	if n != nil {
+		event.Owner = p.roleOf(event, n, "owner")
 	}
-	name := p.text(n, "owner")
+}
+
+// roleOf reads the name of an entity or role whose key an event has. It returns "" after a problem.
+func (p *parser) roleOf(event *appv1.EventSpec, n *yaml.Node, what string) string {
+	name := p.text(n, what)
 	entity := EntityOf(p.spec, name)
 	switch {
 	case entity == nil:
@@ -160,6 +164,7 @@ func (p *parser) owner(event *appv1.EventSpec, n *yaml.Node) {
 	case Index(Roles(event, entity), name) < 0:
 		p.fail(n, "%s lacks the key of %s; choose an entity whose key it has", event.Name, name)
 	default:
-		event.Owner = name
+		return name
 	}
+	return ""
 }

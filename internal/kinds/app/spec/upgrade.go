@@ -30,6 +30,12 @@ func HasLifeKeys(s *appv1.Spec) bool {
 		slices.ContainsFunc(s.Labels, func(l *appv1.LabelSpec) bool { return isLifeLabel(s, l) })
 }
 
+// HasEventTimeKeys reports whether a file uses something that version 4 of the entity kind would ignore.
+func HasEventTimeKeys(s *appv1.Spec) bool {
+	isNew := func(f *appv1.Feature) bool { return f.AheadMicros != nil || f.SessionMicros != 0 || f.Since != "" }
+	return hasFeature(s, isNew) || slices.ContainsFunc(s.Events, func(e *appv1.EventSpec) bool { return e.Parent != "" })
+}
+
 // HasMerchandisingKeys reports whether a ranking has pins or a share of 0, which release 0.5.0 would ignore.
 func HasMerchandisingKeys(s *appv1.Spec) bool {
 	isOff := func(v *appv1.Variant) bool { return v.Share == 0 }

@@ -44,6 +44,7 @@ type Decision struct {
 	// The rules, live or shadow, whose condition failed, usually on a null.
 	Failed []string `protobuf:"bytes,9,rep,name=failed,proto3" json:"failed,omitempty"`
 	// The entities and models that could not be read in time, and "app" or "lists". Their last copies were used.
+	// "feed:NAME" is a subscription that is stuck or far behind.
 	Unavailable []string `protobuf:"bytes,10,rep,name=unavailable,proto3" json:"unavailable,omitempty"`
 	// With the rule of a list, the entity or field that is listed.
 	Listed string `protobuf:"bytes,11,opt,name=listed,proto3" json:"listed,omitempty"`

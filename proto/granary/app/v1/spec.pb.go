@@ -580,7 +580,9 @@ type Field struct {
 	// For a list of values, their type.
 	Element Type `protobuf:"varint,6,opt,name=element,proto3,enum=granary.app.v1.Type" json:"element,omitempty"`
 	// For a list of objects, their members.
-	Members       []*Field `protobuf:"bytes,7,rep,name=members,proto3" json:"members,omitempty"`
+	Members []*Field `protobuf:"bytes,7,rep,name=members,proto3" json:"members,omitempty"`
+	// In a line, a hash of how its parent reads or computes the value. It is 0 for the line's own fields.
+	Origin        uint64 `protobuf:"fixed64,8,opt,name=origin,proto3" json:"origin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -664,6 +666,13 @@ func (x *Field) GetMembers() []*Field {
 	return nil
 }
 
+func (x *Field) GetOrigin() uint64 {
+	if x != nil {
+		return x.Origin
+	}
+	return 0
+}
+
 // EventSpec declares a type of event.
 type EventSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -684,7 +693,13 @@ type EventSpec struct {
 	// Only the members that its fields read are stored.
 	StoreDeclared bool `protobuf:"varint,8,opt,name=store_declared,json=storeDeclared,proto3" json:"store_declared,omitempty"`
 	// Each event is the whole current record of a key. Its last field is the implicit "delisted".
-	Replaces      bool `protobuf:"varint,9,opt,name=replaces,proto3" json:"replaces,omitempty"`
+	Replaces bool `protobuf:"varint,9,opt,name=replaces,proto3" json:"replaces,omitempty"`
+	// If set, it is a timer or a line. The cluster makes it from an event of this type, whose owner it has.
+	Parent string `protobuf:"bytes,10,opt,name=parent,proto3" json:"parent,omitempty"`
+	// For a line, the parent's list field.
+	Each string `protobuf:"bytes,11,opt,name=each,proto3" json:"each,omitempty"`
+	// Set for a timer.
+	Timer         *TimerSpec `protobuf:"bytes,12,opt,name=timer,proto3" json:"timer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -782,6 +797,100 @@ func (x *EventSpec) GetReplaces() bool {
 	return false
 }
 
+func (x *EventSpec) GetParent() string {
+	if x != nil {
+		return x.Parent
+	}
+	return ""
+}
+
+func (x *EventSpec) GetEach() string {
+	if x != nil {
+		return x.Each
+	}
+	return ""
+}
+
+func (x *EventSpec) GetTimer() *TimerSpec {
+	if x != nil {
+		return x.Timer
+	}
+	return nil
+}
+
+// TimerSpec says when an event follows its parent.
+type TimerSpec struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The event time from the parent to the deadline.
+	WaitMicros int64 `protobuf:"varint,1,opt,name=wait_micros,json=waitMicros,proto3" json:"wait_micros,omitempty"`
+	// The entity or role whose keys each have a timer.
+	Per string `protobuf:"bytes,2,opt,name=per,proto3" json:"per,omitempty"`
+	// The types of events that cancel it.
+	Unless []string `protobuf:"bytes,3,rep,name=unless,proto3" json:"unless,omitempty"`
+	// A CEL condition that selects the parents, in canonical form. Empty selects all.
+	Where         string `protobuf:"bytes,4,opt,name=where,proto3" json:"where,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TimerSpec) Reset() {
+	*x = TimerSpec{}
+	mi := &file_granary_app_v1_spec_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TimerSpec) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TimerSpec) ProtoMessage() {}
+
+func (x *TimerSpec) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_spec_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TimerSpec.ProtoReflect.Descriptor instead.
+func (*TimerSpec) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *TimerSpec) GetWaitMicros() int64 {
+	if x != nil {
+		return x.WaitMicros
+	}
+	return 0
+}
+
+func (x *TimerSpec) GetPer() string {
+	if x != nil {
+		return x.Per
+	}
+	return ""
+}
+
+func (x *TimerSpec) GetUnless() []string {
+	if x != nil {
+		return x.Unless
+	}
+	return nil
+}
+
+func (x *TimerSpec) GetWhere() string {
+	if x != nil {
+		return x.Where
+	}
+	return ""
+}
+
 // EntitySpec declares a type of entity.
 type EntitySpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -813,7 +922,7 @@ type EntitySpec struct {
 
 func (x *EntitySpec) Reset() {
 	*x = EntitySpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[6]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -825,7 +934,7 @@ func (x *EntitySpec) String() string {
 func (*EntitySpec) ProtoMessage() {}
 
 func (x *EntitySpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[6]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -838,7 +947,7 @@ func (x *EntitySpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntitySpec.ProtoReflect.Descriptor instead.
 func (*EntitySpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{6}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *EntitySpec) GetName() string {
@@ -957,14 +1066,22 @@ type Feature struct {
 	// The field is a value that the event's decision saw: a derived value, a feature as ROLE.FEATURE, or a score.
 	Decided bool `protobuf:"varint,21,opt,name=decided,proto3" json:"decided,omitempty"`
 	// That value is the score of a model.
-	Score         bool `protobuf:"varint,22,opt,name=score,proto3" json:"score,omitempty"`
+	Score bool `protobuf:"varint,22,opt,name=score,proto3" json:"score,omitempty"`
+	// How far a live decision looks past its own time. If unset, the edition decides.
+	AheadMicros *int64 `protobuf:"varint,23,opt,name=ahead_micros,json=aheadMicros,proto3,oneof" json:"ahead_micros,omitempty"`
+	// If not 0, the window starts after the last gap of this length.
+	SessionMicros int64 `protobuf:"varint,24,opt,name=session_micros,json=sessionMicros,proto3" json:"session_micros,omitempty"`
+	// If set, the window starts after the key's last event of this type.
+	Since string `protobuf:"bytes,25,opt,name=since,proto3" json:"since,omitempty"`
+	// A CEL condition that selects the events of since, in canonical form. Empty selects all.
+	SinceWhere    string `protobuf:"bytes,26,opt,name=since_where,json=sinceWhere,proto3" json:"since_where,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Feature) Reset() {
 	*x = Feature{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[7]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -976,7 +1093,7 @@ func (x *Feature) String() string {
 func (*Feature) ProtoMessage() {}
 
 func (x *Feature) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[7]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -989,7 +1106,7 @@ func (x *Feature) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Feature.ProtoReflect.Descriptor instead.
 func (*Feature) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{7}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Feature) GetName() string {
@@ -1146,6 +1263,34 @@ func (x *Feature) GetScore() bool {
 	return false
 }
 
+func (x *Feature) GetAheadMicros() int64 {
+	if x != nil && x.AheadMicros != nil {
+		return *x.AheadMicros
+	}
+	return 0
+}
+
+func (x *Feature) GetSessionMicros() int64 {
+	if x != nil {
+		return x.SessionMicros
+	}
+	return 0
+}
+
+func (x *Feature) GetSince() string {
+	if x != nil {
+		return x.Since
+	}
+	return ""
+}
+
+func (x *Feature) GetSinceWhere() string {
+	if x != nil {
+		return x.SinceWhere
+	}
+	return ""
+}
+
 // Derived is a value computed from an event and the features of its entities.
 type Derived struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1161,7 +1306,7 @@ type Derived struct {
 
 func (x *Derived) Reset() {
 	*x = Derived{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[8]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1173,7 +1318,7 @@ func (x *Derived) String() string {
 func (*Derived) ProtoMessage() {}
 
 func (x *Derived) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[8]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1186,7 +1331,7 @@ func (x *Derived) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Derived.ProtoReflect.Descriptor instead.
 func (*Derived) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{8}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Derived) GetName() string {
@@ -1235,7 +1380,7 @@ type LabelSpec struct {
 
 func (x *LabelSpec) Reset() {
 	*x = LabelSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[9]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1247,7 +1392,7 @@ func (x *LabelSpec) String() string {
 func (*LabelSpec) ProtoMessage() {}
 
 func (x *LabelSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[9]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1260,7 +1405,7 @@ func (x *LabelSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelSpec.ProtoReflect.Descriptor instead.
 func (*LabelSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{9}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *LabelSpec) GetName() string {
@@ -1340,7 +1485,7 @@ type LabelSource struct {
 
 func (x *LabelSource) Reset() {
 	*x = LabelSource{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[10]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1352,7 +1497,7 @@ func (x *LabelSource) String() string {
 func (*LabelSource) ProtoMessage() {}
 
 func (x *LabelSource) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[10]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1365,7 +1510,7 @@ func (x *LabelSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelSource.ProtoReflect.Descriptor instead.
 func (*LabelSource) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{10}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *LabelSource) GetEvent() string {
@@ -1437,7 +1582,7 @@ type ModelSpec struct {
 
 func (x *ModelSpec) Reset() {
 	*x = ModelSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[11]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1449,7 +1594,7 @@ func (x *ModelSpec) String() string {
 func (*ModelSpec) ProtoMessage() {}
 
 func (x *ModelSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[11]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1462,7 +1607,7 @@ func (x *ModelSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelSpec.ProtoReflect.Descriptor instead.
 func (*ModelSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{11}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ModelSpec) GetName() string {
@@ -1557,7 +1702,7 @@ type DecideSpec struct {
 
 func (x *DecideSpec) Reset() {
 	*x = DecideSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[12]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1569,7 +1714,7 @@ func (x *DecideSpec) String() string {
 func (*DecideSpec) ProtoMessage() {}
 
 func (x *DecideSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[12]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1582,7 +1727,7 @@ func (x *DecideSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecideSpec.ProtoReflect.Descriptor instead.
 func (*DecideSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{12}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DecideSpec) GetName() string {
@@ -1674,7 +1819,7 @@ type RuleSpec struct {
 
 func (x *RuleSpec) Reset() {
 	*x = RuleSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[13]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1686,7 +1831,7 @@ func (x *RuleSpec) String() string {
 func (*RuleSpec) ProtoMessage() {}
 
 func (x *RuleSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[13]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1699,7 +1844,7 @@ func (x *RuleSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleSpec.ProtoReflect.Descriptor instead.
 func (*RuleSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{13}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RuleSpec) GetName() string {
@@ -1757,7 +1902,7 @@ type Value struct {
 
 func (x *Value) Reset() {
 	*x = Value{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[14]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1769,7 +1914,7 @@ func (x *Value) String() string {
 func (*Value) ProtoMessage() {}
 
 func (x *Value) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[14]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1782,7 +1927,7 @@ func (x *Value) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Value.ProtoReflect.Descriptor instead.
 func (*Value) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{14}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Value) GetKind() isValue_Kind {
@@ -1903,7 +2048,7 @@ type ValueList struct {
 
 func (x *ValueList) Reset() {
 	*x = ValueList{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[15]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1915,7 +2060,7 @@ func (x *ValueList) String() string {
 func (*ValueList) ProtoMessage() {}
 
 func (x *ValueList) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[15]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1928,7 +2073,7 @@ func (x *ValueList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValueList.ProtoReflect.Descriptor instead.
 func (*ValueList) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{15}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ValueList) GetValues() []*Value {
@@ -1955,7 +2100,7 @@ type FeatureRow struct {
 
 func (x *FeatureRow) Reset() {
 	*x = FeatureRow{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[16]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1967,7 +2112,7 @@ func (x *FeatureRow) String() string {
 func (*FeatureRow) ProtoMessage() {}
 
 func (x *FeatureRow) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[16]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1980,7 +2125,7 @@ func (x *FeatureRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeatureRow.ProtoReflect.Descriptor instead.
 func (*FeatureRow) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{16}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *FeatureRow) GetValues() []*Value {
@@ -2024,7 +2169,7 @@ type Role struct {
 
 func (x *Role) Reset() {
 	*x = Role{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[17]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2036,7 +2181,7 @@ func (x *Role) String() string {
 func (*Role) ProtoMessage() {}
 
 func (x *Role) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[17]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2049,7 +2194,7 @@ func (x *Role) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Role.ProtoReflect.Descriptor instead.
 func (*Role) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{17}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Role) GetName() string {
@@ -2083,7 +2228,7 @@ type ListSpec struct {
 
 func (x *ListSpec) Reset() {
 	*x = ListSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[18]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2095,7 +2240,7 @@ func (x *ListSpec) String() string {
 func (*ListSpec) ProtoMessage() {}
 
 func (x *ListSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[18]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2108,7 +2253,7 @@ func (x *ListSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSpec.ProtoReflect.Descriptor instead.
 func (*ListSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{18}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListSpec) GetName() string {
@@ -2176,7 +2321,7 @@ type RankSpec struct {
 
 func (x *RankSpec) Reset() {
 	*x = RankSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[19]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2188,7 +2333,7 @@ func (x *RankSpec) String() string {
 func (*RankSpec) ProtoMessage() {}
 
 func (x *RankSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[19]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2201,7 +2346,7 @@ func (x *RankSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankSpec.ProtoReflect.Descriptor instead.
 func (*RankSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{19}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RankSpec) GetName() string {
@@ -2317,7 +2462,7 @@ type Allocation struct {
 
 func (x *Allocation) Reset() {
 	*x = Allocation{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[20]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2329,7 +2474,7 @@ func (x *Allocation) String() string {
 func (*Allocation) ProtoMessage() {}
 
 func (x *Allocation) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[20]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2342,7 +2487,7 @@ func (x *Allocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Allocation.ProtoReflect.Descriptor instead.
 func (*Allocation) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{20}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Allocation) GetStrata() uint32 {
@@ -2379,7 +2524,7 @@ type RankQuota struct {
 
 func (x *RankQuota) Reset() {
 	*x = RankQuota{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[21]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2391,7 +2536,7 @@ func (x *RankQuota) String() string {
 func (*RankQuota) ProtoMessage() {}
 
 func (x *RankQuota) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[21]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2404,7 +2549,7 @@ func (x *RankQuota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankQuota.ProtoReflect.Descriptor instead.
 func (*RankQuota) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{21}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RankQuota) GetName() string {
@@ -2440,7 +2585,7 @@ type RankSource struct {
 
 func (x *RankSource) Reset() {
 	*x = RankSource{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[22]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2452,7 +2597,7 @@ func (x *RankSource) String() string {
 func (*RankSource) ProtoMessage() {}
 
 func (x *RankSource) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[22]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2465,7 +2610,7 @@ func (x *RankSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankSource.ProtoReflect.Descriptor instead.
 func (*RankSource) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{22}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RankSource) GetName() string {
@@ -2518,7 +2663,7 @@ type Variant struct {
 
 func (x *Variant) Reset() {
 	*x = Variant{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[23]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2530,7 +2675,7 @@ func (x *Variant) String() string {
 func (*Variant) ProtoMessage() {}
 
 func (x *Variant) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[23]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2543,7 +2688,7 @@ func (x *Variant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variant.ProtoReflect.Descriptor instead.
 func (*Variant) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{23}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Variant) GetName() string {
@@ -2600,7 +2745,7 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\x06header\x18\x02 \x01(\tR\x06header\"9\n" +
 	"\vSourceRoute\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
-	"\x06events\x18\x02 \x03(\tR\x06events\"\xec\x01\n" +
+	"\x06events\x18\x02 \x03(\tR\x06events\"\x84\x02\n" +
 	"\x05Field\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12(\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x14.granary.app.v1.TypeR\x04type\x12\x12\n" +
@@ -2608,7 +2753,8 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\brequired\x18\x04 \x01(\bR\brequired\x12\x14\n" +
 	"\x05value\x18\x05 \x01(\tR\x05value\x12.\n" +
 	"\aelement\x18\x06 \x01(\x0e2\x14.granary.app.v1.TypeR\aelement\x12/\n" +
-	"\amembers\x18\a \x03(\v2\x15.granary.app.v1.FieldR\amembers\"\x82\x02\n" +
+	"\amembers\x18\a \x03(\v2\x15.granary.app.v1.FieldR\amembers\x12\x16\n" +
+	"\x06origin\x18\b \x01(\x06R\x06origin\"\xdf\x02\n" +
 	"\tEventSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
 	"\x06fields\x18\x02 \x03(\v2\x15.granary.app.v1.FieldR\x06fields\x12\x0e\n" +
@@ -2618,7 +2764,17 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\bimplicit\x18\x06 \x01(\bR\bimplicit\x12\x19\n" +
 	"\bshown_by\x18\a \x01(\tR\ashownBy\x12%\n" +
 	"\x0estore_declared\x18\b \x01(\bR\rstoreDeclared\x12\x1a\n" +
-	"\breplaces\x18\t \x01(\bR\breplaces\"\xfa\x02\n" +
+	"\breplaces\x18\t \x01(\bR\breplaces\x12\x16\n" +
+	"\x06parent\x18\n" +
+	" \x01(\tR\x06parent\x12\x12\n" +
+	"\x04each\x18\v \x01(\tR\x04each\x12/\n" +
+	"\x05timer\x18\f \x01(\v2\x19.granary.app.v1.TimerSpecR\x05timer\"l\n" +
+	"\tTimerSpec\x12\x1f\n" +
+	"\vwait_micros\x18\x01 \x01(\x03R\n" +
+	"waitMicros\x12\x10\n" +
+	"\x03per\x18\x02 \x01(\tR\x03per\x12\x16\n" +
+	"\x06unless\x18\x03 \x03(\tR\x06unless\x12\x14\n" +
+	"\x05where\x18\x04 \x01(\tR\x05where\"\xfa\x02\n" +
 	"\n" +
 	"EntitySpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
@@ -2634,7 +2790,7 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\tstored_as\x18\b \x01(\tR\bstoredAs\x12\x1b\n" +
 	"\tlisted_as\x18\t \x01(\tR\blistedAs\x122\n" +
 	"\x06former\x18\n" +
-	" \x03(\v2\x1a.granary.app.v1.EntitySpecR\x06former\"\xcd\x04\n" +
+	" \x03(\v2\x1a.granary.app.v1.EntitySpecR\x06former\"\xe4\x05\n" +
 	"\aFeature\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x127\n" +
 	"\taggregate\x18\x02 \x01(\x0e2\x19.granary.app.v1.AggregateR\taggregate\x12\x14\n" +
@@ -2658,7 +2814,13 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\x06unless\x18\x13 \x01(\tR\x06unless\x12\x1b\n" +
 	"\tamount_of\x18\x14 \x01(\tR\bamountOf\x12\x18\n" +
 	"\adecided\x18\x15 \x01(\bR\adecided\x12\x14\n" +
-	"\x05score\x18\x16 \x01(\bR\x05score\"U\n" +
+	"\x05score\x18\x16 \x01(\bR\x05score\x12&\n" +
+	"\fahead_micros\x18\x17 \x01(\x03H\x00R\vaheadMicros\x88\x01\x01\x12%\n" +
+	"\x0esession_micros\x18\x18 \x01(\x03R\rsessionMicros\x12\x14\n" +
+	"\x05since\x18\x19 \x01(\tR\x05since\x12\x1f\n" +
+	"\vsince_where\x18\x1a \x01(\tR\n" +
+	"sinceWhereB\x0f\n" +
+	"\r_ahead_micros\"U\n" +
 	"\aDerived\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -2826,7 +2988,7 @@ func file_granary_app_v1_spec_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_app_v1_spec_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_granary_app_v1_spec_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_granary_app_v1_spec_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_granary_app_v1_spec_proto_goTypes = []any{
 	(Type)(0),                     // 0: granary.app.v1.Type
 	(Aggregate)(0),                // 1: granary.app.v1.Aggregate
@@ -2836,35 +2998,36 @@ var file_granary_app_v1_spec_proto_goTypes = []any{
 	(*SourceRoute)(nil),           // 5: granary.app.v1.SourceRoute
 	(*Field)(nil),                 // 6: granary.app.v1.Field
 	(*EventSpec)(nil),             // 7: granary.app.v1.EventSpec
-	(*EntitySpec)(nil),            // 8: granary.app.v1.EntitySpec
-	(*Feature)(nil),               // 9: granary.app.v1.Feature
-	(*Derived)(nil),               // 10: granary.app.v1.Derived
-	(*LabelSpec)(nil),             // 11: granary.app.v1.LabelSpec
-	(*LabelSource)(nil),           // 12: granary.app.v1.LabelSource
-	(*ModelSpec)(nil),             // 13: granary.app.v1.ModelSpec
-	(*DecideSpec)(nil),            // 14: granary.app.v1.DecideSpec
-	(*RuleSpec)(nil),              // 15: granary.app.v1.RuleSpec
-	(*Value)(nil),                 // 16: granary.app.v1.Value
-	(*ValueList)(nil),             // 17: granary.app.v1.ValueList
-	(*FeatureRow)(nil),            // 18: granary.app.v1.FeatureRow
-	(*Role)(nil),                  // 19: granary.app.v1.Role
-	(*ListSpec)(nil),              // 20: granary.app.v1.ListSpec
-	(*RankSpec)(nil),              // 21: granary.app.v1.RankSpec
-	(*Allocation)(nil),            // 22: granary.app.v1.Allocation
-	(*RankQuota)(nil),             // 23: granary.app.v1.RankQuota
-	(*RankSource)(nil),            // 24: granary.app.v1.RankSource
-	(*Variant)(nil),               // 25: granary.app.v1.Variant
-	(*timestamppb.Timestamp)(nil), // 26: google.protobuf.Timestamp
+	(*TimerSpec)(nil),             // 8: granary.app.v1.TimerSpec
+	(*EntitySpec)(nil),            // 9: granary.app.v1.EntitySpec
+	(*Feature)(nil),               // 10: granary.app.v1.Feature
+	(*Derived)(nil),               // 11: granary.app.v1.Derived
+	(*LabelSpec)(nil),             // 12: granary.app.v1.LabelSpec
+	(*LabelSource)(nil),           // 13: granary.app.v1.LabelSource
+	(*ModelSpec)(nil),             // 14: granary.app.v1.ModelSpec
+	(*DecideSpec)(nil),            // 15: granary.app.v1.DecideSpec
+	(*RuleSpec)(nil),              // 16: granary.app.v1.RuleSpec
+	(*Value)(nil),                 // 17: granary.app.v1.Value
+	(*ValueList)(nil),             // 18: granary.app.v1.ValueList
+	(*FeatureRow)(nil),            // 19: granary.app.v1.FeatureRow
+	(*Role)(nil),                  // 20: granary.app.v1.Role
+	(*ListSpec)(nil),              // 21: granary.app.v1.ListSpec
+	(*RankSpec)(nil),              // 22: granary.app.v1.RankSpec
+	(*Allocation)(nil),            // 23: granary.app.v1.Allocation
+	(*RankQuota)(nil),             // 24: granary.app.v1.RankQuota
+	(*RankSource)(nil),            // 25: granary.app.v1.RankSource
+	(*Variant)(nil),               // 26: granary.app.v1.Variant
+	(*timestamppb.Timestamp)(nil), // 27: google.protobuf.Timestamp
 }
 var file_granary_app_v1_spec_proto_depIdxs = []int32{
 	7,  // 0: granary.app.v1.Spec.events:type_name -> granary.app.v1.EventSpec
-	8,  // 1: granary.app.v1.Spec.entities:type_name -> granary.app.v1.EntitySpec
-	10, // 2: granary.app.v1.Spec.derived:type_name -> granary.app.v1.Derived
-	11, // 3: granary.app.v1.Spec.labels:type_name -> granary.app.v1.LabelSpec
-	13, // 4: granary.app.v1.Spec.models:type_name -> granary.app.v1.ModelSpec
-	14, // 5: granary.app.v1.Spec.decide:type_name -> granary.app.v1.DecideSpec
-	20, // 6: granary.app.v1.Spec.lists:type_name -> granary.app.v1.ListSpec
-	21, // 7: granary.app.v1.Spec.rank:type_name -> granary.app.v1.RankSpec
+	9,  // 1: granary.app.v1.Spec.entities:type_name -> granary.app.v1.EntitySpec
+	11, // 2: granary.app.v1.Spec.derived:type_name -> granary.app.v1.Derived
+	12, // 3: granary.app.v1.Spec.labels:type_name -> granary.app.v1.LabelSpec
+	14, // 4: granary.app.v1.Spec.models:type_name -> granary.app.v1.ModelSpec
+	15, // 5: granary.app.v1.Spec.decide:type_name -> granary.app.v1.DecideSpec
+	21, // 6: granary.app.v1.Spec.lists:type_name -> granary.app.v1.ListSpec
+	22, // 7: granary.app.v1.Spec.rank:type_name -> granary.app.v1.RankSpec
 	3,  // 8: granary.app.v1.Spec.sources:type_name -> granary.app.v1.SourceSpec
 	4,  // 9: granary.app.v1.SourceSpec.by:type_name -> granary.app.v1.Locator
 	4,  // 10: granary.app.v1.SourceSpec.id:type_name -> granary.app.v1.Locator
@@ -2873,30 +3036,31 @@ var file_granary_app_v1_spec_proto_depIdxs = []int32{
 	0,  // 13: granary.app.v1.Field.element:type_name -> granary.app.v1.Type
 	6,  // 14: granary.app.v1.Field.members:type_name -> granary.app.v1.Field
 	6,  // 15: granary.app.v1.EventSpec.fields:type_name -> granary.app.v1.Field
-	6,  // 16: granary.app.v1.EntitySpec.key:type_name -> granary.app.v1.Field
-	9,  // 17: granary.app.v1.EntitySpec.features:type_name -> granary.app.v1.Feature
-	19, // 18: granary.app.v1.EntitySpec.roles:type_name -> granary.app.v1.Role
-	8,  // 19: granary.app.v1.EntitySpec.former:type_name -> granary.app.v1.EntitySpec
-	1,  // 20: granary.app.v1.Feature.aggregate:type_name -> granary.app.v1.Aggregate
-	6,  // 21: granary.app.v1.Feature.field:type_name -> granary.app.v1.Field
-	0,  // 22: granary.app.v1.Feature.type:type_name -> granary.app.v1.Type
-	12, // 23: granary.app.v1.LabelSpec.sources:type_name -> granary.app.v1.LabelSource
-	15, // 24: granary.app.v1.DecideSpec.rules:type_name -> granary.app.v1.RuleSpec
-	26, // 25: granary.app.v1.Value.time_value:type_name -> google.protobuf.Timestamp
-	17, // 26: granary.app.v1.Value.list_value:type_name -> granary.app.v1.ValueList
-	16, // 27: granary.app.v1.ValueList.values:type_name -> granary.app.v1.Value
-	16, // 28: granary.app.v1.FeatureRow.values:type_name -> granary.app.v1.Value
-	6,  // 29: granary.app.v1.Role.key:type_name -> granary.app.v1.Field
-	6,  // 30: granary.app.v1.ListSpec.columns:type_name -> granary.app.v1.Field
-	24, // 31: granary.app.v1.RankSpec.sources:type_name -> granary.app.v1.RankSource
-	25, // 32: granary.app.v1.RankSpec.variants:type_name -> granary.app.v1.Variant
-	23, // 33: granary.app.v1.RankSpec.at_most:type_name -> granary.app.v1.RankQuota
-	22, // 34: granary.app.v1.RankSpec.allocation:type_name -> granary.app.v1.Allocation
-	35, // [35:35] is the sub-list for method output_type
-	35, // [35:35] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	8,  // 16: granary.app.v1.EventSpec.timer:type_name -> granary.app.v1.TimerSpec
+	6,  // 17: granary.app.v1.EntitySpec.key:type_name -> granary.app.v1.Field
+	10, // 18: granary.app.v1.EntitySpec.features:type_name -> granary.app.v1.Feature
+	20, // 19: granary.app.v1.EntitySpec.roles:type_name -> granary.app.v1.Role
+	9,  // 20: granary.app.v1.EntitySpec.former:type_name -> granary.app.v1.EntitySpec
+	1,  // 21: granary.app.v1.Feature.aggregate:type_name -> granary.app.v1.Aggregate
+	6,  // 22: granary.app.v1.Feature.field:type_name -> granary.app.v1.Field
+	0,  // 23: granary.app.v1.Feature.type:type_name -> granary.app.v1.Type
+	13, // 24: granary.app.v1.LabelSpec.sources:type_name -> granary.app.v1.LabelSource
+	16, // 25: granary.app.v1.DecideSpec.rules:type_name -> granary.app.v1.RuleSpec
+	27, // 26: granary.app.v1.Value.time_value:type_name -> google.protobuf.Timestamp
+	18, // 27: granary.app.v1.Value.list_value:type_name -> granary.app.v1.ValueList
+	17, // 28: granary.app.v1.ValueList.values:type_name -> granary.app.v1.Value
+	17, // 29: granary.app.v1.FeatureRow.values:type_name -> granary.app.v1.Value
+	6,  // 30: granary.app.v1.Role.key:type_name -> granary.app.v1.Field
+	6,  // 31: granary.app.v1.ListSpec.columns:type_name -> granary.app.v1.Field
+	25, // 32: granary.app.v1.RankSpec.sources:type_name -> granary.app.v1.RankSource
+	26, // 33: granary.app.v1.RankSpec.variants:type_name -> granary.app.v1.Variant
+	24, // 34: granary.app.v1.RankSpec.at_most:type_name -> granary.app.v1.RankQuota
+	23, // 35: granary.app.v1.RankSpec.allocation:type_name -> granary.app.v1.Allocation
+	36, // [36:36] is the sub-list for method output_type
+	36, // [36:36] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_spec_proto_init() }
@@ -2904,7 +3068,8 @@ func file_granary_app_v1_spec_proto_init() {
 	if File_granary_app_v1_spec_proto != nil {
 		return
 	}
-	file_granary_app_v1_spec_proto_msgTypes[14].OneofWrappers = []any{
+	file_granary_app_v1_spec_proto_msgTypes[8].OneofWrappers = []any{}
+	file_granary_app_v1_spec_proto_msgTypes[15].OneofWrappers = []any{
 		(*Value_StringValue)(nil),
 		(*Value_IntValue)(nil),
 		(*Value_DoubleValue)(nil),
@@ -2918,7 +3083,7 @@ func file_granary_app_v1_spec_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_spec_proto_rawDesc), len(file_granary_app_v1_spec_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   24,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -167,7 +167,11 @@ type GetAppStatsResponse struct {
 	// One for each source of the newest version.
 	Sources []*SourceStats `protobuf:"bytes,10,rep,name=sources,proto3" json:"sources,omitempty"`
 	// The latest ten imports of the ranked items' catalogues, newest first.
-	Feeds         []*Feed `protobuf:"bytes,11,rep,name=feeds,proto3" json:"feeds,omitempty"`
+	Feeds []*Feed `protobuf:"bytes,11,rep,name=feeds,proto3" json:"feeds,omitempty"`
+	// Unset if the active version has no timers.
+	Timers *TimerStatus `protobuf:"bytes,12,opt,name=timers,proto3" json:"timers,omitempty"`
+	// The subscriptions that feed the app, ordered by name.
+	Subscriptions []*SubscriptionFeed `protobuf:"bytes,13,rep,name=subscriptions,proto3" json:"subscriptions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -279,6 +283,129 @@ func (x *GetAppStatsResponse) GetFeeds() []*Feed {
 	return nil
 }
 
+func (x *GetAppStatsResponse) GetTimers() *TimerStatus {
+	if x != nil {
+		return x.Timers
+	}
+	return nil
+}
+
+func (x *GetAppStatsResponse) GetSubscriptions() []*SubscriptionFeed {
+	if x != nil {
+		return x.Subscriptions
+	}
+	return nil
+}
+
+// SubscriptionFeed is the progress of a subscription that feeds an app.
+type SubscriptionFeed struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The subscription's name.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Its topic or stream. Empty unless the caller may read that.
+	Stream string `protobuf:"bytes,2,opt,name=stream,proto3" json:"stream,omitempty"`
+	// The type of event that each message becomes. Empty if source is set.
+	Event string `protobuf:"bytes,3,opt,name=event,proto3" json:"event,omitempty"`
+	// The app's source that unpacks each message.
+	Source string `protobuf:"bytes,4,opt,name=source,proto3" json:"source,omitempty"`
+	// A word such as "current", "behind", "paused" or "stuck". Later releases may add others.
+	State string `protobuf:"bytes,5,opt,name=state,proto3" json:"state,omitempty"`
+	// How far its event time is behind the clock. It is 0 if the feed has nothing to deliver.
+	LagSeconds float64 `protobuf:"fixed64,6,opt,name=lag_seconds,json=lagSeconds,proto3" json:"lag_seconds,omitempty"`
+	// Why it does not advance, if that is known. Empty unless the caller may read the stream.
+	Reason string `protobuf:"bytes,7,opt,name=reason,proto3" json:"reason,omitempty"`
+	// The messages that went to its dead-letter topic since its creation.
+	DeadLettered  uint64 `protobuf:"varint,8,opt,name=dead_lettered,json=deadLettered,proto3" json:"dead_lettered,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SubscriptionFeed) Reset() {
+	*x = SubscriptionFeed{}
+	mi := &file_granary_app_v1_stats_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SubscriptionFeed) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SubscriptionFeed) ProtoMessage() {}
+
+func (x *SubscriptionFeed) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_stats_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SubscriptionFeed.ProtoReflect.Descriptor instead.
+func (*SubscriptionFeed) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *SubscriptionFeed) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SubscriptionFeed) GetStream() string {
+	if x != nil {
+		return x.Stream
+	}
+	return ""
+}
+
+func (x *SubscriptionFeed) GetEvent() string {
+	if x != nil {
+		return x.Event
+	}
+	return ""
+}
+
+func (x *SubscriptionFeed) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *SubscriptionFeed) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *SubscriptionFeed) GetLagSeconds() float64 {
+	if x != nil {
+		return x.LagSeconds
+	}
+	return 0
+}
+
+func (x *SubscriptionFeed) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *SubscriptionFeed) GetDeadLettered() uint64 {
+	if x != nil {
+		return x.DeadLettered
+	}
+	return 0
+}
+
 // Feed is an import of a catalogue.
 type Feed struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -304,7 +431,7 @@ type Feed struct {
 
 func (x *Feed) Reset() {
 	*x = Feed{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[2]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -316,7 +443,7 @@ func (x *Feed) String() string {
 func (*Feed) ProtoMessage() {}
 
 func (x *Feed) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[2]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -329,7 +456,7 @@ func (x *Feed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Feed.ProtoReflect.Descriptor instead.
 func (*Feed) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{2}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Feed) GetEvent() string {
@@ -403,7 +530,7 @@ type FeedChanges struct {
 
 func (x *FeedChanges) Reset() {
 	*x = FeedChanges{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[3]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -415,7 +542,7 @@ func (x *FeedChanges) String() string {
 func (*FeedChanges) ProtoMessage() {}
 
 func (x *FeedChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[3]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -428,7 +555,7 @@ func (x *FeedChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeedChanges.ProtoReflect.Descriptor instead.
 func (*FeedChanges) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{3}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *FeedChanges) GetAdded() int64 {
@@ -469,7 +596,7 @@ type SourceStats struct {
 
 func (x *SourceStats) Reset() {
 	*x = SourceStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[4]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -481,7 +608,7 @@ func (x *SourceStats) String() string {
 func (*SourceStats) ProtoMessage() {}
 
 func (x *SourceStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[4]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -494,7 +621,7 @@ func (x *SourceStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceStats.ProtoReflect.Descriptor instead.
 func (*SourceStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{4}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *SourceStats) GetName() string {
@@ -542,7 +669,7 @@ type SourceCount struct {
 
 func (x *SourceCount) Reset() {
 	*x = SourceCount{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[5]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -554,7 +681,7 @@ func (x *SourceCount) String() string {
 func (*SourceCount) ProtoMessage() {}
 
 func (x *SourceCount) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[5]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -567,7 +694,7 @@ func (x *SourceCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceCount.ProtoReflect.Descriptor instead.
 func (*SourceCount) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{5}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *SourceCount) GetType() string {
@@ -613,7 +740,7 @@ type DayStats struct {
 
 func (x *DayStats) Reset() {
 	*x = DayStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[6]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -625,7 +752,7 @@ func (x *DayStats) String() string {
 func (*DayStats) ProtoMessage() {}
 
 func (x *DayStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[6]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -638,7 +765,7 @@ func (x *DayStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DayStats.ProtoReflect.Descriptor instead.
 func (*DayStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{6}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DayStats) GetDay() string {
@@ -691,7 +818,7 @@ type FaultStats struct {
 
 func (x *FaultStats) Reset() {
 	*x = FaultStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[7]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -703,7 +830,7 @@ func (x *FaultStats) String() string {
 func (*FaultStats) ProtoMessage() {}
 
 func (x *FaultStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[7]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -716,7 +843,7 @@ func (x *FaultStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FaultStats.ProtoReflect.Descriptor instead.
 func (*FaultStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{7}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *FaultStats) GetEvent() string {
@@ -802,7 +929,7 @@ type NamedCount struct {
 
 func (x *NamedCount) Reset() {
 	*x = NamedCount{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[8]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -814,7 +941,7 @@ func (x *NamedCount) String() string {
 func (*NamedCount) ProtoMessage() {}
 
 func (x *NamedCount) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[8]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -827,7 +954,7 @@ func (x *NamedCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamedCount.ProtoReflect.Descriptor instead.
 func (*NamedCount) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{8}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *NamedCount) GetName() string {
@@ -857,7 +984,7 @@ type Hits struct {
 
 func (x *Hits) Reset() {
 	*x = Hits{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[9]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -869,7 +996,7 @@ func (x *Hits) String() string {
 func (*Hits) ProtoMessage() {}
 
 func (x *Hits) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[9]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -882,7 +1009,7 @@ func (x *Hits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hits.ProtoReflect.Descriptor instead.
 func (*Hits) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{9}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Hits) GetCount() int64 {
@@ -914,7 +1041,7 @@ type LabelHits struct {
 
 func (x *LabelHits) Reset() {
 	*x = LabelHits{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[10]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -926,7 +1053,7 @@ func (x *LabelHits) String() string {
 func (*LabelHits) ProtoMessage() {}
 
 func (x *LabelHits) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[10]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -939,7 +1066,7 @@ func (x *LabelHits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelHits.ProtoReflect.Descriptor instead.
 func (*LabelHits) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{10}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *LabelHits) GetLabel() string {
@@ -992,7 +1119,7 @@ type DecisionStats struct {
 
 func (x *DecisionStats) Reset() {
 	*x = DecisionStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[11]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1004,7 +1131,7 @@ func (x *DecisionStats) String() string {
 func (*DecisionStats) ProtoMessage() {}
 
 func (x *DecisionStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[11]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1017,7 +1144,7 @@ func (x *DecisionStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecisionStats.ProtoReflect.Descriptor instead.
 func (*DecisionStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{11}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DecisionStats) GetVersion() uint32 {
@@ -1103,7 +1230,7 @@ type OutcomeStats struct {
 
 func (x *OutcomeStats) Reset() {
 	*x = OutcomeStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[12]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1115,7 +1242,7 @@ func (x *OutcomeStats) String() string {
 func (*OutcomeStats) ProtoMessage() {}
 
 func (x *OutcomeStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[12]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1128,7 +1255,7 @@ func (x *OutcomeStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutcomeStats.ProtoReflect.Descriptor instead.
 func (*OutcomeStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{12}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *OutcomeStats) GetOutcome() string {
@@ -1168,7 +1295,7 @@ type RuleStats struct {
 
 func (x *RuleStats) Reset() {
 	*x = RuleStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[13]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1180,7 +1307,7 @@ func (x *RuleStats) String() string {
 func (*RuleStats) ProtoMessage() {}
 
 func (x *RuleStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[13]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1193,7 +1320,7 @@ func (x *RuleStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleStats.ProtoReflect.Descriptor instead.
 func (*RuleStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{13}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RuleStats) GetRule() string {
@@ -1260,7 +1387,7 @@ type ListStats struct {
 
 func (x *ListStats) Reset() {
 	*x = ListStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[14]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1272,7 +1399,7 @@ func (x *ListStats) String() string {
 func (*ListStats) ProtoMessage() {}
 
 func (x *ListStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[14]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1285,7 +1412,7 @@ func (x *ListStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStats.ProtoReflect.Descriptor instead.
 func (*ListStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{14}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListStats) GetRule() string {
@@ -1324,7 +1451,7 @@ type ShadowStats struct {
 
 func (x *ShadowStats) Reset() {
 	*x = ShadowStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[15]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1336,7 +1463,7 @@ func (x *ShadowStats) String() string {
 func (*ShadowStats) ProtoMessage() {}
 
 func (x *ShadowStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[15]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1349,7 +1476,7 @@ func (x *ShadowStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShadowStats.ProtoReflect.Descriptor instead.
 func (*ShadowStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{15}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ShadowStats) GetLive() string {
@@ -1408,7 +1535,7 @@ type ModelStats struct {
 
 func (x *ModelStats) Reset() {
 	*x = ModelStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[16]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1420,7 +1547,7 @@ func (x *ModelStats) String() string {
 func (*ModelStats) ProtoMessage() {}
 
 func (x *ModelStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[16]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1433,7 +1560,7 @@ func (x *ModelStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelStats.ProtoReflect.Descriptor instead.
 func (*ModelStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{16}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ModelStats) GetModel() string {
@@ -1565,7 +1692,7 @@ type Period struct {
 
 func (x *Period) Reset() {
 	*x = Period{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[17]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1577,7 +1704,7 @@ func (x *Period) String() string {
 func (*Period) ProtoMessage() {}
 
 func (x *Period) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[17]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1590,7 +1717,7 @@ func (x *Period) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Period.ProtoReflect.Descriptor instead.
 func (*Period) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{17}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Period) GetFirstDay() string {
@@ -1704,7 +1831,7 @@ type Drift struct {
 
 func (x *Drift) Reset() {
 	*x = Drift{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[18]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1716,7 +1843,7 @@ func (x *Drift) String() string {
 func (*Drift) ProtoMessage() {}
 
 func (x *Drift) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[18]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1729,7 +1856,7 @@ func (x *Drift) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drift.ProtoReflect.Descriptor instead.
 func (*Drift) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{18}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Drift) GetPsi() float64 {
@@ -1775,7 +1902,7 @@ type TrainerStats struct {
 
 func (x *TrainerStats) Reset() {
 	*x = TrainerStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[19]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1787,7 +1914,7 @@ func (x *TrainerStats) String() string {
 func (*TrainerStats) ProtoMessage() {}
 
 func (x *TrainerStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[19]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1800,7 +1927,7 @@ func (x *TrainerStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrainerStats.ProtoReflect.Descriptor instead.
 func (*TrainerStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{19}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TrainerStats) GetTrainings() int64 {
@@ -1888,7 +2015,7 @@ type InputStats struct {
 
 func (x *InputStats) Reset() {
 	*x = InputStats{}
-	mi := &file_granary_app_v1_stats_proto_msgTypes[20]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1900,7 +2027,7 @@ func (x *InputStats) String() string {
 func (*InputStats) ProtoMessage() {}
 
 func (x *InputStats) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_stats_proto_msgTypes[20]
+	mi := &file_granary_app_v1_stats_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1913,7 +2040,7 @@ func (x *InputStats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputStats.ProtoReflect.Descriptor instead.
 func (*InputStats) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{20}
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *InputStats) GetInput() string {
@@ -1937,6 +2064,79 @@ func (x *InputStats) GetDrift() *Drift {
 	return nil
 }
 
+// TimerStatus is the progress of an app's timers.
+type TimerStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The keys whose timers are due by the clock, and have yet to be checked.
+	Due uint64 `protobuf:"varint,1,opt,name=due,proto3" json:"due,omitempty"`
+	// If set, why timers do not fire now, such as "waiting for the feed orders".
+	Held string `protobuf:"bytes,2,opt,name=held,proto3" json:"held,omitempty"`
+	// The timers that could not fire, because the event that started them was erased, had expired or is no longer valid.
+	Dropped uint64 `protobuf:"varint,3,opt,name=dropped,proto3" json:"dropped,omitempty"`
+	// The cause of the latest of those.
+	DropReason    string `protobuf:"bytes,4,opt,name=drop_reason,json=dropReason,proto3" json:"drop_reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TimerStatus) Reset() {
+	*x = TimerStatus{}
+	mi := &file_granary_app_v1_stats_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TimerStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TimerStatus) ProtoMessage() {}
+
+func (x *TimerStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_stats_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TimerStatus.ProtoReflect.Descriptor instead.
+func (*TimerStatus) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_stats_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *TimerStatus) GetDue() uint64 {
+	if x != nil {
+		return x.Due
+	}
+	return 0
+}
+
+func (x *TimerStatus) GetHeld() string {
+	if x != nil {
+		return x.Held
+	}
+	return ""
+}
+
+func (x *TimerStatus) GetDropped() uint64 {
+	if x != nil {
+		return x.Dropped
+	}
+	return 0
+}
+
+func (x *TimerStatus) GetDropReason() string {
+	if x != nil {
+		return x.DropReason
+	}
+	return ""
+}
+
 var File_granary_app_v1_stats_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_stats_proto_rawDesc = "" +
@@ -1945,7 +2145,7 @@ const file_granary_app_v1_stats_proto_rawDesc = "" +
 	"\x12GetAppStatsRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x0e\n" +
 	"\x02by\x18\x02 \x01(\tR\x02by\x12\x12\n" +
-	"\x04days\x18\x03 \x01(\rR\x04days\"\xcb\x04\n" +
+	"\x04days\x18\x03 \x01(\rR\x04days\"\xc8\x05\n" +
 	"\x13GetAppStatsResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12;\n" +
 	"\tdecisions\x18\x02 \x03(\v2\x1d.granary.app.v1.DecisionStatsR\tdecisions\x122\n" +
@@ -1958,7 +2158,19 @@ const file_granary_app_v1_stats_proto_rawDesc = "" +
 	"\x04days\x18\t \x03(\v2\x18.granary.app.v1.DayStatsR\x04days\x125\n" +
 	"\asources\x18\n" +
 	" \x03(\v2\x1b.granary.app.v1.SourceStatsR\asources\x12*\n" +
-	"\x05feeds\x18\v \x03(\v2\x14.granary.app.v1.FeedR\x05feeds\"\xfc\x01\n" +
+	"\x05feeds\x18\v \x03(\v2\x14.granary.app.v1.FeedR\x05feeds\x123\n" +
+	"\x06timers\x18\f \x01(\v2\x1b.granary.app.v1.TimerStatusR\x06timers\x12F\n" +
+	"\rsubscriptions\x18\r \x03(\v2 .granary.app.v1.SubscriptionFeedR\rsubscriptions\"\xe0\x01\n" +
+	"\x10SubscriptionFeed\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06stream\x18\x02 \x01(\tR\x06stream\x12\x14\n" +
+	"\x05event\x18\x03 \x01(\tR\x05event\x12\x16\n" +
+	"\x06source\x18\x04 \x01(\tR\x06source\x12\x14\n" +
+	"\x05state\x18\x05 \x01(\tR\x05state\x12\x1f\n" +
+	"\vlag_seconds\x18\x06 \x01(\x01R\n" +
+	"lagSeconds\x12\x16\n" +
+	"\x06reason\x18\a \x01(\tR\x06reason\x12#\n" +
+	"\rdead_lettered\x18\b \x01(\x04R\fdeadLettered\"\xfc\x01\n" +
 	"\x04Feed\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12\x12\n" +
 	"\x04file\x18\x02 \x01(\tR\x04file\x12.\n" +
@@ -2104,7 +2316,13 @@ const file_granary_app_v1_stats_proto_rawDesc = "" +
 	"\n" +
 	"importance\x18\x02 \x01(\x01R\n" +
 	"importance\x12+\n" +
-	"\x05drift\x18\x03 \x01(\v2\x15.granary.app.v1.DriftR\x05drift*a\n" +
+	"\x05drift\x18\x03 \x01(\v2\x15.granary.app.v1.DriftR\x05drift\"n\n" +
+	"\vTimerStatus\x12\x10\n" +
+	"\x03due\x18\x01 \x01(\x04R\x03due\x12\x12\n" +
+	"\x04held\x18\x02 \x01(\tR\x04held\x12\x18\n" +
+	"\adropped\x18\x03 \x01(\x04R\adropped\x12\x1f\n" +
+	"\vdrop_reason\x18\x04 \x01(\tR\n" +
+	"dropReason*a\n" +
 	"\x05Fault\x12\x15\n" +
 	"\x11FAULT_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rFAULT_REFUSED\x10\x01\x12\x17\n" +
@@ -2124,85 +2342,89 @@ func file_granary_app_v1_stats_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_app_v1_stats_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_granary_app_v1_stats_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_granary_app_v1_stats_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_granary_app_v1_stats_proto_goTypes = []any{
 	(Fault)(0),                    // 0: granary.app.v1.Fault
 	(*GetAppStatsRequest)(nil),    // 1: granary.app.v1.GetAppStatsRequest
 	(*GetAppStatsResponse)(nil),   // 2: granary.app.v1.GetAppStatsResponse
-	(*Feed)(nil),                  // 3: granary.app.v1.Feed
-	(*FeedChanges)(nil),           // 4: granary.app.v1.FeedChanges
-	(*SourceStats)(nil),           // 5: granary.app.v1.SourceStats
-	(*SourceCount)(nil),           // 6: granary.app.v1.SourceCount
-	(*DayStats)(nil),              // 7: granary.app.v1.DayStats
-	(*FaultStats)(nil),            // 8: granary.app.v1.FaultStats
-	(*NamedCount)(nil),            // 9: granary.app.v1.NamedCount
-	(*Hits)(nil),                  // 10: granary.app.v1.Hits
-	(*LabelHits)(nil),             // 11: granary.app.v1.LabelHits
-	(*DecisionStats)(nil),         // 12: granary.app.v1.DecisionStats
-	(*OutcomeStats)(nil),          // 13: granary.app.v1.OutcomeStats
-	(*RuleStats)(nil),             // 14: granary.app.v1.RuleStats
-	(*ListStats)(nil),             // 15: granary.app.v1.ListStats
-	(*ShadowStats)(nil),           // 16: granary.app.v1.ShadowStats
-	(*ModelStats)(nil),            // 17: granary.app.v1.ModelStats
-	(*Period)(nil),                // 18: granary.app.v1.Period
-	(*Drift)(nil),                 // 19: granary.app.v1.Drift
-	(*TrainerStats)(nil),          // 20: granary.app.v1.TrainerStats
-	(*InputStats)(nil),            // 21: granary.app.v1.InputStats
-	(*Experiment)(nil),            // 22: granary.app.v1.Experiment
-	(*timestamppb.Timestamp)(nil), // 23: google.protobuf.Timestamp
-	(*ModelHistory)(nil),          // 24: granary.app.v1.ModelHistory
+	(*SubscriptionFeed)(nil),      // 3: granary.app.v1.SubscriptionFeed
+	(*Feed)(nil),                  // 4: granary.app.v1.Feed
+	(*FeedChanges)(nil),           // 5: granary.app.v1.FeedChanges
+	(*SourceStats)(nil),           // 6: granary.app.v1.SourceStats
+	(*SourceCount)(nil),           // 7: granary.app.v1.SourceCount
+	(*DayStats)(nil),              // 8: granary.app.v1.DayStats
+	(*FaultStats)(nil),            // 9: granary.app.v1.FaultStats
+	(*NamedCount)(nil),            // 10: granary.app.v1.NamedCount
+	(*Hits)(nil),                  // 11: granary.app.v1.Hits
+	(*LabelHits)(nil),             // 12: granary.app.v1.LabelHits
+	(*DecisionStats)(nil),         // 13: granary.app.v1.DecisionStats
+	(*OutcomeStats)(nil),          // 14: granary.app.v1.OutcomeStats
+	(*RuleStats)(nil),             // 15: granary.app.v1.RuleStats
+	(*ListStats)(nil),             // 16: granary.app.v1.ListStats
+	(*ShadowStats)(nil),           // 17: granary.app.v1.ShadowStats
+	(*ModelStats)(nil),            // 18: granary.app.v1.ModelStats
+	(*Period)(nil),                // 19: granary.app.v1.Period
+	(*Drift)(nil),                 // 20: granary.app.v1.Drift
+	(*TrainerStats)(nil),          // 21: granary.app.v1.TrainerStats
+	(*InputStats)(nil),            // 22: granary.app.v1.InputStats
+	(*TimerStatus)(nil),           // 23: granary.app.v1.TimerStatus
+	(*Experiment)(nil),            // 24: granary.app.v1.Experiment
+	(*timestamppb.Timestamp)(nil), // 25: google.protobuf.Timestamp
+	(*ModelHistory)(nil),          // 26: granary.app.v1.ModelHistory
 }
 var file_granary_app_v1_stats_proto_depIdxs = []int32{
-	12, // 0: granary.app.v1.GetAppStatsResponse.decisions:type_name -> granary.app.v1.DecisionStats
-	17, // 1: granary.app.v1.GetAppStatsResponse.models:type_name -> granary.app.v1.ModelStats
-	9,  // 2: granary.app.v1.GetAppStatsResponse.unmatched_labels:type_name -> granary.app.v1.NamedCount
-	9,  // 3: granary.app.v1.GetAppStatsResponse.repeated_ids:type_name -> granary.app.v1.NamedCount
-	8,  // 4: granary.app.v1.GetAppStatsResponse.faults:type_name -> granary.app.v1.FaultStats
-	22, // 5: granary.app.v1.GetAppStatsResponse.experiments:type_name -> granary.app.v1.Experiment
-	7,  // 6: granary.app.v1.GetAppStatsResponse.days:type_name -> granary.app.v1.DayStats
-	5,  // 7: granary.app.v1.GetAppStatsResponse.sources:type_name -> granary.app.v1.SourceStats
-	3,  // 8: granary.app.v1.GetAppStatsResponse.feeds:type_name -> granary.app.v1.Feed
-	23, // 9: granary.app.v1.Feed.time:type_name -> google.protobuf.Timestamp
-	4,  // 10: granary.app.v1.Feed.changes:type_name -> granary.app.v1.FeedChanges
-	9,  // 11: granary.app.v1.FeedChanges.features:type_name -> granary.app.v1.NamedCount
-	6,  // 12: granary.app.v1.SourceStats.counts:type_name -> granary.app.v1.SourceCount
-	23, // 13: granary.app.v1.SourceCount.last_time:type_name -> google.protobuf.Timestamp
-	13, // 14: granary.app.v1.DayStats.outcomes:type_name -> granary.app.v1.OutcomeStats
-	0,  // 15: granary.app.v1.FaultStats.fault:type_name -> granary.app.v1.Fault
-	23, // 16: granary.app.v1.FaultStats.start_time:type_name -> google.protobuf.Timestamp
-	23, // 17: granary.app.v1.FaultStats.end_time:type_name -> google.protobuf.Timestamp
-	11, // 18: granary.app.v1.Hits.labels:type_name -> granary.app.v1.LabelHits
-	10, // 19: granary.app.v1.DecisionStats.total:type_name -> granary.app.v1.Hits
-	10, // 20: granary.app.v1.DecisionStats.degraded:type_name -> granary.app.v1.Hits
-	13, // 21: granary.app.v1.DecisionStats.outcomes:type_name -> granary.app.v1.OutcomeStats
-	14, // 22: granary.app.v1.DecisionStats.rules:type_name -> granary.app.v1.RuleStats
-	15, // 23: granary.app.v1.DecisionStats.lists:type_name -> granary.app.v1.ListStats
-	16, // 24: granary.app.v1.DecisionStats.shadow:type_name -> granary.app.v1.ShadowStats
-	10, // 25: granary.app.v1.DecisionStats.stopped:type_name -> granary.app.v1.Hits
-	10, // 26: granary.app.v1.DecisionStats.held_out:type_name -> granary.app.v1.Hits
-	10, // 27: granary.app.v1.OutcomeStats.hits:type_name -> granary.app.v1.Hits
-	10, // 28: granary.app.v1.RuleStats.decided:type_name -> granary.app.v1.Hits
-	10, // 29: granary.app.v1.RuleStats.matched:type_name -> granary.app.v1.Hits
-	10, // 30: granary.app.v1.RuleStats.failed:type_name -> granary.app.v1.Hits
-	13, // 31: granary.app.v1.RuleStats.changed:type_name -> granary.app.v1.OutcomeStats
-	10, // 32: granary.app.v1.RuleStats.untrained:type_name -> granary.app.v1.Hits
-	10, // 33: granary.app.v1.ListStats.hits:type_name -> granary.app.v1.Hits
-	10, // 34: granary.app.v1.ShadowStats.hits:type_name -> granary.app.v1.Hits
-	18, // 35: granary.app.v1.ModelStats.overall:type_name -> granary.app.v1.Period
-	18, // 36: granary.app.v1.ModelStats.recent:type_name -> granary.app.v1.Period
-	18, // 37: granary.app.v1.ModelStats.periods:type_name -> granary.app.v1.Period
-	20, // 38: granary.app.v1.ModelStats.trainer:type_name -> granary.app.v1.TrainerStats
-	21, // 39: granary.app.v1.ModelStats.inputs:type_name -> granary.app.v1.InputStats
-	24, // 40: granary.app.v1.ModelStats.history:type_name -> granary.app.v1.ModelHistory
-	19, // 41: granary.app.v1.Period.drift:type_name -> granary.app.v1.Drift
-	23, // 42: granary.app.v1.TrainerStats.train_time:type_name -> google.protobuf.Timestamp
-	23, // 43: granary.app.v1.TrainerStats.recent_time:type_name -> google.protobuf.Timestamp
-	19, // 44: granary.app.v1.InputStats.drift:type_name -> granary.app.v1.Drift
-	45, // [45:45] is the sub-list for method output_type
-	45, // [45:45] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	13, // 0: granary.app.v1.GetAppStatsResponse.decisions:type_name -> granary.app.v1.DecisionStats
+	18, // 1: granary.app.v1.GetAppStatsResponse.models:type_name -> granary.app.v1.ModelStats
+	10, // 2: granary.app.v1.GetAppStatsResponse.unmatched_labels:type_name -> granary.app.v1.NamedCount
+	10, // 3: granary.app.v1.GetAppStatsResponse.repeated_ids:type_name -> granary.app.v1.NamedCount
+	9,  // 4: granary.app.v1.GetAppStatsResponse.faults:type_name -> granary.app.v1.FaultStats
+	24, // 5: granary.app.v1.GetAppStatsResponse.experiments:type_name -> granary.app.v1.Experiment
+	8,  // 6: granary.app.v1.GetAppStatsResponse.days:type_name -> granary.app.v1.DayStats
+	6,  // 7: granary.app.v1.GetAppStatsResponse.sources:type_name -> granary.app.v1.SourceStats
+	4,  // 8: granary.app.v1.GetAppStatsResponse.feeds:type_name -> granary.app.v1.Feed
+	23, // 9: granary.app.v1.GetAppStatsResponse.timers:type_name -> granary.app.v1.TimerStatus
+	3,  // 10: granary.app.v1.GetAppStatsResponse.subscriptions:type_name -> granary.app.v1.SubscriptionFeed
+	25, // 11: granary.app.v1.Feed.time:type_name -> google.protobuf.Timestamp
+	5,  // 12: granary.app.v1.Feed.changes:type_name -> granary.app.v1.FeedChanges
+	10, // 13: granary.app.v1.FeedChanges.features:type_name -> granary.app.v1.NamedCount
+	7,  // 14: granary.app.v1.SourceStats.counts:type_name -> granary.app.v1.SourceCount
+	25, // 15: granary.app.v1.SourceCount.last_time:type_name -> google.protobuf.Timestamp
+	14, // 16: granary.app.v1.DayStats.outcomes:type_name -> granary.app.v1.OutcomeStats
+	0,  // 17: granary.app.v1.FaultStats.fault:type_name -> granary.app.v1.Fault
+	25, // 18: granary.app.v1.FaultStats.start_time:type_name -> google.protobuf.Timestamp
+	25, // 19: granary.app.v1.FaultStats.end_time:type_name -> google.protobuf.Timestamp
+	12, // 20: granary.app.v1.Hits.labels:type_name -> granary.app.v1.LabelHits
+	11, // 21: granary.app.v1.DecisionStats.total:type_name -> granary.app.v1.Hits
+	11, // 22: granary.app.v1.DecisionStats.degraded:type_name -> granary.app.v1.Hits
+	14, // 23: granary.app.v1.DecisionStats.outcomes:type_name -> granary.app.v1.OutcomeStats
+	15, // 24: granary.app.v1.DecisionStats.rules:type_name -> granary.app.v1.RuleStats
+	16, // 25: granary.app.v1.DecisionStats.lists:type_name -> granary.app.v1.ListStats
+	17, // 26: granary.app.v1.DecisionStats.shadow:type_name -> granary.app.v1.ShadowStats
+	11, // 27: granary.app.v1.DecisionStats.stopped:type_name -> granary.app.v1.Hits
+	11, // 28: granary.app.v1.DecisionStats.held_out:type_name -> granary.app.v1.Hits
+	11, // 29: granary.app.v1.OutcomeStats.hits:type_name -> granary.app.v1.Hits
+	11, // 30: granary.app.v1.RuleStats.decided:type_name -> granary.app.v1.Hits
+	11, // 31: granary.app.v1.RuleStats.matched:type_name -> granary.app.v1.Hits
+	11, // 32: granary.app.v1.RuleStats.failed:type_name -> granary.app.v1.Hits
+	14, // 33: granary.app.v1.RuleStats.changed:type_name -> granary.app.v1.OutcomeStats
+	11, // 34: granary.app.v1.RuleStats.untrained:type_name -> granary.app.v1.Hits
+	11, // 35: granary.app.v1.ListStats.hits:type_name -> granary.app.v1.Hits
+	11, // 36: granary.app.v1.ShadowStats.hits:type_name -> granary.app.v1.Hits
+	19, // 37: granary.app.v1.ModelStats.overall:type_name -> granary.app.v1.Period
+	19, // 38: granary.app.v1.ModelStats.recent:type_name -> granary.app.v1.Period
+	19, // 39: granary.app.v1.ModelStats.periods:type_name -> granary.app.v1.Period
+	21, // 40: granary.app.v1.ModelStats.trainer:type_name -> granary.app.v1.TrainerStats
+	22, // 41: granary.app.v1.ModelStats.inputs:type_name -> granary.app.v1.InputStats
+	26, // 42: granary.app.v1.ModelStats.history:type_name -> granary.app.v1.ModelHistory
+	20, // 43: granary.app.v1.Period.drift:type_name -> granary.app.v1.Drift
+	25, // 44: granary.app.v1.TrainerStats.train_time:type_name -> google.protobuf.Timestamp
+	25, // 45: granary.app.v1.TrainerStats.recent_time:type_name -> google.protobuf.Timestamp
+	20, // 46: granary.app.v1.InputStats.drift:type_name -> granary.app.v1.Drift
+	47, // [47:47] is the sub-list for method output_type
+	47, // [47:47] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_stats_proto_init() }
@@ -2212,15 +2434,15 @@ func file_granary_app_v1_stats_proto_init() {
 	}
 	file_granary_app_v1_models_proto_init()
 	file_granary_app_v1_rank_proto_init()
-	file_granary_app_v1_stats_proto_msgTypes[7].OneofWrappers = []any{}
-	file_granary_app_v1_stats_proto_msgTypes[17].OneofWrappers = []any{}
+	file_granary_app_v1_stats_proto_msgTypes[8].OneofWrappers = []any{}
+	file_granary_app_v1_stats_proto_msgTypes[18].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_stats_proto_rawDesc), len(file_granary_app_v1_stats_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   21,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

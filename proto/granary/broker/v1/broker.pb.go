@@ -934,7 +934,9 @@ type Subscription struct {
 	// Messages skipped since creation because the filter failed.
 	FilterFailures uint64 `protobuf:"varint,16,opt,name=filter_failures,json=filterFailures,proto3" json:"filter_failures,omitempty"`
 	// The latest such failure.
-	FilterError   string `protobuf:"bytes,17,opt,name=filter_error,json=filterError,proto3" json:"filter_error,omitempty"`
+	FilterError string `protobuf:"bytes,17,opt,name=filter_error,json=filterError,proto3" json:"filter_error,omitempty"`
+	// Time of creation, or 0 if that was before kind version 4.
+	Created       int64 `protobuf:"varint,18,opt,name=created,proto3" json:"created,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1088,13 +1090,22 @@ func (x *Subscription) GetFilterError() string {
 	return ""
 }
 
+func (x *Subscription) GetCreated() int64 {
+	if x != nil {
+		return x.Created
+	}
+	return 0
+}
+
 // Seek resets the cursors.
 type Seek struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// One per shard.
 	Points []*Point `protobuf:"bytes,1,rep,name=points,proto3" json:"points,omitempty"`
 	// Earlier messages are skipped.
-	NotBefore     int64 `protobuf:"varint,2,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
+	NotBefore int64 `protobuf:"varint,2,opt,name=not_before,json=notBefore,proto3" json:"not_before,omitempty"`
+	// If set, a new subscription starts paused, for this reason. Needs kind version 4.
+	Paused        string `protobuf:"bytes,3,opt,name=paused,proto3" json:"paused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1141,6 +1152,13 @@ func (x *Seek) GetNotBefore() int64 {
 		return x.NotBefore
 	}
 	return 0
+}
+
+func (x *Seek) GetPaused() string {
+	if x != nil {
+		return x.Paused
+	}
+	return ""
 }
 
 // Split reports a shard split.
@@ -1425,6 +1443,70 @@ func (x *Claim) GetExpiredBefore() int64 {
 	return 0
 }
 
+// Take is a Claim that chooses its messages.
+type Take struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its batch sizes are not used.
+	Claim *Claim `protobuf:"bytes,1,opt,name=claim,proto3" json:"claim,omitempty"`
+	// The messages to lease, as in Ack. No lease is granted unless all of them are ready.
+	Ranges []uint64 `protobuf:"varint,2,rep,packed,name=ranges,proto3" json:"ranges,omitempty"`
+	// The highest ack id that the gateway expects after the scans. No lease is granted if it differs.
+	LastAckId     uint64 `protobuf:"varint,3,opt,name=last_ack_id,json=lastAckId,proto3" json:"last_ack_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Take) Reset() {
+	*x = Take{}
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Take) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Take) ProtoMessage() {}
+
+func (x *Take) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Take.ProtoReflect.Descriptor instead.
+func (*Take) Descriptor() ([]byte, []int) {
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *Take) GetClaim() *Claim {
+	if x != nil {
+		return x.Claim
+	}
+	return nil
+}
+
+func (x *Take) GetRanges() []uint64 {
+	if x != nil {
+		return x.Ranges
+	}
+	return nil
+}
+
+func (x *Take) GetLastAckId() uint64 {
+	if x != nil {
+		return x.LastAckId
+	}
+	return 0
+}
+
 // Expire moves a cursor past expired messages.
 type Expire struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1450,7 +1532,7 @@ type Expire struct {
 
 func (x *Expire) Reset() {
 	*x = Expire{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[17]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1462,7 +1544,7 @@ func (x *Expire) String() string {
 func (*Expire) ProtoMessage() {}
 
 func (x *Expire) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[17]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1475,7 +1557,7 @@ func (x *Expire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expire.ProtoReflect.Descriptor instead.
 func (*Expire) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{17}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Expire) GetEpoch() uint64 {
@@ -1549,7 +1631,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[18]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1561,7 +1643,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[18]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1574,7 +1656,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{18}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Ack) GetLease() uint64 {
@@ -1617,7 +1699,7 @@ type Nack struct {
 
 func (x *Nack) Reset() {
 	*x = Nack{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[19]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1629,7 +1711,7 @@ func (x *Nack) String() string {
 func (*Nack) ProtoMessage() {}
 
 func (x *Nack) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[19]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1642,7 +1724,7 @@ func (x *Nack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Nack.ProtoReflect.Descriptor instead.
 func (*Nack) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{19}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Nack) GetLease() uint64 {
@@ -1693,7 +1775,7 @@ type Extend struct {
 
 func (x *Extend) Reset() {
 	*x = Extend{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[20]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1705,7 +1787,7 @@ func (x *Extend) String() string {
 func (*Extend) ProtoMessage() {}
 
 func (x *Extend) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[20]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1718,7 +1800,7 @@ func (x *Extend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Extend.ProtoReflect.Descriptor instead.
 func (*Extend) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{20}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Extend) GetLease() uint64 {
@@ -1750,7 +1832,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[21]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1762,7 +1844,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[21]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1775,7 +1857,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{21}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Release) GetConsumer() string {
@@ -1814,7 +1896,7 @@ type Pause struct {
 
 func (x *Pause) Reset() {
 	*x = Pause{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[22]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1826,7 +1908,7 @@ func (x *Pause) String() string {
 func (*Pause) ProtoMessage() {}
 
 func (x *Pause) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[22]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1839,7 +1921,7 @@ func (x *Pause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pause.ProtoReflect.Descriptor instead.
 func (*Pause) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{22}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Pause) GetLease() uint64 {
@@ -1880,7 +1962,7 @@ type Postpone struct {
 
 func (x *Postpone) Reset() {
 	*x = Postpone{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[23]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1892,7 +1974,7 @@ func (x *Postpone) String() string {
 func (*Postpone) ProtoMessage() {}
 
 func (x *Postpone) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[23]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1905,7 +1987,7 @@ func (x *Postpone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Postpone.ProtoReflect.Descriptor instead.
 func (*Postpone) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{23}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Postpone) GetLease() uint64 {
@@ -1949,7 +2031,7 @@ type Gap struct {
 
 func (x *Gap) Reset() {
 	*x = Gap{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[24]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1961,7 +2043,7 @@ func (x *Gap) String() string {
 func (*Gap) ProtoMessage() {}
 
 func (x *Gap) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[24]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1974,7 +2056,7 @@ func (x *Gap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gap.ProtoReflect.Descriptor instead.
 func (*Gap) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{24}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Gap) GetShard() uint64 {
@@ -2000,7 +2082,7 @@ type Resume struct {
 
 func (x *Resume) Reset() {
 	*x = Resume{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[25]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2012,7 +2094,7 @@ func (x *Resume) String() string {
 func (*Resume) ProtoMessage() {}
 
 func (x *Resume) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[25]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2025,7 +2107,7 @@ func (x *Resume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resume.ProtoReflect.Descriptor instead.
 func (*Resume) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{25}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{26}
 }
 
 // Restrict replaces the allowed consumers.
@@ -2039,7 +2121,7 @@ type Restrict struct {
 
 func (x *Restrict) Reset() {
 	*x = Restrict{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[26]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2051,7 +2133,7 @@ func (x *Restrict) String() string {
 func (*Restrict) ProtoMessage() {}
 
 func (x *Restrict) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[26]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2064,7 +2146,7 @@ func (x *Restrict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restrict.ProtoReflect.Descriptor instead.
 func (*Restrict) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{26}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Restrict) GetAllowedConsumers() []string {
@@ -2089,7 +2171,7 @@ type Envelope struct {
 
 func (x *Envelope) Reset() {
 	*x = Envelope{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[27]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2101,7 +2183,7 @@ func (x *Envelope) String() string {
 func (*Envelope) ProtoMessage() {}
 
 func (x *Envelope) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[27]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2114,7 +2196,7 @@ func (x *Envelope) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Envelope.ProtoReflect.Descriptor instead.
 func (*Envelope) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{27}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Envelope) GetGrain() string {
@@ -2151,7 +2233,7 @@ type Producer struct {
 
 func (x *Producer) Reset() {
 	*x = Producer{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[28]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2163,7 +2245,7 @@ func (x *Producer) String() string {
 func (*Producer) ProtoMessage() {}
 
 func (x *Producer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[28]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2176,7 +2258,7 @@ func (x *Producer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Producer.ProtoReflect.Descriptor instead.
 func (*Producer) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{28}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Producer) GetLastSequence() uint64 {
@@ -2212,7 +2294,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[29]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2224,7 +2306,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[29]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2237,7 +2319,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{29}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Checkpoint) GetTopicId() []byte {
@@ -2290,7 +2372,7 @@ type Advance struct {
 
 func (x *Advance) Reset() {
 	*x = Advance{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[30]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2302,7 +2384,7 @@ func (x *Advance) String() string {
 func (*Advance) ProtoMessage() {}
 
 func (x *Advance) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[30]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2315,7 +2397,7 @@ func (x *Advance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Advance.ProtoReflect.Descriptor instead.
 func (*Advance) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{30}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Advance) GetProduce() *Produce {
@@ -2352,7 +2434,7 @@ type Produce struct {
 
 func (x *Produce) Reset() {
 	*x = Produce{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[31]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2364,7 +2446,7 @@ func (x *Produce) String() string {
 func (*Produce) ProtoMessage() {}
 
 func (x *Produce) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[31]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2377,7 +2459,7 @@ func (x *Produce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Produce.ProtoReflect.Descriptor instead.
 func (*Produce) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{31}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Produce) GetEnvelopes() []*Envelope {
@@ -2413,7 +2495,7 @@ type Forward struct {
 
 func (x *Forward) Reset() {
 	*x = Forward{}
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[32]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2425,7 +2507,7 @@ func (x *Forward) String() string {
 func (*Forward) ProtoMessage() {}
 
 func (x *Forward) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_broker_v1_broker_proto_msgTypes[32]
+	mi := &file_granary_broker_v1_broker_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2438,7 +2520,7 @@ func (x *Forward) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forward.ProtoReflect.Descriptor instead.
 func (*Forward) Descriptor() ([]byte, []int) {
-	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{32}
+	return file_granary_broker_v1_broker_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Forward) GetLease() uint64 {
@@ -2547,7 +2629,7 @@ const file_granary_broker_v1_broker_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1a\n" +
 	"\bconsumer\x18\x02 \x01(\tR\bconsumer\x12\x18\n" +
 	"\aexpires\x18\x03 \x01(\x03R\aexpires\x12\x1a\n" +
-	"\bmessages\x18\x04 \x01(\rR\bmessages\"\xd1\x05\n" +
+	"\bmessages\x18\x04 \x01(\rR\bmessages\"\xeb\x05\n" +
 	"\fSubscription\x121\n" +
 	"\x06config\x18\x01 \x01(\v2\x19.granary.broker.v1.ConfigR\x06config\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1d\n" +
@@ -2568,14 +2650,16 @@ const file_granary_broker_v1_broker_proto_rawDesc = "" +
 	"\x04gaps\x18\x0e \x01(\x04R\x04gaps\x12G\n" +
 	"\blast_gap\x18\x0f \x03(\v2,.granary.broker.v1.Subscription.LastGapEntryR\alastGap\x12'\n" +
 	"\x0ffilter_failures\x18\x10 \x01(\x04R\x0efilterFailures\x12!\n" +
-	"\ffilter_error\x18\x11 \x01(\tR\vfilterError\x1a:\n" +
+	"\ffilter_error\x18\x11 \x01(\tR\vfilterError\x12\x18\n" +
+	"\acreated\x18\x12 \x01(\x03R\acreated\x1a:\n" +
 	"\fLastGapEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"W\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"o\n" +
 	"\x04Seek\x120\n" +
 	"\x06points\x18\x01 \x03(\v2\x18.granary.broker.v1.PointR\x06points\x12\x1d\n" +
 	"\n" +
-	"not_before\x18\x02 \x01(\x03R\tnotBefore\"K\n" +
+	"not_before\x18\x02 \x01(\x03R\tnotBefore\x12\x16\n" +
+	"\x06paused\x18\x03 \x01(\tR\x06paused\"K\n" +
 	"\x05Split\x12\x16\n" +
 	"\x06parent\x18\x01 \x01(\x04R\x06parent\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12\x14\n" +
@@ -2597,7 +2681,11 @@ const file_granary_broker_v1_broker_proto_rawDesc = "" +
 	"\bconsumer\x18\x05 \x01(\tR\bconsumer\x12!\n" +
 	"\fmin_messages\x18\x06 \x01(\rR\vminMessages\x12!\n" +
 	"\fmax_messages\x18\a \x01(\rR\vmaxMessages\x12%\n" +
-	"\x0eexpired_before\x18\b \x01(\x03R\rexpiredBefore\"\x8b\x02\n" +
+	"\x0eexpired_before\x18\b \x01(\x03R\rexpiredBefore\"n\n" +
+	"\x04Take\x12.\n" +
+	"\x05claim\x18\x01 \x01(\v2\x18.granary.broker.v1.ClaimR\x05claim\x12\x16\n" +
+	"\x06ranges\x18\x02 \x03(\x04R\x06ranges\x12\x1e\n" +
+	"\vlast_ack_id\x18\x03 \x01(\x04R\tlastAckId\"\x8b\x02\n" +
 	"\x06Expire\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x16\n" +
 	"\x06shards\x18\x02 \x01(\x04R\x06shards\x120\n" +
@@ -2686,7 +2774,7 @@ func file_granary_broker_v1_broker_proto_rawDescGZIP() []byte {
 	return file_granary_broker_v1_broker_proto_rawDescData
 }
 
-var file_granary_broker_v1_broker_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_granary_broker_v1_broker_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_granary_broker_v1_broker_proto_goTypes = []any{
 	(*Registry)(nil),        // 0: granary.broker.v1.Registry
 	(*Registration)(nil),    // 1: granary.broker.v1.Registration
@@ -2705,48 +2793,49 @@ var file_granary_broker_v1_broker_proto_goTypes = []any{
 	(*Split)(nil),           // 14: granary.broker.v1.Split
 	(*Scan)(nil),            // 15: granary.broker.v1.Scan
 	(*Claim)(nil),           // 16: granary.broker.v1.Claim
-	(*Expire)(nil),          // 17: granary.broker.v1.Expire
-	(*Ack)(nil),             // 18: granary.broker.v1.Ack
-	(*Nack)(nil),            // 19: granary.broker.v1.Nack
-	(*Extend)(nil),          // 20: granary.broker.v1.Extend
-	(*Release)(nil),         // 21: granary.broker.v1.Release
-	(*Pause)(nil),           // 22: granary.broker.v1.Pause
-	(*Postpone)(nil),        // 23: granary.broker.v1.Postpone
-	(*Gap)(nil),             // 24: granary.broker.v1.Gap
-	(*Resume)(nil),          // 25: granary.broker.v1.Resume
-	(*Restrict)(nil),        // 26: granary.broker.v1.Restrict
-	(*Envelope)(nil),        // 27: granary.broker.v1.Envelope
-	(*Producer)(nil),        // 28: granary.broker.v1.Producer
-	(*Checkpoint)(nil),      // 29: granary.broker.v1.Checkpoint
-	(*Advance)(nil),         // 30: granary.broker.v1.Advance
-	(*Produce)(nil),         // 31: granary.broker.v1.Produce
-	(*Forward)(nil),         // 32: granary.broker.v1.Forward
-	nil,                     // 33: granary.broker.v1.Cursor.ParkedEntry
-	nil,                     // 34: granary.broker.v1.Subscription.LastGapEntry
-	(*v1.Topic)(nil),        // 35: granary.messaging.v1.Topic
-	(*v1.Subscription)(nil), // 36: granary.messaging.v1.Subscription
+	(*Take)(nil),            // 17: granary.broker.v1.Take
+	(*Expire)(nil),          // 18: granary.broker.v1.Expire
+	(*Ack)(nil),             // 19: granary.broker.v1.Ack
+	(*Nack)(nil),            // 20: granary.broker.v1.Nack
+	(*Extend)(nil),          // 21: granary.broker.v1.Extend
+	(*Release)(nil),         // 22: granary.broker.v1.Release
+	(*Pause)(nil),           // 23: granary.broker.v1.Pause
+	(*Postpone)(nil),        // 24: granary.broker.v1.Postpone
+	(*Gap)(nil),             // 25: granary.broker.v1.Gap
+	(*Resume)(nil),          // 26: granary.broker.v1.Resume
+	(*Restrict)(nil),        // 27: granary.broker.v1.Restrict
+	(*Envelope)(nil),        // 28: granary.broker.v1.Envelope
+	(*Producer)(nil),        // 29: granary.broker.v1.Producer
+	(*Checkpoint)(nil),      // 30: granary.broker.v1.Checkpoint
+	(*Advance)(nil),         // 31: granary.broker.v1.Advance
+	(*Produce)(nil),         // 32: granary.broker.v1.Produce
+	(*Forward)(nil),         // 33: granary.broker.v1.Forward
+	nil,                     // 34: granary.broker.v1.Cursor.ParkedEntry
+	nil,                     // 35: granary.broker.v1.Subscription.LastGapEntry
+	(*v1.Topic)(nil),        // 36: granary.messaging.v1.Topic
+	(*v1.Subscription)(nil), // 37: granary.messaging.v1.Subscription
 }
 var file_granary_broker_v1_broker_proto_depIdxs = []int32{
-	35, // 0: granary.broker.v1.Registry.topics:type_name -> granary.messaging.v1.Topic
+	36, // 0: granary.broker.v1.Registry.topics:type_name -> granary.messaging.v1.Topic
 	1,  // 1: granary.broker.v1.Registry.subscriptions:type_name -> granary.broker.v1.Registration
-	36, // 2: granary.broker.v1.Register.settings:type_name -> granary.messaging.v1.Subscription
+	37, // 2: granary.broker.v1.Register.settings:type_name -> granary.messaging.v1.Subscription
 	13, // 3: granary.broker.v1.Register.start:type_name -> granary.broker.v1.Seek
-	36, // 4: granary.broker.v1.Config.settings:type_name -> granary.messaging.v1.Subscription
-	35, // 5: granary.broker.v1.Config.topic:type_name -> granary.messaging.v1.Topic
-	35, // 6: granary.broker.v1.Config.dead_letters:type_name -> granary.messaging.v1.Topic
+	37, // 4: granary.broker.v1.Config.settings:type_name -> granary.messaging.v1.Subscription
+	36, // 5: granary.broker.v1.Config.topic:type_name -> granary.messaging.v1.Topic
+	36, // 6: granary.broker.v1.Config.dead_letters:type_name -> granary.messaging.v1.Topic
 	3,  // 7: granary.broker.v1.Configure.config:type_name -> granary.broker.v1.Config
 	13, // 8: granary.broker.v1.Configure.start:type_name -> granary.broker.v1.Seek
 	10, // 9: granary.broker.v1.Result.spans:type_name -> granary.broker.v1.Span
 	6,  // 10: granary.broker.v1.Schedule.append:type_name -> granary.broker.v1.Append
 	8,  // 11: granary.broker.v1.Cursor.point:type_name -> granary.broker.v1.Point
-	33, // 12: granary.broker.v1.Cursor.parked:type_name -> granary.broker.v1.Cursor.ParkedEntry
+	34, // 12: granary.broker.v1.Cursor.parked:type_name -> granary.broker.v1.Cursor.ParkedEntry
 	8,  // 13: granary.broker.v1.Span.point:type_name -> granary.broker.v1.Point
 	3,  // 14: granary.broker.v1.Subscription.config:type_name -> granary.broker.v1.Config
 	9,  // 15: granary.broker.v1.Subscription.cursors:type_name -> granary.broker.v1.Cursor
 	10, // 16: granary.broker.v1.Subscription.window:type_name -> granary.broker.v1.Span
 	11, // 17: granary.broker.v1.Subscription.leases:type_name -> granary.broker.v1.Lease
 	11, // 18: granary.broker.v1.Subscription.active:type_name -> granary.broker.v1.Lease
-	34, // 19: granary.broker.v1.Subscription.last_gap:type_name -> granary.broker.v1.Subscription.LastGapEntry
+	35, // 19: granary.broker.v1.Subscription.last_gap:type_name -> granary.broker.v1.Subscription.LastGapEntry
 	8,  // 20: granary.broker.v1.Seek.points:type_name -> granary.broker.v1.Point
 	8,  // 21: granary.broker.v1.Scan.from:type_name -> granary.broker.v1.Point
 	8,  // 22: granary.broker.v1.Scan.to:type_name -> granary.broker.v1.Point
@@ -2754,21 +2843,22 @@ var file_granary_broker_v1_broker_proto_depIdxs = []int32{
 	10, // 24: granary.broker.v1.Scan.failed:type_name -> granary.broker.v1.Span
 	14, // 25: granary.broker.v1.Claim.splits:type_name -> granary.broker.v1.Split
 	15, // 26: granary.broker.v1.Claim.scans:type_name -> granary.broker.v1.Scan
-	14, // 27: granary.broker.v1.Expire.splits:type_name -> granary.broker.v1.Split
-	9,  // 28: granary.broker.v1.Expire.from:type_name -> granary.broker.v1.Cursor
-	8,  // 29: granary.broker.v1.Expire.to:type_name -> granary.broker.v1.Point
-	8,  // 30: granary.broker.v1.Ack.stored:type_name -> granary.broker.v1.Point
-	29, // 31: granary.broker.v1.Producer.checkpoint:type_name -> granary.broker.v1.Checkpoint
-	31, // 32: granary.broker.v1.Advance.produce:type_name -> granary.broker.v1.Produce
-	29, // 33: granary.broker.v1.Advance.checkpoint:type_name -> granary.broker.v1.Checkpoint
-	27, // 34: granary.broker.v1.Produce.envelopes:type_name -> granary.broker.v1.Envelope
-	27, // 35: granary.broker.v1.Forward.envelope:type_name -> granary.broker.v1.Envelope
-	8,  // 36: granary.broker.v1.Cursor.ParkedEntry.value:type_name -> granary.broker.v1.Point
-	37, // [37:37] is the sub-list for method output_type
-	37, // [37:37] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	16, // 27: granary.broker.v1.Take.claim:type_name -> granary.broker.v1.Claim
+	14, // 28: granary.broker.v1.Expire.splits:type_name -> granary.broker.v1.Split
+	9,  // 29: granary.broker.v1.Expire.from:type_name -> granary.broker.v1.Cursor
+	8,  // 30: granary.broker.v1.Expire.to:type_name -> granary.broker.v1.Point
+	8,  // 31: granary.broker.v1.Ack.stored:type_name -> granary.broker.v1.Point
+	30, // 32: granary.broker.v1.Producer.checkpoint:type_name -> granary.broker.v1.Checkpoint
+	32, // 33: granary.broker.v1.Advance.produce:type_name -> granary.broker.v1.Produce
+	30, // 34: granary.broker.v1.Advance.checkpoint:type_name -> granary.broker.v1.Checkpoint
+	28, // 35: granary.broker.v1.Produce.envelopes:type_name -> granary.broker.v1.Envelope
+	28, // 36: granary.broker.v1.Forward.envelope:type_name -> granary.broker.v1.Envelope
+	8,  // 37: granary.broker.v1.Cursor.ParkedEntry.value:type_name -> granary.broker.v1.Point
+	38, // [38:38] is the sub-list for method output_type
+	38, // [38:38] is the sub-list for method input_type
+	38, // [38:38] is the sub-list for extension type_name
+	38, // [38:38] is the sub-list for extension extendee
+	0,  // [0:38] is the sub-list for field type_name
 }
 
 func init() { file_granary_broker_v1_broker_proto_init() }
@@ -2776,14 +2866,14 @@ func file_granary_broker_v1_broker_proto_init() {
 	if File_granary_broker_v1_broker_proto != nil {
 		return
 	}
-	file_granary_broker_v1_broker_proto_msgTypes[19].OneofWrappers = []any{}
+	file_granary_broker_v1_broker_proto_msgTypes[20].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_broker_v1_broker_proto_rawDesc), len(file_granary_broker_v1_broker_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   35,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

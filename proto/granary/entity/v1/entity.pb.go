@@ -918,7 +918,19 @@ type Event struct {
 	// As in SendEventsRequest.
 	ImportId string `protobuf:"bytes,9,opt,name=import_id,json=importId,proto3" json:"import_id,omitempty"`
 	// The false labels that its row has in a file, without their ids. They are never journaled here.
-	RowLabels     []*RowLabel `protobuf:"bytes,10,rep,name=row_labels,json=rowLabels,proto3" json:"row_labels,omitempty"`
+	RowLabels []*RowLabel `protobuf:"bytes,10,rep,name=row_labels,json=rowLabels,proto3" json:"row_labels,omitempty"`
+	// If not 0, the event time unless a field has one: the time of its message, or a timer's deadline.
+	Time int64 `protobuf:"varint,11,opt,name=time,proto3" json:"time,omitempty"`
+	// Its message is older than its subscription, so it starts no timer.
+	PredatesFeed bool `protobuf:"varint,12,opt,name=predates_feed,json=predatesFeed,proto3" json:"predates_feed,omitempty"`
+	// The subscriptions whose earlier events its decision may miss.
+	LaggingFeeds []string `protobuf:"bytes,15,rep,name=lagging_feeds,json=laggingFeeds,proto3" json:"lagging_feeds,omitempty"`
+	// Set if a timer has made it.
+	Cause *TimerCause `protobuf:"bytes,16,opt,name=cause,proto3" json:"cause,omitempty"`
+	// Set for a line, which its owner has sent to itself.
+	Line *Line `protobuf:"bytes,17,opt,name=line,proto3" json:"line,omitempty"`
+	// Set if its decision may depend on concurrent ones. It is never journaled.
+	Attempt       *Attempt `protobuf:"bytes,18,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1023,20 +1035,256 @@ func (x *Event) GetRowLabels() []*RowLabel {
 	return nil
 }
 
+func (x *Event) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *Event) GetPredatesFeed() bool {
+	if x != nil {
+		return x.PredatesFeed
+	}
+	return false
+}
+
+func (x *Event) GetLaggingFeeds() []string {
+	if x != nil {
+		return x.LaggingFeeds
+	}
+	return nil
+}
+
+func (x *Event) GetCause() *TimerCause {
+	if x != nil {
+		return x.Cause
+	}
+	return nil
+}
+
+func (x *Event) GetLine() *Line {
+	if x != nil {
+		return x.Line
+	}
+	return nil
+}
+
+func (x *Event) GetAttempt() *Attempt {
+	if x != nil {
+		return x.Attempt
+	}
+	return nil
+}
+
+// Attempt is one try of a gateway to have an event decided.
+type Attempt struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// It tells equal events without an id apart, and is the same in all attempts.
+	Nonce uint64 `protobuf:"fixed64,1,opt,name=nonce,proto3" json:"nonce,omitempty"`
+	// The owner may postpone the event, because the gateway will send it again.
+	MayPostpone bool `protobuf:"varint,2,opt,name=may_postpone,json=mayPostpone,proto3" json:"may_postpone,omitempty"`
+	// As in EvaluateRequest.
+	Requeue       bool `protobuf:"varint,3,opt,name=requeue,proto3" json:"requeue,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Attempt) Reset() {
+	*x = Attempt{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Attempt) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Attempt) ProtoMessage() {}
+
+func (x *Attempt) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
+func (*Attempt) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Attempt) GetNonce() uint64 {
+	if x != nil {
+		return x.Nonce
+	}
+	return 0
+}
+
+func (x *Attempt) GetMayPostpone() bool {
+	if x != nil {
+		return x.MayPostpone
+	}
+	return false
+}
+
+func (x *Attempt) GetRequeue() bool {
+	if x != nil {
+		return x.Requeue
+	}
+	return false
+}
+
+// Line links a line to its parent, which has the same owner.
+type Line struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The seq of the parent's Event or Recheck that made it.
+	Seq uint64 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
+	// The journal time of the parent's Event.
+	Arrived int64 `protobuf:"varint,2,opt,name=arrived,proto3" json:"arrived,omitempty"`
+	// Its position in the list, from 1.
+	Position      uint32 `protobuf:"varint,3,opt,name=position,proto3" json:"position,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Line) Reset() {
+	*x = Line{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Line) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Line) ProtoMessage() {}
+
+func (x *Line) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Line.ProtoReflect.Descriptor instead.
+func (*Line) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Line) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
+}
+
+func (x *Line) GetArrived() int64 {
+	if x != nil {
+		return x.Arrived
+	}
+	return 0
+}
+
+func (x *Line) GetPosition() uint32 {
+	if x != nil {
+		return x.Position
+	}
+	return 0
+}
+
+// Lines are consecutive lines of one type. An owner sends them to itself if they are too many for the parent's turn.
+type Lines struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The first line, with only the parent's fields in its JSON.
+	Shared *Event `protobuf:"bytes,1,opt,name=shared,proto3" json:"shared,omitempty"`
+	// For each line, the further members of its JSON object, without braces.
+	Elements []string `protobuf:"bytes,2,rep,name=elements,proto3" json:"elements,omitempty"`
+	// The parent's id, if it has one.
+	Id            string `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Lines) Reset() {
+	*x = Lines{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Lines) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Lines) ProtoMessage() {}
+
+func (x *Lines) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Lines.ProtoReflect.Descriptor instead.
+func (*Lines) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Lines) GetShared() *Event {
+	if x != nil {
+		return x.Shared
+	}
+	return nil
+}
+
+func (x *Lines) GetElements() []string {
+	if x != nil {
+		return x.Elements
+	}
+	return nil
+}
+
+func (x *Lines) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
 // Prefetched is the features of one key, after the earlier events of a batch.
 type Prefetched struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// It identifies the key and the queries.
 	Stamp uint64 `protobuf:"fixed64,1,opt,name=stamp,proto3" json:"stamp,omitempty"`
 	// For each query, a precision byte and the value. If it is empty, the owner reads the features.
-	Values        []byte `protobuf:"bytes,2,opt,name=values,proto3" json:"values,omitempty"`
+	Values []byte `protobuf:"bytes,2,opt,name=values,proto3" json:"values,omitempty"`
+	// If not 0, the values are valid only while this is the seq of the key's last record.
+	Seq           uint64 `protobuf:"varint,3,opt,name=seq,proto3" json:"seq,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Prefetched) Reset() {
 	*x = Prefetched{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1048,7 +1296,7 @@ func (x *Prefetched) String() string {
 func (*Prefetched) ProtoMessage() {}
 
 func (x *Prefetched) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1061,7 +1309,7 @@ func (x *Prefetched) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prefetched.ProtoReflect.Descriptor instead.
 func (*Prefetched) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{7}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Prefetched) GetStamp() uint64 {
@@ -1076,6 +1324,13 @@ func (x *Prefetched) GetValues() []byte {
 		return x.Values
 	}
 	return nil
+}
+
+func (x *Prefetched) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
 }
 
 // Label is a value of a label. It is sent to a case.
@@ -1119,7 +1374,7 @@ type Label struct {
 
 func (x *Label) Reset() {
 	*x = Label{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1131,7 +1386,7 @@ func (x *Label) String() string {
 func (*Label) ProtoMessage() {}
 
 func (x *Label) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1144,7 +1399,7 @@ func (x *Label) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Label.ProtoReflect.Descriptor instead.
 func (*Label) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{8}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Label) GetId() uint32 {
@@ -1276,7 +1531,7 @@ type Adjustment struct {
 
 func (x *Adjustment) Reset() {
 	*x = Adjustment{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1288,7 +1543,7 @@ func (x *Adjustment) String() string {
 func (*Adjustment) ProtoMessage() {}
 
 func (x *Adjustment) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1301,7 +1556,7 @@ func (x *Adjustment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Adjustment.ProtoReflect.Descriptor instead.
 func (*Adjustment) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{9}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Adjustment) GetTime() int64 {
@@ -1351,7 +1606,7 @@ type Adjustments struct {
 
 func (x *Adjustments) Reset() {
 	*x = Adjustments{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1363,7 +1618,7 @@ func (x *Adjustments) String() string {
 func (*Adjustments) ProtoMessage() {}
 
 func (x *Adjustments) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1376,7 +1631,7 @@ func (x *Adjustments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Adjustments.ProtoReflect.Descriptor instead.
 func (*Adjustments) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{10}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Adjustments) GetLabel() uint32 {
@@ -1429,7 +1684,7 @@ type RowLabel struct {
 
 func (x *RowLabel) Reset() {
 	*x = RowLabel{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1441,7 +1696,7 @@ func (x *RowLabel) String() string {
 func (*RowLabel) ProtoMessage() {}
 
 func (x *RowLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1454,7 +1709,7 @@ func (x *RowLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RowLabel.ProtoReflect.Descriptor instead.
 func (*RowLabel) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{11}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RowLabel) GetId() uint32 {
@@ -1508,7 +1763,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1520,7 +1775,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1533,7 +1788,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{12}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Mark) GetLabel() *Label {
@@ -1619,7 +1874,7 @@ type Labelling struct {
 
 func (x *Labelling) Reset() {
 	*x = Labelling{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1631,7 +1886,7 @@ func (x *Labelling) String() string {
 func (*Labelling) ProtoMessage() {}
 
 func (x *Labelling) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1644,7 +1899,7 @@ func (x *Labelling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Labelling.ProtoReflect.Descriptor instead.
 func (*Labelling) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{13}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Labelling) GetKey() string {
@@ -1686,7 +1941,7 @@ type Expected struct {
 
 func (x *Expected) Reset() {
 	*x = Expected{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1698,7 +1953,7 @@ func (x *Expected) String() string {
 func (*Expected) ProtoMessage() {}
 
 func (x *Expected) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1711,7 +1966,7 @@ func (x *Expected) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expected.ProtoReflect.Descriptor instead.
 func (*Expected) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{14}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Expected) GetLabel() uint32 {
@@ -1783,7 +2038,7 @@ type Judgment struct {
 
 func (x *Judgment) Reset() {
 	*x = Judgment{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1795,7 +2050,7 @@ func (x *Judgment) String() string {
 func (*Judgment) ProtoMessage() {}
 
 func (x *Judgment) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1808,7 +2063,7 @@ func (x *Judgment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Judgment.ProtoReflect.Descriptor instead.
 func (*Judgment) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{15}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Judgment) GetDecision() *v1.Decision {
@@ -1873,14 +2128,18 @@ type Routing struct {
 	// The labels that the record holds. The turn counts them in the tally.
 	RowLabels []*RowLabel `protobuf:"bytes,21,rep,name=row_labels,json=rowLabels,proto3" json:"row_labels,omitempty"`
 	// The case gets the position of this record with its copy, so that it can drop the copy.
-	Located       bool `protobuf:"varint,22,opt,name=located,proto3" json:"located,omitempty"`
+	Located bool `protobuf:"varint,22,opt,name=located,proto3" json:"located,omitempty"`
+	// What the turn sends to timers.
+	Timers []*TimerSignal `protobuf:"bytes,23,rep,name=timers,proto3" json:"timers,omitempty"`
+	// The lines that the turn sends. Only the turn that settles an event has them.
+	Lines         []*Lines `protobuf:"bytes,24,rep,name=lines,proto3" json:"lines,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Routing) Reset() {
 	*x = Routing{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1892,7 +2151,7 @@ func (x *Routing) String() string {
 func (*Routing) ProtoMessage() {}
 
 func (x *Routing) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1905,7 +2164,7 @@ func (x *Routing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Routing.ProtoReflect.Descriptor instead.
 func (*Routing) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{16}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Routing) GetApplied() int64 {
@@ -2062,6 +2321,20 @@ func (x *Routing) GetLocated() bool {
 	return false
 }
 
+func (x *Routing) GetTimers() []*TimerSignal {
+	if x != nil {
+		return x.Timers
+	}
+	return nil
+}
+
+func (x *Routing) GetLines() []*Lines {
+	if x != nil {
+		return x.Lines
+	}
+	return nil
+}
+
 // Flag puts a decision into the review queue.
 type Flag struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2081,7 +2354,7 @@ type Flag struct {
 
 func (x *Flag) Reset() {
 	*x = Flag{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2093,7 +2366,7 @@ func (x *Flag) String() string {
 func (*Flag) ProtoMessage() {}
 
 func (x *Flag) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2106,7 +2379,7 @@ func (x *Flag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flag.ProtoReflect.Descriptor instead.
 func (*Flag) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{17}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Flag) GetReview() string {
@@ -2157,7 +2430,7 @@ type NewLayout struct {
 
 func (x *NewLayout) Reset() {
 	*x = NewLayout{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[18]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2169,7 +2442,7 @@ func (x *NewLayout) String() string {
 func (*NewLayout) ProtoMessage() {}
 
 func (x *NewLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[18]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2182,7 +2455,7 @@ func (x *NewLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NewLayout.ProtoReflect.Descriptor instead.
 func (*NewLayout) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{18}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *NewLayout) GetLayout() []byte {
@@ -2214,7 +2487,7 @@ type Stored struct {
 
 func (x *Stored) Reset() {
 	*x = Stored{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2226,7 +2499,7 @@ func (x *Stored) String() string {
 func (*Stored) ProtoMessage() {}
 
 func (x *Stored) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2239,7 +2512,7 @@ func (x *Stored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stored.ProtoReflect.Descriptor instead.
 func (*Stored) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{19}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Stored) GetJudgment() *Judgment {
@@ -2288,7 +2561,7 @@ type Recheck struct {
 
 func (x *Recheck) Reset() {
 	*x = Recheck{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2300,7 +2573,7 @@ func (x *Recheck) String() string {
 func (*Recheck) ProtoMessage() {}
 
 func (x *Recheck) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2313,7 +2586,7 @@ func (x *Recheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recheck.ProtoReflect.Descriptor instead.
 func (*Recheck) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{20}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Recheck) GetEvent() *Event {
@@ -2383,7 +2656,7 @@ type RecheckDue struct {
 
 func (x *RecheckDue) Reset() {
 	*x = RecheckDue{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2395,7 +2668,7 @@ func (x *RecheckDue) String() string {
 func (*RecheckDue) ProtoMessage() {}
 
 func (x *RecheckDue) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2408,7 +2681,7 @@ func (x *RecheckDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecheckDue.ProtoReflect.Descriptor instead.
 func (*RecheckDue) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{21}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RecheckDue) GetRecheck() *Recheck {
@@ -2440,7 +2713,7 @@ type Update struct {
 
 func (x *Update) Reset() {
 	*x = Update{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2452,7 +2725,7 @@ func (x *Update) String() string {
 func (*Update) ProtoMessage() {}
 
 func (x *Update) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2465,7 +2738,7 @@ func (x *Update) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Update.ProtoReflect.Descriptor instead.
 func (*Update) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{22}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Update) GetSamples() []byte {
@@ -2527,7 +2800,7 @@ type Retract struct {
 
 func (x *Retract) Reset() {
 	*x = Retract{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2539,7 +2812,7 @@ func (x *Retract) String() string {
 func (*Retract) ProtoMessage() {}
 
 func (x *Retract) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2552,7 +2825,7 @@ func (x *Retract) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retract.ProtoReflect.Descriptor instead.
 func (*Retract) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{23}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Retract) GetBorn() int64 {
@@ -2594,7 +2867,7 @@ type Forget struct {
 
 func (x *Forget) Reset() {
 	*x = Forget{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2606,7 +2879,7 @@ func (x *Forget) String() string {
 func (*Forget) ProtoMessage() {}
 
 func (x *Forget) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2619,7 +2892,7 @@ func (x *Forget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forget.ProtoReflect.Descriptor instead.
 func (*Forget) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{24}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Forget) GetSamples() []byte {
@@ -2643,14 +2916,20 @@ type EvaluateRequest struct {
 	// As in Update.
 	Samples []byte `protobuf:"bytes,5,opt,name=samples,proto3" json:"samples,omitempty"`
 	// It identifies the queries.
-	Stamp         uint64 `protobuf:"fixed64,6,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	Stamp uint64 `protobuf:"fixed64,6,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	// The samples that the event adds whatever its decision is. Set only with possible.
+	Certain []byte `protobuf:"bytes,7,opt,name=certain,proto3" json:"certain,omitempty"`
+	// Those, and the samples that it adds with some decisions.
+	Possible []byte `protobuf:"bytes,8,opt,name=possible,proto3" json:"possible,omitempty"`
+	// A held event moves behind the others, which ends a cycle of waiting decisions.
+	Requeue       bool `protobuf:"varint,9,opt,name=requeue,proto3" json:"requeue,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *EvaluateRequest) Reset() {
 	*x = EvaluateRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2662,7 +2941,7 @@ func (x *EvaluateRequest) String() string {
 func (*EvaluateRequest) ProtoMessage() {}
 
 func (x *EvaluateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2675,7 +2954,7 @@ func (x *EvaluateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvaluateRequest.ProtoReflect.Descriptor instead.
 func (*EvaluateRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{25}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *EvaluateRequest) GetQueries() []*Query {
@@ -2720,6 +2999,27 @@ func (x *EvaluateRequest) GetStamp() uint64 {
 	return 0
 }
 
+func (x *EvaluateRequest) GetCertain() []byte {
+	if x != nil {
+		return x.Certain
+	}
+	return nil
+}
+
+func (x *EvaluateRequest) GetPossible() []byte {
+	if x != nil {
+		return x.Possible
+	}
+	return nil
+}
+
+func (x *EvaluateRequest) GetRequeue() bool {
+	if x != nil {
+		return x.Requeue
+	}
+	return false
+}
+
 // EvaluateResponse is the response to an EvaluateRequest.
 type EvaluateResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2728,14 +3028,20 @@ type EvaluateResponse struct {
 	// The end of the windows.
 	At int64 `protobuf:"fixed64,2,opt,name=at,proto3" json:"at,omitempty"`
 	// As in the request.
-	Stamp         uint64 `protobuf:"fixed64,3,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	Stamp uint64 `protobuf:"fixed64,3,opt,name=stamp,proto3" json:"stamp,omitempty"`
+	// If the values depend on the decisions of held events, those with only their certain samples.
+	Certain []byte `protobuf:"bytes,4,opt,name=certain,proto3" json:"certain,omitempty"`
+	// Those with all their possible samples.
+	Possible []byte `protobuf:"bytes,5,opt,name=possible,proto3" json:"possible,omitempty"`
+	// The seq of the entity's last record.
+	Seq           uint64 `protobuf:"varint,6,opt,name=seq,proto3" json:"seq,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *EvaluateResponse) Reset() {
 	*x = EvaluateResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2747,7 +3053,7 @@ func (x *EvaluateResponse) String() string {
 func (*EvaluateResponse) ProtoMessage() {}
 
 func (x *EvaluateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2760,7 +3066,7 @@ func (x *EvaluateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvaluateResponse.ProtoReflect.Descriptor instead.
 func (*EvaluateResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{26}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *EvaluateResponse) GetValues() []byte {
@@ -2784,6 +3090,27 @@ func (x *EvaluateResponse) GetStamp() uint64 {
 	return 0
 }
 
+func (x *EvaluateResponse) GetCertain() []byte {
+	if x != nil {
+		return x.Certain
+	}
+	return nil
+}
+
+func (x *EvaluateResponse) GetPossible() []byte {
+	if x != nil {
+		return x.Possible
+	}
+	return nil
+}
+
+func (x *EvaluateResponse) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
+}
+
 // Delivery is an update with its target. It is the event of a combiner.
 type Delivery struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2797,7 +3124,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2809,7 +3136,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2822,7 +3149,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{27}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Delivery) GetKey() string {
@@ -2856,7 +3183,7 @@ type Combined struct {
 
 func (x *Combined) Reset() {
 	*x = Combined{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2868,7 +3195,7 @@ func (x *Combined) String() string {
 func (*Combined) ProtoMessage() {}
 
 func (x *Combined) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2881,7 +3208,7 @@ func (x *Combined) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Combined.ProtoReflect.Descriptor instead.
 func (*Combined) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{28}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Combined) GetKey() string {
@@ -2925,7 +3252,7 @@ type Combiner struct {
 
 func (x *Combiner) Reset() {
 	*x = Combiner{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2937,7 +3264,7 @@ func (x *Combiner) String() string {
 func (*Combiner) ProtoMessage() {}
 
 func (x *Combiner) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2950,7 +3277,7 @@ func (x *Combiner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Combiner.ProtoReflect.Descriptor instead.
 func (*Combiner) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{29}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Combiner) GetPending() []*Combined {
@@ -2976,7 +3303,7 @@ type Flush struct {
 
 func (x *Flush) Reset() {
 	*x = Flush{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2988,7 +3315,7 @@ func (x *Flush) String() string {
 func (*Flush) ProtoMessage() {}
 
 func (x *Flush) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3001,7 +3328,7 @@ func (x *Flush) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flush.ProtoReflect.Descriptor instead.
 func (*Flush) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{30}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{33}
 }
 
 // Query is a feature with its series.
@@ -3036,14 +3363,18 @@ type Query struct {
 	// As in Shape.
 	Adjusted bool `protobuf:"varint,14,opt,name=adjusted,proto3" json:"adjusted,omitempty"`
 	// If set, the values are the amounts of a label, and their sum has this type.
-	Amount        v1.Type `protobuf:"varint,15,opt,name=amount,proto3,enum=granary.app.v1.Type" json:"amount,omitempty"`
+	Amount v1.Type `protobuf:"varint,15,opt,name=amount,proto3,enum=granary.app.v1.Type" json:"amount,omitempty"`
+	// If not 0, the window starts after the last gap of this length.
+	Session int64 `protobuf:"varint,16,opt,name=session,proto3" json:"session,omitempty"`
+	// If not 0, the window starts after the last sample of this series.
+	SinceSeries   uint32 `protobuf:"varint,17,opt,name=since_series,json=sinceSeries,proto3" json:"since_series,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Query) Reset() {
 	*x = Query{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3055,7 +3386,7 @@ func (x *Query) String() string {
 func (*Query) ProtoMessage() {}
 
 func (x *Query) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3068,7 +3399,7 @@ func (x *Query) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Query.ProtoReflect.Descriptor instead.
 func (*Query) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{31}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Query) GetSeries() uint32 {
@@ -3176,6 +3507,20 @@ func (x *Query) GetAmount() v1.Type {
 	return v1.Type(0)
 }
 
+func (x *Query) GetSession() int64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+func (x *Query) GetSinceSeries() uint32 {
+	if x != nil {
+		return x.SinceSeries
+	}
+	return 0
+}
+
 // ReadRequest asks a shard's leader for features.
 type ReadRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3195,7 +3540,7 @@ type ReadRequest struct {
 
 func (x *ReadRequest) Reset() {
 	*x = ReadRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3207,7 +3552,7 @@ func (x *ReadRequest) String() string {
 func (*ReadRequest) ProtoMessage() {}
 
 func (x *ReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3220,7 +3565,7 @@ func (x *ReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRequest.ProtoReflect.Descriptor instead.
 func (*ReadRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{32}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ReadRequest) GetKeys() []string {
@@ -3275,7 +3620,7 @@ type ReadResponse struct {
 
 func (x *ReadResponse) Reset() {
 	*x = ReadResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3287,7 +3632,7 @@ func (x *ReadResponse) String() string {
 func (*ReadResponse) ProtoMessage() {}
 
 func (x *ReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3300,7 +3645,7 @@ func (x *ReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadResponse.ProtoReflect.Descriptor instead.
 func (*ReadResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{33}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ReadResponse) GetRows() []*v1.FeatureRow {
@@ -3344,7 +3689,7 @@ type InspectRequest struct {
 
 func (x *InspectRequest) Reset() {
 	*x = InspectRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3356,7 +3701,7 @@ func (x *InspectRequest) String() string {
 func (*InspectRequest) ProtoMessage() {}
 
 func (x *InspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3369,7 +3714,7 @@ func (x *InspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectRequest.ProtoReflect.Descriptor instead.
 func (*InspectRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{34}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *InspectRequest) GetKeys() []string {
@@ -3401,7 +3746,7 @@ type InspectResponse struct {
 
 func (x *InspectResponse) Reset() {
 	*x = InspectResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3413,7 +3758,7 @@ func (x *InspectResponse) String() string {
 func (*InspectResponse) ProtoMessage() {}
 
 func (x *InspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3426,7 +3771,7 @@ func (x *InspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectResponse.ProtoReflect.Descriptor instead.
 func (*InspectResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{35}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *InspectResponse) GetEntities() []*Entity {
@@ -3461,7 +3806,7 @@ type SentRequest struct {
 
 func (x *SentRequest) Reset() {
 	*x = SentRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3473,7 +3818,7 @@ func (x *SentRequest) String() string {
 func (*SentRequest) ProtoMessage() {}
 
 func (x *SentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3486,7 +3831,7 @@ func (x *SentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SentRequest.ProtoReflect.Descriptor instead.
 func (*SentRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{36}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SentRequest) GetIgnored() []uint64 {
@@ -3509,7 +3854,7 @@ type SentResponse struct {
 
 func (x *SentResponse) Reset() {
 	*x = SentResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3521,7 +3866,7 @@ func (x *SentResponse) String() string {
 func (*SentResponse) ProtoMessage() {}
 
 func (x *SentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3534,7 +3879,7 @@ func (x *SentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SentResponse.ProtoReflect.Descriptor instead.
 func (*SentResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{37}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SentResponse) GetApplied() uint64 {
@@ -3570,7 +3915,7 @@ type Ranked struct {
 
 func (x *Ranked) Reset() {
 	*x = Ranked{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[38]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3582,7 +3927,7 @@ func (x *Ranked) String() string {
 func (*Ranked) ProtoMessage() {}
 
 func (x *Ranked) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[38]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3595,7 +3940,7 @@ func (x *Ranked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ranked.ProtoReflect.Descriptor instead.
 func (*Ranked) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{38}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Ranked) GetRanking() *v1.Ranking {
@@ -3652,7 +3997,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[39]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3664,7 +4009,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[39]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3677,7 +4022,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{39}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Assignment) GetExperiment() uint64 {
@@ -3734,7 +4079,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[40]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3746,7 +4091,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[40]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3759,7 +4104,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{40}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *CopyRequest) GetKeys() []string {
@@ -3808,7 +4153,7 @@ type CopyResponse struct {
 
 func (x *CopyResponse) Reset() {
 	*x = CopyResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[41]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3820,7 +4165,7 @@ func (x *CopyResponse) String() string {
 func (*CopyResponse) ProtoMessage() {}
 
 func (x *CopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[41]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3833,7 +4178,7 @@ func (x *CopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
 func (*CopyResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{41}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CopyResponse) GetValues() []byte {
@@ -3847,7 +4192,7 @@ var File_granary_entity_v1_entity_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\n" +
-	"\x1egranary/entity/v1/entity.proto\x12\x11granary.entity.v1\x1a\x1dgranary/app/v1/decision.proto\x1a\x19granary/app/v1/rank.proto\x1a\x19granary/app/v1/spec.proto\"\xd5\x03\n" +
+	"\x1egranary/entity/v1/entity.proto\x12\x11granary.entity.v1\x1a\x1dgranary/app/v1/decision.proto\x1a\x19granary/app/v1/rank.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1dgranary/entity/v1/timer.proto\"\xd5\x03\n" +
 	"\x06Entity\x121\n" +
 	"\x06layout\x18\x01 \x01(\v2\x19.granary.entity.v1.LayoutR\x06layout\x121\n" +
 	"\x06series\x18\x02 \x03(\v2\x19.granary.entity.v1.SeriesR\x06series\x12\x12\n" +
@@ -3932,7 +4277,7 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x05timed\x18\x05 \x01(\x03R\x05timed\x12\x18\n" +
 	"\auntimed\x18\x06 \x01(\x03R\auntimed\x12\x16\n" +
 	"\x06joined\x18\a \x01(\x04R\x06joined\x12\x12\n" +
-	"\x04left\x18\b \x01(\x04R\x04left\"\xef\x02\n" +
+	"\x04left\x18\b \x01(\x04R\x04left\"\xe5\x04\n" +
 	"\x05Event\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x12\n" +
 	"\x04json\x18\x02 \x01(\tR\x04json\x12\x18\n" +
@@ -3947,11 +4292,30 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\timport_id\x18\t \x01(\tR\bimportId\x12:\n" +
 	"\n" +
 	"row_labels\x18\n" +
-	" \x03(\v2\x1b.granary.entity.v1.RowLabelR\trowLabels\":\n" +
+	" \x03(\v2\x1b.granary.entity.v1.RowLabelR\trowLabels\x12\x12\n" +
+	"\x04time\x18\v \x01(\x03R\x04time\x12#\n" +
+	"\rpredates_feed\x18\f \x01(\bR\fpredatesFeed\x12#\n" +
+	"\rlagging_feeds\x18\x0f \x03(\tR\flaggingFeeds\x123\n" +
+	"\x05cause\x18\x10 \x01(\v2\x1d.granary.entity.v1.TimerCauseR\x05cause\x12+\n" +
+	"\x04line\x18\x11 \x01(\v2\x17.granary.entity.v1.LineR\x04line\x124\n" +
+	"\aattempt\x18\x12 \x01(\v2\x1a.granary.entity.v1.AttemptR\aattempt\"\\\n" +
+	"\aAttempt\x12\x14\n" +
+	"\x05nonce\x18\x01 \x01(\x06R\x05nonce\x12!\n" +
+	"\fmay_postpone\x18\x02 \x01(\bR\vmayPostpone\x12\x18\n" +
+	"\arequeue\x18\x03 \x01(\bR\arequeue\"N\n" +
+	"\x04Line\x12\x10\n" +
+	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x18\n" +
+	"\aarrived\x18\x02 \x01(\x03R\aarrived\x12\x1a\n" +
+	"\bposition\x18\x03 \x01(\rR\bposition\"e\n" +
+	"\x05Lines\x120\n" +
+	"\x06shared\x18\x01 \x01(\v2\x18.granary.entity.v1.EventR\x06shared\x12\x1a\n" +
+	"\belements\x18\x02 \x03(\tR\belements\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\tR\x02id\"L\n" +
 	"\n" +
 	"Prefetched\x12\x14\n" +
 	"\x05stamp\x18\x01 \x01(\x06R\x05stamp\x12\x16\n" +
-	"\x06values\x18\x02 \x01(\fR\x06values\"\xa0\x03\n" +
+	"\x06values\x18\x02 \x01(\fR\x06values\x12\x10\n" +
+	"\x03seq\x18\x03 \x01(\x04R\x03seq\"\xa0\x03\n" +
 	"\x05Label\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\aR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -4014,7 +4378,7 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\aadjusts\x18\b \x01(\bR\aadjusts\"X\n" +
 	"\bJudgment\x124\n" +
 	"\bdecision\x18\x01 \x01(\v2\x18.granary.app.v1.DecisionR\bdecision\x12\x16\n" +
-	"\x06values\x18\x02 \x01(\fR\x06values\"\x83\x06\n" +
+	"\x06values\x18\x02 \x01(\fR\x06values\"\xeb\x06\n" +
 	"\aRouting\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x10R\aapplied\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x10R\x04time\x12 \n" +
@@ -4042,7 +4406,9 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x06ranked\x18\x14 \x01(\bR\x06ranked\x12:\n" +
 	"\n" +
 	"row_labels\x18\x15 \x03(\v2\x1b.granary.entity.v1.RowLabelR\trowLabels\x12\x18\n" +
-	"\alocated\x18\x16 \x01(\bR\alocated\"\x89\x01\n" +
+	"\alocated\x18\x16 \x01(\bR\alocated\x126\n" +
+	"\x06timers\x18\x17 \x03(\v2\x1e.granary.entity.v1.TimerSignalR\x06timers\x12.\n" +
+	"\x05lines\x18\x18 \x03(\v2\x18.granary.entity.v1.LinesR\x05lines\"\x89\x01\n" +
 	"\x04Flag\x12\x16\n" +
 	"\x06review\x18\x01 \x01(\tR\x06review\x12\x1a\n" +
 	"\bentities\x18\x02 \x03(\tR\bentities\x12\x14\n" +
@@ -4085,18 +4451,24 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"deliveries\x18\x04 \x03(\v2\x1b.granary.entity.v1.DeliveryR\n" +
 	"deliveries\"\"\n" +
 	"\x06Forget\x12\x18\n" +
-	"\asamples\x18\x01 \x01(\fR\asamples\"\xb5\x01\n" +
+	"\asamples\x18\x01 \x01(\fR\asamples\"\x85\x02\n" +
 	"\x0fEvaluateRequest\x122\n" +
 	"\aqueries\x18\x01 \x03(\v2\x18.granary.entity.v1.QueryR\aqueries\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\x10R\x02at\x12\x18\n" +
 	"\astarted\x18\x03 \x01(\x10R\astarted\x12\x14\n" +
 	"\x05token\x18\x04 \x01(\x06R\x05token\x12\x18\n" +
 	"\asamples\x18\x05 \x01(\fR\asamples\x12\x14\n" +
-	"\x05stamp\x18\x06 \x01(\x06R\x05stamp\"P\n" +
+	"\x05stamp\x18\x06 \x01(\x06R\x05stamp\x12\x18\n" +
+	"\acertain\x18\a \x01(\fR\acertain\x12\x1a\n" +
+	"\bpossible\x18\b \x01(\fR\bpossible\x12\x18\n" +
+	"\arequeue\x18\t \x01(\bR\arequeue\"\x98\x01\n" +
 	"\x10EvaluateResponse\x12\x16\n" +
 	"\x06values\x18\x01 \x01(\fR\x06values\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\x10R\x02at\x12\x14\n" +
-	"\x05stamp\x18\x03 \x01(\x06R\x05stamp\"O\n" +
+	"\x05stamp\x18\x03 \x01(\x06R\x05stamp\x12\x18\n" +
+	"\acertain\x18\x04 \x01(\fR\acertain\x12\x1a\n" +
+	"\bpossible\x18\x05 \x01(\fR\bpossible\x12\x10\n" +
+	"\x03seq\x18\x06 \x01(\x04R\x03seq\"O\n" +
 	"\bDelivery\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x121\n" +
 	"\x06update\x18\x02 \x01(\v2\x19.granary.entity.v1.UpdateR\x06update\"\x9c\x01\n" +
@@ -4108,7 +4480,7 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\bCombiner\x125\n" +
 	"\apending\x18\x01 \x03(\v2\x1b.granary.entity.v1.CombinedR\apending\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\rR\x05bytes\"\a\n" +
-	"\x05Flush\"\xd6\x03\n" +
+	"\x05Flush\"\x93\x04\n" +
 	"\x05Query\x12\x16\n" +
 	"\x06series\x18\x01 \x01(\rR\x06series\x127\n" +
 	"\taggregate\x18\x02 \x01(\x0e2\x19.granary.app.v1.AggregateR\taggregate\x12\x16\n" +
@@ -4125,7 +4497,9 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x0eskipped_before\x18\f \x01(\x03R\rskippedBefore\x12\x14\n" +
 	"\x05whole\x18\r \x01(\bR\x05whole\x12\x1a\n" +
 	"\badjusted\x18\x0e \x01(\bR\badjusted\x12,\n" +
-	"\x06amount\x18\x0f \x01(\x0e2\x14.granary.app.v1.TypeR\x06amount\"\x91\x01\n" +
+	"\x06amount\x18\x0f \x01(\x0e2\x14.granary.app.v1.TypeR\x06amount\x12\x18\n" +
+	"\asession\x18\x10 \x01(\x03R\asession\x12!\n" +
+	"\fsince_series\x18\x11 \x01(\rR\vsinceSeries\"\x91\x01\n" +
 	"\vReadRequest\x12\x12\n" +
 	"\x04keys\x18\x01 \x03(\tR\x04keys\x122\n" +
 	"\aqueries\x18\x02 \x03(\v2\x18.granary.entity.v1.QueryR\aqueries\x12\x0e\n" +
@@ -4194,7 +4568,7 @@ func file_granary_entity_v1_entity_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_entity_v1_entity_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_granary_entity_v1_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
+var file_granary_entity_v1_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_granary_entity_v1_entity_proto_goTypes = []any{
 	(Amounts)(0),             // 0: granary.entity.v1.Amounts
 	(*Entity)(nil),           // 1: granary.entity.v1.Entity
@@ -4204,46 +4578,51 @@ var file_granary_entity_v1_entity_proto_goTypes = []any{
 	(*Tile)(nil),             // 5: granary.entity.v1.Tile
 	(*Marks)(nil),            // 6: granary.entity.v1.Marks
 	(*Event)(nil),            // 7: granary.entity.v1.Event
-	(*Prefetched)(nil),       // 8: granary.entity.v1.Prefetched
-	(*Label)(nil),            // 9: granary.entity.v1.Label
-	(*Adjustment)(nil),       // 10: granary.entity.v1.Adjustment
-	(*Adjustments)(nil),      // 11: granary.entity.v1.Adjustments
-	(*RowLabel)(nil),         // 12: granary.entity.v1.RowLabel
-	(*Mark)(nil),             // 13: granary.entity.v1.Mark
-	(*Labelling)(nil),        // 14: granary.entity.v1.Labelling
-	(*Expected)(nil),         // 15: granary.entity.v1.Expected
-	(*Judgment)(nil),         // 16: granary.entity.v1.Judgment
-	(*Routing)(nil),          // 17: granary.entity.v1.Routing
-	(*Flag)(nil),             // 18: granary.entity.v1.Flag
-	(*NewLayout)(nil),        // 19: granary.entity.v1.NewLayout
-	(*Stored)(nil),           // 20: granary.entity.v1.Stored
-	(*Recheck)(nil),          // 21: granary.entity.v1.Recheck
-	(*RecheckDue)(nil),       // 22: granary.entity.v1.RecheckDue
-	(*Update)(nil),           // 23: granary.entity.v1.Update
-	(*Retract)(nil),          // 24: granary.entity.v1.Retract
-	(*Forget)(nil),           // 25: granary.entity.v1.Forget
-	(*EvaluateRequest)(nil),  // 26: granary.entity.v1.EvaluateRequest
-	(*EvaluateResponse)(nil), // 27: granary.entity.v1.EvaluateResponse
-	(*Delivery)(nil),         // 28: granary.entity.v1.Delivery
-	(*Combined)(nil),         // 29: granary.entity.v1.Combined
-	(*Combiner)(nil),         // 30: granary.entity.v1.Combiner
-	(*Flush)(nil),            // 31: granary.entity.v1.Flush
-	(*Query)(nil),            // 32: granary.entity.v1.Query
-	(*ReadRequest)(nil),      // 33: granary.entity.v1.ReadRequest
-	(*ReadResponse)(nil),     // 34: granary.entity.v1.ReadResponse
-	(*InspectRequest)(nil),   // 35: granary.entity.v1.InspectRequest
-	(*InspectResponse)(nil),  // 36: granary.entity.v1.InspectResponse
-	(*SentRequest)(nil),      // 37: granary.entity.v1.SentRequest
-	(*SentResponse)(nil),     // 38: granary.entity.v1.SentResponse
-	(*Ranked)(nil),           // 39: granary.entity.v1.Ranked
-	(*Assignment)(nil),       // 40: granary.entity.v1.Assignment
-	(*CopyRequest)(nil),      // 41: granary.entity.v1.CopyRequest
-	(*CopyResponse)(nil),     // 42: granary.entity.v1.CopyResponse
-	(*v1.Decision)(nil),      // 43: granary.app.v1.Decision
-	(v1.Aggregate)(0),        // 44: granary.app.v1.Aggregate
-	(v1.Type)(0),             // 45: granary.app.v1.Type
-	(*v1.FeatureRow)(nil),    // 46: granary.app.v1.FeatureRow
-	(*v1.Ranking)(nil),       // 47: granary.app.v1.Ranking
+	(*Attempt)(nil),          // 8: granary.entity.v1.Attempt
+	(*Line)(nil),             // 9: granary.entity.v1.Line
+	(*Lines)(nil),            // 10: granary.entity.v1.Lines
+	(*Prefetched)(nil),       // 11: granary.entity.v1.Prefetched
+	(*Label)(nil),            // 12: granary.entity.v1.Label
+	(*Adjustment)(nil),       // 13: granary.entity.v1.Adjustment
+	(*Adjustments)(nil),      // 14: granary.entity.v1.Adjustments
+	(*RowLabel)(nil),         // 15: granary.entity.v1.RowLabel
+	(*Mark)(nil),             // 16: granary.entity.v1.Mark
+	(*Labelling)(nil),        // 17: granary.entity.v1.Labelling
+	(*Expected)(nil),         // 18: granary.entity.v1.Expected
+	(*Judgment)(nil),         // 19: granary.entity.v1.Judgment
+	(*Routing)(nil),          // 20: granary.entity.v1.Routing
+	(*Flag)(nil),             // 21: granary.entity.v1.Flag
+	(*NewLayout)(nil),        // 22: granary.entity.v1.NewLayout
+	(*Stored)(nil),           // 23: granary.entity.v1.Stored
+	(*Recheck)(nil),          // 24: granary.entity.v1.Recheck
+	(*RecheckDue)(nil),       // 25: granary.entity.v1.RecheckDue
+	(*Update)(nil),           // 26: granary.entity.v1.Update
+	(*Retract)(nil),          // 27: granary.entity.v1.Retract
+	(*Forget)(nil),           // 28: granary.entity.v1.Forget
+	(*EvaluateRequest)(nil),  // 29: granary.entity.v1.EvaluateRequest
+	(*EvaluateResponse)(nil), // 30: granary.entity.v1.EvaluateResponse
+	(*Delivery)(nil),         // 31: granary.entity.v1.Delivery
+	(*Combined)(nil),         // 32: granary.entity.v1.Combined
+	(*Combiner)(nil),         // 33: granary.entity.v1.Combiner
+	(*Flush)(nil),            // 34: granary.entity.v1.Flush
+	(*Query)(nil),            // 35: granary.entity.v1.Query
+	(*ReadRequest)(nil),      // 36: granary.entity.v1.ReadRequest
+	(*ReadResponse)(nil),     // 37: granary.entity.v1.ReadResponse
+	(*InspectRequest)(nil),   // 38: granary.entity.v1.InspectRequest
+	(*InspectResponse)(nil),  // 39: granary.entity.v1.InspectResponse
+	(*SentRequest)(nil),      // 40: granary.entity.v1.SentRequest
+	(*SentResponse)(nil),     // 41: granary.entity.v1.SentResponse
+	(*Ranked)(nil),           // 42: granary.entity.v1.Ranked
+	(*Assignment)(nil),       // 43: granary.entity.v1.Assignment
+	(*CopyRequest)(nil),      // 44: granary.entity.v1.CopyRequest
+	(*CopyResponse)(nil),     // 45: granary.entity.v1.CopyResponse
+	(*TimerCause)(nil),       // 46: granary.entity.v1.TimerCause
+	(*v1.Decision)(nil),      // 47: granary.app.v1.Decision
+	(*TimerSignal)(nil),      // 48: granary.entity.v1.TimerSignal
+	(v1.Aggregate)(0),        // 49: granary.app.v1.Aggregate
+	(v1.Type)(0),             // 50: granary.app.v1.Type
+	(*v1.FeatureRow)(nil),    // 51: granary.app.v1.FeatureRow
+	(*v1.Ranking)(nil),       // 52: granary.app.v1.Ranking
 }
 var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	2,  // 0: granary.entity.v1.Entity.layout:type_name -> granary.entity.v1.Layout
@@ -4252,47 +4631,53 @@ var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	5,  // 3: granary.entity.v1.Series.tiles:type_name -> granary.entity.v1.Tile
 	5,  // 4: granary.entity.v1.Series.rest:type_name -> granary.entity.v1.Tile
 	6,  // 5: granary.entity.v1.Tile.marks:type_name -> granary.entity.v1.Marks
-	13, // 6: granary.entity.v1.Event.mark:type_name -> granary.entity.v1.Mark
-	39, // 7: granary.entity.v1.Event.ranked:type_name -> granary.entity.v1.Ranked
-	8,  // 8: granary.entity.v1.Event.prefetched:type_name -> granary.entity.v1.Prefetched
-	12, // 9: granary.entity.v1.Event.row_labels:type_name -> granary.entity.v1.RowLabel
-	0,  // 10: granary.entity.v1.Label.amounts:type_name -> granary.entity.v1.Amounts
-	10, // 11: granary.entity.v1.Adjustments.changes:type_name -> granary.entity.v1.Adjustment
-	9,  // 12: granary.entity.v1.Mark.label:type_name -> granary.entity.v1.Label
-	11, // 13: granary.entity.v1.Mark.adjustments:type_name -> granary.entity.v1.Adjustments
-	16, // 14: granary.entity.v1.Mark.judgment:type_name -> granary.entity.v1.Judgment
-	9,  // 15: granary.entity.v1.Labelling.label:type_name -> granary.entity.v1.Label
-	43, // 16: granary.entity.v1.Judgment.decision:type_name -> granary.app.v1.Decision
-	16, // 17: granary.entity.v1.Routing.judgment:type_name -> granary.entity.v1.Judgment
-	15, // 18: granary.entity.v1.Routing.expected:type_name -> granary.entity.v1.Expected
-	14, // 19: granary.entity.v1.Routing.labels:type_name -> granary.entity.v1.Labelling
-	18, // 20: granary.entity.v1.Routing.flag:type_name -> granary.entity.v1.Flag
-	15, // 21: granary.entity.v1.Routing.pending_expected:type_name -> granary.entity.v1.Expected
-	12, // 22: granary.entity.v1.Routing.row_labels:type_name -> granary.entity.v1.RowLabel
-	16, // 23: granary.entity.v1.Stored.judgment:type_name -> granary.entity.v1.Judgment
-	7,  // 24: granary.entity.v1.Recheck.event:type_name -> granary.entity.v1.Event
-	43, // 25: granary.entity.v1.Recheck.decision:type_name -> granary.app.v1.Decision
-	21, // 26: granary.entity.v1.RecheckDue.recheck:type_name -> granary.entity.v1.Recheck
-	28, // 27: granary.entity.v1.Retract.deliveries:type_name -> granary.entity.v1.Delivery
-	32, // 28: granary.entity.v1.EvaluateRequest.queries:type_name -> granary.entity.v1.Query
-	23, // 29: granary.entity.v1.Delivery.update:type_name -> granary.entity.v1.Update
-	4,  // 30: granary.entity.v1.Combined.series:type_name -> granary.entity.v1.Series
-	2,  // 31: granary.entity.v1.Combined.layout:type_name -> granary.entity.v1.Layout
-	29, // 32: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
-	44, // 33: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
-	45, // 34: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
-	45, // 35: granary.entity.v1.Query.amount:type_name -> granary.app.v1.Type
-	32, // 36: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
-	46, // 37: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
-	1,  // 38: granary.entity.v1.InspectResponse.entities:type_name -> granary.entity.v1.Entity
-	47, // 39: granary.entity.v1.Ranked.ranking:type_name -> granary.app.v1.Ranking
-	40, // 40: granary.entity.v1.Ranked.assignment:type_name -> granary.entity.v1.Assignment
-	32, // 41: granary.entity.v1.CopyRequest.queries:type_name -> granary.entity.v1.Query
-	42, // [42:42] is the sub-list for method output_type
-	42, // [42:42] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	16, // 6: granary.entity.v1.Event.mark:type_name -> granary.entity.v1.Mark
+	42, // 7: granary.entity.v1.Event.ranked:type_name -> granary.entity.v1.Ranked
+	11, // 8: granary.entity.v1.Event.prefetched:type_name -> granary.entity.v1.Prefetched
+	15, // 9: granary.entity.v1.Event.row_labels:type_name -> granary.entity.v1.RowLabel
+	46, // 10: granary.entity.v1.Event.cause:type_name -> granary.entity.v1.TimerCause
+	9,  // 11: granary.entity.v1.Event.line:type_name -> granary.entity.v1.Line
+	8,  // 12: granary.entity.v1.Event.attempt:type_name -> granary.entity.v1.Attempt
+	7,  // 13: granary.entity.v1.Lines.shared:type_name -> granary.entity.v1.Event
+	0,  // 14: granary.entity.v1.Label.amounts:type_name -> granary.entity.v1.Amounts
+	13, // 15: granary.entity.v1.Adjustments.changes:type_name -> granary.entity.v1.Adjustment
+	12, // 16: granary.entity.v1.Mark.label:type_name -> granary.entity.v1.Label
+	14, // 17: granary.entity.v1.Mark.adjustments:type_name -> granary.entity.v1.Adjustments
+	19, // 18: granary.entity.v1.Mark.judgment:type_name -> granary.entity.v1.Judgment
+	12, // 19: granary.entity.v1.Labelling.label:type_name -> granary.entity.v1.Label
+	47, // 20: granary.entity.v1.Judgment.decision:type_name -> granary.app.v1.Decision
+	19, // 21: granary.entity.v1.Routing.judgment:type_name -> granary.entity.v1.Judgment
+	18, // 22: granary.entity.v1.Routing.expected:type_name -> granary.entity.v1.Expected
+	17, // 23: granary.entity.v1.Routing.labels:type_name -> granary.entity.v1.Labelling
+	21, // 24: granary.entity.v1.Routing.flag:type_name -> granary.entity.v1.Flag
+	18, // 25: granary.entity.v1.Routing.pending_expected:type_name -> granary.entity.v1.Expected
+	15, // 26: granary.entity.v1.Routing.row_labels:type_name -> granary.entity.v1.RowLabel
+	48, // 27: granary.entity.v1.Routing.timers:type_name -> granary.entity.v1.TimerSignal
+	10, // 28: granary.entity.v1.Routing.lines:type_name -> granary.entity.v1.Lines
+	19, // 29: granary.entity.v1.Stored.judgment:type_name -> granary.entity.v1.Judgment
+	7,  // 30: granary.entity.v1.Recheck.event:type_name -> granary.entity.v1.Event
+	47, // 31: granary.entity.v1.Recheck.decision:type_name -> granary.app.v1.Decision
+	24, // 32: granary.entity.v1.RecheckDue.recheck:type_name -> granary.entity.v1.Recheck
+	31, // 33: granary.entity.v1.Retract.deliveries:type_name -> granary.entity.v1.Delivery
+	35, // 34: granary.entity.v1.EvaluateRequest.queries:type_name -> granary.entity.v1.Query
+	26, // 35: granary.entity.v1.Delivery.update:type_name -> granary.entity.v1.Update
+	4,  // 36: granary.entity.v1.Combined.series:type_name -> granary.entity.v1.Series
+	2,  // 37: granary.entity.v1.Combined.layout:type_name -> granary.entity.v1.Layout
+	32, // 38: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
+	49, // 39: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
+	50, // 40: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
+	50, // 41: granary.entity.v1.Query.amount:type_name -> granary.app.v1.Type
+	35, // 42: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
+	51, // 43: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
+	1,  // 44: granary.entity.v1.InspectResponse.entities:type_name -> granary.entity.v1.Entity
+	52, // 45: granary.entity.v1.Ranked.ranking:type_name -> granary.app.v1.Ranking
+	43, // 46: granary.entity.v1.Ranked.assignment:type_name -> granary.entity.v1.Assignment
+	35, // 47: granary.entity.v1.CopyRequest.queries:type_name -> granary.entity.v1.Query
+	48, // [48:48] is the sub-list for method output_type
+	48, // [48:48] is the sub-list for method input_type
+	48, // [48:48] is the sub-list for extension type_name
+	48, // [48:48] is the sub-list for extension extendee
+	0,  // [0:48] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_entity_proto_init() }
@@ -4300,13 +4685,14 @@ func file_granary_entity_v1_entity_proto_init() {
 	if File_granary_entity_v1_entity_proto != nil {
 		return
 	}
+	file_granary_entity_v1_timer_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_entity_proto_rawDesc), len(file_granary_entity_v1_entity_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   42,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

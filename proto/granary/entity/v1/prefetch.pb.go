@@ -150,7 +150,9 @@ type PrefetchKey struct {
 	// The times of the events to evaluate.
 	Times []int64 `protobuf:"fixed64,3,rep,packed,name=times,proto3" json:"times,omitempty"`
 	// The samples of each event before the last, as in Update. They may start before the first of the times.
-	Samples       [][]byte `protobuf:"bytes,4,rep,name=samples,proto3" json:"samples,omitempty"`
+	Samples [][]byte `protobuf:"bytes,4,rep,name=samples,proto3" json:"samples,omitempty"`
+	// If set, for each time the number of samples that precede it. Events without a decision have no time.
+	Preceding     []uint32 `protobuf:"varint,5,rep,packed,name=preceding,proto3" json:"preceding,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -213,6 +215,13 @@ func (x *PrefetchKey) GetSamples() [][]byte {
 	return nil
 }
 
+func (x *PrefetchKey) GetPreceding() []uint32 {
+	if x != nil {
+		return x.Preceding
+	}
+	return nil
+}
+
 // PrefetchResponse is the response to a PrefetchRequest.
 type PrefetchResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -265,7 +274,9 @@ type PrecheckRequest struct {
 	// The events whose owners are on the shard.
 	Events []*PrecheckEvent `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
 	// The grain keys of the cases that are on the shard.
-	Cases         []string `protobuf:"bytes,2,rep,name=cases,proto3" json:"cases,omitempty"`
+	Cases []string `protobuf:"bytes,2,rep,name=cases,proto3" json:"cases,omitempty"`
+	// The grain keys of the cases to which the events give labels.
+	LabelledCases []string `protobuf:"bytes,3,rep,name=labelled_cases,json=labelledCases,proto3" json:"labelled_cases,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -310,6 +321,13 @@ func (x *PrecheckRequest) GetEvents() []*PrecheckEvent {
 func (x *PrecheckRequest) GetCases() []string {
 	if x != nil {
 		return x.Cases
+	}
+	return nil
+}
+
+func (x *PrecheckRequest) GetLabelledCases() []string {
+	if x != nil {
+		return x.LabelledCases
 	}
 	return nil
 }
@@ -393,7 +411,11 @@ type PrecheckResponse struct {
 	// The indexes of the events that are duplicates or conflicts.
 	Known []uint32 `protobuf:"varint,1,rep,packed,name=known,proto3" json:"known,omitempty"`
 	// One of the cases has a true label that waits for its event.
-	Labelled      bool `protobuf:"varint,2,opt,name=labelled,proto3" json:"labelled,omitempty"`
+	Labelled bool `protobuf:"varint,2,opt,name=labelled,proto3" json:"labelled,omitempty"`
+	// The cases that have any label that waits for its event.
+	Waiting []string `protobuf:"bytes,3,rep,name=waiting,proto3" json:"waiting,omitempty"`
+	// The events of those labelled_cases that have one.
+	Events        []*LabelledEvent `protobuf:"bytes,4,rep,name=events,proto3" json:"events,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -442,6 +464,93 @@ func (x *PrecheckResponse) GetLabelled() bool {
 	return false
 }
 
+func (x *PrecheckResponse) GetWaiting() []string {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
+}
+
+func (x *PrecheckResponse) GetEvents() []*LabelledEvent {
+	if x != nil {
+		return x.Events
+	}
+	return nil
+}
+
+// LabelledEvent is the event of a case, or its position. It has neither if the event was erased.
+type LabelledEvent struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The grain key of the case.
+	Case string `protobuf:"bytes,1,opt,name=case,proto3" json:"case,omitempty"`
+	// The event, if the case has a copy.
+	Event *Event `protobuf:"bytes,2,opt,name=event,proto3" json:"event,omitempty"`
+	// The grain key of its owner.
+	Owner string `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`
+	// As in Open.
+	Seq           uint64 `protobuf:"varint,4,opt,name=seq,proto3" json:"seq,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LabelledEvent) Reset() {
+	*x = LabelledEvent{}
+	mi := &file_granary_entity_v1_prefetch_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LabelledEvent) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LabelledEvent) ProtoMessage() {}
+
+func (x *LabelledEvent) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_prefetch_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LabelledEvent.ProtoReflect.Descriptor instead.
+func (*LabelledEvent) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_prefetch_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *LabelledEvent) GetCase() string {
+	if x != nil {
+		return x.Case
+	}
+	return ""
+}
+
+func (x *LabelledEvent) GetEvent() *Event {
+	if x != nil {
+		return x.Event
+	}
+	return nil
+}
+
+func (x *LabelledEvent) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *LabelledEvent) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
+}
+
 var File_granary_entity_v1_prefetch_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_prefetch_proto_rawDesc = "" +
@@ -453,25 +562,34 @@ const file_granary_entity_v1_prefetch_proto_rawDesc = "" +
 	"\tmax_bytes\x18\x03 \x01(\rR\bmaxBytes\"\\\n" +
 	"\x0ePrefetchTarget\x122\n" +
 	"\aqueries\x18\x01 \x03(\v2\x18.granary.entity.v1.QueryR\aqueries\x12\x16\n" +
-	"\x06layout\x18\x02 \x01(\fR\x06layout\"g\n" +
+	"\x06layout\x18\x02 \x01(\fR\x06layout\"\x85\x01\n" +
 	"\vPrefetchKey\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\rR\x06target\x12\x14\n" +
 	"\x05times\x18\x03 \x03(\x10R\x05times\x12\x18\n" +
-	"\asamples\x18\x04 \x03(\fR\asamples\"*\n" +
+	"\asamples\x18\x04 \x03(\fR\asamples\x12\x1c\n" +
+	"\tpreceding\x18\x05 \x03(\rR\tpreceding\"*\n" +
 	"\x10PrefetchResponse\x12\x16\n" +
-	"\x06values\x18\x01 \x03(\fR\x06values\"a\n" +
+	"\x06values\x18\x01 \x03(\fR\x06values\"\x88\x01\n" +
 	"\x0fPrecheckRequest\x128\n" +
 	"\x06events\x18\x01 \x03(\v2 .granary.entity.v1.PrecheckEventR\x06events\x12\x14\n" +
-	"\x05cases\x18\x02 \x03(\tR\x05cases\"c\n" +
+	"\x05cases\x18\x02 \x03(\tR\x05cases\x12%\n" +
+	"\x0elabelled_cases\x18\x03 \x03(\tR\rlabelledCases\"c\n" +
 	"\rPrecheckEvent\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x16\n" +
 	"\x06source\x18\x03 \x01(\tR\x06source\x12\x0e\n" +
-	"\x02id\x18\x04 \x01(\tR\x02id\"D\n" +
+	"\x02id\x18\x04 \x01(\tR\x02id\"\x98\x01\n" +
 	"\x10PrecheckResponse\x12\x14\n" +
 	"\x05known\x18\x01 \x03(\rR\x05known\x12\x1a\n" +
-	"\blabelled\x18\x02 \x01(\bR\blabelledBAZ?github.com/granary-dev/granary/proto/granary/entity/v1;entityv1b\x06proto3"
+	"\blabelled\x18\x02 \x01(\bR\blabelled\x12\x18\n" +
+	"\awaiting\x18\x03 \x03(\tR\awaiting\x128\n" +
+	"\x06events\x18\x04 \x03(\v2 .granary.entity.v1.LabelledEventR\x06events\"{\n" +
+	"\rLabelledEvent\x12\x12\n" +
+	"\x04case\x18\x01 \x01(\tR\x04case\x12.\n" +
+	"\x05event\x18\x02 \x01(\v2\x18.granary.entity.v1.EventR\x05event\x12\x14\n" +
+	"\x05owner\x18\x03 \x01(\tR\x05owner\x12\x10\n" +
+	"\x03seq\x18\x04 \x01(\x04R\x03seqBAZ?github.com/granary-dev/granary/proto/granary/entity/v1;entityv1b\x06proto3"
 
 var (
 	file_granary_entity_v1_prefetch_proto_rawDescOnce sync.Once
@@ -485,7 +603,7 @@ func file_granary_entity_v1_prefetch_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_prefetch_proto_rawDescData
 }
 
-var file_granary_entity_v1_prefetch_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_granary_entity_v1_prefetch_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_granary_entity_v1_prefetch_proto_goTypes = []any{
 	(*PrefetchRequest)(nil),  // 0: granary.entity.v1.PrefetchRequest
 	(*PrefetchTarget)(nil),   // 1: granary.entity.v1.PrefetchTarget
@@ -494,18 +612,22 @@ var file_granary_entity_v1_prefetch_proto_goTypes = []any{
 	(*PrecheckRequest)(nil),  // 4: granary.entity.v1.PrecheckRequest
 	(*PrecheckEvent)(nil),    // 5: granary.entity.v1.PrecheckEvent
 	(*PrecheckResponse)(nil), // 6: granary.entity.v1.PrecheckResponse
-	(*Query)(nil),            // 7: granary.entity.v1.Query
+	(*LabelledEvent)(nil),    // 7: granary.entity.v1.LabelledEvent
+	(*Query)(nil),            // 8: granary.entity.v1.Query
+	(*Event)(nil),            // 9: granary.entity.v1.Event
 }
 var file_granary_entity_v1_prefetch_proto_depIdxs = []int32{
 	1, // 0: granary.entity.v1.PrefetchRequest.targets:type_name -> granary.entity.v1.PrefetchTarget
 	2, // 1: granary.entity.v1.PrefetchRequest.keys:type_name -> granary.entity.v1.PrefetchKey
-	7, // 2: granary.entity.v1.PrefetchTarget.queries:type_name -> granary.entity.v1.Query
+	8, // 2: granary.entity.v1.PrefetchTarget.queries:type_name -> granary.entity.v1.Query
 	5, // 3: granary.entity.v1.PrecheckRequest.events:type_name -> granary.entity.v1.PrecheckEvent
-	4, // [4:4] is the sub-list for method output_type
-	4, // [4:4] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	7, // 4: granary.entity.v1.PrecheckResponse.events:type_name -> granary.entity.v1.LabelledEvent
+	9, // 5: granary.entity.v1.LabelledEvent.event:type_name -> granary.entity.v1.Event
+	6, // [6:6] is the sub-list for method output_type
+	6, // [6:6] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_prefetch_proto_init() }
@@ -520,7 +642,7 @@ func file_granary_entity_v1_prefetch_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_prefetch_proto_rawDesc), len(file_granary_entity_v1_prefetch_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

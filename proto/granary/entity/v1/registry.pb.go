@@ -487,7 +487,11 @@ type Version struct {
 	// One for each label of the spec.
 	Labels []*LabelVersion `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty"`
 	// Every later version keeps it.
-	Salt          *Salt `protobuf:"bytes,8,opt,name=salt,proto3" json:"salt,omitempty"`
+	Salt *Salt `protobuf:"bytes,8,opt,name=salt,proto3" json:"salt,omitempty"`
+	// One for each timer of the spec.
+	Timers []*TimerVersion `protobuf:"bytes,9,rep,name=timers,proto3" json:"timers,omitempty"`
+	// The fields of lines that may be missing for some stored events.
+	LineGaps      []*LineGap `protobuf:"bytes,10,rep,name=line_gaps,json=lineGaps,proto3" json:"line_gaps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -578,6 +582,84 @@ func (x *Version) GetSalt() *Salt {
 	return nil
 }
 
+func (x *Version) GetTimers() []*TimerVersion {
+	if x != nil {
+		return x.Timers
+	}
+	return nil
+}
+
+func (x *Version) GetLineGaps() []*LineGap {
+	if x != nil {
+		return x.LineGaps
+	}
+	return nil
+}
+
+// LineGap says that earlier events have no lines with a field, or that the field had another origin.
+type LineGap struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The type of line.
+	Event string `protobuf:"bytes,1,opt,name=event,proto3" json:"event,omitempty"`
+	// The field.
+	Field string `protobuf:"bytes,2,opt,name=field,proto3" json:"field,omitempty"`
+	// The apply time of the version that added or changed it.
+	Since         int64 `protobuf:"varint,3,opt,name=since,proto3" json:"since,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LineGap) Reset() {
+	*x = LineGap{}
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LineGap) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LineGap) ProtoMessage() {}
+
+func (x *LineGap) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LineGap.ProtoReflect.Descriptor instead.
+func (*LineGap) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *LineGap) GetEvent() string {
+	if x != nil {
+		return x.Event
+	}
+	return ""
+}
+
+func (x *LineGap) GetField() string {
+	if x != nil {
+		return x.Field
+	}
+	return ""
+}
+
+func (x *LineGap) GetSince() int64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
 // LabelVersion identifies a label across versions.
 type LabelVersion struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -593,7 +675,7 @@ type LabelVersion struct {
 
 func (x *LabelVersion) Reset() {
 	*x = LabelVersion{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[6]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -605,7 +687,7 @@ func (x *LabelVersion) String() string {
 func (*LabelVersion) ProtoMessage() {}
 
 func (x *LabelVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[6]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -618,7 +700,7 @@ func (x *LabelVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelVersion.ProtoReflect.Descriptor instead.
 func (*LabelVersion) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{6}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *LabelVersion) GetId() uint32 {
@@ -665,7 +747,7 @@ type SeriesSpec struct {
 
 func (x *SeriesSpec) Reset() {
 	*x = SeriesSpec{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -677,7 +759,7 @@ func (x *SeriesSpec) String() string {
 func (*SeriesSpec) ProtoMessage() {}
 
 func (x *SeriesSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -690,7 +772,7 @@ func (x *SeriesSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeriesSpec.ProtoReflect.Descriptor instead.
 func (*SeriesSpec) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{7}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SeriesSpec) GetShape() *Shape {
@@ -755,7 +837,7 @@ type Supplied struct {
 
 func (x *Supplied) Reset() {
 	*x = Supplied{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -767,7 +849,7 @@ func (x *Supplied) String() string {
 func (*Supplied) ProtoMessage() {}
 
 func (x *Supplied) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -780,7 +862,7 @@ func (x *Supplied) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Supplied.ProtoReflect.Descriptor instead.
 func (*Supplied) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{8}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Supplied) GetSince() int64 {
@@ -818,7 +900,7 @@ type Applied struct {
 
 func (x *Applied) Reset() {
 	*x = Applied{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -830,7 +912,7 @@ func (x *Applied) String() string {
 func (*Applied) ProtoMessage() {}
 
 func (x *Applied) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -843,7 +925,7 @@ func (x *Applied) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Applied.ProtoReflect.Descriptor instead.
 func (*Applied) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{9}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Applied) GetNumber() uint32 {
@@ -911,7 +993,7 @@ type Backfill struct {
 
 func (x *Backfill) Reset() {
 	*x = Backfill{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -923,7 +1005,7 @@ func (x *Backfill) String() string {
 func (*Backfill) ProtoMessage() {}
 
 func (x *Backfill) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -936,7 +1018,7 @@ func (x *Backfill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backfill.ProtoReflect.Descriptor instead.
 func (*Backfill) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{10}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Backfill) GetSince() int64 {
@@ -1003,7 +1085,7 @@ type StartStage struct {
 
 func (x *StartStage) Reset() {
 	*x = StartStage{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1015,7 +1097,7 @@ func (x *StartStage) String() string {
 func (*StartStage) ProtoMessage() {}
 
 func (x *StartStage) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1028,7 +1110,7 @@ func (x *StartStage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartStage.ProtoReflect.Descriptor instead.
 func (*StartStage) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{11}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *StartStage) GetSince() int64 {
@@ -1063,7 +1145,7 @@ type ListCleared struct {
 
 func (x *ListCleared) Reset() {
 	*x = ListCleared{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1075,7 +1157,7 @@ func (x *ListCleared) String() string {
 func (*ListCleared) ProtoMessage() {}
 
 func (x *ListCleared) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1088,7 +1170,7 @@ func (x *ListCleared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCleared.ProtoReflect.Descriptor instead.
 func (*ListCleared) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{12}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ListCleared) GetList() string {
@@ -1111,7 +1193,7 @@ type HotKey struct {
 
 func (x *HotKey) Reset() {
 	*x = HotKey{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1123,7 +1205,7 @@ func (x *HotKey) String() string {
 func (*HotKey) ProtoMessage() {}
 
 func (x *HotKey) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1136,7 +1218,7 @@ func (x *HotKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HotKey.ProtoReflect.Descriptor instead.
 func (*HotKey) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{13}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *HotKey) GetHash() uint64 {
@@ -1190,7 +1272,7 @@ type Apply struct {
 
 func (x *Apply) Reset() {
 	*x = Apply{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1202,7 +1284,7 @@ func (x *Apply) String() string {
 func (*Apply) ProtoMessage() {}
 
 func (x *Apply) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1215,7 +1297,7 @@ func (x *Apply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Apply.ProtoReflect.Descriptor instead.
 func (*Apply) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{14}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Apply) GetSource() string {
@@ -1329,7 +1411,7 @@ type AppRebuild struct {
 
 func (x *AppRebuild) Reset() {
 	*x = AppRebuild{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1341,7 +1423,7 @@ func (x *AppRebuild) String() string {
 func (*AppRebuild) ProtoMessage() {}
 
 func (x *AppRebuild) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1354,7 +1436,7 @@ func (x *AppRebuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppRebuild.ProtoReflect.Descriptor instead.
 func (*AppRebuild) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{15}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *AppRebuild) GetDropExpired() bool {
@@ -1384,7 +1466,7 @@ type EntryRef struct {
 
 func (x *EntryRef) Reset() {
 	*x = EntryRef{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1396,7 +1478,7 @@ func (x *EntryRef) String() string {
 func (*EntryRef) ProtoMessage() {}
 
 func (x *EntryRef) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1409,7 +1491,7 @@ func (x *EntryRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntryRef.ProtoReflect.Descriptor instead.
 func (*EntryRef) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{16}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *EntryRef) GetShard() uint64 {
@@ -1443,7 +1525,7 @@ type PartFilled struct {
 
 func (x *PartFilled) Reset() {
 	*x = PartFilled{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1455,7 +1537,7 @@ func (x *PartFilled) String() string {
 func (*PartFilled) ProtoMessage() {}
 
 func (x *PartFilled) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1468,7 +1550,7 @@ func (x *PartFilled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartFilled.ProtoReflect.Descriptor instead.
 func (*PartFilled) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{17}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PartFilled) GetSince() int64 {
@@ -1512,7 +1594,7 @@ type Cutoff struct {
 
 func (x *Cutoff) Reset() {
 	*x = Cutoff{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[18]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1524,7 +1606,7 @@ func (x *Cutoff) String() string {
 func (*Cutoff) ProtoMessage() {}
 
 func (x *Cutoff) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[18]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1537,7 +1619,7 @@ func (x *Cutoff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cutoff.ProtoReflect.Descriptor instead.
 func (*Cutoff) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{18}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Cutoff) GetEvent() string {
@@ -1565,7 +1647,7 @@ type ReportHot struct {
 
 func (x *ReportHot) Reset() {
 	*x = ReportHot{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1577,7 +1659,7 @@ func (x *ReportHot) String() string {
 func (*ReportHot) ProtoMessage() {}
 
 func (x *ReportHot) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1590,7 +1672,7 @@ func (x *ReportHot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportHot.ProtoReflect.Descriptor instead.
 func (*ReportHot) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{19}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ReportHot) GetHash() uint64 {
@@ -1609,7 +1691,7 @@ type Remove struct {
 
 func (x *Remove) Reset() {
 	*x = Remove{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1621,7 +1703,7 @@ func (x *Remove) String() string {
 func (*Remove) ProtoMessage() {}
 
 func (x *Remove) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1634,7 +1716,7 @@ func (x *Remove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Remove.ProtoReflect.Descriptor instead.
 func (*Remove) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{20}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{21}
 }
 
 // Removed reports that a deleted app has no entities left.
@@ -1648,7 +1730,7 @@ type Removed struct {
 
 func (x *Removed) Reset() {
 	*x = Removed{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1660,7 +1742,7 @@ func (x *Removed) String() string {
 func (*Removed) ProtoMessage() {}
 
 func (x *Removed) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1673,7 +1755,7 @@ func (x *Removed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Removed.ProtoReflect.Descriptor instead.
 func (*Removed) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{21}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Removed) GetRevision() uint64 {
@@ -1694,7 +1776,7 @@ type Index struct {
 
 func (x *Index) Reset() {
 	*x = Index{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1706,7 +1788,7 @@ func (x *Index) String() string {
 func (*Index) ProtoMessage() {}
 
 func (x *Index) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1719,7 +1801,7 @@ func (x *Index) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Index.ProtoReflect.Descriptor instead.
 func (*Index) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{22}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Index) GetApps() []*Listing {
@@ -1750,7 +1832,7 @@ type Listing struct {
 
 func (x *Listing) Reset() {
 	*x = Listing{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[23]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1762,7 +1844,7 @@ func (x *Listing) String() string {
 func (*Listing) ProtoMessage() {}
 
 func (x *Listing) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[23]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1775,7 +1857,7 @@ func (x *Listing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Listing.ProtoReflect.Descriptor instead.
 func (*Listing) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{23}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Listing) GetName() string {
@@ -1824,7 +1906,7 @@ var File_granary_entity_v1_registry_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\n" +
-	" granary/entity/v1/registry.proto\x12\x11granary.entity.v1\x1a\x18granary/app/v1/app.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1egranary/entity/v1/entity.proto\"\xc3\x06\n" +
+	" granary/entity/v1/registry.proto\x12\x11granary.entity.v1\x1a\x18granary/app/v1/app.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1egranary/entity/v1/entity.proto\x1a\x1dgranary/entity/v1/timer.proto\"\xc3\x06\n" +
 	"\x03App\x122\n" +
 	"\x06active\x18\x01 \x01(\v2\x1a.granary.entity.v1.VersionR\x06active\x124\n" +
 	"\apending\x18\x02 \x01(\v2\x1a.granary.entity.v1.VersionR\apending\x127\n" +
@@ -1863,7 +1945,7 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\"C\n" +
 	"\x04Salt\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\fR\x06secret\x12#\n" +
-	"\rfirst_version\x18\x02 \x01(\rR\ffirstVersion\"\xcd\x02\n" +
+	"\rfirst_version\x18\x02 \x01(\rR\ffirstVersion\"\xbf\x03\n" +
 	"\aVersion\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x03R\aapplied\x12\x16\n" +
@@ -1872,7 +1954,14 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\x06series\x18\x05 \x03(\v2\x1d.granary.entity.v1.SeriesSpecR\x06series\x121\n" +
 	"\x06owners\x18\x06 \x03(\v2\x19.granary.app.v1.OwnershipR\x06owners\x127\n" +
 	"\x06labels\x18\a \x03(\v2\x1f.granary.entity.v1.LabelVersionR\x06labels\x12+\n" +
-	"\x04salt\x18\b \x01(\v2\x17.granary.entity.v1.SaltR\x04salt\"N\n" +
+	"\x04salt\x18\b \x01(\v2\x17.granary.entity.v1.SaltR\x04salt\x127\n" +
+	"\x06timers\x18\t \x03(\v2\x1f.granary.entity.v1.TimerVersionR\x06timers\x127\n" +
+	"\tline_gaps\x18\n" +
+	" \x03(\v2\x1a.granary.entity.v1.LineGapR\blineGaps\"K\n" +
+	"\aLineGap\x12\x14\n" +
+	"\x05event\x18\x01 \x01(\tR\x05event\x12\x14\n" +
+	"\x05field\x18\x02 \x01(\tR\x05field\x12\x14\n" +
+	"\x05since\x18\x03 \x01(\x03R\x05since\"N\n" +
 	"\fLabelVersion\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\aR\x02id\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x03R\x05since\x12\x18\n" +
@@ -1977,7 +2066,7 @@ func file_granary_entity_v1_registry_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_registry_proto_rawDescData
 }
 
-var file_granary_entity_v1_registry_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_granary_entity_v1_registry_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_granary_entity_v1_registry_proto_goTypes = []any{
 	(*App)(nil),          // 0: granary.entity.v1.App
 	(*FormerOwners)(nil), // 1: granary.entity.v1.FormerOwners
@@ -1985,58 +2074,62 @@ var file_granary_entity_v1_registry_proto_goTypes = []any{
 	(*TableDate)(nil),    // 3: granary.entity.v1.TableDate
 	(*Salt)(nil),         // 4: granary.entity.v1.Salt
 	(*Version)(nil),      // 5: granary.entity.v1.Version
-	(*LabelVersion)(nil), // 6: granary.entity.v1.LabelVersion
-	(*SeriesSpec)(nil),   // 7: granary.entity.v1.SeriesSpec
-	(*Supplied)(nil),     // 8: granary.entity.v1.Supplied
-	(*Applied)(nil),      // 9: granary.entity.v1.Applied
-	(*Backfill)(nil),     // 10: granary.entity.v1.Backfill
-	(*StartStage)(nil),   // 11: granary.entity.v1.StartStage
-	(*ListCleared)(nil),  // 12: granary.entity.v1.ListCleared
-	(*HotKey)(nil),       // 13: granary.entity.v1.HotKey
-	(*Apply)(nil),        // 14: granary.entity.v1.Apply
-	(*AppRebuild)(nil),   // 15: granary.entity.v1.AppRebuild
-	(*EntryRef)(nil),     // 16: granary.entity.v1.EntryRef
-	(*PartFilled)(nil),   // 17: granary.entity.v1.PartFilled
-	(*Cutoff)(nil),       // 18: granary.entity.v1.Cutoff
-	(*ReportHot)(nil),    // 19: granary.entity.v1.ReportHot
-	(*Remove)(nil),       // 20: granary.entity.v1.Remove
-	(*Removed)(nil),      // 21: granary.entity.v1.Removed
-	(*Index)(nil),        // 22: granary.entity.v1.Index
-	(*Listing)(nil),      // 23: granary.entity.v1.Listing
-	(*v1.Spec)(nil),      // 24: granary.app.v1.Spec
-	(*v1.Ownership)(nil), // 25: granary.app.v1.Ownership
-	(*Shape)(nil),        // 26: granary.entity.v1.Shape
+	(*LineGap)(nil),      // 6: granary.entity.v1.LineGap
+	(*LabelVersion)(nil), // 7: granary.entity.v1.LabelVersion
+	(*SeriesSpec)(nil),   // 8: granary.entity.v1.SeriesSpec
+	(*Supplied)(nil),     // 9: granary.entity.v1.Supplied
+	(*Applied)(nil),      // 10: granary.entity.v1.Applied
+	(*Backfill)(nil),     // 11: granary.entity.v1.Backfill
+	(*StartStage)(nil),   // 12: granary.entity.v1.StartStage
+	(*ListCleared)(nil),  // 13: granary.entity.v1.ListCleared
+	(*HotKey)(nil),       // 14: granary.entity.v1.HotKey
+	(*Apply)(nil),        // 15: granary.entity.v1.Apply
+	(*AppRebuild)(nil),   // 16: granary.entity.v1.AppRebuild
+	(*EntryRef)(nil),     // 17: granary.entity.v1.EntryRef
+	(*PartFilled)(nil),   // 18: granary.entity.v1.PartFilled
+	(*Cutoff)(nil),       // 19: granary.entity.v1.Cutoff
+	(*ReportHot)(nil),    // 20: granary.entity.v1.ReportHot
+	(*Remove)(nil),       // 21: granary.entity.v1.Remove
+	(*Removed)(nil),      // 22: granary.entity.v1.Removed
+	(*Index)(nil),        // 23: granary.entity.v1.Index
+	(*Listing)(nil),      // 24: granary.entity.v1.Listing
+	(*v1.Spec)(nil),      // 25: granary.app.v1.Spec
+	(*v1.Ownership)(nil), // 26: granary.app.v1.Ownership
+	(*TimerVersion)(nil), // 27: granary.entity.v1.TimerVersion
+	(*Shape)(nil),        // 28: granary.entity.v1.Shape
 }
 var file_granary_entity_v1_registry_proto_depIdxs = []int32{
 	5,  // 0: granary.entity.v1.App.active:type_name -> granary.entity.v1.Version
 	5,  // 1: granary.entity.v1.App.pending:type_name -> granary.entity.v1.Version
-	10, // 2: granary.entity.v1.App.backfill:type_name -> granary.entity.v1.Backfill
-	9,  // 3: granary.entity.v1.App.history:type_name -> granary.entity.v1.Applied
-	13, // 4: granary.entity.v1.App.hot:type_name -> granary.entity.v1.HotKey
-	24, // 5: granary.entity.v1.App.generations:type_name -> granary.app.v1.Spec
+	11, // 2: granary.entity.v1.App.backfill:type_name -> granary.entity.v1.Backfill
+	10, // 3: granary.entity.v1.App.history:type_name -> granary.entity.v1.Applied
+	14, // 4: granary.entity.v1.App.hot:type_name -> granary.entity.v1.HotKey
+	25, // 5: granary.entity.v1.App.generations:type_name -> granary.app.v1.Spec
 	2,  // 6: granary.entity.v1.App.table_dates:type_name -> granary.entity.v1.TableDates
 	1,  // 7: granary.entity.v1.App.former_owners:type_name -> granary.entity.v1.FormerOwners
 	5,  // 8: granary.entity.v1.FormerOwners.version:type_name -> granary.entity.v1.Version
 	3,  // 9: granary.entity.v1.TableDates.entities:type_name -> granary.entity.v1.TableDate
 	3,  // 10: granary.entity.v1.TableDates.events:type_name -> granary.entity.v1.TableDate
-	24, // 11: granary.entity.v1.Version.spec:type_name -> granary.app.v1.Spec
-	7,  // 12: granary.entity.v1.Version.series:type_name -> granary.entity.v1.SeriesSpec
-	25, // 13: granary.entity.v1.Version.owners:type_name -> granary.app.v1.Ownership
-	6,  // 14: granary.entity.v1.Version.labels:type_name -> granary.entity.v1.LabelVersion
+	25, // 11: granary.entity.v1.Version.spec:type_name -> granary.app.v1.Spec
+	8,  // 12: granary.entity.v1.Version.series:type_name -> granary.entity.v1.SeriesSpec
+	26, // 13: granary.entity.v1.Version.owners:type_name -> granary.app.v1.Ownership
+	7,  // 14: granary.entity.v1.Version.labels:type_name -> granary.entity.v1.LabelVersion
 	4,  // 15: granary.entity.v1.Version.salt:type_name -> granary.entity.v1.Salt
-	26, // 16: granary.entity.v1.SeriesSpec.shape:type_name -> granary.entity.v1.Shape
-	15, // 17: granary.entity.v1.Backfill.rebuild:type_name -> granary.entity.v1.AppRebuild
-	24, // 18: granary.entity.v1.Apply.spec:type_name -> granary.app.v1.Spec
-	16, // 19: granary.entity.v1.Apply.models:type_name -> granary.entity.v1.EntryRef
-	25, // 20: granary.entity.v1.Apply.owners:type_name -> granary.app.v1.Ownership
-	15, // 21: granary.entity.v1.Apply.rebuild:type_name -> granary.entity.v1.AppRebuild
-	18, // 22: granary.entity.v1.PartFilled.cutoffs:type_name -> granary.entity.v1.Cutoff
-	23, // 23: granary.entity.v1.Index.apps:type_name -> granary.entity.v1.Listing
-	24, // [24:24] is the sub-list for method output_type
-	24, // [24:24] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	27, // 16: granary.entity.v1.Version.timers:type_name -> granary.entity.v1.TimerVersion
+	6,  // 17: granary.entity.v1.Version.line_gaps:type_name -> granary.entity.v1.LineGap
+	28, // 18: granary.entity.v1.SeriesSpec.shape:type_name -> granary.entity.v1.Shape
+	16, // 19: granary.entity.v1.Backfill.rebuild:type_name -> granary.entity.v1.AppRebuild
+	25, // 20: granary.entity.v1.Apply.spec:type_name -> granary.app.v1.Spec
+	17, // 21: granary.entity.v1.Apply.models:type_name -> granary.entity.v1.EntryRef
+	26, // 22: granary.entity.v1.Apply.owners:type_name -> granary.app.v1.Ownership
+	16, // 23: granary.entity.v1.Apply.rebuild:type_name -> granary.entity.v1.AppRebuild
+	19, // 24: granary.entity.v1.PartFilled.cutoffs:type_name -> granary.entity.v1.Cutoff
+	24, // 25: granary.entity.v1.Index.apps:type_name -> granary.entity.v1.Listing
+	26, // [26:26] is the sub-list for method output_type
+	26, // [26:26] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_registry_proto_init() }
@@ -2045,14 +2138,15 @@ func file_granary_entity_v1_registry_proto_init() {
 		return
 	}
 	file_granary_entity_v1_entity_proto_init()
-	file_granary_entity_v1_registry_proto_msgTypes[14].OneofWrappers = []any{}
+	file_granary_entity_v1_timer_proto_init()
+	file_granary_entity_v1_registry_proto_msgTypes[15].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_registry_proto_rawDesc), len(file_granary_entity_v1_registry_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   24,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

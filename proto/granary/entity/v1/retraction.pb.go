@@ -53,13 +53,16 @@ type RetractEvent struct {
 	// Its decision, if it had one.
 	Decision *v1.Decision `protobuf:"bytes,13,opt,name=decision,proto3" json:"decision,omitempty"`
 	// The hash of each grain key that the event names. Training sets recompute the values that counted it there.
+	// For each label that it gives, there are also hashes of that label with the labelled event's keys and case.
 	Keys []uint64 `protobuf:"fixed64,14,rep,packed,name=keys,proto3" json:"keys,omitempty"`
 	// The source of freed_id.
 	Source string `protobuf:"bytes,15,opt,name=source,proto3" json:"source,omitempty"`
 	// The event was imported, and keeps its id until the import is undone.
 	KeepsId bool `protobuf:"varint,16,opt,name=keeps_id,json=keepsId,proto3" json:"keeps_id,omitempty"`
 	// As in Count.
-	FalseLabels   []uint32 `protobuf:"fixed32,17,rep,packed,name=false_labels,json=falseLabels,proto3" json:"false_labels,omitempty"`
+	FalseLabels []uint32 `protobuf:"fixed32,17,rep,packed,name=false_labels,json=falseLabels,proto3" json:"false_labels,omitempty"`
+	// The signals that take it out of its timers.
+	Timers        []*TimerSignal `protobuf:"bytes,18,rep,name=timers,proto3" json:"timers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -213,6 +216,13 @@ func (x *RetractEvent) GetFalseLabels() []uint32 {
 	return nil
 }
 
+func (x *RetractEvent) GetTimers() []*TimerSignal {
+	if x != nil {
+		return x.Timers
+	}
+	return nil
+}
+
 // ErasedRetractions keeps the retractions of deleted owners in force. It goes to granary.deletions/APP/retractions.
 type ErasedRetractions struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -272,7 +282,7 @@ type RetractionScope struct {
 	Retracted int64 `protobuf:"varint,4,opt,name=retracted,proto3" json:"retracted,omitempty"`
 	// As in RetractEvent.
 	Keys []uint64 `protobuf:"fixed64,5,rep,packed,name=keys,proto3" json:"keys,omitempty"`
-	// The event has given a label.
+	// The event has given a label whose hashes are not in keys, so that any feature of labels may have counted it.
 	Labels        bool `protobuf:"varint,6,opt,name=labels,proto3" json:"labels,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -812,7 +822,7 @@ var File_granary_entity_v1_retraction_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_retraction_proto_rawDesc = "" +
 	"\n" +
-	"\"granary/entity/v1/retraction.proto\x12\x11granary.entity.v1\x1a\x1dgranary/app/v1/decision.proto\x1a\x1egranary/entity/v1/entity.proto\x1a\x1agranary/scan/v1/scan.proto\"\x86\x04\n" +
+	"\"granary/entity/v1/retraction.proto\x12\x11granary.entity.v1\x1a\x1dgranary/app/v1/decision.proto\x1a\x1egranary/entity/v1/entity.proto\x1a\x1dgranary/entity/v1/timer.proto\x1a\x1agranary/scan/v1/scan.proto\"\xbe\x04\n" +
 	"\fRetractEvent\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x18\n" +
 	"\aarrived\x18\x02 \x01(\x03R\aarrived\x12\x1a\n" +
@@ -833,7 +843,8 @@ const file_granary_entity_v1_retraction_proto_rawDesc = "" +
 	"\x04keys\x18\x0e \x03(\x06R\x04keys\x12\x16\n" +
 	"\x06source\x18\x0f \x01(\tR\x06source\x12\x19\n" +
 	"\bkeeps_id\x18\x10 \x01(\bR\akeepsId\x12!\n" +
-	"\ffalse_labels\x18\x11 \x03(\aR\vfalseLabels\"O\n" +
+	"\ffalse_labels\x18\x11 \x03(\aR\vfalseLabels\x126\n" +
+	"\x06timers\x18\x12 \x03(\v2\x1e.granary.entity.v1.TimerSignalR\x06timers\"O\n" +
 	"\x11ErasedRetractions\x12:\n" +
 	"\x06scopes\x18\x01 \x03(\v2\".granary.entity.v1.RetractionScopeR\x06scopes\"\x9d\x01\n" +
 	"\x0fRetractionScope\x12\x12\n" +
@@ -900,23 +911,25 @@ var file_granary_entity_v1_retraction_proto_goTypes = []any{
 	(*Delivery)(nil),          // 11: granary.entity.v1.Delivery
 	(*Labelling)(nil),         // 12: granary.entity.v1.Labelling
 	(*v1.Decision)(nil),       // 13: granary.app.v1.Decision
-	(*Label)(nil),             // 14: granary.entity.v1.Label
-	(*Series)(nil),            // 15: granary.entity.v1.Series
-	(*v11.Cursor)(nil),        // 16: granary.scan.v1.Cursor
+	(*TimerSignal)(nil),       // 14: granary.entity.v1.TimerSignal
+	(*Label)(nil),             // 15: granary.entity.v1.Label
+	(*Series)(nil),            // 16: granary.entity.v1.Series
+	(*v11.Cursor)(nil),        // 17: granary.scan.v1.Cursor
 }
 var file_granary_entity_v1_retraction_proto_depIdxs = []int32{
 	11, // 0: granary.entity.v1.RetractEvent.deliveries:type_name -> granary.entity.v1.Delivery
 	12, // 1: granary.entity.v1.RetractEvent.labels:type_name -> granary.entity.v1.Labelling
 	13, // 2: granary.entity.v1.RetractEvent.decision:type_name -> granary.app.v1.Decision
-	2,  // 3: granary.entity.v1.ErasedRetractions.scopes:type_name -> granary.entity.v1.RetractionScope
-	14, // 4: granary.entity.v1.RetractLabel.label:type_name -> granary.entity.v1.Label
-	15, // 5: granary.entity.v1.Rebuild.series:type_name -> granary.entity.v1.Series
-	16, // 6: granary.entity.v1.UndoProgress.cursor:type_name -> granary.scan.v1.Cursor
-	7,  // [7:7] is the sub-list for method output_type
-	7,  // [7:7] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	14, // 3: granary.entity.v1.RetractEvent.timers:type_name -> granary.entity.v1.TimerSignal
+	2,  // 4: granary.entity.v1.ErasedRetractions.scopes:type_name -> granary.entity.v1.RetractionScope
+	15, // 5: granary.entity.v1.RetractLabel.label:type_name -> granary.entity.v1.Label
+	16, // 6: granary.entity.v1.Rebuild.series:type_name -> granary.entity.v1.Series
+	17, // 7: granary.entity.v1.UndoProgress.cursor:type_name -> granary.scan.v1.Cursor
+	8,  // [8:8] is the sub-list for method output_type
+	8,  // [8:8] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_retraction_proto_init() }
@@ -925,6 +938,7 @@ func file_granary_entity_v1_retraction_proto_init() {
 		return
 	}
 	file_granary_entity_v1_entity_proto_init()
+	file_granary_entity_v1_timer_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -646,7 +646,9 @@ type CreateSubscriptionRequest struct {
 	// Required.
 	Subscription *Subscription `protobuf:"bytes,1,opt,name=subscription,proto3" json:"subscription,omitempty"`
 	// Where to start.
-	Start         *Start `protobuf:"bytes,2,opt,name=start,proto3" json:"start,omitempty"`
+	Start *Start `protobuf:"bytes,2,opt,name=start,proto3" json:"start,omitempty"`
+	// Deliver nothing until Resume is called. Only for a subscription to an app, whose other subscriptions wait for it.
+	Paused        bool `protobuf:"varint,3,opt,name=paused,proto3" json:"paused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -695,6 +697,13 @@ func (x *CreateSubscriptionRequest) GetStart() *Start {
 	return nil
 }
 
+func (x *CreateSubscriptionRequest) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
 // CreateSubscriptionResponse confirms a subscription.
 type CreateSubscriptionResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -703,7 +712,9 @@ type CreateSubscriptionResponse struct {
 	// True if it already existed.
 	Existed bool `protobuf:"varint,2,opt,name=existed,proto3" json:"existed,omitempty"`
 	// True if allowed_consumers is enforced. A node of a release before 0.6.0 accepts that field and ignores it.
-	Restricted    bool `protobuf:"varint,3,opt,name=restricted,proto3" json:"restricted,omitempty"`
+	Restricted bool `protobuf:"varint,3,opt,name=restricted,proto3" json:"restricted,omitempty"`
+	// True if the subscription was created paused. A node of release 0.6.0 or earlier ignores that request.
+	Paused        bool `protobuf:"varint,4,opt,name=paused,proto3" json:"paused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -755,6 +766,13 @@ func (x *CreateSubscriptionResponse) GetExisted() bool {
 func (x *CreateSubscriptionResponse) GetRestricted() bool {
 	if x != nil {
 		return x.Restricted
+	}
+	return false
+}
+
+func (x *CreateSubscriptionResponse) GetPaused() bool {
+	if x != nil {
+		return x.Paused
 	}
 	return false
 }
@@ -2178,16 +2196,18 @@ const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	"\ffilter_error\x18\x0f \x01(\tR\vfilterError\"<\n" +
 	"\fStalledShard\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x96\x01\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xae\x01\n" +
 	"\x19CreateSubscriptionRequest\x12F\n" +
 	"\fsubscription\x18\x01 \x01(\v2\".granary.messaging.v1.SubscriptionR\fsubscription\x121\n" +
-	"\x05start\x18\x02 \x01(\v2\x1b.granary.messaging.v1.StartR\x05start\"\x9e\x01\n" +
+	"\x05start\x18\x02 \x01(\v2\x1b.granary.messaging.v1.StartR\x05start\x12\x16\n" +
+	"\x06paused\x18\x03 \x01(\bR\x06paused\"\xb6\x01\n" +
 	"\x1aCreateSubscriptionResponse\x12F\n" +
 	"\fsubscription\x18\x01 \x01(\v2\".granary.messaging.v1.SubscriptionR\fsubscription\x12\x18\n" +
 	"\aexisted\x18\x02 \x01(\bR\aexisted\x12\x1e\n" +
 	"\n" +
 	"restricted\x18\x03 \x01(\bR\n" +
-	"restricted\"<\n" +
+	"restricted\x12\x16\n" +
+	"\x06paused\x18\x04 \x01(\bR\x06paused\"<\n" +
 	"\x16GetSubscriptionRequest\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\"[\n" +
 	"\x17GetSubscriptionResponse\x12@\n" +

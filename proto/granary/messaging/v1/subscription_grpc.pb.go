@@ -50,7 +50,7 @@ type SubscriptionServiceClient interface {
 	DeleteSubscription(ctx context.Context, in *DeleteSubscriptionRequest, opts ...grpc.CallOption) (*DeleteSubscriptionResponse, error)
 	// Seek moves a subscription, ends its leases and forgets its acknowledgements.
 	Seek(ctx context.Context, in *SeekRequest, opts ...grpc.CallOption) (*SeekResponse, error)
-	// Resume continues the deliveries of a webhook that a 410 response has paused. Safe to repeat.
+	// Resume starts a subscription that was created paused, or that a webhook's 410 response paused. Safe to repeat.
 	Resume(ctx context.Context, in *ResumeRequest, opts ...grpc.CallOption) (*ResumeResponse, error)
 	// RestrictSubscription replaces a subscription's allowed_consumers and keeps its position. Safe to repeat.
 	RestrictSubscription(ctx context.Context, in *RestrictSubscriptionRequest, opts ...grpc.CallOption) (*RestrictSubscriptionResponse, error)
@@ -231,7 +231,7 @@ type SubscriptionServiceServer interface {
 	DeleteSubscription(context.Context, *DeleteSubscriptionRequest) (*DeleteSubscriptionResponse, error)
 	// Seek moves a subscription, ends its leases and forgets its acknowledgements.
 	Seek(context.Context, *SeekRequest) (*SeekResponse, error)
-	// Resume continues the deliveries of a webhook that a 410 response has paused. Safe to repeat.
+	// Resume starts a subscription that was created paused, or that a webhook's 410 response paused. Safe to repeat.
 	Resume(context.Context, *ResumeRequest) (*ResumeResponse, error)
 	// RestrictSubscription replaces a subscription's allowed_consumers and keeps its position. Safe to repeat.
 	RestrictSubscription(context.Context, *RestrictSubscriptionRequest) (*RestrictSubscriptionResponse, error)

@@ -281,7 +281,9 @@ type View struct {
 	// Why the view is failing, or empty. The cluster keeps retrying.
 	Error string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
 	// True if the view skips every row that makes its statement fail.
-	SkipsBadRows  bool `protobuf:"varint,5,opt,name=skips_bad_rows,json=skipsBadRows,proto3" json:"skips_bad_rows,omitempty"`
+	SkipsBadRows bool `protobuf:"varint,5,opt,name=skips_bad_rows,json=skipsBadRows,proto3" json:"skips_bad_rows,omitempty"`
+	// As in CreateViewResponse.
+	Warnings      []string `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -351,6 +353,13 @@ func (x *View) GetSkipsBadRows() bool {
 	return false
 }
 
+func (x *View) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 // FollowRequest starts a continuous query.
 type FollowRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -414,7 +423,9 @@ type FollowResponse struct {
 	// The next rows.
 	Rows []*Row `protobuf:"bytes,2,rep,name=rows,proto3" json:"rows,omitempty"`
 	// If set, the rows so far form complete windows or batches.
-	Progress      *Progress `protobuf:"bytes,3,opt,name=progress,proto3" json:"progress,omitempty"`
+	Progress *Progress `protobuf:"bytes,3,opt,name=progress,proto3" json:"progress,omitempty"`
+	// As in CreateViewResponse. Set in the first response.
+	Warnings      []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -466,6 +477,13 @@ func (x *FollowResponse) GetRows() []*Row {
 func (x *FollowResponse) GetProgress() *Progress {
 	if x != nil {
 		return x.Progress
+	}
+	return nil
+}
+
+func (x *FollowResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -540,7 +558,9 @@ type CreateViewResponse struct {
 	// The view existed with the same query.
 	Existed bool `protobuf:"varint,1,opt,name=existed,proto3" json:"existed,omitempty"`
 	// The topic existed, and may hold other messages.
-	TopicExisted  bool `protobuf:"varint,2,opt,name=topic_existed,json=topicExisted,proto3" json:"topic_existed,omitempty"`
+	TopicExisted bool `protobuf:"varint,2,opt,name=topic_existed,json=topicExisted,proto3" json:"topic_existed,omitempty"`
+	// Likely mistakes in the query, such as an aggregate without a window.
+	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -587,6 +607,13 @@ func (x *CreateViewResponse) GetTopicExisted() bool {
 		return x.TopicExisted
 	}
 	return false
+}
+
+func (x *CreateViewResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 // ListViewsRequest has no parameters.
@@ -968,27 +995,30 @@ const file_granary_sql_v1_view_proto_rawDesc = "" +
 	"\x06missed\x18\n" +
 	" \x01(\x04R\x06missed\x12\x10\n" +
 	"\x03bad\x18\v \x01(\x04R\x03bad\x12\x19\n" +
-	"\blast_bad\x18\f \x01(\tR\alastBad\"\xc3\x01\n" +
+	"\blast_bad\x18\f \x01(\tR\alastBad\"\xdf\x01\n" +
 	"\x04View\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x125\n" +
 	"\x05query\x18\x02 \x01(\v2\x1f.granary.sql.v1.ContinuousQueryR\x05query\x124\n" +
 	"\bprogress\x18\x03 \x01(\v2\x18.granary.sql.v1.ProgressR\bprogress\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x12$\n" +
-	"\x0eskips_bad_rows\x18\x05 \x01(\bR\fskipsBadRows\"y\n" +
+	"\x0eskips_bad_rows\x18\x05 \x01(\bR\fskipsBadRows\x12\x1a\n" +
+	"\bwarnings\x18\x06 \x03(\tR\bwarnings\"y\n" +
 	"\rFollowRequest\x125\n" +
 	"\x05query\x18\x01 \x01(\v2\x1f.granary.sql.v1.ContinuousQueryR\x05query\x121\n" +
-	"\x05start\x18\x02 \x01(\v2\x1b.granary.messaging.v1.StartR\x05start\"\xa1\x01\n" +
+	"\x05start\x18\x02 \x01(\v2\x1b.granary.messaging.v1.StartR\x05start\"\xbd\x01\n" +
 	"\x0eFollowResponse\x120\n" +
 	"\acolumns\x18\x01 \x03(\v2\x16.granary.sql.v1.ColumnR\acolumns\x12'\n" +
 	"\x04rows\x18\x02 \x03(\v2\x13.granary.sql.v1.RowR\x04rows\x124\n" +
-	"\bprogress\x18\x03 \x01(\v2\x18.granary.sql.v1.ProgressR\bprogress\"\x91\x01\n" +
+	"\bprogress\x18\x03 \x01(\v2\x18.granary.sql.v1.ProgressR\bprogress\x12\x1a\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"\x91\x01\n" +
 	"\x11CreateViewRequest\x12\x12\n" +
 	"\x04view\x18\x01 \x01(\tR\x04view\x125\n" +
 	"\x05query\x18\x02 \x01(\v2\x1f.granary.sql.v1.ContinuousQueryR\x05query\x121\n" +
-	"\x05start\x18\x03 \x01(\v2\x1b.granary.messaging.v1.StartR\x05start\"S\n" +
+	"\x05start\x18\x03 \x01(\v2\x1b.granary.messaging.v1.StartR\x05start\"o\n" +
 	"\x12CreateViewResponse\x12\x18\n" +
 	"\aexisted\x18\x01 \x01(\bR\aexisted\x12#\n" +
-	"\rtopic_existed\x18\x02 \x01(\bR\ftopicExisted\"\x12\n" +
+	"\rtopic_existed\x18\x02 \x01(\bR\ftopicExisted\x12\x1a\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"\x12\n" +
 	"\x10ListViewsRequest\"?\n" +
 	"\x11ListViewsResponse\x12*\n" +
 	"\x05views\x18\x01 \x03(\v2\x14.granary.sql.v1.ViewR\x05views\"$\n" +
