@@ -925,6 +925,8 @@ type Event struct {
 	PredatesFeed bool `protobuf:"varint,12,opt,name=predates_feed,json=predatesFeed,proto3" json:"predates_feed,omitempty"`
 	// The subscriptions whose earlier events its decision may miss.
 	LaggingFeeds []string `protobuf:"bytes,15,rep,name=lagging_feeds,json=laggingFeeds,proto3" json:"lagging_feeds,omitempty"`
+	// If it came in an ordered run, a hash of the id of its message. It tells a redelivery from another message.
+	Delivery uint32 `protobuf:"fixed32,13,opt,name=delivery,proto3" json:"delivery,omitempty"`
 	// Set if a timer has made it.
 	Cause *TimerCause `protobuf:"bytes,16,opt,name=cause,proto3" json:"cause,omitempty"`
 	// Set for a line, which its owner has sent to itself.
@@ -1054,6 +1056,13 @@ func (x *Event) GetLaggingFeeds() []string {
 		return x.LaggingFeeds
 	}
 	return nil
+}
+
+func (x *Event) GetDelivery() uint32 {
+	if x != nil {
+		return x.Delivery
+	}
+	return 0
 }
 
 func (x *Event) GetCause() *TimerCause {
@@ -4277,7 +4286,7 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x05timed\x18\x05 \x01(\x03R\x05timed\x12\x18\n" +
 	"\auntimed\x18\x06 \x01(\x03R\auntimed\x12\x16\n" +
 	"\x06joined\x18\a \x01(\x04R\x06joined\x12\x12\n" +
-	"\x04left\x18\b \x01(\x04R\x04left\"\xe5\x04\n" +
+	"\x04left\x18\b \x01(\x04R\x04left\"\x81\x05\n" +
 	"\x05Event\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x12\n" +
 	"\x04json\x18\x02 \x01(\tR\x04json\x12\x18\n" +
@@ -4295,7 +4304,8 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	" \x03(\v2\x1b.granary.entity.v1.RowLabelR\trowLabels\x12\x12\n" +
 	"\x04time\x18\v \x01(\x03R\x04time\x12#\n" +
 	"\rpredates_feed\x18\f \x01(\bR\fpredatesFeed\x12#\n" +
-	"\rlagging_feeds\x18\x0f \x03(\tR\flaggingFeeds\x123\n" +
+	"\rlagging_feeds\x18\x0f \x03(\tR\flaggingFeeds\x12\x1a\n" +
+	"\bdelivery\x18\r \x01(\aR\bdelivery\x123\n" +
 	"\x05cause\x18\x10 \x01(\v2\x1d.granary.entity.v1.TimerCauseR\x05cause\x12+\n" +
 	"\x04line\x18\x11 \x01(\v2\x17.granary.entity.v1.LineR\x04line\x124\n" +
 	"\aattempt\x18\x12 \x01(\v2\x1a.granary.entity.v1.AttemptR\aattempt\"\\\n" +

@@ -867,6 +867,12 @@ func (m *Event) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 			dAtA[i] = 0x7a
 		}
 	}
+	if m.Delivery != 0 {
+		i -= 4
+		binary.LittleEndian.PutUint32(dAtA[i:], uint32(m.Delivery))
+		i--
+		dAtA[i] = 0x6d
+	}
 	if m.PredatesFeed {
 		i--
 		if m.PredatesFeed {
@@ -4144,6 +4150,9 @@ func (m *Event) SizeVT() (n int) {
 	}
 	if m.PredatesFeed {
 		n += 2
+	}
+	if m.Delivery != 0 {
+		n += 5
 	}
 	if len(m.LaggingFeeds) > 0 {
 		for _, s := range m.LaggingFeeds {
@@ -7868,6 +7877,16 @@ func (m *Event) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.PredatesFeed = bool(v != 0)
+		case 13:
+			if wireType != 5 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Delivery", wireType)
+			}
+			m.Delivery = 0
+			if (iNdEx + 4) > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Delivery = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
+			iNdEx += 4
 		case 15:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field LaggingFeeds", wireType)
@@ -17360,6 +17379,16 @@ func (m *Event) UnmarshalVTUnsafe(dAtA []byte) error {
 				}
 			}
 			m.PredatesFeed = bool(v != 0)
+		case 13:
+			if wireType != 5 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Delivery", wireType)
+			}
+			m.Delivery = 0
+			if (iNdEx + 4) > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Delivery = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
+			iNdEx += 4
 		case 15:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field LaggingFeeds", wireType)
