@@ -45,6 +45,8 @@ type Source struct {
 	ValueFormat serde.Format `yaml:"value_format"`
 	// Undecodable is "dead-letter", the default, or "stall".
 	Undecodable string `yaml:"undecodable"`
+	// Start is where a new source begins: "beginning", the default, "end", or a time in RFC 3339.
+	Start string `yaml:"start"`
 }
 
 // Name is unique among sources and subscriptions.
@@ -69,7 +71,8 @@ func (s Source) check(earlier []Source, registry *serde.Registry) error {
 	case !slices.Contains([]string{"", "dead-letter", "stall"}, s.Undecodable):
 		return errors.New("undecodable: want dead-letter or stall")
 	}
-	return nil
+	_, err := s.startTimestamp()
+	return err
 }
 
 // Topics is the part of the broker that a source writes to.

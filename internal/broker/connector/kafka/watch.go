@@ -69,7 +69,8 @@ func (r *reader) discover(ctx context.Context) (*layout, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(r.partitions) == 0 {
+	first := len(r.partitions) == 0
+	if first {
 		r.mu.Lock()
 		r.topicID = l.topicID
 		r.mu.Unlock()
@@ -86,6 +87,9 @@ func (r *reader) discover(ctx context.Context) (*layout, error) {
 		r.mu.Lock()
 		r.partitions = append(r.partitions, p)
 		r.mu.Unlock()
+	}
+	if first && len(r.partitions) > 0 {
+		return l, r.applyStart(ctx)
 	}
 	return l, nil
 }
