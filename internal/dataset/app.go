@@ -73,6 +73,8 @@ func (s *AppSchema) Use(app *appv1.App, event string) error {
 	s.declared = cmp.Or(newest.Event(event), active.Event(event))
 	if s.declared == nil {
 		return errors.New(spelling.Unknown("event", event, spec.Names(declared.Events)))
+	} else if s.declared.Parent != "" {
+		return errors.New(spec.WhyNotSent(s.declared.EventSpec))
 	} else if s.declared.ShownBy != "" {
 		return fmt.Errorf("%s cannot be imported, because the ranking %s makes its events; import past views or clicks "+
 			"as an event of their own", event, s.declared.ShownBy)

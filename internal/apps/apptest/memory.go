@@ -77,19 +77,30 @@ func (m *memory) store(event *plan.Event, json string, respond func(*pb.Event, *
 	}
 
 	r := &record{event: &pb.Event{Type: event.Name, Json: json}, owner: id.owner, arrived: m.Now}
+	m.add(r, respond)
+	if r.refusal == nil {
+		m.sent[id] = r
+	}
+	return r.response
+}
+
+// add runs the turns of a new event and of its lines.
+func (m *memory) add(r *record, respond func(*pb.Event, *plan.Stored) response) {
 	stored := m.app.Read(r.event, m.Now)
 	r.response = respond(r.event, &stored)
 	if r.refusal != nil {
-		return r.response
+		return
 	}
 	stored.Decision, stored.Values = r.decision, r.values
-	m.sent[id] = r
 	m.Update(r.owner, nil)
 	for _, d := range stored.Deliveries(0) {
 		m.Update(d.Key, d.Update)
 	}
 	m.joinLabels(r, &stored)
-	return r.response
+	decide := func(_ *pb.Event, line *plan.Stored) response { return m.decide(line, nil) }
+	for _, line := range plan.ExpandLines(stored.LineGroups(0)...) {
+		m.add(&record{event: line, owner: r.owner, arrived: m.Now}, decide)
+	}
 }
 
 // decide returns only the features for an event that is not decided.

@@ -106,7 +106,7 @@ func (o *outcomes) withExpiry(q *pb.Query) *pb.Query {
 	if o.ExpiredBefore == nil {
 		return q
 	}
-	before := o.ExpiredBefore(o.seriesOf(q))
+	before := max(o.ExpiredBefore(o.seriesOf(q)), q.IncompleteBefore)
 	if before == q.IncompleteBefore && q.SkippedBefore == 0 {
 		return q
 	}

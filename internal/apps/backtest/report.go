@@ -421,6 +421,9 @@ func (r *reporter) summarize() *appv1.BacktestReport {
 			"a range that starts later is faster", time.UnixMicro(r.lastRetrained).UTC().Format(time.RFC3339))
 	}
 	r.money.finish(out)
+	for _, text := range plan.LineWarnings(r.query.App.Active.Version) {
+		warn("%s", text)
+	}
 	if names := r.incompleteColumns(); names != "" {
 		warn("some values are incomplete, because their windows reach events that are not available: %s", names)
 	}

@@ -39,13 +39,16 @@ func (e *erasure) deleteOldKeys(ctx context.Context, a *registry.App, entity *pl
 	return err
 }
 
-// eachEvent visits the events in a grain's history.
+// eachEvent visits the sent events in a grain's history. Timers and lines keep the keys that they were made with, so
+// they do not show whose grain it is.
 func (e *erasure) eachEvent(ctx context.Context, a *registry.App, key string, visit visitor) error {
 	for event, err := range (eventlog.Join{}).Owned(ctx, e.Grains, key, 0) {
 		if err != nil {
 			return err
 		}
-		visit(event.RecordID, new(event.Read(a.App)))
+		if event.Line == nil && event.Cause == nil {
+			visit(event.RecordID, new(event.Read(a.App)))
+		}
 	}
 	return nil
 }

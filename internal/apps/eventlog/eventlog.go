@@ -38,6 +38,7 @@ type Event struct {
 	Applied                int64
 	Provisional, Undecided bool
 	CaseID                 string
+	LineCount              int
 	// CaseIDs has the ids under which any turn has opened a case. Some may be empty.
 	CaseIDs []string
 
@@ -119,6 +120,7 @@ func (e *Event) addTurn(value []byte) error {
 	e.Applied, e.Provisional, e.Undecided, e.CaseID = r.Applied, r.Provisional, r.Undecided, r.Id
 	e.CaseIDs = append(e.CaseIDs, r.Id, r.PendingId)
 	e.Labels = append(e.Labels, r.Labels...)
+	e.LineCount = plan.CountLines(r.Lines)
 	e.RowLabels = append(e.RowLabels, r.RowLabels...)
 	if r.Judgment != nil {
 		e.Judgment, e.Time, e.Review = r.Judgment, r.Time, r.Flag.GetReview()

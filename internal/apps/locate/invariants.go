@@ -109,7 +109,23 @@ func (s *versionSummary) with(file *appv1.Spec, owners []*appv1.Ownership) *vers
 		}
 		next.events[event.Name] = rules
 	}
+	next.inheritRules(file)
 	return next
+}
+
+// inheritRules accounts for timers and lines being stored wherever their root is.
+func (s *versionSummary) inheritRules(file *appv1.Spec) {
+	for _, event := range file.Events {
+		if event.Parent == "" {
+			continue
+		}
+		rules := s.events[event.Name]
+		rules.labelling = ""
+		if s.events[spec.Root(file, event.Name).Name].owner == "" {
+			rules.owner = ""
+		}
+		s.events[event.Name] = rules
+	}
 }
 
 func withName(names []string, name string) []string {

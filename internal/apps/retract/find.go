@@ -27,6 +27,8 @@ type ownedEvent struct {
 	remainingLabels uint32
 	// retractedNow says that this call has retracted it.
 	retractedNow bool
+	// lines are retracted with it.
+	lines []*ownedEvent
 }
 
 // idSearch finds the events of one type that have some ids.

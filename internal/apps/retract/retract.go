@@ -78,7 +78,7 @@ func (s *Service) RetractEvents(ctx context.Context, req *appv1.RetractEventsReq
 			res.Events++
 		}
 	}
-	inexact, err := s.rebuildKeysOf(ctx, a, events, entities.MaxReplayed, nil)
+	inexact, err := s.rebuildKeysOf(ctx, a, withLines(events), entities.MaxReplayed, nil)
 	res.IncompleteKeys = uint32(len(inexact))
 	if err == nil && search.expired && len(res.Unknown) > 0 {
 		return nil, answer.Outcome(actors.Expired, fmt.Sprintf("%d of the ids, such as %q, are unknown or in expired "+
@@ -100,6 +100,8 @@ func checkRetraction(a *registry.App, req *appv1.RetractEventsRequest) error {
 		return registry.Unknown(registry.UnknownEvent, "event", req.Event, spec.Names(a.Newest().Events))
 	case event.ShownBy != "":
 		return errRanked()
+	case event.Each != "":
+		return answer.Invalid(registry.InvalidEvent, "event", "a %s is retracted only with its %s", event.Name, event.Parent)
 	case len(req.Ids) == 0 || len(req.Ids) > registry.MaxEvents:
 		return answer.Invalid(registry.InvalidEvent, "ids", "has %d ids; give 1 to %d", len(req.Ids), registry.MaxEvents)
 	}
@@ -183,21 +185,26 @@ func unfinished(err error) error {
 
 // prepare returns the events that are not retracted yet, once no removal can overtake one of their samples.
 func (r *retractor) prepare(ctx context.Context, events []*ownedEvent) (remaining []*ownedEvent, _ error) {
-	var ids []entities.RecordID
-	for _, e := range events {
-		if e.Ranked != nil {
-			return nil, errRanked()
-		}
-		ids = append(ids, e.RecordID)
-		ids = append(ids, e.rowLabelIDs()...)
+	if slices.ContainsFunc(events, func(e *ownedEvent) bool { return e.Ranked != nil }) {
+		return nil, errRanked()
 	}
 	if err := r.Barrier.AwaitLabels(ctx, r.name); err != nil {
 		return nil, unfinished(err)
 	}
-	retracted, err := entities.Retracted(ctx, r.Grains, ids)
+	err := r.addRechecks(ctx, events)
 	if err == nil {
-		err = r.addRechecks(ctx, events)
+		err = r.addLines(ctx, events)
 	}
+	if err != nil {
+		return nil, err
+	}
+	events = withLines(events)
+	var ids []entities.RecordID
+	for _, e := range events {
+		ids = append(ids, e.RecordID)
+		ids = append(ids, e.rowLabelIDs()...)
+	}
+	retracted, err := entities.Retracted(ctx, r.Grains, ids)
 	for _, e := range events {
 		for _, id := range e.rowLabelIDs() {
 			if !retracted[id] {
@@ -281,7 +288,7 @@ func (r *retractor) message(ctx context.Context, e *ownedEvent) (*pb.RetractEven
 	}
 	stored := e.Read(r.app.App)
 	m := &pb.RetractEvent{Seq: e.Seq, Arrived: e.Arrived, Rechecks: e.Rechecks, Type: e.Type,
-		Time: stored.Time, Applied: r.app.Newest().Applied, KeepsId: !r.freesIDs && e.ImportId != ""}
+		Time: stored.Time, Applied: r.app.Newest().Applied, KeepsId: !r.freesIDs && e.ImportId != "" && !isLine(e)}
 	if r.freesIDs {
 		m.Source, m.FreedId = e.Source, e.ID
 	}

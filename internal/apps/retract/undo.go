@@ -41,14 +41,15 @@ func (s *Service) UndoImport(ctx context.Context, req *appv1.UndoImportRequest) 
 	if err != nil {
 		return nil, err
 	}
-	events, err := importedIn(page, a, req.ImportId)
+	stored, err := importedIn(page, a, req.ImportId)
 	if err != nil {
 		return nil, err
 	}
+	events := slices.DeleteFunc(slices.Clone(stored), isLine)
 	res := &appv1.UndoImportResponse{HistoryExpired: page.ExpiredBefore >= max(a.State.Created, request.Time.From)}
 	if progress.Rebuilding {
 		var inexact []uint64
-		inexact, err = s.rebuildKeysOf(ctx, a, events, maxUndoReplayed, progress.Inexact)
+		inexact, err = s.rebuildKeysOf(ctx, a, stored, maxUndoReplayed, progress.Inexact)
 		res.IncompleteKeys = uint32(len(inexact))
 		res.Recomputed, _ = count(events)
 		progress.Inexact = append(progress.Inexact, inexact...)

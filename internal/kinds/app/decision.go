@@ -40,11 +40,11 @@ func decisionLookups(key string, message proto.Message, app *pb.App, calling boo
 		return nil
 	}
 	event := p.Active.Event(stored.Type)
-	// Refusing a Recheck would block all later sends of its shard, so its turn checks for the lists itself.
+	// Refusing a Recheck or a line would block all later sends of its shard, so its turn checks for the lists itself.
 	_, isRecheck := message.(*pb.Recheck)
 	others := max(0, len(event.Targets)-1) // usually one target is the owner
 	lookups := make([]grains.Lookup, 0, 1+len(event.Decider.Models)+len(event.Labels)+others)
-	lookups = append(lookups, listLookup(key, p.DecisionLists, !isRecheck))
+	lookups = append(lookups, listLookup(key, p.DecisionLists, !isRecheck && stored.Line == nil))
 	for _, m := range event.Decider.Models {
 		lookups = append(lookups, grains.Lookup{Grain: modelRef(m.Key), MaxAge: MaxAge, IgnoreEventTime: m.Label == ""})
 	}

@@ -66,6 +66,9 @@ func (v ownerVersion) handlers() grains.Handlers[*pb.Entity] {
 		added = append(added, grains.OnRead(readApp[*pb.RetractEvent], checkVersion, retractEvent),
 			grains.On(rebuild), grains.On(freeID))
 	}
+	if v >= dating {
+		added = append(added, grains.On(expandLines))
+	}
 	return append(grains.Handlers[*pb.Entity]{
 		event,
 		grains.OnRead(v.recheckLookups, v.routeRecheck, v.recheck),
@@ -169,6 +172,8 @@ func Reply(routing *pb.Routing) *pb.Stored {
 func (v ownerVersion) event(t *grains.Turn, s *pb.Entity, e *pb.Event, routing *pb.Routing) error {
 	e.Prefetched, e.RowLabels = nil, nil // a replay lacks them, and the effects copy the event
 	switch progress := progressOf(routing); {
+	case progress == orphaned && e.Line != nil:
+		return dropLine(t, s)
 	case progress == orphaned:
 		dropOrphan(t, s, e.Mark)
 		return nil
@@ -199,6 +204,7 @@ func (v ownerVersion) deliver(t *grains.Turn, s *pb.Entity, e *pb.Recheck, routi
 	}
 	v.publish(t, e, routing)
 	v.deliverCase(t, e, routing)
+	sendLines(t, routing.Lines)
 	if progressOf(routing) == settled {
 		return
 	}

@@ -2,6 +2,7 @@ package app
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -28,6 +29,9 @@ func tokenOf(owner string, stored *pb.Event, id string) uint64 {
 	h.Reset()
 	for _, part := range [...]string{owner, "\x00", stored.Type, "\x00", cmp.Or(id, stored.Json)} {
 		_, _ = h.WriteString(part)
+	}
+	if line := stored.Line; line != nil { // equal elements are different events
+		_, _ = h.WriteString(fmt.Sprint("\x00", line.Seq, line.Position))
 	}
 	return max(1, h.Sum64())
 }

@@ -21,6 +21,7 @@ func resolveRebuild(s *pb.App, e *pb.Apply, now int64) plan.Resolution {
 	}
 	r := plan.Resolve(blank, e.Spec, now)
 	r.Since, r.Version.Owners = r.Version.Applied, s.Active.GetOwners()
+	r.Version.LineGaps = s.Active.GetLineGaps()
 	for _, l := range r.Version.Labels {
 		l.Rebuilt = true
 	}

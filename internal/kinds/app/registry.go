@@ -142,6 +142,7 @@ func partFilled(t *grains.Turn, s *pb.App, e *pb.PartFilled) error {
 	if b.Rebuild != nil {
 		finishRebuild(s, t.Now().UnixMicro())
 	}
+	s.Pending.LineGaps = plan.LineGaps(s, s.Pending.Spec, t.Now().UnixMicro())
 	activate(s, s.Pending, t.Now().UnixMicro())
 	setBackfill(t, s, nil)
 	return changed(t, s)

@@ -23,7 +23,7 @@ const (
 	provisional
 	// undecided events are provisional, and their Recheck also decides.
 	undecided
-	// orphaned events are marks whose labelled event was deleted with its owner. They have no effect.
+	// orphaned events are marks and lines whose event was deleted with its owner. They have no effect.
 	orphaned
 )
 
@@ -114,7 +114,7 @@ func (v ownerVersion) routeRecheck(r *grains.Reader, s *pb.Entity, e *pb.Recheck
 
 func (r *router) route() (_ *pb.Routing, err error) {
 	e := r.event
-	if mark := e.Event.GetMark(); r.first && mark != nil && (r.owner.Born == 0 || r.owner.Born > mark.Arrived) {
+	if r.first && r.isOrphan() {
 		r.routing = &pb.Routing{}
 		orphaned.store(r.routing)
 		return r.routing, nil
@@ -127,6 +127,9 @@ func (r *router) route() (_ *pb.Routing, err error) {
 	r.routing = &pb.Routing{Applied: e.Applied, Time: e.Arrived, Id: e.Id}
 	if r.awaitsLists() {
 		undecided.store(r.routing)
+		if r.first {
+			r.routing.Id = generateID(r.Reader)
+		}
 		return r.routing, nil
 	}
 	progress := r.progress()
@@ -144,17 +147,27 @@ func (r *router) route() (_ *pb.Routing, err error) {
 		r.routePendingCase()
 		r.locate()
 	}
+	if progress == settled {
+		r.routing.Lines = r.stored.LineGroups(r.Seq())
+	}
 	return r.routing, r.routeSamples()
+}
+
+func (r *router) isOrphan() bool {
+	if mark := r.event.Event.GetMark(); mark != nil {
+		return r.owner.Born == 0 || r.owner.Born > mark.Arrived
+	}
+	return lostParent(r.owner, r.event.Event.GetLine())
 }
 
 func (r *router) ofDeletedApp() bool {
 	return r.plan != nil && r.event.Applied != 0 && r.event.Applied < r.app.State.Created
 }
 
-// awaitsLists reports whether a Recheck must leave its decision to the next one, because it could miss a block.
+// awaitsLists reports whether a Recheck or a line must defer its decision, because it could miss a block.
 func (r *router) awaitsLists() bool {
 	e := r.event
-	if r.first || !e.Undecided || r.plan == nil || r.ofDeletedApp() {
+	if r.first && e.Event.Line == nil || !e.Undecided || r.plan == nil || r.ofDeletedApp() {
 		return false
 	}
 	return e.Event.Ranked == nil && r.plan.Decides(e.Event.Type) && lacksLists(r.Reader, r.plan.Active.Spec)

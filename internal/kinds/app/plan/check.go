@@ -107,6 +107,9 @@ func (e *Event) Check(text string, now time.Time) (Row, *FieldError) {
 	if fault := e.checkConditions(row, now); fault != nil {
 		return nil, fault
 	}
+	if fault := e.checkLines(row, now); fault != nil {
+		return nil, fault
+	}
 	return row, nil
 }
 

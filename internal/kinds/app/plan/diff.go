@@ -73,8 +73,11 @@ func items(s *appv1.Spec) (all []*appv1.Change) {
 			continue
 		}
 		add("event", e.Name, "id: "+e.Id, "time: "+e.Time, "owner: "+e.Owner, "store: "+textIf(e.StoreDeclared, "declared"),
-			"replaces: "+textIf(e.Replaces, "true"))
+			"replaces: "+textIf(e.Replaces, "true"), "each: "+spec.DescribeEach(e))
 		for _, f := range e.Fields {
+			if f.Origin != 0 { // the parent lists it
+				continue
+			}
 			add("field", e.Name+"."+f.Name, spec.FieldType(f), "from: "+strings.Join(f.From, " or "),
 				"value: "+f.Value, "required: "+textIf(f.Required, "true"))
 		}

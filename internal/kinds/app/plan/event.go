@@ -61,6 +61,10 @@ type Event struct {
 	id, time int // indexes of fields, or -1
 	derived  []*rule.Expression
 
+	// parent is nil unless the event is a timer or a line.
+	parent   *Event
+	children []*Event
+
 	ownership *appv1.Ownership
 	owners    []*Target
 	// listNames is nil unless the event is decided or a shown item.

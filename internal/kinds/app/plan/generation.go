@@ -126,7 +126,8 @@ func keySpec(s *appv1.Spec, e *appv1.EntitySpec) *appv1.Spec {
 		isUnused := func(f *appv1.Field) bool { return !slices.Contains(used, f) }
 		fields := slices.DeleteFunc(slices.Clone(event.Fields), isUnused)
 		if len(fields) > 0 {
-			part.Events = append(part.Events, &appv1.EventSpec{Name: event.Name, ShownBy: event.ShownBy, Fields: fields})
+			part.Events = append(part.Events, &appv1.EventSpec{Name: event.Name, ShownBy: event.ShownBy,
+				Parent: event.Parent, Fields: fields})
 		}
 	}
 	return part
@@ -157,7 +158,7 @@ func generationOf(next *appv1.Spec, known []*appv1.Spec) (unused uint32) {
 	return unused
 }
 
-// sharesNaming compares two results of [keySpec]. A shown item has the same path whatever its key is, so it counts only
+// sharesNaming compares two results of [keySpec]. A made event has the same path whatever its key is, so it counts only
 // for an entity that no other event names.
 func sharesNaming(before, after *appv1.Spec) bool {
 	old, next := allNamings(before, false), allNamings(after, false)
@@ -167,9 +168,12 @@ func sharesNaming(before, after *appv1.Spec) bool {
 	return slices.ContainsFunc(old, func(naming []*appv1.Field) bool { return hasNaming(next, naming, sameSource) })
 }
 
-func allNamings(g *appv1.Spec, withShown bool) (all [][]*appv1.Field) {
+// isMade reports whether the cluster makes an event: a shown item, a timer or a line.
+func isMade(event *appv1.EventSpec) bool { return event.ShownBy != "" || event.Parent != "" }
+
+func allNamings(g *appv1.Spec, withMade bool) (all [][]*appv1.Field) {
 	for _, event := range g.Events {
-		if withShown || event.ShownBy == "" {
+		if withMade || !isMade(event) {
 			all = append(all, namings(event, g.Entities[0])...)
 		}
 	}

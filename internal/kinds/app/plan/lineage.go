@@ -77,7 +77,7 @@ func Predecessors(app *pb.App, entity *Entity) (all []*Entity) {
 func sameKeys(old, next *appv1.Spec) bool {
 	for _, event := range old.Events {
 		other := spec.Find(next.Events, event.Name)
-		if other == nil || event.ShownBy != "" {
+		if other == nil || isMade(event) {
 			continue
 		}
 		was, is := namings(event, old.Entities[0]), namings(other, next.Entities[0])
@@ -151,9 +151,10 @@ func NextOwners(app *pb.App, s *appv1.Spec) []*appv1.Ownership {
 		}
 		// A chargeback in the history of its shop could not be erased with its payment.
 		o.Entities = slices.DeleteFunc(o.Entities, func(role string) bool {
-			return role != event.Owner && slices.Index(ownersOf(v, o.Of).Entities, role) > 0
+			return role != event.Owner && slices.Index(ownersOf(v, spec.Root(s, o.Of).Name).Entities, role) > 0
 		})
 	}
+	inheritOwners(s, v.Owners)
 	return v.Owners
 }
 

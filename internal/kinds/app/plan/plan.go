@@ -40,6 +40,8 @@ type App struct {
 	layouts map[string]*pb.Layout
 	encoded map[string][]byte
 	former  []formerOwners
+	// lines has the types of lines by their parent.
+	lines map[string][]*Event
 	// generations compute the keys that the app's entities have, or once had.
 	generations []*Version
 }
@@ -123,13 +125,14 @@ func DraftIn(app *pb.App, s *appv1.Spec) (*App, error) {
 	s = WithExperiments(app, WithLineage(app, s))
 	version := Resolve(&pb.App{}, WithGenerations(app, s), 1).Version
 	version.Salt = app.Active.GetSalt()
+	version.LineGaps = LineGaps(app, s, notApplied)
 	return compileApp(&pb.App{Active: version, Generations: Generations(app)})
 }
 
 // Redraft is [Draft] for the spec of an applied version, and holds out the same events.
 func (v *Version) Redraft() (*App, error) {
 	version := Resolve(&pb.App{}, v.Spec, 1).Version
-	version.Salt = v.Salt
+	version.Salt, version.LineGaps = v.Salt, v.LineGaps
 	return compileApp(&pb.App{Active: version})
 }
 
@@ -147,6 +150,7 @@ func compileApp(state *pb.App) (*App, error) {
 	}
 	a.Active.AlsoRead(state.Pending.GetSpec())
 	a.Active.ignoreOtherSeries(state.LastSeries)
+	a.findLines()
 	a.DecisionLists = a.Active.Spec
 	if a.Pending != nil {
 		a.anticipate(state.Backfill.GetStage())
@@ -237,9 +241,10 @@ func Compile(version *pb.Version) (*Version, error) {
 			i := spec.Index(entity.Features, name)
 			f := entity.Features[i]
 			entity.Queries[i] = &pb.Query{Series: s.Shape.Id, Aggregate: f.Aggregate, Window: f.WindowMicros, Q: f.Q,
-				N: f.N, Input: spec.InputType(f), IncompleteBefore: s.IncompleteBefore, Labels: f.Label != "",
+				N: f.N, Input: spec.InputType(f), Labels: f.Label != "",
 				ZeroIfEmpty:   meaning.emptySumIsZero && f.Aggregate == appv1.Aggregate_AGGREGATE_SUM,
 				SkippedBefore: s.SkippedBefore, Whole: f.Whole, Adjusted: s.Shape.Adjusted, Amount: amountType(f)}
+			entity.Queries[i].IncompleteBefore = max(s.IncompleteBefore, linesMissingBefore(version, entity.EntitySpec, f))
 			if s.UnsuppliedFrom != 0 {
 				entity.Queries[i].SkippedBefore = CatchingUp
 			}
@@ -258,6 +263,7 @@ func Compile(version *pb.Version) (*Version, error) {
 		}
 		v.Events = append(v.Events, event)
 	}
+	v.linkChildren()
 	return v, nil
 }
 

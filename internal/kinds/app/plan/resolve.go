@@ -97,6 +97,8 @@ func Resolve(app *pb.App, s *appv1.Spec, now int64) Resolution {
 		earlier := renameOwners(earlierOwners(app, event), app, s)
 		r.Version.Owners = append(r.Version.Owners, chooseOwners(s, event, earlier))
 	}
+	inheritOwners(s, r.Version.Owners)
+	r.Version.LineGaps = LineGaps(app, s, r.Version.Applied)
 	return r
 }
 
@@ -198,7 +200,7 @@ func chooseOwners(s *appv1.Spec, event *appv1.EventSpec, earlier *appv1.Ownershi
 		needed := minOwnerTTL.Microseconds()
 		for _, entity := range s.Entities {
 			for _, f := range entity.Features {
-				if f.Event == event.Name {
+				if spec.Root(s, f.Event) == event {
 					needed = max(needed, f.WindowMicros)
 				}
 			}

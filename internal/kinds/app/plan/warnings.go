@@ -66,6 +66,7 @@ func Warnings(app *pb.App, r Resolution) (warnings []string) {
 	warnings = append(warnings, pathWarnings(app.Active.GetSpec(), r.Version.Spec)...)
 	warnings = append(warnings, sourceWarnings(app.Active.GetSpec(), r.Version.Spec)...)
 	warnings = append(warnings, storeWarnings(app.Active.GetSpec(), r.Version.Spec)...)
+	warnings = append(warnings, LineWarnings(r.Version)...)
 	warnings = append(warnings, listWarnings(app.Active.GetSpec(), r.Version.Spec)...)
 	warnings = append(warnings, outcomeWarnings(app.Active.GetSpec(), r)...)
 	warnings = append(warnings, labelWarnings(app.Active.GetSpec(), r.Version.Spec)...)

@@ -29,7 +29,20 @@ func file() node {
 	}, "app", "events", "entities")
 }
 
-func anyEvent() node { return anyOf(event(), timer()) }
+func anyEvent() node { return anyOf(event(), timer(), line()) }
+
+func line() node {
+	computed := object(keys{
+		"type":     scalarType().doc("The type of the value."),
+		"value":    text().doc("A CEL expression that computes the field from the line's other fields."),
+		"required": flag().doc("Refuses an event that has a line without this value."),
+	}, "type", "value")
+	return object(keys{
+		"each":   text().doc("Makes one event of this type for each element of a list, such as order.items."),
+		"fields": fields(computed, spec.MaxFields).doc("Further fields of the line, each computed by its value."),
+		"owner":  reference().doc("It must be the owner of the event with the list."),
+	}, "each")
+}
 
 func timer() node {
 	return object(keys{
@@ -38,6 +51,7 @@ func timer() node {
 		"per":    reference().doc("The entity or role whose keys each have a timer."),
 		"unless": oneOrMore(reference()).doc("The types of events that cancel the timer."),
 		"where":  text().doc("A CEL condition that selects the events which restart the timer."),
+		"owner":  reference().doc("It must be the owner of the event that starts the timer."),
 	}, "after", "wait", "per")
 }
 

@@ -16,6 +16,9 @@ func (p *parser) childOptions(n *yaml.Node) map[string]*yaml.Node {
 		if slices.Contains(requiredTimerKeys, option.key.Value) {
 			return p.timerOptions(n)
 		}
+		if option.key.Value == "each" {
+			return p.options(n, "a line", "each", "fields", "owner")
+		}
 	}
 	return nil
 }
@@ -35,6 +38,14 @@ func (p *parser) resolveChild(options []map[string]*yaml.Node, index int, waitin
 	}
 	n := o["after"]
 	event.Parent = p.text(n, "after")
+	resolve := p.timer
+	if n == nil {
+		n, resolve = o["each"], p.line
+		event.Parent, event.Each = p.each(n)
+	}
+	if len(p.problems) > 0 {
+		return
+	}
 	if slices.Contains(waiting, index) {
 		p.fail(n, "%s would cause itself; begin the chain with an event that is sent", event.Name)
 		return
@@ -44,7 +55,7 @@ func (p *parser) resolveChild(options []map[string]*yaml.Node, index int, waitin
 		p.resolveChild(options, Index(p.spec.Events, parent.Name), append(waiting, index))
 	}
 	if len(p.problems) == 0 {
-		p.timer(event, parent, o)
+		resolve(event, parent, o)
 	}
 }
 

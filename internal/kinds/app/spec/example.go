@@ -233,6 +233,10 @@ func (p *exampleParser) send(s *Step, o map[string]*yaml.Node) {
 		p.fail(o["send"], "%s is part of a ranking; write {rank: %s, with: {...}, expect: {items: [...]}}", s.Name, r.Name)
 		return
 	}
+	if event.Parent != "" {
+		p.fail(o["send"], "%s", WhyNotSent(event))
+		return
+	}
 	s.json = p.payload(o["with"], event)
 	s.Expect = p.eventExpectations(o["expect"], event)
 	s.Scores = map[string]float64{}

@@ -135,6 +135,7 @@ func (p *parser) allInputs(event *appv1.EventSpec) (names []string) {
 		}
 	}
 	excluded = append(excluded, event.Id, Find(p.spec.Events, event.ShownBy).GetId(), ShownScore, ShownExplored)
+	excluded = append(excluded, Root(p.spec, event.Name).Id)
 	for _, role := range allRoles(p.spec) {
 		excluded = append(excluded, Names(role.Key)...)
 	}

@@ -1,6 +1,7 @@
 package spec
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -54,6 +55,7 @@ type parser struct {
 	filters       []decisionFilter
 	pairings      []pairing
 	untyped       []untypedFeature
+	childOwners   []namedOwner
 	// sections has the keys of the file.
 	sections map[string]*yaml.Node
 	// rankOptions has the keys of each entry under rank.
@@ -108,6 +110,7 @@ func (p *parser) file(root *yaml.Node) {
 		p.owner(p.spec.Events[i], o["owner"])
 		p.addDelisting(p.spec.Events[i], o["replaces"])
 		p.checkTimer(p.spec.Events[i], o)
+		p.checkLine(p.spec.Events[i], o)
 	}
 	for i, r := range p.spec.Rank {
 		p.rankedEntities(r, p.rankOptions[i])
@@ -136,6 +139,9 @@ func (p *parser) decisions(sections map[string]*yaml.Node, labelled []*yaml.Node
 	var rules [][]*yaml.Node
 	for _, d := range p.pairs(sections["decide"], "decide", MaxEvents) {
 		rules = append(rules, p.decision(d))
+	}
+	for _, named := range p.childOwners {
+		p.checkChildOwner(named)
 	}
 	if len(p.problems) > 0 {
 		return
@@ -282,10 +288,7 @@ func (p *parser) key(entity *appv1.EntitySpec, key []*yaml.Node, event *appv1.Ev
 	if len(entity.Key) == len(key) {
 		for _, k := range entity.Key {
 			if k != nil && Find(event.Fields, k.Name).GetType() != k.Type {
-				remedy := "add it to the event"
-				if slices.ContainsFunc(event.Fields, func(f *appv1.Field) bool { return f.Type == typeList }) {
-					remedy += ", or send an event for each element if a list has the keys"
-				}
+				remedy := cmp.Or(lineAdvice(event, k.Name), "add it to the event")
 				p.fail(feature, "%s has no %s field %q, which is the key of %s; %s",
 					event.Name, TypeName(k.Type), k.Name, entity.Name, remedy)
 			}
@@ -294,6 +297,6 @@ func (p *parser) key(entity *appv1.EntitySpec, key []*yaml.Node, event *appv1.Ev
 	}
 	for _, n := range key {
 		p.unique(n, n.Value, Names(entity.Key))
-		entity.Key = append(entity.Key, p.field(n, event, "a key", keyTypes...))
+		entity.Key = append(entity.Key, p.keyField(n, event))
 	}
 }

@@ -105,7 +105,7 @@ func (p *parser) roleKey(n *yaml.Node) (key []*appv1.Field) {
 	event := slices.MinFunc(p.declaredEvents(), func(a, b *appv1.EventSpec) int { return missing(a) - missing(b) })
 	for _, part := range parts {
 		p.unique(part, part.Value, Names(key))
-		field := p.field(part, event, "a key", keyTypes...)
+		field := p.keyField(part, event)
 		if field == nil {
 			return nil
 		}
@@ -147,7 +147,11 @@ func (p *parser) checkRoleTypes(entity *appv1.EntitySpec, event *appv1.EventSpec
 }
 
 func (p *parser) owner(event *appv1.EventSpec, n *yaml.Node) {
-	if n != nil {
+	switch {
+	case n == nil:
+	case event.Parent != "":
+		p.childOwners = append(p.childOwners, namedOwner{event, n})
+	default:
 		event.Owner = p.roleOf(event, n, "owner")
 	}
 }

@@ -156,6 +156,8 @@ func (p *parser) routedEvents(n *yaml.Node) (names []string) {
 		event := lookup(&p.reader, item, "event", name, p.spec.Events)
 		if event.GetShownBy() != "" {
 			p.fail(item, "%s cannot be sent; ranking %s makes it", name, event.ShownBy)
+		} else if event.GetParent() != "" {
+			p.fail(item, "%s", WhyNotSent(event))
 		} else if slices.Contains(names, name) {
 			p.fail(item, "%s is listed twice; remove one", name)
 		}

@@ -181,6 +181,7 @@ func TestLimits(t *testing.T) {
 
 // FuzzParse checks that a file is refused with a position, or else compiles and takes an event.
 func FuzzParse(f *testing.F) {
+	f.Add(baskets)
 	f.Add(prefixes["derive"] + "  x: has(card.spend) ? cents / card.spend : 0.0\n  y: type in card.types\n")
 	f.Add(card + "      f: &f {quantile: payment.rate, q: 0.5, over: [1m, 2d], where: at.getHours() < 6}\n      g: *f\n")
 	f.Add(events + "entities: {pair: {key: [card, type], ttl: 1d, stale: 1s, features: {n: {top: payment.at, n: 2}}}}")

@@ -38,7 +38,7 @@ func DescribeTimer(e *appv1.EventSpec) []string {
 }
 
 func (p *parser) timerOptions(n *yaml.Node) map[string]*yaml.Node {
-	o := p.options(n, "a timer", "after", "wait", "per", "unless", "where")
+	o := p.options(n, "a timer", "after", "wait", "per", "unless", "where", "owner")
 	for _, key := range requiredTimerKeys {
 		if o[key] == nil && len(p.problems) == 0 {
 			p.fail(n, "a timer needs %s, as in {after: order, wait: 30m, per: user}", key)

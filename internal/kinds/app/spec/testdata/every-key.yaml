@@ -17,6 +17,8 @@ events:
     owner: card
     store: declared
   update: {fields: {payment: string, at: time, total: int}, time: at}
+  fee: {each: payment.fees, owner: card, fields: {due: {type: double, value: rate * 2.0, required: true}}}
+  unsettled: {after: fee, wait: 1h, per: card, unless: payment, where: cents > 0, owner: card}
   catalog: {fields: {item: string, category: string}, replaces: true, store: all}
   home: {fields: {visitor: string, category: string}}
   browse: {fields: {category: string}}
