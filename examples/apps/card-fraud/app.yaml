@@ -17,9 +17,9 @@ entities:
   card:
     key: card
     features:
-      tries: {count: payment, over: [10m, 1d]}
+      tries: {count: payment, over: [10m, 1d], ahead: 10m}  # a late payment also counts those of the next 10 minutes
       spend: {avg: payment.cents, over: 30d}
-      device: {last: payment.device}
+      device: {last: payment.device, ahead: 0s}
   device:
     key: device
     features:

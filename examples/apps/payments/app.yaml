@@ -34,7 +34,7 @@ entities:
       home: {top: payment.country, over: 90d}
       merchants: {last: payment.merchant, n: 3}  # without over, a feature covers all time
       age: {since_first: payment}                # in seconds
-      idle: {since_last: payment}
+      idle: {since_last: payment, ahead: 0s}
 
   merchant:
     key: merchant

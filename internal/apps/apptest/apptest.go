@@ -27,6 +27,7 @@ type Result struct {
 // Run runs a test on an empty app, whose imported models are given by digest. It fails only if ctx ends.
 func Run(ctx context.Context, app *plan.App, models map[string]*treesv1.Ensemble, e spec.Example) (Result, error) {
 	m := newMemory(app, models)
+	m.ReplaysLate = true
 	for _, step := range e.Steps {
 		for n := 1; n <= max(1, step.Repeat); n++ {
 			if ctx.Err() != nil {

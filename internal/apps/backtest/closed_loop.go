@@ -34,8 +34,8 @@ func newClosedLoop(open *run) *closedLoop {
 	l := &closedLoop{open: open, series: decisionSeries(open.Event), entities: eval.NewMemory(open.App)}
 	for _, t := range open.Event.Targets {
 		for _, q := range t.Queries {
-			if q.Labels || q.Adjusted || t.TtlMicros != 0 {
-				l.series[q.Series] = true
+			if q.Labels || q.Adjusted || t.TtlMicros != 0 || l.series[q.Series] {
+				l.series.Add(q)
 			}
 		}
 	}

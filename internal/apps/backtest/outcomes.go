@@ -151,8 +151,12 @@ func (s outcomeStore) Read(t *plan.Target, key string, features eval.Row) {
 		if !s.series[q.Series] {
 			continue
 		}
-		own, precision := plan.EvaluateFor(&v.own, s.withExpiry(q), row.Time, arrived)
-		stored, _ := aggregate.EvaluateFor(&v.stored, q, row.Time, arrived)
+		// The view has only the decided events, so the row says where other events have reset the window.
+		within := func(e *pb.Entity) *pb.Entity {
+			return aggregate.WithPeriod(e, q, row.Periods[t.FirstColumn+i], row.Time)
+		}
+		own, precision := plan.EvaluateFor(within(&v.own), s.withExpiry(q), row.Time, arrived)
+		stored, _ := aggregate.EvaluateFor(within(&v.stored), q, row.Time, arrived)
 		features.Values[i] = rebase(q.Aggregate, features.Values[i], stored, own)
 		features.Precisions[i] = max(features.Precisions[i], precision)
 	}

@@ -70,8 +70,11 @@ func (r *run) rows() training.Query {
 			rows.Columns = append(rows.Columns, i)
 		}
 	}
-	if rows.ByArrival && r.To != 0 {
-		rows.To += plan.MaxAhead.Microseconds() // the last rows may look ahead
+	if rows.ByArrival && r.To != 0 { // the last rows may look ahead
+		rows.To += plan.MaxAhead.Microseconds()
+		for _, t := range r.Event.Targets {
+			rows.To = max(rows.To, r.To+t.Ahead())
+		}
 	}
 	return rows
 }

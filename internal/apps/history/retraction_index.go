@@ -141,7 +141,8 @@ func (x *retractionIndex) countedLabel(key, label string, arrived int64) bool {
 // inWindow reports whether a feature at an event time may cover a span, which may be nil. The tile on the edge of a
 // window reaches beyond it.
 func (s *span) inWindow(q *pb.Query, at int64) bool {
-	return s != nil && s.first <= at+plan.MaxAhead.Microseconds() && (q.Window == 0 || s.last >= at-q.Window-q.Window/16)
+	ahead := max(q.Ahead, plan.MaxAhead.Microseconds())
+	return s != nil && s.first <= at+ahead && (q.Window == 0 || s.last >= at-q.Window-q.Window/16)
 }
 
 // appendAffected appends the columns of a target in which a decision may have counted a retracted event or label.
@@ -149,13 +150,16 @@ func (s *span) inWindow(q *pb.Query, at int64) bool {
 func (x *retractionIndex) appendAffected(columns []int, t *plan.Target, key string, at, arrived int64) []int {
 	hash := app.KeyHash(key)
 	for i, f := range t.Features {
-		q := t.Queries[i]
-		find := func(in scope, key uint64) *span { return x.spanAt(subject{f.Event, in, key}, arrived) }
+		q := t.QueriesFor(false)[i]
+		covers := func(event string) bool {
+			return x.spanAt(subject{event, oneKey, hash}, arrived).inWindow(q, at) ||
+				x.spanAt(subject{event, allKeys, 0}, arrived).inWindow(q, at)
+		}
 		switch {
 		case (q.Labels || q.Adjusted) && x.countedLabel(key, cmp.Or(f.Label, spec.AdjustedBy(f)), arrived),
-			f.By != "" && find(allPairs, 0) != nil,
-			find(oneKey, hash).inWindow(q, at),
-			find(allKeys, 0).inWindow(q, at):
+			f.By != "" && x.spanAt(subject{f.Event, allPairs, 0}, arrived) != nil,
+			covers(f.Event),
+			f.Since != "" && covers(f.Since):
 			columns = append(columns, t.FirstColumn+i)
 		}
 	}

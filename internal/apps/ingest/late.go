@@ -165,12 +165,17 @@ func (r *lateReplay) features(ctx context.Context, t *plan.Target, key string, a
 	}
 	_, name, _ := plan.SplitKey(key)
 	queries := t.QueriesFor(false)
-	replay := eval.NewLateReplay(r.loaded.Layout(name), queries, at)
-	err := eventlog.ReplayAll(replay, slices.Concat(records, r.added[key]))
+	states, err := eval.LateStates(r.loaded.Layout(name), queries, at, eval.Live, func(replay *aggregate.Replay) error {
+		return eventlog.ReplayAll(replay, slices.Concat(records, r.added[key]))
+	})
 	if err != nil {
 		return nil
 	}
-	return eval.AppendFeatures(nil, replay.Entity, queries, at, eval.Live)
+	var values []byte
+	for i, state := range states {
+		values = eval.AppendFeatures(values, state, queries[i:i+1], at, eval.Live)
+	}
+	return values
 }
 
 func (r *lateReplay) history(ctx context.Context, key string) (all []eventlog.Record) {

@@ -56,7 +56,7 @@ func (r *run) checkDecision(reader string, a *model.App, p model.Event, route mo
 		}
 		r.compareFeature(reader, name+" of "+p.ID, column.Definition, d.Saw[column], r.model.Decision(column, p, route))
 	}
-	spent := d.Saw[a.Column(model.Spent)].Value
+	spent := d.Saw[a.Column(a.Spent())].Value
 	r.compare(reader, "the outcome of "+p.ID, d.Outcome, model.Exactly(r.model.Decide(a, p, spent)))
 }
 

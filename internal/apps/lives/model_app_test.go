@@ -19,6 +19,12 @@ type Feature struct {
 	// Above selects the payments of more cents.
 	Above               int
 	Unless, Outcome, As string
+	// Ahead is a duration, or "" for that of the edition.
+	Ahead   string
+	Session time.Duration
+	// Since is a type of event, of which SinceAbove selects as Above does.
+	Since      string
+	SinceAbove int
 }
 
 // The features that rules and derived values use.

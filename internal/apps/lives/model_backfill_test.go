@@ -17,9 +17,9 @@ func (m *Model) Apply(a *App) {
 		m.supply()
 	}
 	m.newest = a
-	for _, f := range a.Features {
-		if m.backfills[a.Define(f)] == nil {
-			m.backfills[a.Define(f)] = &backfill{from: m.tick(), until: never}
+	for _, d := range a.states() {
+		if m.backfills[d] == nil {
+			m.backfills[d] = &backfill{from: m.tick(), until: never}
 		}
 	}
 	for d, b := range m.backfills {
@@ -59,14 +59,7 @@ func (m *Model) Activate() {
 	m.rebuilding = 0
 }
 
-func (a *App) defines(d Definition) bool {
-	for _, f := range a.Features {
-		if a.Define(f) == d {
-			return true
-		}
-	}
-	return false
-}
+func (a *App) defines(d Definition) bool { return slices.Contains(a.states(), d) }
 
 func (m *Model) supply() {
 	for _, r := range m.Records {

@@ -14,7 +14,9 @@ type view struct {
 	// sees selects events and news.
 	sees func(*Record) bool
 	// keepsErased reports whether an event still counts after the erasure of its owner.
-	keepsErased func(*Record) bool
+	keepsErased func(Definition, *Record) bool
+	// forgets says that last and top skip such an event.
+	forgets bool
 	// outcomes replaces the stored ones in a backtest.
 	outcomes map[string]string
 }
@@ -28,9 +30,24 @@ func (m *Model) value(d Definition, key int, v view) any {
 	if v.computed && d.Entity == "shop" && m.newest.ShopsExpire {
 		born, deleted = m.betweenPauses(key, v, born, deleted)
 	}
+	if v.ahead > 0 {
+		v.ahead = d.ahead()
+	}
+	eventsOf := func(d Definition) []*Record {
+		return m.Select(func(r *Record) bool {
+			return r.Arrived >= born && r.Arrived <= deleted && d.selects(r, key) && v.counts(d, r)
+		})
+	}
+	events := eventsOf(d)
+	if d.Since != "" {
+		events = betweenResets(events, eventsOf(d.resets()), v.at)
+	}
+	if d.Session > 0 {
+		events = inSession(events, d.Session, v.at)
+	}
 	var samples []sample
-	for _, r := range m.Records {
-		if r.Arrived < born || r.Arrived > deleted || !d.selects(r, key) || !v.counts(d, r) {
+	for _, r := range events {
+		if v.forgets && r.Erased != 0 && (d.Aggregate == "last" || d.Aggregate == "top") {
 			continue
 		}
 		value, ok := m.input(d, r, v)
@@ -95,7 +112,7 @@ func (v *view) counts(d Definition, r *Record) bool {
 	case r.At > v.at+v.ahead, d.Over > 0 && r.At <= v.at-d.Over:
 		return false
 	}
-	return v.sees(r) && (r.Erased == 0 || v.keepsErased(r))
+	return v.sees(r) && (r.Erased == 0 || v.keepsErased(d, r))
 }
 
 // input returns what a feature takes from an event, unless its label leaves it out.

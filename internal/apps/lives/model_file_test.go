@@ -128,5 +128,5 @@ func (f Feature) String() string {
 	if f.As != "" {
 		text += ", as: " + f.As
 	}
-	return "{" + text + "}"
+	return "{" + text + f.bounds() + "}"
 }

@@ -25,17 +25,17 @@ func (m *Model) Decision(column Column, p Event, route Route) Allowed {
 
 func (m *Model) serve(d Definition, key int, at, ahead time.Duration) Allowed {
 	return either(func(c *choices) any {
-		return m.value(d, key, view{choices: c, at: at, ahead: ahead, asOf: never,
+		return m.value(d, key, view{choices: c, at: at, ahead: ahead, asOf: never, forgets: true,
 			sees:        func(*Record) bool { return true },
-			keepsErased: func(r *Record) bool { return m.outlivesOwner(d, r, c) }})
+			keepsErased: func(d Definition, r *Record) bool { return m.outlivesOwner(d, r, c) }})
 	})
 }
 
 // outlivesOwner reports whether another entity still counts an erased event.
 func (m *Model) outlivesOwner(d Definition, r *Record, c *choices) bool {
-	filled := m.backfills[d]
+	filled := m.backfills[d.state()]
 	switch {
-	case d.Aggregate == "last", d.Aggregate == "top", r.Erased < filled.from:
+	case r.Erased < filled.from:
 		return false
 	case r.Erased > filled.until:
 		return true
@@ -62,7 +62,7 @@ func (m *Model) Row(column Column, p *Record) Allowed {
 func rowView(p *Record, journaled bool, c *choices) view {
 	stands := journaled && c.choose("the journaled value stands", 0)
 	v := view{choices: c, at: p.At, asOf: p.Arrived, computed: !stands}
-	v.keepsErased = func(r *Record) bool {
+	v.keepsErased = func(_ Definition, r *Record) bool {
 		return stands && (r.Erased > p.Arrived || c.choose("the decision counted erased events", r.Erased))
 	}
 	precedes := func(r *Record) bool {
@@ -126,13 +126,13 @@ func (m *Model) Backtest(a *App, p *Record, outcomes map[string]string) Allowed 
 	return either(func(c *choices) any {
 		v := rowView(p, true, c)
 		v.outcomes = outcomes
-		return m.Decide(a, p.Event, m.value(a.Define(Spent), p.Keys["card"], v))
+		return m.Decide(a, p.Event, m.value(a.Define(a.Spent()), p.Keys["card"], v))
 	})
 }
 
 // Influences reports whether the outcome of one payment can change the decision on another.
 func (a *App) Influences(earlier, p *Record) bool {
-	spent := a.Define(Spent)
-	inWindow := earlier.At > p.At-spent.Over && earlier.At <= p.At+lookAhead
+	spent := a.Define(a.Spent())
+	inWindow := earlier.At > p.At-spent.Over && earlier.At <= p.At+spent.ahead()
 	return a.Budget > 0 && earlier != p && inWindow && spent.selects(earlier, p.Keys["card"])
 }

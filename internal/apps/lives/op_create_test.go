@@ -26,6 +26,7 @@ func parseShape(text string) (f model.Feature) {
 // createApp chooses the life's traits and its first version.
 func (g *generator) createApp() {
 	g.include("ties", 0.4)
+	g.includeBounds()
 	g.include("skew", 0.2)
 	g.include("guests", 0.3)
 	g.include("unless", 0.9)
@@ -42,9 +43,13 @@ func (g *generator) createApp() {
 		g.draft("a card is a payer or a payee", func(a *model.App) { a.Roles = true })
 	}
 	if g.include("budget", 0.4) {
-		g.draft("a card may spend 1500 a day", func(a *model.App) {
+		spent, text := g.withBounds(model.Spent), "a card may spend 1500 a day"
+		if spent != model.Spent {
+			text += " by " + spent.String()
+		}
+		g.draft(text, func(a *model.App) {
 			a.Budget = 1500
-			a.Features["spent"] = model.Spent
+			a.Features["spent"] = spent
 		})
 	}
 	if g.include("new-list", 0.3) {
@@ -103,6 +108,7 @@ func (g *generator) draftFeature(entity string) {
 	if entity == "card" && g.uses["roles"] {
 		f.As = pick(g, "", "payer", "payee")
 	}
+	f = g.withBounds(f)
 	name := g.name("f")
 	g.features = append(g.features, name)
 	g.draft(fmt.Sprintf("%s.%s is %s", entity, name, f), func(a *model.App) { a.Features[name] = f })

@@ -46,6 +46,7 @@ var changes = []operation{
 	{"erase-device", 0.15, 2, func(g *generator) { g.erase("device") }},
 	{"add", 0.8, 3, (*generator).addFeatures},
 	{"change", 0.4, 3, (*generator).changeFeature},
+	{"time/change-ahead", 0.1, 2, (*generator).changeAhead},
 	{"remove", 0.2, 1, (*generator).removeFeature},
 	{"rename", 0.15, 1, (*generator).renameFeature},
 	{"rename-entity", 0.15, 1, (*generator).renameEntity},

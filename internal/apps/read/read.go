@@ -17,6 +17,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -213,14 +214,21 @@ func (s *Service) replay(ctx context.Context, key string, seq uint64, layout *pb
 	if seq == 0 || seq > entities.MaxReplayed {
 		return row, nil
 	}
-	replay := aggregate.NewReplay(layout, req.At, max(req.At, req.Arrived))
-	err := eventlog.Replay(ctx, s.Grains, replay, key, 1, seq)
+	arrived := max(req.At, req.Arrived)
+	states, err := eval.LateStates(layout, req.Queries, req.At, arrived, func(replay *aggregate.Replay) error {
+		return eventlog.Replay(ctx, s.Grains, replay, key, 1, seq)
+	})
 	if entities.IsExpired(err) {
 		return row, nil
 	} else if err != nil {
 		return nil, err
 	}
-	return evaluate(replay.Entity, req, req.At), nil
+	row = &appv1.FeatureRow{}
+	for i, q := range req.Queries {
+		value, precision := plan.EvaluateFor(states[i], q, req.At, arrived)
+		plan.Append(row, value, precision)
+	}
+	return row, nil
 }
 
 // Evaluate returns what [Service.Features] would for the only key of a request, from its unpacked state after a seq.

@@ -163,7 +163,7 @@ func OrderedSeries(v *plan.Version, since int64) map[uint32]string {
 	ordered := map[uint32]string{}
 	for _, series := range v.Series {
 		for _, name := range series.Features {
-			f := spec.Find(v.Entity(series.Entity).Features, name)
+			f := spec.Find(spec.SampledFeatures(v.Entity(series.Entity).EntitySpec), name)
 			picks := f.Aggregate == appv1.Aggregate_AGGREGATE_FIRST || f.Aggregate == appv1.Aggregate_AGGREGATE_LAST
 			if picks && series.Since == since {
 				ordered[series.Shape.Id] = f.Event
@@ -279,7 +279,9 @@ func (r *Registry) Status(name string, a *App) *appv1.App {
 	}
 	for _, series := range a.Pending.Series {
 		for i := 0; series.Since == since && i < len(series.Features); i++ {
-			status.Backfill.Features = append(status.Backfill.Features, series.Entity+"."+series.Features[i])
+			if name := series.Features[i]; name == spec.DeclaredName(name) {
+				status.Backfill.Features = append(status.Backfill.Features, series.Entity+"."+name)
+			}
 		}
 	}
 	return status

@@ -106,11 +106,14 @@ func (c *computation) featureRanges(from, to int64, d depth) (ranges []Range, ea
 	}
 	earliest = from
 	for _, e := range c.entities {
-		for i, q := range e.pastQueries {
-			start := from - min(from, d.lookback(q, c.seriesOf(q).Shape))
-			r := c.rangeOf(c.App.Active.Event(e.roles[0].Features[e.features[i]].Event), start, to)
-			if !slices.Contains(ranges, r) {
-				ranges, earliest = append(ranges, r), min(earliest, start)
+		for _, q := range e.pastQueries {
+			for _, id := range plan.SeriesOf(q) {
+				series := c.seriesOf(id)
+				start := from - min(from, d.lookback(q, series.Shape))
+				r := c.rangeOf(c.App.Active.Event(plan.FeatureOf(c.App.Active.Spec, series).Event), start, to)
+				if !slices.Contains(ranges, r) {
+					ranges, earliest = append(ranges, r), min(earliest, start)
+				}
 			}
 		}
 	}
@@ -140,7 +143,7 @@ func (c *computation) depthOf(state *pb.Entity, q *pb.Query, at int64) depth {
 	switch {
 	case s.Rest.GetFirst() > at:
 		return allTime
-	case summarized && len(c.seriesOf(q).Shape.Windows) > 1:
+	case summarized && len(c.seriesOf(q.Series).Shape.Windows) > 1:
 		return allWindows
 	}
 	return ownWindow

@@ -69,7 +69,7 @@ func (c *computation) replayByTime(ctx context.Context) error {
 			continue
 		}
 		if u.has(pastRow) {
-			err = c.addFeatures(state, arrival{key, life.Born, index, o}, e.pastQueries, o.arrived)
+			err = c.addFeatures(state, nil, arrival{key, life.Born, index, o}, e.pastQueries, o.arrived)
 		}
 		if err == nil && c.uses.has(liveRow) && u.has(liveSamples) {
 			err = c.addArrival(arrival{key, life.Born, index, o}, u, r)
@@ -116,7 +116,7 @@ func (c *computation) replayByArrival(ctx context.Context) error {
 	defer c.byArrival.Close()
 	var current arrival
 	var state *pb.Entity
-	var past arrivals
+	var past eval.Arrivals
 	for record, err := range c.byArrival.All() {
 		err = c.step(ctx, err)
 		if err != nil {
@@ -131,54 +131,25 @@ func (c *computation) replayByArrival(ctx context.Context) error {
 		e := c.entities[index]
 		if key != current.key || life != current.life {
 			current, state = arrival{key: key, life: life}, &pb.Entity{Layout: e.layout}
-			past.reset()
+			past.Reset()
 		}
 		if isRow {
-			seen := past.seenAt(o.time, state, e.liveQueries)
-			err = c.addFeatures(seen, arrival{key, life, index, o}, e.liveQueries, eval.Live)
+			late := past.LateStates(state, e.liveQueries, o.time)
+			err = c.addFeatures(state, late, arrival{key, life, index, o}, e.liveQueries, eval.Live)
 		}
 		if err != nil {
 			return err
 		}
 		aggregate.Of(state).Apply(&pb.Update{Samples: r})
-		past.add(r)
+		past.Add(r)
 	}
 	return nil
 }
 
-// arrivals has the samples of one key, from which a decision on a very late event computes its features.
-type arrivals struct {
-	samples []byte
-	ends    []int
-}
-
-func (a *arrivals) reset() { a.samples, a.ends = a.samples[:0], a.ends[:0] }
-
-func (a *arrivals) add(samples []byte) {
-	if len(samples) > 0 && len(a.ends) <= eval.MaxLateRecords {
-		a.samples = append(a.samples, samples...)
-		a.ends = append(a.ends, len(a.samples))
-	}
-}
-
-// seenAt returns the state that a live decision at an event time has used.
-func (a *arrivals) seenAt(at int64, state *pb.Entity, queries []*pb.Query) *pb.Entity {
-	if len(a.ends) > eval.MaxLateRecords || !eval.IsLate(at, aggregate.Newest(state), queries) {
-		return state
-	}
-	replay := eval.NewLateReplay(state.Layout, queries, at)
-	for again := true; again; again = replay.Restart() {
-		start := 0
-		for _, end := range a.ends {
-			replay.Add(a.samples[start:end])
-			start = end
-		}
-	}
-	return replay.Entity
-}
-
 // addFeatures evaluates one entity for a row. Labels without a time count if they came by the journal time arrived.
-func (c *computation) addFeatures(state *pb.Entity, a arrival, queries []*pb.Query, arrived int64) error {
+// late, if set, has another state for each query.
+func (c *computation) addFeatures(state *pb.Entity, late []*pb.Entity, a arrival, queries []*pb.Query, arrived int64,
+) error {
 	c.record = c.rowRecord(a.order).Int(c.firstPart + a.entity)
 	if len(c.entities[a.entity].roles) > 1 {
 		c.record = c.record.Text(a.key)
@@ -186,9 +157,16 @@ func (c *computation) addFeatures(state *pb.Entity, a arrival, queries []*pb.Que
 	if c.entities[a.entity].expires() {
 		c.record = c.record.Int(a.life)
 	}
-	for _, q := range queries {
+	for i, q := range queries {
+		if late != nil {
+			state = late[i]
+		}
 		c.depth = max(c.depth, c.depthOf(state, q, a.time))
+		c.record = eval.AppendFeatures(c.record, state, queries[i:i+1], a.time, arrived)
+		if q.SinceSeries != 0 {
+			period, _ := aggregate.PeriodOf(state, q, a.time)
+			c.record = c.record.Int(period.Start).Int(period.End)
+		}
 	}
-	c.record = eval.AppendFeatures(c.record, state, queries, a.time, arrived)
 	return c.byTime.Add(c.record)
 }

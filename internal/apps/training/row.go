@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/internal/base/extsort"
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -69,8 +70,18 @@ func (e *entity) setFeatures(row *Row, record extsort.Record) {
 		}
 		for _, i := range e.features {
 			r = row.DecodeColumn(t.FirstColumn+i, r)
+			if t.Queries[i].SinceSeries != 0 {
+				row.setPeriod(t.FirstColumn+i, aggregate.Period{Start: r.NextInt(), End: r.NextInt()})
+			}
 		}
 	}
+}
+
+func (r *Row) setPeriod(column int, period aggregate.Period) {
+	if r.Periods == nil {
+		r.Periods = map[int]aggregate.Period{}
+	}
+	r.Periods[column] = period
 }
 
 func (r *Row) setLife(role string, life int64) {

@@ -238,14 +238,14 @@ func (s *selection) finalRow(e *parsed) *Row {
 	return row
 }
 
-// noteGap follows [eval.Journal.Restore], and reports whether the row lacks a feature or one of its [Row.Lives].
+// noteGap follows [eval.Journal.Restore], and reports whether the row lacks a feature, a life or a period.
 func (s *selection) noteGap(o order) (lacks bool) {
 	g := &s.gap
 	for _, t := range s.Event.Targets {
 		for i, f := range t.Features {
 			column := t.FirstColumn + i
-			needsLife := s.ByArrival && t.TtlMicros != 0 && spec.OfDecisions(f)
-			if !s.needed[column] || s.journal.Has(column) && !needsLife {
+			needsReplay := s.ByArrival && (t.TtlMicros != 0 || f.Since != "") && spec.OfDecisions(f)
+			if !s.needed[column] || s.journal.Has(column) && !needsReplay {
 				continue
 			}
 			lacks = true

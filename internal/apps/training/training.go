@@ -20,6 +20,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/base/extsort"
 	"github.com/granary-dev/granary/internal/base/pace"
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -75,6 +76,8 @@ type Row struct {
 	// Lives has, for each role whose entity has a time to live, the journal time at which the key's life began.
 	// [Query.RowsOf] sets it only with ByArrival, for the entities of selected features that count decisions.
 	Lives map[string]int64
+	// Periods has that of each column with since. It is set when Lives is.
+	Periods map[int]aggregate.Period
 	// Gone has the grain keys of the event that were since deleted in another generation.
 	Gone []string
 
@@ -279,7 +282,7 @@ func (c *computation) addEntity(declared *plan.Entity, needed []bool) {
 		if !slices.ContainsFunc(e.roles, func(t *plan.Target) bool { return needed[t.FirstColumn+i] }) {
 			continue
 		}
-		c.series[query.Series] = true
+		c.series.Add(query)
 		e.features = append(e.features, i)
 		e.pastQueries = append(e.pastQueries, query)
 		e.liveQueries = append(e.liveQueries, declared.QueriesFor(false)[i])
@@ -440,9 +443,9 @@ func (c *computation) addSamples(t *plan.Target, fields plan.Row, from contribut
 	return c.byKey.Add(c.record)
 }
 
-func (c *computation) seriesOf(q *pb.Query) *pb.SeriesSpec {
+func (c *computation) seriesOf(id uint32) *pb.SeriesSpec {
 	all := c.App.Active.Series
-	return all[slices.IndexFunc(all, func(s *pb.SeriesSpec) bool { return s.Shape.Id == q.Series })]
+	return all[slices.IndexFunc(all, func(s *pb.SeriesSpec) bool { return s.Shape.Id == id })]
 }
 
 // noteExpiry makes the queries report the history that is missing.
@@ -452,7 +455,10 @@ func (c *computation) noteExpiry() {
 	}
 	for _, e := range c.entities {
 		for i, q := range e.pastQueries {
-			before := max(c.ExpiredBefore(c.seriesOf(q)), q.IncompleteBefore)
+			before := q.IncompleteBefore
+			for _, id := range plan.SeriesOf(q) {
+				before = max(before, c.ExpiredBefore(c.seriesOf(id)))
+			}
 			e.pastQueries[i] = plan.MissingBefore(q, before)
 			e.liveQueries[i] = plan.MissingBefore(e.liveQueries[i], before)
 		}

@@ -21,7 +21,7 @@ func featuresOf(s *appv1.Spec) map[string][]*appv1.Feature {
 	shown := slices.ContainsFunc(s.Entities, func(e *appv1.EntitySpec) bool { return len(e.Features) > 0 })
 	features := map[string][]*appv1.Feature{}
 	for _, entity := range s.Entities {
-		features[entity.Name] = entity.Features
+		features[entity.Name] = spec.SampledFeatures(entity)
 		for _, event := range s.Events {
 			if shown || !spec.Reaches(event, entity) {
 				continue

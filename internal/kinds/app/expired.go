@@ -13,7 +13,7 @@ import (
 // 0. The owners are those of the active version. The series is of v, and now is a journal time.
 func ExpiredWithOwners(s *pb.App, v *pb.Version, series *pb.SeriesSpec, now int64) int64 {
 	entity := spec.Find(v.Spec.Entities, series.Entity)
-	feature := spec.Find(entity.Features, series.Features[0])
+	feature := plan.FeatureOf(v.Spec, series)
 	event, own := feature.Event, feature.Role
 	if feature.By != "" || hasNewGrains(s, v, entity.Name) {
 		own = "" // the events of one item, or of an old key, also count in others

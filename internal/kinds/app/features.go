@@ -127,7 +127,7 @@ type columns eval.Row
 func (c columns) fromCopy(other grains.Copy[*pb.Entity], held [][]byte, queries []*pb.Query, at int64) {
 	aggregate.Read(other.State, held, func(view *pb.Entity) {
 		for i, q := range queries {
-			if other.Degraded && q.Series > view.Layout.GetLastSeries() {
+			if other.Degraded && max(q.Series, q.SinceSeries) > view.Layout.GetLastSeries() {
 				c.Precisions[i] = aggregate.Incomplete
 			} else {
 				c.Values[i], c.Precisions[i] = eval.Feature(view, q, at)

@@ -40,6 +40,14 @@ type window struct {
 
 var noSeries = &pb.Series{}
 
+// seriesIn returns an empty series if the entity has none with the id.
+func seriesIn(e *pb.Entity, id uint32) *pb.Series {
+	if i, ok := Of(e).search(id); ok {
+		return e.Series[i]
+	}
+	return noSeries
+}
+
 // Evaluate returns a feature for the window that ends at an event time. The value is nil, an int64, float64, string,
 // bool or time.Time, or a []any of one of those. Evaluate does not modify the entity.
 func Evaluate(e *pb.Entity, q *pb.Query, at int64) (any, Precision) { return EvaluateFor(e, q, at, at) }
@@ -47,15 +55,13 @@ func Evaluate(e *pb.Entity, q *pb.Query, at int64) (any, Precision) { return Eva
 // EvaluateFor is [Evaluate] for an event that arrived at a journal time. A label without a time of its own counts if it
 // arrived by then.
 func EvaluateFor(e *pb.Entity, q *pb.Query, at, arrived int64) (any, Precision) {
-	w := window{series: noSeries, query: q, start: math.MinInt64, end: at + q.Ahead, at: at, arrived: arrived}
-	if i, ok := Of(e).search(q.Series); ok {
-		w.series = e.Series[i]
-	}
+	period, ofBounds := PeriodOf(e, q, at)
+	w := window{series: seriesIn(e, q.Series), query: q, start: period.Start, end: period.End, at: at, arrived: arrived}
 	if q.Aggregate == appv1.Aggregate_AGGREGATE_TOGETHER {
 		return w.together()
 	}
-	if q.Window > 0 {
-		w.start = at - q.Window
+	if q.Session > 0 {
+		ofBounds = max(ofBounds, w.narrowToSession())
 	}
 	w.from, w.to = after(w.series.Times, w.start), after(w.series.Times, w.end)
 	w.take(w.series.Tiles)
@@ -74,7 +80,7 @@ func EvaluateFor(e *pb.Entity, q *pb.Query, at, arrived int64) (any, Precision) 
 	if f, ok := value.(float64); ok && (math.IsInf(f, 0) || math.IsNaN(f)) {
 		return nil, Cut
 	}
-	return value, w.precision
+	return value, max(w.precision, ofBounds)
 }
 
 // Superseded reports whether an entity has samples or summarized labels after an event time.

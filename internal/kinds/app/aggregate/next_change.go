@@ -15,8 +15,11 @@ func NextChange(e *pb.Entity, q *pb.Query, at int64) int64 {
 	if !ok {
 		return Never
 	}
-	next := int64(Never)
-	for _, edge := range []int64{-q.Window, 0, q.Ahead} {
+	next, edges := firstAfter(seriesIn(e, q.SinceSeries), at), []int64{-q.Window, 0, q.Ahead}
+	if q.Session > 0 {
+		edges = append(edges, -q.Session, q.Session-1)
+	}
+	for _, edge := range edges {
 		if t := firstAfter(e.Series[i], at+edge); t != Never {
 			next = min(next, t-edge)
 		}

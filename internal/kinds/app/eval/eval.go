@@ -100,6 +100,13 @@ func DecodeCopy(v *plan.View, data []byte) (_ *plan.Copy, rest []byte) {
 // Series is a set of series, by id.
 type Series map[uint32]bool
 
+// Add adds those that a query reads.
+func (s Series) Add(q *pb.Query) {
+	for _, id := range plan.SeriesOf(q) {
+		s[id] = true
+	}
+}
+
 // Samples returns what the set takes from a fact about an event, or nil. It also reports whether the fact reaches the
 // key at all, through any series.
 func (s Series) Samples(t *plan.Target, fields plan.Row, fact plan.Fact, at int64) (_ *pb.Update, reaches bool) {

@@ -25,11 +25,58 @@ func AllowedLateness(q *pb.Query) int64 {
 	return max(q.Window, aggregate.MinLateness)
 }
 
-// NewLateReplay returns a replay for the live decision on an event at a time.
-func NewLateReplay(layout *pb.Layout, queries []*pb.Query, at int64) *aggregate.Replay {
-	until := at
+// LateStates returns, for each query, the state that it reads at a past time, as in [aggregate.NewReplay].
+// fill gives a replay the key's history. Each look-ahead has its own, because later samples push earlier ones out.
+func LateStates(layout *pb.Layout, queries []*pb.Query, at, arrived int64, fill func(*aggregate.Replay) error,
+) (states []*pb.Entity, _ error) {
+	byAhead := map[int64]*pb.Entity{}
 	for _, q := range queries {
-		until = max(until, at+q.Ahead)
+		if byAhead[q.Ahead] == nil {
+			replay := aggregate.NewReplay(layout, at+q.Ahead, arrived)
+			err := fill(replay)
+			if err != nil {
+				return nil, err
+			}
+			byAhead[q.Ahead] = replay.Entity
+		}
+		states = append(states, byAhead[q.Ahead])
 	}
-	return aggregate.NewReplay(layout, until, Live)
+	return states, nil
+}
+
+// Arrivals has the samples of one key, from which a decision on a very late event computes its features.
+type Arrivals struct {
+	samples []byte
+	ends    []int
+}
+
+// Reset drops the samples.
+func (a *Arrivals) Reset() { a.samples, a.ends = a.samples[:0], a.ends[:0] }
+
+// Add takes the samples of the next update.
+func (a *Arrivals) Add(samples []byte) {
+	if len(samples) > 0 && len(a.ends) <= MaxLateRecords {
+		a.samples = append(a.samples, samples...)
+		a.ends = append(a.ends, len(a.samples))
+	}
+}
+
+// LateStates returns the [LateStates] of a live decision at an event time, or nil if it reads the key's present state.
+func (a *Arrivals) LateStates(state *pb.Entity, queries []*pb.Query, at int64) []*pb.Entity {
+	if len(a.ends) > MaxLateRecords || !IsLate(at, aggregate.Newest(state), queries) {
+		return nil
+	}
+	states, _ := LateStates(state.Layout, queries, at, Live, a.fill) // it cannot fail
+	return states
+}
+
+func (a *Arrivals) fill(replay *aggregate.Replay) error {
+	for again := true; again; again = replay.Restart() {
+		start := 0
+		for _, end := range a.ends {
+			replay.Add(a.samples[start:end])
+			start = end
+		}
+	}
+	return nil
 }

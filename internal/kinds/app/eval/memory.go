@@ -10,6 +10,8 @@ import (
 type Memory struct {
 	// Now is the journal time.
 	Now int64
+	// ReplaysLate keeps every sample, for the decisions on very late events.
+	ReplaysLate bool
 
 	app      *plan.App
 	entities map[string]*entity
@@ -18,6 +20,7 @@ type Memory struct {
 type entity struct {
 	state pb.Entity
 	life  Life
+	past  Arrivals
 }
 
 // NewMemory returns an app without entities.
@@ -46,6 +49,9 @@ func (m *Memory) Update(key string, update *pb.Update) {
 	}
 	m.entities[key] = e
 	e.life.Renew(m.Now)
+	if m.ReplaysLate {
+		e.past.Add(update.GetSamples())
+	}
 	pairs := aggregate.Change(&e.state, false, nil, update.GetSamples(), nil)
 	for _, d := range pairs {
 		m.Update(m.app.Active.Spec.App+"/"+d.Key, d.Update)
@@ -83,8 +89,16 @@ type memoryStore struct {
 }
 
 func (s memoryStore) Read(t *plan.Target, key string, features Row) {
-	state := s.State(key)
+	e, _ := s.find(key)
+	var late []*pb.Entity
+	if s.ReplaysLate {
+		late = e.past.LateStates(&e.state, t.QueriesFor(false), s.at)
+	}
 	for i, q := range t.QueriesFor(false) {
+		state := &e.state
+		if late != nil {
+			state = late[i]
+		}
 		if s.only == nil || s.only[q.Series] {
 			features.Values[i], features.Precisions[i] = Feature(state, q, s.at)
 		}

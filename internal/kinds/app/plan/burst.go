@@ -8,27 +8,16 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/kinds/rule"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
-	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 // burstWarnings finds the limits on earlier decisions that concurrent events can exceed. Only an event's owner knows
 // each earlier decision. Other entities count an event as approved until then, unless they have stale.
-func burstWarnings(version *pb.Version) (warnings []string) {
-	if !slices.ContainsFunc(featuresOf(version.Spec), func(f feature) bool { return spec.OfDecisions(f.Feature) }) {
-		return nil
-	}
-	v, err := Compile(version)
-	if err != nil {
-		return nil // the file is refused elsewhere
-	}
-	for _, d := range v.Spec.Decide {
-		e := v.Event(d.Name)
-		for _, t := range e.Targets {
-			limit := e.Decider.limitOn(t)
-			if limit != "" && slices.Index(e.owners, t) != 0 {
-				warnings = append(warnings, fmt.Sprintf("concurrent %s events of one %s can all pass %s, because only the "+
-					"owner sees their decisions at once; to make it hold, %s", e.Name, t.Role, limit, e.howToOwn(t)))
-			}
+func (e *Event) burstWarnings() (warnings []string) {
+	for _, t := range e.Targets {
+		limit := e.Decider.limitOn(t)
+		if limit != "" && slices.Index(e.owners, t) != 0 {
+			warnings = append(warnings, fmt.Sprintf("concurrent %s events of one %s can all pass %s, because only the "+
+				"owner sees their decisions at once; to make it hold, %s", e.Name, t.Role, limit, e.howToOwn(t)))
 		}
 	}
 	return warnings
@@ -78,15 +67,20 @@ func (d *Decider) limits(index, column int, f *appv1.Feature) bool {
 	default:
 		return false
 	}
-	size := len(d.event.Columns) + len(spec.RuleVariables(d.event.file, d.DecideSpec))
-	values := slices.Repeat([]any{rule.Unknown{}}, size)
-	values[column] = busy
-	if f.Type == appv1.Type_TYPE_DOUBLE {
-		values[column] = float64(busy)
-	}
 	grants := r.Points < 0 || r.Then == spec.Approve || spec.Stops(d.DecideSpec, d.Otherwise) &&
 		!spec.Stops(d.DecideSpec, r.Then)
-	return condition.Evaluate(values) != grants
+	return d.resultWith(index, column, busy) != grants
+}
+
+// resultWith evaluates a rule for one value of a numeric column, with all other inputs unknown.
+func (d *Decider) resultWith(index, column int, value int64) any {
+	size := len(d.event.Columns) + len(spec.RuleVariables(d.event.file, d.DecideSpec))
+	values := slices.Repeat([]any{rule.Unknown{}}, size)
+	values[column] = value
+	if d.event.Columns[column].Type == appv1.Type_TYPE_DOUBLE {
+		values[column] = float64(value)
+	}
+	return d.conditions[index].Evaluate(values)
 }
 
 // dependsOn reports whether a condition uses a column, also through derived values.

@@ -335,7 +335,7 @@ func Evaluate(e *pb.Entity, q *pb.Query, at int64) (any, aggregate.Precision) {
 // EvaluateFor is [Evaluate] with [aggregate.EvaluateFor]. A series that a later version has retired is null and cut, so
 // that a rule or a filter reports a failure instead of taking the value for absent.
 func EvaluateFor(e *pb.Entity, q *pb.Query, at, arrived int64) (any, aggregate.Precision) {
-	if aggregate.Of(e).Retired(q.Series) {
+	if aggregate.Of(e).Retired(q.Series) || q.SinceSeries != 0 && aggregate.Of(e).Retired(q.SinceSeries) {
 		return nil, aggregate.Cut
 	}
 	value, precision := aggregate.EvaluateFor(e, q, at, arrived)

@@ -21,7 +21,7 @@ type feature struct {
 	*appv1.Feature
 	entity string
 	keys   []*appv1.Field
-	// source is equal for features of the same samples, and definition for those of the same value.
+	// source is equal for features of the same samples, and definition for those that need the same state.
 	source, definition string
 	// column is the definition without the paths of the fields. A model keeps its input when a member moves.
 	column string
@@ -65,7 +65,8 @@ func describeLife(s *appv1.Spec, f *appv1.Feature, hashes map[string]uint64) (te
 
 func describeFeatures(s *appv1.Spec, hashes map[string]map[string]uint64) (all []feature) {
 	for _, entity := range s.GetEntities() {
-		for _, f := range entity.Features {
+		first := len(all)
+		for _, f := range spec.SampledFeatures(entity) {
 			event := spec.Find(s.Events, f.Event)
 			keys := keysOf(f, event, entity)
 			fields := append(slices.Clip(keys), f.Field, spec.Find(event.Fields, event.Time))
@@ -101,6 +102,7 @@ func describeFeatures(s *appv1.Spec, hashes map[string]map[string]uint64) (all [
 			paths += describeWhole(f, event)
 			all = append(all, feature{f, entity.Name, keys, source + paths, column + paths, column})
 		}
+		identifyBounds(all[first:])
 	}
 	return all
 }

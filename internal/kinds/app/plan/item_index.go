@@ -81,7 +81,7 @@ func (r *Ranker) canIndex(condition string, columns []int, withWindows bool) boo
 	for _, i := range columns {
 		q := r.itemQuery(i)
 		switch {
-		case q == nil, q.Labels, q.Aggregate == appv1.Aggregate_AGGREGATE_TOGETHER, q.Window != 0 && !withWindows:
+		case q == nil, q.Labels, q.Aggregate == appv1.Aggregate_AGGREGATE_TOGETHER, hasWindow(q) && !withWindows:
 			return false
 		case isElapsedTime(q) && condition != "has("+r.Shown.Columns[i].Name+")":
 			return false

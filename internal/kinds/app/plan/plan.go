@@ -230,30 +230,9 @@ func Compile(version *pb.Version) (*Version, error) {
 		v.Labels = append(v.Labels, &Label{l, version.Labels[i], spec.Adjusts(version.Spec, l.Name)})
 	}
 	for _, e := range version.Spec.Entities {
-		entity := &Entity{EntitySpec: e, Prefix: Prefix(version.Spec.App, e),
-			Queries: make([]*pb.Query, len(e.Features)), liveQueries: make([]*pb.Query, len(e.Features))}
+		entity := &Entity{EntitySpec: e, Prefix: Prefix(version.Spec.App, e)}
+		v.compileQueries(entity)
 		v.Entities = append(v.Entities, entity)
-	}
-	meaning := meaningOf(version.Spec)
-	for _, s := range version.Series {
-		entity := v.Entity(s.Entity)
-		for _, name := range s.Features {
-			i := spec.Index(entity.Features, name)
-			f := entity.Features[i]
-			entity.Queries[i] = &pb.Query{Series: s.Shape.Id, Aggregate: f.Aggregate, Window: f.WindowMicros, Q: f.Q,
-				N: f.N, Input: spec.InputType(f), Labels: f.Label != "",
-				ZeroIfEmpty:   meaning.emptySumIsZero && f.Aggregate == appv1.Aggregate_AGGREGATE_SUM,
-				SkippedBefore: s.SkippedBefore, Whole: f.Whole, Adjusted: s.Shape.Adjusted, Amount: amountType(f)}
-			entity.Queries[i].IncompleteBefore = max(s.IncompleteBefore, linesMissingBefore(version, entity.EntitySpec, f))
-			if s.UnsuppliedFrom != 0 {
-				entity.Queries[i].SkippedBefore = CatchingUp
-			}
-			entity.liveQueries[i] = proto.CloneOf(entity.Queries[i])
-			entity.liveQueries[i].Ahead = meaning.ahead.Microseconds()
-		}
-	}
-	for _, e := range v.Entities {
-		e.encoded, e.liveEncoded = encodeQueries(e.Queries), encodeQueries(e.liveQueries)
 	}
 	features := featuresOf(version.Spec)
 	for _, e := range version.Spec.Events {
@@ -332,8 +311,9 @@ func (v *Version) compileTargets(e *Event, entity *Entity) *rule.Fault {
 }
 
 func (v *Version) compileSources(e *Event, entity *Entity) (sources []source, fault *rule.Fault) {
+	features := spec.SampledFeatures(entity.EntitySpec)
 	for _, s := range v.Series {
-		f := spec.Find(entity.Features, s.Features[0])
+		f := spec.Find(features, s.Features[0])
 		if s.Entity != entity.Name || f.Event != e.Name {
 			continue
 		}

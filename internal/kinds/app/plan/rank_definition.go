@@ -141,6 +141,9 @@ func (d rankDefinition) resolve(name, event string) {
 	}
 	d.add(name, f, f.Event)
 	d.add("entity "+first, entity, f.Event)
+	if f.Since != "" {
+		d.add(name+" since", spec.ResetOf(f), f.Since)
+	}
 	if spec.OfDecisions(f) {
 		d.add("decide "+f.Event, spec.Find(d.file.Decide, f.Event), f.Event)
 	}

@@ -150,6 +150,9 @@ func (r *Ranker) compileViews() {
 			if spec.Find(r.Shown.file.Events, f.Event).ShownBy != "" {
 				view.Passive = append(view.Passive, t.Queries[i].Series)
 			}
+			if spec.Find(r.Shown.file.Events, f.Since).GetShownBy() != "" {
+				view.Passive = append(view.Passive, t.Queries[i].SinceSeries)
+			}
 		}
 		if t == r.each {
 			view.MaxAge, view.OfCandidates = r.itemAge(), true

@@ -81,8 +81,9 @@ func Resolve(app *pb.App, s *appv1.Spec, now int64) Resolution {
 			byID[id].Entity, byID[id].Features = f.entity, nil
 		}
 		byID[id].Features = append(byID[id].Features, f.Name)
+		byID[id].Shape.KeepLast = max(byID[id].Shape.KeepLast, keptForBounds(f.Feature))
 		if active[f.definition] == nil && mayHaveEvents(app, f.Event) {
-			r.Since, r.Backfilled = since, append(r.Backfilled, f.entity+"."+f.Name)
+			r.Since, r.Backfilled = since, append(r.Backfilled, f.entity+"."+spec.DeclaredName(f.Name))
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(byID)) {
@@ -199,7 +200,7 @@ func chooseOwners(s *appv1.Spec, event *appv1.EventSpec, earlier *appv1.Ownershi
 	if earlier == nil {
 		needed := minOwnerTTL.Microseconds()
 		for _, entity := range s.Entities {
-			for _, f := range entity.Features {
+			for _, f := range spec.SampledFeatures(entity) {
 				if spec.Root(s, f.Event) == event {
 					needed = max(needed, f.WindowMicros)
 				}

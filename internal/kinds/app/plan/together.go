@@ -17,7 +17,7 @@ import (
 
 // FeatureOf returns one of the features of a series. They all have the same samples.
 func FeatureOf(s *appv1.Spec, series *pb.SeriesSpec) *appv1.Feature {
-	return spec.Find(spec.Find(s.Entities, series.Entity).Features, series.Features[0])
+	return spec.Find(spec.SampledFeatures(spec.Find(s.Entities, series.Entity)), series.Features[0])
 }
 
 // EntitiesOf returns the names of the entities that keep a series.

@@ -72,9 +72,25 @@ func Warnings(app *pb.App, r Resolution) (warnings []string) {
 	warnings = append(warnings, labelWarnings(app.Active.GetSpec(), r.Version.Spec)...)
 	warnings = append(warnings, amountWarnings(app.Active.GetSpec(), r.Version.Spec)...)
 	warnings = append(warnings, filledFromListWarnings(app.Active.GetSpec(), r)...)
-	warnings = append(warnings, burstWarnings(r.Version)...)
+	warnings = append(warnings, ruleWarnings(r.Version)...)
 	if app.Pending != nil && r.Since != app.Backfill.GetSince() {
 		warnings = append(warnings, fmt.Sprintf("this cancels the backfill of version %d", app.Pending.Number))
+	}
+	return warnings
+}
+
+// ruleWarnings finds the rules that concurrent or late events mislead.
+func ruleWarnings(version *pb.Version) (warnings []string) {
+	if len(version.Spec.Decide) == 0 {
+		return nil
+	}
+	v, err := Compile(version)
+	if err != nil {
+		return nil // the file is refused elsewhere
+	}
+	for _, d := range v.Spec.Decide {
+		e := v.Event(d.Name)
+		warnings = slices.Concat(warnings, e.burstWarnings(), e.Decider.aheadWarnings())
 	}
 	return warnings
 }

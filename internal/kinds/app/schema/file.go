@@ -137,6 +137,12 @@ func feature() node {
 	known := keys{
 		"over": oneOrMore(duration()).
 			doc("The window. A list makes one feature for each, named like tries_10m. The default is all time."),
+		"since": anyOf(reference(), object(keys{
+			"event": reference().doc("The type of event that restarts the window."),
+			"where": text().doc("A CEL condition on its fields. Only matching events restart the window."),
+		}, "event")).doc("Starts the window after the key's last event of this type."),
+		"session": duration().doc("Starts the window after the last gap of this length between the counted events."),
+		"ahead":   duration().doc("How far a live decision looks past its time: the window for a limit, 0s for a sequence."),
 		"where":   text().doc("A CEL condition on the event's fields. Only matching events count."),
 		"q":       number(0, 1).doc("The rank of a quantile, such as 0.95."),
 		"n":       integer(1, spec.MaxLast).doc("The length of the list that top, last or together returns."),

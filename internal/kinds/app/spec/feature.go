@@ -77,12 +77,12 @@ var (
 // KeepsText reports whether a feature needs the texts of its samples, and not only their hashes.
 func KeepsText(f *appv1.Feature) bool { return f.Type == typeString }
 
-// feature adds one feature for each window. It returns the event that must have the entity's key, if any.
-func (p *parser) feature(entity *appv1.EntitySpec, def pair) *appv1.EventSpec {
+// feature adds one feature for each window. It returns the events that must have the entity's key.
+func (p *parser) feature(entity *appv1.EntitySpec, def pair) []*appv1.EventSpec {
 	before := len(p.problems)
 	name := p.name(def.key, "a feature", plainName, nil)
 	keys := append(slices.Clip(aggregateNames), "over", "where", "q", "n", "as", "outcome", "rule", "by", "damped",
-		"unless")
+		"unless", "ahead", "session", "since")
 	o := p.options(def.value, "a feature", keys...)
 	used := slices.DeleteFunc(slices.Clone(aggregateNames), func(name string) bool { return o[name] == nil })
 	if len(p.problems) > before {
@@ -103,6 +103,7 @@ func (p *parser) feature(entity *appv1.EntitySpec, def pair) *appv1.EventSpec {
 	p.together(entity, f, o)
 	p.decisionFilter(f, o, def.key)
 	p.unless(f, o["unless"])
+	p.windowBounds(entity, f, o)
 	if !PairsList(f) {
 		f.Role = p.featureRole(entity, event, o["as"], def.key)
 	}
@@ -120,12 +121,16 @@ func (p *parser) feature(entity *appv1.EntitySpec, def pair) *appv1.EventSpec {
 		if windowed.WindowMicros = p.duration(n, "over", MinWindow, MaxWindow); n != o["over"] {
 			windowed.Name += "_" + notInName.ReplaceAllString(n.Value, "_")
 		}
+		p.checkAhead(windowed, o["ahead"])
 		p.addFeature(entity, windowed, n)
 	}
-	if PairsList(f) {
+	switch {
+	case PairsList(f):
 		return nil
+	case f.Since != "" && f.Since != f.Event:
+		return []*appv1.EventSpec{event, Find(p.spec.Events, f.Since)}
 	}
-	return event
+	return []*appv1.EventSpec{event}
 }
 
 // input reads EVENT, EVENT.FIELD, EVENT.VALUE, LABEL or LABEL.amount.
@@ -210,7 +215,7 @@ func (p *parser) addFeature(entity *appv1.EntitySpec, f *appv1.Feature, at *yaml
 // checkFeatureLimits counts a feature of an entity.
 func (p *parser) checkFeatureLimits(entity *appv1.EntitySpec, f *appv1.Feature, at *yaml.Node) {
 	windows, bytes := map[int64]bool{0: true}, 0
-	for _, f := range entity.Features {
+	for _, f := range SampledFeatures(entity) {
 		windows[f.WindowMicros], bytes = true, bytes+aggregate.MaxBytes(f)
 	}
 	columns := len(RolesOf(entity))
@@ -265,6 +270,7 @@ func Describe(f *appv1.Feature) string {
 	if f.WindowMicros > 0 {
 		text += ", over: " + FormatMicros(f.WindowMicros)
 	}
+	text += describeBounds(f)
 	if f.Role != "" {
 		text += ", as: " + f.Role
 	}

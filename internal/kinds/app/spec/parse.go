@@ -275,9 +275,10 @@ func (p *parser) entity(e pair) {
 		return
 	}
 	for _, f := range features {
-		event := p.feature(entity, f)
-		if event != nil && len(entity.Roles) == 0 {
-			p.key(entity, key, event, f.key)
+		for _, event := range p.feature(entity, f) {
+			if len(entity.Roles) == 0 {
+				p.key(entity, key, event, f.key)
+			}
 		}
 	}
 	p.checkTTL(entity, o["ttl"])

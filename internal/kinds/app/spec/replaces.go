@@ -67,7 +67,8 @@ func adoptDeclared(entity *appv1.EntitySpec, implicit *appv1.Feature) bool {
 		return false
 	}
 	f := entity.Features[i]
-	if !isLatest(f) || f.WindowMicros != 0 || f.Event != implicit.Event || f.Field.GetName() != Delisted ||
+	if !isLatest(f) || f.WindowMicros != 0 || describeBounds(f) != "" ||
+		f.Event != implicit.Event || f.Field.GetName() != Delisted ||
 		f.Role != implicit.Role {
 		return false
 	}

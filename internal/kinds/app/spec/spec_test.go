@@ -184,6 +184,7 @@ func FuzzParse(f *testing.F) {
 	f.Add(baskets)
 	f.Add(prefixes["derive"] + "  x: has(card.spend) ? cents / card.spend : 0.0\n  y: type in card.types\n")
 	f.Add(card + "      f: &f {quantile: payment.rate, q: 0.5, over: [1m, 2d], where: at.getHours() < 6}\n      g: *f\n")
+	f.Add(card + "      f: {count: payment, over: 1d, ahead: 0s, session: 1m, since: {event: login, where: user > 1}}\n")
 	f.Add(events + "entities: {pair: {key: [card, type], ttl: 1d, stale: 1s, features: {n: {top: payment.at, n: 2}}}}")
 	f.Add(withSource("{verify: adyen, each: notificationItems, id: {header: A}, events: {a: [pay, view]}}"))
 	f.Add(prefixes["labels"] + "  f: {of: payment, by: [login.card], value: user > 1, otherwise: false, after: 1d}\n")

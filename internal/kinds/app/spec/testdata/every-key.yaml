@@ -36,7 +36,7 @@ entities:
     roles: {card: card, payee: [payee]}
     features:
       tries: {count: payment, over: [10m, 1.5h], where: large, as: card, outcome: decline, rule: big}
-      payees: {distinct: payment.payee}
+      payees: {distinct: payment.payee, session: 30m, ahead: 0s, since: {event: payment, where: large}}
       total: {sum: payment.cents, unless: refund}
       spend: {avg: payment.cents}
       least: {min: payment.cents}
