@@ -54,7 +54,7 @@ func (m *memory) mark(r *record, fact plan.Fact) {
 		}
 		event = plan.Shown(event, index)
 	}
-	stored := m.app.Read(&pb.Event{Type: event.Type, Json: event.Json, Mark: mark}, m.Now)
+	stored := m.app.Read(plan.Marked(event, mark), m.Now)
 	m.Mark(r.owner, r.arrived, stored.Deliveries(0))
 }
 
@@ -66,6 +66,6 @@ func (m *memory) adjust(r *record, earlier, labels []*pb.Label) {
 	}
 	mark := &pb.Mark{Arrived: r.arrived, Judgment: &pb.Judgment{Decision: r.decision, Values: r.values},
 		Adjustments: &pb.Adjustments{Label: labels[0].Id, Through: math.MaxInt64, Changes: changes}}
-	stored := m.app.Read(&pb.Event{Type: r.event.Type, Json: r.event.Json, Mark: mark}, m.Now)
+	stored := m.app.Read(plan.Marked(r.event, mark), m.Now)
 	m.Mark(r.owner, r.arrived, stored.Deliveries(0))
 }

@@ -69,8 +69,9 @@ func (w *worker) addTargets(e *missedEvent, targets []*plan.Target, event *pb.Ev
 		return
 	}
 	declared := w.app.Pending.Event(event.Type)
-	row := declared.DefaultTime(declared.Read(event.Json), e.arrived)
-	at := declared.Time(row, e.arrived)
+	fallback := cmp.Or(event.Time, e.arrived)
+	row := declared.DefaultTime(declared.Read(event.Json), fallback)
+	at := declared.Time(row, fallback)
 	if cutoff := app.CutoffOf(w.state.Cutoffs, event.Type); cutoff != 0 && at < cutoff {
 		return
 	}

@@ -202,7 +202,7 @@ func (s *supplier) lackingTimes(ctx context.Context, reader *history.Reader, fro
 		if e.Type != s.event.Name || e.Arrived < from || !slices.ContainsFunc(s.series, lacks) {
 			continue
 		}
-		if at := s.event.Time(s.event.Read(e.JSON), e.Arrived); at >= cutoff {
+		if at := s.event.Time(s.event.Read(e.JSON), e.FallbackTime()); at >= cutoff {
 			first, end = min(first, at), max(end, at+1)
 		}
 	}
@@ -212,7 +212,7 @@ func (s *supplier) lackingTimes(ctx context.Context, reader *history.Reader, fro
 func (s *supplier) add(ctx context.Context, row *training.Row) error {
 	mark := &pb.Mark{Arrived: row.Arrived, Seq: row.Seq, Supplied: row.Supplied,
 		Judgment: &pb.Judgment{Decision: plan.ForFeatures(row.Judgment.GetDecision()), Values: row.Supplied}}
-	event := &pb.Event{Type: row.Type, Json: row.JSON, Mark: mark}
+	event := &pb.Event{Type: row.Type, Json: row.JSON, Time: row.GivenTime, Mark: mark}
 	stored := s.app.Read(event, row.Arrived)
 	// A value from a list is kept even without a sample, because a later row could give it one.
 	if len(stored.Deliveries(0)) == 0 && !slices.ContainsFunc(s.series, (*plan.Aggregated).ReadsList) {

@@ -61,7 +61,8 @@ func (w *worker) sortSamples(ctx context.Context, ordered map[uint32]string, sor
 			return err
 		}
 		pace.Yield(ctx)
-		stored := w.app.ReadInto(&buffers, &pb.Event{Type: e.Type, Json: e.JSON, Ranked: e.Ranked}, e.Arrived)
+		event := &pb.Event{Type: e.Type, Json: e.JSON, Time: e.GivenTime, Ranked: e.Ranked}
+		stored := w.app.ReadInto(&buffers, event, e.Arrived)
 		stored.Decision, stored.Values = e.Judgment.GetDecision(), e.Judgment.GetValues()
 		if declared := w.app.Pending.Event(e.Type); declared != nil {
 			stored.Values = slices.Concat(stored.Values, declared.SuppliedTo(declared.Aggregated, e.Backfilled))

@@ -48,7 +48,7 @@ func (r *Reader) historyTime(e *eventlog.Event) int64 {
 		return 0
 	}
 	declared := r.App.Active.Event(e.Type)
-	at := declared.Time(declared.Read(e.Json), 0)
+	at := declared.Time(declared.Read(e.Json), e.Event.Time)
 	if (training.Event{Arrived: e.Arrived, History: e.History}).IsLive(at) {
 		return 0
 	}

@@ -14,7 +14,7 @@ var _ training.Corrections = (*Reader)(nil)
 
 // Outdated implements [training.Corrections].
 func (r *Reader) Outdated(e training.Event, declared *plan.Event, fields plan.Row) (columns []int) {
-	at := declared.Time(fields, e.Arrived)
+	at := declared.Time(fields, e.FallbackTime())
 	if !e.IsLive(at) {
 		columns = append(r.skippedColumns(declared, at), r.unorderedColumns(e, declared, at)...)
 	}

@@ -77,9 +77,30 @@ func (s *Service) NewBatch(ctx context.Context, name, event string) (*Batch, err
 	if err != nil {
 		return nil, err
 	}
+	if err := checkSendable(a, event); err != nil {
+		return nil, err
+	}
+	return s.newBatch(a, event)
+}
+
+// checkSendable refuses the timers and lines, which only the cluster makes.
+func checkSendable(a *registry.App, event string) error {
+	e := cmp.Or(a.Newest().Event(event), a.Event(event))
+	if e == nil || e.Parent == "" {
+		return nil
+	}
+	return answer.Invalid(registry.InvalidEvent, "event", "%s", spec.WhyNotSent(e.EventSpec))
+}
+
+func errUnknownEvent(a *registry.App, event string) error {
+	return registry.Unknown(registry.UnknownEvent, "event", event, spec.Names(a.Newest().Events))
+}
+
+func (s *Service) newBatch(a *registry.App, event string) (_ *Batch, err error) {
+	name := a.Active.Spec.App
 	b := &Batch{service: s, app: name, loaded: a, declared: a.Newest().Event(event), routed: a.Event(event)}
 	if b.routed == nil {
-		return nil, registry.Unknown(registry.UnknownEvent, "event", event, spec.Names(a.Newest().Events))
+		return nil, errUnknownEvent(a, event)
 	} else if b.declared == nil {
 		b.declared = b.routed
 	}
@@ -179,6 +200,7 @@ func (b *Batch) newEvent(json string) actors.Event {
 	m := &b.messages[0]
 	m.Type, m.Json = b.routed.Name, json
 	m.History, m.Live, m.ImportId = b.header.History, b.header.Live, b.header.ImportId
+	m.LaggingFeeds = b.header.LaggingFeeds
 	size := m.SizeVT()
 	if len(b.payloads) < size {
 		b.payloads = make([]byte, max(size, min(size*expected, maxPayloadSlab)))

@@ -3,16 +3,22 @@ package ingest
 import (
 	"context"
 	"maps"
+	"math"
 	"slices"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/apps/ordered"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/persistence/entry"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 // CheckApp returns an error unless an app exists.
@@ -37,92 +43,161 @@ func (s *Service) freshBatch(ctx context.Context, name, event string) (*Batch, e
 	return s.NewBatch(ctx, name, event)
 }
 
-// Delivering says how to commit events.
-type Delivering struct {
-	Router routing.Router
-	// Bulk waits for room instead of being refused.
-	Bulk bool
-	// Unless StoredSince is 0, the events that were stored from that journal time on are skipped. The shards may have
-	// forgotten their ids.
-	StoredSince int64
-}
-
-// Deliver commits a subscription's events, with their fallback ids, and returns a result for each. An invalid event is
-// rejected alone. For storedSince, see [Delivering].
+// Deliver is [Service.DeliverInOrder] for events of one type.
 func (s *Service) Deliver(ctx context.Context, name, event string, events, ids []string, storedSince int64,
 ) ([]actors.Result, error) {
-	b, err := s.freshBatch(ctx, name, event) // an old copy would let a deleted app consume the messages
-	if err != nil {
-		return nil, err
+	all := make([]ordered.Event, len(events))
+	for i, json := range events {
+		all[i] = ordered.Event{Type: event, JSON: json, FallbackID: ids[i], StoredSince: storedSince}
 	}
-	d, err := b.prepareDelivery(ctx, events, ids, storedSince)
-	if err != nil {
-		return nil, err
-	}
-	d.Start(ctx, s.Grains.Router, true)
-	return d.wait(ctx)
+	return s.DeliverInOrder(ctx, name, all)
 }
 
-// delivery is a batch in which each event has a result of its own.
+// delivery is events of mixed types, each of which has a result of its own.
 type delivery struct {
-	*Batch
-	all []actors.Result
-	// valid has the index in all of each event of the batch.
-	valid []int
+	service *Service
+	loaded  *registry.App
+	events  []ordered.Event
+	// direct says that they come from a call, and need no order.
+	direct bool
+
+	// batches has the valid events by type, and steps has them in order.
+	batches []*Batch
+	steps   []*step
+	results []actors.Result
 }
 
-func (b *Batch) prepareDelivery(ctx context.Context, events, ids []string, storedSince int64) (*delivery, error) {
-	d := &delivery{Batch: b, all: make([]actors.Result, len(events))}
-	err := b.Add(ctx, events, func(i int) string { return ids[i] }, func(i int, _ plan.Row, fault *plan.FieldError) {
-		if fault != nil {
-			d.all[i] = actors.Result{Outcome: actors.Rejected, Reason: fault.Error()}
-		} else {
-			d.valid = append(d.valid, i)
+func (d *delivery) commit(ctx context.Context, how Delivering) ([]actors.Result, error) {
+	d.results = make([]actors.Result, len(d.events))
+	for _, positions := range d.byType() {
+		err := d.addBatch(ctx, positions, how)
+		if err != nil {
+			return nil, err
 		}
-	})
-	if err != nil || storedSince == 0 {
-		return d, err
 	}
-	if err := b.routeRetries(ctx); err != nil {
-		return nil, err
+	slices.SortFunc(d.steps, byPosition)
+	err := d.noteStored(ctx)
+	if err == nil && len(d.steps) > 0 {
+		err = d.run(ctx)
 	}
-	stored, err := b.service.findStored(ctx, b.events, storedSince)
 	if err != nil {
 		return nil, err
 	}
-	n := 0
-	for i, e := range b.events {
-		if p := stored[idOf(e)]; !p.IsZero() {
-			d.all[d.valid[i]] = actors.Result{Outcome: actors.Folded, Duplicate: true, Position: p}
-		} else {
-			b.events[n], d.valid[n], n = e, d.valid[i], n+1
+	for _, b := range d.batches {
+		_, _ = b.outcome(ctx) // its errors other than b.err are about single results
+		if b.err != nil {
+			return nil, b.err
 		}
 	}
-	b.events = b.events[:n]
-	return d, nil
+	for _, s := range d.steps {
+		d.results[s.position] = *s.result()
+	}
+	return d.results, nil
 }
 
-func (d *delivery) wait(ctx context.Context) ([]actors.Result, error) {
-	_, _ = d.outcome(ctx) // its errors other than d.err are about single results
-	if d.err != nil {
-		return nil, d.err
+func (d *delivery) run(ctx context.Context) error {
+	return commitSteps(ctx, d.steps, !d.direct && d.batches[0].can(capability.EventTime))
+}
+
+// byType returns the positions of each batch's events.
+func (d *delivery) byType() (groups [][]int) {
+	for position, e := range d.events {
+		i := slices.IndexFunc(groups, func(group []int) bool {
+			first := &d.events[group[0]]
+			return first.Type == e.Type && first.OfSource == e.OfSource && (first.Complete == nil) == (e.Complete == nil)
+		})
+		if i < 0 {
+			i, groups = len(groups), append(groups, nil)
+		}
+		groups[i] = append(groups[i], position)
 	}
-	for i, r := range d.results {
-		d.all[d.valid[i]] = r
+	return groups
+}
+
+func (d *delivery) addBatch(ctx context.Context, positions []int, how Delivering) error {
+	first := d.events[positions[0]]
+	if err := checkSendable(d.loaded, first.Type); err != nil && first.Complete == nil {
+		return err
 	}
-	return d.all, nil
+	b, err := d.service.newBatch(d.loaded, first.Type)
+	if err != nil {
+		return err
+	}
+	b.onlyFieldsConflict, b.events = first.OfSource, make([]actors.Event, 0, len(positions))
+	if d.direct {
+		b.header.LaggingFeeds = b.laggingFeeds()
+	}
+	completes := !d.direct && b.can(capability.EventTime)
+	texts := make([]string, len(positions))
+	for i, position := range positions {
+		texts[i] = d.events[position].JSON
+	}
+	fallbackID := func(i int) string { return d.events[positions[i]].FallbackID }
+	err = b.Add(ctx, texts, fallbackID, func(i int, row plan.Row, fault *plan.FieldError) {
+		if fault != nil {
+			d.results[positions[i]] = actors.Result{Outcome: actors.Rejected, Reason: fault.Error()}
+			return
+		}
+		if completes {
+			b.completeLast(&d.events[positions[i]])
+		}
+		d.steps = append(d.steps, &step{batch: b, index: len(b.events) - 1, position: positions[i], row: row})
+	})
+	if err != nil {
+		return err
+	}
+	b.connect(ctx, how.Router, how.Bulk)
+	b.results = make([]actors.Result, len(b.events))
+	d.batches = append(d.batches, b)
+	return b.err
+}
+
+// completeLast adds what a run says about its event. None of that is part of the event's fingerprint.
+func (b *Batch) completeLast(from *ordered.Event) {
+	e := b.Last()
+	m := e.Message.(*pb.Event)
+	if e.Time == 0 {
+		m.Time = b.service.ValidTime(from.Time)
+		e.Time = m.Time * 1000
+	}
+	m.PredatesFeed = from.PredatesFeed
+	m.Delivery = max(1, uint32(xxhash.Sum64String(from.FallbackID)))
+	if b.routed.Decider != nil {
+		m.LaggingFeeds = from.Lagging
+	}
+	if from.Complete != nil {
+		from.Complete(e)
+	}
+	e.Payload, _ = e.Message.(*pb.Event).MarshalVT() // it cannot fail
+}
+
+// noteStored gives the steps their results that [ordered.Event.StoredSince] skips.
+func (d *delivery) noteStored(ctx context.Context) error {
+	var old []actors.Event
+	since := int64(math.MaxInt64)
+	for _, s := range d.steps {
+		if at := d.events[s.position].StoredSince; at != 0 {
+			old, since = append(old, *s.event()), min(since, at)
+		}
+	}
+	stored, err := d.service.findStored(ctx, old, since)
+	for _, s := range d.steps {
+		*s.result() = stored[idOf(*s.event())]
+		s.done = s.result().Duplicate
+	}
+	return err
 }
 
 type eventID struct{ owner, source, id string }
 
 func idOf(e actors.Event) eventID { return eventID{e.Key, e.Source, e.ID} }
 
-// findStored returns the positions of the records that have the ids of some events, from a journal time on.
+// findStored returns the results of the records that have the ids of some events, from a journal time on.
 func (s *Service) findStored(ctx context.Context, events []actors.Event, since int64,
-) (map[eventID]entry.Position, error) {
-	stored, owners := map[eventID]entry.Position{}, map[string]*grains.Definition{}
+) (map[eventID]actors.Result, error) {
+	stored, owners := map[eventID]actors.Result{}, map[string]*grains.Definition{}
 	for _, e := range events {
-		stored[idOf(e)], owners[e.Key] = entry.Position{}, e.Kind
+		stored[idOf(e)], owners[e.Key] = actors.Result{}, e.Kind
 	}
 	for _, key := range slices.Sorted(maps.Keys(owners)) {
 		for searched, to, more := 0, uint64(0), true; more && searched < entities.MaxSearched; {
@@ -138,7 +213,8 @@ func (s *Service) findStored(ctx context.Context, events []actors.Event, since i
 				r := &h.Records[i]
 				id := eventID{key, r.Source, string(r.ID)}
 				if _, wanted := stored[id]; wanted && r.Time >= since {
-					stored[id] = entry.Position{Lineage: h.Lineage, Index: r.Index, Ordinal: r.Ordinal}
+					stored[id] = actors.Result{Outcome: actors.Folded, Duplicate: true, Seq: r.Seq,
+						Position: entry.Position{Lineage: h.Lineage, Index: r.Index, Ordinal: r.Ordinal}}
 				}
 				to, more = r.Seq-1, more && r.Time >= since && r.Seq > 1
 			}

@@ -14,6 +14,7 @@ import (
 	"github.com/granary-dev/granary/internal/apps/barrier"
 	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/locate"
+	"github.com/granary-dev/granary/internal/apps/ordered"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -26,6 +27,8 @@ type Service struct {
 	Apps    *registry.Registry
 	Barrier *barrier.Waiter
 	Locate  *locate.Service
+	// Feeds, if set, returns the progress of an app's subscriptions. It must not wait.
+	Feeds func(app string) []ordered.Feed
 
 	// times has an *appTimes for each app.
 	times sync.Map
@@ -104,6 +107,8 @@ func (b *Batch) configure(req *appv1.SendEventsRequest) error {
 	}
 	if req.History || req.FromFile {
 		b.faults = nil
+	} else {
+		b.header.LaggingFeeds = b.laggingFeeds()
 	}
 	return nil
 }

@@ -4,46 +4,60 @@ import (
 	"context"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/internal/apps/ordered"
+	"github.com/granary-dev/granary/internal/apps/registry"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 )
 
-// Typed is an event of a source, whose deliveries mix types.
-type Typed struct{ Event, JSON, FallbackID string }
+// Delivering says how to commit events.
+type Delivering struct {
+	Router routing.Router
+	// Bulk waits for room instead of being refused.
+	Bulk bool
+}
 
-// DeliverTyped is [Service.Deliver] for the events of a source. They start in order, and commit concurrently. Senders
-// change the envelope of a redelivery, so only the fields can make a conflict.
-func (s *Service) DeliverTyped(ctx context.Context, name string, events []Typed, how Delivering,
+// DeliverTyped commits the events of a call to a source. They start in order, and commit concurrently. An invalid event
+// is rejected alone.
+func (s *Service) DeliverTyped(ctx context.Context, name string, events []ordered.Event, how Delivering,
 ) ([]actors.Result, error) {
-	var runs []*delivery
-	for len(events) > 0 {
-		b, err := s.NewBatch(ctx, name, events[0].Event)
-		if err != nil {
-			return nil, err
-		}
-		b.onlyFieldsConflict = true
-		var texts, ids []string
-		for ; len(events) > 0 && events[0].Event == b.routed.Name; events = events[1:] {
-			texts, ids = append(texts, events[0].JSON), append(ids, events[0].FallbackID)
-		}
-		run, err := b.prepareDelivery(ctx, texts, ids, how.StoredSince)
-		if err != nil {
-			return nil, err
-		}
-		runs = append(runs, run)
+	a, err := s.Apps.Load(ctx, name)
+	if err != nil {
+		return nil, err
 	}
-	for i, run := range runs {
-		run.Start(ctx, how.Router, how.Bulk)
-		if run.err != nil { // the later events must not overtake these
-			runs = runs[:i+1]
-			break
-		}
+	d := &delivery{service: s, loaded: a, events: events, direct: true}
+	return d.commit(ctx, how)
+}
+
+// DeliverInOrder commits a run of events, so that each decision sees all earlier events and labels, and no later one.
+// It returns a result for each once the entities have them all. An invalid event is rejected alone.
+//
+// After an error, the next run must contain all of these events again, in the same order.
+func (s *Service) DeliverInOrder(ctx context.Context, name string, events []ordered.Event) ([]actors.Result, error) {
+	a, err := s.Apps.LoadFresh(ctx, name) // an old copy would let a deleted app consume the messages
+	if err != nil {
+		return nil, err
 	}
-	var all []actors.Result
-	for _, run := range runs {
-		results, err := run.wait(ctx)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, results...)
+	d := &delivery{service: s, loaded: a, events: events}
+	return d.commit(ctx, Delivering{Router: s.Grains.Router, Bulk: true})
+}
+
+// TimeOf returns the time in an event's JSON, or 0 if it has none that the app would accept.
+func (s *Service) TimeOf(a *registry.App, e ordered.Event) (int64, error) {
+	declared := a.Event(e.Type)
+	if declared == nil {
+		return 0, errUnknownEvent(a, e.Type)
 	}
-	return all, nil
+	if declared.EventSpec.Time == "" {
+		return 0, nil
+	}
+	return s.ValidTime(declared.ReadTime(e.JSON)), nil
+}
+
+// ValidTime returns an event time, or 0 if it is before 1970 or too far in the future.
+func (s *Service) ValidTime(at int64) int64 {
+	if at <= 0 || at > s.Apps.Now().Add(plan.MaxAhead).UnixMicro() {
+		return 0
+	}
+	return at
 }

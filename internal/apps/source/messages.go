@@ -3,61 +3,119 @@ package source
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/apps/ingest"
+	"github.com/granary-dev/granary/internal/apps/ordered"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
-// fresh is for subscriptions, where an old copy would let a deleted app consume the messages.
-func (s *Service) fresh(ctx context.Context, app, name string) (*Source, error) {
-	a, err := s.Apps.LoadFresh(ctx, app)
-	if err != nil {
-		return nil, err
-	}
-	return sourceOf(a, name)
-}
-
 // CheckSource returns an error unless an app has a source.
 func (s *Service) CheckSource(ctx context.Context, app, name string) error {
-	_, err := s.fresh(ctx, app, name)
+	a, err := s.Apps.LoadFresh(ctx, app)
+	if err != nil {
+		return err
+	}
+	_, err = sourceOf(a, name)
 	return err
 }
 
-// Deliver commits the events of a subscription's messages, whose data is JSON, and returns the results of each
-// message's events. It verifies no signature: the topic's roles say who may send. For storedSince, see
-// [ingest.Delivering].
+// Deliver is [Service.DeliverInOrder] for the messages of one source.
 func (s *Service) Deliver(ctx context.Context, app, name string, messages []*pb.Message, storedSince int64,
 ) ([][]actors.Result, error) {
-	source, err := s.fresh(ctx, app, name)
-	if err != nil {
-		return nil, err
-	}
-	byMessage, deliveries := make([][]actors.Result, len(messages)), make([]*Delivery, len(messages))
-	var events []ingest.Typed
+	all := make([]ordered.Message, len(messages))
 	for i, m := range messages {
-		deliveries[i], err = source.unpack(m.Data, m.Headers, m.Id)
-		if err != nil {
-			byMessage[i] = []actors.Result{{Outcome: actors.Rejected, Reason: answer.Of(err).Message}}
-		} else {
-			events = append(events, deliveries[i].events...)
-		}
+		all[i] = ordered.Message{Source: name, Headers: m.Headers,
+			Event: ordered.Event{JSON: string(m.Data), FallbackID: m.Id, StoredSince: storedSince}}
 	}
-	how := ingest.Delivering{Router: s.Grains.Router, Bulk: true, StoredSince: storedSince}
-	results, err := s.Ingest.DeliverTyped(ctx, app, events, how)
+	return s.DeliverInOrder(ctx, app, all)
+}
+
+// opened is the events of a message. Only that of a source has a source and items.
+type opened struct {
+	Delivery
+	unreadable error
+}
+
+func open(a *registry.App, m ordered.Message) (opened, error) {
+	if m.Source == "" {
+		return opened{Delivery: Delivery{events: []ordered.Event{m.Event}}}, nil
+	}
+	source, err := sourceOf(a, m.Source)
+	if err != nil {
+		return opened{}, err
+	}
+	d, unreadable := source.unpack([]byte(m.JSON), m.Headers, m.FallbackID)
+	if d == nil {
+		return opened{Delivery{source: source}, unreadable}, nil
+	}
+	for i := range d.events {
+		e := &d.events[i]
+		e.Time, e.PredatesFeed, e.Lagging, e.StoredSince = m.Time, m.PredatesFeed, m.Lagging, m.StoredSince
+	}
+	return opened{Delivery: *d}, nil
+}
+
+// Times returns the event time of each message: that of its first event with one, or else the message's own, or else 0.
+// A time that the app would refuse counts as none.
+func (s *Service) Times(ctx context.Context, app string, messages []ordered.Message) ([]int64, error) {
+	a, err := s.Apps.Load(ctx, app)
 	if err != nil {
 		return nil, err
 	}
-	for i, d := range deliveries {
-		if d == nil {
-			s.counts.add(source, "", refused)
-			continue
+	times := make([]int64, len(messages))
+	for i, m := range messages {
+		o, err := open(a, m)
+		for n := 0; n < len(o.events) && times[i] == 0 && err == nil; n++ {
+			times[i], err = s.Ingest.TimeOf(a, o.events[n])
 		}
-		byMessage[i], results = results[:len(d.events)], results[len(d.events):]
-		s.count(d, byMessage[i])
+		if err != nil {
+			return nil, err
+		}
+		if times[i] == 0 {
+			times[i] = s.Ingest.ValidTime(m.Time)
+		}
+	}
+	return times, nil
+}
+
+// DeliverInOrder is [ingest.Service.DeliverInOrder] for messages, and returns the results of each message's events. It
+// verifies no signature: the topic's roles say who may send.
+func (s *Service) DeliverInOrder(ctx context.Context, app string, messages []ordered.Message,
+) ([][]actors.Result, error) {
+	load := s.Apps.Load
+	if slices.ContainsFunc(messages, func(m ordered.Message) bool { return m.Source != "" }) {
+		load = s.Apps.LoadFresh // an old copy would ignore the items of a new route
+	}
+	a, err := load(ctx, app)
+	if err != nil {
+		return nil, err
+	}
+	all, events := make([]opened, len(messages)), make([]ordered.Event, 0, len(messages))
+	for i, m := range messages {
+		all[i], err = open(a, m)
+		if err != nil {
+			return nil, err
+		}
+		events = append(events, all[i].events...)
+	}
+	results, err := s.Ingest.DeliverInOrder(ctx, app, events)
+	if err != nil {
+		return nil, err
+	}
+	byMessage := make([][]actors.Result, len(messages))
+	for i, o := range all {
+		byMessage[i], results = results[:len(o.events)], results[len(o.events):]
+		if o.unreadable != nil {
+			byMessage[i] = []actors.Result{{Outcome: actors.Rejected, Reason: answer.Of(o.unreadable).Message}}
+			s.counts.add(o.source, "", refused)
+		} else if o.source != nil {
+			s.count(&o.Delivery, byMessage[i])
+		}
 	}
 	return byMessage, nil
 }
@@ -84,7 +142,7 @@ func (s *Service) Redact(ctx context.Context, app, name string, m *pb.Message) (
 	}
 	var parts []string
 	for _, e := range d.events {
-		part, _, err := s.Ingest.Redact(ctx, app, e.Event, e.JSON)
+		part, _, err := s.Ingest.Redact(ctx, app, e.Type, e.JSON)
 		if err != nil {
 			return "", false, err
 		}

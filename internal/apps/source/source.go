@@ -12,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps/ingest"
+	"github.com/granary-dev/granary/internal/apps/ordered"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -53,7 +54,7 @@ type Delivery struct {
 	source *Source
 	items  []item
 	// events are those of the items, in order.
-	events []ingest.Typed
+	events []ordered.Event
 }
 
 // Events returns the number of events that the delivery has.

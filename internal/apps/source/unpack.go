@@ -16,6 +16,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/internal/apps/ingest"
+	"github.com/granary-dev/granary/internal/apps/ordered"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/apps/source/signature"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -62,7 +63,7 @@ func (s *Source) unpack(body []byte, headers map[string]string, messageID string
 		d.items = append(d.items, item{kind, events})
 		for _, event := range events {
 			id := s.idOf(element, i, headers, deliveryID)
-			d.events = append(d.events, ingest.Typed{Event: event, JSON: element.Raw, FallbackID: id})
+			d.events = append(d.events, ordered.Event{Type: event, JSON: element.Raw, FallbackID: id, OfSource: true})
 		}
 	}
 	if len(d.events) > registry.MaxRequestEvents {

@@ -59,7 +59,7 @@ func TestUnpack(t *testing.T) {
 		}
 		got := fmt.Sprint(len(d.items), " items:")
 		for _, e := range d.events {
-			got += " " + e.Event + " " + e.FallbackID + ";"
+			got += " " + e.Type + " " + e.FallbackID + ";"
 		}
 		if got != c.want {
 			t.Errorf("%.80s: got %.200s, want %s", c.body, got, c.want)

@@ -44,7 +44,7 @@ func (c *computation) needsLabels(event string) bool {
 // addGiven adds the labels that an event gives to byID.
 func (c *computation) addGiven(e *parsed) error {
 	for _, source := range e.declared.Gives {
-		id, label := source.Read(e.JSON, e.Arrived)
+		id, label := source.ReadAt(e.JSON, e.GivenTime, e.Arrived)
 		if label == nil || !c.needsLabels(source.Event) {
 			continue
 		} else if source.Event == c.Event.Name && !label.Untimed {
@@ -171,7 +171,7 @@ func (c *computation) addLabels(declared *plan.Event, o order, r extsort.Record,
 	if marks == nil {
 		return nil
 	}
-	fields := declared.DefaultTime(declared.Read(json), o.arrived)
+	fields := declared.DefaultTime(declared.Read(json), o.time)
 	gone := c.deletedByAlias(declared, json, fields, o.arrived)
 	for _, mark := range marks {
 		mark.fact.Gone = gone

@@ -118,6 +118,7 @@ func (c *computation) nextRow(o order, r extsort.Record) (_ *Row, err error) {
 	row.Judgment, err = nextJudgment(&r)
 	row.History, row.Live, row.Corrected = r.NextBool(), r.NextBool(), r.NextBool()
 	row.Backfilled, row.served = []byte(r.NextText()), []byte(r.NextText())
+	row.GivenTime = r.NextInt()
 	row.RowLabels = nextRowLabels(&r)
 	for range r.NextInt() {
 		row.Gone = append(row.Gone, r.NextText())

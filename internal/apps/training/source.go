@@ -100,10 +100,10 @@ func (c *computation) parse(e Event, declared *plan.Event) parsed {
 		e.Backfilled = declared.WithoutBackfilled(e.Backfilled, c.Recomputed)
 	}
 	p := parsed{Event: e, declared: declared, fields: declared.Read(e.JSON)}
-	at := declared.Time(p.fields, e.Arrived)
+	at := declared.Time(p.fields, e.FallbackTime())
 	p.order = order{at, e.Arrived, ownerHash(e.Owner), int64(e.Seq), itemAt(e.Position), e.IsLive(at)}
 	p.id = cmp.Or(e.Judgment.GetDecision().GetId(), e.Ranked.GetRanking().GetId(), declared.ID(p.fields))
 	p.gone = c.deletedByAlias(declared, e.JSON, p.fields, e.Arrived)
-	declared.DefaultTime(p.fields, e.Arrived)
+	declared.DefaultTime(p.fields, e.FallbackTime())
 	return p
 }

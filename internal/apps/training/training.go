@@ -30,8 +30,8 @@ import (
 // Event is a stored event.
 type Event struct {
 	Type, JSON string
-	// Arrived is in Unix microseconds. It is the event time of an event without one.
-	Arrived int64
+	// Arrived is in Unix microseconds. GivenTime is [pb.Event.Time].
+	Arrived, GivenTime int64
 	// Owner and Seq identify the event. After Arrived, they order events of the same time.
 	Owner string
 	Seq   uint64
@@ -53,6 +53,9 @@ type Event struct {
 	// RowLabels are the false labels that its own record holds.
 	RowLabels []*pb.RowLabel
 }
+
+// FallbackTime returns the event time unless the JSON has one.
+func (e Event) FallbackTime() int64 { return cmp.Or(e.GivenTime, e.Arrived) }
 
 // IsLive reports whether an event at an event time saw what had arrived before it. The rows of an import arrive in no
 // useful order, and long after their time.
@@ -380,7 +383,7 @@ func (c *computation) addRow(e *parsed, waiting bool) error {
 	}
 	c.record = c.rowRecord(e.order).Int(eventPart).Bool(waiting).Text(e.Owner).Text(e.id)
 	c.record = appendJudgment(c.record, e.Judgment).Bool(e.History).Bool(e.Live).Bool(e.Corrected)
-	c.record = c.record.Text(string(e.Backfilled)).Text(string(e.served))
+	c.record = c.record.Text(string(e.Backfilled)).Text(string(e.served)).Int(e.GivenTime)
 	c.record = appendRowLabels(c.record, e.RowLabels).Int(int64(len(e.gone)))
 	for _, key := range e.gone {
 		c.record = c.record.Text(key)

@@ -49,7 +49,7 @@ func sendAdjustments(t *grains.Turn, s *pb.Case, a *pb.Adjustments, supplied []b
 	judgment := &pb.Judgment{Decision: plan.ForFeatures(o.Judgment.GetDecision()),
 		Values: slices.Concat(o.Judgment.GetValues(), o.Supplied)}
 	mark := &pb.Mark{Arrived: o.Arrived, Adjustments: a, Judgment: judgment, Supplied: supplied}
-	t.Send(EntityGrain(o.Owner), &pb.Event{Type: o.Event.Type, Json: o.Event.Json, Mark: mark})
+	t.Send(EntityGrain(o.Owner), plan.Marked(o.Event, mark))
 }
 
 // keepValues repeats the adjustments for the series that had no value to adjust.

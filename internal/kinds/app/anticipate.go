@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/granary-dev/granary/grains"
@@ -35,8 +36,8 @@ func pendingLookups(owner string, app *pb.App, p *plan.App, stored *pb.Event, to
 			if isHot(app, key, now) {
 				return nil
 			}
-			req := &pb.EvaluateRequest{Queries: filledQueries(t), At: e.Time(row, noTime), Started: now.UnixMicro(),
-				Token: token, Stamp: uint64(p.Pending.Applied)}
+			req := &pb.EvaluateRequest{Queries: filledQueries(t), At: e.Time(row, cmp.Or(stored.Time, noTime)),
+				Started: now.UnixMicro(), Token: token, Stamp: uint64(p.Pending.Applied)}
 			data, _ := req.MarshalVT() // it cannot fail
 			return data
 		}
@@ -55,15 +56,15 @@ func filledQueries(t *plan.Target) (queries []*pb.Query) {
 }
 
 // holdPending adds the samples of the pending version's series to those that an entity holds.
-func holdPending(b *aggregate.Builder, p *plan.App, stored *pb.Event, key string, now int64, lists func() *plan.Lists) {
+func holdPending(b *aggregate.Builder, p *plan.App, stored *pb.Event, key string, at int64, lists func() *plan.Lists) {
 	e := p.Pending.Event(stored.Type)
 	if e == nil {
 		return
 	}
-	row := e.WithTime(e.Read(stored.Json), now)
+	row := e.WithTime(e.Read(stored.Json), at)
 	for _, t := range e.Targets {
 		if t.GrainKey(row) == key {
-			t.Sample(b, row, e.HeldFact(row, lists), e.Time(row, now), p.Active.Applied)
+			t.Sample(b, row, e.HeldFact(row, lists), e.Time(row, at), p.Active.Applied)
 		}
 	}
 }
@@ -76,7 +77,7 @@ func (r *router) withAnticipated(values []byte) []byte {
 		return values
 	}
 	var row eval.Row
-	row.Reset(e, e.DefaultTime(e.Read(r.event.Event.Json), r.event.Arrived))
+	row.Reset(e, e.DefaultTime(e.Read(r.event.Event.Json), cmp.Or(r.event.Event.Time, r.event.Arrived)))
 	for _, t := range e.Unread {
 		ok := r.readPending(e, t, row)
 		if !ok {
@@ -88,7 +89,7 @@ func (r *router) withAnticipated(values []byte) []byte {
 
 // readPending sets the features of a target in a row of the pending version.
 func (r *router) readPending(e *plan.Event, t *plan.Target, row eval.Row) (ok bool) {
-	key, at := t.GrainKey(row.Values), e.Time(row.Values, r.event.Arrived)
+	key, at := t.GrainKey(row.Values), e.Time(row.Values, cmp.Or(r.event.Event.Time, r.event.Arrived))
 	if key == "" {
 		return true
 	}

@@ -260,7 +260,7 @@ func newMark(s *pb.Case, v *pb.Verdict, stopped bool) *pb.Mark {
 func routeMark(t *grains.Turn, s *pb.Case, v *pb.Verdict, mark *pb.Mark) {
 	opened := subjectOf(s, v)
 	mark.Label.OldestSeries = v.OldestSeries
-	t.Send(EntityGrain(opened.Owner), &pb.Event{Type: opened.Event.Type, Json: opened.Event.Json, Mark: mark})
+	t.Send(EntityGrain(opened.Owner), plan.Marked(opened.Event, mark))
 }
 
 func offer(t *grains.Turn, v *pb.Verdict, e *pb.Offer) {

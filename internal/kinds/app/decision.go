@@ -159,6 +159,9 @@ func (r *router) decide(id string) *pb.Judgment {
 		modelUnread = modelUnread || held.Degraded && trained[i] == nil
 	}
 	r.noteDegraded("lists", listsDegraded)
+	for _, name := range r.event.Event.LaggingFeeds {
+		r.unavailable = append(r.unavailable, "feed:"+name)
+	}
 	decision := event.Decider.Decide(plan.Input{ID: id, Row: r.row.Values, Precisions: r.row.Precisions, Models: trained,
 		Lists: &r.lists, History: r.event.Event.History, Owner: r.Key()})
 	decision.Unavailable = r.unavailable

@@ -46,16 +46,18 @@ func featureRequest(p *plan.App, stored *pb.Event, t *plan.Target, row plan.Row,
 	last grains.LastCopy,
 ) []byte {
 	event := p.Active.Event(stored.Type)
-	req := &pb.EvaluateRequest{At: event.Time(row, noTime), Started: now, Token: token, Stamp: stampOf(p, stored.Type)}
+	req := &pb.EvaluateRequest{At: event.Time(row, cmp.Or(stored.Time, noTime)), Started: now, Token: token,
+		Stamp: stampOf(p, stored.Type)}
 	if t.StaleMicros == 0 {
 		update := newUpdate()
 		defer updates.Put(update)
-		row = event.WithTime(row, now)
+		fallback := cmp.Or(stored.Time, now)
+		row = event.WithTime(row, fallback)
 		held := aggregate.Builder{Update: update}
 		lists := func() *plan.Lists { return LastLists(last, p.DecisionLists, now) }
-		t.Sample(&held, row, event.HeldFact(row, lists), event.Time(row, now), 0)
+		t.Sample(&held, row, event.HeldFact(row, lists), event.Time(row, fallback), 0)
 		if p.Pending != nil {
-			holdPending(&held, p, stored, t.GrainKey(row), now, lists)
+			holdPending(&held, p, stored, t.GrainKey(row), fallback, lists)
 		}
 		req.Samples = update.Samples
 	}

@@ -124,7 +124,7 @@ func (r *router) route() (_ *pb.Routing, err error) {
 	if err != nil {
 		return nil, err
 	}
-	r.routing = &pb.Routing{Applied: e.Applied, Time: e.Arrived, Id: e.Id}
+	r.routing = &pb.Routing{Applied: e.Applied, Time: cmp.Or(e.Event.GetTime(), e.Arrived), Id: e.Id}
 	if r.awaitsLists() {
 		undecided.store(r.routing)
 		if r.first {

@@ -85,6 +85,11 @@ func (v *Version) compileLabels(e *Event) (fault *rule.Fault) {
 // Read returns the label that a stored event gives, with the id of the labelled event. It returns nil if the event
 // lacks a valid id or does not meet the label's condition, or if the value is null.
 func (s *LabelSource) Read(json string, arrived int64) (id string, _ *pb.Label) {
+	return s.ReadAt(json, 0, arrived)
+}
+
+// ReadAt is [LabelSource.Read] for an event with a [pb.Event.Time].
+func (s *LabelSource) ReadAt(json string, given, arrived int64) (id string, _ *pb.Label) {
 	row := s.event.Read(json)
 	if s.where != nil && s.where.Evaluate(row) != true {
 		return "", nil
@@ -108,9 +113,9 @@ func (s *LabelSource) Read(json string, arrived int64) (id string, _ *pb.Label) 
 		id = shownID(id, item)
 	}
 	imported := s.event.Implicit && gjson.Get(json, spec.LabelImportedMember).Type == gjson.True
-	return id, &pb.Label{Id: s.Id, Name: s.Name, Value: value == true, Time: s.event.Time(row, arrived),
-		Untimed: s.event.Time(row, -1) < 0, Arrived: arrived, Imported: imported, Item: item, Amount: s.amountIn(row),
-		Amounts: s.amountsIn(row), Fact: s.Fact}
+	at, untimed := s.event.Time(row, cmp.Or(given, arrived)), given == 0 && s.event.Time(row, -1) < 0
+	return id, &pb.Label{Id: s.Id, Name: s.Name, Value: value == true, Time: at, Untimed: untimed, Arrived: arrived,
+		Imported: imported, Item: item, Amount: s.amountIn(row), Amounts: s.amountsIn(row), Fact: s.Fact}
 }
 
 func (s *LabelSource) amountsIn(row Row) pb.Amounts {
@@ -148,6 +153,11 @@ func (s *LabelSource) caseOf(id string) string {
 		return CaseKey(s.event.app, s.Event, id)
 	}
 	return CaseKey(s.event.app, spec.Find(s.event.file.Events, s.Event).ShownBy, id[:len(id)-shownSuffix])
+}
+
+// Marked returns the message that takes a mark of a stored event to its owner.
+func Marked(e *pb.Event, mark *pb.Mark) *pb.Event {
+	return &pb.Event{Type: e.Type, Json: e.Json, Time: e.Time, Mark: mark}
 }
 
 // Replaces reports whether a value of a label wins over an earlier one, which may be nil.

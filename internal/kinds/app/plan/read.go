@@ -89,6 +89,14 @@ const (
 // Read reads a stored event, which an earlier version may have checked. A value that does not convert is absent.
 func (e *Event) Read(text string) Row { return e.readInto(nil, text) }
 
+// ReadTime returns the time in the JSON of an event that has not been checked, or 0.
+func (e *Event) ReadTime(text string) int64 {
+	if len(text) > MaxEventBytes && CheckObject(text) != nil {
+		return 0
+	}
+	return e.Time(e.Read(text), 0)
+}
+
 // readInto reuses the memory of a row, which may be nil.
 func (e *Event) readInto(row Row, text string) Row {
 	row, _ = e.read(row, gjson.Parse(text), lenient)

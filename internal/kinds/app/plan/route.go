@@ -30,6 +30,8 @@ type Stored struct {
 	event   *pb.Event
 	arrived int64
 	pending *Event
+	// fallback is the event time in a version that finds none in the JSON.
+	fallback int64
 }
 
 // Decides reports whether the active version decides on a type of event.
@@ -58,15 +60,16 @@ func (a *App) ReadInto(b *Buffers, event *pb.Event, arrived int64) Stored {
 	if event.Mark != nil {
 		arrived = event.Mark.Arrived
 	}
-	s := Stored{Time: arrived, Event: a.Active.Event(event.Type), pending: a.Pending.Event(event.Type), app: a,
-		event: event, arrived: arrived}
+	fallback := cmp.Or(event.Time, arrived)
+	s := Stored{Time: fallback, Event: a.Active.Event(event.Type), pending: a.Pending.Event(event.Type), app: a,
+		event: event, arrived: arrived, fallback: fallback}
 	if s.Event != nil {
-		b.row = s.Event.DefaultTime(s.Event.readLast(b.row, event), arrived)
+		b.row = s.Event.DefaultTime(s.Event.readLast(b.row, event), fallback)
 		b.keys = s.Event.AppendGrainKeys(b.keys[:0], b.row)
 		s.Row, s.GrainKeys = b.row, b.keys
-		s.Time = s.Event.Time(s.Row, arrived)
+		s.Time = s.Event.Time(s.Row, fallback)
 	} else if s.pending != nil {
-		s.Time = s.pending.Time(s.pending.Read(event.Json), arrived)
+		s.Time = s.pending.Time(s.pending.Read(event.Json), fallback)
 	}
 	return s
 }
@@ -87,7 +90,7 @@ func (s *Stored) readings(after int64) iter.Seq[reading] {
 		}
 		// The pending version shares its older series and labels with the active one.
 		if s.pending != nil && s.app.Pending.Applied > after {
-			row := s.pending.DefaultTime(s.pending.Read(s.event.Json), s.arrived)
+			row := s.pending.DefaultTime(s.pending.Read(s.event.Json), s.fallback)
 			yield(reading{s.pending, row, s.pending.AppendGrainKeys(nil, row), max(after, s.app.Active.Applied)})
 		}
 	}
@@ -162,7 +165,7 @@ func (s *Stored) collect(b *Buffers, after int64) {
 		fact.counted, after = after, 0
 	}
 	for r := range s.readings(after) {
-		at := r.Time(r.row, s.arrived)
+		at := r.Time(r.row, s.fallback)
 		fact.pending = r.Event == s.pending
 		for i, t := range r.Targets {
 			if r.keys[i] != "" {
@@ -193,7 +196,8 @@ func (s *Stored) Labels(after int64) (id string, expected []*pb.Expected, given 
 			expected = append(expected, r.Ranker.expected(ranking, r.after)...)
 		}
 		for _, source := range r.Gives {
-			if target, label := source.Read(s.event.Json, s.arrived); label != nil && source.Since > r.after {
+			target, label := source.ReadAt(s.event.Json, s.event.Time, s.arrived)
+			if label != nil && source.Since > r.after {
 				given = append(given, &pb.Labelling{Key: source.caseOf(target), Label: label})
 			}
 		}

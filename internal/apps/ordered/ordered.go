@@ -1,0 +1,43 @@
+// Package ordered has the types with which the broker and the timers pass runs of events to an app.
+package ordered
+
+import (
+	"time"
+
+	"github.com/granary-dev/granary/actors"
+)
+
+// Event is one event of a run.
+type Event struct {
+	// FallbackID deduplicates an event without an id of its own.
+	Type, JSON, FallbackID string
+	// Time is the event time in Unix microseconds, unless the JSON has one. 0 stands for the arrival.
+	Time int64
+	// PredatesFeed says that its message is older than its subscription.
+	PredatesFeed bool
+	// Lagging names the subscriptions whose earlier events its decision may miss.
+	Lagging []string
+	// Unless StoredSince is 0, the event is skipped if it was stored from that journal time on. The shards may have
+	// forgotten its id.
+	StoredSince int64
+	// OfSource lets only the fields make a conflict, because senders change the envelope of a redelivery.
+	OfSource bool
+	// Complete, if set, may modify the checked event and its message. Only such an event may have a type with a parent.
+	Complete func(*actors.Event)
+}
+
+// Message is a message of a subscription, with its id as the FallbackID. It has either a Type or a Source.
+type Message struct {
+	Event
+	Source  string
+	Headers map[string]string
+}
+
+// Feed is the progress of a subscription that delivers to an app. It has either a Type or a Source.
+type Feed struct {
+	Name, Type, Source string
+	// Lag is 0 for a current feed.
+	Lag time.Duration
+	// Stuck says that the app's other feeds no longer wait for it.
+	Stuck bool
+}

@@ -1,0 +1,46 @@
+package plan
+
+import (
+	"slices"
+
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+)
+
+// Feeds reports whether the events of a type, their labels, their lines or their timers count in the features of an
+// event of the version.
+func (v *Version) Feeds(name string, reader *Event) bool {
+	from := v.Event(name)
+	if from == nil {
+		return false
+	}
+	for _, e := range v.Events {
+		if e.Parent == name && v.Feeds(e.Name, reader) {
+			return true
+		}
+		for _, t := range e.Targets {
+			read := slices.ContainsFunc(reader.Targets, func(other *Target) bool { return other.Entity == t.Entity })
+			if read && (e == from && len(t.sources) > 0 || t.countsLabelOf(from)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (t *Target) countsLabelOf(from *Event) bool {
+	return slices.ContainsFunc(t.sources, func(s source) bool {
+		return slices.ContainsFunc(from.Gives, func(l *LabelSource) bool {
+			return l.Label == s.label || l.Label == s.adjustedBy
+		})
+	})
+}
+
+// SourceFeeds is [Version.Feeds] for all the events of a source.
+func (v *Version) SourceFeeds(name string, reader *Event) bool {
+	for _, route := range spec.Find(v.Spec.Sources, name).GetRoutes() {
+		if slices.ContainsFunc(route.Events, func(event string) bool { return v.Feeds(event, reader) }) {
+			return true
+		}
+	}
+	return false
+}
