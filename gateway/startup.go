@@ -43,6 +43,7 @@ func (g *Gateway) Attach(all *grains.Catalog, router routing.Router, cluster Clu
 		broker: broker.New(all, router, shardcall.SystemClock{}), apps: apps.New(all, router, shardcall.SystemClock{})}
 	b.broker.Apps = b.apps.Ingest
 	b.broker.AppSources = b.apps.Sources
+	b.apps.Ingest.Feeds = b.broker.CachedFeeds
 	b.apps.Registry.Now = g.opts.Now
 	b.apps.Registry.StartClock = b.broker.StartClock
 	b.apps.Registry.LastCopy = g.lastCopy
@@ -51,6 +52,7 @@ func (g *Gateway) Attach(all *grains.Catalog, router routing.Router, cluster Clu
 	pub := g.publisher
 	pub.guard, pub.router, pub.intake, pub.broker, pub.apps = g.guard, router, b.intake, b.broker, b.apps
 	b.ask, b.broker.Admit, b.broker.Now = pub.askHidden(all), pub.admitSource, g.opts.Now
+	b.apps.Ingest.Paced = func(app string) routing.Router { return pacedRouter{router, pub, broker.FeederName(app)} }
 	if source, ok := cluster.(flowSource); ok {
 		pub.flow = source.Flow()
 	}
@@ -60,6 +62,7 @@ func (g *Gateway) Attach(all *grains.Catalog, router routing.Router, cluster Clu
 	b.tasks, _ = cluster.(shardcall.Tasks)
 	if b.tasks != nil {
 		b.apps.Registry.ConfirmCopiesWith(b.tasks)
+		b.broker.ShareProgress(b.tasks)
 	}
 	if source, ok := cluster.(interface{ Problems() *problem.Board }); ok {
 		b.broker.Problems = source.Problems()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/internal/apps/ordered"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/testkit/testapp"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -171,8 +172,8 @@ func TestRetryWithEqualValuesGetsTheFirstDecision(t *testing.T) {
 		if got := res.Decisions[0]; got.String() != first.String() {
 			t.Errorf("the retry got %v, want %v", got, first)
 		}
-		results, err := r.Ingest.Deliver(t.Context(), "a", "sale", []string{`{"card":"e","id":"3","cents":5}`}, []string{"m"},
-			0)
+		results, err := r.Ingest.DeliverInOrder(t.Context(), "a",
+			[]ordered.Event{{Type: "sale", JSON: `{"card":"e","id":"3","cents":5}`, FallbackID: "m"}})
 		if err != nil || !results[0].Duplicate {
 			t.Errorf("a delivered retry got %v, %v", results, err)
 		}

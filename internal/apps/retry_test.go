@@ -11,6 +11,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/apps/ordered"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -41,7 +42,8 @@ func (r *rig) wantRetry(event string, first *appv1.Decision) {
 			r.t.Fatalf("%v: got %v, want duplicates with %v", req, res, first)
 		}
 	}
-	results, err := r.Ingest.Deliver(r.t.Context(), "a", "sale", []string{event}, []string{"m"}, 0)
+	results, err := r.Ingest.DeliverInOrder(r.t.Context(), "a",
+		[]ordered.Event{{Type: "sale", JSON: event, FallbackID: "m"}})
 	if err != nil || !results[0].Duplicate {
 		r.t.Fatalf("a delivered retry got %v, %v", results, err)
 	}

@@ -77,6 +77,9 @@ func TestCutHasWhatCursorsHaveRead(t *testing.T) {
 		"granary.subscription": func(to *brokerv1.Point) proto.Message {
 			return &brokerv1.Claim{Scans: []*brokerv1.Scan{{Shard: 2, To: to}}}
 		},
+		"granary.subscription take": func(to *brokerv1.Point) proto.Message {
+			return &brokerv1.Take{Claim: &brokerv1.Claim{Scans: []*brokerv1.Scan{{Shard: 2, To: to}}}}
+		},
 		"granary.subscription ack": func(to *brokerv1.Point) proto.Message {
 			return &brokerv1.Ack{Stored: points{{}, to}}
 		},

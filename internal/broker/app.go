@@ -16,6 +16,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/apps/ordered"
 	"github.com/granary-dev/granary/internal/base/pbjson"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
@@ -31,22 +32,21 @@ const (
 	idsLast = grains.DefaultIDWindow / 2
 )
 
-// Apps takes the events of subscriptions that deliver to an app.
+// Apps knows the event types of apps.
 type Apps interface {
 	CheckApp(ctx context.Context, app string) error
 	CheckEvent(ctx context.Context, app, event string) error
-	// Deliver returns a result for each event. It deduplicates an event without an id of its own by the one in ids.
-	// Unless storedSince is 0, it also looks for the ids in the journal from that time on.
-	Deliver(ctx context.Context, app, event string, events, ids []string, storedSince int64) ([]actors.Result, error)
 	// Redact returns what a dead letter may keep of an event, and whether the app restricts that.
 	Redact(ctx context.Context, app, event, json string) (kept string, restricted bool, _ error)
 }
 
-// AppSources takes the messages of subscriptions that deliver to a source of an app. Their data is JSON.
+// AppSources takes the messages of subscriptions that deliver to an app or one of its sources. Their data is JSON.
 type AppSources interface {
 	CheckSource(ctx context.Context, app, source string) error
-	// Deliver returns the results of each message's events, which may be none. storedSince is as in [Apps].
-	Deliver(ctx context.Context, app, source string, messages []*pb.Message, storedSince int64) ([][]actors.Result, error)
+	// Times returns the event time of each message, or 0 if it has none.
+	Times(ctx context.Context, app string, messages []ordered.Message) ([]int64, error)
+	// DeliverInOrder returns the results of each message's events, which may be none.
+	DeliverInOrder(ctx context.Context, app string, messages []ordered.Message) ([][]actors.Result, error)
 	// Redact is as in [Apps].
 	Redact(ctx context.Context, app, source string, m *pb.Message) (kept string, restricted bool, _ error)
 }
@@ -78,37 +78,6 @@ func (b *Broker) checkAppSink(ctx context.Context, s *pb.Subscription) error {
 	}
 }
 
-// appFeed is what a node knows of its deliveries for one subscription.
-type appFeed struct {
-	// settled is when it last finished a lease.
-	settled time.Time
-	// Up to this ack id, the messages are from before a restart or an outage, so their events may be stored already.
-	inherited uint64
-}
-
-// feedApp commits the events of a lease before it acknowledges their messages. Ids make a repetition harmless.
-func (b *Broker) feedApp(ctx context.Context, leased *batch) error {
-	s, name := &settlement{}, leased.config.Settings.Name
-	found, _ := b.appFeeds.Load(name)
-	feed, _ := found.(appFeed)
-	if b.Now().Sub(feed.settled) > idsLast {
-		feed.inherited = leased.known
-	}
-	// One chunk at a time, so that none overtakes one that fails.
-	for chunk := range slices.Chunk(leased.deliveries, intake.MaxEvents) {
-		if err := b.commitToApp(ctx, leased, chunk, feed.inherited, s); err != nil {
-			return err
-		}
-	}
-	err := b.settle(ctx, leased, s)
-	if err == nil {
-		b.appFeeds.Store(name, appFeed{b.Now(), feed.inherited})
-	} else if answer.Of(err).Reason == queue.LeaseExpired { // as after a seek
-		return nil
-	}
-	return err
-}
-
 // settlement is what became of the messages of a lease.
 type settlement struct {
 	stored []uint64
@@ -116,67 +85,6 @@ type settlement struct {
 	dead   []forward
 	failed []uint64
 	reason string // of the last failure
-}
-
-func (b *Broker) commitToApp(ctx context.Context, leased *batch, chunk []delivery, inherited uint64, s *settlement,
-) error {
-	var taken, unreadable []delivery
-	var rejections [][]actors.Result
-	var events []string
-	size, settings := 0, leased.config.Settings
-	storedSince, old := int64(0), b.Now().Add(-idsLast).UnixMicro()
-	for _, d := range chunk {
-		if d.AckId <= inherited && d.time < old {
-			storedSince = min(cmp.Or(storedSince, d.time), d.time)
-		}
-		if event, err := appEvent(d.Message); err != nil {
-			unreadable = append(unreadable, d)
-			rejections = append(rejections, []actors.Result{{Outcome: actors.Rejected, Reason: err.Error()}})
-		} else {
-			taken, events, size = append(taken, d), append(events, event), size+len(event)
-		}
-	}
-	if b.Admit != nil {
-		done, err := b.Admit(ctx, subscriptionGrain(settings.Name), len(events), size)
-		if err != nil {
-			return err
-		}
-		defer done()
-	}
-	results, err := b.deliverToApp(ctx, settings.GetKind(), taken, events, storedSince)
-	if err != nil {
-		return err
-	}
-	results = slices.Concat(rejections, results)
-	for i, d := range slices.Concat(unreadable, taken) {
-		if isRefused(worstOf(results[i])) {
-			d.Message, err = b.redact(ctx, settings, d.Message)
-			if err != nil {
-				return err
-			}
-		}
-		s.add(leased, d, results[i]...)
-	}
-	return nil
-}
-
-// deliverToApp takes the JSON of each message, and returns the results of its events.
-func (b *Broker) deliverToApp(ctx context.Context, sink *pb.KindSink, taken []delivery, texts []string,
-	storedSince int64,
-) ([][]actors.Result, error) {
-	if sink.Source != "" {
-		messages := make([]*pb.Message, len(taken))
-		for i, d := range taken {
-			messages[i] = withJSON(d.Message, texts[i])
-		}
-		return b.AppSources.Deliver(ctx, sink.App, sink.Source, messages, storedSince)
-	}
-	ids := make([]string, len(taken))
-	for i, d := range taken {
-		ids[i] = d.Id
-	}
-	results, err := b.Apps.Deliver(ctx, sink.App, sink.Type, texts, ids, storedSince)
-	return slices.Collect(slices.Chunk(results, 1)), err
 }
 
 func withJSON(m *pb.Message, text string) *pb.Message {
@@ -260,6 +168,7 @@ func (s *settlement) noteEnd(r actors.Result) {
 func (b *Broker) settle(ctx context.Context, leased *batch, s *settlement) error {
 	name := leased.config.Settings.Name
 	if len(s.stored) > 0 { // first, because each dead letter is a turn over the whole window
+		slices.Sort(s.stored)
 		ack := &brokerv1.Ack{Lease: leased.lease, Ranges: queue.NewRanges(s.stored), Stored: s.ends}
 		if err := b.update(ctx, name, ack); err != nil {
 			return err

@@ -53,12 +53,16 @@ type Broker struct {
 	// Now may be replaced by the cluster's clock before the first use. Ages are measured with it.
 	Now func() time.Time
 
-	catalog  *grains.Catalog
-	router   shardcall.Caller
-	grains   shardcall.Grains
-	clock    shardcall.Clock
-	intake   func() *intake.Intake
-	appFeeds sync.Map // subscription to appFeed
+	catalog *grains.Catalog
+	router  shardcall.Caller
+	grains  shardcall.Grains
+	clock   shardcall.Clock
+	intake  func() *intake.Intake
+	tasks   shardcall.Tasks // may be nil
+
+	delivered   sync.Map // subscription to deliveryLog
+	reports     sync.Map // worker to report
+	feedSamples sync.Map // app to feedSample
 
 	registry  atomic.Pointer[cachedRegistry]
 	limits    atomic.Pointer[cachedLimits]

@@ -25,6 +25,8 @@ type batch struct {
 	deliveries []delivery
 	// known is the highest ack id that the subscription had assigned before this lease.
 	known uint64
+	// created is as in the subscription's state.
+	created int64
 }
 
 type delivery struct {
@@ -47,10 +49,23 @@ func (p *pull) deliver(ctx context.Context, lease *brokerv1.Result, scanned map[
 	} else if err != nil {
 		return nil, err
 	}
-	leased := &batch{reader: p.reader, lease: lease.Id, deliveries: all[:0], known: p.state.LastAckId}
+	leased := &batch{reader: p.reader, lease: lease.Id, known: p.state.LastAckId, created: p.state.Created}
+	err = p.sift(ctx, leased, lease.Spans, all)
+	if ctx.Err() != nil {
+		err = answer.Routing(context.Cause(ctx))
+	}
+	if err != nil || len(leased.deliveries) == 0 {
+		return nil, err
+	}
+	return leased, nil
+}
+
+// sift adds the messages of spans to a batch, except for the removed ones and the dead letters, which it settles.
+func (p *pull) sift(ctx context.Context, leased *batch, spans []*brokerv1.Span, all []delivery) (err error) {
+	leased.deliveries = all[:0]
 	var removed []uint64
 	var dead []forward
-	for _, span := range lease.Spans {
+	for _, span := range spans {
 		for i, d := range all[:len(span.Sizes)] {
 			if d.Message == nil {
 				removed = append(removed, span.First+uint64(i))
@@ -63,22 +78,17 @@ func (p *pull) deliver(ctx context.Context, lease *brokerv1.Result, scanned map[
 			}
 			d.Message, err = p.redact(ctx, leased.config.Settings, d.Message)
 			if err != nil {
-				return nil, err
+				return err
 			}
 			dead = append(dead, leased.deadLetter(d, span.Failures, span.Dead))
 		}
 		all = all[len(span.Sizes):]
 	}
-	if err = p.forward(ctx, leased, dead); err == nil && len(removed) > 0 {
-		err = p.update(ctx, p.req.Subscription, &brokerv1.Ack{Lease: lease.Id, Ranges: queue.NewRanges(removed)})
+	err = p.forward(ctx, leased, dead)
+	if err != nil || len(removed) == 0 {
+		return err
 	}
-	if ctx.Err() != nil {
-		err = answer.Routing(context.Cause(ctx))
-	}
-	if err != nil || len(leased.deliveries) == 0 {
-		return nil, err
-	}
-	return leased, nil
+	return p.update(ctx, p.req.Subscription, &brokerv1.Ack{Lease: leased.lease, Ranges: queue.NewRanges(removed)})
 }
 
 // slot is where the messages of a span go.

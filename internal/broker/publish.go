@@ -70,6 +70,7 @@ func (b *Broker) publish(ctx context.Context, topic *pb.Topic, req *pb.PublishRe
 		}
 		events[i].ID = r.id
 	}
+	markBatch(events, records, b.Now().UnixMicro())
 	results, err := b.commit(ctx, events, false)
 	res := &pb.PublishResponse{}
 	for i := range results {
@@ -107,6 +108,9 @@ type newRecord struct {
 	due       int64
 	messages  uint32
 	body      brokerv1.Append
+	// distances are as in [batchHeader], and last is the index in the call of the last message.
+	distances []byte
+	last      int
 }
 
 // pack puts messages into as few records as deduplication, delays and compaction allow.
@@ -139,6 +143,7 @@ func pack(topic *pb.Topic, req *pb.PublishRequest) (records []*newRecord) {
 			stored.Data = []byte(m.Text)
 		}
 		r.add(stored)
+		r.distances, r.last = protowire.AppendVarint(r.distances, uint64(i-r.last)), i
 	}
 	return records
 }

@@ -41,6 +41,7 @@ func newReader(c *brokerv1.Config) (*reader, error) {
 	r := &reader{
 		config: c, source: NewSource(c.Settings.Stream, c.Topic), filter: filter, key: key, turn: make(chan struct{}, 1),
 	}
+	r.source.feedsApp = AppOf(c.Settings) != ""
 	r.turn <- struct{}{}
 	return r, cmp.Or(badFilter, badKey)
 }

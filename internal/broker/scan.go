@@ -40,6 +40,8 @@ type scanner struct {
 	budget, wanted, bytes int
 	scans                 []*brokerv1.Scan
 	records               map[address]*record
+	// batches has the time of publication of each record that is part of a batch, also if it is filtered out.
+	batches []int64
 	// urgent means that the scans should be journaled now.
 	urgent bool
 }
@@ -124,6 +126,9 @@ func (p *pull) rolledBack(shard uint64, reached *brokerv1.Point, tail routing.Pl
 
 // collect adds the wanted messages of a record to a scan.
 func (s *scanner) collect(scan *brokerv1.Scan, p *brokerv1.Point, r *record, wants func(*brokerv1.Point, uint32) bool) {
+	if r.publication != nil && r.parts > 0 {
+		s.batches = append(s.batches, r.Published)
+	}
 	var span *brokerv1.Span
 	for i, m := range r.items {
 		if m == nil {

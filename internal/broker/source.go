@@ -41,6 +41,8 @@ type Source struct {
 	// Stream is set for a stream of kinds, and Kind for a topic. Prefix selects the keys of the grains.
 	Stream, Kind, Prefix string
 	topic                *pb.Topic
+	// feedsApp adds its publication to each record.
+	feedsApp bool
 }
 
 // SplitStream takes a subscription's stream. For the decisions or labels of one app, it returns their stream and the
@@ -107,6 +109,7 @@ type record struct {
 type origin struct {
 	time, eventTime int64
 	hops            uint64
+	*publication    // only for an app
 }
 
 // decode returns nil for a record without messages. The result aliases the entry.
@@ -131,7 +134,11 @@ func (s Source) decode(lineage, index uint64, r *entry.Record) (_ *record, err e
 		return nil, err
 	}
 	position := entry.Position{Lineage: lineage, Index: index, Ordinal: r.Ordinal}
-	return &record{items, position, origin{r.Time, cmp.Or(r.EventTime, r.Time*1000), r.Hops}}, nil
+	from := origin{time: r.Time, eventTime: cmp.Or(r.EventTime, r.Time*1000), hops: r.Hops}
+	if s.feedsApp {
+		from.publication = publicationOf(index, r)
+	}
+	return &record{items, position, from}, nil
 }
 
 // streamKey returns the key of a message that a grain published.

@@ -10,6 +10,8 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/kinds/queue"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
@@ -94,11 +96,20 @@ func (b *Broker) CreateSubscription(
 	if err != nil {
 		return nil, err
 	}
+	switch {
+	case !req.Paused:
+	case AppOf(s) == "":
+		return nil, answer.Invalid(answer.InvalidSubscription, "paused", "is only for a subscription to an app")
+	case !b.AlignsFeeds():
+		return nil, shardcall.UpgradePending()
+	default:
+		start.Paused = "it was created paused"
+	}
 	b.StartUnexpired(ctx, source, start)
 	event := &brokerv1.Register{Settings: proto.CloneOf(s), FromTopic: source.topic != nil, Start: start}
 	result, err := b.call(ctx, registryGrain, event)
 	return &pb.CreateSubscriptionResponse{Subscription: s, Existed: result.GetExisted(),
-		Restricted: len(s.AllowedConsumers) > 0}, err
+		Restricted: len(s.AllowedConsumers) > 0, Paused: req.Paused && !result.GetExisted()}, err
 }
 
 // ResolveStart returns the cursors of a starting point.
@@ -173,9 +184,15 @@ func (b *Broker) update(ctx context.Context, name string, event proto.Message, c
 
 // Pushed returns the subscriptions that the cluster delivers. It omits new ones that cannot be read yet. The caller
 // must not change them.
-func (b *Broker) Pushed(ctx context.Context) (pushed []*pb.Subscription, _ error) {
+func (b *Broker) Pushed(ctx context.Context) ([]*pb.Subscription, error) {
+	pushed, _, err := b.pushed(ctx)
+	return pushed, err
+}
+
+// pushed also returns why it has omitted a subscription.
+func (b *Broker) pushed(ctx context.Context) (pushed []*pb.Subscription, unread, _ error) {
 	if !b.Available() {
-		return nil, nil
+		return nil, nil, nil
 	}
 	registry, err := b.Registry(ctx)
 	for _, registered := range registry.GetSubscriptions() {
@@ -186,13 +203,16 @@ func (b *Broker) Pushed(ctx context.Context) (pushed []*pb.Subscription, _ error
 		r := b.readers[registered.Id]
 		b.mu.Unlock()
 		if r == nil {
-			if s, err := b.snapshot(ctx, registered.Name); err == nil && s.Config.Id == registered.Id {
+			s, err := b.snapshot(ctx, registered.Name)
+			if err == nil && s.Config.Id == registered.Id {
 				r, _ = b.readerOf(s.Config)
+			} else if err != nil && answer.Of(err).Reason != queue.UnknownSubscription {
+				unread = err
 			}
 		}
 		if r != nil {
 			pushed = append(pushed, r.config.Settings)
 		}
 	}
-	return pushed, err
+	return pushed, unread, err
 }

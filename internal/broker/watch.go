@@ -10,6 +10,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 )
 
@@ -25,7 +26,7 @@ func (b *Broker) ends(ctx context.Context, shards []uint64) ([]*brokerv1.Point, 
 
 // watcher follows the commit indexes of shards for one pull.
 type watcher struct {
-	router  routing.Router
+	router  shardcall.Caller
 	changed chan struct{}
 
 	mu     sync.Mutex
@@ -60,7 +61,7 @@ func (w *watcher) done(shard uint64, end routing.Place, refusal *answer.Refusal)
 	w.mu.Lock()
 	if delete(w.reads, shard); refusal != nil {
 		w.failed = refusal
-	} else {
+	} else if end.Index >= w.seen[shard].Index {
 		w.seen[shard] = end
 	}
 	w.mu.Unlock()
@@ -75,6 +76,32 @@ func (w *watcher) end(shard uint64) routing.Place {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.seen[shard]
+}
+
+// ends returns the last index of each shard that has responded.
+func (w *watcher) ends() map[uint64]uint64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	ends := make(map[uint64]uint64, len(w.seen))
+	for shard, place := range w.seen {
+		ends[shard] = place.Index
+	}
+	return ends
+}
+
+// confirm starts a linearizable read of a shard's end, and returns a function that waits for it.
+func (w *watcher) confirm(shard uint64) func(context.Context) error {
+	tail := &actors.Tail{}
+	pending := w.router.Start(shard, &actors.Read{Tail: tail})
+	return func(ctx context.Context) error {
+		err := pending.Wait(ctx)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if err == nil && tail.Place.Index > w.seen[shard].Index {
+			w.seen[shard] = tail.Place
+		}
+		return err
+	}
 }
 
 // check returns an error until each of the shards has responded.

@@ -43,16 +43,6 @@ func (s *Service) freshBatch(ctx context.Context, name, event string) (*Batch, e
 	return s.NewBatch(ctx, name, event)
 }
 
-// Deliver is [Service.DeliverInOrder] for events of one type.
-func (s *Service) Deliver(ctx context.Context, name, event string, events, ids []string, storedSince int64,
-) ([]actors.Result, error) {
-	all := make([]ordered.Event, len(events))
-	for i, json := range events {
-		all[i] = ordered.Event{Type: event, JSON: json, FallbackID: ids[i], StoredSince: storedSince}
-	}
-	return s.DeliverInOrder(ctx, name, all)
-}
-
 // delivery is events of mixed types, each of which has a result of its own.
 type delivery struct {
 	service *Service

@@ -29,6 +29,8 @@ type Service struct {
 	Locate  *locate.Service
 	// Feeds, if set, returns the progress of an app's subscriptions. It must not wait.
 	Feeds func(app string) []ordered.Feed
+	// Paced, if set, returns a router that admits each wave of an app's runs as bulk work.
+	Paced func(app string) routing.Router
 
 	// times has an *appTimes for each app.
 	times sync.Map

@@ -39,7 +39,11 @@ func (s *Service) DeliverInOrder(ctx context.Context, name string, events []orde
 		return nil, err
 	}
 	d := &delivery{service: s, loaded: a, events: events}
-	return d.commit(ctx, Delivering{Router: s.Grains.Router, Bulk: true})
+	how := Delivering{Router: s.Grains.Router, Bulk: true}
+	if s.Paced != nil {
+		how.Router = s.Paced(name)
+	}
+	return d.commit(ctx, how)
 }
 
 // TimeOf returns the time in an event's JSON, or 0 if it has none that the app would accept.

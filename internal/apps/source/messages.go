@@ -24,17 +24,6 @@ func (s *Service) CheckSource(ctx context.Context, app, name string) error {
 	return err
 }
 
-// Deliver is [Service.DeliverInOrder] for the messages of one source.
-func (s *Service) Deliver(ctx context.Context, app, name string, messages []*pb.Message, storedSince int64,
-) ([][]actors.Result, error) {
-	all := make([]ordered.Message, len(messages))
-	for i, m := range messages {
-		all[i] = ordered.Message{Source: name, Headers: m.Headers,
-			Event: ordered.Event{JSON: string(m.Data), FallbackID: m.Id, StoredSince: storedSince}}
-	}
-	return s.DeliverInOrder(ctx, app, all)
-}
-
 // opened is the events of a message. Only that of a source has a source and items.
 type opened struct {
 	Delivery

@@ -242,10 +242,10 @@ func TestSubscriptionOutlastsItsApp(t *testing.T) {
 	f.await(3, 0)
 	f.wantUser("ada", 1, 3)
 
-	// The new app does not know the ids of the old one.
+	// The new app does not know the ids of the old one. The events have the times of their messages.
 	must(f.Seek(t.Context(), &pb.SeekRequest{Subscription: "s", Start: &pb.Start{Beginning: true}}))
 	f.await(6, 0)
-	f.wantUser("ada", 3, 2, 1, 3)
+	f.wantUser("ada", 3, 3, 2, 1)
 }
 
 // faultyRouter refuses one batch of events, and the first ack.

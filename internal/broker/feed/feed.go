@@ -81,6 +81,11 @@ func (s *Service) Run(ctx context.Context) {
 	for _, list := range s.Lists {
 		loops.Go(func() { s.reconcile(ctx, list.feeds) })
 	}
+	loops.Go(func() {
+		for retry.Sleep(ctx, time.Second) {
+			s.Broker.SampleFeeds(ctx)
+		}
+	})
 	for pause := time.Second; retry.Sleep(ctx, pause); pause = lagInterval {
 		s.lag.Sample(ctx)
 	}
@@ -102,6 +107,10 @@ func (s *Service) feeds(ctx context.Context) (map[string]feed, error) {
 	all := map[string]feed{}
 	pushed, err := s.Broker.Pushed(ctx)
 	for _, p := range pushed {
+		if name := s.Broker.WorkerName(p); name != p.Name {
+			all[name] = s.feedApp(broker.AppOf(p))
+			continue
+		}
 		all[p.Name] = feed{pushFeed, p.Name, func(ctx context.Context) error { return s.push(ctx, p.Name) }, nil}
 	}
 	if c := s.Connectors; c != nil {

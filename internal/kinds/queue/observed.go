@@ -23,16 +23,23 @@ func Observed(r *entry.Record) (ends []entry.Position, err error) {
 			add(uint64(i+1), p)
 		}
 	}
+	addClaim := func(claim *brokerv1.Claim) {
+		for _, split := range claim.GetSplits() {
+			add(split.Shard, nil)
+		}
+		for _, scan := range claim.GetScans() {
+			add(scan.Shard, scan.To)
+		}
+	}
 	switch {
 	case r.Kind == SubscriptionKind && r.Event == "granary.broker.v1.Claim":
 		var claim brokerv1.Claim
 		err = claim.UnmarshalVT(r.Payload)
-		for _, split := range claim.Splits {
-			add(split.Shard, nil)
-		}
-		for _, scan := range claim.Scans {
-			add(scan.Shard, scan.To)
-		}
+		addClaim(&claim)
+	case r.Kind == SubscriptionKind && r.Event == "granary.broker.v1.Take":
+		var take brokerv1.Take
+		err = take.UnmarshalVT(r.Payload)
+		addClaim(take.Claim)
 	case r.Kind == SubscriptionKind && r.Event == "granary.broker.v1.Ack":
 		var ack brokerv1.Ack
 		err = ack.UnmarshalVT(r.Payload)

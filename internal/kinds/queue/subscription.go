@@ -15,21 +15,29 @@ import (
 const RestrictVersion = 3
 
 var subscriptionKind = grains.Kind[*brokerv1.Subscription]{
-	Name: SubscriptionKind, Version: RestrictVersion, Doc: "the cursors and leases of a durable subscription",
+	Name: SubscriptionKind, Version: AlignVersion, Doc: "the cursors and leases of a durable subscription",
 	SnapshotEvery: 256,
-	Handlers:      append(subscriptionV2(), on(state.restrict)),
+	Handlers:      append(subscriptionV3(configureV4), on(state.leaseChosen)),
 	Earlier: []grains.Logic[*brokerv1.Subscription]{
-		{Version: 1, Handlers: subscriptionV1()}, {Version: 2, Handlers: subscriptionV2()},
+		{Version: 1, Handlers: subscriptionV1(configure)}, {Version: 2, Handlers: subscriptionV2(configure)},
+		{Version: 3, Handlers: subscriptionV3(configure)},
 	},
 }
 
-func subscriptionV2() grains.Handlers[*brokerv1.Subscription] {
-	return append(subscriptionV1(), on(state.pause), on(state.resume), on(state.expire), on(state.postpone), on(state.gap))
+type configurer = func(*grains.Turn, *brokerv1.Subscription, *brokerv1.Configure) error
+
+func subscriptionV3(c configurer) grains.Handlers[*brokerv1.Subscription] {
+	return append(subscriptionV2(c), on(state.restrict))
 }
 
-func subscriptionV1() grains.Handlers[*brokerv1.Subscription] {
+func subscriptionV2(c configurer) grains.Handlers[*brokerv1.Subscription] {
+	return append(subscriptionV1(c),
+		on(state.pause), on(state.resume), on(state.expire), on(state.postpone), on(state.gap))
+}
+
+func subscriptionV1(c configurer) grains.Handlers[*brokerv1.Subscription] {
 	return grains.Handlers[*brokerv1.Subscription]{
-		grains.On(configure), on(state.seek), on(state.claim), on(state.ack), on(state.nack), on(state.extend),
+		grains.On(c), on(state.seek), on(state.claim), on(state.ack), on(state.nack), on(state.extend),
 		on(state.release), on(state.forward),
 	}
 }
@@ -92,12 +100,7 @@ func (s state) claim(t *grains.Turn, e *brokerv1.Claim) *brokerv1.Result {
 	if e.Epoch != s.Epoch {
 		return nil
 	}
-	s.dropExpired(e.ExpiredBefore) // makes room in the window
-	// A gateway with another shard table assigns other grains to the same shard.
-	if ApplySplits(s.Subscription, e.Splits); e.Shards == uint64(len(s.Cursors)) && len(e.Scans) > 0 {
-		s.admitCounting(e.Scans)
-		s.dropExpired(e.ExpiredBefore)
-	}
+	s.admitClaim(e)
 	if s.standby(e.Consumer) {
 		return nil
 	}
@@ -108,16 +111,10 @@ func (s state) claim(t *grains.Turn, e *brokerv1.Claim) *brokerv1.Result {
 	lease := &brokerv1.Lease{
 		Id: t.Seq(), Consumer: e.Consumer, Expires: s.now + s.leaseDuration(), Messages: uint32(len(ids)),
 	}
-	s.Leases = append(s.Leases, lease)
 	if s.Config.Settings.Mode == pb.Mode_MODE_FAILOVER {
 		s.Active = &brokerv1.Lease{Consumer: e.Consumer, Expires: lease.Expires}
 	}
-	chosen := NewRanges(ids)
-	s.update(chosen.overlap, func(id uint64, _ uint32, m *status) {
-		if chosen.contain(id) {
-			m.lease, m.due = lease.Id, 0
-		}
-	})
+	s.grant(lease, NewRanges(ids))
 	result := &brokerv1.Result{Id: lease.Id}
 	for _, span := range s.Window {
 		if span.Lease == lease.Id {
@@ -127,6 +124,25 @@ func (s state) claim(t *grains.Turn, e *brokerv1.Claim) *brokerv1.Result {
 		}
 	}
 	return result
+}
+
+func (s state) admitClaim(e *brokerv1.Claim) {
+	s.dropExpired(e.ExpiredBefore) // makes room in the window
+	ApplySplits(s.Subscription, e.Splits)
+	// A gateway with another shard table assigns other grains to the same shard.
+	if e.Shards == uint64(len(s.Cursors)) && len(e.Scans) > 0 {
+		s.admitCounting(e.Scans)
+		s.dropExpired(e.ExpiredBefore)
+	}
+}
+
+func (s state) grant(lease *brokerv1.Lease, chosen Ranges) {
+	s.Leases = append(s.Leases, lease)
+	s.update(chosen.overlap, func(id uint64, _ uint32, m *status) {
+		if chosen.contain(id) {
+			m.lease, m.due = lease.Id, 0
+		}
+	})
 }
 
 // standby reports whether the subscription is paused, or another consumer is the active one in failover mode.

@@ -162,6 +162,7 @@ type fakeTopics struct {
 	id        uint64
 	upgrading bool
 	crashing  bool // after every write that stores a message
+	progress  func(int64) []broker.PartitionProgress
 	producers map[string]*brokerv1.Producer
 	messages  map[string][]*pb.TopicMessage
 }
@@ -175,6 +176,11 @@ func (f *fakeTopics) change(do func()) {
 func (f *fakeTopics) Topic(_ context.Context, name string) (topic *pb.Topic, _ error) {
 	f.change(func() { topic = &pb.Topic{Name: name, Id: f.id, Retention: pb.Retention_RETENTION_LATEST_PER_KEY} })
 	return topic, nil
+}
+
+func (f *fakeTopics) ReportSource(_ string, progress func(int64) []broker.PartitionProgress) func() {
+	f.change(func() { f.progress = progress })
+	return func() {}
 }
 
 func (f *fakeTopics) producer(topic *pb.Topic, name string) *brokerv1.Producer {

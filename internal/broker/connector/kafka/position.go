@@ -39,6 +39,8 @@ type partition struct {
 	next    atomic.Int64 // the offset after the stored records
 	blocked atomic.Pointer[stall]
 	progress
+	queue   queue
+	backlog backlog
 }
 
 func (p *partition) sequence(next int64) uint64 { return p.generation<<offsetBits | uint64(next) }

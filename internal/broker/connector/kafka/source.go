@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/internal/base/retry"
+	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/broker/connector/push"
 	"github.com/granary-dev/granary/internal/broker/connector/serde"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
@@ -49,7 +50,7 @@ type Source struct {
 	Start string `yaml:"start"`
 }
 
-// Name is unique among sources and subscriptions.
+// Name is unique among sources and subscriptions. The feeds of apps find a topic's sources by its ending.
 func (s Source) Name() string { return "kafka:" + s.From + ">" + s.To }
 
 var validTarget = regexp.MustCompile(`^[a-z][a-z0-9._-]{0,122}$`) // leaves room for ".dead"
@@ -82,6 +83,7 @@ type Topics interface {
 	PublishTo(context.Context, *pb.Topic, *pb.PublishRequest) (*pb.PublishResponse, error)
 	Advance(context.Context, *pb.Topic, *pb.PublishRequest, *brokerv1.Producer) (uint64, error)
 	Position(ctx context.Context, topic *pb.Topic, producer string) (*brokerv1.Producer, error)
+	ReportSource(name string, progress func(now int64) []broker.PartitionProgress) (stop func())
 }
 
 // reader is one run of a source. One goroutine copies records, and another watches the partitions.
@@ -110,7 +112,7 @@ func (c *Cluster) RunSource(ctx context.Context, s Source, t Topics, m push.Moni
 		return err
 	}
 	if r.client, err = c.connect(kgo.WithContext(ctx), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
-		kgo.KeepControlRecords(), kgo.FetchMaxBytes(fetchBytes), kgo.FetchMaxWait(time.Second),
+		kgo.KeepControlRecords(), kgo.FetchMaxBytes(fetchBytes), kgo.FetchMaxWait(fetchWait),
 		kgo.ConsumeResetOffset(kgo.NoResetOffset())); err != nil {
 		return err
 	}
@@ -128,21 +130,41 @@ func (c *Cluster) RunSource(ctx context.Context, s Source, t Topics, m push.Moni
 	for _, reason := range []string{"truncated", "deleted"} {
 		m.Gaps.WithLabelValues(s.From, s.To, reason)
 	}
+	stopReports := t.ReportSource(s.Name(), r.report)
+	defer stopReports()
 	both, ctx := errgroup.WithContext(ctx)
 	both.Go(func() error { return r.watch(ctx) })
-	both.Go(func() (err error) {
-		for err == nil {
-			err = r.poll(ctx)
-		}
-		return err
-	})
+	both.Go(func() error { return r.copy(ctx) })
 	return both.Wait()
 }
 
-func (r *reader) poll(ctx context.Context) error {
-	fetches := r.client.PollFetches(ctx)
-	if errs := fetches.Errors(); len(errs) > 0 {
-		return cmp.Or(ctx.Err(), fmt.Errorf("partition %d: %w", errs[0].Partition, errs[0].Err))
+// copy fetches and stores records until ctx ends or an error occurs.
+func (r *reader) copy(ctx context.Context) error {
+	for busy := false; ; {
+		err := r.poll(ctx, busy)
+		if err != nil {
+			return err
+		}
+		busy, err = r.step(ctx)
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// poll queues the fetched records. Unless the source is busy, it waits briefly for some.
+func (r *reader) poll(ctx context.Context, busy bool) error {
+	wait, cancel := context.WithTimeout(ctx, fetchWait)
+	defer cancel()
+	if busy {
+		wait = nil // the client then returns at once
+	}
+	fetches := r.client.PollFetches(wait)
+	for _, e := range fetches.Errors() {
+		if e.Partition < 0 && errors.Is(e.Err, context.DeadlineExceeded) {
+			continue
+		}
+		return cmp.Or(ctx.Err(), fmt.Errorf("partition %d: %w", e.Partition, e.Err))
 	}
 	r.mu.Lock()
 	partitions, topicID := r.partitions, r.topicID
@@ -152,12 +174,15 @@ func (r *reader) poll(ctx context.Context) error {
 			if err := checkTopicID(topicID, topic.TopicID); err != nil {
 				return err
 			}
-			writes, ctx := errgroup.WithContext(ctx)
-			writes.SetLimit(parallelWrites)
+			checks, ctx := errgroup.WithContext(ctx)
+			checks.SetLimit(parallelWrites)
 			for _, p := range topic.Partitions {
-				writes.Go(func() error { return r.store(ctx, partitions[p.Partition], p) })
+				if len(p.Records) > 0 {
+					checks.Go(func() error { return r.enqueue(ctx, partitions[p.Partition], p) })
+				}
 			}
-			if err := writes.Wait(); err != nil {
+			err := checks.Wait()
+			if err != nil {
 				return err
 			}
 		}
@@ -176,15 +201,8 @@ func checkTopicID(known, reported [16]byte) error {
 	return errRecreated
 }
 
-func (r *reader) store(ctx context.Context, p *partition, fetched kgo.FetchPartition) error {
-	records := fetched.Records
-	if len(records) == 0 {
-		return nil
-	}
-	if err := r.checkContinuity(ctx, p, fetched); err != nil {
-		return fmt.Errorf("partition %d: %w", p.id, err)
-	}
-	for p.checked = time.Now(); len(records) > 0; {
+func (r *reader) store(ctx context.Context, p *partition, records []*kgo.Record) error {
+	for len(records) > 0 {
 		var b batch
 		n := 0
 		for ; n < min(len(records), publishMessages) && b.bytes < publishBytes; n++ {
@@ -211,7 +229,7 @@ func (r *reader) store(ctx context.Context, p *partition, fetched kgo.FetchParti
 		r.monitor.Records.WithLabelValues(r.From, r.To, "stored").Add(float64(len(b.messages)))
 		records = records[n:]
 	}
-	r.setLag(p, fetched.HighWatermark-p.next.Load())
+	r.setLag(p, p.queue.highWatermark-p.next.Load())
 	return nil
 }
 

@@ -18,18 +18,27 @@ const recheckAfter = time.Second
 
 var errLogChanged = errors.New("the log no longer continues at the stored offset; looking for the new position")
 
-// checkContinuity returns an error unless fetched records follow the stored ones. The client detects a truncation only
+// checkContinuity returns an error unless fetched records follow the earlier ones. The client detects a truncation only
 // by leader epoch, or while the log is still shorter.
 func (r *reader) checkContinuity(ctx context.Context, p *partition, fetched kgo.FetchPartition) error {
-	next, first := p.next.Load(), fetched.Records[0].Offset
+	next, first := p.fetched(), fetched.Records[0].Offset
 	if first < next || min(fetched.LogStartOffset, first) > next {
 		return errLogChanged
 	}
-	if p.lastSample() < 0 || time.Since(p.checked) < min(recheckAfter, r.stallAfter) {
+	if time.Since(p.checked) < min(recheckAfter, r.stallAfter) {
 		return nil
 	}
-	record, err := r.probe.record(ctx, p.id, p.lastSample())
-	if hashes := p.checkpoint.Hashes; record != nil && fingerprint(record) != hashes[len(hashes)-1] {
+	offset, hash := p.lastSample(), uint32(0)
+	switch queued, hashes := p.queue.Items, p.checkpoint.Hashes; {
+	case len(queued) > 0:
+		offset, hash = next-1, fingerprint(queued[len(queued)-1].Value)
+	case offset < 0:
+		return nil
+	default:
+		hash = hashes[len(hashes)-1]
+	}
+	record, err := r.probe.record(ctx, p.id, offset)
+	if record != nil && fingerprint(record) != hash {
 		return errLogChanged
 	}
 	return err

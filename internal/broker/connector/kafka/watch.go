@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	maxWatchInterval = 5 * time.Second
+	maxWatchInterval = time.Second
 	// noticeFor is how long a gap or a dead letter stays on the problem board.
 	noticeFor = 15 * time.Minute
 
@@ -40,13 +40,18 @@ func (r *reader) watch(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		asked := time.Now()
 		all := r.probe.bounds(ctx, l)
 		stalls := make([]*stall, len(all))
 		var inspections errgroup.Group
 		inspections.SetLimit(parallelWrites)
 		for i, b := range all {
 			inspections.Go(func() error {
-				stalls[i] = r.inspect(ctx, r.partitions[i], b)
+				p := r.partitions[i]
+				stalls[i] = r.inspect(ctx, p, b)
+				if b.err == nil && p.started {
+					p.backlog.probe(max(p.seen, b.start), b.end, asked)
+				}
 				return nil
 			})
 		}
@@ -83,7 +88,7 @@ func (r *reader) discover(ctx context.Context) (*layout, error) {
 		if err != nil {
 			return nil, err
 		}
-		p.since = time.Now()
+		p.since, p.backlog.moved = time.Now(), time.Now()
 		r.mu.Lock()
 		r.partitions = append(r.partitions, p)
 		r.mu.Unlock()
@@ -132,6 +137,9 @@ var notStored = &stall{cause: "its records are readable but have not been stored
 func (r *reader) diagnose(ctx context.Context, p *partition, offset int64) *stall {
 	if blocked := p.blocked.Load(); blocked != nil {
 		return blocked
+	}
+	if _, _, idle := p.backlog.readable(time.Now()); idle < r.stallAfter { // it waits for earlier partitions
+		return nil
 	}
 	switch fetched, next, err := r.probe.fetch(ctx, p.id, offset); {
 	case err != nil:

@@ -1,0 +1,135 @@
+package broker
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/apps/ordered"
+	"github.com/granary-dev/granary/internal/kinds/queue"
+	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
+)
+
+// appMessage is a message on its way to an app.
+type appMessage struct {
+	delivery
+	leased *batch
+	input  ordered.Message
+	// invalid is why the payload cannot be an event.
+	invalid error
+	// sent is the message's time: its header, or else the time of its publication.
+	sent int64
+}
+
+// convert sets the input for a subscription. created is 0 for one whose events have the time of their delivery.
+func (m *appMessage) convert(sink *pb.KindSink, created int64) {
+	m.input.Type, m.input.Source = sink.Type, sink.Source
+	if m.Message == nil {
+		m.publication = &publication{}
+		return
+	}
+	m.input.FallbackID, m.input.Headers = m.Id, m.Headers
+	m.input.JSON, m.invalid = appEvent(m.Message)
+	m.sent = m.Published
+	if header := m.Headers[EventTimeHeader]; header != "" {
+		t, err := time.Parse(time.RFC3339, header)
+		if err == nil && t.UnixMicro() > 0 {
+			m.sent = min(m.sent, t.UnixMicro())
+		}
+	}
+	if created != 0 {
+		m.input.Time, m.input.PredatesFeed = m.sent, m.sent < created
+	}
+}
+
+// feedApp delivers one lease as it is. A [Feeder] replaces it once every node is upgraded.
+func (b *Broker) feedApp(ctx context.Context, leased *batch) error {
+	sink := leased.config.Settings.GetKind()
+	run := make([]*appMessage, len(leased.deliveries))
+	for i, d := range leased.deliveries {
+		run[i] = &appMessage{delivery: d, leased: leased}
+		run[i].convert(sink, leased.created)
+	}
+	_, err := b.commitRun(ctx, sink.App, run)
+	return err
+}
+
+// deliveryLog is what a node knows of its deliveries for one subscription.
+type deliveryLog struct {
+	// settled is when it last finished a lease.
+	settled time.Time
+	// Up to this ack id, the messages are from before a restart or an outage, so their events may be stored already.
+	inherited uint64
+}
+
+func (b *Broker) inherited(leased *batch) uint64 {
+	found, _ := b.delivered.Load(leased.config.Settings.Name)
+	if log, ok := found.(deliveryLog); ok && b.Now().Sub(log.settled) <= idsLast {
+		return log.inherited
+	}
+	return leased.known
+}
+
+// commitRun commits the events of leased messages in order, and then acknowledges the messages. Ids make a repetition
+// harmless. It reports whether all of them have left their subscriptions.
+func (b *Broker) commitRun(ctx context.Context, app string, run []*appMessage) (settled bool, _ error) {
+	var leases []*batch
+	settlements, old := map[*batch]*settlement{}, b.Now().Add(-idsLast).UnixMicro()
+	for _, m := range run {
+		if !slices.Contains(leases, m.leased) {
+			leases, settlements[m.leased] = append(leases, m.leased), &settlement{}
+		}
+		if m.time < old && m.AckId <= b.inherited(m.leased) {
+			m.input.StoredSince = m.time
+		}
+	}
+	results, err := b.deliverRun(ctx, app, run)
+	if err != nil {
+		return false, err
+	}
+	for i, m := range run {
+		if isRefused(worstOf(results[i])) {
+			m.Message, err = b.redact(ctx, m.leased.config.Settings, m.Message)
+			if err != nil {
+				return false, err
+			}
+		}
+		settlements[m.leased].add(m.leased, m.delivery, results[i]...)
+	}
+	settled = true
+	for _, leased := range leases {
+		err := b.settle(ctx, leased, settlements[leased])
+		if err == nil {
+			b.delivered.Store(leased.config.Settings.Name, deliveryLog{b.Now(), b.inherited(leased)})
+		} else if answer.Of(err).Reason != queue.LeaseExpired { // as after a seek
+			return false, err
+		}
+		settled = settled && err == nil && len(settlements[leased].failed) == 0
+	}
+	return settled, nil
+}
+
+// deliverRun returns the results of each message's events.
+func (b *Broker) deliverRun(ctx context.Context, app string, run []*appMessage) ([][]actors.Result, error) {
+	valid := make([]ordered.Message, 0, len(run))
+	for _, m := range run {
+		if m.invalid == nil {
+			valid = append(valid, m.input)
+		}
+	}
+	delivered, err := b.AppSources.DeliverInOrder(ctx, app, valid)
+	if err != nil {
+		return nil, err
+	}
+	results := make([][]actors.Result, len(run))
+	for i, m := range run {
+		if m.invalid != nil {
+			results[i] = []actors.Result{{Outcome: actors.Rejected, Reason: m.invalid.Error()}}
+		} else {
+			results[i], delivered = delivered[0], delivered[1:]
+		}
+	}
+	return results, nil
+}
