@@ -18,7 +18,12 @@ var appWorker = feed.Type{Condition: "app_failing", Describe: func(work string, 
 // appWorkers lists the background work of apps.
 func (b *backend) appWorkers() []feed.List {
 	cleaner := erase.Cleaner{Service: b.apps.Erase, Time: b.broker.RetentionTime}
+	timers := b.apps.Timers
+	timers.Started = b.broker.Now()
+	timers.Admit = b.broker.Admit
+	timers.Watermark = b.broker.AppWatermark
 	return []feed.List{
+		{Type: appWorker, Workers: timers.Workers},
 		{Type: appWorker, Workers: b.paced(b.apps.Backfills.Workers(b.broker.Admit))},
 		{Type: appWorker, Workers: b.paced(b.apps.Retrain.Workers)},
 		{Type: appWorker, Workers: b.paced(cleaner.Workers)},

@@ -25,6 +25,7 @@ import (
 	"github.com/granary-dev/granary/internal/apps/retrain"
 	"github.com/granary-dev/granary/internal/apps/reviews"
 	"github.com/granary-dev/granary/internal/apps/source"
+	"github.com/granary-dev/granary/internal/apps/timers"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 )
 
@@ -39,6 +40,7 @@ type Services struct {
 	Locate      *locate.Service
 	Ingest      *ingest.Service
 	Sources     *source.Service
+	Timers      *timers.Service
 	Lists       *lists.Service
 	Rankings    *rank.Service
 	Catalogs    rank.Catalogs
@@ -60,6 +62,7 @@ func New(catalog *grains.Catalog, router routing.Router, clock shardcall.Clock) 
 	s.Locate = locate.New(s.Registry, s.Barrier)
 	s.Ingest = &ingest.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Locate: s.Locate}
 	s.Sources = &source.Service{Grains: g, Apps: s.Registry, Ingest: s.Ingest}
+	s.Timers = &timers.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Ingest: s.Ingest, Started: clock.Now()}
 	s.Lists = lists.New(s.Registry)
 	s.Rankings = rank.New(s.Registry, s.Lists, s.Ingest)
 	s.Catalogs = rank.Catalogs{Apps: s.Registry, Ingest: s.Ingest}
@@ -69,7 +72,7 @@ func New(catalog *grains.Catalog, router routing.Router, clock shardcall.Clock) 
 		Retrain: s.Retrain}
 	s.Retractions = &retract.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier}
 	s.Erase = &erase.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Locate: s.Locate}
-	s.Monitor = &monitor.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Retrain: s.Retrain}
+	s.Monitor = &monitor.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Retrain: s.Retrain, Timers: s.Timers}
 	s.Reviews = reviews.Service{Apps: s.Registry, Barrier: s.Barrier, Ingest: s.Ingest, Reads: s.Reads}
 	return s
 }

@@ -48,15 +48,18 @@ func (m *memory) do(step *spec.Step, n int) response {
 	switch step.Action {
 	case spec.ActionSend:
 		at, json := step.Event(n)
-		m.Now = at.UnixMicro()
+		m.advanceToEvent(at)
 		return m.send(m.app.Event(step.Name), json, step.Scores)
 	case spec.ActionRank:
 		at, json := step.Event(n)
-		m.Now = at.UnixMicro()
+		m.advanceToEvent(at)
 		return m.rank(m.app.Event(step.Name), json)
 	case spec.ActionGet:
-		m.Now = step.At.UnixMicro()
+		m.advance(step.At.UnixMicro())
 		return m.get(m.app.Active.Entity(step.Name), step.Key)
+	case spec.ActionFired:
+		m.advance(step.At.UnixMicro())
+		return m.takeFired(step.Name)
 	case spec.ActionList:
 		return response{refusal: m.lists.Set(spec.Find(m.app.Active.Spec.Lists, step.Name), step.Entries)}
 	}

@@ -35,10 +35,15 @@ type response struct {
 	row     plan.Row
 	// values has those that features take from the decision.
 	values []byte
+	// count is how often a timer has fired.
+	count int64
 }
 
 func (r response) compare(step *spec.Step) (differences []Difference) {
 	expected := step.Expect
+	if step.Action == spec.ActionFired && r.count == 0 {
+		expected = expected[:1]
+	}
 	if r.refusal != nil && !slices.ContainsFunc(expected, expectsRefusal) {
 		expected = []spec.Expectation{{Line: step.Line, Column: step.Column, Name: spec.ExpectRefused, Want: "false"}}
 	}
@@ -72,6 +77,8 @@ func (r response) value(e spec.Expectation) any {
 			keys = append(keys, item.Key)
 		}
 		return keys
+	case spec.ExpectCount:
+		return r.count
 	case "variant":
 		return r.ranking.Variant
 	case "outcome":

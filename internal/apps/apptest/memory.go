@@ -24,6 +24,7 @@ type memory struct {
 	lists    *plan.Lists
 	// listed has the blocked and allowed keys.
 	listed pb.Lists
+	timers timers
 }
 
 type eventID struct{ owner, event, id string }
@@ -38,7 +39,7 @@ type record struct {
 
 func newMemory(app *plan.App, models map[string]*treesv1.Ensemble) *memory {
 	return &memory{Memory: eval.NewMemory(app), app: app, models: models, sent: map[eventID]*record{},
-		cases: map[string]*record{}, verdicts: map[verdictID][]*pb.Label{}, lists: plan.NewLists()}
+		cases: map[string]*record{}, verdicts: map[verdictID][]*pb.Label{}, lists: plan.NewLists(), timers: newTimers()}
 }
 
 func (m *memory) get(declared *plan.Entity, key string) (r response) {
@@ -101,6 +102,7 @@ func (m *memory) add(r *record, respond func(*pb.Event, *plan.Stored) response) 
 	for _, line := range plan.ExpandLines(stored.LineGroups(0)...) {
 		m.add(&record{event: line, owner: r.owner, arrived: m.Now}, decide)
 	}
+	m.signalTimers(r, &stored)
 }
 
 // decide returns only the features for an event that is not decided.

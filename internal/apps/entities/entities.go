@@ -94,38 +94,76 @@ func HistoryOrder(ctx context.Context, g *shardcall.Grains, name string) (*pb.Hi
 
 // Record returns nil if an entity has no record with the seq.
 func Record(ctx context.Context, g *shardcall.Grains, key string, seq uint64) (*actors.HistoryRecord, error) {
-	records, err := g.History(ctx, app.EntityKind, key, seq, seq)
-	if err == nil {
-		return &records[0], nil
-	} else if reason := answer.Of(err).Reason; reason == answer.HistoryExpired || reason == answer.SeqOutOfRange {
-		return nil, nil
+	records, err := Records(ctx, g, []RecordID{{key, seq}})
+	if err != nil {
+		return nil, err
 	}
-	return nil, err
+	return records[0], nil
+}
+
+// Records is [Record] for many records, which it reads concurrently.
+func Records(ctx context.Context, g *shardcall.Grains, ids []RecordID) (records []*actors.HistoryRecord, _ error) {
+	kind, err := g.Kind(app.EntityKind)
+	if err != nil {
+		return nil, err
+	}
+	const concurrent = 16
+	for chunk := range slices.Chunk(ids, concurrent) {
+		reads := make([]actors.History, len(chunk))
+		waits := make([]func(context.Context) error, len(chunk))
+		for i, id := range chunk {
+			reads[i] = actors.History{Kind: kind, Key: id.Owner, From: id.Seq, To: id.Seq, Limit: 1}
+			waits[i] = g.Start(g.Table().Shard("", kind.Name, id.Owner), &actors.Read{History: &reads[i]}).Wait
+		}
+		for i, wait := range waits {
+			err := wait(ctx)
+			switch {
+			case err == nil && len(reads[i].Records) > 0:
+				records = append(records, &reads[i].Records[0])
+			case err == nil, IsExpired(err), answer.Of(err).Reason == answer.SeqOutOfRange:
+				records = append(records, nil)
+			default:
+				return nil, err
+			}
+		}
+	}
+	return records, nil
 }
 
 // IsExpired reports whether a read has failed because retention removed its records.
 func IsExpired(err error) bool { return err != nil && answer.Of(err).Reason == answer.HistoryExpired }
 
 // Cases returns the state of each case with a key.
-func Cases(ctx context.Context, g *shardcall.Grains, keys []string) (cases []*pb.Case, _ error) {
+func Cases(ctx context.Context, g *shardcall.Grains, keys []string) ([]*pb.Case, error) {
+	return States[pb.Case](ctx, g, app.CaseKind, keys)
+}
+
+type decodable[S any] interface {
+	*S
+	UnmarshalVT(data []byte) error
+}
+
+// States returns the state of each grain of a kind with a key.
+func States[S any, P decodable[S]](ctx context.Context, g *shardcall.Grains, kind string, keys []string,
+) (states []*S, _ error) {
 	for chunk := range slices.Chunk(keys, shardcall.PeekKeys) {
 		var waits []func() (*actors.Get, error)
 		for _, key := range chunk {
-			waits = append(waits, g.StartGet(ctx, app.CaseGrain(key)))
+			waits = append(waits, g.StartGet(ctx, kind+"/"+key))
 		}
 		for _, wait := range waits {
-			c := &pb.Case{}
+			state := new(S)
 			get, err := wait()
 			if err == nil {
-				err = c.UnmarshalVT(get.State)
+				err = P(state).UnmarshalVT(get.State)
 			}
 			if err != nil {
 				return nil, err
 			}
-			cases = append(cases, c)
+			states = append(states, state)
 		}
 	}
-	return cases, nil
+	return states, nil
 }
 
 // Resolve returns the event of a case, which may be nil. It reads that of an indexed case from the owner's history, and

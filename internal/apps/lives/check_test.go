@@ -35,6 +35,9 @@ func (g *generator) checkAll() {
 	for _, reader := range g.enable(readers) {
 		reader.generate(g)
 	}
+	if g.uses["time/timers"] && !g.uses["ttl"] {
+		g.check("query the fired timers", (*run).checkTimers)
+	}
 }
 
 func (g *generator) backtestEdit() {

@@ -48,6 +48,8 @@ type App struct {
 	ListOnDemand bool
 	// Stops makes decline a stop.
 	Stops bool
+	// Timers adds the events and the entity of [Carts].
+	Timers bool
 	// Roles gives a card the roles payer and payee.
 	Roles bool
 	// ShopsExpire gives a shop ShopTTL.

@@ -27,6 +27,9 @@ func (a *App) File(rules ...string) string {
 	}
 	a.writeDerived(f)
 	f.line("entities:")
+	if a.Timers {
+		f.line("  basket: {key: cart, features: {abandoned: {count: abandoned}, fills: {count: fill}, buys: {count: buy}}}")
+	}
 	for _, entity := range Entities {
 		a.writeEntity(f, entity)
 	}
@@ -49,6 +52,11 @@ func (a *App) writeEvents(f *file) {
 	event("pay", sharedFields+", cents: int", owner)
 	event("login", sharedFields, "")
 	event("dispute", "pay: {type: string, from: "+path+"}, lost: bool, cents: int", "")
+	if a.Timers {
+		event("fill", "cart: int", "")
+		event("buy", "cart: int", "")
+		f.line("  abandoned: {after: fill, wait: %v, per: basket, unless: buy}", CartWait)
+	}
 	event("update", "pay: string, status: string", "")
 	event("refund", "pay: string, total: int", "")
 }

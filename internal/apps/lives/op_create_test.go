@@ -55,6 +55,9 @@ func (g *generator) createApp() {
 	if g.include("new-list", 0.3) {
 		g.draft("the list comes and goes with its features", func(a *model.App) { a.ListOnDemand = true })
 	}
+	if g.uses["time/timers"] {
+		g.draft("a filled cart has a timer", func(a *model.App) { a.Timers = true })
+	}
 	if g.uses["path"] {
 		g.draft("dispute.pay has a wrong path", func(a *model.App) { a.WrongPath = true })
 	}

@@ -40,6 +40,7 @@ type run struct {
 	result
 	ctx   context.Context
 	model *model.Model
+	carts model.Carts
 	// draft is the file that the next edit changes.
 	draft    model.App
 	versions map[uint32]*model.App

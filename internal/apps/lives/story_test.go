@@ -36,6 +36,7 @@ var traffic = []operation{
 	{"early-news", 0.5, 1, (*generator).earlyNews},
 	{"batch", 0.5, 1, (*generator).batch},
 	{"retry", 0.5, 2, (*generator).retry},
+	{"time/timers", 0.25, 7, (*generator).timers},
 }
 
 var changes = []operation{

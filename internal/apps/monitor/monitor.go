@@ -14,6 +14,7 @@ import (
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/apps/retrain"
 	"github.com/granary-dev/granary/internal/apps/stats"
+	"github.com/granary-dev/granary/internal/apps/timers"
 	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
@@ -53,6 +54,7 @@ type Service struct {
 	Apps    *registry.Registry
 	Barrier *barrier.Waiter
 	Retrain *retrain.Service
+	Timers  *timers.Service
 }
 
 // FaultMonitor reports a node's counts of faults. For the apps that the node is responsible for, it also exports the

@@ -54,12 +54,18 @@ func (s *Service) Stats(ctx context.Context, req *appv1.GetAppStatsRequest) (*ap
 	for _, m := range models {
 		reads = append(reads, s.startModel(req.App, m)...)
 	}
+	var timers *appv1.TimerStatus
+	reads = append(reads, statsRead{"the timers", func(ctx context.Context) (err error) {
+		timers, err = s.Timers.Status(ctx, req.App, a)
+		return err
+	}})
 	unavailable := s.awaitStats(ctx, reads)
 	if ctx.Err() != nil {
 		return nil, answer.Routing(context.Cause(ctx))
 	}
 	res := stats.Decisions(a.Active, merged)
 	res.Unavailable = unavailable
+	res.Timers = timers
 	res.Days = stats.Days(a.Active, merged, req.Days)
 	res.Faults = stats.Faults(a.App, faults, s.Apps.Now())
 	for _, m := range models {

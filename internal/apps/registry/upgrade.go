@@ -39,7 +39,7 @@ func checkFile(catalog *grains.Catalog, state *pb.App, f *File) error {
 		return capability.Refusal("keeping visitors in their variants through this change of shares or variants")
 	case !hasLifeKeys(catalog) && spec.HasLifeKeys(f.Spec):
 		return capability.Refusal("using the keys for a payment's life, or aggregating a decision's values,")
-	case lacks(capability.EventTime) && spec.HasEventTimeKeys(f.Spec):
+	case (lacks(capability.EventTime) || lacks(capability.Timers)) && spec.HasEventTimeKeys(f.Spec):
 		return capability.Refusal("using a timer, each, ahead, session or since")
 	case lacks(capability.Lineage):
 		return checkEntities(plan.WithLineage(state, f.Spec))

@@ -295,6 +295,9 @@ func (r *retractor) message(ctx context.Context, e *ownedEvent) (*pb.RetractEven
 	for _, key := range r.app.EveryKey(e.Event.Event) {
 		m.Keys = append(m.Keys, app.KeyHash(key))
 	}
+	for _, signal := range stored.TimerSignals(e.Owner, e.Seq, 0) {
+		m.Timers = append(m.Timers, &pb.TimerSignal{Key: signal.Key, Name: signal.Name, Retracted: signal.Input.Id})
+	}
 	ids, labels := r.labelsOf(e)
 	m.Labels, m.FalseLabels = labels, app.LabelIDs(e.RowLabels)
 	app.SetOrigins(m.Labels, e.Event.Event)

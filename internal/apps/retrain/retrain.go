@@ -8,7 +8,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -44,9 +43,7 @@ type Service struct {
 	Lists   *lists.Service
 	Locate  *locate.Service
 
-	mu sync.Mutex
-	// known has the apps of the last listing.
-	known map[string]knownApp
+	learning registry.Selection
 }
 
 var outdatedMethod = shardcall.NewPeek("granary.entity.v1/Outdated",

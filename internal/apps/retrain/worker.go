@@ -14,41 +14,18 @@ import (
 // loadPause without unordered history shows that its import has ended.
 const loadPause = 2 * time.Second
 
-// knownApp says whether an app has a learnt model at a revision.
-type knownApp struct {
-	revision uint64
-	learns   bool
-}
-
 // Workers lists a worker for each app that has a learnt model. It reads an app only when that has changed.
 func (s *Service) Workers(ctx context.Context) (map[string]func(context.Context) error, error) {
 	if !capability.Retraining.ActiveIn(s.Grains.Catalog) {
 		return nil, nil
 	}
-	index, err := s.Apps.Index(ctx)
-	if err != nil {
-		return nil, err
+	learns := func(a *registry.App) bool { return len(registry.LearntModels(a.Active.Spec)) > 0 }
+	names, err := s.learning.Update(ctx, s.Apps, learns)
+	workers := map[string]func(context.Context) error{}
+	for _, name := range names {
+		workers["retraining of "+name] = func(ctx context.Context) error { return s.Update(ctx, name) }
 	}
-	s.mu.Lock()
-	before := s.known
-	s.mu.Unlock()
-	known, workers := map[string]knownApp{}, map[string]func(context.Context) error{}
-	for _, listing := range index {
-		k := before[listing.Name]
-		if k.revision < listing.Revision && !listing.Deleting {
-			if a, err := s.Apps.Load(ctx, listing.Name); err == nil {
-				k = knownApp{a.State.Revision, len(registry.LearntModels(a.Active.Spec)) > 0}
-			}
-		}
-		known[listing.Name] = k
-		if k.learns && !listing.Deleting {
-			workers["retraining of "+listing.Name] = func(ctx context.Context) error { return s.Update(ctx, listing.Name) }
-		}
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.known = known
-	return workers, nil
+	return workers, err
 }
 
 // Update computes the inputs of an app's outdated examples, such as those of late labels from before an edit. An outage

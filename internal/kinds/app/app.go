@@ -48,6 +48,9 @@ const (
 	OrderKind = "granary.order"
 	// SourcesKind has the keys APP/N.
 	SourcesKind = "granary.sources"
+	// TimerKind has the keys APP/HASH, and TimerQueueKind the keys APP and APP/N.
+	TimerKind      = "granary.timer"
+	TimerQueueKind = "granary.timerqueue"
 
 	// DecisionStream has the decisions of all apps.
 	DecisionStream = decided.Stream
@@ -73,7 +76,7 @@ func Kinds() []*grains.Definition {
 	return []*grains.Definition{registry.MustDefine(), index.MustDefine(), entity.MustDefine(), combiner.MustDefine(),
 		part.MustDefine(), deletions.MustDefine(), cases.MustDefine(), trainer.MustDefine(), models.MustDefine(),
 		lists.MustDefine(), listParts.MustDefine(), tallies.MustDefine(), faultShares.MustDefine(), order.MustDefine(),
-		sources.MustDefine()}
+		sources.MustDefine(), timers.MustDefine(), timerQueues.MustDefine()}
 }
 
 // Hidden reports whether a kind is one of [Kinds] that clients reach only through the app service.

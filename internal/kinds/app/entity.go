@@ -172,8 +172,8 @@ func Reply(routing *pb.Routing) *pb.Stored {
 func (v ownerVersion) event(t *grains.Turn, s *pb.Entity, e *pb.Event, routing *pb.Routing) error {
 	e.Prefetched, e.RowLabels = nil, nil // a replay lacks them, and the effects copy the event
 	switch progress := progressOf(routing); {
-	case progress == orphaned && e.Line != nil:
-		return dropLine(t, s)
+	case progress == orphaned && e.Mark == nil:
+		return dropChild(t, s)
 	case progress == orphaned:
 		dropOrphan(t, s, e.Mark)
 		return nil
@@ -182,6 +182,7 @@ func (v ownerVersion) event(t *grains.Turn, s *pb.Entity, e *pb.Event, routing *
 	}
 	v.deliver(t, s, &pb.Recheck{Event: e, Arrived: t.Now().UnixMicro()}, routing)
 	passValues(t, e.Mark)
+	confirmTimer(t, e)
 	return nil
 }
 
@@ -205,6 +206,7 @@ func (v ownerVersion) deliver(t *grains.Turn, s *pb.Entity, e *pb.Recheck, routi
 	v.publish(t, e, routing)
 	v.deliverCase(t, e, routing)
 	sendLines(t, routing.Lines)
+	signalTimers(t, routing.Timers)
 	if progressOf(routing) == settled {
 		return
 	}

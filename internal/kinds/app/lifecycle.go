@@ -24,9 +24,9 @@ var OwnedKinds = sync.OnceValue(func() (names []string) {
 	return append(names, review.KindName)
 })
 
-// BookkeepingKinds are those whose history nothing reads. Their records are many or copy keys, so they expire soon.
+// BookkeepingKinds are those whose old history is not needed. It is large or copies keys, so it expires soon.
 var BookkeepingKinds = []string{CombinerKind, BackfillKind, TallyKind, LearnerKind, ModelKind, FaultsKind, OrderKind,
-	SourcesKind}
+	SourcesKind, TimerKind, TimerQueueKind}
 
 // Expiring returns the entities that have a time to live. While a version is pending, the longer one applies.
 func Expiring(s *pb.App) (entities []*appv1.EntitySpec) {

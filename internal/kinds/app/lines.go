@@ -38,22 +38,9 @@ func sendGroup(t *grains.Turn, g *pb.Lines) {
 }
 
 func expandLines(t *grains.Turn, s *pb.Entity, g *pb.Lines) error {
-	if lostParent(s, g.Shared.GetLine()) {
-		return dropLine(t, s)
+	if lostParent(s, g.Shared) {
+		return dropChild(t, s)
 	}
 	sendGroup(t, g)
-	return nil
-}
-
-// lostParent reports whether the owner was deleted while a line, which may be nil, was on its way.
-func lostParent(owner *pb.Entity, line *pb.Line) bool {
-	return line != nil && (owner.Born == 0 || owner.Born > line.Arrived)
-}
-
-func dropLine(t *grains.Turn, s *pb.Entity) error {
-	if s.Born != 0 {
-		return grains.Reject("the line's parent was deleted with its owner")
-	}
-	t.Delete()
 	return nil
 }

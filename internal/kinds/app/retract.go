@@ -107,6 +107,7 @@ func retractEvent(t *grains.Turn, s *pb.Entity, e *pb.RetractEvent, check *pb.Ve
 	for _, l := range e.Labels {
 		t.Send(CaseGrain(l.Key), &pb.RetractLabel{Label: l.Label})
 	}
+	signalTimers(t, e.Timers)
 	if e.Decision != nil {
 		t.Send(tallyOf(t.Grain()), retractedCount(s, e))
 	}

@@ -142,6 +142,7 @@ func (r *router) route() (_ *pb.Routing, err error) {
 	}
 	r.stored = r.plan.ReadInto(&r.Buffers, e.Event, e.Arrived)
 	r.findHolders()
+	r.routing.Timers = r.stored.TimerSignals(r.Key(), r.Seq(), e.Applied)
 	if progress != undecided {
 		r.routeCase()
 		r.routePendingCase()
@@ -157,7 +158,7 @@ func (r *router) isOrphan() bool {
 	if mark := r.event.Event.GetMark(); mark != nil {
 		return r.owner.Born == 0 || r.owner.Born > mark.Arrived
 	}
-	return lostParent(r.owner, r.event.Event.GetLine())
+	return lostParent(r.owner, r.event.Event)
 }
 
 func (r *router) ofDeletedApp() bool {

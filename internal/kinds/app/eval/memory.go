@@ -61,12 +61,12 @@ func (m *Memory) Update(key string, update *pb.Update) {
 // Mark delivers the changed label of an event that arrived at a journal time. An expired owner has taken the event
 // with it. Any other key that has since expired rejects the mark, which is still a record of its next life.
 func (m *Memory) Mark(owner string, arrived int64, deliveries []*pb.Delivery) {
-	if m.expiredSince(owner, arrived) {
+	if m.ExpiredSince(owner, arrived) {
 		return
 	}
 	m.Update(owner, nil)
 	for _, d := range deliveries {
-		if m.expiredSince(d.Key, arrived) {
+		if m.ExpiredSince(d.Key, arrived) {
 			m.Update(d.Key, &pb.Update{OnlyExisting: true})
 		} else {
 			m.Update(d.Key, d.Update)
@@ -74,7 +74,8 @@ func (m *Memory) Mark(owner string, arrived int64, deliveries []*pb.Delivery) {
 	}
 }
 
-func (m *Memory) expiredSince(key string, arrived int64) bool {
+// ExpiredSince reports whether a key has lost the events that arrived at a journal time.
+func (m *Memory) ExpiredSince(key string, arrived int64) bool {
 	e, _ := m.find(key)
 	return Predates(arrived, e.life.Born, e.life.TTL)
 }

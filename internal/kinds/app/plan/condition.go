@@ -63,6 +63,11 @@ func (e *Event) checkConditions(row Row, now time.Time) *FieldError {
 		_, exceeded := condition.EvaluateChecked(row, &budget)
 		return exceeded
 	}
+	for _, t := range e.triggers {
+		if exceeds(t.where) {
+			return fieldError("", reason, "the where of", t.event.Name)
+		}
+	}
 	var buffer keyBuffer
 	for _, t := range e.Targets {
 		for _, s := range t.sources {

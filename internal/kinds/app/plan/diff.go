@@ -72,6 +72,10 @@ func items(s *appv1.Spec) (all []*appv1.Change) {
 		if e.Implicit || e.ShownBy != "" {
 			continue
 		}
+		if e.Timer != nil {
+			add("event", e.Name, spec.DescribeTimer(e)...)
+			continue
+		}
 		add("event", e.Name, "id: "+e.Id, "time: "+e.Time, "owner: "+e.Owner, "store: "+textIf(e.StoreDeclared, "declared"),
 			"replaces: "+textIf(e.Replaces, "true"), "each: "+spec.DescribeEach(e))
 		for _, f := range e.Fields {

@@ -72,6 +72,8 @@ type Event struct {
 
 	// lines has the sources of together that take a list. Their entities need not be targets.
 	lines []source
+	// triggers has the timers that it starts or cancels.
+	triggers []trigger
 
 	selection func() *selection
 }

@@ -60,6 +60,7 @@ func Resolve(app *pb.App, s *appv1.Spec, now int64) Resolution {
 		known, since = map[string]*pb.SeriesSpec{}, r.Version.Applied
 	}
 	r.resolveLabels(app, since, reopened)
+	resolveTimers(app, r.Version)
 	maps.Copy(known, active)
 	byID, bySource := map[uint32]*pb.SeriesSpec{}, map[string]*pb.SeriesSpec{}
 	for _, f := range features {

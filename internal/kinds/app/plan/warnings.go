@@ -63,6 +63,7 @@ func Warnings(app *pb.App, r Resolution) (warnings []string) {
 				"count as new ones; if those are different things, rank a new event instead", before.Name, before.Each))
 		}
 	}
+	warnings = append(warnings, timerWarnings(app, r.Version)...)
 	warnings = append(warnings, pathWarnings(app.Active.GetSpec(), r.Version.Spec)...)
 	warnings = append(warnings, sourceWarnings(app.Active.GetSpec(), r.Version.Spec)...)
 	warnings = append(warnings, storeWarnings(app.Active.GetSpec(), r.Version.Spec)...)

@@ -8,7 +8,7 @@ func step() node {
 	send := sending(keys{
 		"send":   reference().doc("Sends an event of this type."),
 		"scores": mapOf(node{"type": "number"}).doc("Sets the scores of models, as in {risk: 0.9}."),
-		"expect": expectedDecision(),
+		"expect": expectedDecision("refused", expectedRefusal()),
 	})
 	rank := sending(keys{
 		"rank": reference().doc("Asks for the ranking of this event."),
@@ -23,6 +23,11 @@ func step() node {
 		"key":    key,
 		"expect": expect(keys{"features": expectedFeatures()}),
 	})
+	fired := timed(keys{
+		"fired": reference().doc("Checks the events of this timer since the last such step."),
+		"expect": expectedDecision("count",
+			integer(0, 100_000).doc("How often the timer has fired. The default is 1. The other keys check the last event.")),
+	})
 	fill := keys{
 		"list": reference().doc("Replaces the entries of this list."),
 		"entries": anyOf(zeroOrMore(text()), mapOf(node{"type": "object"}.orNull())).
@@ -31,6 +36,7 @@ func step() node {
 	return anyOf(
 		object(send, "send", "with"),
 		object(rank, "rank", "with"),
+		object(fired, "fired", "expect"),
 		object(get, "get", "key"),
 		object(fill, "list", "entries"),
 		object(keys{"block": reference().doc("Blocks a key of this entity or field."), "key": key}, "block", "key"),
@@ -55,7 +61,8 @@ func expect(known keys) node {
 	return object(known).doc("The expected result. Only the given keys are compared.")
 }
 
-func expectedDecision() node {
+// expectedDecision takes a further key.
+func expectedDecision(key string, value node) node {
 	return expect(keys{
 		"outcome":  outcome().doc("The outcome of the decision."),
 		"rule":     text().doc(`The rule that decided, or "" for otherwise.`),
@@ -64,7 +71,7 @@ func expectedDecision() node {
 		"failed":   zeroOrMore(text()).doc("All the rules that could not use a value, in any order."),
 		"shadow":   text().doc("The outcome if the shadow rules were live."),
 		"features": expectedFeatures(),
-		"refused":  expectedRefusal(),
+		key:        value,
 	})
 }
 

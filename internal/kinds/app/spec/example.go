@@ -28,13 +28,14 @@ var (
 	exampleEnd   = time.Date(2200, time.January, 1, 0, 0, 0, 0, time.UTC)
 )
 
-// Action is what a step of a test does. It has the name of the command that does the same to a cluster.
+// Action is what a step of a test does. Most have the name of the command that does the same to a cluster.
 type Action string
 
 // The actions.
 const (
 	ActionSend  Action = "send"
 	ActionRank  Action = "rank"
+	ActionFired Action = "fired"
 	ActionGet   Action = "get"
 	ActionList  Action = "list"
 	ActionBlock Action = "block"
@@ -45,6 +46,7 @@ const (
 var stepKeys = map[Action][]string{
 	ActionSend:  {"with", "at", "after", "repeat", "every", "scores", "expect"},
 	ActionRank:  {"with", "at", "after", "repeat", "every", "expect"},
+	ActionFired: {"expect", "at", "after"},
 	ActionGet:   {"key", "at", "after", "expect"},
 	ActionList:  {"entries"},
 	ActionBlock: {"key"},
@@ -152,6 +154,9 @@ func (p *exampleParser) step(n *yaml.Node) Step {
 	case ActionRank:
 		p.schedule(&s, n, o)
 		p.rank(&s, o)
+	case ActionFired:
+		p.schedule(&s, n, o)
+		p.fired(&s, o)
 	case ActionGet:
 		p.schedule(&s, n, o)
 		p.get(&s, o)
@@ -238,7 +243,8 @@ func (p *exampleParser) send(s *Step, o map[string]*yaml.Node) {
 		return
 	}
 	s.json = p.payload(o["with"], event)
-	s.Expect = p.eventExpectations(o["expect"], event)
+	expected := p.expectOptions(o["expect"], ExpectRefused)
+	s.Expect = append(p.refusalExpectation(expected), p.eventExpectations(expected, event)...)
 	s.Scores = map[string]float64{}
 	for _, def := range p.pairs(o["scores"], "scores", MaxModels) {
 		p.among(def.key, "model of "+event.Name, variableNames(ModelVariables(p.spec, event.Name)))

@@ -15,6 +15,9 @@ import (
 // ExpectRefused names the expectation that an event is refused. It wants true, false or a part of the reason.
 const ExpectRefused = "refused"
 
+// ExpectCount names the number of times that a timer has fired since the last step that asked.
+const ExpectCount = "count"
+
 // decisionKeys are the members of a decision that a test can expect.
 var decisionKeys = []string{"outcome", "rule", "points", "matched", "failed", "shadow"}
 
@@ -42,9 +45,29 @@ func (p *exampleParser) refusalExpectation(o map[string]*yaml.Node) (all []Expec
 	return all
 }
 
-func (p *exampleParser) eventExpectations(n *yaml.Node, event *appv1.EventSpec) (all []Expectation) {
-	o := p.options(n, "expect", slices.Concat(decisionKeys, []string{"features", ExpectRefused})...)
-	all = p.refusalExpectation(o)
+// expectOptions reads the keys that describe an event, and one other.
+func (p *exampleParser) expectOptions(n *yaml.Node, other string) map[string]*yaml.Node {
+	return p.options(n, "expect", slices.Concat(decisionKeys, []string{"features", other})...)
+}
+
+// fired puts the count first, because the other expectations need an event.
+func (p *exampleParser) fired(s *Step, step map[string]*yaml.Node) {
+	event := lookup(&p.reader, step["fired"], "timer", s.Name, Timers(p.spec))
+	if event == nil {
+		return
+	}
+	o := p.expectOptions(step["expect"], ExpectCount)
+	count := Expectation{Line: s.Line, Column: s.Column, Name: ExpectCount, Want: "1"}
+	if n := o[ExpectCount]; n != nil {
+		count.Want = strconv.Itoa(int(p.number(n, ExpectCount, 0, maxExampleEvents, true)))
+		if count.Want == "0" && len(o) > 1 {
+			p.fail(n, "a timer that has not fired has no decision and no features; expect only count")
+		}
+	}
+	s.Expect = append([]Expectation{count}, p.eventExpectations(o, event)...)
+}
+
+func (p *exampleParser) eventExpectations(o map[string]*yaml.Node, event *appv1.EventSpec) (all []Expectation) {
 	d := Find(p.spec.Decide, event.Name)
 	for _, key := range decisionKeys {
 		switch n := o[key]; {

@@ -64,6 +64,7 @@ models:
   risk: {learn: fraud, inputs: [cents], pin: 3}
   own: {file: named, shadow: true}
 decide:
+  unsettled: {}
   payment:
     entity: card
     rules:
@@ -116,3 +117,7 @@ tests:
     - {rank: home, with: {}, after: 1m, expect: {refused: false}}
     - {get: card, key: ada, at: 2026-03-03T12:00:00Z}
     - {get: card, key: ada, after: 1m, expect: {features: {total: 0}}}
+    - {fired: unsettled, at: 2026-03-04T12:00:00Z, expect: {count: 0}}
+    - fired: unsettled
+      after: 1m
+      expect: {outcome: approve, rule: "", points: 0, matched: [], failed: [], shadow: approve, features: {cents: null}}

@@ -1,0 +1,202 @@
+package timers
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/apps/eventlog"
+	"github.com/granary-dev/granary/internal/apps/ordered"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/app/timer"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// dueTimer is an input that may fire, with the key of its grain and the name of its timer.
+type dueTimer struct {
+	*pb.TimerInput
+	key, name string
+}
+
+// firing is the work on some keys of the queue.
+type firing struct {
+	*round
+	keys []string
+	// ended has, by key, the inputs that no new event ends.
+	ended map[string][]*pb.TimerSignal
+}
+
+// fireKeys fires the first timers of a chain before it reads the later ones, which their events may restart.
+func (r *round) fireKeys(ctx context.Context, keys []string) error {
+	f := &firing{round: r, keys: keys, ended: map[string][]*pb.TimerSignal{}}
+	deepest := 1
+	for _, t := range r.app.Active.Timers {
+		deepest = max(deepest, f.depth(t.Name))
+	}
+	for depth := 1; depth <= deepest; depth++ {
+		due, err := f.readDue(ctx, depth)
+		if err != nil {
+			return err
+		}
+		for page := range slices.Chunk(due, pageSize) {
+			err := f.fire(ctx, page)
+			if err != nil {
+				return err
+			}
+		}
+	}
+	err := r.Barrier.AwaitAll(ctx) // a key would join the queue again until it knows of its events
+	if err != nil {
+		return err
+	}
+	return f.commit(ctx, keys, func(i int) proto.Message { return &pb.TimersChecked{Ended: f.ended[keys[i]]} })
+}
+
+// depth takes a removed timer for the first of a chain.
+func (f *firing) depth(name string) int { return max(1, spec.TimerDepth(f.app.Active.Spec, name)) }
+
+// readDue returns timers by deadline, once all stored events have reached them.
+func (f *firing) readDue(ctx context.Context, depth int) (due []dueTimer, _ error) {
+	err := f.Barrier.AwaitProvisional(ctx, f.name, f.Grains.AllShards(), func(string, *pb.Event) bool { return true })
+	if err == nil {
+		err = f.Barrier.AwaitAll(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	states, err := entities.States[pb.Timers](ctx, f.Grains, app.TimerKind, f.keys)
+	for i, state := range states {
+		for name, in := range timer.Pending(state) {
+			if f.depth(name) == depth && timer.Due(in) <= f.now && in.Deadline <= f.through {
+				due = append(due, dueTimer{in, f.keys[i], name})
+			}
+		}
+	}
+	slices.SortStableFunc(due, func(a, b dueTimer) int { return cmp.Compare(a.Deadline, b.Deadline) })
+	return due, err
+}
+
+func (f *firing) fire(ctx context.Context, due []dueTimer) error {
+	parents, err := f.readParents(ctx, due)
+	if err != nil {
+		return err
+	}
+	var fired, moved []dueTimer
+	var events []ordered.Event
+	var newKeys []string
+	for i, d := range due {
+		if parents[i] == nil {
+			f.drop(d, "the event that started it was erased or has expired")
+			continue
+		}
+		stored := parents[i].Read(f.app.App)
+		switch json, key := stored.TimerEvent(d.name, d.Deadline); key {
+		case d.key:
+			fired = append(fired, d)
+			events = append(events, d.event(json))
+		case "": // an edit has removed the timer, or narrowed its condition
+			f.end(d)
+		default: // an edit has changed its key, where later events may have cancelled it
+			f.end(d)
+			moved = append(moved, d)
+			newKeys = append(newKeys, key)
+		}
+	}
+	err = f.commit(ctx, newKeys, func(i int) proto.Message {
+		return &pb.TimerSignal{Name: moved[i].name, Input: moved[i].TimerInput}
+	})
+	if err != nil || len(events) == 0 {
+		return err
+	}
+	return f.deliver(ctx, fired, events)
+}
+
+// readParents returns the event that has started each timer, or nil if that is gone.
+func (f *firing) readParents(ctx context.Context, due []dueTimer) ([]*eventlog.Event, error) {
+	ids := make([]entities.RecordID, len(due))
+	for i, d := range due {
+		ids[i] = entities.RecordID{Owner: d.Record.Owner, Seq: d.Record.Seq}
+	}
+	records, err := entities.Records(ctx, f.Grains, ids)
+	parents := make([]*eventlog.Event, len(due))
+	for i, record := range records {
+		if record == nil {
+			continue
+		}
+		e, err := eventlog.DecodeRecord(record)
+		if err != nil {
+			return nil, err
+		}
+		if e != nil && e.Arrived == due[i].Record.Arrived { // an erased owner uses its seqs again
+			parents[i] = e
+		}
+	}
+	return parents, err
+}
+
+func (d dueTimer) event(json string) ordered.Event {
+	setCause := func(e *actors.Event) {
+		cause := &pb.TimerCause{Key: d.key, Id: d.Id}
+		if e.Key == d.Record.Owner {
+			cause.Parent = &pb.RecordRef{Seq: d.Record.Seq, Arrived: d.Record.Arrived}
+		}
+		e.Message.(*pb.Event).Cause = cause
+	}
+	return ordered.Event{Type: d.name, JSON: json, FallbackID: fmt.Sprintf("%016x", d.Id), Time: d.Deadline,
+		Complete: setCause}
+}
+
+func (f *firing) deliver(ctx context.Context, due []dueTimer, events []ordered.Event) error {
+	if f.Admit != nil {
+		size := 0
+		for _, e := range events {
+			size += len(e.JSON)
+		}
+		done, err := f.Admit(ctx, app.TimerQueueGrain(f.name), len(events), size)
+		if err != nil {
+			return err
+		}
+		defer done()
+	}
+	results, err := f.Ingest.DeliverInOrder(ctx, f.name, events)
+	for i, result := range results {
+		switch {
+		case result.Outcome == actors.Rejected, result.Outcome == actors.DeadLettered:
+			f.drop(due[i], result.Reason)
+		case result.Outcome == actors.Conflict, result.Duplicate:
+			f.end(due[i])
+		case result.Outcome != actors.Folded:
+			return answer.Outcome(result.Outcome, result.Reason)
+		}
+	}
+	return err
+}
+
+func (f *firing) end(d dueTimer) {
+	f.ended[d.key] = append(f.ended[d.key], &pb.TimerSignal{Name: d.name, Fired: d.Id})
+}
+
+func (f *firing) drop(d dueTimer, reason string) {
+	f.end(d)
+	f.progress.Dropped++
+	f.progress.DropReason = d.name + ": " + reason
+}
+
+// commit journals a message in the timer grain of each key.
+func (f *firing) commit(ctx context.Context, keys []string, message func(i int) proto.Message) (err error) {
+	events := make([]actors.Event, len(keys))
+	for i := 0; err == nil && i < len(keys); i++ {
+		events[i], err = f.Grains.Event(app.TimerGrain(keys[i]), message(i))
+	}
+	if err == nil && len(events) > 0 {
+		_, err = f.Grains.CommitAll(ctx, events)
+	}
+	return err
+}

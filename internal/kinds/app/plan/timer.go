@@ -1,0 +1,161 @@
+package plan
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/app/timer"
+	"github.com/granary-dev/granary/internal/kinds/rule"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+// timerRollout is how long some owner may not know a new timer, and so would not report the event that cancels it.
+const timerRollout = time.Second
+
+// trigger is what a type of event does to a timer.
+type trigger struct {
+	// event is the timer's own.
+	event  *appv1.EventSpec
+	starts bool
+	per    *Target
+	where  *rule.Expression
+	since  int64
+}
+
+// TimerKey returns the key of the grain with the timers of an entity's grain key. It does not reveal that key.
+func TimerKey(grainKey string) string {
+	app, _, _ := strings.Cut(grainKey, "/")
+	sum := sha256.Sum256([]byte(grainKey))
+	return app + "/" + hex.EncodeToString(sum[:16])
+}
+
+// resolveTimers notes since when the app has each timer of a new version.
+func resolveTimers(app *pb.App, v *pb.Version) {
+	for _, e := range spec.Timers(v.Spec) {
+		t := &pb.TimerVersion{Name: e.Name}
+		if earlier := spec.Find(app.Active.GetTimers(), e.Name); earlier != nil {
+			t.Since = earlier.Since
+		} else if app.Active != nil {
+			t.Since = v.Applied
+		}
+		v.Timers = append(v.Timers, t)
+	}
+	if len(v.Timers) == 0 && len(app.Active.GetTimers()) > 0 {
+		v.Timers = []*pb.TimerVersion{{}} // keeps the worker, which ends the removed timers
+	}
+}
+
+func (v *Version) compileTriggers(e *Event) (fault *rule.Fault) {
+	for _, declared := range spec.Timers(v.Spec) {
+		t := trigger{event: declared, starts: declared.Parent == e.Name, per: e.Target(declared.Timer.Per),
+			since: spec.Find(v.Timers, declared.Name).GetSince()}
+		if t.starts {
+			t.where, fault = e.compileOptional(declared.Timer.Where)
+		}
+		if fault != nil {
+			return fault
+		}
+		if t.starts || slices.Contains(declared.Timer.Unless, e.Name) {
+			e.triggers = append(e.triggers, t)
+		}
+	}
+	return nil
+}
+
+// key returns the [TimerKey] that an event reaches, or "".
+func (t *trigger) key(row Row) string {
+	key := t.per.GrainKey(row)
+	if key == "" {
+		return ""
+	}
+	if t.where != nil {
+		result, _ := t.where.EvaluateChecked(row, new(rule.NewBudget(row)))
+		if result != true {
+			return ""
+		}
+	}
+	return TimerKey(key)
+}
+
+// hasTriggers reports whether the event starts or cancels a timer in either version.
+func (s *Stored) hasTriggers() bool {
+	has := func(e *Event) bool { return e != nil && len(e.triggers) > 0 }
+	return s.event.Mark == nil && (has(s.Event) || has(s.pending))
+}
+
+// TimerSignals returns the inputs that the event with a record gives to the timers of the versions after an apply time.
+// Only a live event starts a timer, and only one of the active version. Any other can still cancel an earlier start.
+func (s *Stored) TimerSignals(owner string, seq uint64, after int64) (signals []*pb.TimerSignal) {
+	if !s.hasTriggers() {
+		return nil
+	}
+	id := max(1, xxhash.Sum64(fmt.Append(nil, owner, " ", s.arrived, " ", s.event.Time, " ", s.event.Type, s.event.Json)))
+	live := !s.event.History && !s.event.PredatesFeed
+	for r := range s.readings(after) {
+		for _, t := range r.triggers {
+			in, age := &pb.TimerInput{Id: id, Time: s.Time}, s.arrived-s.Time
+			key, wait := t.key(r.row), t.event.Timer.WaitMicros
+			if key == "" || age > max(wait, timer.Memory.Microseconds()) {
+				continue
+			}
+			running := r.Event == s.Event && s.arrived >= t.since+timerRollout.Microseconds()
+			if t.starts && live && running && age < timer.Memory.Microseconds() {
+				in.Deadline = in.Time + wait
+				in.Record = &pb.RecordRef{Owner: owner, Seq: seq, Arrived: s.arrived}
+			}
+			signals = append(signals, &pb.TimerSignal{Key: key, Name: t.event.Name, Input: in})
+		}
+	}
+	return signals
+}
+
+// TimerEvent returns the event that a timer makes of this one at a deadline, and the timer's [TimerKey]. The key is
+// empty if this event would not start that timer in the active version.
+func (s *Stored) TimerEvent(name string, deadline int64) (text, key string) {
+	if s.Event == nil {
+		return "", ""
+	}
+	i := slices.IndexFunc(s.Event.triggers, func(t trigger) bool { return t.starts && t.event.Name == name })
+	if i < 0 || s.arrived < s.Event.triggers[i].since {
+		return "", ""
+	}
+	row := slices.Clone(s.Row)
+	if s.Event.time >= 0 {
+		row[s.Event.time] = time.UnixMicro(deadline).UTC()
+	}
+	return FlatJSON(s.Event.Fields, row), s.Event.triggers[i].key(s.Row)
+}
+
+// timerWarnings describes the timers that would not fire as the author of a version may expect.
+func timerWarnings(app *pb.App, v *pb.Version) (warnings []string) {
+	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
+	earlier, timers := spec.Timers(app.Active.GetSpec()), spec.Timers(v.Spec)
+	for _, before := range earlier {
+		if spec.Find(timers, before.Name).GetParent() != before.Parent {
+			warn("the pending %s timers of %s events will not fire", before.Name, before.Parent)
+		}
+	}
+	for _, e := range timers {
+		switch before := spec.Find(earlier, e.Name); {
+		case before.GetParent() != e.Parent && mayHaveEvents(app, e.Parent):
+			warn("the stored %s events start no %s timers; only new ones do", e.Parent, e.Name)
+		case before != nil && before.Timer.WaitMicros != e.Timer.WaitMicros:
+			warn("the pending %s timers keep their deadlines", e.Name)
+		}
+		for _, owner := range ownersOf(v, e.Parent).GetEntities() {
+			ttl := spec.EntityOf(v.Spec, owner).TtlMicros
+			if ttl > 0 && ttl <= e.Timer.WaitMicros {
+				warn("%s cannot fire once its %s event is deleted; make the ttl of %s longer than wait", e.Name, e.Parent, owner)
+			}
+		}
+	}
+	return warnings
+}
