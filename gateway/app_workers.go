@@ -20,7 +20,6 @@ func (b *backend) appWorkers() []feed.List {
 	cleaner := erase.Cleaner{Service: b.apps.Erase, Time: b.broker.RetentionTime}
 	timers := b.apps.Timers
 	timers.Started = b.broker.Now()
-	timers.Admit = b.broker.Admit
 	timers.Watermark = b.broker.AppWatermark
 	return []feed.List{
 		{Type: appWorker, Workers: timers.Workers},

@@ -2,7 +2,6 @@ package apps_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/apps/timers"
 	"github.com/granary-dev/granary/internal/kinds/app"
@@ -52,18 +52,13 @@ func (r timerRig) pay(id string, secondsAgo int64) {
 	r.sendAs("payment", true, r.event(id, secondsAgo))
 }
 
-var errWorkerStopped = errors.New("the worker has stopped")
-
 // work runs the worker for some time.
 func (r timerRig) work(d time.Duration) {
 	r.t.Helper()
 	const interval = 2 * time.Second
 	for range d / interval {
 		time.Sleep(interval)
-		err := r.Timers.Fire(r.t.Context(), "a")
-		if !errors.Is(err, errWorkerStopped) {
-			r.must(err)
-		}
+		r.must(r.Timers.Fire(r.t.Context(), "a"))
 	}
 }
 
@@ -79,10 +74,11 @@ func (r timerRig) status() *appv1.TimerStatus {
 }
 
 // beforeFiring runs once, after the worker has read the parents.
-func (r timerRig) beforeFiring(do func() error) {
-	r.Timers.Admit = func(context.Context, string, int, int) (func(), error) {
-		r.Timers.Admit = nil
-		return func() {}, do()
+func (r timerRig) beforeFiring(do func()) {
+	r.Ingest.Paced = func(string) routing.Router {
+		r.Ingest.Paced = nil
+		do()
+		return r.Grains.Router
 	}
 }
 
@@ -139,13 +135,7 @@ func TestTimerOfAnOrder(t *testing.T) {
 				r.must(err)
 			}
 		}, "x"},
-		"worker stops": {func(r timerRig) { r.beforeFiring(func() error { return errWorkerStopped }) }, "x"},
-		"retracted while firing": {func(r timerRig) {
-			r.beforeFiring(func() error {
-				r.takeBack("order", "x")
-				return nil
-			})
-		}, ""},
+		"retracted while firing": {func(r timerRig) { r.beforeFiring(func() { r.takeBack("order", "x") }) }, ""},
 	} {
 		runInBubble(t, name, func(t *testing.T) {
 			r := newTimerRig(t)
@@ -164,10 +154,7 @@ func TestTimerDoesNotRestoreAnErasedOwner(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newTimerRig(t)
 		r.order("x", 0)
-		r.beforeFiring(func() error {
-			r.erase("user", "x")
-			return nil
-		})
+		r.beforeFiring(func() { r.erase("user", "x") })
 		r.work(30 * time.Second)
 		if s := r.status(); r.exists(app.EntityGrain("a/user/x")) || s.Dropped != 1 {
 			t.Errorf("the owner exists, or the timer is not dropped: %v", s)
@@ -179,7 +166,7 @@ func TestTwoWorkersFireATimerWithoutIDOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newTimerRig(t, "id: id, time: at, owner", "owner")
 		r.order("x", 0)
-		r.beforeFiring(func() error { return r.Timers.Fire(t.Context(), "a") })
+		r.beforeFiring(func() { r.must(r.Timers.Fire(t.Context(), "a")) })
 		r.work(18 * time.Second)
 		r.wantFired("")
 		r.work(4 * time.Second)
@@ -225,10 +212,10 @@ func TestBurstOfTimersWaitsForAFeedAndFiresInPages(t *testing.T) {
 		r := newTimerRig(t)
 		watermark := r.Now().UnixMicro()
 		r.Timers.Watermark = func(context.Context, string) (int64, string, error) { return watermark, "payments", nil }
-		var pages []int
-		r.Timers.Admit = func(_ context.Context, _ string, events, _ int) (func(), error) {
-			pages = append(pages, events)
-			return func() {}, nil
+		pages := 0
+		r.Ingest.Paced = func(string) routing.Router {
+			pages++
+			return r.Grains.Router
 		}
 		var orders []string
 		for id := range 1100 {
@@ -242,8 +229,8 @@ func TestBurstOfTimersWaitsForAFeedAndFiresInPages(t *testing.T) {
 		watermark = r.Now().UnixMicro()
 		r.work(2 * time.Second)
 		r.wantRows("SELECT count(*), count(DISTINCT id) FROM a_unpaid", "(1100, 1100)")
-		if fmt.Sprint(pages) != "[500 500 100]" {
-			t.Errorf("admitted %v", pages)
+		if pages != 3 {
+			t.Errorf("got %d paced pages", pages)
 		}
 	})
 }

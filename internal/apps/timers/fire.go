@@ -153,18 +153,8 @@ func (d dueTimer) event(json string) ordered.Event {
 		Complete: setCause}
 }
 
+// deliver commits the events as bulk work, which yields to calls.
 func (f *firing) deliver(ctx context.Context, due []dueTimer, events []ordered.Event) error {
-	if f.Admit != nil {
-		size := 0
-		for _, e := range events {
-			size += len(e.JSON)
-		}
-		done, err := f.Admit(ctx, app.TimerQueueGrain(f.name), len(events), size)
-		if err != nil {
-			return err
-		}
-		defer done()
-	}
 	results, err := f.Ingest.DeliverInOrder(ctx, f.name, events)
 	for i, result := range results {
 		switch {

@@ -39,8 +39,6 @@ type Service struct {
 	Started time.Time
 	// Watermark returns the event time up to which an app's feeds have delivered, and the slowest feed. It may be nil.
 	Watermark func(ctx context.Context, app string) (through int64, slowest string, err error)
-	// Admit waits until calls leave room for some events. It may be nil.
-	Admit func(ctx context.Context, producer string, events, bytes int) (done func(), err error)
 
 	withTimers registry.Selection
 }
