@@ -107,7 +107,7 @@ func (s *Service) newBatch(a *registry.App, event string) (_ *Batch, err error) 
 	if by := b.routed.ShownBy; by != "" {
 		return nil, answer.Invalid(registry.InvalidEvent, "event", "%s cannot be sent; ranking %s makes it", event, by)
 	}
-	b.header.Live = b.can(capability.LiveEvents) && b.routed.Decider != nil
+	b.header.Live = b.can(capability.LiveEvents) && b.decides()
 	if b.source = event; a.State.Deletions > 0 {
 		b.source += "@" + strconv.FormatUint(uint64(a.State.Deletions), 10)
 	}

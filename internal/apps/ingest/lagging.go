@@ -11,7 +11,7 @@ const maxFeedLag = time.Minute
 
 // laggingFeeds names the stuck or far-behind subscriptions that feed the features of a direct call's decisions.
 func (b *Batch) laggingFeeds() (names []string) {
-	if b.service.Feeds == nil || b.routed.Decider == nil || !b.can(capability.EventTime) {
+	if b.service.Feeds == nil || !b.decides() || !b.can(capability.EventTime) {
 		return nil
 	}
 	v := b.loaded.Active

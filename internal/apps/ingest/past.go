@@ -58,7 +58,7 @@ func (b *Batch) pastBefore(now int64) int64 {
 
 // pastEvents returns nil if the batch has none. It counts retries too, because the first attempt may lack its note.
 func (b *Batch) pastEvents() *pb.PastEvents {
-	note := pb.PastEvents{First: math.MaxInt64, Decided: b.routed.Decider != nil && b.isLoad()}
+	note := pb.PastEvents{First: math.MaxInt64, Decided: b.decides() && b.isLoad()}
 	before, count := b.pastBefore(b.started), 0
 	for i := range b.events {
 		at := b.events[i].Time / 1000
@@ -106,6 +106,10 @@ func (b *Batch) feedsBefore(at int64) bool {
 // feeds reports whether an event can change a feature. An import sends false labels late, because they change none.
 func (b *Batch) feeds(index int) bool {
 	stored := b.stored(index)
+	return b.changesFeatures(*stored) || slices.ContainsFunc(stored.Lines(), b.changesFeatures)
+}
+
+func (b *Batch) changesFeatures(stored plan.Stored) bool {
 	_, _, given := stored.Labels(0)
 	counts := func(l *pb.Labelling) bool { return l.Label.Value || !l.Label.Imported }
 	countsLabels := func(s *pb.SeriesSpec) bool { return s.Shape.Labels || s.Shape.Adjusted }

@@ -38,7 +38,11 @@ func (b *Batch) follow(ctx context.Context, indexes []int) (marked bool, _ error
 	if err != nil {
 		return false, err
 	}
-	return marked, b.awaitCombiners(ctx, indexes, markedOwners)
+	linesMarked, err := b.followLines(ctx, indexes)
+	if err != nil {
+		return false, err
+	}
+	return marked || linesMarked, b.awaitCombiners(ctx, indexes, markedOwners)
 }
 
 // awaitOwners waits for the sends of the owners. It reports whether a Recheck may have made some of them.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"go.yaml.in/yaml/v3"
+	"google.golang.org/protobuf/proto"
 
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -71,7 +72,7 @@ func lineFields(parent *appv1.EventSpec, list *appv1.Field) (fields []*appv1.Fie
 	}
 	for _, f := range parent.Fields {
 		if f != list {
-			add(f, describeOrigin(WithInputs(parent, f)...))
+			add(f, describeOrigin(withUsedInputs(parent, f)...))
 		}
 	}
 	for _, member := range list.Members {
@@ -81,6 +82,21 @@ func lineFields(parent *appv1.EventSpec, list *appv1.Field) (fields []*appv1.Fie
 		add(&appv1.Field{Name: LineID, Type: typeString}, " id"+describeOrigin(id))
 	}
 	return fields
+}
+
+// withUsedInputs is [WithInputs] without the members of lists that no expression names.
+func withUsedInputs(event *appv1.EventSpec, f *appv1.Field) []*appv1.Field {
+	all := WithInputs(event, f)
+	var words []string
+	for _, input := range all {
+		words = append(words, Words.FindAllString(input.Value, -1)...)
+	}
+	isUnused := func(member *appv1.Field) bool { return !slices.Contains(words, member.Name) }
+	for i := 1; i < len(all); i++ {
+		all[i] = proto.CloneOf(all[i])
+		all[i].Members = slices.DeleteFunc(all[i].Members, isUnused)
+	}
+	return all
 }
 
 // describeOrigin must never be spelled differently, because versions store its hash. It skips nil.

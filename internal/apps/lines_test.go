@@ -1,0 +1,210 @@
+package apps_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+const (
+	lineEvent    = "  line: {each: sale.items}\n"
+	lineFeatures = "  product: {key: sku, features: {sold: {sum: line.count, over: 1h}, most: {max: line.count}}}\n"
+	withLines    = `
+app: a
+edition: 2
+events:
+` + lineEvent + `  sale:
+    id: id
+    time: at
+    store: declared
+    fields:
+      id: int
+      at: time
+      card: {type: string, from: buyer.card}
+      items: {type: [{sku: string, count: {type: int, from: qty}}], from: cart.items}
+      kinds: {type: int, value: size(items)}
+entities:
+` + lineFeatures + `  card: {key: card, features: {sales: {count: sale}}}
+`
+)
+
+var withoutLines = strings.NewReplacer(lineEvent, "", lineFeatures, "").Replace(withLines)
+
+// teaSale returns a sale with a line of tea for each count.
+func teaSale(id any, card string, counts ...int) string {
+	var items []string
+	for _, n := range counts {
+		items = append(items, fmt.Sprintf(`{"sku":"tea","qty":%d,"cents":5}`, n))
+	}
+	return fmt.Sprintf(`{"id":%v,"buyer":{"card":%q,"login":"l-%[2]s"},"cart":{"items":[%s]}}`, id, card,
+		strings.Join(items, ","))
+}
+
+func secondsAgo(seconds int, event string) string {
+	return fmt.Sprintf(`{"at":%d,%s`, time.Now().Unix()-int64(seconds), event[1:])
+}
+
+func (r *rig) wantTea(want string) {
+	r.t.Helper()
+	if got := r.featuresOf("product", "tea"); got != want {
+		r.t.Errorf("tea has %s, want %s", got, want)
+	}
+}
+
+func (r *rig) wantIncompleteFeatures(want ...string) {
+	r.t.Helper()
+	if got := r.Registry.Status("a", r.app()).Incomplete; !slices.Equal(got, want) {
+		r.t.Errorf("%v are incomplete, want %v", got, want)
+	}
+}
+
+func TestLinesFollowTheirParent(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 4, withLines)
+		res := r.sendAs("sale", true, teaSale(1, "ada", 2, 9), teaSale(1, "ada", 2, 9), teaSale(1, "ada", 2, 9, 4),
+			secondsAgo(60, teaSale(2, "bob", 3)), teaSale(3, "bob"))
+		if res.Accepted != 3 || len(res.Duplicates) != 1 || len(res.Conflicts) != 1 {
+			t.Errorf("got %v", res)
+		}
+		r.wantTea("14 9")
+		r.wantIncompleteFeatures()
+		r.wantRows(`SELECT line_id, l.card, l.kinds, count FROM a_line l JOIN a_sale s USING (id, _owner, event_time)
+			ORDER BY 1`, "('1/1', 'ada', 2, 2), ('1/2', 'ada', 2, 9), ('2/1', 'bob', 1, 3)")
+
+		_, err := r.Retractions.RetractEvents(t.Context(),
+			&appv1.RetractEventsRequest{App: "a", Event: "line", Ids: []string{"1/1"}})
+		if err == nil {
+			t.Error("a line was retracted alone")
+		}
+		r.takeBack("sale", "1")
+		r.wantTea("3 3")
+
+		for range 2 {
+			_, err = r.Send(t.Context(), &appv1.SendEventsRequest{App: "a", Event: "sale", BatchId: "b", WaitAll: true,
+				Events: []string{teaSale("null", "bob", 1, 1)}})
+			r.must(err)
+			r.sendImported("file", "sale", secondsAgo(90, teaSale(4, "eve", 7, 8)))
+			r.wantTea("20 8")
+			if n := r.undoAllPages("file"); n != 1 {
+				t.Errorf("the undo counts %d events", n)
+			}
+			r.wantTea("5 3")
+		}
+		r.erase("card", "bob")
+		r.wantRows("SELECT count(*) FROM a_line", "(0)")
+	})
+}
+
+func TestLinesUpToTheLimit(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 2, withLines)
+		ones := slices.Repeat([]int{1}, plan.MaxLines+1)
+		for want, event := range map[string]string{
+			"2001 lines":         teaSale(1, "ada", ones...),
+			"items: line 1: sku": strings.Replace(teaSale(1, "ada", 1), "tea", strings.Repeat("x", 600), 1),
+		} {
+			_, err := r.Send(t.Context(), &appv1.SendEventsRequest{App: "a", Event: "sale", Events: []string{event}})
+			if err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("got %v, want %q", err, want)
+			}
+		}
+		r.sendAs("sale", true, teaSale(1, "ada", ones[1:]...), teaSale(2, "ada", 1))
+		r.wantTea("2001 1")
+		r.wantRows("SELECT count(DISTINCT line_id) FROM a_line", "(2001)")
+		r.takeBack("sale", "1")
+		r.wantTea("1 1")
+	})
+}
+
+func TestLinesOfEarlierEventsAreIncomplete(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 2, withoutLines)
+		r.settles = true
+		edit := func(source, warning string) {
+			t.Helper()
+			res, err := r.tryApply(source)
+			r.must(err)
+			draft, err := r.Registry.Parse(t.Context(), source, nil, func(string) error { return nil })
+			r.must(err)
+			tested, err := plan.DraftIn(r.app().State, draft.Spec)
+			r.must(err)
+			if all := fmt.Sprint(res.Warnings, plan.LineWarnings(tested.Active.Version)); strings.Count(all, warning) != 2 {
+				t.Errorf("the warnings of the apply and the backtest are %s, want %q in each", all, warning)
+			}
+			r.apply(source)
+		}
+		r.sendAs("sale", true, teaSale(1, "ada", 9))
+		source := strings.Replace(withLines, "sales:", "recent: {count: sale, over: 1d}, sales:", 1)
+		edit(source, "reach them: product.sold, product.most")
+		r.sendAs("sale", true, teaSale(1, "ada", 9), teaSale(2, "ada", 2)) // the version is pending
+		r.fill(nil)
+		r.wantTea("2 2")
+		r.wantIncompleteFeatures("product.sold", "product.most")
+		r.takeBack("sale", "1")
+		r.ahead.Add(int64(66 * time.Minute))
+		r.startRebuild(&pb.AppRebuild{})
+		r.fill(nil)
+		r.wantTea("0 2")
+		r.wantIncompleteFeatures("product.most")
+
+		source = strings.NewReplacer("sku: string", "sku: string, cents: int",
+			"most:", "paid: {sum: line.cents, over: 1h}, most:").Replace(source)
+		edit(source, "new or changed cents")
+		r.ahead.Add(int64(66 * time.Minute)) // the gap lasts until the activation
+		r.fill(nil)
+		r.wantIncompleteFeatures("product.paid", "product.most")
+		edit(strings.Replace(source, "from: qty", "from: units", 1), "new or changed count")
+		r.wantIncompleteFeatures("product.sold", "product.paid", "product.most")
+	})
+}
+
+func TestLinesOfAProvisionalParent(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, strings.ReplaceAll(withoutLines, "sale", "other"))
+		r.sendAs("other", true, teaSale(1, "ada")) // the shard now has a copy of the first version
+		r.apply(withLines)
+		r.sleeps = true
+		r.sendAs("sale", true, teaSale(1, "ada", 2, 3))
+		r.wantTea("5 3")
+		r.takeBack("sale", "1")
+		r.wantTea("0 <nil>")
+	})
+}
+
+func TestLinesAreErasedUnderANewKey(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		source := strings.Replace(withLines, "store: declared", "store: all", 1)
+		r := newRig(t, 2, source)
+		r.sendAs("sale", true, teaSale(1, "ada", 2))
+		r.change(strings.Replace(source, "buyer.card", "buyer.login", 1))
+		r.erase("card", "l-ada")
+		r.wantRows("SELECT count(*) FROM a_line", "(0)")
+	})
+}
+
+func TestLinesDoNotOutliveTheirOwner(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, withLines)
+		line := &pb.Event{Type: "line", Json: `{"card":"ada","sku":"tea","count":9}`,
+			Line: &pb.Line{Seq: 1, Arrived: r.Now().UnixMicro(), Position: 1}}
+		owner := app.EntityGrain("a/card/ada")
+		event, err := r.Grains.Event(owner, line)
+		r.must(err)
+		_, err = r.Grains.CommitAll(t.Context(), []actors.Event{event})
+		r.must(err)
+		if r.exists(owner) {
+			t.Error("the line has created its owner")
+		}
+		r.sendAs("sale", true, teaSale(1, "ada", 2))
+		_, _ = r.Grains.CommitAll(t.Context(), []actors.Event{event}) // the owner's next life rejects it
+		r.wantRows("SELECT count FROM a_line", "(2)")
+	})
+}
