@@ -43,7 +43,7 @@ type Apps interface {
 // AppSources takes the messages of subscriptions that deliver to an app or one of its sources. Their data is JSON.
 type AppSources interface {
 	CheckSource(ctx context.Context, app, source string) error
-	// Times returns the event time of each message, or 0 if it has none.
+	// Times returns the event time of each message, 0 if its events have none, or -1 if it has no events.
 	Times(ctx context.Context, app string, messages []ordered.Message) ([]int64, error)
 	// DeliverInOrder returns the results of each message's events, which may be none.
 	DeliverInOrder(ctx context.Context, app string, messages []ordered.Message) ([][]actors.Result, error)

@@ -31,3 +31,12 @@ func TestSettlementAcksOnlyJournaledEvents(t *testing.T) {
 		t.Errorf("got %+v", s)
 	}
 }
+
+func TestReleasedSubscriptionKeepsTheTimeOfDelivery(t *testing.T) {
+	m := appMessage{delivery: delivery{&pb.Message{}, origin{publication: &publication{}}}}
+	m.Published = 7
+	m.convert(&pb.KindSink{}, 0)
+	if m.sent != 7 || m.input.Time != 0 || m.input.PredatesFeed {
+		t.Errorf("got %+v", m)
+	}
+}

@@ -191,7 +191,7 @@ func (w *Feeder) nextRun(now int64, committed map[uint64]uint64) (run []align.He
 		enough := repeats || len(run) >= appBatch || bytes >= queue.MaxBatchBytes ||
 			f.extent == full && taken[f] > f.messages/4
 		early := m.at.index >= committed[m.at.shard] && m.scans > 0 || f.awaitsBatch(m, now) || f.isStarting(m, now)
-		if f.paused != "" || interrupted == 0 && (enough || early) {
+		if f.paused != "" || interrupted == 0 && (enough || early && head.Time >= 0) {
 			break
 		}
 		if m.interrupted {
@@ -234,8 +234,10 @@ func (w *Feeder) deliver(ctx context.Context, run []align.Head[*buffered]) error
 	for i, head := range run {
 		m, f := head.Value, head.Value.feed
 		all[i], chosen[f] = m, append(chosen[f], m)
-		f.trail.Add(head.Due)
-		f.published = m.Published
+		if head.Time >= 0 {
+			f.trail.Add(head.Due)
+			f.published = m.Published
+		}
 		f.messages--
 		if m.interrupted {
 			f.interrupted--

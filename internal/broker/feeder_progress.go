@@ -47,7 +47,7 @@ func (f *appFeed) measure(now int64) FeedProgress {
 		through, reached = f.frontier(now)
 	}
 	if now-f.published < promptly {
-		through = min(through, f.trail.Reached())
+		through = min(through, f.trail.Reached()-1)
 	}
 	if p.Waiting != "" || f.extent == partial {
 		through = min(through, f.through)
@@ -82,13 +82,17 @@ func (f *appFeed) waiting() string {
 func (f *appFeed) frontier(now int64) (through, reached int64) {
 	through, reached = now, now
 	for _, l := range f.lanes {
-		if len(l.Items) == 0 {
+		earliest, ok := l.Earliest()
+		if !ok {
 			continue
 		}
-		through = min(through, l.Earliest()-1)
+		through = min(through, earliest-1)
 		if f.extent != complete || now-l.Items[0].Published > promptly {
-			reached = min(reached, max(l.Earliest(), l.Trail.Reached()))
+			reached = min(reached, max(earliest, l.Trail.Reached()))
 		}
+	}
+	if f.extent == full && through == now { // the backlog starts with messages that have no events
+		through = f.trail.Reached() - 1
 	}
 	for _, p := range f.partitions {
 		copied := p.Through

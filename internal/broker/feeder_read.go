@@ -137,6 +137,9 @@ func (f *appFeed) add(ctx context.Context, all []*buffered) error {
 		return err
 	}
 	for i, m := range all {
+		if m.Message == nil || m.invalid != nil {
+			times[i] = -1
+		}
 		l := f.lane(m.lane)
 		l.Items = append(l.Items, align.Item[*buffered]{Order: m.orderOf(m.at.item), Time: cmp.Or(times[i], m.sent),
 			Value: m})

@@ -50,7 +50,7 @@ func open(a *registry.App, m ordered.Message) (opened, error) {
 }
 
 // Times returns the event time of each message: that of its first event with one, or else the message's own, or else 0.
-// A time that the app would refuse counts as none.
+// A time that the app would refuse counts as none. A message without events gets -1.
 func (s *Service) Times(ctx context.Context, app string, messages []ordered.Message) ([]int64, error) {
 	a, err := s.Apps.Load(ctx, app)
 	if err != nil {
@@ -65,7 +65,9 @@ func (s *Service) Times(ctx context.Context, app string, messages []ordered.Mess
 		if err != nil {
 			return nil, err
 		}
-		if times[i] == 0 {
+		if len(o.events) == 0 {
+			times[i] = -1
+		} else if times[i] == 0 {
 			times[i] = s.Ingest.ValidTime(m.Time)
 		}
 	}

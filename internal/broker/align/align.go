@@ -27,6 +27,7 @@ func (o Order) Compare(other Order) int {
 // Item is a message with its event time.
 type Item[T any] struct {
 	Order
+	// Time is negative for a message without an event, which waits only for its own lane.
 	Time  int64
 	Value T
 }
@@ -37,8 +38,12 @@ func (i *Item[T]) time() int64 { return min(i.Time, i.Published) }
 // Trail remembers the last two times of a sequence.
 type Trail [2]int64
 
-// Add appends a time.
-func (t *Trail) Add(time int64) { t[0], t[1] = t[1], time }
+// Add appends a time, unless it is negative.
+func (t *Trail) Add(time int64) {
+	if time >= 0 {
+		t[0], t[1] = t[1], time
+	}
+}
 
 // Reached returns a time that the sequence has reached even if one timestamp is wrong, or 0.
 func (t *Trail) Reached() int64 { return min(t[0], t[1]) }
@@ -68,12 +73,17 @@ const lookAhead = 16
 // such an item takes the time of the first one that is earlier.
 func (l *Lane[T]) due(i int) int64 {
 	item, successors := &l.Items[i], l.Items[i+1:min(i+1+lookAhead, len(l.Items))]
-	own, earlier, first := item.time(), 0, int64(0)
+	own, votes, earlier, first := item.time(), 0, 0, int64(0)
 	for n := range successors {
-		if t := successors[n].time(); t < own {
+		t := successors[n].time()
+		if t < 0 {
+			continue
+		}
+		votes++
+		if t < own {
 			earlier, first = earlier+1, cmp.Or(first, t)
 		}
-		if earlier >= 2 && 2*earlier > n+1 {
+		if earlier >= 2 && 2*earlier > votes {
 			return first
 		}
 	}
@@ -82,7 +92,7 @@ func (l *Lane[T]) due(i int) int64 {
 		previous = l.Items[i-1].time()
 	}
 	// A single successor may itself be wrong, unless it fits the previous time or this one is impossible.
-	if len(successors) == 1 && earlier == 1 && (previous != 0 && previous <= first || item.Time >= item.Published) {
+	if votes == 1 && earlier == 1 && (previous > 0 && previous <= first || item.Time >= item.Published) {
 		return first
 	}
 	return own
@@ -117,7 +127,7 @@ func Merge[T any](lanes []*Lane[T]) iter.Seq[Head[T]] {
 		for len(all) > 0 {
 			h := all[0]
 			holds := func(l *Lane[T]) bool { return l != h.Lane && h.Published >= l.OpenSince }
-			if slices.ContainsFunc(starved, holds) || !yield(h) {
+			if h.Time >= 0 && slices.ContainsFunc(starved, holds) || !yield(h) {
 				return
 			}
 			l, next := h.Lane, h.item+1
@@ -134,8 +144,14 @@ func Merge[T any](lanes []*Lane[T]) iter.Seq[Head[T]] {
 	}
 }
 
-// Earliest returns the time at which the first message is due. The lane must not be empty.
-func (l *Lane[T]) Earliest() int64 { return l.due(0) }
+// Earliest returns the time at which the first event is due, if there is one.
+func (l *Lane[T]) Earliest() (int64, bool) {
+	i := slices.IndexFunc(l.Items, func(item Item[T]) bool { return item.Time >= 0 })
+	if i < 0 {
+		return 0, false
+	}
+	return l.due(i), true
+}
 
 type heads[T any] []Head[T]
 

@@ -31,6 +31,7 @@ func TestMerge(t *testing.T) {
 		"future first":        {laneOf("a", 999, 30), "[b20 a999 a30 b40 b60]"},
 		"a little ahead":      {laneOf("a", 10, 65, 30), "[a10 b20 a65 a30 b40 b60]"},
 		"several ahead":       {laneOf("a", 90, 90, 10, 30, 50), "[a90 a90 a10 b20 a30 b40 a50 b60]"},
+		"without events":      {laneOf("a", 30, -1, -1, -1, 50), "[b20 a30 a-1 a-1 a-1 b40 a50 b60]"},
 		"past":                {laneOf("a", 30, 1, 50), "[b20 a30 a1 b40 a50 b60]"},
 		"past last":           {laneOf("a", 10, 50, 1), "[a10 b20 b40 a50 a1 b60]"},
 		"open and empty":      {open(0, laneOf("a")), "[]"},

@@ -77,7 +77,7 @@ func (*recorder) Redact(context.Context, string, string, *pb.Message) (string, b
 }
 
 func parse(m ordered.Message) (serial, second int) {
-	must(fmt.Sscan(m.JSON, &serial, &second))
+	_, _ = fmt.Sscan(m.JSON, &serial, &second) // a tombstone has neither
 	return serial, second
 }
 
@@ -86,6 +86,10 @@ func (r *recorder) at(second int) int64 { return r.start.UnixMicro() + int64(sec
 func (r *recorder) Times(_ context.Context, _ string, messages []ordered.Message) (times []int64, _ error) {
 	for _, m := range messages {
 		_, second := parse(m)
+		if m.JSON == "" {
+			times = append(times, m.Time)
+			continue
+		}
 		times = append(times, r.at(second))
 	}
 	return times, nil
@@ -258,6 +262,29 @@ func TestMessageTimes(t *testing.T) {
 			t.Errorf("got %+v", m)
 		}
 	}
+}
+
+func TestTombstonesDelayNothing(t *testing.T) {
+	t.Parallel()
+	r := newRecorder(t, "t", "u")
+	r.subscribe(false, "t", "u")
+	r.publish("t", append(slices.Repeat([]*pb.TopicMessage{{Key: "0", Tombstone: true}}, 40), event(0, 0))...)
+	r.publish("u", event(1, 1))
+	r.run(nil)
+	r.wantOrder(2)
+}
+
+func TestFeederTakesOverAfterAnUpgrade(t *testing.T) {
+	t.Parallel()
+	r := newRecorder(t, "t")
+	r.subscribe(false, "t")
+	r.publish("t", event(0, 0))
+	must(0, r.broker.Feed(t.Context(), "t", "granary", testkit.Timeout))
+	r.wantOrder(1)
+	r.publish("t", event(1, 1), event(2, 2), event(3, 3))
+	must(r.broker.Pull(t.Context(), &pb.PullRequest{Subscription: "t", Consumer: "granary", MaxMessages: 1}))
+	r.run(nil)
+	r.wantOrder(4)
 }
 
 func TestPausedFeedsStartTogether(t *testing.T) {

@@ -52,7 +52,8 @@ func (r *reader) enqueue(ctx context.Context, p *partition, fetched kgo.FetchPar
 		p.queue.bytes += sizeOf(record)
 		// Partitions with equal timestamps advance by the same share of their records.
 		share := float64(record.Offset-fetched.LogStartOffset) / length
-		p.queue.Items = append(p.queue.Items, align.Item[*kgo.Record]{Value: record, Time: record.Timestamp.UnixMicro(),
+		p.queue.Items = append(p.queue.Items, align.Item[*kgo.Record]{Value: record,
+			Time:  max(0, record.Timestamp.UnixMicro()),
 			Order: align.Order{Published: math.MaxInt64, Index: uint64(share * math.MaxUint32)}})
 	}
 	return nil
