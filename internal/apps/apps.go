@@ -38,10 +38,10 @@ type Services struct {
 	Registry    *registry.Registry
 	Barrier     *barrier.Waiter
 	Locate      *locate.Service
+	Lists       *lists.Service
 	Ingest      *ingest.Service
 	Sources     *source.Service
 	Timers      *timers.Service
-	Lists       *lists.Service
 	Rankings    *rank.Service
 	Catalogs    rank.Catalogs
 	Reads       *read.Service
@@ -60,10 +60,10 @@ func New(catalog *grains.Catalog, router routing.Router, clock shardcall.Clock) 
 	s.Registry = &registry.Registry{Grains: g, Now: clock.Now}
 	s.Barrier = &barrier.Waiter{Grains: g, Apps: s.Registry}
 	s.Locate = locate.New(s.Registry, s.Barrier)
-	s.Ingest = &ingest.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Locate: s.Locate}
+	s.Lists = lists.New(s.Registry)
+	s.Ingest = &ingest.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Locate: s.Locate, Lists: s.Lists}
 	s.Sources = &source.Service{Grains: g, Apps: s.Registry, Ingest: s.Ingest}
 	s.Timers = &timers.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Ingest: s.Ingest, Started: clock.Now()}
-	s.Lists = lists.New(s.Registry)
 	s.Rankings = rank.New(s.Registry, s.Lists, s.Ingest)
 	s.Catalogs = rank.Catalogs{Apps: s.Registry, Ingest: s.Ingest}
 	s.Reads = &read.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Lists: s.Lists, Rankings: s.Rankings}

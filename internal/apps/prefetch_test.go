@@ -158,8 +158,10 @@ func (r importRig) expireShops() {
 
 // beforePrecheck runs a function once, between a prefetch and its commit.
 func (r importRig) beforePrecheck(f func()) {
+	prefetched := false
 	r.router.beforeCall = func(c *actors.Call) {
-		if strings.HasSuffix(c.Method, "/Precheck") {
+		prefetched = prefetched || strings.HasSuffix(c.Method, "/Prefetch")
+		if prefetched && strings.HasSuffix(c.Method, "/Precheck") {
 			r.router.beforeCall = nil
 			f()
 		}

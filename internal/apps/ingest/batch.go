@@ -56,6 +56,8 @@ type Batch struct {
 	steps int64
 	// onlyFieldsConflict makes an event a retry even if its time or its undeclared members have changed.
 	onlyFieldsConflict bool
+	// skipsMarks says that no label of the running events is worth waiting for.
+	skipsMarks bool
 	// faults is nil for events that are not live.
 	faults *faultcount.Event
 

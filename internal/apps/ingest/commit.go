@@ -40,7 +40,7 @@ func (b *Batch) indexes() []int {
 // startCommits commits costly events in small parts, one after another, so that other apps get their turns in between.
 func (b *Batch) startCommits(ctx context.Context, all []actors.Event) {
 	b.replayForLateEvents(ctx, all)
-	size := int(min(registry.MaxEvents, max(1, maxCommitSteps/(1+b.steps))))
+	size := b.commitSize()
 	for events := range slices.Chunk(all, size) {
 		if size < registry.MaxEvents && len(b.commits) > 0 {
 			b.AwaitCommit(ctx)
@@ -51,6 +51,10 @@ func (b *Batch) startCommits(ctx context.Context, all []actors.Event) {
 		}
 		b.commits = append(b.commits, b.caller.StartCommit(ctx, events, b.options))
 	}
+}
+
+func (b *Batch) commitSize() int {
+	return int(min(registry.MaxEvents, max(1, maxCommitSteps/(1+b.steps))))
 }
 
 // AwaitCommit implements [Request].

@@ -85,10 +85,6 @@ func (d *delivery) commit(ctx context.Context, how Delivering) ([]actors.Result,
 	return d.results, nil
 }
 
-func (d *delivery) run(ctx context.Context) error {
-	return commitSteps(ctx, d.steps, !d.direct && d.batches[0].can(capability.EventTime))
-}
-
 // byType returns the positions of each batch's events.
 func (d *delivery) byType() (groups [][]int) {
 	for position, e := range d.events {
@@ -129,7 +125,7 @@ func (d *delivery) addBatch(ctx context.Context, positions []int, how Delivering
 			return
 		}
 		if completes {
-			b.completeLast(&d.events[positions[i]])
+			b.completeLast(&d.events[positions[i]], len(d.events) == 1)
 		}
 		d.steps = append(d.steps, &step{batch: b, index: len(b.events) - 1, position: positions[i], row: row})
 	})
@@ -143,13 +139,14 @@ func (d *delivery) addBatch(ctx context.Context, positions []int, how Delivering
 }
 
 // completeLast adds what a run says about its event. None of that is part of the event's fingerprint.
-func (b *Batch) completeLast(from *ordered.Event) {
+func (b *Batch) completeLast(from *ordered.Event, alone bool) {
 	e := b.Last()
 	m := e.Message.(*pb.Event)
 	if e.Time == 0 {
 		m.Time = b.service.ValidTime(from.Time)
 		e.Time = m.Time * 1000
 	}
+	m.Live = m.Live && (alone || e.Time == 0) // waves do not arrive in the order of their decisions
 	m.PredatesFeed = from.PredatesFeed
 	m.Delivery = max(1, uint32(xxhash.Sum64String(from.FallbackID)))
 	if b.routed.Decider != nil {

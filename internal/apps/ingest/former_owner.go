@@ -4,8 +4,6 @@ import (
 	"context"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/internal/kinds/app"
-	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 // possibleOwner is a grain in which some version may have stored the event with an index.
@@ -38,30 +36,8 @@ func (b *Batch) routeRetries(ctx context.Context) error {
 }
 
 // knowing returns those among some owners that remember the id of their event, in order.
-func (b *Batch) knowing(ctx context.Context, owners []possibleOwner) (knowing []possibleOwner, _ error) {
-	if len(owners) == 0 {
-		return nil, nil
-	}
-	table, requests := b.service.Grains.Table(), map[uint64]*pb.PrecheckRequest{}
-	for n, o := range owners {
-		shard, e := table.Shard("", app.EntityKind, o.key), &b.events[o.event]
-		if requests[shard] == nil {
-			requests[shard] = &pb.PrecheckRequest{}
-		}
-		req := requests[shard]
-		req.Events = append(req.Events, &pb.PrecheckEvent{Index: uint32(n), Owner: o.key, Source: e.Source, Id: e.ID})
-	}
-	responses, err := precheckMethod.OnShards(ctx, b.service.Grains.Caller, requests)
-	known := make([]bool, len(owners))
-	for _, res := range responses {
-		for _, n := range res.Known {
-			known[n] = true
-		}
-	}
-	for n, o := range owners {
-		if known[n] {
-			knowing = append(knowing, o)
-		}
-	}
-	return knowing, err
+func (b *Batch) knowing(ctx context.Context, owners []possibleOwner) ([]possibleOwner, error) {
+	return known(ctx, b.service, owners, func(o possibleOwner) eventID {
+		return eventID{o.key, b.events[o.event].Source, b.events[o.event].ID}
+	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/internal/apps/barrier"
 	"github.com/granary-dev/granary/internal/apps/capability"
+	"github.com/granary-dev/granary/internal/apps/lists"
 	"github.com/granary-dev/granary/internal/apps/locate"
 	"github.com/granary-dev/granary/internal/apps/ordered"
 	"github.com/granary-dev/granary/internal/apps/registry"
@@ -27,6 +28,7 @@ type Service struct {
 	Apps    *registry.Registry
 	Barrier *barrier.Waiter
 	Locate  *locate.Service
+	Lists   *lists.Service
 	// Feeds, if set, returns the progress of an app's subscriptions. It must not wait.
 	Feeds func(app string) []ordered.Feed
 	// Paced, if set, returns a router that admits each wave of an app's runs as bulk work.
@@ -36,7 +38,7 @@ type Service struct {
 	times sync.Map
 }
 
-// Request is a checked SendEventsRequest: a [Batch], an orderedBatch or a historyBatch.
+// Request is a checked SendEventsRequest: a [Batch] or an orderedBatch.
 type Request interface {
 	// Start passes the first events to their owners. With bulk, it waits for room instead of being refused.
 	Start(ctx context.Context, router routing.Router, bulk bool)
@@ -83,9 +85,7 @@ func (s *Service) Prepare(ctx context.Context, req *appv1.SendEventsRequest) (Re
 	switch {
 	case err != nil:
 		return nil, err
-	case req.History:
-		return &historyBatch{orderedBatch: orderedBatch{Batch: b, rows: rows}}, nil
-	case b.needsOrder():
+	case req.History, b.needsOrder():
 		return &orderedBatch{Batch: b, rows: rows}, nil
 	}
 	return b, nil

@@ -10,48 +10,60 @@ import (
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
-// orderedBatch commits its events in [waves].
+// orderedBatch is a request that commits in [waves], or is history.
 type orderedBatch struct {
 	*Batch
 	rows []plan.Row
-	// waves have not started yet.
-	waves [][]int
+	// schedule is nil if the events need no order.
+	schedule *schedule
 }
 
 func (b *orderedBatch) Start(ctx context.Context, router routing.Router, bulk bool) {
+	if !b.needsOrder() {
+		b.Batch.Start(ctx, router, bulk)
+		return
+	}
 	b.connect(ctx, router, bulk)
-	b.waves = b.inWaves(b.indexes(), waves{})
+	if b.err != nil {
+		return
+	}
+	steps, from := make([]*step, len(b.rows)), fromCall
+	for i, row := range b.rows {
+		steps[i] = &step{batch: b.Batch, index: i, position: i, row: row}
+	}
+	if b.header.History {
+		from = fromHistory
+	}
+	b.schedule = newSchedule(steps, from)
 	b.startWave(ctx)
 }
 
 func (b *orderedBatch) Wait(ctx context.Context) (*appv1.SendEventsResponse, error) {
-	for len(b.waves) > 0 {
-		if err := b.finishWave(ctx, b.awaitEntities); err != nil {
+	for b.schedule != nil && b.schedule.more() {
+		err := b.finishWave(ctx)
+		if err != nil {
 			return nil, err
 		}
 		b.startWave(ctx)
 	}
-	return b.Batch.Wait(ctx)
+	return b.respond(ctx, b.await)
 }
 
 func (b *orderedBatch) startWave(ctx context.Context) {
-	b.running, b.waves = b.waves[0], b.waves[1:]
-	b.finished = 0
-	events := make([]actors.Event, len(b.running))
-	for n, i := range b.running {
-		events[n] = b.events[i]
-	}
-	b.startCommits(ctx, events)
+	var steps []*step
+	steps, b.err = b.schedule.next(ctx)
+	b.running, b.finished = b.indexesOf(steps), 0
+	b.startCommits(ctx, eventsOf(steps))
 	b.options.Started = true
 }
 
 // finishWave returns once the next wave may start.
-func (b *orderedBatch) finishWave(ctx context.Context, await func(context.Context, []int) error) error {
+func (b *orderedBatch) finishWave(ctx context.Context) error {
 	b.AwaitCommit(ctx)
 	if b.err != nil {
 		return b.err
 	}
-	err := await(ctx, b.running)
+	err := b.await(ctx, b.running)
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
@@ -59,30 +71,11 @@ func (b *orderedBatch) finishWave(ctx context.Context, await func(context.Contex
 		"only some of the events are stored, because a shard of their entities is unavailable; send them again")
 }
 
-// inWaves returns the waves of some events of the batch. w has the options.
-func (b *orderedBatch) inWaves(indexes []int, w waves) [][]int {
-	w.keys = map[string]*keyWaves{}
-	firsts, repeats := b.splitRepeats(indexes)
-	for _, i := range firsts {
-		w.add(i, b.routed, b.rows[i], b.events[i].Key, b.events[i].Time/1000)
+// await waits for the entities of some events. History also waits for the first trainings that its labels have started.
+func (b *orderedBatch) await(ctx context.Context, indexes []int) error {
+	marked, err := b.follow(ctx, indexes)
+	if err != nil || !marked || !b.header.History {
+		return err
 	}
-	if len(repeats) > 0 { // in the wave of its original, a conflict would leave holds at its entities
-		return append(w.all, repeats)
-	}
-	return w.all
-}
-
-// splitRepeats separates the events that have the owner and the id of an earlier one.
-func (b *orderedBatch) splitRepeats(indexes []int) (firsts, repeats []int) {
-	seen := make(map[eventID]bool, len(indexes))
-	for _, i := range indexes {
-		id := idOf(b.events[i])
-		if id.id != "" && seen[id] {
-			repeats = append(repeats, i)
-		} else {
-			firsts = append(firsts, i)
-		}
-		seen[id] = true
-	}
-	return firsts, repeats
+	return b.service.awaitFirstModels(ctx, b.app)
 }

@@ -22,44 +22,60 @@ func servePrecheck(p actors.Peeker, req *pb.PrecheckRequest) (*pb.PrecheckRespon
 			res.Known = append(res.Known, e.Index)
 		}
 	}
-	waiting := func(v *pb.Verdict) bool { return !v.Open && v.Latest.GetValue() }
 	for _, key := range req.Cases {
 		state, _, _, err := p.State(app.CaseKind, key)
 		if err != nil {
 			return nil, err
 		}
-		res.Labelled = res.Labelled || slices.ContainsFunc(state.(*pb.Case).Verdicts, waiting)
+		for _, v := range state.(*pb.Case).Verdicts {
+			if !v.Open && v.Latest != nil {
+				res.Labelled, res.Waiting = res.Labelled || v.Latest.Value, append(res.Waiting, key)
+			}
+		}
+	}
+	for _, key := range req.LabelledCases {
+		state, _, _, err := p.State(app.CaseKind, key)
+		if err != nil {
+			return nil, err
+		}
+		if c := state.(*pb.Case); c.Opened != nil || c.Remnant != nil {
+			res.Events = append(res.Events, &pb.LabelledEvent{Case: key, Event: c.Opened.GetEvent(),
+				Owner: c.Opened.GetOwner(), Seq: c.Opened.GetSeq()})
+		}
 	}
 	return res, nil
 }
 
-// precheck tests what a prefetch assumes: that each event adds its own samples and no others. It returns the indexes
-// of those whose ids are taken, and whether a true label waits for one. It fails if an owner cannot take events.
-func (b *Batch) precheck(ctx context.Context, indexes []int) (known []int, labelled bool, _ error) {
-	table, requests := b.service.Grains.Table(), map[uint64]*pb.PrecheckRequest{}
-	requestFor := func(kind, key string) *pb.PrecheckRequest {
-		shard := table.Shard("", kind, key)
-		if requests[shard] == nil {
-			requests[shard] = &pb.PrecheckRequest{}
-		}
-		return requests[shard]
+// prechecks has a request for each shard.
+type prechecks map[uint64]*pb.PrecheckRequest
+
+func (p prechecks) of(s *Service, kind, key string) *pb.PrecheckRequest {
+	shard := s.Grains.Table().Shard("", kind, key)
+	if p[shard] == nil {
+		p[shard] = &pb.PrecheckRequest{}
 	}
-	for _, i := range indexes {
-		e := &b.events[i]
-		req := requestFor(app.EntityKind, e.Key)
-		req.Events = append(req.Events, &pb.PrecheckEvent{Index: uint32(i), Owner: e.Key, Source: e.Source, Id: e.ID})
+	return p[shard]
+}
+
+// known returns the events whose ids are taken, in order. It fails if an owner cannot take events.
+func known[E any](ctx context.Context, s *Service, events []E, id func(E) eventID) (taken []E, _ error) {
+	if len(events) == 0 {
+		return nil, nil
 	}
-	for _, key := range b.caseKeys(indexes) {
-		req := requestFor(app.CaseKind, key)
-		req.Cases = append(req.Cases, key)
+	requests := prechecks{}
+	for i, event := range events {
+		e := id(event)
+		req := requests.of(s, app.EntityKind, e.owner)
+		req.Events = append(req.Events, &pb.PrecheckEvent{Index: uint32(i), Owner: e.owner, Source: e.source, Id: e.id})
 	}
-	responses, err := precheckMethod.OnShards(ctx, b.service.Grains.Caller, requests)
+	responses, err := precheckMethod.OnShards(ctx, s.Grains.Caller, requests)
+	var indexes []uint32
 	for _, res := range responses {
-		labelled = labelled || res.Labelled
-		for _, i := range res.Known {
-			known = append(known, int(i))
-		}
+		indexes = append(indexes, res.Known...)
 	}
-	slices.Sort(known)
-	return known, labelled, err
+	slices.Sort(indexes)
+	for _, i := range indexes {
+		taken = append(taken, events[i])
+	}
+	return taken, err
 }

@@ -34,7 +34,7 @@ func (b *Batch) checkOrder(ctx context.Context) error {
 	if refusal == nil || !b.can(capability.Prefetch) {
 		return refusal
 	}
-	retries, _, err := b.precheck(ctx, past)
+	retries, err := known(ctx, b.service, past, func(i int) eventID { return idOf(b.events[i]) })
 	if err != nil || len(retries) == 0 {
 		return cmp.Or(err, refusal)
 	}
@@ -66,6 +66,8 @@ func (b *Batch) requireOrder(ctx context.Context, past []int) error {
 	}
 	return nil
 }
+
+func (b *Batch) byTime(i, j int) int { return cmp.Compare(b.events[i].Time, b.events[j].Time) }
 
 // precedesHistory reports whether a decision of another load may have missed one of some events.
 func (b *Batch) precedesHistory(ctx context.Context, past []int) (bool, error) {

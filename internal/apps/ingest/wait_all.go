@@ -27,8 +27,8 @@ func (b *Batch) follow(ctx context.Context, indexes []int) (marked bool, _ error
 	if err == nil && b.loaded.Pairs(b.routed.Name) {
 		err = b.awaitVisitors(ctx, indexes, rechecked)
 	}
-	marked = len(b.routed.Gives)+len(b.declared.Gives) > 0
-	if err == nil && !marked {
+	marked = !b.skipsMarks && len(b.routed.Gives)+len(b.declared.Gives) > 0
+	if err == nil && !marked && !b.skipsMarks {
 		marked, err = s.anyLabelled(ctx, b.caseKeys(indexes))
 	}
 	var markedOwners []string

@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 )
@@ -18,6 +19,7 @@ entities:
   card: {key: card, features: {n: {count: sale}}}
   device: {key: device, features: {n: {count: sale}}}
   shop: {key: shop, stale: 10s, features: {n: {count: sale}}}
+decide: {sale: {entity: card, rules: [{name: busy, when: device.n > 9, then: decline}]}}
 `)
 	if err != nil {
 		t.Fatal(err)
@@ -28,7 +30,8 @@ entities:
 	}
 	event, shared := a.Event("sale"), 0
 	for seed := range uint64(200) {
-		r, w := rand.New(rand.NewPCG(seed, 0)), &waves{keys: map[string]*keyWaves{}}
+		r, b := rand.New(rand.NewPCG(seed, 0)), &Batch{routed: event}
+		var steps []*step
 		rows, owners, variety := make([]plan.Row, 40), make([]string, 40), 1+r.Int64N(30)
 		for i := range rows {
 			rows[i] = make(plan.Row, 3)
@@ -38,16 +41,18 @@ entities:
 				}
 			}
 			owners[i] = event.OwnerKey(rows[i], 0)
-			w.add(i, event, rows[i], owners[i], int64(i)*1e6)
+			b.events = append(b.events, actors.Event{Key: owners[i], Time: int64(i+1) * 1e9})
+			steps = append(steps, &step{batch: b, index: i})
+			steps[i].addAccesses(event, rows[i])
 		}
-		waveOf := map[int]int{}
-		for wave, indexes := range w.all {
-			for _, i := range indexes {
-				waveOf[i] = wave
+		all, waveOf := inWaves(steps, waveOptions{}), map[int]int{}
+		for n, wave := range all {
+			for _, s := range wave.steps {
+				waveOf[s.index] = n
 			}
 		}
-		if shared += len(rows) - len(w.all); len(waveOf) != len(rows) {
-			t.Fatalf("seed %d: the waves are %v", seed, w.all)
+		if shared += len(rows) - len(all); len(waveOf) != len(rows) {
+			t.Fatalf("seed %d: the waves are %v", seed, all)
 		}
 		for later := range rows {
 			for earlier := range later {
@@ -58,7 +63,7 @@ entities:
 					}
 					owned := owners[earlier] == key && owners[later] == key
 					if waveOf[earlier] > waveOf[later] || waveOf[earlier] == waveOf[later] && !owned {
-						t.Fatalf("seed %d: event %d misses event %d of %s: %v", seed, later, earlier, key, w.all)
+						t.Fatalf("seed %d: event %d misses event %d of %s: %v", seed, later, earlier, key, all)
 					}
 				}
 			}

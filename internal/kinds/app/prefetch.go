@@ -12,8 +12,9 @@ import (
 )
 
 // Prefetch yields the features that consecutive events would see if each arrived before the next was decided. It does
-// not modify the entity.
-func Prefetch(entity *pb.Entity, t *pb.PrefetchTarget, k *pb.PrefetchKey) iter.Seq[[]byte] {
+// not modify the entity. A negative time is the caller's clock, for an event without a time. That event follows the
+// entity's last record, whatever the clocks say.
+func Prefetch(entity *pb.Entity, t *pb.PrefetchTarget, k *pb.PrefetchKey, last int64) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		s, applied := entity, 0
 		if len(k.Samples) > 0 {
@@ -25,7 +26,14 @@ func Prefetch(entity *pb.Entity, t *pb.PrefetchTarget, k *pb.PrefetchKey) iter.S
 		}
 		skipped := len(k.Samples) + 1 - len(k.Times)
 		for i, at := range k.Times {
-			for ; applied < skipped+i; applied++ {
+			preceding := skipped + i
+			if len(k.Preceding) > 0 {
+				preceding = int(k.Preceding[i])
+			}
+			if at < 0 {
+				at = max(-at, last)
+			}
+			for ; applied < preceding; applied++ {
 				aggregate.Change(s, false, layout, k.Samples[applied], nil)
 				layout = nil
 			}
