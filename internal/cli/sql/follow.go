@@ -14,7 +14,8 @@ import (
 )
 
 const windowHelp = `With --window, the statement runs once over each closed event-time window, and may use :window_start
-and :window_end. Otherwise it runs over each batch of new messages. Other tables are read as they are at that moment.`
+and :window_end. Otherwise it runs over each batch of new messages, so an aggregate misses all earlier ones. Other
+tables are read as they are at that moment.`
 
 // continuousFlags turn a statement into a continuous query.
 type continuousFlags struct {
@@ -112,6 +113,7 @@ func (p *followPrinter) print(r *sqlv1.FollowResponse) (done bool, _ error) {
 		p.writer = p.newRowWriter(r.Columns)
 	}
 	p.line.Clear()
+	printWarnings(p.App, r.Warnings)
 	for _, row := range r.Rows {
 		if err := p.writer.row(row.Values); err != nil {
 			return false, err

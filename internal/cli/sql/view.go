@@ -16,7 +16,7 @@ var oneView = cli.ExactArgs(1, "one view name, for example totals")
 
 const viewFields = `name, sql, parameters, source, window, lateness, settle, idle,
 messages, rows, pending, late, outOfRange, looped, gaps, missed, bad, lastBad, skipsBadRows, watermark, lastMessage,
-error`
+error, warnings`
 
 type viewStatus struct {
 	Name         string         `json:"name"`
@@ -41,6 +41,7 @@ type viewStatus struct {
 	Watermark    string         `json:"watermark,omitempty"`
 	LastMessage  string         `json:"lastMessage,omitempty"`
 	Error        string         `json:"error,omitempty"`
+	Warnings     []string       `json:"warnings,omitempty"`
 }
 
 func statusOfView(v *sqlv1.View) viewStatus {
@@ -58,7 +59,7 @@ func statusOfView(v *sqlv1.View) viewStatus {
 		Idle:     cli.OptionalDuration(q.Idle),
 		Messages: p.Messages, Rows: p.Rows, Pending: p.Pending, Late: p.Late, OutOfRange: p.OutOfRange, Looped: p.Looped,
 		Gaps: p.Gaps, Watermark: cli.JSONTime(p.Watermark), LastMessage: cli.JSONTime(p.LastMessageTime), Error: v.GetError(),
-		Missed: p.Missed, Bad: p.Bad, LastBad: p.LastBad, SkipsBadRows: v.GetSkipsBadRows(),
+		Missed: p.Missed, Bad: p.Bad, LastBad: p.LastBad, SkipsBadRows: v.GetSkipsBadRows(), Warnings: v.GetWarnings(),
 	}
 }
 
@@ -125,12 +126,19 @@ JSON output: name, existed.`,
 			case !r.Existed && r.TopicExisted:
 				fmt.Fprintf(a.Err, "note: topic %s already exists; the rows are added to its messages\n", args[0])
 			}
+			printWarnings(a, r.Warnings)
 			return a.Result(map[string]any{"name": args[0], "existed": r.Existed}, cli.CreatedText("view "+args[0], r.Existed))
 		},
 	}
 	in.addTo(cmd)
 	flags.addTo(cmd)
 	return cmd
+}
+
+func printWarnings(a *cli.App, warnings []string) {
+	for _, warning := range warnings {
+		fmt.Fprintln(a.Err, "warning:", cli.Plain(warning))
+	}
 }
 
 func viewListCommand(a *cli.App, t *cli.Target) *cobra.Command {
@@ -212,6 +220,7 @@ func (v viewStatus) text(skipped string) string {
 	}
 	field("rows", cli.Count(v.Rows))
 	field("error", v.Error)
+	field("warning", strings.Join(v.Warnings, "\n"))
 	return out.String()
 }
 

@@ -34,6 +34,7 @@ type query struct {
 	*Service
 	settings  *sqlv1.ContinuousQuery // with defaults
 	statement *sql.Statement
+	warnings  []string
 
 	table   *sql.Table
 	request scan.Request // selects the rows of the source
@@ -92,6 +93,7 @@ func (s *Service) prepare(ctx context.Context, tables CatalogFunc, settings *sql
 		q.statement.Close()
 		return nil, err
 	}
+	q.warnings = warningsOf(q.settings, catalog)
 	return q, nil
 }
 

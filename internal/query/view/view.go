@@ -76,7 +76,12 @@ func (s *Service) Create(ctx context.Context, req *sqlv1.CreateViewRequest, allo
 	if d.Start, d.Superseded, err = s.Broker.MergeStart(ctx, q.source, req.Start); err != nil {
 		return nil, err
 	}
-	return s.Broker.CreateView(ctx, d)
+	res, err := s.Broker.CreateView(ctx, d)
+	if err != nil {
+		return nil, err
+	}
+	res.Warnings = q.warnings
+	return res, nil
 }
 
 // Describe returns a view with its committed progress.
@@ -84,7 +89,7 @@ func (s *Service) Describe(ctx context.Context, d *viewv1.Definition) (*sqlv1.Vi
 	state, err := s.Broker.ViewState(ctx, d)
 	return &sqlv1.View{
 		Name: d.Name, Query: d.Query, Progress: state.GetCheckpoint().GetProgress(), Error: state.GetError(),
-		SkipsBadRows: state.GetCheckpoint().GetSkip() == viewv1.Skip_SKIP_ALWAYS,
+		SkipsBadRows: state.GetCheckpoint().GetSkip() == viewv1.Skip_SKIP_ALWAYS, Warnings: s.storedWarnings(ctx, d),
 	}, err
 }
 

@@ -1,0 +1,30 @@
+package gateway_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
+)
+
+func TestViewWarnsOfAnAggregateWithoutAWindow(t *testing.T) {
+	views, ctx := startViews(t).client(), t.Context()
+	const counting = `SELECT key FROM t GROUP BY key HAVING count(*) >= 3`
+	for name, query := range map[string]*sqlv1.ContinuousQuery{
+		"batched":  {Sql: counting},
+		"windowed": {Sql: counting, Window: durationpb.New(time.Minute)},
+		"filtered": {Sql: `SELECT key FROM t WHERE (SELECT count(*) FROM json_each(t.data)) > 1`},
+	} {
+		created := orPanic(views.CreateView(ctx, &sqlv1.CreateViewRequest{View: name, Query: query}))
+		shown := orPanic(views.GetView(ctx, &sqlv1.GetViewRequest{View: name}))
+		followed := orPanic(orPanic(views.Follow(ctx, &sqlv1.FollowRequest{Query: query})).Recv())
+		for i, warnings := range [][]string{created.Warnings, shown.View.Warnings, followed.Warnings} {
+			if strings.Contains(strings.Join(warnings, ""), "--window") != (name == "batched") {
+				t.Errorf("%s, call %d: got %q", name, i, warnings)
+			}
+		}
+	}
+}

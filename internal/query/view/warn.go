@@ -1,0 +1,38 @@
+package view
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/granary-dev/granary/internal/query/sql"
+	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
+	viewv1 "github.com/granary-dev/granary/proto/granary/view/v1"
+)
+
+// warningsOf takes a valid query with its source. It refuses nothing, because partial sums of batches have their uses.
+func warningsOf(q *sqlv1.ContinuousQuery, catalog *sql.Catalog) []string {
+	source := catalog.Table(q.Source)
+	if q.Window != nil || source == nil {
+		return nil
+	}
+	construct := sql.CombinesRows(q.Sql, func(name string) bool { return catalog.Table(name) == source })
+	if construct == "" {
+		return nil
+	}
+	return []string{fmt.Sprintf("without a window, %s sees only one batch of new rows of %s, often a single row, and "+
+		"misses all earlier ones; set a window (--window), or use an app's features for running totals and its timers "+
+		"for missing events (docs/timers.md)", construct, q.Source)}
+}
+
+// storedWarnings returns those of a view, or none while its tables cannot be listed.
+func (s *Service) storedWarnings(ctx context.Context, d *viewv1.Definition) []string {
+	anyTable := func(string) bool { return true }
+	if d.Query.Window != nil || sql.CombinesRows(d.Query.Sql, anyTable) == "" { // most views need no catalog
+		return nil
+	}
+	catalog, err := s.Catalog(ctx, d.Query.Sql)
+	if err != nil {
+		return nil
+	}
+	return warningsOf(d.Query, catalog.Pinned(d.Tables))
+}
