@@ -222,6 +222,20 @@ groups:
         annotations:
           summary: "Subscription {{ $labels.subscription }} is over 10 minutes behind."
           description: Check its consumers with granary subscription ls.
+      - alert: GranarySubscriptionDeadLetters
+        expr: max by (job, subject) (max_over_time(granary_problem{condition="subscription_dead_letters"}[2m]))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Subscription {{ $labels.subject }} moves 5% or more of its messages to its dead-letter topic."
+          description: Run granary status for the cause and the remedy.
+      - alert: GranaryFeedStuck
+        expr: max by (job, subject) (max_over_time(granary_problem{condition="feed_stuck"}[2m]))
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "Subscription {{ $labels.subject }} is stuck, so its app decides without its events."
+          description: Run granary status and granary app show.
       - alert: GranaryDeliveriesFailing
         expr: |
           max by (job, subject) (max_over_time(

@@ -145,7 +145,10 @@ func (s *settlement) add(leased *batch, d delivery, results ...actors.Result) {
 	switch r := worstOf(results); r.Outcome {
 	case actors.Folded:
 		s.stored = append(s.stored, d.AckId)
-	case actors.Rejected, actors.Conflict:
+	case actors.Conflict:
+		leased.conflicts.Add(1)
+		fallthrough
+	case actors.Rejected:
 		s.dead = append(s.dead, leased.deadLetter(d, d.Attempt, answer.Text(r.Reason, maxReasonBytes)))
 	default: // only this key waits, as for a suspended grain
 		s.failed, s.reason = append(s.failed, d.AckId), r.Reason

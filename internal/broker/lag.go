@@ -34,11 +34,14 @@ var (
 	dlqDesc = subscriptionDesc("dead_lettered_total", "Messages moved to the dead-letter topic.")
 )
 
-// LagMonitor exports the lag of the subscriptions that a node is responsible for, and reports those that fall behind.
+// LagMonitor exports the lag of the subscriptions that a node is responsible for, and reports those that fall behind
+// or keep making dead letters.
 type LagMonitor struct {
 	Broker *Broker
 	// Selects returns whether this node reports a subscription.
 	Selects func(name string) bool
+
+	shares map[string]*deadShare
 
 	mu     sync.Mutex
 	latest map[string]*pb.SubscriptionStatus
@@ -51,6 +54,7 @@ func (m *LagMonitor) Sample(ctx context.Context) {
 		names = subscriptionNames(registry)
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return !m.Selects(name) })
+	m.reportDeadLetters(ctx, names)
 	next := map[string]*pb.SubscriptionStatus{}
 	for _, name := range names {
 		status, err := m.Broker.status(ctx, name, lagSampleBytes/len(names))

@@ -33,6 +33,8 @@ type reader struct {
 	// rotation spreads scans over the shards.
 	rotation atomic.Uint64
 	outages  outages
+	// conflicts counts the messages whose ids their app has with other values.
+	conflicts atomic.Uint64
 }
 
 func newReader(c *brokerv1.Config) (*reader, error) {
