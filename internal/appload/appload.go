@@ -107,12 +107,13 @@ func NewFeed(s *appv1.Spec, o Options) (*Feed, error) {
 	if len(f.windows) == 0 {
 		f.windows = []int64{time.Hour.Microseconds()}
 	}
-	readers, err := plan.Draft(&appv1.Spec{App: s.App, Edition: s.Edition, Events: s.Events})
+	events := slices.DeleteFunc(slices.Clone(s.Events), func(e *appv1.EventSpec) bool { return e.Parent != "" })
+	readers, err := plan.Draft(&appv1.Spec{App: s.App, Edition: s.Edition, Events: events})
 	if err != nil {
 		return nil, err
 	}
 	var names []string
-	for _, e := range s.Events {
+	for _, e := range events {
 		if e.ShownBy != "" {
 			continue
 		}
@@ -159,6 +160,7 @@ func (f *Feed) newType(e *appv1.EventSpec) *eventType {
 			}
 		}
 	}
+	f.markLineKeys(t)
 	for _, field := range t.fields {
 		f.setDistribution(field)
 	}

@@ -215,6 +215,10 @@ func (c *check) verifiable(n *entity, now *appv1.Spec) (features []feature, _ er
 func (c *check) unverifiable(f *appv1.Feature) string {
 	request := spec.Find(c.types, spec.Find(c.spec.Events, f.Event).GetShownBy())
 	switch {
+	case spec.Find(c.spec.Events, f.Event).GetParent() != "":
+		return "counts timers or lines, which the cluster makes"
+	case f.SessionMicros > 0 || f.Since != "":
+		return "has a window that starts at a gap or at another event"
 	case spec.OfDecisions(f):
 		return "depends on decisions"
 	case f.Label != "" || spec.AdjustedBy(f) != "":

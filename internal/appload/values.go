@@ -42,11 +42,13 @@ type field struct {
 	draw func() int64
 	// literals are at and next to the constants that conditions compare the field with.
 	literals []any
+	// keyMembers are the members of a list that are keys of its lines.
+	keyMembers []string
 }
 
 func (f *Feed) setDistribution(field *field) {
 	n, skew := defaultCardinality, valueSkew
-	if field.key {
+	if field.key || len(field.keyMembers) > 0 {
 		n, skew = f.o.Keys, f.o.Skew
 	}
 	n = cmp.Or(f.o.Cardinality[field.Name], n)
@@ -96,7 +98,8 @@ func (f *Feed) list(of *field) []any {
 		}
 		object := map[string]any{}
 		for _, member := range of.Members {
-			object[member.Name] = f.value(&field{Field: member, draw: of.draw})
+			isKey := slices.Contains(of.keyMembers, member.Name)
+			object[member.Name] = f.value(&field{Field: member, key: isKey, draw: of.draw})
 		}
 		list[i] = object
 	}
