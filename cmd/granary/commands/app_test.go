@@ -105,7 +105,9 @@ func (fakeApps) GetFeatures(context.Context, *appv1.GetFeaturesRequest) (*appv1.
 func (fakeApps) GetAppStats(context.Context, *appv1.GetAppStatsRequest) (*appv1.GetAppStatsResponse, error) {
 	history := &appv1.ModelHistory{Name: "risk", Live: 1, Baseline: 1, HoldReason: "it stops too many",
 		Trainings: []*appv1.ModelTraining{{Number: 1}, {Number: 2, Held: true}}}
-	return &appv1.GetAppStatsResponse{Models: []*appv1.ModelStats{{Model: "risk", History: history}}}, nil
+	return &appv1.GetAppStatsResponse{Models: []*appv1.ModelStats{{Model: "risk", History: history}},
+		Subscriptions: []*appv1.SubscriptionFeed{{Name: "orders", Event: "order", State: "behind", LagSeconds: 90.5}},
+		Timers:        &appv1.TimerStatus{Due: 3, Held: "waiting for the feed orders"}}, nil
 }
 
 func (fakeApps) AcceptTraining(_ context.Context, req *appv1.AcceptTrainingRequest,
@@ -115,6 +117,7 @@ func (fakeApps) AcceptTraining(_ context.Context, req *appv1.AcceptTrainingReque
 
 func TestAppCommandsFollowTheNode(t *testing.T) {
 	const apply = "app apply - --wait"
+	shown := []*appv1.App{{Name: "a", Active: &appv1.AppVersion{Number: 1, Spec: &appv1.Spec{}}}}
 	for name, c := range map[string]struct {
 		command string
 		states  []*appv1.App
@@ -127,6 +130,8 @@ func TestAppCommandsFollowTheNode(t *testing.T) {
 		"removal":  {"app rm a --yes", []*appv1.App{{Deleting: true}, nil, {Deleting: true}}, "deleted app a\n"},
 		"progress": {"app ls", nil, "backfilling version 2: 25%, 1,200 events"},
 		"held":     {"app models a", nil, "2  held"},
+		"lag":      {"app show a", shown, "behind  1m30s"},
+		"timers":   {"app show a", shown, "waiting for the feed orders"},
 		"remedy":   {"app models a", nil, "granary app accept a risk 2"},
 		"accepted": {"app accept a risk 2", nil, "training 2 is live"},
 		"mistyped": {"app accept a risk x", nil, `"x" is not the number of a training`},

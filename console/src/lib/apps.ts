@@ -31,6 +31,9 @@ export interface Feature {
   unless?: string;
   amountOf?: string;
   windowMicros?: Int64;
+  aheadMicros?: Int64;
+  sessionMicros?: Int64;
+  since?: string;
   where?: string;
   role?: string;
   by?: string;

@@ -388,6 +388,9 @@ func (r *reporter) finish(ctx context.Context) (*appv1.BacktestReport, error) {
 func (r *reporter) summarize() *appv1.BacktestReport {
 	out := r.report
 	warn := func(format string, args ...any) { out.Warnings = append(out.Warnings, fmt.Sprintf(format, args...)) }
+	for _, name := range r.query.editedTimers() {
+		warn("the timer %s is new or changed, but a backtest fires no timers: it has only the stored %[1]s events", name)
+	}
 	if out.Tested.Events == 0 {
 		warn("no stored %s event is in the range", out.Event)
 		return out

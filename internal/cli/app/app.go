@@ -71,8 +71,14 @@ func Complete(t *cli.Target, second func(*appv1.Spec) []string) cobra.Completion
 
 // EventNames returns the types of events that can be sent to an app.
 func EventNames(s *appv1.Spec) []string {
-	isShown := func(e *appv1.EventSpec) bool { return e.ShownBy != "" }
-	return spec.Names(slices.DeleteFunc(slices.Clone(s.GetEvents()), isShown))
+	isMade := func(e *appv1.EventSpec) bool { return e.ShownBy != "" || e.Parent != "" }
+	return spec.Names(slices.DeleteFunc(slices.Clone(s.GetEvents()), isMade))
+}
+
+// TimersAfter returns the timers that a type of event starts, also through its lines and timers. The spec may be nil.
+func TimersAfter(s *appv1.Spec, event string) []string {
+	ofOthers := func(timer *appv1.EventSpec) bool { return spec.Root(s, timer.Name).Name != event }
+	return spec.Names(slices.DeleteFunc(spec.Timers(s), ofOthers))
 }
 
 func entityNames(s *appv1.Spec) []string { return spec.Names(s.GetEntities()) }

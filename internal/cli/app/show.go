@@ -34,6 +34,9 @@ type eventView struct {
 	Time   string     `json:"time,omitempty"`
 	Owners []string   `json:"owners,omitempty"`
 	Fields []itemView `json:"fields"`
+	// These are set for a timer or a line, which cannot be sent.
+	Parent     string `json:"parent,omitempty"`
+	Definition string `json:"definition,omitempty"`
 }
 
 type entityView struct {
@@ -65,6 +68,9 @@ func showCommand(a *cli.App, t *cli.Target) *cobra.Command {
 		Short: "Show an app's status, features, decisions and models",
 		Long: `Shows the active version of an app, and the progress of a backfill. An event is stored with the first of its
 owners whose key it has. A feature is incomplete while its window reaches history that expired before its backfill.
+
+For each subscription that feeds the app, it gives the state, the lag in event time and the number of dead letters.
+The timers that are due follow, with what holds them back.
 
 It counts the version's decisions by outcome and rule, and compares the shadow rules with the live ones. A model's
 row covers its mature days: the mean score beside the observed rate, average precision (AP) and AUC. Its drift is the
@@ -146,7 +152,7 @@ func describe(app *appv1.App, version *appv1.AppVersion) showView {
 		if e.Implicit || e.ShownBy != "" {
 			continue
 		}
-		event := eventView{Name: e.Name, ID: e.Id, Time: e.Time}
+		event := eventView{Name: e.Name, ID: e.Id, Time: e.Time, Parent: e.Parent, Definition: childDefinition(e)}
 		for _, o := range app.Owners {
 			if o.Event == e.Name && version.Number == v.Version {
 				event.Owners = o.Entities
@@ -183,6 +189,18 @@ func describe(app *appv1.App, version *appv1.AppVersion) showView {
 	return v
 }
 
+// childDefinition returns the keys of a timer or a line, or "".
+func childDefinition(e *appv1.EventSpec) string {
+	switch {
+	case e.Timer != nil:
+		isUnset := func(key string) bool { return strings.HasSuffix(key, ": ") }
+		return strings.Join(slices.DeleteFunc(spec.DescribeTimer(e), isUnset), ", ")
+	case e.Each != "":
+		return "each: " + spec.DescribeEach(e)
+	}
+	return ""
+}
+
 func printApp(a *cli.App, app *appv1.App, version *appv1.AppVersion) error {
 	v := describe(app, version)
 	_, status := statusOf(app)
@@ -200,7 +218,11 @@ func printApp(a *cli.App, app *appv1.App, version *appv1.AppVersion) error {
 	events, entities := [][]string{{"EVENT", "ID", "TIME", "OWNERS", "FIELDS"}}, [][]string{{"ENTITY", "KEY", "TTL"}}
 	features := [][]string{{"FEATURE", "TYPE", "DEFINITION"}}
 	derived := [][]string{{"DERIVED", "EXPRESSION"}}
+	children := [][]string{{"TIMER OR LINE", "DEFINITION"}}
 	for _, e := range v.Events {
+		if e.Parent != "" {
+			children = append(children, []string{e.Name, e.Definition})
+		}
 		var fields []string
 		for _, f := range e.Fields {
 			fields = append(fields, f.Name+": "+f.Type)
@@ -226,7 +248,7 @@ func printApp(a *cli.App, app *appv1.App, version *appv1.AppVersion) error {
 			rankings = append(rankings, []string{r.Event, key})
 		}
 	}
-	return printTables(a, events, entities, features, derived, rankings)
+	return printTables(a, events, children, entities, features, derived, rankings)
 }
 
 // printTables takes the titles of each table from its first row.

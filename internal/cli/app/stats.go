@@ -13,6 +13,10 @@ import (
 
 // printStats prints the decisions of one version in full, and one line for each of the others.
 func printStats(a *cli.App, app *appv1.App, version *appv1.AppVersion, s *appv1.GetAppStatsResponse) error {
+	err := printProgress(a, s)
+	if err != nil {
+		return err
+	}
 	others := [][]string{{"OTHER VERSION", "EVENT", "DECISIONS", "OUTCOMES"}}
 	for _, d := range s.Decisions {
 		if d.Version == version.Number {
@@ -31,7 +35,7 @@ func printStats(a *cli.App, app *appv1.App, version *appv1.AppVersion, s *appv1.
 		}
 	}
 	measured := decisionModels(s)
-	err := printTables(a, others, feedTable(s.Feeds), sourceTable(s.Sources), faultTable(s.Faults), modelTable(measured))
+	err = printTables(a, others, feedTable(s.Feeds), sourceTable(s.Sources), faultTable(s.Faults), modelTable(measured))
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package eval
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -17,6 +18,7 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	entityv1 "github.com/granary-dev/granary/proto/granary/entity/v1"
 	treesv1 "github.com/granary-dev/granary/proto/granary/trees/v1"
 )
 
@@ -36,7 +38,11 @@ type App struct {
 
 // NewApp selects a decided type of event, by default the only one. The imported models are given by digest.
 func NewApp(s *appv1.Spec, models map[string]*treesv1.Ensemble, event string) (*App, error) {
-	switch decided := spec.Names(s.Decide); {
+	isMade := func(name string) bool { return spec.Find(s.Events, name).GetParent() != "" }
+	switch decided := slices.DeleteFunc(spec.Names(s.Decide), isMade); {
+	case isMade(event), len(decided) == 0 && len(s.Decide) > 0:
+		return nil, fmt.Errorf("%s is a timer or a line, so no file has its rows; test it with granary app test or "+
+			"granary app backtest", cmp.Or(event, strings.Join(spec.Names(s.Decide), " or ")))
 	case len(decided) == 0:
 		return nil, fmt.Errorf("the app %s decides on no event; add a section decide", s.App)
 	case event == "" && len(decided) > 1:
@@ -151,11 +157,26 @@ func (p *AppPlan) backtest(ctx context.Context, progress func(string, int, int))
 				row++
 				progress("prepared", row, r.Replayed)
 			}
-			if !yield(e, err) {
+			if !yield(e, err) || !p.yieldLines(e, yield) {
 				return
 			}
 		}
 	}
 	q := backtest.Query{App: p.plan, Event: p.Event, From: r.From.UnixMicro(), Models: p.models, ClosedLoop: true}
 	return backtest.Run(ctx, q, events)
+}
+
+// yieldLines makes the lines of an event, which follow it in order. It reports whether to go on.
+func (p *AppPlan) yieldLines(e training.Event, yield func(training.Event, error) bool) bool {
+	if p.plan.LinesOf(e.Type) == nil {
+		return true
+	}
+	parent := p.plan.Read(&entityv1.Event{Type: e.Type, Json: e.JSON}, e.Arrived)
+	for i, line := range plan.ExpandLines(parent.LineGroups(e.Seq)...) {
+		e.Type, e.JSON, e.GivenTime, e.Position = line.Type, line.Json, line.Time, i+1
+		if !yield(e, nil) {
+			return false
+		}
+	}
+	return true
 }

@@ -185,3 +185,23 @@ func TestImportMatchesEvaluation(t *testing.T) {
 		t.Errorf("AUC %v in the cluster and %v in the evaluation, which ranks %q", auc, want, methods)
 	}
 }
+
+func TestEvaluationCountsTheLinesOfEarlierRows(t *testing.T) {
+	source := strings.NewReplacer("bad: bool}", "bad: bool, steps: [{n: int}]}",
+		"labels:", "  step: {each: login.steps}\nlabels:", "{logins:", "{steps: {sum: step.n}, logins:").Replace(loginsApp)
+	file := ""
+	for i := range 4 {
+		file += fmt.Sprintf(`{"at":"2024-01-01T00:00:00Z","user":"a","ip":"i","tries":%d,"bad":%t,`+
+			`"steps":[{"n":1},{"n":2}]}`+"\n", i, i == 0)
+	}
+	start := time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC)
+	p := planApp(t, source, file, FraudProtocol{Period: Period{From: start}})
+	var got []any
+	for row, err := range p.backtest(t.Context(), noProgress) {
+		check(t, err)
+		got = append(got, row.Values[spec.Index(p.Event.Columns, "user.steps")])
+	}
+	if want := "[<nil> 3 6 9]"; fmt.Sprint(got) != want {
+		t.Errorf("got %v, want %s", got, want)
+	}
+}

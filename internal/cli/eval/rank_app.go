@@ -100,7 +100,7 @@ func (a *RankApp) chooseEvents(v *plan.Version, c RankChoices) error {
 	var rows, catalogs []string
 	for _, e := range v.Spec.Events {
 		switch {
-		case e.Implicit || e.ShownBy != "" || spec.Index(e.Fields, a.Item) < 0:
+		case e.Implicit || e.ShownBy != "" || e.Parent != "" || spec.Index(e.Fields, a.Item) < 0:
 		case spec.Index(e.Fields, a.User) >= 0:
 			rows = append(rows, e.Name)
 		case len(v.Event(e.Name).Gives) == 0:

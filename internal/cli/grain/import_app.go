@@ -128,6 +128,7 @@ func (r *appImport) run(ctx context.Context) (err error) {
 	}
 	for _, f := range r.files {
 		r.warnBefore(f, inputsOf(files))
+		r.warnOfTimers(f, appcli.TimersAfter(appcli.Newest(app).GetSpec(), f.event))
 	}
 	r.options.Warn = r.files[0].Schema.Warn
 	err = r.send(ctx, files...)

@@ -34,6 +34,19 @@ func (r *appImport) warnBefore(f *appFile, all []importer.File) {
 		f.event, strings.Join(lacking, " and "), r.mergedCommand(pairs...)))
 }
 
+// warnOfTimers takes the timers that the file's type of event starts.
+func (r *appImport) warnOfTimers(f *appFile, timers []string) {
+	switch names := strings.Join(timers, ", "); {
+	case names == "":
+	case r.options.History:
+		f.Schema.Warn("history starts no timers (" + names + "), even if their deadlines are still to come; " +
+			"import the rows that need them without --history")
+	case !f.set.Last.IsZero() && mostlyOld(f.set, func(e dataset.AppEvent) time.Time { return e.Time }):
+		f.Schema.Warn("most rows are more than a day old, and their overdue timers (" + names + ") will fire at once; " +
+			"pass --history to start none")
+	}
+}
+
 // gives reports whether the file's events give a label to others.
 func (f *appFile) gives(label string) bool {
 	for _, source := range f.Schema.Event().Gives {

@@ -3,6 +3,7 @@ package scoring
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
@@ -69,7 +70,13 @@ func (e *appEvaluation) run(cmd *cobra.Command, a *cli.App, h *run.Host, path, d
 	ranks, err := e.measuresRanking(cmd, file.Spec)
 	if err != nil {
 		return err
-	} else if ranks {
+	}
+	for _, event := range file.Spec.Events {
+		if event.Timer != nil {
+			fmt.Fprintf(a.Err, "warning: an evaluation fires no timers, so it has no %s events\n", event.Name)
+		}
+	}
+	if ranks {
 		return e.runRanking(cmd.Context(), a, h, file, data)
 	}
 	return e.runDecisions(cmd.Context(), a, file, data)

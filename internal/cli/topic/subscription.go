@@ -95,30 +95,6 @@ JSON output: name, to.`,
 	return cmd
 }
 
-func resumeSubscriptionCommand(a *cli.App, t *cli.Target) *cobra.Command {
-	return &cobra.Command{
-		Use:   "resume NAME",
-		Short: "Resume a paused webhook",
-		Long: `Continues the deliveries of a webhook that was paused because its receiver answered 410 Gone.
-
-JSON output: name, wasPaused.`,
-		Example: "  granary subscription resume billing",
-		Args:    oneSubscription,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			req := &messagingv1.ResumeRequest{Subscription: args[0]}
-			res, err := messagingv1.NewSubscriptionServiceClient(t.For(cmd)).Resume(cmd.Context(), req)
-			if err != nil {
-				return err
-			}
-			text := "resumed subscription " + args[0]
-			if !res.GetWasPaused() {
-				text = "subscription " + args[0] + " is not paused"
-			}
-			return a.Result(map[string]any{"name": args[0], "wasPaused": res.GetWasPaused()}, text)
-		},
-	}
-}
-
 func subscriptionRemoveCommand(a *cli.App, t *cli.Target) *cobra.Command {
 	return &cobra.Command{
 		Use:     "rm NAME",
@@ -148,6 +124,9 @@ func subscriptionCreateCommand(a *cli.App, t *cli.Target) *cobra.Command {
 key stays in order. In failover mode, one consumer at a time receives everything. Shared mode keeps no order.
 With --kind, --app, --webhook or --kafka-topic, the cluster delivers the messages itself.
 
+To feed an app the backlogs of several topics in time order, create each subscription with --paused, and then name them
+all in one "granary subscription resume".
+
 JSON output: ` + subscriptionFields + ".",
 		Example: `  granary subscription create billing --stream orders --from beginning
   granary subscription create large --stream orders --filter 'data.total > 100' --max-attempts 5
@@ -166,7 +145,7 @@ JSON output: ` + subscriptionFields + ".",
 			if err := push.apply(cmd, s); err != nil {
 				return err
 			}
-			req := &messagingv1.CreateSubscriptionRequest{Subscription: s, Start: start}
+			req := &messagingv1.CreateSubscriptionRequest{Subscription: s, Start: start, Paused: push.paused}
 			r, err := messagingv1.NewSubscriptionServiceClient(t.For(cmd)).CreateSubscription(cmd.Context(), req)
 			if push.app.App != "" && err != nil && answer.FromStatus(err).Reason == answer.UnknownKind {
 				return errors.New("the node's release has no apps; upgrade every node first")
@@ -181,7 +160,19 @@ JSON output: ` + subscriptionFields + ".",
 				fmt.Fprintf(a.Err, "--from does not move an existing subscription; use: granary subscription seek %s --to %q\n",
 					args[0], from)
 			}
-			return a.Result(viewOfSubscription(r.GetSubscription()), cli.CreatedText("subscription "+args[0], r.GetExisted()))
+			if push.app.App != "" && !r.GetExisted() && (start.GetBeginning() || start.GetTime() != nil) {
+				noteTimers(a, cmd, t, &push.app)
+			}
+			text := cli.CreatedText("subscription "+args[0], r.GetExisted())
+			switch {
+			case push.paused && r.GetExisted():
+				fmt.Fprintln(a.Err, "note: --paused does not pause an existing subscription")
+			case push.paused && !r.GetPaused():
+				return errors.New("the subscription has started, because the node's release ignores --paused")
+			case push.paused:
+				text += ", paused until: granary subscription resume " + args[0]
+			}
+			return a.Result(viewOfSubscription(r.GetSubscription()), text)
 		},
 	}
 	f := cmd.Flags()
@@ -202,6 +193,7 @@ JSON output: ` + subscriptionFields + ".",
 	f.StringVar(&push.app.App, "app", "", "deliver to the app of this `name`, exactly once")
 	f.StringVar(&push.app.Type, "event", "", "`name` of the app's event that each message becomes")
 	f.StringVar(&push.app.Source, "source", "", "`name` of the app's source that unpacks and routes each message")
+	f.BoolVar(&push.paused, "paused", false, "deliver nothing to the app until the subscription is resumed")
 	f.StringVar(&push.webhook.Url, "webhook", "", "post the messages to this `URL`")
 	f.StringVar(&push.webhook.SecretName, "webhook-secret-name", "",
 		"`name` of the nodes' signing secret file (default \"default\")")
@@ -214,6 +206,7 @@ type pushFlags struct {
 	kind, app messagingv1.KindSink
 	webhook   messagingv1.Webhook
 	kafka     messagingv1.KafkaSink
+	paused    bool
 }
 
 func (p *pushFlags) apply(cmd *cobra.Command, s *messagingv1.Subscription) error {
@@ -227,6 +220,8 @@ func (p *pushFlags) apply(cmd *cobra.Command, s *messagingv1.Subscription) error
 		return cli.Usage(cmd, "use only one of --event and --source")
 	case (app || given("event") || given("source")) && (p.app.App == "" || p.app.Type+p.app.Source == ""):
 		return cli.Usage(cmd, "delivery to an app needs both --app and --event, or --app and --source")
+	case p.paused && !app:
+		return cli.Usage(cmd, "--paused needs --app")
 	case !kind && (given("type") || given("key")):
 		return cli.Usage(cmd, "--type and --key need --kind; to select messages, use --filter")
 	case !webhook && given("webhook-secret-name"):

@@ -51,7 +51,11 @@ func (a *appTarget) needs(decided string) (needs []need) {
 		}
 		for _, f := range a.features[entity.Name] {
 			window := cmp.Or(time.Duration(f.WindowMicros)*time.Microsecond, allTime)
-			needs = append(needs, need{[]string{f.Event}, window})
+			for _, event := range []string{f.Event, f.Since} {
+				if event != "" && spec.TimerDepth(a.spec, event) == 0 { // no file can supply a timer
+					needs = append(needs, need{[]string{spec.Root(a.spec, event).GetName()}, window})
+				}
+			}
 			if label := spec.Find(a.spec.Labels, cmp.Or(f.Label, spec.AdjustedBy(f))); label != nil {
 				needs = append(needs, need{sourcesOf(label), window})
 			}

@@ -9,6 +9,7 @@
   import Experiment from './Experiment.svelte';
   import Faults from './Faults.svelte';
   import Feeds from './Feeds.svelte';
+  import Progress from './Progress.svelte';
   import Quality from './Quality.svelte';
   import Sources from './Sources.svelte';
   import type { Stats } from './stats';
@@ -40,6 +41,7 @@
       </p>
     {/each}
     {#if faults?.[0].raised}<Faults {faults} />{/if}
+    <Progress subscriptions={stats.value?.subscriptions} timers={stats.value?.timers} />
     {#if versions.length > 1}
       <div class="row">
         <Choice

@@ -129,7 +129,20 @@ export interface SourceStats {
   counts?: { type?: string; outcome: string; count: Int64; lastTime: string }[];
 }
 
+export interface SubscriptionFeed {
+  name: string;
+  stream?: string;
+  event?: string;
+  source?: string;
+  state: string;
+  lagSeconds?: number;
+  reason?: string;
+  deadLettered?: Int64;
+}
+
 export interface Stats {
+  subscriptions?: SubscriptionFeed[];
+  timers?: { due?: Int64; held?: string; dropped?: Int64; dropReason?: string };
   feeds?: FeedStats[];
   sources?: SourceStats[];
   days?: DayStats[];

@@ -44,7 +44,7 @@ export async function readFeatures({ app, entity, key }: Key, signal: AbortSigna
 
 const units = { d: 86_400, h: 3600, m: 60, s: 1 };
 
-function elapsed(seconds: number) {
+export function elapsed(seconds: number) {
   const [unit, length] = Object.entries(units).find(([, length]) => Math.abs(seconds) >= length) ?? ['s', 1];
   return `${(seconds / length).toLocaleString('en-US', { maximumFractionDigits: 1 })} ${unit === 'm' ? 'min' : unit}`;
 }
@@ -70,15 +70,24 @@ export function toPoint({ value, doubt }: Reading = { value: {} }) {
   return n === undefined || doubt === 'incomplete' || doubt === 'cut' || !Number.isFinite(Number(n)) ? null : Number(n);
 }
 
+/** Writes a duration as an app's file does. */
+function duration(micros: Int64) {
+  const seconds = Number(micros) / 1e6;
+  const [unit, length] = Object.entries(units).find(([, length]) => seconds && seconds % length === 0) ?? ['s', 1];
+  return `${seconds / length}${unit}`;
+}
+
 /** Describes a feature, as in "avg of payment.cents over 30d". */
 export function describe(feature: Feature) {
   const { aggregate, event, field, label, windowMicros, where, q, n, role, outcomes, rule, by } = feature;
-  const seconds = Number(windowMicros ?? 0) / 1e6;
-  const [unit, length] = Object.entries(units).find(([, length]) => seconds % length === 0) ?? ['s', 1];
   const path = feature.amountOf ? [feature.amountOf, 'amount'] : [event, field?.name, feature.member];
   const input = path.filter(Boolean).join('.');
   const parts = [words(aggregate, 'AGGREGATE_'), q ?? n, 'of', label ?? input];
   const filters = [
+    windowMicros && `over ${duration(windowMicros)}`,
+    feature.aheadMicros && `looking ${duration(feature.aheadMicros)} ahead`,
+    feature.sessionMicros && `since the last gap of ${duration(feature.sessionMicros)}`,
+    feature.since && `since the last ${feature.since}`,
     by && `by ${by}`,
     role && `as ${role}`,
     outcomes && `with outcome ${outcomes.join(' or ')}`,
@@ -87,5 +96,5 @@ export function describe(feature: Feature) {
     where && `where ${where}`,
     aggregate.endsWith('_RATE') && '(stopped events count only if they are labelled)',
   ];
-  return [...parts, seconds && `over ${seconds / length}${unit}`, ...filters].filter(Boolean).join(' ');
+  return [...parts, ...filters].filter(Boolean).join(' ');
 }

@@ -38,6 +38,13 @@
   const readings = $derived(readingsOf(features, decision.row));
   const largest = $derived(Math.max(...contributions.map(({ effect = 0 }) => Math.abs(effect))));
   const model = $derived(Number(scores[0]?.training) ? `Model ${scores[0].training}` : 'The starter rules');
+
+  function degradedText(names: string[]) {
+    const unread = names.filter((name) => !name.startsWith('feed:'));
+    const feeds = names.filter((name) => !unread.includes(name));
+    const behind = feeds.map((name) => `${name.replace('feed:', 'the subscription ')} was behind`);
+    return [unread.length && `${unread.join(' and ')} could not be read in time`, ...behind].filter(Boolean).join('; ');
+  }
 </script>
 
 {#snippet pairs(all: string[][])}
@@ -118,7 +125,7 @@
       {/if}
       {#if unavailable.length}
         <dt>Degraded</dt>
-        <dd><bdi>{unavailable.join(' and ')}</bdi> could not be read in time</dd>
+        <dd><bdi>{degradedText(unavailable)}</bdi></dd>
       {/if}
       {#if c.note}
         <dt>Note</dt>

@@ -37,6 +37,7 @@ function phrasesOf(f: Feature, { entity, event }: Context) {
     f.unless && `not labelled ${nounOf(f.unless)}`,
   );
   const seconds = Number(f.windowMicros ?? 0) / 1e6;
+  const ahead = Number(f.aheadMicros ?? 0) / 1e6;
   const name = f.amountOf ? `${f.amountOf} amount` : (f.member ?? f.field?.name ?? '');
   const noun = nounOf(f.event).replace(/ed$/, 'ed event');
   const events = (n = 2) => join(n === 1 ? noun : plural(noun), filters);
@@ -55,6 +56,9 @@ function phrasesOf(f: Feature, { entity, event }: Context) {
       `this ${nounOf(entity)}`,
       f.role && `as ${nounOf(f.role)}`,
       seconds && `in ${windowText(seconds)}`,
+      f.sessionMicros && `since the last gap of ${windowText(Number(f.sessionMicros) / 1e6)}`,
+      f.since && `since the last ${nounOf(f.since)}`,
+      ahead && `(and up to ${windowText(ahead)} after this event)`,
       f.where && `(where ${f.where})`,
     ),
   };
