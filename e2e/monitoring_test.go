@@ -55,7 +55,7 @@ echo '{"k": 2, "n": 1}' | granary topic publish hooks`)
 		_, live = httpGet(config, "https://"+p.address+"/metrics")
 		return !slices.ContainsFunc([]string{"shard_turns_per_second{", `problem{condition="view_failing",subject="v"} 1`,
 			`subscription_lag_messages{subscription="s"} 1`, `worker_failures_total{name="v",type="view"}`,
-			`app_decisions_total{`, `app_fault_ratio{`, `app_source_items_total{`,
+			`app_decisions_total{`, `app_fault_ratio{`, `app_source_items_total{`, `app_feed_lag_seconds{`,
 		}, func(series string) bool { return !strings.Contains(live, "\ngranary_"+series) })
 	})
 	checkDocumentedMetrics(t, live)

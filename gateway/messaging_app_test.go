@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/granary-dev/granary/internal/testkit/testapp"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
@@ -28,5 +29,12 @@ entities: {user: {key: user, features: {orders: {count: order}}}}`)
 	owner.expect("", service+"CreateSubscription", create)
 	reader.expect(denied, service+"Ack", &pb.AckRequest{Subscription: "s", Lease: 1, AckIds: []uint64{1}})
 	stranger.expect(denied, service+"Seek", &pb.SeekRequest{Subscription: "s", Start: &pb.Start{}})
+	for stream, c := range map[string]caller{"": as("read:app/shop"), "t": s.admin} {
+		stats := &appv1.GetAppStatsResponse{}
+		orPanic(0, c.open(appv1.AppService_GetAppStats_FullMethodName, &appv1.GetAppStatsRequest{App: "shop"}).RecvMsg(stats))
+		if feeds := stats.Subscriptions; len(feeds) != 1 || feeds[0].Name != "s" || feeds[0].Stream != stream {
+			t.Errorf("got %v, want the stream %q", stats, stream)
+		}
+	}
 	owner.expect("", service+"DeleteSubscription", &pb.DeleteSubscriptionRequest{Subscription: "s"})
 }

@@ -103,7 +103,9 @@ func (g *Gateway) wire() []api.Method {
 			Pulls: readers, Consumers: semaphore.NewWeighted(int64(l.Subscriptions)),
 			Delivered: g.metrics.subscriptionItems, BodyTimeout: l.BodyTimeout}
 	})
-	provide(w, func() app.Service { return app.Service{Apps: b.apps, Guard: g.guard, Life: &g.life} })
+	provide(w, func() app.Service {
+		return app.Service{Apps: b.apps, Guard: g.guard, Life: &g.life, FeedStats: queues.FeedStats}
+	})
 	provide(w, func() app.Secrets { return app.Secrets{Sources: b.apps.Sources} })
 	provide(w, func() app.Catalogs { return app.Catalogs{Catalogs: b.apps.Catalogs} })
 	provide(w, func() app.Labels { return app.Labels{Ingest: b.apps.Ingest} })

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -32,13 +33,17 @@ var (
 	ageDesc = subscriptionDesc("lag_seconds", "Age of the oldest unacknowledged message; 0 if there is none.")
 	ackDesc = subscriptionDesc("acked_total", "Messages acknowledged.")
 	dlqDesc = subscriptionDesc("dead_lettered_total", "Messages moved to the dead-letter topic.")
+
+	feedLagDesc = prometheus.NewDesc("granary_app_feed_lag_seconds",
+		"How far a feed's event time is behind the clock; 0 if it has nothing to deliver.",
+		[]string{"app", "subscription"}, nil)
 )
 
 // LagMonitor exports the lag of the subscriptions that a node is responsible for, and reports those that fall behind
 // or keep making dead letters.
 type LagMonitor struct {
 	Broker *Broker
-	// Selects returns whether this node reports a subscription.
+	// Selects returns whether this node does the work of a name.
 	Selects func(name string) bool
 
 	shares map[string]*deadShare
@@ -53,7 +58,7 @@ func (m *LagMonitor) Sample(ctx context.Context) {
 	if registry, err := m.Broker.Registry(ctx); err == nil {
 		names = subscriptionNames(registry)
 	}
-	names = slices.DeleteFunc(names, func(name string) bool { return !m.Selects(name) })
+	names = m.selected(ctx, names)
 	m.reportDeadLetters(ctx, names)
 	next := map[string]*pb.SubscriptionStatus{}
 	for _, name := range names {
@@ -82,6 +87,19 @@ func (m *LagMonitor) Sample(ctx context.Context) {
 	m.latest = next
 }
 
+// selected keeps a push subscription on its worker's node, which knows the causes of its dead letters.
+func (m *LagMonitor) selected(ctx context.Context, names []string) []string {
+	workers := map[string]string{}
+	for name, status := range m.latest {
+		workers[name] = m.Broker.WorkerName(status.Subscription)
+	}
+	pushed, _ := m.Broker.Pushed(ctx) // the known ones stay here during an outage
+	for _, s := range pushed {
+		workers[s.Name] = m.Broker.WorkerName(s)
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return !m.Selects(cmp.Or(workers[name], name)) })
+}
+
 func subscriptionNames(r *brokerv1.Registry) (names []string) {
 	for _, s := range r.Subscriptions {
 		names = append(names, s.Name)
@@ -98,7 +116,7 @@ func (m *LagMonitor) age(s *pb.SubscriptionStatus) time.Duration {
 
 // Describe implements [prometheus.Collector].
 func (m *LagMonitor) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{lagDesc, ageDesc, ackDesc, dlqDesc} {
+	for _, d := range []*prometheus.Desc{lagDesc, ageDesc, ackDesc, dlqDesc, feedLagDesc} {
 		ch <- d
 	}
 }
@@ -112,5 +130,11 @@ func (m *LagMonitor) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(ageDesc, prometheus.GaugeValue, m.age(s).Seconds(), name)
 		ch <- prometheus.MustNewConstMetric(ackDesc, prometheus.CounterValue, float64(s.Acked), name)
 		ch <- prometheus.MustNewConstMetric(dlqDesc, prometheus.CounterValue, float64(s.DeadLettered), name)
+		app := AppOf(s.Subscription)
+		for _, f := range m.Broker.CachedFeeds(app) {
+			if f.Name == name {
+				ch <- prometheus.MustNewConstMetric(feedLagDesc, prometheus.GaugeValue, f.Lag.Seconds(), app, name)
+			}
+		}
 	}
 }

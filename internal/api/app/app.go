@@ -39,6 +39,8 @@ type Service struct {
 	Apps  *apps.Services
 	Guard *api.Guard
 	Life  *api.Lifecycle
+	// FeedStats returns what the caller may see of an app's subscriptions.
+	FeedStats func(ctx context.Context, app string) ([]*appv1.SubscriptionFeed, error)
 }
 
 // Methods implements [api.Service].

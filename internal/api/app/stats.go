@@ -44,6 +44,12 @@ func (s *Service) getAppStats(ctx context.Context, req *appv1.GetAppStatsRequest
 	if err != nil {
 		res.Unavailable = append(res.Unavailable, "the feeds")
 	}
+	briefly, cancel := context.WithTimeout(ctx, progressTimeout)
+	defer cancel()
+	res.Subscriptions, err = s.FeedStats(briefly, req.App)
+	if err != nil {
+		res.Unavailable = append(res.Unavailable, "the subscriptions")
+	}
 	return res, nil
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/broker/feed"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
@@ -179,6 +180,11 @@ func (s *Service) ListSubscriptions(
 		return (cmp.Or(req.Stream, sub.Stream) == sub.Stream || req.Stream == targetOf(sub.Stream).Stream) &&
 			(s.Guard.IsAdmin(ctx) || s.visible(ctx, sub))
 	})
+}
+
+// FeedStats describes the subscriptions of an app that the caller may read, with the details of those that it may list.
+func (s *Service) FeedStats(ctx context.Context, app string) ([]*appv1.SubscriptionFeed, error) {
+	return s.Broker.FeedStats(ctx, app, func(sub *pb.Subscription) bool { return s.visible(ctx, sub) })
 }
 
 func (s *Service) visible(ctx context.Context, sub *pb.Subscription) bool {
