@@ -65,9 +65,9 @@ entities:
   card:
     key: card
     features:
-      tries: {count: payment, over: [10m, 1d]}
+      tries: {count: payment, over: [10m, 1d], ahead: 10m}  # a late payment also counts those of the next 10 minutes
       spend: {avg: payment.cents, over: 30d}
-      device: {last: payment.device}
+      device: {last: payment.device, ahead: 0s}
   device:
     key: device
     features:
@@ -129,15 +129,15 @@ entities:
   user:
     key: user
     features:
-      failures: {count: login, over: 15m, where: "!password_ok"}
+      failures: {count: login, over: 15m, ahead: 15m, where: "!password_ok"}
       home: {top: login.country, over: 90d, where: password_ok}
-      devices: {last: login.device, n: 10, where: password_ok}
-      idle: {since_last: login, where: password_ok}
+      devices: {last: login.device, n: 10, ahead: 0s, where: password_ok}
+      idle: {since_last: login, ahead: 0s, where: password_ok}
   ip:
     key: ip
     ttl: 30d
     features:
-      users: {distinct: login.user, over: 1h}
+      users: {distinct: login.user, over: 1h, ahead: 1h}
       failures: {count: login, over: 1h, where: "!password_ok"}
       takeovers: {count: takeover, over: 30d}
 
