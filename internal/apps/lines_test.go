@@ -7,7 +7,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/internal/apps/ordered"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -132,7 +136,7 @@ func TestLinesOfEarlierEventsAreIncomplete(t *testing.T) {
 			t.Helper()
 			res, err := r.tryApply(source)
 			r.must(err)
-			draft, err := r.Registry.Parse(t.Context(), source, nil, func(string) error { return nil })
+			draft, err := r.Registry.Parse(t.Context(), source, nil, registry.Anyone)
 			r.must(err)
 			tested, err := plan.DraftIn(r.app().State, draft.Spec)
 			r.must(err)
@@ -206,5 +210,93 @@ func TestLinesDoNotOutliveTheirOwner(t *testing.T) {
 		r.sendAs("sale", true, teaSale(1, "ada", 2))
 		_, _ = r.Grains.CommitAll(t.Context(), []actors.Event{event}) // the owner's next life rejects it
 		r.wantRows("SELECT count FROM a_line", "(2)")
+	})
+}
+
+func TestLinesAreDecidedInOrder(t *testing.T) {
+	const limit = "decide: {line: {rules: [{name: out, when: product.sold >= 7, then: decline}]}}"
+	for _, history := range []bool{false, true} {
+		runInBubble(t, fmt.Sprint("history=", history), func(t *testing.T) {
+			r := newRig(t, 4, withLines+limit)
+			req := &appv1.SendEventsRequest{App: "a", Event: "sale", WaitAll: true, History: history}
+			for i := range 10 {
+				req.Events = append(req.Events, secondsAgo(100-i, teaSale("null", fmt.Sprint(i), 1, 1)))
+			}
+			_, err := r.Send(t.Context(), req)
+			r.must(err)
+			r.wantRows("SELECT count(*), max(card) FROM a_line_decisions WHERE outcome = 'approve'", "(7, '3')")
+		})
+	}
+}
+
+func TestLinesCountInTheNextDecision(t *testing.T) {
+	for _, history := range []bool{false, true} {
+		runInBubble(t, fmt.Sprint("history=", history), func(t *testing.T) {
+			r := newRig(t, 4, strings.Replace(withLines, "sales:", "units: {sum: line.count}, sales:", 1)+"decide: {sale: {}}")
+			req := &appv1.SendEventsRequest{App: "a", Event: "sale", WaitAll: true, History: history}
+			for i := range 3 {
+				req.Events = append(req.Events, secondsAgo(100-i, teaSale(i, "ada", 1, 2)))
+			}
+			_, err := r.Send(t.Context(), req)
+			r.must(err)
+			r.wantRows("SELECT card_units FROM a_sale_decisions ORDER BY event_time", "(0), (3), (6)")
+		})
+	}
+}
+
+func TestLinesOfAFeed(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 2, withLines+"decide: {line: {}}")
+		run := []ordered.Event{{Type: "sale", JSON: teaSale("null", "ada", 2, 3), FallbackID: "m1",
+			Time: r.Now().Add(-2 * time.Hour).UnixMicro(), Lagging: []string{"stock"}}}
+		for range 2 {
+			_, err := r.Ingest.DeliverInOrder(t.Context(), "a", run)
+			r.must(err)
+		}
+		r.wantTea("0 3")
+		r.wantRows("SELECT count(*) FROM a_line_decisions WHERE degraded", "(2)")
+	})
+}
+
+func TestLinesGiveLabels(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 4, strings.NewReplacer("most: {max: line.count}", "back: {count: returned}",
+			lineEvent, lineEvent+"  refund: {fields: {id: int, parts: [{of: string}]}, id: id}\n  part: {each: refund.parts}\n",
+		).Replace(withLines)+"labels: {returned: {of: line, by: part.of}}")
+		r.sendAs("sale", true, teaSale(1, "ada", 1, 1, 1))
+		r.sendAs("refund", true, `{"id":7,"parts":[{"of":"1/1"},{"of":"1/3"}]}`)
+		r.wantTea("3 2")
+		r.takeBack("refund", "7")
+		r.wantTea("3 0")
+	})
+}
+
+func TestLinesAndTimersFollowEachOther(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := timerRig{newLabelRig(t, 2, strings.Replace(withLines, lineEvent, lineEvent+`
+  unsold: {after: line, wait: 20s, per: product}
+  left: {after: sale, wait: 20s, per: card}
+  left_line: {each: left.items}
+`, 1))}
+		r.sendAs("sale", true, teaSale(1, "ada", 2, 3))
+		r.work(90 * time.Second)
+		const counts = "SELECT (SELECT total(count) FROM a_unsold), (SELECT total(count) FROM a_left_line)"
+		r.wantRows(counts, "(3.0, 5.0)")
+		r.erase("card", "ada")
+		r.wantRows(counts, "(0.0, 0.0)")
+	})
+}
+
+func TestLinesSurviveACrash(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 2, withLines)
+		sales := []string{teaSale(1, "ada", slices.Repeat([]int{1}, 150)...), teaSale(2, "bob", 2, 3)}
+		r.sendAs("sale", false, sales...)
+		r.fs = r.fs.CrashClone(vfs.CrashCloneCfg{})
+		r.node.Kill()
+		r.start()
+		r.sleeps = true
+		r.sendAs("sale", true, sales...)
+		r.wantTea("155 3")
 	})
 }

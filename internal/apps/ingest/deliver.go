@@ -149,7 +149,7 @@ func (b *Batch) completeLast(from *ordered.Event, alone bool) {
 	m.Live = m.Live && (alone || e.Time == 0) // waves do not arrive in the order of their decisions
 	m.PredatesFeed = from.PredatesFeed
 	m.Delivery = max(1, uint32(xxhash.Sum64String(from.FallbackID)))
-	if b.routed.Decider != nil {
+	if b.decides() {
 		m.LaggingFeeds = from.Lagging
 	}
 	if from.Complete != nil {

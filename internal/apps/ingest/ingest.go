@@ -117,7 +117,7 @@ func (b *Batch) configure(req *appv1.SendEventsRequest) error {
 
 // needsOrder reports whether each decision must see the earlier events of the request.
 func (b *Batch) needsOrder() bool {
-	return b.request.WaitAll && len(b.request.Events) > 1 && b.routed.Decider != nil
+	return b.request.WaitAll && len(b.request.Events) > 1 && b.decides()
 }
 
 // addRequested adds the events of the request. It returns their rows if they need an order.

@@ -1,9 +1,11 @@
 package ingest
 
 import (
+	"slices"
 	"time"
 
 	"github.com/granary-dev/granary/internal/apps/capability"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 )
 
 // maxFeedLag is how far a feed may be behind before the direct calls that depend on it are degraded.
@@ -17,7 +19,10 @@ func (b *Batch) laggingFeeds() (names []string) {
 	v := b.loaded.Active
 	for _, f := range b.service.Feeds(b.app) {
 		behind := f.Stuck || f.Lag > maxFeedLag
-		if behind && (v.Feeds(f.Type, b.routed) || v.SourceFeeds(f.Source, b.routed)) {
+		reads := func(e *plan.Event) bool {
+			return e.Decider != nil && (v.Feeds(f.Type, e) || v.SourceFeeds(f.Source, e))
+		}
+		if behind && (reads(b.routed) || slices.ContainsFunc(b.loaded.LinesOf(b.routed.Name), reads)) {
 			names = append(names, f.Name)
 		}
 	}

@@ -106,6 +106,7 @@ func (r *run) checkEventTables() {
 		all = append(all, r.model.Stored(eventType)...)
 	}
 	r.match("event table", r.query("%s", strings.Join(selects, " UNION ALL ")), all)
+	r.checkLineTable()
 
 	ofCard := slices.DeleteFunc(r.model.Stored("pay"), func(p *model.Record) bool { return p.Keys["card"] != 2 })
 	rekeyed := r.app().Rekeyed["card"]

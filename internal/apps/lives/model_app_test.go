@@ -46,6 +46,8 @@ type App struct {
 	FeeFactor int
 	// ListOnDemand declares the list only while a feature needs it.
 	ListOnDemand bool
+	// KeepsLines declares the lines of payments even if no feature needs them.
+	KeepsLines bool
 	// Stops makes decline a stop.
 	Stops bool
 	// Timers adds the events and the entity of [Carts].
@@ -181,7 +183,9 @@ func (a *App) Define(f Feature) Definition {
 	return d
 }
 
-func (f Feature) ofLabel() bool { return f.Source != "pay" && f.Source != "login" }
+func (f Feature) ofLabel() bool {
+	return f.Source != "pay" && f.Source != "login" && f.Source != "line"
+}
 
 // OfDecisions reports whether the feature takes a value that a decision saw.
 func (f Feature) OfDecisions() bool {

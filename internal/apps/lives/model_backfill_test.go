@@ -17,6 +17,7 @@ func (m *Model) Apply(a *App) {
 		m.supply()
 	}
 	m.newest = a
+	m.LackedLines = m.LackedLines || !a.HasLines()
 	for _, d := range a.states() {
 		if m.backfills[d] == nil {
 			m.backfills[d] = &backfill{from: m.tick(), until: never}

@@ -67,6 +67,9 @@ func (e Event) JSON() string {
 		members[KeyField(field, false)] = KeyText(key, false)
 		members[KeyField(field, true)] = KeyText(key, true)
 	}
+	if e.Type == "pay" {
+		members["items"] = e.items()
+	}
 	if e.Type == "dispute" {
 		members["charge"] = "charge-" + e.Pay
 	}

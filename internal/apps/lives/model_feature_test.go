@@ -50,6 +50,10 @@ func (m *Model) value(d Definition, key int, v view) any {
 		if v.forgets && r.Erased != 0 && (d.Aggregate == "last" || d.Aggregate == "top") {
 			continue
 		}
+		if d.Source == "line" {
+			samples = append(samples, lineSamples(r)...)
+			continue
+		}
 		value, ok := m.input(d, r, v)
 		if ok {
 			samples = append(samples, sample{r.At, value})
@@ -92,10 +96,10 @@ func (m *Model) betweenPauses(key int, v view, born, deleted Tick) (_, _ Tick) {
 // selects applies the conditions on the event itself.
 func (d *Definition) selects(r *Record, key int) bool {
 	eventType := d.Source
-	if d.ofLabel() {
+	if d.ofLabel() || d.Source == "line" {
 		eventType = "pay"
 	}
-	if r.Type != eventType || d.Above > 0 && r.Cents <= d.Above {
+	if r.Type != eventType || d.Above > 0 && r.Cents <= d.Above || d.Source == "line" && len(r.Units()) == 0 {
 		return false
 	}
 	return d.As != "payee" && r.Keys[d.Entity] == key || d.roles && d.As != "payer" && r.Keys["recipient"] == key

@@ -49,7 +49,12 @@ func (a *App) writeEvents(f *file) {
 		path = "charge"
 	}
 	f.line("events:")
-	event("pay", sharedFields+", cents: int", owner)
+	items := ""
+	if a.HasLines() {
+		items = ", items: [{units: {type: int, from: qty}}]"
+		f.line("  line: {each: pay.items}")
+	}
+	event("pay", sharedFields+", cents: int"+items, owner)
 	event("login", sharedFields, "")
 	event("dispute", "pay: {type: string, from: "+path+"}, lost: bool, cents: int", "")
 	if a.Timers {

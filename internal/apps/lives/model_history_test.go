@@ -86,6 +86,8 @@ type Model struct {
 	Blocked map[string]bool
 	// Editing is set from Apply until Activate.
 	Editing bool
+	// LackedLines is set once a version has made no lines.
+	LackedLines bool
 
 	now       Tick
 	news      map[string][]*Record // by payment

@@ -10,6 +10,9 @@ func (m *Model) Excuses(d Definition, got Reading) bool {
 	if len(m.Records) > exactEvents {
 		return got.Approximate || got.Incomplete
 	}
+	if d.Source == "line" && m.LackedLines {
+		return got.Incomplete
+	}
 	keepsOneValue := d.Aggregate == "first" || d.Aggregate == "last" && d.Over == 0
 	return got.Incomplete && (keepsOneValue && len(m.deletions) > 0 || d.OfDecisions() && m.Editing)
 }

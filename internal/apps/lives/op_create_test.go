@@ -36,6 +36,7 @@ func (g *generator) createApp() {
 			g.shapes = append(g.shapes, parseShape(shape))
 		}
 	}
+	g.includeLines()
 	if g.include("stops", 0.5) {
 		g.draft("a decline is a stop", func(a *model.App) { a.Stops = true })
 	}

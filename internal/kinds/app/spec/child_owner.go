@@ -28,7 +28,7 @@ type namedOwner struct {
 	node  *yaml.Node
 }
 
-// checkChildOwner accepts only the owner of the child's root, and makes that explicit so that no edit can separate them.
+// checkChildOwner accepts only the owner of the child's root. It makes that explicit, so edits keep it.
 func (p *parser) checkChildOwner(named namedOwner) {
 	name, root := p.roleOf(named.child, named.node, "owner"), Root(p.spec, named.child.Name)
 	switch {
