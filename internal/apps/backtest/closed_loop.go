@@ -7,6 +7,7 @@ import (
 	"github.com/granary-dev/granary/internal/apps/training"
 	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -32,8 +33,12 @@ type mark struct {
 
 func newClosedLoop(open *run) *closedLoop {
 	l := &closedLoop{open: open, series: decisionSeries(open.Event), entities: eval.NewMemory(open.App)}
+	isLine := func(event string) bool { return spec.Find(open.App.Active.Spec.Events, event).GetEach() != "" }
 	for _, t := range open.Event.Targets {
-		for _, q := range t.Queries {
+		for i, q := range t.Queries {
+			if isLine(t.Features[i].Event) || isLine(t.Features[i].Since) { // only the open loop gets lines
+				continue
+			}
 			if q.Labels || q.Adjusted || t.TtlMicros != 0 || l.series[q.Series] {
 				l.series.Add(q)
 			}

@@ -188,7 +188,8 @@ func TestImportMatchesEvaluation(t *testing.T) {
 
 func TestEvaluationCountsTheLinesOfEarlierRows(t *testing.T) {
 	source := strings.NewReplacer("bad: bool}", "bad: bool, steps: [{n: int}]}",
-		"labels:", "  step: {each: login.steps}\nlabels:", "{logins:", "{steps: {sum: step.n}, logins:").Replace(loginsApp)
+		"labels:", "  step: {each: login.steps}\nlabels:", "{logins:", "{steps: {sum: step.n}, logins:",
+		"key: user,", "key: user, ttl: 90d,", "risk > 0.5", "user.steps > 5").Replace(loginsApp)
 	file := ""
 	for i := range 4 {
 		file += fmt.Sprintf(`{"at":"2024-01-01T00:00:00Z","user":"a","ip":"i","tries":%d,"bad":%t,`+
@@ -199,9 +200,9 @@ func TestEvaluationCountsTheLinesOfEarlierRows(t *testing.T) {
 	var got []any
 	for row, err := range p.backtest(t.Context(), noProgress) {
 		check(t, err)
-		got = append(got, row.Values[spec.Index(p.Event.Columns, "user.steps")])
+		got = append(got, row.Values[spec.Index(p.Event.Columns, "user.steps")], row.Obeyed.Outcome)
 	}
-	if want := "[<nil> 3 6 9]"; fmt.Sprint(got) != want {
+	if want := "[<nil> allow 3 allow 6 challenge 9 challenge]"; fmt.Sprint(got) != want {
 		t.Errorf("got %v, want %s", got, want)
 	}
 }
