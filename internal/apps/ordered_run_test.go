@@ -128,20 +128,6 @@ func (r *rig) compareRun(events []ordered.Event) {
 	}
 }
 
-// cutRouter refuses all batches after some.
-type cutRouter struct {
-	routing.Router
-	left int
-}
-
-func (r *cutRouter) Publish(ctx context.Context, shard uint64, b *actors.Batch, wait bool) error {
-	r.left--
-	if r.left < 0 {
-		return routing.ErrDiskFull
-	}
-	return r.Router.Publish(ctx, shard, b, wait)
-}
-
 var runSeeds = flag.Uint64("run-seeds", 6, "the number of random feeds in TestOrderedRunEqualsSingleEvents")
 
 func TestOrderedRunEqualsSingleEvents(t *testing.T) {
@@ -153,7 +139,7 @@ func TestOrderedRunEqualsSingleEvents(t *testing.T) {
 			for run := range slices.Chunk(randomFeed(pick, 150), 50) {
 				for range pick(3) {
 					t.Log("cutting off the run from", run[0].FallbackID)
-					r.Grains.Router = &cutRouter{r.router, 1 + pick(8)}
+					r.Grains.Router = failingAt(r.router, 2+pick(8), routing.ErrDiskFull)
 					_, _ = r.Ingest.DeliverInOrder(t.Context(), "a", run[:45]) // it usually fails
 					r.Grains.Router = r.router
 				}
@@ -203,6 +189,62 @@ func TestOrderedRunRounds(t *testing.T) {
 			}
 		})
 	}
+}
+
+func busyRun(n int) (run []ordered.Event) {
+	for i := range n {
+		run = append(run, fedPayment(i, i, i, 0, i))
+	}
+	return run
+}
+
+// hookRouter calls before for each batch, which may refuse it.
+type hookRouter struct {
+	routing.Router
+	before func() error
+}
+
+func (r hookRouter) Publish(ctx context.Context, shard uint64, b *actors.Batch, wait bool) error {
+	err := r.before()
+	if err != nil {
+		return err
+	}
+	return r.Router.Publish(ctx, shard, b, wait)
+}
+
+// failingAt refuses the batch with a number, from 1.
+func failingAt(router routing.Router, number int, err error) routing.Router {
+	return hookRouter{router, func() error {
+		number--
+		if number == 0 {
+			return err
+		}
+		return nil
+	}}
+}
+
+func TestOrderedRunOutlastsAFailover(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newFedRig(t, 4)
+		r.Grains.Router = failingAt(r.router, 3, routing.ErrStopping)
+		r.compareRun(busyRun(30))
+	})
+}
+
+func TestOrderedRunPrefetchesAgainSoonAfterAnEdit(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newFedRig(t, 1)
+		r.change(fmt.Sprintf(fedApp, "total: {sum: pay.cents}"))
+		r.Grains.Router = hookRouter{r.router, func() error {
+			time.Sleep(app.Fence)
+			return nil
+		}}
+		r.router.commits = 0
+		last := testapp.FeaturesOf(r.feed("a", busyRun(30)...)[29])
+		if r.router.commits != 2 || last["shop.n"] != int64(29) {
+			t.Errorf("after %d rounds of commits, the last payment saw %v", r.router.commits, last)
+		}
+	})
 }
 
 func TestOrderedRunOnHotAndAdvancedKeys(t *testing.T) {

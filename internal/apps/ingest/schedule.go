@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/apps/capability"
@@ -37,6 +38,8 @@ type schedule struct {
 	options waveOptions
 	// checked says that no event of the segment was stored before. attaching says that the waves have prefetches.
 	checked, attaching bool
+	// begun says that one of the waves has run. fenced says that they are plain because the app has just changed.
+	begun, fenced bool
 	// running is the last wave, and stored has the steps that were found in the journal since the one before.
 	running, stored []*step
 
@@ -105,10 +108,18 @@ func (s *schedule) tryNext(ctx context.Context) (steps []*step, err error) {
 			return nil, err
 		}
 	}
+	if s.fenced && !s.attaching && !s.isFenced() {
+		s.waves = nil
+		s.chooseOptions()
+	}
 	steps, err = s.prepareWave(ctx)
 	switch {
-	case err == nil, s.isOutage(ctx, err):
+	case s.isOutage(ctx, err), err == nil && len(s.stored) == 0:
 		return steps, err
+	case s.origin == fromFeed && s.begun && s.attaching: // only a repetition hides the waves that have run
+		return nil, cmp.Or(err, error(answer.Outcome(actors.Unavailable, "another delivery is storing the same events")))
+	case err == nil:
+		return steps, nil
 	case s.options.predicted:
 		s.options.predicted = false
 	default:
@@ -133,26 +144,35 @@ func (s *schedule) startSegment(ctx context.Context) error {
 		e.findAccesses()
 	}
 	s.checked = s.origin != fromFeed
-	s.options = waveOptions{prefetch: s.mayPrefetch(), history: s.origin == fromHistory, forced: map[string]bool{}}
+	s.options = waveOptions{history: s.origin == fromHistory, forced: map[string]bool{}}
 	for key := range s.hidden {
 		s.options.forced[key] = true
 	}
 	err := s.addLabels(ctx)
 	if err == nil && s.origin == fromFeed {
 		s.findLateKeys(ctx)
-		s.options.predicted = s.options.prefetch && s.isWorthPredicting(s.segment)
 	}
+	s.chooseOptions()
 	return err
 }
 
-// mayPrefetch requires a version that all owners know, and history in time order.
-func (s *schedule) mayPrefetch() bool {
+func (s *schedule) chooseOptions() {
+	s.fenced = s.isFenced()
+	s.options.prefetch = !s.fenced && s.mayPrefetch()
+	s.options.predicted = s.origin == fromFeed && s.options.prefetch && s.isWorthPredicting(s.segment)
+}
+
+// isFenced reports whether an owner may still use another version of the app.
+func (s *schedule) isFenced() bool {
 	state := s.loaded.State
 	replaced := s.loaded.Active.Number > 1 || state.Deletions > 0
+	return replaced && s.service.Apps.Now().UnixMicro()-state.Revised < app.Fence.Microseconds()
+}
+
+// mayPrefetch requires history to be in time order.
+func (s *schedule) mayPrefetch() bool {
 	switch {
 	case s.origin == fromCall, !s.can(capability.Prefetch):
-		return false
-	case replaced && s.service.Apps.Now().UnixMicro()-state.Revised < app.Fence.Microseconds():
 		return false
 	case s.origin == fromFeed:
 		return !slices.ContainsFunc(s.segment, (*step).readsPending)
@@ -173,6 +193,7 @@ func (s *step) readsPending() bool {
 func (s *schedule) prepareWave(ctx context.Context) (_ []*step, err error) {
 	var counted []*step // their samples were added to copies of states
 	if len(s.waves) == 0 {
+		s.begun = false
 		counted, err = s.planWaves(ctx)
 		if err != nil {
 			return nil, err
@@ -193,7 +214,7 @@ func (s *schedule) prepareWave(ctx context.Context) (_ []*step, err error) {
 		s.waves = nil
 		return s.stored, err
 	}
-	s.waves, s.checked = s.waves[1:], true
+	s.waves, s.checked, s.begun = s.waves[1:], true, true
 	s.noteReached(w.steps)
 	for _, e := range w.steps {
 		if s.attaching && e.batch.routed.Decider != nil {
