@@ -61,6 +61,7 @@ func (s *Shard) batch(now int64, b *Batch, fx *Effects) {
 			return
 		}
 	}
+	s.postponed.allowed = p == nil
 	for i := range b.Events {
 		err := s.event(now, p, b, i, fx)
 		if err != nil && p != nil {
@@ -73,6 +74,7 @@ func (s *Shard) batch(now int64, b *Batch, fx *Effects) {
 			b.Results[i] = Result{Outcome: outcomeOf(err), Reason: err.Error()}
 		}
 	}
+	s.postponed = postponement{}
 	if p != nil {
 		p.link = b.Events[len(b.Events)-1].Sequence
 	}
@@ -196,6 +198,9 @@ func (s *Shard) event(now int64, p *producer, b *Batch, i int, fx *Effects) erro
 	if err != nil {
 		return err
 	}
+	if s.postponed.grains[a.name] {
+		return errPostponed
+	}
 	rec := &s.rec
 	*rec = entry.Record{} // cleared in place: a record is half a kilobyte, and copying one costs as much as encoding it
 	rec.Event, rec.EventTime, rec.Source, rec.Trace, rec.Headers, rec.Payload = e.Type.Name, e.Time, e.Source, e.Trace, e.Headers, e.Payload
@@ -210,11 +215,11 @@ func (s *Shard) event(now int64, p *producer, b *Batch, i int, fx *Effects) erro
 		s.addFingerprint(e)
 		remembered = persistence.KnownOf(rec)
 	}
-	s.Stats.Events++
 	ordinal, err := s.turn(a, handler, e.Message, grains.Ref{}, fx)
 	if err != nil {
 		return err
 	}
+	s.Stats.Events++
 	index := s.next
 	b.wait = index
 	r.Seq, r.Position = rec.Seq, entry.Position{Lineage: s.index.Lineage(), Index: index, Ordinal: ordinal}

@@ -176,6 +176,7 @@ type Shard struct {
 	keyBuf           []byte
 	copies           *grains.TurnReads // of the running input, if it is a [Prepared]
 	decoded          []Decoded
+	postponed        postponement
 	extensions       [5]entry.Extension
 	fingerprint      [8]byte
 	Stats            Stats

@@ -1,12 +1,14 @@
 package actors
 
 import (
+	"errors"
 	"fmt"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/base/clusterversion"
+	"github.com/granary-dev/granary/internal/kinds/postpone"
 	"github.com/granary-dev/granary/internal/kinds/rerun"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -54,7 +56,8 @@ func (s *Shard) run(a *activation, e *grains.EventType, in grains.Input, msg pro
 }
 
 // turn runs the event in s.rec on an activation and appends the record. s.rec holds everything about the event and its
-// origin; the turn adds the grain and the outcome. It fails, without a record, only when storage cannot be read.
+// origin; the turn adds the grain and the outcome. It fails, without a record, only when storage cannot be read
+// or the event is postponed.
 func (s *Shard) turn(a *activation, e *grains.EventType, msg proto.Message, sender grains.Ref, fx *Effects) (ordinal uint32, err error) {
 	if a.state == nil {
 		return s.appendDeadLetter(a, a.fault.Error(), fx), nil
@@ -79,6 +82,13 @@ func (s *Shard) turn(a *activation, e *grains.EventType, msg proto.Message, send
 	out := s.run(a, e, grains.Input{Grain: a.name, Seq: rec.Seq, Now: rec.Time, EventTime: rec.EventTime, Sender: sender,
 		Seed: rerun.Seed(s.index.Lineage(), a.keyBytes), StampToken: s.hasDeleted, Reads: s.copies,
 		Memory: s.memories.get(a)}, msg)
+	if s.postponed.allowed && errors.Is(out.Err, postpone.Err) {
+		s.postponed.add(a.name)
+		if endSpan != nil {
+			endSpan(entry.Void)
+		}
+		return 0, errPostponed
+	}
 	if out.Deleted && !s.supports(clusterversion.Storage) {
 		out = grains.Outcome{Err: errDeleteTooEarly}
 	}

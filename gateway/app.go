@@ -224,6 +224,7 @@ func (s *appStream) start(open context.Context, req *appv1.SendEventsRequest) (e
 	if b.Request, err = pub.prepare(s.ctx, req); err != nil {
 		return err
 	}
+	b.Pipeline()
 	b.Start(s.ctx, s.routerFor(req), true)
 	b.cost = cost
 	select {

@@ -63,6 +63,9 @@ type Batch struct {
 
 	caller  shardcall.Caller
 	options shardcall.CommitOptions
+	// pipelined is set by [Request.Pipeline]. attempts is nil unless the events may be postponed.
+	pipelined bool
+	attempts  *attempts
 	// started is the time before the first commit.
 	started int64
 	// running has the indexes of the events that started last, and finished counts those that have their result.

@@ -16,6 +16,10 @@ import (
 // Start implements [Request].
 func (b *Batch) Start(ctx context.Context, router routing.Router, bulk bool) {
 	b.connect(ctx, router, bulk)
+	if b.mayBePostponed() {
+		b.startAttempt(ctx)
+		return
+	}
 	b.running = b.indexes()
 	b.startCommits(ctx, b.events)
 }
@@ -83,6 +87,7 @@ func (b *Batch) record(results []actors.Result) {
 // outcome waits for the last commits, and counts the results.
 func (b *Batch) outcome(ctx context.Context) (*appv1.SendEventsResponse, error) {
 	b.AwaitCommit(ctx)
+	b.finishAttempts(ctx)
 	if b.err == nil {
 		b.err = b.resolveRetries(ctx)
 	}

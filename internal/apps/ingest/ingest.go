@@ -40,6 +40,9 @@ type Service struct {
 
 // Request is a checked SendEventsRequest: a [Batch] or an orderedBatch.
 type Request interface {
+	// Pipeline precedes Start if the next request may start before this one ends. Its events are never postponed, because
+	// they would lose their order.
+	Pipeline()
 	// Start passes the first events to their owners. With bulk, it waits for room instead of being refused.
 	Start(ctx context.Context, router routing.Router, bulk bool)
 	// AwaitCommit returns when the owners have committed the events that have started, or have failed to.

@@ -17,6 +17,8 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -35,19 +37,21 @@ type lateReplay struct {
 // lateEvent is one that is older than the allowed lateness.
 type lateEvent struct {
 	*actors.Event
-	row plan.Row
+	row   plan.Row
+	index int
 }
 
 // replayForLateEvents takes the events of the next commits. Loads are left to training sets, which read each key once.
-func (b *Batch) replayForLateEvents(ctx context.Context, events []actors.Event) {
+// It returns how many are ready. In an attempt, an event waits for the outcome of an earlier one with the same limit.
+func (b *Batch) replayForLateEvents(ctx context.Context, events []actors.Event) (ready int) {
 	if b.routed.Decider == nil || !b.mayHaveLateEvent(events) || b.err != nil || !b.can(capability.HistoryOrder) {
-		return
+		return len(events)
 	}
 	var late []lateEvent
 	keys, allowed := map[string]bool{}, b.allowedLateness()
 	for i := range events {
 		if e := &events[i]; e.Time != 0 && b.started-e.Time/1000 > allowed {
-			late = append(late, lateEvent{e, b.routed.Read(e.Message.(*pb.Event).Json)})
+			late = append(late, lateEvent{e, b.routed.Read(e.Message.(*pb.Event).Json), i})
 			for _, key := range b.routed.AppendGrainKeys(nil, late[len(late)-1].row) {
 				keys[key] = true
 			}
@@ -55,13 +59,13 @@ func (b *Batch) replayForLateEvents(ctx context.Context, events []actors.Event) 
 	}
 	delete(keys, "")
 	if len(keys) == 0 {
-		return
+		return len(events)
 	}
 	clock := b.service.Grains.Clock
 	heads, err := entities.Heads(shardcall.WithDeadline(ctx, clock.Now().Add(noteTimeout)), b.service.Grains,
 		slices.Sorted(maps.Keys(keys)))
 	if err != nil {
-		return
+		return len(events)
 	}
 	for _, head := range heads {
 		raise(&b.times().newest, head.Newest)
@@ -71,11 +75,22 @@ func (b *Batch) replayForLateEvents(ctx context.Context, events []actors.Event) 
 	ctx = shardcall.WithDeadline(ctx, clock.Now().Add(grains.MaxLookupTimeout))
 	seen := map[eventID]bool{}
 	for _, e := range late {
+		if b.attempts != nil && r.sharesLimit(e) {
+			return e.index
+		}
 		if id := idOf(*e.Event); id.id == "" || !seen[id] {
 			seen[id] = true
 			r.attach(ctx, e)
 		}
 	}
+	return len(events)
+}
+
+func (r *lateReplay) sharesLimit(e lateEvent) bool {
+	return slices.ContainsFunc(r.routed.Targets, func(t *plan.Target) bool {
+		key := t.GrainKey(e.row)
+		return r.added[key] != nil && replaysLimit(t, e.Time/1000, r.heads[key].Newest)
+	})
 }
 
 func (b *Batch) mayHaveLateEvent(events []actors.Event) bool {
@@ -88,6 +103,10 @@ func (b *Batch) mayHaveLateEvent(events []actors.Event) bool {
 	defer raise(&times.newest, last)
 	if b.isLoad() || b.started-first <= plan.MaxAhead.Microseconds() {
 		return false
+	}
+	mayPassLimit := func(t *plan.Target) bool { return replaysLimit(t, first, b.started) }
+	if b.attempts != nil && slices.ContainsFunc(b.routed.Targets, mayPassLimit) {
+		return true
 	}
 	allowed := b.allowedLateness()
 	return b.started-first > allowed && times.mayBeLate(first, b.started, allowed)
@@ -115,6 +134,9 @@ func (r *lateReplay) attach(ctx context.Context, e lateEvent) {
 		if eval.IsLate(at, r.heads[key].Newest, t.Queries) {
 			p.Values = r.features(ctx, t, key, at)
 		}
+		if p.Values != nil && r.attempts != nil && (t.Ahead() > 0 || t.Contested != nil) {
+			p.Seq = r.heads[key].Seq
+		}
 		all, replayed = append(all, p), replayed || p.Values != nil
 	}
 	if replayed {
@@ -131,7 +153,11 @@ func (r *lateReplay) addSamples(e lateEvent) {
 	for _, t := range r.routed.Targets {
 		if key := t.GrainKey(e.row); key != "" {
 			var samples aggregate.Builder
-			t.Sample(&samples, e.row, plan.Fact{}, e.Time/1000, 0)
+			fact := plan.Fact{}
+			if t.Ahead() > 0 { // a limit counts it as approved
+				fact.Decision = &appv1.Decision{Outcome: spec.Approve}
+			}
+			t.Sample(&samples, e.row, fact, e.Time/1000, 0)
 			update, _ := samples.Update.MarshalVT() // it cannot fail
 			r.added[key] = append(r.added[key], eventlog.Record{Type: app.UpdateType, Payload: update})
 		}

@@ -162,8 +162,10 @@ func (r *router) decide(id string) *pb.Judgment {
 	for _, name := range r.event.Event.LaggingFeeds {
 		r.unavailable = append(r.unavailable, "feed:"+name)
 	}
-	decision := event.Decider.Decide(plan.Input{ID: id, Row: r.row.Values, Precisions: r.row.Precisions, Models: trained,
-		Lists: &r.lists, History: r.event.Event.History, Owner: r.Key()})
+	in := plan.Input{ID: id, Row: r.row.Values, Precisions: r.row.Precisions, Models: trained,
+		Lists: &r.lists, History: r.event.Event.History, Owner: r.Key()}
+	decision := event.Decider.Decide(in)
+	r.settleDoubts(in, decision)
 	decision.Unavailable = r.unavailable
 	if modelUnread || r.version < correctable { // an unread model may well be trained
 		decision.Untrained = nil
@@ -187,6 +189,8 @@ func (r *router) Read(t *plan.Target, key string, features eval.Row) {
 	}
 	degraded := r.readFeatures(t, key, columns(features))
 	r.noteDegraded(t.Role, degraded)
+	r.noteDoubts(t, key)
+	r.takeReplayed(t, key, features)
 	// A Recheck has lost any prefetched features, and runs in no order with the others of its batch.
 	unordered := !r.first && r.event.Event.History && r.version >= closedLoop && len(r.stored.Event.Targets) > 1
 	if outdated || unordered {

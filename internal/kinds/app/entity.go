@@ -73,7 +73,7 @@ func (v ownerVersion) handlers() grains.Handlers[*pb.Entity] {
 		event,
 		grains.OnRead(v.recheckLookups, v.routeRecheck, v.recheck),
 		grains.On(recheckDue), grains.On(returnCase),
-		grains.OnRead(readApp[*pb.Update], newLayout[*pb.Update], v.update),
+		grains.OnRead(readApp[*pb.Update], layoutOfUpdate, v.update),
 		grains.OnRead(readApp[*pb.Combined], newLayout[*pb.Combined], v.combined),
 	}, added...)
 }
@@ -170,7 +170,7 @@ func Reply(routing *pb.Routing) *pb.Stored {
 }
 
 func (v ownerVersion) event(t *grains.Turn, s *pb.Entity, e *pb.Event, routing *pb.Routing) error {
-	e.Prefetched, e.RowLabels = nil, nil // a replay lacks them, and the effects copy the event
+	e.Prefetched, e.RowLabels, e.Attempt = nil, nil, nil // a replay lacks them, and the effects copy the event
 	switch progress := progressOf(routing); {
 	case progress == orphaned && e.Mark == nil:
 		return dropChild(t, s)

@@ -23,7 +23,8 @@ const noTime = -1
 // lastValuesFor is how close in event time an earlier decision must be to lend its values to a degraded one.
 const lastValuesFor = time.Minute
 
-// tokenOf identifies an event before it is journaled. A retry has the same token, and so has an equal event without id.
+// tokenOf identifies an event before it is journaled. A retry has the same token, and so has an equal event without id
+// and nonce.
 func tokenOf(owner string, stored *pb.Event, id string) uint64 {
 	var h xxhash.Digest
 	h.Reset()
@@ -33,7 +34,7 @@ func tokenOf(owner string, stored *pb.Event, id string) uint64 {
 	if line := stored.Line; line != nil { // equal elements are different events
 		_, _ = h.WriteString(fmt.Sprint("\x00", line.Seq, line.Position))
 	}
-	return max(1, h.Sum64())
+	return max(1, h.Sum64()^stored.Attempt.GetNonce())
 }
 
 // stampOf identifies the features that a version reads for a type of event.
@@ -55,11 +56,15 @@ func featureRequest(p *plan.App, stored *pb.Event, t *plan.Target, row plan.Row,
 		row = event.WithTime(row, fallback)
 		held := aggregate.Builder{Update: update}
 		lists := func() *plan.Lists { return LastLists(last, p.DecisionLists, now) }
-		t.Sample(&held, row, event.HeldFact(row, lists), event.Time(row, fallback), 0)
+		fact, at := event.HeldFact(row, lists), event.Time(row, fallback)
+		t.Sample(&held, row, fact, at, 0)
+		if t.Contested != nil {
+			addRange(req, t, row, fact, at)
+		}
 		if p.Pending != nil {
 			holdPending(&held, p, stored, t.GrainKey(row), fallback, lists)
 		}
-		req.Samples = update.Samples
+		req.Samples, req.Requeue = update.Samples, stored.Attempt.GetRequeue()
 	}
 	queries := t.EncodedQueriesFor(stored.History)
 	data := make([]byte, len(queries)+req.SizeVT())
@@ -104,17 +109,28 @@ func serveFeatures(c *grains.Served, s *pb.Entity, request []byte) ([]byte, erro
 		return nil, err
 	}
 	holds := holdsOf(c, s)
+	if req.Requeue {
+		holds.list = slices.DeleteFunc(holds.list, func(held hold) bool { return held.token == req.Token })
+	}
 	held, latest, repeated := holds.before(req.Token)
+	if repeated {
+		s = holds.repeat(len(held), s, c.Now)
+	}
 	at, values := req.At, make([]byte, 0, 512)
 	if req.At == noTime { // the present is after all that the entity knows, whatever the nodes' clocks say
 		at = max(req.Started, latest, c.Time.UnixMicro())
 	}
 	values = appendFeatures(values, s, held, req.Queries, at)
 	values = appendTokens(values, holds.list[:len(held)])
+	res := &pb.EvaluateResponse{At: at, Stamp: req.Stamp, Values: values}
+	if slices.ContainsFunc(req.Queries, func(q *pb.Query) bool { return q.Ahead > 0 }) { // for [router.takeReplayed]
+		res.Seq = c.Seq
+	}
+	res.Certain, res.Possible = featureRange(s, holds.list[:len(held)], req.Queries, at)
 	if !repeated {
 		holds.add(s, req, c.Now)
 	}
-	return (&pb.EvaluateResponse{At: at, Stamp: req.Stamp, Values: values}).MarshalVT()
+	return res.MarshalVT()
 }
 
 // appendFeatures encodes the features of a stored entity with its held samples.

@@ -62,6 +62,8 @@ type hold struct {
 	// started is a journal time of the owner, and until one of the entity.
 	started, until int64
 	samples        []byte
+	// contender is nil unless the event or an earlier one may be postponed.
+	contender *contender
 }
 
 func appendTokens(data []byte, list []hold) []byte {
@@ -80,6 +82,8 @@ type holds struct {
 	seq uint64
 	// counted is the memory for the result of before.
 	counted [][]byte
+	// contest is nil until the first contender.
+	contest *contest
 }
 
 // holdsOf returns an entity's holds, without those that have arrived or expired.
@@ -106,8 +110,12 @@ func heldByOwner(r *grains.Reader, s *pb.Entity) [][]byte {
 	if r.Memory() == nil {
 		return nil
 	}
-	samples, _, _ := holdsOf(&grains.Served{Seq: r.Seq() - 1, Now: r.Now(), Memory: r.Memory()}, s).before(0)
+	samples, _, _ := holdsInTurn(r, s).before(0)
 	return samples
+}
+
+func holdsInTurn(r *grains.Reader, s *pb.Entity) *holds {
+	return holdsOf(&grains.Served{Seq: r.Seq() - 1, Now: r.Now(), Memory: r.Memory()}, s)
 }
 
 // before returns the samples that a read counts, and the latest start of their reads. A repeated read keeps its place.
@@ -126,9 +134,9 @@ func (h *holds) before(token uint64) (samples [][]byte, latest int64, repeated b
 
 func (h *holds) add(s *pb.Entity, req *pb.EvaluateRequest, now time.Time) {
 	mayHaveArrived := req.Started <= s.Forgotten || hasToken(s.Arrivals, req.Token)
-	if len(req.Samples) == 0 || len(h.list) >= maxHolds || mayHaveArrived {
+	if len(req.Samples)+len(req.Possible) == 0 || len(h.list) >= maxHolds || mayHaveArrived {
 		return
 	}
 	h.list = append(h.list, hold{token: req.Token, started: req.Started, until: now.Add(HoldFor).UnixMicro(),
-		samples: slices.Clone(req.Samples)})
+		samples: slices.Clone(req.Samples), contender: h.newContender(req)})
 }

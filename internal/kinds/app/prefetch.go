@@ -57,6 +57,9 @@ func prefetched(e *pb.Event, t *plan.Target, key string) (values []byte, outdate
 	}
 	stamp := PrefetchStamp(t, key)
 	for _, p := range e.Prefetched {
+		if p.Stamp == stamp && p.Seq != 0 { // see [router.takeReplayed]
+			return nil, false
+		}
 		if p.Stamp == stamp {
 			return p.Values, false
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/postpone"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -75,6 +76,10 @@ type router struct {
 	// token identifies the event to other entities, and unavailable names what its decision could not read.
 	token       uint64
 	unavailable []string
+	// doubts and overtaken are the columns that concurrent decisions may change.
+	doubts    []plan.Doubt
+	overtaken []int
+	postponed bool
 	*routerBuffers
 }
 
@@ -147,6 +152,9 @@ func (r *router) route() (_ *pb.Routing, err error) {
 		r.routeCase()
 		r.routePendingCase()
 		r.locate()
+	}
+	if r.postponed {
+		return nil, postpone.Err
 	}
 	if progress == settled {
 		r.routing.Lines = r.stored.LineGroups(r.Seq())
@@ -244,7 +252,8 @@ func (r *router) withReleases(all []*pb.Delivery) []*pb.Delivery {
 			continue
 		}
 		var held aggregate.Builder
-		t.Sample(&held, r.stored.Row, r.stored.Event.HeldFact(r.stored.Row, r.lists.Fresh), r.stored.Time, 0)
+		fact := r.stored.Event.HeldFact(r.stored.Row, r.lists.Fresh).Assuming(plan.Possible)
+		t.Sample(&held, r.stored.Row, fact, r.stored.Time, 0)
 		if held.Update != nil {
 			all = append(all, &pb.Delivery{Key: key, Update: &pb.Update{}})
 		}

@@ -11,7 +11,7 @@ import (
 )
 
 // burstWarnings finds the limits on earlier decisions that concurrent events can exceed. Only an event's owner knows
-// each earlier decision. Other entities count an event as approved until then, unless they have stale.
+// each earlier decision. Other entities hold what is known of an event until then, unless they have stale.
 func (e *Event) burstWarnings() (warnings []string) {
 	for _, t := range e.Targets {
 		limit := e.Decider.limitOn(t)
@@ -40,7 +40,7 @@ func (d *Decider) limitOn(t *Target) string {
 		if !spec.OfDecisions(f) || f.Event != d.Name || f.Role != "" && f.Role != t.Role {
 			continue
 		}
-		isHeld := func(s source) bool { return s.Shape.Id == t.Queries[n].Series && s.countsHeld() }
+		isHeld := func(s source) bool { return s.Shape.Id == t.Queries[n].Series && s.countsHeld(Possible) }
 		if t.StaleMicros == 0 && slices.ContainsFunc(t.sources, isHeld) {
 			continue
 		}

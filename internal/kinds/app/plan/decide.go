@@ -56,6 +56,7 @@ func (v *Version) compileDecider(e *Event, variables []rule.Variable) *rule.Faul
 		d.conditions, d.shadowed = append(d.conditions, condition), d.shadowed || r.Shadow
 	}
 	e.Decider = d
+	d.findContested()
 	return nil
 }
 

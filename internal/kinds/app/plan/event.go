@@ -89,6 +89,8 @@ type Target struct {
 	Role string
 	// FirstColumn is the index of its first feature among the event's columns.
 	FirstColumn int
+	// Contested has the indexes of the features that select the decisions on the event, and that its live rules read.
+	Contested []int
 	// KeyFields has the indexes of the fields that form the key.
 	KeyFields []int
 
@@ -156,7 +158,7 @@ func (s *source) takesDecision(fact Fact) bool {
 	f := s.feature
 	switch {
 	case fact.held:
-		return !spec.OfDecisions(f) || s.countsHeld()
+		return !spec.OfDecisions(f) || s.countsHeld(fact.assumption)
 	case len(f.Outcomes) > 0 && !slices.Contains(f.Outcomes, fact.Decision.GetOutcome()):
 		return false
 	}
@@ -263,7 +265,8 @@ type Fact struct {
 	// counted is the apply time up to which series have taken the event without that decision.
 	counted int64
 	// held says that the event has yet to be decided.
-	held bool
+	held       bool
+	assumption Assumption
 	// undated says that a stopped event counts at all times once it has a label, as before release 0.7.0.
 	undated bool
 	// pending says that a backfill may have yet to add the samples that the fact removes.

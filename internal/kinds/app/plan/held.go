@@ -7,15 +7,35 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 )
 
-// countsHeld reports whether a series takes an event before its decision. It then counts as approved.
-func (s *source) countsHeld() bool {
+// Assumption says in which of the series that select decisions an undecided event counts.
+type Assumption uint8
+
+const (
+	// Approved takes the series of approved events.
+	Approved Assumption = iota
+	// Certain takes none.
+	Certain
+	// Possible takes all.
+	Possible
+)
+
+// Assuming changes a [Event.HeldFact].
+func (f Fact) Assuming(a Assumption) Fact {
+	f.assumption = a
+	return f
+}
+
+// countsHeld reports whether a series takes an event before its decision.
+func (s *source) countsHeld(a Assumption) bool {
 	knownEarly := !s.feature.Score && (s.aggregated == nil || !s.aggregated.readsFeatures)
-	return knownEarly && spec.CountsApproved(s.event.file, s.feature)
+	isApproved := a == Approved && spec.CountsApproved(s.event.file, s.feature)
+	return knownEarly && (isApproved || a == Possible || !spec.SelectsDecisions(s.feature))
 }
 
 // HoldsDecisions reports whether the target counts a held event in a series that its decision may keep it out of.
 func (t *Target) HoldsDecisions() bool {
-	return slices.ContainsFunc(t.sources, func(s source) bool { return spec.OfDecisions(s.feature) && s.countsHeld() })
+	isHeld := func(s source) bool { return spec.OfDecisions(s.feature) && s.countsHeld(Approved) }
+	return t.Contested != nil || slices.ContainsFunc(t.sources, isHeld)
 }
 
 // HeldFact returns the fact of an event that has yet to be decided. It asks for the lists only if a value needs them.

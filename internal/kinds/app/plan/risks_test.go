@@ -13,7 +13,7 @@ app: shop
 edition: 2
 events: {pay: {fields: {card: string, customer: string, firm: string, cents: int}}}
 entities:
-  card: {key: card, features: {paid: {count: pay, outcome: approve}, declines: {count: pay, outcome: decline}}}
+  card: {key: card, features: {paid: {count: pay, outcome: approve}, far: {sum: pay.customer.n}}}
   customer:
     key: customer
     stale: 1s
@@ -36,11 +36,11 @@ func TestLimitOnAnotherEntityNamesTheOwner(t *testing.T) {
 		"rules: [{name: r, when: over, points: 5}]":                                         remedy,
 		"rules: [{name: r, when: customer.idle < 60, then: decline}]":                       remedy,
 		"{otherwise: decline, rules: [{name: r, when: customer.spent < 9, then: approve}]}": remedy,
-		"rules: [{name: r, when: over || card.declines > 3, then: decline}]":                "then has the same gap",
-		"rules: [{name: r, when: firm.declines > 3, then: decline}]":                        "entity: firm under decide.pay",
+		"rules: [{name: r, when: over || card.far > 3, then: decline}]":                     "then has the same gap",
+		"rules: [{name: r, when: firm.declines > 3, then: decline}]":                        "",
 		"rules: [{name: r, when: firm.far > 3, then: decline}]":                             "entity: firm under decide.pay",
 		"rules: [{name: r, when: firm.spent + twice > 1000, then: decline}]":                "",
-		"{entity: firm, rules: [{name: r, when: firm.declines > 3, then: decline}]}":        "",
+		"{entity: firm, rules: [{name: r, when: firm.far > 3, then: decline}]}":             "",
 		"rules: [{name: r, when: over, then: decline, shadow: true}]":                       "",
 		"rules: [{name: r, when: customer.n > 3, then: decline}]":                           "",
 		"rules: [{name: r, when: cents > 9 && customer.spent == 0, then: review}]":          "",

@@ -2,6 +2,9 @@ package plan_test
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -89,6 +92,28 @@ func TestInvalidBoundsAreRefused(t *testing.T) {
 		_, err := spec.Parse(fmt.Sprintf(windowFile, feature, "true"))
 		if !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("{%s}: got %v, want %s", feature, err, want)
+		}
+	}
+}
+
+func TestExamplesHaveAhead(t *testing.T) {
+	examples, _ := filepath.Glob("../../../../examples/apps/*/app.yaml")
+	pages, _ := filepath.Glob("../../../../docs/*.md")
+	apps := regexp.MustCompile("(?ms)^(app: .*?)(^```|^EOF|\\z)")
+	for _, path := range append(examples, pages...) {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, match := range apps.FindAllStringSubmatch(string(text), -1) {
+			s, err := spec.Parse(match[1])
+			if err != nil { // an excerpt
+				continue
+			}
+			warnings := fmt.Sprint(plan.Warnings(&pb.App{}, plan.Resolve(&pb.App{}, s, 1)))
+			if strings.Contains(warnings, "add ahead") {
+				t.Errorf("%s: %s", path, warnings)
+			}
 		}
 	}
 }
