@@ -190,8 +190,6 @@ func TestBacklogsDecideAsPromptFeeds(t *testing.T) {
 	want := idleLogins(events)
 	for _, name := range []string{"prompt", "late"} {
 		testkit.SucceedsSoon(t, func() error {
-			time.Sleep(100 * time.Millisecond)
-			c.jump(300 * time.Millisecond) // shortens the grace period, in steps that do not count as outages
 			fired := c.selectTexts("SELECT id FROM " + name + "_idle_decisions ORDER BY id")
 			if !slices.Equal(fired, want) {
 				return fmt.Errorf("seed %d: app %s has fired %v, want %v", seed, name, fired, want)
