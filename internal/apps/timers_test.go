@@ -215,6 +215,7 @@ func TestBurstOfTimersWaitsForAFeedAndFiresInPages(t *testing.T) {
 		pages := 0
 		r.Ingest.Paced = func(string) routing.Router {
 			pages++
+			time.Sleep(6 * time.Second) // a slow page does not hold the timers that were already due
 			return r.Grains.Router
 		}
 		var orders []string

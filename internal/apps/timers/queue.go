@@ -39,6 +39,9 @@ func (r *round) handlePage(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if records[i].Time > r.now {
+			break
+		}
 		if due.Deadline > r.through {
 			r.progress.Feed = slowest
 			break

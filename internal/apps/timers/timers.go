@@ -93,13 +93,10 @@ func (r *round) run(ctx context.Context) (more bool, _ error) {
 	}
 	done := r.progress.Done
 	r.progress.Feed = ""
-	if r.now >= r.progress.GraceUntil {
-		err = r.handlePage(ctx)
-	}
+	err = r.handlePage(ctx)
 	if err != nil {
 		return false, err
 	}
-	r.progress.Checked = r.Apps.Now().UnixMicro() // the time spent on a page is no outage
 	_, err = r.Grains.CommitToAll(ctx, r.progress, grain)
 	return r.progress.Done > done, err
 }
@@ -107,12 +104,19 @@ func (r *round) run(ctx context.Context) (more bool, _ error) {
 // checkAvailability starts a grace period if callers may have been unable to send since the last round.
 func (r *round) checkAvailability(ctx context.Context) error {
 	err := r.Barrier.AwaitAll(ctx)
-	r.now = r.Apps.Now().UnixMicro()
-	last := cmp.Or(r.progress.Checked, r.app.State.Revised)
-	if last < r.Started.UnixMicro() || r.now-last > minOutage.Microseconds() {
-		r.progress.GraceUntil = math.MaxInt64
+	p, now := r.progress, r.Apps.Now().UnixMicro()
+	last := cmp.Or(p.Checked, r.app.State.Revised)
+	if last < r.Started.UnixMicro() || now-last > minOutage.Microseconds() {
+		if last >= p.GraceUntil {
+			p.Outage = last
+		}
+		p.GraceUntil = math.MaxInt64
 	}
-	r.progress.GraceUntil = min(r.progress.GraceUntil, r.now+Grace.Microseconds()) // also after the clock went back
+	p.GraceUntil = min(p.GraceUntil, now+Grace.Microseconds()) // also after the clock went back
+	p.Checked, r.now = now, now
+	if now < p.GraceUntil {
+		r.now = min(now, p.Outage)
+	}
 	return err
 }
 

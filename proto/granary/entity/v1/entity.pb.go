@@ -304,7 +304,7 @@ func (x *Layout) GetShapes() []*Shape {
 	return nil
 }
 
-// Shape says what a series must keep to serve its features. It never changes.
+// Shape says what a series must keep to serve its features. Only keep_last may grow.
 type Shape struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The id of the series, which is never used again in the app.

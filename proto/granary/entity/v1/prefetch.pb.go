@@ -148,6 +148,7 @@ type PrefetchKey struct {
 	// An index into the request's targets.
 	Target uint32 `protobuf:"varint,2,opt,name=target,proto3" json:"target,omitempty"`
 	// The times of the events to evaluate.
+	// A negative one is the caller's clock, for an event without a time.
 	Times []int64 `protobuf:"fixed64,3,rep,packed,name=times,proto3" json:"times,omitempty"`
 	// The samples of each event before the last, as in Update. They may start before the first of the times.
 	Samples [][]byte `protobuf:"bytes,4,rep,name=samples,proto3" json:"samples,omitempty"`

@@ -488,7 +488,7 @@ type Version struct {
 	Labels []*LabelVersion `protobuf:"bytes,7,rep,name=labels,proto3" json:"labels,omitempty"`
 	// Every later version keeps it.
 	Salt *Salt `protobuf:"bytes,8,opt,name=salt,proto3" json:"salt,omitempty"`
-	// One for each timer of the spec.
+	// One for each timer of the spec. If the app has only had timers earlier, one without a name.
 	Timers []*TimerVersion `protobuf:"bytes,9,rep,name=timers,proto3" json:"timers,omitempty"`
 	// The fields of lines that may be missing for some stored events.
 	LineGaps      []*LineGap `protobuf:"bytes,10,rep,name=line_gaps,json=lineGaps,proto3" json:"line_gaps,omitempty"`

@@ -593,7 +593,9 @@ type TimerProgress struct {
 	// The timers whose parent could no longer be read, or was refused.
 	Dropped uint64 `protobuf:"varint,5,opt,name=dropped,proto3" json:"dropped,omitempty"`
 	// The cause of the latest of those.
-	DropReason    string `protobuf:"bytes,6,opt,name=drop_reason,json=dropReason,proto3" json:"drop_reason,omitempty"`
+	DropReason string `protobuf:"bytes,6,opt,name=drop_reason,json=dropReason,proto3" json:"drop_reason,omitempty"`
+	// The last check before the outage. Earlier deadlines need no grace period.
+	Outage        int64 `protobuf:"varint,7,opt,name=outage,proto3" json:"outage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -668,6 +670,13 @@ func (x *TimerProgress) GetDropReason() string {
 		return x.DropReason
 	}
 	return ""
+}
+
+func (x *TimerProgress) GetOutage() int64 {
+	if x != nil {
+		return x.Outage
+	}
+	return 0
 }
 
 // TimerVersion says since when an app has a timer.
@@ -765,7 +774,7 @@ const file_granary_entity_v1_timer_proto_rawDesc = "" +
 	"\x05ended\x18\x01 \x03(\v2\x1e.granary.entity.v1.TimerSignalR\x05ended\"8\n" +
 	"\bTimerDue\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1a\n" +
-	"\bdeadline\x18\x02 \x01(\x03R\bdeadline\"\xad\x01\n" +
+	"\bdeadline\x18\x02 \x01(\x03R\bdeadline\"\xc5\x01\n" +
 	"\rTimerProgress\x12\x12\n" +
 	"\x04done\x18\x01 \x01(\x04R\x04done\x12\x18\n" +
 	"\achecked\x18\x02 \x01(\x03R\achecked\x12\x1f\n" +
@@ -774,7 +783,8 @@ const file_granary_entity_v1_timer_proto_rawDesc = "" +
 	"\x04feed\x18\x04 \x01(\tR\x04feed\x12\x18\n" +
 	"\adropped\x18\x05 \x01(\x04R\adropped\x12\x1f\n" +
 	"\vdrop_reason\x18\x06 \x01(\tR\n" +
-	"dropReason\"8\n" +
+	"dropReason\x12\x16\n" +
+	"\x06outage\x18\a \x01(\x03R\x06outage\"8\n" +
 	"\fTimerVersion\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05since\x18\x02 \x01(\x03R\x05sinceBAZ?github.com/granary-dev/granary/proto/granary/entity/v1;entityv1b\x06proto3"

@@ -523,6 +523,11 @@ func (m *TimerProgress) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Outage != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Outage))
+		i--
+		dAtA[i] = 0x38
+	}
 	if len(m.DropReason) > 0 {
 		i -= len(m.DropReason)
 		copy(dAtA[i:], m.DropReason)
@@ -813,6 +818,9 @@ func (m *TimerProgress) SizeVT() (n int) {
 	l = len(m.DropReason)
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.Outage != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Outage))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -2076,6 +2084,25 @@ func (m *TimerProgress) UnmarshalVT(dAtA []byte) error {
 			}
 			m.DropReason = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 7:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Outage", wireType)
+			}
+			m.Outage = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Outage |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
