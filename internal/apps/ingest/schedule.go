@@ -151,6 +151,7 @@ func (s *schedule) startSegment(ctx context.Context) error {
 	err := s.addLabels(ctx)
 	if err == nil && s.origin == fromFeed {
 		s.findLateKeys(ctx)
+		s.options.limited = s.limitedKeys()
 	}
 	s.chooseOptions()
 	return err

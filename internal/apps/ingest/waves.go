@@ -25,6 +25,8 @@ type waveOptions struct {
 	history bool
 	// forced has the keys whose states do not give the right features.
 	forced map[string]bool
+	// limited has the keys that must hold each event for concurrent calls, which a prefetch does not.
+	limited map[string]bool
 }
 
 // wave is the steps that commit together, and the spans that are prefetched before them.
@@ -83,7 +85,8 @@ func (w *waves) classify(steps []*step) {
 		k.serial = k.serial || a.serial
 		k.isRead = k.isRead || a.reads
 		k.decided = k.decided || a.write == writesDecision && !w.predicted
-		k.prefetched = k.isRead && !k.serial && (w.forced[a.key] || w.prefetch && k.shared && !k.decided)
+		savesWaves := w.prefetch && k.shared && !k.decided && !w.limited[a.key]
+		k.prefetched = k.isRead && !k.serial && (w.forced[a.key] || savesWaves)
 	}
 }
 

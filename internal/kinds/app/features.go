@@ -32,7 +32,7 @@ func tokenOf(owner string, stored *pb.Event, id string) uint64 {
 		_, _ = h.WriteString(part)
 	}
 	if line := stored.Line; line != nil { // equal elements are different events
-		_, _ = h.WriteString(fmt.Sprint("\x00", line.Seq, line.Position))
+		_, _ = h.Write(fmt.Append(nil, "\x00", line.Seq, line.Position))
 	}
 	return max(1, h.Sum64()^stored.Attempt.GetNonce())
 }
