@@ -106,6 +106,11 @@ func TestTimerOfAnOrder(t *testing.T) {
 			edit("per: sale", "per: user")(r)
 			r.pay("x", 0)
 		}, ""},
+		"cancelled by its own type": {func(r timerRig) {
+			edit("unless: payment", "unless: {event: order, where: user == 'y'}")(r)
+			r.order("y", 0)
+			r.order("z", 0)
+		}, "x z"},
 		"removed and added": {func(r timerRig) {
 			edit(unpaidTimer, "")(r)
 			edit()(r)

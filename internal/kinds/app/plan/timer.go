@@ -53,18 +53,20 @@ func resolveTimers(app *pb.App, v *pb.Version) {
 	}
 }
 
-func (v *Version) compileTriggers(e *Event) (fault *rule.Fault) {
+// compileTriggers puts a start last, so an event that would also cancel the timer only cancels it.
+func (v *Version) compileTriggers(e *Event) *rule.Fault {
 	for _, declared := range spec.Timers(v.Spec) {
-		t := trigger{event: declared, starts: declared.Parent == e.Name, per: e.Target(declared.Timer.Per),
-			since: spec.Find(v.Timers, declared.Name).GetSince()}
-		if t.starts {
-			t.where, fault = e.compileOptional(declared.Timer.Where)
-		}
-		if fault != nil {
-			return fault
-		}
-		if t.starts || slices.Contains(declared.Timer.Unless, e.Name) {
-			e.triggers = append(e.triggers, t)
+		start := &appv1.EventFilter{Event: declared.Parent, Where: declared.Timer.Where}
+		for _, filter := range append(slices.Clip(declared.Timer.Unless), start) {
+			if filter.Event != e.Name {
+				continue
+			}
+			where, fault := e.compileOptional(filter.Where)
+			if fault != nil {
+				return fault
+			}
+			e.triggers = append(e.triggers, trigger{event: declared, starts: filter == start, where: where,
+				per: e.Target(declared.Timer.Per), since: spec.Find(v.Timers, declared.Name).GetSince()})
 		}
 	}
 	return nil

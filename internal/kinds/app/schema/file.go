@@ -44,12 +44,19 @@ func line() node {
 	}, "each")
 }
 
+func eventFilter() node {
+	return anyOf(reference(), object(keys{
+		"event": reference().doc("The type of event."),
+		"where": text().doc("A CEL condition on its fields. Only matching events count."),
+	}, "event"))
+}
+
 func timer() node {
 	return object(keys{
 		"after":  reference().doc("Makes this event a timer, which each event of that type restarts."),
 		"wait":   duration().doc("The event time after which the timer fires."),
 		"per":    reference().doc("The entity or role whose keys each have a timer."),
-		"unless": oneOrMore(reference()).doc("The types of events that cancel the timer."),
+		"unless": oneOrMore(eventFilter()).doc("The events that cancel the timer."),
 		"where":  text().doc("A CEL condition that selects the events which restart the timer."),
 		"owner":  reference().doc("It must be the owner of the event that starts the timer."),
 	}, "after", "wait", "per")
@@ -137,10 +144,7 @@ func feature() node {
 	known := keys{
 		"over": oneOrMore(duration()).
 			doc("The window. A list makes one feature for each, named like tries_10m. The default is all time."),
-		"since": anyOf(reference(), object(keys{
-			"event": reference().doc("The type of event that restarts the window."),
-			"where": text().doc("A CEL condition on its fields. Only matching events restart the window."),
-		}, "event")).doc("Starts the window after the key's last event of this type."),
+		"since":   eventFilter().doc("Starts the window after the key's last event of this type."),
 		"session": duration().doc("Starts the window after the last gap of this length between the counted events."),
 		"ahead":   duration().doc("How far a live decision looks past its time: the window for a limit, 0s for a sequence."),
 		"where":   text().doc("A CEL condition on the event's fields. Only matching events count."),

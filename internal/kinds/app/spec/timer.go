@@ -33,15 +33,19 @@ func TimerDepth(s *appv1.Spec, event string) (depth int) {
 // DescribeTimer returns the keys of a timer with their values, some of which may be empty.
 func DescribeTimer(e *appv1.EventSpec) []string {
 	t := e.Timer
+	var unless []string
+	for _, u := range t.Unless {
+		unless = append(unless, describeFilter(u.Event, u.Where))
+	}
 	return []string{"after: " + e.Parent, "wait: " + FormatMicros(t.WaitMicros), "per: " + t.Per,
-		"unless: " + strings.Join(t.Unless, " or "), "where: " + t.Where}
+		"unless: " + strings.Join(unless, " or "), "where: " + t.Where}
 }
 
 func (p *parser) timerOptions(n *yaml.Node) map[string]*yaml.Node {
 	o := p.options(n, "a timer", "after", "wait", "per", "unless", "where", "owner")
 	for _, key := range requiredTimerKeys {
 		if o[key] == nil && len(p.problems) == 0 {
-			p.fail(n, "a timer needs %s, as in {after: order, wait: 30m, per: user}", key)
+			p.fail(n, "a timer needs %s, as in {after: EVENT, wait: 30m, per: ENTITY}", key)
 		}
 	}
 	return o
@@ -75,17 +79,18 @@ func (p *parser) checkTimer(event *appv1.EventSpec, o map[string]*yaml.Node) {
 func (p *parser) addCanceller(event *appv1.EventSpec, n *yaml.Node) {
 	t := event.Timer
 	entity := EntityOf(p.spec, t.Per)
-	other := lookup(&p.reader, n, "event", p.text(n, "unless"), p.spec.Events)
+	other, where := p.eventFilter(n, "unless")
 	switch {
-	case other == nil, slices.Contains(t.Unless, other.Name):
-	case other.Name == event.Parent:
-		p.fail(n, "%s starts the timer, so it cannot also cancel it; send the ending as another type of event", other.Name)
+	case other == nil:
+	case other.Name == event.Parent && where == "":
+		p.fail(n, "%s starts the timer, so it cannot also cancel it each time; select some, as in unless: {event: %[1]s, "+
+			"where: CONDITION}", other.Name)
 	case other.ShownBy != "", TimerDepth(p.spec, other.Name) > 0:
 		p.fail(n, "%s is not sent, so it cannot cancel a timer; name the event that causes it", other.Name)
 	case Index(Roles(other, entity), t.Per) < 0:
 		p.fail(n, "%s lacks the key of %s (%s); add that field with the same type, using from if its member has another "+
 			"name", other.Name, t.Per, DescribeKey(entity))
 	default:
-		t.Unless = append(t.Unless, other.Name)
+		t.Unless = append(t.Unless, &appv1.EventFilter{Event: other.Name, Where: where})
 	}
 }

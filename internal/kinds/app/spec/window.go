@@ -55,26 +55,14 @@ func (p *parser) windowBounds(entity *appv1.EntitySpec, f *appv1.Feature, o map[
 	}
 }
 
-// since reads EVENT or {event: EVENT, where: CONDITION}.
 func (p *parser) since(entity *appv1.EntitySpec, f *appv1.Feature, n *yaml.Node) {
-	o := map[string]*yaml.Node{"event": n}
-	if n.Kind == yaml.MappingNode {
-		o = p.options(n, "since", "event", "where")
-	}
-	if o["event"] == nil {
-		p.fail(n, "since needs an event, as in since: {event: login, where: ok}")
-		return
-	}
-	event := lookup(&p.reader, o["event"], "event", p.text(o["event"], "since"), p.declaredEvents())
+	event, where := p.eventFilter(n, "since")
 	if event == nil {
 		return
 	}
-	f.Since = event.Name
+	f.Since, f.SinceWhere = event.Name, where
 	p.featureRole(entity, event, nil, n)
-	switch {
-	case o["where"] != nil:
-		f.SinceWhere, _ = p.condition(o["where"], "where", FieldVariables(event))
-	case f.Since == f.Event:
+	if where == "" && f.Since == f.Event {
 		p.fail(n, "every %s would empty the window; select some, as in since: {event: %[1]s, where: CONDITION}", f.Since)
 	}
 }
@@ -91,10 +79,8 @@ func describeBounds(f *appv1.Feature) (text string) {
 	if f.SessionMicros > 0 {
 		text += ", session: " + FormatMicros(f.SessionMicros)
 	}
-	if f.SinceWhere != "" {
-		text += ", since: {event: " + f.Since + ", where: " + OneLine(f.SinceWhere) + "}"
-	} else if f.Since != "" {
-		text += ", since: " + f.Since
+	if f.Since != "" {
+		text += ", since: " + describeFilter(f.Since, f.SinceWhere)
 	}
 	if f.AheadMicros != nil {
 		text += ", ahead: " + FormatMicros(*f.AheadMicros)

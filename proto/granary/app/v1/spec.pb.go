@@ -825,8 +825,8 @@ type TimerSpec struct {
 	WaitMicros int64 `protobuf:"varint,1,opt,name=wait_micros,json=waitMicros,proto3" json:"wait_micros,omitempty"`
 	// The entity or role whose keys each have a timer.
 	Per string `protobuf:"bytes,2,opt,name=per,proto3" json:"per,omitempty"`
-	// The types of events that cancel it.
-	Unless []string `protobuf:"bytes,3,rep,name=unless,proto3" json:"unless,omitempty"`
+	// The events that cancel it.
+	Unless []*EventFilter `protobuf:"bytes,3,rep,name=unless,proto3" json:"unless,omitempty"`
 	// A CEL condition that selects the parents, in canonical form. Empty selects all.
 	Where         string `protobuf:"bytes,4,opt,name=where,proto3" json:"where,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -877,7 +877,7 @@ func (x *TimerSpec) GetPer() string {
 	return ""
 }
 
-func (x *TimerSpec) GetUnless() []string {
+func (x *TimerSpec) GetUnless() []*EventFilter {
 	if x != nil {
 		return x.Unless
 	}
@@ -885,6 +885,61 @@ func (x *TimerSpec) GetUnless() []string {
 }
 
 func (x *TimerSpec) GetWhere() string {
+	if x != nil {
+		return x.Where
+	}
+	return ""
+}
+
+// EventFilter selects events of one type.
+type EventFilter struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The type of event.
+	Event string `protobuf:"bytes,1,opt,name=event,proto3" json:"event,omitempty"`
+	// A CEL condition on its fields, in canonical form. Empty selects all.
+	Where         string `protobuf:"bytes,2,opt,name=where,proto3" json:"where,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EventFilter) Reset() {
+	*x = EventFilter{}
+	mi := &file_granary_app_v1_spec_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EventFilter) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EventFilter) ProtoMessage() {}
+
+func (x *EventFilter) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_spec_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EventFilter.ProtoReflect.Descriptor instead.
+func (*EventFilter) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *EventFilter) GetEvent() string {
+	if x != nil {
+		return x.Event
+	}
+	return ""
+}
+
+func (x *EventFilter) GetWhere() string {
 	if x != nil {
 		return x.Where
 	}
@@ -922,7 +977,7 @@ type EntitySpec struct {
 
 func (x *EntitySpec) Reset() {
 	*x = EntitySpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[7]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -934,7 +989,7 @@ func (x *EntitySpec) String() string {
 func (*EntitySpec) ProtoMessage() {}
 
 func (x *EntitySpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[7]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -947,7 +1002,7 @@ func (x *EntitySpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntitySpec.ProtoReflect.Descriptor instead.
 func (*EntitySpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{7}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *EntitySpec) GetName() string {
@@ -1081,7 +1136,7 @@ type Feature struct {
 
 func (x *Feature) Reset() {
 	*x = Feature{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[8]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1093,7 +1148,7 @@ func (x *Feature) String() string {
 func (*Feature) ProtoMessage() {}
 
 func (x *Feature) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[8]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1106,7 +1161,7 @@ func (x *Feature) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Feature.ProtoReflect.Descriptor instead.
 func (*Feature) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{8}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Feature) GetName() string {
@@ -1306,7 +1361,7 @@ type Derived struct {
 
 func (x *Derived) Reset() {
 	*x = Derived{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[9]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1318,7 +1373,7 @@ func (x *Derived) String() string {
 func (*Derived) ProtoMessage() {}
 
 func (x *Derived) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[9]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1331,7 +1386,7 @@ func (x *Derived) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Derived.ProtoReflect.Descriptor instead.
 func (*Derived) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{9}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Derived) GetName() string {
@@ -1380,7 +1435,7 @@ type LabelSpec struct {
 
 func (x *LabelSpec) Reset() {
 	*x = LabelSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[10]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1392,7 +1447,7 @@ func (x *LabelSpec) String() string {
 func (*LabelSpec) ProtoMessage() {}
 
 func (x *LabelSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[10]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1405,7 +1460,7 @@ func (x *LabelSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelSpec.ProtoReflect.Descriptor instead.
 func (*LabelSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{10}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *LabelSpec) GetName() string {
@@ -1485,7 +1540,7 @@ type LabelSource struct {
 
 func (x *LabelSource) Reset() {
 	*x = LabelSource{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[11]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1497,7 +1552,7 @@ func (x *LabelSource) String() string {
 func (*LabelSource) ProtoMessage() {}
 
 func (x *LabelSource) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[11]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1510,7 +1565,7 @@ func (x *LabelSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelSource.ProtoReflect.Descriptor instead.
 func (*LabelSource) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{11}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *LabelSource) GetEvent() string {
@@ -1582,7 +1637,7 @@ type ModelSpec struct {
 
 func (x *ModelSpec) Reset() {
 	*x = ModelSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[12]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1594,7 +1649,7 @@ func (x *ModelSpec) String() string {
 func (*ModelSpec) ProtoMessage() {}
 
 func (x *ModelSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[12]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1607,7 +1662,7 @@ func (x *ModelSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelSpec.ProtoReflect.Descriptor instead.
 func (*ModelSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{12}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ModelSpec) GetName() string {
@@ -1702,7 +1757,7 @@ type DecideSpec struct {
 
 func (x *DecideSpec) Reset() {
 	*x = DecideSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[13]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1714,7 +1769,7 @@ func (x *DecideSpec) String() string {
 func (*DecideSpec) ProtoMessage() {}
 
 func (x *DecideSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[13]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1727,7 +1782,7 @@ func (x *DecideSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecideSpec.ProtoReflect.Descriptor instead.
 func (*DecideSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{13}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DecideSpec) GetName() string {
@@ -1819,7 +1874,7 @@ type RuleSpec struct {
 
 func (x *RuleSpec) Reset() {
 	*x = RuleSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[14]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1831,7 +1886,7 @@ func (x *RuleSpec) String() string {
 func (*RuleSpec) ProtoMessage() {}
 
 func (x *RuleSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[14]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1844,7 +1899,7 @@ func (x *RuleSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleSpec.ProtoReflect.Descriptor instead.
 func (*RuleSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{14}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RuleSpec) GetName() string {
@@ -1902,7 +1957,7 @@ type Value struct {
 
 func (x *Value) Reset() {
 	*x = Value{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[15]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1914,7 +1969,7 @@ func (x *Value) String() string {
 func (*Value) ProtoMessage() {}
 
 func (x *Value) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[15]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1927,7 +1982,7 @@ func (x *Value) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Value.ProtoReflect.Descriptor instead.
 func (*Value) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{15}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Value) GetKind() isValue_Kind {
@@ -2048,7 +2103,7 @@ type ValueList struct {
 
 func (x *ValueList) Reset() {
 	*x = ValueList{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[16]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2060,7 +2115,7 @@ func (x *ValueList) String() string {
 func (*ValueList) ProtoMessage() {}
 
 func (x *ValueList) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[16]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2073,7 +2128,7 @@ func (x *ValueList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValueList.ProtoReflect.Descriptor instead.
 func (*ValueList) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{16}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ValueList) GetValues() []*Value {
@@ -2100,7 +2155,7 @@ type FeatureRow struct {
 
 func (x *FeatureRow) Reset() {
 	*x = FeatureRow{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[17]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2112,7 +2167,7 @@ func (x *FeatureRow) String() string {
 func (*FeatureRow) ProtoMessage() {}
 
 func (x *FeatureRow) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[17]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2125,7 +2180,7 @@ func (x *FeatureRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeatureRow.ProtoReflect.Descriptor instead.
 func (*FeatureRow) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{17}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *FeatureRow) GetValues() []*Value {
@@ -2169,7 +2224,7 @@ type Role struct {
 
 func (x *Role) Reset() {
 	*x = Role{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[18]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2181,7 +2236,7 @@ func (x *Role) String() string {
 func (*Role) ProtoMessage() {}
 
 func (x *Role) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[18]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2194,7 +2249,7 @@ func (x *Role) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Role.ProtoReflect.Descriptor instead.
 func (*Role) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{18}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Role) GetName() string {
@@ -2228,7 +2283,7 @@ type ListSpec struct {
 
 func (x *ListSpec) Reset() {
 	*x = ListSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[19]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2240,7 +2295,7 @@ func (x *ListSpec) String() string {
 func (*ListSpec) ProtoMessage() {}
 
 func (x *ListSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[19]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2253,7 +2308,7 @@ func (x *ListSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSpec.ProtoReflect.Descriptor instead.
 func (*ListSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{19}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListSpec) GetName() string {
@@ -2321,7 +2376,7 @@ type RankSpec struct {
 
 func (x *RankSpec) Reset() {
 	*x = RankSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[20]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2333,7 +2388,7 @@ func (x *RankSpec) String() string {
 func (*RankSpec) ProtoMessage() {}
 
 func (x *RankSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[20]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2346,7 +2401,7 @@ func (x *RankSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankSpec.ProtoReflect.Descriptor instead.
 func (*RankSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{20}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RankSpec) GetName() string {
@@ -2462,7 +2517,7 @@ type Allocation struct {
 
 func (x *Allocation) Reset() {
 	*x = Allocation{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[21]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2474,7 +2529,7 @@ func (x *Allocation) String() string {
 func (*Allocation) ProtoMessage() {}
 
 func (x *Allocation) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[21]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2487,7 +2542,7 @@ func (x *Allocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Allocation.ProtoReflect.Descriptor instead.
 func (*Allocation) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{21}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Allocation) GetStrata() uint32 {
@@ -2524,7 +2579,7 @@ type RankQuota struct {
 
 func (x *RankQuota) Reset() {
 	*x = RankQuota{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[22]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2536,7 +2591,7 @@ func (x *RankQuota) String() string {
 func (*RankQuota) ProtoMessage() {}
 
 func (x *RankQuota) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[22]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2549,7 +2604,7 @@ func (x *RankQuota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankQuota.ProtoReflect.Descriptor instead.
 func (*RankQuota) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{22}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RankQuota) GetName() string {
@@ -2585,7 +2640,7 @@ type RankSource struct {
 
 func (x *RankSource) Reset() {
 	*x = RankSource{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[23]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2597,7 +2652,7 @@ func (x *RankSource) String() string {
 func (*RankSource) ProtoMessage() {}
 
 func (x *RankSource) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[23]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2610,7 +2665,7 @@ func (x *RankSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankSource.ProtoReflect.Descriptor instead.
 func (*RankSource) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{23}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RankSource) GetName() string {
@@ -2663,7 +2718,7 @@ type Variant struct {
 
 func (x *Variant) Reset() {
 	*x = Variant{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[24]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2675,7 +2730,7 @@ func (x *Variant) String() string {
 func (*Variant) ProtoMessage() {}
 
 func (x *Variant) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[24]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2688,7 +2743,7 @@ func (x *Variant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variant.ProtoReflect.Descriptor instead.
 func (*Variant) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{24}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Variant) GetName() string {
@@ -2768,13 +2823,16 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\x06parent\x18\n" +
 	" \x01(\tR\x06parent\x12\x12\n" +
 	"\x04each\x18\v \x01(\tR\x04each\x12/\n" +
-	"\x05timer\x18\f \x01(\v2\x19.granary.app.v1.TimerSpecR\x05timer\"l\n" +
+	"\x05timer\x18\f \x01(\v2\x19.granary.app.v1.TimerSpecR\x05timer\"\x89\x01\n" +
 	"\tTimerSpec\x12\x1f\n" +
 	"\vwait_micros\x18\x01 \x01(\x03R\n" +
 	"waitMicros\x12\x10\n" +
-	"\x03per\x18\x02 \x01(\tR\x03per\x12\x16\n" +
-	"\x06unless\x18\x03 \x03(\tR\x06unless\x12\x14\n" +
-	"\x05where\x18\x04 \x01(\tR\x05where\"\xfa\x02\n" +
+	"\x03per\x18\x02 \x01(\tR\x03per\x123\n" +
+	"\x06unless\x18\x03 \x03(\v2\x1b.granary.app.v1.EventFilterR\x06unless\x12\x14\n" +
+	"\x05where\x18\x04 \x01(\tR\x05where\"9\n" +
+	"\vEventFilter\x12\x14\n" +
+	"\x05event\x18\x01 \x01(\tR\x05event\x12\x14\n" +
+	"\x05where\x18\x02 \x01(\tR\x05where\"\xfa\x02\n" +
 	"\n" +
 	"EntitySpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
@@ -2988,7 +3046,7 @@ func file_granary_app_v1_spec_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_app_v1_spec_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_granary_app_v1_spec_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_granary_app_v1_spec_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_granary_app_v1_spec_proto_goTypes = []any{
 	(Type)(0),                     // 0: granary.app.v1.Type
 	(Aggregate)(0),                // 1: granary.app.v1.Aggregate
@@ -2999,35 +3057,36 @@ var file_granary_app_v1_spec_proto_goTypes = []any{
 	(*Field)(nil),                 // 6: granary.app.v1.Field
 	(*EventSpec)(nil),             // 7: granary.app.v1.EventSpec
 	(*TimerSpec)(nil),             // 8: granary.app.v1.TimerSpec
-	(*EntitySpec)(nil),            // 9: granary.app.v1.EntitySpec
-	(*Feature)(nil),               // 10: granary.app.v1.Feature
-	(*Derived)(nil),               // 11: granary.app.v1.Derived
-	(*LabelSpec)(nil),             // 12: granary.app.v1.LabelSpec
-	(*LabelSource)(nil),           // 13: granary.app.v1.LabelSource
-	(*ModelSpec)(nil),             // 14: granary.app.v1.ModelSpec
-	(*DecideSpec)(nil),            // 15: granary.app.v1.DecideSpec
-	(*RuleSpec)(nil),              // 16: granary.app.v1.RuleSpec
-	(*Value)(nil),                 // 17: granary.app.v1.Value
-	(*ValueList)(nil),             // 18: granary.app.v1.ValueList
-	(*FeatureRow)(nil),            // 19: granary.app.v1.FeatureRow
-	(*Role)(nil),                  // 20: granary.app.v1.Role
-	(*ListSpec)(nil),              // 21: granary.app.v1.ListSpec
-	(*RankSpec)(nil),              // 22: granary.app.v1.RankSpec
-	(*Allocation)(nil),            // 23: granary.app.v1.Allocation
-	(*RankQuota)(nil),             // 24: granary.app.v1.RankQuota
-	(*RankSource)(nil),            // 25: granary.app.v1.RankSource
-	(*Variant)(nil),               // 26: granary.app.v1.Variant
-	(*timestamppb.Timestamp)(nil), // 27: google.protobuf.Timestamp
+	(*EventFilter)(nil),           // 9: granary.app.v1.EventFilter
+	(*EntitySpec)(nil),            // 10: granary.app.v1.EntitySpec
+	(*Feature)(nil),               // 11: granary.app.v1.Feature
+	(*Derived)(nil),               // 12: granary.app.v1.Derived
+	(*LabelSpec)(nil),             // 13: granary.app.v1.LabelSpec
+	(*LabelSource)(nil),           // 14: granary.app.v1.LabelSource
+	(*ModelSpec)(nil),             // 15: granary.app.v1.ModelSpec
+	(*DecideSpec)(nil),            // 16: granary.app.v1.DecideSpec
+	(*RuleSpec)(nil),              // 17: granary.app.v1.RuleSpec
+	(*Value)(nil),                 // 18: granary.app.v1.Value
+	(*ValueList)(nil),             // 19: granary.app.v1.ValueList
+	(*FeatureRow)(nil),            // 20: granary.app.v1.FeatureRow
+	(*Role)(nil),                  // 21: granary.app.v1.Role
+	(*ListSpec)(nil),              // 22: granary.app.v1.ListSpec
+	(*RankSpec)(nil),              // 23: granary.app.v1.RankSpec
+	(*Allocation)(nil),            // 24: granary.app.v1.Allocation
+	(*RankQuota)(nil),             // 25: granary.app.v1.RankQuota
+	(*RankSource)(nil),            // 26: granary.app.v1.RankSource
+	(*Variant)(nil),               // 27: granary.app.v1.Variant
+	(*timestamppb.Timestamp)(nil), // 28: google.protobuf.Timestamp
 }
 var file_granary_app_v1_spec_proto_depIdxs = []int32{
 	7,  // 0: granary.app.v1.Spec.events:type_name -> granary.app.v1.EventSpec
-	9,  // 1: granary.app.v1.Spec.entities:type_name -> granary.app.v1.EntitySpec
-	11, // 2: granary.app.v1.Spec.derived:type_name -> granary.app.v1.Derived
-	12, // 3: granary.app.v1.Spec.labels:type_name -> granary.app.v1.LabelSpec
-	14, // 4: granary.app.v1.Spec.models:type_name -> granary.app.v1.ModelSpec
-	15, // 5: granary.app.v1.Spec.decide:type_name -> granary.app.v1.DecideSpec
-	21, // 6: granary.app.v1.Spec.lists:type_name -> granary.app.v1.ListSpec
-	22, // 7: granary.app.v1.Spec.rank:type_name -> granary.app.v1.RankSpec
+	10, // 1: granary.app.v1.Spec.entities:type_name -> granary.app.v1.EntitySpec
+	12, // 2: granary.app.v1.Spec.derived:type_name -> granary.app.v1.Derived
+	13, // 3: granary.app.v1.Spec.labels:type_name -> granary.app.v1.LabelSpec
+	15, // 4: granary.app.v1.Spec.models:type_name -> granary.app.v1.ModelSpec
+	16, // 5: granary.app.v1.Spec.decide:type_name -> granary.app.v1.DecideSpec
+	22, // 6: granary.app.v1.Spec.lists:type_name -> granary.app.v1.ListSpec
+	23, // 7: granary.app.v1.Spec.rank:type_name -> granary.app.v1.RankSpec
 	3,  // 8: granary.app.v1.Spec.sources:type_name -> granary.app.v1.SourceSpec
 	4,  // 9: granary.app.v1.SourceSpec.by:type_name -> granary.app.v1.Locator
 	4,  // 10: granary.app.v1.SourceSpec.id:type_name -> granary.app.v1.Locator
@@ -3037,30 +3096,31 @@ var file_granary_app_v1_spec_proto_depIdxs = []int32{
 	6,  // 14: granary.app.v1.Field.members:type_name -> granary.app.v1.Field
 	6,  // 15: granary.app.v1.EventSpec.fields:type_name -> granary.app.v1.Field
 	8,  // 16: granary.app.v1.EventSpec.timer:type_name -> granary.app.v1.TimerSpec
-	6,  // 17: granary.app.v1.EntitySpec.key:type_name -> granary.app.v1.Field
-	10, // 18: granary.app.v1.EntitySpec.features:type_name -> granary.app.v1.Feature
-	20, // 19: granary.app.v1.EntitySpec.roles:type_name -> granary.app.v1.Role
-	9,  // 20: granary.app.v1.EntitySpec.former:type_name -> granary.app.v1.EntitySpec
-	1,  // 21: granary.app.v1.Feature.aggregate:type_name -> granary.app.v1.Aggregate
-	6,  // 22: granary.app.v1.Feature.field:type_name -> granary.app.v1.Field
-	0,  // 23: granary.app.v1.Feature.type:type_name -> granary.app.v1.Type
-	13, // 24: granary.app.v1.LabelSpec.sources:type_name -> granary.app.v1.LabelSource
-	16, // 25: granary.app.v1.DecideSpec.rules:type_name -> granary.app.v1.RuleSpec
-	27, // 26: granary.app.v1.Value.time_value:type_name -> google.protobuf.Timestamp
-	18, // 27: granary.app.v1.Value.list_value:type_name -> granary.app.v1.ValueList
-	17, // 28: granary.app.v1.ValueList.values:type_name -> granary.app.v1.Value
-	17, // 29: granary.app.v1.FeatureRow.values:type_name -> granary.app.v1.Value
-	6,  // 30: granary.app.v1.Role.key:type_name -> granary.app.v1.Field
-	6,  // 31: granary.app.v1.ListSpec.columns:type_name -> granary.app.v1.Field
-	25, // 32: granary.app.v1.RankSpec.sources:type_name -> granary.app.v1.RankSource
-	26, // 33: granary.app.v1.RankSpec.variants:type_name -> granary.app.v1.Variant
-	24, // 34: granary.app.v1.RankSpec.at_most:type_name -> granary.app.v1.RankQuota
-	23, // 35: granary.app.v1.RankSpec.allocation:type_name -> granary.app.v1.Allocation
-	36, // [36:36] is the sub-list for method output_type
-	36, // [36:36] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	9,  // 17: granary.app.v1.TimerSpec.unless:type_name -> granary.app.v1.EventFilter
+	6,  // 18: granary.app.v1.EntitySpec.key:type_name -> granary.app.v1.Field
+	11, // 19: granary.app.v1.EntitySpec.features:type_name -> granary.app.v1.Feature
+	21, // 20: granary.app.v1.EntitySpec.roles:type_name -> granary.app.v1.Role
+	10, // 21: granary.app.v1.EntitySpec.former:type_name -> granary.app.v1.EntitySpec
+	1,  // 22: granary.app.v1.Feature.aggregate:type_name -> granary.app.v1.Aggregate
+	6,  // 23: granary.app.v1.Feature.field:type_name -> granary.app.v1.Field
+	0,  // 24: granary.app.v1.Feature.type:type_name -> granary.app.v1.Type
+	14, // 25: granary.app.v1.LabelSpec.sources:type_name -> granary.app.v1.LabelSource
+	17, // 26: granary.app.v1.DecideSpec.rules:type_name -> granary.app.v1.RuleSpec
+	28, // 27: granary.app.v1.Value.time_value:type_name -> google.protobuf.Timestamp
+	19, // 28: granary.app.v1.Value.list_value:type_name -> granary.app.v1.ValueList
+	18, // 29: granary.app.v1.ValueList.values:type_name -> granary.app.v1.Value
+	18, // 30: granary.app.v1.FeatureRow.values:type_name -> granary.app.v1.Value
+	6,  // 31: granary.app.v1.Role.key:type_name -> granary.app.v1.Field
+	6,  // 32: granary.app.v1.ListSpec.columns:type_name -> granary.app.v1.Field
+	26, // 33: granary.app.v1.RankSpec.sources:type_name -> granary.app.v1.RankSource
+	27, // 34: granary.app.v1.RankSpec.variants:type_name -> granary.app.v1.Variant
+	25, // 35: granary.app.v1.RankSpec.at_most:type_name -> granary.app.v1.RankQuota
+	24, // 36: granary.app.v1.RankSpec.allocation:type_name -> granary.app.v1.Allocation
+	37, // [37:37] is the sub-list for method output_type
+	37, // [37:37] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_spec_proto_init() }
@@ -3068,8 +3128,8 @@ func file_granary_app_v1_spec_proto_init() {
 	if File_granary_app_v1_spec_proto != nil {
 		return
 	}
-	file_granary_app_v1_spec_proto_msgTypes[8].OneofWrappers = []any{}
-	file_granary_app_v1_spec_proto_msgTypes[15].OneofWrappers = []any{
+	file_granary_app_v1_spec_proto_msgTypes[9].OneofWrappers = []any{}
+	file_granary_app_v1_spec_proto_msgTypes[16].OneofWrappers = []any{
 		(*Value_StringValue)(nil),
 		(*Value_IntValue)(nil),
 		(*Value_DoubleValue)(nil),
@@ -3083,7 +3143,7 @@ func file_granary_app_v1_spec_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_spec_proto_rawDesc), len(file_granary_app_v1_spec_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   25,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -18,7 +18,8 @@ events:
     store: declared
   update: {fields: {payment: string, at: time, total: int}, time: at}
   fee: {each: payment.fees, owner: card, fields: {due: {type: double, value: rate * 2.0, required: true}}}
-  unsettled: {after: fee, wait: 1h, per: card, unless: payment, where: cents > 0, owner: card}
+  unsettled: {after: fee, wait: 1h, per: card, unless: {event: fee, where: cents < 0}, where: cents > 0, owner: card}
+  unanswered: {after: fee, wait: 1h, per: card, unless: [payment, {event: fee, where: cents < 0}]}
   catalog: {fields: {item: string, category: string}, replaces: true, store: all}
   home: {fields: {visitor: string, category: string}}
   browse: {fields: {category: string}}
