@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -78,6 +79,9 @@ var idleMethod = shardcall.NewWrite("granary.entity.v1/DeleteIdle", shardcall.JS
 // deleteOwner deletes an entity with its copies. A key that is never quiet leaves those of its last milliseconds.
 func (e *erasure) deleteOwner(ctx context.Context, key string) (*v1.DeleteGrainResponse, error) {
 	a, err := e.Apps.Read(ctx, e.app) // a later backfill knows of the deletion
+	if err == nil && len(app.Newest(a.State).GetTimers()) > 0 {
+		_, err = e.Grains.DeleteGrain(ctx, grains.Ref{Kind: app.TimerKind, Key: plan.TimerKey(key)})
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/apps/backfill"
 	"github.com/granary-dev/granary/internal/apps/barrier"
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/apps/locate"
 	"github.com/granary-dev/granary/internal/apps/registry"
@@ -129,9 +128,6 @@ func (e *erasure) deleteGrains(ctx context.Context, keys ...string) (*v1.DeleteG
 	}
 	if err == nil {
 		err = e.drain(ctx, e.app, deletions)
-	}
-	for i := 0; err == nil && i < len(keys) && capability.Timers.ActiveIn(e.Grains.Catalog); i++ {
-		_, err = e.Grains.DeleteGrain(ctx, grains.Ref{Kind: app.TimerKind, Key: plan.TimerKey(keys[i])})
 	}
 	var res *v1.DeleteGrainResponse
 	for i := 0; err == nil && i < len(keys); i++ {
