@@ -77,7 +77,7 @@ ifeq ($(chosen_packages),)
 endif
 
 .PHONY: test-core
-test-core: ## Run those long tests of PKG (all) that CI runs for every change
+test-core: ## Run the most valuable long tests of PKG (all)
 	scripts/test.sh core $(chosen_packages)
 
 .PHONY: test-long
