@@ -223,19 +223,22 @@ func TestEntityTurnsAllocateLittle(t *testing.T) {
 	if slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
 		t.Skip("the race detector empties pools at random")
 	}
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // each CPU has its own pools
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))  // each CPU has its own pools
+	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a GC empties them
 	const count = 600
 	for _, ceiling := range []struct {
 		workload
 		objects, bytes uint64
 	}{{rareCards, 72, 6400}, {fullWindows, 68, 5100}, {busyKeys, 74, 5700}} {
 		p, sales := newPipeline(t, strings.Replace(cardApp, ">= 10", ">= 100", 1)), ceiling.sales(warmUp+count)
+		p.entities = make(map[string]*servedEntity, 4*len(sales)) // a map grows at moments that depend on its random seed
 		p.decide(sales[:warmUp])
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
 		p.decide(sales[warmUp:])
 		runtime.ReadMemStats(&after)
 		objects, bytes := (after.Mallocs-before.Mallocs)/count, (after.TotalAlloc-before.TotalAlloc)/count
+		t.Logf("%s: %d bytes in %d objects", ceiling.name, bytes, objects)
 		if objects > ceiling.objects || bytes > ceiling.bytes {
 			t.Errorf("%s: a decision allocates %d bytes in %d objects, want at most %d in %d", ceiling.name, bytes,
 				objects, ceiling.bytes, ceiling.objects)
