@@ -103,6 +103,8 @@ var (
 	// EventTime lets files use the keys of spec.HasEventTimeKeys, and events have the time of their message.
 	EventTime = Capability{app.EntityKind, 5, refused}
 	Timers    = Capability{app.TimerKind, 1, refused}
+	// Checkout lets files use the keys of spec.HasCheckoutKeys.
+	Checkout = Capability{app.CaseKind, 4, refused}
 )
 
 // Remedy says how to activate a capability.

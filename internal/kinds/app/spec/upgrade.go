@@ -36,6 +36,11 @@ func HasEventTimeKeys(s *appv1.Spec) bool {
 	return hasFeature(s, isNew) || slices.ContainsFunc(s.Events, func(e *appv1.EventSpec) bool { return e.Parent != "" })
 }
 
+// HasCheckoutKeys reports whether a file uses a key for charges, costs or providers that release 0.6.0 would ignore.
+func HasCheckoutKeys(s *appv1.Spec) bool {
+	return false
+}
+
 // HasMerchandisingKeys reports whether a ranking has pins or a share of 0, which release 0.5.0 would ignore.
 func HasMerchandisingKeys(s *appv1.Spec) bool {
 	isOff := func(v *appv1.Variant) bool { return v.Share == 0 }

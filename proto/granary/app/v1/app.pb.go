@@ -2045,7 +2045,9 @@ type DeleteEntityResponse struct {
 	// The events that could not be erased, because their grain also stores those of others.
 	Remaining []*RemainingEvents `protobuf:"bytes,3,rep,name=remaining,proto3" json:"remaining,omitempty"`
 	// Each ENTITY.FEATURE that may have copied values of the erased events into the decisions of other owners.
-	CopiedBy      []string `protobuf:"bytes,4,rep,name=copied_by,json=copiedBy,proto3" json:"copied_by,omitempty"`
+	CopiedBy []string `protobuf:"bytes,4,rep,name=copied_by,json=copiedBy,proto3" json:"copied_by,omitempty"`
+	// The other entities that have lost keys which contain this one, such as an account with the key [customer, currency].
+	Dependents    []string `protobuf:"bytes,5,rep,name=dependents,proto3" json:"dependents,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2104,6 +2106,13 @@ func (x *DeleteEntityResponse) GetRemaining() []*RemainingEvents {
 func (x *DeleteEntityResponse) GetCopiedBy() []string {
 	if x != nil {
 		return x.CopiedBy
+	}
+	return nil
+}
+
+func (x *DeleteEntityResponse) GetDependents() []string {
+	if x != nil {
+		return x.Dependents
 	}
 	return nil
 }
@@ -2329,12 +2338,15 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\x13DeleteEntityRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x16\n" +
 	"\x06entity\x18\x02 \x01(\tR\x06entity\x12\x10\n" +
-	"\x03key\x18\x03 \x01(\tR\x03key\"\xa4\x01\n" +
+	"\x03key\x18\x03 \x01(\tR\x03key\"\xc4\x01\n" +
 	"\x14DeleteEntityResponse\x12\x18\n" +
 	"\aexisted\x18\x01 \x01(\bR\aexisted\x12\x16\n" +
 	"\x06spared\x18\x02 \x03(\tR\x06spared\x12=\n" +
 	"\tremaining\x18\x03 \x03(\v2\x1f.granary.app.v1.RemainingEventsR\tremaining\x12\x1b\n" +
-	"\tcopied_by\x18\x04 \x03(\tR\bcopiedBy\"S\n" +
+	"\tcopied_by\x18\x04 \x03(\tR\bcopiedBy\x12\x1e\n" +
+	"\n" +
+	"dependents\x18\x05 \x03(\tR\n" +
+	"dependents\"S\n" +
 	"\x0fRemainingEvents\x12\x14\n" +
 	"\x05grain\x18\x01 \x01(\tR\x05grain\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x14\n" +

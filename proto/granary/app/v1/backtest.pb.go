@@ -43,7 +43,9 @@ type BacktestAppRequest struct {
 	WithEdited bool `protobuf:"varint,8,opt,name=with_edited,json=withEdited,proto3" json:"with_edited,omitempty"`
 	// If set, features of earlier decisions count the stored decisions before this event time, as if the file had been
 	// applied then. That reads less history. It must not be after from.
-	EditTime      *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=edit_time,json=editTime,proto3" json:"edit_time,omitempty"`
+	EditTime *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=edit_time,json=editTime,proto3" json:"edit_time,omitempty"`
+	// Do not estimate the labels of young events, for which a backtest may also test some events before from.
+	NoEstimate    bool `protobuf:"varint,10,opt,name=no_estimate,json=noEstimate,proto3" json:"no_estimate,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -139,6 +141,13 @@ func (x *BacktestAppRequest) GetEditTime() *timestamppb.Timestamp {
 		return x.EditTime
 	}
 	return nil
+}
+
+func (x *BacktestAppRequest) GetNoEstimate() bool {
+	if x != nil {
+		return x.NoEstimate
+	}
+	return false
 }
 
 // BacktestAppResponse is a message of BacktestApp.
@@ -381,7 +390,11 @@ type Tally struct {
 	// The others.
 	Unlabelled uint64 `protobuf:"varint,4,opt,name=unlabelled,proto3" json:"unlabelled,omitempty"`
 	// Their money in each currency, the most frequent first.
-	Money         []*TallyMoney `protobuf:"bytes,5,rep,name=money,proto3" json:"money,omitempty"`
+	Money []*TallyMoney `protobuf:"bytes,5,rep,name=money,proto3" json:"money,omitempty"`
+	// The unlabelled events that have yet to mature, if the report estimates their labels.
+	Young uint64 `protobuf:"varint,6,opt,name=young,proto3" json:"young,omitempty"`
+	// How many of those are expected to become positive.
+	YoungPositive float64 `protobuf:"fixed64,7,opt,name=young_positive,json=youngPositive,proto3" json:"young_positive,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -451,6 +464,20 @@ func (x *Tally) GetMoney() []*TallyMoney {
 	return nil
 }
 
+func (x *Tally) GetYoung() uint64 {
+	if x != nil {
+		return x.Young
+	}
+	return 0
+}
+
+func (x *Tally) GetYoungPositive() float64 {
+	if x != nil {
+		return x.YoungPositive
+	}
+	return 0
+}
+
 // TallyMoney sums the amounts of one currency, in the unit of the amount's field.
 type TallyMoney struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -463,7 +490,11 @@ type TallyMoney struct {
 	// Those of the negatives.
 	Negative float64 `protobuf:"fixed64,4,opt,name=negative,proto3" json:"negative,omitempty"`
 	// Those of the others.
-	Unlabelled    float64 `protobuf:"fixed64,5,opt,name=unlabelled,proto3" json:"unlabelled,omitempty"`
+	Unlabelled float64 `protobuf:"fixed64,5,opt,name=unlabelled,proto3" json:"unlabelled,omitempty"`
+	// The part of unlabelled that is expected to become positive.
+	YoungPositive float64 `protobuf:"fixed64,6,opt,name=young_positive,json=youngPositive,proto3" json:"young_positive,omitempty"`
+	// The part that is expected to become negative.
+	YoungNegative float64 `protobuf:"fixed64,7,opt,name=young_negative,json=youngNegative,proto3" json:"young_negative,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -529,6 +560,20 @@ func (x *TallyMoney) GetNegative() float64 {
 func (x *TallyMoney) GetUnlabelled() float64 {
 	if x != nil {
 		return x.Unlabelled
+	}
+	return 0
+}
+
+func (x *TallyMoney) GetYoungPositive() float64 {
+	if x != nil {
+		return x.YoungPositive
+	}
+	return 0
+}
+
+func (x *TallyMoney) GetYoungNegative() float64 {
+	if x != nil {
+		return x.YoungNegative
 	}
 	return 0
 }
@@ -639,7 +684,19 @@ type BacktestReport struct {
 	// The field with its currency. Without one, all amounts are added.
 	CurrencyField string `protobuf:"bytes,19,opt,name=currency_field,json=currencyField,proto3" json:"currency_field,omitempty"`
 	// The most frequent currency first.
-	Money         []*BacktestMoney `protobuf:"bytes,20,rep,name=money,proto3" json:"money,omitempty"`
+	Money []*BacktestMoney `protobuf:"bytes,20,rep,name=money,proto3" json:"money,omitempty"`
+	// With costs, one sentence on what the edit gains or loses.
+	Summary string `protobuf:"bytes,21,opt,name=summary,proto3" json:"summary,omitempty"`
+	// Says what the estimates for young events rest on. Empty if there are none.
+	Estimate string `protobuf:"bytes,22,opt,name=estimate,proto3" json:"estimate,omitempty"`
+	// As money, with the expected labels of young events. Empty without an estimate.
+	EstimatedMoney []*BacktestMoney `protobuf:"bytes,23,rep,name=estimated_money,json=estimatedMoney,proto3" json:"estimated_money,omitempty"`
+	// With costs, what the edit saves in each currency that it affects, the most frequent first.
+	Gains []*BacktestGain `protobuf:"bytes,24,rep,name=gains,proto3" json:"gains,omitempty"`
+	// With costs, one for each of the first live rules that only compare a probability with a threshold.
+	Curves []*CostCurve `protobuf:"bytes,25,rep,name=curves,proto3" json:"curves,omitempty"`
+	// Gains and curves are scaled to 30 days. Those of less than a day of events are not.
+	Monthly       bool `protobuf:"varint,26,opt,name=monthly,proto3" json:"monthly,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -814,6 +871,313 @@ func (x *BacktestReport) GetMoney() []*BacktestMoney {
 	return nil
 }
 
+func (x *BacktestReport) GetSummary() string {
+	if x != nil {
+		return x.Summary
+	}
+	return ""
+}
+
+func (x *BacktestReport) GetEstimate() string {
+	if x != nil {
+		return x.Estimate
+	}
+	return ""
+}
+
+func (x *BacktestReport) GetEstimatedMoney() []*BacktestMoney {
+	if x != nil {
+		return x.EstimatedMoney
+	}
+	return nil
+}
+
+func (x *BacktestReport) GetGains() []*BacktestGain {
+	if x != nil {
+		return x.Gains
+	}
+	return nil
+}
+
+func (x *BacktestReport) GetCurves() []*CostCurve {
+	if x != nil {
+		return x.Curves
+	}
+	return nil
+}
+
+func (x *BacktestReport) GetMonthly() bool {
+	if x != nil {
+		return x.Monthly
+	}
+	return false
+}
+
+// BacktestGain is the active version's cost minus the file's, in the unit of the amount. A loss is negative.
+type BacktestGain struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in TallyMoney.
+	Currency string `protobuf:"bytes,1,opt,name=currency,proto3" json:"currency,omitempty"`
+	// The gain on the events whose labels are known or estimated.
+	Gain float64 `protobuf:"fixed64,2,opt,name=gain,proto3" json:"gain,omitempty"`
+	// The lower end of its 95% interval, plus the worst case of the unknown events.
+	Low float64 `protobuf:"fixed64,3,opt,name=low,proto3" json:"low,omitempty"`
+	// The upper end, plus their best case.
+	High float64 `protobuf:"fixed64,4,opt,name=high,proto3" json:"high,omitempty"`
+	// The tested events that only one of the versions passes, reviews or stops.
+	Events uint64 `protobuf:"varint,5,opt,name=events,proto3" json:"events,omitempty"`
+	// Those of them whose labels are estimated.
+	Estimated uint64 `protobuf:"varint,6,opt,name=estimated,proto3" json:"estimated,omitempty"`
+	// Those whose labels cannot be estimated, usually because they were stopped at the time.
+	Unknown       uint64 `protobuf:"varint,7,opt,name=unknown,proto3" json:"unknown,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BacktestGain) Reset() {
+	*x = BacktestGain{}
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BacktestGain) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BacktestGain) ProtoMessage() {}
+
+func (x *BacktestGain) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BacktestGain.ProtoReflect.Descriptor instead.
+func (*BacktestGain) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *BacktestGain) GetCurrency() string {
+	if x != nil {
+		return x.Currency
+	}
+	return ""
+}
+
+func (x *BacktestGain) GetGain() float64 {
+	if x != nil {
+		return x.Gain
+	}
+	return 0
+}
+
+func (x *BacktestGain) GetLow() float64 {
+	if x != nil {
+		return x.Low
+	}
+	return 0
+}
+
+func (x *BacktestGain) GetHigh() float64 {
+	if x != nil {
+		return x.High
+	}
+	return 0
+}
+
+func (x *BacktestGain) GetEvents() uint64 {
+	if x != nil {
+		return x.Events
+	}
+	return 0
+}
+
+func (x *BacktestGain) GetEstimated() uint64 {
+	if x != nil {
+		return x.Estimated
+	}
+	return 0
+}
+
+func (x *BacktestGain) GetUnknown() uint64 {
+	if x != nil {
+		return x.Unknown
+	}
+	return 0
+}
+
+// CostCurve has the file's net cost for other thresholds of one rule.
+type CostCurve struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The rule's name.
+	Rule string `protobuf:"bytes,1,opt,name=rule,proto3" json:"rule,omitempty"`
+	// The model's name.
+	Model string `protobuf:"bytes,2,opt,name=model,proto3" json:"model,omitempty"`
+	// The rule's outcome.
+	Outcome string `protobuf:"bytes,3,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	// The most frequent currency. The curve leaves out the others.
+	Currency string `protobuf:"bytes,4,opt,name=currency,proto3" json:"currency,omitempty"`
+	// The file's threshold.
+	Current float64 `protobuf:"fixed64,5,opt,name=current,proto3" json:"current,omitempty"`
+	// The threshold with the lowest cost.
+	Best float64 `protobuf:"fixed64,6,opt,name=best,proto3" json:"best,omitempty"`
+	// By ascending threshold.
+	Points        []*CostPoint `protobuf:"bytes,7,rep,name=points,proto3" json:"points,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CostCurve) Reset() {
+	*x = CostCurve{}
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CostCurve) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CostCurve) ProtoMessage() {}
+
+func (x *CostCurve) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CostCurve.ProtoReflect.Descriptor instead.
+func (*CostCurve) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *CostCurve) GetRule() string {
+	if x != nil {
+		return x.Rule
+	}
+	return ""
+}
+
+func (x *CostCurve) GetModel() string {
+	if x != nil {
+		return x.Model
+	}
+	return ""
+}
+
+func (x *CostCurve) GetOutcome() string {
+	if x != nil {
+		return x.Outcome
+	}
+	return ""
+}
+
+func (x *CostCurve) GetCurrency() string {
+	if x != nil {
+		return x.Currency
+	}
+	return ""
+}
+
+func (x *CostCurve) GetCurrent() float64 {
+	if x != nil {
+		return x.Current
+	}
+	return 0
+}
+
+func (x *CostCurve) GetBest() float64 {
+	if x != nil {
+		return x.Best
+	}
+	return 0
+}
+
+func (x *CostCurve) GetPoints() []*CostPoint {
+	if x != nil {
+		return x.Points
+	}
+	return nil
+}
+
+// CostPoint is the net cost at one threshold. An event with an unknown label counts only by how much more or less it
+// costs than with its outcome at the time.
+type CostPoint struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The probability.
+	Threshold float64 `protobuf:"fixed64,1,opt,name=threshold,proto3" json:"threshold,omitempty"`
+	// The cost in the worst case of the unknown labels.
+	Cost float64 `protobuf:"fixed64,2,opt,name=cost,proto3" json:"cost,omitempty"`
+	// The cost in their best case.
+	Low           float64 `protobuf:"fixed64,3,opt,name=low,proto3" json:"low,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CostPoint) Reset() {
+	*x = CostPoint{}
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CostPoint) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CostPoint) ProtoMessage() {}
+
+func (x *CostPoint) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CostPoint.ProtoReflect.Descriptor instead.
+func (*CostPoint) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *CostPoint) GetThreshold() float64 {
+	if x != nil {
+		return x.Threshold
+	}
+	return 0
+}
+
+func (x *CostPoint) GetCost() float64 {
+	if x != nil {
+		return x.Cost
+	}
+	return 0
+}
+
+func (x *CostPoint) GetLow() float64 {
+	if x != nil {
+		return x.Low
+	}
+	return 0
+}
+
 // BacktestMoney sums the amounts of one currency by what became of them. An event passes if its outcome is no stop, and
 // is that of otherwise or of the allow list.
 type BacktestMoney struct {
@@ -838,7 +1202,7 @@ type BacktestMoney struct {
 
 func (x *BacktestMoney) Reset() {
 	*x = BacktestMoney{}
-	mi := &file_granary_app_v1_backtest_proto_msgTypes[7]
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -850,7 +1214,7 @@ func (x *BacktestMoney) String() string {
 func (*BacktestMoney) ProtoMessage() {}
 
 func (x *BacktestMoney) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_backtest_proto_msgTypes[7]
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -863,7 +1227,7 @@ func (x *BacktestMoney) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BacktestMoney.ProtoReflect.Descriptor instead.
 func (*BacktestMoney) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{7}
+	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *BacktestMoney) GetDecisions() string {
@@ -934,7 +1298,7 @@ type BacktestDifference struct {
 
 func (x *BacktestDifference) Reset() {
 	*x = BacktestDifference{}
-	mi := &file_granary_app_v1_backtest_proto_msgTypes[8]
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -946,7 +1310,7 @@ func (x *BacktestDifference) String() string {
 func (*BacktestDifference) ProtoMessage() {}
 
 func (x *BacktestDifference) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_backtest_proto_msgTypes[8]
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -959,7 +1323,7 @@ func (x *BacktestDifference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BacktestDifference.ProtoReflect.Descriptor instead.
 func (*BacktestDifference) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{8}
+	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *BacktestDifference) GetFromOutcome() string {
@@ -1012,7 +1376,7 @@ type BacktestThreshold struct {
 
 func (x *BacktestThreshold) Reset() {
 	*x = BacktestThreshold{}
-	mi := &file_granary_app_v1_backtest_proto_msgTypes[9]
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1024,7 +1388,7 @@ func (x *BacktestThreshold) String() string {
 func (*BacktestThreshold) ProtoMessage() {}
 
 func (x *BacktestThreshold) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_backtest_proto_msgTypes[9]
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1037,7 +1401,7 @@ func (x *BacktestThreshold) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BacktestThreshold.ProtoReflect.Descriptor instead.
 func (*BacktestThreshold) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{9}
+	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *BacktestThreshold) GetProbability() float64 {
@@ -1080,7 +1444,7 @@ type BacktestOutcome struct {
 
 func (x *BacktestOutcome) Reset() {
 	*x = BacktestOutcome{}
-	mi := &file_granary_app_v1_backtest_proto_msgTypes[10]
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1092,7 +1456,7 @@ func (x *BacktestOutcome) String() string {
 func (*BacktestOutcome) ProtoMessage() {}
 
 func (x *BacktestOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_backtest_proto_msgTypes[10]
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1105,7 +1469,7 @@ func (x *BacktestOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BacktestOutcome.ProtoReflect.Descriptor instead.
 func (*BacktestOutcome) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{10}
+	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *BacktestOutcome) GetName() string {
@@ -1170,7 +1534,7 @@ type BacktestRule struct {
 
 func (x *BacktestRule) Reset() {
 	*x = BacktestRule{}
-	mi := &file_granary_app_v1_backtest_proto_msgTypes[11]
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1182,7 +1546,7 @@ func (x *BacktestRule) String() string {
 func (*BacktestRule) ProtoMessage() {}
 
 func (x *BacktestRule) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_backtest_proto_msgTypes[11]
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1195,7 +1559,7 @@ func (x *BacktestRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BacktestRule.ProtoReflect.Descriptor instead.
 func (*BacktestRule) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{11}
+	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *BacktestRule) GetName() string {
@@ -1278,7 +1642,7 @@ type BacktestChange struct {
 
 func (x *BacktestChange) Reset() {
 	*x = BacktestChange{}
-	mi := &file_granary_app_v1_backtest_proto_msgTypes[12]
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1290,7 +1654,7 @@ func (x *BacktestChange) String() string {
 func (*BacktestChange) ProtoMessage() {}
 
 func (x *BacktestChange) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_backtest_proto_msgTypes[12]
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1303,7 +1667,7 @@ func (x *BacktestChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BacktestChange.ProtoReflect.Descriptor instead.
 func (*BacktestChange) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{12}
+	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *BacktestChange) GetActualOutcome() string {
@@ -1357,7 +1721,7 @@ type BacktestModel struct {
 
 func (x *BacktestModel) Reset() {
 	*x = BacktestModel{}
-	mi := &file_granary_app_v1_backtest_proto_msgTypes[13]
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1369,7 +1733,7 @@ func (x *BacktestModel) String() string {
 func (*BacktestModel) ProtoMessage() {}
 
 func (x *BacktestModel) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_backtest_proto_msgTypes[13]
+	mi := &file_granary_app_v1_backtest_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1382,7 +1746,7 @@ func (x *BacktestModel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BacktestModel.ProtoReflect.Descriptor instead.
 func (*BacktestModel) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{13}
+	return file_granary_app_v1_backtest_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *BacktestModel) GetName() string {
@@ -1438,7 +1802,7 @@ var File_granary_app_v1_backtest_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_backtest_proto_rawDesc = "" +
 	"\n" +
-	"\x1dgranary/app/v1/backtest.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18granary/app/v1/app.proto\"\xe8\x02\n" +
+	"\x1dgranary/app/v1/backtest.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18granary/app/v1/app.proto\"\x89\x03\n" +
 	"\x12BacktestAppRequest\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12/\n" +
 	"\x05files\x18\x02 \x03(\v2\x19.granary.app.v1.ModelFileR\x05files\x12\x14\n" +
@@ -1449,7 +1813,10 @@ const file_granary_app_v1_backtest_proto_rawDesc = "" +
 	"\fwith_changed\x18\a \x01(\bR\vwithChanged\x12\x1f\n" +
 	"\vwith_edited\x18\b \x01(\bR\n" +
 	"withEdited\x127\n" +
-	"\tedit_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\beditTime\"\xca\x01\n" +
+	"\tedit_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\beditTime\x12\x1f\n" +
+	"\vno_estimate\x18\n" +
+	" \x01(\bR\n" +
+	"noEstimate\"\xca\x01\n" +
 	"\x13BacktestAppResponse\x12\x12\n" +
 	"\x04read\x18\x01 \x01(\x04R\x04read\x12\x16\n" +
 	"\x06tested\x18\x02 \x01(\x04R\x06tested\x129\n" +
@@ -1474,7 +1841,7 @@ const file_granary_app_v1_backtest_proto_rawDesc = "" +
 	"edit_cause\x18\v \x01(\v2\x15.granary.app.v1.CauseR\teditCause\x126\n" +
 	"\vother_cause\x18\f \x01(\v2\x15.granary.app.v1.CauseR\n" +
 	"otherCauseB\b\n" +
-	"\x06_label\"\xa9\x01\n" +
+	"\x06_label\"\xe6\x01\n" +
 	"\x05Tally\x12\x16\n" +
 	"\x06events\x18\x01 \x01(\x04R\x06events\x12\x1a\n" +
 	"\bpositive\x18\x02 \x01(\x04R\bpositive\x12\x1a\n" +
@@ -1482,7 +1849,9 @@ const file_granary_app_v1_backtest_proto_rawDesc = "" +
 	"\n" +
 	"unlabelled\x18\x04 \x01(\x04R\n" +
 	"unlabelled\x120\n" +
-	"\x05money\x18\x05 \x03(\v2\x1a.granary.app.v1.TallyMoneyR\x05money\"\x98\x01\n" +
+	"\x05money\x18\x05 \x03(\v2\x1a.granary.app.v1.TallyMoneyR\x05money\x12\x14\n" +
+	"\x05young\x18\x06 \x01(\x04R\x05young\x12%\n" +
+	"\x0eyoung_positive\x18\a \x01(\x01R\ryoungPositive\"\xe6\x01\n" +
 	"\n" +
 	"TallyMoney\x12\x1a\n" +
 	"\bcurrency\x18\x01 \x01(\tR\bcurrency\x12\x16\n" +
@@ -1491,11 +1860,13 @@ const file_granary_app_v1_backtest_proto_rawDesc = "" +
 	"\bnegative\x18\x04 \x01(\x01R\bnegative\x12\x1e\n" +
 	"\n" +
 	"unlabelled\x18\x05 \x01(\x01R\n" +
-	"unlabelled\"G\n" +
+	"unlabelled\x12%\n" +
+	"\x0eyoung_positive\x18\x06 \x01(\x01R\ryoungPositive\x12%\n" +
+	"\x0eyoung_negative\x18\a \x01(\x01R\ryoungNegative\"G\n" +
 	"\x05Cause\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xa6\a\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xa5\t\n" +
 	"\x0eBacktestReport\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x14\n" +
@@ -1518,7 +1889,33 @@ const file_granary_app_v1_backtest_proto_rawDesc = "" +
 	"\rother_changes\x18\x11 \x03(\v2\".granary.app.v1.BacktestDifferenceR\fotherChanges\x12!\n" +
 	"\famount_field\x18\x12 \x01(\tR\vamountField\x12%\n" +
 	"\x0ecurrency_field\x18\x13 \x01(\tR\rcurrencyField\x123\n" +
-	"\x05money\x18\x14 \x03(\v2\x1d.granary.app.v1.BacktestMoneyR\x05money\"\xcf\x01\n" +
+	"\x05money\x18\x14 \x03(\v2\x1d.granary.app.v1.BacktestMoneyR\x05money\x12\x18\n" +
+	"\asummary\x18\x15 \x01(\tR\asummary\x12\x1a\n" +
+	"\bestimate\x18\x16 \x01(\tR\bestimate\x12F\n" +
+	"\x0festimated_money\x18\x17 \x03(\v2\x1d.granary.app.v1.BacktestMoneyR\x0eestimatedMoney\x122\n" +
+	"\x05gains\x18\x18 \x03(\v2\x1c.granary.app.v1.BacktestGainR\x05gains\x121\n" +
+	"\x06curves\x18\x19 \x03(\v2\x19.granary.app.v1.CostCurveR\x06curves\x12\x18\n" +
+	"\amonthly\x18\x1a \x01(\bR\amonthly\"\xb4\x01\n" +
+	"\fBacktestGain\x12\x1a\n" +
+	"\bcurrency\x18\x01 \x01(\tR\bcurrency\x12\x12\n" +
+	"\x04gain\x18\x02 \x01(\x01R\x04gain\x12\x10\n" +
+	"\x03low\x18\x03 \x01(\x01R\x03low\x12\x12\n" +
+	"\x04high\x18\x04 \x01(\x01R\x04high\x12\x16\n" +
+	"\x06events\x18\x05 \x01(\x04R\x06events\x12\x1c\n" +
+	"\testimated\x18\x06 \x01(\x04R\testimated\x12\x18\n" +
+	"\aunknown\x18\a \x01(\x04R\aunknown\"\xcc\x01\n" +
+	"\tCostCurve\x12\x12\n" +
+	"\x04rule\x18\x01 \x01(\tR\x04rule\x12\x14\n" +
+	"\x05model\x18\x02 \x01(\tR\x05model\x12\x18\n" +
+	"\aoutcome\x18\x03 \x01(\tR\aoutcome\x12\x1a\n" +
+	"\bcurrency\x18\x04 \x01(\tR\bcurrency\x12\x18\n" +
+	"\acurrent\x18\x05 \x01(\x01R\acurrent\x12\x12\n" +
+	"\x04best\x18\x06 \x01(\x01R\x04best\x121\n" +
+	"\x06points\x18\a \x03(\v2\x19.granary.app.v1.CostPointR\x06points\"O\n" +
+	"\tCostPoint\x12\x1c\n" +
+	"\tthreshold\x18\x01 \x01(\x01R\tthreshold\x12\x12\n" +
+	"\x04cost\x18\x02 \x01(\x01R\x04cost\x12\x10\n" +
+	"\x03low\x18\x03 \x01(\x01R\x03low\"\xcf\x01\n" +
 	"\rBacktestMoney\x12\x1c\n" +
 	"\tdecisions\x18\x01 \x01(\tR\tdecisions\x12\x1a\n" +
 	"\bcurrency\x18\x02 \x01(\tR\bcurrency\x12\x16\n" +
@@ -1587,7 +1984,7 @@ func file_granary_app_v1_backtest_proto_rawDescGZIP() []byte {
 	return file_granary_app_v1_backtest_proto_rawDescData
 }
 
-var file_granary_app_v1_backtest_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_granary_app_v1_backtest_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_granary_app_v1_backtest_proto_goTypes = []any{
 	(*BacktestAppRequest)(nil),    // 0: granary.app.v1.BacktestAppRequest
 	(*BacktestAppResponse)(nil),   // 1: granary.app.v1.BacktestAppResponse
@@ -1596,59 +1993,66 @@ var file_granary_app_v1_backtest_proto_goTypes = []any{
 	(*TallyMoney)(nil),            // 4: granary.app.v1.TallyMoney
 	(*Cause)(nil),                 // 5: granary.app.v1.Cause
 	(*BacktestReport)(nil),        // 6: granary.app.v1.BacktestReport
-	(*BacktestMoney)(nil),         // 7: granary.app.v1.BacktestMoney
-	(*BacktestDifference)(nil),    // 8: granary.app.v1.BacktestDifference
-	(*BacktestThreshold)(nil),     // 9: granary.app.v1.BacktestThreshold
-	(*BacktestOutcome)(nil),       // 10: granary.app.v1.BacktestOutcome
-	(*BacktestRule)(nil),          // 11: granary.app.v1.BacktestRule
-	(*BacktestChange)(nil),        // 12: granary.app.v1.BacktestChange
-	(*BacktestModel)(nil),         // 13: granary.app.v1.BacktestModel
-	(*ModelFile)(nil),             // 14: granary.app.v1.ModelFile
-	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
+	(*BacktestGain)(nil),          // 7: granary.app.v1.BacktestGain
+	(*CostCurve)(nil),             // 8: granary.app.v1.CostCurve
+	(*CostPoint)(nil),             // 9: granary.app.v1.CostPoint
+	(*BacktestMoney)(nil),         // 10: granary.app.v1.BacktestMoney
+	(*BacktestDifference)(nil),    // 11: granary.app.v1.BacktestDifference
+	(*BacktestThreshold)(nil),     // 12: granary.app.v1.BacktestThreshold
+	(*BacktestOutcome)(nil),       // 13: granary.app.v1.BacktestOutcome
+	(*BacktestRule)(nil),          // 14: granary.app.v1.BacktestRule
+	(*BacktestChange)(nil),        // 15: granary.app.v1.BacktestChange
+	(*BacktestModel)(nil),         // 16: granary.app.v1.BacktestModel
+	(*ModelFile)(nil),             // 17: granary.app.v1.ModelFile
+	(*timestamppb.Timestamp)(nil), // 18: google.protobuf.Timestamp
 }
 var file_granary_app_v1_backtest_proto_depIdxs = []int32{
-	14, // 0: granary.app.v1.BacktestAppRequest.files:type_name -> granary.app.v1.ModelFile
-	15, // 1: granary.app.v1.BacktestAppRequest.from:type_name -> google.protobuf.Timestamp
-	15, // 2: granary.app.v1.BacktestAppRequest.until:type_name -> google.protobuf.Timestamp
-	15, // 3: granary.app.v1.BacktestAppRequest.edit_time:type_name -> google.protobuf.Timestamp
+	17, // 0: granary.app.v1.BacktestAppRequest.files:type_name -> granary.app.v1.ModelFile
+	18, // 1: granary.app.v1.BacktestAppRequest.from:type_name -> google.protobuf.Timestamp
+	18, // 2: granary.app.v1.BacktestAppRequest.until:type_name -> google.protobuf.Timestamp
+	18, // 3: granary.app.v1.BacktestAppRequest.edit_time:type_name -> google.protobuf.Timestamp
 	2,  // 4: granary.app.v1.BacktestAppResponse.changed:type_name -> granary.app.v1.ChangedDecision
 	6,  // 5: granary.app.v1.BacktestAppResponse.report:type_name -> granary.app.v1.BacktestReport
-	15, // 6: granary.app.v1.ChangedDecision.time:type_name -> google.protobuf.Timestamp
+	18, // 6: granary.app.v1.ChangedDecision.time:type_name -> google.protobuf.Timestamp
 	5,  // 7: granary.app.v1.ChangedDecision.edit_cause:type_name -> granary.app.v1.Cause
 	5,  // 8: granary.app.v1.ChangedDecision.other_cause:type_name -> granary.app.v1.Cause
 	4,  // 9: granary.app.v1.Tally.money:type_name -> granary.app.v1.TallyMoney
-	15, // 10: granary.app.v1.BacktestReport.first_time:type_name -> google.protobuf.Timestamp
-	15, // 11: granary.app.v1.BacktestReport.last_time:type_name -> google.protobuf.Timestamp
+	18, // 10: granary.app.v1.BacktestReport.first_time:type_name -> google.protobuf.Timestamp
+	18, // 11: granary.app.v1.BacktestReport.last_time:type_name -> google.protobuf.Timestamp
 	3,  // 12: granary.app.v1.BacktestReport.tested:type_name -> granary.app.v1.Tally
-	10, // 13: granary.app.v1.BacktestReport.outcomes:type_name -> granary.app.v1.BacktestOutcome
-	11, // 14: granary.app.v1.BacktestReport.rules:type_name -> granary.app.v1.BacktestRule
-	12, // 15: granary.app.v1.BacktestReport.changes:type_name -> granary.app.v1.BacktestChange
-	13, // 16: granary.app.v1.BacktestReport.models:type_name -> granary.app.v1.BacktestModel
+	13, // 13: granary.app.v1.BacktestReport.outcomes:type_name -> granary.app.v1.BacktestOutcome
+	14, // 14: granary.app.v1.BacktestReport.rules:type_name -> granary.app.v1.BacktestRule
+	15, // 15: granary.app.v1.BacktestReport.changes:type_name -> granary.app.v1.BacktestChange
+	16, // 16: granary.app.v1.BacktestReport.models:type_name -> granary.app.v1.BacktestModel
 	3,  // 17: granary.app.v1.BacktestReport.stopped:type_name -> granary.app.v1.Tally
 	3,  // 18: granary.app.v1.BacktestReport.held_out:type_name -> granary.app.v1.Tally
-	8,  // 19: granary.app.v1.BacktestReport.edit_changes:type_name -> granary.app.v1.BacktestDifference
-	8,  // 20: granary.app.v1.BacktestReport.other_changes:type_name -> granary.app.v1.BacktestDifference
-	7,  // 21: granary.app.v1.BacktestReport.money:type_name -> granary.app.v1.BacktestMoney
-	5,  // 22: granary.app.v1.BacktestDifference.cause:type_name -> granary.app.v1.Cause
-	3,  // 23: granary.app.v1.BacktestDifference.events:type_name -> granary.app.v1.Tally
-	3,  // 24: granary.app.v1.BacktestThreshold.events:type_name -> granary.app.v1.Tally
-	3,  // 25: granary.app.v1.BacktestOutcome.tested:type_name -> granary.app.v1.Tally
-	3,  // 26: granary.app.v1.BacktestOutcome.actual:type_name -> granary.app.v1.Tally
-	3,  // 27: granary.app.v1.BacktestOutcome.shadow:type_name -> granary.app.v1.Tally
-	3,  // 28: granary.app.v1.BacktestOutcome.active:type_name -> granary.app.v1.Tally
-	3,  // 29: granary.app.v1.BacktestRule.tested:type_name -> granary.app.v1.Tally
-	3,  // 30: granary.app.v1.BacktestRule.actual:type_name -> granary.app.v1.Tally
-	3,  // 31: granary.app.v1.BacktestRule.active:type_name -> granary.app.v1.Tally
-	3,  // 32: granary.app.v1.BacktestChange.events:type_name -> granary.app.v1.Tally
-	3,  // 33: granary.app.v1.BacktestModel.measured:type_name -> granary.app.v1.Tally
-	9,  // 34: granary.app.v1.BacktestModel.thresholds:type_name -> granary.app.v1.BacktestThreshold
-	0,  // 35: granary.app.v1.BacktestService.BacktestApp:input_type -> granary.app.v1.BacktestAppRequest
-	1,  // 36: granary.app.v1.BacktestService.BacktestApp:output_type -> granary.app.v1.BacktestAppResponse
-	36, // [36:37] is the sub-list for method output_type
-	35, // [35:36] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	11, // 19: granary.app.v1.BacktestReport.edit_changes:type_name -> granary.app.v1.BacktestDifference
+	11, // 20: granary.app.v1.BacktestReport.other_changes:type_name -> granary.app.v1.BacktestDifference
+	10, // 21: granary.app.v1.BacktestReport.money:type_name -> granary.app.v1.BacktestMoney
+	10, // 22: granary.app.v1.BacktestReport.estimated_money:type_name -> granary.app.v1.BacktestMoney
+	7,  // 23: granary.app.v1.BacktestReport.gains:type_name -> granary.app.v1.BacktestGain
+	8,  // 24: granary.app.v1.BacktestReport.curves:type_name -> granary.app.v1.CostCurve
+	9,  // 25: granary.app.v1.CostCurve.points:type_name -> granary.app.v1.CostPoint
+	5,  // 26: granary.app.v1.BacktestDifference.cause:type_name -> granary.app.v1.Cause
+	3,  // 27: granary.app.v1.BacktestDifference.events:type_name -> granary.app.v1.Tally
+	3,  // 28: granary.app.v1.BacktestThreshold.events:type_name -> granary.app.v1.Tally
+	3,  // 29: granary.app.v1.BacktestOutcome.tested:type_name -> granary.app.v1.Tally
+	3,  // 30: granary.app.v1.BacktestOutcome.actual:type_name -> granary.app.v1.Tally
+	3,  // 31: granary.app.v1.BacktestOutcome.shadow:type_name -> granary.app.v1.Tally
+	3,  // 32: granary.app.v1.BacktestOutcome.active:type_name -> granary.app.v1.Tally
+	3,  // 33: granary.app.v1.BacktestRule.tested:type_name -> granary.app.v1.Tally
+	3,  // 34: granary.app.v1.BacktestRule.actual:type_name -> granary.app.v1.Tally
+	3,  // 35: granary.app.v1.BacktestRule.active:type_name -> granary.app.v1.Tally
+	3,  // 36: granary.app.v1.BacktestChange.events:type_name -> granary.app.v1.Tally
+	3,  // 37: granary.app.v1.BacktestModel.measured:type_name -> granary.app.v1.Tally
+	12, // 38: granary.app.v1.BacktestModel.thresholds:type_name -> granary.app.v1.BacktestThreshold
+	0,  // 39: granary.app.v1.BacktestService.BacktestApp:input_type -> granary.app.v1.BacktestAppRequest
+	1,  // 40: granary.app.v1.BacktestService.BacktestApp:output_type -> granary.app.v1.BacktestAppResponse
+	40, // [40:41] is the sub-list for method output_type
+	39, // [39:40] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_backtest_proto_init() }
@@ -1658,14 +2062,14 @@ func file_granary_app_v1_backtest_proto_init() {
 	}
 	file_granary_app_v1_app_proto_init()
 	file_granary_app_v1_backtest_proto_msgTypes[2].OneofWrappers = []any{}
-	file_granary_app_v1_backtest_proto_msgTypes[13].OneofWrappers = []any{}
+	file_granary_app_v1_backtest_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_backtest_proto_rawDesc), len(file_granary_app_v1_backtest_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -834,7 +834,11 @@ type VariantAmount struct {
 	// That amount minus the control's.
 	PerUnitDifference *Estimate `protobuf:"bytes,3,opt,name=per_unit_difference,json=perUnitDifference,proto3" json:"per_unit_difference,omitempty"`
 	// As in VariantRate.
-	Verdict       string `protobuf:"bytes,4,opt,name=verdict,proto3" json:"verdict,omitempty"`
+	Verdict string `protobuf:"bytes,4,opt,name=verdict,proto3" json:"verdict,omitempty"`
+	// The currency, if the name of the amount's field or the label's condition gives it.
+	Currency string `protobuf:"bytes,5,opt,name=currency,proto3" json:"currency,omitempty"`
+	// The events have a field for their currency, and the label does not select one.
+	AnyCurrency   bool `protobuf:"varint,6,opt,name=any_currency,json=anyCurrency,proto3" json:"any_currency,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -895,6 +899,20 @@ func (x *VariantAmount) GetVerdict() string {
 		return x.Verdict
 	}
 	return ""
+}
+
+func (x *VariantAmount) GetCurrency() string {
+	if x != nil {
+		return x.Currency
+	}
+	return ""
+}
+
+func (x *VariantAmount) GetAnyCurrency() bool {
+	if x != nil {
+		return x.AnyCurrency
+	}
+	return false
 }
 
 // Estimate is a value with a 95% confidence interval that stays valid under repeated looks.
@@ -1040,12 +1058,14 @@ const file_granary_app_v1_rank_proto_rawDesc = "" +
 	"\averdict\x18\x05 \x01(\tR\averdict\x123\n" +
 	"\bper_unit\x18\x06 \x01(\v2\x18.granary.app.v1.EstimateR\aperUnit\x12H\n" +
 	"\x13per_unit_difference\x18\a \x01(\v2\x18.granary.app.v1.EstimateR\x11perUnitDifference\x125\n" +
-	"\x06amount\x18\b \x01(\v2\x1d.granary.app.v1.VariantAmountR\x06amount\"\xba\x01\n" +
+	"\x06amount\x18\b \x01(\v2\x1d.granary.app.v1.VariantAmountR\x06amount\"\xf9\x01\n" +
 	"\rVariantAmount\x12\x10\n" +
 	"\x03sum\x18\x01 \x01(\x01R\x03sum\x123\n" +
 	"\bper_unit\x18\x02 \x01(\v2\x18.granary.app.v1.EstimateR\aperUnit\x12H\n" +
 	"\x13per_unit_difference\x18\x03 \x01(\v2\x18.granary.app.v1.EstimateR\x11perUnitDifference\x12\x18\n" +
-	"\averdict\x18\x04 \x01(\tR\averdict\"a\n" +
+	"\averdict\x18\x04 \x01(\tR\averdict\x12\x1a\n" +
+	"\bcurrency\x18\x05 \x01(\tR\bcurrency\x12!\n" +
+	"\fany_currency\x18\x06 \x01(\bR\vanyCurrency\"a\n" +
 	"\bEstimate\x12\x14\n" +
 	"\x05value\x18\x01 \x01(\x01R\x05value\x12\x15\n" +
 	"\x03low\x18\x02 \x01(\x01H\x00R\x03low\x88\x01\x01\x12\x17\n" +

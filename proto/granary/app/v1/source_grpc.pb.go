@@ -30,8 +30,8 @@ const (
 // SourceService takes the webhooks of an app's sources.
 type SourceServiceClient interface {
 	// SendToSource unpacks a delivery and journals its events. It succeeds only if each is stored, a duplicate or of an
-	// ignored type; after an error, the others may be stored. The caller's credential stands in for a signature, which
-	// only POST /apps/APP/sources/SOURCE verifies.
+	// ignored type; after an error, the others may be stored. Over gRPC, the caller's credential stands in for a
+	// signature. Over HTTP, a signed source also needs the signature.
 	SendToSource(ctx context.Context, in *SendToSourceRequest, opts ...grpc.CallOption) (*SendToSourceResponse, error)
 	// SetSourceSecrets replaces the secrets that verify a source's deliveries. No method returns them.
 	SetSourceSecrets(ctx context.Context, in *SetSourceSecretsRequest, opts ...grpc.CallOption) (*SetSourceSecretsResponse, error)
@@ -72,8 +72,8 @@ func (c *sourceServiceClient) SetSourceSecrets(ctx context.Context, in *SetSourc
 // SourceService takes the webhooks of an app's sources.
 type SourceServiceServer interface {
 	// SendToSource unpacks a delivery and journals its events. It succeeds only if each is stored, a duplicate or of an
-	// ignored type; after an error, the others may be stored. The caller's credential stands in for a signature, which
-	// only POST /apps/APP/sources/SOURCE verifies.
+	// ignored type; after an error, the others may be stored. Over gRPC, the caller's credential stands in for a
+	// signature. Over HTTP, a signed source also needs the signature.
 	SendToSource(context.Context, *SendToSourceRequest) (*SendToSourceResponse, error)
 	// SetSourceSecrets replaces the secrets that verify a source's deliveries. No method returns them.
 	SetSourceSecrets(context.Context, *SetSourceSecretsRequest) (*SetSourceSecretsResponse, error)

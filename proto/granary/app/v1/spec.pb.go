@@ -376,7 +376,11 @@ type SourceSpec struct {
 	// Where an item has the id that deduplicates events without one of their own.
 	Id *Locator `protobuf:"bytes,5,opt,name=id,proto3" json:"id,omitempty"`
 	// The types that become events. Others are ignored.
-	Routes        []*SourceRoute `protobuf:"bytes,6,rep,name=routes,proto3" json:"routes,omitempty"`
+	Routes []*SourceRoute `protobuf:"bytes,6,rep,name=routes,proto3" json:"routes,omitempty"`
+	// A condition on the JSON of a delivery and its item. Items that do not meet it are ignored.
+	Where string `protobuf:"bytes,7,opt,name=where,proto3" json:"where,omitempty"`
+	// Set if verify is "hmac".
+	Hmac          *HmacScheme `protobuf:"bytes,8,opt,name=hmac,proto3" json:"hmac,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -453,6 +457,120 @@ func (x *SourceSpec) GetRoutes() []*SourceRoute {
 	return nil
 }
 
+func (x *SourceSpec) GetWhere() string {
+	if x != nil {
+		return x.Where
+	}
+	return ""
+}
+
+func (x *SourceSpec) GetHmac() *HmacScheme {
+	if x != nil {
+		return x.Hmac
+	}
+	return nil
+}
+
+// HmacScheme says how a sender signs its deliveries with HMAC-SHA256. Names of headers are in lower case.
+type HmacScheme struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The header with the signatures.
+	Header string `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
+	// What precedes each signature in that header, such as "v1=".
+	Prefix string `protobuf:"bytes,2,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	// The encoding of a signature: "hex" or "base64".
+	Encoding string `protobuf:"bytes,3,opt,name=encoding,proto3" json:"encoding,omitempty"`
+	// The signed text, with the placeholders {body}, {timestamp} and {header:NAME}.
+	Signs string `protobuf:"bytes,4,opt,name=signs,proto3" json:"signs,omitempty"`
+	// The header with the time of signing in Unix seconds. Empty means that there is no replay window.
+	TimestampHeader string `protobuf:"bytes,5,opt,name=timestamp_header,json=timestampHeader,proto3" json:"timestamp_header,omitempty"`
+	// What precedes the time in that header, such as "t=".
+	TimestampPrefix string `protobuf:"bytes,6,opt,name=timestamp_prefix,json=timestampPrefix,proto3" json:"timestamp_prefix,omitempty"`
+	// How the secret encodes the key: "text", "hex" or "base64".
+	SecretEncoding string `protobuf:"bytes,7,opt,name=secret_encoding,json=secretEncoding,proto3" json:"secret_encoding,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *HmacScheme) Reset() {
+	*x = HmacScheme{}
+	mi := &file_granary_app_v1_spec_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HmacScheme) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HmacScheme) ProtoMessage() {}
+
+func (x *HmacScheme) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_spec_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HmacScheme.ProtoReflect.Descriptor instead.
+func (*HmacScheme) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *HmacScheme) GetHeader() string {
+	if x != nil {
+		return x.Header
+	}
+	return ""
+}
+
+func (x *HmacScheme) GetPrefix() string {
+	if x != nil {
+		return x.Prefix
+	}
+	return ""
+}
+
+func (x *HmacScheme) GetEncoding() string {
+	if x != nil {
+		return x.Encoding
+	}
+	return ""
+}
+
+func (x *HmacScheme) GetSigns() string {
+	if x != nil {
+		return x.Signs
+	}
+	return ""
+}
+
+func (x *HmacScheme) GetTimestampHeader() string {
+	if x != nil {
+		return x.TimestampHeader
+	}
+	return ""
+}
+
+func (x *HmacScheme) GetTimestampPrefix() string {
+	if x != nil {
+		return x.TimestampPrefix
+	}
+	return ""
+}
+
+func (x *HmacScheme) GetSecretEncoding() string {
+	if x != nil {
+		return x.SecretEncoding
+	}
+	return ""
+}
+
 // Locator names a value of a delivery.
 type Locator struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -466,7 +584,7 @@ type Locator struct {
 
 func (x *Locator) Reset() {
 	*x = Locator{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[2]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -478,7 +596,7 @@ func (x *Locator) String() string {
 func (*Locator) ProtoMessage() {}
 
 func (x *Locator) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[2]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -491,7 +609,7 @@ func (x *Locator) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Locator.ProtoReflect.Descriptor instead.
 func (*Locator) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{2}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Locator) GetPaths() []string {
@@ -521,7 +639,7 @@ type SourceRoute struct {
 
 func (x *SourceRoute) Reset() {
 	*x = SourceRoute{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[3]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -533,7 +651,7 @@ func (x *SourceRoute) String() string {
 func (*SourceRoute) ProtoMessage() {}
 
 func (x *SourceRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[3]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -546,7 +664,7 @@ func (x *SourceRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceRoute.ProtoReflect.Descriptor instead.
 func (*SourceRoute) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{3}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *SourceRoute) GetName() string {
@@ -589,7 +707,7 @@ type Field struct {
 
 func (x *Field) Reset() {
 	*x = Field{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[4]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -601,7 +719,7 @@ func (x *Field) String() string {
 func (*Field) ProtoMessage() {}
 
 func (x *Field) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[4]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -614,7 +732,7 @@ func (x *Field) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Field.ProtoReflect.Descriptor instead.
 func (*Field) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{4}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Field) GetName() string {
@@ -699,14 +817,16 @@ type EventSpec struct {
 	// For a line, the parent's list field.
 	Each string `protobuf:"bytes,11,opt,name=each,proto3" json:"each,omitempty"`
 	// Set for a timer.
-	Timer         *TimerSpec `protobuf:"bytes,12,opt,name=timer,proto3" json:"timer,omitempty"`
+	Timer *TimerSpec `protobuf:"bytes,12,opt,name=timer,proto3" json:"timer,omitempty"`
+	// The further ids that it gives to other events.
+	Aliases       []*AliasSpec `protobuf:"bytes,13,rep,name=aliases,proto3" json:"aliases,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *EventSpec) Reset() {
 	*x = EventSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[5]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -718,7 +838,7 @@ func (x *EventSpec) String() string {
 func (*EventSpec) ProtoMessage() {}
 
 func (x *EventSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[5]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -731,7 +851,7 @@ func (x *EventSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventSpec.ProtoReflect.Descriptor instead.
 func (*EventSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{5}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *EventSpec) GetName() string {
@@ -818,6 +938,86 @@ func (x *EventSpec) GetTimer() *TimerSpec {
 	return nil
 }
 
+func (x *EventSpec) GetAliases() []*AliasSpec {
+	if x != nil {
+		return x.Aliases
+	}
+	return nil
+}
+
+// AliasSpec says how an event gives another event a further id.
+type AliasSpec struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The type of the other event.
+	Of string `protobuf:"bytes,1,opt,name=of,proto3" json:"of,omitempty"`
+	// The field with that event's own id.
+	Id string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	// The field with the alias.
+	Field string `protobuf:"bytes,3,opt,name=field,proto3" json:"field,omitempty"`
+	// A CEL condition that selects the claiming events, in canonical form. Empty selects all.
+	Where         string `protobuf:"bytes,4,opt,name=where,proto3" json:"where,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AliasSpec) Reset() {
+	*x = AliasSpec{}
+	mi := &file_granary_app_v1_spec_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AliasSpec) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AliasSpec) ProtoMessage() {}
+
+func (x *AliasSpec) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_spec_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AliasSpec.ProtoReflect.Descriptor instead.
+func (*AliasSpec) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *AliasSpec) GetOf() string {
+	if x != nil {
+		return x.Of
+	}
+	return ""
+}
+
+func (x *AliasSpec) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *AliasSpec) GetField() string {
+	if x != nil {
+		return x.Field
+	}
+	return ""
+}
+
+func (x *AliasSpec) GetWhere() string {
+	if x != nil {
+		return x.Where
+	}
+	return ""
+}
+
 // TimerSpec says when an event follows its parent.
 type TimerSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -835,7 +1035,7 @@ type TimerSpec struct {
 
 func (x *TimerSpec) Reset() {
 	*x = TimerSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[6]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -847,7 +1047,7 @@ func (x *TimerSpec) String() string {
 func (*TimerSpec) ProtoMessage() {}
 
 func (x *TimerSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[6]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -860,7 +1060,7 @@ func (x *TimerSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerSpec.ProtoReflect.Descriptor instead.
 func (*TimerSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{6}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TimerSpec) GetWaitMicros() int64 {
@@ -904,7 +1104,7 @@ type EventFilter struct {
 
 func (x *EventFilter) Reset() {
 	*x = EventFilter{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[7]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -916,7 +1116,7 @@ func (x *EventFilter) String() string {
 func (*EventFilter) ProtoMessage() {}
 
 func (x *EventFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[7]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -929,7 +1129,7 @@ func (x *EventFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventFilter.ProtoReflect.Descriptor instead.
 func (*EventFilter) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{7}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *EventFilter) GetEvent() string {
@@ -977,7 +1177,7 @@ type EntitySpec struct {
 
 func (x *EntitySpec) Reset() {
 	*x = EntitySpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[8]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -989,7 +1189,7 @@ func (x *EntitySpec) String() string {
 func (*EntitySpec) ProtoMessage() {}
 
 func (x *EntitySpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[8]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1002,7 +1202,7 @@ func (x *EntitySpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntitySpec.ProtoReflect.Descriptor instead.
 func (*EntitySpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{8}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *EntitySpec) GetName() string {
@@ -1136,7 +1336,7 @@ type Feature struct {
 
 func (x *Feature) Reset() {
 	*x = Feature{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[9]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1148,7 +1348,7 @@ func (x *Feature) String() string {
 func (*Feature) ProtoMessage() {}
 
 func (x *Feature) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[9]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1161,7 +1361,7 @@ func (x *Feature) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Feature.ProtoReflect.Descriptor instead.
 func (*Feature) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{9}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Feature) GetName() string {
@@ -1361,7 +1561,7 @@ type Derived struct {
 
 func (x *Derived) Reset() {
 	*x = Derived{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[10]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1373,7 +1573,7 @@ func (x *Derived) String() string {
 func (*Derived) ProtoMessage() {}
 
 func (x *Derived) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[10]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1386,7 +1586,7 @@ func (x *Derived) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Derived.ProtoReflect.Descriptor instead.
 func (*Derived) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{10}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Derived) GetName() string {
@@ -1428,14 +1628,16 @@ type LabelSpec struct {
 	// No model learns it and no review asks for it, so it has no trainer.
 	Fact bool `protobuf:"varint,7,opt,name=fact,proto3" json:"fact,omitempty"`
 	// Distinguishes labels that differ only in the paths of their fields. The server sets it.
-	PathsHash     uint32 `protobuf:"fixed32,8,opt,name=paths_hash,json=pathsHash,proto3" json:"paths_hash,omitempty"`
+	PathsHash uint32 `protobuf:"fixed32,8,opt,name=paths_hash,json=pathsHash,proto3" json:"paths_hash,omitempty"`
+	// Another label of the event. While that is true and this one has no value, the event is void: it does not mature.
+	Unless        string `protobuf:"bytes,9,opt,name=unless,proto3" json:"unless,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LabelSpec) Reset() {
 	*x = LabelSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[11]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1447,7 +1649,7 @@ func (x *LabelSpec) String() string {
 func (*LabelSpec) ProtoMessage() {}
 
 func (x *LabelSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[11]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1460,7 +1662,7 @@ func (x *LabelSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelSpec.ProtoReflect.Descriptor instead.
 func (*LabelSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{11}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *LabelSpec) GetName() string {
@@ -1519,6 +1721,13 @@ func (x *LabelSpec) GetPathsHash() uint32 {
 	return 0
 }
 
+func (x *LabelSpec) GetUnless() string {
+	if x != nil {
+		return x.Unless
+	}
+	return ""
+}
+
 // LabelSource is a type of event that gives a label.
 type LabelSource struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1540,7 +1749,7 @@ type LabelSource struct {
 
 func (x *LabelSource) Reset() {
 	*x = LabelSource{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[12]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1552,7 +1761,7 @@ func (x *LabelSource) String() string {
 func (*LabelSource) ProtoMessage() {}
 
 func (x *LabelSource) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[12]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1565,7 +1774,7 @@ func (x *LabelSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelSource.ProtoReflect.Descriptor instead.
 func (*LabelSource) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{12}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LabelSource) GetEvent() string {
@@ -1637,7 +1846,7 @@ type ModelSpec struct {
 
 func (x *ModelSpec) Reset() {
 	*x = ModelSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[13]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1649,7 +1858,7 @@ func (x *ModelSpec) String() string {
 func (*ModelSpec) ProtoMessage() {}
 
 func (x *ModelSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[13]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1662,7 +1871,7 @@ func (x *ModelSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelSpec.ProtoReflect.Descriptor instead.
 func (*ModelSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{13}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ModelSpec) GetName() string {
@@ -1750,14 +1959,16 @@ type DecideSpec struct {
 	// The numeric field that is money. Empty if the file names none.
 	Amount string `protobuf:"bytes,9,opt,name=amount,proto3" json:"amount,omitempty"`
 	// The fields, features and derived values that the review queue shows.
-	Show          []string `protobuf:"bytes,10,rep,name=show,proto3" json:"show,omitempty"`
+	Show []string `protobuf:"bytes,10,rep,name=show,proto3" json:"show,omitempty"`
+	// What wrong decisions and reviews cost. Unset if the file does not say.
+	Costs         *Costs `protobuf:"bytes,11,opt,name=costs,proto3" json:"costs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DecideSpec) Reset() {
 	*x = DecideSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[14]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1769,7 +1980,7 @@ func (x *DecideSpec) String() string {
 func (*DecideSpec) ProtoMessage() {}
 
 func (x *DecideSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[14]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1782,7 +1993,7 @@ func (x *DecideSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecideSpec.ProtoReflect.Descriptor instead.
 func (*DecideSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{14}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DecideSpec) GetName() string {
@@ -1855,6 +2066,77 @@ func (x *DecideSpec) GetShow() []string {
 	return nil
 }
 
+func (x *DecideSpec) GetCosts() *Costs {
+	if x != nil {
+		return x.Costs
+	}
+	return nil
+}
+
+// Costs prices decisions, in the unit of their amount.
+type Costs struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What a missed positive costs in addition to its amount.
+	Fee float64 `protobuf:"fixed64,1,opt,name=fee,proto3" json:"fee,omitempty"`
+	// The share of its amount that a stopped negative costs.
+	Margin float64 `protobuf:"fixed64,2,opt,name=margin,proto3" json:"margin,omitempty"`
+	// What a review costs.
+	Review        float64 `protobuf:"fixed64,3,opt,name=review,proto3" json:"review,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Costs) Reset() {
+	*x = Costs{}
+	mi := &file_granary_app_v1_spec_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Costs) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Costs) ProtoMessage() {}
+
+func (x *Costs) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_spec_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Costs.ProtoReflect.Descriptor instead.
+func (*Costs) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *Costs) GetFee() float64 {
+	if x != nil {
+		return x.Fee
+	}
+	return 0
+}
+
+func (x *Costs) GetMargin() float64 {
+	if x != nil {
+		return x.Margin
+	}
+	return 0
+}
+
+func (x *Costs) GetReview() float64 {
+	if x != nil {
+		return x.Review
+	}
+	return 0
+}
+
 // RuleSpec declares a rule.
 type RuleSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1874,7 +2156,7 @@ type RuleSpec struct {
 
 func (x *RuleSpec) Reset() {
 	*x = RuleSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[15]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1886,7 +2168,7 @@ func (x *RuleSpec) String() string {
 func (*RuleSpec) ProtoMessage() {}
 
 func (x *RuleSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[15]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1899,7 +2181,7 @@ func (x *RuleSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleSpec.ProtoReflect.Descriptor instead.
 func (*RuleSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{15}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RuleSpec) GetName() string {
@@ -1957,7 +2239,7 @@ type Value struct {
 
 func (x *Value) Reset() {
 	*x = Value{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[16]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1969,7 +2251,7 @@ func (x *Value) String() string {
 func (*Value) ProtoMessage() {}
 
 func (x *Value) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[16]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1982,7 +2264,7 @@ func (x *Value) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Value.ProtoReflect.Descriptor instead.
 func (*Value) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{16}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Value) GetKind() isValue_Kind {
@@ -2103,7 +2385,7 @@ type ValueList struct {
 
 func (x *ValueList) Reset() {
 	*x = ValueList{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[17]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2115,7 +2397,7 @@ func (x *ValueList) String() string {
 func (*ValueList) ProtoMessage() {}
 
 func (x *ValueList) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[17]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2128,7 +2410,7 @@ func (x *ValueList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValueList.ProtoReflect.Descriptor instead.
 func (*ValueList) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{17}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ValueList) GetValues() []*Value {
@@ -2155,7 +2437,7 @@ type FeatureRow struct {
 
 func (x *FeatureRow) Reset() {
 	*x = FeatureRow{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[18]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2167,7 +2449,7 @@ func (x *FeatureRow) String() string {
 func (*FeatureRow) ProtoMessage() {}
 
 func (x *FeatureRow) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[18]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2180,7 +2462,7 @@ func (x *FeatureRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeatureRow.ProtoReflect.Descriptor instead.
 func (*FeatureRow) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{18}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *FeatureRow) GetValues() []*Value {
@@ -2224,7 +2506,7 @@ type Role struct {
 
 func (x *Role) Reset() {
 	*x = Role{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[19]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2236,7 +2518,7 @@ func (x *Role) String() string {
 func (*Role) ProtoMessage() {}
 
 func (x *Role) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[19]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2249,7 +2531,7 @@ func (x *Role) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Role.ProtoReflect.Descriptor instead.
 func (*Role) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{19}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Role) GetName() string {
@@ -2283,7 +2565,7 @@ type ListSpec struct {
 
 func (x *ListSpec) Reset() {
 	*x = ListSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[20]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2295,7 +2577,7 @@ func (x *ListSpec) String() string {
 func (*ListSpec) ProtoMessage() {}
 
 func (x *ListSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[20]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2308,7 +2590,7 @@ func (x *ListSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSpec.ProtoReflect.Descriptor instead.
 func (*ListSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{20}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListSpec) GetName() string {
@@ -2376,7 +2658,7 @@ type RankSpec struct {
 
 func (x *RankSpec) Reset() {
 	*x = RankSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[21]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2388,7 +2670,7 @@ func (x *RankSpec) String() string {
 func (*RankSpec) ProtoMessage() {}
 
 func (x *RankSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[21]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2401,7 +2683,7 @@ func (x *RankSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankSpec.ProtoReflect.Descriptor instead.
 func (*RankSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{21}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RankSpec) GetName() string {
@@ -2517,7 +2799,7 @@ type Allocation struct {
 
 func (x *Allocation) Reset() {
 	*x = Allocation{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[22]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2529,7 +2811,7 @@ func (x *Allocation) String() string {
 func (*Allocation) ProtoMessage() {}
 
 func (x *Allocation) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[22]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2542,7 +2824,7 @@ func (x *Allocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Allocation.ProtoReflect.Descriptor instead.
 func (*Allocation) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{22}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Allocation) GetStrata() uint32 {
@@ -2579,7 +2861,7 @@ type RankQuota struct {
 
 func (x *RankQuota) Reset() {
 	*x = RankQuota{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[23]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2591,7 +2873,7 @@ func (x *RankQuota) String() string {
 func (*RankQuota) ProtoMessage() {}
 
 func (x *RankQuota) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[23]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2604,7 +2886,7 @@ func (x *RankQuota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankQuota.ProtoReflect.Descriptor instead.
 func (*RankQuota) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{23}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RankQuota) GetName() string {
@@ -2640,7 +2922,7 @@ type RankSource struct {
 
 func (x *RankSource) Reset() {
 	*x = RankSource{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[24]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2652,7 +2934,7 @@ func (x *RankSource) String() string {
 func (*RankSource) ProtoMessage() {}
 
 func (x *RankSource) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[24]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2665,7 +2947,7 @@ func (x *RankSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankSource.ProtoReflect.Descriptor instead.
 func (*RankSource) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{24}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RankSource) GetName() string {
@@ -2718,7 +3000,7 @@ type Variant struct {
 
 func (x *Variant) Reset() {
 	*x = Variant{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[25]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2730,7 +3012,7 @@ func (x *Variant) String() string {
 func (*Variant) ProtoMessage() {}
 
 func (x *Variant) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[25]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2743,7 +3025,7 @@ func (x *Variant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variant.ProtoReflect.Descriptor instead.
 func (*Variant) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{25}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Variant) GetName() string {
@@ -2786,7 +3068,7 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	" \x01(\bR\bextended\x12,\n" +
 	"\x04rank\x18\v \x03(\v2\x18.granary.app.v1.RankSpecR\x04rank\x12\x14\n" +
 	"\x05folds\x18\x0f \x01(\bR\x05folds\x124\n" +
-	"\asources\x18\f \x03(\v2\x1a.granary.app.v1.SourceSpecR\asources\"\xd3\x01\n" +
+	"\asources\x18\f \x03(\v2\x1a.granary.app.v1.SourceSpecR\asources\"\x99\x02\n" +
 	"\n" +
 	"SourceSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
@@ -2794,7 +3076,18 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\x04each\x18\x03 \x01(\tR\x04each\x12'\n" +
 	"\x02by\x18\x04 \x01(\v2\x17.granary.app.v1.LocatorR\x02by\x12'\n" +
 	"\x02id\x18\x05 \x01(\v2\x17.granary.app.v1.LocatorR\x02id\x123\n" +
-	"\x06routes\x18\x06 \x03(\v2\x1b.granary.app.v1.SourceRouteR\x06routes\"7\n" +
+	"\x06routes\x18\x06 \x03(\v2\x1b.granary.app.v1.SourceRouteR\x06routes\x12\x14\n" +
+	"\x05where\x18\a \x01(\tR\x05where\x12.\n" +
+	"\x04hmac\x18\b \x01(\v2\x1a.granary.app.v1.HmacSchemeR\x04hmac\"\xed\x01\n" +
+	"\n" +
+	"HmacScheme\x12\x16\n" +
+	"\x06header\x18\x01 \x01(\tR\x06header\x12\x16\n" +
+	"\x06prefix\x18\x02 \x01(\tR\x06prefix\x12\x1a\n" +
+	"\bencoding\x18\x03 \x01(\tR\bencoding\x12\x14\n" +
+	"\x05signs\x18\x04 \x01(\tR\x05signs\x12)\n" +
+	"\x10timestamp_header\x18\x05 \x01(\tR\x0ftimestampHeader\x12)\n" +
+	"\x10timestamp_prefix\x18\x06 \x01(\tR\x0ftimestampPrefix\x12'\n" +
+	"\x0fsecret_encoding\x18\a \x01(\tR\x0esecretEncoding\"7\n" +
 	"\aLocator\x12\x14\n" +
 	"\x05paths\x18\x01 \x03(\tR\x05paths\x12\x16\n" +
 	"\x06header\x18\x02 \x01(\tR\x06header\"9\n" +
@@ -2809,7 +3102,7 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\x05value\x18\x05 \x01(\tR\x05value\x12.\n" +
 	"\aelement\x18\x06 \x01(\x0e2\x14.granary.app.v1.TypeR\aelement\x12/\n" +
 	"\amembers\x18\a \x03(\v2\x15.granary.app.v1.FieldR\amembers\x12\x16\n" +
-	"\x06origin\x18\b \x01(\x06R\x06origin\"\xdf\x02\n" +
+	"\x06origin\x18\b \x01(\x06R\x06origin\"\x94\x03\n" +
 	"\tEventSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12-\n" +
 	"\x06fields\x18\x02 \x03(\v2\x15.granary.app.v1.FieldR\x06fields\x12\x0e\n" +
@@ -2823,7 +3116,13 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\x06parent\x18\n" +
 	" \x01(\tR\x06parent\x12\x12\n" +
 	"\x04each\x18\v \x01(\tR\x04each\x12/\n" +
-	"\x05timer\x18\f \x01(\v2\x19.granary.app.v1.TimerSpecR\x05timer\"\x89\x01\n" +
+	"\x05timer\x18\f \x01(\v2\x19.granary.app.v1.TimerSpecR\x05timer\x123\n" +
+	"\aaliases\x18\r \x03(\v2\x19.granary.app.v1.AliasSpecR\aaliases\"W\n" +
+	"\tAliasSpec\x12\x0e\n" +
+	"\x02of\x18\x01 \x01(\tR\x02of\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\x12\x14\n" +
+	"\x05field\x18\x03 \x01(\tR\x05field\x12\x14\n" +
+	"\x05where\x18\x04 \x01(\tR\x05where\"\x89\x01\n" +
 	"\tTimerSpec\x12\x1f\n" +
 	"\vwait_micros\x18\x01 \x01(\x03R\n" +
 	"waitMicros\x12\x10\n" +
@@ -2884,7 +3183,7 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\n" +
 	"expression\x18\x02 \x01(\tR\n" +
 	"expression\x12\x16\n" +
-	"\x06events\x18\x03 \x03(\tR\x06events\"\x85\x02\n" +
+	"\x06events\x18\x03 \x03(\tR\x06events\"\x9d\x02\n" +
 	"\tLabelSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x125\n" +
@@ -2894,7 +3193,8 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\arunning\x18\x06 \x01(\bR\arunning\x12\x12\n" +
 	"\x04fact\x18\a \x01(\bR\x04fact\x12\x1d\n" +
 	"\n" +
-	"paths_hash\x18\b \x01(\aR\tpathsHash\"\x91\x01\n" +
+	"paths_hash\x18\b \x01(\aR\tpathsHash\x12\x16\n" +
+	"\x06unless\x18\t \x01(\tR\x06unless\"\x91\x01\n" +
 	"\vLabelSource\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12\x14\n" +
 	"\x05field\x18\x02 \x01(\tR\x05field\x12\x14\n" +
@@ -2912,7 +3212,7 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\x06events\x18\a \x03(\tR\x06events\x12\x1d\n" +
 	"\n" +
 	"all_inputs\x18\b \x01(\bR\tallInputs\x12\x10\n" +
-	"\x03pin\x18\t \x01(\rR\x03pin\"\x9b\x02\n" +
+	"\x03pin\x18\t \x01(\rR\x03pin\"\xc8\x02\n" +
 	"\n" +
 	"DecideSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
@@ -2925,7 +3225,12 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\aholdout\x18\b \x01(\x01R\aholdout\x12\x16\n" +
 	"\x06amount\x18\t \x01(\tR\x06amount\x12\x12\n" +
 	"\x04show\x18\n" +
-	" \x03(\tR\x04show\"v\n" +
+	" \x03(\tR\x04show\x12+\n" +
+	"\x05costs\x18\v \x01(\v2\x15.granary.app.v1.CostsR\x05costs\"I\n" +
+	"\x05Costs\x12\x10\n" +
+	"\x03fee\x18\x01 \x01(\x01R\x03fee\x12\x16\n" +
+	"\x06margin\x18\x02 \x01(\x01R\x06margin\x12\x16\n" +
+	"\x06review\x18\x03 \x01(\x01R\x06review\"v\n" +
 	"\bRuleSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04when\x18\x02 \x01(\tR\x04when\x12\x12\n" +
@@ -3046,81 +3351,87 @@ func file_granary_app_v1_spec_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_app_v1_spec_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_granary_app_v1_spec_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_granary_app_v1_spec_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_granary_app_v1_spec_proto_goTypes = []any{
 	(Type)(0),                     // 0: granary.app.v1.Type
 	(Aggregate)(0),                // 1: granary.app.v1.Aggregate
 	(*Spec)(nil),                  // 2: granary.app.v1.Spec
 	(*SourceSpec)(nil),            // 3: granary.app.v1.SourceSpec
-	(*Locator)(nil),               // 4: granary.app.v1.Locator
-	(*SourceRoute)(nil),           // 5: granary.app.v1.SourceRoute
-	(*Field)(nil),                 // 6: granary.app.v1.Field
-	(*EventSpec)(nil),             // 7: granary.app.v1.EventSpec
-	(*TimerSpec)(nil),             // 8: granary.app.v1.TimerSpec
-	(*EventFilter)(nil),           // 9: granary.app.v1.EventFilter
-	(*EntitySpec)(nil),            // 10: granary.app.v1.EntitySpec
-	(*Feature)(nil),               // 11: granary.app.v1.Feature
-	(*Derived)(nil),               // 12: granary.app.v1.Derived
-	(*LabelSpec)(nil),             // 13: granary.app.v1.LabelSpec
-	(*LabelSource)(nil),           // 14: granary.app.v1.LabelSource
-	(*ModelSpec)(nil),             // 15: granary.app.v1.ModelSpec
-	(*DecideSpec)(nil),            // 16: granary.app.v1.DecideSpec
-	(*RuleSpec)(nil),              // 17: granary.app.v1.RuleSpec
-	(*Value)(nil),                 // 18: granary.app.v1.Value
-	(*ValueList)(nil),             // 19: granary.app.v1.ValueList
-	(*FeatureRow)(nil),            // 20: granary.app.v1.FeatureRow
-	(*Role)(nil),                  // 21: granary.app.v1.Role
-	(*ListSpec)(nil),              // 22: granary.app.v1.ListSpec
-	(*RankSpec)(nil),              // 23: granary.app.v1.RankSpec
-	(*Allocation)(nil),            // 24: granary.app.v1.Allocation
-	(*RankQuota)(nil),             // 25: granary.app.v1.RankQuota
-	(*RankSource)(nil),            // 26: granary.app.v1.RankSource
-	(*Variant)(nil),               // 27: granary.app.v1.Variant
-	(*timestamppb.Timestamp)(nil), // 28: google.protobuf.Timestamp
+	(*HmacScheme)(nil),            // 4: granary.app.v1.HmacScheme
+	(*Locator)(nil),               // 5: granary.app.v1.Locator
+	(*SourceRoute)(nil),           // 6: granary.app.v1.SourceRoute
+	(*Field)(nil),                 // 7: granary.app.v1.Field
+	(*EventSpec)(nil),             // 8: granary.app.v1.EventSpec
+	(*AliasSpec)(nil),             // 9: granary.app.v1.AliasSpec
+	(*TimerSpec)(nil),             // 10: granary.app.v1.TimerSpec
+	(*EventFilter)(nil),           // 11: granary.app.v1.EventFilter
+	(*EntitySpec)(nil),            // 12: granary.app.v1.EntitySpec
+	(*Feature)(nil),               // 13: granary.app.v1.Feature
+	(*Derived)(nil),               // 14: granary.app.v1.Derived
+	(*LabelSpec)(nil),             // 15: granary.app.v1.LabelSpec
+	(*LabelSource)(nil),           // 16: granary.app.v1.LabelSource
+	(*ModelSpec)(nil),             // 17: granary.app.v1.ModelSpec
+	(*DecideSpec)(nil),            // 18: granary.app.v1.DecideSpec
+	(*Costs)(nil),                 // 19: granary.app.v1.Costs
+	(*RuleSpec)(nil),              // 20: granary.app.v1.RuleSpec
+	(*Value)(nil),                 // 21: granary.app.v1.Value
+	(*ValueList)(nil),             // 22: granary.app.v1.ValueList
+	(*FeatureRow)(nil),            // 23: granary.app.v1.FeatureRow
+	(*Role)(nil),                  // 24: granary.app.v1.Role
+	(*ListSpec)(nil),              // 25: granary.app.v1.ListSpec
+	(*RankSpec)(nil),              // 26: granary.app.v1.RankSpec
+	(*Allocation)(nil),            // 27: granary.app.v1.Allocation
+	(*RankQuota)(nil),             // 28: granary.app.v1.RankQuota
+	(*RankSource)(nil),            // 29: granary.app.v1.RankSource
+	(*Variant)(nil),               // 30: granary.app.v1.Variant
+	(*timestamppb.Timestamp)(nil), // 31: google.protobuf.Timestamp
 }
 var file_granary_app_v1_spec_proto_depIdxs = []int32{
-	7,  // 0: granary.app.v1.Spec.events:type_name -> granary.app.v1.EventSpec
-	10, // 1: granary.app.v1.Spec.entities:type_name -> granary.app.v1.EntitySpec
-	12, // 2: granary.app.v1.Spec.derived:type_name -> granary.app.v1.Derived
-	13, // 3: granary.app.v1.Spec.labels:type_name -> granary.app.v1.LabelSpec
-	15, // 4: granary.app.v1.Spec.models:type_name -> granary.app.v1.ModelSpec
-	16, // 5: granary.app.v1.Spec.decide:type_name -> granary.app.v1.DecideSpec
-	22, // 6: granary.app.v1.Spec.lists:type_name -> granary.app.v1.ListSpec
-	23, // 7: granary.app.v1.Spec.rank:type_name -> granary.app.v1.RankSpec
+	8,  // 0: granary.app.v1.Spec.events:type_name -> granary.app.v1.EventSpec
+	12, // 1: granary.app.v1.Spec.entities:type_name -> granary.app.v1.EntitySpec
+	14, // 2: granary.app.v1.Spec.derived:type_name -> granary.app.v1.Derived
+	15, // 3: granary.app.v1.Spec.labels:type_name -> granary.app.v1.LabelSpec
+	17, // 4: granary.app.v1.Spec.models:type_name -> granary.app.v1.ModelSpec
+	18, // 5: granary.app.v1.Spec.decide:type_name -> granary.app.v1.DecideSpec
+	25, // 6: granary.app.v1.Spec.lists:type_name -> granary.app.v1.ListSpec
+	26, // 7: granary.app.v1.Spec.rank:type_name -> granary.app.v1.RankSpec
 	3,  // 8: granary.app.v1.Spec.sources:type_name -> granary.app.v1.SourceSpec
-	4,  // 9: granary.app.v1.SourceSpec.by:type_name -> granary.app.v1.Locator
-	4,  // 10: granary.app.v1.SourceSpec.id:type_name -> granary.app.v1.Locator
-	5,  // 11: granary.app.v1.SourceSpec.routes:type_name -> granary.app.v1.SourceRoute
-	0,  // 12: granary.app.v1.Field.type:type_name -> granary.app.v1.Type
-	0,  // 13: granary.app.v1.Field.element:type_name -> granary.app.v1.Type
-	6,  // 14: granary.app.v1.Field.members:type_name -> granary.app.v1.Field
-	6,  // 15: granary.app.v1.EventSpec.fields:type_name -> granary.app.v1.Field
-	8,  // 16: granary.app.v1.EventSpec.timer:type_name -> granary.app.v1.TimerSpec
-	9,  // 17: granary.app.v1.TimerSpec.unless:type_name -> granary.app.v1.EventFilter
-	6,  // 18: granary.app.v1.EntitySpec.key:type_name -> granary.app.v1.Field
-	11, // 19: granary.app.v1.EntitySpec.features:type_name -> granary.app.v1.Feature
-	21, // 20: granary.app.v1.EntitySpec.roles:type_name -> granary.app.v1.Role
-	10, // 21: granary.app.v1.EntitySpec.former:type_name -> granary.app.v1.EntitySpec
-	1,  // 22: granary.app.v1.Feature.aggregate:type_name -> granary.app.v1.Aggregate
-	6,  // 23: granary.app.v1.Feature.field:type_name -> granary.app.v1.Field
-	0,  // 24: granary.app.v1.Feature.type:type_name -> granary.app.v1.Type
-	14, // 25: granary.app.v1.LabelSpec.sources:type_name -> granary.app.v1.LabelSource
-	17, // 26: granary.app.v1.DecideSpec.rules:type_name -> granary.app.v1.RuleSpec
-	28, // 27: granary.app.v1.Value.time_value:type_name -> google.protobuf.Timestamp
-	19, // 28: granary.app.v1.Value.list_value:type_name -> granary.app.v1.ValueList
-	18, // 29: granary.app.v1.ValueList.values:type_name -> granary.app.v1.Value
-	18, // 30: granary.app.v1.FeatureRow.values:type_name -> granary.app.v1.Value
-	6,  // 31: granary.app.v1.Role.key:type_name -> granary.app.v1.Field
-	6,  // 32: granary.app.v1.ListSpec.columns:type_name -> granary.app.v1.Field
-	26, // 33: granary.app.v1.RankSpec.sources:type_name -> granary.app.v1.RankSource
-	27, // 34: granary.app.v1.RankSpec.variants:type_name -> granary.app.v1.Variant
-	25, // 35: granary.app.v1.RankSpec.at_most:type_name -> granary.app.v1.RankQuota
-	24, // 36: granary.app.v1.RankSpec.allocation:type_name -> granary.app.v1.Allocation
-	37, // [37:37] is the sub-list for method output_type
-	37, // [37:37] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	5,  // 9: granary.app.v1.SourceSpec.by:type_name -> granary.app.v1.Locator
+	5,  // 10: granary.app.v1.SourceSpec.id:type_name -> granary.app.v1.Locator
+	6,  // 11: granary.app.v1.SourceSpec.routes:type_name -> granary.app.v1.SourceRoute
+	4,  // 12: granary.app.v1.SourceSpec.hmac:type_name -> granary.app.v1.HmacScheme
+	0,  // 13: granary.app.v1.Field.type:type_name -> granary.app.v1.Type
+	0,  // 14: granary.app.v1.Field.element:type_name -> granary.app.v1.Type
+	7,  // 15: granary.app.v1.Field.members:type_name -> granary.app.v1.Field
+	7,  // 16: granary.app.v1.EventSpec.fields:type_name -> granary.app.v1.Field
+	10, // 17: granary.app.v1.EventSpec.timer:type_name -> granary.app.v1.TimerSpec
+	9,  // 18: granary.app.v1.EventSpec.aliases:type_name -> granary.app.v1.AliasSpec
+	11, // 19: granary.app.v1.TimerSpec.unless:type_name -> granary.app.v1.EventFilter
+	7,  // 20: granary.app.v1.EntitySpec.key:type_name -> granary.app.v1.Field
+	13, // 21: granary.app.v1.EntitySpec.features:type_name -> granary.app.v1.Feature
+	24, // 22: granary.app.v1.EntitySpec.roles:type_name -> granary.app.v1.Role
+	12, // 23: granary.app.v1.EntitySpec.former:type_name -> granary.app.v1.EntitySpec
+	1,  // 24: granary.app.v1.Feature.aggregate:type_name -> granary.app.v1.Aggregate
+	7,  // 25: granary.app.v1.Feature.field:type_name -> granary.app.v1.Field
+	0,  // 26: granary.app.v1.Feature.type:type_name -> granary.app.v1.Type
+	16, // 27: granary.app.v1.LabelSpec.sources:type_name -> granary.app.v1.LabelSource
+	20, // 28: granary.app.v1.DecideSpec.rules:type_name -> granary.app.v1.RuleSpec
+	19, // 29: granary.app.v1.DecideSpec.costs:type_name -> granary.app.v1.Costs
+	31, // 30: granary.app.v1.Value.time_value:type_name -> google.protobuf.Timestamp
+	22, // 31: granary.app.v1.Value.list_value:type_name -> granary.app.v1.ValueList
+	21, // 32: granary.app.v1.ValueList.values:type_name -> granary.app.v1.Value
+	21, // 33: granary.app.v1.FeatureRow.values:type_name -> granary.app.v1.Value
+	7,  // 34: granary.app.v1.Role.key:type_name -> granary.app.v1.Field
+	7,  // 35: granary.app.v1.ListSpec.columns:type_name -> granary.app.v1.Field
+	29, // 36: granary.app.v1.RankSpec.sources:type_name -> granary.app.v1.RankSource
+	30, // 37: granary.app.v1.RankSpec.variants:type_name -> granary.app.v1.Variant
+	28, // 38: granary.app.v1.RankSpec.at_most:type_name -> granary.app.v1.RankQuota
+	27, // 39: granary.app.v1.RankSpec.allocation:type_name -> granary.app.v1.Allocation
+	40, // [40:40] is the sub-list for method output_type
+	40, // [40:40] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_spec_proto_init() }
@@ -3128,8 +3439,8 @@ func file_granary_app_v1_spec_proto_init() {
 	if File_granary_app_v1_spec_proto != nil {
 		return
 	}
-	file_granary_app_v1_spec_proto_msgTypes[9].OneofWrappers = []any{}
-	file_granary_app_v1_spec_proto_msgTypes[16].OneofWrappers = []any{
+	file_granary_app_v1_spec_proto_msgTypes[11].OneofWrappers = []any{}
+	file_granary_app_v1_spec_proto_msgTypes[19].OneofWrappers = []any{
 		(*Value_StringValue)(nil),
 		(*Value_IntValue)(nil),
 		(*Value_DoubleValue)(nil),
@@ -3143,7 +3454,7 @@ func file_granary_app_v1_spec_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_spec_proto_rawDesc), len(file_granary_app_v1_spec_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   26,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -657,7 +657,7 @@ type SourceCount struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The sender's type. It is empty for an item without one, for a whole delivery, and beyond 256 counts.
 	Type string `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
-	// "accepted", "duplicate", "ignored", "conflict", "refused" or "unverified".
+	// "accepted", "duplicate", "ignored", "filtered", "conflict", "refused" or "unverified".
 	Outcome string `protobuf:"bytes,2,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	// How many there were, including redeliveries.
 	Count int64 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
@@ -1034,7 +1034,11 @@ type LabelHits struct {
 	// Those labelled true.
 	Positives int64 `protobuf:"varint,2,opt,name=positives,proto3" json:"positives,omitempty"`
 	// Those labelled false. It does not include those that only count as false by their age.
-	Negatives     int64 `protobuf:"varint,3,opt,name=negatives,proto3" json:"negatives,omitempty"`
+	Negatives int64 `protobuf:"varint,3,opt,name=negatives,proto3" json:"negatives,omitempty"`
+	// With "otherwise: false", the unlabelled ones that count as false, because their whole day is mature.
+	Matured int64 `protobuf:"varint,4,opt,name=matured,proto3" json:"matured,omitempty"`
+	// With "otherwise: false", the unlabelled ones that have yet to mature. Stopped and void events are in neither count.
+	Immature      int64 `protobuf:"varint,5,opt,name=immature,proto3" json:"immature,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1086,6 +1090,20 @@ func (x *LabelHits) GetPositives() int64 {
 func (x *LabelHits) GetNegatives() int64 {
 	if x != nil {
 		return x.Negatives
+	}
+	return 0
+}
+
+func (x *LabelHits) GetMatured() int64 {
+	if x != nil {
+		return x.Matured
+	}
+	return 0
+}
+
+func (x *LabelHits) GetImmature() int64 {
+	if x != nil {
+		return x.Immature
 	}
 	return 0
 }
@@ -1680,7 +1698,7 @@ type Period struct {
 	Immature bool `protobuf:"varint,10,opt,name=immature,proto3" json:"immature,omitempty"`
 	// The scores against those of the 30 days with scores before. Unset if either side has fewer than 100.
 	Drift *Drift `protobuf:"bytes,11,opt,name=drift,proto3" json:"drift,omitempty"`
-	// The decisions that stopped their event and have no label. They count as neither true nor false.
+	// The decisions whose event was stopped or is void, and has no label. They count as neither true nor false.
 	LeftOut int64 `protobuf:"varint,12,opt,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
 	// The decisions that were held out. They stand for the events that models stopped.
 	HeldOut int64 `protobuf:"varint,13,opt,name=held_out,json=heldOut,proto3" json:"held_out,omitempty"`
@@ -2220,11 +2238,13 @@ const file_granary_app_v1_stats_proto_rawDesc = "" +
 	"\x05count\x18\x02 \x01(\x03R\x05count\"O\n" +
 	"\x04Hits\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x03R\x05count\x121\n" +
-	"\x06labels\x18\x02 \x03(\v2\x19.granary.app.v1.LabelHitsR\x06labels\"]\n" +
+	"\x06labels\x18\x02 \x03(\v2\x19.granary.app.v1.LabelHitsR\x06labels\"\x93\x01\n" +
 	"\tLabelHits\x12\x14\n" +
 	"\x05label\x18\x01 \x01(\tR\x05label\x12\x1c\n" +
 	"\tpositives\x18\x02 \x01(\x03R\tpositives\x12\x1c\n" +
-	"\tnegatives\x18\x03 \x01(\x03R\tnegatives\"\xcf\x03\n" +
+	"\tnegatives\x18\x03 \x01(\x03R\tnegatives\x12\x18\n" +
+	"\amatured\x18\x04 \x01(\x03R\amatured\x12\x1a\n" +
+	"\bimmature\x18\x05 \x01(\x03R\bimmature\"\xcf\x03\n" +
 	"\rDecisionStats\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12*\n" +

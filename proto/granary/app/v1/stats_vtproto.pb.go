@@ -897,6 +897,16 @@ func (m *LabelHits) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Immature != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Immature))
+		i--
+		dAtA[i] = 0x28
+	}
+	if m.Matured != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Matured))
+		i--
+		dAtA[i] = 0x20
+	}
 	if m.Negatives != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Negatives))
 		i--
@@ -2227,6 +2237,12 @@ func (m *LabelHits) SizeVT() (n int) {
 	}
 	if m.Negatives != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Negatives))
+	}
+	if m.Matured != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Matured))
+	}
+	if m.Immature != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Immature))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -4984,6 +5000,44 @@ func (m *LabelHits) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.Negatives |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 4:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Matured", wireType)
+			}
+			m.Matured = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Matured |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 5:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Immature", wireType)
+			}
+			m.Immature = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Immature |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}

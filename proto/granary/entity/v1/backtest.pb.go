@@ -199,7 +199,9 @@ type BacktestCounts struct {
 	// The incomplete values of each column.
 	Incomplete []uint64 `protobuf:"varint,9,rep,packed,name=incomplete,proto3" json:"incomplete,omitempty"`
 	// The position of the first event that has yet to mature.
-	Immature      []int64 `protobuf:"zigzag64,10,rep,packed,name=immature,proto3" json:"immature,omitempty"`
+	Immature []int64 `protobuf:"zigzag64,10,rep,packed,name=immature,proto3" json:"immature,omitempty"`
+	// The sums for estimates and costs, in an encoding that only the same release reads.
+	Evidence      []byte `protobuf:"bytes,11,opt,name=evidence,proto3" json:"evidence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -304,6 +306,13 @@ func (x *BacktestCounts) GetImmature() []int64 {
 	return nil
 }
 
+func (x *BacktestCounts) GetEvidence() []byte {
+	if x != nil {
+		return x.Evidence
+	}
+	return nil
+}
+
 // BacktestUse orders an entry of a report. A position is four numbers.
 type BacktestUse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -383,7 +392,7 @@ const file_granary_entity_v1_backtest_proto_rawDesc = "" +
 	"\x04read\x18\x02 \x01(\x04R\x04read\x12\x16\n" +
 	"\x06sorted\x18\x03 \x03(\fR\x06sorted\x129\n" +
 	"\x06counts\x18\x04 \x01(\v2!.granary.entity.v1.BacktestCountsR\x06counts\x12\x12\n" +
-	"\x04pass\x18\x05 \x01(\rR\x04pass\"\xce\x02\n" +
+	"\x04pass\x18\x05 \x01(\rR\x04pass\"\xea\x02\n" +
 	"\x0eBacktestCounts\x126\n" +
 	"\x06report\x18\x01 \x01(\v2\x1e.granary.app.v1.BacktestReportR\x06report\x12\x12\n" +
 	"\x04lost\x18\x02 \x03(\x01R\x04lost\x122\n" +
@@ -397,7 +406,8 @@ const file_granary_entity_v1_backtest_proto_rawDesc = "" +
 	"incomplete\x18\t \x03(\x04R\n" +
 	"incomplete\x12\x1a\n" +
 	"\bimmature\x18\n" +
-	" \x03(\x12R\bimmature\"[\n" +
+	" \x03(\x12R\bimmature\x12\x1a\n" +
+	"\bevidence\x18\v \x01(\fR\bevidence\"[\n" +
 	"\vBacktestUse\x12\x1a\n" +
 	"\bposition\x18\x01 \x03(\x12R\bposition\x12\x14\n" +
 	"\x05order\x18\x02 \x01(\rR\x05order\x12\x1a\n" +

@@ -46,7 +46,13 @@ type Case struct {
 	// The flag of the successor, if it has one.
 	SuccessorFlag *Flag `protobuf:"bytes,9,opt,name=successor_flag,json=successorFlag,proto3" json:"successor_flag,omitempty"`
 	// Set if the event was erased with its owner, but still counts in other entities' features with unless.
-	Remnant       *Remnant `protobuf:"bytes,10,opt,name=remnant,proto3" json:"remnant,omitempty"`
+	Remnant *Remnant `protobuf:"bytes,10,opt,name=remnant,proto3" json:"remnant,omitempty"`
+	// The claims of this id as an alias, with the earliest first.
+	Claims []*Label `protobuf:"bytes,11,rep,name=claims,proto3" json:"claims,omitempty"`
+	// The labels that it has forwarded as an alias, each with the case that has it now.
+	Forwarded []*Labelling `protobuf:"bytes,12,rep,name=forwarded,proto3" json:"forwarded,omitempty"`
+	// The keys of the cases that have a claim for this id's event, with only the scheme of each claim.
+	Aliases       []*Labelling `protobuf:"bytes,13,rep,name=aliases,proto3" json:"aliases,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -151,6 +157,202 @@ func (x *Case) GetRemnant() *Remnant {
 	return nil
 }
 
+func (x *Case) GetClaims() []*Label {
+	if x != nil {
+		return x.Claims
+	}
+	return nil
+}
+
+func (x *Case) GetForwarded() []*Labelling {
+	if x != nil {
+		return x.Forwarded
+	}
+	return nil
+}
+
+func (x *Case) GetAliases() []*Labelling {
+	if x != nil {
+		return x.Aliases
+	}
+	return nil
+}
+
+// LinkAlias tells a case that an alias has a claim for its event.
+type LinkAlias struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in Case.aliases.
+	Alias *Labelling `protobuf:"bytes,1,opt,name=alias,proto3" json:"alias,omitempty"`
+	// The last such claim was retracted.
+	Removed       bool `protobuf:"varint,2,opt,name=removed,proto3" json:"removed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LinkAlias) Reset() {
+	*x = LinkAlias{}
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LinkAlias) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LinkAlias) ProtoMessage() {}
+
+func (x *LinkAlias) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LinkAlias.ProtoReflect.Descriptor instead.
+func (*LinkAlias) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *LinkAlias) GetAlias() *Labelling {
+	if x != nil {
+		return x.Alias
+	}
+	return nil
+}
+
+func (x *LinkAlias) GetRemoved() bool {
+	if x != nil {
+		return x.Removed
+	}
+	return false
+}
+
+// RenewAlias restarts the idle time of an alias when the sender's event arrives.
+type RenewAlias struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RenewAlias) Reset() {
+	*x = RenewAlias{}
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RenewAlias) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RenewAlias) ProtoMessage() {}
+
+func (x *RenewAlias) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RenewAlias.ProtoReflect.Descriptor instead.
+func (*RenewAlias) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{2}
+}
+
+// EraseAlias tells an alias that the sender's event was deleted.
+type EraseAlias struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EraseAlias) Reset() {
+	*x = EraseAlias{}
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EraseAlias) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EraseAlias) ProtoMessage() {}
+
+func (x *EraseAlias) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EraseAlias.ProtoReflect.Descriptor instead.
+func (*EraseAlias) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{3}
+}
+
+// ClaimsResponse has the claims that are in force for some cases.
+type ClaimsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Each has the key of its alias.
+	Claims        []*Labelling `protobuf:"bytes,1,rep,name=claims,proto3" json:"claims,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClaimsResponse) Reset() {
+	*x = ClaimsResponse{}
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClaimsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClaimsResponse) ProtoMessage() {}
+
+func (x *ClaimsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClaimsResponse.ProtoReflect.Descriptor instead.
+func (*ClaimsResponse) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ClaimsResponse) GetClaims() []*Labelling {
+	if x != nil {
+		return x.Claims
+	}
+	return nil
+}
+
 // Remnant lets the labels of an erased event adjust other entities. A case sends it to itself, past its own deletion.
 // An empty one is the reminder that ends it.
 type Remnant struct {
@@ -165,7 +367,7 @@ type Remnant struct {
 
 func (x *Remnant) Reset() {
 	*x = Remnant{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[1]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -177,7 +379,7 @@ func (x *Remnant) String() string {
 func (*Remnant) ProtoMessage() {}
 
 func (x *Remnant) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[1]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -190,7 +392,7 @@ func (x *Remnant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Remnant.ProtoReflect.Descriptor instead.
 func (*Remnant) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{1}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Remnant) GetArrived() int64 {
@@ -224,7 +426,7 @@ type RemnantLabel struct {
 
 func (x *RemnantLabel) Reset() {
 	*x = RemnantLabel{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[2]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -236,7 +438,7 @@ func (x *RemnantLabel) String() string {
 func (*RemnantLabel) ProtoMessage() {}
 
 func (x *RemnantLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[2]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -249,7 +451,7 @@ func (x *RemnantLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemnantLabel.ProtoReflect.Descriptor instead.
 func (*RemnantLabel) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{2}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RemnantLabel) GetId() uint32 {
@@ -295,7 +497,7 @@ type WaitingRetraction struct {
 
 func (x *WaitingRetraction) Reset() {
 	*x = WaitingRetraction{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[3]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -307,7 +509,7 @@ func (x *WaitingRetraction) String() string {
 func (*WaitingRetraction) ProtoMessage() {}
 
 func (x *WaitingRetraction) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[3]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -320,7 +522,7 @@ func (x *WaitingRetraction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingRetraction.ProtoReflect.Descriptor instead.
 func (*WaitingRetraction) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{3}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *WaitingRetraction) GetOwner() string {
@@ -383,14 +585,16 @@ type Verdict struct {
 	// got from its first life.
 	OldestSeries int64 `protobuf:"varint,17,opt,name=oldest_series,json=oldestSeries,proto3" json:"oldest_series,omitempty"`
 	// As in Mark. It is unset if the first value arrived before version 4 of the kind.
-	Dated         bool `protobuf:"varint,18,opt,name=dated,proto3" json:"dated,omitempty"`
+	Dated bool `protobuf:"varint,18,opt,name=dated,proto3" json:"dated,omitempty"`
+	// Set for a label with unless.
+	Voiding       *Voiding `protobuf:"bytes,19,opt,name=voiding,proto3" json:"voiding,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Verdict) Reset() {
 	*x = Verdict{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[4]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -402,7 +606,7 @@ func (x *Verdict) String() string {
 func (*Verdict) ProtoMessage() {}
 
 func (x *Verdict) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[4]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -415,7 +619,7 @@ func (x *Verdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Verdict.ProtoReflect.Descriptor instead.
 func (*Verdict) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{4}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Verdict) GetLabel() uint32 {
@@ -544,6 +748,104 @@ func (x *Verdict) GetDated() bool {
 	return false
 }
 
+func (x *Verdict) GetVoiding() *Voiding {
+	if x != nil {
+		return x.Voiding
+	}
+	return nil
+}
+
+// Voiding is what a case has sent because its event is void for a label, or was.
+type Voiding struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in Expected.
+	Unless uint32 `protobuf:"fixed32,1,opt,name=unless,proto3" json:"unless,omitempty"`
+	// The probability with which the event was offered to the trainer.
+	Probability float32 `protobuf:"fixed32,2,opt,name=probability,proto3" json:"probability,omitempty"`
+	// The weight of that offer.
+	Weight float32 `protobuf:"fixed32,3,opt,name=weight,proto3" json:"weight,omitempty"`
+	// The trainer was told to drop the example.
+	Withheld bool `protobuf:"varint,4,opt,name=withheld,proto3" json:"withheld,omitempty"`
+	// The tally counts the event as void.
+	Counted bool `protobuf:"varint,5,opt,name=counted,proto3" json:"counted,omitempty"`
+	// The sum of the adjustments of the label's series.
+	Adjusted      *Adjustments `protobuf:"bytes,6,opt,name=adjusted,proto3" json:"adjusted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Voiding) Reset() {
+	*x = Voiding{}
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Voiding) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Voiding) ProtoMessage() {}
+
+func (x *Voiding) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Voiding.ProtoReflect.Descriptor instead.
+func (*Voiding) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Voiding) GetUnless() uint32 {
+	if x != nil {
+		return x.Unless
+	}
+	return 0
+}
+
+func (x *Voiding) GetProbability() float32 {
+	if x != nil {
+		return x.Probability
+	}
+	return 0
+}
+
+func (x *Voiding) GetWeight() float32 {
+	if x != nil {
+		return x.Weight
+	}
+	return 0
+}
+
+func (x *Voiding) GetWithheld() bool {
+	if x != nil {
+		return x.Withheld
+	}
+	return false
+}
+
+func (x *Voiding) GetCounted() bool {
+	if x != nil {
+		return x.Counted
+	}
+	return false
+}
+
+func (x *Voiding) GetAdjusted() *Adjustments {
+	if x != nil {
+		return x.Adjusted
+	}
+	return nil
+}
+
 // KeepValues gives a case the values that a backfill has supplied for an event of the sender.
 type KeepValues struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -557,7 +859,7 @@ type KeepValues struct {
 
 func (x *KeepValues) Reset() {
 	*x = KeepValues{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[5]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -569,7 +871,7 @@ func (x *KeepValues) String() string {
 func (*KeepValues) ProtoMessage() {}
 
 func (x *KeepValues) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[5]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -582,7 +884,7 @@ func (x *KeepValues) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeepValues.ProtoReflect.Descriptor instead.
 func (*KeepValues) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{5}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *KeepValues) GetArrived() int64 {
@@ -638,7 +940,7 @@ type Open struct {
 
 func (x *Open) Reset() {
 	*x = Open{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[6]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -650,7 +952,7 @@ func (x *Open) String() string {
 func (*Open) ProtoMessage() {}
 
 func (x *Open) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[6]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -663,7 +965,7 @@ func (x *Open) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Open.ProtoReflect.Descriptor instead.
 func (*Open) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{6}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Open) GetEvent() *Event {
@@ -788,7 +1090,7 @@ type Fetch struct {
 
 func (x *Fetch) Reset() {
 	*x = Fetch{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -800,7 +1102,7 @@ func (x *Fetch) String() string {
 func (*Fetch) ProtoMessage() {}
 
 func (x *Fetch) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -813,7 +1115,7 @@ func (x *Fetch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fetch.ProtoReflect.Descriptor instead.
 func (*Fetch) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{7}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Fetch) GetOwner() string {
@@ -857,7 +1159,7 @@ type FetchDue struct {
 
 func (x *FetchDue) Reset() {
 	*x = FetchDue{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -869,7 +1171,7 @@ func (x *FetchDue) String() string {
 func (*FetchDue) ProtoMessage() {}
 
 func (x *FetchDue) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -882,7 +1184,7 @@ func (x *FetchDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchDue.ProtoReflect.Descriptor instead.
 func (*FetchDue) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{8}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *FetchDue) GetAttempts() uint32 {
@@ -913,7 +1215,7 @@ type Fetched struct {
 
 func (x *Fetched) Reset() {
 	*x = Fetched{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -925,7 +1227,7 @@ func (x *Fetched) String() string {
 func (*Fetched) ProtoMessage() {}
 
 func (x *Fetched) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -938,7 +1240,7 @@ func (x *Fetched) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fetched.ProtoReflect.Descriptor instead.
 func (*Fetched) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{9}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Fetched) GetOpen() *Open {
@@ -972,7 +1274,7 @@ type Close struct {
 
 func (x *Close) Reset() {
 	*x = Close{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -984,7 +1286,7 @@ func (x *Close) String() string {
 func (*Close) ProtoMessage() {}
 
 func (x *Close) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -997,7 +1299,7 @@ func (x *Close) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Close.ProtoReflect.Descriptor instead.
 func (*Close) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{10}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Close) GetOwner() uint64 {
@@ -1039,7 +1341,7 @@ type Preselection struct {
 
 func (x *Preselection) Reset() {
 	*x = Preselection{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1051,7 +1353,7 @@ func (x *Preselection) String() string {
 func (*Preselection) ProtoMessage() {}
 
 func (x *Preselection) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1064,7 +1366,7 @@ func (x *Preselection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preselection.ProtoReflect.Descriptor instead.
 func (*Preselection) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{11}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Preselection) GetWeights() []float32 {
@@ -1096,14 +1398,16 @@ type Trainer struct {
 	// The version of the app that last gave the models an input. An example from before it waits for a Supply.
 	InputsVersion uint32 `protobuf:"varint,9,opt,name=inputs_version,json=inputsVersion,proto3" json:"inputs_version,omitempty"`
 	// The inputs with which that version has replaced others. While it has any, an example needs all inputs.
-	Replacements  []uint32 `protobuf:"fixed32,10,rep,packed,name=replacements,proto3" json:"replacements,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Replacements []uint32 `protobuf:"fixed32,10,rep,packed,name=replacements,proto3" json:"replacements,omitempty"`
+	// Trainings allow for the stopped events, and are compared on them, from version 4 of the kind on.
+	AllowsForStops bool `protobuf:"varint,11,opt,name=allows_for_stops,json=allowsForStops,proto3" json:"allows_for_stops,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Trainer) Reset() {
 	*x = Trainer{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1115,7 +1419,7 @@ func (x *Trainer) String() string {
 func (*Trainer) ProtoMessage() {}
 
 func (x *Trainer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1128,7 +1432,7 @@ func (x *Trainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Trainer.ProtoReflect.Descriptor instead.
 func (*Trainer) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{12}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Trainer) GetSample() *v1.Trainer {
@@ -1201,6 +1505,13 @@ func (x *Trainer) GetReplacements() []uint32 {
 	return nil
 }
 
+func (x *Trainer) GetAllowsForStops() bool {
+	if x != nil {
+		return x.AllowsForStops
+	}
+	return false
+}
+
 // Training configures a trainer. The app's grain sends it.
 type Training struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1216,7 +1527,7 @@ type Training struct {
 
 func (x *Training) Reset() {
 	*x = Training{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1228,7 +1539,7 @@ func (x *Training) String() string {
 func (*Training) ProtoMessage() {}
 
 func (x *Training) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1241,7 +1552,7 @@ func (x *Training) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Training.ProtoReflect.Descriptor instead.
 func (*Training) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{13}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Training) GetModels() []*Model {
@@ -1286,7 +1597,7 @@ type Supply struct {
 
 func (x *Supply) Reset() {
 	*x = Supply{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1298,7 +1609,7 @@ func (x *Supply) String() string {
 func (*Supply) ProtoMessage() {}
 
 func (x *Supply) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1311,7 +1622,7 @@ func (x *Supply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Supply.ProtoReflect.Descriptor instead.
 func (*Supply) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{14}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Supply) GetExamples() []*v1.Example {
@@ -1371,7 +1682,7 @@ type OutdatedRequest struct {
 
 func (x *OutdatedRequest) Reset() {
 	*x = OutdatedRequest{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1383,7 +1694,7 @@ func (x *OutdatedRequest) String() string {
 func (*OutdatedRequest) ProtoMessage() {}
 
 func (x *OutdatedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1396,7 +1707,7 @@ func (x *OutdatedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutdatedRequest.ProtoReflect.Descriptor instead.
 func (*OutdatedRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{15}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *OutdatedRequest) GetKey() string {
@@ -1441,7 +1752,7 @@ type OutdatedResponse struct {
 
 func (x *OutdatedResponse) Reset() {
 	*x = OutdatedResponse{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1453,7 +1764,7 @@ func (x *OutdatedResponse) String() string {
 func (*OutdatedResponse) ProtoMessage() {}
 
 func (x *OutdatedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1466,7 +1777,7 @@ func (x *OutdatedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutdatedResponse.ProtoReflect.Descriptor instead.
 func (*OutdatedResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{16}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *OutdatedResponse) GetExamples() []*v1.Example {
@@ -1538,7 +1849,7 @@ type HistoryOrder struct {
 
 func (x *HistoryOrder) Reset() {
 	*x = HistoryOrder{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1550,7 +1861,7 @@ func (x *HistoryOrder) String() string {
 func (*HistoryOrder) ProtoMessage() {}
 
 func (x *HistoryOrder) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1563,7 +1874,7 @@ func (x *HistoryOrder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryOrder.ProtoReflect.Descriptor instead.
 func (*HistoryOrder) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{17}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *HistoryOrder) GetWatermark() int64 {
@@ -1650,7 +1961,7 @@ type PastEvents struct {
 
 func (x *PastEvents) Reset() {
 	*x = PastEvents{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[18]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1662,7 +1973,7 @@ func (x *PastEvents) String() string {
 func (*PastEvents) ProtoMessage() {}
 
 func (x *PastEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[18]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1675,7 +1986,7 @@ func (x *PastEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PastEvents.ProtoReflect.Descriptor instead.
 func (*PastEvents) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{18}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PastEvents) GetFirst() int64 {
@@ -1730,14 +2041,16 @@ type Offer struct {
 	// For a stopped event without a label, the models of its decision that are no shadows.
 	LiveModels []string `protobuf:"bytes,3,rep,name=live_models,json=liveModels,proto3" json:"live_models,omitempty"`
 	// The label is from the label column of an imported file.
-	Imported      bool `protobuf:"varint,4,opt,name=imported,proto3" json:"imported,omitempty"`
+	Imported bool `protobuf:"varint,4,opt,name=imported,proto3" json:"imported,omitempty"`
+	// The event is void, so the trainer drops its unlabelled example.
+	Void          bool `protobuf:"varint,5,opt,name=void,proto3" json:"void,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Offer) Reset() {
 	*x = Offer{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1749,7 +2062,7 @@ func (x *Offer) String() string {
 func (*Offer) ProtoMessage() {}
 
 func (x *Offer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1762,7 +2075,7 @@ func (x *Offer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Offer.ProtoReflect.Descriptor instead.
 func (*Offer) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{19}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Offer) GetExample() *v1.Example {
@@ -1793,6 +2106,13 @@ func (x *Offer) GetImported() bool {
 	return false
 }
 
+func (x *Offer) GetVoid() bool {
+	if x != nil {
+		return x.Void
+	}
+	return false
+}
+
 // Models is the state of granary.model/APP/ID, where ID is a label's id or a file's digest.
 type Models struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1808,7 +2128,7 @@ type Models struct {
 
 func (x *Models) Reset() {
 	*x = Models{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1820,7 +2140,7 @@ func (x *Models) String() string {
 func (*Models) ProtoMessage() {}
 
 func (x *Models) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1833,7 +2153,7 @@ func (x *Models) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Models.ProtoReflect.Descriptor instead.
 func (*Models) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{20}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Models) GetModels() []*Model {
@@ -1874,7 +2194,7 @@ type Model struct {
 
 func (x *Model) Reset() {
 	*x = Model{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1886,7 +2206,7 @@ func (x *Model) String() string {
 func (*Model) ProtoMessage() {}
 
 func (x *Model) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1899,7 +2219,7 @@ func (x *Model) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Model.ProtoReflect.Descriptor instead.
 func (*Model) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{21}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Model) GetName() string {
@@ -1943,7 +2263,7 @@ type SetModels struct {
 
 func (x *SetModels) Reset() {
 	*x = SetModels{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1955,7 +2275,7 @@ func (x *SetModels) String() string {
 func (*SetModels) ProtoMessage() {}
 
 func (x *SetModels) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1968,7 +2288,7 @@ func (x *SetModels) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetModels.ProtoReflect.Descriptor instead.
 func (*SetModels) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{22}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SetModels) GetModels() []*Model {
@@ -2000,7 +2320,7 @@ type Lists struct {
 
 func (x *Lists) Reset() {
 	*x = Lists{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[23]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2012,7 +2332,7 @@ func (x *Lists) String() string {
 func (*Lists) ProtoMessage() {}
 
 func (x *Lists) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[23]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2025,7 +2345,7 @@ func (x *Lists) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lists.ProtoReflect.Descriptor instead.
 func (*Lists) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{23}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Lists) GetLists() []*ListedKeys {
@@ -2066,7 +2386,7 @@ type ListedKeys struct {
 
 func (x *ListedKeys) Reset() {
 	*x = ListedKeys{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[24]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2078,7 +2398,7 @@ func (x *ListedKeys) String() string {
 func (*ListedKeys) ProtoMessage() {}
 
 func (x *ListedKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[24]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2091,7 +2411,7 @@ func (x *ListedKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedKeys.ProtoReflect.Descriptor instead.
 func (*ListedKeys) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{24}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListedKeys) GetName() string {
@@ -2143,7 +2463,7 @@ type ChangeLists struct {
 
 func (x *ChangeLists) Reset() {
 	*x = ChangeLists{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[25]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2155,7 +2475,7 @@ func (x *ChangeLists) String() string {
 func (*ChangeLists) ProtoMessage() {}
 
 func (x *ChangeLists) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[25]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2168,7 +2488,7 @@ func (x *ChangeLists) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeLists.ProtoReflect.Descriptor instead.
 func (*ChangeLists) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{25}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ChangeLists) GetName() string {
@@ -2226,7 +2546,7 @@ type ListsChanged struct {
 
 func (x *ListsChanged) Reset() {
 	*x = ListsChanged{}
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[26]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2238,7 +2558,7 @@ func (x *ListsChanged) String() string {
 func (*ListsChanged) ProtoMessage() {}
 
 func (x *ListsChanged) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_decision_proto_msgTypes[26]
+	mi := &file_granary_entity_v1_decision_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2251,7 +2571,7 @@ func (x *ListsChanged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListsChanged.ProtoReflect.Descriptor instead.
 func (*ListsChanged) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{26}
+	return file_granary_entity_v1_decision_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListsChanged) GetChanged() uint32 {
@@ -2272,7 +2592,7 @@ var File_granary_entity_v1_decision_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\n" +
-	" granary/entity/v1/decision.proto\x12\x11granary.entity.v1\x1a\x1bgranary/app/v1/models.proto\x1a\x1egranary/entity/v1/entity.proto\x1a\x1fgranary/entity/v1/fitting.proto\x1a\x1cgranary/entity/v1/list.proto\x1a\x1cgranary/fraud/v1/fraud.proto\x1a\x1cgranary/trees/v1/trees.proto\"\xf0\x03\n" +
+	" granary/entity/v1/decision.proto\x12\x11granary.entity.v1\x1a\x1bgranary/app/v1/models.proto\x1a\x1egranary/entity/v1/entity.proto\x1a\x1fgranary/entity/v1/fitting.proto\x1a\x1cgranary/entity/v1/list.proto\x1a\x1cgranary/fraud/v1/fraud.proto\x1a\x1cgranary/trees/v1/trees.proto\"\x96\x05\n" +
 	"\x04Case\x12/\n" +
 	"\x06opened\x18\x01 \x01(\v2\x17.granary.entity.v1.OpenR\x06opened\x126\n" +
 	"\bverdicts\x18\x02 \x03(\v2\x1a.granary.entity.v1.VerdictR\bverdicts\x12\x18\n" +
@@ -2284,7 +2604,19 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\vretractions\x18\b \x03(\v2$.granary.entity.v1.WaitingRetractionR\vretractions\x12>\n" +
 	"\x0esuccessor_flag\x18\t \x01(\v2\x17.granary.entity.v1.FlagR\rsuccessorFlag\x124\n" +
 	"\aremnant\x18\n" +
-	" \x01(\v2\x1a.granary.entity.v1.RemnantR\aremnant\"\\\n" +
+	" \x01(\v2\x1a.granary.entity.v1.RemnantR\aremnant\x120\n" +
+	"\x06claims\x18\v \x03(\v2\x18.granary.entity.v1.LabelR\x06claims\x12:\n" +
+	"\tforwarded\x18\f \x03(\v2\x1c.granary.entity.v1.LabellingR\tforwarded\x126\n" +
+	"\aaliases\x18\r \x03(\v2\x1c.granary.entity.v1.LabellingR\aaliases\"Y\n" +
+	"\tLinkAlias\x122\n" +
+	"\x05alias\x18\x01 \x01(\v2\x1c.granary.entity.v1.LabellingR\x05alias\x12\x18\n" +
+	"\aremoved\x18\x02 \x01(\bR\aremoved\"\f\n" +
+	"\n" +
+	"RenewAlias\"\f\n" +
+	"\n" +
+	"EraseAlias\"F\n" +
+	"\x0eClaimsResponse\x124\n" +
+	"\x06claims\x18\x01 \x03(\v2\x1c.granary.entity.v1.LabellingR\x06claims\"\\\n" +
 	"\aRemnant\x12\x18\n" +
 	"\aarrived\x18\x01 \x01(\x03R\aarrived\x127\n" +
 	"\x06labels\x18\x02 \x03(\v2\x1f.granary.entity.v1.RemnantLabelR\x06labels\"\xc4\x01\n" +
@@ -2298,7 +2630,7 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\x11WaitingRetraction\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x18\n" +
 	"\aarrived\x18\x02 \x01(\x03R\aarrived\x12.\n" +
-	"\x05label\x18\x03 \x01(\v2\x18.granary.entity.v1.LabelR\x05label\"\xff\x04\n" +
+	"\x05label\x18\x03 \x01(\v2\x18.granary.entity.v1.LabelR\x05label\"\xb5\x05\n" +
 	"\aVerdict\x12\x14\n" +
 	"\x05label\x18\x01 \x01(\aR\x05label\x120\n" +
 	"\x06latest\x18\x02 \x01(\v2\x18.granary.entity.v1.LabelR\x06latest\x12\x12\n" +
@@ -2319,9 +2651,17 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\vlost_amount\x18\x10 \x01(\bR\n" +
 	"lostAmount\x12#\n" +
 	"\roldest_series\x18\x11 \x01(\x03R\foldestSeries\x12\x14\n" +
-	"\x05dated\x18\x12 \x01(\bR\x05datedB\n" +
+	"\x05dated\x18\x12 \x01(\bR\x05dated\x124\n" +
+	"\avoiding\x18\x13 \x01(\v2\x1a.granary.entity.v1.VoidingR\avoidingB\n" +
 	"\n" +
-	"\b_applied\"B\n" +
+	"\b_applied\"\xcd\x01\n" +
+	"\aVoiding\x12\x16\n" +
+	"\x06unless\x18\x01 \x01(\aR\x06unless\x12 \n" +
+	"\vprobability\x18\x02 \x01(\x02R\vprobability\x12\x16\n" +
+	"\x06weight\x18\x03 \x01(\x02R\x06weight\x12\x1a\n" +
+	"\bwithheld\x18\x04 \x01(\bR\bwithheld\x12\x18\n" +
+	"\acounted\x18\x05 \x01(\bR\acounted\x12:\n" +
+	"\badjusted\x18\x06 \x01(\v2\x1e.granary.entity.v1.AdjustmentsR\badjusted\"B\n" +
 	"\n" +
 	"KeepValues\x12\x18\n" +
 	"\aarrived\x18\x01 \x01(\x03R\aarrived\x12\x1a\n" +
@@ -2361,7 +2701,7 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\x06review\x18\x03 \x01(\tR\x06review\x124\n" +
 	"\aremnant\x18\x04 \x01(\v2\x1a.granary.entity.v1.RemnantR\aremnant\"(\n" +
 	"\fPreselection\x12\x18\n" +
-	"\aweights\x18\x01 \x03(\x02R\aweights\"\xa4\x03\n" +
+	"\aweights\x18\x01 \x03(\x02R\aweights\"\xce\x03\n" +
 	"\aTrainer\x121\n" +
 	"\x06sample\x18\x01 \x01(\v2\x19.granary.fraud.v1.TrainerR\x06sample\x127\n" +
 	"\btraining\x18\x02 \x01(\v2\x1b.granary.entity.v1.TrainingR\btraining\x124\n" +
@@ -2374,7 +2714,8 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\fweighs_young\x18\b \x01(\bR\vweighsYoung\x12%\n" +
 	"\x0einputs_version\x18\t \x01(\rR\rinputsVersion\x12\"\n" +
 	"\freplacements\x18\n" +
-	" \x03(\aR\freplacements\"{\n" +
+	" \x03(\aR\freplacements\x12(\n" +
+	"\x10allows_for_stops\x18\v \x01(\bR\x0eallowsForStops\"{\n" +
 	"\bTraining\x120\n" +
 	"\x06models\x18\x01 \x03(\v2\x18.granary.entity.v1.ModelR\x06models\x12'\n" +
 	"\x0fotherwise_false\x18\x02 \x01(\bR\x0eotherwiseFalse\x12\x14\n" +
@@ -2417,13 +2758,14 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\tunordered\x18\x04 \x01(\bR\tunordered\x12\x1a\n" +
 	"\bduration\x18\x05 \x01(\x03R\bduration\x12\x1f\n" +
 	"\vimport_hash\x18\x06 \x01(\x06R\n" +
-	"importHash\"\x8d\x01\n" +
+	"importHash\"\xa1\x01\n" +
 	"\x05Offer\x123\n" +
 	"\aexample\x18\x01 \x01(\v2\x19.granary.fraud.v1.ExampleR\aexample\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x1f\n" +
 	"\vlive_models\x18\x03 \x03(\tR\n" +
 	"liveModels\x12\x1a\n" +
-	"\bimported\x18\x04 \x01(\bR\bimported\"\xab\x01\n" +
+	"\bimported\x18\x04 \x01(\bR\bimported\x12\x12\n" +
+	"\x04void\x18\x05 \x01(\bR\x04void\"\xab\x01\n" +
 	"\x06Models\x120\n" +
 	"\x06models\x18\x01 \x03(\v2\x18.granary.entity.v1.ModelR\x06models\x123\n" +
 	"\asampler\x18\x02 \x01(\v2\x19.granary.fraud.v1.SamplerR\asampler\x12:\n" +
@@ -2469,106 +2811,119 @@ func file_granary_entity_v1_decision_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_decision_proto_rawDescData
 }
 
-var file_granary_entity_v1_decision_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_granary_entity_v1_decision_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_granary_entity_v1_decision_proto_goTypes = []any{
 	(*Case)(nil),              // 0: granary.entity.v1.Case
-	(*Remnant)(nil),           // 1: granary.entity.v1.Remnant
-	(*RemnantLabel)(nil),      // 2: granary.entity.v1.RemnantLabel
-	(*WaitingRetraction)(nil), // 3: granary.entity.v1.WaitingRetraction
-	(*Verdict)(nil),           // 4: granary.entity.v1.Verdict
-	(*KeepValues)(nil),        // 5: granary.entity.v1.KeepValues
-	(*Open)(nil),              // 6: granary.entity.v1.Open
-	(*Fetch)(nil),             // 7: granary.entity.v1.Fetch
-	(*FetchDue)(nil),          // 8: granary.entity.v1.FetchDue
-	(*Fetched)(nil),           // 9: granary.entity.v1.Fetched
-	(*Close)(nil),             // 10: granary.entity.v1.Close
-	(*Preselection)(nil),      // 11: granary.entity.v1.Preselection
-	(*Trainer)(nil),           // 12: granary.entity.v1.Trainer
-	(*Training)(nil),          // 13: granary.entity.v1.Training
-	(*Supply)(nil),            // 14: granary.entity.v1.Supply
-	(*OutdatedRequest)(nil),   // 15: granary.entity.v1.OutdatedRequest
-	(*OutdatedResponse)(nil),  // 16: granary.entity.v1.OutdatedResponse
-	(*HistoryOrder)(nil),      // 17: granary.entity.v1.HistoryOrder
-	(*PastEvents)(nil),        // 18: granary.entity.v1.PastEvents
-	(*Offer)(nil),             // 19: granary.entity.v1.Offer
-	(*Models)(nil),            // 20: granary.entity.v1.Models
-	(*Model)(nil),             // 21: granary.entity.v1.Model
-	(*SetModels)(nil),         // 22: granary.entity.v1.SetModels
-	(*Lists)(nil),             // 23: granary.entity.v1.Lists
-	(*ListedKeys)(nil),        // 24: granary.entity.v1.ListedKeys
-	(*ChangeLists)(nil),       // 25: granary.entity.v1.ChangeLists
-	(*ListsChanged)(nil),      // 26: granary.entity.v1.ListsChanged
-	(*Flag)(nil),              // 27: granary.entity.v1.Flag
-	(*Delivery)(nil),          // 28: granary.entity.v1.Delivery
-	(*Label)(nil),             // 29: granary.entity.v1.Label
-	(*Adjustment)(nil),        // 30: granary.entity.v1.Adjustment
-	(*Mark)(nil),              // 31: granary.entity.v1.Mark
-	(*Adjustments)(nil),       // 32: granary.entity.v1.Adjustments
-	(*Event)(nil),             // 33: granary.entity.v1.Event
-	(*Judgment)(nil),          // 34: granary.entity.v1.Judgment
-	(*Expected)(nil),          // 35: granary.entity.v1.Expected
-	(*RowLabel)(nil),          // 36: granary.entity.v1.RowLabel
-	(*v1.Trainer)(nil),        // 37: granary.fraud.v1.Trainer
-	(*Fitting)(nil),           // 38: granary.entity.v1.Fitting
-	(*Rollout)(nil),           // 39: granary.entity.v1.Rollout
-	(*v1.Example)(nil),        // 40: granary.fraud.v1.Example
-	(*KeptModel)(nil),         // 41: granary.entity.v1.KeptModel
-	(*v11.ModelHistory)(nil),  // 42: granary.app.v1.ModelHistory
-	(*v1.Sampler)(nil),        // 43: granary.fraud.v1.Sampler
-	(*v12.Ensemble)(nil),      // 44: granary.trees.v1.Ensemble
-	(*NamedList)(nil),         // 45: granary.entity.v1.NamedList
+	(*LinkAlias)(nil),         // 1: granary.entity.v1.LinkAlias
+	(*RenewAlias)(nil),        // 2: granary.entity.v1.RenewAlias
+	(*EraseAlias)(nil),        // 3: granary.entity.v1.EraseAlias
+	(*ClaimsResponse)(nil),    // 4: granary.entity.v1.ClaimsResponse
+	(*Remnant)(nil),           // 5: granary.entity.v1.Remnant
+	(*RemnantLabel)(nil),      // 6: granary.entity.v1.RemnantLabel
+	(*WaitingRetraction)(nil), // 7: granary.entity.v1.WaitingRetraction
+	(*Verdict)(nil),           // 8: granary.entity.v1.Verdict
+	(*Voiding)(nil),           // 9: granary.entity.v1.Voiding
+	(*KeepValues)(nil),        // 10: granary.entity.v1.KeepValues
+	(*Open)(nil),              // 11: granary.entity.v1.Open
+	(*Fetch)(nil),             // 12: granary.entity.v1.Fetch
+	(*FetchDue)(nil),          // 13: granary.entity.v1.FetchDue
+	(*Fetched)(nil),           // 14: granary.entity.v1.Fetched
+	(*Close)(nil),             // 15: granary.entity.v1.Close
+	(*Preselection)(nil),      // 16: granary.entity.v1.Preselection
+	(*Trainer)(nil),           // 17: granary.entity.v1.Trainer
+	(*Training)(nil),          // 18: granary.entity.v1.Training
+	(*Supply)(nil),            // 19: granary.entity.v1.Supply
+	(*OutdatedRequest)(nil),   // 20: granary.entity.v1.OutdatedRequest
+	(*OutdatedResponse)(nil),  // 21: granary.entity.v1.OutdatedResponse
+	(*HistoryOrder)(nil),      // 22: granary.entity.v1.HistoryOrder
+	(*PastEvents)(nil),        // 23: granary.entity.v1.PastEvents
+	(*Offer)(nil),             // 24: granary.entity.v1.Offer
+	(*Models)(nil),            // 25: granary.entity.v1.Models
+	(*Model)(nil),             // 26: granary.entity.v1.Model
+	(*SetModels)(nil),         // 27: granary.entity.v1.SetModels
+	(*Lists)(nil),             // 28: granary.entity.v1.Lists
+	(*ListedKeys)(nil),        // 29: granary.entity.v1.ListedKeys
+	(*ChangeLists)(nil),       // 30: granary.entity.v1.ChangeLists
+	(*ListsChanged)(nil),      // 31: granary.entity.v1.ListsChanged
+	(*Flag)(nil),              // 32: granary.entity.v1.Flag
+	(*Label)(nil),             // 33: granary.entity.v1.Label
+	(*Labelling)(nil),         // 34: granary.entity.v1.Labelling
+	(*Delivery)(nil),          // 35: granary.entity.v1.Delivery
+	(*Adjustment)(nil),        // 36: granary.entity.v1.Adjustment
+	(*Mark)(nil),              // 37: granary.entity.v1.Mark
+	(*Adjustments)(nil),       // 38: granary.entity.v1.Adjustments
+	(*Event)(nil),             // 39: granary.entity.v1.Event
+	(*Judgment)(nil),          // 40: granary.entity.v1.Judgment
+	(*Expected)(nil),          // 41: granary.entity.v1.Expected
+	(*RowLabel)(nil),          // 42: granary.entity.v1.RowLabel
+	(*v1.Trainer)(nil),        // 43: granary.fraud.v1.Trainer
+	(*Fitting)(nil),           // 44: granary.entity.v1.Fitting
+	(*Rollout)(nil),           // 45: granary.entity.v1.Rollout
+	(*v1.Example)(nil),        // 46: granary.fraud.v1.Example
+	(*KeptModel)(nil),         // 47: granary.entity.v1.KeptModel
+	(*v11.ModelHistory)(nil),  // 48: granary.app.v1.ModelHistory
+	(*v1.Sampler)(nil),        // 49: granary.fraud.v1.Sampler
+	(*v12.Ensemble)(nil),      // 50: granary.trees.v1.Ensemble
+	(*NamedList)(nil),         // 51: granary.entity.v1.NamedList
 }
 var file_granary_entity_v1_decision_proto_depIdxs = []int32{
-	6,  // 0: granary.entity.v1.Case.opened:type_name -> granary.entity.v1.Open
-	4,  // 1: granary.entity.v1.Case.verdicts:type_name -> granary.entity.v1.Verdict
-	27, // 2: granary.entity.v1.Case.flag:type_name -> granary.entity.v1.Flag
-	6,  // 3: granary.entity.v1.Case.successor:type_name -> granary.entity.v1.Open
-	3,  // 4: granary.entity.v1.Case.retractions:type_name -> granary.entity.v1.WaitingRetraction
-	27, // 5: granary.entity.v1.Case.successor_flag:type_name -> granary.entity.v1.Flag
-	1,  // 6: granary.entity.v1.Case.remnant:type_name -> granary.entity.v1.Remnant
-	2,  // 7: granary.entity.v1.Remnant.labels:type_name -> granary.entity.v1.RemnantLabel
-	28, // 8: granary.entity.v1.RemnantLabel.deliveries:type_name -> granary.entity.v1.Delivery
-	29, // 9: granary.entity.v1.RemnantLabel.received:type_name -> granary.entity.v1.Label
-	30, // 10: granary.entity.v1.RemnantLabel.sent:type_name -> granary.entity.v1.Adjustment
-	29, // 11: granary.entity.v1.WaitingRetraction.label:type_name -> granary.entity.v1.Label
-	29, // 12: granary.entity.v1.Verdict.latest:type_name -> granary.entity.v1.Label
-	29, // 13: granary.entity.v1.Verdict.waiting:type_name -> granary.entity.v1.Label
-	29, // 14: granary.entity.v1.Verdict.received:type_name -> granary.entity.v1.Label
-	31, // 15: granary.entity.v1.Verdict.marks:type_name -> granary.entity.v1.Mark
-	32, // 16: granary.entity.v1.Verdict.adjusted:type_name -> granary.entity.v1.Adjustments
-	33, // 17: granary.entity.v1.Open.event:type_name -> granary.entity.v1.Event
-	34, // 18: granary.entity.v1.Open.judgment:type_name -> granary.entity.v1.Judgment
-	35, // 19: granary.entity.v1.Open.labels:type_name -> granary.entity.v1.Expected
-	27, // 20: granary.entity.v1.Open.flag:type_name -> granary.entity.v1.Flag
-	36, // 21: granary.entity.v1.Open.row_labels:type_name -> granary.entity.v1.RowLabel
-	6,  // 22: granary.entity.v1.Fetched.open:type_name -> granary.entity.v1.Open
-	1,  // 23: granary.entity.v1.Close.remnant:type_name -> granary.entity.v1.Remnant
-	37, // 24: granary.entity.v1.Trainer.sample:type_name -> granary.fraud.v1.Trainer
-	13, // 25: granary.entity.v1.Trainer.training:type_name -> granary.entity.v1.Training
-	38, // 26: granary.entity.v1.Trainer.fitting:type_name -> granary.entity.v1.Fitting
-	39, // 27: granary.entity.v1.Trainer.rollout:type_name -> granary.entity.v1.Rollout
-	21, // 28: granary.entity.v1.Training.models:type_name -> granary.entity.v1.Model
-	40, // 29: granary.entity.v1.Supply.examples:type_name -> granary.fraud.v1.Example
-	13, // 30: granary.entity.v1.Supply.training:type_name -> granary.entity.v1.Training
-	17, // 31: granary.entity.v1.OutdatedRequest.order:type_name -> granary.entity.v1.HistoryOrder
-	40, // 32: granary.entity.v1.OutdatedResponse.examples:type_name -> granary.fraud.v1.Example
-	13, // 33: granary.entity.v1.OutdatedResponse.training:type_name -> granary.entity.v1.Training
-	41, // 34: granary.entity.v1.OutdatedResponse.live:type_name -> granary.entity.v1.KeptModel
-	42, // 35: granary.entity.v1.OutdatedResponse.histories:type_name -> granary.app.v1.ModelHistory
-	40, // 36: granary.entity.v1.Offer.example:type_name -> granary.fraud.v1.Example
-	21, // 37: granary.entity.v1.Models.models:type_name -> granary.entity.v1.Model
-	43, // 38: granary.entity.v1.Models.sampler:type_name -> granary.fraud.v1.Sampler
-	42, // 39: granary.entity.v1.Models.histories:type_name -> granary.app.v1.ModelHistory
-	44, // 40: granary.entity.v1.Model.trees:type_name -> granary.trees.v1.Ensemble
-	21, // 41: granary.entity.v1.SetModels.models:type_name -> granary.entity.v1.Model
-	42, // 42: granary.entity.v1.SetModels.histories:type_name -> granary.app.v1.ModelHistory
-	24, // 43: granary.entity.v1.Lists.lists:type_name -> granary.entity.v1.ListedKeys
-	45, // 44: granary.entity.v1.Lists.named:type_name -> granary.entity.v1.NamedList
-	45, // [45:45] is the sub-list for method output_type
-	45, // [45:45] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	11, // 0: granary.entity.v1.Case.opened:type_name -> granary.entity.v1.Open
+	8,  // 1: granary.entity.v1.Case.verdicts:type_name -> granary.entity.v1.Verdict
+	32, // 2: granary.entity.v1.Case.flag:type_name -> granary.entity.v1.Flag
+	11, // 3: granary.entity.v1.Case.successor:type_name -> granary.entity.v1.Open
+	7,  // 4: granary.entity.v1.Case.retractions:type_name -> granary.entity.v1.WaitingRetraction
+	32, // 5: granary.entity.v1.Case.successor_flag:type_name -> granary.entity.v1.Flag
+	5,  // 6: granary.entity.v1.Case.remnant:type_name -> granary.entity.v1.Remnant
+	33, // 7: granary.entity.v1.Case.claims:type_name -> granary.entity.v1.Label
+	34, // 8: granary.entity.v1.Case.forwarded:type_name -> granary.entity.v1.Labelling
+	34, // 9: granary.entity.v1.Case.aliases:type_name -> granary.entity.v1.Labelling
+	34, // 10: granary.entity.v1.LinkAlias.alias:type_name -> granary.entity.v1.Labelling
+	34, // 11: granary.entity.v1.ClaimsResponse.claims:type_name -> granary.entity.v1.Labelling
+	6,  // 12: granary.entity.v1.Remnant.labels:type_name -> granary.entity.v1.RemnantLabel
+	35, // 13: granary.entity.v1.RemnantLabel.deliveries:type_name -> granary.entity.v1.Delivery
+	33, // 14: granary.entity.v1.RemnantLabel.received:type_name -> granary.entity.v1.Label
+	36, // 15: granary.entity.v1.RemnantLabel.sent:type_name -> granary.entity.v1.Adjustment
+	33, // 16: granary.entity.v1.WaitingRetraction.label:type_name -> granary.entity.v1.Label
+	33, // 17: granary.entity.v1.Verdict.latest:type_name -> granary.entity.v1.Label
+	33, // 18: granary.entity.v1.Verdict.waiting:type_name -> granary.entity.v1.Label
+	33, // 19: granary.entity.v1.Verdict.received:type_name -> granary.entity.v1.Label
+	37, // 20: granary.entity.v1.Verdict.marks:type_name -> granary.entity.v1.Mark
+	38, // 21: granary.entity.v1.Verdict.adjusted:type_name -> granary.entity.v1.Adjustments
+	9,  // 22: granary.entity.v1.Verdict.voiding:type_name -> granary.entity.v1.Voiding
+	38, // 23: granary.entity.v1.Voiding.adjusted:type_name -> granary.entity.v1.Adjustments
+	39, // 24: granary.entity.v1.Open.event:type_name -> granary.entity.v1.Event
+	40, // 25: granary.entity.v1.Open.judgment:type_name -> granary.entity.v1.Judgment
+	41, // 26: granary.entity.v1.Open.labels:type_name -> granary.entity.v1.Expected
+	32, // 27: granary.entity.v1.Open.flag:type_name -> granary.entity.v1.Flag
+	42, // 28: granary.entity.v1.Open.row_labels:type_name -> granary.entity.v1.RowLabel
+	11, // 29: granary.entity.v1.Fetched.open:type_name -> granary.entity.v1.Open
+	5,  // 30: granary.entity.v1.Close.remnant:type_name -> granary.entity.v1.Remnant
+	43, // 31: granary.entity.v1.Trainer.sample:type_name -> granary.fraud.v1.Trainer
+	18, // 32: granary.entity.v1.Trainer.training:type_name -> granary.entity.v1.Training
+	44, // 33: granary.entity.v1.Trainer.fitting:type_name -> granary.entity.v1.Fitting
+	45, // 34: granary.entity.v1.Trainer.rollout:type_name -> granary.entity.v1.Rollout
+	26, // 35: granary.entity.v1.Training.models:type_name -> granary.entity.v1.Model
+	46, // 36: granary.entity.v1.Supply.examples:type_name -> granary.fraud.v1.Example
+	18, // 37: granary.entity.v1.Supply.training:type_name -> granary.entity.v1.Training
+	22, // 38: granary.entity.v1.OutdatedRequest.order:type_name -> granary.entity.v1.HistoryOrder
+	46, // 39: granary.entity.v1.OutdatedResponse.examples:type_name -> granary.fraud.v1.Example
+	18, // 40: granary.entity.v1.OutdatedResponse.training:type_name -> granary.entity.v1.Training
+	47, // 41: granary.entity.v1.OutdatedResponse.live:type_name -> granary.entity.v1.KeptModel
+	48, // 42: granary.entity.v1.OutdatedResponse.histories:type_name -> granary.app.v1.ModelHistory
+	46, // 43: granary.entity.v1.Offer.example:type_name -> granary.fraud.v1.Example
+	26, // 44: granary.entity.v1.Models.models:type_name -> granary.entity.v1.Model
+	49, // 45: granary.entity.v1.Models.sampler:type_name -> granary.fraud.v1.Sampler
+	48, // 46: granary.entity.v1.Models.histories:type_name -> granary.app.v1.ModelHistory
+	50, // 47: granary.entity.v1.Model.trees:type_name -> granary.trees.v1.Ensemble
+	26, // 48: granary.entity.v1.SetModels.models:type_name -> granary.entity.v1.Model
+	48, // 49: granary.entity.v1.SetModels.histories:type_name -> granary.app.v1.ModelHistory
+	29, // 50: granary.entity.v1.Lists.lists:type_name -> granary.entity.v1.ListedKeys
+	51, // 51: granary.entity.v1.Lists.named:type_name -> granary.entity.v1.NamedList
+	52, // [52:52] is the sub-list for method output_type
+	52, // [52:52] is the sub-list for method input_type
+	52, // [52:52] is the sub-list for extension type_name
+	52, // [52:52] is the sub-list for extension extendee
+	0,  // [0:52] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_decision_proto_init() }
@@ -2579,14 +2934,14 @@ func file_granary_entity_v1_decision_proto_init() {
 	file_granary_entity_v1_entity_proto_init()
 	file_granary_entity_v1_fitting_proto_init()
 	file_granary_entity_v1_list_proto_init()
-	file_granary_entity_v1_decision_proto_msgTypes[4].OneofWrappers = []any{}
+	file_granary_entity_v1_decision_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_decision_proto_rawDesc), len(file_granary_entity_v1_decision_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   27,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1376,7 +1376,15 @@ type Label struct {
 	// As in LabelSpec. It resolves no review.
 	Fact bool `protobuf:"varint,15,opt,name=fact,proto3" json:"fact,omitempty"`
 	// In a mark, as in Verdict.
-	OldestSeries  int64 `protobuf:"varint,16,opt,name=oldest_series,json=oldestSeries,proto3" json:"oldest_series,omitempty"`
+	OldestSeries int64 `protobuf:"varint,16,opt,name=oldest_series,json=oldestSeries,proto3" json:"oldest_series,omitempty"`
+	// If set, this is a claim: the id of its case is an alias of the event with this id. Its own id is an alias scheme.
+	AliasOf string `protobuf:"bytes,17,opt,name=alias_of,json=aliasOf,proto3" json:"alias_of,omitempty"`
+	// The alias scheme whose claims may forward it, or 0.
+	AliasScheme uint32 `protobuf:"fixed32,18,opt,name=alias_scheme,json=aliasScheme,proto3" json:"alias_scheme,omitempty"`
+	// If an alias has forwarded it, a hash of that alias.
+	Via uint32 `protobuf:"fixed32,19,opt,name=via,proto3" json:"via,omitempty"`
+	// In a training set, the journal time of that alias's claim.
+	Claimed       int64 `protobuf:"varint,20,opt,name=claimed,proto3" json:"claimed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1523,6 +1531,34 @@ func (x *Label) GetOldestSeries() int64 {
 	return 0
 }
 
+func (x *Label) GetAliasOf() string {
+	if x != nil {
+		return x.AliasOf
+	}
+	return ""
+}
+
+func (x *Label) GetAliasScheme() uint32 {
+	if x != nil {
+		return x.AliasScheme
+	}
+	return 0
+}
+
+func (x *Label) GetVia() uint32 {
+	if x != nil {
+		return x.Via
+	}
+	return 0
+}
+
+func (x *Label) GetClaimed() int64 {
+	if x != nil {
+		return x.Claimed
+	}
+	return 0
+}
+
 // Adjustment is how a label changes at one time.
 type Adjustment struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1608,7 +1644,9 @@ type Adjustments struct {
 	// In order of time.
 	Changes []*Adjustment `protobuf:"bytes,4,rep,name=changes,proto3" json:"changes,omitempty"`
 	// The total lacks some amounts.
-	Incomplete    bool `protobuf:"varint,5,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	Incomplete bool `protobuf:"varint,5,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	// They say when the event is void for the label, and count in the label's own series.
+	Void          bool `protobuf:"varint,6,opt,name=void,proto3" json:"void,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1674,6 +1712,13 @@ func (x *Adjustments) GetChanges() []*Adjustment {
 func (x *Adjustments) GetIncomplete() bool {
 	if x != nil {
 		return x.Incomplete
+	}
+	return false
+}
+
+func (x *Adjustments) GetVoid() bool {
+	if x != nil {
+		return x.Void
 	}
 	return false
 }
@@ -1943,7 +1988,9 @@ type Expected struct {
 	// As in LabelSpec.
 	Fact bool `protobuf:"varint,7,opt,name=fact,proto3" json:"fact,omitempty"`
 	// A series takes its adjustments.
-	Adjusts       bool `protobuf:"varint,8,opt,name=adjusts,proto3" json:"adjusts,omitempty"`
+	Adjusts bool `protobuf:"varint,8,opt,name=adjusts,proto3" json:"adjusts,omitempty"`
+	// The id of the label that its unless names, or 0.
+	Unless        uint32 `protobuf:"fixed32,9,opt,name=unless,proto3" json:"unless,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2032,6 +2079,13 @@ func (x *Expected) GetAdjusts() bool {
 		return x.Adjusts
 	}
 	return false
+}
+
+func (x *Expected) GetUnless() uint32 {
+	if x != nil {
+		return x.Unless
+	}
+	return 0
 }
 
 // Judgment is a decision as it is journaled.
@@ -3043,7 +3097,9 @@ type EvaluateResponse struct {
 	// Those with all their possible samples.
 	Possible []byte `protobuf:"bytes,5,opt,name=possible,proto3" json:"possible,omitempty"`
 	// The seq of the entity's last record.
-	Seq           uint64 `protobuf:"varint,6,opt,name=seq,proto3" json:"seq,omitempty"`
+	Seq uint64 `protobuf:"varint,6,opt,name=seq,proto3" json:"seq,omitempty"`
+	// Whether a feed is deciding events of this entity that it does not hold.
+	Bypassed      bool `protobuf:"varint,7,opt,name=bypassed,proto3" json:"bypassed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3120,6 +3176,114 @@ func (x *EvaluateResponse) GetSeq() uint64 {
 	return 0
 }
 
+func (x *EvaluateResponse) GetBypassed() bool {
+	if x != nil {
+		return x.Bypassed
+	}
+	return false
+}
+
+// BypassRequest tells entities that a feed decides their events without holds.
+type BypassRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The grain keys.
+	Keys []string `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
+	// Whether those events have now arrived.
+	End           bool `protobuf:"varint,2,opt,name=end,proto3" json:"end,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BypassRequest) Reset() {
+	*x = BypassRequest{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BypassRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BypassRequest) ProtoMessage() {}
+
+func (x *BypassRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BypassRequest.ProtoReflect.Descriptor instead.
+func (*BypassRequest) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *BypassRequest) GetKeys() []string {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+func (x *BypassRequest) GetEnd() bool {
+	if x != nil {
+		return x.End
+	}
+	return false
+}
+
+// BypassResponse is the result of a BypassRequest.
+type BypassResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Whether an entity still holds an event from before the bypass.
+	Holding       bool `protobuf:"varint,1,opt,name=holding,proto3" json:"holding,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BypassResponse) Reset() {
+	*x = BypassResponse{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BypassResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BypassResponse) ProtoMessage() {}
+
+func (x *BypassResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BypassResponse.ProtoReflect.Descriptor instead.
+func (*BypassResponse) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *BypassResponse) GetHolding() bool {
+	if x != nil {
+		return x.Holding
+	}
+	return false
+}
+
 // Delivery is an update with its target. It is the event of a combiner.
 type Delivery struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3133,7 +3297,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3145,7 +3309,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3158,7 +3322,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{30}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Delivery) GetKey() string {
@@ -3192,7 +3356,7 @@ type Combined struct {
 
 func (x *Combined) Reset() {
 	*x = Combined{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3204,7 +3368,7 @@ func (x *Combined) String() string {
 func (*Combined) ProtoMessage() {}
 
 func (x *Combined) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3217,7 +3381,7 @@ func (x *Combined) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Combined.ProtoReflect.Descriptor instead.
 func (*Combined) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{31}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Combined) GetKey() string {
@@ -3261,7 +3425,7 @@ type Combiner struct {
 
 func (x *Combiner) Reset() {
 	*x = Combiner{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3273,7 +3437,7 @@ func (x *Combiner) String() string {
 func (*Combiner) ProtoMessage() {}
 
 func (x *Combiner) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3286,7 +3450,7 @@ func (x *Combiner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Combiner.ProtoReflect.Descriptor instead.
 func (*Combiner) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{32}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Combiner) GetPending() []*Combined {
@@ -3312,7 +3476,7 @@ type Flush struct {
 
 func (x *Flush) Reset() {
 	*x = Flush{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3324,7 +3488,7 @@ func (x *Flush) String() string {
 func (*Flush) ProtoMessage() {}
 
 func (x *Flush) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3337,7 +3501,7 @@ func (x *Flush) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flush.ProtoReflect.Descriptor instead.
 func (*Flush) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{33}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{35}
 }
 
 // Query is a feature with its series.
@@ -3383,7 +3547,7 @@ type Query struct {
 
 func (x *Query) Reset() {
 	*x = Query{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3395,7 +3559,7 @@ func (x *Query) String() string {
 func (*Query) ProtoMessage() {}
 
 func (x *Query) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3408,7 +3572,7 @@ func (x *Query) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Query.ProtoReflect.Descriptor instead.
 func (*Query) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{34}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Query) GetSeries() uint32 {
@@ -3549,7 +3713,7 @@ type ReadRequest struct {
 
 func (x *ReadRequest) Reset() {
 	*x = ReadRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3561,7 +3725,7 @@ func (x *ReadRequest) String() string {
 func (*ReadRequest) ProtoMessage() {}
 
 func (x *ReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3574,7 +3738,7 @@ func (x *ReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRequest.ProtoReflect.Descriptor instead.
 func (*ReadRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{35}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ReadRequest) GetKeys() []string {
@@ -3629,7 +3793,7 @@ type ReadResponse struct {
 
 func (x *ReadResponse) Reset() {
 	*x = ReadResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3641,7 +3805,7 @@ func (x *ReadResponse) String() string {
 func (*ReadResponse) ProtoMessage() {}
 
 func (x *ReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3654,7 +3818,7 @@ func (x *ReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadResponse.ProtoReflect.Descriptor instead.
 func (*ReadResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{36}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ReadResponse) GetRows() []*v1.FeatureRow {
@@ -3698,7 +3862,7 @@ type InspectRequest struct {
 
 func (x *InspectRequest) Reset() {
 	*x = InspectRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3710,7 +3874,7 @@ func (x *InspectRequest) String() string {
 func (*InspectRequest) ProtoMessage() {}
 
 func (x *InspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3723,7 +3887,7 @@ func (x *InspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectRequest.ProtoReflect.Descriptor instead.
 func (*InspectRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{37}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *InspectRequest) GetKeys() []string {
@@ -3755,7 +3919,7 @@ type InspectResponse struct {
 
 func (x *InspectResponse) Reset() {
 	*x = InspectResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[38]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3767,7 +3931,7 @@ func (x *InspectResponse) String() string {
 func (*InspectResponse) ProtoMessage() {}
 
 func (x *InspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[38]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3780,7 +3944,7 @@ func (x *InspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectResponse.ProtoReflect.Descriptor instead.
 func (*InspectResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{38}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *InspectResponse) GetEntities() []*Entity {
@@ -3815,7 +3979,7 @@ type SentRequest struct {
 
 func (x *SentRequest) Reset() {
 	*x = SentRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[39]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3827,7 +3991,7 @@ func (x *SentRequest) String() string {
 func (*SentRequest) ProtoMessage() {}
 
 func (x *SentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[39]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3840,7 +4004,7 @@ func (x *SentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SentRequest.ProtoReflect.Descriptor instead.
 func (*SentRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{39}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SentRequest) GetIgnored() []uint64 {
@@ -3863,7 +4027,7 @@ type SentResponse struct {
 
 func (x *SentResponse) Reset() {
 	*x = SentResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[40]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3875,7 +4039,7 @@ func (x *SentResponse) String() string {
 func (*SentResponse) ProtoMessage() {}
 
 func (x *SentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[40]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3888,7 +4052,7 @@ func (x *SentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SentResponse.ProtoReflect.Descriptor instead.
 func (*SentResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{40}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SentResponse) GetApplied() uint64 {
@@ -3924,7 +4088,7 @@ type Ranked struct {
 
 func (x *Ranked) Reset() {
 	*x = Ranked{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[41]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3936,7 +4100,7 @@ func (x *Ranked) String() string {
 func (*Ranked) ProtoMessage() {}
 
 func (x *Ranked) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[41]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3949,7 +4113,7 @@ func (x *Ranked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ranked.ProtoReflect.Descriptor instead.
 func (*Ranked) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{41}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Ranked) GetRanking() *v1.Ranking {
@@ -4006,7 +4170,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[42]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4018,7 +4182,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[42]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4031,7 +4195,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{42}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Assignment) GetExperiment() uint64 {
@@ -4088,7 +4252,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[43]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4100,7 +4264,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[43]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4113,7 +4277,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{43}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CopyRequest) GetKeys() []string {
@@ -4162,7 +4326,7 @@ type CopyResponse struct {
 
 func (x *CopyResponse) Reset() {
 	*x = CopyResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[44]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4174,7 +4338,7 @@ func (x *CopyResponse) String() string {
 func (*CopyResponse) ProtoMessage() {}
 
 func (x *CopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[44]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4187,7 +4351,7 @@ func (x *CopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
 func (*CopyResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{44}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *CopyResponse) GetValues() []byte {
@@ -4325,7 +4489,7 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"Prefetched\x12\x14\n" +
 	"\x05stamp\x18\x01 \x01(\x06R\x05stamp\x12\x16\n" +
 	"\x06values\x18\x02 \x01(\fR\x06values\x12\x10\n" +
-	"\x03seq\x18\x03 \x01(\x04R\x03seq\"\xa0\x03\n" +
+	"\x03seq\x18\x03 \x01(\x04R\x03seq\"\x8a\x04\n" +
 	"\x05Label\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\aR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -4343,13 +4507,17 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x06refill\x18\r \x01(\bR\x06refill\x124\n" +
 	"\aamounts\x18\x0e \x01(\x0e2\x1a.granary.entity.v1.AmountsR\aamounts\x12\x12\n" +
 	"\x04fact\x18\x0f \x01(\bR\x04fact\x12#\n" +
-	"\roldest_series\x18\x10 \x01(\x03R\foldestSeries\"h\n" +
+	"\roldest_series\x18\x10 \x01(\x03R\foldestSeries\x12\x19\n" +
+	"\balias_of\x18\x11 \x01(\tR\aaliasOf\x12!\n" +
+	"\falias_scheme\x18\x12 \x01(\aR\valiasScheme\x12\x10\n" +
+	"\x03via\x18\x13 \x01(\aR\x03via\x12\x18\n" +
+	"\aclaimed\x18\x14 \x01(\x03R\aclaimed\"h\n" +
 	"\n" +
 	"Adjustment\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x18\n" +
 	"\auntimed\x18\x02 \x01(\bR\auntimed\x12\x14\n" +
 	"\x05truth\x18\x03 \x01(\x11R\x05truth\x12\x16\n" +
-	"\x06amount\x18\x04 \x01(\x12R\x06amount\"\xac\x01\n" +
+	"\x06amount\x18\x04 \x01(\x12R\x06amount\"\xc0\x01\n" +
 	"\vAdjustments\x12\x14\n" +
 	"\x05label\x18\x01 \x01(\aR\x05label\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x03R\x05after\x12\x18\n" +
@@ -4357,7 +4525,8 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\achanges\x18\x04 \x03(\v2\x1d.granary.entity.v1.AdjustmentR\achanges\x12\x1e\n" +
 	"\n" +
 	"incomplete\x18\x05 \x01(\bR\n" +
-	"incomplete\"B\n" +
+	"incomplete\x12\x12\n" +
+	"\x04void\x18\x06 \x01(\bR\x04void\"B\n" +
 	"\bRowLabel\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\aR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -4376,7 +4545,7 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	" \x01(\bR\x05dated\"M\n" +
 	"\tLabelling\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12.\n" +
-	"\x05label\x18\x02 \x01(\v2\x18.granary.entity.v1.LabelR\x05label\"\xcc\x01\n" +
+	"\x05label\x18\x02 \x01(\v2\x18.granary.entity.v1.LabelR\x05label\"\xe4\x01\n" +
 	"\bExpected\x12\x14\n" +
 	"\x05label\x18\x01 \x01(\aR\x05label\x12 \n" +
 	"\vprobability\x18\x02 \x01(\x02R\vprobability\x12\x14\n" +
@@ -4385,7 +4554,8 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x04item\x18\x05 \x01(\x06R\x04item\x12\x18\n" +
 	"\arebuilt\x18\x06 \x01(\bR\arebuilt\x12\x12\n" +
 	"\x04fact\x18\a \x01(\bR\x04fact\x12\x18\n" +
-	"\aadjusts\x18\b \x01(\bR\aadjusts\"X\n" +
+	"\aadjusts\x18\b \x01(\bR\aadjusts\x12\x16\n" +
+	"\x06unless\x18\t \x01(\aR\x06unless\"X\n" +
 	"\bJudgment\x124\n" +
 	"\bdecision\x18\x01 \x01(\v2\x18.granary.app.v1.DecisionR\bdecision\x12\x16\n" +
 	"\x06values\x18\x02 \x01(\fR\x06values\"\xeb\x06\n" +
@@ -4471,14 +4641,20 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x05stamp\x18\x06 \x01(\x06R\x05stamp\x12\x18\n" +
 	"\acertain\x18\a \x01(\fR\acertain\x12\x1a\n" +
 	"\bpossible\x18\b \x01(\fR\bpossible\x12\x18\n" +
-	"\arequeue\x18\t \x01(\bR\arequeue\"\x98\x01\n" +
+	"\arequeue\x18\t \x01(\bR\arequeue\"\xb4\x01\n" +
 	"\x10EvaluateResponse\x12\x16\n" +
 	"\x06values\x18\x01 \x01(\fR\x06values\x12\x0e\n" +
 	"\x02at\x18\x02 \x01(\x10R\x02at\x12\x14\n" +
 	"\x05stamp\x18\x03 \x01(\x06R\x05stamp\x12\x18\n" +
 	"\acertain\x18\x04 \x01(\fR\acertain\x12\x1a\n" +
 	"\bpossible\x18\x05 \x01(\fR\bpossible\x12\x10\n" +
-	"\x03seq\x18\x06 \x01(\x04R\x03seq\"O\n" +
+	"\x03seq\x18\x06 \x01(\x04R\x03seq\x12\x1a\n" +
+	"\bbypassed\x18\a \x01(\bR\bbypassed\"5\n" +
+	"\rBypassRequest\x12\x12\n" +
+	"\x04keys\x18\x01 \x03(\tR\x04keys\x12\x10\n" +
+	"\x03end\x18\x02 \x01(\bR\x03end\"*\n" +
+	"\x0eBypassResponse\x12\x18\n" +
+	"\aholding\x18\x01 \x01(\bR\aholding\"O\n" +
 	"\bDelivery\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x121\n" +
 	"\x06update\x18\x02 \x01(\v2\x19.granary.entity.v1.UpdateR\x06update\"\x9c\x01\n" +
@@ -4578,7 +4754,7 @@ func file_granary_entity_v1_entity_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_entity_v1_entity_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_granary_entity_v1_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
+var file_granary_entity_v1_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_granary_entity_v1_entity_proto_goTypes = []any{
 	(Amounts)(0),             // 0: granary.entity.v1.Amounts
 	(*Entity)(nil),           // 1: granary.entity.v1.Entity
@@ -4611,28 +4787,30 @@ var file_granary_entity_v1_entity_proto_goTypes = []any{
 	(*Forget)(nil),           // 28: granary.entity.v1.Forget
 	(*EvaluateRequest)(nil),  // 29: granary.entity.v1.EvaluateRequest
 	(*EvaluateResponse)(nil), // 30: granary.entity.v1.EvaluateResponse
-	(*Delivery)(nil),         // 31: granary.entity.v1.Delivery
-	(*Combined)(nil),         // 32: granary.entity.v1.Combined
-	(*Combiner)(nil),         // 33: granary.entity.v1.Combiner
-	(*Flush)(nil),            // 34: granary.entity.v1.Flush
-	(*Query)(nil),            // 35: granary.entity.v1.Query
-	(*ReadRequest)(nil),      // 36: granary.entity.v1.ReadRequest
-	(*ReadResponse)(nil),     // 37: granary.entity.v1.ReadResponse
-	(*InspectRequest)(nil),   // 38: granary.entity.v1.InspectRequest
-	(*InspectResponse)(nil),  // 39: granary.entity.v1.InspectResponse
-	(*SentRequest)(nil),      // 40: granary.entity.v1.SentRequest
-	(*SentResponse)(nil),     // 41: granary.entity.v1.SentResponse
-	(*Ranked)(nil),           // 42: granary.entity.v1.Ranked
-	(*Assignment)(nil),       // 43: granary.entity.v1.Assignment
-	(*CopyRequest)(nil),      // 44: granary.entity.v1.CopyRequest
-	(*CopyResponse)(nil),     // 45: granary.entity.v1.CopyResponse
-	(*TimerCause)(nil),       // 46: granary.entity.v1.TimerCause
-	(*v1.Decision)(nil),      // 47: granary.app.v1.Decision
-	(*TimerSignal)(nil),      // 48: granary.entity.v1.TimerSignal
-	(v1.Aggregate)(0),        // 49: granary.app.v1.Aggregate
-	(v1.Type)(0),             // 50: granary.app.v1.Type
-	(*v1.FeatureRow)(nil),    // 51: granary.app.v1.FeatureRow
-	(*v1.Ranking)(nil),       // 52: granary.app.v1.Ranking
+	(*BypassRequest)(nil),    // 31: granary.entity.v1.BypassRequest
+	(*BypassResponse)(nil),   // 32: granary.entity.v1.BypassResponse
+	(*Delivery)(nil),         // 33: granary.entity.v1.Delivery
+	(*Combined)(nil),         // 34: granary.entity.v1.Combined
+	(*Combiner)(nil),         // 35: granary.entity.v1.Combiner
+	(*Flush)(nil),            // 36: granary.entity.v1.Flush
+	(*Query)(nil),            // 37: granary.entity.v1.Query
+	(*ReadRequest)(nil),      // 38: granary.entity.v1.ReadRequest
+	(*ReadResponse)(nil),     // 39: granary.entity.v1.ReadResponse
+	(*InspectRequest)(nil),   // 40: granary.entity.v1.InspectRequest
+	(*InspectResponse)(nil),  // 41: granary.entity.v1.InspectResponse
+	(*SentRequest)(nil),      // 42: granary.entity.v1.SentRequest
+	(*SentResponse)(nil),     // 43: granary.entity.v1.SentResponse
+	(*Ranked)(nil),           // 44: granary.entity.v1.Ranked
+	(*Assignment)(nil),       // 45: granary.entity.v1.Assignment
+	(*CopyRequest)(nil),      // 46: granary.entity.v1.CopyRequest
+	(*CopyResponse)(nil),     // 47: granary.entity.v1.CopyResponse
+	(*TimerCause)(nil),       // 48: granary.entity.v1.TimerCause
+	(*v1.Decision)(nil),      // 49: granary.app.v1.Decision
+	(*TimerSignal)(nil),      // 50: granary.entity.v1.TimerSignal
+	(v1.Aggregate)(0),        // 51: granary.app.v1.Aggregate
+	(v1.Type)(0),             // 52: granary.app.v1.Type
+	(*v1.FeatureRow)(nil),    // 53: granary.app.v1.FeatureRow
+	(*v1.Ranking)(nil),       // 54: granary.app.v1.Ranking
 }
 var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	2,  // 0: granary.entity.v1.Entity.layout:type_name -> granary.entity.v1.Layout
@@ -4642,10 +4820,10 @@ var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	5,  // 4: granary.entity.v1.Series.rest:type_name -> granary.entity.v1.Tile
 	6,  // 5: granary.entity.v1.Tile.marks:type_name -> granary.entity.v1.Marks
 	16, // 6: granary.entity.v1.Event.mark:type_name -> granary.entity.v1.Mark
-	42, // 7: granary.entity.v1.Event.ranked:type_name -> granary.entity.v1.Ranked
+	44, // 7: granary.entity.v1.Event.ranked:type_name -> granary.entity.v1.Ranked
 	11, // 8: granary.entity.v1.Event.prefetched:type_name -> granary.entity.v1.Prefetched
 	15, // 9: granary.entity.v1.Event.row_labels:type_name -> granary.entity.v1.RowLabel
-	46, // 10: granary.entity.v1.Event.cause:type_name -> granary.entity.v1.TimerCause
+	48, // 10: granary.entity.v1.Event.cause:type_name -> granary.entity.v1.TimerCause
 	9,  // 11: granary.entity.v1.Event.line:type_name -> granary.entity.v1.Line
 	8,  // 12: granary.entity.v1.Event.attempt:type_name -> granary.entity.v1.Attempt
 	7,  // 13: granary.entity.v1.Lines.shared:type_name -> granary.entity.v1.Event
@@ -4655,34 +4833,34 @@ var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	14, // 17: granary.entity.v1.Mark.adjustments:type_name -> granary.entity.v1.Adjustments
 	19, // 18: granary.entity.v1.Mark.judgment:type_name -> granary.entity.v1.Judgment
 	12, // 19: granary.entity.v1.Labelling.label:type_name -> granary.entity.v1.Label
-	47, // 20: granary.entity.v1.Judgment.decision:type_name -> granary.app.v1.Decision
+	49, // 20: granary.entity.v1.Judgment.decision:type_name -> granary.app.v1.Decision
 	19, // 21: granary.entity.v1.Routing.judgment:type_name -> granary.entity.v1.Judgment
 	18, // 22: granary.entity.v1.Routing.expected:type_name -> granary.entity.v1.Expected
 	17, // 23: granary.entity.v1.Routing.labels:type_name -> granary.entity.v1.Labelling
 	21, // 24: granary.entity.v1.Routing.flag:type_name -> granary.entity.v1.Flag
 	18, // 25: granary.entity.v1.Routing.pending_expected:type_name -> granary.entity.v1.Expected
 	15, // 26: granary.entity.v1.Routing.row_labels:type_name -> granary.entity.v1.RowLabel
-	48, // 27: granary.entity.v1.Routing.timers:type_name -> granary.entity.v1.TimerSignal
+	50, // 27: granary.entity.v1.Routing.timers:type_name -> granary.entity.v1.TimerSignal
 	10, // 28: granary.entity.v1.Routing.lines:type_name -> granary.entity.v1.Lines
 	19, // 29: granary.entity.v1.Stored.judgment:type_name -> granary.entity.v1.Judgment
 	7,  // 30: granary.entity.v1.Recheck.event:type_name -> granary.entity.v1.Event
-	47, // 31: granary.entity.v1.Recheck.decision:type_name -> granary.app.v1.Decision
+	49, // 31: granary.entity.v1.Recheck.decision:type_name -> granary.app.v1.Decision
 	24, // 32: granary.entity.v1.RecheckDue.recheck:type_name -> granary.entity.v1.Recheck
-	31, // 33: granary.entity.v1.Retract.deliveries:type_name -> granary.entity.v1.Delivery
-	35, // 34: granary.entity.v1.EvaluateRequest.queries:type_name -> granary.entity.v1.Query
+	33, // 33: granary.entity.v1.Retract.deliveries:type_name -> granary.entity.v1.Delivery
+	37, // 34: granary.entity.v1.EvaluateRequest.queries:type_name -> granary.entity.v1.Query
 	26, // 35: granary.entity.v1.Delivery.update:type_name -> granary.entity.v1.Update
 	4,  // 36: granary.entity.v1.Combined.series:type_name -> granary.entity.v1.Series
 	2,  // 37: granary.entity.v1.Combined.layout:type_name -> granary.entity.v1.Layout
-	32, // 38: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
-	49, // 39: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
-	50, // 40: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
-	50, // 41: granary.entity.v1.Query.amount:type_name -> granary.app.v1.Type
-	35, // 42: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
-	51, // 43: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
+	34, // 38: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
+	51, // 39: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
+	52, // 40: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
+	52, // 41: granary.entity.v1.Query.amount:type_name -> granary.app.v1.Type
+	37, // 42: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
+	53, // 43: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
 	1,  // 44: granary.entity.v1.InspectResponse.entities:type_name -> granary.entity.v1.Entity
-	52, // 45: granary.entity.v1.Ranked.ranking:type_name -> granary.app.v1.Ranking
-	43, // 46: granary.entity.v1.Ranked.assignment:type_name -> granary.entity.v1.Assignment
-	35, // 47: granary.entity.v1.CopyRequest.queries:type_name -> granary.entity.v1.Query
+	54, // 45: granary.entity.v1.Ranked.ranking:type_name -> granary.app.v1.Ranking
+	45, // 46: granary.entity.v1.Ranked.assignment:type_name -> granary.entity.v1.Assignment
+	37, // 47: granary.entity.v1.CopyRequest.queries:type_name -> granary.entity.v1.Query
 	48, // [48:48] is the sub-list for method output_type
 	48, // [48:48] is the sub-list for method input_type
 	48, // [48:48] is the sub-list for extension type_name
@@ -4702,7 +4880,7 @@ func file_granary_entity_v1_entity_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_entity_proto_rawDesc), len(file_granary_entity_v1_entity_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   45,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -131,7 +131,9 @@ type FittingColumn struct {
 	// The lower bound of each bin but the first.
 	Edges []float32 `protobuf:"fixed32,2,rep,packed,name=edges,proto3" json:"edges,omitempty"`
 	// The bin of each value.
-	Bins          []byte `protobuf:"bytes,3,opt,name=bins,proto3" json:"bins,omitempty"`
+	Bins []byte `protobuf:"bytes,3,opt,name=bins,proto3" json:"bins,omitempty"`
+	// The values tell old examples from new ones.
+	Drifts        bool `protobuf:"varint,4,opt,name=drifts,proto3" json:"drifts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -185,6 +187,13 @@ func (x *FittingColumn) GetBins() []byte {
 		return x.Bins
 	}
 	return nil
+}
+
+func (x *FittingColumn) GetDrifts() bool {
+	if x != nil {
+		return x.Drifts
+	}
+	return false
 }
 
 // FittingModel is a model of a Fitting.
@@ -832,11 +841,12 @@ const file_granary_entity_v1_fitting_proto_rawDesc = "" +
 	"\x05again\x18\x06 \x01(\bR\x05again\x12\x1e\n" +
 	"\n" +
 	"unreported\x18\a \x03(\x01R\n" +
-	"unreported\"Q\n" +
+	"unreported\"i\n" +
 	"\rFittingColumn\x12\x16\n" +
 	"\x06values\x18\x01 \x03(\x02R\x06values\x12\x14\n" +
 	"\x05edges\x18\x02 \x03(\x02R\x05edges\x12\x12\n" +
-	"\x04bins\x18\x03 \x01(\fR\x04bins\"}\n" +
+	"\x04bins\x18\x03 \x01(\fR\x04bins\x12\x16\n" +
+	"\x06drifts\x18\x04 \x01(\bR\x06drifts\"}\n" +
 	"\fFittingModel\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03ids\x18\x02 \x03(\aR\x03ids\x12\x18\n" +

@@ -67,7 +67,9 @@ type App struct {
 	// The since of the last rebuild that has ended.
 	Rebuilt int64 `protobuf:"varint,20,opt,name=rebuilt,proto3" json:"rebuilt,omitempty"`
 	// That rebuild followed a recovery.
-	Recovered     bool `protobuf:"varint,21,opt,name=recovered,proto3" json:"recovered,omitempty"`
+	Recovered bool `protobuf:"varint,21,opt,name=recovered,proto3" json:"recovered,omitempty"`
+	// Some version has declared an alias.
+	HasAliases    bool `protobuf:"varint,22,opt,name=has_aliases,json=hasAliases,proto3" json:"has_aliases,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -245,6 +247,13 @@ func (x *App) GetRebuilt() int64 {
 func (x *App) GetRecovered() bool {
 	if x != nil {
 		return x.Recovered
+	}
+	return false
+}
+
+func (x *App) GetHasAliases() bool {
+	if x != nil {
+		return x.HasAliases
 	}
 	return false
 }
@@ -491,7 +500,9 @@ type Version struct {
 	// One for each timer of the spec. If the app has only had timers earlier, one without a name.
 	Timers []*TimerVersion `protobuf:"bytes,9,rep,name=timers,proto3" json:"timers,omitempty"`
 	// The fields of lines that may be missing for some stored events.
-	LineGaps      []*LineGap `protobuf:"bytes,10,rep,name=line_gaps,json=lineGaps,proto3" json:"line_gaps,omitempty"`
+	LineGaps []*LineGap `protobuf:"bytes,10,rep,name=line_gaps,json=lineGaps,proto3" json:"line_gaps,omitempty"`
+	// An alias scheme for each type of event that has aliases. Its id is a hash of all their definitions.
+	AliasSchemes  []*LabelVersion `protobuf:"bytes,11,rep,name=alias_schemes,json=aliasSchemes,proto3" json:"alias_schemes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -592,6 +603,13 @@ func (x *Version) GetTimers() []*TimerVersion {
 func (x *Version) GetLineGaps() []*LineGap {
 	if x != nil {
 		return x.LineGaps
+	}
+	return nil
+}
+
+func (x *Version) GetAliasSchemes() []*LabelVersion {
+	if x != nil {
+		return x.AliasSchemes
 	}
 	return nil
 }
@@ -1906,7 +1924,7 @@ var File_granary_entity_v1_registry_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\n" +
-	" granary/entity/v1/registry.proto\x12\x11granary.entity.v1\x1a\x18granary/app/v1/app.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1egranary/entity/v1/entity.proto\x1a\x1dgranary/entity/v1/timer.proto\"\xc3\x06\n" +
+	" granary/entity/v1/registry.proto\x12\x11granary.entity.v1\x1a\x18granary/app/v1/app.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1egranary/entity/v1/entity.proto\x1a\x1dgranary/entity/v1/timer.proto\"\xe4\x06\n" +
 	"\x03App\x122\n" +
 	"\x06active\x18\x01 \x01(\v2\x1a.granary.entity.v1.VersionR\x06active\x124\n" +
 	"\apending\x18\x02 \x01(\v2\x1a.granary.entity.v1.VersionR\apending\x127\n" +
@@ -1932,7 +1950,9 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"tableDates\x12D\n" +
 	"\rformer_owners\x18\x13 \x03(\v2\x1f.granary.entity.v1.FormerOwnersR\fformerOwners\x12\x18\n" +
 	"\arebuilt\x18\x14 \x01(\x03R\arebuilt\x12\x1c\n" +
-	"\trecovered\x18\x15 \x01(\bR\trecovered\"Z\n" +
+	"\trecovered\x18\x15 \x01(\bR\trecovered\x12\x1f\n" +
+	"\vhas_aliases\x18\x16 \x01(\bR\n" +
+	"hasAliases\"Z\n" +
 	"\fFormerOwners\x124\n" +
 	"\aversion\x18\x01 \x01(\v2\x1a.granary.entity.v1.VersionR\aversion\x12\x14\n" +
 	"\x05until\x18\x02 \x01(\x03R\x05until\"|\n" +
@@ -1945,7 +1965,7 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\"C\n" +
 	"\x04Salt\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\fR\x06secret\x12#\n" +
-	"\rfirst_version\x18\x02 \x01(\rR\ffirstVersion\"\xbf\x03\n" +
+	"\rfirst_version\x18\x02 \x01(\rR\ffirstVersion\"\x85\x04\n" +
 	"\aVersion\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x03R\aapplied\x12\x16\n" +
@@ -1957,7 +1977,8 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\x04salt\x18\b \x01(\v2\x17.granary.entity.v1.SaltR\x04salt\x127\n" +
 	"\x06timers\x18\t \x03(\v2\x1f.granary.entity.v1.TimerVersionR\x06timers\x127\n" +
 	"\tline_gaps\x18\n" +
-	" \x03(\v2\x1a.granary.entity.v1.LineGapR\blineGaps\"K\n" +
+	" \x03(\v2\x1a.granary.entity.v1.LineGapR\blineGaps\x12D\n" +
+	"\ralias_schemes\x18\v \x03(\v2\x1f.granary.entity.v1.LabelVersionR\faliasSchemes\"K\n" +
 	"\aLineGap\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12\x14\n" +
 	"\x05field\x18\x02 \x01(\tR\x05field\x12\x14\n" +
@@ -2117,19 +2138,20 @@ var file_granary_entity_v1_registry_proto_depIdxs = []int32{
 	4,  // 15: granary.entity.v1.Version.salt:type_name -> granary.entity.v1.Salt
 	27, // 16: granary.entity.v1.Version.timers:type_name -> granary.entity.v1.TimerVersion
 	6,  // 17: granary.entity.v1.Version.line_gaps:type_name -> granary.entity.v1.LineGap
-	28, // 18: granary.entity.v1.SeriesSpec.shape:type_name -> granary.entity.v1.Shape
-	16, // 19: granary.entity.v1.Backfill.rebuild:type_name -> granary.entity.v1.AppRebuild
-	25, // 20: granary.entity.v1.Apply.spec:type_name -> granary.app.v1.Spec
-	17, // 21: granary.entity.v1.Apply.models:type_name -> granary.entity.v1.EntryRef
-	26, // 22: granary.entity.v1.Apply.owners:type_name -> granary.app.v1.Ownership
-	16, // 23: granary.entity.v1.Apply.rebuild:type_name -> granary.entity.v1.AppRebuild
-	19, // 24: granary.entity.v1.PartFilled.cutoffs:type_name -> granary.entity.v1.Cutoff
-	24, // 25: granary.entity.v1.Index.apps:type_name -> granary.entity.v1.Listing
-	26, // [26:26] is the sub-list for method output_type
-	26, // [26:26] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	7,  // 18: granary.entity.v1.Version.alias_schemes:type_name -> granary.entity.v1.LabelVersion
+	28, // 19: granary.entity.v1.SeriesSpec.shape:type_name -> granary.entity.v1.Shape
+	16, // 20: granary.entity.v1.Backfill.rebuild:type_name -> granary.entity.v1.AppRebuild
+	25, // 21: granary.entity.v1.Apply.spec:type_name -> granary.app.v1.Spec
+	17, // 22: granary.entity.v1.Apply.models:type_name -> granary.entity.v1.EntryRef
+	26, // 23: granary.entity.v1.Apply.owners:type_name -> granary.app.v1.Ownership
+	16, // 24: granary.entity.v1.Apply.rebuild:type_name -> granary.entity.v1.AppRebuild
+	19, // 25: granary.entity.v1.PartFilled.cutoffs:type_name -> granary.entity.v1.Cutoff
+	24, // 26: granary.entity.v1.Index.apps:type_name -> granary.entity.v1.Listing
+	27, // [27:27] is the sub-list for method output_type
+	27, // [27:27] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_registry_proto_init() }

@@ -50,6 +50,18 @@ func (m *App) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.HasAliases {
+		i--
+		if m.HasAliases {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xb0
+	}
 	if m.Recovered {
 		i--
 		if m.Recovered {
@@ -462,6 +474,18 @@ func (m *Version) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if len(m.AliasSchemes) > 0 {
+		for iNdEx := len(m.AliasSchemes) - 1; iNdEx >= 0; iNdEx-- {
+			size, err := m.AliasSchemes[iNdEx].MarshalToSizedBufferVT(dAtA[:i])
+			if err != nil {
+				return 0, err
+			}
+			i -= size
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+			i--
+			dAtA[i] = 0x5a
+		}
 	}
 	if len(m.LineGaps) > 0 {
 		for iNdEx := len(m.LineGaps) - 1; iNdEx >= 0; iNdEx-- {
@@ -1761,6 +1785,9 @@ func (m *App) SizeVT() (n int) {
 	if m.Recovered {
 		n += 3
 	}
+	if m.HasAliases {
+		n += 3
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -1888,6 +1915,12 @@ func (m *Version) SizeVT() (n int) {
 	}
 	if len(m.LineGaps) > 0 {
 		for _, e := range m.LineGaps {
+			l = e.SizeVT()
+			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
+	}
+	if len(m.AliasSchemes) > 0 {
+		for _, e := range m.AliasSchemes {
 			l = e.SizeVT()
 			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
@@ -2886,6 +2919,26 @@ func (m *App) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Recovered = bool(v != 0)
+		case 22:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field HasAliases", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.HasAliases = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -3677,6 +3730,40 @@ func (m *Version) UnmarshalVT(dAtA []byte) error {
 			}
 			m.LineGaps = append(m.LineGaps, &LineGap{})
 			if err := m.LineGaps[len(m.LineGaps)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 11:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field AliasSchemes", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.AliasSchemes = append(m.AliasSchemes, &LabelVersion{})
+			if err := m.AliasSchemes[len(m.AliasSchemes)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex

@@ -196,7 +196,9 @@ type Count struct {
 	// The decision has been counted, and is subtracted.
 	Retracted bool `protobuf:"varint,5,opt,name=retracted,proto3" json:"retracted,omitempty"`
 	// The ids of the labels that are false for the decision. They are counted or subtracted with it.
-	FalseLabels   []uint32 `protobuf:"fixed32,6,rep,packed,name=false_labels,json=falseLabels,proto3" json:"false_labels,omitempty"`
+	FalseLabels []uint32 `protobuf:"fixed32,6,rep,packed,name=false_labels,json=falseLabels,proto3" json:"false_labels,omitempty"`
+	// With a change, the day of the label's own time, or 0.
+	LabelDay      int64 `protobuf:"varint,7,opt,name=label_day,json=labelDay,proto3" json:"label_day,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -273,6 +275,13 @@ func (x *Count) GetFalseLabels() []uint32 {
 	return nil
 }
 
+func (x *Count) GetLabelDay() int64 {
+	if x != nil {
+		return x.LabelDay
+	}
+	return 0
+}
+
 // LabelCount counts the decisions that have a label.
 type LabelCount struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -283,7 +292,11 @@ type LabelCount struct {
 	// Those for which it is false.
 	Negatives int64 `protobuf:"zigzag64,3,opt,name=negatives,proto3" json:"negatives,omitempty"`
 	// For lists, the sum of the amounts, scaled as in Label.
-	Amount        int64 `protobuf:"zigzag64,4,opt,name=amount,proto3" json:"amount,omitempty"`
+	Amount int64 `protobuf:"zigzag64,4,opt,name=amount,proto3" json:"amount,omitempty"`
+	// In a change, those that have become void.
+	Voided int64 `protobuf:"zigzag64,5,opt,name=voided,proto3" json:"voided,omitempty"`
+	// In a cell, those of its passed decisions that are labelled or void.
+	Resolved      *DayCounts `protobuf:"bytes,6,opt,name=resolved,proto3" json:"resolved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -346,6 +359,75 @@ func (x *LabelCount) GetAmount() int64 {
 	return 0
 }
 
+func (x *LabelCount) GetVoided() int64 {
+	if x != nil {
+		return x.Voided
+	}
+	return 0
+}
+
+func (x *LabelCount) GetResolved() *DayCounts {
+	if x != nil {
+		return x.Resolved
+	}
+	return nil
+}
+
+// DayCounts counts decisions by the day of their event time, from version 3 of the tally on.
+type DayCounts struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The days, in order. The first may include earlier ones.
+	Days []int64 `protobuf:"varint,1,rep,packed,name=days,proto3" json:"days,omitempty"`
+	// The count of each day, which is not 0.
+	Counts        []int64 `protobuf:"zigzag64,2,rep,packed,name=counts,proto3" json:"counts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DayCounts) Reset() {
+	*x = DayCounts{}
+	mi := &file_granary_entity_v1_tally_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DayCounts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DayCounts) ProtoMessage() {}
+
+func (x *DayCounts) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_tally_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DayCounts.ProtoReflect.Descriptor instead.
+func (*DayCounts) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_tally_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *DayCounts) GetDays() []int64 {
+	if x != nil {
+		return x.Days
+	}
+	return nil
+}
+
+func (x *DayCounts) GetCounts() []int64 {
+	if x != nil {
+		return x.Counts
+	}
+	return nil
+}
+
 // Mismatch counts the ids that name no event, or several. It is also the event that adds to a tally's count.
 type Mismatch struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -361,7 +443,7 @@ type Mismatch struct {
 
 func (x *Mismatch) Reset() {
 	*x = Mismatch{}
-	mi := &file_granary_entity_v1_tally_proto_msgTypes[3]
+	mi := &file_granary_entity_v1_tally_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -373,7 +455,7 @@ func (x *Mismatch) String() string {
 func (*Mismatch) ProtoMessage() {}
 
 func (x *Mismatch) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_tally_proto_msgTypes[3]
+	mi := &file_granary_entity_v1_tally_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -386,7 +468,7 @@ func (x *Mismatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mismatch.ProtoReflect.Descriptor instead.
 func (*Mismatch) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_tally_proto_rawDescGZIP(), []int{3}
+	return file_granary_entity_v1_tally_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Mismatch) GetEvent() string {
@@ -423,7 +505,7 @@ type VersionTally struct {
 
 func (x *VersionTally) Reset() {
 	*x = VersionTally{}
-	mi := &file_granary_entity_v1_tally_proto_msgTypes[4]
+	mi := &file_granary_entity_v1_tally_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -435,7 +517,7 @@ func (x *VersionTally) String() string {
 func (*VersionTally) ProtoMessage() {}
 
 func (x *VersionTally) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_tally_proto_msgTypes[4]
+	mi := &file_granary_entity_v1_tally_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -448,7 +530,7 @@ func (x *VersionTally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionTally.ProtoReflect.Descriptor instead.
 func (*VersionTally) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_tally_proto_rawDescGZIP(), []int{4}
+	return file_granary_entity_v1_tally_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *VersionTally) GetNumber() uint32 {
@@ -485,14 +567,18 @@ type Cell struct {
 	// The number of decisions.
 	Decisions int64 `protobuf:"varint,8,opt,name=decisions,proto3" json:"decisions,omitempty"`
 	// Those that have labels.
-	Labels        []*LabelCount `protobuf:"bytes,9,rep,name=labels,proto3" json:"labels,omitempty"`
+	Labels []*LabelCount `protobuf:"bytes,9,rep,name=labels,proto3" json:"labels,omitempty"`
+	// Those that did not stop their event.
+	Passed *DayCounts `protobuf:"bytes,10,opt,name=passed,proto3" json:"passed,omitempty"`
+	// The latest label_day of their changes.
+	LabelDay      int64 `protobuf:"varint,11,opt,name=label_day,json=labelDay,proto3" json:"label_day,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Cell) Reset() {
 	*x = Cell{}
-	mi := &file_granary_entity_v1_tally_proto_msgTypes[5]
+	mi := &file_granary_entity_v1_tally_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -504,7 +590,7 @@ func (x *Cell) String() string {
 func (*Cell) ProtoMessage() {}
 
 func (x *Cell) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_tally_proto_msgTypes[5]
+	mi := &file_granary_entity_v1_tally_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -517,7 +603,7 @@ func (x *Cell) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cell.ProtoReflect.Descriptor instead.
 func (*Cell) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_tally_proto_rawDescGZIP(), []int{5}
+	return file_granary_entity_v1_tally_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Cell) GetEvent() string {
@@ -583,6 +669,20 @@ func (x *Cell) GetLabels() []*LabelCount {
 	return nil
 }
 
+func (x *Cell) GetPassed() *DayCounts {
+	if x != nil {
+		return x.Passed
+	}
+	return nil
+}
+
+func (x *Cell) GetLabelDay() int64 {
+	if x != nil {
+		return x.LabelDay
+	}
+	return 0
+}
+
 // DayTally has the outcomes and scores of the events of one day.
 type DayTally struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -598,7 +698,7 @@ type DayTally struct {
 
 func (x *DayTally) Reset() {
 	*x = DayTally{}
-	mi := &file_granary_entity_v1_tally_proto_msgTypes[6]
+	mi := &file_granary_entity_v1_tally_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -610,7 +710,7 @@ func (x *DayTally) String() string {
 func (*DayTally) ProtoMessage() {}
 
 func (x *DayTally) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_tally_proto_msgTypes[6]
+	mi := &file_granary_entity_v1_tally_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -623,7 +723,7 @@ func (x *DayTally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DayTally.ProtoReflect.Descriptor instead.
 func (*DayTally) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_tally_proto_rawDescGZIP(), []int{6}
+	return file_granary_entity_v1_tally_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DayTally) GetDay() int64 {
@@ -667,14 +767,16 @@ type Histogram struct {
 	// It covers the events that were stopped. No other histogram does.
 	Stopped bool `protobuf:"varint,8,opt,name=stopped,proto3" json:"stopped,omitempty"`
 	// If not 0, it covers the events that were held out with this weight. No other histogram does.
-	Weight        float64 `protobuf:"fixed64,9,opt,name=weight,proto3" json:"weight,omitempty"`
+	Weight float64 `protobuf:"fixed64,9,opt,name=weight,proto3" json:"weight,omitempty"`
+	// It covers the events that are void for the label, instead of those with a value.
+	Void          bool `protobuf:"varint,10,opt,name=void,proto3" json:"void,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Histogram) Reset() {
 	*x = Histogram{}
-	mi := &file_granary_entity_v1_tally_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_tally_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -686,7 +788,7 @@ func (x *Histogram) String() string {
 func (*Histogram) ProtoMessage() {}
 
 func (x *Histogram) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_tally_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_tally_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -699,7 +801,7 @@ func (x *Histogram) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Histogram.ProtoReflect.Descriptor instead.
 func (*Histogram) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_tally_proto_rawDescGZIP(), []int{7}
+	return file_granary_entity_v1_tally_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Histogram) GetEvent() string {
@@ -765,6 +867,13 @@ func (x *Histogram) GetWeight() float64 {
 	return 0
 }
 
+func (x *Histogram) GetVoid() bool {
+	if x != nil {
+		return x.Void
+	}
+	return false
+}
+
 // SampleRequest asks a shard's leader about a trainer.
 type SampleRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -778,7 +887,7 @@ type SampleRequest struct {
 
 func (x *SampleRequest) Reset() {
 	*x = SampleRequest{}
-	mi := &file_granary_entity_v1_tally_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_tally_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -790,7 +899,7 @@ func (x *SampleRequest) String() string {
 func (*SampleRequest) ProtoMessage() {}
 
 func (x *SampleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_tally_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_tally_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -803,7 +912,7 @@ func (x *SampleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SampleRequest.ProtoReflect.Descriptor instead.
 func (*SampleRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_tally_proto_rawDescGZIP(), []int{8}
+	return file_granary_entity_v1_tally_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SampleRequest) GetKey() string {
@@ -843,7 +952,7 @@ type SampleResponse struct {
 
 func (x *SampleResponse) Reset() {
 	*x = SampleResponse{}
-	mi := &file_granary_entity_v1_tally_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_tally_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -855,7 +964,7 @@ func (x *SampleResponse) String() string {
 func (*SampleResponse) ProtoMessage() {}
 
 func (x *SampleResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_tally_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_tally_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -868,7 +977,7 @@ func (x *SampleResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SampleResponse.ProtoReflect.Descriptor instead.
 func (*SampleResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_tally_proto_rawDescGZIP(), []int{9}
+	return file_granary_entity_v1_tally_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SampleResponse) GetStatus() *v11.Status {
@@ -931,7 +1040,7 @@ type ModelsRequest struct {
 
 func (x *ModelsRequest) Reset() {
 	*x = ModelsRequest{}
-	mi := &file_granary_entity_v1_tally_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_tally_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -943,7 +1052,7 @@ func (x *ModelsRequest) String() string {
 func (*ModelsRequest) ProtoMessage() {}
 
 func (x *ModelsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_tally_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_tally_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -956,7 +1065,7 @@ func (x *ModelsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelsRequest.ProtoReflect.Descriptor instead.
 func (*ModelsRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_tally_proto_rawDescGZIP(), []int{10}
+	return file_granary_entity_v1_tally_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ModelsRequest) GetKey() string {
@@ -1001,7 +1110,7 @@ type ListCount struct {
 
 func (x *ListCount) Reset() {
 	*x = ListCount{}
-	mi := &file_granary_entity_v1_tally_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_tally_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1013,7 +1122,7 @@ func (x *ListCount) String() string {
 func (*ListCount) ProtoMessage() {}
 
 func (x *ListCount) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_tally_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_tally_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1026,7 +1135,7 @@ func (x *ListCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCount.ProtoReflect.Descriptor instead.
 func (*ListCount) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_tally_proto_rawDescGZIP(), []int{11}
+	return file_granary_entity_v1_tally_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ListCount) GetEvent() string {
@@ -1132,27 +1241,33 @@ const file_granary_entity_v1_tally_proto_rawDesc = "" +
 	"\n" +
 	"mismatches\x18\x04 \x03(\v2\x1b.granary.entity.v1.MismatchR\n" +
 	"mismatches\x122\n" +
-	"\x05lists\x18\x05 \x03(\v2\x1c.granary.entity.v1.ListCountR\x05lists\"\xdd\x01\n" +
+	"\x05lists\x18\x05 \x03(\v2\x1c.granary.entity.v1.ListCountR\x05lists\"\xfa\x01\n" +
 	"\x05Count\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12\x10\n" +
 	"\x03day\x18\x02 \x01(\x03R\x03day\x124\n" +
 	"\bdecision\x18\x03 \x01(\v2\x18.granary.app.v1.DecisionR\bdecision\x125\n" +
 	"\x06change\x18\x04 \x01(\v2\x1d.granary.entity.v1.LabelCountR\x06change\x12\x1c\n" +
 	"\tretracted\x18\x05 \x01(\bR\tretracted\x12!\n" +
-	"\ffalse_labels\x18\x06 \x03(\aR\vfalseLabels\"v\n" +
+	"\ffalse_labels\x18\x06 \x03(\aR\vfalseLabels\x12\x1b\n" +
+	"\tlabel_day\x18\a \x01(\x03R\blabelDay\"\xc8\x01\n" +
 	"\n" +
 	"LabelCount\x12\x14\n" +
 	"\x05label\x18\x01 \x01(\aR\x05label\x12\x1c\n" +
 	"\tpositives\x18\x02 \x01(\x12R\tpositives\x12\x1c\n" +
 	"\tnegatives\x18\x03 \x01(\x12R\tnegatives\x12\x16\n" +
-	"\x06amount\x18\x04 \x01(\x12R\x06amount\"L\n" +
+	"\x06amount\x18\x04 \x01(\x12R\x06amount\x12\x16\n" +
+	"\x06voided\x18\x05 \x01(\x12R\x06voided\x128\n" +
+	"\bresolved\x18\x06 \x01(\v2\x1c.granary.entity.v1.DayCountsR\bresolved\"7\n" +
+	"\tDayCounts\x12\x12\n" +
+	"\x04days\x18\x01 \x03(\x03R\x04days\x12\x16\n" +
+	"\x06counts\x18\x02 \x03(\x12R\x06counts\"L\n" +
 	"\bMismatch\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12\x14\n" +
 	"\x05label\x18\x02 \x01(\aR\x05label\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\x12R\x05count\"U\n" +
 	"\fVersionTally\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12-\n" +
-	"\x05cells\x18\x02 \x03(\v2\x17.granary.entity.v1.CellR\x05cells\"\xb5\x02\n" +
+	"\x05cells\x18\x02 \x03(\v2\x17.granary.entity.v1.CellR\x05cells\"\x88\x03\n" +
 	"\x04Cell\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x124\n" +
 	"\ameasure\x18\x02 \x01(\x0e2\x1a.granary.entity.v1.MeasureR\ameasure\x12\x12\n" +
@@ -1163,13 +1278,16 @@ const file_granary_entity_v1_tally_proto_rawDesc = "" +
 	"shadowRule\x12%\n" +
 	"\x0eshadow_outcome\x18\a \x01(\tR\rshadowOutcome\x12\x1c\n" +
 	"\tdecisions\x18\b \x01(\x03R\tdecisions\x125\n" +
-	"\x06labels\x18\t \x03(\v2\x1d.granary.entity.v1.LabelCountR\x06labels\"\x8f\x01\n" +
+	"\x06labels\x18\t \x03(\v2\x1d.granary.entity.v1.LabelCountR\x06labels\x124\n" +
+	"\x06passed\x18\n" +
+	" \x01(\v2\x1c.granary.entity.v1.DayCountsR\x06passed\x12\x1b\n" +
+	"\tlabel_day\x18\v \x01(\x03R\blabelDay\"\x8f\x01\n" +
 	"\bDayTally\x12\x10\n" +
 	"\x03day\x18\x01 \x01(\x03R\x03day\x12<\n" +
 	"\n" +
 	"histograms\x18\x02 \x03(\v2\x1c.granary.entity.v1.HistogramR\n" +
 	"histograms\x123\n" +
-	"\boutcomes\x18\x03 \x03(\v2\x17.granary.entity.v1.CellR\boutcomes\"\xd9\x01\n" +
+	"\boutcomes\x18\x03 \x03(\v2\x17.granary.entity.v1.CellR\boutcomes\"\xed\x01\n" +
 	"\tHistogram\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12\x14\n" +
 	"\x05model\x18\x02 \x01(\tR\x05model\x12\x14\n" +
@@ -1179,7 +1297,9 @@ const file_granary_entity_v1_tally_proto_rawDesc = "" +
 	"\x06counts\x18\x06 \x03(\x03R\x06counts\x12\x10\n" +
 	"\x03sum\x18\a \x01(\x01R\x03sum\x12\x18\n" +
 	"\astopped\x18\b \x01(\bR\astopped\x12\x16\n" +
-	"\x06weight\x18\t \x01(\x01R\x06weight\";\n" +
+	"\x06weight\x18\t \x01(\x01R\x06weight\x12\x12\n" +
+	"\x04void\x18\n" +
+	" \x01(\bR\x04void\";\n" +
 	"\rSampleRequest\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x18\n" +
 	"\acolumns\x18\x02 \x03(\aR\acolumns\"\xdf\x01\n" +
@@ -1235,45 +1355,48 @@ func file_granary_entity_v1_tally_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_entity_v1_tally_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_granary_entity_v1_tally_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_granary_entity_v1_tally_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_granary_entity_v1_tally_proto_goTypes = []any{
 	(Measure)(0),           // 0: granary.entity.v1.Measure
 	(*Tally)(nil),          // 1: granary.entity.v1.Tally
 	(*Count)(nil),          // 2: granary.entity.v1.Count
 	(*LabelCount)(nil),     // 3: granary.entity.v1.LabelCount
-	(*Mismatch)(nil),       // 4: granary.entity.v1.Mismatch
-	(*VersionTally)(nil),   // 5: granary.entity.v1.VersionTally
-	(*Cell)(nil),           // 6: granary.entity.v1.Cell
-	(*DayTally)(nil),       // 7: granary.entity.v1.DayTally
-	(*Histogram)(nil),      // 8: granary.entity.v1.Histogram
-	(*SampleRequest)(nil),  // 9: granary.entity.v1.SampleRequest
-	(*SampleResponse)(nil), // 10: granary.entity.v1.SampleResponse
-	(*ModelsRequest)(nil),  // 11: granary.entity.v1.ModelsRequest
-	(*ListCount)(nil),      // 12: granary.entity.v1.ListCount
-	(*v1.Decision)(nil),    // 13: granary.app.v1.Decision
-	(*v11.Status)(nil),     // 14: granary.fraud.v1.Status
-	(*Assignment)(nil),     // 15: granary.entity.v1.Assignment
+	(*DayCounts)(nil),      // 4: granary.entity.v1.DayCounts
+	(*Mismatch)(nil),       // 5: granary.entity.v1.Mismatch
+	(*VersionTally)(nil),   // 6: granary.entity.v1.VersionTally
+	(*Cell)(nil),           // 7: granary.entity.v1.Cell
+	(*DayTally)(nil),       // 8: granary.entity.v1.DayTally
+	(*Histogram)(nil),      // 9: granary.entity.v1.Histogram
+	(*SampleRequest)(nil),  // 10: granary.entity.v1.SampleRequest
+	(*SampleResponse)(nil), // 11: granary.entity.v1.SampleResponse
+	(*ModelsRequest)(nil),  // 12: granary.entity.v1.ModelsRequest
+	(*ListCount)(nil),      // 13: granary.entity.v1.ListCount
+	(*v1.Decision)(nil),    // 14: granary.app.v1.Decision
+	(*v11.Status)(nil),     // 15: granary.fraud.v1.Status
+	(*Assignment)(nil),     // 16: granary.entity.v1.Assignment
 }
 var file_granary_entity_v1_tally_proto_depIdxs = []int32{
-	5,  // 0: granary.entity.v1.Tally.versions:type_name -> granary.entity.v1.VersionTally
-	7,  // 1: granary.entity.v1.Tally.days:type_name -> granary.entity.v1.DayTally
-	4,  // 2: granary.entity.v1.Tally.mismatches:type_name -> granary.entity.v1.Mismatch
-	12, // 3: granary.entity.v1.Tally.lists:type_name -> granary.entity.v1.ListCount
-	13, // 4: granary.entity.v1.Count.decision:type_name -> granary.app.v1.Decision
+	6,  // 0: granary.entity.v1.Tally.versions:type_name -> granary.entity.v1.VersionTally
+	8,  // 1: granary.entity.v1.Tally.days:type_name -> granary.entity.v1.DayTally
+	5,  // 2: granary.entity.v1.Tally.mismatches:type_name -> granary.entity.v1.Mismatch
+	13, // 3: granary.entity.v1.Tally.lists:type_name -> granary.entity.v1.ListCount
+	14, // 4: granary.entity.v1.Count.decision:type_name -> granary.app.v1.Decision
 	3,  // 5: granary.entity.v1.Count.change:type_name -> granary.entity.v1.LabelCount
-	6,  // 6: granary.entity.v1.VersionTally.cells:type_name -> granary.entity.v1.Cell
-	0,  // 7: granary.entity.v1.Cell.measure:type_name -> granary.entity.v1.Measure
-	3,  // 8: granary.entity.v1.Cell.labels:type_name -> granary.entity.v1.LabelCount
-	8,  // 9: granary.entity.v1.DayTally.histograms:type_name -> granary.entity.v1.Histogram
-	6,  // 10: granary.entity.v1.DayTally.outcomes:type_name -> granary.entity.v1.Cell
-	14, // 11: granary.entity.v1.SampleResponse.status:type_name -> granary.fraud.v1.Status
-	15, // 12: granary.entity.v1.ListCount.assignment:type_name -> granary.entity.v1.Assignment
-	3,  // 13: granary.entity.v1.ListCount.labels:type_name -> granary.entity.v1.LabelCount
-	14, // [14:14] is the sub-list for method output_type
-	14, // [14:14] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	4,  // 6: granary.entity.v1.LabelCount.resolved:type_name -> granary.entity.v1.DayCounts
+	7,  // 7: granary.entity.v1.VersionTally.cells:type_name -> granary.entity.v1.Cell
+	0,  // 8: granary.entity.v1.Cell.measure:type_name -> granary.entity.v1.Measure
+	3,  // 9: granary.entity.v1.Cell.labels:type_name -> granary.entity.v1.LabelCount
+	4,  // 10: granary.entity.v1.Cell.passed:type_name -> granary.entity.v1.DayCounts
+	9,  // 11: granary.entity.v1.DayTally.histograms:type_name -> granary.entity.v1.Histogram
+	7,  // 12: granary.entity.v1.DayTally.outcomes:type_name -> granary.entity.v1.Cell
+	15, // 13: granary.entity.v1.SampleResponse.status:type_name -> granary.fraud.v1.Status
+	16, // 14: granary.entity.v1.ListCount.assignment:type_name -> granary.entity.v1.Assignment
+	3,  // 15: granary.entity.v1.ListCount.labels:type_name -> granary.entity.v1.LabelCount
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_tally_proto_init() }
@@ -1288,7 +1411,7 @@ func file_granary_entity_v1_tally_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_tally_proto_rawDesc), len(file_granary_entity_v1_tally_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   12,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

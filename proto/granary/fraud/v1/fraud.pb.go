@@ -1181,8 +1181,10 @@ type Sampler struct {
 	ClockMicros int64 `protobuf:"varint,2,opt,name=clock_micros,json=clockMicros,proto3" json:"clock_micros,omitempty"`
 	// In a copy, Trainer.stopped_at_micros.
 	StoppedAtMicros int64 `protobuf:"varint,3,opt,name=stopped_at_micros,json=stoppedAtMicros,proto3" json:"stopped_at_micros,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// In a copy, true if the trainer keeps a sample of the stopped events.
+	KeepsStops    bool `protobuf:"varint,4,opt,name=keeps_stops,json=keepsStops,proto3" json:"keeps_stops,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Sampler) Reset() {
@@ -1234,6 +1236,13 @@ func (x *Sampler) GetStoppedAtMicros() int64 {
 		return x.StoppedAtMicros
 	}
 	return 0
+}
+
+func (x *Sampler) GetKeepsStops() bool {
+	if x != nil {
+		return x.KeepsStops
+	}
+	return false
 }
 
 // Model is a sum of regression trees that gives the log-odds of fraud. The last four fields are parallel arrays of nodes.
@@ -1616,7 +1625,9 @@ type Trainer struct {
 	// The latest time of a stopped example, to within a day; 0 if there has been none.
 	StoppedAtMicros int64 `protobuf:"varint,15,opt,name=stopped_at_micros,json=stoppedAtMicros,proto3" json:"stopped_at_micros,omitempty"`
 	// Examples of both classes from before the training period that the model would stop, by time.
-	Retained      []*Example `protobuf:"bytes,16,rep,name=retained,proto3" json:"retained,omitempty"`
+	Retained []*Example `protobuf:"bytes,16,rep,name=retained,proto3" json:"retained,omitempty"`
+	// The latest stopped events without a label, at most one per hour, by time. Only an app's trainer has them.
+	Stops         []*Example `protobuf:"bytes,17,rep,name=stops,proto3" json:"stops,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1759,6 +1770,13 @@ func (x *Trainer) GetStoppedAtMicros() int64 {
 func (x *Trainer) GetRetained() []*Example {
 	if x != nil {
 		return x.Retained
+	}
+	return nil
+}
+
+func (x *Trainer) GetStops() []*Example {
+	if x != nil {
+		return x.Stops
 	}
 	return nil
 }
@@ -2000,11 +2018,13 @@ const file_granary_fraud_v1_fraud_proto_rawDesc = "" +
 	"\x05model\x18\x02 \x01(\v2\x17.granary.fraud.v1.ModelR\x05model\x123\n" +
 	"\acharges\x18\x03 \x01(\v2\x19.granary.fraud.v1.SamplerR\acharges\x121\n" +
 	"\x06frauds\x18\x04 \x01(\v2\x19.granary.fraud.v1.SamplerR\x06frauds\x12\x18\n" +
-	"\asampled\x18\x05 \x03(\x06R\asampled\"l\n" +
+	"\asampled\x18\x05 \x03(\x06R\asampled\"\x8d\x01\n" +
 	"\aSampler\x12\x12\n" +
 	"\x04mass\x18\x01 \x01(\x01R\x04mass\x12!\n" +
 	"\fclock_micros\x18\x02 \x01(\x03R\vclockMicros\x12*\n" +
-	"\x11stopped_at_micros\x18\x03 \x01(\x03R\x0fstoppedAtMicros\"\xe4\x01\n" +
+	"\x11stopped_at_micros\x18\x03 \x01(\x03R\x0fstoppedAtMicros\x12\x1f\n" +
+	"\vkeeps_stops\x18\x04 \x01(\bR\n" +
+	"keepsStops\"\xe4\x01\n" +
 	"\x05Model\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x12\n" +
 	"\x04bias\x18\x02 \x01(\x01R\x04bias\x12\x14\n" +
@@ -2038,7 +2058,7 @@ const file_granary_fraud_v1_fraud_proto_rawDesc = "" +
 	"remoteness\x12#\n" +
 	"\rdelay_seconds\x18\f \x01(\rR\fdelaySeconds\"\x1d\n" +
 	"\x05Train\x12\x14\n" +
-	"\x05fresh\x18\x01 \x01(\rR\x05fresh\"\x80\x06\n" +
+	"\x05fresh\x18\x01 \x01(\rR\x05fresh\"\xb1\x06\n" +
 	"\aTrainer\x123\n" +
 	"\acharges\x18\x01 \x03(\v2\x19.granary.fraud.v1.ExampleR\acharges\x121\n" +
 	"\x06frauds\x18\x02 \x03(\v2\x19.granary.fraud.v1.ExampleR\x06frauds\x12\x14\n" +
@@ -2056,7 +2076,8 @@ const file_granary_fraud_v1_fraud_proto_rawDesc = "" +
 	"\x05model\x18\r \x01(\v2\x17.granary.fraud.v1.ModelR\x05model\x12'\n" +
 	"\x0fmaturity_micros\x18\x0e \x01(\x03R\x0ematurityMicros\x12*\n" +
 	"\x11stopped_at_micros\x18\x0f \x01(\x03R\x0fstoppedAtMicros\x125\n" +
-	"\bretained\x18\x10 \x03(\v2\x19.granary.fraud.v1.ExampleR\bretainedB\x10\n" +
+	"\bretained\x18\x10 \x03(\v2\x19.granary.fraud.v1.ExampleR\bretained\x12/\n" +
+	"\x05stops\x18\x11 \x03(\v2\x19.granary.fraud.v1.ExampleR\x05stopsB\x10\n" +
 	"\x0e_maturity_days\"\v\n" +
 	"\tGetStatus\"\xb3\x02\n" +
 	"\x06Status\x12#\n" +
@@ -2147,11 +2168,12 @@ var file_granary_fraud_v1_fraud_proto_depIdxs = []int32{
 	17, // 21: granary.fraud.v1.Trainer.published_sampler:type_name -> granary.fraud.v1.Sampler
 	18, // 22: granary.fraud.v1.Trainer.model:type_name -> granary.fraud.v1.Model
 	20, // 23: granary.fraud.v1.Trainer.retained:type_name -> granary.fraud.v1.Example
-	24, // [24:24] is the sub-list for method output_type
-	24, // [24:24] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	20, // 24: granary.fraud.v1.Trainer.stops:type_name -> granary.fraud.v1.Example
+	25, // [25:25] is the sub-list for method output_type
+	25, // [25:25] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_granary_fraud_v1_fraud_proto_init() }
