@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -10,12 +11,15 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/sstable"
+	"github.com/cockroachdb/pebble/v2/sstable/block"
 
 	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/persistence/chunk"
@@ -115,8 +119,7 @@ func (c *three) logged(node int) *lines {
 	return log
 }
 
-// entryPlace is where in which table of a stopped node the frame of the oldest or the newest log entry of a shard with data is. Tables that are
-// just flushed are not packed; the path is empty where it was merged into one that is.
+// entryPlace finds the table block of a stopped node that has a shard's oldest or newest log entry with data.
 func (c *three) entryPlace(node int, shard uint64, newest bool) (path string, at int64) {
 	c.t.Helper()
 	db, err := pebble.Open(c.dirs[node], &pebble.Options{ReadOnly: true, FormatMajorVersion: pebble.FormatNewest, Logger: silent{}})
@@ -138,20 +141,51 @@ func (c *three) entryPlace(node int, shard uint64, newest bool) (path string, at
 	if !ok {
 		c.t.Fatal("no entry has data")
 	}
-	value := bytes.Clone(it.Value())
-	if err := errors.Join(it.Close(), db.Close()); err != nil {
+	key := bytes.Clone(it.Key())
+	levels, err := db.SSTables()
+	err = errors.Join(err, it.Close(), db.Close())
+	if err != nil {
 		c.t.Fatal(err)
 	}
-	for _, path := range c.files(node, ".sst") {
-		data, err := os.ReadFile(path)
+	tables := slices.Concat(levels...)
+	slices.SortFunc(tables, func(a, b pebble.SSTableInfo) int { return cmp.Compare(b.LargestSeqNum, a.LargestSeqNum) })
+	for _, table := range tables {
+		path = filepath.Join(c.dirs[node], table.BackingSSTNum.String()+".sst")
+		end, err := blockEnd(path, key)
 		if err != nil {
 			c.t.Fatal(err)
 		}
-		if i := bytes.Index(data, value); i >= 0 {
-			return path, int64(i + len(value)/2)
+		if end > 0 {
+			return path, int64(end) - block.TrailerLen - 1
 		}
 	}
+	c.t.Fatal("the entry is in no table")
 	return "", 0
+}
+
+// blockEnd returns the offset after the block with a key, or 0. It uses the index, because a block may be compressed.
+func blockEnd(path string, key []byte) (uint64, error) {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return 0, err
+	}
+	options := &pebble.Options{}
+	options.EnsureDefaults()
+	table, err := sstable.NewMemReader(data, options.MakeReaderOptions())
+	if err != nil {
+		return 0, err
+	}
+	defer table.Close()
+	it, err := table.NewIter(sstable.NoTransforms, nil, nil, sstable.AssertNoBlobHandles)
+	if err != nil {
+		return 0, err
+	}
+	defer it.Close()
+	found := it.SeekGE(key, 0)
+	if found == nil || !bytes.Equal(found.K.UserKey, key) {
+		return 0, it.Error()
+	}
+	return table.EstimateDiskUsage([]byte{}, key, sstable.NoReadEnv)
 }
 
 // silent is a logger of a store for nobody.
@@ -183,19 +217,9 @@ func TestFlippedBitInATable(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
-			untilDamaged(t, func() bool { return flipsInATable(t, test.newest, test.running, test.says) })
+			flipsInATable(t, test.newest, test.running, test.says)
 		})
 	}
-}
-
-// untilDamaged tries anew where an entry was merged into a packed table before it could be damaged there.
-func untilDamaged(t *testing.T, try func() bool) {
-	for range 5 {
-		if try() {
-			return
-		}
-	}
-	t.Error("the entry was always merged before it could be damaged")
 }
 
 // runsWith is as entryPlace, and starts the node: the table is still there then.
@@ -204,7 +228,7 @@ func (c *three) runsWith(node int, shard uint64, newest bool) (path string, at i
 		path, at = c.entryPlace(node, shard, newest)
 		c.start(node)
 		c.settled(3)
-		if _, err := os.Stat(path); path == "" || err == nil {
+		if _, err := os.Stat(path); err == nil {
 			return path, at
 		}
 		c.kill(node)
@@ -224,8 +248,8 @@ func withTables(t *testing.T, agree time.Duration) *three {
 	return c
 }
 
-// flipsInATable is one such node. It returns false where there was nothing to damage.
-func flipsInATable(t *testing.T, newest, running bool, says string) bool {
+// flipsInATable is one such node.
+func flipsInATable(t *testing.T, newest, running bool, says string) {
 	c := withTables(t, 100*time.Millisecond)
 	bad, leader := c.follower(1)
 	c.same()
@@ -244,10 +268,6 @@ func flipsInATable(t *testing.T, newest, running bool, says string) bool {
 		place = c.runsWith
 	}
 	path, at := place(bad, 1, newest)
-	if path == "" {
-		c.stop()
-		return false
-	}
 	c.flip(path, at)
 	if !running {
 		c.start(bad)
@@ -265,7 +285,6 @@ func flipsInATable(t *testing.T, newest, running bool, says string) bool {
 	}
 	c.stop()
 	c.whole()
-	return true
 }
 
 // TestFlippedBitInALog: one bit of a node's write-ahead log is flipped while it is stopped. It logs which

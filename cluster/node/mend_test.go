@@ -12,21 +12,12 @@ import (
 // damage that is in none of them ends the node with a line.
 func TestMend(t *testing.T) {
 	t.Parallel()
-	untilDamaged(t, func() bool { return mends(t) })
-}
-
-// mends is one such node. It returns false where there was nothing to damage.
-func mends(t *testing.T) bool {
 	c := withTables(t, time.Hour)
 	bad, leader := c.follower(1)
 	c.kill(bad)
 	c.start(bad) // what was in the log is in a table now
 	c.kill(bad)
 	path, at := c.runsWith(bad, 1, false)
-	if path == "" {
-		c.stop()
-		return false
-	}
 	n := c.procs[bad].node
 	old, beside := c.replica(bad, 1), c.replica(bad, 2)
 	c.flip(path, at)
@@ -53,5 +44,4 @@ func mends(t *testing.T) bool {
 		strings.Contains(err.Error(), "\n") {
 		t.Errorf("damage in no replica: %v", err)
 	}
-	return true
 }
