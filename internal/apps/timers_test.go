@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/apps/timers"
 	"github.com/granary-dev/granary/internal/kinds/app"
@@ -188,6 +189,18 @@ func TestTwoWorkersFireATimerWithoutIDOnce(t *testing.T) {
 func TestTimersWaitAfterAnOutage(t *testing.T) {
 	for name, outage := range map[string]func(timerRig){
 		"stall": func(timerRig) { time.Sleep(6 * time.Second) },
+		"full disk": func(r timerRig) {
+			r.fs.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 200 << 20, TotalBytes: 1 << 40})
+			var err error
+			for range 15 { // past the deadlines
+				time.Sleep(time.Second)
+				err = r.Timers.Fire(r.t.Context(), "a")
+			}
+			if err == nil || answer.Of(err).Reason != answer.DiskFull {
+				r.t.Errorf("got %v, want %s", err, answer.DiskFull)
+			}
+			r.fs.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 1 << 39, TotalBytes: 1 << 40})
+		},
 		"restart": func(r timerRig) {
 			r.fs = r.fs.CrashClone(vfs.CrashCloneCfg{})
 			r.node.Kill()
