@@ -1,6 +1,10 @@
 package actors
 
-import "google.golang.org/protobuf/proto"
+import (
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/grains"
+)
 
 // Call runs a registered method on the leader of a shard, as part of a [Read] or a [Settle]. Request and Response are
 // opaque, so a new method needs no change to forwarding. A leader without the method answers LogicMissing.
@@ -39,19 +43,40 @@ type Peeker struct{ shard *Shard }
 
 // State returns a grain's state, which must not be modified or kept, and its last record.
 func (p Peeker) State(kind, key string) (state proto.Message, seq uint64, time int64, _ error) {
-	s := p.shard
-	definition, ok := s.cfg.Catalog.Kind(kind)
-	if !ok {
-		return nil, 0, 0, failf(LogicMissing, "unknown kind %q", kind)
-	} else if s.gave(kind, []byte(key)) {
-		return nil, 0, 0, failf(Moved, errGave)
-	}
-	a, err := s.activate(definition, key)
+	a, err := p.activate(kind, key)
 	if err != nil {
 		return nil, 0, 0, err
 	}
-	s.residents.touch(a)
 	return a.state, a.seq, a.time, nil
+}
+
+func (p Peeker) activate(kind, key string) (*activation, error) {
+	s := p.shard
+	definition, ok := s.cfg.Catalog.Kind(kind)
+	if !ok {
+		return nil, failf(LogicMissing, "unknown kind %q", kind)
+	} else if s.gave(kind, []byte(key)) {
+		return nil, failf(Moved, errGave)
+	}
+	a, err := s.activate(definition, key)
+	if err != nil {
+		return nil, err
+	}
+	s.residents.touch(a)
+	return a, nil
+}
+
+// Serve calls f as it would the kind's handler of calls, so f may change the grain's [grains.Served.Memory].
+func (p Peeker) Serve(kind, key string, f func(*grains.Served, proto.Message)) error {
+	a, err := p.activate(kind, key)
+	if err != nil {
+		return err
+	}
+	p.shard.memories.age(p.Now())
+	served := p.shard.servedOf(a)
+	f(&served, a.state)
+	p.shard.memories.put(a, served.Memory)
+	return nil
 }
 
 // Knows reports whether an event with an id would be a duplicate or a conflict. It fails if the grain cannot be loaded.

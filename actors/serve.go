@@ -153,11 +153,15 @@ func (s *Shard) serveOne(call servedCall, served *grains.Served) (response []byt
 		return nil, false
 	}
 	s.residents.touch(a)
-	*served = grains.Served{Seq: a.seq, Time: time.UnixMicro(a.time), Now: time.UnixMicro(s.journal.time),
-		Memory: s.memories.get(a)}
+	*served = s.servedOf(a)
 	response, err = kind.Serve(served, a.state, call.request)
 	s.memories.put(a, served.Memory)
 	return response, err == nil
+}
+
+func (s *Shard) servedOf(a *activation) grains.Served {
+	return grains.Served{Seq: a.seq, Time: time.UnixMicro(a.time), Now: time.UnixMicro(s.journal.time),
+		Memory: s.memories.get(a)}
 }
 
 // Repeats reports whether a batch's event would be answered as a duplicate, a conflict or moved, without a turn.

@@ -8,29 +8,52 @@ import (
 	"github.com/granary-dev/granary/internal/apps/ordered"
 )
 
-func TestCurrentFeedSharesALimitWithCalls(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		r := newRig(t, 2, `
+const (
+	tenPerShop = `
 app: a
 edition: 2
 events: {pay: {fields: {card: string, shop: string}, owner: card}}
 entities:
   card: {key: card, features: {n: {count: pay}}}
-  shop: {key: shop, features: {approved: {count: pay, over: 1d, ahead: 1d, outcome: approve}}}
+  shop: {key: shop, features: {approved: {count: pay, over: 1d, %s outcome: approve}}}
 decide: {pay: {rules: [{name: limit, when: shop.approved >= 10, then: decline}]}}
-`)
-		call := func() error {
-			r.sendAs("pay", true, `{"card":"direct","shop":"x"}`)
-			return nil
+`
+	directPayment = `{"card":"direct","shop":"x"}`
+)
+
+// feedBesideCalls delivers payments of one shop, and makes a direct call before each commit.
+func (r *rig) feedBesideCalls(payments int) {
+	call := func() error {
+		r.sendAs("pay", true, directPayment)
+		return nil
+	}
+	r.Ingest.Paced = func(string) routing.Router { return &hookRouter{Router: r.Grains.Router, before: call} }
+	var run []ordered.Event
+	for i := range payments {
+		run = append(run, ordered.Event{Type: "pay", JSON: fmt.Sprintf(`{"card":"%d","shop":"x"}`, i),
+			FallbackID: fmt.Sprint(i), Time: r.Now().UnixMicro()})
+	}
+	_, err := r.Ingest.DeliverInOrder(r.t.Context(), "a", run)
+	r.must(err)
+}
+
+func TestCurrentFeedSharesALimitWithCalls(t *testing.T) {
+	for _, ahead := range []string{"ahead: 1d,", ""} {
+		runInBubble(t, ahead, func(t *testing.T) {
+			r := newRig(t, 2, fmt.Sprintf(tenPerShop, ahead))
+			r.feedBesideCalls(30)
+			r.want("approved", 10, "x")
+		})
+	}
+}
+
+func TestCallsBesideABusyFeedAreMarked(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 2, fmt.Sprintf(tenPerShop, ""))
+		r.feedBesideCalls(150)
+		r.wantRows("SELECT count(*) FROM a_pay_decisions WHERE outcome = 'approve' AND _incomplete IS NULL", "(10)")
+		if r.countExact(r.sendAs("pay", true, directPayment).Decisions, "decline") != 1 {
+			t.Error("a call after the run passes the limit")
 		}
-		r.Ingest.Paced = func(string) routing.Router { return &hookRouter{Router: r.Grains.Router, before: call} }
-		var run []ordered.Event
-		for i := range 30 {
-			run = append(run, ordered.Event{Type: "pay", JSON: fmt.Sprintf(`{"card":"%d","shop":"x"}`, i),
-				FallbackID: fmt.Sprint(i), Time: r.Now().UnixMicro()})
-		}
-		_, err := r.Ingest.DeliverInOrder(t.Context(), "a", run)
-		r.must(err)
-		r.want("approved", 10, "x")
 	})
 }

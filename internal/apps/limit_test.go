@@ -28,6 +28,7 @@ func TestSharedLimitHoldsInABurst(t *testing.T) {
 	for value, fitting := range map[string]int32{"cents": 10, "eur": 5} {
 		runInBubble(t, value, func(t *testing.T) {
 			r := newLabelRig(t, 4, fmt.Sprintf(sharedLimit, value))
+			r.sleeps = true
 			_, err := r.Lists.Replace(t.Context(), &appv1.ReplaceListRequest{App: "a", List: "rates",
 				Rows: []*appv1.ListRow{{Key: "gbp", Json: `{"eur":2}`}}})
 			r.must(err)
@@ -56,4 +57,23 @@ func TestSharedLimitHoldsInABurst(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestDeclinedPaymentsUseNoneOfASharedLimit(t *testing.T) {
+	t.Parallel()
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 4, fmt.Sprintf(sharedLimit, "cents"))
+		r.sleeps = true
+		time.Sleep(app.Fence)
+		for _, size := range []int{1, 7, 40} {
+			var events []string
+			for i := range 40 {
+				cents := []int{5000, 100}[i%2]
+				events = append(events, fmt.Sprintf(`{"id":"%d-%d","card":"%[2]d","shop":"%[1]d","cents":%[3]d}`, size, i, cents))
+			}
+			if n := r.countExact(r.burst(events, size), "approve"); n != 10 {
+				t.Errorf("in requests of %d, %d payments are approved, want 10", size, n)
+			}
+		}
+	})
 }

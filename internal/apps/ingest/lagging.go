@@ -28,19 +28,3 @@ func (b *Batch) laggingFeeds() (names []string) {
 	}
 	return names
 }
-
-// maxLimitedEvents of one key commit one at a time within a few seconds. More would keep the feed from catching up.
-const maxLimitedEvents = 100
-
-// limitedKeys returns the keys with a limit that a current feed may share with direct calls, which are not degraded.
-func (s *schedule) limitedKeys() map[string]bool {
-	counts, limited := map[string]int{}, map[string]bool{}
-	for a := range accessesOf(s.segment) {
-		current := a.at == 0 || s.started-a.at <= maxFeedLag.Microseconds()
-		if current && a.reads && a.target != nil && a.target.Ahead() > 0 {
-			counts[a.key]++
-			limited[a.key] = counts[a.key] <= maxLimitedEvents
-		}
-	}
-	return limited
-}

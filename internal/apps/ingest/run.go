@@ -18,7 +18,8 @@ func (d *delivery) run(ctx context.Context) error {
 	if d.direct || !d.batches[0].can(capability.EventTime) {
 		return d.commitAtOnce(ctx)
 	}
-	for s := newSchedule(d.steps, fromFeed); s.more(); {
+	s := newSchedule(d.steps, fromFeed)
+	for s.more() {
 		steps, err := s.next(ctx)
 		if err == nil {
 			err = d.commitWave(ctx, steps)
@@ -30,6 +31,7 @@ func (d *delivery) run(ctx context.Context) error {
 			return err
 		}
 	}
+	s.endBypass(ctx)
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
@@ -48,6 +49,10 @@ type schedule struct {
 	reached   map[string]int
 	late      *lateReplay
 	predictor predictor
+
+	// bypassed has the keys whose limits do not hold the events. See [app.Bypass].
+	bypassed    []string
+	renewBypass time.Time
 }
 
 func newSchedule(steps []*step, from origin) *schedule {
@@ -151,7 +156,7 @@ func (s *schedule) startSegment(ctx context.Context) error {
 	err := s.addLabels(ctx)
 	if err == nil && s.origin == fromFeed {
 		s.findLateKeys(ctx)
-		s.options.limited = s.limitedKeys()
+		s.findLimits()
 	}
 	s.chooseOptions()
 	return err
@@ -192,6 +197,12 @@ func (s *step) readsPending() bool {
 
 // prepareWave returns the next wave with its features, or else the steps that turn out to be stored.
 func (s *schedule) prepareWave(ctx context.Context) (_ []*step, err error) {
+	if s.options.prefetch {
+		err = s.keepBypass(ctx)
+		if err != nil {
+			return nil, err
+		}
+	}
 	var counted []*step // their samples were added to copies of states
 	if len(s.waves) == 0 {
 		s.begun = false

@@ -202,7 +202,7 @@ func (r *router) settleDoubts(in plan.Input, decision *appv1.Decision) {
 		}
 	}
 	r.postponed = unsure != nil && r.event.Event.Attempt.GetMayPostpone()
-	for _, column := range slices.Concat(unsure, r.overtaken) {
+	for _, column := range slices.Concat(unsure, r.overtaken, r.bypassed) {
 		r.row.Precisions[column] = max(r.row.Precisions[column], aggregate.Incomplete)
 	}
 }

@@ -201,8 +201,14 @@ func (r *router) Read(t *plan.Target, key string, features eval.Row) {
 // readFeatures fills the columns of one target from the owner's state, a response or a copy.
 func (r *router) readFeatures(t *plan.Target, key string, into columns) (degraded bool) {
 	if response, called := r.Response(entityRef(key), r.token); called {
-		into.fromResponse(response, stampOf(r.plan, r.stored.Event.Name), r.token, r.stored.Time)
+		bypassed := into.fromResponse(response, stampOf(r.plan, r.stored.Event.Name), r.token, r.stored.Time)
+		if bypassed {
+			r.noteBypass(t)
+		}
 		return response.Degraded
+	}
+	if h, ok := r.Memory().(*holds); ok && key == r.Key() && h.isBypassed(r.Now().UnixMicro()) {
+		r.noteBypass(t)
 	}
 	other, held := r.stateOf(key)
 	at, counted := r.stored.Time, r.event.Applied != 0

@@ -122,7 +122,7 @@ func serveFeatures(c *grains.Served, s *pb.Entity, request []byte) ([]byte, erro
 	}
 	values = appendFeatures(values, s, held, req.Queries, at)
 	values = appendTokens(values, holds.list[:len(held)])
-	res := &pb.EvaluateResponse{At: at, Stamp: req.Stamp, Values: values}
+	res := &pb.EvaluateResponse{At: at, Stamp: req.Stamp, Values: values, Bypassed: holds.isBypassed(c.Now.UnixMicro())}
 	if slices.ContainsFunc(req.Queries, func(q *pb.Query) bool { return q.Ahead > 0 }) { // for [router.takeReplayed]
 		res.Seq = c.Seq
 	}
@@ -154,7 +154,7 @@ func (c columns) fromCopy(other grains.Copy[*pb.Entity], held [][]byte, queries 
 	})
 }
 
-func (c columns) fromResponse(fetched grains.Fetched, stamp, token uint64, at int64) {
+func (c columns) fromResponse(fetched grains.Fetched, stamp, token uint64, at int64) (bypassed bool) {
 	res := &pb.EvaluateResponse{}
 	err := res.UnmarshalVTUnsafe(fetched.Response)
 	distant := max(at-res.At, res.At-at) > lastValuesFor.Microseconds()
@@ -165,6 +165,7 @@ func (c columns) fromResponse(fetched grains.Fetched, stamp, token uint64, at in
 	if listsToken(counted, tokenBytes, token) { // the values are borrowed, and count an earlier attempt of this event
 		eval.Row(c).Decode(nil)
 	}
+	return res.Bypassed
 }
 
 func (c columns) markIncomplete() {

@@ -64,6 +64,8 @@ type hold struct {
 	samples        []byte
 	// contender is nil unless the event or an earlier one may be postponed.
 	contender *contender
+	// precedesBypass makes a feed wait for the event. See [Bypass].
+	precedesBypass bool
 }
 
 func appendTokens(data []byte, list []hold) []byte {
@@ -84,6 +86,8 @@ type holds struct {
 	counted [][]byte
 	// contest is nil until the first contender.
 	contest *contest
+	// bypassedUntil is a journal time of the entity.
+	bypassedUntil int64
 }
 
 // holdsOf returns an entity's holds, without those that have arrived or expired.

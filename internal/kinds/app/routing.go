@@ -76,9 +76,10 @@ type router struct {
 	// token identifies the event to other entities, and unavailable names what its decision could not read.
 	token       uint64
 	unavailable []string
-	// doubts and overtaken are the columns that concurrent decisions may change.
+	// doubts, overtaken and bypassed are the columns that concurrent decisions may change.
 	doubts    []plan.Doubt
 	overtaken []int
+	bypassed  []int
 	postponed bool
 	*routerBuffers
 }

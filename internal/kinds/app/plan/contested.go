@@ -28,6 +28,14 @@ func (d *Decider) findContested() {
 	}
 }
 
+// IsLimit reports whether the feature with an index must count concurrent events, as that of a limit does.
+func (t *Target) IsLimit(i int) bool {
+	return t.Features[i].GetAheadMicros() > 0 || slices.Contains(t.Contested, i)
+}
+
+// HasLimit reports whether [Target.IsLimit] is true of any feature.
+func (t *Target) HasLimit() bool { return t.Ahead() > 0 || t.Contested != nil }
+
 // MayBeContested reports whether a decision can depend on a concurrent one of another owner.
 func (e *Event) MayBeContested() bool {
 	return slices.ContainsFunc(e.Targets, func(t *Target) bool {
@@ -35,18 +43,14 @@ func (e *Event) MayBeContested() bool {
 	})
 }
 
-// InDoubt reports whether other values of some columns would change a decision. A stop stands although concurrent
-// events have counted as approved, so a limit never waits.
+// InDoubt reports whether other values of some columns would change a decision.
 func (d *Decider) InDoubt(in Input, decision *appv1.Decision, doubts []Doubt) bool {
-	var all [2]Row
+	if len(doubts) == 0 {
+		return false
+	}
+	all := [2]Row{slices.Clone(in.Row), slices.Clone(in.Row)}
 	for _, doubt := range doubts {
 		f := d.event.FeatureAt(doubt.Column)
-		if decision.Stopped && spec.CountsApproved(d.event.file, f) {
-			continue
-		}
-		if all[0] == nil {
-			all = [2]Row{slices.Clone(in.Row), slices.Clone(in.Row)}
-		}
 		all[0][doubt.Column], all[1][doubt.Column] = doubt.Certain, doubt.Possible
 		row := slices.Clone(in.Row)
 		for _, value := range doubt.values(f) {
@@ -56,7 +60,7 @@ func (d *Decider) InDoubt(in Input, decision *appv1.Decision, doubts []Doubt) bo
 			}
 		}
 	}
-	return len(doubts) > 1 && all[0] != nil && (d.differsWith(all[0], in, decision) || d.differsWith(all[1], in, decision))
+	return len(doubts) > 1 && (d.differsWith(all[0], in, decision) || d.differsWith(all[1], in, decision))
 }
 
 func (d Doubt) values(f *appv1.Feature) []any {
@@ -89,7 +93,8 @@ func (d *Decider) differsWith(row Row, in Input, decision *appv1.Decision) bool 
 	other := &appv1.Decision{Scores: decision.Scores}
 	d.applyLists(other, row, lists)
 	d.applyRules(other, append(values, tables...), d.holdsOut(in))
-	return other.Outcome != decision.Outcome || other.Rule != decision.Rule || d.countsDiffer(other, decision)
+	ruleDiffers := other.Rule != decision.Rule && !decision.Stopped // a flood of certain stops must not queue
+	return other.Outcome != decision.Outcome || ruleDiffers || d.countsDiffer(other, decision)
 }
 
 // countsDiffer reports whether a feature counts a rule that only one of two decisions has matched.
