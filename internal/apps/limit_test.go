@@ -60,7 +60,6 @@ func TestSharedLimitHoldsInABurst(t *testing.T) {
 }
 
 func TestDeclinedPaymentsUseNoneOfASharedLimit(t *testing.T) {
-	t.Parallel()
 	inBubble(t, func(t *testing.T) {
 		r := newLabelRig(t, 4, fmt.Sprintf(sharedLimit, "cents"))
 		r.sleeps = true

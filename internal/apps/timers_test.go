@@ -10,7 +10,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/granary-dev/granary/cluster/routing"
-	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/apps/timers"
 	"github.com/granary-dev/granary/internal/kinds/app"
@@ -196,8 +195,8 @@ func TestTimersWaitAfterAnOutage(t *testing.T) {
 				time.Sleep(time.Second)
 				err = r.Timers.Fire(r.t.Context(), "a")
 			}
-			if err == nil || answer.Of(err).Reason != answer.DiskFull {
-				r.t.Errorf("got %v, want %s", err, answer.DiskFull)
+			if !strings.Contains(fmt.Sprint(err), "free disk space") {
+				r.t.Errorf("got %v, want a full disk", err)
 			}
 			r.fs.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: 1 << 39, TotalBytes: 1 << 40})
 		},
