@@ -87,6 +87,10 @@ func (s *Service) listCases(ctx context.Context, req *reviewv1.ListCasesRequest)
 	} else if _, err := s.Reviews.Apps.Grains.Kind(review.KindName); err != nil {
 		return nil, err
 	}
+	req, err = s.Reviews.WithoutAlias(ctx, res.Sources, req)
+	if err != nil {
+		return nil, err
+	}
 	if reviews.NeedsIndex(req) {
 		res.Cases, after, res.Totals, err = s.Reviews.ListSorted(ctx, res.Sources, req, after, page.Limit)
 	} else {

@@ -1,7 +1,9 @@
 package apptest
 
 import (
+	"cmp"
 	"math"
+	"slices"
 
 	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -27,19 +29,56 @@ func (m *memory) joinLabels(r *record, stored *plan.Stored) {
 			}
 			m.adjust(r, nil, labels)
 		}
+		m.point(key, key)
 	}
 	for _, l := range given {
 		l.Label.Origin = plan.OriginOf(r.event.Json)
-		verdict := verdictID{l.Key, l.Label.Id, l.Label.Item}
-		m.verdicts[verdict] = append(m.verdicts[verdict], l.Label)
-		if labelled := m.cases[l.Key]; labelled != nil {
-			for _, fact := range eval.MarksOf(m.verdicts[verdict], labelled.decision.GetStopped()) {
-				m.mark(labelled, fact)
-			}
-			labels := m.verdicts[verdict]
-			m.adjust(labelled, labels[:len(labels)-1], labels)
+		switch {
+		case !plan.IsClaim(l.Label):
+			m.given[l.Key] = append(m.given[l.Key], l.Label)
+			m.addLabel(m.caseOf(l.Key), l.Label)
+		case m.names[l.Key] == "":
+			m.point(l.Key, plan.SubjectOf(l))
 		}
 	}
+}
+
+// caseOf returns the key of the case that gets the labels of an id or alias.
+func (m *memory) caseOf(key string) string { return cmp.Or(m.names[key], key) }
+
+// point makes an id or alias stand for a case, and moves its labels there.
+func (m *memory) point(key, to string) {
+	from := m.caseOf(key)
+	m.names[key] = to
+	if from == to {
+		return
+	}
+	for _, l := range m.given[key] {
+		id := verdictID{from, l.Id, l.Item}
+		m.setLabels(id, slices.DeleteFunc(slices.Clone(m.verdicts[id]), func(other *pb.Label) bool { return other == l }))
+		m.addLabel(to, l)
+	}
+}
+
+func (m *memory) addLabel(key string, l *pb.Label) {
+	id := verdictID{key, l.Id, l.Item}
+	m.setLabels(id, append(m.verdicts[id], l))
+}
+
+// setLabels replaces the values of one label, and passes on the difference.
+func (m *memory) setLabels(id verdictID, labels []*pb.Label) {
+	earlier, r := m.verdicts[id], m.cases[id.caseKey]
+	m.verdicts[id] = labels
+	if r == nil {
+		return
+	}
+	marks := func(labels []*pb.Label) []plan.Fact {
+		return eval.Marks(eval.Timeline(labels), r.decision.GetStopped())
+	}
+	for _, fact := range eval.Revise(marks(earlier), marks(labels)) {
+		m.mark(r, fact)
+	}
+	m.adjust(r, earlier, labels)
 }
 
 // mark passes a change of a label to the entities that have counted its event.
@@ -61,11 +100,12 @@ func (m *memory) mark(r *record, fact plan.Fact) {
 // adjust passes on how the values of one label differ from its earlier ones.
 func (m *memory) adjust(r *record, earlier, labels []*pb.Label) {
 	changes := eval.Difference(eval.Adjustments(earlier), eval.Adjustments(labels))
-	if len(changes) == 0 || !m.app.Active.Label(labels[0].Name).Adjusts {
+	all := slices.Concat(earlier, labels)
+	if len(changes) == 0 || !m.app.Active.Label(all[0].Name).Adjusts {
 		return
 	}
 	mark := &pb.Mark{Arrived: r.arrived, Judgment: &pb.Judgment{Decision: r.decision, Values: r.values},
-		Adjustments: &pb.Adjustments{Label: labels[0].Id, Through: math.MaxInt64, Changes: changes}}
+		Adjustments: &pb.Adjustments{Label: all[0].Id, Through: math.MaxInt64, Changes: changes}}
 	stored := m.app.Read(plan.Marked(r.event, mark), m.Now)
 	m.Mark(r.owner, r.arrived, stored.Deliveries(0))
 }

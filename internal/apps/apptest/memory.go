@@ -21,7 +21,10 @@ type memory struct {
 	// cases has the first event of each case key, and verdicts its labels, which may come earlier.
 	cases    map[string]*record
 	verdicts map[verdictID][]*pb.Label
-	lists    *plan.Lists
+	// names has the case for which each id or alias stands, and given the labels that were sent for it.
+	names map[string]string
+	given map[string][]*pb.Label
+	lists *plan.Lists
 	// listed has the blocked and allowed keys.
 	listed pb.Lists
 	timers timers
@@ -39,7 +42,8 @@ type record struct {
 
 func newMemory(app *plan.App, models map[string]*treesv1.Ensemble) *memory {
 	return &memory{Memory: eval.NewMemory(app), app: app, models: models, sent: map[eventID]*record{},
-		cases: map[string]*record{}, verdicts: map[verdictID][]*pb.Label{}, lists: plan.NewLists(), timers: newTimers()}
+		cases: map[string]*record{}, verdicts: map[verdictID][]*pb.Label{}, lists: plan.NewLists(), timers: newTimers(),
+		names: map[string]string{}, given: map[string][]*pb.Label{}}
 }
 
 func (m *memory) get(declared *plan.Entity, key string) (r response) {

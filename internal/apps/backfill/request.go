@@ -72,7 +72,8 @@ func (w *worker) reopensLabels() bool {
 
 func hasNewLabel(e *plan.Event, since int64) bool {
 	return slices.ContainsFunc(e.Labels, func(l *plan.Label) bool { return l.Since == since }) ||
-		slices.ContainsFunc(e.Gives, func(s *plan.LabelSource) bool { return s.Since == since })
+		slices.ContainsFunc(e.Gives, func(s *plan.LabelSource) bool { return s.Since == since }) ||
+		slices.ContainsFunc(e.Claims, func(s *plan.ClaimSource) bool { return s.Scheme.Since == since })
 }
 
 // request returns the scan of the records that the part needs.

@@ -94,7 +94,7 @@ func (l *closedLoop) count(row *training.Row, decision *appv1.Decision) {
 }
 
 func (l *closedLoop) schedule(row *training.Row, fact plan.Fact, cause *pb.Label) {
-	m := mark{max(row.Arrived, cause.Arrived), row.Arrived, row.Owner, l.deliveries(row, fact)}
+	m := mark{max(row.Arrived, plan.KnownAt(cause)), row.Arrived, row.Owner, l.deliveries(row, fact)}
 	i := sort.Search(len(l.pending), func(i int) bool { return l.pending[i].due > m.due })
 	l.pending = slices.Insert(l.pending, i, m)
 }

@@ -209,7 +209,7 @@ func (o *outcomes) schedule(k *decidedKey, t *plan.Target, row *training.Row, ow
 		own.Adjustments, stored.Adjustments = adjustments, adjustments
 		c := o.changeOf(t, row, own, stored)
 		c.time = max(row.Time, adjustments.Changes[0].Time)
-		k.live.add(c, max(row.Arrived, cause.Arrived+1), row.Time)
+		k.live.add(c, max(row.Arrived, plan.KnownAt(cause)+1), row.Time)
 		if cause.Untimed { // a read compares its arrival with that of the row
 			c.time = row.Time
 		}

@@ -110,11 +110,11 @@ func (t *trainer) add(event *plan.Event, row *training.Row, obeyed *appv1.Decisi
 		}
 		due = max(due, label.Time)
 		if !row.History { // a chargeback may arrive long after the date that it has
-			due = max(due, row.Time+label.Arrived-row.Arrived)
+			due = max(due, row.Time+plan.KnownAt(label)-row.Arrived)
 		}
 		next := dueLabel{due: due, offer: e.Labelled(label)}
 		if t.byArrival && row.IsLive(row.Time) { // a row with a later time could otherwise reveal it to earlier ones
-			next.arrived = label.Arrived
+			next.arrived = plan.KnownAt(label)
 		}
 		t.pending.push(next)
 		was = label.Value

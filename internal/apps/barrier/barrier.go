@@ -116,10 +116,19 @@ func (w *Waiter) AwaitPairs(ctx context.Context, a *registry.App) error {
 	return w.AwaitAll(ctx)
 }
 
+// AliasHops returns the number of sends that aliases may add to the way of an app's labels.
+func (w *Waiter) AliasHops(ctx context.Context, name string) int {
+	a, err := w.Apps.Load(ctx, name)
+	if err != nil || a.State.HasAliases {
+		return 1
+	}
+	return 0
+}
+
 // AwaitLabels returns once the entities have the marks of the labels that have been stored so far.
 func (w *Waiter) AwaitLabels(ctx context.Context, name string) error {
 	const hops = 3 // from an owner to the case, to the labelled event's owner, and to the entities
-	for range hops {
+	for range hops + w.AliasHops(ctx, name) {
 		err := w.AwaitProvisional(ctx, name, w.Grains.AllShards(), func(string, *pb.Event) bool { return true })
 		if err == nil {
 			err = w.AwaitFetches(ctx, name, w.Grains.AllShards(), nil)

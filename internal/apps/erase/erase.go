@@ -174,8 +174,11 @@ func (s *Service) drain(ctx context.Context, name string, deletions []*pb.Deleti
 			return err
 		}
 	}
-	if err := s.Barrier.AwaitAll(ctx); err != nil {
-		return err
+	for range 1 + s.Barrier.AliasHops(ctx, name) { // a case must know its aliases
+		err := s.Barrier.AwaitAll(ctx)
+		if err != nil {
+			return err
+		}
 	}
 	if err := s.Barrier.AwaitPairs(ctx, a); err != nil {
 		return err

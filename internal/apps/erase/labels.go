@@ -15,40 +15,59 @@ import (
 
 // eraseLabels deletes the [plan.LabelStore] of each case that is about to be closed, such as that with a payment's
 // chargebacks. It comes first, so that a deletion that fails can be repeated.
-func (c *closer) eraseLabels(ctx context.Context) error {
-	stores := map[string]*pb.Entity{}
-	for key := range c.owners {
-		stores[plan.LabelStore(key)] = nil
-	}
-	if err := entities.Inspect(ctx, c.grains, stores); err != nil {
-		return err
-	}
-	hasStore := func(key string) bool { return stores[plan.LabelStore(key)].Born != 0 }
+func (c *closer) eraseLabels(ctx context.Context) (err error) {
 	keys := slices.Sorted(maps.Keys(c.owners))
-	if c.erasure == nil || len(c.app.Active.LabellingEvents()) == 0 { // no other label has to be reported
-		keys = slices.DeleteFunc(keys, func(key string) bool { return !hasStore(key) })
+	reportsOthers := c.erasure != nil && len(c.app.Active.LabellingEvents()) > 0
+	if !reportsOthers && !c.app.State.HasAliases { // saves reading the other cases
+		keys, err = c.withStores(ctx, keys)
 	}
-	cases, err := entities.Cases(ctx, c.grains, keys)
+	if err == nil {
+		keys, err = c.ownedCases(ctx, keys)
+	}
 	if err != nil {
 		return err
 	}
-	var erased []string
+	if c.erasure != nil {
+		for _, key := range keys {
+			c.erasure.cases[key] = true
+		}
+	}
+	keys, err = c.withStores(ctx, keys)
+	if err != nil {
+		return err
+	}
+	for i, key := range keys {
+		keys[i] = plan.LabelStore(key)
+	}
+	return c.deleteStores(ctx, keys)
+}
+
+// withStores returns those of some cases that have a label store.
+func (c *closer) withStores(ctx context.Context, keys []string) ([]string, error) {
+	stores := map[string]*pb.Entity{}
+	for _, key := range keys {
+		stores[plan.LabelStore(key)] = nil
+	}
+	err := entities.Inspect(ctx, c.grains, stores)
+	return slices.DeleteFunc(keys, func(key string) bool { return stores[plan.LabelStore(key)].GetBorn() == 0 }), err
+}
+
+// ownedCases returns those of some cases whose labels belong to the erased events, and their aliases.
+func (c *closer) ownedCases(ctx context.Context, keys []string) (owned []string, _ error) {
+	cases, err := entities.Cases(ctx, c.grains, keys)
+	if err != nil {
+		return nil, err
+	}
 	for i, key := range keys {
 		if cases[i].Remnant != nil { // its event had another owner, or is already erased
 			continue
 		}
 		// If several events have an id, its labels belong to the first.
-		if opened := cases[i].Opened; opened != nil && !slices.Contains(c.owners[key], opened.Owner) {
-			continue
-		}
-		if c.erasure != nil {
-			c.erasure.cases[key] = true
-		}
-		if hasStore(key) {
-			erased = append(erased, plan.LabelStore(key))
+		if opened := cases[i].Opened; opened == nil || slices.Contains(c.owners[key], opened.Owner) {
+			owned = append(owned, key)
 		}
 	}
-	return c.deleteStores(ctx, erased)
+	return c.withAliases(ctx, owned, cases)
 }
 
 func (c *closer) deleteStores(ctx context.Context, keys []string) (err error) {

@@ -75,7 +75,7 @@ func (e *erasure) findRemainingLabels(ctx context.Context, a *registry.App, enti
 	return e.scanEvents(ctx, a, selected, func(id entities.RecordID, stored *plan.Stored) {
 		_, owner, _ := plan.SplitKey(id.Owner)
 		_, _, given := stored.Labels(0)
-		labelsErased := slices.ContainsFunc(given, func(l *pb.Labelling) bool { return e.cases[l.Key] })
+		labelsErased := slices.ContainsFunc(given, func(l *pb.Labelling) bool { return e.cases[plan.SubjectOf(l)] })
 		if labelsErased && owner != entity.GrainName() {
 			e.noteRemaining(id, stored.Event.Name)
 		}

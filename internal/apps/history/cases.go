@@ -26,7 +26,8 @@ func (r *Reader) LabelMayHaveWaited(ctx context.Context, label uint32, since int
 	wasActive := func(l *pb.LabelVersion) bool {
 		return l.Id == label && (l.Since == state.Created || since > state.Changed)
 	}
-	if !slices.ContainsFunc(state.Active.Labels, wasActive) || !r.Locate.TalliesAreCurrent(ctx, state.Active.Spec.App) {
+	active := slices.Concat(state.Active.Labels, state.Active.AliasSchemes)
+	if !slices.ContainsFunc(active, wasActive) || !r.Locate.TalliesAreCurrent(ctx, state.Active.Spec.App) {
 		return true, nil
 	}
 	request := scan.Request{Source: scan.Events, Name: app.TallyKind, Keys: scan.Prefix(state.Active.Spec.App + "/"),

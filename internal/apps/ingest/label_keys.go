@@ -17,6 +17,8 @@ import (
 type labelUse struct {
 	opens []openedCase
 	gives []string
+	// claims are those of the aliases in gives.
+	claims []*pb.Labelling
 }
 
 // openedCase has the keys whose features the labels of a case change.
@@ -28,7 +30,7 @@ type openedCase struct {
 func (s *step) labelUse() (use labelUse) {
 	b := s.batch
 	events := s.lines()
-	if len(b.routed.Gives) > 0 {
+	if b.routed.ReachesCases() {
 		events = append(events, *b.stored(s.index))
 	} else {
 		use.open(b.app, b.routed, s.row)
@@ -38,6 +40,9 @@ func (s *step) labelUse() (use labelUse) {
 		_, _, given := e.Labels(0)
 		for _, l := range given {
 			use.gives = append(use.gives, l.Key)
+			if plan.IsClaim(l.Label) {
+				use.claims = append(use.claims, l)
+			}
 		}
 	}
 	return use
@@ -77,11 +82,12 @@ func (s *schedule) addLabels(ctx context.Context) error {
 			v.given[key] = true
 		}
 	}
-	if readsLabels {
-		err := s.readCases(ctx, uses, v)
-		if err != nil {
-			return err
-		}
+	err := s.addAliased(ctx, uses, v)
+	if err == nil && readsLabels {
+		err = s.readCases(ctx, uses, v)
+	}
+	if err != nil {
+		return err
 	}
 	for i, e := range s.segment {
 		v.addAccesses(e, uses[i], readsLabels)

@@ -6,6 +6,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps/capability"
+	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
@@ -55,6 +56,9 @@ func (s *Service) MatchLabels(ctx context.Context, req *appv1.MatchLabelsRequest
 		keys[i] = plan.CaseKey(req.App, label.Event, id)
 	}
 	err = s.Barrier.AwaitAll(ctx) // a case follows its event by a send
+	if err == nil {
+		keys, err = entities.FollowAliases(ctx, s.Grains, a.Active, keys...)
+	}
 	if err != nil {
 		return nil, err
 	}

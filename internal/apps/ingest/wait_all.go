@@ -27,13 +27,15 @@ func (b *Batch) follow(ctx context.Context, indexes []int) (marked bool, _ error
 	if err == nil && b.loaded.Pairs(b.routed.Name) {
 		err = b.awaitVisitors(ctx, indexes, rechecked)
 	}
-	marked = !b.skipsMarks && len(b.routed.Gives)+len(b.declared.Gives) > 0
+	marked = !b.skipsMarks && (b.routed.ReachesCases() || b.declared.ReachesCases())
 	if err == nil && !marked && !b.skipsMarks {
 		marked, err = s.anyLabelled(ctx, b.caseKeys(indexes))
 	}
 	var markedOwners []string
 	if err == nil && marked {
 		markedOwners, err = b.awaitMarks(ctx, b.reachedCases(indexes))
+	} else if err == nil && b.loaded.State.HasAliases && b.routed.ReachesCases() { // a later event must find its labels
+		err = b.followAliases(ctx, b.reachedCases(indexes))
 	}
 	if err != nil {
 		return false, err
@@ -111,6 +113,10 @@ func (b *Batch) reachedCases(indexes []int) map[string]bool {
 
 // awaitMarks follows the marks that cases have sent to their owners, and on to the entities. It returns those owners.
 func (b *Batch) awaitMarks(ctx context.Context, cases map[string]bool) (owners []string, _ error) {
+	err := b.followAliases(ctx, cases)
+	if err != nil {
+		return nil, err
+	}
 	s, keys := b.service, slices.Sorted(maps.Keys(cases))
 	if err := s.Barrier.AwaitFetches(ctx, b.app, s.Grains.ShardsOf(app.CaseKind, keys), cases); err != nil {
 		return nil, err
@@ -121,7 +127,7 @@ func (b *Batch) awaitMarks(ctx context.Context, cases map[string]bool) (owners [
 	if err := s.Barrier.AwaitGrains(ctx, app.CaseKind, keys, nil); err != nil {
 		return nil, err
 	}
-	owners, err := s.ownersOf(ctx, keys)
+	owners, err = s.ownersOf(ctx, keys)
 	if err != nil {
 		return nil, err
 	}

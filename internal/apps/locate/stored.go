@@ -70,7 +70,7 @@ func (s *Service) HasSameTime(ctx context.Context, a *registry.App, file *appv1.
 // returns false if it cannot tell, and leaves the report of an unavailable shard to the caller's scan.
 func (s *Service) TalliesAreCurrent(ctx context.Context, name string) bool {
 	const hops = 3 // a Recheck to its owner, from there to the case, and to the tally
-	for range hops {
+	for range hops + s.Barrier.AliasHops(ctx, name) {
 		err := s.Barrier.AwaitProvisional(ctx, name, s.Grains.AllShards(), func(string, *pb.Event) bool { return true })
 		if err == nil {
 			err = s.Barrier.AwaitAll(ctx)

@@ -41,7 +41,7 @@ func (s *Service) Explain(ctx context.Context, req *appv1.ExplainDecisionRequest
 	return s.ExplainCase(ctx, a, c)
 }
 
-// FindCase returns the event with an id, with its labels and its app.
+// FindCase returns the event with an id or alias, with its labels and its app.
 func (s *Service) FindCase(ctx context.Context, req *appv1.ExplainDecisionRequest) (*registry.App, *pb.Case, error) {
 	if req.Id == "" || !utf8.ValidString(req.Id) || !plan.ValidID(req.Id) {
 		return nil, nil, answer.Invalid(InvalidID, "id", "must be 1 to %d bytes of UTF-8 without control characters",
@@ -61,11 +61,11 @@ func (s *Service) FindCase(ctx context.Context, req *appv1.ExplainDecisionReques
 	} else if req.Event != "" {
 		return nil, nil, registry.Unknown(registry.UnknownEvent, "event", req.Event, events)
 	}
-	cases, opened, err := s.readCases(ctx, req, events)
+	cases, opened, err := s.readCases(ctx, a, req, events)
 	if err == nil && len(opened) == 0 && len(events) > 0 {
 		// The case follows the decision by a send, from a shard that the id does not reveal.
 		if err = s.Barrier.AwaitAll(ctx); err == nil {
-			cases, opened, err = s.readCases(ctx, req, events)
+			cases, opened, err = s.readCases(ctx, a, req, events)
 		} else if ctx.Err() == nil {
 			err = answer.Outcome(actors.Unavailable, "the id is unknown so far, but an unavailable shard may have it")
 		}
@@ -94,12 +94,15 @@ func eventsWithCases(a *registry.App) (names []string) {
 }
 
 // readCases returns an id's case for each type of event, and the types whose cases have their event.
-func (s *Service) readCases(ctx context.Context, req *appv1.ExplainDecisionRequest, events []string,
+func (s *Service) readCases(ctx context.Context, a *registry.App, req *appv1.ExplainDecisionRequest, events []string,
 ) (_ map[string]*pb.Case, opened []string, _ error) {
 	cases := map[string]*pb.Case{}
 	for _, event := range events {
 		c := &pb.Case{}
-		err := s.Grains.Get(ctx, app.CaseGrain(plan.CaseKey(req.App, event, req.Id)), c)
+		keys, err := entities.FollowAliases(ctx, s.Grains, a.Active, plan.CaseKey(req.App, event, req.Id))
+		if err == nil {
+			err = s.Grains.Get(ctx, app.CaseGrain(keys[0]), c)
+		}
 		if err == nil {
 			c.Opened, err = entities.Resolve(ctx, s.Grains, c.Opened)
 		}
@@ -119,6 +122,9 @@ func errNoDecision(a *registry.App, req *appv1.ExplainDecisionRequest, cases map
 	message := fmt.Sprintf("no %s with the id %q is known; it was not sent, came before the app decided on it, "+
 		"or was deleted", strings.Join(events, " or "), id)
 	for _, event := range events {
+		if len(cases[event].Aliases) > 0 {
+			message = fmt.Sprintf("only an alias has arrived for the %s %q; it applies once the event arrives", event, id)
+		}
 		if labels := labelsOf(a, cases[event]); len(labels) > 0 {
 			message = fmt.Sprintf("only a label has arrived for the %s %q (%s is %t); it applies once the event arrives",
 				event, id, labels[0].Name, labels[0].Value)

@@ -236,8 +236,8 @@ func (a *App) MayRememberEarlierVersion(now int64) bool {
 	return a.Newest().Number > 1 && plan.RemembersIDs(a.State.Changed, now)
 }
 
-// FillsLabels reports whether an app's backfill has labels to send to cases.
+// FillsLabels reports whether an app's backfill has labels or claims to send to cases.
 func (a *App) FillsLabels() bool {
-	return slices.ContainsFunc(a.State.Pending.GetLabels(),
+	return slices.ContainsFunc(slices.Concat(a.State.Pending.GetLabels(), a.State.Pending.GetAliasSchemes()),
 		func(l *pb.LabelVersion) bool { return l.Since == a.State.Backfill.Since })
 }

@@ -39,6 +39,8 @@ type idSearch struct {
 	event   *plan.Event
 	// owner is as in the request.
 	owner string
+	// wanted maps a stored id to those of the request for which it stands.
+	wanted map[string][]string
 	// found has an entry for each wanted id.
 	found map[string][]*ownedEvent
 	seen  map[entities.RecordID]*ownedEvent
@@ -51,13 +53,18 @@ type idSearch struct {
 func (s *Service) findByID(ctx context.Context, a *registry.App, event *plan.Event, ids []string, owner string,
 ) (*idSearch, error) {
 	f := &idSearch{grains: s.Grains, barrier: s.Barrier, app: a, event: event, found: map[string][]*ownedEvent{},
-		seen: map[entities.RecordID]*ownedEvent{}}
+		seen: map[entities.RecordID]*ownedEvent{}, wanted: map[string][]string{}}
 	for _, id := range ids {
 		f.found[id] = nil
+		f.want(id, id)
 	}
 	f.repeated, f.owner = f.byTarget(), owner
+	err := f.addAliases(ctx, ids)
+	if err != nil {
+		return nil, err
+	}
 	if event.Decider != nil || len(event.Labels) > 0 {
-		if err := f.askCases(ctx, ids); err != nil {
+		if err := f.askCases(ctx, slices.Sorted(maps.Keys(f.wanted))); err != nil {
 			return nil, err
 		}
 	}
@@ -68,7 +75,7 @@ func (s *Service) findByID(ctx context.Context, a *registry.App, event *plan.Eve
 }
 
 // byTarget reports whether the events go by the ids that they label, because they have none of their own.
-func (f *idSearch) byTarget() bool { return f.event.Id == "" && len(f.event.Gives) > 0 }
+func (f *idSearch) byTarget() bool { return f.event.Id == "" && f.event.ReachesCases() }
 
 func (f *idSearch) complete() bool {
 	for id, events := range f.found {
@@ -102,11 +109,18 @@ func (f *idSearch) consider(event *eventlog.Event) {
 			target, _ := source.Read(e.Json, e.Arrived)
 			ids = append(ids, target)
 		}
-	}
-	for _, id := range slices.Compact(ids) {
-		if events, wanted := f.found[id]; wanted {
-			f.found[id], f.seen[e.RecordID] = append(events, e), e
+		for _, source := range f.event.Claims {
+			_, target := source.Read(f.event.Read(e.Json))
+			ids = append(ids, target)
 		}
+	}
+	var requested []string
+	for _, id := range ids {
+		requested = append(requested, f.wanted[id]...)
+	}
+	slices.Sort(requested)
+	for _, id := range slices.Compact(requested) {
+		f.found[id], f.seen[e.RecordID] = append(f.found[id], e), e
 	}
 }
 
@@ -140,16 +154,20 @@ func (f *idSearch) askCases(ctx context.Context, ids []string) error {
 	if err := f.barrier.AwaitAll(ctx); err != nil {
 		return err
 	}
-	keys := make([]string, len(ids))
-	for i, id := range ids {
-		keys[i] = plan.CaseKey(f.app.Active.Spec.App, f.event.Name, id)
-	}
-	cases, err := openedCases(ctx, f.grains, keys)
+	cases, err := openedCases(ctx, f.grains, f.caseKeys(f.event.Name, ids))
 	for i := 0; err == nil && i < len(cases); i++ {
 		f.repeated = f.repeated || cases[i].Repeats > 0
 		err = f.readOwner(ctx, cases[i].Opened)
 	}
 	return err
+}
+
+func (f *idSearch) caseKeys(event string, ids []string) []string {
+	keys := make([]string, len(ids))
+	for i, id := range ids {
+		keys[i] = plan.CaseKey(f.app.Active.Spec.App, event, id)
+	}
+	return keys
 }
 
 // openedCases returns those among some cases that have an event.

@@ -22,7 +22,7 @@ func (r *retractor) loadFormer(ctx context.Context, after int64) error {
 			return err
 		}
 		r.loaded = append(r.loaded, applied.Number)
-		if !slices.ContainsFunc(plan.LabelIDs(v.Spec), r.isUnknownLabel) {
+		if !slices.ContainsFunc(slices.Concat(plan.LabelIDs(v.Spec), plan.AliasSchemes(v.Spec)), r.isUnknownLabel) {
 			continue
 		}
 		draft, err := plan.Draft(v.Spec)
@@ -39,7 +39,8 @@ func (r *retractor) versions() []*plan.App { return append([]*plan.App{r.app.App
 
 func (r *retractor) isUnknownLabel(id uint32) bool {
 	return !slices.ContainsFunc(r.versions(), func(a *plan.App) bool {
-		return slices.ContainsFunc(a.Active.Labels, func(l *plan.Label) bool { return l.Id == id })
+		return plan.SchemeIn(a.Active.Version, id) != nil ||
+			slices.ContainsFunc(a.Active.Labels, func(l *plan.Label) bool { return l.Id == id })
 	})
 }
 

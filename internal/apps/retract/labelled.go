@@ -5,13 +5,18 @@ import (
 
 	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// eventsOfCases returns the event of each case that has one, by the case's key.
-func (s *Service) eventsOfCases(ctx context.Context, keys []string) (map[string]*pb.Open, error) {
+// eventsOfCases returns the event of each case or alias that has one, by the case's key.
+func (s *Service) eventsOfCases(ctx context.Context, v *plan.Version, keys []string) (map[string]*pb.Open, error) {
 	byCase := map[string]*pb.Open{}
-	cases, err := entities.Cases(ctx, s.Grains, keys)
+	followed, err := entities.FollowAliases(ctx, s.Grains, v, keys...)
+	if err != nil {
+		return nil, err
+	}
+	cases, err := entities.Cases(ctx, s.Grains, followed)
 	for i := 0; err == nil && i < len(cases); i++ {
 		var opened *pb.Open
 		opened, err = entities.Resolve(ctx, s.Grains, cases[i].Opened)
@@ -31,11 +36,14 @@ func (r *retractor) addLabelledKeys(ctx context.Context, messages []*pb.RetractE
 			cases = append(cases, l.Key)
 		}
 	}
-	byCase, err := r.eventsOfCases(ctx, cases)
+	byCase, err := r.eventsOfCases(ctx, r.app.Active, cases)
+	if err != nil {
+		return err
+	}
 	for _, m := range messages {
 		for _, l := range m.Labels {
 			opened := byCase[l.Key]
-			if opened == nil || l.Label.Item != 0 { // a shown item has keys of its own
+			if opened == nil || plan.IsClaim(l.Label) || l.Label.Item != 0 { // a shown item has keys of its own
 				continue
 			}
 			for _, key := range append(r.app.EveryKey(opened.Event), l.Key) {
@@ -43,5 +51,5 @@ func (r *retractor) addLabelledKeys(ctx context.Context, messages []*pb.RetractE
 			}
 		}
 	}
-	return err
+	return r.completeClaims(ctx, messages)
 }

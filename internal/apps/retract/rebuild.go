@@ -15,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -90,10 +91,10 @@ func (s *Service) keysReachedBy(ctx context.Context, a *registry.App, events []*
 		keys, visitors = append(keys, all...), append(visitors, visiting...)
 		_, _, given := stored.Labels(0)
 		for _, l := range given {
-			labelled = append(labelled, l.Key)
+			labelled = append(labelled, plan.SubjectOf(l))
 		}
 	}
-	byCase, err := s.eventsOfCases(ctx, labelled)
+	byCase, err := s.eventsOfCases(ctx, a.Active, labelled)
 	for _, opened := range byCase {
 		stored := a.Read(opened.Event, opened.Arrived)
 		all, _ := stored.Keys()

@@ -50,17 +50,18 @@ func (c *computation) addGiven(e *parsed) error {
 		} else if source.Event == c.Event.Name && !label.Untimed {
 			c.now = max(c.now, label.Time)
 		}
-		if c.onlyJoined && !c.joined.mayHave(id) {
+		aliased := label.AliasScheme != 0
+		if c.onlyJoined && !aliased && !c.joined.mayHave(id) {
 			continue
 		}
-		c.labelled.add(id)
-		c.record = c.record[:0].Text(id).Text(source.Event).Int(labelRecord).Int(label.Time).Int(label.Arrived).
+		c.value = c.value[:0].Int(label.Time).Int(label.Arrived).
 			Int(e.owner).Int(e.seq).Int(int64(label.Id)).Text(label.Name).Bool(label.Untimed).Bool(label.Value).
 			Bool(label.Imported).Int(int64(label.Amounts))
 		if label.Amounts != pb.Amounts_AMOUNTS_UNSPECIFIED {
-			c.record = c.record.Int(label.Amount).Int(int64(plan.OriginOf(e.JSON)))
+			c.value = c.value.Int(label.Amount).Int(int64(plan.OriginOf(e.JSON)))
 		}
-		if err := c.byID.Add(c.record); err != nil {
+		err := c.addLabel(id, source.Event, aliased, c.value)
+		if err != nil {
 			return err
 		}
 	}
@@ -71,6 +72,10 @@ func (c *computation) addGiven(e *parsed) error {
 func (c *computation) addToJoin(e *parsed) error {
 	if e.id == "" || len(e.declared.Labels) == 0 || !c.needsLabels(e.Type) {
 		return nil
+	}
+	err := c.addOwnID(e)
+	if err != nil {
+		return err
 	}
 	c.joined.add(e.id)
 	c.firstJoined = min(c.firstJoined, e.arrived)
@@ -89,6 +94,10 @@ func (c *computation) addToJoin(e *parsed) error {
 // join gives the labels of each id to the first event that had it, as its case does.
 func (c *computation) join(ctx context.Context) error {
 	defer c.byID.Close()
+	err := c.resolveAliases(ctx)
+	if err != nil {
+		return err
+	}
 	var labels []*pb.Label
 	var current [2]string
 	for record, err := range c.byID.All() {
@@ -109,6 +118,7 @@ func (c *computation) join(ctx context.Context) error {
 			if label.Amounts != pb.Amounts_AMOUNTS_UNSPECIFIED {
 				label.Amount, label.Origin = r.NextInt(), uint32(r.NextInt())
 			}
+			label.Claimed = r.NextInt()
 			labels = append(labels, label)
 		} else if labels != nil {
 			_ = r.NextInt() // the arrival, which puts the first event first
@@ -129,7 +139,9 @@ func (c *computation) join(ctx context.Context) error {
 func (c *computation) addLabels(declared *plan.Event, o order, r extsort.Record, labels []*pb.Label) error {
 	changes := eval.Changes(labels, math.MinInt64)
 	arrivals := slices.Clone(labels)
-	slices.SortStableFunc(arrivals, func(a, b *pb.Label) int { return cmp.Compare(a.Arrived, b.Arrived) })
+	slices.SortStableFunc(arrivals, func(a, b *pb.Label) int {
+		return cmp.Or(cmp.Compare(plan.KnownAt(a), plan.KnownAt(b)), cmp.Compare(a.Arrived, b.Arrived))
+	})
 	if c.WithLabels && c.isRow(declared, o) {
 		adjusting := slices.DeleteFunc(slices.Clone(arrivals), func(l *pb.Label) bool {
 			return !spec.Find(declared.Labels, l.Name).Adjusts
@@ -196,8 +208,9 @@ func markOf(o order, index int, fact plan.Fact, cause *pb.Label, u use) contribu
 	if cause.Untimed { // its time is not comparable to the times of imported events
 		at.time = o.time + max(0, cause.Arrived-o.arrived)
 	}
-	if u.has(liveSamples) && cause.Arrived < o.arrived { // the labels that have waited for the event keep their order
-		at.time = o.time
+	// The labels that have waited for the event or for their alias keep their order.
+	if met := max(o.arrived, cause.Claimed); u.has(liveSamples) && cause.Arrived < met {
+		at.time, at.arrived = o.time, met
 	}
 	return contribution{event: o, order: at, fact: fact, use: u}
 }

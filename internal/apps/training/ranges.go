@@ -51,21 +51,34 @@ func (c *computation) noteNeeds() {
 func (c *computation) labelRanges(from, arrivedFrom int64) (ranges []Range) {
 	for _, e := range c.App.Active.Events {
 		if slices.ContainsFunc(e.Gives, func(s *plan.LabelSource) bool { return c.needsLabels(s.Event) }) {
-			byArrival := Range{Type: e.Name, ArrivedFrom: max(0, arrivedFrom), Needs: c.needsByType[e]}
-			ranges = append(ranges, c.rangeOf(e, from-labelLead, 0), byArrival)
+			ranges = append(ranges, c.rangesSince(e, from, arrivedFrom)...)
 		}
 	}
 	return ranges
 }
 
-// mayHaveEarlyLabels reports whether an event from a journal time on may have a label of any age.
+func (c *computation) rangesSince(e *plan.Event, from, arrivedFrom int64) []Range {
+	byArrival := Range{Type: e.Name, ArrivedFrom: max(0, arrivedFrom), Needs: c.needsByType[e]}
+	return []Range{c.rangeOf(e, from-labelLead, 0), byArrival}
+}
+
+// mayHaveEarlyLabels reports whether an event from a journal time on may have a label or claim of any age.
 func (c *computation) mayHaveEarlyLabels(ctx context.Context, s Source, since int64) (bool, error) {
 	source, ok := s.(Cases)
-	for _, l := range c.App.Active.Labels {
-		if !ok || !c.needsLabels(l.Event) {
+	var ids []uint32
+	for _, e := range c.App.Active.Events {
+		if !ok || !c.needsLabels(e.Name) {
 			continue
 		}
-		waited, err := source.LabelMayHaveWaited(ctx, l.Id, since)
+		for _, l := range e.Labels {
+			ids = append(ids, l.Id)
+		}
+		if e.AliasScheme != 0 {
+			ids = append(ids, e.AliasScheme)
+		}
+	}
+	for _, id := range ids {
+		waited, err := source.LabelMayHaveWaited(ctx, id, since)
 		if waited || err != nil {
 			return true, err
 		}

@@ -34,6 +34,7 @@ func (q Query) rowsOf(ctx context.Context, source Source, maxWaiting int) iter.S
 		if neverJournaled && q.From <= 0 && q.To == 0 { // one read is enough
 			ranges, _ := s.featureRanges(0, 0, allTime)
 			ranges = append(ranges, s.rangeOf(q.Event, 0, 0))
+			ranges = append(ranges, s.claimRanges(0, 0)...)
 			q.Rows(ctx, s.readSupplied(ctx, source, append(ranges, s.labelRanges(0, 0)...)))(yield)
 			return
 		}
@@ -161,7 +162,10 @@ func (c *computation) readLabels(ctx context.Context, s Source, from, arrivedFro
 		latest = max(latest, e.time)
 		return c.addGiven(e)
 	})
-	return latest, err
+	if err != nil {
+		return 0, err
+	}
+	return latest, c.readClaims(ctx, s, from, arrivedFrom)
 }
 
 // take yields each row at once if nothing that is read later can change it. It passes the other events that matter to

@@ -139,7 +139,7 @@ func (q Query) Rows(ctx context.Context, events iter.Seq2[Event, error]) iter.Se
 	return func(yield func(*Row, error) bool) {
 		c := newComputation(ctx, q)
 		defer c.close()
-		err := c.read(ctx, events, c.addGiven, c.addToJoin, c.addToEntities, func(e *parsed) error {
+		err := c.read(ctx, events, c.addGiven, c.addClaims, c.addToJoin, c.addToEntities, func(e *parsed) error {
 			c.noteTime(e)
 			c.dropOutdated(e)
 			return c.addRow(e, false)
@@ -225,8 +225,8 @@ type computation struct {
 	// byTime has: a rowRecord, and eventPart with the event, labelsPart with its labels, or the index of an entity with
 	// its key if it has several roles, its life if it has a time to live, and its features. A rereadPart is empty.
 	// byID has: id, type of event, and the labels or the event.
-	byKey, byArrival, byTime, byID, byVisitor *extsort.Sorter
-	record                                    extsort.Record
+	byKey, byArrival, byTime, byID, byVisitor, byAlias *extsort.Sorter
+	record, value                                      extsort.Record
 }
 
 // entity is one that the rows' type of event names.
@@ -245,7 +245,7 @@ func newComputation(ctx context.Context, q Query) *computation {
 	c := &computation{Query: q, series: eval.Series{}, marked: map[string]bool{}, visitors: map[string]bool{},
 		firstJoined: math.MaxInt64}
 	c.byKey, c.byArrival, c.byTime = q.newSorter(ctx), q.newSorter(ctx), q.newSorter(ctx)
-	c.byID, c.byVisitor = q.newSorter(ctx), q.newSorter(ctx)
+	c.byID, c.byVisitor, c.byAlias = q.newSorter(ctx), q.newSorter(ctx), q.newSorter(ctx)
 	needed := make([]bool, len(q.Event.Columns))
 	for _, i := range q.Columns {
 		needed[i] = true
@@ -272,7 +272,7 @@ func newComputation(ctx context.Context, q Query) *computation {
 }
 
 func (c *computation) close() {
-	for _, s := range []*extsort.Sorter{c.byKey, c.byArrival, c.byTime, c.byID, c.byVisitor} {
+	for _, s := range []*extsort.Sorter{c.byKey, c.byArrival, c.byTime, c.byID, c.byVisitor, c.byAlias} {
 		s.Close()
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"iter"
+	"maps"
 	"slices"
 	"strings"
 
@@ -131,8 +132,50 @@ type idSet map[uint64]bool
 
 func (s idSet) has(id string) bool { return s[xxhash.Sum64String(id)] }
 
-// missing returns the ids that name no event.
+// missing returns the ids that name no event, even after the import's claims of aliases.
 func (m *Matcher) missing(ctx context.Context, label *appplan.LabelSource, ids iter.Seq[string]) (idSet, error) {
+	missing, err := m.unknown(ctx, label, ids)
+	if err != nil || len(missing) == 0 {
+		return missing, err
+	}
+	claimed, err := m.claims(label.Event, missing)
+	if err != nil {
+		return nil, err
+	}
+	unknown, err := m.unknown(ctx, label, maps.Values(claimed))
+	for alias, id := range claimed {
+		if !unknown.has(id) {
+			delete(missing, xxhash.Sum64String(alias))
+		}
+	}
+	return missing, err
+}
+
+// claims returns the ids for which the import first claims some aliases of a type of event.
+func (m *Matcher) claims(of string, aliases idSet) (map[string]string, error) {
+	claimed := map[string]string{}
+	for _, f := range m.Files {
+		if len(f.Event.Claims) == 0 {
+			continue
+		}
+		for e, err := range f.All() {
+			if err != nil {
+				return nil, err
+			}
+			row := f.Event.Read(e.JSON)
+			for _, source := range f.Event.Claims {
+				alias, id := source.Read(row)
+				if source.Of == of && alias != "" && aliases.has(alias) {
+					claimed[alias] = cmp.Or(claimed[alias], id)
+				}
+			}
+		}
+	}
+	return claimed, nil
+}
+
+// unknown returns the ids that name neither a stored event nor a row of the import.
+func (m *Matcher) unknown(ctx context.Context, label *appplan.LabelSource, ids iter.Seq[string]) (idSet, error) {
 	missing := idSet{}
 	for batch := range batches(ids, requestEvents) {
 		res, err := m.Service.MatchLabels(ctx, &appv1.MatchLabelsRequest{App: m.App.Name, Label: label.Name, Ids: batch})

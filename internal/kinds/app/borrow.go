@@ -18,7 +18,7 @@ func borrowingHandlers(onLabel func(*grains.Turn, *pb.Case, *pb.Label) error,
 		grains.OnRead(openLookups, preselect, borrowing(openAndCheck)),
 		grains.OnRead(fetchLookups, readFetchedOrChecked, borrowing(fetchedOrChecked)),
 		grains.On(finishing(onLabel)), grains.On(finishing(fetchOrCheckDue)), grains.On(finishing(keepCopyForGood)),
-		grains.On(finishing(retractCaseOrWait)), grains.On(finishing(retractLabelOrWait)),
+		grains.On(finishing(retractCaseOrWait)), grains.On(finishing(retractLabelOrClaim)),
 		grains.On(onClose), grains.On(finishing(restoreAndFetch)), grains.On(adoptReview), grains.On(keepValues),
 	}
 }
@@ -51,6 +51,10 @@ func borrowing[E, V proto.Message](handle func(*grains.Turn, *pb.Case, E, V) err
 
 // finishTurn does the work that has waited for the event, and then drops the copy.
 func finishTurn(t *grains.Turn, s *pb.Case) error {
+	err := moveLabels(t, s)
+	if err != nil {
+		return err
+	}
 	if s.Opened == nil {
 		adjustRemnant(t, s)
 		return nil
@@ -159,5 +163,8 @@ func applyRetraction(t *grains.Turn, s *pb.Case) (err error) {
 	if len(s.Retractions) > 0 {
 		requestEvent(t, s)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return moveLabels(t, s) // the id of a retracted event may be an alias
 }

@@ -20,7 +20,8 @@ var cases = grains.Kind[*pb.Case]{
 	OneEvent: true, RarelyUsed: true,
 	Streams:  []string{LabelStream},
 	Requires: []*grains.Definition{review.Kind.MustDefine()},
-	Handlers: append(borrowingHandlers(datedLabel, closeWithRemnant), grains.On(finishing(keepRemnant))),
+	Handlers: append(borrowingHandlers(labelOrClaim, closeWithRemnant), grains.On(finishing(keepRemnant)),
+		grains.On(linkAlias), grains.On(renewAlias), grains.On(eraseAlias)),
 	Earlier: []grains.Logic[*pb.Case]{
 		{Version: 1, Handlers: caseHandlers(open)},
 		{Version: 2, Handlers: append(caseHandlers(openOrKeep), grains.On(retractCase), grains.On(retractLabel))},
@@ -102,6 +103,7 @@ func open(t *grains.Turn, s *pb.Case, e *pb.Open, p *pb.Preselection) error {
 	switch {
 	case s.Opened == nil:
 		s.Opened, e.Labels, e.RowLabels = e, nil, nil
+		meetAliases(t, s)
 	case s.Opened.Owner != e.Owner || s.Opened.Arrived != e.Arrived:
 		if !e.Backfill && (wasDecided(e) || !wasDecided(s.Opened)) {
 			s.Repeats++

@@ -119,11 +119,13 @@ func closeCase(t *grains.Turn, s *pb.Case, e *pb.Close) error {
 		if own := s.Flag.GetReview(); own != e.Review {
 			removeReview(t, own)
 		}
+		eraseAliases(t, s)
 		t.Delete()
 	} else if s.Opened != nil && KeyHash(s.Opened.Owner) != e.Owner {
 		// The history has the deleted owner's event with the same id, and only a deletion erases history.
 		s.Successor, s.SuccessorFlag = nil, nil
 		t.Send(EntityGrain(s.Opened.Owner), s)
+		passOnAliases(t, s)
 		t.Delete()
 	}
 	return nil

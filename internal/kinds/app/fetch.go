@@ -110,6 +110,7 @@ func fetched(t *grains.Turn, s *pb.Case, _ *pb.Fetch, result *pb.Fetched) error 
 				t.Send(t.Grain().String(), v.Latest)
 			}
 		}
+		passOnAliases(t, s)
 		t.Delete()
 	}
 	return nil

@@ -110,6 +110,7 @@ func apply(t *grains.Turn, s *pb.App, e *pb.Apply) error {
 		}
 	}
 	s.HasCases = s.HasCases || len(v.Spec.Labels)+len(v.Spec.Decide)+len(v.Spec.Rank) > 0
+	s.HasAliases = s.HasAliases || len(v.AliasSchemes) > 0
 	switch r.Since {
 	case 0:
 		activate(s, v, t.Now().UnixMicro())

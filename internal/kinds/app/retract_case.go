@@ -17,7 +17,7 @@ const maxReceived = 32
 
 // sameLabel compares two values of one label. Those of an earlier release have no origin.
 func sameLabel(a, b *pb.Label) bool {
-	return a.Arrived == b.Arrived && a.Time == b.Time && a.Value == b.Value &&
+	return a.Arrived == b.Arrived && a.Time == b.Time && a.Value == b.Value && a.Via == b.Via &&
 		(a.Origin == b.Origin || a.Origin == 0 || b.Origin == 0)
 }
 
@@ -171,7 +171,7 @@ func vacate(t *grains.Turn, s *pb.Case) {
 // dropUnused deletes the verdicts that have neither an event nor a value, and a case that has nothing left.
 func dropUnused(t *grains.Turn, s *pb.Case) {
 	s.Verdicts = slices.DeleteFunc(s.Verdicts, func(v *pb.Verdict) bool { return !v.Open && v.Latest == nil })
-	if s.Opened == nil && s.Remnant == nil && len(s.Verdicts) == 0 {
+	if s.Opened == nil && s.Remnant == nil && len(s.Verdicts) == 0 && !usesAliases(s) {
 		t.Delete()
 	}
 }

@@ -72,11 +72,13 @@ func (e *Event) Check(text string, now time.Time) (Row, *FieldError) {
 	if !ValidID(e.ID(row)) {
 		return nil, fieldError(e.Id, "an id must be at most %d bytes without control characters", MaxIDBytes)
 	}
+	for _, field := range e.idFields() {
+		if id := row[field]; id != nil && !ValidID(keyText(id)) {
+			return nil, fieldError(e.Fields[field].Name, "an id must be at most %d bytes without control characters", MaxIDBytes)
+		}
+	}
 	for _, s := range e.Gives {
-		if id := row[s.field]; id != nil && !ValidID(keyText(id)) {
-			return nil, fieldError(e.Fields[s.field].Name, "an id must be at most %d bytes without control characters",
-				MaxIDBytes)
-		} else if e.Implicit && (id == nil || id == "") {
+		if id := row[s.field]; e.Implicit && (id == nil || id == "") {
 			return nil, fieldError(e.Fields[s.field].Name, "is missing; give the id of the %s", s.Event)
 		} else if e.Implicit && s.item >= 0 && row[s.item] == nil {
 			return nil, fieldError(spec.LabelItemField, "is missing; give the key of the item that was shown")

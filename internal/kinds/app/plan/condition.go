@@ -76,6 +76,11 @@ func (e *Event) checkConditions(row Row, now time.Time) *FieldError {
 			}
 		}
 	}
+	for _, s := range e.Claims {
+		if exceeds(s.where) {
+			return fieldError("", reason, "the where of the alias", s.Field)
+		}
+	}
 	for _, s := range e.Gives {
 		if exceeds(s.value) {
 			return fieldError("", reason, "the value of the label", s.Name)

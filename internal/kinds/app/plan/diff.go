@@ -25,7 +25,7 @@ func Changes(before *appv1.Spec, r Resolution) (changes []*appv1.Change) {
 			c.Detail = "renamed from " + former + ", " + c.Detail
 		}
 		detail, existed := old[id{c.Item, c.Name}]
-		kept[id{c.Item, c.Name}], c.Backfill = true, (c.Item == "feature" || c.Item == "label") &&
+		kept[id{c.Item, c.Name}], c.Backfill = true, (c.Item == "feature" || c.Item == "label" || c.Item == "alias") &&
 			slices.Contains(r.Backfilled, c.Name)
 		if c.Action = "add"; existed {
 			c.Action = "change"
@@ -84,6 +84,9 @@ func items(s *appv1.Spec) (all []*appv1.Change) {
 			}
 			add("field", e.Name+"."+f.Name, spec.FieldType(f), "from: "+strings.Join(f.From, " or "),
 				"value: "+f.Value, "required: "+textIf(f.Required, "true"))
+		}
+		for _, a := range e.Aliases {
+			add("alias", e.Name+"."+a.Field, "of: "+a.Of, "id: "+a.Id, "where: "+a.Where)
 		}
 	}
 	for _, source := range s.GetSources() {

@@ -56,9 +56,9 @@ func (e *Event) isWrapped(element, outer Row) bool {
 		hasKey = hasKey || t.GrainKey(outer) != ""
 		addsKey = addsKey || t.GrainKey(element) != "" && t.GrainKey(outer) == ""
 	}
-	for _, s := range e.Gives {
-		hasKey = hasKey || outer[s.field] != nil
-		addsKey = addsKey || element[s.field] != nil && outer[s.field] == nil
+	for _, field := range e.idFields() {
+		hasKey = hasKey || outer[field] != nil
+		addsKey = addsKey || element[field] != nil && outer[field] == nil
 	}
 	addsID := e.ID(element) != "" && e.ID(outer) == ""
 	return addsKey && !hasKey || (addsKey || addsID) && e.countValues(element) > e.countValues(outer)

@@ -35,6 +35,9 @@ type Event struct {
 	// Labels are those that the event can get, and Gives those that it gives.
 	Labels []*Label
 	Gives  []*LabelSource
+	// Claims are the aliases that it claims. AliasScheme is that of its own aliases, or 0.
+	Claims      []*ClaimSource
+	AliasScheme uint32
 	// Aggregated has the series that take a derived value or a feature from its decisions.
 	Aggregated []*Aggregated
 

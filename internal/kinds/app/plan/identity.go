@@ -194,6 +194,9 @@ func describeLabel(s *appv1.Spec, label *appv1.LabelSpec) string {
 			definition += describeFields(spec.WithInputs(event, id))
 		}
 	}
+	if scheme := AliasScheme(s, label.Event); scheme != 0 {
+		definition += fmt.Sprint(" aliases ", scheme)
+	}
 	if label.Running {
 		definition += " running"
 	}

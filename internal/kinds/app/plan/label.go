@@ -40,6 +40,7 @@ type LabelSource struct {
 	amount int              // or -1
 	value  *rule.Expression // nil for true
 	where  *rule.Expression // nil for true
+	scheme uint32           // the [AliasScheme] of the labelled event
 }
 
 // LabelKey returns the key of a label's trainer, and of the grain with its models.
@@ -68,7 +69,7 @@ func (v *Version) compileLabels(e *Event) (fault *rule.Fault) {
 				continue
 			}
 			source := &LabelSource{Label: label, event: e, field: e.fields[s.Field], item: spec.Index(e.Fields, s.Item),
-				amount: spec.Index(e.Fields, s.Amount)}
+				amount: spec.Index(e.Fields, s.Amount), scheme: AliasScheme(v.Spec, label.Event)}
 			source.value, fault = e.compileOptional(s.Value)
 			if fault == nil {
 				source.where, fault = e.compileOptional(s.Where)
@@ -115,7 +116,8 @@ func (s *LabelSource) ReadAt(json string, given, arrived int64) (id string, _ *p
 	imported := s.event.Implicit && gjson.Get(json, spec.LabelImportedMember).Type == gjson.True
 	at, untimed := s.event.Time(row, cmp.Or(given, arrived)), given == 0 && s.event.Time(row, -1) < 0
 	return id, &pb.Label{Id: s.Id, Name: s.Name, Value: value == true, Time: at, Untimed: untimed, Arrived: arrived,
-		Imported: imported, Item: item, Amount: s.amountIn(row), Amounts: s.amountsIn(row), Fact: s.Fact}
+		Imported: imported, Item: item, Amount: s.amountIn(row), Amounts: s.amountsIn(row), Fact: s.Fact,
+		AliasScheme: s.scheme}
 }
 
 func (s *LabelSource) amountsIn(row Row) pb.Amounts {

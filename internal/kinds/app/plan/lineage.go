@@ -175,6 +175,9 @@ func labelledBy(s *appv1.Spec, event *appv1.EventSpec) (of, by string) {
 			}
 		}
 	}
+	if len(event.Aliases) > 0 { // it is erased with that event, as a label is
+		return event.Aliases[0].Of, event.Aliases[0].Id
+	}
 	return "", ""
 }
 

@@ -284,7 +284,7 @@ func (v *Version) compileEvent(declared *appv1.EventSpec, features []feature) (*
 	}
 	e.stamp = v.stampOf(e)
 	fault = cmp.Or(e.identifyColumns(v.Spec, features), v.compileLabels(e), v.compileDecider(e, variables),
-		v.compileRanker(e, variables), v.compileTriggers(e))
+		v.compileRanker(e, variables), v.compileTriggers(e), v.compileClaims(e))
 	e.compileAggregated()
 	return e, fault
 }

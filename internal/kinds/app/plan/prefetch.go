@@ -66,4 +66,4 @@ func (e *Entity) HasSince() bool {
 func (d *Decider) NeedsID() bool { return d.Holdout != 0 }
 
 // ReachesOtherKeys reports whether an event can change keys that it does not name, through a label or a pair.
-func (e *Event) ReachesOtherKeys() bool { return len(e.Gives) > 0 || e.pairs }
+func (e *Event) ReachesOtherKeys() bool { return e.ReachesCases() || e.pairs }

@@ -25,7 +25,7 @@ type Resolution struct {
 	Version *pb.Version
 	// Since identifies the backfill that the version needs, which may be the running one. 0 means none.
 	Since int64
-	// Backfilled has the labels that need it, and the features as ENTITY.FEATURE.
+	// Backfilled has the labels that need it, the features as ENTITY.FEATURE, and the aliases as EVENT.FIELD.
 	Backfilled []string
 }
 
@@ -55,11 +55,12 @@ func Resolve(app *pb.App, s *appv1.Spec, now int64) Resolution {
 	reopened := reopenedLabels(app.Active, s, features)
 	startsNow := func(id uint32) bool { return since == 0 || labelIn(app.Pending, id).GetSince() != since }
 	if slices.ContainsFunc(features, isNew) || slices.ContainsFunc(s.Labels, isNewLabel) ||
-		slices.ContainsFunc(reopened, startsNow) {
+		slices.ContainsFunc(reopened, startsNow) || hasNewScheme(app, s) {
 		// One backfill runs at a time, so a half-filled series starts again together with the new ones.
 		known, since = map[string]*pb.SeriesSpec{}, r.Version.Applied
 	}
 	r.resolveLabels(app, since, reopened)
+	r.resolveSchemes(app, since)
 	resolveTimers(app, r.Version)
 	maps.Copy(known, active)
 	byID, bySource := map[uint32]*pb.SeriesSpec{}, map[string]*pb.SeriesSpec{}

@@ -176,7 +176,7 @@ func (s *Stored) collect(b *Buffers, after int64) {
 }
 
 // Labels covers the labels that were added after an apply time. It returns the event's id, if it has one, the labels
-// that it can get, and those that it gives.
+// that it can get, and those that it gives, which include its claims of aliases.
 func (s *Stored) Labels(after int64) (id string, expected []*pb.Expected, given []*pb.Labelling) {
 	if s.event.Mark != nil || s.Event.unlabelled() && s.pending.unlabelled() {
 		return "", nil, nil
@@ -195,6 +195,7 @@ func (s *Stored) Labels(after int64) (id string, expected []*pb.Expected, given 
 		if ranking := s.event.Ranked.GetRanking(); ranking != nil && r.Ranker != nil {
 			expected = append(expected, r.Ranker.expected(ranking, r.after)...)
 		}
+		given = append(given, s.claims(r)...)
 		for _, source := range r.Gives {
 			target, label := source.ReadAt(s.event.Json, s.event.Time, s.arrived)
 			if label != nil && source.Since > r.after {
@@ -207,5 +208,5 @@ func (s *Stored) Labels(after int64) (id string, expected []*pb.Expected, given 
 
 // unlabelled accepts nil.
 func (e *Event) unlabelled() bool {
-	return e == nil || len(e.Labels) == 0 && len(e.Gives) == 0 && e.Ranker == nil
+	return e == nil || len(e.Labels) == 0 && !e.ReachesCases() && e.Ranker == nil
 }

@@ -71,7 +71,17 @@ func event() node {
 		"store": enum("all", "declared").
 			doc("With declared, the JSON members that no field reads are not stored. The default is all."),
 		"replaces": flag().doc("Each event is a key's whole current record, so an absent field clears its last value."),
+		"alias":    oneOrMore(alias()).doc("Gives another event a further id, such as a provider's id of a payment."),
 	}, "fields")
+}
+
+func alias() node {
+	return object(keys{
+		"of":    reference().doc("The type of event that gets the alias."),
+		"id":    reference().doc("The field with that event's own id."),
+		"as":    oneOrMore(reference()).doc("The field with the alias."),
+		"where": text().doc("A CEL condition that selects the events which claim the alias."),
+	}, "of", "id", "as")
 }
 
 func fields(value node, limit int) node {

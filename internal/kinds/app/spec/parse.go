@@ -133,6 +133,12 @@ func (p *parser) file(root *yaml.Node) {
 	if len(p.problems) == 0 {
 		p.decisions(sections, labelled)
 	}
+	if len(p.problems) > 0 {
+		return
+	}
+	for i, o := range eventOptions {
+		p.aliases(p.spec.Events[i], o["alias"])
+	}
 }
 
 func (p *parser) decisions(sections map[string]*yaml.Node, labelled []*yaml.Node) {
@@ -180,7 +186,7 @@ func (p *parser) event(e pair) map[string]*yaml.Node {
 	if o := p.childOptions(e.value); o != nil {
 		return o
 	}
-	o := p.options(e.value, "an event", "fields", "id", "time", "owner", "store", "replaces")
+	o := p.options(e.value, "an event", "fields", "id", "time", "owner", "store", "replaces", "alias")
 	before := len(p.problems)
 	var values []*yaml.Node
 	for _, def := range p.pairs(o["fields"], "fields", MaxFields) {

@@ -17,6 +17,8 @@ events:
     owner: card
     store: declared
   update: {fields: {payment: string, at: time, total: int}, time: at}
+  charged: {fields: {attempt: string, ref: int}, alias: {of: payment, id: attempt, as: ref, where: ref > 0}}
+  booked: {fields: {attempt: string, ref: int}, alias: [{of: payment, id: attempt, as: [ref], where: ref > 0}]}
   fee: {each: payment.fees, owner: card, fields: {due: {type: double, value: rate * 2.0, required: true}}}
   unsettled: {after: fee, wait: 1h, per: card, unless: {event: fee, where: cents < 0}, where: cents > 0, owner: card}
   unanswered: {after: fee, wait: 1h, per: card, unless: [payment, {event: fee, where: cents < 0}]}
