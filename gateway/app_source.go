@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strings"
 
+	"connectrpc.com/connect"
 	"github.com/tidwall/gjson"
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc/codes"
@@ -42,6 +43,13 @@ func (pub *publisher) sendToSource(ctx context.Context, req *appv1.SendToSourceR
 		return nil, answer.Overloaded()
 	}
 	defer pub.budget.Release(cost)
+	// A caller over HTTP must not avoid the signature by choosing the method's own path instead of sourceRoute.
+	if _, atMethodPath := connect.CallInfoForHandlerContext(ctx); atMethodPath {
+		err := pub.apps.Sources.VerifyRequest(ctx, req)
+		if err != nil {
+			return nil, err
+		}
+	}
 	d, err := pub.apps.Sources.Unpack(ctx, req)
 	if err != nil {
 		return nil, err
@@ -159,8 +167,7 @@ func (s sourceRoute) refuseUnknown(r *http.Request, req *appv1.SendToSourceReque
 
 func (s sourceRoute) byCredential(w http.ResponseWriter, r *http.Request, found *source.Source,
 ) (context.Context, []byte, error) {
-	// Without each, the key would be stored with the event.
-	if s.g.guard != nil && found.Each != "" && r.Header.Get("Authorization") == "" {
+	if s.g.guard != nil && r.Header.Get("Authorization") == "" {
 		release, err := s.reserve(r)
 		if err != nil {
 			return nil, nil, err
@@ -176,7 +183,18 @@ func (s sourceRoute) byCredential(w http.ResponseWriter, r *http.Request, found 
 	if refusal != nil {
 		return nil, nil, refusal
 	}
-	return ctx, body, nil
+	return ctx, withoutCredential(body, r), nil
+}
+
+// withoutCredential removes a caller's JWT or Basic credential from its body. Ingestion finds API keys by their form.
+func withoutCredential(body []byte, r *http.Request) []byte {
+	const shortest = 64 // a cluster without credentials accepts any header
+	_, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	token = strings.TrimSpace(token)
+	if _, isKey := auth.KeyID(token); isKey || len(token) < shortest {
+		return body
+	}
+	return bytes.ReplaceAll(body, []byte(token), []byte("redacted"))
 }
 
 // takeWriteKey copies an API key from the body, where some of Segment's libraries send it, to the header.

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"encoding/hex"
 	"errors"
+	"regexp"
 	"strings"
 )
 
@@ -36,6 +37,16 @@ func KeyID(token string) (id string, ok bool) {
 	rest, ok := strings.CutPrefix(token, tokenPrefix)
 	id, secret, _ := strings.Cut(rest, "_")
 	return id, ok && len(id) == 2*idBytes && len(secret) == 2*secretBytes
+}
+
+var keyInText = regexp.MustCompile(`(gry_[0-9a-f]{12}_)[0-9a-f]{64}`)
+
+// RedactKeys removes the secret of each API key in a text. It keeps the key's id, and valid JSON stays valid.
+func RedactKeys(text string) string {
+	if !strings.Contains(text, tokenPrefix) {
+		return text
+	}
+	return keyInText.ReplaceAllString(text, "${1}redacted")
 }
 
 // Fingerprint is the SHA-256 of a certificate's public key. It stays the same when the certificate is renewed.

@@ -11,7 +11,9 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/faultcount"
+	"github.com/granary-dev/granary/internal/apps/ordered"
 	"github.com/granary-dev/granary/internal/apps/registry"
+	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -54,8 +56,8 @@ type Batch struct {
 	payloads []byte
 	// steps is the estimate for the costliest event.
 	steps int64
-	// onlyFieldsConflict makes an event a retry even if its time or its undeclared members have changed.
-	onlyFieldsConflict bool
+	// sender is as in [ordered.Event].
+	sender ordered.Sender
 	// skipsMarks says that no label of the running events is worth waiting for.
 	skipsMarks bool
 	// faults is nil for events that are not live.
@@ -130,6 +132,7 @@ func (b *Batch) Add(ctx context.Context, events []string, fallbackID func(int) s
 ) (err error) {
 	var stored []bool // looked up at the first fault
 	for i, json := range events {
+		json = auth.RedactKeys(json) // some senders repeat their credential in the body
 		declared, row, fault := b.check(json)
 		if fault != nil && stored == nil {
 			stored, err = b.findRetries(ctx, events, fallbackID)
@@ -175,7 +178,7 @@ func (b *Batch) append(json, fallbackID string, row plan.Row) {
 		b.routed.Share(e.Message.(*pb.Event), row)
 	}
 	if e.ID, e.Source = b.routed.ID(row), b.source; e.ID == "" && fallbackID != "" {
-		e.ID, e.Source = fallbackID, b.source+"#"
+		e.ID, e.Source = auth.RedactKeys(fallbackID), b.source+"#"
 	}
 	spread := xxhash.Sum64String(e.ID)
 	if e.ID == "" {
@@ -185,7 +188,7 @@ func (b *Batch) append(json, fallbackID string, row plan.Row) {
 		e.Time = max(1, at*1000) // 0 would mean none
 	}
 	e.Key = b.routed.OwnerKey(row, spread)
-	b.noteFormerOwners(&e, json, spread)
+	b.noteFormerOwners(len(b.events), &e, json, spread)
 	b.steps = max(b.steps, b.routed.Steps(row))
 	b.events = append(b.events, e)
 }

@@ -90,7 +90,7 @@ func (d *delivery) byType() (groups [][]int) {
 	for position, e := range d.events {
 		i := slices.IndexFunc(groups, func(group []int) bool {
 			first := &d.events[group[0]]
-			return first.Type == e.Type && first.OfSource == e.OfSource && (first.Complete == nil) == (e.Complete == nil)
+			return first.Type == e.Type && first.Sender == e.Sender && (first.Complete == nil) == (e.Complete == nil)
 		})
 		if i < 0 {
 			i, groups = len(groups), append(groups, nil)
@@ -109,7 +109,7 @@ func (d *delivery) addBatch(ctx context.Context, positions []int, how Delivering
 	if err != nil {
 		return err
 	}
-	b.onlyFieldsConflict, b.events = first.OfSource, make([]actors.Event, 0, len(positions))
+	b.sender, b.events = first.Sender, make([]actors.Event, 0, len(positions))
 	if d.direct {
 		b.header.LaggingFeeds = b.laggingFeeds()
 	}
@@ -118,12 +118,13 @@ func (d *delivery) addBatch(ctx context.Context, positions []int, how Delivering
 	for i, position := range positions {
 		texts[i] = d.events[position].JSON
 	}
-	fallbackID := func(i int) string { return d.events[positions[i]].FallbackID }
+	fallbackID := func(i int) string { return b.fallbackID(&d.events[positions[i]]) }
 	err = b.Add(ctx, texts, fallbackID, func(i int, row plan.Row, fault *plan.FieldError) {
 		if fault != nil {
 			d.results[positions[i]] = actors.Result{Outcome: actors.Rejected, Reason: fault.Error()}
 			return
 		}
+		b.noteOtherID(&d.events[positions[i]], row)
 		if completes {
 			b.completeLast(&d.events[positions[i]], len(d.events) == 1)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/apps/registry"
+	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -33,7 +34,7 @@ func (b *Batch) findRetries(ctx context.Context, events []string, fallbackID fun
 	owners := lenient.former
 	for n, e := range lenient.events {
 		if e.ID != "" && plan.ValidID(e.ID) {
-			owners = append(owners, possibleOwner{n, e.Key})
+			owners = append(owners, possibleOwner{n, e.Key, e.ID})
 		}
 	}
 	knowing, err := lenient.knowing(ctx, owners)
@@ -108,14 +109,14 @@ func (b *Batch) original(ctx context.Context, e actors.Event, seq uint64) (_ act
 	return e, fault == nil && b.equalIn(earlier, sentText, storedText), nil
 }
 
-// equal compares a sent event with one that may have been stored before store: declared was set.
+// equal compares a sent event with one that may have been stored before store: declared was set, or with an API key.
 func (b *Batch) equal(sent, stored string) bool {
-	return b.equalIn(b.routed, sent, b.storedText(stored))
+	return b.equalIn(b.routed, sent, b.storedText(auth.RedactKeys(stored)))
 }
 
 func (b *Batch) equalIn(version *plan.Event, sent, stored string) bool {
-	if b.onlyFieldsConflict {
-		return version.EqualFields(sent, stored)
+	if b.sender != nil {
+		return version.EqualFields(sent, stored) || b.sender.SameMessage(sent, stored)
 	}
 	return version.Equal(sent, stored)
 }

@@ -20,10 +20,19 @@ type Event struct {
 	// Unless StoredSince is 0, the event is skipped if it was stored from that journal time on. The shards may have
 	// forgotten its id.
 	StoredSince int64
-	// OfSource lets only the fields make a conflict, because senders change the envelope of a redelivery.
-	OfSource bool
+	// Sender is set for the event of a source. Only its fields can make a conflict, because senders change the envelope
+	// of a redelivery.
+	Sender Sender
+	// FormerID is the FallbackID that release 0.6.0 gives the event, if that differs.
+	FormerID string
 	// Complete, if set, may modify the checked event and its message. Only such an event may have a type with a parent.
 	Complete func(*actors.Event)
+}
+
+// Sender is the provider that calls a source. Its values must be comparable.
+type Sender interface {
+	// SameMessage reports whether two events with one id are deliveries of one message, even if their fields differ.
+	SameMessage(a, b string) bool
 }
 
 // Message is a message of a subscription, with its id as the FallbackID. It has either a Type or a Source.

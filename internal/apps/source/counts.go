@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -19,6 +20,7 @@ const (
 	accepted   = "accepted"
 	duplicate  = "duplicate"
 	ignored    = "ignored"
+	filtered   = "filtered"
 	conflict   = "conflict"
 	refused    = "refused"
 	unverified = "unverified"
@@ -27,7 +29,7 @@ const (
 const reportEvery = 5 * time.Second
 
 var (
-	outcomes  = []string{accepted, duplicate, ignored, conflict, refused, unverified}
+	outcomes  = []string{accepted, duplicate, ignored, filtered, conflict, refused, unverified}
 	itemsDesc = prometheus.NewDesc("granary_app_source_items_total",
 		"Items that this node received for a source of an app, by outcome.", []string{"app", "source", "outcome"}, nil)
 )
@@ -46,6 +48,7 @@ type sourceCounts struct {
 }
 
 func (c *counts) add(s *Source, kind, outcome string) {
+	kind = auth.RedactKeys(kind)
 	kind = strings.ToValidUTF8(strings.Clone(kind[:min(len(kind), spec.MaxTypeBytes)]), "?")
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -142,7 +145,7 @@ func (s *Service) Stats(ctx context.Context, name string) (stats []*appv1.Source
 	for _, declared := range a.Newest().Spec.Sources {
 		stored := spec.Find(state.Sources, declared.Name)
 		stats = append(stats, &appv1.SourceStats{Name: declared.Name, Verify: declared.Verify,
-			Secrets: uint32(len(keysOf(declared.Verify, stored))), Counts: stored.GetCounts()})
+			Secrets: uint32(len(keysOf(declared, stored))), Counts: stored.GetCounts()})
 	}
 	return stats, nil
 }

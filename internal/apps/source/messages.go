@@ -105,7 +105,7 @@ func (s *Service) DeliverInOrder(ctx context.Context, app string, messages []ord
 			byMessage[i] = []actors.Result{{Outcome: actors.Rejected, Reason: answer.Of(o.unreadable).Message}}
 			s.counts.add(o.source, "", refused)
 		} else if o.source != nil {
-			s.count(&o.Delivery, byMessage[i])
+			_, byMessage[i] = s.count(&o.Delivery, byMessage[i])
 		}
 	}
 	return byMessage, nil
@@ -114,17 +114,13 @@ func (s *Service) DeliverInOrder(ctx context.Context, app string, messages []ord
 // Redact returns what a dead letter may keep of a message. If an event of the source has store: declared, restricted
 // is true, and that is an array with what the app would store of each event.
 func (s *Service) Redact(ctx context.Context, app, name string, m *pb.Message) (kept string, restricted bool, _ error) {
-	a, err := s.Apps.Load(ctx, app)
-	if err != nil {
-		return "", false, err
-	}
-	source, err := sourceOf(a, name)
+	source, err := s.load(ctx, app, name)
 	if err != nil {
 		return "", false, err
 	}
 	for _, route := range source.Routes {
 		for _, event := range route.Events {
-			restricted = restricted || spec.Find(a.Newest().Spec.Events, event).StoreDeclared
+			restricted = restricted || spec.Find(source.events, event).StoreDeclared
 		}
 	}
 	d, unreadable := source.unpack(m.Data, m.Headers, m.Id)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps/registry"
-	"github.com/granary-dev/granary/internal/apps/source/signature"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -51,7 +50,7 @@ func checkSecrets(source *Source, req *appv1.SetSourceSecretsRequest) error {
 		return answer.Invalid(InvalidSecret, "secrets", "got %d; to keep the previous secret, give one", n)
 	}
 	for i, secret := range req.Secrets {
-		if _, err := signature.Key(source.Verify, secret); err != nil {
+		if _, err := source.scheme.Key(secret); err != nil {
 			return answer.Invalid(InvalidSecret, fmt.Sprintf("secrets[%d]", i), "%v", err)
 		}
 	}

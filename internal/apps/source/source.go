@@ -1,11 +1,12 @@
 // Package source turns the webhooks of an app's senders into events: it verifies, unpacks, routes and counts them.
 //
-// Invariant: a delivery succeeds only if each of its items is stored, a duplicate, or of a type without a route.
+// Invariant: a delivery succeeds only if each of its items is stored, a duplicate, or not selected by the source.
 package source
 
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/granary-dev/granary/actors"
@@ -14,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/internal/apps/ingest"
 	"github.com/granary-dev/granary/internal/apps/ordered"
 	"github.com/granary-dev/granary/internal/apps/registry"
+	"github.com/granary-dev/granary/internal/apps/source/signature"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -47,6 +49,10 @@ type Source struct {
 	App string
 	// grain has its secrets and counts.
 	grain string
+	// events are all those of the app.
+	events []*appv1.EventSpec
+	scheme signature.Scheme
+	filter spec.SourceFilter
 }
 
 // Delivery is an unpacked request or message.
@@ -62,11 +68,7 @@ func (d *Delivery) Events() int { return len(d.events) }
 
 // Unpack checks the form of a delivery, but not its events.
 func (s *Service) Unpack(ctx context.Context, req *appv1.SendToSourceRequest) (*Delivery, error) {
-	a, err := s.Apps.Load(ctx, req.App)
-	if err != nil {
-		return nil, err
-	}
-	source, err := sourceOf(a, req.Source)
+	source, err := s.load(ctx, req.App, req.Source)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +87,7 @@ func (s *Service) Commit(ctx context.Context, d *Delivery, router routing.Router
 	if err != nil {
 		return nil, err
 	}
-	res := s.count(d, results)
+	res, results := s.count(d, results)
 	var first *answer.Refusal
 	failed := 0
 	for _, r := range results {
@@ -112,17 +114,25 @@ func refusalOf(r actors.Result) *answer.Refusal {
 	return answer.Outcome(r.Outcome, r.Reason)
 }
 
-// count takes the result of each of a delivery's events, and names the item in the reason of each failure.
-func (s *Service) count(d *Delivery, results []actors.Result) *appv1.SendToSourceResponse {
+// count takes the result of each of a delivery's events. It returns them with a rejection for each item whose where
+// has failed, and names the item in the reason of each failure.
+func (s *Service) count(d *Delivery, results []actors.Result) (*appv1.SendToSourceResponse, []actors.Result) {
 	res := &appv1.SendToSourceResponse{}
+	var rejections []actors.Result
+	rest := results
 	for i, item := range d.items {
-		if len(item.events) == 0 {
+		switch {
+		case item.fault != nil:
+			reason := fmt.Sprintf("item %d: %v", i, item.fault)
+			rejections = append(rejections, actors.Result{Outcome: actors.Rejected, Reason: reason})
+			s.counts.add(d.source, item.kind, refused)
+		case item.skipped != "":
 			res.Ignored++
-			s.counts.add(d.source, item.kind, ignored)
+			s.counts.add(d.source, item.kind, item.skipped)
 		}
 		for _, event := range item.events {
-			r := &results[0]
-			results = results[1:]
+			r := &rest[0]
+			rest = rest[1:]
 			switch {
 			case r.Outcome == actors.Folded && r.Duplicate:
 				res.Duplicates++
@@ -141,7 +151,7 @@ func (s *Service) count(d *Delivery, results []actors.Result) *appv1.SendToSourc
 			r.Reason = fmt.Sprintf("item %d as %s: %s", i, event, r.Reason)
 		}
 	}
-	return res
+	return res, append(slices.Clip(results), rejections...)
 }
 
 // Headers returns the names of the headers that the source reads, besides those of its signature.
@@ -149,17 +159,26 @@ func (s *Source) Headers() []string {
 	names := []string{idempotencyKey}
 	for _, name := range []string{s.By.GetHeader(), s.Id.GetHeader()} {
 		if name != "" {
-			names = append(names, name)
+			names = append(names, name, s.scheme.OtherName(name))
 		}
 	}
 	return names
 }
 
+func (s *Service) load(ctx context.Context, app, name string) (*Source, error) {
+	a, err := s.Apps.Load(ctx, app)
+	if err != nil {
+		return nil, err
+	}
+	return sourceOf(a, name)
+}
+
 func sourceOf(a *registry.App, name string) (*Source, error) {
 	file := a.Newest().Spec
-	declared := spec.Find(file.Sources, name)
-	if declared == nil {
+	i := spec.Index(file.Sources, name)
+	if i < 0 {
 		return nil, registry.Unknown(UnknownSource, "source", name, spec.Names(file.Sources))
 	}
-	return &Source{SourceSpec: declared, App: file.App, grain: grainOf(a)}, nil
+	return &Source{SourceSpec: file.Sources[i], App: file.App, grain: grainOf(a), events: file.Events,
+		scheme: signature.Of(file.Sources[i]), filter: a.Newest().SourceFilters[i]}, nil
 }

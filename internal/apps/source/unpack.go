@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -19,18 +20,27 @@ import (
 	"github.com/granary-dev/granary/internal/apps/ordered"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/apps/source/signature"
+	"github.com/granary-dev/granary/internal/base/excerpt"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
-// maxPlainID is the longest id that is kept readable.
-const maxPlainID = 128
+const (
+	// maxPlainID is the longest id that is kept readable.
+	maxPlainID = 128
+	// maxFilteredBytes bounds the work of where, which may read the envelope again for each item.
+	maxFilteredBytes = 64 << 20
+	maxFaultBytes    = 100
+)
 
 // item is one element of a delivery.
 type item struct {
-	// kind is the sender's type, and events are those of its route, if it has one.
-	kind   string
-	events []string
+	// kind is the sender's type.
+	kind string
+	// One of these is set: the events of its route, the outcome of an item without events, or the error of where.
+	events  []string
+	skipped string
+	fault   error
 }
 
 func malformed(format string, args ...any) error {
@@ -41,17 +51,22 @@ func malformed(format string, args ...any) error {
 func (s *Source) unpack(body []byte, headers map[string]string, messageID string) (*Delivery, error) {
 	headers = lowerNames(headers)
 	deliveryID := cmp.Or(headers[idempotencyKey], messageID)
-	elements, err := s.elements(body)
+	envelope, elements, err := s.elements(body)
 	if err != nil {
 		return nil, err
 	}
-	d := &Delivery{source: s}
+	if s.Where != "" && len(envelope)*len(elements) > maxFilteredBytes {
+		return nil, answer.Invalid(answer.RequestTooLarge, "body",
+			"where would read the %d bytes around %s for each of %d items; send smaller batches",
+			len(envelope), s.Each, len(elements))
+	}
+	d, selects, merged := &Delivery{source: s}, s.filter.Within(envelope), s.underEitherName(headers)
 	// Some batches mix typed items with others. Anywhere else, acknowledging those would hide a wrong path.
 	mixed := s.Each != "" && len(s.By.GetPaths()) > 0
 	for i, element := range elements {
 		kind := ""
 		if element.IsObject() {
-			kind = locate(s.By, element, headers)
+			kind = locate(s.By, element, merged)
 		} else if !mixed {
 			return nil, malformed("item %d is not a JSON object", i)
 		}
@@ -59,11 +74,15 @@ func (s *Source) unpack(body []byte, headers map[string]string, messageID string
 			return nil, malformed("item %d has no type at %s; correct by, or add each if this is a batch", i,
 				spec.DescribeLocator(s.By))
 		}
-		events := spec.Find(s.Routes, kind).GetEvents()
-		d.items = append(d.items, item{kind, events})
-		for _, event := range events {
-			id := s.idOf(element, i, headers, deliveryID)
-			d.events = append(d.events, ordered.Event{Type: event, JSON: element.Raw, FallbackID: id, OfSource: true})
+		routed := s.route(kind, element, selects)
+		d.items = append(d.items, routed)
+		for _, event := range routed.events {
+			e := ordered.Event{Type: event, JSON: s.scheme.WithoutSignature(element, spec.Find(s.events, event)),
+				FallbackID: s.idOf(element, i, merged, deliveryID), Sender: s.scheme}
+			if name := s.Id.GetHeader(); name != "" && merged[name] != headers[name] { // 0.6.0 knew only one name
+				e.FormerID = s.idOf(element, i, headers, deliveryID)
+			}
+			d.events = append(d.events, e)
 		}
 	}
 	if len(d.events) > registry.MaxRequestEvents {
@@ -72,31 +91,60 @@ func (s *Source) unpack(body []byte, headers map[string]string, messageID string
 	return d, nil
 }
 
-func (s *Source) elements(body []byte) (elements []gjson.Result, _ error) {
+// route tests only the items of a routed type, because others may lack the members that where reads.
+func (s *Source) route(kind string, element gjson.Result, selects func(string) (bool, error)) item {
+	events := spec.Find(s.Routes, kind).GetEvents()
+	if len(events) == 0 {
+		return item{kind: kind, skipped: ignored}
+	}
+	selected, err := selects(element.Raw)
+	switch {
+	case err != nil: // acknowledging it would let a misspelt member drop every event
+		return item{kind: kind, fault: fmt.Errorf("the source's where failed: %s; correct it, or test the member with has()",
+			excerpt.Message(excerpt.Redact(err.Error()), maxFaultBytes))}
+	case !selected:
+		return item{kind: kind, skipped: filtered}
+	}
+	return item{kind: kind, events: events}
+}
+
+// underEitherName returns the headers that the source reads, whichever of their names the sender has used.
+func (s *Source) underEitherName(headers map[string]string) map[string]string {
+	merged := map[string]string{}
+	for _, name := range s.Headers() {
+		merged[name] = cmp.Or(headers[name], headers[s.scheme.OtherName(name)])
+	}
+	return merged
+}
+
+// elements also returns the JSON around the array that each names, if the source has that key.
+func (s *Source) elements(body []byte) (envelope string, elements []gjson.Result, _ error) {
 	body = bytes.Trim(bytes.TrimPrefix(body, []byte("\ufeff")), " \t\r\n")
 	if len(body) > intake.MaxBytes {
-		return nil, answer.Invalid(answer.RequestTooLarge, "body", "exceeds the limit of %d bytes", intake.MaxBytes)
+		return "", nil, answer.Invalid(answer.RequestTooLarge, "body", "exceeds the limit of %d bytes", intake.MaxBytes)
 	}
 	if !json.Valid(body) { // unlike gjson, it limits the depth
-		return nil, malformed("is not valid JSON; a source takes one object or array, and no form or XML")
+		return "", nil, malformed("is not valid JSON; a source takes one object or array, and no form or XML")
 	}
 	batch := gjson.ParseBytes(body)
 	if s.Each != "" {
-		batch, _ = signature.Member(batch, spec.Steps(s.Each)...)
+		whole := batch
+		batch, _ = signature.Member(whole, spec.Steps(s.Each)...)
 		if !batch.IsArray() {
-			return nil, malformed("want one array at %s, which each names", s.Each)
+			return "", nil, malformed("want one array at %s, which each names", s.Each)
 		}
+		envelope = signature.Replace(whole, batch, "null")
 	}
 	if !batch.IsArray() {
-		return []gjson.Result{batch}, nil
+		return "", []gjson.Result{batch}, nil
 	}
 	for _, element := range batch.ForEach {
 		if len(elements) == registry.MaxRequestEvents {
-			return nil, ingest.TooManyEvents()
+			return "", nil, ingest.TooManyEvents()
 		}
 		elements = append(elements, element)
 	}
-	return elements, nil
+	return envelope, elements, nil
 }
 
 // idOf returns what deduplicates an item's events that have no id of their own, or "".
@@ -107,8 +155,7 @@ func (s *Source) idOf(element gjson.Result, index int, headers map[string]string
 		id += position
 	case id != "":
 	case s.Verify != "":
-		signed, _ := signature.SignedText(s.Verify, element) // only an unverified message can be ambiguous
-		id = digest(cmp.Or(signed, element.Raw))
+		id = digest(s.scheme.SignedText(element))
 	case deliveryID != "":
 		id = deliveryID + position
 	case s.Id != nil: // a wrong path must not turn off deduplication

@@ -9,7 +9,10 @@ import (
 
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/internal/apps/ingest"
+	"github.com/granary-dev/granary/internal/apps/registry"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 func sourceFrom(t testing.TB, definition string) *Source {
@@ -18,17 +21,23 @@ entities: {k: {key: k, features: {n: {count: a}}}}, sources: {s: ` + definition 
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &Source{SourceSpec: s.Sources[0]}
+	compiled, err := plan.Draft(s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	source, _ := sourceOf(&registry.App{State: &pb.App{}, App: compiled}, "s")
+	return source
 }
 
 const (
 	typed   = "{by: type, id: n, events: {x: a, 7: [a, b]}}"
 	batched = "{each: data.all, by: [event, 'a\\.b.0'], events: {x: a}}"
+	picky   = "{each: data.all, where: body.data.live && item.k > 1.5, events: a}"
 	headed  = "{by: {header: Topic}, id: {header: Id}, events: {x: a}}"
 )
 
 func TestUnpack(t *testing.T) {
-	headers := map[string]string{"TOPIC": "x", "id": "h"}
+	headers := map[string]string{"TOPIC": "x", "id": "h", "Shopify-Topic": "x", "Shopify-Webhook-Id": "w"}
 	for _, c := range []struct{ source, body, want string }{
 		{typed, "\ufeff" + `{"type":"x","n":12345678901234567890}`, "1 items: a s/12345678901234567890;"},
 		{typed, `[{"type":7,"n":"i"},{"type":"y"},{"type":"x"}]`, "3 items: a s/i; b s/i; a s/m/2;"},
@@ -38,6 +47,13 @@ func TestUnpack(t *testing.T) {
 		{batched, `{"data":{"all":[]}}`, "0 items:"},
 		{headed, `[{},{}]`, "2 items: a s/h/0; a s/h/1;"},
 		{"{events: b}", `{}`, "1 items: b s/m/0;"},
+		{"{verify: shopify, id: {header: X-Shopify-Webhook-Id}, events: {x: a}}", `{}`, "1 items: a s/w/0;"},
+		{"{where: body.k == 9007199254740993, events: b}", `[{"k":9007199254740992},{"k":9007199254740993}]`,
+			"2 items: b s/m/1;"},
+		{picky, ` { "data" : { "all" : [{"k":1}, {"k":2}] , "live":true}}`, "2 items: a s/m/1;"},
+		{picky, `{"data":{"live":false,"all":[{"k":2}]}}`, "1 items:"},
+		{picky, `{"data":{"all":[{}` + strings.Repeat(",{}", 999) + "]}" + strings.Repeat(" ", 70_000) + "}",
+			"send smaller batches"},
 
 		{typed, `{"batch":[{"type":"x"}]}`, "item 0 has no type at type"},
 		{typed, `{"type":"x","type":"y"}`, "item 0 has no type"},
@@ -97,15 +113,20 @@ func TestOnlySignedContentIdentifiesAnItem(t *testing.T) {
 }
 
 func FuzzUnpack(f *testing.F) {
-	sources := []*Source{sourceFrom(f, typed), sourceFrom(f, batched), sourceFrom(f, headed),
+	sources := []*Source{sourceFrom(f, typed), sourceFrom(f, batched), sourceFrom(f, headed), sourceFrom(f, picky),
 		sourceFrom(f, "{verify: adyen, events: a}")}
 	f.Add(`[{"type":7,"n":"i"},{"type":"x"}]`, "x")
 	f.Add(`{"data":{"all":[{"a.b":["x"]},{}]},"notificationItems":[{"NotificationRequestItem":{"success":1}}]}`, "")
+	f.Add(`{"data":{"live":true,"all":[{"k":2}]}}`, "")
+	f.Add(`{"notificationItems":[{}, {"NotificationRequestItem":{"additionalData": {"hmacSignature": "x"}}}]}`, "")
 	f.Fuzz(func(t *testing.T, body, header string) {
 		for _, s := range sources {
 			d, err := s.unpack([]byte(body), map[string]string{"topic": "x", "id": header}, header)
 			if err != nil {
 				continue
+			}
+			if envelope, _, _ := s.elements([]byte(body)); s.Each != "" && !json.Valid([]byte(envelope)) {
+				t.Errorf("got the envelope %s", envelope)
 			}
 			routed := 0
 			for _, item := range d.items {
@@ -117,7 +138,8 @@ func FuzzUnpack(f *testing.F) {
 			for _, e := range d.events {
 				var object map[string]json.RawMessage
 				err = errors.Join(err, json.Unmarshal([]byte(e.JSON), &object))
-				if err != nil || !strings.Contains(body, e.JSON) || !intake.Plain(e.FallbackID, ingest.MaxBatchIDBytes) {
+				isItem := strings.Contains(body, e.JSON) || s.Verify == spec.VerifyAdyen && strings.Contains(e.JSON, `""`)
+				if err != nil || !isItem || !intake.Plain(e.FallbackID, ingest.MaxBatchIDBytes) {
 					t.Errorf("got %+v, %v", e, err)
 				}
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/apps/source/signature"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -57,13 +58,27 @@ func (s *Service) Verify(ctx context.Context, source *Source, h http.Header, rea
 	return body, err
 }
 
+// VerifyRequest is [Service.Verify] for a call of SendToSource. It passes if the source has no signature.
+func (s *Service) VerifyRequest(ctx context.Context, req *appv1.SendToSourceRequest) error {
+	source, err := s.load(ctx, req.App, req.Source)
+	if err != nil || source.Verify == "" {
+		return err
+	}
+	h := http.Header{}
+	for name, value := range lowerNames(req.Headers) {
+		h.Set(name, value)
+	}
+	_, err = s.Verify(ctx, source, h, func() ([]byte, error) { return req.Body, nil })
+	return err
+}
+
 func (s *Service) verify(ctx context.Context, source *Source, h http.Header, read func() ([]byte, error),
 ) ([]byte, error) {
 	keys, err := s.keys(ctx, source)
 	if err != nil {
 		return nil, err
 	}
-	claim, err := signature.Read(source.Verify, h, s.Apps.Now())
+	claim, err := source.scheme.Read(h, s.Apps.Now())
 	if err != nil {
 		return nil, badSignature(err)
 	}
@@ -90,7 +105,7 @@ func (s *Service) keys(ctx context.Context, source *Source) ([][]byte, error) {
 	if err != nil {
 		return nil, unavailable()
 	}
-	keys := keysOf(source.Verify, spec.Find(state.Sources, source.Name))
+	keys := keysOf(source.SourceSpec, spec.Find(state.Sources, source.Name))
 	if len(keys) == 0 {
 		return nil, &answer.Refusal{Code: codes.Unauthenticated, Reason: SecretMissing, Message: fmt.Sprintf(
 			"the source has no secret for verify: %s; set it with granary app secret %s %s < FILE",
@@ -100,9 +115,9 @@ func (s *Service) keys(ctx context.Context, source *Source) ([][]byte, error) {
 }
 
 // keysOf skips the secrets that were set for another scheme and do not fit this one. The state may be nil.
-func keysOf(scheme string, state *pb.Source) (keys [][]byte) {
+func keysOf(source *appv1.SourceSpec, state *pb.Source) (keys [][]byte) {
 	for _, secret := range state.GetSecrets() {
-		if key, err := signature.Key(scheme, secret); err == nil {
+		if key, err := signature.Of(source).Key(secret); err == nil {
 			keys = append(keys, key)
 		}
 	}

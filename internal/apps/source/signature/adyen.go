@@ -1,7 +1,6 @@
 package signature
 
 import (
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,7 +9,10 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
+
+const adyenSignature = spec.AdyenItem + ".additionalData.hmacSignature"
 
 // adyenFields are the members that Adyen signs, in order.
 var adyenFields = [][]string{{"pspReference"}, {"originalReference"}, {"merchantAccountCode"}, {"merchantReference"},
@@ -37,23 +39,49 @@ func verifyItems(keys [][]byte, body []byte) error {
 }
 
 func verifyItem(keys [][]byte, element gjson.Result) error {
-	signature, err := Member(element, spec.AdyenItem, "additionalData", "hmacSignature")
+	signature, err := Member(element, spec.Steps(adyenSignature)...)
 	if err != nil || signature.Str == "" {
 		return errors.New("want one additionalData.hmacSignature; give the webhook an HMAC key at Adyen")
 	}
-	text, err := SignedText(spec.VerifyAdyen, element)
+	text, err := adyenText(element)
 	if err != nil {
 		return err
 	}
-	c := Claim{signatures: []string{signature.Str}, encode: base64.StdEncoding.EncodeToString}
+	c := Claim{signatures: decode(spec.EncodingBase64, signature.Str)}
 	return c.Verify(keys, []byte(text))
 }
 
-// SignedText returns the part of an item that a scheme's signature covers.
-func SignedText(scheme string, element gjson.Result) (string, error) {
-	if scheme != spec.VerifyAdyen {
-		return element.Raw, nil
+// SignedText returns the part of an item that the signature covers.
+func (s Scheme) SignedText(element gjson.Result) string {
+	if s.name != spec.VerifyAdyen {
+		return element.Raw
 	}
+	text, err := adyenText(element)
+	if err != nil { // only an unverified message can be ambiguous
+		return element.Raw
+	}
+	return text
+}
+
+// SameMessage reports whether two items differ only in members that the sender does not sign.
+func (s Scheme) SameMessage(a, b string) bool {
+	return s.SignedText(gjson.Parse(a)) == s.SignedText(gjson.Parse(b))
+}
+
+// WithoutSignature returns an item as an event may store it. With its signature, a reader of the journal could send it
+// again with other unsigned members. A field that reads the signature keeps it.
+func (s Scheme) WithoutSignature(element gjson.Result, event *appv1.EventSpec) string {
+	if s.name != spec.VerifyAdyen || spec.ReadsPath(event, adyenSignature) {
+		return element.Raw
+	}
+	signature, _ := Member(element, spec.Steps(adyenSignature)...)
+	if !signature.Exists() {
+		return element.Raw
+	}
+	return Replace(element, signature, `""`)
+}
+
+func adyenText(element gjson.Result) (string, error) {
 	item, err := Member(element, spec.AdyenItem)
 	if err != nil {
 		return "", err
@@ -67,26 +95,4 @@ func SignedText(scheme string, element gjson.Result) (string, error) {
 		values[i] = value.String()
 	}
 	return strings.Join(values, ":"), nil
-}
-
-// Member returns the value at a path of members and indexes, which need not exist. It refuses a member that appears
-// twice, because one reader could verify the first while another stores the second.
-func Member(value gjson.Result, steps ...string) (gjson.Result, error) {
-	for _, step := range steps {
-		if value.Type != gjson.JSON {
-			return gjson.Result{}, nil
-		}
-		var found gjson.Result
-		for key, child := range value.ForEach {
-			if key.String() != step {
-				continue
-			}
-			if found.Exists() {
-				return gjson.Result{}, fmt.Errorf("the member %s appears twice", step)
-			}
-			found = child
-		}
-		value = found
-	}
-	return value, nil
 }

@@ -38,30 +38,29 @@ var (
 )
 
 // Key returns the HMAC key of a secret as the sender shows it.
-func Key(scheme, secret string) ([]byte, error) {
+func (s Scheme) Key(secret string) ([]byte, error) {
 	if len(secret) > MaxSecretBytes || !printable.MatchString(secret) {
 		return nil, fmt.Errorf("a secret must be 1 to %d ASCII characters without spaces", MaxSecretBytes)
 	}
 	if wrapped.MatchString(secret) {
 		return nil, errors.New("give only the secret, without quotes or a variable's name")
 	}
-	switch scheme {
-	case spec.VerifyAdyen, spec.VerifyAdyenPlatform:
+	if s.name == spec.VerifyStripe && stripeAPIKey.MatchString(secret) {
+		return nil, errors.New("this is an API key of Stripe; use the endpoint's signing secret, which starts with whsec_")
+	}
+	switch s.hmac.GetSecretEncoding() {
+	case spec.EncodingHex:
 		key, err := hex.DecodeString(secret)
 		if err != nil {
-			return nil, errors.New("an HMAC key of Adyen is an even number of hexadecimal digits")
+			return nil, errors.New("a secret of this source is an even number of hexadecimal digits")
 		}
 		return key, nil
-	case spec.VerifyStandard:
+	case spec.EncodingBase64:
 		key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(secret, "whsec_"))
 		if err != nil || len(key) == 0 {
-			return nil, errors.New("a secret of Standard Webhooks is whsec_ and base64; public keys are not supported")
+			return nil, errors.New("a secret of this source is base64, after an optional whsec_; public keys are not supported")
 		}
 		return key, nil
-	case spec.VerifyStripe:
-		if stripeAPIKey.MatchString(secret) {
-			return nil, errors.New("this is an API key of Stripe; use the endpoint's signing secret, which starts with whsec_")
-		}
 	}
 	return []byte(secret), nil
 }
@@ -70,68 +69,83 @@ func Key(scheme, secret string) ([]byte, error) {
 type Claim struct {
 	// inItems says that the body has a signature in each item.
 	inItems bool
-	// prefix precedes the body in the signed text.
-	prefix string
-	// One of the signatures must match. They are compared as encoded.
-	signatures []string
-	encode     func([]byte) string
+	// prefix and suffix surround the body in the signed text.
+	prefix, suffix string
+	// One of the signatures must match.
+	signatures [][]byte
 }
 
 // Read checks all that can be checked without the body and the secrets.
-func Read(scheme string, h http.Header, now time.Time) (Claim, error) {
-	switch scheme {
-	case spec.VerifyAdyen:
+func (s Scheme) Read(h http.Header, now time.Time) (Claim, error) {
+	switch {
+	case s.hmac == nil:
+		return Claim{}, fmt.Errorf("this node lacks the scheme %q", s.name)
+	case s.name == spec.VerifyAdyen:
 		return Claim{inItems: true}, nil
-	case spec.VerifyAdyenPlatform:
-		return readBodySignature(h, "HmacSignature")
-	case spec.VerifyShopify:
-		return readBodySignature(h, "X-Shopify-Hmac-Sha256", "Shopify-Hmac-Sha256")
-	case spec.VerifyStandard:
-		return readStandard(h, now)
-	case spec.VerifyStripe:
-		return readStripe(h, now)
 	}
-	return Claim{}, fmt.Errorf("this node lacks the scheme %q", scheme)
-}
-
-func readBodySignature(h http.Header, names ...string) (Claim, error) {
-	for _, name := range names {
-		if h.Get(name) != "" {
-			return Claim{signatures: []string{h.Get(name)}, encode: base64.StdEncoding.EncodeToString}, nil
+	signatures := withPrefix(s.header(h, s.hmac.Header), s.hmac.Prefix)
+	if len(signatures) == 0 {
+		return Claim{}, fmt.Errorf("want the header %s with %sSIGNATURE", s.hmac.Header, s.hmac.Prefix)
+	}
+	timestamp, err := s.timestamp(h, now)
+	valueOf := func(placeholder string) string {
+		if placeholder == spec.SignedTimestamp {
+			return timestamp
 		}
+		name := spec.SignedValue.FindStringSubmatch(placeholder)[1]
+		if s.header(h, name) == "" {
+			err = fmt.Errorf("the header %s is missing", name)
+		}
+		return s.header(h, name)
 	}
-	return Claim{}, fmt.Errorf("the header %s is missing", names[0])
+	prefix, suffix, _ := strings.Cut(s.hmac.Signs, spec.SignedBody)
+	c := Claim{signatures: decode(s.hmac.Encoding, signatures...)}
+	c.prefix = spec.SignedValue.ReplaceAllStringFunc(prefix, valueOf)
+	c.suffix = spec.SignedValue.ReplaceAllStringFunc(suffix, valueOf)
+	return c, err
 }
 
-func readStandard(h http.Header, now time.Time) (Claim, error) {
-	header := func(name string) string { return cmp.Or(h.Get("Webhook-"+name), h.Get("Svix-"+name)) }
-	id, timestamp := header("Id"), header("Timestamp")
-	c := Claim{prefix: id + "." + timestamp + ".", encode: base64.StdEncoding.EncodeToString}
-	c.signatures = withPrefix(header("Signature"), " ", "v1,")
-	if id == "" || len(c.signatures) == 0 {
-		return Claim{}, errors.New("want the headers webhook-id, webhook-timestamp and webhook-signature with v1")
-	}
-	return c, checkTimestamp(timestamp, now)
+func (s Scheme) header(h http.Header, name string) string {
+	return cmp.Or(h.Get(name), h.Get(s.OtherName(name)))
 }
 
-func readStripe(h http.Header, now time.Time) (Claim, error) {
-	header := h.Get("Stripe-Signature")
-	timestamps, signatures := withPrefix(header, ",", "t="), withPrefix(header, ",", "v1=")
-	if len(timestamps) != 1 || len(signatures) == 0 {
-		return Claim{}, errors.New("want the header Stripe-Signature with t and v1")
-	}
-	c := Claim{prefix: timestamps[0] + ".", signatures: signatures, encode: hex.EncodeToString}
-	return c, checkTimestamp(timestamps[0], now)
-}
-
-// withPrefix returns the rest of each element of a list that has a prefix.
-func withPrefix(list, separator, prefix string) (values []string) {
-	for element := range strings.SplitSeq(list, separator) {
+// withPrefix returns the rest of each element of a list that has a prefix. Commas, semicolons and blanks separate the
+// elements, unless the prefix contains them.
+func withPrefix(list, prefix string) (values []string) {
+	separates := func(r rune) bool { return strings.ContainsRune(",; \t", r) && !strings.ContainsRune(prefix, r) }
+	for element := range strings.FieldsFuncSeq(list, separates) {
 		if value, ok := strings.CutPrefix(strings.TrimSpace(element), prefix); ok {
 			values = append(values, value)
 		}
 	}
 	return values
+}
+
+// decode skips the malformed signatures.
+func decode(encoding string, texts ...string) (signatures [][]byte) {
+	decodeString := hex.DecodeString
+	if encoding == spec.EncodingBase64 {
+		decodeString = base64.StdEncoding.Strict().DecodeString
+	}
+	for _, text := range texts {
+		// The base64 decoder skips line breaks, which would give one signature many spellings.
+		if signature, err := decodeString(text); err == nil && printable.MatchString(text) {
+			signatures = append(signatures, signature)
+		}
+	}
+	return signatures
+}
+
+// timestamp returns the time of signing as it was sent, or "" if the scheme has none.
+func (s Scheme) timestamp(h http.Header, now time.Time) (string, error) {
+	if s.hmac.TimestampHeader == "" {
+		return "", nil
+	}
+	values := withPrefix(s.header(h, s.hmac.TimestampHeader), s.hmac.TimestampPrefix)
+	if len(values) != 1 {
+		return "", fmt.Errorf("want the header %s with one %sTIMESTAMP", s.hmac.TimestampHeader, s.hmac.TimestampPrefix)
+	}
+	return values[0], checkTimestamp(values[0], now)
 }
 
 func checkTimestamp(text string, now time.Time) error {
@@ -155,8 +169,9 @@ func (c Claim) Verify(keys [][]byte, body []byte) error {
 		mac := hmac.New(sha256.New, key)
 		mac.Write([]byte(c.prefix))
 		mac.Write(body)
-		want := []byte(c.encode(mac.Sum(nil)))
-		if slices.ContainsFunc(c.signatures, func(got string) bool { return hmac.Equal([]byte(got), want) }) {
+		mac.Write([]byte(c.suffix))
+		want := mac.Sum(nil)
+		if slices.ContainsFunc(c.signatures, func(got []byte) bool { return hmac.Equal(got, want) }) {
 			return nil
 		}
 	}

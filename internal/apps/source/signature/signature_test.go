@@ -42,7 +42,7 @@ var (
 	standard = delivery{spec.VerifyStandard, "whsec_" + secret,
 		"webhook-id: msg_1\nwebhook-timestamp: 1800000000\nwebhook-signature: " + standardSignature, body}
 	adyen = delivery{spec.VerifyAdyen, secret, "", adyenBatch(adyenItem, adyenItem)}
-	valid = []delivery{stripe, standard, adyen,
+	valid = []delivery{stripe, standard, adyen, paddle, checkout, surrounded, standard.replace("webhook-", "svix-"),
 		{spec.VerifyShopify, secret, "X-Shopify-Hmac-Sha256: " + shopifySignature, body},
 		{spec.VerifyShopify, secret, "shopify-hmac-sha256: " + shopifySignature, body},
 		{spec.VerifyAdyenPlatform, secret, "HmacSignature: " + platformSignature, body},
@@ -56,8 +56,12 @@ func (d delivery) verify(now time.Time) error {
 		name, value, _ := strings.Cut(line, ": ")
 		h.Add(name, value)
 	}
-	key, badKey := Key(d.scheme, d.secret)
-	claim, err := Read(d.scheme, h, now)
+	scheme, err := schemeOf(d.scheme)
+	if err != nil {
+		return err
+	}
+	key, badKey := scheme.Key(d.secret)
+	claim, err := scheme.Read(h, now)
 	if badKey != nil || err != nil {
 		return errors.Join(badKey, err)
 	}
@@ -105,7 +109,7 @@ func TestSignatures(t *testing.T) {
 }
 
 func TestReplayWindow(t *testing.T) {
-	for _, d := range []delivery{stripe, standard} {
+	for _, d := range []delivery{stripe, standard, paddle, surrounded} {
 		for _, skew := range []time.Duration{-Window - time.Second, -Window, Window, Window + time.Second} {
 			if err := d.verify(signedAt.Add(skew)); (err == nil) != (skew.Abs() <= Window) {
 				t.Errorf("%s after %v: %v", d.scheme, skew, err)
@@ -119,7 +123,8 @@ func TestBadSecrets(t *testing.T) {
 		{spec.VerifyStripe, `"` + secret + `"`}, {spec.VerifyShopify, "SHOP_SECRET=" + secret},
 		{spec.VerifyShopify, secret + " x"}, {spec.VerifyShopify, strings.Repeat(secret, 9)},
 		{spec.VerifyAdyen, secret + "0"}, {spec.VerifyStandard, "whpk_" + secret}, {spec.VerifyStandard, "whsec_"}} {
-		if _, err := Key(c[0], c[1]); err == nil || strings.Contains(err.Error(), secret) {
+		scheme, _ := schemeOf(c[0])
+		if _, err := scheme.Key(c[1]); err == nil || strings.Contains(err.Error(), secret) {
 			t.Errorf("%q: got %v", c, err)
 		}
 	}

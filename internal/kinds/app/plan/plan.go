@@ -53,6 +53,8 @@ type Version struct {
 	Events   []*Event
 	Entities []*Entity
 	Labels   []*Label
+	// SourceFilters has one element for each source.
+	SourceFilters []spec.SourceFilter
 }
 
 // Entity is a type of entity.
@@ -233,6 +235,13 @@ func Compile(version *pb.Version) (*Version, error) {
 		entity := &Entity{EntitySpec: e, Prefix: Prefix(version.Spec.App, e)}
 		v.compileQueries(entity)
 		v.Entities = append(v.Entities, entity)
+	}
+	for _, s := range version.Spec.Sources {
+		filter, err := spec.NewSourceFilter(s.Where)
+		if err != nil {
+			return nil, fmt.Errorf("source %s of app %s does not compile: %w", s.Name, version.Spec.App, err)
+		}
+		v.SourceFilters = append(v.SourceFilters, filter)
 	}
 	features := featuresOf(version.Spec)
 	for _, e := range version.Spec.Events {

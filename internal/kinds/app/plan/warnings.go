@@ -145,9 +145,10 @@ func sourceWarnings(before, after *appv1.Spec) (warnings []string) {
 		case next == nil:
 			warnings = append(warnings, fmt.Sprintf("the source %s is removed: its URL refuses deliveries, and an event "+
 				"without an id of its own counts twice if another source gets it again", old.Name))
-		case next.Verify != old.Verify:
+		case spec.DescribeVerify(next) != spec.DescribeVerify(old):
 			warnings = append(warnings, fmt.Sprintf("verify of the source %s changes from %s to %s, so its sender may be "+
-				"refused, and a redelivery may count twice", old.Name, cmp.Or(old.Verify, "none"), cmp.Or(next.Verify, "none")))
+				"refused, and a redelivery may count twice", old.Name,
+				cmp.Or(spec.DescribeVerify(old), "none"), cmp.Or(spec.DescribeVerify(next), "none")))
 		case spec.DescribeLocator(next.Id) != spec.DescribeLocator(old.Id):
 			warnings = append(warnings, fmt.Sprintf("the id of the source %s changes; an item that is delivered both before "+
 				"and after that may count twice", old.Name))

@@ -60,9 +60,6 @@ func (p *parser) unless(f *appv1.Feature, n *yaml.Node) {
 
 // amountInput reads LABEL.amount. It returns the labelled event, or nil after a problem.
 func (p *parser) amountInput(f *appv1.Feature, n *yaml.Node, label *appv1.LabelSpec) *appv1.EventSpec {
-	withoutID := slices.IndexFunc(label.Sources, func(s *appv1.LabelSource) bool {
-		return s.GetAmount() != "" && Find(p.spec.Events, s.Event).Id == ""
-	})
 	switch {
 	case f.Aggregate != appv1.Aggregate_AGGREGATE_SUM:
 		p.fail(n, "only sum takes the amount of a label")
@@ -70,10 +67,12 @@ func (p *parser) amountInput(f *appv1.Feature, n *yaml.Node, label *appv1.LabelS
 		p.fail(n, "the label %s has no amount; add amount: EVENT.FIELD to it", label.Name)
 	case IsRanked(p.spec, label.Event):
 		p.fail(n, "the amounts of a ranking's label count only in its experiment; sum the field of the event instead")
-	case withoutID >= 0 && !label.Running:
-		p.fail(n, "%s has no id, so a second equal amount would look like a redelivery; add id: FIELD to that event",
-			label.Sources[withoutID].Event)
 	default:
+		for _, s := range label.Sources {
+			if event := Find(p.spec.Events, s.Event); s.Amount != "" && event.Id == "" && !label.Running {
+				p.addedAmounts = append(p.addedAmounts, addedAmount{event, n})
+			}
+		}
 		f.Event, f.AmountOf, f.Type = label.Event, label.Name, p.amountType(label)
 		return Find(p.spec.Events, f.Event)
 	}

@@ -54,6 +54,7 @@ type parser struct {
 	decideOptions map[string]map[string]*yaml.Node
 	filters       []decisionFilter
 	pairings      []pairing
+	addedAmounts  []addedAmount
 	untyped       []untypedFeature
 	childOwners   []namedOwner
 	// sections has the keys of the file.

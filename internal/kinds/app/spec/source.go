@@ -30,6 +30,8 @@ const (
 	VerifyShopify       = "shopify"
 	VerifyStandard      = "standard"
 	VerifyStripe        = "stripe"
+	// VerifyHMAC is the scheme of a source that describes its signature itself.
+	VerifyHMAC = "hmac"
 )
 
 // Adyen signs the member AdyenItem of each element of AdyenItems.
@@ -41,7 +43,7 @@ const (
 // sourceDefaults has what each scheme says about the form of a delivery. Shopify's id is in a header that it does not
 // sign, so a replay could change it.
 var sourceDefaults = map[string]*appv1.SourceSpec{
-	VerifyAdyen:         {Each: AdyenItems, By: &appv1.Locator{Paths: []string{AdyenItem + ".eventCode"}}},
+	VerifyAdyen:         {Each: AdyenItems, By: &appv1.Locator{Paths: []string{adyenCode}}},
 	VerifyAdyenPlatform: {By: &appv1.Locator{Paths: []string{"type"}}},
 	VerifyShopify:       {By: &appv1.Locator{Header: "x-shopify-topic"}},
 	VerifyStandard:      {By: &appv1.Locator{Paths: []string{"type"}}, Id: &appv1.Locator{Header: "webhook-id"}},
@@ -63,17 +65,15 @@ func (p *parser) appSources(n *yaml.Node) {
 	for _, def := range p.pairs(n, "sources", MaxAppSources) {
 		p.spec.Sources = append(p.spec.Sources, p.appSource(def))
 	}
+	p.checkAddedAmounts()
 }
 
 func (p *parser) appSource(def pair) *appv1.SourceSpec {
 	before := len(p.problems)
 	s := &appv1.SourceSpec{Name: p.name(def.key, "a source", plainName, Names(p.spec.Sources))}
-	o := p.options(def.value, "a source", "verify", "each", "by", "id", "events")
-	s.Verify = p.text(o["verify"], "verify")
-	if defaults := sourceDefaults[s.Verify]; defaults != nil {
-		proto.Merge(s, defaults)
-	} else if o["verify"] != nil {
-		p.fail(o["verify"], "%s", spelling.Unknown("scheme", s.Verify, Schemes()))
+	o := p.options(def.value, "a source", "verify", "each", "by", "id", "where", "events")
+	if o["verify"] != nil {
+		p.verify(s, o["verify"])
 	}
 	if o["each"] != nil {
 		s.Each = p.path(o["each"], nil)
@@ -84,6 +84,9 @@ func (p *parser) appSource(def pair) *appv1.SourceSpec {
 	if o["id"] != nil {
 		s.Id = p.locator(o["id"], "id")
 	}
+	if o["where"] != nil {
+		s.Where = p.sourceFilter(o["where"])
+	}
 	if len(p.problems) > before {
 		return s
 	}
@@ -92,7 +95,23 @@ func (p *parser) appSource(def pair) *appv1.SourceSpec {
 	}
 	p.routes(s, def.key, o)
 	p.warnOfMissingIDs(s, def.key)
+	p.warnOfSharedReferences(s, def.key)
 	return s
+}
+
+// verify reads the name of a scheme, or the keys of [VerifyHMAC].
+func (p *parser) verify(s *appv1.SourceSpec, n *yaml.Node) {
+	if n.Kind == yaml.MappingNode {
+		s.Verify, s.Hmac = VerifyHMAC, p.hmacScheme(n)
+		return
+	}
+	s.Verify = p.text(n, "verify")
+	if sourceDefaults[s.Verify] == nil {
+		p.fail(n, "%s (for another sender, describe its HMAC, as in verify: {header: Cko-Signature})",
+			spelling.Unknown("scheme", s.Verify, Schemes()))
+		return
+	}
+	proto.Merge(s, sourceDefaults[s.Verify])
 }
 
 // locator reads PATH, [PATH, ...] or {header: NAME}.
@@ -166,30 +185,15 @@ func (p *parser) routedEvents(n *yaml.Node) (names []string) {
 	return names
 }
 
-// warnOfMissingIDs passes a source with a signature, whose items have their signed content as a last id.
-func (p *parser) warnOfMissingIDs(s *appv1.SourceSpec, source *yaml.Node) {
-	if s.Verify != "" || s.Id != nil {
-		return
-	}
-	for _, route := range s.Routes {
-		for _, name := range route.Events {
-			if event := Find(p.spec.Events, name); event != nil && event.Id == "" {
-				p.warn(source, "neither the source nor %s has an id, so a redelivery counts twice; add one, such as "+
-					"id: messageId", name)
-				return
-			}
-		}
-	}
-}
-
 // DescribeSource returns the keys of a source, with its defaults. Those without a value end in ": ".
 func DescribeSource(s *appv1.SourceSpec) []string {
 	var routes []string
 	for _, r := range s.Routes {
 		routes = append(routes, strings.TrimPrefix(r.Name+" to "+strings.Join(r.Events, " and "), " to "))
 	}
-	return []string{"verify: " + s.Verify, "each: " + s.Each, "by: " + DescribeLocator(s.By),
-		"id: " + DescribeLocator(s.Id), "events: " + strings.Join(routes, "; ")}
+	return []string{"verify: " + DescribeVerify(s), "each: " + s.Each, "by: " + DescribeLocator(s.By),
+		"id: " + DescribeLocator(s.Id), "events: " + strings.Join(routes, "; "),
+		"where: " + strings.ReplaceAll(s.Where, "\n", " ")}
 }
 
 // DescribeLocator returns "" for nil.

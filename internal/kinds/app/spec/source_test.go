@@ -39,6 +39,22 @@ func TestSources(t *testing.T) {
 		`{each: "$.batch", events: pay}`:                   "is not a path",
 		`{verify: adyen, each: other, events: pay}`:        "signs only the elements",
 		`{verify: adyen, by: eventCode, events: {A: pay}}`: "write by: NotificationRequestItem.eventCode",
+
+		`{where: body.livemode, events: pay}`: "where: body.livemode",
+		`{where: livemode, events: pay}`:      "a condition on body and item",
+		`{where: size(body), events: pay}`:    "has type int, want bool",
+		`{where: "", events: pay}`:            "where is empty",
+		`{verify: hmac, events: pay}`:         "describe its HMAC",
+		`{verify: {}, events: pay}`:           "want the name of a header",
+		`{verify: {header: A}, events: pay}`:  `{header: a, prefix: "", encoding: hex, signs: "{body}"`,
+
+		`{verify: {header: A, encoding: text}, events: pay}`:             "use hex or base64",
+		`{verify: {header: A, signs: body}, events: pay}`:                "needs {body} once",
+		`{verify: {header: A, signs: "{id}{body}"}, events: pay}`:        "needs {body} once",
+		`{verify: {header: A, signs: "{timestamp}{body}"}, events: pay}`: "say where the time is",
+		`{verify: {header: A, timestamp: {header: B}}, events: pay}`:     "stops no replay",
+
+		`{verify: {header: A, timestamp: {}, signs: "{timestamp}{body}"}, events: pay}`: "share a header",
 	} {
 		s, warnings, err := spec.Check(withSource(source), nil)
 		got := fmt.Sprint(err)
@@ -47,6 +63,38 @@ func TestSources(t *testing.T) {
 		}
 		if !strings.Contains(got, want) || len(warnings) > 0 && !strings.HasPrefix(want, "neither") {
 			t.Errorf("%s: got %s, want %s", source, got, want)
+		}
+	}
+}
+
+func TestSourceKeysWaitForTheUpgrade(t *testing.T) {
+	for key, want := range map[string]bool{"verify: stripe": false, "verify: {header: A}": true, "where: body.a": true} {
+		s, err := spec.Parse(withSource("{events: pay, " + key + "}"))
+		if err != nil || spec.HasCheckoutKeys(s) != want {
+			t.Errorf("%s: want %v, got the error %v", key, want, err)
+		}
+	}
+}
+
+func TestSourceIdentifiesAmounts(t *testing.T) {
+	const file = `app: a
+edition: 2
+events:
+  pay: {fields: {id: string, card: string}, id: id}
+  refund: {fields: {ref: {type: string, from: NotificationRequestItem.pspReference}, pay: string, cents: int}, %s}
+labels: {back: {of: pay, by: refund.pay, amount: refund.cents}}
+entities: {card: {key: card, features: {n: {sum: back.amount}}}}
+sources: {s: {verify: %s, events: {A: refund, B: refund}}}`
+	for _, c := range []struct{ key, scheme, want string }{
+		{"", "adyen", "[] <nil>"},
+		{"", "stripe", "[] <nil>"},
+		{"", "standard", "add id: FIELD"},
+		{"store: declared", "adyen", "add a field with from: NotificationRequestItem.eventCode"},
+		{"id: ref", "adyen", "pspReference, which A and B may share"},
+	} {
+		_, warnings, err := spec.Check(fmt.Sprintf(file, c.key, c.scheme), nil)
+		if got := fmt.Sprint(warnings, err); !strings.Contains(got, c.want) {
+			t.Errorf("%+v: got %s", c, got)
 		}
 	}
 }

@@ -187,6 +187,8 @@ func FuzzParse(f *testing.F) {
 	f.Add(card + "      f: &f {quantile: payment.rate, q: 0.5, over: [1m, 2d], where: at.getHours() < 6}\n      g: *f\n")
 	f.Add(card + "      f: {count: payment, over: 1d, ahead: 0s, session: 1m, since: {event: login, where: user > 1}}\n")
 	f.Add(events + "entities: {pair: {key: [card, type], ttl: 1d, stale: 1s, features: {n: {top: payment.at, n: 2}}}}")
+	f.Add(withSource(`{verify: {header: A, prefix: v=, timestamp: {prefix: t=}, signs: "{timestamp}{header:B}{body}"},
+  where: "has(body.a) && item.b[0] > 1", events: pay}`))
 	f.Add(withSource("{verify: adyen, each: notificationItems, id: {header: A}, events: {a: [pay, view]}}"))
 	f.Add(prefixes["labels"] + "  f: {of: payment, by: [login.card], value: user > 1, otherwise: false, after: 1d}\n")
 	f.Add(prefixes["models"] + "  a: {learn: fraud}\n  b: {file: unnamed, inputs: [cents, card.spend]}\n  c: {file: text}")

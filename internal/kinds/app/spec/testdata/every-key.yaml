@@ -103,6 +103,16 @@ sources:
   provider: {verify: standard, by: [type, kind], id: {header: X-Delivery}, events: {paid: payment, again: [payment]}}
   site: {each: batch, by: {header: X-Type}, id: messageId, events: {paid: payment}}
   shop: {verify: shopify, events: payment}
+  custom:
+    verify:
+      header: X-Signature
+      prefix: v1=
+      encoding: base64
+      timestamp: {header: X-Time, prefix: t=}
+      signs: "{timestamp}.{body}"
+      secret_encoding: hex
+    where: body.live
+    events: payment
 tests:
   every step:
     - {list: names, entries: {ada: {weight: 1}, bob: null}}
