@@ -208,3 +208,26 @@ func TestSourceDuringAnOutage(t *testing.T) {
 	s.outage.Store(false)
 	s.expectVisits(2)
 }
+
+func TestPublisherNeedsTheSignatureOverHTTP(t *testing.T) {
+	s, stranger := startSources(t)
+	const method = appv1.SourceService_SendToSource_FullMethodName
+	publisher := stranger.withToken(s.key("k", "publish:app/a"))
+	post := func(req *appv1.SendToSourceRequest, reason string) {
+		t.Helper()
+		if f := publisher.fetch(method, "application/json", body(t, req)); f.reason != reason {
+			t.Errorf("%v: got %+v, want %q", req, f, reason)
+		}
+	}
+	req := &appv1.SendToSourceRequest{App: "a", Source: "hook", Body: []byte(visited(1)), Headers: map[string]string{}}
+	post(req, "SIGNATURE_INVALID")
+	for name, values := range signed(oldSecret, visited(2), time.Now()) {
+		req.Headers[name] = values[0]
+	}
+	post(req, "SIGNATURE_INVALID")
+	req.Body = []byte(visited(2))
+	post(req, "")
+	post(&appv1.SendToSourceRequest{App: "a", Source: "site", Body: []byte(`{"batch":[]}`)}, "")
+	publisher.expect("", method, &appv1.SendToSourceRequest{App: "a", Source: "hook", Body: []byte(visited(3))})
+	s.expectVisits(2)
+}
