@@ -37,7 +37,7 @@ events:
 lists: {rates: {type: string, columns: {eur: double}}}
 labels:
   failed: {of: pay, by: update.pay, where: "status in ['failed', 'retried']", value: status == 'failed'}
-  fraud: {of: pay, by: dispute.pay, where: reason == 'fraud', otherwise: false}
+  fraud: {of: pay, by: dispute.pay, where: reason == 'fraud', otherwise: false, unless: failed}
   refund: {of: pay, by: update.pay, where: total > 0, amount: update.total, running: true}
   disputed: {of: pay, by: dispute.pay, amount: dispute.amount}
 `
@@ -61,6 +61,7 @@ entities:
     key: device
     features:
       frauds: {count: fraud}
+      risk: {rate: fraud}
       usual: {avg: pay.cents, unless: failed}
       lost: {sum: disputed.amount}
       spent: {sum: pay.eur, unless: failed}
@@ -234,8 +235,11 @@ func (l *life) features(entity, key string, at int64) map[string]*float64 {
 		}
 		if p.latest("fraud").kind != "" {
 			*f["frauds"]++
-		} else {
+		} else if p.approved && !failed {
 			*f["genuine"]++
+		}
+		if known := *f["frauds"] + *f["genuine"]; known > 0 {
+			f["risk"] = new(*f["frauds"] / known)
 		}
 		for _, n := range p.news {
 			if n.kind == "fraud" || n.kind == "other" {

@@ -325,7 +325,7 @@ func (a *appParser) preview(e AppEvent) (values []Value) {
 		values = append(values, Value{f.Name, value})
 	}
 	for i, name := range a.Labels {
-		values = append(values, Value{name, [...]any{Unknown: nil, False: false, True: true}[e.Truth(i)]})
+		values = append(values, Value{name, [...]any{Unknown: nil, False: false, True: true, Void: nil}[e.Truth(i)]})
 	}
 	return values
 }

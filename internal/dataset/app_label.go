@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
+	"maps"
 	"math"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,6 +28,9 @@ const (
 	Unknown Truth = iota
 	False
 	True
+	// Void replaces Unknown and False if the label that its unless names is true. A file says that a failed payment
+	// was no fraud only because it got no chargeback.
+	Void
 )
 
 // NoLabelIDError refuses a file of labels that has no column for the ids of their events.
@@ -87,6 +92,12 @@ func (a *appParser) truths(r *tabular.Row) string {
 			truths[i] = byte(True)
 		}
 	}
+	for _, l := range a.declared.Labels {
+		own, unless := slices.Index(a.Labels, l.Name), slices.Index(a.Labels, l.Unless)
+		if own >= 0 && unless >= 0 && truths[unless] == byte(True) && truths[own] != byte(True) {
+			truths[own] = byte(Void)
+		}
+	}
 	return string(truths)
 }
 
@@ -122,6 +133,25 @@ func labelledIDs(e *plan.Event, json string) (ids string) {
 type LabelProtocol struct {
 	Delay         time.Duration
 	PositivesOnly bool
+	// Delays has the labels with a delay of their own.
+	Delays map[string]time.Duration
+}
+
+// failureName matches the usual names of a label that says that a payment did not go through.
+var failureName = regexp.MustCompile(`(?i)(^|_)(failed|failure|declined|refused|rejected)($|_)`)
+
+// LabelDelay returns the time from a row to one of its labels. A failure is known at once. Any other label gets the
+// protocol's delay, because one that came too early would leak into the features.
+func (s *AppSchema) LabelDelay(name string, p LabelProtocol) time.Duration {
+	if delay, ok := p.Delays[name]; ok {
+		return delay
+	}
+	for _, l := range s.declared.Labels {
+		if l.Unless == name || l.Name == name && l.Fact && failureName.MatchString(name) {
+			return 0
+		}
+	}
+	return p.Delay
 }
 
 // AppStep is a row of an app, or the arrival of one of its labels.
@@ -149,7 +179,7 @@ func (s *AppSchema) LabelSteps(e AppEvent, p LabelProtocol, now time.Time) (step
 	for i, name := range s.Labels {
 		due := e.Truth(i) == True || e.Truth(i) == False && !p.PositivesOnly
 		if due && spec.Index(s.declared.Labels, name) >= 0 {
-			steps = append(steps, AppStep{e, name, e.Truth(i) == True, labelTime(e.Time, p.Delay, now)})
+			steps = append(steps, AppStep{e, name, e.Truth(i) == True, labelTime(e.Time, s.LabelDelay(name, p), now)})
 		}
 	}
 	return steps
@@ -157,24 +187,19 @@ func (s *AppSchema) LabelSteps(e AppEvent, p LabelProtocol, now time.Time) (step
 
 // Timeline is like [Timeline]. A label precedes the later rows of its own time, because their features count it.
 func (s *AppSchema) Timeline(set *Set[AppEvent], p LabelProtocol, now time.Time) iter.Seq2[AppStep, error] {
-	labels := func(yield func(AppStep, error) bool) {
-		if !slices.ContainsFunc(s.Labels, set.Has) {
-			return
-		}
-		for e, err := range set.All() {
-			if err != nil {
-				yield(AppStep{}, err)
-				return
-			}
-			for _, step := range s.LabelSteps(e, p, now) {
-				if !yield(step, nil) {
-					return
-				}
-			}
+	steps := stepsOf(set, func(e AppEvent) []AppStep { return []AppStep{{AppEvent: e, At: e.Time}} })
+	byDelay := map[time.Duration][]string{}
+	for _, name := range s.Labels {
+		if delay := s.LabelDelay(name, p); set.Has(name) {
+			byDelay[delay] = append(byDelay[delay], name)
 		}
 	}
-	return interleave(set, labels, func(e AppEvent) AppStep { return AppStep{AppEvent: e, At: e.Time} },
-		func(label, row AppStep) bool {
-			return !label.At.After(row.At) && cmp.Or(label.Time.Compare(row.Time), label.Line-row.Line) < 0
+	for _, delay := range slices.Sorted(maps.Keys(byDelay)) {
+		isOther := func(step AppStep) bool { return !slices.Contains(byDelay[delay], step.Label) }
+		labels := stepsOf(set, func(e AppEvent) []AppStep { return slices.DeleteFunc(s.LabelSteps(e, p, now), isOther) })
+		steps = interleave(steps, labels, func(label, next AppStep) bool {
+			return !label.At.After(next.At) && cmp.Or(label.Time.Compare(next.Time), label.Line-next.Line) < 0
 		})
+	}
+	return steps
 }

@@ -52,7 +52,7 @@ func (p *PaymentView) Transaction(e AppEvent) Transaction {
 	row := p.event.Read(e.JSON)
 	t := Transaction{Line: e.Line, Time: e.Time, ID: e.CaseID, Account: p.event.ListKey(row, p.Account),
 		Merchant: p.event.ListKey(row, p.Merchant), Currency: p.event.ListKey(row, p.currency),
-		Labelled: e.Truth(0) != Unknown, Fraud: e.Truth(0) == True}
+		Labelled: e.Truth(0) == True || e.Truth(0) == False, Fraud: e.Truth(0) == True, Void: e.Truth(0) == Void}
 	amount, _ := p.amount.Of(row)
 	if !p.minor {
 		amount *= math.Pow10(minorDigits(t.Currency))

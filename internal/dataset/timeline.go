@@ -28,18 +28,35 @@ func (s Step) Event() *granaryv1.Event {
 // Timeline merges transactions and their delayed labels into time order, so that a model does not see a label
 // early. A label is dated no later than now, and no earlier than its charge.
 func Timeline(s *Set[Transaction], delay time.Duration, now time.Time) iter.Seq2[Step, error] {
-	labels := func(yield func(Step, error) bool) {
-		if !s.Has("fraud") {
-			return
+	rows := stepsOf(s, func(t Transaction) []Step { return []Step{{Transaction: t, At: t.Time}} })
+	if !s.Has("fraud") {
+		return rows
+	}
+	labels := stepsOf(s, func(t Transaction) []Step {
+		if !t.Labelled {
+			return nil
 		}
-		for t, err := range s.All() {
-			if (t.Labelled || err != nil) && !yield(Step{t, true, labelTime(t.Time, delay, now)}, err) {
+		return []Step{{t, true, labelTime(t.Time, delay, now)}}
+	})
+	return interleave(rows, labels, func(label, row Step) bool { return label.At.Before(row.At) })
+}
+
+// stepsOf yields the steps of each row in one pass.
+func stepsOf[T, S any](s *Set[T], steps func(T) []S) iter.Seq2[S, error] {
+	return func(yield func(S, error) bool) {
+		for row, err := range s.All() {
+			if err != nil {
+				var none S
+				yield(none, err)
 				return
+			}
+			for _, step := range steps(row) {
+				if !yield(step, nil) {
+					return
+				}
 			}
 		}
 	}
-	return interleave(s, labels, func(t Transaction) Step { return Step{Transaction: t, At: t.Time} },
-		func(label, row Step) bool { return label.At.Before(row.At) })
 }
 
 func labelTime(row time.Time, delay time.Duration, now time.Time) time.Time {
@@ -48,15 +65,12 @@ func labelTime(row time.Time, delay time.Duration, now time.Time) time.Time {
 
 // interleave merges the steps of the rows with those of their labels. The labels come from a second pass that trails
 // the first, because a week of pending labels may not fit in memory.
-func interleave[T, S any](
-	s *Set[T], labels iter.Seq2[S, error], step func(T) S, precedes func(label, row S) bool,
-) iter.Seq2[S, error] {
+func interleave[S any](rows, labels iter.Seq2[S, error], precedes func(label, row S) bool) iter.Seq2[S, error] {
 	return func(yield func(S, error) bool) {
 		next, stop := iter.Pull2(labels)
 		defer stop()
 		label, labelErr, more := next()
-		for t, err := range s.All() {
-			row := step(t)
+		for row, err := range rows {
 			for ; more && (labelErr != nil || precedes(label, row)); label, labelErr, more = next() {
 				if !yield(label, labelErr) {
 					return

@@ -34,6 +34,8 @@ type Transaction struct {
 	Labelled, Fraud bool
 	// Scenario is the Fraud Detection Handbook's type of fraud, or 0.
 	Scenario uint8
+	// Void says that the row of an app cannot get a label.
+	Void bool
 }
 
 // Event returns the Charged or Refunded event, without an event id.

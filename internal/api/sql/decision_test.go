@@ -160,7 +160,7 @@ func TestStopColumns(t *testing.T) {
 	const training = "SELECT DISTINCT stopped_2, holdout_weight, fraud FROM pay_payment_features WHERE id < 100 ORDER BY 1"
 	f.expect(training, "0 4 0; 1 1 NULL")
 	f.expect("SELECT * FROM pay_payment_features WHERE id = 100",
-		"2019-08-01 00:00:00 100 2019-08-01 00:00:00 ada K1A NULL 0 NULL 0 1")
+		"2019-08-01 00:00:00 100 2019-08-01 00:00:00 ada K1A NULL 0 NULL 0 1 0")
 
 	for id := range 40 {
 		f.Send("fraud_label", fmt.Sprintf(`{"id":%d}`, id))

@@ -27,8 +27,8 @@ func (m *memory) joinLabels(r *record, stored *plan.Stored) {
 			for _, fact := range eval.Marks(eval.Timeline(labels), r.decision.GetStopped()) {
 				m.mark(r, fact)
 			}
-			m.adjust(r, nil, labels)
 		}
+		m.adjust(key)
 		m.point(key, key)
 	}
 	for _, l := range given {
@@ -78,7 +78,7 @@ func (m *memory) setLabels(id verdictID, labels []*pb.Label) {
 	for _, fact := range eval.Revise(marks(earlier), marks(labels)) {
 		m.mark(r, fact)
 	}
-	m.adjust(r, earlier, labels)
+	m.adjust(id.caseKey)
 }
 
 // mark passes a change of a label to the entities that have counted its event.
@@ -97,15 +97,35 @@ func (m *memory) mark(r *record, fact plan.Fact) {
 	m.Mark(r.owner, r.arrived, stored.Deliveries(0))
 }
 
-// adjust passes on how the values of one label differ from its earlier ones.
-func (m *memory) adjust(r *record, earlier, labels []*pb.Label) {
-	changes := eval.Difference(eval.Adjustments(earlier), eval.Adjustments(labels))
-	all := slices.Concat(earlier, labels)
-	if len(changes) == 0 || !m.app.Active.Label(all[0].Name).Adjusts {
+// adjustmentID names one of the two sums of adjustments that a label has.
+type adjustmentID struct {
+	label uint32
+	void  bool
+}
+
+// adjust passes on what the labels of a case have changed since the last call.
+func (m *memory) adjust(caseKey string) {
+	r := m.cases[caseKey]
+	for _, l := range m.app.Active.Event(r.event.Type).Labels {
+		if l.Adjusts {
+			own, unless := m.verdicts[verdictID{caseKey, l.Id, 0}], m.verdicts[verdictID{caseKey, l.UnlessID, 0}]
+			m.sendDifference(r, adjustmentID{label: l.Id}, eval.Adjustments(own))
+			m.sendDifference(r, adjustmentID{label: l.Id, void: true}, eval.Voids(own, unless))
+		}
+	}
+}
+
+func (m *memory) sendDifference(r *record, id adjustmentID, wanted []*pb.Adjustment) {
+	changes := eval.Difference(r.adjusted[id], wanted)
+	if len(changes) == 0 {
 		return
 	}
+	if r.adjusted == nil {
+		r.adjusted = map[adjustmentID][]*pb.Adjustment{}
+	}
+	r.adjusted[id] = wanted
 	mark := &pb.Mark{Arrived: r.arrived, Judgment: &pb.Judgment{Decision: r.decision, Values: r.values},
-		Adjustments: &pb.Adjustments{Label: all[0].Id, Through: math.MaxInt64, Changes: changes}}
+		Adjustments: &pb.Adjustments{Label: id.label, Void: id.void, Through: math.MaxInt64, Changes: changes}}
 	stored := m.app.Read(plan.Marked(r.event, mark), m.Now)
 	m.Mark(r.owner, r.arrived, stored.Deliveries(0))
 }

@@ -38,6 +38,8 @@ type record struct {
 	event   *pb.Event
 	owner   string
 	arrived int64
+	// adjusted has what its labels have sent.
+	adjusted map[adjustmentID][]*pb.Adjustment
 }
 
 func newMemory(app *plan.App, models map[string]*treesv1.Ensemble) *memory {

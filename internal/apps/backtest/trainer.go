@@ -9,6 +9,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/apps/training"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/rollout"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -18,11 +19,11 @@ import (
 
 // trainer plays the cases, the trainer and the model grain of one label, with event time as its clock.
 type trainer struct {
-	app   string
-	plan  *plan.App
-	label uint32
-	state *pb.Trainer
-	held  *pb.Models
+	app           string
+	plan          *plan.App
+	label, unless uint32
+	state         *pb.Trainer
+	held          *pb.Models
 	// pending has the labels that are not known yet.
 	pending   *labelQueue
 	byArrival bool
@@ -34,7 +35,7 @@ type trainer struct {
 func newTrainer(q *Query, label *plan.Label) *trainer {
 	v := q.App.Active
 	t := &trainer{app: v.Spec.App, label: label.Id, state: &pb.Trainer{Offline: true, WeighsYoung: true},
-		held: &pb.Models{}, pending: newLabelQueue(q), plan: q.App}
+		held: &pb.Models{}, pending: newLabelQueue(q), plan: q.App, unless: label.UnlessID}
 	app.Configure(t, t.app, t.state, plan.Training(v.Spec, label.LabelSpec))
 	return t
 }
@@ -100,25 +101,45 @@ func (t *trainer) add(event *plan.Event, row *training.Row, obeyed *appv1.Decisi
 		e.Values = event.EncodeValues(row.Values, row.Precisions)
 		app.Offer(t, t.app, t.state, e.Unlabelled(probability, weight))
 	}
-	was, due := false, int64(0)
+	var own, unless *pb.Label
+	var due int64
 	for _, label := range row.Changes {
+		was, wasVoid := own.GetValue(), eval.IsVoid(own, unless)
+		switch label.Id {
+		case t.label:
+			own = label
+		case t.unless:
+			unless = label
+		}
+		switch void := eval.IsVoid(own, unless); {
+		case void == wasVoid || weight == 0 || obeyed.GetStopped():
+		case void:
+			due = t.schedule(row, label, e.Void(), due)
+		default:
+			due = t.schedule(row, label, e.Unlabelled(probability, weight), due)
+		}
 		if label.Id != t.label || !e.Reports(label, weight > 0, was) {
 			continue
 		}
 		if e.Values == nil {
 			e.Values = event.EncodeValues(row.Values, row.Precisions)
 		}
-		due = max(due, label.Time)
-		if !row.History { // a chargeback may arrive long after the date that it has
-			due = max(due, row.Time+plan.KnownAt(label)-row.Arrived)
-		}
-		next := dueLabel{due: due, offer: e.Labelled(label)}
-		if t.byArrival && row.IsLive(row.Time) { // a row with a later time could otherwise reveal it to earlier ones
-			next.arrived = plan.KnownAt(label)
-		}
-		t.pending.push(next)
-		was = label.Value
+		due = t.schedule(row, label, e.Labelled(label), due)
 	}
+}
+
+// schedule queues the offer that a label causes. It takes and returns when the row's latest offer is due.
+func (t *trainer) schedule(row *training.Row, cause *pb.Label, offer *pb.Offer, due int64) int64 {
+	due = max(due, cause.Time)
+	if !row.History { // a chargeback may arrive long after the date that it has
+		due = max(due, row.Time+plan.KnownAt(cause)-row.Arrived)
+	}
+	next := dueLabel{due: due, offer: offer}
+	if t.byArrival && row.IsLive(row.Time) { // a row with a later time could otherwise reveal it to earlier ones
+		next.arrived = plan.KnownAt(cause)
+	}
+	t.pending.push(next)
+	return due
 }
 
 // clone returns a trainer that goes on independently.

@@ -157,6 +157,7 @@ func (x *retractionIndex) appendAffected(columns []int, t *plan.Target, key stri
 		}
 		switch {
 		case (q.Labels || q.Adjusted) && x.countedLabel(key, cmp.Or(f.Label, spec.AdjustedBy(f)), arrived),
+			q.Labels && t.VoidedBy(i) != "" && x.countedLabel(key, t.VoidedBy(i), arrived),
 			f.By != "" && x.spanAt(subject{f.Event, allPairs, 0}, arrived) != nil,
 			covers(f.Event),
 			f.Since != "" && covers(f.Since):

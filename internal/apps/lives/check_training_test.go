@@ -37,6 +37,7 @@ func (r *run) checkTrainingRow(p *model.Record, row readings) {
 	for _, label := range a.Labels() {
 		r.compare("training label", label+" of "+p.ID, row.get(label).Value, r.model.Label(a, label, p))
 	}
+	r.compare("training label", "fraud_mature of "+p.ID, row.get("fraud_mature").Value, r.model.Mature(p))
 }
 
 // checkRangedExport checks that a range selects rows and changes none.
@@ -50,7 +51,7 @@ func (r *run) checkRangedExport(from time.Duration) {
 			got.Approximate = got.Approximate || want.Approximate
 			r.compareFeature(reader, name+" of "+id, column.Definition, got, model.Exactly(want.Value))
 		}
-		for _, label := range r.app().Labels() {
+		for _, label := range append(r.app().Labels(), "fraud_mature") {
 			r.compare(reader, label+" of "+id, row.get(label).Value, model.Exactly(whole[id].get(label).Value))
 		}
 	}

@@ -60,6 +60,8 @@ type App struct {
 	DeviceOwns bool
 	// FinalFailures makes the label failed ignore a later success.
 	FinalFailures bool
+	// FraudUnlessFailed gives the label fraud an unless.
+	FraudUnlessFailed bool
 	// WrongPath reads a dispute's payment from a member that matches none.
 	WrongPath bool
 }

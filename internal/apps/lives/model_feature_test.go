@@ -133,7 +133,7 @@ func (m *Model) input(d Definition, r *Record, v view) (_ any, ok bool) {
 	case d.Aggregate == "rate" && label.value:
 		return 1.0, true
 	case d.Aggregate == "rate":
-		return 0.0, label.known || !r.stopped()
+		return 0.0, label.known || !r.stopped() && !label.void
 	case d.ofLabel():
 		return float64(label.amount), label.value
 	}

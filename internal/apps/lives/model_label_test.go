@@ -13,15 +13,20 @@ const maturity = 72 * time.Hour
 type label struct {
 	name             string
 	final, wrongPath bool
+	// With unlessFailed, final is that of the label failed.
+	unlessFailed bool
 }
 
 func (a *App) label(name string) label {
-	return label{name: name, final: name == "failed" && a.FinalFailures,
+	unless := name == "fraud" && a.FraudUnlessFailed
+	return label{name: name, final: (name == "failed" || unless) && a.FinalFailures, unlessFailed: unless,
 		wrongPath: (name == "fraud" || name == "disputed") && a.WrongPath}
 }
 
 func (l label) declaration() string {
 	switch {
+	case l.unlessFailed:
+		return label{name: l.name}.declaration() + ", unless: failed"
 	case l.name == "fraud":
 		return "by: dispute.pay, value: lost, otherwise: false, after: 3d"
 	case l.name == "disputed":
@@ -55,6 +60,8 @@ type verdict struct {
 	known, value bool
 	amount       int
 	at           time.Duration
+	// void says that the payment has failed, which keeps it from counting as false.
+	void bool
 }
 
 // verdict applies the news of a payment that a reader knows, in order of time and then of arrival.
@@ -80,6 +87,7 @@ func (m *Model) verdict(l label, p *Record, knows func(*Record) bool) (v verdict
 		}
 		v = verdict{known: true, value: value, amount: amount, at: n.At}
 	}
+	v.void = l.unlessFailed && m.verdict(label{name: "failed", final: l.final}, p, knows).value
 	return v
 }
 
@@ -90,10 +98,20 @@ func (m *Model) Label(a *App, name string, p *Record) Allowed {
 		switch {
 		case v.value:
 			return 1.0
-		case v.known, name == "fraud" && !p.stopped() && m.isMature(p, c):
+		case v.known, name == "fraud" && !p.stopped() && !v.void && m.isMature(p, c):
 			return 0.0
 		}
 		return nil
+	})
+}
+
+// Mature returns a payment's column fraud_mature.
+func (m *Model) Mature(p *Record) Allowed {
+	return either(func(c *choices) any {
+		if m.isMature(p, c) {
+			return 1.0
+		}
+		return 0.0
 	})
 }
 

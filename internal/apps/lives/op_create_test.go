@@ -40,6 +40,7 @@ func (g *generator) createApp() {
 	if g.include("stops", 0.5) {
 		g.draft("a decline is a stop", func(a *model.App) { a.Stops = true })
 	}
+	g.includeUnless()
 	if g.include("roles", 0.25) {
 		g.draft("a card is a payer or a payee", func(a *model.App) { a.Roles = true })
 	}

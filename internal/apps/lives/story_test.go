@@ -54,6 +54,7 @@ var changes = []operation{
 	{"rekey", 0.2, 2, (*generator).rekey},
 	{"rule", 0.2, 1, (*generator).changeLimit},
 	{"relabel", 0.2, 2, (*generator).relabel},
+	{"checkout/switch-unless", 0.15, 2, (*generator).switchUnless},
 	{"path", 0.15, 2, (*generator).correctPath},
 	{"formula", 0.15, 2, (*generator).changeFormula},
 	{"owner", 0.1, 2, (*generator).changeOwner},

@@ -63,10 +63,10 @@ func (s *Service) Stats(ctx context.Context, req *appv1.GetAppStatsRequest) (*ap
 	if ctx.Err() != nil {
 		return nil, answer.Routing(context.Cause(ctx))
 	}
-	res := stats.Decisions(a.Active, merged)
+	res := stats.Decisions(a.Active, merged, s.Apps.Now())
 	res.Unavailable = unavailable
 	res.Timers = timers
-	res.Days = stats.Days(a.Active, merged, req.Days)
+	res.Days = stats.Days(a.Active, merged, req.Days, s.Apps.Now())
 	res.Faults = stats.Faults(a.App, faults, s.Apps.Now())
 	for _, m := range models {
 		res.Models = append(res.Models, m.Report(merged, req.By, s.Apps.Now()))

@@ -10,7 +10,6 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/kinds/app/tally"
-	"github.com/granary-dev/granary/internal/kinds/learn"
 	"github.com/granary-dev/granary/internal/kinds/learn/metric"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -79,8 +78,7 @@ func (m *Model) Report(t *pb.Tally, by string, now time.Time) *appv1.ModelStats 
 		}
 	}
 	if s.otherwiseFalse {
-		maturity := cmp.Or(m.Against.AfterMicros, m.Sample.GetMaturity(), learn.DefaultMaturityDays*tally.DayMicros)
-		s.mature, _ = slices.BinarySearch(s.days, (now.UnixMicro()-maturity)/tally.DayMicros)
+		s.mature = s.firstUnresolved(dataEndsOf(t, now).firstImmatureDay(m.Against))
 	}
 	if n := len(s.days); n > 0 {
 		out.Overall = s.period(0, cmp.Or(min(n, s.mature), n))
@@ -106,6 +104,7 @@ const (
 	scored = iota
 	labelledTrue
 	labelledFalse
+	void
 	classes
 )
 
@@ -128,6 +127,8 @@ func (s *series) collect(t *pb.Tally, event, model string, label uint32) {
 			case h.Event != event || h.Model != model:
 			case h.Label == 0:
 				found[scored] = append(found[scored], h)
+			case h.Label == label && h.Void:
+				found[void] = append(found[void], h)
 			case h.Label == label && h.Value:
 				found[labelledTrue] = append(found[labelledTrue], h)
 			case h.Label == label:
@@ -138,6 +139,19 @@ func (s *series) collect(t *pb.Tally, event, model string, label uint32) {
 			s.days, s.histograms = append(s.days, day.Day), append(s.histograms, found)
 		}
 	}
+}
+
+// firstUnresolved returns the index of the first day from a given one on that has an event which awaits its label.
+func (s *series) firstUnresolved(day int64) int {
+	passed := func(h *pb.Histogram) bool { return !h.Stopped }
+	i, _ := slices.BinarySearch(s.days, day)
+	for ; i < len(s.days); i++ {
+		count := func(class int) int64 { return s.sum(class, i, i+1, passed).count }
+		if count(scored) > count(labelledTrue)+count(labelledFalse)+count(void) {
+			break
+		}
+	}
+	return i
 }
 
 func dateOf(day int64) time.Time { return time.UnixMicro(day * tally.DayMicros).UTC() }
@@ -240,24 +254,27 @@ func (e *evidence) add(positives, negatives scores, weight float64) {
 // count adds the counts of some days to a period, and returns their evidence.
 func (s *series) count(p *appv1.Period, from, to int) evidence {
 	e := evidence{positives: map[int32]int64{}, negatives: map[int32]int64{}}
+	var stopped int64
 	for _, group := range s.strata(from, to) {
 		within := func(h *pb.Histogram) bool { return stratumOf(h) == group }
 		all, positives := s.sum(scored, from, to, within), s.sum(labelledTrue, from, to, within)
-		negatives := s.sum(labelledFalse, from, to, within)
+		negatives, voided := s.sum(labelledFalse, from, to, within), s.sum(void, from, to, within)
 		switch {
 		case group.stopped && s.labelled:
-			p.LeftOut += max(0, all.count-positives.count-negatives.count)
+			stopped += max(0, all.count-positives.count-negatives.count)
 		case s.otherwiseFalse:
-			negatives = all.without(positives)
+			negatives = all.without(positives).without(voided)
 		}
 		if group.weight != 1 {
 			p.HeldOut += all.count
 		}
+		p.LeftOut += voided.count
 		p.Positives += positives.count
 		p.Negatives += negatives.count
 		e.add(positives, negatives, group.weight)
 	}
-	p.PassedOnly = p.LeftOut > 0 && p.HeldOut == 0
+	p.LeftOut += stopped
+	p.PassedOnly = stopped > 0 && p.HeldOut == 0
 	return e
 }
 

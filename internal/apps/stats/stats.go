@@ -4,15 +4,17 @@ package stats
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/app/tally"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 // Decisions reports all but the models from the merge of an app's tallies.
-func Decisions(active *plan.Version, t *pb.Tally) *appv1.GetAppStatsResponse {
+func Decisions(active *plan.Version, t *pb.Tally, now time.Time) *appv1.GetAppStatsResponse {
 	res := &appv1.GetAppStatsResponse{Version: active.Number, Experiments: Experiments(active, t)}
 	for _, e := range active.Events {
 		if e.Decider != nil {
@@ -22,10 +24,11 @@ func Decisions(active *plan.Version, t *pb.Tally) *appv1.GetAppStatsResponse {
 			}
 		}
 	}
+	ends := dataEndsOf(t, now)
 	for _, v := range t.Versions {
 		for _, c := range v.Cells {
 			d := decisionsOf(res, v.Number, c.Event, labelsOf(active, c.Event))
-			d.add(c, d.hitsOf(c)...)
+			d.add(c, ends, d.hitsOf(c)...)
 		}
 	}
 	slices.SortStableFunc(res.Decisions, func(a, b *appv1.DecisionStats) int { return cmp.Compare(b.Version, a.Version) })
@@ -98,17 +101,26 @@ func (d decisions) outcome(list *[]*appv1.OutcomeStats, name string) *appv1.Hits
 		func(o *appv1.OutcomeStats) bool { return o.Outcome == name }).Hits
 }
 
-func (d decisions) add(c *pb.Cell, to ...*appv1.Hits) {
+func (d decisions) add(c *pb.Cell, ends dataEnds, to ...*appv1.Hits) {
 	for _, h := range to {
 		h.Count += c.Decisions
-		for _, count := range c.Labels {
-			for i, l := range d.labels {
-				if l.Id == count.Label {
-					h.Labels[i].Positives += count.Positives
-					h.Labels[i].Negatives += count.Negatives
-				}
-			}
+		for i, l := range d.labels {
+			addLabel(h.Labels[i], c, l, ends)
 		}
+	}
+}
+
+func addLabel(h *appv1.LabelHits, c *pb.Cell, l *plan.Label, ends dataEnds) {
+	for _, count := range c.Labels {
+		if count.Label == l.Id {
+			h.Positives += count.Positives
+			h.Negatives += count.Negatives
+		}
+	}
+	if l.OtherwiseFalse {
+		matured, immature := tally.Unresolved(c, l.Id, ends.firstImmatureDay(l))
+		h.Matured += matured
+		h.Immature += immature
 	}
 }
 

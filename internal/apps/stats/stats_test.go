@@ -115,8 +115,8 @@ func (w *world) report(by string, now time.Time) *appv1.GetAppStatsResponse {
 	for n := range app.Tallies {
 		tally.Merge(merged, w.State(app.TallyKind+"/"+app.TallyKey("pay", n)).(*pb.Tally))
 	}
-	res := Decisions(p.Active, merged)
-	res.Days = Days(p.Active, merged, 7)
+	res := Decisions(p.Active, merged, now)
+	res.Days = Days(p.Active, merged, 7, now)
 	for _, m := range Models(p.Active) {
 		m.Held = w.State(app.ModelGrain(m.Key)).(*pb.Models)
 		m.Sample, _ = Sample(w.State(app.LearnerKind+"/"+m.Key).(*pb.Trainer), &pb.SampleRequest{Columns: m.Columns()})
@@ -354,7 +354,7 @@ func TestQualityMatchesBruteForce(t *testing.T) {
 	w.pay(14, 0)
 	m := w.report("week", start.AddDate(0, 0, 14).Add(time.Hour)).Models[0]
 	if p := m.Periods; len(p) != 2 || p[1].FirstDay != "2025-03-10" || p[0].Immature || !p[1].Immature ||
-		m.Overall.LastDay != "2025-03-15" || m.Overall.Immature || !m.Overall.PassedOnly {
+		m.Overall.LastDay != "2025-03-14" || m.Overall.Immature || !m.Overall.PassedOnly {
 		t.Fatalf("got %v", m)
 	}
 	for _, p := range append(m.Periods, m.Overall, m.Recent) {
@@ -369,6 +369,7 @@ func TestQualityWeightsHeldOutEvents(t *testing.T) {
 	w := newWorld(t, strings.NewReplacer("    rules:", "    holdout: 0.25\n    rules:", "> 900", "> 980",
 		"0.3, then: review", "0.3, then: decline").Replace(source))
 	w.pay(10, 0)
+	w.label("p1", start.AddDate(0, 1, 0).Unix(), !w.labels["p1"]) // all days are mature by then
 	res := w.report("", start.AddDate(0, 1, 0))
 	p := res.Models[0].Overall
 	if p.HeldOut < 10 || p.LeftOut < 10 || p.PassedOnly || res.Decisions[0].HeldOut.Count != p.HeldOut {

@@ -144,7 +144,7 @@ func (c *computation) addLabels(declared *plan.Event, o order, r extsort.Record,
 	})
 	if c.WithLabels && c.isRow(declared, o) {
 		adjusting := slices.DeleteFunc(slices.Clone(arrivals), func(l *pb.Label) bool {
-			return !spec.Find(declared.Labels, l.Name).Adjusts
+			return !spec.Find(declared.Labels, l.Name).Adjusts && !spec.Voids(c.App.Active.Spec, l.Name)
 		})
 		c.record = appendLabels(appendLabels(c.rowRecord(o).Int(labelsPart), changes), adjusting)
 		if err := c.byTime.Add(c.record); err != nil {

@@ -11,7 +11,7 @@ func (r *Row) SortKey() [4]int64 {
 }
 
 // KnownMature reports whether the events that were read before the row already show it to be mature.
-func (r *Row) KnownMature(l *plan.Label) bool { return r.now-r.Time >= maturity(l) }
+func (r *Row) KnownMature(l *plan.Label) bool { return r.Mature(l) }
 
 // Lookback returns the age of the oldest sample that can affect the value of a feature.
 func Lookback(q *pb.Query, shape *pb.Shape) int64 { return allWindows.lookback(q, shape) }

@@ -75,10 +75,10 @@ func coverageFigures(models []*appv1.ModelStats) (figures []cli.Figure) {
 			continue
 		}
 		covered := cli.Count(p.HeldOut) + " held out and weighted to stand for the models' stops"
-		if p.PassedOnly {
+		if p.HeldOut == 0 {
 			covered = "the figures cover only the events that passed or got a label"
 		}
-		figures = append(figures, cli.Figure{"coverage", fmt.Sprintf("%s on %s: %s left out as stopped and unlabelled; %s",
+		figures = append(figures, cli.Figure{"coverage", fmt.Sprintf("%s on %s: %s left out as stopped or void; %s",
 			m.Model, m.Label, cli.Count(p.LeftOut), covered)})
 	}
 	if figures == nil {

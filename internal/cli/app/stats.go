@@ -57,7 +57,11 @@ func printDecisionStats(a *cli.App, d *appv1.DecisionStats, declared *appv1.Deci
 		for _, l := range d.Total.Labels {
 			names = append(names, l.Label)
 		}
-		figures = append(figures, cli.Figure{"labels", "(+true -false) so far, of " + strings.Join(names, ", ")})
+		legend := "(+true -false)"
+		if slices.ContainsFunc(d.Total.Labels, func(l *appv1.LabelHits) bool { return l.Immature > 0 }) {
+			legend = "(+true -false ?immature)"
+		}
+		figures = append(figures, cli.Figure{"labels", legend + " so far, of " + strings.Join(names, ", ")})
 	}
 	if d.Stopped.GetCount() > 0 {
 		figures = append(figures, cli.Figure{"stopped", hitsText(d.Stopped) + " did not take place"})
@@ -108,7 +112,9 @@ func printDecisionStats(a *cli.App, d *appv1.DecisionStats, declared *appv1.Deci
 }
 
 func labelled(h *appv1.Hits) bool {
-	return slices.ContainsFunc(h.GetLabels(), func(l *appv1.LabelHits) bool { return l.Positives+l.Negatives > 0 })
+	return slices.ContainsFunc(h.GetLabels(), func(l *appv1.LabelHits) bool {
+		return l.Positives+l.Negatives+l.Matured > 0
+	})
 }
 
 func hitsText(h *appv1.Hits) string {
@@ -117,7 +123,11 @@ func hitsText(h *appv1.Hits) string {
 	}
 	var labels []string
 	for _, l := range h.Labels {
-		labels = append(labels, "+"+cli.Count(l.Positives)+" -"+cli.Count(l.Negatives))
+		text := "+" + cli.Count(l.Positives) + " -" + cli.Count(l.Negatives+l.Matured)
+		if l.Immature > 0 {
+			text += " ?" + cli.Count(l.Immature)
+		}
+		labels = append(labels, text)
 	}
 	return cli.Count(h.Count) + " (" + strings.Join(labels, ", ") + ")"
 }

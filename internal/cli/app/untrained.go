@@ -44,6 +44,8 @@ func failures(r *appv1.RuleStats) *appv1.Hits {
 	for i, l := range r.Untrained.Labels {
 		rest.Labels[i].Positives -= l.Positives
 		rest.Labels[i].Negatives -= l.Negatives
+		rest.Labels[i].Matured -= l.Matured
+		rest.Labels[i].Immature -= l.Immature
 	}
 	return rest
 }

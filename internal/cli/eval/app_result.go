@@ -59,6 +59,9 @@ func (p *AppPlan) measure(open, closed []*appv1.Decision) {
 		r.notes = append(r.notes, "These lists are empty in the evaluation: "+strings.Join(spec.Names(lists), ", ")+
 			". To use their rows, import the file and run granary app backtest.")
 	}
+	if label := spec.Find(p.Event.Labels, p.Labels[0]); label != nil && label.Unless != "" {
+		r.notes = append(r.notes, "Events whose label "+label.Unless+" is true are tested only if they are positives.")
+	}
 	if n := p.selection.unlabelled; n > 0 {
 		r.notes = append(r.notes, "Events that are not tested because they have no label: "+strconv.Itoa(n)+
 			". With \"otherwise: false\", they count as negatives.")

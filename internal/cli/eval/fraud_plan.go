@@ -117,7 +117,7 @@ func (p *FraudPlan) selectCases(ctx context.Context) error {
 		flagged, count := rule.next(t), daily.next(t)
 		since, known := revealed[t.Account]
 		switch {
-		case t.Time.Before(r.From):
+		case t.Time.Before(r.From), t.Void:
 		case r.onlyLabelled && !t.Labelled:
 			p.unlabelled++
 		case known && since.Before(t.Time.Truncate(day)):

@@ -146,6 +146,9 @@ func (r *appImport) useApp(app *appv1.App) error {
 	for _, f := range r.files {
 		f.Schema.Source = r.options.Source
 		err := f.Schema.Use(app, f.event)
+		if err == nil {
+			err = f.checkDelays(app)
+		}
 		if err != nil {
 			return err
 		}

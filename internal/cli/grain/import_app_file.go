@@ -33,7 +33,8 @@ func newAppFile(a *cli.App, cmd *cobra.Command) *appFile {
 	f := &appFile{labels: dataset.LabelProtocol{Delay: dataset.DefaultLabelDelay}}
 	f.flags = &datafile.Flags{}
 	f.AddTo(a, cmd, f.flags)
-	cmd.Flags().Var((*dayDuration)(&f.labels.Delay), "label-delay", "time from an event to its label")
+	cmd.Flags().Var((*labelDelays)(&f.labels), "label-delay",
+		"time from an event to its labels, or to one as label=delay; repeatable")
 	cli.ChoiceFlag(cmd, &f.mode, "labels", "which labels are sent; `mode`", "all", "frauds")
 	return f
 }

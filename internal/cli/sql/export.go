@@ -146,12 +146,28 @@ func (c *sqlClient) export(ctx context.Context, request *sqlv1.StreamQueryReques
 		cli.Plural(rows, "row"), cli.Plural(len(columns), "column"), cli.Plain(e.path), cli.BytesText(uint64(info.Size())))
 }
 
+// streamExport is [sqlClient.stream] with the warnings about a training set.
+func (c *sqlClient) streamExport(ctx context.Context, request *sqlv1.StreamQueryRequest, clearLine func(),
+	receive func(*sqlv1.StreamQueryResponse) error,
+) error {
+	var immature immatureRows
+	err := c.stream(ctx, request, func(r *sqlv1.StreamQueryResponse) error {
+		immature.add(r)
+		return receive(r)
+	})
+	if err == nil {
+		clearLine()
+		immature.warn(c.Err)
+	}
+	return err
+}
+
 func (c *sqlClient) writeCSV(ctx context.Context, request *sqlv1.StreamQueryRequest, e *exportFlags, file io.Writer,
 ) (rows int64, columns []*sqlv1.Column, err error) {
 	line := c.NewLiveLine()
 	defer line.Clear()
 	var w *csvRows
-	err = c.stream(ctx, request, func(r *sqlv1.StreamQueryResponse) error {
+	err = c.streamExport(ctx, request, line.Clear, func(r *sqlv1.StreamQueryResponse) error {
 		if w == nil {
 			columns = r.Columns
 			w = newCSVRows(rowOutput{app: c.App, rawText: e.raw, columns: columns, buffer: bufio.NewWriter(file)})
@@ -207,7 +223,7 @@ func (c *sqlClient) spool(ctx context.Context, request *sqlv1.StreamQueryRequest
 ) (spool *export.Spool, err error) {
 	line := c.NewLiveLine()
 	defer line.Clear()
-	err = c.stream(ctx, request, func(r *sqlv1.StreamQueryResponse) (err error) {
+	err = c.streamExport(ctx, request, line.Clear, func(r *sqlv1.StreamQueryResponse) (err error) {
 		err = check(r)
 		if err != nil {
 			return err

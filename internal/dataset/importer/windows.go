@@ -56,8 +56,10 @@ func (a *appTarget) needs(decided string) (needs []need) {
 					needs = append(needs, need{[]string{spec.Root(a.spec, event).GetName()}, window})
 				}
 			}
-			if label := spec.Find(a.spec.Labels, cmp.Or(f.Label, spec.AdjustedBy(f))); label != nil {
-				needs = append(needs, need{sourcesOf(label), window})
+			for _, name := range []string{f.Label, spec.AdjustedBy(f), spec.VoidedBy(a.spec, f)} {
+				if label := spec.Find(a.spec.Labels, name); label != nil {
+					needs = append(needs, need{sourcesOf(label), window})
+				}
 			}
 		}
 	}

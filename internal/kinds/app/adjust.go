@@ -17,27 +17,35 @@ const maxAmounts = 256
 
 // adjust needs the case's event.
 func adjust(t *grains.Turn, s *pb.Case, v *pb.Verdict) {
+	applyUnless(t, s, v)
 	if !v.Adjusts || v.Latest == nil && v.Adjusted == nil {
 		return
 	}
-	after := max(0, v.OldestSeries-1)
-	wanted := &pb.Adjustments{Label: v.Label, After: after, Through: v.Since}
+	wanted := &pb.Adjustments{}
 	if v.Open {
 		wanted.Changes, wanted.Incomplete = eval.Adjustments(receivedBy(v)), v.LostAmount
 	}
-	known := v.Adjusted.GetThrough()
+	v.Adjusted = sendDifference(t, s, v, v.Adjusted, wanted)
+}
+
+// sendDifference takes the sum of what was sent for a label, and returns the new sum. An empty one is nil.
+func sendDifference(t *grains.Turn, s *pb.Case, v *pb.Verdict, sent, wanted *pb.Adjustments) *pb.Adjustments {
+	wanted.Label, wanted.After, wanted.Through = v.Label, max(0, v.OldestSeries-1), v.Since
+	send := func(after, through int64, changes []*pb.Adjustment) {
+		sendAdjustments(t, s, &pb.Adjustments{Label: v.Label, After: after, Through: through, Changes: changes,
+			Incomplete: wanted.Incomplete, Void: wanted.Void}, nil)
+	}
+	known := sent.GetThrough()
 	if known > 0 {
-		sendAdjustments(t, s, &pb.Adjustments{Label: v.Label, After: after, Through: known, Incomplete: wanted.Incomplete,
-			Changes: eval.Difference(v.Adjusted.Changes, wanted.Changes)}, nil)
+		send(wanted.After, known, eval.Difference(sent.Changes, wanted.Changes))
 	}
 	if known < v.Since { // the series that were added since then have nothing yet
-		sendAdjustments(t, s, &pb.Adjustments{Label: v.Label, After: max(after, known), Through: v.Since,
-			Incomplete: wanted.Incomplete, Changes: wanted.Changes}, nil)
+		send(max(wanted.After, known), v.Since, wanted.Changes)
 	}
-	v.Adjusted = wanted
 	if len(wanted.Changes) == 0 {
-		v.Adjusted = nil
+		return nil
 	}
+	return wanted
 }
 
 // sendAdjustments takes [pb.Mark.Supplied].

@@ -86,7 +86,9 @@ func finishTurn(t *grains.Turn, s *pb.Case) error {
 // needsCopy also covers a review and a label that counts in features. A label restarts the idle time of its case, which
 // may then outlive the owner's record, and only the event can take the label back.
 func needsCopy(s *pb.Case) bool {
-	isMarked := func(v *pb.Verdict) bool { return len(sentMarks(s, v)) > 0 || v.Adjusted != nil }
+	isMarked := func(v *pb.Verdict) bool {
+		return len(sentMarks(s, v)) > 0 || v.Adjusted != nil || v.Voiding.GetAdjusted() != nil
+	}
 	return s.FetchReminder != 0 || s.Flag != nil || slices.ContainsFunc(s.Verdicts, isMarked)
 }
 

@@ -156,6 +156,7 @@ func open(t *grains.Turn, s *pb.Case, e *pb.Open, p *pb.Preselection) error {
 
 func offerUnlabelled(t *grains.Turn, s *pb.Case, v *pb.Verdict, l *pb.Expected, weight float32) {
 	v.Sampled = weight > 0 && subjectOf(s, v).Judgment != nil
+	expectUnless(v, l, weight)
 	if v.Sampled {
 		evidence := evidenceOf(exampleKey(t.Key(), v.Item), subjectOf(s, v))
 		offer(t, v, evidence.Unlabelled(l.Probability, weight))
@@ -216,6 +217,7 @@ func applyLabel(t *grains.Turn, s *pb.Case, v *pb.Verdict) {
 
 // offerLabelled takes whether the previous value was true.
 func offerLabelled(t *grains.Turn, s *pb.Case, v *pb.Verdict, was bool) {
+	withhold(t, s, v, false) // the example must precede its label
 	opened := subjectOf(s, v)
 	evidence := evidenceOf(exampleKey(t.Key(), v.Item), opened)
 	if opened.Judgment != nil && !v.Fact && evidence.Reports(v.Latest, v.Sampled, was) {

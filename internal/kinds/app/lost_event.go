@@ -97,7 +97,7 @@ func fetchedOrChecked(t *grains.Turn, s *pb.Case, e *pb.Fetch, result *pb.Fetche
 func replaceLostEvent(t *grains.Turn, s *pb.Case) error {
 	for _, v := range s.Verdicts {
 		v.Sampled, v.Applied, v.Marks, v.Waiting = false, nil, nil, nil
-		v.Adjusted = nil
+		v.Adjusted, v.Voiding = nil, nil
 	}
 	first := s.Flag
 	removeReview(t, s.SuccessorFlag.GetReview())

@@ -24,9 +24,12 @@ const (
 )
 
 var tallies = grains.Kind[*pb.Tally]{
-	Name: TallyKind, Version: 2, Doc: "Counts a part of an app's decisions.", SnapshotEvery: tallySnapshotEvery,
+	Name: TallyKind, Version: 3, Doc: "Counts a part of an app's decisions.", SnapshotEvery: tallySnapshotEvery,
 	Handlers: tallyHandlers(tally.Add),
-	Earlier:  []grains.Logic[*pb.Tally]{{Version: 1, Handlers: tallyHandlers(tally.AddV1)}},
+	Earlier: []grains.Logic[*pb.Tally]{
+		{Version: 1, Handlers: tallyHandlers(tally.AddV1)},
+		{Version: 2, Handlers: tallyHandlers(tally.AddV2)},
+	},
 
 	ExpectedStateBytes: boundedStateBytes,
 }
@@ -92,6 +95,9 @@ func countLabel(t *grains.Turn, opened *pb.Open, v *pb.Verdict, next *pb.Label) 
 	}
 	count := countOf(opened.Event.Type, opened.Time, opened.Judgment.Decision)
 	count.Change = change
+	if v.Dated && next != nil && !next.Untimed { // earlier versions of the case replay without the field
+		count.LabelDay = next.Time / tally.DayMicros
+	}
 	t.Send(tallyOf(t.Grain()), count)
 }
 

@@ -201,6 +201,10 @@ func (t turnAt) EventTime() time.Time { return time.UnixMicro(t.at) }
 // Offer is a trainer's turn for an example. A backtest also runs it.
 func Offer(t learn.Turn, key string, s *pb.Trainer, e *pb.Offer) {
 	l := Learner(key, s)
+	if e.Void {
+		l.Drop(t, s.Sample, e.Example)
+		return
+	}
 	// A backfill offers an event again if its case has expired and its label was removed and added.
 	same := func(other *fraudv1.Example) bool {
 		return other.Id == e.Example.Id && other.AtMicros == e.Example.AtMicros

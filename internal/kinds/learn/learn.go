@@ -130,9 +130,14 @@ func (l *Learner) Add(t Turn, s *fraudv1.Trainer, e *fraudv1.Example) {
 	switch fresh, size := int(s.Fresh), len(s.Charges)+len(s.Frauds); {
 	case fresh >= min(size/8, 100*int(s.ModelVersion+1)):
 		l.Retrain(t, s)
-	case !s.Scheduled && len(s.Frauds) >= l.MinPositives && (fresh >= size/100 || s.ModelVersion == 0):
+	case l.needsReminder(s):
 		l.schedule(t, s)
 	}
+}
+
+func (l *Learner) needsReminder(s *fraudv1.Trainer) bool {
+	size := len(s.Charges) + len(s.Frauds)
+	return !s.Scheduled && len(s.Frauds) >= l.MinPositives && (int(s.Fresh) >= size/100 || s.ModelVersion == 0)
 }
 
 func (l *Learner) schedule(t Turn, s *fraudv1.Trainer) {

@@ -64,7 +64,7 @@ var decisionParts = []decisionPart{
 	part("scores", typeJSON, "scores", scores).hidden(),
 }
 
-// stopColumns come last in a table, and last in the right to a name, so that no released column moves or is renamed.
+// stopColumns follow the older columns, also in the right to a name, so that none of those moves or is renamed.
 func stopColumns(firstSlot int) []column {
 	return []column{{name: "stopped", declared: typeBoolean, slot: firstSlot},
 		{name: "holdout_weight", declared: typeReal, slot: firstSlot + 1}}

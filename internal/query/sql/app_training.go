@@ -19,8 +19,8 @@ import (
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
-// The values of a training set are the flags, these, the columns of the event's plan, each label with its time,
-// and the stopColumns.
+// The values of a training set are the flags, these, the columns of the event's plan, each label with its time and
+// its maturity, and the stopColumns.
 const (
 	jsonSlot = flagSlots + iota
 	eventTimeSlot
@@ -28,7 +28,7 @@ const (
 	firstFieldSlot
 )
 
-func labelSlot(e *appplan.Event, label int) int { return firstFieldSlot + len(e.Columns) + 2*label }
+func labelSlot(e *appplan.Event, label int) int { return firstFieldSlot + len(e.Columns) + 3*label }
 
 func firstStopSlot(e *appplan.Event) int { return labelSlot(e, len(e.Labels)) }
 
@@ -51,6 +51,11 @@ func (a App) trainingTable(e *appplan.Event) *Table {
 	}
 	if e.Decider != nil {
 		columns = append(columns, stopColumns(firstStopSlot(e))...)
+	}
+	for i, l := range e.Labels {
+		if l.OtherwiseFalse {
+			columns = append(columns, column{name: l.Name + spec.MatureSuffix, declared: typeBoolean, slot: labelSlot(e, i) + 2})
+		}
 	}
 	return &Table{
 		Description: fmt.Sprintf("Training set of the app %s: each %s with the features before it", a.name(), e.Name),
@@ -81,8 +86,8 @@ func (a App) trainingSet(ctx context.Context, r *read, e *appplan.Event, yield f
 			q.Columns = append(q.Columns, i)
 		}
 	}
-	for i := range e.Labels {
-		q.WithLabels = q.WithLabels || r.uses(labelSlot(e, i)) || r.uses(labelSlot(e, i)+1)
+	for slot := labelSlot(e, 0); slot < firstStopSlot(e); slot++ {
+		q.WithLabels = q.WithLabels || r.uses(slot)
 	}
 	if q.Deleted, err = events.Deleted(ctx); err != nil {
 		return err
@@ -113,6 +118,7 @@ func (a App) trainingSet(ctx context.Context, r *read, e *appplan.Event, yield f
 			if label != nil {
 				values[labelSlot(e, i)+1] = time.UnixMicro(label.Time)
 			}
+			values[labelSlot(e, i)+2] = row.Mature(e.Labels[i])
 		}
 		values = appendStopValues(values, e, row.Event)
 		flagger.fit(values)

@@ -186,7 +186,7 @@ func (w *window) labelValue() any {
 	case positives == 0:
 		return nil
 	case aggregate == appv1.Aggregate_AGGREGATE_CLEAN:
-		return w.eventsBetween(l.last, w.at-max(0, l.reported-l.last))
+		return max(0, w.eventsBetween(l.last, w.at-max(0, l.reported-l.last)))
 	case aggregate == appv1.Aggregate_AGGREGATE_SINCE_FIRST:
 		return w.secondsSince(l.first)
 	case aggregate == appv1.Aggregate_AGGREGATE_SINCE_STREAK:

@@ -87,20 +87,32 @@ func Difference(from, to []*pb.Adjustment) (changes []*pb.Adjustment) {
 func Adjusting(e *plan.Event, labels []*pb.Label) iter.Seq2[*pb.Label, *pb.Adjustments] {
 	return func(yield func(*pb.Label, *pb.Adjustments) bool) {
 		for _, declared := range e.Labels {
-			var own []*pb.Label
-			var sent []*pb.Adjustment
-			for _, l := range labels {
-				if !declared.Adjusts || l.Id != declared.Id {
-					continue
-				}
-				own = append(own, l)
-				wanted := Adjustments(own)
-				changes := Difference(sent, wanted)
-				if len(changes) > 0 && !yield(l, &pb.Adjustments{Label: l.Id, Through: math.MaxInt64, Changes: changes}) {
-					return
-				}
-				sent = wanted
+			if declared.Adjusts && !yieldAdjusting(declared, labels, yield) {
+				return
 			}
 		}
 	}
+}
+
+func yieldAdjusting(declared *plan.Label, labels []*pb.Label, yield func(*pb.Label, *pb.Adjustments) bool) bool {
+	var own, unless []*pb.Label
+	var sent [2][]*pb.Adjustment
+	for _, l := range labels {
+		switch l.Id {
+		case declared.Id:
+			own = append(own, l)
+		case declared.UnlessID:
+			unless = append(unless, l)
+		default:
+			continue
+		}
+		for i, wanted := range [...][]*pb.Adjustment{Adjustments(own), Voids(own, unless)} {
+			a := &pb.Adjustments{Label: declared.Id, Through: math.MaxInt64, Changes: Difference(sent[i], wanted), Void: i == 1}
+			if len(a.Changes) > 0 && !yield(l, a) {
+				return false
+			}
+			sent[i] = wanted
+		}
+	}
+	return true
 }

@@ -10,9 +10,19 @@ import (
 )
 
 // takesAdjustments lets each series take a label's history once: a case repeats it only for newer series.
-func (s *source) takesAdjustments(a *pb.Adjustments) bool {
-	return s.adjustedBy != nil && s.adjustedBy.Id == a.Label && s.Since > a.After && s.Since <= a.Through
+func (s *source) takesAdjustments(fact Fact) bool {
+	a := fact.Adjustments
+	switch {
+	case s.Since <= a.After || s.Since > a.Through:
+		return false
+	case a.Void: // a stopped event is left out already
+		return s.voidedBy != nil && s.label.Id == a.Label && !fact.Decision.GetStopped()
+	}
+	return s.adjustedBy != nil && s.adjustedBy.Id == a.Label
 }
+
+// VoidedBy returns [spec.VoidedBy] of the feature with an index.
+func (e *Entity) VoidedBy(feature int) string { return spec.VoidedBy(e.file, e.Features[feature]) }
 
 // add adds the sample of an event, or what a label does to it.
 func (s *source) add(b *aggregate.Builder, sample aggregate.Sample, fact Fact) {
@@ -64,10 +74,17 @@ func reopenedLabels(v *pb.Version, s *appv1.Spec, features []feature) (ids []uin
 		id := labelID(s, l)
 		i := slices.IndexFunc(v.GetLabels(), func(known *pb.LabelVersion) bool { return known.Id == id })
 		adjustsNew := slices.ContainsFunc(features, func(f feature) bool {
-			return spec.AdjustedBy(f.Feature) == l.Name && series[f.definition] == nil
+			return spec.TakesAdjustments(s, f.Feature, l.Name) && series[f.definition] == nil
 		})
 		if i >= 0 && (adjustsNew || v.Spec.Labels[i].Fact && !l.Fact) {
 			ids = append(ids, id)
+		}
+		if l.Unless == "" || i >= 0 && !slices.Contains(ids, id) {
+			continue
+		}
+		// A case that has expired needs the values of both labels again.
+		if unless := labelID(s, spec.Find(s.Labels, l.Unless)); labelIn(v, unless) != nil {
+			ids = append(ids, unless)
 		}
 	}
 	return ids

@@ -117,7 +117,7 @@ func items(s *appv1.Spec) (all []*appv1.Change) {
 				"where: "+source.Where, "amount: "+source.Amount)
 		}
 		add("label", l.Name, append(details, "otherwise: "+textIf(l.OtherwiseFalse, "false"),
-			"after: "+length(l.AfterMicros), "running: "+textIf(l.Running, "true"))...)
+			"after: "+length(l.AfterMicros), "running: "+textIf(l.Running, "true"), "unless: "+l.Unless)...)
 	}
 	for _, m := range s.GetModels() {
 		add("model", m.Name, "learn: "+m.Label, "file: "+m.File, "digest: "+m.Digest,

@@ -131,8 +131,9 @@ type source struct {
 	kind  aggregate.Kind
 	item  *Target // only for a visit
 	mode  int64   // only for a visit
-	// Either may be nil.
+	// Each may be nil.
 	adjustedBy *Label
+	voidedBy   *Label
 	aggregated *Aggregated
 
 	event *Event
@@ -148,7 +149,7 @@ func (s *source) takes(fact Fact) bool {
 	case !s.takesDecision(fact):
 		return false
 	case fact.Adjustments != nil:
-		return s.takesAdjustments(fact.Adjustments)
+		return s.takesAdjustments(fact)
 	}
 	l := fact.Label
 	if l == nil {

@@ -31,7 +31,7 @@ func (t *Target) countsLabelOf(from *Event) bool {
 	return slices.ContainsFunc(t.sources, func(s source) bool {
 		forwards := func(c *ClaimSource) bool { return c.Of == s.event.Name && (s.label != nil || s.adjustedBy != nil) }
 		return slices.ContainsFunc(from.Claims, forwards) || slices.ContainsFunc(from.Gives, func(l *LabelSource) bool {
-			return l.Label == s.label || l.Label == s.adjustedBy
+			return l.Label == s.label || l.Label == s.adjustedBy || l.Label == s.voidedBy
 		})
 	})
 }

@@ -60,6 +60,9 @@ func describeLife(s *appv1.Spec, f *appv1.Feature, hashes map[string]uint64) (te
 	if label := spec.AdjustedBy(f); label != "" {
 		text += fmt.Sprintf(" adjusted %t %d", f.AmountOf != "", labelID(s, spec.Find(s.Labels, label)))
 	}
+	if spec.VoidedBy(s, f) != "" {
+		text += " without void"
+	}
 	return text
 }
 
@@ -170,7 +173,11 @@ func LabelIDs(s *appv1.Spec) (ids []uint32) {
 }
 
 func labelID(s *appv1.Spec, label *appv1.LabelSpec) uint32 {
-	return max(1, uint32(xxhash.Sum64String(describeLabel(s, label)))^label.PathsHash)
+	definition := describeLabel(s, label)
+	if label.Unless != "" {
+		definition += fmt.Sprint(" unless ", labelID(s, spec.Find(s.Labels, label.Unless)))
+	}
+	return max(1, uint32(xxhash.Sum64String(definition))^label.PathsHash)
 }
 
 func describeLabel(s *appv1.Spec, label *appv1.LabelSpec) string {

@@ -10,8 +10,10 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/tidwall/gjson"
 
+	"github.com/granary-dev/granary/internal/base/duration"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/learn"
 	"github.com/granary-dev/granary/internal/kinds/rule"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -29,6 +31,23 @@ type Label struct {
 	*pb.LabelVersion
 	// Adjusts is as in [spec.Adjusts].
 	Adjusts bool
+	// UnlessID is the id of the label that its unless names, or 0.
+	UnlessID uint32
+}
+
+func newLabel(version *pb.Version, index int) *Label {
+	declared := version.Spec.Labels[index]
+	l := &Label{LabelSpec: declared, LabelVersion: version.Labels[index]}
+	l.Adjusts = spec.Adjusts(version.Spec, l.Name)
+	if l.Unless != "" {
+		l.UnlessID = version.Labels[spec.Index(version.Spec.Labels, l.Unless)].Id
+	}
+	return l
+}
+
+// Maturity returns the age in microseconds at which an unlabelled event counts as false, with otherwise: false.
+func (l *Label) Maturity() int64 {
+	return cmp.Or(l.AfterMicros, (learn.DefaultMaturityDays * duration.Day).Microseconds())
 }
 
 // LabelSource is a label as a type of event gives it.

@@ -70,6 +70,8 @@ type Entity struct {
 	encoded, liveEncoded []byte
 	// others compute the keys of its other generations.
 	others []*Version
+
+	file *appv1.Spec
 }
 
 // QueriesFor returns the queries of a decision. History comes in order, so its decisions never look ahead.
@@ -228,11 +230,11 @@ func (v *Version) Entity(name string) *Entity { return spec.Find(v.Entities, nam
 // Compile compiles a version from [Resolve].
 func Compile(version *pb.Version) (*Version, error) {
 	v := &Version{Version: version}
-	for i, l := range version.Spec.Labels {
-		v.Labels = append(v.Labels, &Label{l, version.Labels[i], spec.Adjusts(version.Spec, l.Name)})
+	for i := range version.Spec.Labels {
+		v.Labels = append(v.Labels, newLabel(version, i))
 	}
 	for _, e := range version.Spec.Entities {
-		entity := &Entity{EntitySpec: e, Prefix: Prefix(version.Spec.App, e)}
+		entity := &Entity{EntitySpec: e, Prefix: Prefix(version.Spec.App, e), file: version.Spec}
 		v.compileQueries(entity)
 		v.Entities = append(v.Entities, entity)
 	}
@@ -330,6 +332,7 @@ func (v *Version) compileSources(e *Event, entity *Entity) (sources []source, fa
 			adjustedBy: v.Label(spec.AdjustedBy(f)), event: e, feature: f}
 		if f.Label != "" {
 			source.label = v.Label(f.Label)
+			source.voidedBy = v.Label(spec.VoidedBy(v.Spec, f))
 		}
 		if f.By != "" {
 			source.kind = aggregate.Seen

@@ -189,7 +189,7 @@ func (s *Stored) Labels(after int64) (id string, expected []*pb.Expected, given 
 			own := cmp.Or(listID, r.ID(r.row))
 			if label.Since > r.after && (expected == nil || own == id) && ValidID(own) {
 				id, expected = own, append(expected, &pb.Expected{Label: label.Id, Since: label.Since, Rebuilt: label.Rebuilt,
-					Fact: label.Fact, Adjusts: label.Adjusts})
+					Fact: label.Fact, Adjusts: label.Adjusts, Unless: label.UnlessID})
 			}
 		}
 		if ranking := s.event.Ranked.GetRanking(); ranking != nil && r.Ranker != nil {

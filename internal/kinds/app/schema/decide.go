@@ -12,6 +12,7 @@ func label() node {
 		"where":     text().doc("A CEL condition on the event named under by. Other events say nothing about the label."),
 		"value":     text().doc("A CEL condition on the event named under by. The default is true."),
 		"otherwise": enum(false).doc("An unlabelled event counts as false once it is old enough to have been reported."),
+		"unless":    reference().doc("Another label, such as failed. While it is true, the event does not mature."),
 		"after":     duration().doc("The age at which an unlabelled event counts as false. The default is 14d."),
 	}, "of").with("dependencies", needs{"value": {"by"}, "where": {"by"}, "after": {"otherwise"}})
 }

@@ -15,9 +15,14 @@ const amountMember = "amount"
 // AdjustedBy returns the label that leaves events out of a feature, or whose amounts it sums, or "".
 func AdjustedBy(f *appv1.Feature) string { return cmp.Or(f.Unless, f.AmountOf) }
 
-// Adjusts reports whether a feature is [AdjustedBy] a label.
+// TakesAdjustments reports whether a feature is [AdjustedBy] a label, or leaves out the events that are void for it.
+func TakesAdjustments(s *appv1.Spec, f *appv1.Feature, label string) bool {
+	return AdjustedBy(f) == label || f.Label == label && VoidedBy(s, f) != ""
+}
+
+// Adjusts reports whether any feature [TakesAdjustments] of a label.
 func Adjusts(s *appv1.Spec, label string) bool {
-	return hasFeature(s, func(f *appv1.Feature) bool { return AdjustedBy(f) == label })
+	return hasFeature(s, func(f *appv1.Feature) bool { return TakesAdjustments(s, f, label) })
 }
 
 func hasFeature(s *appv1.Spec, matches func(*appv1.Feature) bool) bool {
@@ -33,14 +38,7 @@ func IsRanked(s *appv1.Spec, event string) bool {
 
 // unless reads the label that leaves events out of a feature. The node may be nil.
 func (p *parser) unless(f *appv1.Feature, n *yaml.Node) {
-	if n == nil {
-		return
-	}
-	if n.Kind == yaml.SequenceNode {
-		p.fail(n, "unless takes one label; give that label several events with by: [A.FIELD, B.FIELD], or widen its where")
-		return
-	}
-	label := lookup(&p.reader, n, "label", p.text(n, "unless"), p.spec.Labels)
+	label := p.unlessLabel(n)
 	additive := []appv1.Aggregate{appv1.Aggregate_AGGREGATE_COUNT, appv1.Aggregate_AGGREGATE_SUM,
 		appv1.Aggregate_AGGREGATE_AVG}
 	switch {
@@ -126,5 +124,6 @@ func (p *parser) markFacts() {
 // isLifeLabel reports whether a label uses where, unless or the amounts of features.
 func isLifeLabel(s *appv1.Spec, l *appv1.LabelSpec) bool {
 	selects := slices.ContainsFunc(l.Sources, func(source *appv1.LabelSource) bool { return source.Where != "" })
-	return selects || Adjusts(s, l.Name) || HasAmount(l) && !IsRanked(s, l.Event)
+	adjusts := hasFeature(s, func(f *appv1.Feature) bool { return AdjustedBy(f) == l.Name })
+	return selects || adjusts || Voids(s, l.Name) || HasAmount(l) && !IsRanked(s, l.Event)
 }

@@ -32,15 +32,32 @@ const FraudLabel = "fraud"
 // LabelImportedMember is true in the implicit events that an import makes from the label column of a file.
 const LabelImportedMember = "imported"
 
+// MatureSuffix follows the name of a label in the column of a training set that marks its mature rows.
+const MatureSuffix = "_mature"
+
 // LabelEvent returns the name of the event that every label gets.
 func LabelEvent(label string) string { return label + "_label" }
 
-// label returns the node of the labelled event, which can be checked only once the decisions are known.
-func (p *parser) label(def pair) *yaml.Node {
+// labels returns the nodes of the labelled events, which can be checked only once the decisions are known.
+func (p *parser) labels(section *yaml.Node) (labelled []*yaml.Node) {
+	var options []map[string]*yaml.Node
+	for _, def := range p.pairs(section, "labels", MaxLabels) {
+		o := p.label(def)
+		options = append(options, o)
+		labelled = append(labelled, o["of"])
+	}
+	if len(p.problems) == 0 {
+		p.labelsUnless(options)
+	}
+	return labelled
+}
+
+// label returns the label's options.
+func (p *parser) label(def pair) map[string]*yaml.Node {
 	before := len(p.problems)
 	label := &appv1.LabelSpec{Name: p.name(def.key, "a label", plainName, Names(p.spec.Labels))}
 	o := p.options(def.value, "a label", "of", "by", "item", "value", "otherwise", "after", "amount", "where",
-		"running")
+		"running", "unless")
 	if len(p.problems) == before && o["of"] == nil {
 		p.fail(def.key, "the label has no event; add for example of: %s", p.spec.Events[0].Name)
 	}
@@ -77,7 +94,7 @@ func (p *parser) label(def pair) *yaml.Node {
 	}
 	label.AfterMicros = p.duration(o["after"], "after", time.Second, MaxAfter)
 	p.spec.Labels = append(p.spec.Labels, label)
-	return o["of"]
+	return o
 }
 
 // declaredEvents returns the events of the file, which precede the implicit ones.

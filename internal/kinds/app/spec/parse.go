@@ -93,10 +93,7 @@ func (p *parser) file(root *yaml.Node) {
 	if len(p.problems) > 0 {
 		return
 	}
-	var labelled []*yaml.Node
-	for _, l := range p.pairs(sections["labels"], "labels", MaxLabels) {
-		labelled = append(labelled, p.label(l))
-	}
+	labelled := p.labels(sections["labels"])
 	if len(p.problems) > 0 {
 		return
 	}

@@ -24,14 +24,27 @@ const (
 const DayMicros = 86_400_000_000
 
 // Add counts a decision, or the change of its label.
-func Add(s *pb.Tally, e *pb.Count) {
+func Add(s *pb.Tally, e *pb.Count) { add(s, e, addAge) }
+
+// AddV2 is [Add] in version 2 of the kind, whose cells do not know the ages of their decisions.
+func AddV2(s *pb.Tally, e *pb.Count) { add(s, e, skipAge) }
+
+// AddV1 is [Add] in version 1 of the kind, whose days have no outcomes.
+func AddV1(s *pb.Tally, e *pb.Count) { addToVersion(s, e, skipAge) }
+
+func skipAge(*pb.Cell, *pb.Count) {}
+
+// add passes each cell of the decision to age.
+func add(s *pb.Tally, e *pb.Count, age func(*pb.Cell, *pb.Count)) {
 	decisions, labels := countsOf(e)
 	for _, label := range e.FalseLabels {
-		Add(s, &pb.Count{Event: e.Event, Day: e.Day, Decision: e.Decision,
-			Change: &pb.LabelCount{Label: label, Negatives: decisions}})
+		add(s, &pb.Count{Event: e.Event, Day: e.Day, Decision: e.Decision,
+			Change: &pb.LabelCount{Label: label, Negatives: decisions}}, age)
 	}
-	addToCell(outcomeOf(dayOf(s, e.Day), e.Event, e.Decision.Outcome), decisions, labels)
-	AddV1(s, e)
+	outcome := outcomeOf(dayOf(s, e.Day), e.Event, e.Decision.Outcome)
+	addToCell(outcome, decisions, labels)
+	age(outcome, e)
+	addToVersion(s, e, age)
 	if e.Retracted {
 		dropEmpty(s, e.Day)
 	}
@@ -59,17 +72,19 @@ func countsOf(e *pb.Count) (decisions int64, labels []*pb.LabelCount) {
 	return 1, nil
 }
 
-// AddV1 is [Add] in version 1 of the kind, whose days have no outcomes.
-func AddV1(s *pb.Tally, e *pb.Count) {
+func addToVersion(s *pb.Tally, e *pb.Count, age func(*pb.Cell, *pb.Count)) {
 	d := e.Decision
 	decisions, labels := countsOf(e)
 	v := versionOf(s, d.Version)
-	addCell(v, &pb.Cell{Event: e.Event, Measure: pb.Measure_MEASURE_DECIDED, Rule: d.Rule, Outcome: d.Outcome,
-		Listed: d.Listed, ShadowRule: d.Shadow.GetRule(), ShadowOutcome: d.Shadow.GetOutcome(), Decisions: decisions,
-		Labels: labels})
+	decided := cellOf(v, &pb.Cell{Event: e.Event, Measure: pb.Measure_MEASURE_DECIDED, Rule: d.Rule, Outcome: d.Outcome,
+		Listed: d.Listed, ShadowRule: d.Shadow.GetRule(), ShadowOutcome: d.Shadow.GetOutcome()})
+	addToCell(decided, decisions, labels)
+	age(decided, e)
 	count := func(measure pb.Measure, rules ...string) {
 		for _, rule := range rules {
-			addCell(v, &pb.Cell{Event: e.Event, Measure: measure, Rule: rule, Decisions: decisions, Labels: labels})
+			c := cellOf(v, &pb.Cell{Event: e.Event, Measure: measure, Rule: rule})
+			addToCell(c, decisions, labels)
+			age(c, e)
 		}
 	}
 	count(pb.Measure_MEASURE_MATCHED, d.Matched...)
@@ -86,16 +101,17 @@ func AddV1(s *pb.Tally, e *pb.Count) {
 		count(pb.Measure_MEASURE_HELD_OUT, "")
 	}
 	for _, score := range d.Scores {
-		add := func(value bool, n int64) {
+		add := func(value, void bool, n int64) {
 			if n != 0 && score.Value != nil {
 				h := histogramOf(dayOf(s, e.Day), &pb.Histogram{Event: e.Event, Model: score.Model,
-					Label: e.Change.GetLabel(), Value: value, Stopped: d.Stopped, Weight: d.Holdout.GetWeight()})
+					Label: e.Change.GetLabel(), Value: value, Void: void, Stopped: d.Stopped, Weight: d.Holdout.GetWeight()})
 				addBucket(h, Bucket(*score.Value), n)
 				h.Sum += float64(float64(n) * *score.Value)
 			}
 		}
-		add(false, decisions+e.Change.GetNegatives())
-		add(true, e.Change.GetPositives())
+		add(false, false, decisions+e.Change.GetNegatives())
+		add(true, false, e.Change.GetPositives())
+		add(false, true, e.Change.GetVoided())
 	}
 	trim(s)
 }
@@ -118,7 +134,7 @@ func Merge(s, other *pb.Tally) {
 	for _, from := range other.Versions {
 		v := versionOf(s, from.Number)
 		for _, c := range from.Cells {
-			addCell(v, c)
+			mergeCell(cellOf(v, c), c)
 		}
 	}
 	for _, from := range other.Days {
@@ -127,7 +143,7 @@ func Merge(s, other *pb.Tally) {
 			MergeHistogram(histogramOf(day, h), h)
 		}
 		for _, c := range from.Outcomes {
-			addToCell(outcomeOf(day, c.Event, c.Outcome), c.Decisions, c.Labels)
+			mergeCell(outcomeOf(day, c.Event, c.Outcome), c)
 		}
 	}
 	for _, m := range other.Mismatches {
@@ -146,6 +162,7 @@ func Shrink(s *pb.Tally, size int) {
 	for excess := s.SizeVT() - size; excess > 0 && len(s.Days) > 0; s.Days = s.Days[1:] {
 		excess, s.FirstDay = excess-s.Days[0].SizeVT(), s.Days[0].Day+1
 	}
+	foldAges(s)
 }
 
 func trim(s *pb.Tally) {
@@ -188,10 +205,10 @@ func histogramOf(d *pb.DayTally, like *pb.Histogram) *pb.Histogram {
 	return element(&d.Histograms, func(h *pb.Histogram) int {
 		return cmp.Or(strings.Compare(h.Event, like.Event), strings.Compare(h.Model, like.Model),
 			cmp.Compare(h.Label, like.Label), compareBools(h.Value, like.Value), compareBools(h.Stopped, like.Stopped),
-			cmp.Compare(h.Weight, like.Weight))
+			cmp.Compare(h.Weight, like.Weight), compareBools(h.Void, like.Void))
 	}, func() *pb.Histogram {
 		return &pb.Histogram{Event: like.Event, Model: like.Model, Label: like.Label, Value: like.Value,
-			Stopped: like.Stopped, Weight: like.Weight}
+			Stopped: like.Stopped, Weight: like.Weight, Void: like.Void}
 	})
 }
 
@@ -205,8 +222,9 @@ func compareBools(a, b bool) int {
 	return 1
 }
 
-func addCell(v *pb.VersionTally, from *pb.Cell) {
-	c := element(&v.Cells, func(c *pb.Cell) int {
+// cellOf returns the cell that covers the same decisions as another.
+func cellOf(v *pb.VersionTally, from *pb.Cell) *pb.Cell {
+	return element(&v.Cells, func(c *pb.Cell) int {
 		if order := cmp.Or(cmp.Compare(c.Measure, from.Measure), strings.Compare(c.Rule, from.Rule)); order != 0 {
 			return order
 		}
@@ -217,14 +235,22 @@ func addCell(v *pb.VersionTally, from *pb.Cell) {
 		return &pb.Cell{Event: from.Event, Measure: from.Measure, Rule: from.Rule, Outcome: from.Outcome,
 			Listed: from.Listed, ShadowRule: from.ShadowRule, ShadowOutcome: from.ShadowOutcome}
 	})
+}
+
+func mergeCell(c, from *pb.Cell) {
 	addToCell(c, from.Decisions, from.Labels)
+	mergeAges(c, from)
+}
+
+func labelOf(c *pb.Cell, id uint32) *pb.LabelCount {
+	return element(&c.Labels, func(l *pb.LabelCount) int { return cmp.Compare(l.Label, id) },
+		func() *pb.LabelCount { return &pb.LabelCount{Label: id} })
 }
 
 func addToCell(c *pb.Cell, decisions int64, labels []*pb.LabelCount) {
 	c.Decisions += decisions
 	for _, change := range labels {
-		l := element(&c.Labels, func(l *pb.LabelCount) int { return cmp.Compare(l.Label, change.Label) },
-			func() *pb.LabelCount { return &pb.LabelCount{Label: change.Label} })
+		l := labelOf(c, change.Label)
 		l.Positives, l.Negatives = l.Positives+change.Positives, l.Negatives+change.Negatives
 	}
 }

@@ -31,7 +31,7 @@ lists:
   names: {type: string, ignore_case: true, columns: {weight: int}}
   ranges: {type: cidr}
 labels:
-  fraud: {of: payment, otherwise: false, after: 2d12h}
+  fraud: {of: payment, otherwise: false, after: 2d12h, unless: refund}
   refund: {of: payment, by: update.payment, where: total > 0, amount: update.total, running: true}
   clicked: {of: home, by: click.list, item: click.item, amount: click.cents, value: true}
 entities:
