@@ -1,12 +1,13 @@
 package dataset
 
 import (
+	"cmp"
 	"math"
 	"slices"
 
+	"github.com/granary-dev/granary/internal/base/monetary"
 	"github.com/granary-dev/granary/internal/dataset/tabular"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
-	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -18,15 +19,14 @@ type PaymentView struct {
 	// Account and Merchant name an entity or a field, and Amount a field. Each is empty if the event has none.
 	Account, Merchant, Amount string
 
-	event    *plan.Event
-	amount   plan.Amount
-	minor    bool
-	currency string
+	event  *plan.Event
+	amount plan.Amount
+	minor  bool
 }
 
 // NewPaymentView takes the entity that decides on the events for their account.
 func NewPaymentView(v *plan.Version, e *plan.Event) *PaymentView {
-	p := &PaymentView{event: e, amount: e.Amount(), currency: spec.CurrencyField(e.EventSpec)}
+	p := &PaymentView{event: e, amount: e.FieldAmount()}
 	p.Amount, p.minor = p.amount.Field, inMinorUnits(p.amount.Field, "")
 	merchants := append(UsualNames("merchant"), "shop", "shopid", "store", "storeid", "seller", "sellerid")
 	for _, f := range e.Fields {
@@ -51,11 +51,12 @@ func NewPaymentView(v *plan.Version, e *plan.Event) *PaymentView {
 func (p *PaymentView) Transaction(e AppEvent) Transaction {
 	row := p.event.Read(e.JSON)
 	t := Transaction{Line: e.Line, Time: e.Time, ID: e.CaseID, Account: p.event.ListKey(row, p.Account),
-		Merchant: p.event.ListKey(row, p.Merchant), Currency: p.event.ListKey(row, p.currency),
+		Merchant: p.event.ListKey(row, p.Merchant),
+		Currency: cmp.Or(p.amount.FixedCurrency, p.event.ListKey(row, p.amount.CurrencyField)),
 		Labelled: e.Truth(0) == True || e.Truth(0) == False, Fraud: e.Truth(0) == True, Void: e.Truth(0) == Void}
 	amount, _ := p.amount.Of(row)
 	if !p.minor {
-		amount *= math.Pow10(minorDigits(t.Currency))
+		amount *= math.Pow10(monetary.Digits(t.Currency))
 	}
 	t.Cents = int64(math.Round(min(max(amount, 0), maxViewedCents)))
 	return t

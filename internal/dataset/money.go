@@ -11,15 +11,13 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/granary-dev/granary/internal/base/monetary"
 	"github.com/granary-dev/granary/internal/dataset/tabular"
 )
 
 const maxCents = 1e12
 
 var (
-	minorUnitName = regexp.MustCompile(`(cents?|pence|minor|minorunits?)$`)
-	minorUnits    = strings.Fields("cent cents centavos centimes centimos céntimos pence pennies paise paisa kobo öre " +
-		"øre ore fils halalas satang kopecks rappen groszy minor subunit subunits smallest")
 	scaledUnit = regexp.MustCompile(
 		`(?i)(^|[^a-z])(thousands?|millions?|micros|millis|milliunits|nanos|000s?|1000s?)([^a-z]|$)|\([$€£]?k\)`)
 	unitColumns = strings.Fields("amountunit amountunits exponent currencyexponent amountexponent minorunit minorunits " +
@@ -31,9 +29,7 @@ var (
 )
 
 func inMinorUnits(column, unit string) bool {
-	isMinor := func(word string) bool { return slices.Contains(minorUnits, word) }
-	return unit == "minor" || unit == "" &&
-		(minorUnitName.MatchString(tabular.Normalize(column)) || slices.ContainsFunc(tabular.Words(column), isMinor))
+	return unit == "minor" || unit == "" && monetary.InMinorUnits(column)
 }
 
 // money reads amounts with their currency.
@@ -87,7 +83,7 @@ func (m *money) read(r *tabular.Row, c *tabular.Column) (cents int64, code strin
 	var digits int
 	amount := r.Amount(c, func(symbol string) int {
 		if code = m.code(r, c, symbol); !m.minor {
-			digits = minorDigits(code)
+			digits = monetary.Digits(code)
 		}
 		return digits
 	})

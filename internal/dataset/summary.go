@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"context"
 	"math/big"
-	"strings"
 
 	"github.com/granary-dev/granary/internal/base/extsort"
+	"github.com/granary-dev/granary/internal/base/monetary"
 )
 
 const previewRows = 5
@@ -44,15 +44,9 @@ func transactionType(refund bool) string {
 
 // MajorUnits formats an amount of the currency's minor unit, such as 1250 EUR cents as "12.50".
 func MajorUnits(cents *big.Int, currency string) string {
-	digits := minorDigits(currency)
+	digits := monetary.Digits(currency)
 	unit := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(digits)), nil)
 	return new(big.Rat).SetFrac(cents, unit).FloatString(digits)
-}
-
-// MinorDigits returns the decimal places by which a field's amounts are shifted: 2 for "cents" in EUR or an unknown
-// currency, and 0 in JPY. It returns false unless the field's name says that it is in minor units.
-func MinorDigits(field, currency string) (digits int, minor bool) {
-	return minorDigits(strings.ToUpper(currency)), inMinorUnits(field, "")
 }
 
 // Total sums up the charges or the refunds in one currency. Total and Median are in its major unit.

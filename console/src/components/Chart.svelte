@@ -21,14 +21,31 @@
     height?: number;
     /** Only the points are known, so they are marked and the lines are dashed. */
     sampled?: boolean;
+    /** For the axis "number", if its unit is not that of the values. */
+    formatX?: (value: number) => string;
+    /** Labelled vertical lines at values of x. The legend starts at the first. */
+    marks?: { x: number; label: string }[];
   }
-  const { label, x, series, format, axis = 'local', exact, span = 0, top = 0, height = 150, sampled }: Props = $props();
+  const {
+    label,
+    x,
+    series,
+    format,
+    axis = 'local',
+    exact,
+    span = 0,
+    top = 0,
+    height = 150,
+    sampled,
+    formatX = format,
+    marks = [],
+  }: Props = $props();
 
   let box: HTMLElement;
   let width = $state(0);
   let plot = $state.raw<uPlot>();
   let hovered = $state<number | null>();
-  const index = $derived(Math.min(hovered ?? Infinity, x.length - 1));
+  const index = $derived(Math.min(hovered ?? (marks.length ? x.indexOf(marks[0].x) : Infinity), x.length - 1));
   const lines = $derived(series.length);
   const colorName = (i: number) => `--series-${i % 6}`;
 
@@ -53,6 +70,26 @@
     return uPlot.rangeNum(Math.min(0, low), Math.max(0, high), 0.1, true);
   }
 
+  const markHeight = 13;
+
+  /** Each label has a line of its own above the plot, so that close ones do not overlap. */
+  function drawMarks(u: uPlot) {
+    const { ctx, bbox } = u;
+    const pixel = uPlot.pxRatio;
+    ctx.save();
+    ctx.font = `${11 * pixel}px ${getComputedStyle(box).fontFamily}`;
+    ctx.textBaseline = 'top';
+    marks.forEach((mark, i) => {
+      const [left, top] = [Math.round(u.valToPos(mark.x, 'x', true)), i * markHeight * pixel];
+      const side = left > bbox.left + bbox.width / 2 ? -1 : 1;
+      ctx.fillStyle = color(i ? '--good' : '--text');
+      ctx.textAlign = side > 0 ? 'left' : 'right';
+      ctx.fillRect(left, top, pixel, bbox.top + bbox.height - top);
+      ctx.fillText(`${mark.label}: ${formatX(mark.x)}`, left + 5 * side * pixel, top);
+    });
+    ctx.restore();
+  }
+
   function options(): uPlot.Options {
     const common = {
       stroke: color('--muted'),
@@ -66,10 +103,10 @@
       width,
       height,
       // A label is centered on its tick, and the last tick can be on the right edge.
-      padding: [8, () => widest(xLabels) / 2 + 4, 0, 0],
+      padding: [8 + markHeight * marks.length, () => widest(xLabels) / 2 + 4, 0, 0],
       legend: { show: false },
       cursor: { y: false, drag: { x: false } },
-      hooks: { setCursor: [(u) => (hovered = u.cursor.idx)] },
+      hooks: { setCursor: [(u) => (hovered = u.cursor.idx)], draw: [drawMarks] },
       tzDate: axis === 'utc' ? (seconds) => uPlot.tzDate(new Date(seconds * 1000), 'Etc/UTC') : undefined,
       scales: { x: { time: axis !== 'number', range: xRange }, y: { range: yRange } },
       axes: [
@@ -79,7 +116,7 @@
           space: 90,
           grid: { show: false },
           values: (_, ticks, _axis, _space, step) =>
-            (xLabels = ticks.map((t) => (axis === 'number' ? format(t) : tick(t, step)))),
+            (xLabels = ticks.map((t) => (axis === 'number' ? formatX(t) : tick(t, step)))),
         },
         {
           ...common,
@@ -101,7 +138,7 @@
   }
 
   $effect(() => {
-    void [theme(), lines, axis];
+    void [theme(), lines, axis, marks.length];
     const created = untrack(() => new uPlot(options(), [x, ...series.map((s) => s.values)], box));
     plot = created;
     return () => created.destroy();

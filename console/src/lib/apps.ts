@@ -83,7 +83,14 @@ export interface Spec {
   edition?: number;
   events?: { name: string; fields?: Field[]; id?: string; time?: string; implicit?: boolean; shownBy?: string }[];
   entities?: EntitySpec[];
-  labels?: { name: string; event: string; fact?: boolean; sources?: { event: string; amount?: string }[] }[];
+  labels?: {
+    name: string;
+    event: string;
+    fact?: boolean;
+    otherwiseFalse?: boolean;
+    afterMicros?: Int64;
+    sources?: { event: string; amount?: string }[];
+  }[];
   derived?: { name: string; expression: string }[];
   lists?: ListSpec[];
   rank?: RankSpec[];

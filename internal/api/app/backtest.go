@@ -178,8 +178,9 @@ func (b *backtestCall) choose(req *appv1.BacktestAppRequest) (err error) {
 		return answer.Invalid(registry.UnknownEvent, "event", "%s", spelling.Unknown("decided event", req.Event, decided))
 	}
 	q.Event = q.App.Active.Event(cmp.Or(req.Event, decided[0]))
-	if b.label = spec.Index(q.Event.Labels, req.Label); req.Label == "" {
-		b.label = slices.IndexFunc(q.Event.Labels, func(l *plan.Label) bool { return !l.Fact })
+	b.label = spec.Index(q.Event.Labels, req.Label)
+	if req.Label == "" {
+		b.label = backtest.DefaultLabel(q.Event)
 	} else if b.label < 0 {
 		return answer.Invalid(registry.InvalidApp, "label", "%s",
 			spelling.Unknown("label of "+q.Event.Name, req.Label, spec.Names(q.Event.Labels)))

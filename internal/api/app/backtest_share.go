@@ -75,7 +75,7 @@ func (b *backtestCall) shares(ctx context.Context) (map[uint64][]scan.Hashes, er
 }
 
 func (b *backtestCall) output() backtest.Output {
-	out := backtest.Output{Label: b.label, WithEdited: b.request.WithEdited}
+	out := backtest.Output{Label: b.label, WithEdited: b.request.WithEdited, NoEstimate: b.request.NoEstimate}
 	if b.request.WithChanged { // a share passes them on for sorting instead
 		out.Changed = func(*appv1.ChangedDecision) error { return nil }
 	}

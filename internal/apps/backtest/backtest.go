@@ -60,6 +60,11 @@ type Query struct {
 	Deleted       func(key string) int64
 	Reserve       func(bytes int64) error
 	recomputed    []uint32
+
+	// referenceFor, if set, gets the evidence, and there is no report. anyScores then takes the journaled scores of
+	// earlier models too, instead of training.
+	referenceFor *evidence
+	anyScores    bool
 }
 
 // Progress counts the work of a backtest. Other goroutines may read it.
@@ -167,6 +172,10 @@ func (r *run) compareVersion(number uint32) error {
 	if _, known := r.unchanged[number]; known || number == 0 || len(r.Journaled) == 0 {
 		return nil
 	}
+	if r.anyScores {
+		r.unchanged[number] = r.Journaled
+		return nil
+	}
 	earlier, err := r.SpecOf(number)
 	if r.unchanged[number] = nil; earlier == nil || err != nil {
 		return err
@@ -248,7 +257,7 @@ func (r *run) needsHistory(row *training.Row) bool {
 	if row.Time < r.start {
 		return actual == nil
 	}
-	return slices.ContainsFunc(r.Event.Decider.Models, func(m *plan.Model) bool {
+	return !r.anyScores && slices.ContainsFunc(r.Event.Decider.Models, func(m *plan.Model) bool {
 		scored := slices.ContainsFunc(actual.GetScores(), func(s *appv1.Score) bool { return s.Model == m.Name })
 		return m.Label != "" && !(scored && r.unchanged[actual.GetVersion()][m.Name])
 	})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/apps/training"
 	"github.com/granary-dev/granary/internal/base/extsort"
+	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -21,6 +22,16 @@ type Output struct {
 	// order of event time. WithEdited adds those that differ only from the active version's.
 	Changed    func(*appv1.ChangedDecision) error
 	WithEdited bool
+	// NoEstimate leaves young events unlabelled.
+	NoEstimate bool
+}
+
+// DefaultLabel returns an [Output.Label]. Costs refer to the label that reviews give.
+func DefaultLabel(e *plan.Event) int {
+	if e.Decider.Costs != nil {
+		return slices.Index(e.Labels, app.ReviewLabel(e))
+	}
+	return slices.IndexFunc(e.Labels, func(l *plan.Label) bool { return !l.Fact })
 }
 
 // Compare tests an edit of [Query.Active]. It tests both versions on the same events in the same way, so they differ
@@ -152,7 +163,38 @@ func (c *comparison) testFile(ctx context.Context, p pass) (*appv1.BacktestRepor
 	if err != nil {
 		return nil, err
 	}
+	if c.referenceFor != nil {
+		c.referenceFor.addReference(t.reporter.evidence)
+		return nil, nil
+	}
+	err = c.testReference(ctx, t.reporter)
+	if err != nil {
+		return nil, err
+	}
 	return t.reporter.finish(ctx)
+}
+
+// referenceEvents is roughly how many events before its range a backtest may test.
+const referenceEvents = 200_000
+
+// testReference tests the latest mature events before a young range, for the delays and the rates of their labels.
+func (c *comparison) testReference(ctx context.Context, r *reporter) error {
+	v := r.evidence
+	if len(v.young) == 0 {
+		return nil
+	}
+	perEvent := float64(r.last-c.From+1) / float64(r.report.Tested.Events)
+	span := int64(min(perEvent*referenceEvents, 2*float64(v.maturity)))
+	from := max(1, v.Now-v.maturity-min(span, v.maturity))
+	if from >= c.From {
+		return nil
+	}
+	q := c.Query
+	q.From, q.To, q.EditTime = from, min(c.From, from+span), from
+	q.Spread, q.Progress, q.WithJSON = nil, nil, false
+	q.referenceFor, q.anyScores = v, r.lastRetrained == 0
+	_, err := Compare(ctx, q, c.source, Output{Label: c.out.Label})
+	return err
 }
 
 // tester tests rows in both versions, and counts the results.

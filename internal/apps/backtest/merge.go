@@ -79,12 +79,16 @@ func sumAmounts(m *appv1.BacktestMoney) []*float64 {
 	return []*float64{&m.Caught, &m.Missed, &m.Refused, &m.Reviewed, &m.Unlabelled}
 }
 
-func amountsOf(r *appv1.BacktestReport) (all []*float64) {
+func allTallies(r *appv1.BacktestReport) []*appv1.Tally {
 	tallies := talliesOf(r)
 	for _, e := range entriesOf(r) {
 		tallies = append(tallies, talliesOf(e.message)...)
 	}
-	for _, t := range tallies {
+	return tallies
+}
+
+func amountsOf(r *appv1.BacktestReport) (all []*float64) {
+	for _, t := range allTallies(r) {
 		for _, m := range t.GetMoney() {
 			all = append(all, tallyAmounts(m)...)
 		}
@@ -99,6 +103,7 @@ func amountsOf(r *appv1.BacktestReport) (all []*float64) {
 func (r *reporter) counts() *pb.BacktestCounts {
 	c := &pb.BacktestCounts{Report: r.report, First: r.first, Last: r.last, Undecided: r.undecided,
 		Corrected: r.corrected, Unpriced: r.money.unpriced, Incomplete: r.incomplete, Immature: r.immature.position[:]}
+	c.Evidence = r.evidence.encode(r.report)
 	r.report.Money = slices.Concat(slices.Collect(maps.Values(r.money.sums))...)
 	for _, total := range amountsOf(r.report) {
 		c.Lost = append(c.Lost, r.money.lost[total])
@@ -158,8 +163,9 @@ func (r *reporter) mergeSorts(records [][]byte) error {
 // merger adds the counts of one reporter to another.
 type merger struct {
 	*reporter
-	lost map[*float64]float64
-	uses map[any]*pb.BacktestUse
+	lost  map[*float64]float64
+	uses  map[any]*pb.BacktestUse
+	other *evidence
 }
 
 func (r *reporter) mergeCounts(c *pb.BacktestCounts) error {
@@ -168,7 +174,12 @@ func (r *reporter) mergeCounts(c *pb.BacktestCounts) error {
 		len(talliesOf(c.Report)) != len(talliesOf(r.report)) {
 		return errMalformedPart
 	}
-	m := merger{r, map[*float64]float64{}, map[any]*pb.BacktestUse{}}
+	other, err := decodeEvidence(c.Evidence, c.Report)
+	if err != nil {
+		return errMalformedPart
+	}
+	r.evidence.merge(other)
+	m := merger{r, map[*float64]float64{}, map[any]*pb.BacktestUse{}, other}
 	for i, total := range amounts {
 		m.lost[total] = c.Lost[i]
 	}
@@ -273,6 +284,9 @@ func (m merger) addTallies(message, other any) {
 		t.Positive += from.Positive
 		t.Negative += from.Negative
 		t.Unlabelled += from.Unlabelled
+		if cohorts := m.other.young[from]; len(cohorts) > 0 {
+			m.evidence.youngIn(t).merge(cohorts)
+		}
 		for _, money := range from.Money {
 			m.addAmounts(tallyAmounts(moneyOf(t, money.Currency, money.Events)), tallyAmounts(money))
 		}

@@ -1,7 +1,6 @@
 package backtest
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -68,9 +67,7 @@ func (l *ledger) tally(e item, t *appv1.Tally) {
 
 // ledger sums the money of the tested events by what became of it.
 type ledger struct {
-	event    *plan.Event
-	amount   plan.Amount
-	currency string
+	amount plan.Amount
 	// sums has, for each currency, an element for each set of decisions.
 	sums map[string][]*appv1.BacktestMoney
 	// unpriced counts the events whose amount or currency is unusable.
@@ -80,8 +77,7 @@ type ledger struct {
 }
 
 func newLedger(e *plan.Event) ledger {
-	return ledger{event: e, amount: e.Amount(), currency: spec.CurrencyField(e.EventSpec),
-		sums: map[string][]*appv1.BacktestMoney{}, lost: map[*float64]float64{}}
+	return ledger{amount: e.Amount(), sums: map[string][]*appv1.BacktestMoney{}, lost: map[*float64]float64{}}
 }
 
 // priceOf leaves out negative amounts, because a refund would offset the fraud that was caught.
@@ -90,7 +86,7 @@ func (l *ledger) priceOf(row plan.Row) price {
 		return price{}
 	}
 	amount, known := l.amount.Of(row)
-	currency, usable := l.event.Currency(row, l.currency)
+	currency, usable := l.amount.Currency(row)
 	fits := l.sums[currency] != nil || len(l.sums) < maxCurrencies
 	if known && usable && fits && amount >= 0 && amount <= maxAmount {
 		return price{true, amount, currency}
@@ -99,12 +95,11 @@ func (l *ledger) priceOf(row plan.Row) price {
 	return price{}
 }
 
-// add takes the deciders of the file and of the active version, which may be nil.
+// add takes the deciders of the file and of the active version.
 func (l *ledger) add(result Result, e item, tested, active *plan.Decider) {
 	if !e.priced {
 		return
 	}
-	active = cmp.Or(active, tested)
 	l.book("actual", e, active, result.Judgment.GetDecision().GetOutcome())
 	l.book("active", e, active, result.active.outcome)
 	l.book("tested", e, tested, result.Decision.Outcome)
@@ -123,20 +118,37 @@ func (l *ledger) sumOf(decisions, currency string) *appv1.BacktestMoney {
 	return m
 }
 
-// book lets an event without an outcome pass.
+// treatment is what an outcome does with an event.
+type treatment uint8
+
+const (
+	passed treatment = iota
+	reviewed
+	stopped
+)
+
+// treatmentOf lets an event without an outcome pass.
+func treatmentOf(d *plan.Decider, outcome string) treatment {
+	switch {
+	case spec.Stops(d.DecideSpec, outcome):
+		return stopped
+	case outcome == "" || outcome == d.Otherwise || outcome == d.Allowed:
+		return passed
+	}
+	return reviewed
+}
+
 func (l *ledger) book(decisions string, e item, d *plan.Decider, outcome string) {
-	stops := spec.Stops(d.DecideSpec, outcome)
-	passes := !stops && (outcome == "" || outcome == d.Otherwise || outcome == d.Allowed)
-	positive := e.label != nil && *e.label
+	t := treatmentOf(d, outcome)
 	switch m := l.sumOf(decisions, e.currency); {
-	case passes && positive:
+	case t == passed && e.truth == positive:
 		l.sum(&m.Missed, e.amount)
-	case passes:
+	case t == passed:
 	case e.label == nil:
 		l.sum(&m.Unlabelled, e.amount)
-	case positive:
+	case e.truth == positive:
 		l.sum(&m.Caught, e.amount)
-	case stops:
+	case t == stopped:
 		l.sum(&m.Refused, e.amount)
 	default:
 		l.sum(&m.Reviewed, e.amount)
@@ -150,7 +162,7 @@ func (l *ledger) finish(out *appv1.BacktestReport) {
 	for total, lost := range l.lost {
 		*total += lost
 	}
-	out.AmountField, out.CurrencyField = l.amount.Field, l.currency
+	out.AmountField, out.CurrencyField = l.amount.Field, l.amount.CurrencyField
 	for _, m := range out.Tested.Money {
 		out.Money = append(out.Money, l.sums[m.Currency]...)
 	}

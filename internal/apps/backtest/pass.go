@@ -63,7 +63,7 @@ func (r *run) rows() training.Query {
 		WithJSON: r.WithJSON, ByArrival: r.ByArrival(), Unordered: r.pass == streamed, Lists: r.Lists,
 		ExpiredBefore: r.ExpiredBefore, Deleted: r.Deleted, Reserve: r.Reserve, Progress: r.Progress.step,
 		Recomputed: r.recomputed}
-	inputs := r.Event.Decider.Inputs()
+	inputs := append(r.Event.Decider.Inputs(), r.Event.Amount().Column)
 	for i := range r.Event.Columns {
 		// The other passes train models, or count outcomes.
 		if r.pass != streamed || i < len(r.Event.Fields) || slices.Contains(inputs, i) {

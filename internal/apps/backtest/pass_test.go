@@ -54,6 +54,7 @@ models: {risk: {learn: fraud, inputs: [value]}}
 decide:
   pay:
     amount: value
+    costs: {fee: 15, margin: 0.3, review: 2}
     rules:
       - {name: large, when: value > 90.0, then: decline}
       - {name: likely, when: risk >= 0.8, then: hold}

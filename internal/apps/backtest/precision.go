@@ -92,7 +92,7 @@ func (m *maturity) note(immature Result) {
 // measureIfMature defers a young event in a streamed pass, because an earlier immature one may still follow.
 func (r *reporter) measureIfMature(result Result, s scored) error {
 	switch label := r.query.Event.Labels[r.out.Label]; {
-	case r.streamed && label.OtherwiseFalse && !result.KnownMature(label):
+	case r.streamed && label.OtherwiseFalse && !result.Mature(label):
 		return r.deferred.add(s.appendTo(result.position.appendTo(nil)))
 	case result.Time < r.immature.time:
 		return r.measure(s)

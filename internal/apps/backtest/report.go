@@ -28,9 +28,13 @@ type reporter struct {
 	// streamed says that the results come in any order.
 	streamed bool
 	report   *appv1.BacktestReport
-	// active is the decider of the active version, or nil.
-	active *plan.Decider
-	money  ledger
+	// active is the decider of the active version, or else the file's.
+	active   *plan.Decider
+	money    ledger
+	evidence *evidence
+	// costs is nil unless the report has any.
+	costs  *appv1.Costs
+	curves []curve
 
 	first, last int64
 	// lastRetrained is the latest time of an event without the journaled score of a learnt model, or 0.
@@ -64,9 +68,10 @@ func newReporter(ctx context.Context, q Query, p pass, out Output) *reporter {
 	if out.Label >= 0 {
 		r.report.Label = q.Event.Labels[out.Label].Name
 	}
+	r.active = d
 	if q.Active != nil {
 		r.report.ActiveVersion = q.Active.Number
-		r.active = deciderOf(q.Active.Event(q.Event.Name))
+		r.active = cmp.Or(deciderOf(q.Active.Event(q.Event.Name)), d)
 	}
 	for i := range q.Event.Columns {
 		r.columns = append(r.columns, i)
@@ -95,6 +100,10 @@ func newReporter(ctx context.Context, q Query, p pass, out Output) *reporter {
 			model.Thresholds = Thresholds(d, m.Name)
 		}
 		r.report.Models = append(r.report.Models, model)
+	}
+	r.evidence = newEvidence(q.Event, out)
+	if d.Costs != nil && out.Label >= 0 && !q.Event.Labels[out.Label].Fact {
+		r.costs, r.curves = d.Costs, curvesOf(d, r.report.Models)
 	}
 	return r
 }
@@ -136,7 +145,9 @@ func (r *reporter) rule(name string) *appv1.BacktestRule {
 
 // item is an event as tallies count it.
 type item struct {
-	label *bool
+	label   *bool
+	truth   truth
+	stratum stratum
 	price
 }
 
@@ -151,6 +162,7 @@ func (r *reporter) count(e item, t *appv1.Tally) {
 		t.Negative++
 	}
 	r.money.tally(e, t)
+	r.evidence.tally(e, t)
 }
 
 // add counts the next result.
@@ -164,6 +176,7 @@ func (r *reporter) add(result Result) error {
 	r.addDecision(result.Decision, e)
 	r.addEarlier(result, e)
 	r.money.add(result, e, r.query.Event.Decider, r.active)
+	r.addStakes(result, e)
 	if r.streamed && len(r.money.sums) == maxCurrencies { // the report has the first ones
 		return errNeedsOrder
 	}
@@ -213,19 +226,19 @@ func (r *reporter) sendChanged(record extsort.Record) error {
 
 // addEvent counts what does not depend on the tested decision.
 func (r *reporter) addEvent(result Result) item {
-	e, stopped := item{price: r.money.priceOf(result.Values)}, result.Stopped(r.query.Event)
-	if r.out.Label >= 0 {
-		if value, known := result.Truth(r.query.Event, r.out.Label); known {
-			e.label = &value
-		} else if r.query.Event.Labels[r.out.Label].OtherwiseFalse && !stopped {
-			r.immature.note(result)
-		}
+	e := item{price: r.money.priceOf(result.Values), truth: r.truthOf(result)}
+	if e.truth == positive || e.truth == negative {
+		e.label = new(e.truth == positive)
 	}
+	if e.truth == young {
+		r.immature.note(result)
+	}
+	e.stratum = r.observe(result, e)
 	r.overtaken.note(result.Row)
 	if result.Corrected {
 		r.corrected++
 	}
-	if stopped {
+	if result.Stopped(r.query.Event) {
 		r.count(e, r.report.Stopped)
 	}
 	if result.Judgment.GetDecision().GetHoldout() != nil {
@@ -385,9 +398,13 @@ func (r *reporter) finish(ctx context.Context) (*appv1.BacktestReport, error) {
 	return r.summarize(), nil
 }
 
+func (r *reporter) warn(format string, args ...any) {
+	r.report.Warnings = append(r.report.Warnings, fmt.Sprintf(format, args...))
+}
+
 func (r *reporter) summarize() *appv1.BacktestReport {
 	out := r.report
-	warn := func(format string, args ...any) { out.Warnings = append(out.Warnings, fmt.Sprintf(format, args...)) }
+	warn := r.warn
 	for _, name := range r.query.editedTimers() {
 		warn("the timer %s is new or changed, but a backtest fires no timers: it has only the stored %[1]s events", name)
 	}
@@ -424,6 +441,7 @@ func (r *reporter) summarize() *appv1.BacktestReport {
 			"a range that starts later is faster", time.UnixMicro(r.lastRetrained).UTC().Format(time.RFC3339))
 	}
 	r.money.finish(out)
+	r.price(r.estimate())
 	for _, text := range plan.LineWarnings(r.query.App.Active.Version) {
 		warn("%s", text)
 	}

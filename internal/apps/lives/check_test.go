@@ -28,6 +28,7 @@ var readers = []operation{
 	{"training-set", 1, 1, func(g *generator) { g.check("read the training set", (*run).checkTrainingSet) }},
 	{"export", 0.4, 1, func(g *generator) { g.checkAt("export the training set from", (*run).checkRangedExport) }},
 	{"backtest-features", 0.3, 1, func(g *generator) { g.check("backtest shadow rules", (*run).checkBacktestFeatures) }},
+	{"checkout/costs", 0.3, 1, (*generator).backtestCosts},
 	{"backtest-edit", 0.5, 1, (*generator).backtestEdit},
 }
 

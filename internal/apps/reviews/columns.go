@@ -26,18 +26,20 @@ func addColumns(c *reviewv1.Case, a *plan.App, o *pb.Open) {
 	}
 	row := event.DefaultTime(event.Read(o.Event.Json), o.Time)
 	field := event.Amount()
-	c.AmountField = field.Field
-	currency, usable := event.Currency(row, spec.CurrencyField(event.EventSpec))
-	c.Currency = currency
+	var show []string
+	if event.Decider != nil {
+		show = event.Decider.Show
+	}
+	if len(show) > 0 || field.Column >= len(event.Fields) {
+		row = event.Widen(row)
+		event.SetJournaled(row, make([]aggregate.Precision, len(row)), o.Judgment.Values)
+	}
+	currency, usable := field.Currency(row)
+	c.AmountField, c.Currency = field.Field, currency
 	if amount, ok := field.Of(row); ok && usable {
 		c.Amount = &amount
 	}
-	if event.Decider == nil || len(event.Decider.Show) == 0 {
-		return
-	}
-	row = event.Widen(row)
-	event.SetJournaled(row, make([]aggregate.Precision, len(row)), o.Judgment.Values)
-	for _, name := range event.Decider.Show {
+	for _, name := range show {
 		c.Shown = append(c.Shown, &reviewv1.Shown{Name: name, Value: plan.ToProto(row[spec.Index(event.Columns, name)])})
 	}
 }

@@ -35,6 +35,10 @@ func serveQueue(p actors.Peeker, req *pb.QueueRequest) (*pb.QueueResponse, error
 		return nil, err
 	}
 	res := &pb.QueueResponse{LastHash: extent.LastHash}
+	if req.List.GetOrder() == reviewv1.Order_ORDER_AMOUNT && !req.MajorUnits { // release 0.6.0 has other positions
+		res.Unusable = true
+		return res, nil
+	}
 	projector, err := projectorFor(p, req)
 	if projector == nil {
 		res.NeedsApp = true
@@ -89,6 +93,10 @@ func indexVersion(v *plan.Version) uint64 {
 	}
 	for _, d := range v.Spec.Decide {
 		used.Decide = append(used.Decide, &appv1.DecideSpec{Name: d.Name, Amount: d.Amount})
+		e := v.Event(d.Name)
+		if column := e.Amount().Column; column >= len(e.Fields) { // its id stands for its definition
+			used.Derived = append(used.Derived, &appv1.Derived{Name: fmt.Sprint(e.Columns[column].ID)})
+		}
 	}
 	encoded, _ := used.MarshalVT() // it cannot fail
 	return xxhash.Sum64(encoded)
@@ -96,7 +104,7 @@ func indexVersion(v *plan.Version) uint64 {
 
 // readIndexes returns each shard's response for a source, once all have built their indexes.
 func (q *search) readIndexes(ctx context.Context, source, after string, limit int) ([]*pb.QueueResponse, error) {
-	req := &pb.QueueRequest{List: proto.CloneOf(q.filter)}
+	req := &pb.QueueRequest{List: proto.CloneOf(q.filter), MajorUnits: true}
 	req.List.Source, req.List.PageToken, req.List.PageSize = source, after, uint32(limit)
 	var state *pb.App
 	if source != Accounts {

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/granary-dev/granary/internal/base/monetary"
 	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
 )
 
@@ -18,10 +19,11 @@ type ordering struct {
 func orderingOf(req *reviewv1.ListCasesRequest) ordering { return ordering{req.Order, req.Ascending} }
 
 // sortValues is what a case can be sorted by. A missing value is NaN.
-type sortValues struct{ time, amount, score, points float64 }
+type sortValues struct{ time, amount, majorUnits, score, points float64 }
 
 func sortValuesOf(c *reviewv1.Case) sortValues {
-	return sortValues{float64(c.Time.AsTime().UnixMicro()), orNaN(c.Amount), orNaN(c.Score), orNaN(c.Points)}
+	majorUnits := orNaN(c.Amount) / monetary.Divisor(c.AmountField, c.Currency)
+	return sortValues{float64(c.Time.AsTime().UnixMicro()), orNaN(c.Amount), majorUnits, orNaN(c.Score), orNaN(c.Points)}
 }
 
 func orNaN[T int32 | float64](value *T) float64 {
@@ -52,7 +54,7 @@ func (o ordering) placeOf(name string, v sortValues) place {
 	p := place{key: PositionOf(name)}
 	switch {
 	case o.by == reviewv1.Order_ORDER_AMOUNT:
-		p.rank = o.rankOf(v.amount)
+		p.rank = o.rankOf(v.majorUnits)
 	case o.by == reviewv1.Order_ORDER_SCORE:
 		p.rank = o.rankOf(v.score)
 	case o.by == reviewv1.Order_ORDER_POINTS:

@@ -24,3 +24,18 @@ func TestCasesSortByTheirFirstLiveScore(t *testing.T) {
 		t.Errorf("the positions do not ascend: %q", positions)
 	}
 }
+
+func TestAmountsSortByTheirMajorUnits(t *testing.T) {
+	var positions []string
+	for _, c := range []*reviewv1.Case{
+		{AmountField: "cents", Currency: "JPY", Amount: new(500.0)},
+		{AmountField: "amount", Currency: "EUR", Amount: new(70.5)},
+		{AmountField: "cents", Currency: "EUR", Amount: new(6000.0)},
+		{AmountField: "cents", Currency: "KWD", Amount: new(9000.0)},
+	} {
+		positions = append(positions, PositionIn(&reviewv1.ListCasesRequest{Order: reviewv1.Order_ORDER_AMOUNT}, c))
+	}
+	if !slices.IsSorted(positions) {
+		t.Errorf("got %q", positions)
+	}
+}

@@ -59,12 +59,12 @@ func fillExperiment(e *appv1.Experiment, counts tally.Experiment, active *plan.V
 	}
 	arms := armsOf(e, counts.Counts)
 	for _, label := range labels {
-		addRates(e, arms, label, metrics*(len(arms)-1))
+		addRates(e, arms, active.Spec, label, metrics*(len(arms)-1))
 	}
 }
 
 // addRates judges by unit, because a variant also affects how many lists its visitors ask for.
-func addRates(e *appv1.Experiment, arms []arm, label *plan.Label, comparisons int) {
+func addRates(e *appv1.Experiment, arms []arm, file *appv1.Spec, label *plan.Label, comparisons int) {
 	var control measures
 	for i, v := range e.Variants {
 		m := arms[i].measure(label.Id)
@@ -88,6 +88,7 @@ func addRates(e *appv1.Experiment, arms []arm, label *plan.Label, comparisons in
 			amount.PerUnit = &appv1.Estimate{Value: m.amountPerUnit.value}
 		}
 		if spec.HasAmount(label.LabelSpec) {
+			amount.Currency, amount.AnyCurrency = spec.LabelCurrency(file, label.LabelSpec)
 			rate.Amount = amount
 		}
 		v.Rates = append(v.Rates, rate)

@@ -38,14 +38,16 @@ Features that did not exist then are computed from the events before each one.
 The report separates the outcomes that the edit changes from those in which the active version already differs from
 the decisions at the time, and gives the cause of each. An unchanged learnt model keeps its journaled scores. A new or
 changed one is trained as the labels arrived. The lists are today's. Counts and money are split by a label: true, false
-(or mature), and unlabelled.
+(or mature), and unlabelled. The labels of events that have yet to mature are estimated, and marked with ~.
+If the file has costs, the report starts with what the edit gains or loses per month.
 
 Features of earlier decisions count the file's own decisions, so a range needs all events before it. --edit-time
 assumes instead that the file was applied at that time, which reads less history.
 
 JSON output: the message granary.app.v1.BacktestReport, with counts as numbers. It has app, event, label, otherwise,
 firstTime, lastTime, activeVersion, tested, editChanges and otherChanges (fromOutcome, toOutcome, cause, events,
-examples), changes (from the decisions at the time to the file's), money, outcomes, rules, models and warnings.`,
+examples), changes (from the decisions at the time to the file's), money, outcomes, rules, models and warnings.
+Estimates are in estimate, estimatedMoney, young and youngPositive, and costs in summary, gains and curves.`,
 		Example: `  granary app backtest app.yaml
   granary app backtest app.yaml --from 30d --to changed.csv`,
 		Args: cli.ExactArgs(1, "one app file, or - for standard input"),
@@ -68,6 +70,7 @@ examples), changes (from the decisions at the time to the file's), money, outcom
 	f.StringVar(&b.editTime, "edit-time", "", "count the stored decisions before this `time` or age; at most --from")
 	f.StringVar(&b.to, "to", "", "write the changed decisions to this CSV `file`")
 	f.BoolVar(&b.request.WithEdited, "with-edited", false, "--to also gets those that only the edit changes")
+	f.BoolVar(&b.request.NoEstimate, "no-estimate", false, "leave young events unlabelled, which reads less history")
 	f.BoolVar(&b.force, "force", false, "replace that file if it exists")
 	f.BoolVar(&b.json, "json", false, "the same as -o json")
 	return cmd

@@ -3,12 +3,11 @@ package app
 import (
 	"cmp"
 	"fmt"
-	"math"
-	"strconv"
 	"strings"
 
+	"github.com/granary-dev/granary/internal/apps/backtest"
+	"github.com/granary-dev/granary/internal/base/monetary"
 	"github.com/granary-dev/granary/internal/cli"
-	"github.com/granary-dev/granary/internal/dataset"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -23,20 +22,24 @@ func (p backtestPrinter) printMoney() error {
 		"tested": "this file", "shadow": "with shadow rules"}
 	titles := []string{"MONEY", ">CAUGHT", ">MISSED", ">REFUSED", ">REVIEWED", ">UNLABELLED"}
 	var rows [][]string
-	for _, m := range p.Money {
+	all := p.Money
+	if p.EstimatedMoney != nil {
+		all = p.EstimatedMoney
+	}
+	for i, m := range all {
 		row := []string{cmp.Or(names[m.Decisions], m.Decisions)}
-		for _, sum := range []float64{m.Caught, m.Missed, m.Refused, m.Reviewed, m.Unlabelled} {
-			row = append(row, p.moneyText(sum, m.Currency))
+		for j, sum := range sumsOf(m) {
+			row = append(row, p.moneyText(sum, sumsOf(p.Money[i])[j], m.Currency))
 		}
 		rows = append(rows, row)
 	}
 	field := p.AmountField
-	if _, minor := dataset.MinorDigits(field, ""); minor {
+	if monetary.InMinorUnits(field) {
 		field += " in major units"
 	}
 	heading := "money is the field " + field + ", summed for each value of " + p.CurrencyField
 	if p.CurrencyField == "" {
-		heading = "money is the field " + field + ", taken as one currency because there is no field currency"
+		heading = "money is the field " + field + ", taken as one currency"
 	}
 	return p.titled(heading, rows, titles)
 }
@@ -57,16 +60,20 @@ func (p backtestPrinter) moneyCells(t *appv1.Tally) []string {
 	case p.AmountField == "":
 		return nil
 	case p.Label == "":
-		return []string{p.sums(t, (*appv1.TallyMoney).GetUnlabelled)}
+		return []string{p.sums(t, unlabelledMoney)}
 	}
-	return []string{p.sums(t, (*appv1.TallyMoney).GetPositive), p.sums(t, (*appv1.TallyMoney).GetNegative)}
+	return []string{p.sums(t, positiveMoney), p.sums(t, negativeMoney)}
 }
 
-func (p backtestPrinter) sums(t *appv1.Tally, sum func(*appv1.TallyMoney) float64) string {
+func positiveMoney(m *appv1.TallyMoney) (known, young float64)   { return m.Positive, m.YoungPositive }
+func negativeMoney(m *appv1.TallyMoney) (known, young float64)   { return m.Negative, m.YoungNegative }
+func unlabelledMoney(m *appv1.TallyMoney) (known, young float64) { return m.Unlabelled, 0 }
+
+func (p backtestPrinter) sums(t *appv1.Tally, part func(*appv1.TallyMoney) (known, young float64)) string {
 	var parts []string
 	for _, m := range t.GetMoney() {
-		if sum(m) > 0 {
-			parts = append(parts, p.moneyText(sum(m), m.Currency))
+		if known, young := part(m); known+young > 0 {
+			parts = append(parts, p.moneyText(known+young, known, m.Currency))
 		}
 	}
 	if more := len(parts) - shownCurrencies; more > 0 {
@@ -75,41 +82,15 @@ func (p backtestPrinter) sums(t *appv1.Tally, sum func(*appv1.TallyMoney) float6
 	return cmp.Or(strings.Join(parts, " + "), "0")
 }
 
-// isWhole reports whether the amounts seem to be whole numbers. With decimals, cents would look like a larger unit.
-func (p backtestPrinter) isWhole(sum float64) bool {
-	fractions := math.Mod(sum, 1)
-	for _, m := range p.Tested.Money {
-		fractions += math.Mod(m.Positive, 1) + math.Mod(m.Negative, 1) + math.Mod(m.Unlabelled, 1)
-	}
-	return fractions == 0
+func sumsOf(m *appv1.BacktestMoney) []float64 {
+	return []float64{m.Caught, m.Missed, m.Refused, m.Reviewed, m.Unlabelled}
 }
 
-// amountText converts minor units. Any other amount has up to two decimals, or more if it would round to 0.
-func (p backtestPrinter) amountText(sum float64, currency string) string {
-	switch digits, minor := dataset.MinorDigits(p.AmountField, currency); {
-	case minor:
-		return grouped(sum/math.Pow10(digits), digits)
-	case p.isWhole(sum):
-		return grouped(sum, 0)
-	case sum > 0 && sum < 0.01:
-		return strconv.FormatFloat(sum, 'g', 3, 64)
-	}
-	return grouped(sum, 2)
-}
-
-func grouped(amount float64, decimals int) string {
-	text := strconv.FormatFloat(amount, 'f', decimals, 64)
-	whole, _, _ := strings.Cut(text, ".")
-	for i := len(whole) - 3; i > 0; i -= 3 {
-		text = text[:i] + "," + text[i:]
+// moneyText marks a sum as an estimate if it exceeds what is known.
+func (p backtestPrinter) moneyText(sum, known float64, currency string) string {
+	text := cli.Plain(backtest.MoneyText(p.BacktestReport, sum, currency))
+	if sum > known {
+		return "~" + text
 	}
 	return text
-}
-
-func (p backtestPrinter) moneyText(sum float64, currency string) string {
-	text := p.amountText(sum, currency)
-	if p.CurrencyField == "" {
-		return text
-	}
-	return text + " " + cli.Plain(cmp.Or(currency, "(no currency)"))
 }

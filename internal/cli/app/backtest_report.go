@@ -3,9 +3,11 @@ package app
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
+	"github.com/granary-dev/granary/internal/apps/backtest"
 	"github.com/granary-dev/granary/internal/cli"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -13,6 +15,9 @@ import (
 func printBacktest(a *cli.App, r *appv1.BacktestReport) error {
 	if a.JSON() {
 		return a.PrintJSON(backtestView(r))
+	}
+	if r.Summary != "" {
+		fmt.Fprintf(a.Out, "%s\n\n", cli.Plain(r.Summary))
 	}
 	fmt.Fprintf(a.Out, "tested %s of %s", cli.Plural(r.Tested.GetEvents(), r.Event+" event"), r.App)
 	if r.Tested.GetEvents() == 0 {
@@ -37,7 +42,7 @@ func (p backtestPrinter) print() error {
 		p.printSummary()
 	}
 	fmt.Fprintf(p.app.Out, "\"was\" is %s\n", p.baseline())
-	return cmp.Or(p.printChanges(), p.printMoney(), p.printOutcomes(), p.printRules(), p.printModels())
+	return cmp.Or(p.printCurves(), p.printChanges(), p.printMoney(), p.printOutcomes(), p.printRules(), p.printModels())
 }
 
 // A node of an earlier release does not test the active version.
@@ -50,6 +55,24 @@ func (p backtestPrinter) baseline() string {
 
 func (p backtestPrinter) countTitles() []string {
 	return []string{">EVENTS", ">TRUE", ">FALSE", ">UNLABELLED"}[:len(p.cells(nil, nil))]
+}
+
+func (p backtestPrinter) printCurves() error {
+	var rows [][]string
+	for _, c := range p.Curves {
+		row := []string{c.Rule}
+		for _, threshold := range []float64{c.Current, c.Best} {
+			at := c.Points[slices.IndexFunc(c.Points, func(at *appv1.CostPoint) bool { return at.Threshold == threshold })]
+			cost := p.moneyText(at.Cost, at.Cost, c.Currency)
+			if at.Low < at.Cost {
+				cost = "up to " + cost
+			}
+			row = append(row, fmt.Sprint(threshold), cost)
+		}
+		rows = append(rows, row)
+	}
+	return p.titled("expected net cost "+backtest.Period(p.BacktestReport)+", if only one threshold changes", rows,
+		[]string{"RULE", ">THRESHOLD", ">COST", ">BEST THRESHOLD", ">COST"})
 }
 
 func (p backtestPrinter) printChanges() error {
@@ -174,13 +197,16 @@ func (p backtestPrinter) printSummary() {
 	var tested, before appv1.Tally
 	for _, o := range p.Outcomes {
 		if was := cmp.Or(o.Active, o.Actual); o.Name != p.Otherwise {
-			tested.Positive, tested.Negative = tested.Positive+o.Tested.Positive, tested.Negative+o.Tested.Negative
-			before.Positive, before.Negative = before.Positive+was.Positive, before.Negative+was.Negative
+			addLabels(&tested, o.Tested)
+			addLabels(&before, was)
 		}
 	}
 	fmt.Fprintf(p.app.Out, "outcomes other than %s catch %s of %s with %s true, and hit %s of %s with it false\n",
-		p.Otherwise, beside(tested.Positive, before.Positive), cli.Count(p.Tested.Positive), p.Label,
-		beside(tested.Negative, before.Negative), cli.Count(p.Tested.Negative))
+		p.Otherwise, beside(positives, &tested, &before), positives(p.Tested), p.Label,
+		beside(negatives, &tested, &before), negatives(p.Tested))
+	if p.Estimate != "" {
+		fmt.Fprintln(p.app.Out, "~ marks an estimate:", p.Estimate)
+	}
 	if p.Stopped.GetEvents() > 0 {
 		fmt.Fprintf(p.app.Out, "stopped at the time: %s, of which %s without a label, and so neither true nor false\n",
 			cli.Count(p.Stopped.Events), cli.Count(p.Stopped.Unlabelled))
@@ -190,21 +216,44 @@ func (p backtestPrinter) printSummary() {
 	}
 }
 
-// beside adds the earlier count where it differs.
-func beside(tested, actual uint64) string {
-	if tested == actual {
-		return cli.Count(tested)
-	}
-	return fmt.Sprintf("%s (was %s)", cli.Count(tested), cli.Count(actual))
+func addLabels(sum, t *appv1.Tally) {
+	sum.Positive += t.Positive
+	sum.Negative += t.Negative
+	sum.Young += t.Young
+	sum.YoungPositive += t.YoungPositive
 }
 
-func (p backtestPrinter) cells(tested, actual *appv1.Tally) []string {
-	cells := []string{beside(tested.GetEvents(), actual.GetEvents())}
+func allEvents(t *appv1.Tally) string  { return cli.Count(t.GetEvents()) }
+func unlabelled(t *appv1.Tally) string { return cli.Count(t.GetUnlabelled() - t.GetYoung()) }
+func positives(t *appv1.Tally) string  { return estimatedCount(t, t.GetPositive()+youngPositives(t)) }
+
+func negatives(t *appv1.Tally) string {
+	return estimatedCount(t, t.GetNegative()+t.GetYoung()-youngPositives(t))
+}
+
+func youngPositives(t *appv1.Tally) uint64 { return uint64(math.Round(t.GetYoungPositive())) }
+
+func estimatedCount(t *appv1.Tally, n uint64) string {
+	if t.GetYoung() > 0 {
+		return "~" + cli.Count(n)
+	}
+	return cli.Count(n)
+}
+
+// beside adds the earlier count where it differs.
+func beside(count func(*appv1.Tally) string, tested, was *appv1.Tally) string {
+	if count(tested) == count(was) {
+		return count(tested)
+	}
+	return fmt.Sprintf("%s (was %s)", count(tested), count(was))
+}
+
+func (p backtestPrinter) cells(tested, was *appv1.Tally) []string {
+	cells := []string{beside(allEvents, tested, was)}
 	if p.Label == "" {
 		return cells
 	}
-	return append(cells, beside(tested.GetPositive(), actual.GetPositive()),
-		beside(tested.GetNegative(), actual.GetNegative()), beside(tested.GetUnlabelled(), actual.GetUnlabelled()))
+	return append(cells, beside(positives, tested, was), beside(negatives, tested, was), beside(unlabelled, tested, was))
 }
 
 func (p backtestPrinter) table(rows [][]string, titles ...[]string) error {
@@ -243,9 +292,10 @@ func tallyView(t *appv1.Tally) object {
 		return nil
 	}
 	return object{"events": t.Events, "positive": t.Positive, "negative": t.Negative, "unlabelled": t.Unlabelled,
+		"young": t.Young, "youngPositive": t.YoungPositive,
 		"money": viewsOf(t.Money, func(m *appv1.TallyMoney) object {
 			return object{"currency": m.Currency, "events": m.Events, "positive": m.Positive, "negative": m.Negative,
-				"unlabelled": m.Unlabelled}
+				"unlabelled": m.Unlabelled, "youngPositive": m.YoungPositive, "youngNegative": m.YoungNegative}
 		})}
 }
 
@@ -259,16 +309,32 @@ func thresholdView(t *appv1.BacktestThreshold) object {
 	return object{"probability": t.Probability, "outcomes": orEmpty(t.Outcomes), "events": tallyView(t.Events)}
 }
 
+func moneyView(m *appv1.BacktestMoney) object {
+	return object{"decisions": m.Decisions, "currency": m.Currency, "caught": m.Caught, "missed": m.Missed,
+		"refused": m.Refused, "reviewed": m.Reviewed, "unlabelled": m.Unlabelled}
+}
+
+func gainView(g *appv1.BacktestGain) object {
+	return object{"currency": g.Currency, "gain": g.Gain, "low": g.Low, "high": g.High, "events": g.Events,
+		"estimated": g.Estimated, "unknown": g.Unknown}
+}
+
+func curveView(c *appv1.CostCurve) object {
+	return object{"rule": c.Rule, "model": c.Model, "outcome": c.Outcome, "currency": c.Currency, "current": c.Current,
+		"best": c.Best, "points": viewsOf(c.Points, func(p *appv1.CostPoint) object {
+			return object{"threshold": p.Threshold, "cost": p.Cost, "low": p.Low}
+		})}
+}
+
 func backtestView(r *appv1.BacktestReport) object {
 	return object{"app": r.App, "event": r.Event, "label": r.Label, "otherwise": r.Otherwise,
 		"firstTime": cli.JSONTime(r.FirstTime), "lastTime": cli.JSONTime(r.LastTime), "tested": tallyView(r.Tested),
 		"stopped": tallyView(r.Stopped), "heldOut": tallyView(r.HeldOut), "warnings": orEmpty(r.Warnings),
 		"activeVersion": r.ActiveVersion, "amountField": r.AmountField, "currencyField": r.CurrencyField,
 		"editChanges": viewsOf(r.EditChanges, differenceView), "otherChanges": viewsOf(r.OtherChanges, differenceView),
-		"money": viewsOf(r.Money, func(m *appv1.BacktestMoney) object {
-			return object{"decisions": m.Decisions, "currency": m.Currency, "caught": m.Caught, "missed": m.Missed,
-				"refused": m.Refused, "reviewed": m.Reviewed, "unlabelled": m.Unlabelled}
-		}),
+		"money": viewsOf(r.Money, moneyView), "estimatedMoney": viewsOf(r.EstimatedMoney, moneyView),
+		"summary": r.Summary, "estimate": r.Estimate, "monthly": r.Monthly,
+		"gains": viewsOf(r.Gains, gainView), "curves": viewsOf(r.Curves, curveView),
 		"outcomes": viewsOf(r.Outcomes, func(o *appv1.BacktestOutcome) object {
 			return object{"name": o.Name, "tested": tallyView(o.Tested), "actual": tallyView(o.Actual),
 				"active": tallyView(o.Active), "shadow": tallyView(o.Shadow)}

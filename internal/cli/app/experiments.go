@@ -3,13 +3,12 @@ package app
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 
 	"github.com/granary-dev/granary/internal/apps/stats"
+	"github.com/granary-dev/granary/internal/base/monetary"
 	"github.com/granary-dev/granary/internal/cli"
-	"github.com/granary-dev/granary/internal/dataset"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -33,10 +32,8 @@ func printExperiment(a *cli.App, s *appv1.Spec, e *appv1.Experiment) error {
 	amounts := [][]string{{"LABEL", "VARIANT", ">AMOUNT", ">" + perUnit, "DIFFERENCE (95% INTERVAL)"}}
 	control, verdicts := e.Variants[0], []cli.Figure{{}}
 	for i, measured := range control.Rates {
-		divisor := amountDivisor(s, measured.Label)
-		if measured.Amount != nil && divisor != 1 {
-			verdicts = append(verdicts, cli.Figure{measured.Label,
-				fmt.Sprintf("amounts are minor units divided by %g, whatever their currency", divisor)})
+		if note := unitNote(s, measured.Label, measured.Amount); note != "" {
+			verdicts = append(verdicts, cli.Figure{measured.Label, note})
 		}
 		for _, v := range e.Variants {
 			r := v.Rates[i]
@@ -49,8 +46,7 @@ func printExperiment(a *cli.App, s *appv1.Spec, e *appv1.Experiment) error {
 				meanText("%.3g", r.PerUnit), estimateText("%+.3g", r.PerUnitDifference)})
 			judge("rate", r.Verdict)
 			if m := r.Amount; m != nil {
-				amounts = append(amounts, []string{r.Label, cli.Dash(v.Name), fmt.Sprintf("%.2f", m.Sum/divisor),
-					meanText("%.3f", divided(m.PerUnit, divisor)), estimateText("%+.3f", divided(m.PerUnitDifference, divisor))})
+				amounts = append(amounts, append([]string{r.Label, cli.Dash(v.Name)}, amountCells(s, r.Label, m)...))
 				judge("amount", m.Verdict)
 			}
 		}
@@ -62,15 +58,35 @@ func printExperiment(a *cli.App, s *appv1.Spec, e *appv1.Experiment) error {
 	return a.PrintFigures(verdicts...)
 }
 
-// amountDivisor converts a label's amount to major units. Like the console, it assumes a currency with two decimals.
-func amountDivisor(s *appv1.Spec, label string) float64 {
+func amountDivisor(s *appv1.Spec, label, currency string) float64 {
+	divisor := 1.0
 	for _, source := range spec.Find(s.GetLabels(), label).GetSources() {
-		digits, minor := dataset.MinorDigits(source.Amount, "")
-		if minor {
-			return math.Pow10(digits)
-		}
+		divisor = max(divisor, monetary.Divisor(source.Amount, currency))
 	}
-	return 1
+	return divisor
+}
+
+// unitNote says what is assumed of amounts whose currency the file leaves open.
+func unitNote(s *appv1.Spec, label string, m *appv1.VariantAmount) string {
+	switch {
+	case m == nil || m.Currency != "":
+	case m.AnyCurrency:
+		return "amounts are shown as sent, and are valid only if all have one currency; select it with the label's where"
+	case amountDivisor(s, label, "") > 1:
+		return "amounts are minor units divided by 100; a name such as jpy_minor sets their currency"
+	}
+	return ""
+}
+
+// amountCells returns the sum, the mean and its difference. They are in major units unless the currency is open.
+func amountCells(s *appv1.Spec, label string, m *appv1.VariantAmount) []string {
+	divisor, digits := amountDivisor(s, label, m.Currency), monetary.Digits(m.Currency)
+	if m.AnyCurrency && divisor > 1 {
+		divisor, digits = 1, 0
+	}
+	verb := fmt.Sprintf(".%df", digits+1)
+	return []string{strings.TrimSpace(fmt.Sprintf("%.*f %s", digits, m.Sum/divisor, m.Currency)),
+		meanText("%"+verb, divided(m.PerUnit, divisor)), estimateText("%+"+verb, divided(m.PerUnitDifference, divisor))}
 }
 
 func divided(e *appv1.Estimate, divisor float64) *appv1.Estimate {

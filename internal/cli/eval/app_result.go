@@ -69,9 +69,12 @@ func (p *AppPlan) measure(open, closed []*appv1.Decision) {
 }
 
 func (p *AppPlan) moneyNote() string {
-	switch currency := spec.CurrencyField(p.Event.EventSpec); {
+	amount := p.Event.FieldAmount()
+	switch currency := amount.CurrencyField; {
 	case p.view.Amount == "":
 		return "To see money, name its field in decide." + p.Event.Name + ".amount."
+	case amount.FixedCurrency != "":
+		return "Money comes from the field " + p.view.Amount + "."
 	case currency == "":
 		return "Money comes from the field " + p.view.Amount + ", taken as one currency because there is no field currency."
 	default:

@@ -79,6 +79,7 @@
           {#snippet children(text, checked)}
             <Backtest
               app={name}
+              {spec}
               source={text}
               events={decidedEvents(spec, checked?.changes)}
               valid={!checked?.errors.length}

@@ -2,20 +2,26 @@
   import { onDestroy } from 'svelte';
   import Panel from '../../components/Panel.svelte';
   import Problem from '../../components/Problem.svelte';
-  import { callApps } from '../../lib/apps';
+  import { callApps, type Spec } from '../../lib/apps';
   import { count } from '../../lib/format';
   import { Action } from '../../lib/resource.svelte';
-  import { backtest, type Progress, type Report } from './backtest';
+  import { backtest, defaultPeriod, periods, type Progress, type Report } from './backtest';
   import BacktestReport from './BacktestReport.svelte';
   import { periodStart } from './daily';
   import type { Stats } from './stats';
 
   /** The events are those on which the source decides. */
-  const { app, source, events, valid }: { app: string; source: string; events: string[]; valid: boolean } = $props();
-  const periods = { 'Last day': 1, 'Last 7 days': 7, 'Last 30 days': 30, 'All events': 0 };
+  const {
+    app,
+    spec,
+    source,
+    events,
+    valid,
+  }: { app: string; spec: Spec; source: string; events: string[]; valid: boolean } = $props();
   const action = new Action();
-  let days = $state(7);
   let event = $state<string>();
+  let chosenDays = $state<number>();
+  const days = $derived(chosenDays ?? defaultPeriod(spec, event ?? events[0]));
   let progress = $state.raw<Progress>({});
   let result = $state.raw<{ source: string; report: Report }>();
   let running = $state.raw<AbortController>();
@@ -50,7 +56,7 @@
         {#each events as name (name)}<option>{name}</option>{/each}
       </select>
     {/if}
-    <select aria-label="Period" bind:value={days}>
+    <select aria-label="Period" bind:value={() => days, (chosen) => (chosenDays = chosen)}>
       {#each Object.entries(periods) as [title, value] (title)}<option {value}>{title}</option>{/each}
     </select>
     <button

@@ -4,6 +4,7 @@
   import { count, decimal, integer } from '../../lib/format';
   import type { Counted, Report } from './backtest';
   import BacktestMoney from './BacktestMoney.svelte';
+  import CostCurve from './CostCurve.svelte';
   import Differences from './Differences.svelte';
   import Tally from './Tally.svelte';
   import Thresholds from './Thresholds.svelte';
@@ -23,7 +24,9 @@
   {#each [actual, active, tested] as tally, i (i)}<Tally {report} {tally} />{/each}
 {/snippet}
 
-<div class="pad stack tight">
+{#if report.summary}<p class="pad summary">{report.summary}</p>{/if}
+{#each report.curves ?? [] as curve (curve.rule)}<CostCurve {report} {curve} />{/each}
+<div class={['pad stack tight', { rule: report.summary }]}>
   <p>
     Tested {count(tested?.events ?? 0, `${report.event} event`)}{#if report.firstTime}
       &nbsp;from <Time at={report.firstTime} /> to <Time at={report.lastTime} />{/if}.
@@ -32,6 +35,7 @@
       {integer(tested?.unlabelled)}.
     {/if}
   </p>
+  {#if report.estimate}<p>~ marks an estimate: {report.estimate}.</p>{/if}
   {#each models as model (model.name)}
     <p class="muted">
       Model {model.name} ({sources[model.source]}{model.source === 'journal' && model.trained
@@ -92,3 +96,10 @@
     {#if thresholds}<Thresholds {report} model={name} rows={thresholds} />{/if}
   {/each}
 {/if}
+
+<style>
+  .summary {
+    font-size: 15px;
+    font-weight: 600;
+  }
+</style>

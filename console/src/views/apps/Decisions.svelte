@@ -29,7 +29,9 @@
   {#each labels as label (label)}
     {const found = $derived(hits?.labels?.find((l) => l.label === label))}
     <td class="number" data-label="{label}: true / false">
-      {integer(found?.positives)} <span class="muted">/ {integer(found?.negatives)}</span>
+      {integer(found?.positives)}
+      <span class="muted">/ {integer(Number(found?.negatives ?? 0) + Number(found?.matured ?? 0))}</span>
+      {#if found?.immature}<p class="muted">{integer(found.immature)} not yet mature</p>{/if}
     </td>
   {/each}
 {/snippet}

@@ -18,11 +18,18 @@
   const amounts = $derived(
     counts.flatMap(({ name, label, amount }) => {
       if (!amount) return [];
-      const format = isMinor(amountUnit(spec, label)) ? (n = 0) => money(n) : decimal;
+      const { currency = '', anyCurrency } = amount;
+      const minor = isMinor(amountUnit(spec, label)) && !anyCurrency;
+      const format = (n = 0) => (minor ? money(n, currency) : `${decimal(n)} ${currency}`.trim());
       return [{ ...amount, name, label: `${label} amount`, total: format(amount.sum), rate: undefined, format }];
     }),
   );
-  const divided = $derived(control.rates?.filter((r) => r.amount && isMinor(amountUnit(spec, r.label))) ?? []);
+  const divided = $derived(
+    control.rates?.filter(
+      ({ label, amount: a }) => a && !a.currency && !a.anyCurrency && isMinor(amountUnit(spec, label)),
+    ) ?? [],
+  );
+  const mixed = $derived(control.rates?.filter((r) => r.amount?.anyCurrency) ?? []);
   const columns = [
     ['Lists', 'lists'],
     ['Items', 'items'],
@@ -114,7 +121,15 @@
     </Table>
   </div>
   {#each divided as { label } (label)}
-    <p class="pad rule muted">The amounts of {label} are minor units divided by 100, whatever their currency.</p>
+    <p class="pad rule muted">
+      The amounts of {label} are minor units divided by 100. A name such as <code>jpy_minor</code> sets their currency.
+    </p>
+  {/each}
+  {#each mixed as { label } (label)}
+    <p class="pad rule warn">
+      The amounts of {label} are shown as sent, and are valid only if all have one currency. Select it with the label’s
+      <code>where</code>.
+    </p>
   {/each}
   {#if active}
     <p class="pad rule muted">

@@ -62,7 +62,7 @@
     </dl>
     {#if model.label && (overall.leftOut || overall.heldOut)}
       <p class="pad rule muted">
-        Left out as stopped and unlabelled: {integer(overall.leftOut)}.
+        Left out as stopped or failed, and unlabelled: {integer(overall.leftOut)}.
         {#if overall.passedOnly}These figures cover only the events that passed or got a label.
         {:else}Held out and weighted to stand for the models’ stops: {integer(overall.heldOut)}.{/if}
       </p>

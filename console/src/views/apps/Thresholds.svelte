@@ -1,7 +1,7 @@
 <!-- @component What stopping every event from a model's probability on would do. -->
 <script lang="ts">
   import Table from '../../components/Table.svelte';
-  import { type Report, sums, type Threshold } from './backtest';
+  import { counted, type Report, sums, type Threshold } from './backtest';
   import Share from './Share.svelte';
 
   const { report, model, rows }: { report: Report; model: string; rows: Threshold[] } = $props();
@@ -33,7 +33,8 @@
           {#each outcomes as outcome, i (i)}<span class="badge muted">{outcome}</span>{/each}
         </td>
         {#each parts as [part] (part)}
-          <td class="number"><Share n={events?.[part]} of={report.tested?.[part]} /></td>
+          {const { n, mark } = $derived(counted(events, part))}
+          <td class="number">{mark}<Share {n} of={counted(report.tested, part).n} /></td>
           {#if report.amountField}<td class="number">{sums(report, events, part)}</td>{/if}
         {/each}
       </tr>

@@ -3,7 +3,7 @@ import type { Int64 } from '../../lib/messages';
 
 export interface Hits {
   count?: Int64;
-  labels?: { label: string; positives?: Int64; negatives?: Int64 }[];
+  labels?: { label: string; positives?: Int64; negatives?: Int64; matured?: Int64; immature?: Int64 }[];
 }
 
 type Outcomes = { outcome: string; hits?: Hits }[];
@@ -93,7 +93,12 @@ interface VariantStats extends Partial<Record<'lists' | 'items' | 'fallbacks' | 
   name?: string;
   share?: number;
   units?: Int64;
-  rates?: (Comparison & { label: string; positives?: Int64; rate: Estimate; amount?: Comparison & { sum?: number } })[];
+  rates?: (Comparison & {
+    label: string;
+    positives?: Int64;
+    rate: Estimate;
+    amount?: Comparison & { sum?: number; currency?: string; anyCurrency?: boolean };
+  })[];
 }
 
 export interface Experiment {

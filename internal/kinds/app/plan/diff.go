@@ -133,7 +133,7 @@ func items(s *appv1.Spec) (all []*appv1.Change) {
 			"allowed: "+textIf(d.Allowed != d.Otherwise, d.Allowed),
 			"stops: "+textIf(d.HasStops, "["+strings.Join(d.Stops, ", ")+"]"),
 			"holdout: "+textIf(d.Holdout > 0, strconv.FormatFloat(d.Holdout, 'g', -1, 64)),
-			"amount: "+d.Amount, "show: "+strings.Join(d.Show, " "))
+			"amount: "+d.Amount, "costs: "+describeCosts(d.Costs), "show: "+strings.Join(d.Show, " "))
 		for _, r := range d.Rules {
 			add("rule", d.Name+"."+r.Name, "when: "+r.When, "then: "+spec.Effect(r), "shadow: "+textIf(r.Shadow, "true"))
 		}

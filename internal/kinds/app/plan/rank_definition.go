@@ -31,7 +31,7 @@ var withoutEffect = map[protoreflect.Name][]protoreflect.Name{
 	"EntitySpec": {"features", "generation"},
 	"Derived":    {"events"},
 	"ModelSpec":  {"events", "file", "all_inputs"},
-	"DecideSpec": {"amount", "show"},
+	"DecideSpec": {"amount", "costs", "show"},
 }
 
 // nameOrText also matches quoted texts, which keeps their words from being taken for names.

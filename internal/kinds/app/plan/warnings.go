@@ -72,6 +72,7 @@ func Warnings(app *pb.App, r Resolution) (warnings []string) {
 	warnings = append(warnings, outcomeWarnings(app.Active.GetSpec(), r)...)
 	warnings = append(warnings, labelWarnings(app.Active.GetSpec(), r.Version.Spec)...)
 	warnings = append(warnings, amountWarnings(app.Active.GetSpec(), r.Version.Spec)...)
+	warnings = append(warnings, currencyWarnings(r.Version.Spec)...)
 	warnings = append(warnings, filledFromListWarnings(app.Active.GetSpec(), r)...)
 	warnings = append(warnings, ruleWarnings(r.Version)...)
 	if app.Pending != nil && r.Since != app.Backfill.GetSince() {

@@ -45,9 +45,18 @@ func decision() node {
 			doc("The outcomes after which no label can be expected. The default is decline and that of blocked."),
 		"holdout": number(0, spec.MaxHoldout).
 			doc("The share of the models' stops to let through, so that their labels keep arriving."),
-		"amount": reference().doc("The numeric field that is money. The default is one named like amount or cents."),
+		"amount": reference().doc("The field or derived value that is money. The default is named like amount or cents."),
+		"costs":  costs().doc("Lets a backtest say what an edit gains or loses. Fees are in the unit of amount."),
 		"show":   oneOrMore(reference()).doc("The fields, features or derived values that the review queue shows."),
 	})
+}
+
+func costs() node {
+	return object(keys{
+		"fee":    number(0, spec.MaxFee).doc("What a missed fraud costs in addition to its amount."),
+		"margin": number(0, spec.MaxMargin).doc("The share of its amount that refusing a genuine event costs."),
+		"review": number(0, spec.MaxFee).doc("What one review costs."),
+	}, "margin")
 }
 
 func rule() node {

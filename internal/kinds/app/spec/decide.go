@@ -43,7 +43,7 @@ var outcomeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$`)
 func (p *parser) decision(def pair) []*yaml.Node {
 	event := lookup(&p.reader, def.key, "event", def.key.Value, p.declaredEvents())
 	o := p.options(def.value, "a decision", "entity", "rules", "otherwise", "blocked", "allowed", "stops", "holdout",
-		"amount", "show", "outcomes")
+		"amount", "costs", "show", "outcomes")
 	if event == nil {
 		return nil
 	}

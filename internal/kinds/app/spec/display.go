@@ -21,8 +21,8 @@ var (
 	currencyNames = strings.Fields("currency currencycode txcurrency transactioncurrency ccy")
 )
 
-// AmountField returns the name of an event's numeric field that is money, or "". It guesses by name unless the file
-// names one.
+// AmountField returns the name of an event's field or derived value that is money, or "". It guesses by name unless
+// the file names one.
 func AmountField(s *appv1.Spec, event *appv1.EventSpec) string {
 	if named := Find(s.GetDecide(), event.Name).GetAmount(); named != "" {
 		return named
@@ -45,9 +45,10 @@ func usualField(event *appv1.EventSpec, names []string, types ...appv1.Type) str
 	return ""
 }
 
-// display reads amount and show.
+// display reads amount, costs and show.
 func (p *parser) display(d *appv1.DecideSpec, event *appv1.EventSpec, o map[string]*yaml.Node) {
-	d.Amount = p.field(o["amount"], event, "the amount", amountTypes...).GetName()
+	d.Amount = p.amount(o["amount"], event)
+	d.Costs = p.costs(o["costs"], d, event)
 	var known []string
 	for _, v := range p.variables[event.Name] {
 		known = append(known, v.Name)

@@ -183,6 +183,7 @@ func TestLimits(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	f.Add(baskets)
 	f.Add(aliasApp)
+	f.Add(prefixes["decide"] + "  payment: {amount: rate, costs: {fee: 1500, margin: 0.3, review: 200}}\n")
 	f.Add(prefixes["derive"] + "  x: has(card.spend) ? cents / card.spend : 0.0\n  y: type in card.types\n")
 	f.Add(card + "      f: &f {quantile: payment.rate, q: 0.5, over: [1m, 2d], where: at.getHours() < 6}\n      g: *f\n")
 	f.Add(card + "      f: {count: payment, over: 1d, ahead: 0s, session: 1m, since: {event: login, where: user > 1}}\n")

@@ -38,7 +38,7 @@ func HasEventTimeKeys(s *appv1.Spec) bool {
 
 // HasCheckoutKeys reports whether a file uses a key for charges, costs or providers that release 0.6.0 would ignore.
 func HasCheckoutKeys(s *appv1.Spec) bool {
-	return len(AliasedEvents(s)) > 0 || HasLabelUnless(s) ||
+	return len(AliasedEvents(s)) > 0 || HasLabelUnless(s) || hasCostKeys(s) ||
 		slices.ContainsFunc(s.Sources, isCheckoutSource)
 }
 

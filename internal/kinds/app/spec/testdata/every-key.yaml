@@ -78,6 +78,7 @@ decide:
     allowed: approve
     outcomes: [approve, decline]
     stops: []
+    costs: {fee: 1500, margin: 0.3, review: 200}
     holdout: 0.01
     amount: cents
     show: [cents]
