@@ -1,7 +1,6 @@
 package training
 
 import (
-	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -9,9 +8,6 @@ import (
 func (r *Row) SortKey() [4]int64 {
 	return [4]int64{r.Time, r.Arrived, ownerHash(r.Owner), int64(r.Seq)}
 }
-
-// KnownMature reports whether the events that were read before the row already show it to be mature.
-func (r *Row) KnownMature(l *plan.Label) bool { return r.Mature(l) }
 
 // Lookback returns the age of the oldest sample that can affect the value of a feature.
 func Lookback(q *pb.Query, shape *pb.Shape) int64 { return allWindows.lookback(q, shape) }
