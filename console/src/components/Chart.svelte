@@ -74,6 +74,7 @@
 
   /** Each label has a line of its own above the plot, so that close ones do not overlap. */
   function drawMarks(u: uPlot) {
+    if (!box) return; // a queued draw may follow the removal
     const { ctx, bbox } = u;
     const pixel = uPlot.pxRatio;
     ctx.save();
