@@ -148,6 +148,14 @@ test('cents read as money in each currency', async ({ page, secured: { client },
   for (const total of ['11,465.61 EUR', '1,146.561 KWD', '2,293,122 JPY'])
     await expect(panel(page, 'Backtest')).toContainText(total);
   await expectPresentable(page, 'backtest-money');
+
+  // A converted amount does not change the currency of the other values.
+  await client.call('app.v1.AppService/ApplyApp', { source: `${source(app)}\n    amount: eur_cents` });
+  await page.goto('review');
+  await expect(panel(page, 'Cases').locator('.totals')).toContainText('137,587.32 EUR');
+  await expect(panel(page, 'Cases')).toContainText(/card.spent\s*1,146,561 minor units/);
+  await page.keyboard.press('j');
+  await expect(panel(page, 'Event')).toContainText('1146561 (1,146,561 JPY)');
 });
 
 test('two shares of fraud say what they count', async ({ page, secured: { client }, signIn }) => {

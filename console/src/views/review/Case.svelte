@@ -12,7 +12,7 @@
   import Neighbourhood from '../neighbourhood/Neighbourhood.svelte';
   import { amountText, appOf, type Details, fieldsOf, getDefinitions, valueText } from './cases';
   import Fact from './Fact.svelte';
-  import { factOf, groupsOf } from './facts';
+  import { eventCurrency, factOf, groupsOf } from './facts';
   import Features from './Features.svelte';
   import KeyRow from './KeyRow.svelte';
   import Outcome from './Outcome.svelte';
@@ -35,6 +35,7 @@
   const app = $derived(appOf(c.source));
   const version = $derived(decision.version);
   const definitions = new Resource(async (signal) => (app ? getDefinitions(app, version, signal) : undefined));
+  const currency = $derived(eventCurrency(definitions.value?.decided ?? {}, details));
   const readings = $derived(readingsOf(features, decision.row));
   const largest = $derived(Math.max(...contributions.map(({ effect = 0 }) => Math.abs(effect))));
   const model = $derived(Number(scores[0]?.training) ? `Model ${scores[0].training}` : 'The starter rules');
@@ -201,7 +202,7 @@
   <Panel title="Features at the decision">
     <p class="pad muted">
       The features count only the events before this one.
-      {#if c.currency}Their amounts are shown in <bdi>{c.currency}</bdi>, but other currencies were not converted.{/if}
+      {#if currency}Their amounts are shown in <bdi>{currency}</bdi>, but other currencies were not converted.{/if}
     </p>
     <Load from={definitions}>
       {#snippet children(loaded)}<Features groups={groupsOf(loaded, details)} />{/snippet}
@@ -212,7 +213,7 @@
 {#if c.entities?.length}<Neighbourhood of={c} />{/if}
 
 {#if app}
-  {const members = $derived(fieldsOf(details.json).map(([name, text]) => [name, memberText(name, text, c.currency)]))}
+  {const members = $derived(fieldsOf(details.json).map(([name, text]) => [name, memberText(name, text, currency)]))}
   <Panel title="Event">{@render pairs(members)}</Panel>
 {:else}
   <Payments account={c.entities![0].key} id={c.id} />

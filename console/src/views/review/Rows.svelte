@@ -7,7 +7,7 @@
   import { Resource } from '../../lib/resource.svelte';
   import { amend } from '../../lib/router';
   import { amountText, appOf, type Case } from './cases';
-  import { columnUnit } from './facts';
+  import { shownUnit } from './facts';
   import { type Column, isAscending, sortColumn, sortLink } from './order';
   import Outcome from './Outcome.svelte';
   import State from './State.svelte';
@@ -110,7 +110,7 @@
                 <div class="clip">
                   <dt class="muted">{name}</dt>
                   <dd>
-                    <bdi>{isNull(value) ? '–' : withUnit(value, columnUnit(specOf(c), c.event, name), c.currency)}</bdi>
+                    <bdi>{isNull(value) ? '–' : withUnit(value, shownUnit(specOf(c), c, name), c.currency)}</bdi>
                   </dd>
                 </div>
               {/each}

@@ -2,7 +2,8 @@
 import type { Spec } from '../../lib/apps';
 import { sentence } from '../../lib/format';
 import { type Reading, readingsOf } from '../entity/features';
-import type { Details } from './cases';
+import { currencyOfEvent } from '../entity/members';
+import type { Case, Details } from './cases';
 import { featureSentence, namedSentence, type Sentence } from './sentences';
 import { expressionOf, fieldsOf, isNull, namedUnit, nounOf, unitOf } from './units';
 
@@ -48,8 +49,24 @@ export function columnUnit(spec: Spec, event: string, name: string): string | un
   return namedUnit(spec, event, name) ?? (units.size === 1 ? [...units][0] : undefined);
 }
 
-export function factOf(spec: Spec, { case: c, decision }: Details, name: string, reading: Reading): Fact {
-  const { event, currency } = c;
+/** The currency of a case is that of its amount, which may have been converted from the event's. */
+const isConverted = (spec: Spec, { amountField = '', currency = 'none' }: Case) =>
+  spec.derived?.some(({ name }) => name === amountField) ||
+  nounOf(amountField).toUpperCase().split(' ').includes(currency);
+
+export const eventCurrency = (spec: Spec, { case: c, json }: Details) =>
+  isConverted(spec, c) ? currencyOfEvent(spec, c.event, json ?? '{}') : c.currency;
+
+/** The queue lacks the events, so minor units of an unknown currency stay as they were sent. */
+export function shownUnit(spec: Spec, c: Case, name: string) {
+  const unit = columnUnit(spec, c.event, name);
+  return (unit === 'cents' || unit === 'minor') && isConverted(spec, c) ? 'minor units' : unit;
+}
+
+export function factOf(spec: Spec, details: Details, name: string, reading: Reading): Fact {
+  const { case: c, decision } = details;
+  const { event } = c;
+  const currency = eventCurrency(spec, details);
   const { value, doubt } = reading;
   const feature = featureOf(spec, name);
   if (!feature) {
