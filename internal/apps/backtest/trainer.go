@@ -34,7 +34,8 @@ type trainer struct {
 
 func newTrainer(q *Query, label *plan.Label) *trainer {
 	v := q.App.Active
-	t := &trainer{app: v.Spec.App, label: label.Id, state: &pb.Trainer{Offline: true, WeighsYoung: true},
+	state := &pb.Trainer{Offline: true, WeighsYoung: true, AllowsForStops: true}
+	t := &trainer{app: v.Spec.App, label: label.Id, state: state,
 		held: &pb.Models{}, pending: newLabelQueue(q), plan: q.App, unless: label.UnlessID}
 	app.Configure(t, t.app, t.state, plan.Training(v.Spec, label.LabelSpec))
 	return t

@@ -37,16 +37,21 @@ func (e Evidence) importance(probability float32) float64 {
 	return learn.Importance(float64(probability))
 }
 
+// A stopped event stands for no others. Its journaled weight instead says what the trainer has asked for.
+const stopWithoutInputs, stopWithInputs = 1, 2
+
 // Preselect returns how many events this one stands for, or 0 if it is not offered to the trainer.
 func (e Evidence) Preselect(sampler *fraudv1.Sampler, probability float32) float32 {
 	switch {
 	case !e.Decision.GetStopped():
 		importance := float64(e.importance(probability) * float64(max(1, e.holdout())))
 		return learner.Preselect(sampler, ExampleID(e.Key, 0), e.Time, importance)
-	case learn.ReportsStop(sampler, e.Time):
-		return 1
+	case !learn.ReportsStop(sampler, e.Time):
+		return 0
+	case sampler.GetKeepsStops():
+		return stopWithInputs
 	}
-	return 0
+	return stopWithoutInputs
 }
 
 func (e Evidence) example() *fraudv1.Example {
@@ -61,6 +66,9 @@ func (e Evidence) Unlabelled(probability, weight float32) *pb.Offer {
 	if !x.Stopped {
 		x.Features, x.Weight, x.Importance = plan.Example(e.Values), weight, float32(e.importance(probability))
 		return offer
+	}
+	if weight == stopWithInputs {
+		x.Features = plan.Example(e.Values)
 	}
 	for _, score := range e.Decision.Scores {
 		if !score.Shadow {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/granary-dev/granary/grains/grainstest"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -63,5 +64,18 @@ func TestHeldOutEventStandsForTheStoppedOnes(t *testing.T) {
 	}
 	if s.Charges[0].Weight != 10 || s.Frauds[0].Weight != 10 {
 		t.Errorf("got the weights %v and %v, want 10", s.Charges[0].Weight, s.Frauds[0].Weight)
+	}
+}
+
+func TestTrainerGetsTheInputsOfStopsOnceItAsks(t *testing.T) {
+	c, sample := newStoppingShop(t, "")
+	for i := range 3 {
+		c.decideSale(fmt.Sprint(i))
+		c.Advance(2 * time.Hour)
+	}
+	s := &pb.Trainer{Sample: sample()}
+	outdated := OutdatedExamples(s, &pb.OutdatedRequest{InputsVersion: 2})
+	if len(s.Sample.Stops) != 2 || len(outdated) != 2 {
+		t.Errorf("%d stops are kept, and %d get the inputs of an edit; want 2", len(s.Sample.Stops), len(outdated))
 	}
 }

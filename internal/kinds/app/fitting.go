@@ -60,6 +60,9 @@ func startFitting(t learn.Turn, s *pb.Trainer) {
 			f.Columns[c].Values[i] = value
 		}
 	}
+	for c, drifts := range Selector(s).Drifting(s.Sample, read) {
+		f.Columns[c].Drifts = drifts
+	}
 	s.Fitting = f
 	t.After(fitPause, &pb.FitDue{})
 }
@@ -103,6 +106,7 @@ func fitNext(_ *grains.Reader, s *pb.Trainer, _ *pb.Fit) (*pb.Fitted, error) {
 	columns := make([]boost.Column, len(m.Columns))
 	for i, c := range m.Columns {
 		columns[i] = boost.Column{Edges: f.Columns[c].Edges, Bins: f.Columns[c].Bins}
+		params.Drifting = append(params.Drifting, f.Columns[c].Drifts)
 	}
 	next.Trees = proto.CloneOf(cmp.Or(m.Trees, &fraudv1.Model{}))
 	params.Trees = min(params.Trees, len(next.Trees.Roots)+max(1, turnWork/len(rows)/(len(columns)+rowInputs)))
@@ -113,7 +117,8 @@ func fitNext(_ *grains.Reader, s *pb.Trainer, _ *pb.Fit) (*pb.Fitted, error) {
 func addFitted(t *grains.Turn, s *pb.Trainer, _ *pb.Fit, next *pb.Fitted) error {
 	f := s.Fitting
 	for _, c := range next.Columns {
-		f.Columns[f.Binned] = &pb.FittingColumn{Edges: c.Edges, Bins: boost.Bins(f.Columns[f.Binned].Values, c.Edges)}
+		column := f.Columns[f.Binned]
+		column.Edges, column.Bins, column.Values = c.Edges, boost.Bins(column.Values, c.Edges), nil
 		f.Binned++
 	}
 	if next.Trees != nil {

@@ -123,6 +123,9 @@ func filledTrainer(negatives, positives, inputs, models int) *pb.Trainer {
 			if columns[column] = uint32(column); column == 0 && i >= negatives {
 				value += 0.5
 			}
+			if column == 1 { // it drifts
+				value += float32(i) / float32(negatives)
+			}
 			e.Features = binary.LittleEndian.AppendUint32(e.Features, uint32(column))
 			e.Features = binary.LittleEndian.AppendUint32(e.Features, math.Float32bits(value))
 		}

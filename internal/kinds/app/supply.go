@@ -23,7 +23,7 @@ func OutdatedExamples(s *pb.Trainer, req *pb.OutdatedRequest) (outdated []*fraud
 	if s.Sample == nil || version == 0 && req.Order.GetRevision() == 0 {
 		return nil
 	}
-	for _, e := range slices.Concat(s.Sample.Charges, s.Sample.Frauds, s.Sample.Retained) {
+	for _, e := range slices.Concat(s.Sample.Charges, s.Sample.Frauds, s.Sample.Retained, s.Sample.Stops) {
 		stamp := plan.StampOf(e.Features)
 		if stamp.Version < version || stamp.Revision < req.Order.GetRevision() && MissedEvents(req.Order, e.AtMicros) {
 			outdated = append(outdated, &fraudv1.Example{Id: e.Id, AtMicros: e.AtMicros})

@@ -22,21 +22,31 @@ const boundedStateBytes = 16 << 20
 
 // A label has one sample for all its models, so a model that is added later trains at once.
 var trainer = grains.Kind[*pb.Trainer]{
-	Name: LearnerKind, Version: supplyVersion, Doc: "Trains the models of an app's label.", SnapshotEvery: 1024,
+	Name: LearnerKind, Version: stopsVersion, Doc: "Trains the models of an app's label.", SnapshotEvery: 1024,
 	ExpectedStateBytes: boundedStateBytes,
-	Handlers:           append(rolloutHandlers(weighYoung), grains.On(supply)),
+	Handlers:           append(rolloutHandlers(allowForStops), grains.On(supply)),
 	Earlier: []grains.Logic[*pb.Trainer]{
 		{Version: 1, Handlers: trainingHandlers(func(*pb.Trainer) {})},
 		{Version: rolloutVersion, Handlers: rolloutHandlers(rollout.Start)},
+		{Version: supplyVersion, Handlers: append(rolloutHandlers(weighYoung), grains.On(supply))},
 	},
 }
 
-// supplyVersion of the trainer weighs young examples, and takes a Supply.
-const supplyVersion = 3
+const (
+	// supplyVersion of the trainer weighs young examples, and takes a Supply.
+	supplyVersion = 3
+	// stopsVersion keeps an obeyed model from fading, and samples the stopped events.
+	stopsVersion = 4
+)
 
 func weighYoung(s *pb.Trainer) {
 	rollout.Start(s)
 	s.WeighsYoung = true
+}
+
+func allowForStops(s *pb.Trainer) {
+	weighYoung(s)
+	s.AllowsForStops = true
 }
 
 func rolloutHandlers(prepare func(*pb.Trainer)) grains.Handlers[*pb.Trainer] {
@@ -99,7 +109,7 @@ var learner = learn.Learner{
 // Selector returns the part of a trainer's logic that chooses and weighs its examples. It does not modify the state.
 func Selector(s *pb.Trainer) *learn.Learner {
 	l := learner
-	l.WeighYoung = s.WeighsYoung
+	l.WeighYoung, l.DeferDrifting, l.KeepStops = s.WeighsYoung, s.AllowsForStops, s.AllowsForStops
 	if s.InputsVersion != 0 {
 		l.Usable = func(e *fraudv1.Example) bool { return hasInputs(s, e) }
 	}

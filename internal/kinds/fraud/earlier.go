@@ -25,8 +25,22 @@ var (
 	}}}
 	earlierTrainers = []grains.Logic[*fraudv1.Trainer]{{Version: 1, Handlers: grains.Handlers[*fraudv1.Trainer]{
 		OnSent(addExampleV1), OnSent(learnerV1.SetMaturity), grains.On(learnerV1.TrainDue),
+	}}, {Version: 2, Handlers: grains.Handlers[*fraudv1.Trainer]{
+		OnSent(offerExampleV2), OnSent(learnerV2.SetMaturity), grains.On(learnerV2.TrainDue),
 	}}}
 )
+
+// learnerV2 takes the young frauds without the charges beside them, and treats all inputs alike.
+var learnerV2 = func() *learn.Learner {
+	l := *learner
+	l.WeighYoung, l.DeferDrifting = false, false
+	return &l
+}()
+
+func offerExampleV2(t *grains.Turn, s *fraudv1.Trainer, e *fraudv1.Example) error {
+	offerTo(learnerV2, t, s, e)
+	return nil
+}
 
 const maxSampledV1 = 1024
 

@@ -70,7 +70,7 @@ func TestLearnsFromLabels(t *testing.T) {
 	b.wantLearned(true)
 	b.want("error reported to the monitor", "true", proto.Size(b.State(fraud.MonitorGrain)) > 0)
 
-	b.wantDigest(fraud.ScorerGrain, "61fbec1a6a3c7291")
+	b.wantDigest(fraud.ScorerGrain, "f3c41ed7b7e81d88")
 
 	for range 20 { // a pattern that the model has not seen
 		b.label("a", b.charge("a", "m", 8000, -day), true, 0)

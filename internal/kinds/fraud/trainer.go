@@ -1,6 +1,8 @@
 package fraud
 
 import (
+	"google.golang.org/protobuf/proto"
+
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/fraud/feature"
 	"github.com/granary-dev/granary/internal/kinds/learn"
@@ -12,6 +14,7 @@ import (
 // learner has samples that keep the trainer's state below 1 MiB.
 var learner = &learn.Learner{
 	MaxExamples: 8000, MaxPositives: 3000, MinPositives: 30, MinNegatives: 200, AwaitPause: true,
+	WeighYoung: true, DeferDrifting: true,
 	Trees:  boost.Params{Trees: 70, Depth: 4, LearningRate: 0.15, L2: 1, MinGain: 1.5, MinRows: 15, InputShare: 0.35},
 	Inputs: func(s *fraudv1.Trainer, features []byte) []float32 { return unpack(features)[firstInput(s.Model):] },
 	Train: func(t learn.Turn, s *fraudv1.Trainer, fit learn.Fit) {
@@ -23,7 +26,7 @@ var learner = &learn.Learner{
 
 var trainer = grains.Kind[*fraudv1.Trainer]{
 	Name:               trainerKind,
-	Version:            2,
+	Version:            3,
 	ExpectedStateBytes: 16 << 20, // the sample is bounded
 	Doc:                "helper: trains the fraud model on a sample of recent charges and labels",
 	SnapshotEvery:      1024,
@@ -34,13 +37,23 @@ var trainer = grains.Kind[*fraudv1.Trainer]{
 }
 
 func offerExample(t *grains.Turn, s *fraudv1.Trainer, e *fraudv1.Example) error {
+	// Only the label of an attempt comes from an account. Unlabelled attempts are not sampled, as if they were stopped.
+	if sender, _ := t.Sender(); sender.Kind == "account" {
+		e = proto.CloneOf(e)
+		e.Stopped = true
+	}
+	offerTo(learner, t, s, e)
+	return nil
+}
+
+func offerTo(l *learn.Learner, t *grains.Turn, s *fraudv1.Trainer, e *fraudv1.Example) {
 	if e.Label == fraudv1.Label_LABEL_FRAUD && e.Importance > 0 && s.Model != nil && !e.History {
 		t.Send(MonitorGrain, &monitorv1.Observed{Value: 1 - predict(s.Model, unpack(e.Features))})
 	}
-	if sampler := learner.Offer(t, s, e); sampler != nil {
+	sampler := l.Offer(t, s, e)
+	if sampler != nil {
 		t.Send(ScorerGrain, sampler)
 	}
-	return nil
 }
 
 func unpack(example []byte) *feature.Vector {

@@ -14,7 +14,7 @@ func TestTrainerStateIsBounded(t *testing.T) {
 	sample := func(n int, delay uint32) []*fraudv1.Example {
 		return slices.Repeat([]*fraudv1.Example{{
 			Id: 1, AtMicros: 2e15, Features: make([]byte, feature.Example.Size()), Label: fraudv1.Label_LABEL_FRAUD,
-			Weight: 2, DelayHours: delay,
+			Weight: 2, DelayHours: delay, DelaySeconds: 3600 * delay,
 		}}, n)
 	}
 	s := &fraudv1.Trainer{Charges: sample(learner.MaxExamples, 0), Frauds: sample(learner.MaxPositives, 3000)}

@@ -19,10 +19,15 @@ import (
 
 // earlierBank runs the versions in which scorers decided. upgrade moves some kinds to their newest version.
 func earlierBank(t *testing.T) (b *bank, upgrade func(kinds ...string)) {
+	return bankOf(t, map[string]uint32{"account": 3, "merchant": 2, "granary.policy": 2})
+}
+
+// bankOf runs some versions, and the oldest of the other kinds.
+func bankOf(t *testing.T, versions map[string]uint32) (b *bank, upgrade func(kinds ...string)) {
 	newest, running := map[string]*grains.Definition{}, map[string]*grains.Definition{}
 	var kinds []*grains.Definition
 	for _, kind := range append(fraud.Kinds(), account.Kind.MustDefine(), merchant.Kind.MustDefine()) {
-		old := *kind.AtLeast(map[string]uint32{"account": 3, "merchant": 2, "granary.policy": 2}[kind.Name])
+		old := *kind.AtLeast(versions[kind.Name])
 		newest[kind.Name], running[kind.Name], kinds = kind, &old, append(kinds, &old)
 	}
 	return &bank{T: t, Cluster: grainstest.NewCluster(t, kinds...)}, func(names ...string) {
@@ -95,10 +100,13 @@ func TestMixedVersions(t *testing.T) {
 	}
 }
 
-// Version 4 of the account reports no declines, and the trainer then has the states that its journal recorded.
-func TestAccountsOfVersionFour(t *testing.T) {
-	b := &bank{T: t, Cluster: grainstest.NewCluster(t, account.Kind.MustDefine().AtLeast(4), merchant.Kind.MustDefine())}
-	b.nightFrauds(true)
-	b.wantLearned(true)
-	b.wantDigest(fraud.ScorerGrain, "8c8a27d03c566d26")
+// The trainer has the states that its journal recorded. Version 4 of the account reports no declines.
+func TestTrainerOfVersionTwo(t *testing.T) {
+	for accountVersion, digest := range map[uint32]string{4: "8c8a27d03c566d26", 5: "61fbec1a6a3c7291"} {
+		b, upgrade := bankOf(t, map[string]uint32{"account": accountVersion, "granary.trainer": 2})
+		upgrade("merchant", "granary.policy", "granary.scorer", "granary.monitor")
+		b.nightFrauds(true)
+		b.wantLearned(true)
+		b.wantDigest(fraud.ScorerGrain, digest)
+	}
 }

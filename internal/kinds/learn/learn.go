@@ -39,6 +39,10 @@ type Learner struct {
 	// WeighYoung lets an unlabelled example count in part before it is mature. Without it, a training takes the young
 	// positives without the examples beside them.
 	WeighYoung bool
+	// DeferDrifting fits the inputs of [Learner.Drifting] last.
+	DeferDrifting bool
+	// KeepStops keeps a sample of the stopped events, for [RecentStops].
+	KeepStops bool
 	// Usable, if set, selects the examples to train on.
 	Usable func(*fraudv1.Example) bool
 	// Trees says how to fit.
@@ -67,7 +71,10 @@ type Turn interface {
 // [Learner.Preselect] should use from now on, or nil if theirs is still good.
 func (l *Learner) Offer(t Turn, s *fraudv1.Trainer, offered *fraudv1.Example) (changed *fraudv1.Sampler) {
 	if offered.Stopped && offered.Label == fraudv1.Label_LABEL_UNSPECIFIED {
-		return noteStop(s, offered.AtMicros)
+		return l.noteStop(s, offered)
+	}
+	if offered.Label == fraudv1.Label_LABEL_GENUINE { // a later training should pass such events
+		s.Stops = remove(s.Stops, nil, offered)
 	}
 	e := &fraudv1.Example{
 		Id: offered.Id, AtMicros: offered.AtMicros, Features: offered.Features, Label: offered.Label, Weight: offered.Weight,
@@ -89,7 +96,7 @@ func (l *Learner) Offer(t Turn, s *fraudv1.Trainer, offered *fraudv1.Example) (c
 		s.ChargeSampler = cmp.Or(s.ChargeSampler, &fraudv1.Sampler{})
 		e.Weight = Sample(s.ChargeSampler, l.MaxExamples, e.Id, now, importance, weight)
 		if l.outdated(s.PublishedSampler, s.ChargeSampler) {
-			changed = publish(s, s.ChargeSampler)
+			changed = l.publish(s, s.ChargeSampler)
 		}
 	}
 	e.Weight *= represents
@@ -107,7 +114,7 @@ func isSampled(s *fraudv1.Trainer, e *fraudv1.Example) bool { return Stored(s, e
 
 // Stored returns the copies of an example that the samples have.
 func Stored(s *fraudv1.Trainer, e *fraudv1.Example) (copies []*fraudv1.Example) {
-	for _, sample := range [...][]*fraudv1.Example{s.Charges, s.Frauds, s.Retained} {
+	for _, sample := range [...][]*fraudv1.Example{s.Charges, s.Frauds, s.Retained, s.Stops} {
 		if i, found := find(sample, e); found {
 			copies = append(copies, sample[i])
 		}
@@ -220,7 +227,9 @@ func (l *Learner) Retrain(t Turn, s *fraudv1.Trainer) {
 		for i, e := range examples {
 			rows[i].Inputs = inputs(e.Features)
 		}
-		model := boost.Fit(rows, l.Trees)
+		params := l.Trees
+		params.Drifting = l.Drifting(s, inputs)
+		model := boost.Fit(rows, params)
 		model.Version = s.ModelVersion
 		return model
 	})

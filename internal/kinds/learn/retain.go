@@ -17,22 +17,9 @@ import (
 // maxRetained is the most retained examples. They take their room from the sample of all examples.
 const maxRetained = 1500
 
-// ReportsStop reports whether the trainer needs to know of an event that was stopped, given a copy of its sampler,
-// which may be nil. One stop per day is enough, whatever the traffic.
-func ReportsStop(s *fraudv1.Sampler, at int64) bool { return at-s.GetStoppedAtMicros() > day }
-
-// noteStop returns the sampler to publish, or nil.
-func noteStop(s *fraudv1.Trainer, at int64) *fraudv1.Sampler {
-	if !ReportsStop(s.PublishedSampler, at) {
-		return nil
-	}
-	s.StoppedAtMicros = at
-	return publish(s, cmp.Or(s.PublishedSampler, &fraudv1.Sampler{}))
-}
-
-func publish(s *fraudv1.Trainer, sampler *fraudv1.Sampler) *fraudv1.Sampler {
+func (l *Learner) publish(s *fraudv1.Trainer, sampler *fraudv1.Sampler) *fraudv1.Sampler {
 	s.PublishedSampler = proto.CloneOf(sampler)
-	s.PublishedSampler.StoppedAtMicros = s.StoppedAtMicros
+	s.PublishedSampler.StoppedAtMicros, s.PublishedSampler.KeepsStops = s.StoppedAtMicros, l.KeepStops
 	return s.PublishedSampler
 }
 
@@ -64,7 +51,7 @@ func trim(sample []*fraudv1.Example, limit int) (evicted, rest []*fraudv1.Exampl
 	return sample[:n], sample[n:]
 }
 
-// retain keeps an example if the model scores it at least halfway from the base rate to even odds.
+// retain keeps an example if the model scores it at least halfway from the base rate to even odds, or as a reference.
 func (l *Learner) retain(s *fraudv1.Trainer, e *fraudv1.Example) {
 	_, repeated := find(s.Retained, e)
 	if repeated {
@@ -74,15 +61,23 @@ func (l *Learner) retain(s *fraudv1.Trainer, e *fraudv1.Example) {
 	if base < 0 { // a policy stops the rarer class
 		remoteness, base = -remoteness, -base
 	}
-	if remoteness > base/2 || !resolved(s, e, Maturity(s)) {
+	switch {
+	case l.needsReference(s, e):
+		remoteness = referenceMark
+	case remoteness > base/2:
+		return
+	default:
+		remoteness = max(0, remoteness)
+	}
+	if !resolved(s, e, Maturity(s)) {
 		return
 	}
 	s.Retained = insert(s.Retained, &fraudv1.Example{Id: e.Id, AtMicros: e.AtMicros, Features: e.Features, Label: e.Label,
-		Weight: e.Weight, Holdout: e.Holdout, Remoteness: float32(max(0, remoteness))})
+		Weight: e.Weight, Holdout: e.Holdout, Remoteness: float32(remoteness)})
 	if len(s.Retained) > maxRetained {
 		// The examples that are least likely to be stopped have successors, so they go first. Otherwise the oldest does.
 		worst := slices.MaxFunc(s.Retained, func(a, b *fraudv1.Example) int {
-			return cmp.Compare(a.Remoteness, b.Remoteness)
+			return cmp.Compare(max(0, a.Remoteness), max(0, b.Remoteness))
 		})
 		s.Retained = slices.DeleteFunc(s.Retained, func(e *fraudv1.Example) bool { return e == worst })
 	}

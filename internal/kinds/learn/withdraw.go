@@ -14,6 +14,7 @@ func (l *Learner) Withdraw(t Turn, s *fraudv1.Trainer, e *fraudv1.Example, label
 	}
 	s.Frauds = remove(s.Frauds, s.FraudSampler, e)
 	s.Retained = remove(s.Retained, nil, e)
+	s.Stops = remove(s.Stops, nil, e)
 	i, isCharge := find(s.Charges, e)
 	if !labelOnly {
 		s.Charges = remove(s.Charges, s.ChargeSampler, e)
@@ -27,7 +28,7 @@ func (l *Learner) Withdraw(t Turn, s *fraudv1.Trainer, e *fraudv1.Example, label
 	if s.ChargeSampler == nil || !l.outdated(s.PublishedSampler, s.ChargeSampler) {
 		return nil
 	}
-	return publish(s, s.ChargeSampler)
+	return l.publish(s, s.ChargeSampler)
 }
 
 // remove also takes the example's share out of the sampler's mass, if there is a sampler. Otherwise an undone import

@@ -29,6 +29,8 @@ const (
 	freeGain, patternGain = 0.005, 0.1
 	// maxLoss is the share of the flagged events that a training may pass.
 	maxLoss = 2.0 / 3
+	// maxFade is how much larger that share may be among the recent stops than among the other examples.
+	maxFade = 0.5
 	// maxReadBytes of features, for all models together, keep the turn short.
 	maxReadBytes = 8 << 20
 	// precisionRows are enough for an average precision.
@@ -37,20 +39,18 @@ const (
 
 // sample is the events on which trainings are compared. Their labels are not used, because they may be wrong.
 type sample struct {
-	// examples has the sampled events in time order, and then the retained ones.
-	examples []*fraudv1.Example
-	sampled  int
-	time     time.Time
-	scores   map[*pb.KeptModel][]float64
+	// examples has the sampled events in time order, then the retained ones, and from firstStop on the stopped ones.
+	examples           []*fraudv1.Example
+	sampled, firstStop int
+	time               time.Time
+	scores             map[*pb.KeptModel][]float64
 }
 
 // newSample leaves out the examples that lack inputs. The learner may be nil.
 func newSample(t *pb.Trainer, l *learn.Learner) *sample {
 	s := &sample{time: time.UnixMicro(0), scores: map[*pb.KeptModel][]float64{}}
-	events, retained := t.Sample.GetCharges(), t.Sample.GetRetained()
-	if l != nil {
-		events, retained = l.OnlyUsable(events), l.OnlyUsable(retained)
-	}
+	l = cmp.Or(l, &learn.Learner{})
+	events, retained := l.OnlyUsable(t.Sample.GetCharges()), l.OnlyUsable(t.Sample.GetRetained())
 	if len(events) == 0 {
 		return s
 	}
@@ -60,6 +60,8 @@ func newSample(t *pb.Trainer, l *learn.Learner) *sample {
 	s.examples = thin(events, step)
 	s.sampled = len(s.examples)
 	s.examples = append(s.examples, thin(retained, step)...)
+	s.firstStop = len(s.examples)
+	s.examples = append(s.examples, l.OnlyUsable(learn.RecentStops(t.Sample, latest.AtMicros))...)
 	return s
 }
 
@@ -88,9 +90,10 @@ func (s *sample) score(m *pb.KeptModel) []float64 {
 // span is a range of a sample's examples.
 type span struct{ from, to int }
 
-func (s *sample) all() span    { return span{0, len(s.examples)} }
-func (s *sample) older() span  { return span{0, s.sampled / 2} }
-func (s *sample) recent() span { return span{s.sampled * 4 / 5, s.sampled} }
+func (s *sample) passed() span  { return span{0, s.firstStop} }
+func (s *sample) stopped() span { return span{s.firstStop, len(s.examples)} }
+func (s *sample) older() span   { return span{0, s.sampled / 2} }
+func (s *sample) recent() span  { return span{s.sampled * 4 / 5, s.sampled} }
 
 // share returns the weighted share of the examples that match, and their number.
 func (s *sample) share(in span, matches func(i int) bool) (share float64, count int) {
@@ -130,6 +133,11 @@ func (s *sample) compare(baseline, candidate *pb.KeptModel, threshold float64) s
 		gained, count := s.share(in, func(i int) bool { return crossed(i) && !flagged(i) })
 		return count >= minMoved && gained > max(atLeast, max(usual, rate)+freeGain)
 	}
+	loss := func(in span) (shareOfFlagged float64, count int) {
+		usual, _ := s.share(in, flagged)
+		lost, count := s.share(in, func(i int) bool { return crossed(i) && flagged(i) })
+		return lost / cmp.Or(usual, 1), count
+	}
 	describe := func(in span, which string) string {
 		return fmt.Sprintf("training %d scores %.1f%% of the %s events at %v or more, against %.1f%% for training %d",
 			candidate.Training, 100*s.reaching(in, candidate, threshold), which, threshold,
@@ -138,11 +146,14 @@ func (s *sample) compare(baseline, candidate *pb.KeptModel, threshold float64) s
 	if gainsTooMany(s.recent(), patternGain) || gainsTooMany(s.recent(), 0) && gainsTooMany(s.older(), 0) {
 		return describe(s.recent(), "recent")
 	}
-	// An obeyed model's recent stops are not sampled, so this needs the old and the retained examples.
-	usual, _ := s.share(s.all(), flagged)
-	lost, count := s.share(s.all(), func(i int) bool { return crossed(i) && flagged(i) })
-	if count >= minMoved && lost > maxLoss*usual {
-		return describe(s.all(), "sampled")
+	lost, count := loss(s.passed())
+	if count >= minMoved && lost > maxLoss {
+		return describe(s.passed(), "sampled")
+	}
+	// A training that corrects a mistake passes its old examples too. One that has faded passes only the current events.
+	released, count := loss(s.stopped())
+	if count >= minMoved && released > lost+maxFade {
+		return describe(s.stopped(), "recently stopped")
 	}
 	return ""
 }

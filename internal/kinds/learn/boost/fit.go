@@ -26,6 +26,8 @@ type Params struct {
 	MinRows int
 	// InputShare is the chance of each input to be used by a tree.
 	InputShare float64
+	// Drifting marks the inputs that change with time. It may be nil.
+	Drifting []bool
 }
 
 // Row is one training example. A missing input is NaN, and sorts below all values.
@@ -141,7 +143,8 @@ func Extend(model *fraudv1.Model, rows []Row, columns []Column, params Params) {
 	}
 	random := rand.NewPCG(uint64(len(rows)), 0)
 	for tree := range f.Trees {
-		if f.chooseInputs(random); tree < len(model.Roots) {
+		f.chooseInputs(random, tree)
+		if tree < len(model.Roots) {
 			f.addOutputs(model.Roots[tree], points)
 			continue
 		}
@@ -171,10 +174,15 @@ func (f *fitter) addOutputs(root uint32, points []point) {
 	}
 }
 
-func (f *fitter) chooseInputs(random *rand.PCG) {
+func (f *fitter) chooseInputs(random *rand.PCG, tree int) {
+	stable, drifting := f.inputShares(tree)
 	for f.inputs = f.inputs[:0]; len(f.inputs) == 0; {
 		for input := range f.edges {
-			if float64(random.Uint64()>>11) < f.InputShare*(1<<53) {
+			share := stable
+			if f.drifts(input) {
+				share = drifting
+			}
+			if float64(random.Uint64()>>11) < share*(1<<53) {
 				f.inputs = append(f.inputs, input)
 			}
 		}
@@ -304,7 +312,8 @@ func (f *fitter) bestSplit(h histogram, total sums, depth int) (input, bin int, 
 		for b := range f.edges[i] {
 			left.add(h[i][b])
 			right := total.minus(left)
-			if gain := left.gain(f.L2) + right.gain(f.L2); gain > best && min(left.rows, right.rows) >= f.MinRows {
+			gain := left.gain(f.L2) + right.gain(f.L2)
+			if gain > best && min(left.rows, right.rows) >= f.MinRows && !f.restsOnSilence(i, left, right, total) {
 				best, input, bin, ok = gain, i, b, true
 			}
 		}
