@@ -152,7 +152,7 @@ func (r *reporter) bandOf(d *appv1.Decision) int {
 }
 
 func delayOf(row *training.Row, label *pb.Label) int64 {
-	dated, waited := label.Time-row.Time, label.Arrived-row.Arrived
+	dated, waited := label.Time-row.Time, plan.KnownAt(label)-row.Arrived
 	switch {
 	case label.Untimed:
 		return waited

@@ -34,6 +34,7 @@ func (g *generator) event(eventType string, at time.Duration) model.Event {
 		g.fillAction(&e)
 	} else {
 		g.fillNews(&e)
+		g.maybeUseAlias(&e)
 	}
 	if g.uses["skew"] {
 		e.At += time.Duration(g.IntN(4)) * 2 * time.Minute

@@ -52,6 +52,8 @@ type App struct {
 	Stops bool
 	// Timers adds the events and the entity of [Carts].
 	Timers bool
+	// Charges adds the event charge, and Aliases makes it claim an alias of its payment.
+	Charges, Aliases bool
 	// Roles gives a card the roles payer and payee.
 	Roles bool
 	// ShopsExpire gives a shop ShopTTL.

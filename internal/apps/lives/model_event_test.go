@@ -22,6 +22,8 @@ type Event struct {
 	Pay          string
 	Cents        int
 	Town, Status string
+	// Alias is what a charge claims. The Pay of news may be one.
+	Alias string
 	// Fraud is what a dispute or a fraud_label says.
 	Fraud bool
 	// FromColumn marks a fraud_label from the label column of a file.
@@ -47,6 +49,8 @@ func (e Event) details() map[string]any {
 		return map[string]any{"town": e.Town}
 	case "dispute":
 		return map[string]any{"pay": e.Pay, "lost": e.Fraud, "cents": e.Cents}
+	case "charge":
+		return map[string]any{"pay": e.Pay, "ref": e.Alias}
 	case "update":
 		return map[string]any{"pay": e.Pay, "status": e.Status}
 	case "refund":

@@ -62,6 +62,11 @@ func (a *App) writeEvents(f *file) {
 		event("buy", "cart: int", "")
 		f.line("  abandoned: {after: fill, wait: %v, per: basket, unless: buy}", CartWait)
 	}
+	if a.Aliases {
+		event("charge", "pay: string, ref: string", ", alias: {of: pay, id: pay, as: ref}")
+	} else if a.Charges {
+		event("charge", "pay: string, ref: string", "")
+	}
 	event("update", "pay: string, status: string", "")
 	event("refund", "pay: string, total: int", "")
 }

@@ -40,6 +40,8 @@ type Record struct {
 	supplied []int
 	// duringEdit is set if a version may have been pending.
 	duringEdit bool
+	// erasedNews were erased with the alias that the event claims.
+	erasedNews []*Record
 }
 
 // Decision is the answer to a payment, which the driver has compared with the model.
@@ -91,6 +93,7 @@ type Model struct {
 
 	now       Tick
 	news      map[string][]*Record // by payment
+	claims    []*Record
 	deletions []deletion
 	backfills map[Definition]*backfill
 	newest    *App
@@ -117,6 +120,9 @@ func (m *Model) Store(a *App, e Event, route Route, d Decision) *Record {
 		r.supplied = []int{m.Tax}
 	}
 	m.Records = append(m.Records, r)
+	if e.Alias != "" {
+		m.claims = append(m.claims, r)
+	}
 	if e.Pay != "" {
 		m.news[e.Pay] = append(m.news[e.Pay], r)
 	}
@@ -134,6 +140,7 @@ func (m *Model) Retract(r *Record) {
 func (m *Model) Erase(entity string, key int) {
 	now := m.tick()
 	m.deletions = append(m.deletions, deletion{entity: entity, key: key, at: now})
+	m.eraseAliases(entity, key)
 	for _, r := range m.Records {
 		if r.Erased != 0 || !r.ownedBy(entity, key) {
 			continue

@@ -25,7 +25,8 @@ func (m *Model) TooLate(column Column, p Event, route Route) bool {
 		return slices.ContainsFunc(m.Records, isLater)
 	}
 	return column.label.name != "" && slices.ContainsFunc(m.Records, func(r *Record) bool {
-		return column.selects(r, p.Keys[column.KeyField]) && slices.ContainsFunc(m.news[r.ID], isLater)
+		news := m.newsOf(column.label, r, func(*Record) bool { return true })
+		return column.selects(r, p.Keys[column.KeyField]) && slices.ContainsFunc(news, isLater)
 	})
 }
 

@@ -11,8 +11,8 @@ const maturity = 72 * time.Hour
 
 // label is the definition of a label.
 type label struct {
-	name             string
-	final, wrongPath bool
+	name                      string
+	aliased, final, wrongPath bool
 	// With unlessFailed, final is that of the label failed.
 	unlessFailed bool
 }
@@ -20,7 +20,7 @@ type label struct {
 func (a *App) label(name string) label {
 	unless := name == "fraud" && a.FraudUnlessFailed
 	return label{name: name, final: (name == "failed" || unless) && a.FinalFailures, unlessFailed: unless,
-		wrongPath: (name == "fraud" || name == "disputed") && a.WrongPath}
+		wrongPath: (name == "fraud" || name == "disputed") && a.WrongPath, aliased: a.Aliases && name != ""}
 }
 
 func (l label) declaration() string {
@@ -66,7 +66,7 @@ type verdict struct {
 
 // verdict applies the news of a payment that a reader knows, in order of time and then of arrival.
 func (m *Model) verdict(l label, p *Record, knows func(*Record) bool) (v verdict) {
-	news := slices.Clone(m.news[p.ID])
+	news := m.newsOf(l, p, knows)
 	slices.SortStableFunc(news, func(a, b *Record) int { return cmp.Compare(a.At, b.At) })
 	overrulesColumn := false
 	for _, n := range news {
@@ -87,7 +87,7 @@ func (m *Model) verdict(l label, p *Record, knows func(*Record) bool) (v verdict
 		}
 		v = verdict{known: true, value: value, amount: amount, at: n.At}
 	}
-	v.void = l.unlessFailed && m.verdict(label{name: "failed", final: l.final}, p, knows).value
+	v.void = l.unlessFailed && m.verdict(label{name: "failed", final: l.final, aliased: l.aliased}, p, knows).value
 	return v
 }
 

@@ -45,6 +45,9 @@ func (r *run) erase(entity string, key int) {
 	if r.anyVersion(1, func(a *model.App) bool { return a.DeviceOwns }) { // events would remain with their other owner
 		return
 	}
+	if r.anyVersion(1, misfilesCharges) {
+		return
+	}
 	r.settleEntities()
 	a := r.app()
 	req := &appv1.DeleteEntityRequest{App: "a", Entity: a.Name(entity), Key: model.KeyText(key, a.Rekeyed[entity])}

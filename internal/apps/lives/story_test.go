@@ -37,6 +37,7 @@ var traffic = []operation{
 	{"batch", 0.5, 1, (*generator).batch},
 	{"retry", 0.5, 2, (*generator).retry},
 	{"time/timers", 0.25, 7, (*generator).timers},
+	{"checkout/alias", 0.3, 6, (*generator).charge},
 }
 
 var changes = []operation{
@@ -56,6 +57,7 @@ var changes = []operation{
 	{"relabel", 0.2, 2, (*generator).relabel},
 	{"checkout/switch-unless", 0.15, 2, (*generator).switchUnless},
 	{"path", 0.15, 2, (*generator).correctPath},
+	{"checkout/switch-alias", 0.3, 3, (*generator).switchAlias},
 	{"formula", 0.15, 2, (*generator).changeFormula},
 	{"owner", 0.1, 2, (*generator).changeOwner},
 	{"rollback", 0.25, 2, (*generator).rollback},
