@@ -194,6 +194,9 @@ func renderDelete(_ *appv1.DeleteEntityRequest, res *appv1.DeleteEntityResponse)
 	if len(res.Remaining) > 0 {
 		out = out.With("remaining", res.Remaining)
 	}
+	if len(res.Dependents) > 0 {
+		out = out.With("dependents", res.Dependents)
+	}
 	if len(res.CopiedBy) > 0 {
 		out = out.With("copiedBy", res.CopiedBy)
 	}

@@ -71,6 +71,10 @@ func (s *Service) DeleteEntity(ctx context.Context, req *appv1.DeleteEntityReque
 			return nil, err
 		}
 	}
+	err = e.deleteDependents(ctx, a, entity, key)
+	if err != nil {
+		return nil, err
+	}
 	if err := e.findRemainingLabels(ctx, a, entity); err != nil {
 		return nil, err
 	}

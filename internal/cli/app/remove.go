@@ -59,8 +59,11 @@ chargebacks, are deleted too, as are the key's events from before the entity's k
 keys. The command fails if some of those events remain in grains that other keys may share. Keep that list:
 a repeated command cannot find the chargebacks of events that are already deleted.
 
+Deleting the owner of events also deletes the keys that contain it, such as ada/eur of [customer, currency] for ada.
+
 JSON output: app, entity, key, existed, spared (the generations that keep an equal key), copiedBy (the features that may
-have copied its values into other decisions), remaining (grain, event, count).`,
+have copied its values into other decisions), remaining (grain, event, count), dependents (the other entities that lost
+keys).`,
 		Example:           "  granary app delete payments card c1 --yes",
 		Args:              cli.ExactArgs(3, `an app, an entity and a key; "granary app rm" deletes an app`),
 		ValidArgsFunction: Complete(t, entityNames),
@@ -87,6 +90,9 @@ func printDeletion(a *cli.App, req *appv1.DeleteEntityRequest, what string, r *a
 	if !r.Existed {
 		text = what + " does not exist"
 	}
+	if len(r.Dependents) > 0 {
+		text += "\nalso deleted its keys of " + strings.Join(r.Dependents, ", ")
+	}
 	for _, generation := range r.Spared {
 		text += "\n" + cli.Plain(fmt.Sprintf("kept the equal key of %s, whose events now have another key; to delete "+
 			"it, run: granary app delete --yes -- %s %[1]s %[3]s", generation, req.App, shellQuote(req.Key)))
@@ -99,7 +105,8 @@ func printDeletion(a *cli.App, req *appv1.DeleteEntityRequest, what string, r *a
 			shellQuote(left.Grain)))
 	}
 	err := a.Result(map[string]any{"app": req.App, "entity": req.Entity, "key": req.Key, "existed": r.Existed,
-		"spared": orEmpty(r.Spared), "copiedBy": orEmpty(r.CopiedBy), "remaining": orEmpty(r.Remaining)}, text)
+		"spared": orEmpty(r.Spared), "copiedBy": orEmpty(r.CopiedBy), "remaining": orEmpty(r.Remaining),
+		"dependents": orEmpty(r.Dependents)}, text)
 	if err != nil || len(r.Remaining) == 0 {
 		return err
 	}
