@@ -41,16 +41,27 @@ func TestStoreExample(t *testing.T) {
 		`\n1 +kettle .* pin\b`, `pan .*blocked`)
 }
 
-func TestStripeExample(t *testing.T) {
-	t.Parallel()
+func needWebhookTools(t *testing.T) {
 	for _, program := range []string{"curl", "openssl"} {
 		if _, err := exec.LookPath(program); err != nil { // CI installs them
 			t.Skip(err)
 		}
 	}
+}
+
+func TestStripeCheckoutExample(t *testing.T) {
+	t.Parallel()
+	needWebhookTools(t)
+	wantMatches(t, followAppExample(t, "stripe-checkout"), `\ntry1 +approve `, `\ntry2 +approve `,
+		`\ntry3 +decline +known_fraud `, `loses .* per month`)
+}
+
+func TestStripeExample(t *testing.T) {
+	t.Parallel()
+	needWebhookTools(t)
 	wantMatches(t, followAppExample(t, "stripe"), ` paid +4000\n`, ` refunded +500\n`, `\nknown_fraud +yes `,
 		`\nstripe +charge.refunded +accepted +2 `, `\nstripe +charge.refunded +duplicate +2 `,
-		`\nstripe +payout.paid +ignored +2 `)
+		`\nstripe +payout.paid +ignored +2 `, `\nstripe +charge.succeeded +filtered +2 `)
 }
 
 func TestRankingPage(t *testing.T) {

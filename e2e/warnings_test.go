@@ -29,7 +29,8 @@ func wantNoWarning(t *testing.T, out string) {
 			continue
 		}
 		for i, title := range titles {
-			if title == "FAILED" && len(cells) == len(titles) && cells[i] != "0" {
+			isPreview := titles[0] == "LINE" // of an import, whose columns are the user's
+			if title == "FAILED" && !isPreview && len(cells) == len(titles) && cells[i] != "0" {
 				t.Errorf("a first run has failures: %s", line)
 			}
 		}

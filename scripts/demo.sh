@@ -61,9 +61,9 @@ quietly "$binary" app init --template card-fraud --dir cards
 show sed -n '/^entities:/,/otherwise: approve/p' cards/app.yaml
 show granary app apply cards/app.yaml
 
-step "It learns from a month of simulated payments. Each row becomes two events: the payment and its label"
+step "It learns from a month of simulated payments. Only the frauds get a label, as with chargebacks"
 awk -v now="$now" -f cards/payments.awk >payments.csv
-show granary import app cards payment payments.csv --history --label-delay 1d
+show granary import app cards payment payments.csv --history --labels frauds --label-delay 1d
 
 step "A declined payment: card c42 usually pays about 60 EUR, and a thief's device now tries 600"
 payment='{"id":"tv","card":"c42","shop":"s1","device":"thief-3","cents":60000}'
@@ -144,7 +144,7 @@ ${bold}Nothing was lost or counted twice, and the decision on card c42 is still 
 
 Next:
   bin/granary demo                            # explore two live apps in the console; --nodes 3 to try failover
-  bin/granary app init --template card-fraud  # start your own app from an example; also takeover, store and stripe
+  bin/granary app init --template card-fraud  # start your own app from an example; --help lists the others
   bin/granary app init --from FILE            # or generate one from your own events
   bin/granary eval app app.yaml FILE          # measure it on labelled events
 EOF

@@ -5,11 +5,13 @@ import "embed"
 
 // Files has a directory for each of [Names]. The patterns leave out what a reader generates by following a README.
 //
-//go:embed card-fraud/app.yaml store/app.yaml stripe/app.yaml takeover/app.yaml */README.md */*.awk store/catalog.csv
+//go:embed card-fraud/app.yaml store/app.yaml stripe*/app.yaml takeover/app.yaml */README.md */*.awk store/catalog.csv
 var Files embed.FS
 
 // Names returns the names of the templates.
-func Names() []string { return []string{"card-fraud", "store", "stripe", "takeover"} }
+func Names() []string {
+	return []string{"card-fraud", "store", "stripe", "stripe-checkout", "takeover"}
+}
 
 // Source returns the app file of a template, or "" for an unknown name.
 func Source(name string) string {

@@ -41,6 +41,7 @@ models:
 decide:
   payment:
     entity: card
+    costs: {fee: 1500, margin: 0.3, review: 200}  # of a chargeback, a lost sale and a review; replace them with yours
     rules:
       - {name: burst, when: card.tries_10m >= 10, then: decline}
       - {name: model, when: risk > 0.5, then: decline}

@@ -5,15 +5,19 @@ edition: 2
 sources:
   stripe:  # POST /apps/charges/sources/stripe; other types are acknowledged and counted
     verify: stripe
+    where: body.livemode  # remove this line in a copy of the app for test mode
     events:
-      charge.succeeded: charge
-      charge.failed: [charge, update]  # an attempt, and the news that it failed
+      charge.succeeded: [charge, update]  # an attempt, and the news of its result
+      charge.failed: [charge, update]
+      charge.captured: update
       charge.expired: update
       charge.refunded: update
       payment_intent.canceled: update  # a released authorization
-      charge.dispute.created: dispute
-      charge.dispute.funds_withdrawn: dispute  # an inquiry moves no money
-      charge.dispute.funds_reinstated: dispute
+      radar.early_fraud_warning.created: report
+      charge.dispute.created: report
+      charge.dispute.closed: report
+      charge.dispute.funds_withdrawn: withdrawal  # an inquiry moves no money
+      charge.dispute.funds_reinstated: reinstatement
 
 events:
   charge:
@@ -25,9 +29,7 @@ events:
       currency: {type: string, from: data.object.currency}
       stripe_amount: {type: int, from: data.object.amount}
       # ISK and UGX have no minor unit, but Stripe sends them with two extra zeros.
-      cents:
-        type: int
-        value: "has(currency) && currency in ['isk', 'ugx'] ? int(stripe_amount / 100) : stripe_amount"
+      cents: {type: int, value: "int(stripe_amount / (has(currency) && currency in ['isk', 'ugx'] ? 100 : 1))"}
     id: id
     time: at
     store: declared  # names and addresses are not stored
@@ -39,37 +41,71 @@ events:
       charge: {type: string, from: [data.object.latest_charge, data.object.id], required: true}
       captured: {type: bool, from: data.object.captured}
       currency: {type: string, from: data.object.currency}
-      stripe_amount: {type: int, from: data.object.amount_refunded}  # the total so far
-      refunded_cents:
-        type: int
-        value: "has(currency) && currency in ['isk', 'ugx'] ? int(stripe_amount / 100) : stripe_amount"
+      api_version: string
+      authorized: {type: int, from: data.object.amount}
+      taken: {type: int, from: [data.object.amount_captured, data.object.amount]}
+      returned: {type: int, from: data.object.amount_refunded}  # the total so far
+      # Older API versions report the rest of a partial capture as refunded.
+      rest: {type: int, value: "!has(taken) || has(api_version) && api_version >= '2025-03-31' ? 0 : authorized - taken"}
+      unit: {type: int, value: "has(currency) && currency in ['isk', 'ugx'] ? 100 : 1"}
+      captured_cents: {type: int, value: int(taken / unit)}
+      refunded_cents: {type: int, value: int((returned - rest) / unit)}
     id: id
     time: at
     store: declared
-  dispute:
+  report:
     fields:
       id: string
       at: {type: time, from: created}
       kind: {type: string, from: type}
       charge: {type: string, from: data.object.charge, required: true}
       reason: {type: string, from: data.object.reason}
+      status: {type: string, from: data.object.status}
+    id: id
+    time: at
+    store: declared
+  withdrawal:
+    fields:
+      id: {type: string, from: data.object.id, required: true}  # the dispute's, as Stripe may send two events for it
+      at: {type: time, from: created}
+      kind: {type: string, from: type}
+      charge: {type: string, from: data.object.charge, required: true}
       currency: {type: string, from: data.object.currency}
       stripe_amount: {type: int, from: data.object.amount}
-      cents:
-        type: int
-        value: "has(currency) && currency in ['isk', 'ugx'] ? int(stripe_amount / 100) : stripe_amount"
-      lost_cents: {type: int, value: "kind == 'charge.dispute.funds_reinstated' ? -cents : cents"}
+      cents: {type: int, value: "int(stripe_amount / (has(currency) && currency in ['isk', 'ugx'] ? 100 : 1))"}
+    id: id
+    time: at
+    store: declared
+  reinstatement:
+    fields:
+      id: {type: string, from: data.object.id, required: true}
+      at: {type: time, from: created}
+      kind: {type: string, from: type}
+      charge: {type: string, from: data.object.charge, required: true}
+      currency: {type: string, from: data.object.currency}
+      stripe_amount: {type: int, from: data.object.amount}
+      cents: {type: int, value: "int(-stripe_amount / (has(currency) && currency in ['isk', 'ugx'] ? 100 : 1))"}
     id: id
     time: at
     store: declared
 
 labels:
-  fraud: {of: charge, by: dispute.charge, where: reason == 'fraudulent', otherwise: false}
   failed: {of: charge, by: update.charge, where: kind == 'charge.failed'}
-  unpaid: {of: charge, by: update.charge, where: "kind != 'charge.refunded' || !captured"}
-  refund: {of: charge, by: update.charge, where: kind == 'charge.refunded' && captured,
+  unpaid: {of: charge, by: update.charge,
+    where: "kind == 'charge.refunded' ? !captured : !(kind in ['charge.succeeded', 'charge.captured'])"}
+  capture: {of: charge, by: update.charge, where: "kind in ['charge.succeeded', 'charge.captured'] && captured",
+    amount: update.captured_cents, running: true}
+  refund: {of: charge, by: update.charge, where: kind == 'charge.refunded' && captured && refunded_cents > 0,
     amount: update.refunded_cents, running: true}
-  chargeback: {of: charge, by: dispute.charge, where: kind != 'charge.dispute.created', amount: dispute.lost_cents}
+  chargeback: {of: charge, by: [withdrawal.charge, reinstatement.charge], amount: [withdrawal.cents, reinstatement.cents]}
+  fraud:  # a warning or a dispute sets it, and winning that dispute clears it
+    of: charge
+    by: report.charge
+    where: kind.startsWith('radar.') ||
+      has(reason) && reason == 'fraudulent' && (kind == 'charge.dispute.created' || has(status) && status == 'won')
+    value: kind != 'charge.dispute.closed'
+    otherwise: false
+    unless: unpaid  # such a charge cannot be disputed, so it does not count as genuine
 
 entities:
   customer:
@@ -85,7 +121,7 @@ entities:
     key: [customer, currency]
     features:
       orders: {count: charge, over: 90d, unless: unpaid}
-      paid: {sum: charge.cents, over: 90d, unless: unpaid}
+      paid: {sum: capture.amount, over: 90d}
       refunded: {sum: refund.amount, over: 90d}
       disputed: {sum: chargeback.amount, over: 90d}
 
@@ -103,19 +139,33 @@ tests:  # granary app test app.yaml
   a failed charge is not paid:
     - {send: charge, with: {data: {object: {id: ch_$n, customer: ada, amount: 1000, currency: eur}}}, repeat: 2}
     - {send: update, with: {type: charge.failed, data: {object: {id: ch_1}}}}
+    - {send: update, with: {type: charge.succeeded, data: {object: {id: ch_2, captured: true, amount: 1000}}}}
     - {get: account, key: ada/eur, expect: {features: {orders: 1, paid: 1000}}}
   a released authorization is neither paid nor refunded:
     - {send: charge, with: {data: {object: {id: ch_$n, customer: ada, amount: 1000, currency: eur}}}, repeat: 2}
     - {send: update, with: {type: charge.refunded, data: {object: {id: ch_1, captured: false, amount_refunded: 1000}}}}
     - {send: update, with: {type: payment_intent.canceled, data: {object: {id: pi_2, latest_charge: ch_2}}}}
-    - {get: account, key: ada/eur, expect: {features: {paid: 0, refunded: 0}}}
-  only the money that a dispute has taken counts:
+    - {get: account, key: ada/eur, expect: {features: {orders: 0, paid: 0, refunded: 0}}}
+  the rest of a partial capture is neither paid nor refunded:
+    - {send: charge, with: {data: {object: {id: ch_$n, customer: ada, amount: 1000, currency: eur}}}, repeat: 2}
+    - send: update
+      with: {type: charge.captured, data: {object: {id: ch_$n, captured: true, amount: 1000, amount_captured: 300}}}
+      repeat: 2
+    - send: update
+      with: {type: charge.refunded, api_version: "2024-06-20",
+        data: {object: {id: ch_1, captured: true, amount: 1000, amount_captured: 300, amount_refunded: 700}}}
+    - send: update
+      with: {type: charge.refunded, api_version: 2025-03-31.basil,
+        data: {object: {id: ch_2, captured: true, amount: 1000, amount_captured: 300, amount_refunded: 50}}}
+    - {get: account, key: ada/eur, expect: {features: {paid: 600, refunded: 50}}}
+  only the money that a dispute has taken counts, and only once:
     - {send: charge, with: {data: {object: {id: ch_1, customer: ada, amount: 1000, currency: eur}}}}
-    - {send: dispute, with: {type: charge.dispute.created, data: {object: {charge: ch_1, amount: 600}}}}
+    - {send: report, with: {type: charge.dispute.created, data: {object: {charge: ch_1, amount: 600}}}}
     - {get: account, key: ada/eur, expect: {features: {disputed: 0}}}
-    - {send: dispute, with: {type: charge.dispute.funds_withdrawn, data: {object: {charge: ch_1, amount: 600}}}}
+    - {send: withdrawal, with: {data: {object: {id: dp_1, charge: ch_1, amount: 600}}}, repeat: 2}
     - {get: account, key: ada/eur, expect: {features: {disputed: 600}}}
-    - {send: dispute, with: {type: charge.dispute.funds_reinstated, data: {object: {charge: ch_1, amount: 600}}}}
+    - send: reinstatement
+      with: {type: charge.dispute.funds_reinstated, data: {object: {id: dp_1, charge: ch_1, amount: 600}}}
     - {get: account, key: ada/eur, expect: {features: {disputed: 0}}}
   the latest total of the refunds counts:
     - {send: charge, with: {data: {object: {id: ch_1, customer: ada, amount: 1000, currency: eur}}}}
@@ -126,14 +176,15 @@ tests:  # granary app test app.yaml
     - {send: charge, with: {data: {object: {id: ch_1, customer: ada, amount: 50000, currency: isk}}}}
     - send: update
       with: {type: charge.refunded, data: {object: {id: ch_1, captured: true, amount_refunded: 10000, currency: isk}}}
-    - send: dispute
-      with: {type: charge.dispute.funds_withdrawn, data: {object: {charge: ch_1, amount: 40000, currency: isk}}}
+    - {send: update, with: {type: charge.captured, data: {object: {id: ch_1, captured: true, amount: 50000, currency: isk}}}}
+    - {send: withdrawal, with: {data: {object: {id: dp_1, charge: ch_1, amount: 40000, currency: isk}}}}
     - {get: account, key: ada/isk, expect: {features: {paid: 500, refunded: 100, disputed: 400}}}
   a customer who got most of the money back is reviewed:
     - send: charge
       with: {data: {object: {id: ch_$n, customer: ada, amount: 1000, currency: eur}}}
       repeat: 3
       expect: {outcome: approve}
+    - {send: update, with: {type: charge.succeeded, data: {object: {id: ch_$n, captured: true, amount: 1000}}}, repeat: 3}
     - send: update
       with: {type: charge.refunded, data: {object: {id: ch_$n, captured: true, amount_refunded: 800}}}
       repeat: 2
@@ -141,11 +192,18 @@ tests:  # granary app test app.yaml
   a second dispute does not clear a fraud:
     - send: charge
       with: {data: {object: {id: ch_1, customer: ada, currency: eur, payment_method_details: {card: {fingerprint: f}}}}}
-    - {send: dispute, with: {type: charge.dispute.created, data: {object: {charge: ch_1, reason: fraudulent}}}}
-    - {send: dispute, with: {type: charge.dispute.created, data: {object: {charge: ch_1, reason: duplicate}}}}
+    - {send: report, with: {type: charge.dispute.created, data: {object: {charge: ch_1, reason: fraudulent}}}}
+    - {send: report, with: {type: charge.dispute.created, data: {object: {charge: ch_1, reason: duplicate}}}}
     - send: charge
       with: {data: {object: {id: ch_2, payment_method_details: {card: {fingerprint: f}}}}}
       expect: {rule: known_fraud, failed: []}
+  an early notice of fraud marks the card, and a won dispute clears it:
+    - {send: charge, with: {data: {object: {id: ch_1, customer: ada, payment_method_details: {card: {fingerprint: f}}}}}}
+    - {send: report, with: {type: radar.early_fraud_warning.created, data: {object: {charge: ch_1}}}}
+    - {get: card, key: f, expect: {features: {frauds: 1}}}
+    - {send: report, with: {type: charge.dispute.closed, data: {object: {charge: ch_1, reason: fraudulent, status: won}}}}
+    - {send: reinstatement, with: {data: {object: {id: dp_1, charge: ch_1, reason: fraudulent, amount: 600}}}}
+    - {get: card, key: f, expect: {features: {frauds: 0}}}
   a charge after three failed cards is reviewed:
     - send: charge
       with: {data: {object: {id: ch_$n, customer: eve, payment_method_details: {card: {fingerprint: f$n}}}}}

@@ -1,6 +1,7 @@
 # Prints synthetic events in Stripe's format, one on each line, for the hour before the Unix time now.
 function event(type, object) {
-	printf "{\"id\":\"evt_%d\",\"type\":\"%s\",\"created\":%d,\"data\":{\"object\":{%s}}}\n", ++events, type, at, object
+	printf "{\"id\":\"evt_%d\",\"type\":\"%s\",\"created\":%d,\"livemode\":%s,\"data\":{\"object\":{%s}}}\n",
+		++events, type, at, testing ? "false" : "true", object
 	at += 300
 }
 function charge(id, customer, card, cents, captured) {
@@ -9,8 +10,8 @@ function charge(id, customer, card, cents, captured) {
 		id, at, customer, cents, captured, card)
 }
 function dispute(id, of, reason, cents) {
-	event("charge.dispute.created", sprintf("\"id\":\"%s\",\"created\":%d,\"charge\":\"%s\",\"reason\":\"%s\",\"amount\":%d",
-		id, at, of, reason, cents))
+	event("charge.dispute.created", sprintf("\"id\":\"%s\",\"created\":%d,\"charge\":\"%s\",\"reason\":\"%s\",\"amount\":%d," \
+		"\"status\":\"needs_response\"", id, at, of, reason, cents))
 }
 BEGIN {
 	at = now - 3600
@@ -23,4 +24,6 @@ BEGIN {
 	event("charge.succeeded", charge("ch_3", "cus_bob", "card_b", 9900, "true") 0)
 	dispute("dp_1", "ch_3", "fraudulent", 9900)
 	event("charge.succeeded", charge("ch_4", "cus_eve", "card_b", 25000, "true") 0)
+	testing = 1
+	event("charge.succeeded", charge("ch_5", "cus_ada", "card_a", 100, "true") 0)
 }

@@ -51,9 +51,9 @@ func initCommand(a *cli.App) *cobra.Command {
 		Use:   "init (--template NAME [--dir DIR] | --from FILE [--label COLUMN | --recommend])",
 		Short: "Start an app from a template or a data file",
 		Long: `--template prints an example app with tests: card-fraud decides on payments, takeover decides on logins,
-store recommends products, and stripe follows charges, refunds and disputes from Stripe's webhooks. --dir writes it to
-a directory instead, with sample data, a walkthrough and the schema for editors. If one of those files exists, it
-writes none.
+store recommends products, stripe follows charges, refunds and disputes from Stripe's webhooks, and stripe-checkout
+decides before Stripe charges a card. --dir writes it to a directory instead, with sample data, a walkthrough and the
+schema for editors. If one of those files exists, it writes none.
 
 --from finds the id, time, entity and numeric columns of a file, and prints a commented app with standard features
 and starter rules. With --label, the app also learns a model. Card numbers, security codes and columns that would

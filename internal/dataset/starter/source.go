@@ -10,6 +10,7 @@ import (
 	"strings"
 	"text/template"
 
+	"github.com/granary-dev/granary/internal/base/monetary"
 	"github.com/granary-dev/granary/internal/dataset"
 	"github.com/granary-dev/granary/internal/dataset/tabular"
 )
@@ -38,6 +39,7 @@ type page struct {
 	Burst           int
 	// Review and Decline are probabilities.
 	Review, Decline float64
+	Costs           string
 }
 
 type pageEntity struct {
@@ -60,7 +62,7 @@ func (d *Draft) Source(command string) string {
 	p := page{Import: command, App: d.App, Event: d.Event, Fields: d.fieldList(), Omitted: d.omittedByReason(),
 		ID: d.id.field(), Time: d.time.field(), Label: d.label.field(), Amount: d.amount.field(),
 		Burst: d.burst, Guesses: d.Guesses, Averaged: d.averaged().field(), Entities: d.pageEntities()}
-	p.Scaled = p.Amount
+	p.Scaled, p.Costs = p.Amount, d.exampleCosts()
 	if d.scale.factors != nil {
 		p.Scaled, p.Averaged = d.scale.field, d.scale.field
 	}
@@ -83,6 +85,17 @@ func (d *Draft) Source(command string) string {
 		p.Keys = append(p.Keys, d.pageKey(e))
 	}
 	return render(template.New("app").Funcs(template.FuncMap{"free": maps.Clone(d.names).add}), appTemplate, p)
+}
+
+// exampleCosts returns the costs for labelled payments in one currency, or else "".
+func (d *Draft) exampleCosts() string {
+	switch {
+	case d.Event != "payment" || d.label == nil || d.amount == nil || d.currency != nil:
+		return ""
+	case monetary.InMinorUnits(d.amount.Field):
+		return "{fee: 1500, margin: 0.3, review: 200}"
+	}
+	return "{fee: 15, margin: 0.3, review: 2}"
 }
 
 func render(t *template.Template, text string, data any) string {

@@ -2,6 +2,7 @@
   import cardFraud from '../../../../examples/apps/card-fraud/app.yaml?raw';
   import store from '../../../../examples/apps/store/app.yaml?raw';
   import stripe from '../../../../examples/apps/stripe/app.yaml?raw';
+  import stripeCheckout from '../../../../examples/apps/stripe-checkout/app.yaml?raw';
   import takeover from '../../../../examples/apps/takeover/app.yaml?raw';
   import Choice from '../../components/Choice.svelte';
   import { mayOnSomeApp } from '../../lib/roles';
@@ -14,6 +15,7 @@
     { name: 'card-fraud', source: cardFraud, draft: 'new app' },
     { name: 'takeover', source: takeover, draft: 'new takeover app' },
     { name: 'stripe', source: stripe, draft: 'new stripe app' },
+    { name: 'stripe-checkout', source: stripeCheckout, draft: 'new stripe-checkout app' },
     { name: 'store', source: store, draft: 'new store app' },
   ];
   const chosen = $derived(templates.find(({ name }) => name === param('template')) ?? templates[0]);

@@ -1,0 +1,18 @@
+# Prints 120 days of synthetic attempts that end at the Unix time now. Thieves open new accounts, spend more, and often
+# share devices. The banks refuse a third of their cards, and the other frauds are disputed after ten days.
+function random(n) { seed = seed * 16807 % 2147483647; return seed % n }
+BEGIN {
+	seed = 1
+	print "id,at,customer,card,device,cents,card_country,shipping_country,failed,fraud"
+	for (i = 0; i < 3000; i++) {
+		age = (3000 - i) * 3456
+		thief = random(14) == 0
+		who = thief || random(5) == 0 ? 1000 + i : random(150)
+		device = thief && random(3) ? "thief-" random(4) : "phone-" who
+		cents = (20 + who % 60) * (50 + random(100)) * (thief ? 1 + random(6) : 1)
+		country = random(thief ? 2 : 15) ? "DE" : "US"
+		failed = random(thief ? 3 : 20) ? "" : 1
+		fraud = thief && !failed && age > 864000 ? 1 : ""
+		printf "p%d,%d,u%d,c%d,%s,%d,%s,DE,%s,%s\n", i, now - age, who, who, device, cents, country, failed, fraud
+	}
+}
