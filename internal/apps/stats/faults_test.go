@@ -17,6 +17,9 @@ edition: 2
 events:
   order: {fields: {at: time, item: string, kind: string, cents: int, coupon: int, tip: int}, time: at}
   home: {fields: {id: string, category: string, most: int, least: int}, id: id}
+  report: {fields: {order: string, reason: string}}
+labels:
+  fraud: {of: order, by: report.order, where: "!has(reason) || reason == 'fraud'"}
 entities:
   item: {key: item, features: {kind: {last: order.kind}, sold: {count: order}}}
 derive: {tipped: has(tip)}
@@ -46,6 +49,7 @@ func TestOptionalFieldsAreListedOnlyIfRaised(t *testing.T) {
 		{"order", []int64{200, 200}, "item kind cents"},
 		{"order", []int64{0, 200}, "at item kind cents coupon tip"},
 		{"home", []int64{200, 200}, "least"},
+		{"report", []int64{200, 200}, "order"},
 	} {
 		state := &pb.Faults{}
 		for _, missing := range c.missing {

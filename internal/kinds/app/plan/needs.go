@@ -37,6 +37,9 @@ func (e *Event) Optional(field int) bool {
 	for _, c := range e.computed {
 		expressions = append(expressions, c.value)
 	}
+	for _, l := range e.Gives {
+		expressions = append(expressions, l.where, l.value)
+	}
 	if e.Decider != nil {
 		expressions = append(expressions, e.Decider.conditions...)
 	}
