@@ -90,6 +90,7 @@ models:
 decide:
   payment:
     entity: card
+    costs: {fee: 1500, margin: 0.3, review: 200}  # of a chargeback, a lost sale and a review; replace them with yours
     rules:
       - {name: burst, when: card.tries_10m >= 10, then: decline}
       - {name: model, when: risk > 0.5, then: decline}
@@ -182,15 +183,19 @@ edition: 2
 sources:
   stripe:  # POST /apps/charges/sources/stripe; other types are acknowledged and counted
     verify: stripe
+    where: body.livemode  # remove this line in a copy of the app for test mode
     events:
-      charge.succeeded: charge
-      charge.failed: [charge, update]  # an attempt, and the news that it failed
+      charge.succeeded: [charge, update]  # an attempt, and the news of its result
+      charge.failed: [charge, update]
+      charge.captured: update
       charge.expired: update
       charge.refunded: update
       payment_intent.canceled: update  # a released authorization
-      charge.dispute.created: dispute
-      charge.dispute.funds_withdrawn: dispute  # an inquiry moves no money
-      charge.dispute.funds_reinstated: dispute
+      radar.early_fraud_warning.created: report
+      charge.dispute.created: report
+      charge.dispute.closed: report
+      charge.dispute.funds_withdrawn: withdrawal  # an inquiry moves no money
+      charge.dispute.funds_reinstated: reinstatement
 
 events:
   charge:
@@ -202,9 +207,7 @@ events:
       currency: {type: string, from: data.object.currency}
       stripe_amount: {type: int, from: data.object.amount}
       # ISK and UGX have no minor unit, but Stripe sends them with two extra zeros.
-      cents:
-        type: int
-        value: "has(currency) && currency in ['isk', 'ugx'] ? int(stripe_amount / 100) : stripe_amount"
+      cents: {type: int, value: "int(stripe_amount / (has(currency) && currency in ['isk', 'ugx'] ? 100 : 1))"}
     id: id
     time: at
     store: declared  # names and addresses are not stored
@@ -216,37 +219,71 @@ events:
       charge: {type: string, from: [data.object.latest_charge, data.object.id], required: true}
       captured: {type: bool, from: data.object.captured}
       currency: {type: string, from: data.object.currency}
-      stripe_amount: {type: int, from: data.object.amount_refunded}  # the total so far
-      refunded_cents:
-        type: int
-        value: "has(currency) && currency in ['isk', 'ugx'] ? int(stripe_amount / 100) : stripe_amount"
+      api_version: string
+      authorized: {type: int, from: data.object.amount}
+      taken: {type: int, from: [data.object.amount_captured, data.object.amount]}
+      returned: {type: int, from: data.object.amount_refunded}  # the total so far
+      # Older API versions report the rest of a partial capture as refunded.
+      rest: {type: int, value: "!has(taken) || has(api_version) && api_version >= '2025-03-31' ? 0 : authorized - taken"}
+      unit: {type: int, value: "has(currency) && currency in ['isk', 'ugx'] ? 100 : 1"}
+      captured_cents: {type: int, value: int(taken / unit)}
+      refunded_cents: {type: int, value: int((returned - rest) / unit)}
     id: id
     time: at
     store: declared
-  dispute:
+  report:
     fields:
       id: string
       at: {type: time, from: created}
       kind: {type: string, from: type}
       charge: {type: string, from: data.object.charge, required: true}
       reason: {type: string, from: data.object.reason}
+      status: {type: string, from: data.object.status}
+    id: id
+    time: at
+    store: declared
+  withdrawal:
+    fields:
+      id: {type: string, from: data.object.id, required: true}  # the dispute's, as Stripe may send two events for it
+      at: {type: time, from: created}
+      kind: {type: string, from: type}
+      charge: {type: string, from: data.object.charge, required: true}
       currency: {type: string, from: data.object.currency}
       stripe_amount: {type: int, from: data.object.amount}
-      cents:
-        type: int
-        value: "has(currency) && currency in ['isk', 'ugx'] ? int(stripe_amount / 100) : stripe_amount"
-      lost_cents: {type: int, value: "kind == 'charge.dispute.funds_reinstated' ? -cents : cents"}
+      cents: {type: int, value: "int(stripe_amount / (has(currency) && currency in ['isk', 'ugx'] ? 100 : 1))"}
+    id: id
+    time: at
+    store: declared
+  reinstatement:
+    fields:
+      id: {type: string, from: data.object.id, required: true}
+      at: {type: time, from: created}
+      kind: {type: string, from: type}
+      charge: {type: string, from: data.object.charge, required: true}
+      currency: {type: string, from: data.object.currency}
+      stripe_amount: {type: int, from: data.object.amount}
+      cents: {type: int, value: "int(-stripe_amount / (has(currency) && currency in ['isk', 'ugx'] ? 100 : 1))"}
     id: id
     time: at
     store: declared
 
 labels:
-  fraud: {of: charge, by: dispute.charge, where: reason == 'fraudulent', otherwise: false}
   failed: {of: charge, by: update.charge, where: kind == 'charge.failed'}
-  unpaid: {of: charge, by: update.charge, where: "kind != 'charge.refunded' || !captured"}
-  refund: {of: charge, by: update.charge, where: kind == 'charge.refunded' && captured,
+  unpaid: {of: charge, by: update.charge,
+    where: "kind == 'charge.refunded' ? !captured : !(kind in ['charge.succeeded', 'charge.captured'])"}
+  capture: {of: charge, by: update.charge, where: "kind in ['charge.succeeded', 'charge.captured'] && captured",
+    amount: update.captured_cents, running: true}
+  refund: {of: charge, by: update.charge, where: kind == 'charge.refunded' && captured && refunded_cents > 0,
     amount: update.refunded_cents, running: true}
-  chargeback: {of: charge, by: dispute.charge, where: kind != 'charge.dispute.created', amount: dispute.lost_cents}
+  chargeback: {of: charge, by: [withdrawal.charge, reinstatement.charge], amount: [withdrawal.cents, reinstatement.cents]}
+  fraud:  # a warning or a dispute sets it, and winning that dispute clears it
+    of: charge
+    by: report.charge
+    where: kind.startsWith('radar.') ||
+      has(reason) && reason == 'fraudulent' && (kind == 'charge.dispute.created' || has(status) && status == 'won')
+    value: kind != 'charge.dispute.closed'
+    otherwise: false
+    unless: unpaid  # such a charge cannot be disputed, so it does not count as genuine
 
 entities:
   customer:
@@ -262,7 +299,7 @@ entities:
     key: [customer, currency]
     features:
       orders: {count: charge, over: 90d, unless: unpaid}
-      paid: {sum: charge.cents, over: 90d, unless: unpaid}
+      paid: {sum: capture.amount, over: 90d}
       refunded: {sum: refund.amount, over: 90d}
       disputed: {sum: chargeback.amount, over: 90d}
 
@@ -280,19 +317,33 @@ tests:  # granary app test app.yaml
   a failed charge is not paid:
     - {send: charge, with: {data: {object: {id: ch_$n, customer: ada, amount: 1000, currency: eur}}}, repeat: 2}
     - {send: update, with: {type: charge.failed, data: {object: {id: ch_1}}}}
+    - {send: update, with: {type: charge.succeeded, data: {object: {id: ch_2, captured: true, amount: 1000}}}}
     - {get: account, key: ada/eur, expect: {features: {orders: 1, paid: 1000}}}
   a released authorization is neither paid nor refunded:
     - {send: charge, with: {data: {object: {id: ch_$n, customer: ada, amount: 1000, currency: eur}}}, repeat: 2}
     - {send: update, with: {type: charge.refunded, data: {object: {id: ch_1, captured: false, amount_refunded: 1000}}}}
     - {send: update, with: {type: payment_intent.canceled, data: {object: {id: pi_2, latest_charge: ch_2}}}}
-    - {get: account, key: ada/eur, expect: {features: {paid: 0, refunded: 0}}}
-  only the money that a dispute has taken counts:
+    - {get: account, key: ada/eur, expect: {features: {orders: 0, paid: 0, refunded: 0}}}
+  the rest of a partial capture is neither paid nor refunded:
+    - {send: charge, with: {data: {object: {id: ch_$n, customer: ada, amount: 1000, currency: eur}}}, repeat: 2}
+    - send: update
+      with: {type: charge.captured, data: {object: {id: ch_$n, captured: true, amount: 1000, amount_captured: 300}}}
+      repeat: 2
+    - send: update
+      with: {type: charge.refunded, api_version: "2024-06-20",
+        data: {object: {id: ch_1, captured: true, amount: 1000, amount_captured: 300, amount_refunded: 700}}}
+    - send: update
+      with: {type: charge.refunded, api_version: 2025-03-31.basil,
+        data: {object: {id: ch_2, captured: true, amount: 1000, amount_captured: 300, amount_refunded: 50}}}
+    - {get: account, key: ada/eur, expect: {features: {paid: 600, refunded: 50}}}
+  only the money that a dispute has taken counts, and only once:
     - {send: charge, with: {data: {object: {id: ch_1, customer: ada, amount: 1000, currency: eur}}}}
-    - {send: dispute, with: {type: charge.dispute.created, data: {object: {charge: ch_1, amount: 600}}}}
+    - {send: report, with: {type: charge.dispute.created, data: {object: {charge: ch_1, amount: 600}}}}
     - {get: account, key: ada/eur, expect: {features: {disputed: 0}}}
-    - {send: dispute, with: {type: charge.dispute.funds_withdrawn, data: {object: {charge: ch_1, amount: 600}}}}
+    - {send: withdrawal, with: {data: {object: {id: dp_1, charge: ch_1, amount: 600}}}, repeat: 2}
     - {get: account, key: ada/eur, expect: {features: {disputed: 600}}}
-    - {send: dispute, with: {type: charge.dispute.funds_reinstated, data: {object: {charge: ch_1, amount: 600}}}}
+    - send: reinstatement
+      with: {type: charge.dispute.funds_reinstated, data: {object: {id: dp_1, charge: ch_1, amount: 600}}}
     - {get: account, key: ada/eur, expect: {features: {disputed: 0}}}
   the latest total of the refunds counts:
     - {send: charge, with: {data: {object: {id: ch_1, customer: ada, amount: 1000, currency: eur}}}}
@@ -303,14 +354,15 @@ tests:  # granary app test app.yaml
     - {send: charge, with: {data: {object: {id: ch_1, customer: ada, amount: 50000, currency: isk}}}}
     - send: update
       with: {type: charge.refunded, data: {object: {id: ch_1, captured: true, amount_refunded: 10000, currency: isk}}}
-    - send: dispute
-      with: {type: charge.dispute.funds_withdrawn, data: {object: {charge: ch_1, amount: 40000, currency: isk}}}
+    - {send: update, with: {type: charge.captured, data: {object: {id: ch_1, captured: true, amount: 50000, currency: isk}}}}
+    - {send: withdrawal, with: {data: {object: {id: dp_1, charge: ch_1, amount: 40000, currency: isk}}}}
     - {get: account, key: ada/isk, expect: {features: {paid: 500, refunded: 100, disputed: 400}}}
   a customer who got most of the money back is reviewed:
     - send: charge
       with: {data: {object: {id: ch_$n, customer: ada, amount: 1000, currency: eur}}}
       repeat: 3
       expect: {outcome: approve}
+    - {send: update, with: {type: charge.succeeded, data: {object: {id: ch_$n, captured: true, amount: 1000}}}, repeat: 3}
     - send: update
       with: {type: charge.refunded, data: {object: {id: ch_$n, captured: true, amount_refunded: 800}}}
       repeat: 2
@@ -318,18 +370,173 @@ tests:  # granary app test app.yaml
   a second dispute does not clear a fraud:
     - send: charge
       with: {data: {object: {id: ch_1, customer: ada, currency: eur, payment_method_details: {card: {fingerprint: f}}}}}
-    - {send: dispute, with: {type: charge.dispute.created, data: {object: {charge: ch_1, reason: fraudulent}}}}
-    - {send: dispute, with: {type: charge.dispute.created, data: {object: {charge: ch_1, reason: duplicate}}}}
+    - {send: report, with: {type: charge.dispute.created, data: {object: {charge: ch_1, reason: fraudulent}}}}
+    - {send: report, with: {type: charge.dispute.created, data: {object: {charge: ch_1, reason: duplicate}}}}
     - send: charge
       with: {data: {object: {id: ch_2, payment_method_details: {card: {fingerprint: f}}}}}
       expect: {rule: known_fraud, failed: []}
+  an early notice of fraud marks the card, and a won dispute clears it:
+    - {send: charge, with: {data: {object: {id: ch_1, customer: ada, payment_method_details: {card: {fingerprint: f}}}}}}
+    - {send: report, with: {type: radar.early_fraud_warning.created, data: {object: {charge: ch_1}}}}
+    - {get: card, key: f, expect: {features: {frauds: 1}}}
+    - {send: report, with: {type: charge.dispute.closed, data: {object: {charge: ch_1, reason: fraudulent, status: won}}}}
+    - {send: reinstatement, with: {data: {object: {id: dp_1, charge: ch_1, reason: fraudulent, amount: 600}}}}
+    - {get: card, key: f, expect: {features: {frauds: 0}}}
   a charge after three failed cards is reviewed:
     - send: charge
       with: {data: {object: {id: ch_$n, customer: eve, payment_method_details: {card: {fingerprint: f$n}}}}}
       repeat: 3
     - {send: update, with: {type: charge.failed, data: {object: {id: ch_$n}}}, repeat: 3}
     - {send: charge, with: {data: {object: {id: ch_4, customer: eve}}}, expect: {rule: card_testing}}
-`,draft:`new stripe app`},{name:`store`,source:`# Recommends products that are in stock, and tests a learnt ranking against a fixed one.
+`,draft:`new stripe app`},{name:`stripe-checkout`,source:`# Decides on each attempt before Stripe charges the card, and learns from Stripe's disputes and fraud warnings.
+app: checkout
+edition: 2
+
+sources:
+  stripe:  # POST /apps/checkout/sources/stripe; other types are acknowledged and counted
+    verify: stripe
+    where: body.livemode  # remove this line in a copy of the app for test mode
+    events:
+      charge.succeeded: charge
+      charge.failed: failure
+      payment_intent.payment_failed: failure  # also without a charge, as after a failed authentication
+      payment_intent.canceled: failure
+      radar.early_fraud_warning.created: report
+      charge.dispute.created: report
+      charge.dispute.closed: report
+
+events:
+  payment:  # your checkout sends this, and puts its id into the PaymentIntent's metadata as "attempt"
+    fields:
+      id: {type: string, required: true}
+      at: time
+      customer: {type: string, required: true}
+      card: string  # Stripe's fingerprint
+      device: string
+      cents: {type: int, required: true}  # in one currency; convert the others before you send them
+      card_country: string
+      shipping_country: string
+    id: id
+    time: at
+    store: declared
+  charge:
+    fields:
+      id: {type: string, from: data.object.id, required: true}
+      at: {type: time, from: created}
+      attempt: {type: string, from: data.object.metadata.attempt}
+    id: id
+    time: at
+    alias: {of: payment, id: attempt, as: id}  # a dispute names only the charge
+    store: declared  # names and addresses are not stored
+  failure:
+    fields:
+      id: string
+      at: {type: time, from: created}
+      attempt: {type: string, from: data.object.metadata.attempt}
+    id: id
+    time: at
+    store: declared
+  report:
+    fields:
+      id: string
+      at: {type: time, from: created}
+      kind: {type: string, from: type}
+      charge: {type: string, from: data.object.charge, required: true}
+      reason: {type: string, from: data.object.reason}
+      status: {type: string, from: data.object.status}
+    id: id
+    time: at
+    store: declared
+
+labels:
+  failed: {of: payment, by: failure.attempt}
+  fraud:  # a warning or a dispute sets it, and winning that dispute clears it
+    of: payment
+    by: report.charge
+    where: kind.startsWith('radar.') ||
+      has(reason) && reason == 'fraudulent' && (kind == 'charge.dispute.created' || has(status) && status == 'won')
+    value: kind != 'charge.dispute.closed'
+    otherwise: false
+    after: 60d
+    unless: failed  # a failed payment cannot be disputed, so it does not count as genuine
+
+entities:
+  customer:
+    key: customer
+    features:
+      orders: {count: payment, over: 30d, unless: failed}
+      usual: {avg: payment.cents, over: 90d, unless: failed}
+      cards: {distinct: payment.card, over: 1d}
+      device: {last: payment.device, ahead: 0s}
+  card:
+    key: card
+    features:
+      customers: {distinct: payment.customer, over: 30d}
+      frauds: {count: fraud, over: 180d}
+  device:
+    key: device
+    features:
+      cards: {distinct: payment.card, over: [1h, 7d], ahead: 1h}
+      failures: {count: failed, over: 1h}
+      risk: {rate: fraud, over: 90d}
+
+derive:
+  ratio: cents / customer.usual
+  new_device: device != customer.device
+  abroad: card_country != shipping_country
+
+models:
+  risk: {learn: fraud}
+
+decide:
+  payment:
+    entity: customer
+    amount: cents
+    costs: {fee: 1500, margin: 0.3, review: 200}  # of a dispute, a lost sale and a review; replace them with yours
+    show: [card_country, shipping_country, customer.orders, device.cards_7d]
+    rules:
+      - {name: known_fraud, when: has(card.frauds) && card.frauds > 0, then: decline}
+      - {name: card_testing, when: has(device.failures) && device.failures >= 3 && device.cards_1h >= 3, then: decline}
+      - {name: high_risk, when: risk >= 0.8, then: decline}
+      - {name: medium_risk, when: risk >= 0.3, then: review}
+    otherwise: approve
+
+tests:  # granary app test app.yaml
+  a dispute reaches the card that paid, and not the one that failed:
+    - {send: payment, with: {id: try$n, customer: eve, card: c$n, cents: 900}, repeat: 2}
+    - {send: failure, with: {data: {object: {metadata: {attempt: try1}}}}}
+    - {send: charge, with: {data: {object: {id: ch_2, metadata: {attempt: try2}}}}}
+    - {send: report, with: {type: charge.dispute.created, data: {object: {charge: ch_2, reason: fraudulent}}}}
+    - {get: customer, key: eve, expect: {features: {orders: 1}}}
+    - {send: payment, with: {id: try3, customer: ada, card: c1, cents: 900}, expect: {outcome: approve}}
+    - {send: payment, with: {id: try4, customer: bob, card: c2, cents: 900}, expect: {rule: known_fraud}}
+  an early notice of fraud may overtake its charge:
+    - {send: payment, with: {id: try1, customer: eve, card: c1, cents: 900}}
+    - {send: report, with: {type: radar.early_fraud_warning.created, data: {object: {charge: ch_1}}}}
+    - {send: charge, with: {data: {object: {id: ch_1, metadata: {attempt: try1}}}}}
+    - {get: card, key: c1, expect: {features: {frauds: 1}}}
+  only a won dispute clears the card:
+    - {send: payment, with: {id: try$n, customer: ada, card: c$n, cents: 900}, repeat: 2}
+    - {send: charge, with: {data: {object: {id: ch_$n, metadata: {attempt: try$n}}}}, repeat: 2}
+    - {send: report, with: {type: charge.dispute.created, data: {object: {charge: ch_$n, reason: fraudulent}}}, repeat: 2}
+    - {send: report, with: {type: charge.dispute.closed, data: {object: {charge: ch_1, reason: fraudulent, status: won}}}}
+    - {send: report, with: {type: charge.dispute.closed, data: {object: {charge: ch_2, reason: fraudulent, status: lost}}}}
+    - {get: card, key: c1, expect: {features: {frauds: 0}}}
+    - {get: card, key: c2, expect: {features: {frauds: 1}}}
+  a lost parcel is no fraud:
+    - {send: payment, with: {id: try1, customer: ada, card: c1, cents: 900}}
+    - {send: charge, with: {data: {object: {id: ch_1, metadata: {attempt: try1}}}}}
+    - {send: report, with: {type: charge.dispute.created, data: {object: {charge: ch_1, reason: product_not_received}}}}
+    - {get: card, key: c1, expect: {features: {frauds: 0}}}
+  a device is declined after three failed cards:
+    - {send: payment, with: {id: try$n, customer: u$n, card: c$n, device: d1, cents: 100}, repeat: 3}
+    - {send: failure, with: {data: {object: {metadata: {attempt: try$n}}}}, repeat: 3}
+    - {send: payment, with: {id: try4, customer: u4, card: c4, device: d1, cents: 100}, expect: {rule: card_testing}}
+  the score decides the rest:
+    - {send: payment, with: {id: try1, customer: ada, cents: 900}, scores: {risk: 0.1}, expect: {outcome: approve}}
+    - {send: payment, with: {id: try2, customer: ada, cents: 900}, scores: {risk: 0.5}, expect: {outcome: review}}
+    - {send: payment, with: {id: try3, customer: ada, cents: 900}, scores: {risk: 0.9}, expect: {outcome: decline}}
+`,draft:`new stripe-checkout app`},{name:`store`,source:`# Recommends products that are in stock, and tests a learnt ranking against a fixed one.
 app: store
 edition: 2
 
