@@ -111,10 +111,15 @@ func (r *Reader) extendIndex(ctx context.Context, from int64) error {
 		}
 	}
 	err := r.addErased(ctx, from) // after the scan, because a deletion copies them before it erases them
-	if err == nil {
-		index.from = from
+	if err != nil {
+		return err
 	}
-	return err
+	index.from = from
+	if index.earliest == 0 {
+		return nil
+	}
+	// Overlapping spans merge, so readers of different ranges agree only if each has all parts of its spans.
+	return r.extendIndex(ctx, max(1, index.earliest-deliveryLag))
 }
 
 // addErased adds the retractions of the owners that were deleted from a journal time on.

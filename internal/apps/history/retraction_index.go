@@ -34,6 +34,8 @@ type retractionIndex struct {
 	// counted has disjoint spans in order of journal time.
 	counted map[subject][]span
 	spans   int
+	// earliest is the start of the first span, or 0.
+	earliest int64
 	// types has those of the retracted events.
 	types []string
 }
@@ -96,6 +98,7 @@ func (x *retractionIndex) addScope(e *pb.RetractionScope) {
 		x.types = append(x.types, e.Type)
 	}
 	s := span{e.Arrived - deliveryLag, e.Retracted + deliveryLag, e.Time, e.Time}
+	x.earliest = min(s.from, cmp.Or(x.earliest, s.from))
 	x.addSpan(subject{event: e.Type, scope: allPairs}, s)
 	if e.Labels || x.spans >= maxSpans {
 		x.addSpan(subject{scope: allLabels}, s)
