@@ -56,6 +56,8 @@ type App struct {
 	Charges, Aliases bool
 	// Roles gives a card the roles payer and payee.
 	Roles bool
+	// Source adds a source of news, with a condition.
+	Source bool
 	// ShopsExpire gives a shop ShopTTL.
 	ShopsExpire bool
 	// DeviceOwns makes the device the owner of payments.

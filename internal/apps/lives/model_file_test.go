@@ -34,6 +34,10 @@ func (a *App) File(rules ...string) string {
 		a.writeEntity(f, entity)
 	}
 	a.writeRules(f, rules)
+	if a.Source {
+		f.line("sources: {hook: {each: all, by: {header: type}, where: body.live,")
+		f.line("  events: {dispute: dispute, update: update, refund: refund}}}")
+	}
 	return f.String()
 }
 

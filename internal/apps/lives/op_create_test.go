@@ -61,6 +61,9 @@ func (g *generator) createApp() {
 	if g.uses["time/timers"] {
 		g.draft("a filled cart has a timer", func(a *model.App) { a.Timers = true })
 	}
+	if g.uses["checkout/where"] {
+		g.draft("news may come from a source", func(a *model.App) { a.Source = true })
+	}
 	if g.uses["path"] {
 		g.draft("dispute.pay has a wrong path", func(a *model.App) { a.WrongPath = true })
 	}

@@ -35,6 +35,7 @@ var traffic = []operation{
 	{"news", 0.95, 9, (*generator).news},
 	{"early-news", 0.5, 1, (*generator).earlyNews},
 	{"batch", 0.5, 1, (*generator).batch},
+	{"checkout/where", 0.2, 3, (*generator).webhook},
 	{"retry", 0.5, 2, (*generator).retry},
 	{"time/timers", 0.25, 7, (*generator).timers},
 	{"checkout/alias", 0.3, 6, (*generator).charge},
