@@ -1,7 +1,9 @@
 package backtest
 
 import (
+	"maps"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/granary-dev/granary/internal/base/duration"
@@ -24,6 +26,8 @@ type stake struct {
 	Level int
 	// Actual is the treatment at the time. To is that with the edit, or if the rule matches.
 	Actual, From, To treatment
+	// Untrained says that a rule lacked its model.
+	Untrained bool
 }
 
 func (r *reporter) addStakes(result Result, e item) {
@@ -32,7 +36,10 @@ func (r *reporter) addStakes(result Result, e item) {
 	}
 	d := r.query.Event.Decider
 	s := stake{Cohort: e.cohort(), From: treatmentOf(r.active, result.active.outcome),
-		To: treatmentOf(d, result.Decision.Outcome)}
+		To: treatmentOf(d, result.Decision.Outcome), Untrained: len(result.Decision.Untrained) > 0}
+	if !s.Untrained {
+		r.evidence.Trained = min(r.evidence.Trained, result.Time)
+	}
 	if s.From != s.To {
 		r.evidence.Stakes.add(s, totalOf(e.price))
 	}
@@ -141,10 +148,18 @@ func (r *reporter) price(e *estimator) {
 	if r.costs == nil || len(out.Tested.Money) == 0 {
 		return
 	}
-	scale := 1.0
-	out.Monthly = r.last-r.first >= minScaled.Microseconds()
+	scale, first := 1.0, r.first
+	lacksModel := func(rule *appv1.BacktestRule) bool { return rule.Untrained > 0 }
+	if slices.ContainsFunc(out.Rules, lacksModel) && e.Trained <= r.last-minScaled.Microseconds() {
+		// The time before a model's first training says nothing of the next month.
+		maps.DeleteFunc(e.Stakes, func(s stake, _ *total) bool { return s.Untrained })
+		first = e.Trained
+		r.warn("the gain and the thresholds' costs cover only the events with a trained model, from %s on",
+			time.UnixMicro(first).UTC().Format(time.DateOnly))
+	}
+	out.Monthly = r.last-first >= minScaled.Microseconds()
 	if out.Monthly {
-		scale = float64(month.Microseconds()) / float64(r.last-r.first)
+		scale = float64(month.Microseconds()) / float64(r.last-first)
 	}
 	stakes, stops := e.Stakes.sorted(), uint64(0)
 	for _, m := range out.Tested.Money {
@@ -167,6 +182,6 @@ func (r *reporter) price(e *estimator) {
 	out.Summary = summaryOf(out, stops, r.money.unpriced)
 	if len(out.Tested.Money) > 1 && r.costs.Fee+r.costs.Review > 0 {
 		r.warn("fee and review count as the same number in each currency; for one answer, let decide.%s.amount name a "+
-			"derived value in one currency, such as eur_cents", out.Event)
+			"derived value in one currency, such as eur_cents, and keep it out of the models' inputs", out.Event)
 	}
 }

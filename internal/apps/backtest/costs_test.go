@@ -195,3 +195,15 @@ func TestHeldOutEventsStandForStoppedOnes(t *testing.T) {
 		t.Errorf("got %q", r.Warnings)
 	}
 }
+
+func TestGainLeavesOutTheTimeBeforeTheFirstTraining(t *testing.T) {
+	s := &shop{}
+	d := s.pay(0, 1000, "EUR", 0)
+	d.Scores[0].Value, d.Untrained = nil, []string{"likely"}
+	s.pay(30*day, 10000, "EUR", 0.6)
+	s.label("fraud", 31*day)
+	s.pay(60*day, 1000, "EUR", 0)
+	if r := s.backtest(t, 0, 61, 90, "0.9", "0.5"); len(r.Gains) != 1 || r.Gains[0].Gain != 11500 {
+		t.Errorf("got %v, want one fraud and its fee per month", r.Gains)
+	}
+}

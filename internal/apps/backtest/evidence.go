@@ -76,6 +76,8 @@ type evidence struct {
 	// Delays has only mature events, because young ones would show only the short delays.
 	Delays table[delay]
 	Stakes table[stake]
+	// Trained is the time of the first event for which no rule lacked its model, or math.MaxInt64.
+	Trained int64
 	// Young is the encoded form of young, by the index in [allTallies].
 	Young map[int]table[cohort]
 
@@ -85,7 +87,7 @@ type evidence struct {
 }
 
 func newEvidence(e *plan.Event, out Output) *evidence {
-	v := &evidence{Ages: table[agedCohort]{}, Delays: table[delay]{}, Stakes: table[stake]{},
+	v := &evidence{Ages: table[agedCohort]{}, Delays: table[delay]{}, Stakes: table[stake]{}, Trained: math.MaxInt64,
 		young: map[*appv1.Tally]table[cohort]{}}
 	if out.Label >= 0 && e.Labels[out.Label].OtherwiseFalse && !out.NoEstimate {
 		v.maturity = e.Labels[out.Label].Maturity()
@@ -205,6 +207,7 @@ func (v *evidence) merge(other *evidence) {
 	v.Ages.merge(other.Ages)
 	v.Delays.merge(other.Delays)
 	v.Stakes.merge(other.Stakes)
+	v.Trained = min(v.Trained, other.Trained)
 }
 
 func (v *evidence) encode(report *appv1.BacktestReport) []byte {
