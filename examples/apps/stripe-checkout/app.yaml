@@ -74,8 +74,8 @@ entities:
   customer:
     key: customer
     features:
-      orders: {count: payment, over: 30d, unless: failed}
-      usual: {avg: payment.cents, over: 90d, unless: failed}
+      orders: {count: payment, over: 30d, outcome: [approve, review], unless: failed}
+      usual: {avg: payment.cents, over: 90d, outcome: [approve, review], unless: failed}
       cards: {distinct: payment.card, over: 1d}
       device: {last: payment.device, ahead: 0s}
   card:
@@ -120,6 +120,7 @@ tests:  # granary app test app.yaml
     - {get: customer, key: eve, expect: {features: {orders: 1}}}
     - {send: payment, with: {id: try3, customer: ada, card: c1, cents: 900}, expect: {outcome: approve}}
     - {send: payment, with: {id: try4, customer: bob, card: c2, cents: 900}, expect: {rule: known_fraud}}
+    - {get: customer, key: bob, expect: {features: {orders: 0}}}
   an early notice of fraud may overtake its charge:
     - {send: payment, with: {id: try1, customer: eve, card: c1, cents: 900}}
     - {send: report, with: {type: radar.early_fraud_warning.created, data: {object: {charge: ch_1}}}}
