@@ -209,7 +209,7 @@ func (l *life) features(entity, key string, at int64) map[string]*float64 {
 			f[name] = value
 		}
 	}
-	var cents, counted float64
+	var cents, counted, known float64
 	for _, p := range l.payments {
 		if !p.sent || p.retracted || map[string]string{"card": p.card, "device": p.device}[entity] != key {
 			continue
@@ -235,10 +235,11 @@ func (l *life) features(entity, key string, at int64) map[string]*float64 {
 		}
 		if p.latest("fraud").kind != "" {
 			*f["frauds"]++
-		} else if p.approved && !failed {
+		} else {
 			*f["genuine"]++
 		}
-		if known := *f["frauds"] + *f["genuine"]; known > 0 {
+		if p.latest("fraud").kind != "" || p.approved && !failed {
+			known++
 			f["risk"] = new(*f["frauds"] / known)
 		}
 		for _, n := range p.news {

@@ -20,7 +20,7 @@ func TestExperimentsWaitForTheLastNode(t *testing.T) {
 			{Rank: []*appv1.RankSpec{{Variants: []*appv1.Variant{{Share: 0.1}}}}},
 			{Rank: []*appv1.RankSpec{{Name: "home"}},
 				Events: []*appv1.EventSpec{{Name: "home"}, {Name: "buy", Fields: []*appv1.Field{{Name: "id"}, {Name: "cents"}}}},
-				Labels: []*appv1.LabelSpec{{Event: "home",
+				Labels: []*appv1.LabelSpec{{Name: "bought", Event: "home",
 					Sources: []*appv1.LabelSource{{Event: "buy", Field: "id", Amount: "cents"}}}}},
 		} {
 			_, err := applyEvent(catalog, &pb.App{}, &File{Spec: s})

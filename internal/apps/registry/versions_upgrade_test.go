@@ -54,7 +54,7 @@ func TestLifeKeysWaitForTheLastKind(t *testing.T) {
 		})
 		file := func(source *appv1.LabelSource) *File {
 			return &File{Spec: &appv1.Spec{Events: []*appv1.EventSpec{{Fields: []*appv1.Field{{}}}},
-				Labels: []*appv1.LabelSpec{{Fact: true, Sources: []*appv1.LabelSource{source}}}}}
+				Labels: []*appv1.LabelSpec{{Name: "failed", Fact: true, Sources: []*appv1.LabelSource{source}}}}}
 		}
 		_, err := applyEvent(catalog, &pb.App{}, file(&appv1.LabelSource{Where: "true"}))
 		if (err == nil) != (lagging == "") {
