@@ -33,11 +33,11 @@ func (a *App) File(rules ...string) string {
 	for _, entity := range Entities {
 		a.writeEntity(f, entity)
 	}
-	a.writeRules(f, rules)
 	if a.Source {
 		f.line("sources: {hook: {each: all, by: {header: type}, where: body.live,")
 		f.line("  events: {dispute: dispute, update: update, refund: refund}}}")
 	}
+	a.writeRules(f, rules) // last, so that a check can append its costs
 	return f.String()
 }
 
