@@ -154,8 +154,6 @@ func (r *reporter) price(e *estimator) {
 		// The time before a model's first training says nothing of the next month.
 		maps.DeleteFunc(e.Stakes, func(s stake, _ *total) bool { return s.Untrained })
 		first = e.Trained
-		r.warn("the gain and the thresholds' costs cover only the events with a trained model, from %s on",
-			time.UnixMicro(first).UTC().Format(time.DateOnly))
 	}
 	out.Monthly = r.last-first >= minScaled.Microseconds()
 	if out.Monthly {
@@ -179,7 +177,7 @@ func (r *reporter) price(e *estimator) {
 			out.Curves = append(out.Curves, r.plot(c, e, scale))
 		}
 	}
-	out.Summary = summaryOf(out, stops, r.money.unpriced)
+	out.Summary = summaryOf(out, stops, r.money.unpriced, first > r.first)
 	if len(out.Tested.Money) > 1 && r.costs.Fee+r.costs.Review > 0 {
 		r.warn("fee and review count as the same number in each currency; for one answer, let decide.%s.amount name a "+
 			"derived value in one currency, such as eur_cents, and keep it out of the models' inputs", out.Event)

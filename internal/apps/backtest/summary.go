@@ -14,7 +14,7 @@ import (
 const maxSummaryCurrencies = 3
 
 // summaryOf takes the number of unknown events that were stopped, and that of the events without an amount.
-func summaryOf(r *appv1.BacktestReport, stops, unpriced uint64) string {
+func summaryOf(r *appv1.BacktestReport, stops, unpriced uint64, onlyTrained bool) string {
 	var effects []string
 	var events, estimated, unknown uint64
 	for _, g := range r.Gains {
@@ -42,6 +42,9 @@ func summaryOf(r *appv1.BacktestReport, stops, unpriced uint64) string {
 	}
 	if unpriced > 0 {
 		text += "; events without a usable amount are left out"
+	}
+	if onlyTrained {
+		text += "; the time before the first training is left out"
 	}
 	return text + "."
 }
