@@ -9,10 +9,11 @@ BEGIN {
 		thief = random(14) == 0
 		who = thief || random(5) == 0 ? 1000 + i : random(150)
 		device = thief && random(3) ? "thief-" random(4) : "phone-" who
+		card = random(4) ? who : 5000 + i # genuine customers also use new cards
 		cents = (20 + who % 60) * (50 + random(100)) * (thief ? 1 + random(6) : 1)
 		country = random(thief ? 2 : 15) ? "DE" : "US"
 		failed = random(thief ? 3 : 20) ? "" : 1
 		fraud = thief && !failed && age > 864000 ? 1 : ""
-		printf "p%d,%d,u%d,c%d,%s,%d,%s,DE,%s,%s\n", i, now - age, who, who, device, cents, country, failed, fraud
+		printf "p%d,%d,u%d,c%d,%s,%d,%s,DE,%s,%s\n", i, now - age, who, card, device, cents, country, failed, fraud
 	}
 }
