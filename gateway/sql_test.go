@@ -144,7 +144,8 @@ func TestSQLTablesAndRoles(t *testing.T) {
 	for _, table := range list.Tables {
 		names = append(names, table.Name)
 	}
-	want := []string{"system_dead_letters", "system_nodes", "system_reminders", "system_subscriptions", "web_orders"}
+	want := []string{"system_cases", "system_dead_letters", "system_nodes", "system_reminders", "system_subscriptions",
+		"web_orders"}
 	if !slices.Equal(names, want) {
 		t.Errorf("listed %v, want %v", names, want)
 	}

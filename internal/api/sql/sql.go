@@ -18,6 +18,7 @@ import (
 	"github.com/granary-dev/granary/internal/api/admin"
 	"github.com/granary-dev/granary/internal/api/grain"
 	"github.com/granary-dev/granary/internal/api/messaging"
+	"github.com/granary-dev/granary/internal/api/review"
 	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/base/clusterversion"
@@ -51,6 +52,7 @@ type Service struct {
 	Grains    *grain.Service
 	Messaging *messaging.Service
 	Admin     *admin.Service
+	Reviews   *review.Service
 
 	// Limits bound one query, and Queries is how many run at once.
 	Limits sql.Limits
