@@ -163,6 +163,9 @@ func (p part) pages(ctx context.Context, ranges []training.Range) iter.Seq2[*sca
 		for page, err := range r.Scanner.Pages(ctx, request) {
 			if err == nil {
 				r.notePage(page)
+				if len(ranges) == 1 && ranges[0].IDs != nil {
+					page.Rows = withIDs(page.Rows, ranges[0].IDs)
+				}
 				page.Rows, err = r.withoutRetracted(ctx, page.Rows, 0) // Outdated needs the index
 			}
 			if !yield(page, err) {

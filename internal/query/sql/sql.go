@@ -257,6 +257,7 @@ type run struct {
 	store   *store // nil until a table is copied
 	// histories know the retractions of each app.
 	histories map[string]*history.Reader
+	labels    []tableLabels
 }
 
 // Run passes each row of the result to yield, which may keep it. After an error the rows so far are incomplete, and
@@ -277,6 +278,7 @@ func (s *Statement) Run(ctx context.Context, in Input, yield func(*sqlv1.Row) er
 			l.copy.stop()
 		}
 		r.store.close()
+		r.closeLabels()
 		s.run = nil
 	}()
 	return s.guard(ctx, func(ctx context.Context) error {
