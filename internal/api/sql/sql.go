@@ -128,6 +128,8 @@ type sqlQuery struct {
 	input   sql.Input
 	started time.Time
 	steps   atomic.Uint64
+
+	warnings []string
 }
 
 type sqlRequest interface {
@@ -178,6 +180,7 @@ func (s *Service) withQuery(ctx context.Context, req sqlRequest, run func(*sqlQu
 		}
 	}
 	q.ctx = ctx
+	q.warnings = q.Warnings(req.GetParameters())
 	pace.Resume(ctx) // after the wait for a slot
 	return run(q)
 }
@@ -220,6 +223,7 @@ func (s *Service) querySQL(ctx context.Context, req *sqlv1.QueryRequest) (*sqlv1
 	api.AllowTime(ctx, s.Limits.Timeout+s.BodyTimeout)
 	out, limit, total := &sqlv1.QueryResponse{}, int(cmp.Or(req.MaxRows, defaultSQLRows)), 0
 	return out, s.withQuery(ctx, req, func(q *sqlQuery) error {
+		out.Warnings = q.warnings
 		err := q.run(func(row *sqlv1.Row, size int) error {
 			if total += size; len(out.Rows) == limit || total > api.MaxPageBytes {
 				return errResponseFull

@@ -116,6 +116,8 @@ type Statement struct {
 	run *run
 	// failure is the first error of a callback, which SQLite would reduce to text.
 	failure error
+	// started is the value of now().
+	started time.Time
 }
 
 // Prepare compiles one SELECT statement.
@@ -131,7 +133,11 @@ func Prepare(ctx context.Context, catalog *Catalog, text string, opts Options) (
 	l.TempBytes = cmp.Or(l.TempBytes, DefaultTempBytes)
 	s := &Statement{text: plainSpaces(text), catalog: catalog, opts: opts, times: timeTexts{}}
 	s.files = newTempFiles(l.TempBytes, s.fail)
-	if err := s.guard(ctx, s.compile); err != nil {
+	err := s.guard(ctx, s.compile)
+	if err == nil {
+		err = s.checkCalendar()
+	}
+	if err != nil {
 		s.Close()
 		return nil, err
 	}
@@ -213,7 +219,7 @@ func (s *Statement) connect(ctx context.Context) (err error) {
 		}
 	}
 	return errors.Join(stats.Register(s.conn), s.registerPercentiles(), s.registerOverflowSafe(), s.registerTimeBounds(),
-		s.conn.SetAuthorizer(s.authorize),
+		s.registerFunctions(), s.conn.SetAuthorizer(s.authorize),
 		s.conn.CreateCollation(timeCollation, s.times.compare), s.conn.CreateCollation(hiddenTimeCollation, s.times.compare))
 }
 

@@ -93,7 +93,7 @@ func (s *Service) prepare(ctx context.Context, tables CatalogFunc, settings *sql
 		q.statement.Close()
 		return nil, err
 	}
-	q.warnings = warningsOf(q.settings, catalog)
+	q.warnings = append(warningsOf(q.settings, catalog), q.statement.Warnings(q.parameters(&window{}))...)
 	return q, nil
 }
 
