@@ -18,6 +18,7 @@ var (
 	isoPattern  = regexp.MustCompile(`^\d{4}-\d\d-\d\d[Tt]`)
 	yearOrMonth = regexp.MustCompile(`^\d{4}(-\d\d)?$`)
 	unpadded    = regexp.MustCompile(`^\d($|:)`)
+	truthValue  = regexp.MustCompile(`^(?i:true|false|t|f|yes|no)$`)
 )
 
 // condition checks the predicates that are not binary operators.
@@ -63,7 +64,7 @@ func mismatch(how comparison, x, y value) string {
 	case x.isTime() && y.isNumber():
 		return "this compares a time, which is text, with a number; quote a date, as in '2024-03-01', " +
 			"or convert with unixepoch(TIME) or datetime(SECONDS, 'unixepoch')"
-	case x.class == boolean && y.isWord():
+	case x.isInteger() && truthValue.MatchString(y.literal):
 		return "a boolean is 1 or 0, and equals no text; write true or false without quotes"
 	case x.isNumber() && y.isWord():
 		return "this compares a number with text that is not one; write a number"

@@ -79,6 +79,7 @@ var mistakes = [][2]string{
 	{"round(cents / 100, 2)", "fraction"},
 	{"count(*) FILTER (WHERE fraud = 'true')", "without quotes"},
 	{"amount > '1,000'", "write a number"},
+	{"cents = 'False'", "without quotes"},
 	{"SELECT 1 FROM pay a JOIN pay b ON b.at - a.at < 600", "unixepoch(b.at) - unixepoch(a.at)"},
 	{"SELECT sum(cents) OVER (w RANGE 7 PRECEDING) FROM pay WINDOW w AS (ORDER BY date(at))", "julianday"},
 	{"SELECT strftime('%H', at) h FROM pay WHERE h > 22", "date_part"},
