@@ -3,10 +3,14 @@ package history
 import (
 	"context"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/apps/training"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/query/group"
 	"github.com/granary-dev/granary/internal/query/scan"
+	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
 
 // Labels gives the records of decisions the labels of the training set.
@@ -48,6 +52,18 @@ func (l *Labels) Of(record *scan.Row) (*training.Row, error) {
 		return l.Row(e, stored.Time)
 	}
 	return l.Row(e, timeOf(l.event, e))
+}
+
+// groupOtherIDs lets each page return one row for the records that [withIDs] drops. It returns nil for too many ids.
+func groupOtherIDs(wanted training.Range) *scan.Grouping {
+	hashes := append(wanted.IDs.Hashes(group.MaxSeparate), xxhash.Sum64(nil)) // an undecided event has no id
+	if len(hashes) > group.MaxSeparate {
+		return nil
+	}
+	for i, hash := range hashes {
+		hashes[i] = group.IDHash(hash)
+	}
+	return &scan.Grouping{Spec: &scanv1.Grouping{Event: wanted.Type, SeparateIds: group.Filter(hashes)}}
 }
 
 // withIDs drops the events that were decided at once under an id that a filter lacks, which saves decoding them.

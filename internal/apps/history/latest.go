@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	"github.com/granary-dev/granary/internal/query/scan"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
 
@@ -44,6 +45,10 @@ func (r *Reader) LatestTime(ctx context.Context, event string, atLeast int64) (i
 	}
 	if !complete {
 		end = cmp.Or(r.At, r.Locate.Apps.Now().UnixMicro())
+	}
+	err = s.startGrouping(ctx)
+	if err != nil {
+		return 0, err
 	}
 	for span := time.Minute.Microseconds(); ; span *= rangeGrowth {
 		from := max(s.latest, end-span)
@@ -77,6 +82,33 @@ type latestSearch struct {
 	reader *Reader
 	event  string
 	latest int64
+	// grouping is nil during the first guess, whose pages must stay short.
+	grouping *scan.Grouping
+}
+
+// startGrouping lets the leaders find the latest time among the records that [latestSearch.advance] treats alike.
+func (s *latestSearch) startGrouping(ctx context.Context) error {
+	field := func(number uint32, t appv1.Type) *scanv1.Input {
+		return &scanv1.Input{Source: scanv1.Source_SOURCE_ROUTING, Number: number, Type: int32(t)}
+	}
+	spec := &scanv1.Grouping{Event: s.event, Terms: []*scanv1.Term{
+		{Input: field(wire.RoutingTime, appv1.Type_TYPE_TIME), Measured: true},
+		{Input: field(wire.RoutingApplied, 0), Exact: true},
+		{Input: field(wire.RoutingUndecided, 0), Exact: true},
+	}}
+	ok, err := s.reader.SeparateRetracted(ctx, spec, 0)
+	if ok {
+		s.grouping = &scan.Grouping{Spec: spec}
+	}
+	return err
+}
+
+// latestOf returns the latest time of the records that a row stands for.
+func latestOf(row *scan.Row) int64 {
+	if row.Group == nil || row.Group.Totals[0].IsNull() {
+		return wire.Time(row.Value)
+	}
+	return int64(row.Group.Totals[0].Max)
 }
 
 // scanLatest reads the events from a time on. It stops early, and reports false, if they exceed a limit.
@@ -87,6 +119,7 @@ func (s *latestSearch) scanLatest(ctx context.Context, from int64, limit int) (c
 	request.AppEvents = []scan.AppEvents{{App: name, Type: s.event, EventTime: scan.Interval{From: from}}}
 	request.Fields = []int32{wire.EventType, wire.EventMark, wire.RecheckEvent}
 	request.ValueFields = []int32{wire.RoutingApplied, wire.RoutingTime, wire.RoutingUndecided}
+	request.Grouping = s.grouping
 	for page, err := range r.Scanner.Pages(ctx, request) {
 		if err != nil {
 			return false, err
@@ -94,7 +127,7 @@ func (s *latestSearch) scanLatest(ctx context.Context, from int64, limit int) (c
 		r.notePage(page)
 		var later []scan.Row
 		for i := range page.Rows {
-			at := wire.Time(page.Rows[i].Value)
+			at := latestOf(&page.Rows[i])
 			if at > from {
 				limit--
 			}
@@ -117,7 +150,7 @@ func (s *latestSearch) advance(ctx context.Context, rows []scan.Row) error {
 		return err
 	}
 	for _, row := range slices.Backward(rows) { // the last is usually the latest
-		at := wire.Time(row.Value)
+		at := latestOf(&row)
 		if at <= s.latest {
 			continue
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"math"
+	"math/bits"
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
@@ -35,6 +36,16 @@ func (f *IDFilter) add(id string) {
 func (f *IDFilter) MayHave(id string) bool {
 	bit := xxhash.Sum64String(id) % idFilterBits
 	return *f != nil && (*f)[bit/8]&(1<<(bit%8)) != 0
+}
+
+// Hashes returns the low 24 bits of the XXH64 of each id. It stops once it has more than a limit.
+func (f *IDFilter) Hashes(limit int) (hashes []uint64) {
+	for i, b := range *f {
+		for ; b != 0 && len(hashes) <= limit; b &= b - 1 {
+			hashes = append(hashes, uint64(8*i+bits.TrailingZeros8(b)))
+		}
+	}
+	return hashes
 }
 
 // needsLabels reports whether the rows or their features depend on the labels of a type of event.

@@ -185,7 +185,7 @@ func (a App) decisionTable(e *appplan.Event) *Table {
 		Type:        sqlv1.TableType_TABLE_TYPE_EVENT, Scan: eventlog.Request(a.name(), app.EventType, app.RecheckType),
 		columns: resolveNames(slices.Concat(columns, planned, stops)), unlisted: e.Decider == nil, eventTime: decidedTime,
 		has:    func(row *scan.Row) bool { return isDecision(row, e) && a.owns(row) },
-		narrow: stored.narrow,
+		narrow: stored.narrow, groupable: &groupable{stored, parts},
 		source: func(ctx context.Context, r *read) iter.Seq2[batch, error] {
 			r.Fields = append(r.Fields, wire.RecheckEvent, int32(eventHistoryField.number))
 			r.ValueFields = append(r.ValueFields, wire.RoutingTime, wire.RoutingJudgment)

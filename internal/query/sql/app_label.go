@@ -100,7 +100,7 @@ func (a App) labelsOf(ctx context.Context, r *read, e *appplan.Event) (*history.
 		from = max(0, r.AppEvents[0].EventTime.From)
 	}
 	for _, l := range run.labels {
-		if l.table != r.table {
+		if l.table.Source != r.table.Source {
 			continue
 		}
 		if l.from <= from {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/query/pushdown"
 	"github.com/granary-dev/granary/internal/query/scan"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
@@ -33,6 +34,10 @@ type Table struct {
 	columns []column
 	source  source               // nil means scanned
 	has     func(*scan.Row) bool // may be nil
+	// groupable is nil unless leaders can group the rows. grouped and uses are set by [Table.groupedBy].
+	groupable *groupable
+	grouped   bool
+	uses      []*pushdown.Use
 	// derive, if set, rewrites a record of the scan into the row that it stands for, and reports whether it did.
 	derive func(*scan.Row) bool
 	// narrow, if set, applies the conditions of a read that only the table can translate into its scan.

@@ -4,6 +4,8 @@ import (
 	"math"
 
 	"github.com/ncruces/go-sqlite3"
+
+	"github.com/granary-dev/granary/internal/query/group"
 )
 
 // countIf counts the true values of one group or window.
@@ -27,7 +29,7 @@ func (c *countIf) Value(ctx sqlite3.Context) { ctx.ResultInt64(c.count) }
 type variance struct {
 	root          bool // return the standard deviation
 	count         float64
-	mean, squares compensated
+	mean, squares group.Sum
 }
 
 func (v *variance) Step(_ sqlite3.Context, arg ...sqlite3.Value)    { v.add(arg[0], 1) }
@@ -43,16 +45,16 @@ func (v *variance) add(arg sqlite3.Value, weight float64) {
 		return
 	}
 	x := arg.Float()
-	before := x - v.mean.sum - v.mean.lost
-	v.mean.add(weight * before / v.count)
-	v.squares.add(weight * before * (x - v.mean.sum - v.mean.lost))
+	before := v.mean.From(x)
+	v.mean.Add(weight * before / v.count)
+	v.squares.Add(weight * before * v.mean.From(x))
 }
 
 func (v *variance) Value(ctx sqlite3.Context) {
 	if v.count < 2 {
 		return
 	}
-	result := max(0, v.squares.value()/(v.count-1))
+	result := max(0, v.squares.Value()/(v.count-1))
 	if v.root {
 		result = math.Sqrt(result)
 	}

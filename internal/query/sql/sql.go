@@ -106,6 +106,7 @@ type Statement struct {
 	files   *tempFiles
 	conn    *sqlite3.Conn // nil after a panic, until the next run
 	stmt    *sqlite3.Stmt
+	grouped groupedForm
 	plans   []*plan
 
 	parameters []string
@@ -157,7 +158,7 @@ func (s *Statement) Close() {
 
 func (s *Statement) disconnect() {
 	closeConn(s.conn)
-	s.conn, s.stmt, s.plans = nil, nil, nil
+	s.conn, s.stmt, s.plans, s.grouped = nil, nil, nil, groupedForm{}
 }
 
 func (s *Statement) compile(ctx context.Context) (err error) {
@@ -185,14 +186,17 @@ func (s *Statement) compile(ctx context.Context) (err error) {
 	}
 	// The original text has supplied the errors and the column names.
 	collated, err := collateTimes(s.text, s.catalog, s.Tables)
-	if err != nil || collated == s.text {
+	if err == nil && collated != s.text {
+		s.stmt = nil
+		err = stmt.Close()
+		if err == nil {
+			s.stmt, _, err = s.conn.Prepare(collated)
+		}
+	}
+	if err != nil {
 		return err
 	}
-	s.stmt = nil
-	if err = stmt.Close(); err == nil {
-		s.stmt, _, err = s.conn.Prepare(collated)
-	}
-	return err
+	return s.compileGrouped(collated)
 }
 
 func (s *Statement) connect(ctx context.Context) (err error) {
@@ -261,6 +265,8 @@ type run struct {
 	loops   map[*plan]*loop
 	lookups map[*Table]*lookups
 	store   *store // nil until a table is copied
+	// constants are those of the grouped form.
+	constants []value
 	// histories know the retractions of each app.
 	histories map[string]*history.Reader
 	labels    []tableLabels
@@ -296,19 +302,19 @@ func (s *Statement) Run(ctx context.Context, in Input, yield func(*sqlv1.Row) er
 		}
 		s.run, r.ctx = r, ctx
 		s.conn.SetInterrupt(ctx)
-		err := bind(s.stmt, in.Parameters)
+		stmt, err := s.bindForm(r)
 		if err == nil {
-			err = s.step(yield)
+			err = s.step(stmt, yield)
 		}
-		return cmp.Or(err, s.stmt.Reset())
+		return cmp.Or(err, stmt.Reset())
 	})
 }
 
-func (s *Statement) step(yield func(*sqlv1.Row) error) error {
-	for s.stmt.Step() {
-		if err := yield(resultRow(s.stmt, len(s.Columns))); err != nil {
+func (s *Statement) step(stmt *sqlite3.Stmt, yield func(*sqlv1.Row) error) error {
+	for stmt.Step() {
+		if err := yield(resultRow(stmt, len(s.Columns))); err != nil {
 			return s.fail(err)
 		}
 	}
-	return s.stmt.Err()
+	return stmt.Err()
 }
