@@ -40,7 +40,7 @@ const (
 // readTables leaves the scope to [Service.allowTables].
 var readTables = api.Access{Action: auth.Read, PerEvent: true}
 
-// Service serves SQLService and ViewService.
+// Service serves SQLService, SyncService and ViewService.
 type Service struct {
 	Catalog *grains.Catalog
 	Scanner *scan.Cluster
@@ -77,6 +77,9 @@ func (s *Service) Methods() []api.Method {
 		api.ServerStream(sqlv1.SQLService_StreamQuery_FullMethodName, "StreamSQL", s.streamSQL).Needs(readTables).
 			AlsoAsEvents(),
 		api.Unary(sqlv1.SQLService_ListTables_FullMethodName, "ListTables", s.listTables).Needs(readTables),
+
+		api.Unary(sqlv1.SyncService_DescribeSync_FullMethodName, "DescribeSync", s.describeSync).Needs(readTables),
+		api.Unary(sqlv1.SyncService_FindRemovedRows_FullMethodName, "FindRemovedRows", s.findRemovedRows).Needs(readTables),
 
 		api.ServerStream(sqlv1.ViewService_Follow_FullMethodName, "Follow", s.follow).Needs(readTables).
 			OverHTTP1("create a view and pull from its topic"),

@@ -67,7 +67,11 @@ func (s *Service) withApps(ctx context.Context, catalog *sql.Catalog, statement 
 			all = append(all, sql.App{App: a, Services: s.Apps, Scanner: s.Scanner})
 		}
 	}
-	return catalog.WithApps(all...), nil
+	catalog = catalog.WithApps(all...)
+	if strings.Contains(statement, sql.SyncPrefix) {
+		catalog = catalog.WithSyncTables()
+	}
+	return catalog, nil
 }
 
 func (s *Service) withTopics(ctx context.Context) (*sql.Catalog, error) {

@@ -60,6 +60,7 @@ func (a App) eventTable(e *appplan.Event) *Table {
 	columns := slices.Clone(eventColumns)
 	for i, f := range e.Fields {
 		columns = append(columns, appColumn(f.Name, f.Type, e.Columns[i].List, i))
+		columns[len(columns)-1].definition = e.Columns[i].ID
 	}
 	stored := storedEvents{App: a, event: e}
 	stored.markFields(columns[len(eventColumns):])

@@ -48,6 +48,8 @@ type Table struct {
 	unlisted bool
 	// names are the names that the table wants, in order of preference. The last is the qualified one.
 	names []string
+	// synced is nil if the table cannot be synced.
+	synced *Synced
 }
 
 // Lister yields the rows of a system table. It gets the context of [Statement.Run].

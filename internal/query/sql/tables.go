@@ -78,6 +78,8 @@ type column struct {
 	hidden         bool
 	// label is set if the value depends on the labels of a decision.
 	label bool
+	// definition is the id of an event's field, feature or derived value.
+	definition uint32
 	// get is nil for a computed column, whose value is at slot among those of its batch.
 	get       getter
 	slot      int
