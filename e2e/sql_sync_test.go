@@ -87,9 +87,9 @@ func (f syncFixture) expect(days, expired string) {
 			f.sync(table, days)
 		}
 		f.run("export", "SELECT *"+hidden+" FROM "+table, "--to", "table.parquet", "--force")
-		got := f.duck(f.t, `WITH expected AS (SELECT *, strftime(make_timestamp(epoch_us(event_time)), '%Y-%m-%d')::DATE
-				FROM 'table.parquet'),
-			copied AS (SELECT COLUMNS(lambda c: c !~ '_granary_row|.*_v\d') FROM '`+table+`/*/*.parquet')
+		got := f.duck(f.t, `WITH expected AS (SELECT COLUMNS(lambda c: c != '_incomplete'),
+				make_timestamp(epoch_us(event_time))::DATE FROM 'table.parquet'),
+			copied AS (SELECT COLUMNS(lambda c: c !~ '_granary_row|_incomplete|.*_v\d') FROM '`+table+`/*/*.parquet')
 			SELECT (SELECT count(*) FROM (FROM expected EXCEPT ALL FROM copied)),
 				(SELECT string_agg(id, ' ' ORDER BY id) FROM (FROM copied EXCEPT ALL FROM expected))`)
 		if !slices.Equal(got[0], []string{"0", expired}) {
@@ -160,6 +160,8 @@ func TestSQLEqualsDuckDBOnASyncedCopy(t *testing.T) {
 		c.run("storage", "compact", "--wait")
 	}
 	f.expect("", "a1 a2 b1 c1 c2")
+	c.await("SELECT count(_incomplete) FROM shop_pay_features", "1") // g2 is computed again, without g1
+	expectRows(t, c.duck(t, "SELECT count(_incomplete) FROM 'shop_pay_features/*/*.parquet'"), [][]string{{"0"}})
 	f.erase("d")
 	c.run("app", "retract", "shop", "pay", "e1", "--yes")
 	f.expect("02", "a1 a2 b1 c1 c2")
