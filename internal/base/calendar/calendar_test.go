@@ -44,3 +44,12 @@ func TestADayStartsAtItsFirstInstant(t *testing.T) {
 		}
 	}
 }
+
+func TestZonesLoadOnce(t *testing.T) {
+	for name := range zones() {
+		first, second := FindZone(name), FindZone(name)
+		if first != second || first.String() != name {
+			t.Errorf("%s: got %p and %p, named %s", name, first, second, first)
+		}
+	}
+}
