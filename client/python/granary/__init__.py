@@ -35,7 +35,7 @@ from ._errors import (
     Unavailable,
 )
 from ._events import Event, Result, TopicMessage
-from ._sql import Column, SqlWarning, Table
+from ._sql import Column, Table
 
 __all__ = [
     "Aborted",
@@ -69,7 +69,6 @@ __all__ = [
     "Rule",
     "SendResult",
     "Shadow",
-    "SqlWarning",
     "Table",
     "TopicMessage",
     "Unauthenticated",

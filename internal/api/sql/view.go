@@ -88,11 +88,7 @@ func (s *Service) getView(ctx context.Context, req *sqlv1.GetViewRequest) (*sqlv
 		return nil, err
 	}
 	v, err := s.Views.Describe(ctx, d)
-	if err != nil {
-		return nil, err
-	}
-	v.Warnings = append(v.Warnings, s.Views.ExpressionWarnings(ctx, d)...)
-	return &sqlv1.GetViewResponse{View: v}, nil
+	return &sqlv1.GetViewResponse{View: v}, err
 }
 
 func (s *Service) skipViewRows(

@@ -179,7 +179,6 @@ func (c *sqlClient) stream(ctx context.Context, request *sqlv1.StreamQueryReques
 		if !c.limited {
 			timer.Stop()
 		}
-		printWarnings(c.App, r.Warnings)
 		if err := receive(r); err != nil {
 			return err
 		}

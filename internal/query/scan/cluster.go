@@ -73,10 +73,9 @@ func (c *Cluster) scanRange(
 	request := r.toProto()
 	for request.Cursor, request.Limit = cursor, pageStates; ; {
 		var rows []Row
-		request.Grouping = r.Grouping.wanted()
 		page, err := c.page(ctx, request)
 		if err == nil {
-			rows, err = decodePage(request, page)
+			rows, err = decodeRows(page.Rows)
 		}
 		if err != nil {
 			yield(nil, err)

@@ -28,9 +28,7 @@ const (
 	firstFieldSlot
 )
 
-func labelSlot(e *appplan.Event, label int) int {
-	return firstFieldSlot + len(e.Columns) + labelSlots*label
-}
+func labelSlot(e *appplan.Event, label int) int { return firstFieldSlot + len(e.Columns) + 3*label }
 
 func firstStopSlot(e *appplan.Event) int { return labelSlot(e, len(e.Labels)) }
 
@@ -113,7 +111,15 @@ func (a App) trainingSet(ctx context.Context, r *read, e *appplan.Event, yield f
 			f.allowIncomplete = f.allowIncomplete || row.Precisions[i] == aggregate.Incomplete && row.SeenLive(e.Columns[i])
 			f.flag(values, firstFieldSlot+i, row.Precisions[i])
 		}
-		setLabelValues(values[labelSlot(e, 0):], e, row)
+		for i, label := range row.Labels {
+			if value, known := row.Truth(e, i); known {
+				values[labelSlot(e, i)] = value
+			}
+			if label != nil {
+				values[labelSlot(e, i)+1] = time.UnixMicro(label.Time)
+			}
+			values[labelSlot(e, i)+2] = row.Mature(e.Labels[i])
+		}
 		values = appendStopValues(values, e, row.Event)
 		flagger.fit(values)
 		record := scan.Row{Key: []byte(row.Owner), Seq: itemSeq(row.Seq, row.Position), Time: row.Arrived}

@@ -7,7 +7,6 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strings"
-	"time"
 
 	"github.com/ncruces/go-sqlite3"
 	"google.golang.org/grpc/codes"
@@ -82,7 +81,7 @@ func (s *Statement) guard(ctx context.Context, f func(context.Context) error) (e
 			}
 		}
 	}()
-	s.failure, s.started = nil, time.Now().Truncate(time.Microsecond)
+	s.failure = nil
 	switch err = f(ctx); {
 	case err == nil:
 		return s.failure
@@ -91,7 +90,7 @@ func (s *Statement) guard(ctx context.Context, f func(context.Context) error) (e
 	case s.failure != nil:
 		return s.failure
 	}
-	return s.translate(err)
+	return translate(err)
 }
 
 // panickedInSQLite reports whether the current panic began in SQLite's own code, which is how its stack overflows.
@@ -106,7 +105,7 @@ func panickedInSQLite() bool {
 	}
 }
 
-func (s *Statement) translate(err error) error {
+func translate(err error) error {
 	code, fromSQLite := errors.AsType[sqlite3.ErrorCode](err)
 	switch {
 	case !fromSQLite:
@@ -120,9 +119,6 @@ func (s *Statement) translate(err error) error {
 		return readOnly()
 	case strings.HasPrefix(message, "no such table"):
 		return invalid("%s", message).With(missingTable, strings.TrimPrefix(message, "no such table: "))
-	}
-	if hint := s.hint(err, message); hint != "" {
-		return invalid("%s; %s", strings.TrimSuffix(message, "?"), hint)
 	}
 	return invalid("%s", message)
 }

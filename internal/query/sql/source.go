@@ -66,12 +66,7 @@ func (r *read) scan(ctx context.Context, request scan.Request) iter.Seq2[[]scan.
 		}
 		for rows, err := range scanner.Scan(ctx, request) {
 			pace.Resume(ctx) // the leader pays for the page
-			var count int64
-			for i := range rows {
-				count += rows[i].Count()
-			}
-			r.s.run.Scanned.Add(uint64(count))
-			if !yield(rows, err) {
+			if r.s.run.Scanned.Add(uint64(len(rows))); !yield(rows, err) {
 				return
 			}
 		}
@@ -81,11 +76,7 @@ func (r *read) scan(ctx context.Context, request scan.Request) iter.Seq2[[]scan.
 // scanned is the source of a table whose columns are read from the rows of its scan.
 func scanned(ctx context.Context, r *read) iter.Seq2[batch, error] {
 	return func(yield func(batch, error) bool) {
-		pages := r.scan(ctx, r.Request)
-		if r.Grouping != nil {
-			pages = r.Grouping.Merge(ctx, pages)
-		}
-		for rows, err := range pages {
+		for rows, err := range r.scan(ctx, r.Request) {
 			if !yield(batch{rows: r.table.keep(rows)}, err) {
 				return
 			}
