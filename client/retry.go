@@ -73,6 +73,8 @@ const methodConfig = `"methodConfig": [{
       {"service": "granary.messaging.v1.SubscriptionService", "method": "Release"},
       {"service": "granary.sql.v1.SQLService", "method": "Query"},
       {"service": "granary.sql.v1.SQLService", "method": "ListTables"},
+      {"service": "granary.sql.v1.SyncService", "method": "DescribeSync"},
+      {"service": "granary.sql.v1.SyncService", "method": "FindRemovedRows"},
       {"service": "granary.sql.v1.ViewService", "method": "CreateView"},
       {"service": "granary.sql.v1.ViewService", "method": "ListViews"},
       {"service": "granary.sql.v1.ViewService", "method": "GetView"},

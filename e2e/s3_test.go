@@ -162,6 +162,20 @@ eventually expired
 oldest=$(shows 'has expired, use' granary tail probe $position --until-live | grep -o -- '--from .*')
 granary tail probe $oldest --until-live
 eventually granary grain get probe/a --at-seq 150
+
+cat >shop.yaml <<'EOF'
+app: shop
+events: {pay: {fields: {at: time, card: string}, time: at}}
+entities: {card: {key: card, features: {n: {count: pay}}}}
+EOF
+granary app apply shop.yaml --wait
+pay() { granary app send shop pay '{"card":"'$1'","at":"2025-03-0'$2'T12:00:00Z"}'; }
+synced() { granary export shop_pay --sync --to "s3://test/synced?endpoint=$endpoint" | grep "$1"; }
+pay ada 1; pay ada 2; pay bob 2; pay bob 3
+synced '3 days written'
+granary app delete shop card ada --yes
+synced '1 day written.* 1 unchanged, 1 deleted; removed 2 rows'
+
 kill ${pid[@]} && wait ${pid[@]}
 granary verify --data-dir n1 --archive "$archive"
 if grep $AWS_SECRET_ACCESS_KEY n?.log; then false; fi

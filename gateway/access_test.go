@@ -62,6 +62,7 @@ var permitted = map[string]string{
 		SubscriptionService/Ack SubscriptionService/Nack SubscriptionService/Extend SubscriptionService/Release
 		SubscriptionService/Attach SubscriptionService/GetSubscription SubscriptionService/ListSubscriptions
 		SQLService/Query SQLService/StreamQuery SQLService/ListTables ViewService/Follow ViewService/ListViews
+		SyncService/DescribeSync SyncService/FindRemovedRows
 		BacktestService/BacktestApp FeastService/GetOnlineFeatures /get-online-features ReviewService/ListCases`,
 	"admin read monitor node": `/metrics ClusterService/Status ClusterService/ListShards ClusterService/Plan
 		ClusterService/ListHotGrains StorageService/GetStorage TuningService/GetTuning`,

@@ -64,6 +64,10 @@ func TestReviewRoles(t *testing.T) {
 	if c := listed(reader).Cases[0]; c.Reviewer != "key:kim" {
 		t.Errorf("the case is %v", c)
 	}
+	s.admin.expectSQL("SELECT source, state FROM system_cases ORDER BY 1", "app/a STATE_FRAUD; app/account STATE_OPEN")
+	reader.expectSQL("SELECT source, rule, reviewer FROM system_cases", "app/a first key:kim")
+	as("read:account").expectSQL("SELECT count(*) FROM system_cases", "0")
+	as("publish:app/a").expectSQL("SELECT count(*) FROM system_cases", denied+"*")
 	decision := &appv1.ExplainDecisionRequest{App: "a", Id: own[0].Id}
 	reading = &reviewv1.GetCaseRequest{Name: "account/1", Decision: decision}
 	marking = &reviewv1.MarkCaseRequest{Name: "account/1", Decision: decision, State: marking.State}

@@ -111,7 +111,7 @@ func (g *Gateway) wire() []api.Method {
 	provide(w, func() app.Labels { return app.Labels{Ingest: b.apps.Ingest} })
 	provide(w, func() app.Retractions { return app.Retractions{Service: b.apps.Retractions} })
 	provide(w, func() feast.Service { return feast.Service{Apps: b.apps.Registry, Reads: b.apps.Reads, Guard: g.guard} })
-	provide(w, func() review.Service { return review.Service{Reviews: b.apps.Reviews, Guard: g.guard} })
+	cases := provide(w, func() review.Service { return review.Service{Reviews: b.apps.Reviews, Guard: g.guard} })
 	queries := func() sqlengine.Limits {
 		return sqlengine.Limits{Timeout: l.SQLTimeout, Memory: l.SQLMemory, TempBytes: l.SQLTempSpace,
 			HistoryTimeout: l.HistoryTimeout}
@@ -123,7 +123,7 @@ func (g *Gateway) wire() []api.Method {
 	tables := provide(w, func() sql.Service {
 		return sql.Service{Catalog: b.catalog, Scanner: b.scanner, Broker: b.broker, Guard: g.guard, Life: &g.life,
 			Budget: b.budget, Apps: b.apps, Grains: reads, Messaging: queues, Admin: cluster, Limits: queries(),
-			Queries: l.SQLQueries, BodyTimeout: l.BodyTimeout, SendTimeout: l.SendTimeout}
+			Reviews: cases, Queries: l.SQLQueries, BodyTimeout: l.BodyTimeout, SendTimeout: l.SendTimeout}
 	})
 	w.starts = append(w.starts, func() { g.startWorkers(b, tables.Views) })
 	return w.methods

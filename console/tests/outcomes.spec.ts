@@ -1,8 +1,10 @@
-import type { Page } from '@playwright/test';
+import type { Locator, Page } from '@playwright/test';
 import { arrange, periodStart } from '../src/views/apps/daily';
-import { button, expect, expectPresentable, panel, test as base } from './fixtures';
+import { amountOf } from '../src/views/outcomes/amount';
+import { button, expect, expectPresentable, panel, screenshot, test as base } from './fixtures';
 import { Client, start } from './granary';
 import { markup } from './seed';
+import { send } from './seed-app';
 
 const file = `app: shop
 edition: 2
@@ -43,15 +45,13 @@ test.describe.configure({ mode: 'serial' });
 const apply = (node: Client, source: string) => node.call('app.v1.AppService/ApplyApp', { source });
 const row = (page: Page, text: string | RegExp) => panel(page, 'Backtest').getByRole('row').filter({ hasText: text });
 
+/** Compares the cells of a table with lines such as "a | b". */
+function expectRows(table: Locator, lines: string[]) {
+  return expect(table.getByRole('cell')).toHaveText(lines.flatMap((line) => line.split(' | ')));
+}
+
 /** Sends ten days of 100 orders, each with the values 10 to 1,000. Those above 850 are fraud, and 1,000 is in yen. */
 async function sendOrders(node: Client) {
-  const send = (event: string, events: object[]) =>
-    node.call('app.v1.AppService/SendEvents', {
-      app: 'shop',
-      event,
-      events: events.map((e) => JSON.stringify(e)),
-      waitAll: true,
-    });
   const today = Math.floor(Date.now() / 86_400_000);
   for (let day = 10; day > 0; day--) {
     const orders = Array.from({ length: 100 }, (_, i) => ({
@@ -61,8 +61,10 @@ async function sendOrders(node: Client) {
       value: 10 * (i + 1),
       currency: i === 99 ? 'JPY' : i === 0 ? '<b>x</b>' : 'EUR',
     }));
-    await send('order', orders);
+    await send(node, 'shop', 'order', orders);
     await send(
+      node,
+      'shop',
       'fraud_label',
       orders.filter((o) => o.value > 850).map(({ id, at }) => ({ id, at: at + 60 })),
     );
@@ -110,9 +112,16 @@ test('the console opens on the cluster, and with an app on outcomes that survive
   await daily.getByText('Each day').click();
   await expect(daily.getByRole('row')).toHaveCount(12);
   await expect(daily.getByRole('row').nth(1)).toContainText('version 2 applied');
+  const rate = panel(page, 'Rate of fraud in order');
+  await expect(rate).toContainText(/Left out: stopped\s*50\s*50 labelled fraud/);
+  const euros = panel(page, 'Money of order').getByRole('row', { name: 'EUR' });
+  await expect(euros).toContainText(/980\s*494,900.00 EUR\s*39,000.00 EUR\s*455,900.00 EUR\s*90,500.00 EUR/);
   await expectPresentable(page, 'outcomes');
   await page.getByLabel('Period').selectOption('7');
   await expect(daily).toContainText('600 decisions');
+  await expect(euros).toContainText(/588\s*296,940.00 EUR/);
+  await page.getByLabel('Group by').selectOption('card');
+  await expect(panel(page, 'Breakdown of order')).toContainText('Only the first 50 values are shown');
 
   await page.goto('./?shard=1');
   await expect(page).toHaveURL(/ui\/cluster\?shard=1$/);
@@ -163,4 +172,130 @@ test('a backtest separates the edit from other causes, and shows money', async (
   await expect(page).toHaveURL(/ui\/decision\?/);
   await expect(page.getByRole('heading', { level: 1 })).toContainText(`${markup}/10/84`);
   await expect(page.getByRole('main')).toContainText('approve');
+});
+
+test('an amount has the currency of its name, of the event, or of its conversion', () => {
+  const fields = [
+    { name: 'price', type: 'TYPE_STRING' },
+    { name: 'TX_AMOUNT', type: 'TYPE_DOUBLE' },
+    { name: 'ccy', type: 'TYPE_STRING' },
+  ];
+  const derived = [
+    { name: 'rate', expression: 'lists.rates[ccy].eur' },
+    { name: 'base', expression: 'TX_AMOUNT * rate' },
+    { name: 'net', expression: 'card.ccy == "ccy" ? 0.0 : TX_AMOUNT' },
+  ];
+  const of = (amount?: string) =>
+    amountOf({ events: [{ name: 'e', fields }], derived, decide: [{ name: 'e', amount }] }, 'e');
+  expect(of()).toEqual({ name: 'TX_AMOUNT', fixedCurrency: '', currencyField: 'ccy' });
+  expect(of('minorJpy')).toEqual({ name: 'minorJpy', fixedCurrency: 'JPY' });
+  expect(of('base')).toEqual({ name: 'base', fixedCurrency: '' });
+  expect(of('net')?.currencyField).toBe('ccy');
+  expect(of('all_cents')?.currencyField).toBe('ccy');
+});
+
+// The fields stopped and event_time take the names of built-in columns.
+const till = `app: till
+edition: 2
+events:
+  payment:
+    fields: {id: string, at: time, card: string, shop: string, cents: int, currency: string, stopped: bool, event_time: int}
+    id: id
+    time: at
+entities:
+  card: {key: card, features: {payments: {count: payment}}}
+decide:
+  payment: {rules: [{name: large, when: has(cents) && cents > 100000, then: decline}]}
+labels:
+  failed: {of: payment}
+  fraud: {of: payment, otherwise: false, after: 7d, unless: failed}
+`;
+
+async function sendPayments(node: Client) {
+  const [old, young] = ['2024-03-05T10:00:00Z', '2024-03-21T23:59:59Z'];
+  const payments = [
+    { at: old, shop: 'tea', cents: 1000, currency: 'EUR' },
+    { at: old, shop: 'tea', cents: 2050, currency: 'eur' },
+    { at: old, shop: markup, cents: 950, currency: 'EUR', labels: ['fraud'] },
+    { at: old, shop: markup, cents: 500_000, currency: 'EUR', labels: ['fraud'] },
+    { at: old, shop: 'tea', cents: 700, currency: 'EUR', labels: ['failed'] },
+    { at: old, shop: 'tea', cents: 300, currency: 'EUR', labels: ['failed', 'fraud'] },
+    { at: old, shop: 'tea', cents: 1500, currency: 'JPY', labels: ['fraud'] },
+    { at: old, shop: 'tea', cents: 1250, currency: 'KWD' },
+    { at: young, shop: 'tea', cents: 4000, currency: 'EUR', labels: ['fraud'] },
+    { at: young, shop: 'tea', cents: 500, currency: 'JPY' },
+    { at: young, shop: 'tea', currency: "'" },
+    { at: young, cents: 100 },
+  ].map((payment, i) => ({ id: `p${i}`, card: `c${i}`, ...payment }));
+  await send(node, 'till', 'payment', payments);
+  for (const label of ['failed', 'fraud']) {
+    const ids = payments.filter((p) => p.labels?.includes(label)).map(({ id }) => ({ id }));
+    await send(node, 'till', `${label}_label`, ids);
+  }
+}
+
+test('money and fraud rates separate currencies, and stopped, failed and young payments', async ({ page, node }) => {
+  await apply(node, till);
+  await sendPayments(node);
+  await page.goto('outcomes?app=till');
+  const [rate, money, breakdown] = ['Rate of fraud in', 'Money of', 'Breakdown of'].map((t) =>
+    panel(page, `${t} payment`),
+  );
+
+  await expect(rate.getByRole('definition')).toHaveText([
+    '40% 2 of 5 that passed',
+    '25% 1 of 4 that passed',
+    '3 2 labelled fraud',
+  ]);
+  await expect(rate.getByRole('figure')).toHaveText('Rate of fraud 40% (2 of 5) 2024-03-05'); // the last mature day
+  await expectRows(money, [
+    'EUR | 7 | 5,090.00 EUR | 5,000.00 EUR | 10.00 EUR | 80.00 EUR | 49.50 EUR | 23.8%',
+    'JPY | 2 | 2,000 JPY | 0 JPY | 0 JPY | 2,000 JPY | 1,500 JPY | 100%',
+    'Not stated | 1 | 1.00 | 0.00 | 0.00 | 1.00 | 0.00 | –',
+    "' | 1 | 0.00 ' | 0.00 ' | 0.00 ' | 0.00 ' | 0.00 ' | –",
+    'KWD | 1 | 1.250 KWD | 0.000 KWD | 0.000 KWD | 1.250 KWD | 0.000 KWD | 0%',
+  ]);
+  await expect(money).toContainText('The sums omit 1 decision without an amount');
+
+  await breakdown.getByLabel('Group by').selectOption('shop');
+  await expectRows(breakdown, [
+    'tea | 9 | 0 (0%) | 7 | 2 | 25% of 4 | 70.50 EUR | 40.00 EUR',
+    `${markup} | 2 | 1 (50%) | 1 | 1 | 100% of 1 | 9.50 EUR | 9.50 EUR`,
+    'No value | 1 | 0 (0%) | 1 | 0 | – | 0.00 EUR | 0.00 EUR',
+  ]);
+  await screenshot(page, 'outcomes-money');
+  await breakdown.getByLabel('Currency').selectOption("'");
+  await expect(breakdown).toContainText("0.00 '");
+  await breakdown.getByLabel('Currency').selectOption('Not stated');
+  await breakdown.getByLabel('Sort by').selectOption('Passed amount');
+  await expect(breakdown.getByRole('row').nth(1)).toHaveText(/^No value.*1\.00\s*0\.00$/);
+
+  for (const section of [rate, money, breakdown]) {
+    const href = await section.getByRole('link', { name: 'Open in SQL' }).getAttribute('href');
+    const sql = new URL(href!, node.origin).searchParams.get('q');
+    const { warnings } = await node.call('sql.v1.SQLService/Query', { sql });
+    expect(warnings).toBeUndefined();
+    const plan = await node.call('sql.v1.SQLService/Query', { sql: `EXPLAIN QUERY PLAN ${sql}` });
+    expect(JSON.stringify(plan.rows)).toContain('grouped on the shards');
+  }
+});
+
+test('a label that never matures gives a lower bound, by week in a long period', async ({ page, node }) => {
+  await apply(node, till.replace('app: till', 'app: young').replace(/, otherwise.*/, '}'));
+  const payments = ['01-02', '03-19', '03-24'].map((day) => ({ id: day, at: `2024-${day}T10:00:00Z`, card: 'c' }));
+  await send(node, 'young', 'payment', payments);
+  await send(node, 'young', 'fraud_label', [{ id: '03-19' }]);
+  await page.goto('outcomes?app=young&days=90');
+  const rate = panel(page, 'Rate of fraud in payment');
+  await expect(rate.getByRole('definition')).toHaveText(['33.3% 1 of 3 that passed', '0 0 labelled fraud']);
+  await expect(rate.getByRole('figure')).toHaveText('Rate of fraud 50% so far (1 of 2) Week of 2024-03-18');
+  await expect(rate).toContainText('It is a lower bound');
+});
+
+test('an app without labels or amounts has only a breakdown', async ({ page, node }) => {
+  await apply(node, till.replace('app: till', 'app: bare').replaceAll('cents', 'size').split('labels:')[0]);
+  await send(node, 'bare', 'payment', [{ id: '1', at: '2024-03-05T10:00:00Z', card: 'c', size: 200_000 }]);
+  await page.goto('outcomes?app=bare');
+  await expectRows(panel(page, 'Breakdown of payment'), ['decline | 1 | 1 (100%) | 0']);
+  await expect(panel(page, /^(Rate|Money) of/)).toHaveCount(0);
 });

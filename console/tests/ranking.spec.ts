@@ -8,13 +8,14 @@ app: ranked
 edition: 2
 events:
   catalog: {fields: {item: string, stock: int, title: string}}
-  click: {fields: {list: string, item: string, cents: int}}
+  click: {fields: {list: string, item: string, cents: int, jpy_minor: int}}
   home: {fields: {id: string, visitor: string}, id: id}
 entities:
   visitor: {key: visitor, features: {visits: {count: home}}}
   item: {key: item, features: {stock: {last: catalog.stock}, title: {last: catalog.title}, shown: {count: home_shown}}}
 labels:
   clicked: {of: home, by: click.list, item: click.item, amount: click.cents}
+  paid: {of: home, by: click.list, amount: click.jpy_minor}
   bought: {of: home}
 models: {ctr: {learn: clicked}}
 rank:
@@ -34,7 +35,8 @@ test('variants are compared, and a list is explained', async ({ page, demo }) =>
   for (let i = 0; i < 160; i++) {
     const id = markup + i;
     const { ranking } = await call('Rank', { app, event: 'home', json: JSON.stringify({ id, visitor: id, items }) });
-    if (ranking.variant === 'learnt' ? i % 5 !== 1 : i % 4 === 0) clicks.push({ list: id, item: markup, cents: 5 });
+    if (ranking.variant === 'learnt' ? i % 5 !== 1 : i % 4 === 0)
+      clicks.push({ list: id, item: markup, cents: 5, jpy_minor: 1500 });
     else misses.push({ id, item: markup, value: false });
     misses.push({ id, item: 'tea', value: false });
   }
@@ -49,6 +51,8 @@ test('variants are compared, and a list is explained', async ({ page, demo }) =>
   const [control, learnt] = (await totals.allTextContents()).map(Number);
   expect(control + learnt).toBeCloseTo(clicks.length * 0.05);
   await expect(ranking).toContainText('The amounts of clicked are minor units divided by 100');
+  const yen = ranking.getByRole('row', { name: 'paid amount in' }).locator('[data-label=Total]');
+  await expect(yen).toHaveText([control, learnt].map((sum) => `${(sum * 30_000).toLocaleString('en-US')} JPY`));
   await expect(ranking.getByRole('columnheader', { name: 'Per visitor' })).toBeVisible();
   await expect(ranking.getByRole('row', { name: 'bought in learnt' })).toContainText('Too little data');
   await expect(panel(page, 'Model ctr on home_shown')).toContainText('Not trained yet');

@@ -36,17 +36,23 @@ test('tables are browsed, and results are paged and charted', async ({ page, exp
   await run(page, 'SELECT key, cents, max_cents FROM account ORDER BY cents DESC LIMIT 12');
   await expect(result.getByRole('cell').first()).toHaveText(markup);
   await screenshot(page, 'sql-bars');
+
+  await run(page, 'SELECT count(*) FROM account_charged WHERE event_time >= current_date - 7');
+  await expect(result.getByRole('list', { name: 'Warnings' })).toContainText('days');
+  await screenshot(page, 'sql-warning');
 });
 
 test('starter queries run on the tables in use, and the other tables are hidden', async ({ page, demo }) => {
   // The name comes first among the apps that other specs leave, of which only a few get starters.
   const source = `
 app: a-start
-events: {order: {id: id, fields: {id: string, time: string, group: string}}}
+events: {order: {id: id, time: at, fields: {id: string, at: time, event_time: string, group: string}}}
 entities: {group: {key: group, features: {orders: {count: order}}}}
 decide: {order: {rules: [{name: always, when: 'true', then: review}]}}`;
   await demo.client.call('app.v1.AppService/ApplyApp', { source });
-  const events = [JSON.stringify({ id: '1', time: '0', group: markup })];
+  const events = ['2020-01-01T00:00:00Z', new Date()].map((at) =>
+    JSON.stringify({ id: at, at, event_time: '0', group: markup }),
+  );
   await demo.client.call('app.v1.AppService/SendEvents', { app: 'a-start', event: 'order', events, waitAll: true });
   const json = { transactionId: 'starter', merchant: 'shop-1', amountCents: 1000, currency: 'EUR' };
   await demo.client.publish([{ grain: 'account/219', type: 'Authorize', json }]);
@@ -67,8 +73,11 @@ decide: {order: {rules: [{name: always, when: 'true', then: review}]}}`;
     await link.click();
     await expect(panel(page, 'Result').locator('tbody tr').first()).toBeVisible();
     await expect(panel(page, 'Result').locator('tbody tr').first().getByRole('cell').first()).not.toHaveText('NULL');
+    await expect(page.getByRole('list', { name: 'Warnings' })).toHaveCount(0);
     await page.getByRole('link', { name: 'Starter queries' }).click();
   }
+  await links.filter({ hasText: /outcome and rule.*a_start_/ }).click();
+  await expect(panel(page, 'Result').getByRole('cell')).toHaveText(['review', 'always', '1']); // without the old event
   await page.close(); // it would go on reading the app
   await demo.client.call('app.v1.AppService/DeleteApp', { app: 'a-start' });
 });

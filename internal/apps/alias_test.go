@@ -61,6 +61,7 @@ func (r aliasRig) wantFrauds(want string, ids ...string) {
 	}
 	for i, n := range strings.Fields(want) {
 		r.wantRows(fmt.Sprintf("SELECT count(*) FROM a_sale_features WHERE fraud AND card = '%s'", ids[i]), "("+n+")")
+		r.wantRows(fmt.Sprintf("SELECT count(*) FROM a_sale_decisions WHERE _fraud AND card = '%s'", ids[i]), "("+n+")")
 	}
 }
 

@@ -72,6 +72,26 @@ func TestExportOfARangeHasALabelFromLongBefore(t *testing.T) {
 	})
 }
 
+// Sale 200 is decided while only the retracted sale 1 counts, which is outside its window. But the span of that
+// retraction merges with an earlier one. The erased sale makes a computed value differ from the served one.
+func TestExportOfARangeAgreesAfterOverlappingRetractions(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 1, spendingLimit)
+		r.sendApart("sale", saleOf(1, "ada", "s", 1), saleOf(190, "ada", "s", 2), saleOf(191, "bob", "s", 900),
+			saleOf(192, "ada", "s", 3))
+		r.takeBack("sale", "190")
+		r.ahead.Add(int64(10 * time.Minute))
+		r.sendApart("sale", saleOf(200, "cy", "s", 4))
+		r.takeBack("sale", "1")
+		r.erase("card", "bob")
+
+		r.wantRows("SELECT shop_largest FROM a_sale_decisions WHERE id = '200'", "(900)")
+		const row = "SELECT shop_largest FROM a_sale_features WHERE id = '200'"
+		r.wantRows(row, "(3)")
+		r.wantRows(fmt.Sprintf("%s AND event_time >= datetime(%d, 'unixepoch')", row, salesStart+60*200), "(3)")
+	})
+}
+
 // wantRows takes the rows as in VALUES.
 func (r *rig) wantRows(statement, want string) {
 	r.t.Helper()

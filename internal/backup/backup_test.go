@@ -140,7 +140,7 @@ func TestLockExpires(t *testing.T) {
 	must(t, os.Chtimes(filepath.Join(dir, "locks/prune-killed"), time.Time{}, time.Now().Add(-2*lockExpiry)))
 	l, err := r.lock(t.Context(), "create", "prune")
 	must(t, err)
-	l.release(t.Context())
+	l.Release(t.Context())
 }
 
 func TestInsertedKeyChangesOneChunk(t *testing.T) {

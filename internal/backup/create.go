@@ -41,7 +41,7 @@ func (r *Repository) Create(ctx context.Context, cluster Cluster, full bool) (*M
 	if err != nil {
 		return nil, err
 	}
-	defer lock.release(ctx)
+	defer lock.Release(ctx)
 	c := &creation{Repository: r, cluster: cluster}
 	if err := c.loadExisting(ctx, full); err != nil {
 		return nil, err
@@ -51,7 +51,7 @@ func (r *Repository) Create(ctx context.Context, cluster Cluster, full bool) (*M
 		return nil, cmp.Or(ctx.Err(), err)
 	}
 	data, err := m.encode()
-	if err := cmp.Or(err, m.validate(), lock.check()); err != nil {
+	if err := cmp.Or(err, m.validate(), lock.Check()); err != nil {
 		return nil, err
 	}
 	return m, archive.PutBytes(ctx, r.Store, manifestObject(m.ID), data)

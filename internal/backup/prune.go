@@ -47,15 +47,15 @@ func (r *Repository) Prune(ctx context.Context, o PruneOptions) (*Pruned, error)
 	if err != nil {
 		return nil, err
 	}
-	defer lock.release(ctx)
+	defer lock.Release(ctx)
 	p, names, err := r.planPrune(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	p.Versioned = lock.versioned
+	p.Versioned = lock.Versioned
 	r.begin("deleting objects", len(names))
 	for _, name := range names {
-		if err := lock.check(); err != nil {
+		if err := lock.Check(); err != nil {
 			return nil, err
 		}
 		if err := r.Store.Delete(ctx, name); err != nil {

@@ -56,6 +56,8 @@ const (
 	callP50         figure = "call_p50_ms"
 	outcomeSeconds  figure = "count_by_outcome_seconds"
 	shopSeconds     figure = "sum_by_shop_seconds"
+	daySeconds      figure = "count_by_outcome_and_day_seconds"
+	fraudSeconds    figure = "fraud_by_shop_and_week_seconds"
 	deviceSeconds   figure = "one_device_seconds"
 	backtestSeconds figure = "backtest_seconds"
 
@@ -81,6 +83,7 @@ func (f figure) unit() string {
 		memory:     "peak MiB",
 		callerRate: "calls/s of 64 callers", callP50: "ms p50 of one caller", outcomeSeconds: "s to count by outcome",
 		shopSeconds: "s to sum by shop", deviceSeconds: "s for one device", backtestSeconds: "s to backtest a rule",
+		daySeconds: "s to count by outcome and day", fraudSeconds: "s for fraud by shop and week",
 		storedBytes: "B stored/event", cardHeap: "B of heap/card", lateCPU: "late server µs/event",
 		lateWritten: "late B written/event", writtenBytes: "B written/event", allocBytes: "B allocated/event",
 		medianP99: "ms p99 of the median interval", worstP99: "ms p99 of the worst interval",

@@ -95,7 +95,8 @@ func smallWorkloads(o *options, calls variant) []workload {
 	few.compacted, many.compacted = true, true // it takes minutes, so the other workloads omit the stored size
 	million := many.with(func(v *variant) {
 		v.asked = true
-		v.figures = []figure{rate, callerRate, callP50, outcomeSeconds, shopSeconds, deviceSeconds, backtestSeconds}
+		v.figures = []figure{rate, callerRate, callP50, outcomeSeconds, daySeconds, shopSeconds, fraudSeconds,
+			deviceSeconds, backtestSeconds}
 	})
 	return []workload{
 		{"small-streams", "Decisions of a small app in streams of 100", rate,

@@ -2,8 +2,8 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -185,8 +185,28 @@ func (s *smallPostgres) compact(ctx context.Context) (size float64, err error) {
 	return size, err
 }
 
+// label stores the label in the payment's row, which is the fastest form to query.
+func (s *smallPostgres) label(ctx context.Context, frauds []string, end int64) error {
+	_, err := s.conn.Exec(ctx, "ALTER TABLE payments ADD _fraud int DEFAULT 0, ADD _fraud_mature boolean DEFAULT true")
+	if err == nil {
+		young := end - time.Hour.Microseconds()
+		_, err = s.conn.Exec(ctx, "UPDATE payments SET _fraud = NULL, _fraud_mature = false WHERE at > $1", young)
+	}
+	if err == nil {
+		_, err = s.conn.Exec(ctx, "UPDATE payments SET _fraud = 1 WHERE id = ANY($1)", frauds)
+	}
+	if err == nil {
+		_, err = s.compact(ctx)
+	}
+	return err
+}
+
+// The table has its times in Unix microseconds, and 1970 began three days after a Monday.
+var postgresDialect = strings.NewReplacer("$table", "payments",
+	"$day", "at / 86400000000", "$week", "(at / 86400000000 + 3) / 7")
+
 func (s *smallPostgres) ask(ctx context.Context, query string) (counts []int64, _ error) {
-	rows, err := collect(s.conn.Query(ctx, fmt.Sprintf(query, "payments")))
+	rows, err := collect(s.conn.Query(ctx, postgresDialect.Replace(query)))
 	for _, row := range rows {
 		counts = append(counts, row[0].(int64))
 	}

@@ -35,7 +35,7 @@ from ._errors import (
     Unavailable,
 )
 from ._events import Event, Result, TopicMessage
-from ._sql import Column, Table
+from ._sql import Column, SqlWarning, Table
 
 __all__ = [
     "Aborted",
@@ -69,6 +69,7 @@ __all__ = [
     "Rule",
     "SendResult",
     "Shadow",
+    "SqlWarning",
     "Table",
     "TopicMessage",
     "Unauthenticated",

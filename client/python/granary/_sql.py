@@ -2,11 +2,13 @@
 
 import base64
 import contextlib
+import inspect
 import json
 import numbers
 import re
+import warnings
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any
@@ -24,6 +26,10 @@ _SERVICE = "/granary.sql.v1.SQLService"
 _DTYPES = {"REAL": "float64", "INTEGER": "int64", "UNSIGNED": "uint64", "BOOLEAN": "bool"}
 
 
+class SqlWarning(UserWarning):
+    """A statement ran, but probably does not mean what its author intended."""
+
+
 @dataclass(frozen=True)
 class Column:
     """A column of a result. Its type is a name such as "INTEGER" or "TIMESTAMP", or "" for an expression."""
@@ -38,6 +44,8 @@ class Table:
 
     columns: list[Column]
     rows: list[tuple[Any, ...]]
+    warnings: list[str] = field(default_factory=list, compare=False)
+    """Likely mistakes in the statement. Each is also issued as a `SqlWarning`."""
 
     def __iter__(self) -> Iterator[tuple[Any, ...]]:
         return iter(self.rows)
@@ -75,6 +83,7 @@ async def query(transport: Transport, sql: str, parameters: Parameters, at: date
     try:
         stream = Request(f"{_SERVICE}/StreamQuery", dumps(fields), parse=_parse_events)
         table: Table = await transport.call(stream, deadline, hedge=False)
+        _warn(table.warnings)
         return table
     except GranaryError as error:
         if error.reason != "STREAM_NEEDS_HTTP2":
@@ -86,6 +95,15 @@ async def query(transport: Transport, sql: str, parameters: Parameters, at: date
         message = "this node returns at most 100,000 rows and 3 MiB; narrow the query, or upgrade the node"
         raise ResourceExhausted(message, "RESULT_TOO_LARGE")
     return _extend(Table([], []), response)
+
+
+def _warn(messages: Sequence[str]) -> None:
+    """Issue warnings at the user's own line, because Python shows each only once per line."""
+    frame, level = inspect.currentframe(), 1
+    while frame and frame.f_globals.get("__name__", "").partition(".")[0] in ("granary", "pandas"):
+        frame, level = frame.f_back, level + 1
+    for message in messages:
+        warnings.warn(message, SqlWarning, stacklevel=level)
 
 
 def _parse_events(body: bytes) -> Table:
@@ -103,6 +121,7 @@ def _parse_events(body: bytes) -> Table:
 def _extend(table: Table, response: Mapping[str, Any]) -> Table:
     for column in response.get("columns", ()):
         table.columns.append(Column(column.get("name", ""), column.get("type", "").removeprefix("COLUMN_TYPE_")))
+    table.warnings.extend(response.get("warnings", ()))
     table.rows.extend(tuple(map(_decode, table.columns, row["values"])) for row in response.get("rows", ()))
     return table
 

@@ -24,6 +24,8 @@ export class Table {
   constructor(
     readonly columns: Column[],
     readonly rows: SqlValue[][],
+    /** Likely mistakes in the statement, each with the spelling that works. */
+    readonly warnings: string[] = [],
   ) {}
 
   /** Returns each row as an object by column name. */
@@ -45,6 +47,7 @@ interface Value {
 
 interface QueryResponse {
   truncated?: boolean;
+  warnings?: string[];
   columns?: Partial<Column>[];
   rows?: { values: Value[] }[];
 }
@@ -83,10 +86,23 @@ function parseEvents(body: Buffer): Table {
   throw new Unavailable('the result of the query ended early', 'UNEXPECTED_RESPONSE');
 }
 
-function extend(table: Table, { columns = [], rows = [] }: QueryResponse): Table {
+function extend(table: Table, { columns = [], rows = [], warnings = [] }: QueryResponse): Table {
+  table.warnings.push(...warnings);
+  warnings.forEach(warnOnce);
   for (const { name = '', type = '' } of columns) table.columns.push({ name, type: type.replace('COLUMN_TYPE_', '') });
   for (const { values } of rows) table.rows.push(values.map((value, i) => decode(table.columns[i]?.type, value)));
   return table;
+}
+
+const maxRemembered = 1000;
+const warned = new Set<string>();
+
+/** Keeps a repeated query from flooding the log. */
+function warnOnce(warning: string): void {
+  if (warned.has(warning)) return;
+  if (warned.size === maxRemembered) warned.clear();
+  warned.add(warning);
+  process.emitWarning(warning, 'GranarySqlWarning');
 }
 
 function encode(value: SqlValue | object): object | null {

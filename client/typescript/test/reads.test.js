@@ -25,6 +25,15 @@ test('SQL values are exact', async (t) => {
   assert.equal(table.toObjects()[0].BOOLEAN, true);
 });
 
+test('SQL warnings are returned each time and emitted once', async (t) => {
+  const emit = t.mock.method(process, 'emitWarning', () => {});
+  const warned = `data: {"warnings":["a time is text"]}\n\n${end}`;
+  const client = clientOf(await startNode(t, warned, warned));
+  assert.deepEqual((await client.sql('')).warnings, ['a time is text']);
+  assert.deepEqual((await client.sql('')).warnings, ['a time is text']);
+  assert.equal(emit.mock.callCount(), 1);
+});
+
 test('SQL never returns a part', async (t) => {
   const client = clientOf(await startNode(t, events, events + end, `${events}event: error\ndata: {"code":10}\n\n`));
   assert.equal((await client.sql('')).rows.length, 2);

@@ -36,6 +36,10 @@ func (fakeSQL) StreamQuery(r *sqlv1.StreamQueryRequest, s sqlv1.SQLService_Strea
 		return s.Send(fakeResult(">a\x1b", "\x1b[2J\u009b\u202e", "a\nb\tc", "é<"))
 	case "formulas":
 		return s.Send(fakeResult("=a b c", "=1+1", " @x", "-2", "007", "4111111111111111", "1e5", "42", `a,"b"`, ""))
+	case "doubtful":
+		result := fakeResult("n", 1)
+		result.Warnings = []string{"time - 7: a time is text"}
+		return s.Send(result)
 	case "empty":
 		return s.Send(fakeResult("a b"))
 	case "broken":

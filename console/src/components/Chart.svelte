@@ -21,10 +21,10 @@
     height?: number;
     /** Only the points are known, so they are marked and the lines are dashed. */
     sampled?: boolean;
-    /** For the axis "number", if its unit is not that of the values. */
+    /** For marks and the axis "number", if the unit of x is not that of the values. */
     formatX?: (value: number) => string;
-    /** Labelled vertical lines at values of x. The legend starts at the first. */
-    marks?: { x: number; label: string }[];
+    /** Labelled vertical lines at values of x. The legend starts at the first. A shaded one covers all later values. */
+    marks?: { x: number; label: string; shaded?: boolean }[];
   }
   const {
     label,
@@ -70,6 +70,10 @@
     return uPlot.rangeNum(Math.min(0, low), Math.max(0, high), 0.1, true);
   }
 
+  /** A value between two gaps has no line. */
+  const hasLonePoint = (line: number) =>
+    series[line]?.values.some((value, i, all) => value != null && all[i - 1] == null && all[i + 1] == null);
+
   const markHeight = 13;
 
   /** Each label has a line of its own above the plot, so that close ones do not overlap. */
@@ -87,6 +91,10 @@
       ctx.textAlign = side > 0 ? 'left' : 'right';
       ctx.fillRect(left, top, pixel, bbox.top + bbox.height - top);
       ctx.fillText(`${mark.label}: ${formatX(mark.x)}`, left + 5 * side * pixel, top);
+      if (!mark.shaded) return;
+      ctx.globalAlpha = 0.1;
+      ctx.fillRect(left, bbox.top, bbox.left + bbox.width - left, bbox.height);
+      ctx.globalAlpha = 1;
     });
     ctx.restore();
   }
@@ -132,7 +140,7 @@
           stroke: color(colorName(i)),
           width: sampled ? 0.75 : 1.5,
           dash: sampled ? [3, 3] : undefined,
-          points: { show: () => sampled || x.length < 3, size: 4, fill: color(colorName(i)) },
+          points: { show: () => sampled || x.length < 3 || hasLonePoint(i), size: 4, fill: color(colorName(i)) },
         })),
       ],
     };

@@ -87,6 +87,7 @@ export interface Spec {
     name: string;
     event: string;
     fact?: boolean;
+    unless?: string;
     otherwiseFalse?: boolean;
     afterMicros?: Int64;
     sources?: { event: string; amount?: string }[];
@@ -98,6 +99,7 @@ export interface Spec {
   decide?: {
     name: string;
     otherwise?: string;
+    amount?: string;
     rules?: { name: string; when: string; then?: string; points?: number }[];
   }[];
 }
@@ -146,6 +148,12 @@ export async function readableApps(signal: AbortSignal) {
     const { decide, rank } = app.active?.spec ?? {};
     return Boolean(decide?.[0].otherwise ?? rank?.[0].variants);
   });
+}
+
+/** Returns the label that a mark in the review queue would send. */
+export function fraudLabel({ labels = [], decide = [] }: Spec, event: string) {
+  const names = labels.filter((label) => label.event === event && !label.fact).map(({ name }) => name);
+  return names.includes('fraud') || !decide.some(({ name }) => name === event) ? 'fraud' : names[0];
 }
 
 export const decisionLink = (app: string, event: string, id: string) => link('decision', { app, event, id });

@@ -12,6 +12,7 @@ export const decimal = (n = 0) =>
 
 export const rate = (n = 0) => n.toLocaleString(locale, { maximumFractionDigits: n < 100 ? 1 : 0 });
 export const percent = (fraction = 0) => `${(fraction * 100).toFixed(0)}%`;
+export const share = (fraction: number) => `${decimal(100 * fraction)}%`;
 export const latency = (seconds = 0) => (seconds < 1 ? `${decimal(seconds * 1000)} ms` : `${decimal(seconds)} s`);
 
 export function bytes(n: Int64 = '0'): string {
@@ -42,6 +43,13 @@ export function money(minor: Int64 | number = '0', currency = ''): string {
   const amount = typeof minor === 'number' ? minor / 10 ** digits : (`${minor}e-${digits}` as `${number}`);
   const format = new Intl.NumberFormat(locale, { minimumFractionDigits: digits, maximumFractionDigits: digits });
   return `${format.format(amount)} ${currency}`.trim();
+}
+
+/** Writes an amount whose unit is unknown. A whole one gets no decimals, because it may be in minor units. */
+export function plainAmount(amount: number | bigint, currency: string, whole = Number.isInteger(amount)): string {
+  const digits = whole ? 0 : minorDigits(currency);
+  const options = { minimumFractionDigits: digits, maximumFractionDigits: Math.max(digits, 3) };
+  return new Intl.NumberFormat(locale, options).format(amount);
 }
 
 export const fromMicros = (micros: Int64 = '0') => new Date(Number(BigInt(micros) / 1000n)).toISOString();

@@ -58,14 +58,15 @@ type Service struct {
 // Methods implements [api.Service].
 func (s *Service) Methods() []api.Method {
 	return []api.Method{
-		api.Unary(reviewv1.ReviewService_ListCases_FullMethodName, "ListCases", s.listCases).Needs(readSources),
+		api.Unary(reviewv1.ReviewService_ListCases_FullMethodName, "ListCases", s.ListCases).Needs(readSources),
 		api.Unary(reviewv1.ReviewService_GetCase_FullMethodName, "GetCase", s.getCase).Needs(readCase),
 		api.Unary(reviewv1.ReviewService_MarkCase_FullMethodName, "MarkCase", s.markCase).
 			Needs(markCase).HoldsShutdown().AuditedAs(withoutNote),
 	}
 }
 
-func (s *Service) listCases(ctx context.Context, req *reviewv1.ListCasesRequest) (*reviewv1.ListCasesResponse, error) {
+// ListCases is ReviewService.ListCases.
+func (s *Service) ListCases(ctx context.Context, req *reviewv1.ListCasesRequest) (*reviewv1.ListCasesResponse, error) {
 	if reviewv1.State_name[int32(req.State)] == "" {
 		return nil, answer.Invalid(reviews.InvalidState, "state", "%d is not a state", req.State)
 	}

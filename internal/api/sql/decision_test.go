@@ -62,6 +62,11 @@ func TestDecisionTable(t *testing.T) {
 	f.expect("SELECT tries FROM pay_card WHERE _at = '2019-07-01 12:01'", "2")
 
 	views := sqlv1.NewViewServiceClient(f.server.Conn)
+	_, err := views.CreateView(t.Context(), &sqlv1.CreateViewRequest{View: "frauds",
+		Query: &sqlv1.ContinuousQuery{Sql: "SELECT id FROM pay_payment_decisions WHERE _fraud"}})
+	if err == nil || !strings.Contains(err.Error(), "_fraud changes after its decision") {
+		t.Errorf("a view of labels: %v", err)
+	}
 	f.must(views.CreateView(t.Context(), &sqlv1.CreateViewRequest{View: "declined", Start: &pb.Start{Beginning: true},
 		Query: &sqlv1.ContinuousQuery{Sql: "SELECT id, card_tries FROM pay_payment_decisions WHERE outcome = 'decline'"}}))
 	testkit.Eventually(t, "the view's row", func() bool {

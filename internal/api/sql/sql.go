@@ -18,6 +18,7 @@ import (
 	"github.com/granary-dev/granary/internal/api/admin"
 	"github.com/granary-dev/granary/internal/api/grain"
 	"github.com/granary-dev/granary/internal/api/messaging"
+	"github.com/granary-dev/granary/internal/api/review"
 	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/base/clusterversion"
@@ -39,7 +40,7 @@ const (
 // readTables leaves the scope to [Service.allowTables].
 var readTables = api.Access{Action: auth.Read, PerEvent: true}
 
-// Service serves SQLService and ViewService.
+// Service serves SQLService, SyncService and ViewService.
 type Service struct {
 	Catalog *grains.Catalog
 	Scanner *scan.Cluster
@@ -51,6 +52,7 @@ type Service struct {
 	Grains    *grain.Service
 	Messaging *messaging.Service
 	Admin     *admin.Service
+	Reviews   *review.Service
 
 	// Limits bound one query, and Queries is how many run at once.
 	Limits sql.Limits
@@ -75,6 +77,9 @@ func (s *Service) Methods() []api.Method {
 		api.ServerStream(sqlv1.SQLService_StreamQuery_FullMethodName, "StreamSQL", s.streamSQL).Needs(readTables).
 			AlsoAsEvents(),
 		api.Unary(sqlv1.SQLService_ListTables_FullMethodName, "ListTables", s.listTables).Needs(readTables),
+
+		api.Unary(sqlv1.SyncService_DescribeSync_FullMethodName, "DescribeSync", s.describeSync).Needs(readTables),
+		api.Unary(sqlv1.SyncService_FindRemovedRows_FullMethodName, "FindRemovedRows", s.findRemovedRows).Needs(readTables),
 
 		api.ServerStream(sqlv1.ViewService_Follow_FullMethodName, "Follow", s.follow).Needs(readTables).
 			OverHTTP1("create a view and pull from its topic"),
@@ -126,6 +131,8 @@ type sqlQuery struct {
 	input   sql.Input
 	started time.Time
 	steps   atomic.Uint64
+
+	warnings []string
 }
 
 type sqlRequest interface {
@@ -176,6 +183,7 @@ func (s *Service) withQuery(ctx context.Context, req sqlRequest, run func(*sqlQu
 		}
 	}
 	q.ctx = ctx
+	q.warnings = q.Warnings(req.GetParameters())
 	pace.Resume(ctx) // after the wait for a slot
 	return run(q)
 }
@@ -218,6 +226,7 @@ func (s *Service) querySQL(ctx context.Context, req *sqlv1.QueryRequest) (*sqlv1
 	api.AllowTime(ctx, s.Limits.Timeout+s.BodyTimeout)
 	out, limit, total := &sqlv1.QueryResponse{}, int(cmp.Or(req.MaxRows, defaultSQLRows)), 0
 	return out, s.withQuery(ctx, req, func(q *sqlQuery) error {
+		out.Warnings = q.warnings
 		err := q.run(func(row *sqlv1.Row, size int) error {
 			if total += size; len(out.Rows) == limit || total > api.MaxPageBytes {
 				return errResponseFull

@@ -78,7 +78,8 @@ func (s *sqlSender) add(row *sqlv1.Row, size int) (err error) {
 }
 
 func (s *sqlSender) send() error {
-	response, tick := &sqlv1.StreamQueryResponse{Columns: s.query.Columns}, time.Tick(sqlProgressEvery)
+	response := &sqlv1.StreamQueryResponse{Columns: s.query.Columns, Warnings: s.query.warnings}
+	tick := time.Tick(sqlProgressEvery)
 	for more := true; ; {
 		response.Stats = s.query.stats()
 		if err := s.srv.SendMsg(response); err != nil || !more {

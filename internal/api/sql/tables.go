@@ -13,10 +13,12 @@ import (
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/base/paging"
 	"github.com/granary-dev/granary/internal/broker"
+	"github.com/granary-dev/granary/internal/kinds/review"
 	"github.com/granary-dev/granary/internal/query/scan"
 	"github.com/granary-dev/granary/internal/query/sql"
 	"github.com/granary-dev/granary/internal/query/view"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
+	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -65,7 +67,11 @@ func (s *Service) withApps(ctx context.Context, catalog *sql.Catalog, statement 
 			all = append(all, sql.App{App: a, Services: s.Apps, Scanner: s.Scanner})
 		}
 	}
-	return catalog.WithApps(all...), nil
+	catalog = catalog.WithApps(all...)
+	if strings.Contains(statement, sql.SyncPrefix) {
+		catalog = catalog.WithSyncTables()
+	}
+	return catalog, nil
 }
 
 func (s *Service) withTopics(ctx context.Context) (*sql.Catalog, error) {
@@ -128,6 +134,7 @@ func (s *Service) systemTables() []*sql.Table {
 		sql.SystemTable("system_dead_letters", "Open dead letters", &v1.DeadLetter{}, paged(s.deadLetterPage)),
 		sql.SystemTable("system_subscriptions", "Durable subscriptions and their lag", &pb.SubscriptionStatus{},
 			paged(s.subscriptionPage), "subscription"),
+		sql.SystemTable("system_cases", "Cases of the review queue", &reviewv1.Case{}, paged(s.casePage)),
 	}
 	if s.Admin.Cluster == nil {
 		return tables
@@ -166,6 +173,14 @@ func (s *Service) subscriptionPage(ctx context.Context, _ string) ([]*pb.Subscri
 	}
 	list, err := s.Messaging.ListSubscriptions(ctx, &pb.ListSubscriptionsRequest{})
 	return list.GetSubscriptions(), "", err
+}
+
+func (s *Service) casePage(ctx context.Context, token string) ([]*reviewv1.Case, string, error) {
+	if _, ok := s.Apps.Registry.Grains.Catalog.Kind(review.KindName); !ok {
+		return nil, "", nil
+	}
+	list, err := s.Reviews.ListCases(ctx, &reviewv1.ListCasesRequest{PageSize: api.MaxPage, PageToken: token})
+	return list.GetCases(), list.GetNextPageToken(), err
 }
 
 func (s *Service) deadLetterPage(ctx context.Context, token string) ([]*v1.DeadLetter, string, error) {

@@ -88,7 +88,11 @@ func (s *Service) getView(ctx context.Context, req *sqlv1.GetViewRequest) (*sqlv
 		return nil, err
 	}
 	v, err := s.Views.Describe(ctx, d)
-	return &sqlv1.GetViewResponse{View: v}, err
+	if err != nil {
+		return nil, err
+	}
+	v.Warnings = append(v.Warnings, s.Views.ExpressionWarnings(ctx, d)...)
+	return &sqlv1.GetViewResponse{View: v}, nil
 }
 
 func (s *Service) skipViewRows(

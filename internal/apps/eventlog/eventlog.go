@@ -13,6 +13,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/base/pbwire"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -96,6 +97,16 @@ func Decode(row *scan.Row) (_ *Event, err error) {
 	}
 	return e, nil
 }
+
+// DecidedID returns the id of an event that its first turn has decided, or else nil. It does not allocate.
+func DecidedID(row *scan.Row) []byte {
+	if row.Type != app.EventType {
+		return nil
+	}
+	return pbwire.Bytes(wire.Decision(row.Value), decisionID)
+}
+
+var decisionID = (&appv1.Decision{}).ProtoReflect().Descriptor().Fields().ByName("id").Number()
 
 // DecodeRecord is [Decode] for a record of one grain's history.
 func DecodeRecord(r *actors.HistoryRecord) (*Event, error) { return Decode(new(rowOf(r))) }

@@ -160,9 +160,16 @@ func (p part) pages(ctx context.Context, ranges []training.Range) iter.Seq2[*sca
 		}
 		request := eventlog.ColumnRequest(r.App.Active.Spec.App, columnsOf(ranges))
 		request.At, request.Hashes, request.AppEvents = r.At, p.hashes, selected
+		byID := len(ranges) == 1 && ranges[0].IDs != nil
+		if byID {
+			request.Grouping = groupOtherIDs(ranges[0])
+		}
 		for page, err := range r.Scanner.Pages(ctx, request) {
 			if err == nil {
 				r.notePage(page)
+				if byID {
+					page.Rows = withIDs(page.Rows, ranges[0].IDs)
+				}
 				page.Rows, err = r.withoutRetracted(ctx, page.Rows, 0) // Outdated needs the index
 			}
 			if !yield(page, err) {

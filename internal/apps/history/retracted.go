@@ -52,22 +52,16 @@ func (r *Reader) candidates(ctx context.Context, rows []scan.Row, limit int) (in
 	known := &r.retractions
 	known.Lock()
 	defer known.Unlock()
-	if !known.checked {
-		first, err := entities.FirstRetraction(ctx, r.Locate.Grains, r.App.Active.Spec.App)
-		if err != nil {
-			return nil, err
-		}
-		known.checked = true
-		if first != 0 {
-			known.index = &retractionIndex{}
-		}
-	}
-	if known.index == nil {
-		return nil, nil
+	err := r.checkRetractions(ctx)
+	if err != nil || known.index == nil {
+		return nil, err
 	}
 	known.asked += len(rows)
 	for i := range rows {
 		row := &rows[i]
+		if row.Group != nil { // see [Reader.SeparateRetracted]; a later retraction must not drop the whole group
+			continue
+		}
 		if known.asked > limit {
 			err := r.extendIndex(ctx, row.Time-deliveryLag)
 			if err != nil {
@@ -79,6 +73,23 @@ func (r *Reader) candidates(ctx context.Context, rows []scan.Row, limit int) (in
 		}
 	}
 	return indexes, nil
+}
+
+// checkRetractions creates the index if the app has any retraction. The caller holds the lock.
+func (r *Reader) checkRetractions(ctx context.Context) error {
+	known := &r.retractions
+	if known.checked {
+		return nil
+	}
+	first, err := entities.FirstRetraction(ctx, r.Locate.Grains, r.App.Active.Spec.App)
+	if err != nil {
+		return err
+	}
+	known.checked = true
+	if first != 0 {
+		known.index = &retractionIndex{}
+	}
+	return nil
 }
 
 // extendIndex adds the retractions from a journal time on. Earlier ones affect no later record.

@@ -12,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/query/group"
 	"github.com/granary-dev/granary/internal/query/scan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -31,6 +32,8 @@ type retractionIndex struct {
 	from, expiredBefore int64
 	// records is a Bloom filter with one hash function.
 	records []byte
+	// hashes has the same records, until they are too many for a grouping.
+	hashes []uint64
 	// counted has disjoint spans in order of journal time.
 	counted map[subject][]span
 	spans   int
@@ -86,6 +89,9 @@ func (x *retractionIndex) add(row *scan.Row, e *pb.RetractEvent) {
 	for _, seq := range append(e.Rechecks, e.Seq) {
 		i, mask := recordBit(row.Key, app.RecordSeq(seq))
 		x.records[i] |= mask
+		if len(x.hashes) <= group.MaxSeparate {
+			x.hashes = append(x.hashes, group.RecordHash(row.Key, app.RecordSeq(seq)))
+		}
 	}
 	x.addScope(app.ScopeOf(e, row.Time))
 }

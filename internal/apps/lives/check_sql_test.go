@@ -130,4 +130,25 @@ func (r *run) checkDecisionTable() {
 			r.compare(reader, name+" of "+p.ID, rows[p.ID].get(sqlName(name)).Value, model.Exactly(p.Saw[column].Value))
 		}
 	}
+	r.checkDecisionLabels(payments)
+}
+
+// checkDecisionLabels compares the labels of all decisions, and of a range of them, with those of the training set.
+func (r *run) checkDecisionLabels(payments []*model.Record) {
+	const reader = "decision label"
+	trained, decided := "id, fraud_mature", "id, _fraud_mature AS fraud_mature"
+	for _, label := range r.app().Labels() {
+		trained += fmt.Sprintf(", %s, _%[1]s_time", label)
+		decided += fmt.Sprintf(", _%s AS %[1]s, _%[1]s_time", label)
+	}
+	want := r.match(reader, r.query("SELECT %s FROM a_pay_features", trained), payments)
+	all := r.query("SELECT %s FROM a_pay_decisions", decided)
+	r.match(reader, all, payments)
+	recent := r.query("SELECT %s FROM a_pay_decisions WHERE event_time >= '%s'", decided, sqlTime(r.model.Latest()/2))
+	for _, row := range slices.Concat(all, recent) {
+		id := fmt.Sprint(row.get("id").Value)
+		for name, got := range sorted(row) {
+			r.compare(reader, name+" of "+id, got.Value, model.Exactly(want[id].get(name).Value))
+		}
+	}
 }

@@ -70,7 +70,7 @@ func (c *computation) readClaims(ctx context.Context, s Source, from, arrivedFro
 	if ranges == nil || c.labelled == nil {
 		return nil
 	}
-	return c.read(ctx, s.Read(ctx, ranges...), func(e *parsed) error { return c.addClaimsOf(e, c.labelled.mayHave) })
+	return c.read(ctx, s.Read(ctx, ranges...), func(e *parsed) error { return c.addClaimsOf(e, c.labelled.MayHave) })
 }
 
 // claimRanges is [computation.labelRanges] for claims.
@@ -103,7 +103,7 @@ func (c *computation) resolveAliases(ctx context.Context) error {
 				claimed, _, id = r.NextInt(), r.NextInt(), r.NextText()
 			}
 		}
-		if kind == valueRecord && c.joined.mayHave(id) {
+		if kind == valueRecord && c.joined.MayHave(id) {
 			err = c.addResolved(id, key[1], r, claimed)
 		}
 		if err != nil {

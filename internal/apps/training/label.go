@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"math"
+	"math/bits"
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
@@ -18,22 +19,33 @@ import (
 // In byID, the labels of an id precede its events.
 const labelRecord, eventRecord = 0, 1
 
-// idFilter is a Bloom filter with one hash function. With a million ids, 6% of the others pass it.
-type idFilter []byte
+// IDFilter is a Bloom filter with one hash function. With a million ids, 6% of the others pass it.
+type IDFilter []byte
 
 const idFilterBits = 1 << 24
 
-func (f *idFilter) add(id string) {
+func (f *IDFilter) add(id string) {
 	if *f == nil {
-		*f = make(idFilter, idFilterBits/8)
+		*f = make(IDFilter, idFilterBits/8)
 	}
 	bit := xxhash.Sum64String(id) % idFilterBits
 	(*f)[bit/8] |= 1 << (bit % 8)
 }
 
-func (f *idFilter) mayHave(id string) bool {
+// MayHave is true for each id that was added.
+func (f *IDFilter) MayHave(id string) bool {
 	bit := xxhash.Sum64String(id) % idFilterBits
 	return *f != nil && (*f)[bit/8]&(1<<(bit%8)) != 0
+}
+
+// Hashes returns the low 24 bits of the XXH64 of each id. It stops once it has more than a limit.
+func (f *IDFilter) Hashes(limit int) (hashes []uint64) {
+	for i, b := range *f {
+		for ; b != 0 && len(hashes) <= limit; b &= b - 1 {
+			hashes = append(hashes, uint64(8*i+bits.TrailingZeros8(b)))
+		}
+	}
+	return hashes
 }
 
 // needsLabels reports whether the rows or their features depend on the labels of a type of event.
@@ -51,7 +63,7 @@ func (c *computation) addGiven(e *parsed) error {
 			c.now = max(c.now, label.Time)
 		}
 		aliased := label.AliasScheme != 0
-		if c.onlyJoined && !aliased && !c.joined.mayHave(id) {
+		if c.onlyJoined && !aliased && !c.joined.MayHave(id) {
 			continue
 		}
 		c.value = c.value[:0].Int(label.Time).Int(label.Arrived).
@@ -110,16 +122,7 @@ func (c *computation) join(ctx context.Context) error {
 			labels, current = nil, key
 		}
 		if r.NextInt() == labelRecord {
-			label := &pb.Label{Time: r.NextInt(), Arrived: r.NextInt()}
-			_, _ = r.NextInt(), r.NextInt() // they only order the labels
-			label.Id, label.Name = uint32(r.NextInt()), r.NextText()
-			label.Untimed, label.Value, label.Imported = r.NextBool(), r.NextBool(), r.NextBool()
-			label.Amounts = pb.Amounts(r.NextInt())
-			if label.Amounts != pb.Amounts_AMOUNTS_UNSPECIFIED {
-				label.Amount, label.Origin = r.NextInt(), uint32(r.NextInt())
-			}
-			label.Claimed = r.NextInt()
-			labels = append(labels, label)
+			labels = append(labels, nextGiven(r))
 		} else if labels != nil {
 			_ = r.NextInt() // the arrival, which puts the first event first
 			declared, o := c.App.Active.Event(current[1]), nextOrder(&r)
@@ -132,6 +135,20 @@ func (c *computation) join(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// nextGiven reads a label of byID.
+func nextGiven(r extsort.Record) *pb.Label {
+	label := &pb.Label{Time: r.NextInt(), Arrived: r.NextInt()}
+	_, _ = r.NextInt(), r.NextInt() // they only order the labels
+	label.Id, label.Name = uint32(r.NextInt()), r.NextText()
+	label.Untimed, label.Value, label.Imported = r.NextBool(), r.NextBool(), r.NextBool()
+	label.Amounts = pb.Amounts(r.NextInt())
+	if label.Amounts != pb.Amounts_AMOUNTS_UNSPECIFIED {
+		label.Amount, label.Origin = r.NextInt(), uint32(r.NextInt())
+	}
+	label.Claimed = r.NextInt()
+	return label
 }
 
 // addLabels adds the changes of an event's labels to its row, and their marks to its entities. The labels are in order
@@ -241,8 +258,12 @@ func (c *computation) setLabels(row *Row, r extsort.Record) error {
 			*list = append(*list, label)
 		}
 	}
+	c.setLatestLabels(row)
+	return nil
+}
+
+func (c *computation) setLatestLabels(row *Row) {
 	for i, l := range c.Event.Labels {
 		row.Labels[i] = eval.Latest(row.Changes, l.Id)
 	}
-	return nil
 }

@@ -121,7 +121,7 @@ func (s *selection) joinNewRepeats(ctx context.Context) error {
 		return err
 	}
 	return s.read(ctx, s.source.Read(ctx, repeated...), func(e *parsed) error {
-		if s.isRow(e.declared, e.order) || !s.joined.mayHave(e.id) {
+		if s.isRow(e.declared, e.order) || !s.joined.MayHave(e.id) {
 			return nil
 		}
 		return s.addToJoin(e)
@@ -176,7 +176,7 @@ func (s *selection) take(ctx context.Context, events iter.Seq2[Event, error],
 	return s.read(ctx, events, func(e *parsed) error {
 		s.noteTime(e)
 		if !s.isRow(e.declared, e.order) {
-			if s.labelled.mayHave(e.id) {
+			if s.labelled.MayHave(e.id) {
 				return sort(ctx, e)
 			}
 			return nil
@@ -196,7 +196,7 @@ func (s *selection) take(ctx context.Context, events iter.Seq2[Event, error],
 	})
 }
 
-func (s *selection) mayHaveLabel(e *parsed) bool { return !s.hasLabels || s.labelled.mayHave(e.id) }
+func (s *selection) mayHaveLabel(e *parsed) bool { return !s.hasLabels || s.labelled.MayHave(e.id) }
 
 // sort adds an event to the sorts, and reads the labels once enough rows wait for them.
 func (s *selection) sort(ctx context.Context, e *parsed) (err error) {

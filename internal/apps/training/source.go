@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"iter"
+	"slices"
 
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -19,6 +20,8 @@ type Range struct {
 	Spec *appv1.Spec
 	// Needs is nil if the reader uses all of each event.
 	Needs *Needs
+	// IDs, if set, lets a source leave out the events with other ids.
+	IDs *IDFilter
 }
 
 // Needs names what a reader uses of each event's JSON and journaled values. A source may leave out the rest.
@@ -27,6 +30,17 @@ type Needs struct {
 	WholeJSON bool
 	// Values are the ids of columns.
 	Values []uint32
+}
+
+// NeedsOf returns the needs of a reader of some fields. It skips empty names.
+func NeedsOf(e *plan.Event, names ...string) *Needs {
+	var fields []int
+	for i, f := range e.Fields {
+		if slices.Contains(names, f.Name) {
+			fields = append(fields, i)
+		}
+	}
+	return &Needs{Paths: e.PathsOf(fields)}
 }
 
 // Source has the stored events of an app.

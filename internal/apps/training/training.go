@@ -201,7 +201,7 @@ type computation struct {
 	// wall clock, it leaves the end of an imported history immature.
 	now int64
 	// labelled has the ids of the labels in byID, and joined those of the events. With onlyJoined, no event follows.
-	labelled, joined idFilter
+	labelled, joined IDFilter
 	onlyJoined       bool
 	// firstJoined is the earliest arrival of those events.
 	firstJoined int64

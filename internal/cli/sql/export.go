@@ -26,7 +26,7 @@ var bareTableName = regexp.MustCompile(`^[\w.:/-]+$`)
 // exportFlags describe the file that `granary export` writes.
 type exportFlags struct {
 	path        string
-	force       bool
+	force, sync bool
 	csv, raw    bool
 	nanoseconds bool
 	types       map[string]sqlv1.ColumnType
@@ -50,18 +50,27 @@ A FILE that ends in .csv gets CSV, as from "granary sql -o csv". Prefer Parquet 
 
 A DIRECTORY that exists or ends in "/", or a URL as for "granary backup", gets a Parquet file for each day in UTC, as in
 day=2026-03-01/data.parquet. Spark, Trino and DuckDB read that as a partitioned table. The day is that of event_time or
-time, or of the column in --day-of. The export replaces whole days, and leaves the days for which it has no rows.
+time, or of the column in --day-of. The export replaces whole days, and leaves the days for which it has no rows. It
+warns if a replaced day had more rows or values.
 
-JSON output: file, rows, bytes, columns (name, type), and for a directory or URL days and keptDays.`,
+For a scheduled job, use --sync. It makes the directory or URL equal to a table of an app's events, decisions or
+features, with their labels. Erased and retracted rows are removed; expired rows and replaced columns stay. If rows are
+missing for another reason, as after a restore, it fails unless --force lets it remove them.
+
+JSON output: file, rows, bytes, columns (name, type), and for a directory or URL days, keptDays and any losses (day,
+rows, columns). --sync adds deletedDays, expiredRows, removedRows and renamedColumns.`,
 		Example: `  granary export account --to accounts.parquet
   granary export 'SELECT key, max(time) AS t FROM account_charged GROUP BY key' --type t=timestamp --to last.parquet
   granary export payments_payment_features --to training.parquet
   granary export payments_payment_decisions --to decisions.csv
-  granary export payments_payment_decisions --to s3://lake/decisions
+  granary export payments_payment_decisions --to s3://lake/decisions --sync
   granary export -f training.sql -p until:timestamp=2026-03-01 --to training.parquet`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if e.path == "" || e.path == "-" {
 				return cli.Usage(cmd, "name the Parquet or CSV file with --to FILE")
+			}
+			if e.sync {
+				return e.checkSync(cmd, args)
 			}
 			switch extension := strings.ToLower(filepath.Ext(e.path)); {
 			case e.byDay():
@@ -89,6 +98,9 @@ JSON output: file, rows, bytes, columns (name, type), and for a directory or URL
 				return err
 			}
 			defer c.conn.Close()
+			if e.sync {
+				return c.syncTable(cmd.Context(), args[0], e)
+			}
 			if err = c.export(cmd.Context(), request, e); errors.Is(err, fs.ErrExist) {
 				return cli.Fail("choose another name, or replace the file with --force", "%w", err)
 			}
@@ -103,6 +115,7 @@ JSON output: file, rows, bytes, columns (name, type), and for a directory or URL
 		"`column` whose day names the file of a row (default event_time or time)")
 	cmd.Flags().BoolVar(&e.raw, "raw", false, "in CSV, do not put a ' before text that a spreadsheet would misread")
 	cmd.Flags().BoolVar(&e.force, "force", false, "replace the file, or the files of the exported days")
+	cmd.Flags().BoolVar(&e.sync, "sync", false, "update a copy of an app's table, rewriting only the days that changed")
 	cmd.Flags().BoolVar(&e.nanoseconds, "nanoseconds", false, "write timestamps in nanoseconds, which Spark cannot read")
 	cmd.Flags().Func("type", "set a column's type, as `column=type`; repeatable", e.setType)
 	return cmd

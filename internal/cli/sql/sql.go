@@ -179,6 +179,7 @@ func (c *sqlClient) stream(ctx context.Context, request *sqlv1.StreamQueryReques
 		if !c.limited {
 			timer.Stop()
 		}
+		printWarnings(c.App, r.Warnings)
 		if err := receive(r); err != nil {
 			return err
 		}

@@ -1,6 +1,7 @@
 package export
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -19,6 +20,8 @@ type encoding struct {
 	// convert reports false if the type cannot hold the value exactly.
 	convert func(*sqlv1.Value) (parquet.Value, bool)
 }
+
+func (e *encoding) is(node parquet.Node) bool { return e.node.Type().String() == node.Type().String() }
 
 // The timestamp encodings. micros is the exception to exactness: it drops the digits after the microsecond.
 var (
@@ -50,10 +53,13 @@ type column struct {
 	candidates []*encoding // those that hold every value so far, best first
 	truncated  int64       // values that micros has shortened
 	inexact    int64       // integers that no double equals
+	expression bool        // neither the table nor the user has set a type
+	hasValues  bool
 }
 
 func newColumn(name string, declared, required sqlv1.ColumnType, nanoseconds bool) *column {
 	c := &column{name: name, candidates: slices.Concat(encodingsOf(declared), storageClasses, []*encoding{rounded})}
+	c.expression = cmp.Or(declared, required) == sqlv1.ColumnType_COLUMN_TYPE_UNSPECIFIED
 	if required != sqlv1.ColumnType_COLUMN_TYPE_UNSPECIFIED {
 		c.candidates = encodingsOf(required)
 	}
@@ -73,6 +79,7 @@ func (c *column) observe(v *sqlv1.Value) error {
 	if v.GetKind() == nil {
 		return nil
 	}
+	c.hasValues = true
 	before := c.encoding()
 	c.candidates = slices.DeleteFunc(c.candidates, func(e *encoding) bool {
 		_, ok := e.convert(v)
@@ -91,6 +98,18 @@ func (c *column) observe(v *sqlv1.Value) error {
 		c.truncated++
 	}
 	return nil
+}
+
+// adopt takes the type of an earlier file, and reports whether it holds all values. The type may be nil.
+func (c *column) adopt(e *encoding) bool {
+	if e == nil {
+		return false
+	}
+	fits := slices.Contains(c.candidates, e)
+	if c.expression && (fits || !c.hasValues) || fits && e.logical == sqlv1.ColumnType_COLUMN_TYPE_REAL {
+		c.candidates = []*encoding{e}
+	}
+	return c.encoding().is(e.node)
 }
 
 // encode converts an observed value for the column at an index.

@@ -41,6 +41,10 @@ type DaysReport struct {
 	Kept int
 	// Unshared has the columns that only the new files have, or only the last of the kept days.
 	Unshared []string
+	// Widened counts the kept days that were rewritten with a wider type.
+	Widened int
+	// Losses has the replaced days that had more than the export.
+	Losses []Loss
 }
 
 // NewDays chooses the column with a name, or else event_time or time.
@@ -49,7 +53,7 @@ func NewDays(store archive.Store, columns []*sqlv1.Column, name string) (*Days, 
 	index := func(name string) int {
 		return slices.IndexFunc(names, func(other string) bool { return strings.EqualFold(name, other) })
 	}
-	d := &Days{Store: store, Column: index(cmp.Or(name, "event_time")), Key: "day"}
+	d := &Days{Store: store, Column: index(cmp.Or(name, "event_time"))}
 	if d.Column < 0 && name == "" {
 		d.Column = index("time")
 	}
@@ -57,10 +61,17 @@ func NewDays(store archive.Store, columns []*sqlv1.Column, name string) (*Days, 
 		return nil, fmt.Errorf("the result has no column %q for the day; choose one of %s with --day-of",
 			cmp.Or(name, "event_time"), strings.Join(names, ", "))
 	}
-	for index(d.Key) >= 0 {
-		d.Key = "partition_" + d.Key
-	}
+	d.Key = partitionKey(func(name string) bool { return index(name) >= 0 })
 	return d, nil
+}
+
+// partitionKey returns a name that no column has.
+func partitionKey(taken func(string) bool) string {
+	key := "day"
+	for taken(key) {
+		key = "partition_" + key
+	}
+	return key
 }
 
 // DayOf returns the day of a row.
@@ -78,6 +89,12 @@ func (d *Days) DayOf(row *sqlv1.Row) (string, error) {
 
 func (d *Days) fileOf(day string) string { return d.Key + "=" + day + "/" + dayFile }
 
+func dayOfFile(name string) string {
+	directory, _, _ := strings.Cut(name, "/")
+	_, day, _ := strings.Cut(directory, "=")
+	return day
+}
+
 // WriteDays replaces each file at once, and leaves those of other days. It writes nothing if a file is in the way.
 func (s *Spool) WriteDays(ctx context.Context, d *Days, progress func(phase string, rows int64)) (DaysReport, error) {
 	var sorted extsort.Sorter
@@ -86,37 +103,34 @@ func (s *Spool) WriteDays(ctx context.Context, d *Days, progress func(phase stri
 	if err != nil {
 		return DaysReport{}, err
 	}
-	report, err := d.check(ctx, files, s.schema())
+	kept, replaced, err := d.check(ctx, files)
 	if err != nil {
 		return DaysReport{}, err
 	}
-	temp, err := extsort.TempFile()
+	losses, err := d.losses(ctx, replaced, files, s.columns)
 	if err != nil {
 		return DaysReport{}, err
 	}
-	defer temp.Close()
-	w := &dayWriter{spool: s, store: d.Store, temp: temp, report: report}
-	var rows int64
-	for record, err := range sorted.All() {
-		if rows%progressRows == 0 {
-			progress("writing", rows)
-		}
-		rows++
-		if err == nil {
-			err = w.add(ctx, record)
-		}
-		if err != nil {
-			return w.report, err
-		}
+	w, err := newDayWriter(d.Store, s.columns)
+	if err != nil {
+		return DaysReport{}, err
 	}
-	err = w.finishDay(ctx)
+	defer w.temp.Close()
+	if len(kept) > 0 && len(files) > 0 {
+		w.report.Unshared, err = d.unifyTypes(ctx, kept, w)
+	}
+	if err != nil {
+		return DaysReport{}, err
+	}
+	w.report.Kept, w.report.Losses = len(kept), losses
+	err = w.addAll(ctx, &sorted, func(rows int64) { progress("writing", rows) })
 	return w.report, err
 }
 
-// sortByDay adds records of a file's name, a row's number and the row. It returns the names.
+// sortByDay adds the records for a [dayWriter], and describes the files by their names.
 func (s *Spool) sortByDay(ctx context.Context, d *Days, sorted *extsort.Sorter, progress func(int64),
-) (map[string]bool, error) {
-	files := map[string]bool{}
+) (map[string]*daySummary, error) {
+	files := map[string]*daySummary{}
 	var record extsort.Record
 	var number int64
 	return files, s.each(ctx, progress, func(row *sqlv1.Row) error {
@@ -129,25 +143,58 @@ func (s *Spool) sortByDay(ctx context.Context, d *Days, sorted *extsort.Sorter, 
 			return err
 		}
 		number++
-		files[d.fileOf(day)] = true
-		record = append(record[:0].Text(d.fileOf(day)).Int(number), data...)
+		name := d.fileOf(day)
+		if files[name] == nil {
+			files[name] = &daySummary{values: make([]int64, len(s.columns))}
+		}
+		files[name].add(row, d.Column)
+		record = append(record[:0].Text(name).Int(number).Text(""), data...)
 		return sorted.Add(record)
 	})
 }
 
 // dayWriter writes each day to a temporary file, because a store needs an object's size first.
 type dayWriter struct {
-	spool  *Spool
-	store  archive.Store
-	temp   *os.File
-	report DaysReport
+	columns []*column
+	store   archive.Store
+	temp    *os.File
+	report  DaysReport
+	// only, if set, has the files to write, and footer returns the metadata of each.
+	only   map[string]bool
+	footer func(name string) string
 	// open is nil between two days.
 	open *writer
 	name string
 }
 
+func newDayWriter(store archive.Store, columns []*column) (*dayWriter, error) {
+	temp, err := extsort.TempFile()
+	return &dayWriter{columns: columns, store: store, temp: temp}, err
+}
+
+// addAll writes records of a file's name, a number and a text that order its rows, and a row.
+func (w *dayWriter) addAll(ctx context.Context, sorted *extsort.Sorter, progress func(rows int64)) error {
+	var rows int64
+	for record, err := range sorted.All() {
+		if rows%progressRows == 0 {
+			progress(rows)
+		}
+		rows++
+		if err == nil {
+			err = w.add(ctx, record)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return w.finishDay(ctx)
+}
+
 func (w *dayWriter) add(ctx context.Context, record extsort.Record) error {
-	name, _ := record.NextText(), record.NextInt()
+	name, _, _ := record.NextText(), record.NextInt(), record.NextText()
+	if w.only != nil && !w.only[name] {
+		return nil
+	}
 	var row sqlv1.Row
 	err := cmp.Or(ctx.Err(), row.UnmarshalVT(record))
 	if err == nil && name != w.name {
@@ -157,7 +204,7 @@ func (w *dayWriter) add(ctx context.Context, record extsort.Record) error {
 		return err
 	}
 	if w.open == nil {
-		w.open, w.name = w.spool.newWriter(w.temp), name
+		w.open, w.name = newWriter(w.temp, w.columns), name
 	}
 	return w.open.add(&row)
 }
@@ -165,6 +212,9 @@ func (w *dayWriter) add(ctx context.Context, record extsort.Record) error {
 func (w *dayWriter) finishDay(ctx context.Context) error {
 	if w.open == nil {
 		return nil
+	}
+	if w.footer != nil {
+		w.open.SetKeyValueMetadata(footerKey, w.footer(w.name))
 	}
 	err := w.open.Close()
 	w.open = nil

@@ -2,86 +2,137 @@ package export
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"slices"
 	"strings"
-
-	"github.com/parquet-go/parquet-go"
+	"time"
 
 	"github.com/granary-dev/granary/internal/archive"
+	"github.com/granary-dev/granary/internal/base/sqlvalue"
+	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
-// check refuses an export after which readers of the whole store would get wrong rows. It reports on the kept days.
-func (d *Days) check(ctx context.Context, files map[string]bool, schema *parquet.Schema) (report DaysReport, _ error) {
-	plain, err := d.Store.List(ctx, "day=")
-	if err != nil {
-		return report, err
+// Loss is what a replaced file had, and its replacement lacks.
+type Loss struct {
+	Day string `json:"day"`
+	// Rows is a lower bound.
+	Rows int64 `json:"rows,omitempty"`
+	// Columns have lost more values than those rows explain.
+	Columns []string `json:"columns,omitempty"`
+}
+
+// daySummary describes the new rows of a day.
+type daySummary struct {
+	rows        int64
+	first, last time.Time
+	values      []int64 // those that are not NULL, by column
+}
+
+func (s *daySummary) add(row *sqlv1.Row, timeColumn int) {
+	t, _ := sqlvalue.Timestamp(row.Values[timeColumn])
+	if s.rows == 0 || t.Before(s.first) {
+		s.first = t.Truncate(time.Microsecond)
 	}
-	prefixed, err := d.Store.List(ctx, "partition_")
-	if err != nil {
-		return report, err
+	if s.rows == 0 || t.After(s.last) {
+		s.last = t
 	}
-	var last archive.Object
-	for _, o := range slices.Concat(plain, prefixed) {
+	s.rows++
+	for i, v := range row.Values {
+		if v.GetKind() != nil {
+			s.values[i]++
+		}
+	}
+}
+
+// listDays returns the objects in the directories of days.
+func listDays(ctx context.Context, store archive.Store) ([]archive.Object, error) {
+	plain, err := store.List(ctx, "day=")
+	if err != nil {
+		return nil, err
+	}
+	prefixed, err := store.List(ctx, "partition_")
+	return slices.Concat(plain, prefixed), err
+}
+
+// CheckUnsynced refuses a store that [Sync] maintains, whose files may have the only copy of expired rows.
+func CheckUnsynced(ctx context.Context, store archive.Store) error {
+	found, err := store.List(ctx, manifestName)
+	if len(found) > 0 {
+		return fmt.Errorf("%v is a synced copy of a table; pass --sync, or use another directory", store)
+	}
+	return err
+}
+
+// check refuses an export after which readers of the whole store would get wrong rows. It returns the existing files.
+func (d *Days) check(ctx context.Context, files map[string]*daySummary) (kept, replaced []archive.Object, _ error) {
+	err := CheckUnsynced(ctx, d.Store)
+	if err != nil {
+		return nil, nil, err
+	}
+	objects, err := listDays(ctx, d.Store)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, o := range objects {
 		directory, name, _ := strings.Cut(o.Name, "/")
-		switch own := files[directory+"/"+dayFile]; {
+		switch own := files[directory+"/"+dayFile] != nil; {
 		case own && name != dayFile && strings.HasSuffix(name, ".parquet"):
-			return report, fmt.Errorf("%v has %s from another writer, which readers would add to that day's rows",
+			return nil, nil, fmt.Errorf("%v has %s from another writer, which readers would add to that day's rows",
 				d.Store, o.Name)
 		case name != dayFile:
 		case !strings.HasPrefix(directory, d.Key+"="):
-			return report, fmt.Errorf("%v has %s, but this result needs the partition key %q, because no column may "+
+			return nil, nil, fmt.Errorf("%v has %s, but this result needs the partition key %q, because no column may "+
 				"have the key's name; rename the column, or use another directory", d.Store, o.Name, d.Key)
 		case !own:
-			report.Kept++
-			last = o
+			kept = append(kept, o)
 		case !d.Replace:
-			return report, fmt.Errorf("%v has %s: %w", d.Store, o.Name, fs.ErrExist)
+			return nil, nil, fmt.Errorf("%v has %s: %w", d.Store, o.Name, fs.ErrExist)
+		default:
+			replaced = append(replaced, o)
 		}
 	}
-	if report.Kept > 0 && len(files) > 0 {
-		report.Unshared, err = d.compare(ctx, last, schema)
-	}
-	return report, err
+	return kept, replaced, nil
 }
 
-// compare returns the columns that a file does not share with a schema. It refuses another type, because DuckDB would
-// silently convert all values to that of the first file.
-func (d *Days) compare(ctx context.Context, o archive.Object, schema *parquet.Schema) (unshared []string, _ error) {
-	f, err := parquet.OpenFile(objectReader{ctx, d.Store, o.Name}, o.Size, parquet.SkipPageIndex(true))
+// losses compares the files that an export replaces with their new rows. A corrupt file has nothing to lose.
+func (d *Days) losses(ctx context.Context, replaced []archive.Object, files map[string]*daySummary, columns []*column,
+) (losses []Loss, _ error) {
+	for _, o := range replaced {
+		loss, err := d.lossOf(ctx, o, files[o.Name], columns)
+		if errors.Is(err, archive.ErrUnavailable) {
+			return nil, err
+		}
+		if loss.Rows > 0 || len(loss.Columns) > 0 {
+			losses = append(losses, loss)
+		}
+	}
+	return losses, nil
+}
+
+func (d *Days) lossOf(ctx context.Context, o archive.Object, next *daySummary, columns []*column) (Loss, error) {
+	f, err := openStored(ctx, d.Store, o)
 	if err != nil {
-		return nil, fmt.Errorf("cannot read %s in %v: %w", o.Name, d.Store, err)
+		return Loss{}, err
 	}
-	for _, field := range schema.Fields() {
-		kept, found := f.Schema().Lookup(field.Name())
-		if !found {
-			unshared = append(unshared, field.Name())
-		} else if kept.Node.Type().String() != field.Type().String() {
-			return nil, fmt.Errorf("column %q is %v, but %v in %s; set its --type, or export all days again",
-				field.Name(), field.Type(), kept.Node.Type(), o.Name)
+	var outside int64 // late events could hide these rows in a count
+	err = f.each([]string{columns[d.Column].name}, func(row *sqlv1.Row) error {
+		t, _ := sqlvalue.Timestamp(row.Values[0])
+		if t.Before(next.first) || t.After(next.last) {
+			outside++
+		}
+		return nil
+	})
+	loss := Loss{Day: dayOfFile(o.Name), Rows: max(outside, f.NumRows()-next.rows)}
+	values := map[string]int64{}
+	for i, c := range columns {
+		values[c.name] = next.values[i]
+	}
+	for _, name := range f.columnNames() {
+		if f.values(name)-values[name] > loss.Rows {
+			loss.Columns = append(loss.Columns, name)
 		}
 	}
-	for _, field := range f.Schema().Fields() {
-		if _, found := schema.Lookup(field.Name()); !found {
-			unshared = append(unshared, field.Name())
-		}
-	}
-	return unshared, nil
-}
-
-type objectReader struct {
-	ctx   context.Context
-	store archive.Store
-	name  string
-}
-
-func (r objectReader) ReadAt(p []byte, offset int64) (int, error) {
-	body, err := r.store.Get(r.ctx, r.name, offset, int64(len(p)))
-	if err != nil {
-		return 0, err
-	}
-	defer body.Close()
-	return io.ReadFull(body, p)
+	return loss, err
 }

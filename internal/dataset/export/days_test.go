@@ -88,7 +88,7 @@ func TestExportChecksTheDaysThatItKeeps(t *testing.T) {
 	must(t, err)
 	want := describeDays(t, store)
 	for name, refusal := range map[string]string{"n": `column "n" is DOUBLE, but INT`, "day": `"partition_day"`} {
-		_, err = writeColumn(t, store, name, true, second, double(.5))
+		_, err = writeColumn(t, store, name, false, second, double(.5))
 		if err == nil || !strings.Contains(err.Error(), refusal) || describeDays(t, store) != want {
 			t.Errorf("%s: got %v", name, err)
 		}
@@ -111,6 +111,69 @@ func TestEveryTypeEqualsItselfInAKeptDay(t *testing.T) {
 			must(t, err)
 			_, err = s.WriteDays(t.Context(), days, func(string, int64) {})
 			must(t, errors.Join(err, s.Close()))
+		}
+	}
+}
+
+func TestQuietDaysShareTheTypesOfBusyOnes(t *testing.T) {
+	null := &sqlv1.Value{}
+	for _, nights := range []values{{double(.5), integer(0), null}, {null, integer(0), double(.5)}} {
+		store := archive.NewDir(vfs.NewMem(), "lake")
+		for i, v := range nights {
+			_, err := writeDays(t, store, true, march(i+1), v)
+			must(t, err)
+		}
+		_, err := writeDays(t, store, true, march(9), text("many"))
+		got := describeDays(t, store)
+		if err == nil || strings.Count(got, "DOUBLE") != 3 || !strings.Contains(got, ",0\n") ||
+			!strings.Contains(got, ",0.5\n") {
+			t.Errorf("got %v and\n%s", err, got)
+		}
+	}
+}
+
+func TestExportReportsWhatItsDaysLose(t *testing.T) {
+	early, late, one := text("2024-03-01 01:00:00.0000005"), march(1), integer(1)
+	for _, c := range []struct {
+		rows values
+		want string
+	}{
+		{values{early, one, late, integer(2), late, one}, "[]"},
+		{values{late, one}, "[{2024-03-01 1 []}]"},
+		{values{late, one, late, one}, "[{2024-03-01 1 []}]"},
+		{values{early, {}, late, one}, "[{2024-03-01 0 [n]}]"},
+	} {
+		store := archive.NewDir(vfs.NewMem(), "lake")
+		_, err := writeDays(t, store, false, early, one, late, one)
+		must(t, err)
+		report, err := writeDays(t, store, true, c.rows...)
+		if err != nil || fmt.Sprint(report.Losses) != c.want {
+			t.Errorf("got %v, %v; want %s", report.Losses, err, c.want)
+		}
+	}
+}
+
+func TestStoredValuesAreReadBack(t *testing.T) {
+	for name, v := range map[string]*sqlv1.Value{"boolean": integer(1), "unsigned": text("18446744073709551615"),
+		"timestamp": text("1969-03-01 12:00:00.25"), "json": text("[1]"), "text": text(""), "integer": integer(-1),
+		"real": double(.1), "blob": blob("\xff")} {
+		declared, err := ParseType(name)
+		must(t, err)
+		var data bytes.Buffer
+		w, want := newWriter(&data, []*column{newColumn("c", declared, 0, false)}), values{v, {}, v}
+		for _, v := range want {
+			must(t, errors.Join(w.add(&sqlv1.Row{Values: values{v}}), w.Flush())) // a row group for each
+		}
+		must(t, w.Close())
+		f, err := parquet.OpenFile(bytes.NewReader(data.Bytes()), int64(data.Len()))
+		must(t, err)
+		var got values
+		err = (&storedFile{File: f}).each([]string{"c"}, func(row *sqlv1.Row) error {
+			got = append(got, row.Values...)
+			return nil
+		})
+		if err != nil || fmt.Sprint(got) != fmt.Sprint(want) {
+			t.Errorf("%s: got %v, %v", name, got, err)
 		}
 	}
 }

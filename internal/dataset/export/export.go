@@ -48,15 +48,19 @@ func NewSpool(columns []*sqlv1.Column, types map[string]sqlv1.ColumnType, nanose
 			return nil, fmt.Errorf("the result has no column %q; it has %s", name, strings.Join(names, ", "))
 		}
 	}
+	var typed []*column
+	for i, name := range names {
+		typed = append(typed, newColumn(name, columns[i].GetType(), types[name], nanoseconds))
+	}
+	return newSpool(typed)
+}
+
+func newSpool(columns []*column) (*Spool, error) {
 	file, err := extsort.TempFile()
 	if err != nil {
 		return nil, err
 	}
-	s := &Spool{file: file, buffer: s2.NewWriter(file, s2.WriterConcurrency(1))}
-	for i, name := range names {
-		s.columns = append(s.columns, newColumn(name, columns[i].GetType(), types[name], nanoseconds))
-	}
-	return s, nil
+	return &Spool{columns: columns, file: file, buffer: s2.NewWriter(file, s2.WriterConcurrency(1))}, nil
 }
 
 // Add appends a row with one value per column. It fails as soon as no type holds all values of a column.
@@ -106,7 +110,7 @@ func (s *Spool) Rounded() map[string]int64 {
 
 // WriteParquet writes all rows, and reports how many are done from time to time.
 func (s *Spool) WriteParquet(ctx context.Context, out io.Writer, progress func(rows int64)) error {
-	w := s.newWriter(out)
+	w := newWriter(out, s.columns)
 	err := s.each(ctx, progress, w.add)
 	if err != nil {
 		return err
@@ -147,11 +151,11 @@ type writer struct {
 	buffered int
 }
 
-func (s *Spool) newWriter(out io.Writer) *writer {
+func newWriter(out io.Writer, columns []*column) *writer {
 	// More readers support version 1 pages and plain strings than the library's defaults.
-	w := parquet.NewWriter(out, s.schema(), parquet.Compression(&parquet.Zstd), parquet.MaxRowsPerRowGroup(groupRows),
-		parquet.DataPageVersion(1), parquet.DefaultEncodingFor(parquet.ByteArray, &parquet.Plain))
-	return &writer{Writer: w, columns: s.columns, values: make(parquet.Row, len(s.columns))}
+	w := parquet.NewWriter(out, schemaOf(columns), parquet.Compression(&parquet.Zstd), parquet.DataPageVersion(1),
+		parquet.MaxRowsPerRowGroup(groupRows), parquet.DefaultEncodingFor(parquet.ByteArray, &parquet.Plain))
+	return &writer{Writer: w, columns: columns, values: make(parquet.Row, len(columns))}
 }
 
 func (w *writer) add(row *sqlv1.Row) error {
@@ -170,14 +174,16 @@ func (w *writer) add(row *sqlv1.Row) error {
 // Close discards the rows.
 func (s *Spool) Close() error { return s.file.Close() }
 
-func (s *Spool) schema() *parquet.Schema {
+const schemaName = "granary"
+
+func schemaOf(columns []*column) *parquet.Schema {
 	root := orderedGroup{Group: parquet.Group{}}
-	for _, c := range s.columns {
+	for _, c := range columns {
 		node := parquet.Optional(c.encoding().node)
 		root.Group[c.name] = node
 		root.fields = append(root.fields, parquet.Group{c.name: node}.Fields()...)
 	}
-	return parquet.NewSchema("granary", root)
+	return parquet.NewSchema(schemaName, root)
 }
 
 // orderedGroup keeps the order of its fields, which [parquet.Group] sorts by name.

@@ -9,6 +9,8 @@ import (
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
+
+	"github.com/granary-dev/granary/internal/base/calendar"
 )
 
 // Reviewed is a new expression with what its author should know.
@@ -93,8 +95,8 @@ func (p *planner) checkZones(checked *ast.AST) {
 		}
 		for _, e := range candidates(call.Args()[0]) {
 			name, isText := e.AsLiteral().(types.String)
-			if isText && p.refusal == nil && findZone(string(name)) == nil {
-				p.refuse(e.ID(), "%s", describeUnknownZone(string(name)))
+			if isText && p.refusal == nil && calendar.FindZone(string(name)) == nil {
+				p.refuse(e.ID(), "%s", calendar.DescribeUnknownZone(string(name)))
 			}
 		}
 	})

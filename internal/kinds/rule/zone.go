@@ -1,110 +1,14 @@
 package rule
 
 import (
-	"archive/zip"
-	_ "embed"
-	"fmt"
-	"io"
-	"maps"
-	"regexp"
 	"slices"
-	"strconv"
-	"strings"
-	"sync"
-	"time"
 
 	"cel.dev/cel-go/common/overloads"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 
-	"github.com/granary-dev/granary/internal/base/excerpt"
-	"github.com/granary-dev/granary/internal/base/spelling"
+	"github.com/granary-dev/granary/internal/base/calendar"
 )
-
-// zoneArchive is release 2025c of the IANA time zone database, which is in the public domain. To update it, copy
-// lib/time/zoneinfo.zip from GOROOT. Package time prefers the files of the host, even with time/tzdata.
-//
-//go:embed zoneinfo.zip
-var zoneArchive string
-
-// zones has a function for each name, which loads the zone on its first call.
-var zones = sync.OnceValue(func() map[string]func() *time.Location {
-	archive, err := zip.NewReader(strings.NewReader(zoneArchive), int64(len(zoneArchive)))
-	if err != nil {
-		panic(err)
-	}
-	all := map[string]func() *time.Location{}
-	for _, file := range archive.File {
-		all[file.Name] = sync.OnceValue(func() *time.Location { return loadZone(file) })
-	}
-	return all
-})
-
-// loadZone panics on an error, because the archive is a constant.
-func loadZone(file *zip.File) *time.Location {
-	in, err := file.Open()
-	if err != nil {
-		panic(err)
-	}
-	defer in.Close()
-	data, err := io.ReadAll(in)
-	if err != nil {
-		panic(err)
-	}
-	zone, err := time.LoadLocationFromTZData(file.Name, data)
-	if err != nil {
-		panic(err)
-	}
-	return zone
-}
-
-// findZone takes a name or an offset as CEL does. It returns nil for any other text.
-func findZone(name string) *time.Location {
-	const maxNameBytes = 64
-	if name == "" {
-		return time.UTC
-	} else if len(name) > maxNameBytes {
-		return nil
-	} else if load := zones()[name]; load != nil {
-		return load()
-	}
-	before, after, _ := strings.Cut(name, ":")
-	hours, hoursErr := strconv.Atoi(before)
-	minutes, minutesErr := strconv.Atoi(after)
-	if hoursErr != nil || minutesErr != nil || hours < -23 || hours > 23 || minutes < 0 || minutes > 59 {
-		return nil
-	}
-	if name[0] == '-' {
-		minutes = -minutes
-	}
-	return time.FixedZone("", (hours*60+minutes)*60)
-}
-
-var (
-	hostZone   = regexp.MustCompile(`^(?i:local|localtime|posixrules)$`)
-	offsetLike = regexp.MustCompile(`^(?i:utc|gmt)? ?[-+\d]`)
-)
-
-// describeUnknownZone takes a name that [findZone] does not know.
-func describeUnknownZone(name string) string {
-	const examples = `a name such as "Europe/Paris" or "UTC", or an offset such as "+02:00"`
-	quoted := strconv.Quote(excerpt.Of(name))
-	if hostZone.MatchString(name) {
-		return fmt.Sprintf("the time zone %s depends on the host, so nodes could disagree; write %s", quoted, examples)
-	} else if offsetLike.MatchString(name) {
-		return fmt.Sprintf(`invalid offset %s; write one from "-23:59" to "+23:59", such as "+02:00"`, quoted)
-	}
-	names := slices.Sorted(maps.Keys(zones()))
-	city := strings.ToLower("/" + strings.ReplaceAll(name[strings.LastIndex(name, "/")+1:], " ", "_"))
-	closest := spelling.Closest(name, names)
-	if i := slices.IndexFunc(names, func(n string) bool { return strings.HasSuffix(strings.ToLower(n), city) }); i >= 0 {
-		closest = names[i]
-	}
-	if !strings.Contains(closest, "/") && !strings.EqualFold(closest, name) { // similar abbreviations are far apart
-		return fmt.Sprintf("unknown time zone %s; write %s", quoted, examples)
-	}
-	return fmt.Sprintf("unknown time zone %s; did you mean %q?", quoted, closest)
-}
 
 var timeAccessors = []string{
 	overloads.TimeGetFullYear, overloads.TimeGetMonth, overloads.TimeGetDayOfYear, overloads.TimeGetDate,
@@ -121,7 +25,7 @@ func inZone(accessor string) operator {
 	return func(_ *evaluation, args []ref.Val) ref.Val {
 		at, isTime := args[0].(types.Timestamp)
 		name, isText := args[1].(types.String)
-		zone := findZone(string(name))
+		zone := calendar.FindZone(string(name))
 		if !isTime || !isText || zone == nil {
 			return errNull
 		}

@@ -33,12 +33,3 @@ func TestAccessorsAgreeWithCEL(t *testing.T) {
 		}
 	}
 }
-
-func TestZonesLoadOnce(t *testing.T) {
-	for name := range zones() {
-		first, second := findZone(name), findZone(name)
-		if first != second || first.String() != name {
-			t.Errorf("%s: got %p and %p, named %s", name, first, second, first)
-		}
-	}
-}

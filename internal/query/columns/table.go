@@ -32,8 +32,10 @@ type Table struct {
 	row, rows int
 	matches   []bool
 
-	message string
-	numbers []segment.Vector
+	info     *scanv1.CopyTable
+	selected []Column
+	message  string
+	numbers  []segment.Vector
 	// bySource has the selected columns, except for the members. ids has that of each value.
 	bySource [valueSource + 1][]*cells
 	ids      []uint32
@@ -59,7 +61,8 @@ func (r *Reader) table(ctx context.Context, info *scanv1.CopyTable, s *Selection
 	if err != nil || described.Rows > maxRows {
 		return nil, ErrCorrupt
 	}
-	t := &Table{row: -1, rows: int(described.Rows), message: app.EventType, withJSON: s.wantsField(wire.EventJSON)}
+	t := &Table{row: -1, rows: int(described.Rows), message: app.EventType, withJSON: s.wantsField(wire.EventJSON),
+		info: info}
 	if info.Rechecks {
 		t.message, t.withJSON = app.RecheckType, false
 	} else if s.wantsField(wire.EventType) {
@@ -124,9 +127,11 @@ func (t *Table) readColumns(ctx context.Context, r *Reader, described *scanv1.Co
 			continue
 		}
 		column, err := r.cells(ctx, c.Cells, t.rows)
-		switch {
-		case err != nil:
+		if err != nil {
 			return err
+		}
+		t.selected = append(t.selected, Column{column, c})
+		switch {
 		case from == valueSource:
 			t.addValue(c.Number, column)
 		case from != memberSource:

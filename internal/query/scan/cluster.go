@@ -73,9 +73,10 @@ func (c *Cluster) scanRange(
 	request := r.toProto()
 	for request.Cursor, request.Limit = cursor, pageStates; ; {
 		var rows []Row
+		request.Grouping = r.Grouping.wanted()
 		page, err := c.page(ctx, request)
 		if err == nil {
-			rows, err = decodeRows(page.Rows)
+			rows, err = decodePage(request, page)
 		}
 		if err != nil {
 			yield(nil, err)

@@ -131,8 +131,18 @@ func (p *page) wantsTable(t *scanv1.CopyTable) bool {
 	return !p.late(t.MinTime) && t.MaxTime >= p.Time.From && p.spans.Wants(span, t.MinTime, t.MaxTime)
 }
 
-// addTables adds the rows after one index and up to another, in journal order.
+// addTables adds the rows after one index and up to another, in journal order unless they are grouped.
 func (p *page) addTables(tables []*columns.Table, after, last uint64, sealed *persistence.Sealed) error {
+	for _, t := range tables {
+		bound := p.grouper != nil && p.grouper.Bind(t)
+		if !bound {
+			continue
+		}
+		err := p.groupTable(t, after, last, sealed)
+		if err != nil {
+			return err
+		}
+	}
 	byPosition := func(a, b *columns.Table) int {
 		x, y := a.Position(), b.Position()
 		return cmp.Or(cmp.Compare(x.Index, y.Index), cmp.Compare(x.Ordinal, y.Ordinal))
@@ -153,21 +163,60 @@ func (p *page) addTables(tables []*columns.Table, after, last uint64, sealed *pe
 	}
 }
 
-func (p *page) addCopied(t *columns.Table, sealed *persistence.Sealed) (err error) {
-	r := t.Row()
-	row := Row{Key: r.Key, Seq: r.Seq, Time: r.Time, EventTime: cmp.Or(r.EventTime, r.Time*1000), Type: r.Event,
-		Position: r.Position, Outcome: outcomeOf(r.Type)}
-	if row.Outcome == 0 || !p.selects(&row) || !p.hasGrain(persistence.GrainHash("", p.Name, r.Key)) {
-		return nil
+func (p *page) addCopied(t *columns.Table, sealed *persistence.Sealed) error {
+	var row Row
+	selected, err := p.selectCopied(&row, t, sealed)
+	if !selected {
+		return err
 	}
-	if sealed.ErasedThrough != nil {
-		through, err := sealed.ErasedThrough(r.Key)
-		if err != nil || r.Position.Index <= through {
+	err = assemble(&row, t)
+	p.add(&row)
+	return err
+}
+
+// groupTable is [page.addTables] for a table that the grouper has bound. It assembles only the rows that it returns.
+func (p *page) groupTable(t *columns.Table, after, last uint64, sealed *persistence.Sealed) error {
+	defer p.grouper.Unbind()
+	var row Row
+	for ; !t.Done(); t.Next() {
+		selected, err := p.selectCopied(&row, t, sealed)
+		if err != nil {
 			return err
 		}
+		if !selected || row.Position.Index <= after || row.Position.Index > last {
+			continue
+		}
+		absorbed := p.absorb(&row)
+		if absorbed {
+			continue
+		}
+		err = assemble(&row, t)
+		if err != nil {
+			return err
+		}
+		appendRow(p.rows, &row)
 	}
+	return nil
+}
+
+// selectCopied reads a table's current row without its data and value, and reports whether the page wants it.
+func (p *page) selectCopied(row *Row, t *columns.Table, sealed *persistence.Sealed) (bool, error) {
+	r := t.Row()
+	row.Key, row.Seq, row.Position = r.Key, r.Seq, r.Position
+	row.Time, row.EventTime = r.Time, cmp.Or(r.EventTime, r.Time*1000)
+	row.Type, row.Outcome = r.Event, outcomeOf(r.Type)
+	if row.Outcome == 0 || !p.selects(row) || !p.hasGrain(persistence.GrainHash("", p.Name, r.Key)) {
+		return false, nil
+	}
+	if sealed.ErasedThrough == nil {
+		return true, nil
+	}
+	through, err := sealed.ErasedThrough(r.Key)
+	return err == nil && r.Position.Index > through, err
+}
+
+func assemble(row *Row, t *columns.Table) (err error) {
 	row.Data, err = t.Payload()
 	row.Value = t.Value()
-	appendRow(p.rows, &row)
 	return err
 }

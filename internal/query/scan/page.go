@@ -10,6 +10,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/query/group"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
@@ -23,6 +24,8 @@ const (
 	pageReadBytes = 8 << 20
 	pageReads     = 64
 	readBytes     = 512 << 10
+	// groupedPageBytes replaces pageBytes, because each page repeats the groups of the last.
+	groupedPageBytes = 2 << 20
 
 	// ReadDiscount relates reading a byte to moving one, which is the unit of the background budget.
 	ReadDiscount = 8
@@ -33,7 +36,7 @@ var builders = sync.Pool{New: func() any { return new(entry.Builder) }}
 
 var pageMethod = shardcall.NewJob("granary.scan.v1/Page", func(m *scanv1.PageRequest) shardcall.Step[scanv1.Page] {
 	p := &page{Request: requestOf(m), cursor: m.Cursor, limit: max(1, int(m.Limit)), version: m.Version,
-		reportExpired: m.ReportExpired, unpaced: m.Unpaced}
+		reportExpired: m.ReportExpired, unpaced: m.Unpaced, grouping: m.Grouping}
 	p.spans = newSpanFilter(&p.Request)
 	p.rows = builders.Get().(*entry.Builder)
 	p.rows.Reset(0)
@@ -98,6 +101,11 @@ type page struct {
 	rows   *entry.Builder
 	done   bool
 
+	// grouper is nil unless the page applies the grouping. groups is its result.
+	grouping *scanv1.Grouping
+	grouper  *group.Grouper
+	groups   *scanv1.Groups
+
 	record           entry.Record
 	extracted        []Row
 	projected, value []byte
@@ -139,7 +147,7 @@ func (p *page) step(s *actors.Shard) (*scanv1.Page, *actors.Background, error) {
 	rows := p.rows.Close(entry.Header{})
 	builders.Put(p.rows)
 	p.rows = nil
-	return &scanv1.Page{Rows: rows, Next: c, Done: p.done, ExpiredBefore: p.expiredBefore}, nil, nil
+	return &scanv1.Page{Rows: rows, Next: c, Done: p.done, ExpiredBefore: p.expiredBefore, Groups: p.groups}, nil, nil
 }
 
 func (p *page) scanStates(s *actors.Shard) (*actors.Background, error) {
@@ -172,7 +180,12 @@ func (p *page) filter() persistence.Filter {
 	return f
 }
 
-func (p *page) full() bool { return p.done || p.rows.Len() >= pageRows || p.rows.Size() >= pageBytes }
+func (p *page) full() bool {
+	if g := p.grouper; g != nil {
+		return p.done || p.rows.Len()-g.Len() >= pageRows || p.rows.Size()+g.Size() >= groupedPageBytes
+	}
+	return p.done || p.rows.Len() >= pageRows || p.rows.Size() >= pageBytes
+}
 
 func (p *page) readJournal(ctx context.Context, store *persistence.Store, shard uint64) error {
 	c := p.cursor
@@ -183,12 +196,16 @@ func (p *page) readJournal(ctx context.Context, store *persistence.Store, shard 
 	}
 	j := JournalPage{Store: store, Shard: shard, End: c.End,
 		At: persistence.Place{Lineage: shard, Index: c.Index, Data: c.Data}}
+	p.grouper = group.New(p.grouping)
 	err := p.readRows(ctx, &j)
 	recordsRead.Add(p.decoded)
 	if _, expired := errors.AsType[*persistence.ExpiredError](err); expired {
 		return actors.Fail(actors.Expired, "some history of %s has expired", p.Name)
 	} else if err != nil {
 		return err
+	}
+	if p.grouper != nil {
+		p.groups = p.grouper.Encode()
 	}
 	from := c.Index
 	c.Index, c.Data, p.read = j.At.Index, j.At.Data, j.Bytes
@@ -248,7 +265,7 @@ func (p *page) addEntry(e *entry.Reader) error {
 				p.value = p.projectValue(p.value[:0], row.Value)
 				row.Value = p.value
 			}
-			appendRow(p.rows, row)
+			p.add(row)
 		}
 	}
 }

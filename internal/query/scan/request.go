@@ -1,6 +1,7 @@
 package scan
 
 import (
+	"github.com/granary-dev/granary/internal/query/group"
 	"github.com/granary-dev/granary/persistence/entry"
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
@@ -54,6 +55,8 @@ type Request struct {
 	DecisionFields []int32
 	// Columns, with AppEvents and ValueFields, lets a leader read columnar copies. Their rows have no detail but Value.
 	Columns *scanv1.Columns
+	// Grouping, with AppEvents, lets a leader return one row for each group.
+	Grouping *Grouping
 }
 
 // Hashes is a range of grain hashes. Both ends are included.
@@ -138,4 +141,7 @@ type Row struct {
 	// Value is what the turn computed from other grains, or nil.
 	Value   []byte
 	Headers []entry.Attribute
+
+	// Group is nil unless the row stands for a group of records, of which it is one.
+	Group *group.Group
 }

@@ -30,6 +30,7 @@ func ReadPage(ctx context.Context, shards shardcall.Caller, r Request, cursor *s
 func readPage(ctx context.Context, shards shardcall.Caller, r *Request, cursor *scanv1.Cursor) (*Page, error) {
 	request, p := r.toProto(), &Page{}
 	request.Cursor, request.ReportExpired = cursor, true
+	request.Grouping = r.Grouping.wanted()
 	request.Unpaced = pace.Overdue(ctx)
 	err := shards.Retry(ctx, cursor.FirstHash, defaultRetry, func(shard uint64) error {
 		page, err := pageMethod.OnShard(ctx, shards, shard, request)
@@ -38,7 +39,7 @@ func readPage(ctx context.Context, shards shardcall.Caller, r *Request, cursor *
 		}
 		*p = Page{Shard: shard, Next: page.Next, Rest: rest(cursor, page.Next), Done: page.Done,
 			ExpiredBefore: page.ExpiredBefore}
-		p.Rows, err = decodeRows(page.Rows)
+		p.Rows, err = decodePage(request, page)
 		return err
 	})
 	return p, err

@@ -39,6 +39,7 @@ func (c *Catalog) WithApps(all ...App) *Catalog {
 	for _, declared := range appplan.Tables(states) {
 		t := byName[declared.App].tableFor(declared)
 		t.App, t.Source = declared.App, declared.Qualified()
+		t.synced = byName[declared.App].syncedOf(declared, t)
 		out.add(t, t.Source, declared.Short())
 	}
 	return out
@@ -87,6 +88,7 @@ func appColumn(name string, t appv1.Type, list bool, slot int) column {
 func planColumns(e *appplan.Event, firstSlot int) (columns []column) {
 	for i, name := range spec.ColumnNames(spec.Names(e.Columns)) {
 		columns = append(columns, appColumn(name, e.Columns[i].Type, e.Columns[i].List, firstSlot+i))
+		columns[i].definition = e.Columns[i].ID
 	}
 	return columns
 }

@@ -152,7 +152,7 @@ func eventOf(row *scan.Row) []byte {
 // decidedTime returns the time of the event in Unix nanoseconds, which the record of a Recheck lacks.
 func decidedTime(row *scan.Row) int64 { return wire.Time(row.Value) * 1000 }
 
-// The values of a decision are the flags, the parts, the columns of the event's plan, and the stopColumns.
+// The values of a decision are the flags, the parts, the columns of the event's plan, the stopColumns, and the labels.
 func (a App) decisionTable(e *appplan.Event) *Table {
 	parts := slices.Clip(decisionParts)
 	for _, m := range a.Active.Spec.Models {
@@ -167,6 +167,8 @@ func (a App) decisionTable(e *appplan.Event) *Table {
 		metadata("event_time", typeTimestamp, func(r *scan.Row, b *[]byte) value {
 			return timestamp(b, time.Unix(0, decidedTime(r)))
 		}).by(byRoutedTime), jsonColumn)
+	firstLabel := flagSlots + len(parts) + len(e.Columns) + stopSlots
+	columns = append(columns, labelColumns(e, firstLabel)...)
 	for i, p := range parts {
 		p.slot = flagSlots + i
 		columns = append(columns, p.column)
@@ -183,12 +185,12 @@ func (a App) decisionTable(e *appplan.Event) *Table {
 		Type:        sqlv1.TableType_TABLE_TYPE_EVENT, Scan: eventlog.Request(a.name(), app.EventType, app.RecheckType),
 		columns: resolveNames(slices.Concat(columns, planned, stops)), unlisted: e.Decider == nil, eventTime: decidedTime,
 		has:    func(row *scan.Row) bool { return isDecision(row, e) && a.owns(row) },
-		narrow: stored.narrow,
+		narrow: stored.narrow, groupable: &groupable{stored, parts},
 		source: func(ctx context.Context, r *read) iter.Seq2[batch, error] {
 			r.Fields = append(r.Fields, wire.RecheckEvent, int32(eventHistoryField.number))
 			r.ValueFields = append(r.ValueFields, wire.RoutingTime, wire.RoutingJudgment)
 			selectDecisions(r, e, parts)
-			return a.computedBy(ctx, r, scanned, decisionValues(r, e, parts))
+			return a.labelledDecisions(ctx, r, e, firstLabel, decisionValues(r, e, parts))
 		},
 	}
 }

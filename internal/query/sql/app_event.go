@@ -60,6 +60,7 @@ func (a App) eventTable(e *appplan.Event) *Table {
 	columns := slices.Clone(eventColumns)
 	for i, f := range e.Fields {
 		columns = append(columns, appColumn(f.Name, f.Type, e.Columns[i].List, i))
+		columns[len(columns)-1].definition = e.Columns[i].ID
 	}
 	stored := storedEvents{App: a, event: e}
 	stored.markFields(columns[len(eventColumns):])
@@ -69,7 +70,7 @@ func (a App) eventTable(e *appplan.Event) *Table {
 	return &Table{
 		Description: fmt.Sprintf("Stored %s events of the app %s", e.Name, a.name()),
 		Type:        sqlv1.TableType_TABLE_TYPE_EVENT, Scan: eventlog.Request(a.name(), app.EventType),
-		columns: resolveNames(columns), narrow: stored.narrow,
+		columns: resolveNames(columns), narrow: stored.narrow, groupable: groupableEvents(stored),
 		has: func(row *scan.Row) bool {
 			return string(eventTypeField.bytesIn(row.Data)) == e.Name && len(eventMarkField.bytesIn(row.Data)) == 0 &&
 				a.owns(row)
@@ -95,6 +96,12 @@ func (a App) remaining(ctx context.Context, r *read, records source) iter.Seq2[b
 		run.histories[a.name()] = reader
 	}
 	return func(yield func(batch, error) bool) {
+		grouping, err := a.groupingOf(ctx, r, reader)
+		if err != nil {
+			yield(batch{}, err)
+			return
+		}
+		r.Grouping = grouping
 		for b, err := range records(ctx, r) {
 			if err == nil {
 				b.rows, err = reader.WithoutRetracted(ctx, b.rows)

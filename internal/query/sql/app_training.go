@@ -28,7 +28,9 @@ const (
 	firstFieldSlot
 )
 
-func labelSlot(e *appplan.Event, label int) int { return firstFieldSlot + len(e.Columns) + 3*label }
+func labelSlot(e *appplan.Event, label int) int {
+	return firstFieldSlot + len(e.Columns) + labelSlots*label
+}
 
 func firstStopSlot(e *appplan.Event) int { return labelSlot(e, len(e.Labels)) }
 
@@ -111,15 +113,7 @@ func (a App) trainingSet(ctx context.Context, r *read, e *appplan.Event, yield f
 			f.allowIncomplete = f.allowIncomplete || row.Precisions[i] == aggregate.Incomplete && row.SeenLive(e.Columns[i])
 			f.flag(values, firstFieldSlot+i, row.Precisions[i])
 		}
-		for i, label := range row.Labels {
-			if value, known := row.Truth(e, i); known {
-				values[labelSlot(e, i)] = value
-			}
-			if label != nil {
-				values[labelSlot(e, i)+1] = time.UnixMicro(label.Time)
-			}
-			values[labelSlot(e, i)+2] = row.Mature(e.Labels[i])
-		}
+		setLabelValues(values[labelSlot(e, 0):], e, row)
 		values = appendStopValues(values, e, row.Event)
 		flagger.fit(values)
 		record := scan.Row{Key: []byte(row.Owner), Seq: itemSeq(row.Seq, row.Position), Time: row.Arrived}

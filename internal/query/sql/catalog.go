@@ -14,6 +14,7 @@ import (
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/query/pushdown"
 	"github.com/granary-dev/granary/internal/query/scan"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
@@ -33,6 +34,10 @@ type Table struct {
 	columns []column
 	source  source               // nil means scanned
 	has     func(*scan.Row) bool // may be nil
+	// groupable is nil unless leaders can group the rows. grouped and uses are set by [Table.groupedBy].
+	groupable *groupable
+	grouped   bool
+	uses      []*pushdown.Use
 	// derive, if set, rewrites a record of the scan into the row that it stands for, and reports whether it did.
 	derive func(*scan.Row) bool
 	// narrow, if set, applies the conditions of a read that only the table can translate into its scan.
@@ -43,6 +48,8 @@ type Table struct {
 	unlisted bool
 	// names are the names that the table wants, in order of preference. The last is the qualified one.
 	names []string
+	// synced is nil if the table cannot be synced.
+	synced *Synced
 }
 
 // Lister yields the rows of a system table. It gets the context of [Statement.Run].

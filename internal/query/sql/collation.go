@@ -97,5 +97,6 @@ func notATime(column string, v value) error {
 	if v.class == sqlite3.TEXT {
 		return invalid("cannot compare %s with %.40q: %s", column, v.bytes, want)
 	}
-	return invalid("cannot compare %s with a number or blob: %s, or datetime(N, 'unixepoch')", column, want)
+	return invalid("cannot compare %s with a number or blob: %s without a CAST, date('now', '-7 days') or "+
+		"datetime(N, 'unixepoch')", column, want)
 }

@@ -10,7 +10,7 @@ import (
 
 // aggregateName matches the aggregate functions of a connection, except min and max, which are also scalar.
 var aggregateName = regexp.MustCompile(`^(count|sum|total|avg|group_concat|string_agg|jsonb?_group_\w+|median|mode|` +
-	`percentile\w*|\w+_(pop|samp)|corr|regr_\w+|every|some|decimal_sum|bit_(and|or|xor))$`)
+	`count_if|stddev|variance|percentile\w*|\w+_(pop|samp)|corr|regr_\w+|every|some|decimal_sum|bit_(and|or|xor))$`)
 
 // CombinesRows names a construct, such as "GROUP BY", that makes a result row depend on several rows of a table, or on
 // the absence of one. It returns "" if a valid statement takes each of the table's rows alone.

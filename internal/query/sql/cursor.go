@@ -197,7 +197,12 @@ func (c *cursor) Column(ctx sqlite3.Context, index int) error {
 	return nil
 }
 
-func (c *cursor) RowID() (int64, error) { return c.rows.id(), nil }
+func (c *cursor) RowID() (int64, error) {
+	if c.plan.table.grouped {
+		return 0, c.s.fail(errGroupIdentity)
+	}
+	return c.rows.id(), nil
+}
 
 func (c *cursor) Close() error {
 	if c.rows != nil {

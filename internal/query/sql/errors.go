@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strings"
+	"time"
 
 	"github.com/ncruces/go-sqlite3"
 	"google.golang.org/grpc/codes"
@@ -81,7 +82,7 @@ func (s *Statement) guard(ctx context.Context, f func(context.Context) error) (e
 			}
 		}
 	}()
-	s.failure = nil
+	s.failure, s.started = nil, time.Now().Truncate(time.Microsecond)
 	switch err = f(ctx); {
 	case err == nil:
 		return s.failure
@@ -90,7 +91,7 @@ func (s *Statement) guard(ctx context.Context, f func(context.Context) error) (e
 	case s.failure != nil:
 		return s.failure
 	}
-	return translate(err)
+	return s.translate(err)
 }
 
 // panickedInSQLite reports whether the current panic began in SQLite's own code, which is how its stack overflows.
@@ -105,7 +106,7 @@ func panickedInSQLite() bool {
 	}
 }
 
-func translate(err error) error {
+func (s *Statement) translate(err error) error {
 	code, fromSQLite := errors.AsType[sqlite3.ErrorCode](err)
 	switch {
 	case !fromSQLite:
@@ -119,6 +120,9 @@ func translate(err error) error {
 		return readOnly()
 	case strings.HasPrefix(message, "no such table"):
 		return invalid("%s", message).With(missingTable, strings.TrimPrefix(message, "no such table: "))
+	}
+	if hint := s.hint(err, message); hint != "" {
+		return invalid("%s; %s", strings.TrimSuffix(message, "?"), hint)
 	}
 	return invalid("%s", message)
 }

@@ -6,6 +6,8 @@ import (
 	"math/bits"
 
 	"github.com/ncruces/go-sqlite3"
+
+	"github.com/granary-dev/granary/internal/query/group"
 )
 
 // registerOverflowSafe replaces the functions with which SQLite fails a statement on an integer overflow, so that one
@@ -34,71 +36,48 @@ type sum struct {
 	hadReal bool
 	// high and low are the 128 bits of the sum of the integers.
 	high, low uint64
-	real      compensated
+	real      group.Sum
 }
 
-func (s *sum) Step(_ sqlite3.Context, arg ...sqlite3.Value) {
-	switch arg[0].NumericType() {
+func (s *sum) Step(_ sqlite3.Context, arg ...sqlite3.Value)    { s.add(arg[0], 1, 1) }
+func (s *sum) Inverse(_ sqlite3.Context, arg ...sqlite3.Value) { s.add(arg[0], -1, -1) }
+
+// add adds a multiple of a value, which stands for some rows.
+func (s *sum) add(v sqlite3.Value, times, rows int64) {
+	switch v.NumericType() {
 	case sqlite3.NULL:
+		return
 	case sqlite3.INTEGER:
-		n := arg[0].Int64()
-		low, carry := bits.Add64(s.low, uint64(n), 0)
-		s.high, s.low = s.high+uint64(n>>63)+carry, low
-		s.count++
+		n := v.Int64()
+		high, low := bits.Mul64(uint64(n), uint64(times))
+		high -= uint64(n>>63&times + times>>63&n) // the factors are signed
+		low, carry := bits.Add64(s.low, low, 0)
+		s.high, s.low = s.high+high+carry, low
 	default:
-		s.real.add(arg[0].Float())
-		s.count++
+		s.real.Add(v.Float() * float64(times))
 		s.hadReal = true
 	}
+	s.count += rows
 }
 
-func (s *sum) Inverse(_ sqlite3.Context, arg ...sqlite3.Value) {
-	switch arg[0].NumericType() {
-	case sqlite3.NULL:
-	case sqlite3.INTEGER:
-		n := arg[0].Int64()
-		low, borrow := bits.Sub64(s.low, uint64(n), 0)
-		s.high, s.low = s.high-uint64(n>>63)-borrow, low
-		s.count--
-	default:
-		s.real.add(-arg[0].Float())
-		s.count--
-	}
-}
+// wraps returns how often the sum of the integers has overflowed 64 bits.
+func (s *sum) wraps() int64 { return int64(s.high) - int64(s.low)>>63 }
 
 func (s *sum) Value(ctx sqlite3.Context) {
-	low := int64(s.low)
-	wraps := int64(s.high) - low>>63
 	switch {
 	case s.count == 0:
-	case !s.hadReal && wraps == 0:
-		ctx.ResultInt64(low)
+	case !s.hadReal && s.wraps() == 0:
+		ctx.ResultInt64(int64(s.low))
 	default:
-		const lowBits = 1<<32 - 1 // each part converts exactly
-		total := s.real
-		total.add(math.Ldexp(float64(wraps), 64))
-		total.add(float64(low &^ lowBits))
-		total.add(float64(low & lowBits))
-		ctx.ResultFloat(total.value())
+		ctx.ResultFloat(s.total())
 	}
 }
 
-// compensated is a Kahan-Babuška sum, which SQLite uses too.
-type compensated struct{ sum, lost float64 }
-
-func (c *compensated) add(x float64) {
-	next := c.sum + x
-	if math.Abs(c.sum) > math.Abs(x) {
-		c.lost += c.sum - next + x
-	} else {
-		c.lost += x - next + c.sum
-	}
-	c.sum = next
-}
-
-func (c compensated) value() float64 {
-	if math.IsInf(c.lost, 0) || math.IsNaN(c.lost) {
-		return c.sum
-	}
-	return c.sum + c.lost
+func (s *sum) total() float64 {
+	const lowBits = 1<<32 - 1 // each part converts exactly
+	total, low := s.real, int64(s.low)
+	total.Add(math.Ldexp(float64(s.wraps()), 64))
+	total.Add(float64(low &^ lowBits))
+	total.Add(float64(low & lowBits))
+	return total.Value()
 }

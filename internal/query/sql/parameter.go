@@ -39,6 +39,11 @@ func badParameter(format string, args ...any) error {
 }
 
 func bind(stmt *sqlite3.Stmt, parameters []*sqlv1.Parameter) error {
+	return bindAs(stmt, stmt, parameters)
+}
+
+// bindAs gives the value of each parameter of a statement to the target's parameter with that index, if there is one.
+func bindAs(stmt, target *sqlite3.Stmt, parameters []*sqlv1.Parameter) error {
 	var positional []*sqlv1.Value
 	named := map[string]*sqlv1.Value{}
 	for _, p := range parameters {
@@ -66,7 +71,10 @@ func bind(stmt *sqlite3.Stmt, parameters []*sqlv1.Parameter) error {
 		} else if !found {
 			return badParameter("%s has no value", stmt.BindName(i))
 		}
-		if err := valueOf(v).bind(stmt, i); err != nil {
+		if i > target.BindCount() {
+			continue
+		}
+		if err := valueOf(v).bind(target, i); err != nil {
 			return err
 		}
 	}

@@ -66,7 +66,7 @@ const impossibleCost = 1e50
 func (v *virtualTable) BestIndex(info *sqlite3.IndexInfo) error {
 	p := &plan{s: v.s, table: v.table}
 	for i := range v.table.columns {
-		if info.ColumnsUsed&(1<<min(i, 63)) != 0 {
+		if info.ColumnsUsed&(1<<min(i, 63)) != 0 || i < len(v.table.uses) {
 			p.columns = append(p.columns, i)
 		}
 	}
@@ -127,6 +127,7 @@ func (v *virtualTable) BestIndex(info *sqlite3.IndexInfo) error {
 	}
 	info.IdxNum, info.IdxStr = len(v.s.plans), strings.Join(described, " AND ")
 	info.EstimatedCost, info.EstimatedRows = 10+cost, 1+int64(rows)
+	v.choosePath(info)
 	v.s.plans = append(v.s.plans, p)
 	return nil
 }

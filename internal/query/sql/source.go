@@ -66,7 +66,12 @@ func (r *read) scan(ctx context.Context, request scan.Request) iter.Seq2[[]scan.
 		}
 		for rows, err := range scanner.Scan(ctx, request) {
 			pace.Resume(ctx) // the leader pays for the page
-			if r.s.run.Scanned.Add(uint64(len(rows))); !yield(rows, err) {
+			var count int64
+			for i := range rows {
+				count += rows[i].Count()
+			}
+			r.s.run.Scanned.Add(uint64(count))
+			if !yield(rows, err) {
 				return
 			}
 		}
@@ -76,7 +81,11 @@ func (r *read) scan(ctx context.Context, request scan.Request) iter.Seq2[[]scan.
 // scanned is the source of a table whose columns are read from the rows of its scan.
 func scanned(ctx context.Context, r *read) iter.Seq2[batch, error] {
 	return func(yield func(batch, error) bool) {
-		for rows, err := range r.scan(ctx, r.Request) {
+		pages := r.scan(ctx, r.Request)
+		if r.Grouping != nil {
+			pages = r.Grouping.Merge(ctx, pages)
+		}
+		for rows, err := range pages {
 			if !yield(batch{rows: r.table.keep(rows)}, err) {
 				return
 			}

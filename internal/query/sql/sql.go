@@ -106,6 +106,7 @@ type Statement struct {
 	files   *tempFiles
 	conn    *sqlite3.Conn // nil after a panic, until the next run
 	stmt    *sqlite3.Stmt
+	grouped groupedForm
 	plans   []*plan
 
 	parameters []string
@@ -116,6 +117,8 @@ type Statement struct {
 	run *run
 	// failure is the first error of a callback, which SQLite would reduce to text.
 	failure error
+	// started is the value of now().
+	started time.Time
 }
 
 // Prepare compiles one SELECT statement.
@@ -131,7 +134,11 @@ func Prepare(ctx context.Context, catalog *Catalog, text string, opts Options) (
 	l.TempBytes = cmp.Or(l.TempBytes, DefaultTempBytes)
 	s := &Statement{text: plainSpaces(text), catalog: catalog, opts: opts, times: timeTexts{}}
 	s.files = newTempFiles(l.TempBytes, s.fail)
-	if err := s.guard(ctx, s.compile); err != nil {
+	err := s.guard(ctx, s.compile)
+	if err == nil {
+		err = s.checkCalendar()
+	}
+	if err != nil {
 		s.Close()
 		return nil, err
 	}
@@ -151,7 +158,7 @@ func (s *Statement) Close() {
 
 func (s *Statement) disconnect() {
 	closeConn(s.conn)
-	s.conn, s.stmt, s.plans = nil, nil, nil
+	s.conn, s.stmt, s.plans, s.grouped = nil, nil, nil, groupedForm{}
 }
 
 func (s *Statement) compile(ctx context.Context) (err error) {
@@ -179,14 +186,17 @@ func (s *Statement) compile(ctx context.Context) (err error) {
 	}
 	// The original text has supplied the errors and the column names.
 	collated, err := collateTimes(s.text, s.catalog, s.Tables)
-	if err != nil || collated == s.text {
+	if err == nil && collated != s.text {
+		s.stmt = nil
+		err = stmt.Close()
+		if err == nil {
+			s.stmt, _, err = s.conn.Prepare(collated)
+		}
+	}
+	if err != nil {
 		return err
 	}
-	s.stmt = nil
-	if err = stmt.Close(); err == nil {
-		s.stmt, _, err = s.conn.Prepare(collated)
-	}
-	return err
+	return s.compileGrouped(collated)
 }
 
 func (s *Statement) connect(ctx context.Context) (err error) {
@@ -213,7 +223,7 @@ func (s *Statement) connect(ctx context.Context) (err error) {
 		}
 	}
 	return errors.Join(stats.Register(s.conn), s.registerPercentiles(), s.registerOverflowSafe(), s.registerTimeBounds(),
-		s.conn.SetAuthorizer(s.authorize),
+		s.registerFunctions(), s.conn.SetAuthorizer(s.authorize),
 		s.conn.CreateCollation(timeCollation, s.times.compare), s.conn.CreateCollation(hiddenTimeCollation, s.times.compare))
 }
 
@@ -255,8 +265,11 @@ type run struct {
 	loops   map[*plan]*loop
 	lookups map[*Table]*lookups
 	store   *store // nil until a table is copied
+	// constants are those of the grouped form.
+	constants []value
 	// histories know the retractions of each app.
 	histories map[string]*history.Reader
+	labels    []tableLabels
 }
 
 // Run passes each row of the result to yield, which may keep it. After an error the rows so far are incomplete, and
@@ -277,6 +290,7 @@ func (s *Statement) Run(ctx context.Context, in Input, yield func(*sqlv1.Row) er
 			l.copy.stop()
 		}
 		r.store.close()
+		r.closeLabels()
 		s.run = nil
 	}()
 	return s.guard(ctx, func(ctx context.Context) error {
@@ -288,19 +302,19 @@ func (s *Statement) Run(ctx context.Context, in Input, yield func(*sqlv1.Row) er
 		}
 		s.run, r.ctx = r, ctx
 		s.conn.SetInterrupt(ctx)
-		err := bind(s.stmt, in.Parameters)
+		stmt, err := s.bindForm(r)
 		if err == nil {
-			err = s.step(yield)
+			err = s.step(stmt, yield)
 		}
-		return cmp.Or(err, s.stmt.Reset())
+		return cmp.Or(err, stmt.Reset())
 	})
 }
 
-func (s *Statement) step(yield func(*sqlv1.Row) error) error {
-	for s.stmt.Step() {
-		if err := yield(resultRow(s.stmt, len(s.Columns))); err != nil {
+func (s *Statement) step(stmt *sqlite3.Stmt, yield func(*sqlv1.Row) error) error {
+	for stmt.Step() {
+		if err := yield(resultRow(stmt, len(s.Columns))); err != nil {
 			return s.fail(err)
 		}
 	}
-	return s.stmt.Err()
+	return stmt.Err()
 }

@@ -76,6 +76,10 @@ type getter func(r *scan.Row, buffer *[]byte) (value, error)
 type column struct {
 	name, declared string
 	hidden         bool
+	// label is set if the value depends on the labels of a decision.
+	label bool
+	// definition is the id of an event's field, feature or derived value.
+	definition uint32
 	// get is nil for a computed column, whose value is at slot among those of its batch.
 	get       getter
 	slot      int

@@ -107,7 +107,7 @@ func isConstant(tokens []*token) bool {
 	for i, t := range tokens {
 		switch {
 		case t.isLiteral(), t.startsWith(":@$"), t.is("+", "-", "*", "/", "||", ",", "current_date", "current_timestamp"):
-		case t.is(timeFunctions...) && at(tokens, i+1).is("("):
+		case (t.is(timeFunctions...) || t.is("now", "date_trunc")) && at(tokens, i+1).is("("):
 		case t.is("(") && isConstant(t.inner):
 		default:
 			return false

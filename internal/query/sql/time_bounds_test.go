@@ -16,6 +16,8 @@ func TestFormsOfADayReachTheScanner(t *testing.T) {
 	for _, where := range []string{
 		"event_time LIKE '2024-03-01%'", "event_time GLOB '2024-03-01*'", "date(event_time) = :day",
 		"seq > 0 AND DATE(a.event_time) = date('2024-03-02', '-1 day') GROUP BY key",
+		"date(event_time) = date_trunc('week', now())",
+		"event_time >= date_trunc('day', :day, 'Asia/Tokyo') AND event_time < '2024-03-01 15:00'",
 		"datetime(event_time) BETWEEN :day AND '2024-03-02'",
 		"unixepoch(event_time) > unixepoch(:day) - 86400 AND julianday(event_time) < julianday(:day)",
 	} {

@@ -93,11 +93,15 @@ func (s *Service) prepare(ctx context.Context, tables CatalogFunc, settings *sql
 		q.statement.Close()
 		return nil, err
 	}
-	q.warnings = warningsOf(q.settings, catalog)
+	q.warnings = append(warningsOf(q.settings, catalog), q.statement.Warnings(q.parameters(&window{}))...)
 	return q, nil
 }
 
 func (q *query) resolveSource(ctx context.Context, catalog *sql.Catalog) (err error) {
+	if name := q.statement.LabelColumn(); name != "" {
+		return invalid("sql", "%s changes after its decision, so a continuous query cannot read it; "+
+			"follow the table of the events that give the label", name)
+	}
 	var table *sql.Table
 	var names []string
 	for _, t := range q.statement.Tables {

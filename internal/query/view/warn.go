@@ -36,3 +36,14 @@ func (s *Service) storedWarnings(ctx context.Context, d *viewv1.Definition) []st
 	}
 	return warningsOf(d.Query, catalog.Pinned(d.Tables))
 }
+
+// ExpressionWarnings returns the likely mistakes in a view's expressions, or none while its tables cannot be listed.
+// [Service.Describe] omits them, so that a listing need not load the tables of every view.
+func (s *Service) ExpressionWarnings(ctx context.Context, d *viewv1.Definition) []string {
+	catalog, err := s.Catalog(ctx, d.Query.Sql)
+	if err != nil {
+		return nil
+	}
+	q := &query{settings: d.Query}
+	return catalog.Pinned(d.Tables).Warnings(d.Query.Sql, q.parameters(&window{}))
+}

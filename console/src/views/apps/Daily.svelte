@@ -4,15 +4,13 @@
   import Panel from '../../components/Panel.svelte';
   import Table from '../../components/Table.svelte';
   import type { App } from '../../lib/apps';
-  import { count, decimal, integer } from '../../lib/format';
-  import { arrange } from './daily';
+  import { count, decimal, integer, share } from '../../lib/format';
+  import type { arrange } from './daily';
   import Share from './Share.svelte';
-  import type { DayStats } from './stats';
 
-  const { app, event, stats, length }: { app: App; event: string; stats: DayStats[]; length: number } = $props();
-  const { outcomes, days, total } = $derived(arrange(stats, length));
+  const { app, event, period }: { app: App; event: string; period: ReturnType<typeof arrange> } = $props();
+  const { outcomes, days, total } = $derived(period);
   const x = $derived(days.map((d) => Date.parse(d.date) / 1000));
-  const share = (fraction: number) => `${decimal(100 * fraction)}%`;
   // The most frequent outcome would flatten the others.
   const shares = $derived(
     outcomes

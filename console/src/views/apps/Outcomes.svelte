@@ -4,6 +4,8 @@
   import { callApps, getApp, readableApps } from '../../lib/apps';
   import { Resource } from '../../lib/resource.svelte';
   import { link, param } from '../../lib/router';
+  import Business from '../outcomes/Business.svelte';
+  import { arrange } from './daily';
   import Daily from './Daily.svelte';
   import Faults from './Faults.svelte';
   import type { Stats } from './stats';
@@ -41,7 +43,10 @@
           <Unavailable {stats} />
           {#if stats.faults?.[0].raised}<Faults faults={stats.faults} />{/if}
           {#each [...new Set(stats.days?.map((d) => d.event))].sort() as event (event)}
-            <Daily {app} {event} stats={stats.days!.filter((d) => d.event === event)} length={Number(days)} />
+            {const own = $derived(stats.days!.filter((d) => d.event === event))}
+            {const period = $derived(arrange(own, Number(days)))}
+            <Daily {app} {event} {period} />
+            <Business {app} {event} dates={period.days.map((d) => d.date)} />
           {:else}
             <p class="notice muted">No decision of {name} has been counted by day yet.</p>
           {/each}

@@ -4,11 +4,11 @@
   import Load from '../../components/Load.svelte';
   import Panel from '../../components/Panel.svelte';
   import Table from '../../components/Table.svelte';
-  import { call, isTransient, query } from '../../lib/api';
+  import { query } from '../../lib/api';
   import { count, integer, words } from '../../lib/format';
   import { Resource } from '../../lib/resource.svelte';
   import { param } from '../../lib/router';
-  import type { QueryResponse } from '../sql/result';
+  import { scan } from '../sql/scan';
   import Share from './Share.svelte';
   import { policyGrain } from './subject';
 
@@ -21,16 +21,13 @@
       WHEN data ->> '$.decision.reasons' LIKE '%ALLOW_LIST%' THEN 'allow list' ELSE 'thresholds' END, count(*)
     FROM "stream:fraud.${stream}" WHERE time >= :since GROUP BY 2, 3`;
 
-  // A resource would repeat a scan that has exceeded a limit.
-  const final = (error: Error) => Promise.reject(isTransient(error) ? new Error(error.message) : error);
-
   type Policy = { policy: { rules?: { name: string; when: string; outcome: string }[] } };
   const hits = new Resource(async (signal) => {
     const since = new Date(Date.now() - Number(hours) * 3_600_000).toISOString().slice(0, 19).replace('T', ' ');
     const sql = `${decisions('decisions')} UNION ALL ${decisions('alerts')}`;
     const message = { sql, parameters: [{ name: 'since', value: { text: since } }], maxRows: 100_000 };
     const [{ rows = [] }, { policy }] = await Promise.all([
-      call<QueryResponse>('sql.v1.SQLService/Query', message, signal, 600).catch(final),
+      scan(message, signal),
       query<Policy>(policyGrain, 'GetPolicy', {}, signal),
     ]);
     const counts = rows.map(({ values: [stream, outcome, by, n] }) => ({

@@ -1,5 +1,5 @@
 // Finds the links and frauds in a key's latest records.
-import { entityGrain, entityKind, entityStoredAs, type Spec, splitEntity } from '../../lib/apps';
+import { entityGrain, entityKind, entityStoredAs, fraudLabel, type Spec, splitEntity } from '../../lib/apps';
 import { history } from '../../lib/journal';
 import { splitGrain } from '../../lib/kinds';
 import type { HistoryRecord } from '../../lib/messages';
@@ -11,12 +11,6 @@ import { entityOf, type KnownEvent, type Records, splitKey } from './graph';
 const pageSize = 100;
 
 export const eventId = (owner: string, event: string, id: string) => `${owner}\n${event}\n${id}`;
-
-/** Returns the label that a mark in the review queue would send. */
-function fraudLabel({ labels = [], decide = [] }: Spec, event: string) {
-  const names = labels.filter((label) => label.event === event && !label.fact).map(({ name }) => name);
-  return names.includes('fraud') || !decide.some(({ name }) => name === event) ? 'fraud' : names[0];
-}
 
 /** Returns the ENTITY/KEY of a grain, in a list that is empty unless the grain is one of the app's entities. */
 function asKey(spec: Spec, grain = '') {

@@ -1,7 +1,7 @@
 // The messages and calls of ReviewService.
 import { call } from '../../lib/api';
 import { type AppVersion, callApps, getApp, type Holdout } from '../../lib/apps';
-import { clock, decimal, inMinorUnits, integer, minorDigits, money } from '../../lib/format';
+import { clock, decimal, inMinorUnits, integer, money, plainAmount } from '../../lib/format';
 import type { Int64, Paged } from '../../lib/messages';
 import { link } from '../../lib/router';
 
@@ -115,10 +115,8 @@ export async function fillPage(filter: object, pageToken: string, signal: AbortS
 export function amountText({ source, amount, amountField = '', currency = '' }: Case | Total): [string, string] {
   if (amount === undefined) return ['–', ''];
   if (!appOf(source) || inMinorUnits(amountField)) return [money(amount, currency), ''];
-  const digits = Number.isInteger(amount) ? 0 : minorDigits(currency);
-  const text = amount.toLocaleString('en-US', { minimumFractionDigits: digits, maximumFractionDigits: 3 });
   return [
-    text,
+    plainAmount(amount, currency),
     [['AMOUNT', currency].includes(amountField.toUpperCase()) ? '' : amountField, currency].filter(Boolean).join(' '),
   ];
 }

@@ -32,6 +32,11 @@
     <button class="small" onclick={() => download('result.csv', toCSV(response))}>Download CSV</button>
     <button class="small" onclick={() => download('result.jsonl', toJSONLines(response))}>Download JSON</button>
   {/snippet}
+  {#if response.warnings}
+    <ul class="pad stack tight" aria-label="Warnings">
+      {#each response.warnings as warning, i (i)}<li class="notice warn">Warning: {warning}</li>{/each}
+    </ul>
+  {/if}
   {#if response.truncated}
     <div class="pad">
       <p class="notice warn">

@@ -6,7 +6,7 @@ export interface Column {
   type?: string;
 }
 
-interface Value {
+export interface Value {
   integer?: Int64;
   real?: number | string;
   text?: string;
@@ -17,6 +17,7 @@ export interface QueryResponse {
   columns?: Column[];
   rows?: { values: Value[] }[];
   truncated?: boolean;
+  warnings?: string[];
   stats?: { rowsScanned?: Int64; elapsed?: string };
 }
 

@@ -1,5 +1,5 @@
 // Statements to start from, for the tables that are in use.
-import { identifier, type Table } from './tables';
+import { eventTimeOf, identifier, type Table } from './tables';
 
 export interface Starter {
   title: string;
@@ -8,7 +8,7 @@ export interface Starter {
   chart?: boolean;
 }
 
-/** The names of a table and of its journal time. An app's tables start with that column, which a field can rename. */
+/** The names of a table and of its event time. */
 type Names = { table: string; time: string };
 
 interface Template {
@@ -21,7 +21,7 @@ interface Template {
 
 const tablesPerTemplate = 4;
 
-// A range of journal time spares the scan most of a long history.
+// A range of event time spares the scan most of a long history.
 const recent = ({ table, time }: Names) => `FROM ${table}\nWHERE ${time} > datetime('now', '-7 days')`;
 const latest = (names: Names) => `SELECT *\n${recent(names)}\nORDER BY ${names.time} DESC LIMIT 100`;
 const top = (columns: string, by: string) => (names: Names) =>
@@ -37,7 +37,7 @@ const templates: Template[] = [
     title: 'Decisions per hour, last 7 days',
     for: /^EVENT decisions:/,
     sql: (names) =>
-      `SELECT strftime('%Y-%m-%d %H:00', ${names.time}) AS hour, count(*) AS decisions, count(rule) AS by_a_rule\n` +
+      `SELECT date_trunc('hour', ${names.time}) AS hour, count(*) AS decisions, count(rule) AS by_a_rule\n` +
       `${recent(names)}\nGROUP BY 1 ORDER BY 1`,
     chart: true,
   },
@@ -57,7 +57,7 @@ const templates: Template[] = [
     sql: (names) =>
       `SELECT event_time, key AS account, data ->> 'merchant' AS merchant,\n` +
       `  data ->> 'amount_cents' AS amount_cents, data ->> 'score' AS score\n` +
-      `${recent(names)}\nORDER BY time DESC LIMIT 100`,
+      `${recent(names)}\nORDER BY event_time DESC LIMIT 100`,
   },
   { title: 'Accounts that spend most', for: /^STATE account$/, sql: top('key, count, cents, fraud_count', 'cents') },
   { title: 'Merchants with most frauds', for: /^STATE merchant$/, sql: top('key, count, fraud_count', 'fraud_count') },
@@ -81,9 +81,9 @@ export function starters(tables: Table[]): Starter[] {
     tables
       .filter((table) => !table.hidden && pattern.test(subject(table)))
       .slice(0, tablesPerTemplate)
-      .map(({ name, columns }) => {
-        const time = columns?.[0].name === 'key' ? 'time' : identifier(columns?.[0].name);
-        return { title, table: name, chart, sql: sql({ table: identifier(name), time }) };
+      .map((table) => {
+        const names = { table: identifier(table.name), time: eventTimeOf(table) };
+        return { title, table: table.name, chart, sql: sql(names) };
       }),
   );
 }

@@ -3,7 +3,7 @@ import { call } from '../../lib/api';
 import { sentence, words } from '../../lib/format';
 import type { Column } from './result';
 
-interface Listed {
+export interface Listed {
   name: string;
   type: string;
   /** A kind, stream or topic, or "entity:APP/ENTITY" and the like. */
@@ -20,6 +20,10 @@ export interface Table extends Listed {
 
 /** Always quotes, because a name may be a keyword. */
 export const identifier = (name = '') => `"${name.replaceAll('"', '""')}"`;
+
+/** Returns the quoted column of the event time. It gets a suffix if a field of an app has its name. */
+export const eventTimeOf = ({ columns }: Listed) =>
+  identifier(columns?.find(({ name = '' }) => /^event_time(_\d+)?$/.test(name))?.name);
 
 const order = ['STATE', 'EVENT', 'STREAM', 'TOPIC', 'SYSTEM'].map((type) => `TABLE_TYPE_${type}`);
 const appOf = (table: Listed) => table.source?.match(/^\w+:([^/]+)\//)?.[1];

@@ -21,6 +21,83 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Source is a part of a record.
+type Source int32
+
+const (
+	// None.
+	Source_SOURCE_UNSPECIFIED Source = 0
+	// The journal time.
+	Source_SOURCE_TIME Source = 1
+	// The record's own event time.
+	Source_SOURCE_EVENT_TIME Source = 2
+	// A member of the JSON.
+	Source_SOURCE_MEMBER Source = 3
+	// A field of the Event.
+	Source_SOURCE_EVENT Source = 4
+	// A field of the Routing.
+	Source_SOURCE_ROUTING Source = 5
+	// Whether the record has a decision.
+	Source_SOURCE_JUDGED Source = 6
+	// A field of the Decision.
+	Source_SOURCE_DECISION Source = 7
+	// A journaled value.
+	Source_SOURCE_VALUE Source = 8
+)
+
+// Enum value maps for Source.
+var (
+	Source_name = map[int32]string{
+		0: "SOURCE_UNSPECIFIED",
+		1: "SOURCE_TIME",
+		2: "SOURCE_EVENT_TIME",
+		3: "SOURCE_MEMBER",
+		4: "SOURCE_EVENT",
+		5: "SOURCE_ROUTING",
+		6: "SOURCE_JUDGED",
+		7: "SOURCE_DECISION",
+		8: "SOURCE_VALUE",
+	}
+	Source_value = map[string]int32{
+		"SOURCE_UNSPECIFIED": 0,
+		"SOURCE_TIME":        1,
+		"SOURCE_EVENT_TIME":  2,
+		"SOURCE_MEMBER":      3,
+		"SOURCE_EVENT":       4,
+		"SOURCE_ROUTING":     5,
+		"SOURCE_JUDGED":      6,
+		"SOURCE_DECISION":    7,
+		"SOURCE_VALUE":       8,
+	}
+)
+
+func (x Source) Enum() *Source {
+	p := new(Source)
+	*p = x
+	return p
+}
+
+func (x Source) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Source) Descriptor() protoreflect.EnumDescriptor {
+	return file_granary_scan_v1_scan_proto_enumTypes[0].Descriptor()
+}
+
+func (Source) Type() protoreflect.EnumType {
+	return &file_granary_scan_v1_scan_proto_enumTypes[0]
+}
+
+func (x Source) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Source.Descriptor instead.
+func (Source) EnumDescriptor() ([]byte, []int) {
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{0}
+}
+
 // PageRequest asks a shard's leader for the next rows of a scan. Package internal/query/scan describes the selection.
 type PageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -69,7 +146,9 @@ type PageRequest struct {
 	// If there are any, the caller wants only these fields of an app's decision, without its values.
 	DecisionFields []int32 `protobuf:"varint,22,rep,packed,name=decision_fields,json=decisionFields,proto3" json:"decision_fields,omitempty"`
 	// If set, the leader may read columnar copies.
-	Columns       *Columns `protobuf:"bytes,23,opt,name=columns,proto3" json:"columns,omitempty"`
+	Columns *Columns `protobuf:"bytes,23,opt,name=columns,proto3" json:"columns,omitempty"`
+	// If set, the leader may return one row for each group of events.
+	Grouping      *Grouping `protobuf:"bytes,24,opt,name=grouping,proto3" json:"grouping,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -261,6 +340,13 @@ func (x *PageRequest) GetDecisionFields() []int32 {
 func (x *PageRequest) GetColumns() *Columns {
 	if x != nil {
 		return x.Columns
+	}
+	return nil
+}
+
+func (x *PageRequest) GetGrouping() *Grouping {
+	if x != nil {
+		return x.Grouping
 	}
 	return nil
 }
@@ -668,6 +754,8 @@ type Page struct {
 	Done bool `protobuf:"varint,3,opt,name=done,proto3" json:"done,omitempty"`
 	// On request, a journal time after which no record is missing from the page. 0 means that none is.
 	ExpiredBefore int64 `protobuf:"varint,4,opt,name=expired_before,json=expiredBefore,proto3" json:"expired_before,omitempty"`
+	// The rows that stand for groups. Any other row stands for itself.
+	Groups        *Groups `protobuf:"bytes,5,opt,name=groups,proto3" json:"groups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -730,6 +818,433 @@ func (x *Page) GetExpiredBefore() int64 {
 	return 0
 }
 
+func (x *Page) GetGroups() *Groups {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+// Grouping says which events a caller cannot tell apart. Package internal/query/group applies it. A leader ignores a
+// grouping that has a source, unit or zone that it does not know.
+type Grouping struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The type of the events.
+	Event string `protobuf:"bytes,1,opt,name=event,proto3" json:"event,omitempty"`
+	// The events of a group agree in each of these.
+	Terms []*Term `protobuf:"bytes,2,rep,name=terms,proto3" json:"terms,omitempty"`
+	// A Bloom filter of the records that must not be grouped.
+	SeparateRecords []byte `protobuf:"bytes,3,opt,name=separate_records,json=separateRecords,proto3" json:"separate_records,omitempty"`
+	// The same for the ids of decisions.
+	SeparateIds []byte `protobuf:"bytes,4,opt,name=separate_ids,json=separateIds,proto3" json:"separate_ids,omitempty"`
+	// No record up to this journal time may be grouped.
+	SeparateThrough int64 `protobuf:"varint,5,opt,name=separate_through,json=separateThrough,proto3" json:"separate_through,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *Grouping) Reset() {
+	*x = Grouping{}
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Grouping) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Grouping) ProtoMessage() {}
+
+func (x *Grouping) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Grouping.ProtoReflect.Descriptor instead.
+func (*Grouping) Descriptor() ([]byte, []int) {
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Grouping) GetEvent() string {
+	if x != nil {
+		return x.Event
+	}
+	return ""
+}
+
+func (x *Grouping) GetTerms() []*Term {
+	if x != nil {
+		return x.Terms
+	}
+	return nil
+}
+
+func (x *Grouping) GetSeparateRecords() []byte {
+	if x != nil {
+		return x.SeparateRecords
+	}
+	return nil
+}
+
+func (x *Grouping) GetSeparateIds() []byte {
+	if x != nil {
+		return x.SeparateIds
+	}
+	return nil
+}
+
+func (x *Grouping) GetSeparateThrough() int64 {
+	if x != nil {
+		return x.SeparateThrough
+	}
+	return 0
+}
+
+// Term is what a caller needs to know of one value. That always includes whether it is null.
+type Term struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The value.
+	Input *Input `protobuf:"bytes,1,opt,name=input,proto3" json:"input,omitempty"`
+	// All values differ.
+	Exact bool `protobuf:"varint,2,opt,name=exact,proto3" json:"exact,omitempty"`
+	// Ascending numbers with which the value is compared. Times are in Unix microseconds.
+	Numbers []float64 `protobuf:"fixed64,3,rep,packed,name=numbers,proto3" json:"numbers,omitempty"`
+	// Ascending texts with which it is compared.
+	Texts [][]byte `protobuf:"bytes,4,rep,name=texts,proto3" json:"texts,omitempty"`
+	// Times in different buckets differ.
+	Buckets []*Bucket `protobuf:"bytes,5,rep,name=buckets,proto3" json:"buckets,omitempty"`
+	// Each group has the value's totals.
+	Measured      bool `protobuf:"varint,6,opt,name=measured,proto3" json:"measured,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Term) Reset() {
+	*x = Term{}
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Term) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Term) ProtoMessage() {}
+
+func (x *Term) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Term.ProtoReflect.Descriptor instead.
+func (*Term) Descriptor() ([]byte, []int) {
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Term) GetInput() *Input {
+	if x != nil {
+		return x.Input
+	}
+	return nil
+}
+
+func (x *Term) GetExact() bool {
+	if x != nil {
+		return x.Exact
+	}
+	return false
+}
+
+func (x *Term) GetNumbers() []float64 {
+	if x != nil {
+		return x.Numbers
+	}
+	return nil
+}
+
+func (x *Term) GetTexts() [][]byte {
+	if x != nil {
+		return x.Texts
+	}
+	return nil
+}
+
+func (x *Term) GetBuckets() []*Bucket {
+	if x != nil {
+		return x.Buckets
+	}
+	return nil
+}
+
+func (x *Term) GetMeasured() bool {
+	if x != nil {
+		return x.Measured
+	}
+	return false
+}
+
+// Input locates a value in a record.
+type Input struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The part of the record.
+	Source Source `protobuf:"varint,1,opt,name=source,proto3,enum=granary.scan.v1.Source" json:"source,omitempty"`
+	// The number of a field, or the id of a journaled value.
+	Number uint32 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	// A granary.app.v1.Type. It is 0 if only the encoded value is used.
+	Type int32 `protobuf:"varint,3,opt,name=type,proto3" json:"type,omitempty"`
+	// The paths of a member, in order of preference.
+	Paths []*Path `protobuf:"bytes,4,rep,name=paths,proto3" json:"paths,omitempty"`
+	// A member's text is read without surrounding white space.
+	Trims bool `protobuf:"varint,5,opt,name=trims,proto3" json:"trims,omitempty"`
+	// The model of a score.
+	Model         string `protobuf:"bytes,6,opt,name=model,proto3" json:"model,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Input) Reset() {
+	*x = Input{}
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Input) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Input) ProtoMessage() {}
+
+func (x *Input) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Input.ProtoReflect.Descriptor instead.
+func (*Input) Descriptor() ([]byte, []int) {
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Input) GetSource() Source {
+	if x != nil {
+		return x.Source
+	}
+	return Source_SOURCE_UNSPECIFIED
+}
+
+func (x *Input) GetNumber() uint32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Input) GetType() int32 {
+	if x != nil {
+		return x.Type
+	}
+	return 0
+}
+
+func (x *Input) GetPaths() []*Path {
+	if x != nil {
+		return x.Paths
+	}
+	return nil
+}
+
+func (x *Input) GetTrims() bool {
+	if x != nil {
+		return x.Trims
+	}
+	return false
+}
+
+func (x *Input) GetModel() string {
+	if x != nil {
+		return x.Model
+	}
+	return ""
+}
+
+// Bucket is a period of the calendar.
+type Bucket struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A unit such as "day".
+	Unit []byte `protobuf:"bytes,1,opt,name=unit,proto3" json:"unit,omitempty"`
+	// The name of a time zone. Empty means UTC.
+	Zone          []byte `protobuf:"bytes,2,opt,name=zone,proto3" json:"zone,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Bucket) Reset() {
+	*x = Bucket{}
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Bucket) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Bucket) ProtoMessage() {}
+
+func (x *Bucket) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Bucket.ProtoReflect.Descriptor instead.
+func (*Bucket) Descriptor() ([]byte, []int) {
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Bucket) GetUnit() []byte {
+	if x != nil {
+		return x.Unit
+	}
+	return nil
+}
+
+func (x *Bucket) GetZone() []byte {
+	if x != nil {
+		return x.Zone
+	}
+	return nil
+}
+
+// Groups has the groups of a page. Each list has an element for each group, or for each of its measured terms.
+type Groups struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The index of the page's row that stands for the group.
+	Rows []uint32 `protobuf:"varint,1,rep,packed,name=rows,proto3" json:"rows,omitempty"`
+	// Groups with equal keys can be merged.
+	Keys [][]byte `protobuf:"bytes,2,rep,name=keys,proto3" json:"keys,omitempty"`
+	// The number of records.
+	Counts []int64 `protobuf:"varint,3,rep,packed,name=counts,proto3" json:"counts,omitempty"`
+	// The sum of integers.
+	Integers []int64 `protobuf:"zigzag64,4,rep,packed,name=integers,proto3" json:"integers,omitempty"`
+	// The sum of doubles.
+	Reals []float64 `protobuf:"fixed64,5,rep,packed,name=reals,proto3" json:"reals,omitempty"`
+	// The least value.
+	Minimums []float64 `protobuf:"fixed64,6,rep,packed,name=minimums,proto3" json:"minimums,omitempty"`
+	// The greatest value.
+	Maximums      []float64 `protobuf:"fixed64,7,rep,packed,name=maximums,proto3" json:"maximums,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Groups) Reset() {
+	*x = Groups{}
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Groups) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Groups) ProtoMessage() {}
+
+func (x *Groups) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Groups.ProtoReflect.Descriptor instead.
+func (*Groups) Descriptor() ([]byte, []int) {
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *Groups) GetRows() []uint32 {
+	if x != nil {
+		return x.Rows
+	}
+	return nil
+}
+
+func (x *Groups) GetKeys() [][]byte {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+func (x *Groups) GetCounts() []int64 {
+	if x != nil {
+		return x.Counts
+	}
+	return nil
+}
+
+func (x *Groups) GetIntegers() []int64 {
+	if x != nil {
+		return x.Integers
+	}
+	return nil
+}
+
+func (x *Groups) GetReals() []float64 {
+	if x != nil {
+		return x.Reals
+	}
+	return nil
+}
+
+func (x *Groups) GetMinimums() []float64 {
+	if x != nil {
+		return x.Minimums
+	}
+	return nil
+}
+
+func (x *Groups) GetMaximums() []float64 {
+	if x != nil {
+		return x.Maximums
+	}
+	return nil
+}
+
 // ReplaceRequest gives a shard's leader the states that a rebuild computed.
 type ReplaceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -745,7 +1260,7 @@ type ReplaceRequest struct {
 
 func (x *ReplaceRequest) Reset() {
 	*x = ReplaceRequest{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[7]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -757,7 +1272,7 @@ func (x *ReplaceRequest) String() string {
 func (*ReplaceRequest) ProtoMessage() {}
 
 func (x *ReplaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[7]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -770,7 +1285,7 @@ func (x *ReplaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceRequest) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{7}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ReplaceRequest) GetKind() string {
@@ -811,7 +1326,7 @@ type RebuiltState struct {
 
 func (x *RebuiltState) Reset() {
 	*x = RebuiltState{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[8]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -823,7 +1338,7 @@ func (x *RebuiltState) String() string {
 func (*RebuiltState) ProtoMessage() {}
 
 func (x *RebuiltState) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[8]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -836,7 +1351,7 @@ func (x *RebuiltState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuiltState.ProtoReflect.Descriptor instead.
 func (*RebuiltState) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{8}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RebuiltState) GetKey() string {
@@ -878,7 +1393,7 @@ type ReplaceResponse struct {
 
 func (x *ReplaceResponse) Reset() {
 	*x = ReplaceResponse{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[9]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -890,7 +1405,7 @@ func (x *ReplaceResponse) String() string {
 func (*ReplaceResponse) ProtoMessage() {}
 
 func (x *ReplaceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[9]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -903,7 +1418,7 @@ func (x *ReplaceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceResponse.ProtoReflect.Descriptor instead.
 func (*ReplaceResponse) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{9}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ReplaceResponse) GetResults() []*ReplaceResult {
@@ -928,7 +1443,7 @@ type ReplaceResult struct {
 
 func (x *ReplaceResult) Reset() {
 	*x = ReplaceResult{}
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[10]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -940,7 +1455,7 @@ func (x *ReplaceResult) String() string {
 func (*ReplaceResult) ProtoMessage() {}
 
 func (x *ReplaceResult) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_scan_v1_scan_proto_msgTypes[10]
+	mi := &file_granary_scan_v1_scan_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -953,7 +1468,7 @@ func (x *ReplaceResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceResult.ProtoReflect.Descriptor instead.
 func (*ReplaceResult) Descriptor() ([]byte, []int) {
-	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{10}
+	return file_granary_scan_v1_scan_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ReplaceResult) GetOutcome() uint32 {
@@ -981,7 +1496,7 @@ var File_granary_scan_v1_scan_proto protoreflect.FileDescriptor
 
 const file_granary_scan_v1_scan_proto_rawDesc = "" +
 	"\n" +
-	"\x1agranary/scan/v1/scan.proto\x12\x0fgranary.scan.v1\"\xd2\x05\n" +
+	"\x1agranary/scan/v1/scan.proto\x12\x0fgranary.scan.v1\"\x89\x06\n" +
 	"\vPageRequest\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\rR\x06source\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -1007,7 +1522,8 @@ const file_granary_scan_v1_scan_proto_rawDesc = "" +
 	"app_events\x18\x14 \x03(\v2\x1a.granary.scan.v1.AppEventsR\tappEvents\x12!\n" +
 	"\fvalue_fields\x18\x15 \x03(\x05R\vvalueFields\x12'\n" +
 	"\x0fdecision_fields\x18\x16 \x03(\x05R\x0edecisionFields\x122\n" +
-	"\acolumns\x18\x17 \x01(\v2\x18.granary.scan.v1.ColumnsR\acolumns\"\xf0\x01\n" +
+	"\acolumns\x18\x17 \x01(\v2\x18.granary.scan.v1.ColumnsR\acolumns\x125\n" +
+	"\bgrouping\x18\x18 \x01(\v2\x19.granary.scan.v1.GroupingR\bgrouping\"\xf0\x01\n" +
 	"\aColumns\x12\x1d\n" +
 	"\n" +
 	"whole_json\x18\x01 \x01(\bR\twholeJson\x12+\n" +
@@ -1040,12 +1556,44 @@ const file_granary_scan_v1_scan_proto_rawDesc = "" +
 	"\x03key\x18\x03 \x01(\fR\x03key\x12\x14\n" +
 	"\x05index\x18\x04 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04data\x18\x05 \x01(\x04R\x04data\x12\x10\n" +
-	"\x03end\x18\x06 \x01(\x04R\x03end\"\x82\x01\n" +
+	"\x03end\x18\x06 \x01(\x04R\x03end\"\xb3\x01\n" +
 	"\x04Page\x12\x12\n" +
 	"\x04rows\x18\x01 \x01(\fR\x04rows\x12+\n" +
 	"\x04next\x18\x02 \x01(\v2\x17.granary.scan.v1.CursorR\x04next\x12\x12\n" +
 	"\x04done\x18\x03 \x01(\bR\x04done\x12%\n" +
-	"\x0eexpired_before\x18\x04 \x01(\x03R\rexpiredBefore\"u\n" +
+	"\x0eexpired_before\x18\x04 \x01(\x03R\rexpiredBefore\x12/\n" +
+	"\x06groups\x18\x05 \x01(\v2\x17.granary.scan.v1.GroupsR\x06groups\"\xc6\x01\n" +
+	"\bGrouping\x12\x14\n" +
+	"\x05event\x18\x01 \x01(\tR\x05event\x12+\n" +
+	"\x05terms\x18\x02 \x03(\v2\x15.granary.scan.v1.TermR\x05terms\x12)\n" +
+	"\x10separate_records\x18\x03 \x01(\fR\x0fseparateRecords\x12!\n" +
+	"\fseparate_ids\x18\x04 \x01(\fR\vseparateIds\x12)\n" +
+	"\x10separate_through\x18\x05 \x01(\x03R\x0fseparateThrough\"\xc9\x01\n" +
+	"\x04Term\x12,\n" +
+	"\x05input\x18\x01 \x01(\v2\x16.granary.scan.v1.InputR\x05input\x12\x14\n" +
+	"\x05exact\x18\x02 \x01(\bR\x05exact\x12\x18\n" +
+	"\anumbers\x18\x03 \x03(\x01R\anumbers\x12\x14\n" +
+	"\x05texts\x18\x04 \x03(\fR\x05texts\x121\n" +
+	"\abuckets\x18\x05 \x03(\v2\x17.granary.scan.v1.BucketR\abuckets\x12\x1a\n" +
+	"\bmeasured\x18\x06 \x01(\bR\bmeasured\"\xbd\x01\n" +
+	"\x05Input\x12/\n" +
+	"\x06source\x18\x01 \x01(\x0e2\x17.granary.scan.v1.SourceR\x06source\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\rR\x06number\x12\x12\n" +
+	"\x04type\x18\x03 \x01(\x05R\x04type\x12+\n" +
+	"\x05paths\x18\x04 \x03(\v2\x15.granary.scan.v1.PathR\x05paths\x12\x14\n" +
+	"\x05trims\x18\x05 \x01(\bR\x05trims\x12\x14\n" +
+	"\x05model\x18\x06 \x01(\tR\x05model\"0\n" +
+	"\x06Bucket\x12\x12\n" +
+	"\x04unit\x18\x01 \x01(\fR\x04unit\x12\x12\n" +
+	"\x04zone\x18\x02 \x01(\fR\x04zone\"\xb2\x01\n" +
+	"\x06Groups\x12\x12\n" +
+	"\x04rows\x18\x01 \x03(\rR\x04rows\x12\x12\n" +
+	"\x04keys\x18\x02 \x03(\fR\x04keys\x12\x16\n" +
+	"\x06counts\x18\x03 \x03(\x03R\x06counts\x12\x1a\n" +
+	"\bintegers\x18\x04 \x03(\x12R\bintegers\x12\x14\n" +
+	"\x05reals\x18\x05 \x03(\x01R\x05reals\x12\x1a\n" +
+	"\bminimums\x18\x06 \x03(\x01R\bminimums\x12\x1a\n" +
+	"\bmaximums\x18\a \x03(\x01R\bmaximums\"u\n" +
 	"\x0eReplaceRequest\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x125\n" +
@@ -1060,7 +1608,17 @@ const file_granary_scan_v1_scan_proto_rawDesc = "" +
 	"\rReplaceResult\x12\x18\n" +
 	"\aoutcome\x18\x01 \x01(\rR\aoutcome\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
-	"\achanged\x18\x03 \x01(\bR\achangedB=Z;github.com/granary-dev/granary/proto/granary/scan/v1;scanv1b\x06proto3"
+	"\achanged\x18\x03 \x01(\bR\achanged*\xbb\x01\n" +
+	"\x06Source\x12\x16\n" +
+	"\x12SOURCE_UNSPECIFIED\x10\x00\x12\x0f\n" +
+	"\vSOURCE_TIME\x10\x01\x12\x15\n" +
+	"\x11SOURCE_EVENT_TIME\x10\x02\x12\x11\n" +
+	"\rSOURCE_MEMBER\x10\x03\x12\x10\n" +
+	"\fSOURCE_EVENT\x10\x04\x12\x12\n" +
+	"\x0eSOURCE_ROUTING\x10\x05\x12\x11\n" +
+	"\rSOURCE_JUDGED\x10\x06\x12\x13\n" +
+	"\x0fSOURCE_DECISION\x10\a\x12\x10\n" +
+	"\fSOURCE_VALUE\x10\bB=Z;github.com/granary-dev/granary/proto/granary/scan/v1;scanv1b\x06proto3"
 
 var (
 	file_granary_scan_v1_scan_proto_rawDescOnce sync.Once
@@ -1074,35 +1632,49 @@ func file_granary_scan_v1_scan_proto_rawDescGZIP() []byte {
 	return file_granary_scan_v1_scan_proto_rawDescData
 }
 
-var file_granary_scan_v1_scan_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_granary_scan_v1_scan_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_granary_scan_v1_scan_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_granary_scan_v1_scan_proto_goTypes = []any{
-	(*PageRequest)(nil),     // 0: granary.scan.v1.PageRequest
-	(*Columns)(nil),         // 1: granary.scan.v1.Columns
-	(*Path)(nil),            // 2: granary.scan.v1.Path
-	(*Equality)(nil),        // 3: granary.scan.v1.Equality
-	(*AppEvents)(nil),       // 4: granary.scan.v1.AppEvents
-	(*Cursor)(nil),          // 5: granary.scan.v1.Cursor
-	(*Page)(nil),            // 6: granary.scan.v1.Page
-	(*ReplaceRequest)(nil),  // 7: granary.scan.v1.ReplaceRequest
-	(*RebuiltState)(nil),    // 8: granary.scan.v1.RebuiltState
-	(*ReplaceResponse)(nil), // 9: granary.scan.v1.ReplaceResponse
-	(*ReplaceResult)(nil),   // 10: granary.scan.v1.ReplaceResult
+	(Source)(0),             // 0: granary.scan.v1.Source
+	(*PageRequest)(nil),     // 1: granary.scan.v1.PageRequest
+	(*Columns)(nil),         // 2: granary.scan.v1.Columns
+	(*Path)(nil),            // 3: granary.scan.v1.Path
+	(*Equality)(nil),        // 4: granary.scan.v1.Equality
+	(*AppEvents)(nil),       // 5: granary.scan.v1.AppEvents
+	(*Cursor)(nil),          // 6: granary.scan.v1.Cursor
+	(*Page)(nil),            // 7: granary.scan.v1.Page
+	(*Grouping)(nil),        // 8: granary.scan.v1.Grouping
+	(*Term)(nil),            // 9: granary.scan.v1.Term
+	(*Input)(nil),           // 10: granary.scan.v1.Input
+	(*Bucket)(nil),          // 11: granary.scan.v1.Bucket
+	(*Groups)(nil),          // 12: granary.scan.v1.Groups
+	(*ReplaceRequest)(nil),  // 13: granary.scan.v1.ReplaceRequest
+	(*RebuiltState)(nil),    // 14: granary.scan.v1.RebuiltState
+	(*ReplaceResponse)(nil), // 15: granary.scan.v1.ReplaceResponse
+	(*ReplaceResult)(nil),   // 16: granary.scan.v1.ReplaceResult
 }
 var file_granary_scan_v1_scan_proto_depIdxs = []int32{
-	5,  // 0: granary.scan.v1.PageRequest.cursor:type_name -> granary.scan.v1.Cursor
-	4,  // 1: granary.scan.v1.PageRequest.app_events:type_name -> granary.scan.v1.AppEvents
-	1,  // 2: granary.scan.v1.PageRequest.columns:type_name -> granary.scan.v1.Columns
-	2,  // 3: granary.scan.v1.Columns.paths:type_name -> granary.scan.v1.Path
-	3,  // 4: granary.scan.v1.Columns.equalities:type_name -> granary.scan.v1.Equality
-	2,  // 5: granary.scan.v1.Equality.paths:type_name -> granary.scan.v1.Path
-	5,  // 6: granary.scan.v1.Page.next:type_name -> granary.scan.v1.Cursor
-	8,  // 7: granary.scan.v1.ReplaceRequest.states:type_name -> granary.scan.v1.RebuiltState
-	10, // 8: granary.scan.v1.ReplaceResponse.results:type_name -> granary.scan.v1.ReplaceResult
-	9,  // [9:9] is the sub-list for method output_type
-	9,  // [9:9] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	6,  // 0: granary.scan.v1.PageRequest.cursor:type_name -> granary.scan.v1.Cursor
+	5,  // 1: granary.scan.v1.PageRequest.app_events:type_name -> granary.scan.v1.AppEvents
+	2,  // 2: granary.scan.v1.PageRequest.columns:type_name -> granary.scan.v1.Columns
+	8,  // 3: granary.scan.v1.PageRequest.grouping:type_name -> granary.scan.v1.Grouping
+	3,  // 4: granary.scan.v1.Columns.paths:type_name -> granary.scan.v1.Path
+	4,  // 5: granary.scan.v1.Columns.equalities:type_name -> granary.scan.v1.Equality
+	3,  // 6: granary.scan.v1.Equality.paths:type_name -> granary.scan.v1.Path
+	6,  // 7: granary.scan.v1.Page.next:type_name -> granary.scan.v1.Cursor
+	12, // 8: granary.scan.v1.Page.groups:type_name -> granary.scan.v1.Groups
+	9,  // 9: granary.scan.v1.Grouping.terms:type_name -> granary.scan.v1.Term
+	10, // 10: granary.scan.v1.Term.input:type_name -> granary.scan.v1.Input
+	11, // 11: granary.scan.v1.Term.buckets:type_name -> granary.scan.v1.Bucket
+	0,  // 12: granary.scan.v1.Input.source:type_name -> granary.scan.v1.Source
+	3,  // 13: granary.scan.v1.Input.paths:type_name -> granary.scan.v1.Path
+	14, // 14: granary.scan.v1.ReplaceRequest.states:type_name -> granary.scan.v1.RebuiltState
+	16, // 15: granary.scan.v1.ReplaceResponse.results:type_name -> granary.scan.v1.ReplaceResult
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_granary_scan_v1_scan_proto_init() }
@@ -1115,13 +1687,14 @@ func file_granary_scan_v1_scan_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_scan_v1_scan_proto_rawDesc), len(file_granary_scan_v1_scan_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   11,
+			NumEnums:      1,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_granary_scan_v1_scan_proto_goTypes,
 		DependencyIndexes: file_granary_scan_v1_scan_proto_depIdxs,
+		EnumInfos:         file_granary_scan_v1_scan_proto_enumTypes,
 		MessageInfos:      file_granary_scan_v1_scan_proto_msgTypes,
 	}.Build()
 	File_granary_scan_v1_scan_proto = out.File

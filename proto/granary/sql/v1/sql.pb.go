@@ -248,7 +248,9 @@ type QueryResponse struct {
 	// True if the result has more rows.
 	Truncated bool `protobuf:"varint,3,opt,name=truncated,proto3" json:"truncated,omitempty"`
 	// Work done.
-	Stats         *Stats `protobuf:"bytes,4,opt,name=stats,proto3" json:"stats,omitempty"`
+	Stats *Stats `protobuf:"bytes,4,opt,name=stats,proto3" json:"stats,omitempty"`
+	// Likely mistakes in the statement, such as arithmetic on a time, each with the spelling that works.
+	Warnings      []string `protobuf:"bytes,5,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -307,6 +309,13 @@ func (x *QueryResponse) GetTruncated() bool {
 func (x *QueryResponse) GetStats() *Stats {
 	if x != nil {
 		return x.Stats
+	}
+	return nil
+}
+
+func (x *QueryResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -383,7 +392,9 @@ type StreamQueryResponse struct {
 	// The next rows.
 	Rows []*Row `protobuf:"bytes,2,rep,name=rows,proto3" json:"rows,omitempty"`
 	// Work done so far.
-	Stats         *Stats `protobuf:"bytes,3,opt,name=stats,proto3" json:"stats,omitempty"`
+	Stats *Stats `protobuf:"bytes,3,opt,name=stats,proto3" json:"stats,omitempty"`
+	// As in QueryResponse, in the first response only.
+	Warnings      []string `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -435,6 +446,13 @@ func (x *StreamQueryResponse) GetRows() []*Row {
 func (x *StreamQueryResponse) GetStats() *Stats {
 	if x != nil {
 		return x.Stats
+	}
+	return nil
+}
+
+func (x *StreamQueryResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -956,22 +974,24 @@ const file_granary_sql_v1_sql_proto_rawDesc = "" +
 	"parameters\x18\x02 \x03(\v2\x19.granary.sql.v1.ParameterR\n" +
 	"parameters\x12*\n" +
 	"\x02at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x19\n" +
-	"\bmax_rows\x18\x04 \x01(\rR\amaxRows\"\xb5\x01\n" +
+	"\bmax_rows\x18\x04 \x01(\rR\amaxRows\"\xd1\x01\n" +
 	"\rQueryResponse\x120\n" +
 	"\acolumns\x18\x01 \x03(\v2\x16.granary.sql.v1.ColumnR\acolumns\x12'\n" +
 	"\x04rows\x18\x02 \x03(\v2\x13.granary.sql.v1.RowR\x04rows\x12\x1c\n" +
 	"\ttruncated\x18\x03 \x01(\bR\ttruncated\x12+\n" +
-	"\x05stats\x18\x04 \x01(\v2\x15.granary.sql.v1.StatsR\x05stats\"\x8d\x01\n" +
+	"\x05stats\x18\x04 \x01(\v2\x15.granary.sql.v1.StatsR\x05stats\x12\x1a\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"\x8d\x01\n" +
 	"\x12StreamQueryRequest\x12\x10\n" +
 	"\x03sql\x18\x01 \x01(\tR\x03sql\x129\n" +
 	"\n" +
 	"parameters\x18\x02 \x03(\v2\x19.granary.sql.v1.ParameterR\n" +
 	"parameters\x12*\n" +
-	"\x02at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\x9d\x01\n" +
+	"\x02at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\xb9\x01\n" +
 	"\x13StreamQueryResponse\x120\n" +
 	"\acolumns\x18\x01 \x03(\v2\x16.granary.sql.v1.ColumnR\acolumns\x12'\n" +
 	"\x04rows\x18\x02 \x03(\v2\x13.granary.sql.v1.RowR\x04rows\x12+\n" +
-	"\x05stats\x18\x03 \x01(\v2\x15.granary.sql.v1.StatsR\x05stats\"L\n" +
+	"\x05stats\x18\x03 \x01(\v2\x15.granary.sql.v1.StatsR\x05stats\x12\x1a\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"L\n" +
 	"\tParameter\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12+\n" +
 	"\x05value\x18\x02 \x01(\v2\x15.granary.sql.v1.ValueR\x05value\"m\n" +

@@ -1,0 +1,53 @@
+// Finds the amount and currency of a type of event. Mirrors internal/kinds/app/plan/amount.go.
+import type { Spec } from '../../lib/apps';
+
+export interface Amount {
+  /** A field or derived value. */
+  name: string;
+  /** Unset if all amounts have one currency. */
+  currencyField?: string;
+  /** The currency in the name, or ''. */
+  fixedCurrency: string;
+}
+
+/** The codes of ISO 4217, without those that are also words. */
+const codes = `
+AED AFN AMD ANG AOA ARS AUD AWG AZN BBD BDT BGN BHD BIF BMD BND BOV BRL BSD BTN BWP BYN BZD CAD CDF CHF CHW CLF CLP
+CNY COP COU CRC CUC CVE CZK DJF DKK DOP DZD EGP ERN ETB EUR FJD FKP GBP GHS GIP GMD GNF GTQ GYD HKD HNL HRK HTG HUF
+IDR ILS INR IQD IRR ISK JMD JOD JPY KES KGS KHR KMF KPW KRW KWD KYD KZT LAK LBP LKR LRD LSL LYD MDL MGA MKD MMK MNT
+MRU MUR MVR MWK MXN MXV MYR MZN NAD NGN NIO NOK NPR NZD OMR PAB PGK PHP PKR PLN PYG QAR RON RSD RUB RWF SAR SBD SCR
+SDG SEK SGD SHP SLE SLL SRD SSP STN SVC SYP SZL THB TJS TMT TND TTD TWD TZS UAH UGX USD USN UYI UYU UYW UZS VED VES
+VND VUV WST XAF XAG XAU XBA XBB XBC XBD XCD XDR XOF XPD XPF XPT XSU XUA YER ZAR ZMW ZWG ZWL`.split(/\s/);
+
+const amountNames = /^((tx|transaction)?amount|amt|amount(cents|minor)|cents|price|total)$/i;
+const currencyNames = /^((tx|transaction)?currency|currencycode|ccy)$/i;
+
+function currencyInName(name: string): string {
+  const words = name.match(/[A-Z\d]+[a-z\d]*|[a-z\d]+/g) ?? [];
+  return words.map((word) => word.toUpperCase()).findLast((word) => codes.includes(word)) ?? '';
+}
+
+/** Returns the names that a derived value reads, also through other derived values. */
+function inputsOf({ derived = [] }: Spec, name: string): Set<string> {
+  const names = new Set([name]);
+  for (const next of names) {
+    const expression = derived.find((d) => d.name === next)?.expression ?? '';
+    // Strings and members keep their punctuation, so they equal no name.
+    const tokens = expression.match(/"(\\.|[^"\\])*"|'(\\.|[^'\\])*'|\.?\w+/g) ?? [];
+    for (const token of tokens) names.add(token);
+  }
+  return names;
+}
+
+export function amountOf(spec: Spec, event: string): Amount | undefined {
+  const fields = spec.events?.find((e) => e.name === event)?.fields ?? [];
+  const usual = (names: RegExp, types: RegExp) =>
+    fields.find((f) => names.test(f.name.replaceAll('_', '')) && types.test(f.type))?.name;
+  const name = spec.decide?.find((d) => d.name === event)?.amount ?? usual(amountNames, /INT|DOUBLE/);
+  if (!name) return undefined;
+
+  const fixedCurrency = currencyInName(name);
+  const currencyField = usual(currencyNames, /STRING/);
+  const hasOneCurrency = fixedCurrency || !currencyField || inputsOf(spec, name).has(currencyField);
+  return hasOneCurrency ? { name, fixedCurrency } : { name, fixedCurrency, currencyField };
+}

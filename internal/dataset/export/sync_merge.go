@@ -1,0 +1,235 @@
+package export
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/granary-dev/granary/internal/base/extsort"
+	"github.com/granary-dev/granary/internal/base/sqlvalue"
+	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
+)
+
+// mergedDay describes the rows that a merge has given a day.
+type mergedDay struct {
+	content    digest
+	incomplete int64
+}
+
+// merger joins the rows of the table and of the files. It joins all days at once, because an edit of the time field
+// moves the rows of a training set to other days.
+type merger struct {
+	*syncRun
+	// byID has records of a row id, whether the row is from the table, and the row unless its day needs no merge.
+	byID    extsort.Sorter
+	out     *extsort.Sorter
+	checker *removalChecker
+	missing MissingRowsError
+	buffer  extsort.Record
+}
+
+// merge adds the rows of the selected days to out, as a [dayWriter] takes them.
+func (r *syncRun) merge(ctx context.Context, out *extsort.Sorter) error {
+	m := &merger{syncRun: r, out: out, checker: r.newChecker(false)}
+	defer m.byID.Close()
+	var days, files int64
+	for _, d := range r.days {
+		if d.merged == nil {
+			continue
+		}
+		days++
+		if d.file == nil {
+			continue
+		}
+		files++
+		r.Progress("reading file", files)
+		err := m.addFile(ctx, d.file)
+		if err != nil {
+			return err
+		}
+	}
+	if days == 0 {
+		return nil
+	}
+	err := m.addTable(ctx, files > 0)
+	if err == nil {
+		err = m.join(ctx)
+	}
+	if err == nil && m.missing.Rows > 0 {
+		return &m.missing
+	}
+	return err
+}
+
+func (m *merger) addFile(ctx context.Context, file *syncedFile) error {
+	f, err := openStored(ctx, m.store, file.object)
+	if err != nil {
+		return err
+	}
+	convert := m.layout.converter(file.Columns)
+	return f.each(f.columnNames(), func(row *sqlv1.Row) error {
+		row = convert(row)
+		return m.add(m.idOf(row), false, row)
+	})
+}
+
+func (m *merger) addTable(ctx context.Context, join bool) error {
+	return m.spool.each(ctx, func(n int64) { m.Progress("sorting row", n+1) }, func(row *sqlv1.Row) error {
+		name, err := m.layout.fileOf(row)
+		if err != nil {
+			return err
+		}
+		switch selected := m.days[name].merged != nil; {
+		case selected && join:
+			return m.add(m.idOf(row), true, row)
+		case selected:
+			return m.emit(row)
+		case join:
+			return m.add(m.idOf(row), true, &sqlv1.Row{})
+		}
+		return nil
+	})
+}
+
+func (m *merger) idOf(row *sqlv1.Row) string { return row.Values[m.layout.id].GetText() }
+
+func (m *merger) add(id string, fromTable bool, row *sqlv1.Row) error {
+	data, err := row.MarshalVT()
+	if err != nil {
+		return err
+	}
+	m.buffer = append(m.buffer[:0].Text(id).Bool(fromTable), data...)
+	return m.byID.Add(m.buffer)
+}
+
+func (m *merger) join(ctx context.Context) error {
+	var old *sqlv1.Row // the row of a file that has no match yet
+	var n int64
+	for record, err := range m.byID.All() {
+		if n%progressRows == 0 {
+			m.Progress("comparing row", n+1)
+		}
+		n++
+		err = cmp.Or(err, ctx.Err())
+		if err == nil {
+			old, err = m.joinNext(ctx, old, record)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if old != nil {
+		err := m.addUnmatched(ctx, old)
+		if err != nil {
+			return err
+		}
+	}
+	return m.checker.flush(ctx)
+}
+
+func (m *merger) joinNext(ctx context.Context, old *sqlv1.Row, record extsort.Record) (unmatched *sqlv1.Row, _ error) {
+	id, fromTable := record.NextText(), record.NextBool()
+	row := &sqlv1.Row{}
+	err := row.UnmarshalVT(record)
+	if err == nil && old != nil && m.idOf(old) != id {
+		err = m.addUnmatched(ctx, old)
+		old = nil
+	}
+	switch {
+	case err != nil, len(row.Values) == 0:
+		return nil, err
+	case !fromTable:
+		return row, nil
+	case old != nil:
+		m.layout.restore(row, old)
+	}
+	return nil, m.emit(row)
+}
+
+// addUnmatched decides whether to keep a row that the table no longer has.
+func (m *merger) addUnmatched(ctx context.Context, row *sqlv1.Row) error {
+	const valueBytes = 80 // the memory of a decoded value
+	return m.checker.add(ctx, m.idOf(row), row.SizeVT()+valueBytes*len(row.Values), func(removed bool) error {
+		if !removed && m.manifest.mayHaveExpired(m.idOf(row)) {
+			return m.emit(row)
+		}
+		if removed || m.Force {
+			m.report.RemovedRows++
+			return nil
+		}
+		day, err := m.layout.days.DayOf(row)
+		m.missing.Rows++
+		m.missing.Day = min(day, cmp.Or(m.missing.Day, day))
+		return err
+	})
+}
+
+func (m *merger) emit(row *sqlv1.Row) error {
+	name, err := m.layout.fileOf(row)
+	if err != nil {
+		return err
+	}
+	data, err := row.MarshalVT()
+	if err != nil {
+		return err
+	}
+	day := m.day(name).merged
+	if day == nil {
+		return fmt.Errorf("rows of %s are in the file of another day in %v; move that file back", name, m.store)
+	}
+	m.buffer = m.layout.appendStored(m.buffer[:0], row)
+	day.content.add(m.buffer)
+	if m.layout.isIncomplete(row) {
+		day.incomplete++
+	}
+	at, _ := sqlvalue.Timestamp(row.Values[m.layout.days.Column])
+	m.buffer = append(m.buffer[:0].Text(name).Int(at.UnixMicro()).Text(m.idOf(row)), data...)
+	return m.out.Add(m.buffer)
+}
+
+// A batch of a removalChecker ends at the first of these limits.
+const (
+	checkedIDBytes  = 1 << 20
+	checkedRowBytes = 32 << 20
+)
+
+// removalChecker asks the cluster in batches whether rows were erased or retracted.
+type removalChecker struct {
+	client            sqlv1.SyncServiceClient
+	request           *sqlv1.FindRemovedRowsRequest
+	callbacks         []func(removed bool) error
+	idBytes, rowBytes int
+}
+
+func (r *syncRun) newChecker(onlyErased bool) *removalChecker {
+	return &removalChecker{client: r.Client, request: &sqlv1.FindRemovedRowsRequest{Table: r.manifest.Table,
+		ErasedFrom: r.manifest.LastErasure, OnlyErased: onlyErased}}
+}
+
+// add calls done by the next flush. size is the memory that done holds.
+func (c *removalChecker) add(ctx context.Context, id string, size int, done func(removed bool) error) error {
+	c.request.Rows = append(c.request.Rows, id)
+	c.callbacks = append(c.callbacks, done)
+	c.idBytes += len(id)
+	c.rowBytes += size
+	if c.idBytes < checkedIDBytes && c.rowBytes < checkedRowBytes {
+		return nil
+	}
+	return c.flush(ctx)
+}
+
+func (c *removalChecker) flush(ctx context.Context) error {
+	if len(c.callbacks) == 0 {
+		return nil
+	}
+	response, err := c.client.FindRemovedRows(ctx, c.request)
+	removed := map[string]bool{}
+	for _, id := range response.GetRows() {
+		removed[id] = true
+	}
+	for i := 0; err == nil && i < len(c.callbacks); i++ {
+		err = c.callbacks[i](removed[c.request.Rows[i]])
+	}
+	c.request.Rows, c.callbacks, c.idBytes, c.rowBytes = nil, nil, 0, 0
+	return err
+}

@@ -1,0 +1,82 @@
+package sqlcheck
+
+import (
+	"cmp"
+	"regexp"
+
+	"github.com/sqlc-dev/meyer/ast"
+)
+
+type comparison int
+
+const (
+	equality comparison = iota
+	order
+)
+
+var (
+	isoPattern  = regexp.MustCompile(`^\d{4}-\d\d-\d\d[Tt]`)
+	yearOrMonth = regexp.MustCompile(`^\d{4}(-\d\d)?$`)
+	unpadded    = regexp.MustCompile(`^\d($|:)`)
+	truthValue  = regexp.MustCompile(`^(?i:true|false|t|f|yes|no)$`)
+)
+
+// condition checks the predicates that are not binary operators.
+func (c *checker) condition(s *scope, expr ast.Expr) {
+	switch e := expr.(type) {
+	case *ast.IsExpr:
+		c.compare(e, equality, c.value(s, e.X), c.value(s, e.Y))
+	case *ast.BetweenExpr:
+		x := c.value(s, e.X)
+		c.compare(e, order, x, c.value(s, e.Lo))
+		c.compare(e, order, x, c.value(s, e.Hi))
+	case *ast.InExpr:
+		x := c.value(s, e.X)
+		for _, item := range e.List {
+			c.compare(e, equality, x, c.value(s, item))
+		}
+		if e.Select != nil {
+			c.compare(e, equality, x, c.scalar(s, e.Select))
+		}
+	case *ast.LikeExpr:
+		x, pattern := c.value(s, e.X), c.value(s, e.Y)
+		if x.isTime() && !x.constant && isoPattern.MatchString(pattern.literal) {
+			c.warn(e, "the text of a time has a space in place of the T, as in '2024-03-01 09:30:00'")
+		}
+	default:
+		c.visit(s, e)
+	}
+}
+
+func (c *checker) compare(e ast.Expr, how comparison, x, y value) {
+	if x.constant && y.constant { // such as :shop = 'all'
+		return
+	}
+	problem := cmp.Or(mismatch(how, x, y), mismatch(how, y, x))
+	if problem != "" {
+		c.warn(e, "%s", problem)
+	}
+}
+
+// mismatch describes why comparing x with y does not do what it seems to, or returns "".
+func mismatch(how comparison, x, y value) string {
+	switch {
+	case x.isTime() && y.isNumber():
+		return "this compares a time, which is text, with a number; quote a date, as in '2024-03-01', " +
+			"or convert with unixepoch(TIME) or datetime(SECONDS, 'unixepoch')"
+	case x.isInteger() && truthValue.MatchString(y.literal):
+		return "a boolean is 1 or 0, and equals no text; write true or false without quotes"
+	case x.isNumber() && y.isWord():
+		return "this compares a number with text that is not one; write a number"
+	case x.isText() && y.isNumber() && !x.affinity && !y.affinity:
+		return "any text is greater than any number; use a number on both sides, such as date_part('hour', TIME), " +
+			"unixepoch(TIME) or CAST(TEXT AS INTEGER)"
+	case x.isTime() && y.class == text && y.literal != "" && (how == equality || !yearOrMonth.MatchString(y.literal)):
+		return "this compares a time with text that is not one; " + wantTime
+	case (x.class == twoDigits || x.class == clock) && y.isText() && unpadded.MatchString(y.literal):
+		return "this compares text that has a leading zero; write two digits, as in '09'"
+	case x.midnightIn != nil && y.class == date:
+		return "date_trunc returns the local midnight in UTC, but a date is midnight in UTC; " + wantLocal
+	}
+	return ""
+}

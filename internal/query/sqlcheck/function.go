@@ -1,0 +1,100 @@
+package sqlcheck
+
+import (
+	"slices"
+
+	"github.com/sqlc-dev/meyer/ast"
+)
+
+func (c *checker) call(s *scope, e *ast.FuncCall) value {
+	name := nameOf(e.Name)
+	if len(e.Args) > 0 && slices.Contains([]string{"floor", "trunc", "round", "ceil", "ceiling"}, name) {
+		c.wantsFraction[unwrap(e.Args[0])] = name != "floor" && name != "trunc"
+	}
+	args := c.values(s, e.Args)
+	c.value(s, e.Filter)
+	if e.Over != nil {
+		c.window(s, e.Over)
+	}
+	first := argument(args, 0)
+	switch name {
+	case "date", "time", "datetime", "unixepoch", "julianday":
+		return c.sqliteTime(e, 0, args, timeClasses[name])
+	case "strftime":
+		return c.strftime(e, args)
+	case "now", "date_trunc", "date_part", "date_diff", "timezone":
+		return c.calendarCall(name, args)
+	case "timediff":
+		return value{class: text}
+	case "count", "count_if":
+		return value{class: integer, total: true}
+	case "length", "row_number", "rank", "dense_rank":
+		return value{class: integer}
+	case "min", "max", "least", "greatest", "coalesce", "ifnull":
+		return computed(args...)
+	case "nullif", "first_value", "last_value", "nth_value":
+		return computed(first)
+	case "lag", "lead":
+		return computed(first, argument(args, 2))
+	case "iif", "if":
+		if len(args) <= 3 {
+			return computed(argument(args, 1), argument(args, 2))
+		}
+	case "sum", "abs", "avg", "total", "round", "floor", "ceil", "ceiling", "trunc",
+		"stddev", "stddev_samp", "stddev_pop", "variance", "var_samp", "var_pop",
+		"corr", "covar_samp", "covar_pop", "regr_slope", "regr_intercept", "regr_r2":
+		return c.numericCall(e, name, args)
+	}
+	return value{}
+}
+
+// argument returns NULL for a missing argument.
+func argument(args []value, i int) value {
+	if i >= len(args) {
+		return value{class: null}
+	}
+	return args[i]
+}
+
+func (c *checker) numericCall(e *ast.FuncCall, name string, args []value) value {
+	if i := slices.IndexFunc(args, value.isTime); i >= 0 {
+		return c.warn(e, "%s takes numbers, but a time is text; pass unixepoch(%v), or use date_trunc", name, e.Args[i])
+	}
+	switch first := argument(args, 0); {
+	case first.isInteger() && (name == "sum" || name == "abs"):
+		return value{class: integer, total: name == "sum"}
+	case first.class == unixTime || first.class == julianDay:
+		return value{class: first.class}
+	}
+	return value{class: float}
+}
+
+// ordering is the last term of a window's ORDER BY. A RANGE with an offset has only one.
+type ordering struct {
+	value
+	expr ast.Expr
+}
+
+func (c *checker) window(s *scope, w *ast.WindowDef) ordering {
+	c.values(s, w.Partition)
+	by := s.windows[nameOf(w.Base)]
+	for _, term := range w.OrderBy {
+		by = ordering{c.value(s, term.Expr), term.Expr}
+	}
+	for _, bound := range []*ast.FrameBound{w.StartBound, w.EndBound} {
+		if w.Frame == ast.FrameRange && bound != nil && bound.Expr != nil && by.isText() {
+			c.warn(bound, "RANGE ignores the offset, because %v is text; order the window by a number, such as "+
+				"unixepoch(TIME) for seconds or julianday(TIME) for days", by.expr)
+			break
+		}
+	}
+	return by
+}
+
+func (c *checker) series(s *scope, t *ast.TableRef) {
+	args := c.values(s, t.Args)
+	if slices.ContainsFunc(args, value.isTime) {
+		c.warn(t.Name, yearOnly+"select date(value, 'unixepoch') from "+
+			"generate_series(unixepoch(FIRST), unixepoch(LAST), 86400)")
+	}
+}
