@@ -18,9 +18,10 @@ func decompress(data []byte, mem *scratch) ([]byte, error) {
 	return decompressor.DecodeAll(data[n:], mem.take(int(size) + decoderSlack)[:0])
 }
 
-func unpack(data []byte, v contents, limit uint64) error {
+func unpack(data []byte, v contents, limit uint64, memory *arena[uint64]) error {
 	c := &codec{reading: true}
 	u := newUnpacker(c, data)
+	u.memory = memory
 	for len(u.header) > 0 && !c.bad {
 		col := &column{codec: c}
 		if count := u.get(); count > 0 && c.require(count <= limit) {
@@ -38,6 +39,7 @@ func unpack(data []byte, v contents, limit uint64) error {
 type unpacker struct {
 	*codec
 	header, short, long []byte
+	memory              *arena[uint64]
 }
 
 func newUnpacker(c *codec, data []byte) *unpacker {
@@ -108,7 +110,7 @@ func (u *unpacker) dictionary(count uint64) []uint64 {
 	for i := range min(u.get(), uint64(len(distinct))) {
 		distinct[i] = u.get()
 	}
-	values := make([]uint64, count)
+	values := u.memory.take(int(count))
 	for i, b := range u.stream(count) {
 		values[i] = distinct[b]
 	}
@@ -120,18 +122,30 @@ func (u *unpacker) numbers(encoding, count uint64) []uint64 {
 	if !u.require(encoding <= asDeltas && width <= 8) {
 		return nil
 	}
-	values := make([]uint64, count)
+	values := u.memory.take(int(count))
+	clear(values)
 	for plane := range width {
-		for i, b := range u.stream(count) {
-			values[i] |= uint64(b) << (8 * plane)
-		}
+		addPlane(values, u.stream(count), 8*plane)
 	}
-	var previous uint64
-	for i, v := range values {
-		if encoding == asDeltas {
-			v = previous + unzigzag(v)
+	switch {
+	case encoding == asDeltas:
+		var sum uint64
+		for i, delta := range values {
+			sum += unzigzag(delta)
+			values[i] = base + sum*unit
 		}
-		values[i], previous = base+v*unit, v
+	case base != 0 || unit != 1 && width > 0:
+		for i, v := range values {
+			values[i] = base + v*unit
+		}
 	}
 	return values
+}
+
+// addPlane sets one byte of each number.
+func addPlane(values []uint64, plane []byte, shift uint64) {
+	values = values[:len(plane)]
+	for i, b := range plane {
+		values[i] |= uint64(b) << (shift % 64)
+	}
 }

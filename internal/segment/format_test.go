@@ -158,13 +158,13 @@ func FuzzSection(f *testing.F) {
 	}
 	f.Add(must(decompress(encode(&summary{[][]Span{{{Class{Kind: 1, Mark: true}, -5, 9}}, nil}}), nil)))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		_ = unpack(data, &columnBlock{}, 1<<14)
+		_ = unpack(data, &columnBlock{}, 1<<14, nil)
 		for _, v := range [][2]contents{{&page{}, &page{}}, {&footer{format: columnFormat}, &footer{format: columnFormat}},
 			{&footer{format: rowFormat}, &footer{format: rowFormat}}, {&summary{}, &summary{}}} {
-			if unpack(data, v[0], 1<<14) != nil {
+			if unpack(data, v[0], 1<<14, nil) != nil {
 				continue
 			}
-			err := unpack(must(decompress(encode(v[0]), nil)), v[1], maxNumbers)
+			err := unpack(must(decompress(encode(v[0]), nil)), v[1], maxNumbers, nil)
 			if err != nil || !reflect.DeepEqual(v[0], v[1]) {
 				t.Fatalf("%T changed in a round trip: %v", v[0], err)
 			}

@@ -158,7 +158,7 @@ func load[T contents](ctx context.Context, r *Reader, s section, v T) (T, error)
 	if err != nil {
 		return v, err
 	}
-	if err := unpack(data, v, maxNumbers); err != nil {
+	if err := unpack(data, v, maxNumbers, nil); err != nil {
 		return v, r.damaged("offset %d: %w", s.offset, err)
 	}
 	r.cache.put(r.key(s.offset, true), v, v.memory())

@@ -7,10 +7,7 @@ const maxScratch = 16 << 20
 
 // scratch has the buffers that decoding one block needs only briefly. Without it, most of the time goes to clearing and
 // collecting them. A nil scratch allocates.
-type scratch struct {
-	buffer []byte
-	used   int
-}
+type scratch arena[byte]
 
 var scratches = sync.Pool{New: func() any { return new(scratch) }}
 
@@ -23,14 +20,22 @@ func (s *scratch) release() {
 	}
 }
 
-// take returns n bytes with arbitrary contents. The result is never nil.
-func (s *scratch) take(n int) []byte {
-	if s == nil || n == 0 {
-		return make([]byte, n)
+func (s *scratch) take(n int) []byte { return (*arena[byte])(s).take(n) }
+
+// arena hands out slices of one growing buffer. A nil arena allocates.
+type arena[T any] struct {
+	buffer []T
+	used   int
+}
+
+// take returns n elements with arbitrary contents. The result is never nil.
+func (a *arena[T]) take(n int) []T {
+	if a == nil || n == 0 {
+		return make([]T, n)
 	}
-	if s.used+n > len(s.buffer) {
-		s.buffer, s.used = make([]byte, max(n, 2*len(s.buffer))), 0
+	if a.used+n > len(a.buffer) {
+		a.buffer, a.used = make([]T, max(n, 2*len(a.buffer))), 0
 	}
-	s.used += n
-	return s.buffer[s.used-n : s.used : s.used]
+	a.used += n
+	return a.buffer[a.used-n : a.used : a.used]
 }

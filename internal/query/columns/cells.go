@@ -81,28 +81,32 @@ func (c *cells) encode() []byte {
 	return segment.EncodeVectors(heads, segment.Vector{Numbers: tails}, segment.Vector{Numbers: c.choices})
 }
 
-func decodeCells(section []byte, rows int) (*cells, error) {
-	vectors, err := segment.DecodeVectors(section, 3, 3*rows)
+func decodeCells(d *segment.VectorDecoder, section []byte, rows int) (*cells, error) {
+	vectors, err := d.Decode(section, 3, 3*rows)
 	if err != nil {
 		return nil, err
 	}
 	lengths, heads, tails := vectors[0].Numbers, vectors[0].Data, vectors[1].Numbers
-	c := &cells{data: make([]byte, 0, len(heads)+tailBytes*len(lengths)), ends: make([]uint32, len(lengths)),
+	c := &cells{data: d.Buffer(len(heads) + tailBytes*len(lengths)), ends: make([]uint32, len(lengths)),
 		choices: vectors[2].Numbers}
 	if len(tails) != len(lengths) || !c.covers(rows) {
 		return nil, ErrCorrupt
 	}
+	data := c.data
 	for i, length := range lengths {
 		tail := min(length, tailBytes)
 		head := length - tail
 		if head > uint64(len(heads)) {
 			return nil, ErrCorrupt
 		}
-		c.data, heads = append(c.data, heads[:head]...), heads[head:]
-		end := len(c.data) + int(tail)
-		c.data = binary.BigEndian.AppendUint64(c.data, tails[i]<<(8*(tailBytes-tail)))[:end]
+		if head > 0 {
+			data, heads = append(data, heads[:head]...), heads[head:]
+		}
+		end := len(data) + int(tail)
+		data = binary.BigEndian.AppendUint64(data, tails[i]<<(8*(tailBytes-tail)))[:end]
 		c.ends[i] = uint32(end)
 	}
+	c.data = data
 	return c, nil
 }
 

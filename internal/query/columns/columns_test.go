@@ -173,7 +173,7 @@ func FuzzCells(f *testing.F) {
 	f.Add(c.encode(), uint8(6))
 	f.Add(c.dictionary().encode(), uint8(6))
 	f.Fuzz(func(_ *testing.T, section []byte, rows uint8) {
-		c, err := decodeCells(section, int(rows))
+		c, err := decodeCells(new(segment.VectorDecoder), section, int(rows))
 		for row := 0; err == nil && row < int(rows); row++ {
 			c.at(row)
 		}

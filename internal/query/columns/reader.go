@@ -28,6 +28,7 @@ type Reader struct {
 	name    string
 	extents map[int64][]byte
 	index   scanv1.CopyIndex
+	decoder *segment.VectorDecoder
 	// filters is the offset of the first filter.
 	filters int64
 	// Bytes counts the decoded bytes.
@@ -36,7 +37,8 @@ type Reader struct {
 
 // Open reads the index of a segment's copy. A store that is a [segment.Repairer] learns of a missing or corrupt copy.
 func Open(ctx context.Context, store archive.Store, of segment.Info) (*Reader, error) {
-	r := &Reader{store: store, name: layout.ColumnsOf(of.Name), extents: map[int64][]byte{}}
+	r := &Reader{store: store, name: layout.ColumnsOf(of.Name), extents: map[int64][]byte{},
+		decoder: segment.NewVectorDecoder()}
 	return r, r.report(r.readIndex(ctx, of))
 }
 
@@ -135,15 +137,19 @@ func (r *Reader) Close() {
 	for _, extent := range r.extents {
 		buffers.Put((*[extentBytes]byte)(extent[:extentBytes]))
 	}
-	r.extents = nil
+	r.decoder.Release()
+	r.extents, r.decoder = nil, nil
 }
+
+// ReleaseTables invalidates the tables, so that the next ones reuse their memory.
+func (r *Reader) ReleaseTables() { r.decoder.Reset() }
 
 func (r *Reader) cells(ctx context.Context, s *scanv1.CopySection, rows int) (*cells, error) {
 	data, err := r.section(ctx, r.filters+r.index.FilterBytes, s)
 	if err != nil {
 		return nil, err
 	}
-	c, err := decodeCells(data, rows)
+	c, err := decodeCells(r.decoder, data, rows)
 	if err != nil {
 		return nil, err
 	}
@@ -156,7 +162,7 @@ func (r *Reader) numbers(ctx context.Context, s *scanv1.CopySection, rows int) (
 	if err != nil {
 		return nil, err
 	}
-	vectors, err := segment.DecodeVectors(data, numberVectors, numberVectors*rows)
+	vectors, err := r.decoder.Decode(data, numberVectors, numberVectors*rows)
 	for _, v := range vectors {
 		if len(v.Numbers) != rows {
 			return nil, ErrCorrupt

@@ -90,7 +90,11 @@ func (g *Grouper) Absorb(r *Record, row int) bool {
 		if c.separate {
 			return false
 		}
-		g.key = append(g.key, c.key...)
+		if len(c.key) == 1 { // most are, and this avoids a call
+			g.key = append(g.key, c.key[0])
+		} else {
+			g.key = append(g.key, c.key...)
+		}
 		if t.Measured {
 			g.totals = append(g.totals, c.totals)
 		}

@@ -28,6 +28,11 @@ func (in *input) bind(t *columns.Table) (ok bool) {
 	return ok
 }
 
+// isAbsent reports whether no row of the bound table has the value.
+func (in *input) isAbsent() bool {
+	return len(in.columns) == 0 && in.Source != scanv1.Source_SOURCE_TIME && in.Source != scanv1.Source_SOURCE_EVENT_TIME
+}
+
 // cell reads the current row of a table, or the record if the table is nil. It reports false if the value is ambiguous.
 // The next call may reuse the memory.
 func (in *input) cell(r *Record, t *columns.Table) (cell []byte, ok bool) {

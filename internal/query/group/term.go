@@ -21,6 +21,8 @@ type term struct {
 	buckets []*bucket
 	// classes has one for each cell of the bound column, if that is a dictionary.
 	classes []class
+	// uniform says that all rows of the bound table are in the first class.
+	uniform bool
 	current class
 }
 
@@ -58,18 +60,29 @@ func (t *term) bind(table *columns.Table) bool {
 	if !t.input.bind(table) {
 		return false
 	}
-	if len(t.input.columns) != 1 {
-		return true
+	switch {
+	case len(t.input.columns) == 1:
+		for _, cell := range t.input.columns[0].Dictionary() {
+			t.addClass(cell)
+		}
+	case t.input.isAbsent():
+		t.addClass(nil)
 	}
-	for i, cell := range t.input.columns[0].Dictionary() {
-		t.classes = slices.Grow(t.classes, 1)[:i+1] // reuses the keys of the last table
-		t.classify(&t.classes[i], cell)
-	}
+	t.uniform = len(t.classes) == 1
 	return true
+}
+
+func (t *term) addClass(cell []byte) {
+	n := len(t.classes)
+	t.classes = slices.Grow(t.classes, 1)[:n+1] // reuses the keys of the last table
+	t.classify(&t.classes[n], cell)
 }
 
 // classOf takes the arguments of [input.cell]. The next call may reuse the memory.
 func (t *term) classOf(r *Record, table *columns.Table) *class {
+	if table != nil && t.uniform {
+		return &t.classes[0]
+	}
 	if table != nil && len(t.classes) > 0 {
 		return &t.classes[t.input.columns[0].Choice(table)]
 	}

@@ -93,6 +93,7 @@ func (p *page) readCopy(ctx context.Context, j *JournalPage, sealed *persistence
 		if err != nil {
 			return err
 		}
+		r.ReleaseTables()
 		advance(group.Last)
 		if j.At.Index == last || p.full() || len(tables) > 0 && pace.Contended(ctx) {
 			return nil
