@@ -121,15 +121,16 @@ func (q question) measure(ctx context.Context, s historian, want int64, r result
 	return nil
 }
 
-func (s *smallGranary) label(ctx context.Context, frauds []string, _ int64) error {
+func (s *smallGranary) label(ctx context.Context, frauds []string, end int64) error {
 	err := s.apply(ctx, labelledApp)
 	if err != nil {
 		return err
 	}
+	reported := time.UnixMicro(end).UTC().Format(time.RFC3339Nano)
 	for ids := range slices.Chunk(frauds, appBatch) {
 		request := &appv1.SendEventsRequest{App: s.app, Event: "fraud_label", WaitAll: true}
 		for _, id := range ids {
-			request.Events = append(request.Events, fmt.Sprintf(`{"id":%q}`, id))
+			request.Events = append(request.Events, fmt.Sprintf(`{"id":%q,"value":true,"at":%q}`, id, reported))
 		}
 		err := rpcretry.Call(ctx, stallTimeout, func() error {
 			_, err := s.service.SendEvents(ctx, request)

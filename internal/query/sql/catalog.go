@@ -125,7 +125,7 @@ type Catalog struct {
 var addedLate = []string{
 	"stream:fraud.decisions", "event:user/granary.user.v1.Purchased", "event:merchant/granary.merchant.v1.Attempted",
 	"event:granary.scorer/granary.fraud.v1.Sampler", "event:granary.scorer/granary.fraud.v1.PolicySpread",
-	"event:granary.policy/granary.fraud.v1.ReplacePolicy",
+	"event:granary.policy/granary.fraud.v1.ReplacePolicy", "system:cases",
 }
 
 // NewCatalog returns the system tables and those of the kinds and their streams, except the ones whose names depend on
@@ -133,7 +133,9 @@ var addedLate = []string{
 func NewCatalog(kinds *grains.Catalog, system ...*Table) *Catalog {
 	c := &Catalog{byName: map[string]*Table{}, types: &messageTypes{kinds: kinds}}
 	for _, t := range system {
-		c.add(t, t.Name)
+		name := t.Name
+		t.Name = "" // a topic may have it
+		c.add(t, strings.Replace(name, "_", ":", 1), name)
 	}
 	// The records of all apps are in one kind. WithApps adds tables that show one app each.
 	public := slices.DeleteFunc(slices.Clone(kinds.Kinds()), func(k *grains.Definition) bool {

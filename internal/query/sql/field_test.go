@@ -198,6 +198,14 @@ func TestTopicsKeepTheirNamesFromNewerBuiltInTables(t *testing.T) {
 	}
 }
 
+func TestTopicKeepsTheNameOfANewerSystemTable(t *testing.T) {
+	base := NewCatalog(builtin.types.kinds, SystemTable("system_cases", "", &accountv1.Charged{}, nil))
+	c := base.WithTopics(Topic{Name: "system.cases"})
+	if c.Table("system_cases") != c.Table("topic:system.cases") || c.Table("system:cases").Name != "system:cases" {
+		t.Errorf("system_cases is %q", c.Table("system_cases").Description)
+	}
+}
+
 func TestUndecodableRowFailsTheQuery(t *testing.T) {
 	m := &memory{}
 	m.add(scan.States, scan.Row{Key: []byte("k"), Data: []byte{0x10}}, nil)

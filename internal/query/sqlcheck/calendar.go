@@ -53,7 +53,7 @@ func (c *checker) calendarCall(function string, args []value) value {
 		parseConstant(c, function, first, Zone)
 		return value{class: dateTime}
 	}
-	result := value{class: dateTime, timestamp: true}
+	result := value{class: dateTime, timestamp: true, current: function == "now"}
 	unit := parseConstant(c, function, first, Unit)
 	zone := parseConstant(c, function, argument(args, 2), Zone)
 	west, east := offsets(zone)

@@ -50,6 +50,10 @@ var mistakes = [][2]string{
 	{"CAST(card AS STRING)", "CAST(card AS TEXT)"},
 	{"datetime('now', '-2 weeks')", "'-14 days'"},
 	{"date(at, '-' || cents || ' weeks')", "'-7 days'"},
+	{"date('now', '-1 month', 'start of month')", "'floor'"},
+	{"date(current_date, '-3 months')", "'floor'"},
+	{"date(now(), '-3 months')", "'floor'"},
+	{"date(at, '+1 month')", "'floor'"},
 	{"date(at, -7)", "'-7 days'"},
 	{"date(at, 'start of week')", "date_trunc('week', at)"},
 	{"strftime('%H', at, 'America/Sao_Paulo')", "timezone('America/Sao_Paulo', at)"},
@@ -103,6 +107,8 @@ func TestMistakesGetOneWarning(t *testing.T) {
 func TestCorrectStatementsGetNoWarning(t *testing.T) {
 	for _, correct := range []string{
 		"at >= date('now', '-7 days'), at > '2024-03', at < '2024-03-01T09:30:00+0100', at > :first, at IS NULL, at > ''",
+		"date(at, 'start of month', '+1 month'), date('now', '-1 month', 'floor'), date('2024-03-01', '+1 month')",
+		"date(date_trunc('month', at), '+1 month')",
 		"unixepoch(at) / 3600, cents / 1000, cents / (10 * 10), count(*) / 10 * 10, cents / :width, amount / cents",
 		"1.0 * sum(fraud) / count(*), CAST(sum(fraud) AS REAL) / count(*), total(fraud) / count(*), sum(cents) / 100.0",
 		"CAST(sum(cents) / count(*) AS INTEGER), floor((cents / cents)), sum(iif(fraud, 1.0, 0)) / count(*)",

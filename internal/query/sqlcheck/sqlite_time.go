@@ -59,12 +59,23 @@ func (c *checker) sqliteTime(e *ast.FuncCall, first int, args []value, result cl
 			"days, or quote a date, as in '2024-03-01'")
 	case scale.class == null && isEast(at.midnightIn) && result == date:
 		return c.warn(e, dayBefore)
+	case months.MatchString(modifier) && mayEndMonth(at) && !rounding.MatchString(argument(args, first+2).literal):
+		return c.warn(e, "a day that the other month lacks, such as the 31st, moves into the following month; "+
+			"add the modifier 'floor' after '%s', or put 'start of month' before it", scale.literal)
 	}
 	return value{class: result}
 }
 
+// mayEndMonth reports whether a time can be the 29th to 31st of a month. Computed times are often the 1st.
+func mayEndMonth(at value) bool {
+	return at.current || at.isTime() && at.affinity || lateDay.MatchString(at.literal)
+}
+
 var (
 	weeks       = regexp.MustCompile(`^([-+]?\d{1,6})\s*weeks?$`)
+	months      = regexp.MustCompile(`^[-+]?\d+\s+months?$`)
+	rounding    = regexp.MustCompile(`(?i)^(floor|ceiling)$`)
+	lateDay     = regexp.MustCompile(`(?i)^(now$|\d{4}-\d\d-(29|3))`)
 	foreignUnit = regexp.MustCompile(`(?i)(week|quarter|ago)s?$`)
 )
 

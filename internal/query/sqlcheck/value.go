@@ -40,6 +40,8 @@ type value struct {
 	total bool
 	// timestamp is set for the results of date_trunc and now.
 	timestamp bool
+	// current is set for the date or time at which the statement runs.
+	current bool
 	// midnightIn is the zone in which date_trunc took the start of a day.
 	midnightIn *time.Location
 }
@@ -97,6 +99,7 @@ func literalValue(l *ast.Literal) value {
 		return textValue(l.Value)
 	}
 	v := value{class: literalClasses[l.Kind]}
+	v.current = v.isTime()
 	if v.isNumber() {
 		v.constant, v.literal = true, l.Value
 	}
