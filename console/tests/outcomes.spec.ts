@@ -1,6 +1,7 @@
 import type { Locator, Page } from '@playwright/test';
 import { arrange, periodStart } from '../src/views/apps/daily';
 import { amountOf } from '../src/views/outcomes/amount';
+import { defaultPeriod } from '../src/views/outcomes/period';
 import { button, expect, expectPresentable, panel, screenshot, test as base } from './fixtures';
 import { Client, start } from './granary';
 import { markup } from './seed';
@@ -298,4 +299,55 @@ test('an app without labels or amounts has only a breakdown', async ({ page, nod
   await page.goto('outcomes?app=bare');
   await expectRows(panel(page, 'Breakdown of payment'), ['decline | 1 | 1 (100%) | 0']);
   await expect(panel(page, /^(Rate|Money) of/)).toHaveCount(0);
+});
+
+test('the default period reaches mature events, if there are any', () => {
+  const now = Date.parse('2026-03-10');
+  const period = (afterDays: number, length: number, idleDays = 0) => {
+    const labels = [{ name: 'fraud', event: 'e', otherwiseFalse: true, afterMicros: String(afterDays * 86_400e6) }];
+    const stats = Array.from({ length }, (_, i) => ({
+      day: new Date(now - (idleDays + i) * 86_400_000).toISOString().slice(0, 10),
+      event: 'e',
+      outcomes: [{ outcome: 'approve', hits: { count: '1' } }],
+    }));
+    return defaultPeriod(labels, stats.toReversed(), now);
+  };
+  expect([0, 30, 60, 90, 200].map((after) => period(after, 400))).toEqual([30, 90, 90, 180, 400]);
+  expect([50, 1000].map((idle) => period(60, 400, idle))).toEqual([180, 90]);
+  expect(period(60, 50)).toBe(30);
+});
+
+test('old history with late labels opens on a mature rate, and has rows for the starters', async ({ page, node }) => {
+  await apply(node, till.replace('app: till', 'app: archive').replace('after: 7d', 'after: 60d'));
+  const payments = Array.from({ length: 600 }, (_, i) => ({
+    id: `p${i}`,
+    at: new Date(Date.UTC(2024, 0, 1, 4 * i)).toISOString(),
+    card: `c${i % 50}`,
+    cents: i % 17 ? 1000 + i : 150_000,
+    currency: 'EUR',
+  }));
+  await send(node, 'archive', 'payment', payments);
+  const frauds = payments.filter((_, i) => i % 25 === 1 && i < 450).map(({ id }) => ({ id }));
+  await send(node, 'archive', 'fraud_label', frauds);
+  await page.goto('outcomes?app=archive');
+  const rate = panel(page, 'Rate of fraud in payment');
+  await expect(rate.getByRole('definition').first()).toContainText('7 of 169 that passed');
+  await expect(page.getByLabel('Period')).toHaveValue('90');
+  await expect(panel(page, 'Breakdown of payment')).toContainText('of 169');
+  await screenshot(page, 'outcomes-mature');
+  await page.getByLabel('Period').selectOption('30');
+  await expect(rate).toContainText('No passed event of this period is that old');
+
+  const start = async (name: RegExp) => {
+    await page.goto('sql');
+    await panel(page, 'Starter queries').getByRole('link', { name }).click();
+  };
+  await start(/outcome and rule.*archive_/);
+  await expectRows(panel(page, 'Result'), ['approve | NULL | 39', 'decline | large | 3']);
+  await expect(page.getByRole('list', { name: 'Warnings' })).toHaveCount(0);
+  await start(/Latest events.*archive_/);
+  await expect(panel(page, 'Result').getByRole('row').nth(1)).toContainText('p599');
+  await send(node, 'archive', 'payment', [{ id: 'live', at: new Date().toISOString(), card: 'c' }]);
+  await start(/outcome and rule.*archive_/);
+  await expectRows(panel(page, 'Result'), ['approve | NULL | 1']);
 });

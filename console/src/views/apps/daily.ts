@@ -2,7 +2,7 @@
 import type { DayStats } from './stats';
 
 const dayMillis = 86_400_000;
-const dayNumber = (date: string) => Date.parse(date) / dayMillis;
+export const dayNumber = (date: string) => Date.parse(date) / dayMillis;
 const sum = (numbers: number[]) => numbers.reduce((a, b) => a + b, 0);
 
 export interface Day {

@@ -93,6 +93,7 @@
       The rate divides by all events that passed, with or without a label.
       {#if otherwiseFalse}
         An event is mature after {age}. Until then its label may still arrive, so the immature rate is likely to rise.
+        {#if points.length && !sum('mature_count')}No passed event of this period is that old.{/if}
       {:else}
         It is a lower bound. To see which days are complete, give {name} <code>otherwise: false</code> and an
         <code>after</code> age.

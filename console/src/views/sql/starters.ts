@@ -21,20 +21,23 @@ interface Template {
 
 const tablesPerTemplate = 4;
 
-// A range of event time spares the scan most of a long history.
-const recent = ({ table, time }: Names) => `FROM ${table}\nWHERE ${time} > datetime('now', '-7 days')`;
+// A range of event time spares the scan most of a long history. max() reads all of it, so it comes second.
+const recent = ({ table, time }: Names) => `FROM ${table}
+WHERE ${time} > datetime(coalesce( -- until now, or until the latest row if all are older
+  (SELECT datetime('now') FROM ${table} WHERE ${time} > datetime('now', '-7 days') LIMIT 1),
+  (SELECT max(${time}) FROM ${table})), '-7 days')`;
 const latest = (names: Names) => `SELECT *\n${recent(names)}\nORDER BY ${names.time} DESC LIMIT 100`;
 const top = (columns: string, by: string) => (names: Names) =>
   `SELECT ${columns}\nFROM ${names.table}\nORDER BY ${by} DESC LIMIT 100`;
 
 const templates: Template[] = [
   {
-    title: 'Decisions by outcome and rule, last 7 days',
+    title: 'Decisions by outcome and rule, last 7 days of data',
     for: /^EVENT decisions:/,
     sql: (names) => `SELECT outcome, rule, count(*) AS decisions\n${recent(names)}\nGROUP BY 1, 2 ORDER BY 3 DESC`,
   },
   {
-    title: 'Decisions per hour, last 7 days',
+    title: 'Decisions per hour, last 7 days of data',
     for: /^EVENT decisions:/,
     sql: (names) =>
       `SELECT date_trunc('hour', ${names.time}) AS hour, count(*) AS decisions, count(rule) AS by_a_rule\n` +
@@ -43,16 +46,16 @@ const templates: Template[] = [
   },
   // Without _incomplete, a feature whose history has expired would fail the statement.
   { title: 'Features of recently active keys', for: /^STATE entity:/, sql: top('*, _incomplete', '_time') },
-  { title: 'Latest events, last 7 days', for: /^EVENT app:(?!.*_label$)/, sql: latest },
+  { title: 'Latest events, last 7 days of data', for: /^EVENT app:(?!.*_label$)/, sql: latest },
   {
-    title: 'Fraud decisions by outcome and rule, last 7 days',
+    title: 'Fraud decisions by outcome and rule, last 7 days of data',
     for: /^STREAM fraud\.decisions$/,
     sql: (names) =>
       `SELECT data ->> '$.decision.outcome' AS outcome, data ->> '$.decision.rule' AS rule, count(*) AS decisions\n` +
       `${recent(names)}\nGROUP BY 1, 2 ORDER BY 3 DESC`,
   },
   {
-    title: 'Latest fraud alerts, last 7 days',
+    title: 'Latest fraud alerts, last 7 days of data',
     for: /^STREAM fraud\.alerts$/,
     sql: (names) =>
       `SELECT event_time, key AS account, data ->> 'merchant' AS merchant,\n` +
@@ -67,7 +70,7 @@ const templates: Template[] = [
     sql: top('key, count, mean_centistars / 100.0 AS stars', 'count'),
   },
   { title: 'Recently active grains', for: /^STATE (?!account$|merchant$|product$)[^:]+$/, sql: top('*', '_time') },
-  { title: 'Latest messages, last 7 days', for: /^TOPIC /, sql: latest },
+  { title: 'Latest messages, last 7 days of data', for: /^TOPIC /, sql: latest },
   {
     title: 'Nodes and their shards',
     for: /^SYSTEM system_nodes$/,
