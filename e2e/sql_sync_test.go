@@ -5,10 +5,12 @@ package e2e
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -31,7 +33,7 @@ decide:
 
 // syncedTables has the hidden columns that a copy of each table adds.
 var syncedTables = map[string]string{"shop_pay": "", "shop_pay_decisions": ", _fraud, _fraud_time, _fraud_mature",
-	"shop_pay_features": ", _incomplete, _fraud_time"}
+	"shop_pay_features": ", _incomplete, _id, _fraud_time"}
 
 type syncFixture struct {
 	*sqlCluster
@@ -107,13 +109,30 @@ func (f syncFixture) erase(card string) {
 	f.run("app", "delete", "shop", "card", card+" é/%", "--yes")
 }
 
-func TestSQLEqualsDuckDBOnASyncedCopy(t *testing.T) {
+// expire drops the history before a time, until the first payment has an id.
+func (f syncFixture) expire(cutoff, first string) {
+	f.run("retention", "set", "--app", "shop", "--before", cutoff)
+	for try := 0; !strings.HasSuffix(f.run("sql", "SELECT min(id) FROM shop_pay"), first); try++ {
+		if try == 10 {
+			f.t.Fatal("the first payments have not expired")
+		}
+		f.run("storage", "compact", "--wait")
+	}
+}
+
+func startSyncFixture(t *testing.T) syncFixture {
 	c := startSQLCluster(t, "--shards", "2")
 	conn, err := client.Dial(c.address(0, 0))
 	must(t, err)
-	defer conn.Close()
+	t.Cleanup(func() { conn.Close() })
 	f := syncFixture{c, testapp.New(t, conn)}
 	f.app.Apply(syncApp)
+	return f
+}
+
+func TestSQLEqualsDuckDBOnASyncedCopy(t *testing.T) {
+	f := startSyncFixture(t)
+	c := f.sqlCluster
 	f.pay(1, "a1", "a2", "b1")
 	f.pay(2, "c1", "c2")
 	cutoff := time.Now().UTC().Format(time.RFC3339Nano)
@@ -152,13 +171,7 @@ func TestSQLEqualsDuckDBOnASyncedCopy(t *testing.T) {
 	f.expect("01 02 03 30/ ", "")
 
 	t.Log("one day expires wholly, and one in part")
-	c.run("retention", "set", "--app", "shop", "--before", cutoff)
-	for try := 0; !strings.HasSuffix(c.run("sql", "SELECT min(id) FROM shop_pay"), "d1"); try++ {
-		if try == 10 {
-			t.Fatal("the first payments have not expired")
-		}
-		c.run("storage", "compact", "--wait")
-	}
+	f.expire(cutoff, "d1")
 	f.expect("", "a1 a2 b1 c1 c2")
 	c.await("SELECT count(_incomplete) FROM shop_pay_features", "1") // g2 is computed again, without g1
 	expectRows(t, c.duck(t, "SELECT count(_incomplete) FROM 'shop_pay_features/*/*.parquet'"), [][]string{{"0"}})
@@ -176,8 +189,72 @@ func TestSQLEqualsDuckDBOnASyncedCopy(t *testing.T) {
 
 	c.run("app", "rm", "shop", "--yes")
 	f.app.Apply(syncApp)
-	_, err = c.try("export", "shop_pay", "--sync", "--force", "--to", "shop_pay/")
+	_, err := c.try("export", "shop_pay", "--sync", "--force", "--to", "shop_pay/")
 	if err == nil || !strings.Contains(err.Error(), "a removed app") || len(f.files("shop_pay")) != 4 {
 		t.Errorf("a sync of a new app with the same name returned %v", err)
 	}
+}
+
+func TestSQLEqualsDuckDBOnASyncedCopyAfterSplitAndRestore(t *testing.T) {
+	f := startSyncFixture(t)
+	f.edit("labels:", "  chargeback: {fields: {payment: string}}\nlabels:", "of: pay", "of: pay, by: chargeback.payment")
+	f.pay(1, "a1", "b1", "c1")
+	cutoff := time.Now().UTC().Format(time.RFC3339Nano)
+	f.run("storage", "compact", "--wait")
+	f.pay(2, "d1", "e1", "f1", "g1")
+	f.app.Send("chargeback", `{"payment":"a1"}`, `{"payment":"b1"}`)
+	f.expect("01 02", "")
+	f.sync("shop_chargeback", "")
+
+	t.Log("splits change nothing")
+	f.run("shard", "split", "1")
+	f.run("shard", "split", "2")
+	f.expect("", "")
+	f.expire(cutoff, "d1")
+	f.expect("", "a1 b1 c1")
+
+	t.Log("the label of an expired payment is retracted")
+	f.run("app", "retract", "shop", "chargeback", "a1", "--yes")
+	f.expect("01/ ", "a1 b1 c1")
+	expectRows(t, f.duck(t, `SELECT id FROM 'shop_pay_decisions/*/*.parquet' WHERE _fraud = 1
+		UNION ALL SELECT id FROM 'shop_pay_features/*/*.parquet' WHERE fraud = 1`), [][]string{{"b1"}, {"b1"}})
+
+	t.Log("that of another is erased by the payment's id")
+	f.run("grain", "delete", "granary.entity/shop/_events/pay/b1", "--yes")
+	f.sync("shop_chargeback", "")
+	if left := f.files("shop_chargeback"); len(left) > 0 {
+		t.Errorf("the copy still has the labels of %v", left)
+	}
+
+	t.Log("a restore loses a payment, and undoes an erasure")
+	backup := "file://" + t.TempDir()
+	f.run("backup", "create", backup)
+	f.pay(3, "d2")
+	f.erase("e")
+	f.expect("02 03", "a1 b1 c1")
+	f.restore(backup)
+	f.pay(3, "d3") // it has the seq of d2
+	for table := range syncedTables {
+		before := f.files(table)
+		_, err := f.try("export", table, "--sync", "--to", table+"/")
+		if err == nil || !strings.Contains(err.Error(), "lacks 1 of") || !maps.Equal(before, f.files(table)) {
+			t.Fatalf("%s: got %v, want a refusal that changes no file", table, err)
+		}
+		f.run("export", table, "--sync", "--force", "--to", table+"/")
+	}
+	f.expect("", "a1 b1 c1")
+	f.erase("e")
+	f.erase("c")
+	f.expect("01 02", "a1 b1")
+}
+
+// restore replaces the cluster with one from a backup.
+func (f syncFixture) restore(backup string) {
+	f.stop(syscall.SIGKILL)
+	for n := range 3 {
+		must(f.t, os.RemoveAll(filepath.Join(f.dir, fmt.Sprint("n", n))))
+	}
+	_, err := outputOf(f.command("restore", backup, "--data-dir", "n0"))
+	must(f.t, err)
+	f.start()
 }

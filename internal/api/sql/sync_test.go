@@ -52,3 +52,19 @@ func TestSyncExplainsEachMissingRow(t *testing.T) {
 		}
 	}
 }
+
+func TestSyncListsRetractedLabels(t *testing.T) {
+	f, first, _ := startRanked(t)
+	const shown = `"sync:retracted:features:store/home_shown"`
+	clicked := f.query("SELECT '_id', _id, 'clicked', _clicked_time, NULL FROM store_home_shown_features WHERE clicked")
+	item := strings.Fields(clicked[0])[1]
+	for event, id := range map[string]string{"click": item, "bought_label": first} {
+		f.must(appv1.NewRetractionServiceClient(f.server.Conn).RetractEvents(t.Context(),
+			&appv1.RetractEventsRequest{App: f.App, Event: event, Ids: []string{id}}))
+	}
+	f.Send("bought_label", `{"id":"`+first+`","value":false}`)
+	f.expect("SELECT id_column, id, label_column, old_time, new_value FROM "+shown, clicked[0])
+	f.expect(`SELECT id, label_column, new_value, new_time > old_time FROM "sync:retracted:features:store/home"`,
+		first+" bought 0 1")
+	f.expect("SELECT count(*) FROM "+shown+" WHERE time >= datetime('now', '+1 hour')", "0")
+}

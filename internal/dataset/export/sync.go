@@ -1,6 +1,7 @@
 package export
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,15 +58,19 @@ func (e *MissingRowsError) Error() string {
 		"retracted; the cluster may have been restored from a backup", e.Rows, e.Day)
 }
 
+var errAppChanged = errors.New("the app changed during the export, so nothing was written; run it again")
+
 // syncRun is the state of one run.
 type syncRun struct {
 	*Sync
-	store    archive.Store // fails once the lock is lost
-	manifest *manifest
-	layout   *layout
-	spool    *Spool
-	days     map[string]*syncDay // by the name of the file
-	report   SyncReport
+	store     archive.Store // fails once the lock is lost
+	manifest  *manifest
+	layout    *layout
+	spool     *Spool
+	days      map[string]*syncDay // by the name of the file
+	moved     movedRows
+	retracted retractedLabels
+	report    SyncReport
 }
 
 // syncDay is a day that the table or the copy has.
@@ -112,6 +117,11 @@ func (r *syncRun) run(ctx context.Context, table *sqlv1.DescribeSyncResponse) er
 		return err
 	}
 	defer r.spool.Close()
+	watermark, err := r.retractionWatermark(ctx)
+	if err != nil {
+		return err
+	}
+	r.manifest.RetractionsFrom = cmp.Or(r.manifest.RetractionsFrom, watermark)
 	err = r.scan(ctx, table)
 	if err != nil {
 		return err
@@ -120,8 +130,13 @@ func (r *syncRun) run(ctx context.Context, table *sqlv1.DescribeSyncResponse) er
 	if err != nil {
 		return err
 	}
+	err = r.selectRetracted(ctx)
+	if err != nil {
+		return err
+	}
 	var rows extsort.Sorter
 	defer rows.Close()
+	defer r.moved.rows.Close()
 	err = r.merge(ctx, &rows)
 	if err != nil {
 		return err
@@ -130,11 +145,11 @@ func (r *syncRun) run(ctx context.Context, table *sqlv1.DescribeSyncResponse) er
 	if err != nil {
 		return err
 	}
-	r.manifest.LastErasure = table.LastErasure // from before the scan
+	r.manifest.LastErasure, r.manifest.RetractionsFrom = table.LastErasure, watermark // from before the scan
 	return r.finish(ctx)
 }
 
-// scan spools and hashes the table, and then notes how much of it may have expired.
+// scan spools and hashes the table, and then notes what may have expired and which labels were retracted.
 func (r *syncRun) scan(ctx context.Context, table *sqlv1.DescribeSyncResponse) error {
 	err := r.Query(ctx, r.layout.statement(table), func(row *sqlv1.Row) error {
 		name, err := r.layout.fileOf(row)
@@ -156,7 +171,7 @@ func (r *syncRun) scan(ctx context.Context, table *sqlv1.DescribeSyncResponse) e
 		return err
 	}
 	if after.Created != table.Created || after.Version != table.Version {
-		return errors.New("the app changed during the export, so nothing was written; run it again")
+		return errAppChanged
 	}
 	for owners, time := range after.ExpiredThrough {
 		r.manifest.ExpiredThrough[owners] = max(r.manifest.ExpiredThrough[owners], time)
@@ -165,7 +180,7 @@ func (r *syncRun) scan(ctx context.Context, table *sqlv1.DescribeSyncResponse) e
 	for i, c := range r.report.Columns {
 		r.manifest.Columns[i].Stored = c.Type
 	}
-	return nil
+	return r.loadRetractedLabels(ctx)
 }
 
 // selectDays marks the days that need a merge.
@@ -173,7 +188,7 @@ func (r *syncRun) selectDays(ctx context.Context, newErasures bool) error {
 	checker := r.newChecker(true)
 	var checked int64
 	for name, d := range r.days {
-		if !r.hasColumns(d.file) || r.manifest.Days[name] != (dayHashes{d.table, d.file.Content}) {
+		if r.moved.file != nil || !r.hasColumns(d.file) || r.manifest.Days[name] != (dayHashes{d.table, d.file.Content}) {
 			d.merged = &mergedDay{}
 			continue
 		}
@@ -188,18 +203,22 @@ func (r *syncRun) selectDays(ctx context.Context, newErasures bool) error {
 			}
 			return nil
 		}
-		f, err := openStored(ctx, r.store, d.file.object)
-		if err != nil {
-			return err
-		}
-		err = f.each([]string{r.layout.columns[r.layout.id].name}, func(row *sqlv1.Row) error {
-			return checker.add(ctx, row.Values[0].GetText(), 0, mark)
-		})
+		err := r.eachText(ctx, d.file, r.layout.id, func(id string) error { return checker.add(ctx, id, 0, mark) })
 		if err != nil {
 			return err
 		}
 	}
 	return checker.flush(ctx)
+}
+
+// eachText visits one column of a file that has the current columns.
+func (r *syncRun) eachText(ctx context.Context, file *syncedFile, column int, visit func(string) error) error {
+	f, err := openStored(ctx, r.store, file.object)
+	if err != nil {
+		return err
+	}
+	names := []string{r.layout.columns[column].name}
+	return f.each(names, func(row *sqlv1.Row) error { return visit(row.Values[0].GetText()) })
 }
 
 // hasColumns reports whether a file exists and has the current columns.
@@ -221,6 +240,10 @@ func (r *syncRun) write(ctx context.Context, rows *extsort.Sorter) error {
 	}
 	r.manifest.Generation++
 	err := r.manifest.save(ctx, r.store) // no file may have a column that the manifest lacks
+	if err != nil {
+		return err
+	}
+	err = r.writeMoved(ctx)
 	if err != nil {
 		return err
 	}
@@ -257,6 +280,10 @@ func (r *syncRun) finish(ctx context.Context) error {
 			return err
 		}
 		r.report.Deleted++
+	}
+	err := r.deleteMoved(ctx)
+	if err != nil {
+		return err
 	}
 	r.report.Kept = len(r.manifest.Days) - r.report.Written
 	return r.manifest.save(ctx, r.store)

@@ -132,6 +132,13 @@ func (l *layout) fileOf(row *sqlv1.Row) (string, error) {
 	return l.days.fileOf(day), err
 }
 
+// sameDay counts a row without a valid time as one of another day.
+func (l *layout) sameDay(a, b *sqlv1.Row) bool {
+	first, _ := l.days.DayOf(a)
+	second, _ := l.days.DayOf(b)
+	return first == second
+}
+
 // statement also reads the retired columns of decisions, for those made between the last run and the edit.
 func (l *layout) statement(table *sqlv1.DescribeSyncResponse) string {
 	var selected []string

@@ -71,7 +71,8 @@ func removePartialFiles(store archive.Store, key string) error {
 	}
 	entries, err := os.ReadDir(directory)
 	for _, e := range entries {
-		if err == nil && e.IsDir() && strings.HasPrefix(e.Name(), key+"=") {
+		own := strings.HasPrefix(e.Name(), key+"=") || e.Name() == movedDirectory
+		if err == nil && e.IsDir() && own {
 			err = archive.NewDir(vfs.Default, filepath.Join(directory, e.Name())).RemovePartial(time.Now())
 		}
 	}

@@ -38,6 +38,8 @@ type syncState struct {
 	ExpiredThrough map[string]int64 `json:"expiredThrough"`
 	// LastErasure is the latest erasure that all files reflect.
 	LastErasure int64 `json:"lastErasure"`
+	// RetractionsFrom is an SQL timestamp. All files reflect the earlier retractions of labels.
+	RetractionsFrom string `json:"retractionsFrom,omitempty"`
 }
 
 type manifest struct {
@@ -122,9 +124,10 @@ func (r *syncRun) load(ctx context.Context, table *sqlv1.DescribeSyncResponse) e
 			return err
 		}
 		r.day(o.Name).file = f
-		if f.Generation > r.manifest.Generation {
-			r.manifest.syncState = f.syncState
-		}
+	}
+	err = r.loadMoved(ctx, table)
+	if err != nil {
+		return err
 	}
 	if r.manifest.ExpiredThrough == nil {
 		r.manifest.ExpiredThrough = map[string]int64{}
@@ -149,6 +152,7 @@ func (r *syncRun) loadManifest(ctx context.Context, table *sqlv1.DescribeSyncRes
 	return r.checkOrigin(&r.manifest.syncState, table)
 }
 
+// loadFooter also replaces a manifest that is older than the file.
 func (r *syncRun) loadFooter(ctx context.Context, o archive.Object, table *sqlv1.DescribeSyncResponse,
 ) (*syncedFile, error) {
 	stored, err := openStored(ctx, r.store, o)
@@ -160,10 +164,13 @@ func (r *syncRun) loadFooter(ctx context.Context, o archive.Object, table *sqlv1
 	f := &syncedFile{object: o}
 	footer, _ := stored.Lookup(footerKey)
 	err = json.Unmarshal([]byte(footer), f)
-	if err != nil || o.Name != (&Days{Key: f.Key}).fileOf(dayOfFile(o.Name)) ||
-		len(f.Columns) != len(stored.columnNames()) || f.Content.Rows != stored.NumRows() {
+	ownName := o.Name == movedName || o.Name == (&Days{Key: f.Key}).fileOf(dayOfFile(o.Name))
+	if err != nil || !ownName || len(f.Columns) != len(stored.columnNames()) || f.Content.Rows != stored.NumRows() {
 		return nil, fmt.Errorf("%v has %s, which --sync did not write; move it away, or use another directory",
 			r.store, o.Name)
+	}
+	if f.Generation > r.manifest.Generation {
+		r.manifest.syncState = f.syncState
 	}
 	return f, r.checkOrigin(&f.syncState, table)
 }

@@ -16,11 +16,26 @@ type mergedDay struct {
 	incomplete int64
 }
 
+// origin says where a version of a row was read. A greater one is at least as recent.
+type origin int64
+
+const (
+	fromDay origin = iota
+	fromMoved
+	fromTable
+)
+
+// copiedRow is a row of a file.
+type copiedRow struct {
+	*sqlv1.Row
+	moved bool
+}
+
 // merger joins the rows of the table and of the files. It joins all days at once, because an edit of the time field
 // moves the rows of a training set to other days.
 type merger struct {
 	*syncRun
-	// byID has records of a row id, whether the row is from the table, and the row unless its day needs no merge.
+	// byID has records of a row id, an origin, and the row unless its day needs no merge.
 	byID    extsort.Sorter
 	out     *extsort.Sorter
 	checker *removalChecker
@@ -33,6 +48,13 @@ func (r *syncRun) merge(ctx context.Context, out *extsort.Sorter) error {
 	m := &merger{syncRun: r, out: out, checker: r.newChecker(false)}
 	defer m.byID.Close()
 	var days, files int64
+	if r.moved.file != nil {
+		files++
+		err := m.addFile(ctx, r.moved.file, fromMoved)
+		if err != nil {
+			return err
+		}
+	}
 	for _, d := range r.days {
 		if d.merged == nil {
 			continue
@@ -43,12 +65,12 @@ func (r *syncRun) merge(ctx context.Context, out *extsort.Sorter) error {
 		}
 		files++
 		r.Progress("reading file", files)
-		err := m.addFile(ctx, d.file)
+		err := m.addFile(ctx, d.file, fromDay)
 		if err != nil {
 			return err
 		}
 	}
-	if days == 0 {
+	if days == 0 && files == 0 {
 		return nil
 	}
 	err := m.addTable(ctx, files > 0)
@@ -61,7 +83,7 @@ func (r *syncRun) merge(ctx context.Context, out *extsort.Sorter) error {
 	return err
 }
 
-func (m *merger) addFile(ctx context.Context, file *syncedFile) error {
+func (m *merger) addFile(ctx context.Context, file *syncedFile, from origin) error {
 	f, err := openStored(ctx, m.store, file.object)
 	if err != nil {
 		return err
@@ -69,7 +91,8 @@ func (m *merger) addFile(ctx context.Context, file *syncedFile) error {
 	convert := m.layout.converter(file.Columns)
 	return f.each(f.columnNames(), func(row *sqlv1.Row) error {
 		row = convert(row)
-		return m.add(m.idOf(row), false, row)
+		m.replaceRetracted(row)
+		return m.add(m.idOf(row), from, row)
 	})
 }
 
@@ -81,11 +104,11 @@ func (m *merger) addTable(ctx context.Context, join bool) error {
 		}
 		switch selected := m.days[name].merged != nil; {
 		case selected && join:
-			return m.add(m.idOf(row), true, row)
+			return m.add(m.idOf(row), fromTable, row)
 		case selected:
-			return m.emit(row)
+			return m.emit(row, false)
 		case join:
-			return m.add(m.idOf(row), true, &sqlv1.Row{})
+			return m.add(m.idOf(row), fromTable, &sqlv1.Row{})
 		}
 		return nil
 	})
@@ -93,17 +116,17 @@ func (m *merger) addTable(ctx context.Context, join bool) error {
 
 func (m *merger) idOf(row *sqlv1.Row) string { return row.Values[m.layout.id].GetText() }
 
-func (m *merger) add(id string, fromTable bool, row *sqlv1.Row) error {
+func (m *merger) add(id string, from origin, row *sqlv1.Row) error {
 	data, err := row.MarshalVT()
 	if err != nil {
 		return err
 	}
-	m.buffer = append(m.buffer[:0].Text(id).Bool(fromTable), data...)
+	m.buffer = append(m.buffer[:0].Text(id).Int(int64(from)), data...)
 	return m.byID.Add(m.buffer)
 }
 
 func (m *merger) join(ctx context.Context) error {
-	var old *sqlv1.Row // the row of a file that has no match yet
+	var old *copiedRow // the row of a file that has no match yet
 	var n int64
 	for record, err := range m.byID.All() {
 		if n%progressRows == 0 {
@@ -127,31 +150,33 @@ func (m *merger) join(ctx context.Context) error {
 	return m.checker.flush(ctx)
 }
 
-func (m *merger) joinNext(ctx context.Context, old *sqlv1.Row, record extsort.Record) (unmatched *sqlv1.Row, _ error) {
-	id, fromTable := record.NextText(), record.NextBool()
+func (m *merger) joinNext(ctx context.Context, old *copiedRow, record extsort.Record) (unmatched *copiedRow, _ error) {
+	id, from := record.NextText(), origin(record.NextInt())
 	row := &sqlv1.Row{}
 	err := row.UnmarshalVT(record)
-	if err == nil && old != nil && m.idOf(old) != id {
+	if err == nil && old != nil && m.idOf(old.Row) != id {
 		err = m.addUnmatched(ctx, old)
 		old = nil
 	}
 	switch {
 	case err != nil, len(row.Values) == 0:
 		return nil, err
-	case !fromTable:
-		return row, nil
-	case old != nil:
-		m.layout.restore(row, old)
+	case from != fromTable:
+		return &copiedRow{row, from == fromMoved}, nil
+	case old == nil:
+		return nil, m.emit(row, false)
 	}
-	return nil, m.emit(row)
+	m.layout.restore(row, old.Row)
+	return nil, m.emit(row, old.moved || !m.layout.sameDay(row, old.Row))
 }
 
 // addUnmatched decides whether to keep a row that the table no longer has.
-func (m *merger) addUnmatched(ctx context.Context, row *sqlv1.Row) error {
+func (m *merger) addUnmatched(ctx context.Context, old *copiedRow) error {
 	const valueBytes = 80 // the memory of a decoded value
+	row := old.Row
 	return m.checker.add(ctx, m.idOf(row), row.SizeVT()+valueBytes*len(row.Values), func(removed bool) error {
 		if !removed && m.manifest.mayHaveExpired(m.idOf(row)) {
-			return m.emit(row)
+			return m.emit(row, old.moved)
 		}
 		if removed || m.Force {
 			m.report.RemovedRows++
@@ -164,7 +189,7 @@ func (m *merger) addUnmatched(ctx context.Context, row *sqlv1.Row) error {
 	})
 }
 
-func (m *merger) emit(row *sqlv1.Row) error {
+func (m *merger) emit(row *sqlv1.Row, moved bool) error {
 	name, err := m.layout.fileOf(row)
 	if err != nil {
 		return err
@@ -172,6 +197,9 @@ func (m *merger) emit(row *sqlv1.Row) error {
 	data, err := row.MarshalVT()
 	if err != nil {
 		return err
+	}
+	if moved && m.days[name] == nil { // the row has expired before it reached its day
+		m.day(name).merged = &mergedDay{}
 	}
 	day := m.day(name).merged
 	if day == nil {
@@ -184,7 +212,13 @@ func (m *merger) emit(row *sqlv1.Row) error {
 	}
 	at, _ := sqlvalue.Timestamp(row.Values[m.layout.days.Column])
 	m.buffer = append(m.buffer[:0].Text(name).Int(at.UnixMicro()).Text(m.idOf(row)), data...)
-	return m.out.Add(m.buffer)
+	err = m.out.Add(m.buffer)
+	if err != nil || !moved {
+		return err
+	}
+	m.moved.content.add(data)
+	m.buffer = append(m.buffer[:0].Text(movedName).Int(0).Text(m.idOf(row)), data...)
+	return m.moved.rows.Add(m.buffer)
 }
 
 // A batch of a removalChecker ends at the first of these limits.

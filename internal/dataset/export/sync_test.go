@@ -57,12 +57,15 @@ type fakeTable struct {
 	rows      map[string]map[string]*sqlv1.Value
 	erased    map[string]int64
 	onQuery   func()
+	// clock is the SQL timestamp of now, and retracted has a retracted label by such a time.
+	clock     string
+	retracted map[string]*sqlv1.Row
 }
 
 func newFakeTable(t *testing.T) *fakeTable {
 	const timestamp, number = sqlv1.ColumnType_COLUMN_TYPE_TIMESTAMP, sqlv1.ColumnType_COLUMN_TYPE_INTEGER
 	f := &fakeTable{t: t, now: 2e15, rows: map[string]map[string]*sqlv1.Value{}, erased: map[string]int64{},
-		onQuery: func() {}}
+		onQuery: func() {}, clock: "2024-04-01 00:00:00", retracted: map[string]*sqlv1.Row{}}
 	f.described = &sqlv1.DescribeSyncResponse{Table: "features:a/e", Created: 1, Version: 1, Columns: []*sqlv1.SyncColumn{
 		{Name: "n", Type: number, Definition: 1},
 		{Name: "event_time", Type: timestamp, Role: sqlv1.SyncRole_SYNC_ROLE_EVENT_TIME},
@@ -88,6 +91,17 @@ func (f *fakeTable) FindRemovedRows(_ context.Context, req *sqlv1.FindRemovedRow
 }
 
 func (f *fakeTable) query(_ context.Context, statement string, add func(*sqlv1.Row) error) error {
+	if strings.Contains(statement, "'now'") {
+		return add(&sqlv1.Row{Values: []*sqlv1.Value{text(f.clock)}})
+	}
+	if _, from, found := strings.Cut(statement, "time >= "); found {
+		for at, row := range f.retracted {
+			if at >= strings.Trim(from, "'") {
+				must(f.t, add(row))
+			}
+		}
+		return nil
+	}
 	f.onQuery()
 	selected, _, _ := strings.Cut(strings.TrimPrefix(statement, "SELECT "), " FROM ")
 	for _, values := range f.rows {
@@ -315,6 +329,72 @@ func TestInterruptedSyncsLoseNothing(t *testing.T) {
 		got := slices.Sorted(slices.Values(f.copied(columns...)))
 		if !slices.Equal(got, slices.Sorted(maps.Values(want))) || f.sync().Written > 0 {
 			t.Fatalf("round %d: got %q, want %q and no further writes", round, got, want)
+		}
+	}
+}
+
+func TestSyncAppliesEachRetractionOfALabelOnce(t *testing.T) {
+	f, null := newFakeTable(t), &sqlv1.Value{}
+	expired, corrected, old, other := f.add(1, 1), f.add(2, 2), f.add(3, 3), f.add(4, 4)
+	for _, row := range f.rows {
+		row["fraud"], row["_fraud_time"] = integer(1), march(9)
+	}
+	f.sync()
+	f.expire(expired)
+	f.expire(corrected)
+	f.expire(other)
+	f.rows[old]["fraud"], f.rows[old]["_fraud_time"] = integer(0), nil
+	f.expect(0, "fraud", "fraud=1, fraud=1, fraud=1, fraud=1")
+
+	retract := func(id string, oldTime, newValue, newTime *sqlv1.Value) {
+		at := fmt.Sprint("2024-04-02 00:00:0", len(f.retracted))
+		f.retracted[at] = &sqlv1.Row{Values: []*sqlv1.Value{text("id"), text(id), text("fraud"), oldTime, newValue, newTime}}
+	}
+	retract(expired, march(9), null, null)
+	retract(corrected, march(9), integer(0), march(8))
+	retract(old, march(9), null, null)
+	retract(other, march(7), null, null)
+	f.clock = "2024-04-03 00:00:00"
+	f.Store.(*bucket).left = 2
+	f.refuses("unavailable")
+	f.Store.(*bucket).left = -1
+	f.expect(2, "n fraud", "n=1, n=2 fraud=0, n=3 fraud=0, n=4 fraud=1")
+
+	f.rows[old]["fraud"], f.rows[old]["_fraud_time"] = integer(1), march(9) // the same label is sent again
+	f.sync()
+	f.expire(old)
+	f.expect(0, "n fraud", "n=1, n=2 fraud=0, n=3 fraud=1, n=4 fraud=1")
+}
+
+func TestInterruptedSyncsKeepRowsThatChangeTheirDay(t *testing.T) {
+	for changes := range 8 * 3 {
+		f := newFakeTable(t)
+		store := f.Store.(*bucket)
+		interrupt := func(left int) {
+			store.left = left
+			_, err := f.Run(t.Context())
+			if !errors.Is(err, archive.ErrUnavailable) {
+				must(t, err)
+			}
+			store.left = -1
+		}
+		a, b, expired, erased := f.add(1, 1), f.add(2, 2), f.add(1, 3), f.add(3, 4)
+		f.sync()
+		f.edit(2)
+		for id, day := range map[string]int{a: 2, b: 1, expired: 4, erased: 2} {
+			f.rows[id]["event_time"] = march(day)
+		}
+		interrupt(changes % 8)
+		f.expire(expired)
+		f.erase(erased)
+		must(t, store.Delete(t.Context(), manifestName))
+		interrupt(1 + changes/8)
+		f.sync()
+		got := slices.Sorted(slices.Values(f.copied("n_v1")))
+		left, err := store.List(t.Context(), movedDirectory)
+		must(t, err)
+		if strings.Join(got, " ") != "n_v1=1 n_v1=2 n_v1=3" || len(left) > 0 || f.sync().Written > 0 {
+			t.Errorf("case %d: got %q and the files %v, want three rows and no further writes", changes, got, left)
 		}
 	}
 }

@@ -55,8 +55,12 @@ func (s *Synced) Table() *Table { return s.table }
 func (c *Catalog) WithSyncTables() *Catalog {
 	out := c.clone()
 	for _, t := range c.tables {
-		if t.synced != nil {
-			out.add(t.synced.syncTable(), SyncPrefix+t.Source)
+		if t.synced == nil {
+			continue
+		}
+		out.add(t.synced.syncTable(), SyncPrefix+t.Source)
+		if len(t.synced.labelColumnNames()) > 0 {
+			out.add(t.synced.retractedLabelsTable(), retractedLabelsPrefix+t.Source)
 		}
 	}
 	return out
@@ -136,7 +140,7 @@ func (s *Synced) Describe(ctx context.Context) (_ *sqlv1.DescribeSyncResponse, e
 	return out, err
 }
 
-// columns returns those of SELECT *, the labels with their times, a training set's _incomplete, and the row id.
+// columns returns those of SELECT *, the labels with their times, a training set's _incomplete and _id, and the row id.
 func (s *Synced) columns() (all []*sqlv1.SyncColumn) {
 	var hidden []*sqlv1.SyncColumn
 	for _, c := range s.table.columns {
@@ -147,7 +151,7 @@ func (s *Synced) columns() (all []*sqlv1.SyncColumn) {
 		}
 		if !c.hidden {
 			all = append(all, described)
-		} else if s.isLabel(c) || described.Role == sqlv1.SyncRole_SYNC_ROLE_INCOMPLETE {
+		} else if s.isLabel(c) || s.isLabelledID(c) || described.Role == sqlv1.SyncRole_SYNC_ROLE_INCOMPLETE {
 			hidden = append(hidden, described)
 		}
 	}
