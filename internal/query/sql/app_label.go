@@ -22,9 +22,8 @@ import (
 const labelSlots = 3
 
 var (
-	decisionIDField     = wireFieldNamed(&appv1.Decision{}, "id")
-	recheckArrivedField = wireFieldNamed(&pb.Recheck{}, "arrived")
-	givenTimeField      = wireFieldNamed(&pb.Event{}, "time")
+	decisionIDField = wireFieldNamed(&appv1.Decision{}, "id")
+	givenTimeField  = wireFieldNamed(&pb.Event{}, "time")
 )
 
 // labelColumns returns those of decisions. They must be among the first 63, whose use SQLite reports singly.
@@ -121,7 +120,7 @@ func (a App) labelsOf(ctx context.Context, r *read, e *appplan.Event) (*history.
 
 // selectLabelInputs widens a read of decisions by what [history.Labels.Of] needs of each record.
 func selectLabelInputs(r *read, e *appplan.Event, labels *history.Labels) {
-	r.Fields = append(r.Fields, numbersOf(recheckArrivedField)...)
+	r.Fields = append(r.Fields, wire.RecheckArrived)
 	r.ValueFields = append(r.ValueFields, wire.RoutingRowLabels)
 	r.Columns.DecisionFields = slices.Concat(r.Columns.DecisionFields, numbersOf(decisionIDField))
 	if r.DecisionFields != nil {

@@ -20,6 +20,7 @@ const (
 	EventJSON          = 2
 	EventMark          = 4
 	RecheckEvent       = 1
+	RecheckArrived     = 3
 	RoutingApplied     = 1
 	RoutingTime        = 2
 	RoutingProvisional = 3
