@@ -175,6 +175,7 @@ func TestSQLEqualsDuckDBOnASyncedCopy(t *testing.T) {
 	f.expect("", "a1 a2 b1 c1 c2")
 	c.await("SELECT count(_incomplete) FROM shop_pay_features", "1") // g2 is computed again, without g1
 	expectRows(t, c.duck(t, "SELECT count(_incomplete) FROM 'shop_pay_features/*/*.parquet'"), [][]string{{"0"}})
+	expectRows(t, c.duck(t, "SELECT count(_incomplete) FROM 'shop_pay_decisions/*/*.parquet'"), [][]string{{"0"}})
 	f.erase("d")
 	c.run("app", "retract", "shop", "pay", "e1", "--yes")
 	f.expect("02", "a1 a2 b1 c1 c2")

@@ -68,7 +68,7 @@ func (c *sqlClient) queryForSync(ctx context.Context, statement string, add func
 
 func (c *sqlClient) reportSync(target string, r export.SyncReport) error {
 	for _, name := range slices.Sorted(maps.Keys(r.Renamed)) {
-		fmt.Fprintf(c.Err, "warning: column %q has a new definition; its earlier values are now in %q\n",
+		fmt.Fprintf(c.Err, "warning: after an edit of the app, the earlier values of column %q are now in %q\n",
 			name, r.Renamed[name])
 	}
 	if r.IncompleteRows > 0 {

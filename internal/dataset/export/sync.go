@@ -40,7 +40,7 @@ type SyncReport struct {
 	// Written, Kept and Deleted count days.
 	Written, Kept, Deleted int
 	Bytes                  int64
-	// Renamed has the new name of each column that a new definition has replaced in this run.
+	// Renamed has the new name of each column that this run has renamed.
 	Renamed map[string]string
 	// IncompleteRows counts the written rows with incomplete values.
 	IncompleteRows int64

@@ -39,23 +39,28 @@ func (c syncColumn) encoder(name string) *column {
 	return &column{name: name, candidates: candidates}
 }
 
-// evolve sets the columns to those of the table, followed by the retired ones. It returns the retired columns that
-// have lost their names.
+// evolve sets the columns to those of the table, followed by the retired ones. It returns the new names of
+// columns, by their old ones.
 func (s *syncState) evolve(table *sqlv1.DescribeSyncResponse) (_ *layout, renamed map[string]string) {
 	columns, retired := matchColumns(s.Columns, table.Columns)
 	taken := func(name string) bool {
 		return slices.ContainsFunc(columns, func(c syncColumn) bool { return strings.EqualFold(c.Name, name) })
 	}
-	renamed = map[string]string{}
 	for _, c := range retired {
 		if !c.retired() {
 			c.LastVersion = s.Version
 		}
-		for name := c.Name; taken(c.Name); {
+		for taken(c.Name) {
 			c.Name = fmt.Sprintf("%s_v%d", c.Name, c.LastVersion)
-			renamed[name] = c.Name
 		}
 		columns = append(columns, c)
+	}
+	renamed = map[string]string{}
+	for _, c := range columns {
+		i := slices.IndexFunc(s.Columns, func(old syncColumn) bool { return old.Number == c.Number })
+		if i >= 0 && s.Columns[i].Name != c.Name {
+			renamed[s.Columns[i].Name] = c.Name
+		}
 	}
 	if s.Key == "" {
 		s.Key = partitionKey(taken)
@@ -95,7 +100,7 @@ type layout struct {
 	state   *syncState
 	columns []*column
 	days    Days
-	// id and incomplete are indexes of columns. Only a training set has the latter; otherwise it is -1.
+	// id and incomplete are indexes of columns. The latter is -1 in a table of events.
 	id, incomplete int
 	// labelTimes has the index of each label's time, by that of the label.
 	labelTimes map[int]int

@@ -240,6 +240,19 @@ func TestSyncFollowsEdits(t *testing.T) {
 	f.expect(2, "day_2", "day_2=1.0, day_2=2.0")
 }
 
+func TestSyncReportsTheColumnsThatARollbackRenames(t *testing.T) {
+	f := newFakeTable(t)
+	f.add(1, 1)
+	f.sync()
+	f.edit(2)
+	f.sync()
+	f.edit(1)
+	got := f.sync().Renamed
+	if len(got) != 2 || got["n"] != "n_v2" || got["n_v1"] != "n" {
+		t.Errorf("got %v, want n as n_v2 and n_v1 as n", got)
+	}
+}
+
 func TestSyncRefusesOtherFiles(t *testing.T) {
 	f := newFakeTable(t)
 	f.add(1, 1)

@@ -140,7 +140,7 @@ func (s *Synced) Describe(ctx context.Context) (_ *sqlv1.DescribeSyncResponse, e
 	return out, err
 }
 
-// columns returns those of SELECT *, the labels with their times, a training set's _incomplete and _id, and the row id.
+// columns returns those of SELECT *, the labels with their times, _incomplete, a training set's _id, and the row id.
 func (s *Synced) columns() (all []*sqlv1.SyncColumn) {
 	var hidden []*sqlv1.SyncColumn
 	for _, c := range s.table.columns {
@@ -165,7 +165,7 @@ func (s *Synced) roleOf(c column) sqlv1.SyncRole {
 		return sqlv1.SyncRole_SYNC_ROLE_FIELD
 	case c.definition == 0 && (c.dimension == byEventTime || c.dimension == byRoutedTime):
 		return sqlv1.SyncRole_SYNC_ROLE_EVENT_TIME
-	case s.kind == appplan.TrainingTable && c.get == nil && c.slot == incompleteSlot:
+	case s.kind != appplan.EventTable && c.get == nil && c.slot == incompleteSlot:
 		return sqlv1.SyncRole_SYNC_ROLE_INCOMPLETE
 	}
 	return sqlv1.SyncRole_SYNC_ROLE_UNSPECIFIED
