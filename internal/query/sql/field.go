@@ -41,9 +41,21 @@ func (t *Table) addField(f protoreflect.FieldDescriptor, declared string, read f
 		name = string(f.Name()) + "_" + strconv.Itoa(n)
 	}
 	t.columns = append(t.columns, column{
-		name: name, declared: declared, fields: append(wireFieldOf(f).rivals, int32(f.Number())),
+		name: name, declared: declared, fields: append(wireFieldOf(f).rivals, int32(f.Number())), choices: choicesOf(f),
 		get: func(r *scan.Row, buffer *[]byte) (value, error) { return read(r.Data, buffer) },
 	})
+}
+
+// choicesOf returns nil unless a field is a single enum.
+func choicesOf(f protoreflect.FieldDescriptor) (names []string) {
+	if f.Enum() == nil || f.IsList() {
+		return nil
+	}
+	values := f.Enum().Values()
+	for i := range values.Len() {
+		names = append(names, string(values.Get(i).Name()))
+	}
+	return names
 }
 
 func readerOf(parent protoreflect.MessageType, f protoreflect.FieldDescriptor) (declared string, _ fieldReader) {

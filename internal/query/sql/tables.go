@@ -76,6 +76,8 @@ type getter func(r *scan.Row, buffer *[]byte) (value, error)
 type column struct {
 	name, declared string
 	hidden         bool
+	// choices has the values of an enum.
+	choices []string
 	// label is set if the value depends on the labels of a decision.
 	label bool
 	// definition is the id of an event's field, feature or derived value.

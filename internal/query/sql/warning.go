@@ -23,7 +23,8 @@ func (c *Catalog) schema(table string) (columns []sqlcheck.Column) {
 		return nil
 	}
 	for _, own := range t.columns {
-		columns = append(columns, sqlcheck.Column{Name: own.name, Type: declaredTypes[own.declared], Hidden: own.hidden})
+		columns = append(columns, sqlcheck.Column{Name: own.name, Type: declaredTypes[own.declared], Hidden: own.hidden,
+			Choices: own.choices})
 	}
 	return columns
 }

@@ -39,6 +39,9 @@ func Zone(name string) (*time.Location, error) {
 	return zone, nil
 }
 
+// computedZone stands for a zone that is not a constant, and so may be east of UTC.
+var computedZone = time.FixedZone("", 1)
+
 // calendarCall checks a call of one of the date functions that Granary adds.
 func (c *checker) calendarCall(function string, args []value) value {
 	first := argument(args, 0)
@@ -51,11 +54,14 @@ func (c *checker) calendarCall(function string, args []value) value {
 		return value{class: integer}
 	case "timezone":
 		parseConstant(c, function, first, Zone)
-		return value{class: dateTime}
+		return value{class: dateTime, local: true}
 	}
 	result := value{class: dateTime, timestamp: true, current: function == "now"}
 	unit := parseConstant(c, function, first, Unit)
 	zone := parseConstant(c, function, argument(args, 2), Zone)
+	if len(args) > 2 && args[2].literal == "" {
+		zone = computedZone
+	}
 	west, east := offsets(zone)
 	if unit != calendar.Second && unit != calendar.Minute && unit != calendar.Hour && (west != 0 || east != 0) {
 		result.midnightIn = zone

@@ -3,6 +3,8 @@ package sqlcheck
 import (
 	"cmp"
 	"regexp"
+	"slices"
+	"strings"
 
 	"github.com/sqlc-dev/meyer/ast"
 )
@@ -17,6 +19,7 @@ const (
 var (
 	isoPattern  = regexp.MustCompile(`^\d{4}-\d\d-\d\d[Tt]`)
 	yearOrMonth = regexp.MustCompile(`^\d{4}(-\d\d)?$`)
+	namedZone   = regexp.MustCompile(`\s([A-Za-z]+/\S+|[A-Z]{1,2}[DESN]T)$`)
 	unpadded    = regexp.MustCompile(`^\d($|:)`)
 	truthValue  = regexp.MustCompile(`^(?i:true|false|t|f|yes|no)$`)
 )
@@ -75,6 +78,19 @@ func mismatch(how comparison, x, y value) string {
 		return "this compares a time with text that is not one; " + wantTime
 	case (x.class == twoDigits || x.class == clock) && y.isText() && unpadded.MatchString(y.literal):
 		return "this compares text that has a leading zero; write two digits, as in '09'"
+	case how == equality && x.choices != nil && y.isWord() && !slices.Contains(x.choices, y.literal):
+		return "the column never has this value; write one of '" + strings.Join(x.choices, "', '") + "'"
+	}
+	return zoneMismatch(x, y)
+}
+
+func zoneMismatch(x, y value) string {
+	const wantLocalComparison = "convert the stored time, as in timezone(ZONE, TIME) >= '2024-03-01'"
+	switch {
+	case x.isTime() && y.isTime() && namedZone.MatchString(y.literal):
+		return "a time can have an offset, but not the name of a zone; " + wantLocalComparison
+	case x.local && y.isTime() && (y.affinity || y.current):
+		return "this compares a local time with one in UTC; " + wantLocalComparison
 	case x.midnightIn != nil && y.class == date:
 		return "date_trunc returns the local midnight in UTC, but a date is midnight in UTC; " + wantLocal
 	}

@@ -156,7 +156,7 @@ func (c *checker) losesFraction(e ast.Expr, dividend, divisor value) bool {
 	if wanted, known := c.wantsFraction[e]; known {
 		return wanted
 	}
-	return dividend.total || !divisor.constant
+	return dividend.total || dividend.decimal || divisor.decimal || !divisor.constant
 }
 
 func (c *checker) timeArithmetic(e *ast.BinaryExpr, x, y value) value {
@@ -220,7 +220,7 @@ func (c *checker) cast(s *scope, e *ast.CastExpr) value {
 	case x.class == unixTime || x.class == julianDay:
 		result.class = x.class
 	case integerType.MatchString(name), x.isInteger() && !floatType.MatchString(name): // NUMERIC keeps an integer
-		result.class = integer
+		result.class, result.decimal = integer, !integerType.MatchString(name)
 	}
 	return result
 }

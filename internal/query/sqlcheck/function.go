@@ -8,7 +8,7 @@ import (
 
 func (c *checker) call(s *scope, e *ast.FuncCall) value {
 	name := nameOf(e.Name)
-	if len(e.Args) > 0 && slices.Contains([]string{"floor", "trunc", "round", "ceil", "ceiling"}, name) {
+	if len(e.Args) > 0 && slices.Contains([]string{"floor", "trunc", "round", "ceil", "ceiling", "sum", "avg"}, name) {
 		c.wantsFraction[unwrap(e.Args[0])] = name != "floor" && name != "trunc"
 	}
 	args := c.values(s, e.Args)

@@ -99,6 +99,7 @@ func (c *checker) core(outer *scope, core ast.SelectCore) []column {
 	for _, term := range q.OrderBy {
 		c.value(s, term.Expr)
 	}
+	c.ungrouped(q)
 	return s.results
 }
 
@@ -139,7 +140,7 @@ func (c *checker) table(s *scope, name string) (columns []column) {
 		return nil
 	}
 	for _, declared := range c.schema(name) {
-		v := value{class: columnClasses[declared.Type], affinity: true}
+		v := value{class: columnClasses[declared.Type], affinity: true, choices: declared.Choices}
 		columns = append(columns, column{v, strings.ToLower(declared.Name), declared.Hidden})
 	}
 	c.spend(len(columns))

@@ -21,6 +21,8 @@ type Column struct {
 	Name   string
 	Type   sqlv1.ColumnType
 	Hidden bool
+	// Choices has the values of an enum.
+	Choices []string
 }
 
 // Schema returns the columns of a table, or nil if it is unknown.

@@ -40,6 +40,12 @@ type value struct {
 	total bool
 	// timestamp is set for the results of date_trunc and now.
 	timestamp bool
+	// decimal is set for an integer that was cast to NUMERIC or DECIMAL.
+	decimal bool
+	// choices has the values of an enum column.
+	choices []string
+	// local is set for the result of timezone.
+	local bool
 	// current is set for the date or time at which the statement runs.
 	current bool
 	// midnightIn is the zone in which date_trunc took the start of a day.
