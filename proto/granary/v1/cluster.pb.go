@@ -324,7 +324,11 @@ type StatusResponse struct {
 	// Largest lead of any shard's journal time over the clock; 0 if under two seconds.
 	JournalAheadSeconds float64 `protobuf:"fixed64,20,opt,name=journal_ahead_seconds,json=journalAheadSeconds,proto3" json:"journal_ahead_seconds,omitempty"`
 	// Conditions that cost performance or need an operator. They do not affect health.
-	Warnings      []*Warning `protobuf:"bytes,21,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []*Warning `protobuf:"bytes,21,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// Preferred zones for leaders. Empty if there is no preference.
+	LeaderZones []string `protobuf:"bytes,22,rep,name=leader_zones,json=leaderZones,proto3" json:"leader_zones,omitempty"`
+	// Time up to which the last recorded backup is complete. Unset if none is recorded.
+	LastBackup    *timestamppb.Timestamp `protobuf:"bytes,23,opt,name=last_backup,json=lastBackup,proto3" json:"last_backup,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -502,6 +506,20 @@ func (x *StatusResponse) GetJournalAheadSeconds() float64 {
 func (x *StatusResponse) GetWarnings() []*Warning {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetLeaderZones() []string {
+	if x != nil {
+		return x.LeaderZones
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetLastBackup() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LastBackup
 	}
 	return nil
 }
@@ -703,7 +721,9 @@ type Node struct {
 	// Number of shards that the node leads.
 	ShardsLed uint32 `protobuf:"varint,14,opt,name=shards_led,json=shardsLed,proto3" json:"shards_led,omitempty"`
 	// Drain progress.
-	Drain         DrainState `protobuf:"varint,15,opt,name=drain,proto3,enum=granary.v1.DrainState" json:"drain,omitempty"`
+	Drain DrainState `protobuf:"varint,15,opt,name=drain,proto3,enum=granary.v1.DrainState" json:"drain,omitempty"`
+	// True if the node leads only the shards that no other node can lead.
+	Cordoned      bool `protobuf:"varint,16,opt,name=cordoned,proto3" json:"cordoned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -843,6 +863,13 @@ func (x *Node) GetDrain() DrainState {
 	return DrainState_DRAIN_STATE_UNSPECIFIED
 }
 
+func (x *Node) GetCordoned() bool {
+	if x != nil {
+		return x.Cordoned
+	}
+	return false
+}
+
 // DrainNodeRequest starts or cancels a drain.
 type DrainNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -921,7 +948,9 @@ type DrainNodeResponse struct {
 	// Number of shards that the node still leads.
 	Leaders uint32 `protobuf:"varint,5,opt,name=leaders,proto3" json:"leaders,omitempty"`
 	// True if this call started or canceled the drain.
-	Changed       bool `protobuf:"varint,6,opt,name=changed,proto3" json:"changed,omitempty"`
+	Changed bool `protobuf:"varint,6,opt,name=changed,proto3" json:"changed,omitempty"`
+	// Risks of running without the node.
+	Warnings      []*Warning `protobuf:"bytes,7,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -996,6 +1025,13 @@ func (x *DrainNodeResponse) GetChanged() bool {
 		return x.Changed
 	}
 	return false
+}
+
+func (x *DrainNodeResponse) GetWarnings() []*Warning {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 // MoveShardRequest selects a replica and its destination.
@@ -2648,7 +2684,7 @@ const file_granary_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x18granary/v1/cluster.proto\x12\n" +
 	"granary.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x0f\n" +
-	"\rStatusRequest\"\x92\x06\n" +
+	"\rStatusRequest\"\xf2\x06\n" +
 	"\x0eStatusResponse\x121\n" +
 	"\x06health\x18\x01 \x01(\x0e2\x19.granary.v1.ClusterHealthR\x06health\x12\x1a\n" +
 	"\bsentence\x18\x02 \x01(\tR\bsentence\x12\x1d\n" +
@@ -2673,7 +2709,10 @@ const file_granary_v1_cluster_proto_rawDesc = "" +
 	"\x0fcluster_version\x18\x12 \x01(\rR\x0eclusterVersion\x12)\n" +
 	"\x10suspended_grains\x18\x13 \x01(\x04R\x0fsuspendedGrains\x122\n" +
 	"\x15journal_ahead_seconds\x18\x14 \x01(\x01R\x13journalAheadSeconds\x12/\n" +
-	"\bwarnings\x18\x15 \x03(\v2\x13.granary.v1.WarningR\bwarnings\"\x8c\x01\n" +
+	"\bwarnings\x18\x15 \x03(\v2\x13.granary.v1.WarningR\bwarnings\x12!\n" +
+	"\fleader_zones\x18\x16 \x03(\tR\vleaderZones\x12;\n" +
+	"\vlast_backup\x18\x17 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"lastBackup\"\x8c\x01\n" +
 	"\aWarning\x12\x1c\n" +
 	"\tcondition\x18\x01 \x01(\tR\tcondition\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\x04R\x06nodeId\x12\x18\n" +
@@ -2682,7 +2721,7 @@ const file_granary_v1_cluster_proto_rawDesc = "" +
 	"\asubject\x18\x05 \x01(\tR\asubject\"\x12\n" +
 	"\x10ListNodesRequest\";\n" +
 	"\x11ListNodesResponse\x12&\n" +
-	"\x05nodes\x18\x01 \x03(\v2\x10.granary.v1.NodeR\x05nodes\"\xf4\x03\n" +
+	"\x05nodes\x18\x01 \x03(\v2\x10.granary.v1.NodeR\x05nodes\"\x90\x04\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1f\n" +
@@ -2703,18 +2742,20 @@ const file_granary_v1_cluster_proto_rawDesc = "" +
 	"shardsHeld\x12\x1d\n" +
 	"\n" +
 	"shards_led\x18\x0e \x01(\rR\tshardsLed\x12,\n" +
-	"\x05drain\x18\x0f \x01(\x0e2\x16.granary.v1.DrainStateR\x05drain\"T\n" +
+	"\x05drain\x18\x0f \x01(\x0e2\x16.granary.v1.DrainStateR\x05drain\x12\x1a\n" +
+	"\bcordoned\x18\x10 \x01(\bR\bcordoned\"T\n" +
 	"\x10DrainNodeRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\x12\x16\n" +
-	"\x06cancel\x18\x03 \x01(\bR\x06cancel\"\xb9\x01\n" +
+	"\x06cancel\x18\x03 \x01(\bR\x06cancel\"\xea\x01\n" +
 	"\x11DrainNodeResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x04R\x04node\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12,\n" +
 	"\x05state\x18\x03 \x01(\x0e2\x16.granary.v1.DrainStateR\x05state\x12\x1a\n" +
 	"\breplicas\x18\x04 \x01(\rR\breplicas\x12\x18\n" +
 	"\aleaders\x18\x05 \x01(\rR\aleaders\x12\x18\n" +
-	"\achanged\x18\x06 \x01(\bR\achanged\"L\n" +
+	"\achanged\x18\x06 \x01(\bR\achanged\x12/\n" +
+	"\bwarnings\x18\a \x03(\v2\x13.granary.v1.WarningR\bwarnings\"L\n" +
 	"\x10MoveShardRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\tR\x04from\x12\x0e\n" +
@@ -2929,51 +2970,53 @@ var file_granary_v1_cluster_proto_goTypes = []any{
 var file_granary_v1_cluster_proto_depIdxs = []int32{
 	0,  // 0: granary.v1.StatusResponse.health:type_name -> granary.v1.ClusterHealth
 	6,  // 1: granary.v1.StatusResponse.warnings:type_name -> granary.v1.Warning
-	9,  // 2: granary.v1.ListNodesResponse.nodes:type_name -> granary.v1.Node
-	1,  // 3: granary.v1.Node.status:type_name -> granary.v1.NodeStatus
-	33, // 4: granary.v1.Node.since:type_name -> google.protobuf.Timestamp
-	19, // 5: granary.v1.Node.load:type_name -> granary.v1.NodeLoad
-	2,  // 6: granary.v1.Node.drain:type_name -> granary.v1.DrainState
-	2,  // 7: granary.v1.DrainNodeResponse.state:type_name -> granary.v1.DrainState
-	33, // 8: granary.v1.MoveShardResponse.held_until:type_name -> google.protobuf.Timestamp
-	16, // 9: granary.v1.PlanResponse.next:type_name -> granary.v1.PlannedChange
-	16, // 10: granary.v1.PlanResponse.recent:type_name -> granary.v1.PlannedChange
-	33, // 11: granary.v1.PlannedChange.time:type_name -> google.protobuf.Timestamp
-	20, // 12: granary.v1.NodeLoad.work:type_name -> granary.v1.ShardLoad
-	6,  // 13: granary.v1.NodeLoad.problems:type_name -> granary.v1.Warning
-	23, // 14: granary.v1.ListShardsResponse.shards:type_name -> granary.v1.Shard
-	24, // 15: granary.v1.Shard.replicas:type_name -> granary.v1.Replica
-	25, // 16: granary.v1.Shard.wish:type_name -> granary.v1.WishedReplica
-	26, // 17: granary.v1.Shard.moves:type_name -> granary.v1.Move
-	20, // 18: granary.v1.Shard.load:type_name -> granary.v1.ShardLoad
-	3,  // 19: granary.v1.Replica.role:type_name -> granary.v1.ReplicaRole
-	33, // 20: granary.v1.Replica.last_heard:type_name -> google.protobuf.Timestamp
-	3,  // 21: granary.v1.WishedReplica.role:type_name -> granary.v1.ReplicaRole
-	29, // 22: granary.v1.TableResponse.shards:type_name -> granary.v1.TableShard
-	32, // 23: granary.v1.ListHotGrainsResponse.grains:type_name -> granary.v1.HotGrain
-	4,  // 24: granary.v1.ClusterService.Status:input_type -> granary.v1.StatusRequest
-	7,  // 25: granary.v1.ClusterService.ListNodes:input_type -> granary.v1.ListNodesRequest
-	21, // 26: granary.v1.ClusterService.ListShards:input_type -> granary.v1.ListShardsRequest
-	27, // 27: granary.v1.ClusterService.Table:input_type -> granary.v1.TableRequest
-	30, // 28: granary.v1.ClusterService.ListHotGrains:input_type -> granary.v1.ListHotGrainsRequest
-	10, // 29: granary.v1.ClusterService.DrainNode:input_type -> granary.v1.DrainNodeRequest
-	17, // 30: granary.v1.ClusterService.SplitShard:input_type -> granary.v1.SplitShardRequest
-	12, // 31: granary.v1.ClusterService.MoveShard:input_type -> granary.v1.MoveShardRequest
-	14, // 32: granary.v1.ClusterService.Plan:input_type -> granary.v1.PlanRequest
-	5,  // 33: granary.v1.ClusterService.Status:output_type -> granary.v1.StatusResponse
-	8,  // 34: granary.v1.ClusterService.ListNodes:output_type -> granary.v1.ListNodesResponse
-	22, // 35: granary.v1.ClusterService.ListShards:output_type -> granary.v1.ListShardsResponse
-	28, // 36: granary.v1.ClusterService.Table:output_type -> granary.v1.TableResponse
-	31, // 37: granary.v1.ClusterService.ListHotGrains:output_type -> granary.v1.ListHotGrainsResponse
-	11, // 38: granary.v1.ClusterService.DrainNode:output_type -> granary.v1.DrainNodeResponse
-	18, // 39: granary.v1.ClusterService.SplitShard:output_type -> granary.v1.SplitShardResponse
-	13, // 40: granary.v1.ClusterService.MoveShard:output_type -> granary.v1.MoveShardResponse
-	15, // 41: granary.v1.ClusterService.Plan:output_type -> granary.v1.PlanResponse
-	33, // [33:42] is the sub-list for method output_type
-	24, // [24:33] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	33, // 2: granary.v1.StatusResponse.last_backup:type_name -> google.protobuf.Timestamp
+	9,  // 3: granary.v1.ListNodesResponse.nodes:type_name -> granary.v1.Node
+	1,  // 4: granary.v1.Node.status:type_name -> granary.v1.NodeStatus
+	33, // 5: granary.v1.Node.since:type_name -> google.protobuf.Timestamp
+	19, // 6: granary.v1.Node.load:type_name -> granary.v1.NodeLoad
+	2,  // 7: granary.v1.Node.drain:type_name -> granary.v1.DrainState
+	2,  // 8: granary.v1.DrainNodeResponse.state:type_name -> granary.v1.DrainState
+	6,  // 9: granary.v1.DrainNodeResponse.warnings:type_name -> granary.v1.Warning
+	33, // 10: granary.v1.MoveShardResponse.held_until:type_name -> google.protobuf.Timestamp
+	16, // 11: granary.v1.PlanResponse.next:type_name -> granary.v1.PlannedChange
+	16, // 12: granary.v1.PlanResponse.recent:type_name -> granary.v1.PlannedChange
+	33, // 13: granary.v1.PlannedChange.time:type_name -> google.protobuf.Timestamp
+	20, // 14: granary.v1.NodeLoad.work:type_name -> granary.v1.ShardLoad
+	6,  // 15: granary.v1.NodeLoad.problems:type_name -> granary.v1.Warning
+	23, // 16: granary.v1.ListShardsResponse.shards:type_name -> granary.v1.Shard
+	24, // 17: granary.v1.Shard.replicas:type_name -> granary.v1.Replica
+	25, // 18: granary.v1.Shard.wish:type_name -> granary.v1.WishedReplica
+	26, // 19: granary.v1.Shard.moves:type_name -> granary.v1.Move
+	20, // 20: granary.v1.Shard.load:type_name -> granary.v1.ShardLoad
+	3,  // 21: granary.v1.Replica.role:type_name -> granary.v1.ReplicaRole
+	33, // 22: granary.v1.Replica.last_heard:type_name -> google.protobuf.Timestamp
+	3,  // 23: granary.v1.WishedReplica.role:type_name -> granary.v1.ReplicaRole
+	29, // 24: granary.v1.TableResponse.shards:type_name -> granary.v1.TableShard
+	32, // 25: granary.v1.ListHotGrainsResponse.grains:type_name -> granary.v1.HotGrain
+	4,  // 26: granary.v1.ClusterService.Status:input_type -> granary.v1.StatusRequest
+	7,  // 27: granary.v1.ClusterService.ListNodes:input_type -> granary.v1.ListNodesRequest
+	21, // 28: granary.v1.ClusterService.ListShards:input_type -> granary.v1.ListShardsRequest
+	27, // 29: granary.v1.ClusterService.Table:input_type -> granary.v1.TableRequest
+	30, // 30: granary.v1.ClusterService.ListHotGrains:input_type -> granary.v1.ListHotGrainsRequest
+	10, // 31: granary.v1.ClusterService.DrainNode:input_type -> granary.v1.DrainNodeRequest
+	17, // 32: granary.v1.ClusterService.SplitShard:input_type -> granary.v1.SplitShardRequest
+	12, // 33: granary.v1.ClusterService.MoveShard:input_type -> granary.v1.MoveShardRequest
+	14, // 34: granary.v1.ClusterService.Plan:input_type -> granary.v1.PlanRequest
+	5,  // 35: granary.v1.ClusterService.Status:output_type -> granary.v1.StatusResponse
+	8,  // 36: granary.v1.ClusterService.ListNodes:output_type -> granary.v1.ListNodesResponse
+	22, // 37: granary.v1.ClusterService.ListShards:output_type -> granary.v1.ListShardsResponse
+	28, // 38: granary.v1.ClusterService.Table:output_type -> granary.v1.TableResponse
+	31, // 39: granary.v1.ClusterService.ListHotGrains:output_type -> granary.v1.ListHotGrainsResponse
+	11, // 40: granary.v1.ClusterService.DrainNode:output_type -> granary.v1.DrainNodeResponse
+	18, // 41: granary.v1.ClusterService.SplitShard:output_type -> granary.v1.SplitShardResponse
+	13, // 42: granary.v1.ClusterService.MoveShard:output_type -> granary.v1.MoveShardResponse
+	15, // 43: granary.v1.ClusterService.Plan:output_type -> granary.v1.PlanResponse
+	35, // [35:44] is the sub-list for method output_type
+	26, // [26:35] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_granary_v1_cluster_proto_init() }

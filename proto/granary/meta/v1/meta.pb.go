@@ -282,6 +282,9 @@ type Command struct {
 	//	*Command_EndSplit
 	//	*Command_SetVersions
 	//	*Command_EndBootstrap
+	//	*Command_CordonNode
+	//	*Command_SetLeaderZones
+	//	*Command_RecordBackup
 	What isCommand_What `protobuf_oneof:"what"`
 	// why it is wanted, for people; empty: it is not told. What changed something and says why is remembered for a while.
 	Why           string `protobuf:"bytes,8,opt,name=why,proto3" json:"why,omitempty"`
@@ -423,6 +426,33 @@ func (x *Command) GetEndBootstrap() *EndBootstrap {
 	return nil
 }
 
+func (x *Command) GetCordonNode() *CordonNode {
+	if x != nil {
+		if x, ok := x.What.(*Command_CordonNode); ok {
+			return x.CordonNode
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetSetLeaderZones() *SetLeaderZones {
+	if x != nil {
+		if x, ok := x.What.(*Command_SetLeaderZones); ok {
+			return x.SetLeaderZones
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetRecordBackup() *RecordBackup {
+	if x != nil {
+		if x, ok := x.What.(*Command_RecordBackup); ok {
+			return x.RecordBackup
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetWhy() string {
 	if x != nil {
 		return x.Why
@@ -484,6 +514,21 @@ type Command_EndBootstrap struct {
 	EndBootstrap *EndBootstrap `protobuf:"bytes,12,opt,name=end_bootstrap,json=endBootstrap,proto3,oneof"`
 }
 
+type Command_CordonNode struct {
+	// cordon_node keeps leaders off a node, or lets them return. Needs cluster version 7.
+	CordonNode *CordonNode `protobuf:"bytes,13,opt,name=cordon_node,json=cordonNode,proto3,oneof"`
+}
+
+type Command_SetLeaderZones struct {
+	// set_leader_zones chooses the zones that should lead. Needs cluster version 7.
+	SetLeaderZones *SetLeaderZones `protobuf:"bytes,14,opt,name=set_leader_zones,json=setLeaderZones,proto3,oneof"`
+}
+
+type Command_RecordBackup struct {
+	// record_backup notes a complete backup. Needs cluster version 7.
+	RecordBackup *RecordBackup `protobuf:"bytes,15,opt,name=record_backup,json=recordBackup,proto3,oneof"`
+}
+
 func (*Command_Birth) isCommand_What() {}
 
 func (*Command_RegisterNode) isCommand_What() {}
@@ -503,6 +548,12 @@ func (*Command_EndSplit) isCommand_What() {}
 func (*Command_SetVersions) isCommand_What() {}
 
 func (*Command_EndBootstrap) isCommand_What() {}
+
+func (*Command_CordonNode) isCommand_What() {}
+
+func (*Command_SetLeaderZones) isCommand_What() {}
+
+func (*Command_RecordBackup) isCommand_What() {}
 
 // Birth makes the cluster: one node, which is node 1 and has all shards.
 type Birth struct {
@@ -1385,6 +1436,153 @@ func (x *DrainNode) GetForce() bool {
 	return false
 }
 
+// CordonNode sets or clears the cordon of a member. The result's value is 1 if that changed anything.
+type CordonNode struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// node is the member's id.
+	Node uint64 `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
+	// cordoned is the new state.
+	Cordoned      bool `protobuf:"varint,2,opt,name=cordoned,proto3" json:"cordoned,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CordonNode) Reset() {
+	*x = CordonNode{}
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CordonNode) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CordonNode) ProtoMessage() {}
+
+func (x *CordonNode) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CordonNode.ProtoReflect.Descriptor instead.
+func (*CordonNode) Descriptor() ([]byte, []int) {
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *CordonNode) GetNode() uint64 {
+	if x != nil {
+		return x.Node
+	}
+	return 0
+}
+
+func (x *CordonNode) GetCordoned() bool {
+	if x != nil {
+		return x.Cordoned
+	}
+	return false
+}
+
+// SetLeaderZones replaces the preferred zones for leaders.
+type SetLeaderZones struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// zones are preferred equally; empty: no preference.
+	Zones         []string `protobuf:"bytes,1,rep,name=zones,proto3" json:"zones,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetLeaderZones) Reset() {
+	*x = SetLeaderZones{}
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetLeaderZones) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetLeaderZones) ProtoMessage() {}
+
+func (x *SetLeaderZones) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetLeaderZones.ProtoReflect.Descriptor instead.
+func (*SetLeaderZones) Descriptor() ([]byte, []int) {
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *SetLeaderZones) GetZones() []string {
+	if x != nil {
+		return x.Zones
+	}
+	return nil
+}
+
+// RecordBackup replaces the time of the last backup.
+type RecordBackup struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// time up to which the backup is complete, in Unix microseconds.
+	Time          int64 `protobuf:"varint,1,opt,name=time,proto3" json:"time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordBackup) Reset() {
+	*x = RecordBackup{}
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordBackup) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordBackup) ProtoMessage() {}
+
+func (x *RecordBackup) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordBackup.ProtoReflect.Descriptor instead.
+func (*RecordBackup) Descriptor() ([]byte, []int) {
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *RecordBackup) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
 // SplitShard wishes that a shard gives the upper half of its hashes to a new shard, which is the next one. Its replicas prepare
 // for that until EndSplit. One shard of a cluster is split at a time.
 type SplitShard struct {
@@ -1397,7 +1595,7 @@ type SplitShard struct {
 
 func (x *SplitShard) Reset() {
 	*x = SplitShard{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[14]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1409,7 +1607,7 @@ func (x *SplitShard) String() string {
 func (*SplitShard) ProtoMessage() {}
 
 func (x *SplitShard) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[14]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1422,7 +1620,7 @@ func (x *SplitShard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitShard.ProtoReflect.Descriptor instead.
 func (*SplitShard) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{14}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SplitShard) GetShard() uint64 {
@@ -1445,7 +1643,7 @@ type EndSplit struct {
 
 func (x *EndSplit) Reset() {
 	*x = EndSplit{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[15]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1457,7 +1655,7 @@ func (x *EndSplit) String() string {
 func (*EndSplit) ProtoMessage() {}
 
 func (x *EndSplit) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[15]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1470,7 +1668,7 @@ func (x *EndSplit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSplit.ProtoReflect.Descriptor instead.
 func (*EndSplit) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{15}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *EndSplit) GetShard() uint64 {
@@ -1506,7 +1704,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[16]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1518,7 +1716,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[16]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1531,7 +1729,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{16}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Result) GetCommand() []byte {
@@ -1589,14 +1787,16 @@ type Node struct {
 	// left is 0 for members.
 	Left int64 `protobuf:"varint,8,opt,name=left,proto3" json:"left,omitempty"`
 	// drain of a member.
-	Drain         Drain `protobuf:"varint,9,opt,name=drain,proto3,enum=granary.meta.v1.Drain" json:"drain,omitempty"`
+	Drain Drain `protobuf:"varint,9,opt,name=drain,proto3,enum=granary.meta.v1.Drain" json:"drain,omitempty"`
+	// cordoned members lead only the groups that no other voter can lead.
+	Cordoned      bool `protobuf:"varint,10,opt,name=cordoned,proto3" json:"cordoned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[17]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1608,7 +1808,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[17]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1621,7 +1821,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{17}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Node) GetId() uint64 {
@@ -1687,6 +1887,13 @@ func (x *Node) GetDrain() Drain {
 	return Drain_DRAIN_UNSPECIFIED
 }
 
+func (x *Node) GetCordoned() bool {
+	if x != nil {
+		return x.Cordoned
+	}
+	return false
+}
+
 // Shard is what the meta group wishes for a shard.
 type Shard struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1723,7 +1930,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[18]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1735,7 +1942,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[18]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1748,7 +1955,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{18}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Shard) GetId() uint64 {
@@ -1857,7 +2064,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[19]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1869,7 +2076,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[19]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1882,7 +2089,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{19}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Change) GetTime() int64 {
@@ -1939,13 +2146,17 @@ type State struct {
 	Active *Versions `protobuf:"bytes,14,opt,name=active,proto3" json:"active,omitempty"`
 	// bootstrap_voters as in Birth; 0 after EndBootstrap.
 	BootstrapVoters uint32 `protobuf:"varint,15,opt,name=bootstrap_voters,json=bootstrapVoters,proto3" json:"bootstrap_voters,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// leader_zones as in SetLeaderZones.
+	LeaderZones []string `protobuf:"bytes,16,rep,name=leader_zones,json=leaderZones,proto3" json:"leader_zones,omitempty"`
+	// last_backup is the time in the last RecordBackup, or 0.
+	LastBackup    int64 `protobuf:"varint,17,opt,name=last_backup,json=lastBackup,proto3" json:"last_backup,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *State) Reset() {
 	*x = State{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[20]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1957,7 +2168,7 @@ func (x *State) String() string {
 func (*State) ProtoMessage() {}
 
 func (x *State) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[20]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1970,7 +2181,7 @@ func (x *State) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use State.ProtoReflect.Descriptor instead.
 func (*State) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{20}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *State) GetIndex() uint64 {
@@ -2078,6 +2289,20 @@ func (x *State) GetBootstrapVoters() uint32 {
 	return 0
 }
 
+func (x *State) GetLeaderZones() []string {
+	if x != nil {
+		return x.LeaderZones
+	}
+	return nil
+}
+
+func (x *State) GetLastBackup() int64 {
+	if x != nil {
+		return x.LastBackup
+	}
+	return 0
+}
+
 // GroupReport is what the leader of a group tells the leader of the meta group about once a second. It is not journaled.
 type GroupReport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2101,7 +2326,7 @@ type GroupReport struct {
 
 func (x *GroupReport) Reset() {
 	*x = GroupReport{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[21]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2113,7 +2338,7 @@ func (x *GroupReport) String() string {
 func (*GroupReport) ProtoMessage() {}
 
 func (x *GroupReport) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[21]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2126,7 +2351,7 @@ func (x *GroupReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupReport.ProtoReflect.Descriptor instead.
 func (*GroupReport) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{21}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GroupReport) GetShard() uint64 {
@@ -2193,7 +2418,7 @@ type ReplicaProgress struct {
 
 func (x *ReplicaProgress) Reset() {
 	*x = ReplicaProgress{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[22]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2205,7 +2430,7 @@ func (x *ReplicaProgress) String() string {
 func (*ReplicaProgress) ProtoMessage() {}
 
 func (x *ReplicaProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[22]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2218,7 +2443,7 @@ func (x *ReplicaProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaProgress.ProtoReflect.Descriptor instead.
 func (*ReplicaProgress) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{22}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ReplicaProgress) GetReplica() uint64 {
@@ -2255,7 +2480,7 @@ type NodeReport struct {
 
 func (x *NodeReport) Reset() {
 	*x = NodeReport{}
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[23]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2267,7 +2492,7 @@ func (x *NodeReport) String() string {
 func (*NodeReport) ProtoMessage() {}
 
 func (x *NodeReport) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_meta_v1_meta_proto_msgTypes[23]
+	mi := &file_granary_meta_v1_meta_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2280,7 +2505,7 @@ func (x *NodeReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeReport.ProtoReflect.Descriptor instead.
 func (*NodeReport) Descriptor() ([]byte, []int) {
-	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{23}
+	return file_granary_meta_v1_meta_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *NodeReport) GetNode() uint64 {
@@ -2301,7 +2526,7 @@ var File_granary_meta_v1_meta_proto protoreflect.FileDescriptor
 
 const file_granary_meta_v1_meta_proto_rawDesc = "" +
 	"\n" +
-	"\x1agranary/meta/v1/meta.proto\x12\x0fgranary.meta.v1\"\x99\x05\n" +
+	"\x1agranary/meta/v1/meta.proto\x12\x0fgranary.meta.v1\"\xec\x06\n" +
 	"\aCommand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12.\n" +
 	"\x05birth\x18\x02 \x01(\v2\x16.granary.meta.v1.BirthH\x00R\x05birth\x12D\n" +
@@ -2317,7 +2542,11 @@ const file_granary_meta_v1_meta_proto_rawDesc = "" +
 	"\tend_split\x18\n" +
 	" \x01(\v2\x19.granary.meta.v1.EndSplitH\x00R\bendSplit\x12A\n" +
 	"\fset_versions\x18\v \x01(\v2\x1c.granary.meta.v1.SetVersionsH\x00R\vsetVersions\x12D\n" +
-	"\rend_bootstrap\x18\f \x01(\v2\x1d.granary.meta.v1.EndBootstrapH\x00R\fendBootstrap\x12\x10\n" +
+	"\rend_bootstrap\x18\f \x01(\v2\x1d.granary.meta.v1.EndBootstrapH\x00R\fendBootstrap\x12>\n" +
+	"\vcordon_node\x18\r \x01(\v2\x1b.granary.meta.v1.CordonNodeH\x00R\n" +
+	"cordonNode\x12K\n" +
+	"\x10set_leader_zones\x18\x0e \x01(\v2\x1f.granary.meta.v1.SetLeaderZonesH\x00R\x0esetLeaderZones\x12D\n" +
+	"\rrecord_backup\x18\x0f \x01(\v2\x1d.granary.meta.v1.RecordBackupH\x00R\frecordBackup\x12\x10\n" +
 	"\x03why\x18\b \x01(\tR\x03whyB\x06\n" +
 	"\x04what\"\xd7\x02\n" +
 	"\x05Birth\x12\x1d\n" +
@@ -2379,7 +2608,15 @@ const file_granary_meta_v1_meta_proto_rawDesc = "" +
 	"\tDrainNode\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x04R\x04node\x12&\n" +
 	"\x02to\x18\x02 \x01(\x0e2\x16.granary.meta.v1.DrainR\x02to\x12\x14\n" +
-	"\x05force\x18\x03 \x01(\bR\x05force\"\"\n" +
+	"\x05force\x18\x03 \x01(\bR\x05force\"<\n" +
+	"\n" +
+	"CordonNode\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\x04R\x04node\x12\x1a\n" +
+	"\bcordoned\x18\x02 \x01(\bR\bcordoned\"&\n" +
+	"\x0eSetLeaderZones\x12\x14\n" +
+	"\x05zones\x18\x01 \x03(\tR\x05zones\"\"\n" +
+	"\fRecordBackup\x12\x12\n" +
+	"\x04time\x18\x01 \x01(\x03R\x04time\"\"\n" +
 	"\n" +
 	"SplitShard\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\"6\n" +
@@ -2391,7 +2628,7 @@ const file_granary_meta_v1_meta_proto_rawDesc = "" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x122\n" +
 	"\aoutcome\x18\x03 \x01(\x0e2\x18.granary.meta.v1.OutcomeR\aoutcome\x12\x12\n" +
 	"\x04node\x18\x04 \x01(\x04R\x04node\x12\x14\n" +
-	"\x05value\x18\x05 \x01(\x04R\x05value\"\x9d\x02\n" +
+	"\x05value\x18\x05 \x01(\x04R\x05value\"\xb9\x02\n" +
 	"\x04Node\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12-\n" +
 	"\x04info\x18\x02 \x01(\v2\x19.granary.meta.v1.NodeInfoR\x04info\x12/\n" +
@@ -2402,7 +2639,9 @@ const file_granary_meta_v1_meta_proto_rawDesc = "" +
 	"\x05nonce\x18\x06 \x01(\x06R\x05nonce\x12\x16\n" +
 	"\x06joined\x18\a \x01(\x03R\x06joined\x12\x12\n" +
 	"\x04left\x18\b \x01(\x03R\x04left\x12,\n" +
-	"\x05drain\x18\t \x01(\x0e2\x16.granary.meta.v1.DrainR\x05drain\"\x9c\x03\n" +
+	"\x05drain\x18\t \x01(\x0e2\x16.granary.meta.v1.DrainR\x05drain\x12\x1a\n" +
+	"\bcordoned\x18\n" +
+	" \x01(\bR\bcordoned\"\x9c\x03\n" +
 	"\x05Shard\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1d\n" +
 	"\n" +
@@ -2426,7 +2665,7 @@ const file_granary_meta_v1_meta_proto_rawDesc = "" +
 	"\x06Change\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x10\n" +
 	"\x03why\x18\x02 \x01(\tR\x03why\x12\x14\n" +
-	"\x05shard\x18\x03 \x01(\x04R\x05shard\"\xa8\x04\n" +
+	"\x05shard\x18\x03 \x01(\x04R\x05shard\"\xec\x04\n" +
 	"\x05State\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1d\n" +
@@ -2445,7 +2684,10 @@ const file_granary_meta_v1_meta_proto_rawDesc = "" +
 	"\aresults\x18\f \x03(\v2\x17.granary.meta.v1.ResultR\aresults\x121\n" +
 	"\achanges\x18\r \x03(\v2\x17.granary.meta.v1.ChangeR\achanges\x121\n" +
 	"\x06active\x18\x0e \x01(\v2\x19.granary.meta.v1.VersionsR\x06active\x12)\n" +
-	"\x10bootstrap_voters\x18\x0f \x01(\rR\x0fbootstrapVoters\"\xda\x01\n" +
+	"\x10bootstrap_voters\x18\x0f \x01(\rR\x0fbootstrapVoters\x12!\n" +
+	"\fleader_zones\x18\x10 \x03(\tR\vleaderZones\x12\x1f\n" +
+	"\vlast_backup\x18\x11 \x01(\x03R\n" +
+	"lastBackup\"\xda\x01\n" +
 	"\vGroupReport\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\x04R\x06leader\x12\x12\n" +
@@ -2510,7 +2752,7 @@ func file_granary_meta_v1_meta_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_meta_v1_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_granary_meta_v1_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_granary_meta_v1_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_granary_meta_v1_meta_proto_goTypes = []any{
 	(Drain)(0),              // 0: granary.meta.v1.Drain
 	(Outcome)(0),            // 1: granary.meta.v1.Outcome
@@ -2529,16 +2771,19 @@ var file_granary_meta_v1_meta_proto_goTypes = []any{
 	(*SetReplicas)(nil),     // 14: granary.meta.v1.SetReplicas
 	(*RemoveNode)(nil),      // 15: granary.meta.v1.RemoveNode
 	(*DrainNode)(nil),       // 16: granary.meta.v1.DrainNode
-	(*SplitShard)(nil),      // 17: granary.meta.v1.SplitShard
-	(*EndSplit)(nil),        // 18: granary.meta.v1.EndSplit
-	(*Result)(nil),          // 19: granary.meta.v1.Result
-	(*Node)(nil),            // 20: granary.meta.v1.Node
-	(*Shard)(nil),           // 21: granary.meta.v1.Shard
-	(*Change)(nil),          // 22: granary.meta.v1.Change
-	(*State)(nil),           // 23: granary.meta.v1.State
-	(*GroupReport)(nil),     // 24: granary.meta.v1.GroupReport
-	(*ReplicaProgress)(nil), // 25: granary.meta.v1.ReplicaProgress
-	(*NodeReport)(nil),      // 26: granary.meta.v1.NodeReport
+	(*CordonNode)(nil),      // 17: granary.meta.v1.CordonNode
+	(*SetLeaderZones)(nil),  // 18: granary.meta.v1.SetLeaderZones
+	(*RecordBackup)(nil),    // 19: granary.meta.v1.RecordBackup
+	(*SplitShard)(nil),      // 20: granary.meta.v1.SplitShard
+	(*EndSplit)(nil),        // 21: granary.meta.v1.EndSplit
+	(*Result)(nil),          // 22: granary.meta.v1.Result
+	(*Node)(nil),            // 23: granary.meta.v1.Node
+	(*Shard)(nil),           // 24: granary.meta.v1.Shard
+	(*Change)(nil),          // 25: granary.meta.v1.Change
+	(*State)(nil),           // 26: granary.meta.v1.State
+	(*GroupReport)(nil),     // 27: granary.meta.v1.GroupReport
+	(*ReplicaProgress)(nil), // 28: granary.meta.v1.ReplicaProgress
+	(*NodeReport)(nil),      // 29: granary.meta.v1.NodeReport
 }
 var file_granary_meta_v1_meta_proto_depIdxs = []int32{
 	4,  // 0: granary.meta.v1.Command.birth:type_name -> granary.meta.v1.Birth
@@ -2547,36 +2792,39 @@ var file_granary_meta_v1_meta_proto_depIdxs = []int32{
 	14, // 3: granary.meta.v1.Command.set_replicas:type_name -> granary.meta.v1.SetReplicas
 	15, // 4: granary.meta.v1.Command.remove_node:type_name -> granary.meta.v1.RemoveNode
 	16, // 5: granary.meta.v1.Command.drain_node:type_name -> granary.meta.v1.DrainNode
-	17, // 6: granary.meta.v1.Command.split_shard:type_name -> granary.meta.v1.SplitShard
-	18, // 7: granary.meta.v1.Command.end_split:type_name -> granary.meta.v1.EndSplit
+	20, // 6: granary.meta.v1.Command.split_shard:type_name -> granary.meta.v1.SplitShard
+	21, // 7: granary.meta.v1.Command.end_split:type_name -> granary.meta.v1.EndSplit
 	9,  // 8: granary.meta.v1.Command.set_versions:type_name -> granary.meta.v1.SetVersions
 	6,  // 9: granary.meta.v1.Command.end_bootstrap:type_name -> granary.meta.v1.EndBootstrap
-	10, // 10: granary.meta.v1.Birth.first:type_name -> granary.meta.v1.NodeInfo
-	7,  // 11: granary.meta.v1.Birth.versions:type_name -> granary.meta.v1.Versions
-	5,  // 12: granary.meta.v1.Birth.splits:type_name -> granary.meta.v1.PastSplit
-	8,  // 13: granary.meta.v1.Versions.kinds:type_name -> granary.meta.v1.KindVersion
-	7,  // 14: granary.meta.v1.SetVersions.versions:type_name -> granary.meta.v1.Versions
-	10, // 15: granary.meta.v1.RegisterNode.node:type_name -> granary.meta.v1.NodeInfo
-	10, // 16: granary.meta.v1.Boot.info:type_name -> granary.meta.v1.NodeInfo
-	13, // 17: granary.meta.v1.SetReplicas.replicas:type_name -> granary.meta.v1.Replica
-	0,  // 18: granary.meta.v1.DrainNode.to:type_name -> granary.meta.v1.Drain
-	1,  // 19: granary.meta.v1.Result.outcome:type_name -> granary.meta.v1.Outcome
-	10, // 20: granary.meta.v1.Node.info:type_name -> granary.meta.v1.NodeInfo
-	2,  // 21: granary.meta.v1.Node.status:type_name -> granary.meta.v1.Status
-	0,  // 22: granary.meta.v1.Node.drain:type_name -> granary.meta.v1.Drain
-	13, // 23: granary.meta.v1.Shard.replicas:type_name -> granary.meta.v1.Replica
-	20, // 24: granary.meta.v1.State.nodes:type_name -> granary.meta.v1.Node
-	21, // 25: granary.meta.v1.State.shards:type_name -> granary.meta.v1.Shard
-	19, // 26: granary.meta.v1.State.results:type_name -> granary.meta.v1.Result
-	22, // 27: granary.meta.v1.State.changes:type_name -> granary.meta.v1.Change
-	7,  // 28: granary.meta.v1.State.active:type_name -> granary.meta.v1.Versions
-	25, // 29: granary.meta.v1.GroupReport.progress:type_name -> granary.meta.v1.ReplicaProgress
-	24, // 30: granary.meta.v1.NodeReport.groups:type_name -> granary.meta.v1.GroupReport
-	31, // [31:31] is the sub-list for method output_type
-	31, // [31:31] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	17, // 10: granary.meta.v1.Command.cordon_node:type_name -> granary.meta.v1.CordonNode
+	18, // 11: granary.meta.v1.Command.set_leader_zones:type_name -> granary.meta.v1.SetLeaderZones
+	19, // 12: granary.meta.v1.Command.record_backup:type_name -> granary.meta.v1.RecordBackup
+	10, // 13: granary.meta.v1.Birth.first:type_name -> granary.meta.v1.NodeInfo
+	7,  // 14: granary.meta.v1.Birth.versions:type_name -> granary.meta.v1.Versions
+	5,  // 15: granary.meta.v1.Birth.splits:type_name -> granary.meta.v1.PastSplit
+	8,  // 16: granary.meta.v1.Versions.kinds:type_name -> granary.meta.v1.KindVersion
+	7,  // 17: granary.meta.v1.SetVersions.versions:type_name -> granary.meta.v1.Versions
+	10, // 18: granary.meta.v1.RegisterNode.node:type_name -> granary.meta.v1.NodeInfo
+	10, // 19: granary.meta.v1.Boot.info:type_name -> granary.meta.v1.NodeInfo
+	13, // 20: granary.meta.v1.SetReplicas.replicas:type_name -> granary.meta.v1.Replica
+	0,  // 21: granary.meta.v1.DrainNode.to:type_name -> granary.meta.v1.Drain
+	1,  // 22: granary.meta.v1.Result.outcome:type_name -> granary.meta.v1.Outcome
+	10, // 23: granary.meta.v1.Node.info:type_name -> granary.meta.v1.NodeInfo
+	2,  // 24: granary.meta.v1.Node.status:type_name -> granary.meta.v1.Status
+	0,  // 25: granary.meta.v1.Node.drain:type_name -> granary.meta.v1.Drain
+	13, // 26: granary.meta.v1.Shard.replicas:type_name -> granary.meta.v1.Replica
+	23, // 27: granary.meta.v1.State.nodes:type_name -> granary.meta.v1.Node
+	24, // 28: granary.meta.v1.State.shards:type_name -> granary.meta.v1.Shard
+	22, // 29: granary.meta.v1.State.results:type_name -> granary.meta.v1.Result
+	25, // 30: granary.meta.v1.State.changes:type_name -> granary.meta.v1.Change
+	7,  // 31: granary.meta.v1.State.active:type_name -> granary.meta.v1.Versions
+	28, // 32: granary.meta.v1.GroupReport.progress:type_name -> granary.meta.v1.ReplicaProgress
+	27, // 33: granary.meta.v1.NodeReport.groups:type_name -> granary.meta.v1.GroupReport
+	34, // [34:34] is the sub-list for method output_type
+	34, // [34:34] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_granary_meta_v1_meta_proto_init() }
@@ -2595,6 +2843,9 @@ func file_granary_meta_v1_meta_proto_init() {
 		(*Command_EndSplit)(nil),
 		(*Command_SetVersions)(nil),
 		(*Command_EndBootstrap)(nil),
+		(*Command_CordonNode)(nil),
+		(*Command_SetLeaderZones)(nil),
+		(*Command_RecordBackup)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -2602,7 +2853,7 @@ func file_granary_meta_v1_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_meta_v1_meta_proto_rawDesc), len(file_granary_meta_v1_meta_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   24,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
