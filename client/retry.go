@@ -46,6 +46,9 @@ const laterMethods = `      {"service": "granary.app.v1.AppService", "method": "
       {"service": "granary.review.v1.ReviewService", "method": "MarkCase"},
       {"service": "granary.upgrade.v1.UpgradeService", "method": "HoldUpgrade"},
       {"service": "granary.upgrade.v1.UpgradeService", "method": "FinalizeUpgrade"},
+      {"service": "granary.operations.v1.OperationsService", "method": "CordonNode"},
+      {"service": "granary.operations.v1.OperationsService", "method": "SetLeaderZones"},
+      {"service": "granary.operations.v1.OperationsService", "method": "RecordBackup"},
 `
 
 // RetryServiceConfig is [RetryConfig] without the methods of apps.

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	operationsv1 "github.com/granary-dev/granary/proto/granary/operations/v1"
 	reviewv1 "github.com/granary-dev/granary/proto/granary/review/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 	upgradev1 "github.com/granary-dev/granary/proto/granary/upgrade/v1"
@@ -75,6 +76,8 @@ func TestEveryRPCIsClassifiedForRetries(t *testing.T) {
 	protoregistry.GlobalFiles.RangeFilesByPackage(sqlv1.File_granary_sql_v1_view_proto.Package(), check)
 	protoregistry.GlobalFiles.RangeFilesByPackage(reviewv1.File_granary_review_v1_review_proto.Package(), check)
 	protoregistry.GlobalFiles.RangeFilesByPackage(upgradev1.File_granary_upgrade_v1_upgrade_proto.Package(), check)
+	protoregistry.GlobalFiles.RangeFilesByPackage(
+		operationsv1.File_granary_operations_v1_operations_proto.Package(), check)
 	if len(retried) > 0 {
 		t.Errorf("methodConfig names whole services or unknown methods: %v", retried)
 	}

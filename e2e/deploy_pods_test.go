@@ -148,6 +148,7 @@ func (k *localPods) container(spec, container manifest, pod, ip string) *exec.Cm
 		args = append(args, k.localize(arg.value.(string), pod, ip))
 	}
 	cmd, fields := k.command(args...), map[string]string{"metadata.name": pod, "status.podIP": ip}
+	fields["metadata.labels['topology.kubernetes.io/zone']"] = map[string]string{"granary-0": "labeled"}[pod]
 	for _, env := range container.list("env") {
 		value, ok := fields[env.text("valueFrom.fieldRef.fieldPath")]
 		if !ok {

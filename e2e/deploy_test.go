@@ -148,6 +148,23 @@ func TestDeployWithoutTLS(t *testing.T) {
 	}
 }
 
+func TestDeployZones(t *testing.T) {
+	t.Parallel()
+	k := newLocalPods(t, "config.shards=1,podZones.granary-1=named,podZones.granary-20=other")
+	k.start(0, 1, 2)
+	k.await("readinessProbe", 0, 1, 2)
+	testkit.Eventually(t, "a zone from the label, one from podZones, and a pod without one", func() bool {
+		out, _ := k.admin("node ls -o json")
+		return strings.Contains(out, `"zone":"labeled"`) && strings.Contains(out, `"zone":"named"`) &&
+			strings.Count(out, `"zone"`) == 2
+	})
+	spread := k.nodeSpec().list("topologySpreadConstraints")[0]
+	labels := k.objects["StatefulSet/granary"].text("spec.template.metadata.labels")
+	if got := spread.text("labelSelector.matchLabels"); got != labels {
+		t.Errorf("the spread across zones selects %s, want %s", got, labels)
+	}
+}
+
 func TestDeployChart(t *testing.T) {
 	t.Parallel()
 	runTool(t, "helm", "lint", "--strict", chartDir)
@@ -221,7 +238,7 @@ func TestDeployPodValues(t *testing.T) {
 	// helm upgrade --reuse-values renders the chart without the values that the installed one did not have.
 	defaults := renderChart(t, "replicas=3")
 	o = renderChart(t, "serviceAccount=null,podSecurityContext=null,securityContext=null,podLabels=null,"+
-		"extraVolumes=null,extraVolumeMounts=null,drain.podLabels=null,drain.podAnnotations=null")
+		"podZones=null,extraVolumes=null,extraVolumeMounts=null,drain.podLabels=null,drain.podAnnotations=null")
 	for _, name := range []string{nodes, job} {
 		want(o[name], "spec.template", defaults[name].text("spec.template"))
 	}

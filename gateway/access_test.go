@@ -78,6 +78,7 @@ var permitted = map[string]string{
 		BackupService/ListJournals BackupService/ExportCheckpoint BackupService/ExportJournal BackupService/ExportSegment
 		AuthService/CreateKey AuthService/ListKeys AuthService/RevokeKey AuthService/RevokeCertificate
 		RetentionService/ResumeRetention UpgradeService/HoldUpgrade UpgradeService/FinalizeUpgrade
+		OperationsService/CordonNode OperationsService/SetLeaderZones OperationsService/RecordBackup
 		AuthService/ListRevokedCertificates StorageService/CompactStorage StorageService/AbandonSegment`,
 }
 

@@ -57,6 +57,8 @@ type Identity struct {
 	Replaces uint64 `json:"replaces,omitempty"`
 	// Active is set by [Store.SetActiveVersions], and must not be modified. Releases up to 0.5.0 drop it when they start.
 	Active *Versions `json:"active,omitempty"`
+	// LastBackup is set by [Store.SetLastBackup].
+	LastBackup int64 `json:"last_backup,omitempty"`
 }
 
 // Versions are the cluster version and the kind versions that a node runs.
@@ -73,6 +75,14 @@ func (s *Store) SetActiveVersions(v Versions) error {
 		changed := !reflect.DeepEqual(id.Active, &v)
 		id.Active = &v
 		return changed, nil
+	})
+}
+
+// SetLastBackup durably records the time of a standalone node's last backup, in Unix microseconds.
+func (s *Store) SetLastBackup(at int64) error {
+	return s.change(func(id *Identity) (bool, error) {
+		id.LastBackup = at
+		return true, nil
 	})
 }
 

@@ -83,6 +83,7 @@ func (n *Node) Store() *persistence.Store { return n.store }
 // Collector of the node's metrics.
 func (n *Node) Collector() prometheus.Collector {
 	all := metrics.Collectors{n.meter, n.engine.Admission, metrics.Archiver{Archiver: n.engine.Archiver},
+		metrics.Risks{View: n.admin.View},
 		decisionmetrics.Collector{Counter: &n.decisions,
 			Apps: apps.New(n.opts.Catalog, n.Router(), shardcall.SystemClock{}).Registry}}
 	if n.tuner != nil {

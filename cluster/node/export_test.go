@@ -18,7 +18,7 @@ func (n *Node) Leads(shard uint64) bool {
 // HandsOver tells whether a node leads a shard that another one could take over.
 func (n *Node) HandsOver(shard uint64) bool {
 	for _, g := range n.dir.Groups().Led {
-		if g.Shard == shard && leadership.Successor(&g.Group, nil, func(uint64) bool { return true }) != 0 {
+		if g.Shard == shard && leadership.Successor(&g.Group, n.dir.LeaderRank, nil, func(uint64) bool { return true }) != 0 {
 			return true
 		}
 	}

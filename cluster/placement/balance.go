@@ -5,38 +5,6 @@ import "slices"
 // free tells whether a shard may be moved without need.
 func (s *plannedShard) free() bool { return s.reported && !s.pending && !s.moved && !s.held }
 
-// spread moves replicas out of zones that hold another one of the same shard, into zones that hold none.
-func (p *planner) spread() {
-	for i, s := range p.shards {
-		if !p.relocates() {
-			return
-		}
-		if !s.free() {
-			continue
-		}
-		var from, to *plannedNode
-		for _, r := range s.replicas {
-			n := p.node(r.Node)
-			if p.inZone(s.replicas, n.zone) > 1 && n.target && (from == nil || p.rank(s, r.Node) > p.rank(s, from.ID) ||
-				p.rank(s, r.Node) == p.rank(s, from.ID) && n.load > from.load) {
-				from = n
-			}
-		}
-		if from == nil {
-			continue
-		}
-		for _, n := range p.candidates(s) {
-			if p.inZone(s.replicas, n.zone) == 0 && (to == nil || p.better(s, s.replicas, n, to)) {
-				to = n
-			}
-		}
-		if to != nil {
-			s.explain("zone %q held two replicas", from.Zone)
-			p.replace(i, from, to)
-		}
-	}
-}
-
 // balance moves replicas from the nodes that hold most to those that hold least.
 func (p *planner) balance() {
 	order := slices.Clone(p.targets)
@@ -105,8 +73,8 @@ func (p *planner) movable(from, to *plannedNode) int {
 		if !s.free() || !s.room(to.ID) || !p.fits(to, s) {
 			continue
 		}
-		if from.zone != to.zone && p.inZone(s.replicas, to.zone) > p.inZone(s.replicas, from.zone)-1 {
-			continue // worse spread over the zones
+		if p.spreadGain(s.replicas, from, to) < 0 || from.local && !to.local && p.localSurplus(s.replicas) <= 0 {
+			continue
 		}
 		if s.leader != from.ID && s.preferred != from.ID {
 			return i

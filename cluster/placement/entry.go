@@ -12,14 +12,16 @@ const (
 	// entryFormat is the version of an entry's frame.
 	entryFormat = 1
 	// entryFeature rises when a command gets a meaning that an older replica must not miss: 2 knows of drains, 3 of
-	// reasons and of replicas that are held, 4 of splits, 5 of cluster versions, 6 of splits before the bootstrap.
-	// An entry names the lowest that its commands need.
-	entryFeature = 6
+	// reasons and of replicas that are held, 4 of splits, 5 of cluster versions, 6 of splits before the bootstrap,
+	// 7 of cordons, leader zones and backups. An entry names the lowest that its commands need.
+	entryFeature = 7
 )
 
 // feature is the level that a command needs.
 func feature(c *metav1.Command) uint64 {
 	switch {
+	case c.GetCordonNode() != nil || c.GetSetLeaderZones() != nil || c.GetRecordBackup() != nil:
+		return 7
 	case len(c.GetBirth().GetSplits()) > 0:
 		return 6
 	case c.GetSetVersions() != nil || c.GetEndBootstrap() != nil || c.GetBirth().GetVersions() != nil:

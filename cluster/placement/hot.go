@@ -23,7 +23,7 @@ const (
 // divide splits the hottest shard, where nothing else is to be done. A shard works on one processor at a time, and the halves are led by
 // different nodes as soon as their loads are known. It is never done for a shard's size: each half keeps the whole past.
 func (p *planner) divide() []Decision {
-	if len(p.v.Load) == 0 || len(p.targets) == 0 || p.v.Table.Parting() != nil || len(p.shards) >= splitMost {
+	if len(p.v.Load) == 0 || len(p.leaders()) == 0 || p.v.Table.Parting() != nil || len(p.shards) >= splitMost {
 		return nil
 	}
 	total := 0.0
@@ -34,7 +34,7 @@ func (p *planner) divide() []Decision {
 		}
 		total += load
 	}
-	mean := total / float64(len(p.targets))
+	mean := total / float64(len(p.leaders()))
 	byLoad := slices.Clone(p.shards)
 	slices.SortStableFunc(byLoad, func(a, b *plannedShard) int { return cmp.Compare(p.v.Load[b.ID], p.v.Load[a.ID]) })
 	for _, s := range byLoad {

@@ -27,7 +27,7 @@ func (p *planner) lead() {
 		var best *plannedNode
 		for _, r := range s.replicas {
 			n := p.node(r.Node)
-			if !r.Voter || !n.target {
+			if !r.Voter || !n.target || p.outranked(s, n) {
 				continue
 			}
 			if best == nil || n.leads < best.leads || n.leads == best.leads && n.ID == s.leader {
@@ -52,14 +52,31 @@ func (p *planner) lead() {
 // leadsOn tells whether the preferred leader of a shard, which is drained, can lead until its replica is to move. Where nobody has room for
 // that, there is nothing to wait for.
 func (p *planner) leadsOn(s *plannedShard) bool {
-	return s.preferred == s.leader && voter(s.replicas, s.leader) && p.node(s.leader).Draining() && p.v.node(s.leader).Ails == "" && len(p.candidates(s)) > 0
+	return s.preferred == s.leader && voter(s.replicas, s.leader) && p.node(s.leader).Draining() &&
+		p.v.node(s.leader).Ails == "" && !p.outranked(s, p.node(s.leader)) && len(p.candidates(s)) > 0
+}
+
+// outranked reports whether a shard has a healthy voter that the operator prefers to n as its leader.
+func (p *planner) outranked(s *plannedShard, n *plannedNode) bool {
+	return slices.ContainsFunc(s.replicas, func(r Replica) bool {
+		other := p.node(r.Node)
+		return r.Voter && other.target && other.leaderRank < n.leaderRank
+	})
+}
+
+// leaders returns the targets that share the load: those that are preferred, or lead a shard anyway.
+func (p *planner) leaders() []*plannedNode {
+	return slices.DeleteFunc(slices.Clone(p.targets), func(n *plannedNode) bool {
+		return n.leaderRank != RankPreferred && n.leads == 0
+	})
 }
 
 // mayLead tells whether a node may stay the preferred leader of a shard.
 func (p *planner) mayLead(s *plannedShard, node uint64) bool {
 	n := p.node(node)
 	v := p.v.node(node)
-	return n.Member() && !n.Draining() && voter(s.replicas, node) && v.Ails == "" && (v.Liveness != Dead || p.v.For(node) < p.cfg.LeaderGrace)
+	return n.Member() && !n.Draining() && voter(s.replicas, node) && v.Ails == "" && !p.outranked(s, n) &&
+		(v.Liveness != Dead || p.v.For(node) < p.cfg.LeaderGrace)
 }
 
 func (p *planner) lostLeader(s *plannedShard) string {
@@ -78,6 +95,12 @@ func (p *planner) lostLeader(s *plannedShard) string {
 	}
 	if why := p.v.node(n.ID).Ails; why != "" {
 		return "its preferred leader, " + n.Label() + ", is unfit to lead: " + why
+	}
+	if n.Cordoned {
+		return "its preferred leader, " + n.Label() + ", is cordoned"
+	}
+	if p.outranked(s, n) {
+		return "its preferred leader, " + n.Label() + ", is outside the preferred zones"
 	}
 	return "its preferred leader, " + n.Label() + ", has been down for " + p.v.For(n.ID).Round(time.Second).String()
 }
@@ -180,7 +203,7 @@ func (p *planner) edges(from *plannedNode) []edge {
 		for _, r := range s.replicas {
 			n := p.node(r.Node)
 			switch {
-			case !r.Voter || !n.target || n == from:
+			case !r.Voter || !n.target || n == from || n.leaderRank != from.leaderRank:
 			case at[n.ID] == 0:
 				from.edges = append(from.edges, edge{n.ID, i})
 				at[n.ID] = len(from.edges)

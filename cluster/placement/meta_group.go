@@ -49,6 +49,7 @@ func (p *planner) planMeta() {
 			next = append(next, r)
 		}
 	}
+	spread := p.spreadMeta(next, promotable)
 	voters := len(next)
 	// all other members learn
 	for _, r := range slices.Concat(kept, learners, spare, s.replicas) {
@@ -80,7 +81,7 @@ func (p *planner) planMeta() {
 			s.explain("%s is draining and loses its vote", n.Label())
 		case r.Voter && !now.Voter && !n.usable:
 			s.explain("%s has been down for %s and loses its vote", n.Label(), p.v.For(n.ID).Round(time.Second))
-		case r.Voter != now.Voter:
+		case r.Voter != now.Voter && !spread:
 			s.explain("the cluster has %d nodes, so the group needs %s", p.usable, counted(voters, "voter"))
 		}
 	}

@@ -70,6 +70,8 @@ type Node struct {
 	Epoch, Nonce uint64
 	// Joined and Left are Unix microseconds; Left is 0 for a member.
 	Joined, Left int64
+	// Cordoned nodes lead only the groups that no other voter can lead.
+	Cordoned bool
 }
 
 // Member tells whether the node belongs to the cluster.

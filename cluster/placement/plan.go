@@ -113,6 +113,7 @@ type plannedNode struct {
 	learns bool // alive and settled
 	steady bool // that too, and it stays
 	target bool // steady and well: something may be moved to it, or away from it without need
+	local  bool // in a leader zone, or there are none
 	zone   int
 	load   int    // replicas that are wished
 	holds  []int  // those shards
@@ -120,6 +121,8 @@ type plannedNode struct {
 	led    []int  // those shards
 	room   uint64 // for further replicas, in bytes
 	edges  []edge // to whom it could give which of them; nil: not known
+
+	leaderRank LeaderRank
 }
 
 // plannedShard is a shard in the course of a plan.
@@ -181,7 +184,7 @@ type planner struct {
 // keeps its replicas, is given no more of them, and leads nothing that another voter may lead. From a node that is drained all replicas
 // move, also those that lead, which send the images for that; nothing moves to it; when it holds nothing more, its drain is over. With two nodes
 // leaders are not balanced: they are where the only voters are. Every member is a replica of the meta group. A shard that is too hot for
-// a node is split, where nothing else is to be done.
+// a node is split, where nothing else is to be done. Leaders are balanced only among voters of the best [LeaderRank].
 func Plan(view View, cfg Config) []Decision {
 	ds, _ := Explain(view, cfg)
 	return ds
@@ -214,6 +217,7 @@ func (p *planner) look() {
 	for n := range p.v.Table.Nodes() {
 		seen := p.v.node(n.ID)
 		pn := &plannedNode{Node: n, room: math.MaxUint64}
+		pn.local, pn.leaderRank = p.v.Table.inLeaderZone(n), p.v.Table.LeaderRank(n.ID)
 		if room, known := p.v.Room[n.ID]; known {
 			pn.room = room
 		}
@@ -482,6 +486,9 @@ func (p *planner) fill(s *plannedShard, kept, learners []Replica, fresh []*plann
 func (p *planner) better(s *plannedShard, next []Replica, a, b *plannedNode) bool {
 	if za, zb := p.inZone(next, a.zone), p.inZone(next, b.zone); za != zb {
 		return za < zb
+	}
+	if a.local != b.local && p.localSurplus(next) < 0 {
+		return a.local
 	}
 	if a.load != b.load {
 		return a.load < b.load

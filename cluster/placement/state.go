@@ -99,9 +99,10 @@ func (s *State) message() (*metav1.State, error) {
 	m := &metav1.State{Index: s.index, Term: s.term, ConfState: conf, Time: s.time, Version: t.Version, ClusterId: t.Cluster.ID,
 		ClusterName: t.Cluster.Name, ReplicationFactor: uint32(t.Cluster.ReplicationFactor), Goarch: t.Cluster.GOARCH, Results: s.results}
 	m.Active, m.BootstrapVoters = t.Active.Message(), uint32(t.BootstrapVoters)
+	m.LeaderZones, m.LastBackup = t.LeaderZones, t.LastBackup
 	for _, n := range t.nodes {
 		m.Nodes = append(m.Nodes, &metav1.Node{Id: n.ID, Info: n.info(), Status: n.Status, ReplacedBy: n.ReplacedBy,
-			Epoch: n.Epoch, Nonce: n.Nonce, Joined: n.Joined, Left: n.Left, Drain: n.Drain})
+			Epoch: n.Epoch, Nonce: n.Nonce, Joined: n.Joined, Left: n.Left, Drain: n.Drain, Cordoned: n.Cordoned})
 	}
 	for _, sh := range t.shards {
 		m.Shards = append(m.Shards, &metav1.Shard{Id: sh.ID, FirstHash: sh.FirstHash, Lineage: sh.Lineage, Version: sh.Version,
@@ -148,13 +149,14 @@ func Decode(data []byte) (*State, error) {
 	t := &Table{Version: m.Version, Cluster: Cluster{ID: m.ClusterId, Name: m.ClusterName,
 		ReplicationFactor: int(m.ReplicationFactor), GOARCH: m.Goarch}}
 	t.Active, t.BootstrapVoters = VersionsOf(m.Active), int(m.BootstrapVoters)
+	t.LeaderZones, t.LastBackup = m.LeaderZones, m.LastBackup
 	for i, n := range m.Nodes {
 		if n.Id != uint64(i)+1 || len(n.Info.GetStoreId()) != idBytes {
 			return nil, fmt.Errorf("meta state: %w: node %d at position %d", ErrCorrupt, n.Id, i+1)
 		}
 		node := newNode(n.Id, n.Info)
 		node.Status, node.ReplacedBy, node.Epoch, node.Nonce, node.Joined, node.Left = n.Status, n.ReplacedBy, n.Epoch, n.Nonce, n.Joined, n.Left
-		node.Drain = n.Drain
+		node.Drain, node.Cordoned = n.Drain, n.Cordoned
 		t.nodes = append(t.nodes, node)
 	}
 	for i, sh := range m.Shards {
@@ -256,7 +258,8 @@ func (s *State) apply(now int64, c *metav1.Command) *metav1.Result {
 		s.birth(now, what.Birth, r)
 	case *metav1.Command_RegisterNode, *metav1.Command_Boot, *metav1.Command_SetReplicas, *metav1.Command_RemoveNode,
 		*metav1.Command_DrainNode, *metav1.Command_SplitShard, *metav1.Command_EndSplit,
-		*metav1.Command_SetVersions, *metav1.Command_EndBootstrap:
+		*metav1.Command_SetVersions, *metav1.Command_EndBootstrap,
+		*metav1.Command_CordonNode, *metav1.Command_SetLeaderZones, *metav1.Command_RecordBackup:
 		if !born {
 			r.Outcome = metav1.Outcome_OUTCOME_NOT_BORN
 			break
@@ -280,6 +283,12 @@ func (s *State) apply(now int64, c *metav1.Command) *metav1.Result {
 			s.setVersions(what.SetVersions, r)
 		case *metav1.Command_EndBootstrap:
 			s.endBootstrap(r)
+		case *metav1.Command_CordonNode:
+			s.cordonNode(what.CordonNode, r)
+		case *metav1.Command_SetLeaderZones:
+			s.setLeaderZones(what.SetLeaderZones, r)
+		case *metav1.Command_RecordBackup:
+			s.recordBackup(what.RecordBackup, r)
 		}
 	default:
 		r.Outcome = metav1.Outcome_OUTCOME_INVALID
@@ -419,6 +428,7 @@ func (s *State) boot(m *metav1.Boot, r *metav1.Result) {
 	r.Outcome, r.Value = metav1.Outcome_OUTCOME_DONE, m.Epoch
 	c := newNode(n.ID, m.Info)
 	c.Joined, c.Epoch, c.Nonce, c.Drain = n.Joined, m.Epoch, m.Nonce, n.Drain
+	c.Cordoned = n.Cordoned
 	if *c != *n {
 		s.table = t.setNode(c)
 	}
@@ -498,6 +508,14 @@ func (s *State) removeNode(now int64, m *metav1.RemoveNode, r *metav1.Result) {
 	c.Status, c.Left, c.Drain = metav1.Status_STATUS_REMOVED, now, metav1.Drain_DRAIN_UNSPECIFIED
 	s.table = t.setNode(&c)
 	r.Outcome = metav1.Outcome_OUTCOME_DONE
+}
+
+// recordBackup accepts an earlier time too, so that the next backup corrects one that a wrong clock has dated.
+func (s *State) recordBackup(m *metav1.RecordBackup, r *metav1.Result) {
+	t := *s.table
+	t.Version++
+	t.LastBackup = m.GetTime()
+	s.table, r.Outcome = &t, metav1.Outcome_OUTCOME_DONE
 }
 
 func textValid(s string, most int) bool { return len(s) <= most && utf8.ValidString(s) }

@@ -26,6 +26,10 @@ type Table struct {
 	Active Versions
 	// BootstrapVoters is how many voters each group needs before the nodes serve clients; 0 once they do.
 	BootstrapVoters int
+	// LeaderZones are the preferred zones for leaders; empty if there is no preference.
+	LeaderZones []string
+	// LastBackup is the time of the last recorded backup in Unix microseconds, or 0.
+	LastBackup int64
 
 	changes []Changed      // that were made last, oldest first
 	nodes   []*Node        // node id-1

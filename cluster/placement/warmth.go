@@ -23,7 +23,7 @@ const (
 // swaps a hot shard of the warmest node for a cooler one of another node, or gives it away where the numbers stay balanced.
 // What a swap leaves is less uneven than before, so with the same loads that comes to an end.
 func (p *planner) warm() {
-	if len(p.v.Load) == 0 || len(p.targets) < 2 || p.members <= 2 {
+	if len(p.v.Load) == 0 || len(p.leaders()) < 2 || p.members <= 2 {
 		return
 	}
 	for _, s := range p.shards {
@@ -49,14 +49,15 @@ func (p *planner) loadOf(n *plannedNode) (sum float64) {
 // swap takes load from the warmest node, if there is a way that is worth it.
 func (p *planner) swap() bool {
 	loads, total := map[uint64]float64{}, 0.0
-	hot := p.targets[0]
-	for _, n := range p.targets {
+	leaders := p.leaders()
+	hot := leaders[0]
+	for _, n := range leaders {
 		loads[n.ID] = p.loadOf(n)
 		if total += loads[n.ID]; loads[n.ID] > loads[hot.ID] {
 			hot = n
 		}
 	}
-	mean := total / float64(len(p.targets))
+	mean := total / float64(len(leaders))
 	if loads[hot.ID] <= max(warmNode*mean, warmLeast) {
 		return false
 	}
@@ -67,7 +68,7 @@ func (p *planner) swap() bool {
 			continue
 		}
 		for _, n := range p.targets {
-			if n == hot || !voter(p.shards[i].replicas, n.ID) {
+			if n == hot || n.leaderRank != hot.leaderRank || !voter(p.shards[i].replicas, n.ID) {
 				continue
 			}
 			back := slices.DeleteFunc(slices.Clone(n.led), func(j int) bool {

@@ -71,6 +71,21 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot seal, rewrite, repair or collect segments."
           description: Run granary storage status.
+      - alert: GranaryBackupOld
+        # Without any backup the time is 0. One that a wrong clock has dated ahead must not silence the alert.
+        expr: abs(time() - max by (job) (granary_last_backup_timestamp_seconds)) > 26 * 3600
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster has no backup from the last 26 hours."
+          description: Run granary backup create, and check its schedule.
+      - alert: GranaryZoneMajority
+        expr: max by (job) (granary_critical_zones) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster would not survive the loss of one of its zones."
+          description: Run granary status for the zone and the remedy.
       - alert: GranaryMemoryLow
         expr: granary_memory_headroom_ratio < 0.1
         for: 10m

@@ -118,3 +118,17 @@ tests:
               summary: A training of the model pay/risk is held back.
               description: Run granary app models. Undo the wrong labels, or accept the training.
       - {eval_time: 15m, alertname: GranaryModelHeld, exp_alerts: []}
+  # One cluster is backed up after an hour and then loses its third zone. The other is backed up again after a day.
+  - interval: 5m
+    input_series:
+      - {series: 'granary_last_backup_timestamp_seconds{job="neglected"}', values: 0+0x11 3600+0x360}
+      - {series: 'granary_critical_zones{job="neglected"}', values: 0+0x320 1+0x50}
+      - {series: 'granary_last_backup_timestamp_seconds{job="sound"}', values: 0+0x287 86400+0x80}
+      - {series: 'granary_critical_zones{job="sound"}', values: 0+0x370}
+    promql_expr_test:
+      - {eval_time: 26h, expr: 'ALERTS{job=~"neglected|sound"}', exp_samples: []}
+      - eval_time: 29h
+        expr: count by (alertname, job) (ALERTS{alertstate="firing",job=~"neglected|sound"})
+        exp_samples:
+          - {labels: '{alertname="GranaryBackupOld",job="neglected"}', value: 1}
+          - {labels: '{alertname="GranaryZoneMajority",job="neglected"}', value: 1}

@@ -125,10 +125,15 @@ func survives(s *Shard, up map[uint64]bool) int {
 	if s.Unreported {
 		return 0
 	}
+	return max(0, spareVotes(s, func(r Replica) bool { return up[r.Node] && !r.Waits }))
+}
+
+// spareVotes is the number of voters that count, minus a quorum.
+func spareVotes(s *Shard, counts func(Replica) bool) int {
 	alive := map[uint64]bool{}
 	var voters []uint64
 	for _, r := range s.Replicas {
-		alive[r.ID] = up[r.Node] && !r.Waits
+		alive[r.ID] = counts(r)
 		if r.Role == Voter {
 			voters = append(voters, r.ID)
 		}
@@ -145,7 +150,7 @@ func survives(s *Shard, up map[uint64]bool) int {
 		}
 		may = min(may, n-(len(q)/2+1))
 	}
-	return max(0, may)
+	return may
 }
 
 func (h *Health) sentence(v *View) {

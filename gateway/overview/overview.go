@@ -36,6 +36,12 @@ type View struct {
 	PendingUpgrade string
 	// UpgradeHeld is set while new versions wait for granary upgrade finalize.
 	UpgradeHeld bool
+	// LeaderZones are the preferred zones for leaders; empty if there is no preference.
+	LeaderZones []string
+	// MetaReplicas are those of the meta group; empty if they are not known.
+	MetaReplicas []Replica
+	// LastBackup is the time of the last recorded backup, or zero.
+	LastBackup time.Time
 }
 
 // NodeStatus is whether a node can be reached.
@@ -75,6 +81,8 @@ type Node struct {
 	Tuning *granaryv1.NodeTuning
 	// Drain is how far it is on its way out.
 	Drain DrainState
+	// Cordoned nodes lead only the shards that no other node can lead.
+	Cordoned bool
 }
 
 // DrainState is how far a node is on its way out of the cluster.

@@ -1,6 +1,8 @@
 package overview
 
 import (
+	"slices"
+
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -44,7 +46,7 @@ func (v *View) Warnings() (all []*granaryv1.Warning) {
 	if v.UpgradeHeld {
 		all = append(all, v.holdWarning())
 	}
-	return append(all, v.problems()...)
+	return slices.Concat(all, v.zoneWarnings(), v.leaderWarnings(), v.problems())
 }
 
 func (v *View) holdWarning() *granaryv1.Warning {

@@ -12,9 +12,12 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/base/paging"
 	"github.com/granary-dev/granary/internal/base/rpcretry"
+	operationsv1 "github.com/granary-dev/granary/proto/granary/operations/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -45,6 +48,20 @@ func (c Cluster) journals(ctx context.Context) (res *granaryv1.ListJournalsRespo
 		return err
 	})
 	return res, err
+}
+
+// Record gives the cluster the time of a complete backup, unless its cluster version cannot store that.
+func (c Cluster) Record(ctx context.Context, m *Manifest) error {
+	if m.Version < clusterversion.Operations {
+		return nil
+	}
+	return rpcretry.Call(ctx, c.RetryFor, func() error {
+		ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+		defer cancel()
+		_, err := operationsv1.NewOperationsServiceClient(c.Conn).
+			RecordBackup(ctx, &operationsv1.RecordBackupRequest{Time: timestamppb.New(m.Time)})
+		return err
+	})
 }
 
 type export func(context.Context, granaryv1.BackupServiceClient) error

@@ -89,6 +89,10 @@ podAnnotations: {}
 # All pods need the same CPU architecture.
 nodeSelector: {}
 tolerations: []
+# From Kubernetes 1.35 on, a node takes the zone of its machine. Before that, name the zone of each pod's volume here,
+# as in {granary-0: eu-west-1a}.
+podZones: {}
+# Replaces the default, which prefers equal numbers of pods in all zones.
 topologySpreadConstraints: []
 # Replaces the default, which prefers one pod per machine.
 affinity: {}

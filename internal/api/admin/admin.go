@@ -14,6 +14,7 @@ import (
 	"github.com/granary-dev/granary/gateway/overview"
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/auth"
+	operationsv1 "github.com/granary-dev/granary/proto/granary/operations/v1"
 	upgradev1 "github.com/granary-dev/granary/proto/granary/upgrade/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -32,7 +33,7 @@ type Cluster interface {
 	Plan() overview.Plan
 }
 
-// Service serves ClusterService, StorageService, TuningService and UpgradeService.
+// Service serves ClusterService, StorageService, TuningService, UpgradeService and OperationsService.
 type Service struct {
 	// Cluster may be nil. The gateway then leaves ClusterService out.
 	Cluster Cluster
@@ -65,6 +66,13 @@ func (s *Service) Methods() []api.Method {
 			Needs(api.AdminCluster),
 		api.Unary(upgradev1.UpgradeService_FinalizeUpgrade_FullMethodName, "FinalizeUpgrade", s.finalizeUpgrade).
 			Needs(api.AdminCluster),
+
+		api.Unary(operationsv1.OperationsService_CordonNode_FullMethodName, "CordonNode", s.cordonNode).
+			Needs(api.AdminCluster),
+		api.Unary(operationsv1.OperationsService_SetLeaderZones_FullMethodName, "SetLeaderZones", s.setLeaderZones).
+			Needs(api.AdminCluster),
+		api.Unary(operationsv1.OperationsService_RecordBackup_FullMethodName, "RecordBackup", s.recordBackup).
+			Needs(api.AdminCluster),
 	}
 }
 
@@ -80,8 +88,12 @@ func (s *Service) drainNode(ctx context.Context, req *v1.DrainNodeRequest) (*v1.
 	if err != nil {
 		return nil, err
 	}
-	return &v1.DrainNodeResponse{Node: d.Node, Name: d.Name, State: v1.DrainState(d.State), Replicas: uint32(d.Replicas),
-		Leaders: uint32(d.Leaders), Changed: d.Changed}, nil
+	out := &v1.DrainNodeResponse{Node: d.Node, Name: d.Name, State: v1.DrainState(d.State), Replicas: uint32(d.Replicas),
+		Leaders: uint32(d.Leaders), Changed: d.Changed}
+	if d.State == overview.Draining {
+		out.Warnings = s.Cluster.View().DrainWarnings(d.Node)
+	}
+	return out, nil
 }
 
 // splitShard is ClusterService.SplitShard.
@@ -104,6 +116,7 @@ func (s *Service) clusterStatus(context.Context, *v1.StatusRequest) (*v1.StatusR
 		ShardsUnderReplicated: uint32(h.UnderReplicated), ShardsUnavailable: uint32(h.Unavailable), Moves: uint32(h.Moves),
 		NodesDraining: uint32(h.Draining), ClusterVersion: v.ClusterVersion, SuspendedGrains: v.SuspendedGrains(),
 		JournalAheadSeconds: v.JournalAhead().Seconds(), Warnings: v.Warnings(),
+		LeaderZones: v.LeaderZones, LastBackup: timeOf(v.LastBackup),
 	}
 	if h.Degraded {
 		out.Health = v1.ClusterHealth_CLUSTER_HEALTH_DEGRADED
@@ -135,7 +148,7 @@ func (s *Service) ListNodes(context.Context, *v1.ListNodesRequest) (*v1.ListNode
 			Id: n.ID, Name: n.Name, ApiAddress: n.API, PeerAddress: n.Peer, GossipAddress: n.Gossip, Zone: n.Zone,
 			Version: n.Version, Goarch: n.GoArch,
 			Status: v1.NodeStatus(n.Status), Since: timeOf(n.Since), BootEpoch: n.Epoch, ShardsHeld: held[n.ID],
-			ShardsLed: led[n.ID], Drain: v1.DrainState(n.Drain), Load: n.Load.Message(),
+			ShardsLed: led[n.ID], Drain: v1.DrainState(n.Drain), Load: n.Load.Message(), Cordoned: n.Cordoned,
 		}
 		out.Nodes = append(out.Nodes, node)
 	}

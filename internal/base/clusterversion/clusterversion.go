@@ -22,7 +22,9 @@ const (
 	TransientFields uint32 = 6
 	// LongIDs remembers the ids of events with a fingerprint for longer, and lets a turn forget an id.
 	LongIDs uint32 = 6
+	// Operations adds cordons, preferred zones for leaders and the time of the last backup to the meta group.
+	Operations uint32 = 7
 
 	// Latest is the highest version that this binary supports.
-	Latest = HeadSnapshots
+	Latest = Operations
 )

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -32,14 +33,15 @@ func statusCommand(a *cli.App) *cobra.Command {
 		Long: `Shows cluster health as seen by the target node. The first line starts with "healthy" or "degraded"
 and lists the most urgent problem first. Exits 1 if the cluster is degraded.
 
-Overload, thrashing and sealing debt are warnings, each with a remedy. They do not change the exit code.
+Warnings, such as overload or a zone whose loss would stop writes, come with a remedy. They do not change
+the exit code.
 
 --watch prints a timestamped line on every change, and switches to another node if the target fails.
 
 JSON output: health, sentence, clusterId, clusterName, nodeId, nodeName, version, replicationFactor,
 failuresSurvived, nodes, nodesUp, shards, shardsLed, shardsUnderReplicated, shardsUnavailable, moves,
-nodesDraining, clusterVersion, suspendedGrains, journalAheadSeconds, warnings (condition, nodeId,
-message, remedy). With --watch, one object per line.`,
+nodesDraining, clusterVersion, suspendedGrains, journalAheadSeconds, leaderZones, lastBackup,
+warnings (condition, nodeId, message, remedy). With --watch, one object per line.`,
 		Example: `  granary status
   granary status -o json | jq -r .sentence`,
 		Args: cli.NoArgs,
@@ -78,7 +80,9 @@ type statusJSON struct {
 	SuspendedGrains       uint64  `json:"suspendedGrains"`
 	JournalAheadSeconds   float64 `json:"journalAheadSeconds"`
 
-	Warnings []warningJSON `json:"warnings,omitempty"`
+	LeaderZones []string      `json:"leaderZones,omitempty"`
+	LastBackup  string        `json:"lastBackup,omitempty"`
+	Warnings    []warningJSON `json:"warnings,omitempty"`
 }
 
 type warningJSON struct {
@@ -103,19 +107,22 @@ func runStatus(ctx context.Context, a *cli.App, t *cli.Target) error {
 	return nil
 }
 
-func statusOf(s *granaryv1.StatusResponse) statusJSON {
-	var warnings []warningJSON
-	for _, w := range s.GetWarnings() {
+func warningsOf(all []*granaryv1.Warning) (warnings []warningJSON) {
+	for _, w := range all {
 		warnings = append(warnings, warningJSON{
 			w.GetCondition(), w.GetNodeId(), w.GetMessage(), w.GetRemedy(), w.GetSubject()})
 	}
+	return warnings
+}
+
+func statusOf(s *granaryv1.StatusResponse) statusJSON {
 	return statusJSON{
 		cli.EnumName(s.GetHealth().String(), "CLUSTER_HEALTH_"), s.GetSentence(), s.GetClusterId(), s.GetClusterName(),
 		s.GetNodeId(), s.GetNodeName(), s.GetVersion(),
 		s.GetReplicationFactor(), s.GetFailuresSurvived(), s.GetNodes(), s.GetNodesUp(), s.GetShards(), s.GetShardsLed(),
 		s.GetShardsUnderReplicated(), s.GetShardsUnavailable(), s.GetMoves(), s.GetNodesDraining(),
 		max(s.GetClusterVersion(), clusterversion.Initial), s.GetSuspendedGrains(), s.GetJournalAheadSeconds(),
-		warnings,
+		s.GetLeaderZones(), cli.JSONTime(s.GetLastBackup()), warningsOf(s.GetWarnings()),
 	}
 }
 
@@ -157,6 +164,13 @@ func showStatus(a *cli.App, s *granaryv1.StatusResponse) error {
 		{"nodes", nodes},
 		{"shards", shards},
 		{"fault tolerance", cli.Plural(s.GetFailuresSurvived(), "node")},
+	}
+	if zones := s.GetLeaderZones(); len(zones) > 0 {
+		figures = append(figures, cli.Figure{"preferred zones", cli.Plain(strings.Join(zones, ", "))})
+	}
+	if at := s.GetLastBackup(); at != nil {
+		age := max(time.Since(at.AsTime()), 0).Round(time.Second)
+		figures = append(figures, cli.Figure{"last backup", fmt.Sprintf("%s, %v ago", cli.TimeText(at), age)})
 	}
 	for _, w := range s.GetWarnings() {
 		figures = append(figures, cli.Figure{"warning", cli.Plain(w.GetMessage())},

@@ -15,9 +15,10 @@ func nodeCommand(a *cli.App) *cobra.Command {
 	t := &cli.Target{}
 	return t.Group(&cobra.Command{
 		Use:     "node",
-		Short:   "List and drain nodes, and control demo nodes",
+		Short:   "List, cordon and drain nodes, and control demo nodes",
 		Example: "  granary node ls",
-	}, nodeListCommand(a, t), nodeDrainCommand(a, t), nodeAddCommand(a), nodeKillCommand(a), nodeRestartCommand(a))
+	}, nodeListCommand(a, t), nodeCordonCommand(a, t), nodeUncordonCommand(a, t), preferZonesCommand(a, t),
+		nodeDrainCommand(a, t), nodeAddCommand(a), nodeKillCommand(a), nodeRestartCommand(a))
 }
 
 func nodeListCommand(a *cli.App, t *cli.Target) *cobra.Command {
@@ -28,8 +29,8 @@ func nodeListCommand(a *cli.App, t *cli.Target) *cobra.Command {
 Narrow terminals omit some columns.
 
 JSON output, one object per line: id, name, status (up, suspect or down), since, apiAddress, peerAddress,
-gossipAddress, zone, version, goarch, bootEpoch, shardsHeld, shardsLed, drain (under_way or over) and, if known,
-load (turns, residentGrains, residentBytes, diskBytes, refusesEvents, memoryBytes, memoryLimitBytes,
+gossipAddress, zone, version, goarch, bootEpoch, shardsHeld, shardsLed, cordoned, drain (under_way or over) and,
+if known, load (turns, residentGrains, residentBytes, diskBytes, refusesEvents, memoryBytes, memoryLimitBytes,
 diskFreeBytes, diskTotalBytes, diskReserveBytes; the fractions load, cpu and queue; and work, like a shard's
 load).`,
 		Example: `  granary node ls
@@ -57,6 +58,7 @@ type nodeJSON struct {
 	ShardsHeld    uint32    `json:"shardsHeld"`
 	ShardsLed     uint32    `json:"shardsLed"`
 	Drain         string    `json:"drain,omitempty"`
+	Cordoned      bool      `json:"cordoned,omitempty"`
 	Load          *loadJSON `json:"load,omitempty"`
 }
 
@@ -68,7 +70,7 @@ func nodeOf(n *granaryv1.Node) nodeJSON {
 	return nodeJSON{n.GetId(), n.GetName(), cli.EnumName(n.GetStatus().String(), "NODE_STATUS_"),
 		cli.JSONTime(n.GetSince()), n.GetApiAddress(), n.GetPeerAddress(),
 		n.GetGossipAddress(), n.GetZone(), n.GetVersion(), n.GetGoarch(), n.GetBootEpoch(), n.GetShardsHeld(),
-		n.GetShardsLed(), drain, loadOf(n.GetLoad())}
+		n.GetShardsLed(), drain, n.GetCordoned(), loadOf(n.GetLoad())}
 }
 
 func listNodes(ctx context.Context, a *cli.App, t *cli.Target) error {
@@ -88,6 +90,9 @@ func listNodes(ctx context.Context, a *cli.App, t *cli.Target) error {
 		}
 		status += map[granaryv1.DrainState]string{granaryv1.DrainState_DRAIN_STATE_UNDER_WAY: ", draining",
 			granaryv1.DrainState_DRAIN_STATE_OVER: ", drained"}[n.GetDrain()]
+		if n.GetCordoned() {
+			status += ", cordoned"
+		}
 		since := "-"
 		if s := n.GetSince(); s != nil {
 			since = s.AsTime().UTC().Format("2006-01-02T15:04:05Z")

@@ -30,9 +30,11 @@ func nodeDrainCommand(a *cli.App, t *cli.Target) *cobra.Command {
 and leaves the cluster, and you can stop its process. It can rejoin only with an empty data directory. The last
 node cannot be drained.
 
-The drain runs in the background; repeat the command to see its progress.
+The drain runs in the background; repeat the command to see its progress. It warns if the remaining nodes
+would not survive the loss of a zone.
 
-JSON output: node, name, state (under_way, over, left, or none after --cancel), replicas, leaders, changed.`,
+JSON output: node, name, state (under_way, over, left, or none after --cancel), replicas, leaders, changed,
+warnings.`,
 		Example: `  # In a cluster of four or more nodes:
   granary node drain 4 --wait`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -64,6 +66,8 @@ type drainJSON struct {
 	Replicas uint32 `json:"replicas"`
 	Leaders  uint32 `json:"leaders"`
 	Changed  bool   `json:"changed"`
+
+	Warnings []warningJSON `json:"warnings,omitempty"`
 }
 
 func drainNode(ctx context.Context, a *cli.App, t *cli.Target, d *drain) error {
@@ -77,13 +81,16 @@ func drainNode(ctx context.Context, a *cli.App, t *cli.Target, d *drain) error {
 	if err != nil {
 		return err
 	}
+	for _, w := range r.GetWarnings() {
+		fmt.Fprintf(a.Err, "warning: %s; %s\n", cli.Plain(w.GetMessage()), cli.Plain(w.GetRemedy()))
+	}
 	if d.wait && r.GetState() != granaryv1.DrainState_DRAIN_STATE_LEFT {
 		if err := awaitDrain(ctx, a, t, conn, r); err != nil {
 			return err
 		}
 	}
 	return a.Result(drainJSON{r.GetNode(), r.GetName(), drainName(r.GetState()), r.GetReplicas(), r.GetLeaders(),
-		r.GetChanged()}, cli.Plain(drainText(r)))
+		r.GetChanged(), warningsOf(r.GetWarnings())}, cli.Plain(drainText(r)))
 }
 
 func drainName(s granaryv1.DrainState) string {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/internal/archive/location"
 	"github.com/granary-dev/granary/internal/backup"
@@ -83,7 +84,7 @@ JSON output: id, time, clusterId, shards, bytes, uploadedBytes, lostSegments.`,
 		Args:    cli.NamedArgs("URL"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			m, err := inRepository(a, cmd, args[0], func(r *backup.Repository) (*backup.Manifest, error) {
-				return createBackup(cmd.Context(), &t, r, full, allowLost)
+				return createBackup(cmd.Context(), a, &t, r, full, allowLost)
 			})
 			if err != nil {
 				return err
@@ -107,7 +108,7 @@ func warnIncomplete(a *cli.App, m *backup.Manifest) {
 	}
 }
 
-func createBackup(ctx context.Context, t *cli.Target, r *backup.Repository, full, allowLost bool,
+func createBackup(ctx context.Context, a *cli.App, t *cli.Target, r *backup.Repository, full, allowLost bool,
 ) (*backup.Manifest, error) {
 	conn, err := t.Dial()
 	if err != nil {
@@ -128,6 +129,11 @@ func createBackup(ctx context.Context, t *cli.Target, r *backup.Repository, full
 			f.Next = "granary storage status, or add --allow-lost to back up everything else"
 		}
 		return nil, f
+	}
+	err = source.Record(ctx, m)
+	if err != nil {
+		fmt.Fprintf(a.Err, "warning: the backup is complete, but status and metrics will not show it: %s\n",
+			cli.Plain(status.Convert(err).Message()))
 	}
 	return m, nil
 }

@@ -62,7 +62,8 @@ func (s *Standalone) View() *overview.View {
 	self.Load, self.Tuning = s.meter.Load(), s.meter.Tuning()
 	view := &overview.View{Name: cmp.Or(s.Name, "granary"), Self: self.ID, ReplicationFactor: 1,
 		ClusterVersion: s.versions.Cluster(), Nodes: []overview.Node{self},
-		PendingUpgrade: strings.Join(s.versions.Inactive(), ", "), UpgradeHeld: s.versions.Active().Held}
+		PendingUpgrade: strings.Join(s.versions.Inactive(), ", "), UpgradeHeld: s.versions.Active().Held,
+		LastBackup: backupTime(s.engine.Store.Identity().LastBackup)}
 	for _, l := range s.Leaders() {
 		st := s.engine.Get(l.Shard).Status()
 		view.Shards = append(view.Shards, overview.Shard{ID: l.Shard, First: l.First, Last: l.Last, Leader: l.Node,

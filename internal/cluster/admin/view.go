@@ -19,7 +19,11 @@ func (c *Cluster) View() *overview.View {
 	t := c.dir.Placement()
 	view := &overview.View{ID: t.Cluster.ID, Name: t.Cluster.Name, Self: c.engine.Node, Nodes: c.nodes(t),
 		ReplicationFactor: t.Cluster.ReplicationFactor, ClusterVersion: c.versions.Cluster(),
-		PendingUpgrade: strings.Join(c.versions.Inactive(), ", "), UpgradeHeld: c.versions.Held()}
+		PendingUpgrade: strings.Join(c.versions.Inactive(), ", "), UpgradeHeld: c.versions.Held(),
+		LeaderZones: slices.Clone(t.LeaderZones), LastBackup: backupTime(t.LastBackup)}
+	if r, fresh := c.dir.ShardReport(placement.MetaShard); fresh {
+		view.MetaReplicas = reportedReplicas(r)
+	}
 	for s := range t.Shards() {
 		view.Shards = append(view.Shards, c.shard(s))
 	}
@@ -34,7 +38,7 @@ func (c *Cluster) nodes(t *placement.Table) (all []overview.Node) {
 	links := c.net.LinkView()
 	for m := range t.Members() {
 		n := overview.Node{ID: m.ID, Name: m.Name, API: m.Client, Peer: m.Peer, Gossip: m.Gossip, Zone: m.Zone,
-			GoArch: t.Cluster.GOARCH, Epoch: m.Epoch, Drain: drainState(m.Drain),
+			GoArch: t.Cluster.GOARCH, Epoch: m.Epoch, Drain: drainState(m.Drain), Cordoned: m.Cordoned,
 			Status: overview.Down, Since: c.net.ClusterTime(c.net.Started), Ails: c.dir.Degraded(m.ID)}
 		n.Version = strings.TrimPrefix(m.Version, version.HandshakePrefix) // a meta leader up to 0.5.0 stores the prefix
 		if g, ok := gossip[m.ID]; ok {

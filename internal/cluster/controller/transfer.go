@@ -107,7 +107,7 @@ func (c *Controller) Resign(ctx context.Context) {
 			leader, _ := c.dir.Leader(r.Shard)
 			counts[leader]++
 		}
-		moves := leadership.Spread(c.dir.Groups().Led, counts, healthy, stays)
+		moves := leadership.Spread(c.dir.Groups().Led, c.dir.LeaderRank, counts, healthy, stays)
 		if len(moves) == 0 {
 			return
 		}

@@ -46,6 +46,14 @@ func (d *Directory) Desired(shard uint64) *placement.Shard {
 	return nil
 }
 
+// LeaderRank returns the operator's preference for a node as a leader.
+func (d *Directory) LeaderRank(node uint64) placement.LeaderRank {
+	if t := d.Placement(); t != nil {
+		return t.LeaderRank(node)
+	}
+	return placement.RankPreferred
+}
+
 // Size returns the number of members.
 func (d *Directory) Size() (n int) {
 	if t := d.Placement(); t != nil {

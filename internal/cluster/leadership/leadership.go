@@ -16,9 +16,12 @@ const MaxLag = 256
 // Move names the replica that should lead a shard.
 type Move struct{ Shard, To uint64 }
 
+// Ranking returns the operator's preference for a node as a leader.
+type Ranking func(node uint64) placement.LeaderRank
+
 // Successor returns the best responsive voter on an eligible node, or 0. Among those that have caught up, it prefers
-// the node with the fewest leaderships in counts. Otherwise it prefers the longest log.
-func Successor(g *placement.Group, counts map[uint64]int, eligible func(node uint64) bool) (best uint64) {
+// the best rank, and then the fewest leaderships in counts. Otherwise it prefers the longest log.
+func Successor(g *placement.Group, rank Ranking, counts map[uint64]int, eligible func(node uint64) bool) (best uint64) {
 	lag := func(id uint64) uint64 {
 		if match := g.Progress[id].Match; match+MaxLag < g.Last {
 			return g.Last - match
@@ -31,6 +34,7 @@ func Successor(g *placement.Group, counts map[uint64]int, eligible func(node uin
 		}
 		if best == 0 || cmp.Or(
 			cmp.Compare(lag(id), lag(best)),
+			cmp.Compare(rank(placement.NodeOf(id)), rank(placement.NodeOf(best))),
 			cmp.Compare(counts[placement.NodeOf(id)], counts[placement.NodeOf(best)]),
 			cmp.Compare(g.Progress[best].Match, g.Progress[id].Match)) < 0 {
 			best = id
@@ -40,10 +44,13 @@ func Successor(g *placement.Group, counts map[uint64]int, eligible func(node uin
 }
 
 // Spread assigns successors evenly and updates counts. It falls back to acceptable nodes where none is preferred.
-func Spread(groups []multiraft.Group, counts map[uint64]int, preferred, acceptable func(node uint64) bool) []Move {
+func Spread(groups []multiraft.Group, rank Ranking, counts map[uint64]int,
+	preferred, acceptable func(node uint64) bool,
+) []Move {
 	var moves []Move
 	for _, g := range groups {
-		if to := cmp.Or(Successor(&g.Group, counts, preferred), Successor(&g.Group, counts, acceptable)); to != 0 {
+		to := cmp.Or(Successor(&g.Group, rank, counts, preferred), Successor(&g.Group, rank, counts, acceptable))
+		if to != 0 {
 			moves = append(moves, Move{g.Shard, to})
 			counts[placement.NodeOf(to)]++
 		}

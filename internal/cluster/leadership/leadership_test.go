@@ -39,6 +39,7 @@ func TestSuccessor(t *testing.T) {
 		return &placement.Group{Self: self, Last: 10_000, Conf: &raftpb.ConfState{Voters: []uint64{self, second, third}},
 			Progress: map[uint64]placement.Progress{second: {Match: has2, Active: true}, third: {Match: has3, Active: active3}}}
 	}
+	equal := func(uint64) placement.LeaderRank { return placement.RankPreferred }
 	notThird := func(id uint64) bool { return id != third }
 	all, none := func(uint64) bool { return true }, func(uint64) bool { return false }
 	for _, c := range []struct {
@@ -56,9 +57,18 @@ func TestSuccessor(t *testing.T) {
 		{"it will not", group(10_000, 10_000, true), map[uint64]int{2: 6, 3: 0}, notThird, second},
 		{"none will", group(10_000, 10_000, true), nil, none, 0},
 	} {
-		if got := Successor(c.group, c.leads, c.will); got != c.want {
+		if got := Successor(c.group, equal, c.leads, c.will); got != c.want {
 			t.Errorf("%s: replica %d of node %d", c.what, got, placement.NodeOf(got))
 		}
+	}
+	secondCordoned := func(node uint64) placement.LeaderRank {
+		return map[uint64]placement.LeaderRank{second: placement.RankCordoned}[node]
+	}
+	if got := Successor(group(10_000, 9_990, true), secondCordoned, map[uint64]int{3: 9}, all); got != third {
+		t.Errorf("the successor is %d, want the uncordoned node", got)
+	}
+	if got := Successor(group(10_000, 9_990, true), secondCordoned, nil, notThird); got != second {
+		t.Errorf("the successor is %d, want the cordoned node as the last resort", got)
 	}
 	var six []multiraft.Group
 	for shard := range uint64(6) {
@@ -75,7 +85,7 @@ func TestSuccessor(t *testing.T) {
 		{"one is degraded", map[uint64]int{2: 6, 3: 2}, notThird, map[uint64]int{2: 12, 3: 2}},
 		{"both are degraded", map[uint64]int{}, none, map[uint64]int{2: 3, 3: 3}},
 	} {
-		if passes := Spread(six, c.leads, c.well, all); len(passes) != len(six) || !maps.Equal(c.leads, c.want) {
+		if passes := Spread(six, equal, c.leads, c.well, all); len(passes) != len(six) || !maps.Equal(c.leads, c.want) {
 			t.Errorf("%s: nodes lead %v behind %v, and not %v", c.what, c.leads, passes, c.want)
 		}
 	}

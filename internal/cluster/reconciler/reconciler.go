@@ -137,7 +137,7 @@ func (r *Reconciler) reconcileGroups(in *Input, fx *Effects) {
 		if in.Degraded != "" && len(fx.Evacuate) < maxEvacuations && r.evacuate(in, &g, fx) || desired == nil {
 			continue
 		}
-		switch step := placement.Next(desired, g.Group); {
+		switch step := nextStep(r.dir, desired, g.Group); {
 		case step.Kind == placement.Change && !keepsSegments(in.Segments, &g, step.Change):
 		case step.Kind == placement.Change && in.Now.Sub(t.lastStep) >= Interval:
 			if change, err := proto.Marshal(step.Change); err == nil {
@@ -156,6 +156,18 @@ func (r *Reconciler) reconcileGroups(in *Input, fx *Effects) {
 	}
 }
 
+// nextStep follows the desired placement. Where that has nothing to do, the leader yields to a better rank.
+func nextStep(dir *directory.Directory, desired *placement.Shard, g placement.Group) placement.Step {
+	step := placement.Next(desired, g)
+	if step.Kind == placement.Change || step.Kind == placement.Transfer {
+		return step
+	}
+	if to := placement.Yield(dir.Placement(), desired, g, dir.Healthy); to != 0 {
+		return placement.Step{Kind: placement.Transfer, To: to}
+	}
+	return step
+}
+
 func (r *Reconciler) mayTransfer(in *Input, g *multiraft.Group, to uint64) bool {
 	t := r.terms[g.Shard]
 	joint := len(g.Conf.GetVotersOutgoing()) > 0 // needs two quorums, so it should end soon
@@ -166,7 +178,7 @@ func (r *Reconciler) mayTransfer(in *Input, g *multiraft.Group, to uint64) bool 
 // evacuate reports whether it starts a transfer. Without a successor that is known to be healthy, nothing changes.
 func (r *Reconciler) evacuate(in *Input, g *multiraft.Group, fx *Effects) bool {
 	healthy := func(node uint64) bool { return r.dir.Healthy(node) && !in.Stopping[node] }
-	to, t := leadership.Successor(&g.Group, nil, healthy), r.terms[g.Shard]
+	to, t := leadership.Successor(&g.Group, r.dir.LeaderRank, nil, healthy), r.terms[g.Shard]
 	if g.Shard != placement.MetaShard {
 		fx.post(g.Shard, replica.Evacuate(to != 0 && g.Progress[to].Match+leadership.MaxLag >= g.Last))
 	}
@@ -184,7 +196,7 @@ func StillDesired(dir *directory.Directory, m leadership.Move) bool {
 	if desired == nil || g == nil {
 		return false
 	}
-	step := placement.Next(desired, g.Group)
+	step := nextStep(dir, desired, g.Group)
 	return step.Kind == placement.Transfer && step.To == m.To
 }
 

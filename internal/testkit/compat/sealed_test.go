@@ -83,7 +83,7 @@ func testSealedDirectory(t *testing.T, old *release, archive string, signal sysc
 	a.write(n)
 	a.drain(n)
 	c.stop(n, syscall.SIGTERM)
-	if old.clusterVersion < current.clusterVersion {
+	if !old.atLeast("0.5.0") { // later releases have the same store format
 		c.expectRefused(n, old)
 	}
 	c.verify(n)

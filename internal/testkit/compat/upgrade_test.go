@@ -65,6 +65,8 @@ func TestRollingUpgrade(t *testing.T) {
 			must(t, c.hasVersion(old.clusterVersion))
 		}
 		counters.check(1)
+		_, err := output("", current.binary, "node", "cordon", "1", "--target", c.nodes[0].API)
+		must(t, expect(strings.Contains(fmt.Sprint(err), "upgrade every node"), "cordon with an old node: %v", err))
 		last := c.nodes[2]
 		if old.edition == 1 {
 			c.expectNoNewForms(c.nodes[0], last)

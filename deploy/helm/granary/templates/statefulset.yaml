@@ -30,7 +30,15 @@ spec:
       {{- end }}
       # A node takes up to 30 s to answer its clients and transfer its leaderships.
       terminationGracePeriodSeconds: 45
-      topologySpreadConstraints: {{ toJson .Values.topologySpreadConstraints }}
+      topologySpreadConstraints:
+        {{- with .Values.topologySpreadConstraints }}{{ toYaml . | nindent 8 }}{{ else }}
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          # DoNotSchedule would exclude every machine without the label.
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {{- include "granary.nodeLabels" . | nindent 14 }}
+        {{- end }}
       affinity:
         {{- with .Values.affinity }}{{ toYaml . | nindent 8 }}{{ else }}
         podAntiAffinity:
@@ -55,6 +63,8 @@ spec:
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+            - {name: POD_ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}
+            - {name: POD_ZONES, value: "{{ range $pod, $zone := .Values.podZones }}{{ $pod }}={{ $zone }} {{ end }}"}
             - {name: SEED_COUNT, value: {{ quote .Values.replicationFactor }}}
             - {name: GRANARY_ADVERTISE_API, value: "$(POD_NAME).{{ include "granary.domain" . }}:7080"}
             {{- with .Values.env }}{{ toYaml . | nindent 12 }}{{ end }}

@@ -1,0 +1,62 @@
+package overview
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+)
+
+// WithoutSuccessor counts the shards that a node leads and that have no other healthy, uncordoned voter, neither now
+// nor after their pending moves.
+func (v *View) WithoutSuccessor(node uint64) (count int) {
+	fit := map[uint64]bool{}
+	for _, n := range v.Nodes {
+		fit[n.ID] = n.ID != node && n.Status == Up && n.Ails == "" && n.Drain == Stays && !n.Cordoned
+	}
+	for _, s := range v.Shards {
+		now := slices.ContainsFunc(s.Replicas, func(r Replica) bool { return r.Role == Voter && fit[r.Node] })
+		soon := slices.ContainsFunc(s.Wish, func(w Wished) bool { return w.Role == Voter && fit[w.Node] })
+		count += int(one(s.Leader == node && !now && !soon))
+	}
+	return count
+}
+
+// leaderWarnings names the cordoned nodes, so that none is forgotten, and the leaders outside the preferred zones.
+func (v *View) leaderWarnings() (all []*granaryv1.Warning) {
+	outside := 0
+	for _, n := range v.Nodes {
+		_, leaders := v.Holds(n.ID)
+		if len(v.LeaderZones) > 0 && !slices.Contains(v.LeaderZones, n.Zone) {
+			outside += leaders
+		}
+		if !n.Cordoned {
+			continue
+		}
+		message := n.called() + " is cordoned"
+		if leaders > 0 {
+			message += ", but still leads " + shards(leaders)
+		}
+		all = append(all, &granaryv1.Warning{Condition: "node_cordoned", NodeId: n.ID, Message: message,
+			Remedy: fmt.Sprintf("when it may lead again, run granary node uncordon %d", n.ID)})
+	}
+	if outside > 0 {
+		all = append(all, &granaryv1.Warning{Condition: "leaders_outside_zones", NodeId: v.Self,
+			Message: fmt.Sprintf("%s led outside the preferred zones (%s)", of(outside, len(v.Shards), "are", "is"),
+				strings.Join(v.LeaderZones, ", ")),
+			Remedy: "if this lasts, repair or uncordon the nodes there, or choose others with granary node prefer-zones"})
+	}
+	return all
+}
+
+func (v *View) cordonNotice() string {
+	count := 0
+	for _, n := range v.Nodes {
+		count += int(one(n.Cordoned))
+	}
+	if count == 0 {
+		return ""
+	}
+	return "; " + counted(count, "node") + " cordoned"
+}
