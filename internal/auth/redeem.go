@@ -6,11 +6,12 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 
 	"github.com/coreos/go-oidc/v3/oidc"
 	"golang.org/x/oauth2"
+
+	"github.com/granary-dev/granary/internal/base/certs"
 )
 
 var errNoTokens = errors.New("the node cannot get tokens from the OIDC provider; see the node's log")
@@ -33,11 +34,11 @@ func (e *GrantError) Error() string { return e.Code + ": " + e.Description }
 
 // ReadClientSecret reads [OIDC.ConsoleClientSecretFile]. Its error omits the path, in case that is the secret itself.
 func ReadClientSecret(path string) (string, error) {
-	text, err := os.ReadFile(path)
+	text, err := certs.ReadSecret(path)
 	if err != nil {
-		return "", fmt.Errorf("cannot read the file: %w", errors.Unwrap(err))
+		return "", fmt.Errorf("cannot read the file: %w", err)
 	}
-	secret := strings.TrimSpace(string(text))
+	secret := strings.TrimSpace(text)
 	if secret == "" {
 		return "", errors.New("the file is empty")
 	}

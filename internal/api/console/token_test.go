@@ -45,7 +45,7 @@ func TestClientSecretStaysOnTheNode(t *testing.T) {
 
 	file := filepath.Join(t.TempDir(), "secret")
 	setSecret := func(text string) {
-		if err := os.WriteFile(file, []byte(text+"\n"), 0o600); err != nil {
+		if err := os.WriteFile(file, []byte("\ufeff"+text+"\r\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}

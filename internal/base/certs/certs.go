@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+	"unicode/utf8"
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/runes"
@@ -67,6 +68,19 @@ func readFile(path string) ([]byte, error) {
 func Text(r io.Reader) io.Reader {
 	marks := runes.Predicate(func(c rune) bool { return c == '\ufeff' })
 	return transform.NewReader(r, transform.Chain(unicode.BOMOverride(transform.Nop), runes.Remove(marks)))
+}
+
+// ReadSecret reads a file through [Text]. Its error omits the path, in case a user has passed the secret itself.
+func ReadSecret(path string) (string, error) {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return "", errors.Unwrap(err)
+	}
+	if !utf8.Valid(data) && !bytes.HasPrefix(data, []byte("\xff\xfe")) && !bytes.HasPrefix(data, []byte("\xfe\xff")) {
+		return string(data), nil // a password in a legacy encoding keeps its bytes
+	}
+	data, err = io.ReadAll(Text(bytes.NewReader(data)))
+	return string(data), err
 }
 
 // Read returns the certificates of a PEM file, at least one.

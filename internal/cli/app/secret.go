@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/granary-dev/granary/internal/base/certs"
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -58,11 +59,11 @@ JSON output: app, source, and the number of secrets.`,
 }
 
 func readSecrets(a *cli.App, cmd *cobra.Command) ([]string, error) {
-	text, err := io.ReadAll(io.LimitReader(a.In, maxSecretFile+1))
+	text, err := io.ReadAll(io.LimitReader(certs.Text(a.In), maxSecretFile+1))
 	if err != nil {
 		return nil, fmt.Errorf("cannot read standard input: %w", err)
 	}
-	secrets := strings.Fields(strings.ToValidUTF8(strings.TrimPrefix(string(text), "\ufeff"), "\ufffd"))
+	secrets := strings.Fields(strings.ToValidUTF8(string(text), "\ufffd"))
 	if len(secrets) == 0 || len(text) > maxSecretFile {
 		return nil, cli.Usage(cmd, "standard input must have one secret, or two on two lines")
 	}

@@ -1,17 +1,17 @@
 package push
 
 import (
-	"errors"
 	"fmt"
-	"os"
 	"strings"
+
+	"github.com/granary-dev/granary/internal/base/certs"
 )
 
 // ReadSecret reads the file of a configuration key. Its error omits the path, in case that is the secret itself.
 func ReadSecret(key, path string) (string, error) {
-	text, err := os.ReadFile(path)
+	text, err := certs.ReadSecret(path)
 	if err != nil {
-		return "", fmt.Errorf("cannot read %s: %w", key, errors.Unwrap(err))
+		return "", fmt.Errorf("cannot read %s: %w", key, err)
 	}
-	return strings.TrimRight(string(text), "\r\n"), nil
+	return strings.TrimRight(text, "\r\n"), nil
 }

@@ -31,7 +31,15 @@ func (t TLS) Config() (*tls.Config, error) {
 		return c, nil
 	}
 	c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		pair, err := tls.LoadX509KeyPair(t.CertFile, t.KeyFile)
+		cert, err := ReadSecret("cert_file", t.CertFile)
+		if err != nil {
+			return nil, err
+		}
+		key, err := ReadSecret("key_file", t.KeyFile)
+		if err != nil {
+			return nil, err
+		}
+		pair, err := tls.X509KeyPair([]byte(cert), []byte(key))
 		return &pair, err
 	}
 	_, err := c.GetClientCertificate(nil)

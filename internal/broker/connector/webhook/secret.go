@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -14,6 +13,8 @@ import (
 	"time"
 
 	standard "github.com/standard-webhooks/standard-webhooks/libraries/go"
+
+	"github.com/granary-dev/granary/internal/base/certs"
 )
 
 const (
@@ -28,11 +29,11 @@ func readSecrets(dir, name string) (keys [][]byte, err error) {
 	if name = cmp.Or(name, "default"); !validSecretName.MatchString(name) || strings.HasPrefix(name, secretPrefix) {
 		return nil, errors.New("the secret name must be that of a file in webhooks.secrets_dir")
 	}
-	text, err := os.ReadFile(filepath.Join(dir, name))
+	text, err := certs.ReadSecret(filepath.Join(dir, name))
 	if err != nil {
-		return nil, fmt.Errorf("cannot read the signing secret in webhooks.secrets_dir: %w", errors.Unwrap(err))
+		return nil, fmt.Errorf("cannot read the signing secret in webhooks.secrets_dir: %w", err)
 	}
-	for secret := range strings.FieldsSeq(strings.TrimPrefix(string(text), "\ufeff")) {
+	for secret := range strings.FieldsSeq(text) {
 		key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(secret, secretPrefix))
 		if err != nil || len(key) < minSecretBytes {
 			return nil, fmt.Errorf("a signing secret must be whsec_ and at least %d bytes in base64", minSecretBytes)
