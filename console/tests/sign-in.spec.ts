@@ -168,6 +168,45 @@ for (const [client, secret] of Object.entries({ public: undefined, confidential:
   });
 }
 
+test('a renewal outlasts refused scopes and a missing ID token', async ({ page, sso, expectedFailures }) => {
+  expectedFailures.push(/\/token/);
+  await page.goto('apps');
+  await signIn(page);
+  await expect(page.getByRole('banner')).toContainText('analyst:app/sso');
+  let rotated = '';
+  const scopes: (string | null)[] = [];
+  await page.route('**/token', async (route) => {
+    const scope = new URLSearchParams(route.request().postData()!).get('scope');
+    scopes.push(scope);
+    if (scope) return route.fulfill({ status: 400, json: { error: 'invalid_scope' } });
+    const tokens = await (await route.fetch()).json();
+    rotated = tokens.refresh_token;
+    await route.fulfill({ json: { ...tokens, id_token: undefined } });
+  });
+  await skipHours(page, 0.6);
+  await expect.poll(async () => !!rotated && (await stored(page)).includes(rotated)).toBe(true);
+  expect(scopes).toEqual(['openid profile groups offline_access', null]);
+
+  await page.unroute('**/token');
+  sso.account.groups = ['admins'];
+  await skipHours(page, 1);
+  await expect(button(page, 'New app')).toBeVisible();
+});
+
+test('Google is asked for offline access with its own parameter', async ({ page, sso }) => {
+  await page.goto('apps');
+  const settings = await page.evaluate(async () => (await fetch('sign-in.json')).json());
+  // Only the name changes. The endpoints are still those of the local provider.
+  const json = { ...settings, issuer: 'https://accounts.google.com' };
+  await page.route('**/sign-in.json', (route) => route.fulfill({ json }));
+  await page.reload();
+  await page.getByRole('button', { name: /^Sign in with / }).click();
+  await expect(page.locator('.login-submit')).toBeVisible();
+  expect(sso.received('/auth')).toMatchObject([
+    { scope: 'openid profile groups', access_type: 'offline', prompt: 'consent' },
+  ]);
+});
+
 test('a note outlasts an expiry, and the verdict shows its reviewer by name', async ({ page, sso }) => {
   const note = page.getByLabel('Note');
   const refusal = { code: 'unauthenticated', message: 'the credential has expired' };

@@ -232,11 +232,12 @@ func (i *issuer) principal(ctx context.Context, raw string, token *oidc.IDToken,
 		fetched, err = i.userinfo(ctx, i.current.Load().provider, raw, token)
 	}
 	claimed := own
-	if !own.hasClaim {
+	if !own.hasClaim && fetched.hasClaim {
 		claimed = fetched
 	}
 	roles := slices.Concat(claimed.roles, i.subjects[token.Subject])
-	if err != nil && !own.hasClaim && len(roles) == 0 {
+	explained := own.overflows && !errors.Is(err, ErrUnavailable)
+	if err != nil && !own.hasClaim && !explained && len(roles) == 0 {
 		return nil, err
 	}
 	p := &Principal{Type: Token, Name: token.Subject, DisplayName: cmp.Or(own.name, fetched.name), Roles: roles,

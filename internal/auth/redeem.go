@@ -1,15 +1,20 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/coreos/go-oidc/v3/oidc"
 	"golang.org/x/oauth2"
+	"golang.org/x/oauth2/clientcredentials"
 
 	"github.com/granary-dev/granary/internal/base/certs"
 )
@@ -52,9 +57,8 @@ func (a *Authenticator) Redeem(ctx context.Context, form url.Values) (Tokens, er
 	if i == nil || i.ConsoleClientID == "" || i.ConsoleClientSecretFile == "" {
 		return Tokens{}, &GrantError{"invalid_request", "this node has no client secret"}
 	}
-	isCode := form.Get("grant_type") == "authorization_code" && form.Get("code") != "" && form.Get("code_verifier") != ""
-	isRefresh := form.Get("grant_type") == "refresh_token" && form.Get("refresh_token") != ""
-	if !isCode && !isRefresh {
+	grant := i.grantOf(form)
+	if grant == nil {
 		return Tokens{}, &GrantError{"invalid_request", "want a code with its verifier, or a refresh token"}
 	}
 	settings, err := a.SignIn(ctx)
@@ -66,20 +70,59 @@ func (a *Authenticator) Redeem(ctx context.Context, form url.Values) (Tokens, er
 		i.warn.Do(func() { i.log.Warn("cannot read the OIDC client secret", "err", err) })
 		return Tokens{}, errNoTokens
 	}
-	client := oauth2.Config{ClientID: i.ConsoleClientID, ClientSecret: secret, RedirectURL: form.Get("redirect_uri"),
-		Endpoint: oauth2.Endpoint{TokenURL: settings.Token}}
+	// Unlike oauth2.Config, this sends any grant with any parameters. Without a style, it would repeat each failure.
+	request := clientcredentials.Config{ClientID: i.ConsoleClientID, ClientSecret: secret, TokenURL: settings.Token,
+		EndpointParams: grant, AuthStyle: settings.authStyle}
 	ctx = oidc.ClientContext(ctx, i.tokenClient)
-	var token *oauth2.Token
-	if isCode {
-		token, err = client.Exchange(ctx, form.Get("code"), oauth2.VerifierOption(form.Get("code_verifier")))
-	} else {
-		token, err = client.TokenSource(ctx, &oauth2.Token{RefreshToken: form.Get("refresh_token")}).Token()
+	token, err := request.Token(ctx)
+	if request.AuthStyle == oauth2.AuthStyleInHeader && refusesClient(err) {
+		request.AuthStyle = oauth2.AuthStyleInParams // the client may be registered for this method alone
+		token, err = request.Token(ctx)
 	}
 	if err != nil {
 		return Tokens{}, i.redeemError(err, secret)
 	}
 	id, _ := token.Extra("id_token").(string)
-	return Tokens{Access: token.AccessToken, ID: id, Refresh: token.RefreshToken, ExpiresIn: token.ExpiresIn}, nil
+	seconds, _ := strconv.ParseFloat(fmt.Sprint(token.Extra("expires_in")), 64) // some providers send a string
+	return Tokens{Access: token.AccessToken, ID: id, Refresh: token.RefreshToken, ExpiresIn: int64(seconds)}, nil
+}
+
+// grantOf returns the parameters to forward, or nil. A refresh keeps only the console's own scopes.
+func (i *issuer) grantOf(form url.Values) url.Values {
+	grant := url.Values{"grant_type": {form.Get("grant_type")}}
+	var required []string
+	switch form.Get("grant_type") {
+	case "authorization_code":
+		required = []string{"code", "code_verifier"}
+		grant.Set("redirect_uri", form.Get("redirect_uri"))
+	case "refresh_token":
+		required = []string{"refresh_token"}
+		asked := strings.Fields(form.Get("scope"))
+		scopes := slices.DeleteFunc(strings.Fields(cmp.Or(i.ConsoleScopes, DefaultConsoleScopes)),
+			func(scope string) bool { return !slices.Contains(asked, scope) })
+		grant.Set("scope", strings.Join(scopes, " "))
+	default:
+		return nil
+	}
+	for _, name := range required {
+		if form.Get(name) == "" {
+			return nil
+		}
+		grant.Set(name, form.Get(name))
+	}
+	maps.DeleteFunc(grant, func(_ string, values []string) bool { return values[0] == "" })
+	return grant
+}
+
+// refusesClient reports whether the provider has not authenticated the client, and so has not spent the grant.
+func refusesClient(err error) bool {
+	refusal, ok := errors.AsType[*oauth2.RetrieveError](err)
+	if !ok {
+		return false
+	}
+	missesParameter := refusal.ErrorCode == "invalid_request" && strings.Contains(refusal.ErrorDescription, "client_")
+	return missesParameter || refusal.ErrorCode == "invalid_client" ||
+		refusal.Response.StatusCode == http.StatusUnauthorized
 }
 
 func (i *issuer) redeemError(err error, secret string) error {

@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/coreos/go-oidc/v3/oidc"
+	"golang.org/x/oauth2"
 )
 
 // DefaultConsoleScopes is the default of [OIDC.ConsoleScopes].
@@ -34,6 +36,7 @@ type Endpoints struct {
 	EndSession    string `json:"end_session_endpoint,omitempty"`
 
 	discovered time.Time
+	authStyle  oauth2.AuthStyle
 }
 
 // SignIn returns the zero value if the console has no client id. With an error, only the endpoints are missing.
@@ -77,7 +80,7 @@ func (i *issuer) fetchEndpoints() (*Endpoints, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &Endpoints{discovered: i.now()}
+	e := &Endpoints{discovered: i.now(), authStyle: authStyleOf(provider)}
 	if err := provider.Claims(e); err != nil {
 		return nil, err
 	}
@@ -86,6 +89,19 @@ func (i *issuer) fetchEndpoints() (*Endpoints, error) {
 		err = checkEndpoint("end_session_endpoint", e.EndSession)
 	}
 	return e, err
+}
+
+// authStyleOf returns how to send the client secret. Basic authentication is the default of OpenID Connect.
+func authStyleOf(provider *oidc.Provider) oauth2.AuthStyle {
+	var supported struct {
+		Methods []string `json:"token_endpoint_auth_methods_supported"`
+	}
+	_ = provider.Claims(&supported) // a malformed list counts as none
+	if slices.Contains(supported.Methods, "client_secret_post") &&
+		!slices.Contains(supported.Methods, "client_secret_basic") {
+		return oauth2.AuthStyleInParams
+	}
+	return oauth2.AuthStyleInHeader
 }
 
 func checkEndpoint(name, address string) error {

@@ -48,6 +48,8 @@ type profile struct {
 	roles Roles
 	// hasClaim is true even if the roles claim grants nothing.
 	hasClaim bool
+	// overflows is set if the provider has left that claim out for its size, as Entra ID does beyond 200 groups.
+	overflows bool
 	// values has the start of that claim.
 	values string
 }
@@ -56,6 +58,8 @@ func (i *issuer) profileOf(claims map[string]any) profile {
 	claim := claimAt(claims, i.RolesClaim)
 	p := profile{name: displayName(claims), roles: knownRoles(claimedRoles(claim)), hasClaim: claim != nil,
 		values: fmt.Sprintf("%.200s", fmt.Sprintf("%q", claimValues(claim)))}
+	elsewhere, _ := claims["_claim_names"].(map[string]any)
+	p.overflows = elsewhere[i.RolesClaim] != nil || i.RolesClaim == "groups" && claims["hasgroups"] != nil
 	for _, group := range claimValues(claim) {
 		p.roles = append(p.roles, i.groups[group]...)
 	}
@@ -63,6 +67,10 @@ func (i *issuer) profileOf(claims map[string]any) profile {
 }
 
 func (i *issuer) whyNoRoles(p profile) string {
+	if !p.hasClaim && p.overflows {
+		return fmt.Sprintf("the user has too many groups for the provider to send the claim %q; "+
+			"have it send only the groups that are assigned to this application, or use app roles", i.RolesClaim)
+	}
 	if !p.hasClaim {
 		return fmt.Sprintf("the provider has sent no claim %q", i.RolesClaim)
 	}

@@ -105,6 +105,19 @@ func TestClaimsOfTokenAndUserinfo(t *testing.T) {
 	}
 }
 
+func TestOverflowOfGroupsIsExplained(t *testing.T) {
+	w := newUserinfoWorld(t)
+	for _, marker := range []string{`"_claim_names":{"groups":"src1"}`, `"hasgroups":true`} {
+		bearer := []string{"Bearer " + w.sign(`"sub":"ann",`+marker)}
+		for _, userinfo := range []string{"", "401", `{"sub":"ann"}`} {
+			p, err := w.auth.Authenticate(WithUserinfoToken(t.Context(), userinfo), bearer, nil, FailClosed)
+			if err != nil || len(p.Roles) > 0 || !strings.Contains(p.WhyNoRoles, "too many groups") {
+				t.Errorf("%s with userinfo %q: got %#v, error %v", marker, userinfo, p, err)
+			}
+		}
+	}
+}
+
 func TestUserinfoIsReadOncePerToken(t *testing.T) {
 	const admin = `{"sub":"ann","groups":["Admins"]}`
 	w := newUserinfoWorld(t)

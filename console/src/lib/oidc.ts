@@ -25,10 +25,13 @@ type Claims = Partial<Record<'iss' | 'nonce' | 'preferred_username' | 'email' | 
 };
 
 class Refusal extends Error {
+  readonly code: string;
+
   constructor({ error, error_description }: Record<string, string>) {
     super(
       `The identity provider refused the sign-in: ${error_description ? `${error_description} (${error})` : error}`,
     );
+    this.code = error;
   }
 }
 
@@ -67,10 +70,25 @@ export async function findProvider(signal: AbortSignal): Promise<Provider | null
   return provider.client_id ? provider : null;
 }
 
+const isGoogle = ({ issuer }: Provider): boolean => new URL(issuer).hostname === 'accounts.google.com';
+const wantsOffline = ({ scope }: Provider): boolean => scope.split(' ').includes('offline_access');
+
+/** Google refuses the scope offline_access, and takes the parameter access_type instead. */
+function scopeOf(provider: Provider): string {
+  const scopes = provider.scope.split(' ');
+  return scopes.filter((scope) => scope !== 'offline_access' || !isGoogle(provider)).join(' ');
+}
+
 /** OIDC grants offline_access only with a consent. Entra ID needs none, and could make users wait for an administrator. */
-function needsConsent({ scope, issuer }: Provider): boolean {
-  const isEntra = /(^|\.)(microsoftonline\.(com|us|cn)|ciamlogin\.com|windows\.net)$/.test(new URL(issuer).hostname);
-  return scope.split(' ').includes('offline_access') && !isEntra;
+function needsConsent(provider: Provider): boolean {
+  const { hostname } = new URL(provider.issuer);
+  const isEntra = /(^|\.)(microsoftonline\.(com|us|cn)|ciamlogin\.com|windows\.net)$/.test(hostname);
+  return wantsOffline(provider) && !isEntra;
+}
+
+function promptOf(provider: Provider): string {
+  const account = sessionStorage.getItem(promptKey) && (isGoogle(provider) ? 'select_account' : 'login');
+  return [account, needsConsent(provider) && 'consent'].filter(Boolean).join(' ');
 }
 
 export async function startSignIn(provider: Provider) {
@@ -82,14 +100,15 @@ export async function startSignIn(provider: Provider) {
     response_type: 'code',
     client_id: provider.client_id,
     redirect_uri: home(),
-    scope: provider.scope,
+    scope: scopeOf(provider),
+    access_type: isGoogle(provider) && wantsOffline(provider) ? 'offline' : null,
     state: attempt.state,
     nonce: attempt.nonce,
     code_challenge: base64url(new Uint8Array(challenge)),
     code_challenge_method: 'S256',
     // Without this, Auth0 issues an opaque access token.
     audience: provider.audience === provider.client_id ? null : provider.audience,
-    prompt: [sessionStorage.getItem(promptKey), needsConsent(provider) && 'consent'].filter(Boolean).join(' '),
+    prompt: promptOf(provider),
   });
 }
 
@@ -158,12 +177,23 @@ export async function finishSignIn() {
   sessionStorage.removeItem(promptKey);
 }
 
+/** Entra ID needs the scopes again. Other providers refuse them, for example if they have granted only some. */
+async function refresh({ provider, refreshToken }: Grant): Promise<Tokens> {
+  const params = { grant_type: 'refresh_token', refresh_token: refreshToken! };
+  try {
+    return await requestTokens(provider, { ...params, scope: scopeOf(provider) });
+  } catch (error) {
+    if (!(error instanceof Refusal) || !['invalid_scope', 'invalid_request'].includes(error.code)) throw error;
+    return requestTokens(provider, params);
+  }
+}
+
 let renewal: Promise<void> | undefined;
 
 async function renew(grant: Grant, onrenewed: () => void) {
+  let tokens: Tokens | undefined;
   try {
-    const params = { grant_type: 'refresh_token', refresh_token: grant.refreshToken! };
-    const tokens = await requestTokens(grant.provider, params);
+    tokens = await refresh(grant);
     if (session.grant !== grant) return; // the user has signed out
     adopt(grant, tokens);
     onrenewed();
@@ -171,8 +201,11 @@ async function renew(grant: Grant, onrenewed: () => void) {
     if (session.grant !== grant) return;
     // The current token serves until it expires.
     const lateFailures = grant.lateFailures + Number(Date.now() > grant.expiresAt);
-    const refreshToken = error instanceof Refusal || lateFailures >= maxLateFailures ? undefined : grant.refreshToken;
-    session.use(session.token, { ...grant, refreshToken, lateFailures, renewAt: Date.now() + retryMillis });
+    // A response without a token for the node may still have replaced the refresh token. The next try is at the expiry.
+    const newest = tokens?.refresh_token ?? grant.refreshToken;
+    const refreshToken = error instanceof Refusal || lateFailures >= maxLateFailures ? undefined : newest;
+    const renewAt = Math.max(Date.now() + retryMillis, tokens ? grant.expiresAt - timeoutMillis : 0);
+    session.use(session.token, { ...grant, refreshToken, lateFailures, renewAt });
   }
 }
 

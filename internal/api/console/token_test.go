@@ -79,6 +79,9 @@ func TestClientSecretStaysOnTheNode(t *testing.T) {
 	if sent := expect(refresh+"&scope=admin&client_id=other", http.StatusOK, tokens); sent != refresh {
 		t.Errorf("the provider got %s", sent)
 	}
+	if sent := expect(refresh+"&scope=admin+openid", http.StatusOK, tokens); sent != refresh+"&scope=openid" {
+		t.Errorf("the provider got %s", sent)
+	}
 	for _, form := range []string{
 		"", "grant_type=client_credentials", "grant_type=password&username=a&password=b&code=c&code_verifier=v",
 		"grant_type=authorization_code&code=c", refresh + strings.Repeat("r", maxTokenRequest),
