@@ -107,7 +107,8 @@ func TestClaimsOfTokenAndUserinfo(t *testing.T) {
 
 func TestOverflowOfGroupsIsExplained(t *testing.T) {
 	w := newUserinfoWorld(t)
-	for _, marker := range []string{`"_claim_names":{"groups":"src1"}`, `"hasgroups":true`} {
+	distributed := `"_claim_names":{"groups":"src1"},"_claim_sources":{"src1":{"endpoint":"` + w.issuer + `/groups"}}`
+	for _, marker := range []string{distributed, `"hasgroups":true`} {
 		bearer := []string{"Bearer " + w.sign(`"sub":"ann",`+marker)}
 		for _, userinfo := range []string{"", "401", `{"sub":"ann"}`} {
 			p, err := w.auth.Authenticate(WithUserinfoToken(t.Context(), userinfo), bearer, nil, FailClosed)
