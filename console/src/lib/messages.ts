@@ -38,6 +38,7 @@ export interface Node {
   zone?: string;
   status: string;
   drain?: string;
+  cordoned?: boolean;
   shardsHeld?: number;
   shardsLed?: number;
   load?: { cpu?: number; memoryBytes?: Int64; diskBytes?: Int64; refusesEvents?: boolean; work?: ShardLoad };

@@ -42,6 +42,7 @@
               {#if node.drain}<span class="badge warn">
                   {node.drain === 'DRAIN_STATE_UNDER_WAY' ? 'draining' : 'drained'}
                 </span>{/if}
+              {#if node.cordoned}<span class="badge warn">cordoned</span>{/if}
               {#if load?.refusesEvents}<span class="badge bad">refuses events</span>{/if}
             </td>
             <td class="mono muted">{node.apiAddress}</td>
