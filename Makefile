@@ -266,7 +266,7 @@ chaos: ## Inject faults into NODES (1) real processes for TIME (60s); some fault
 	go test ./loadtest/chaos -run TestChaos -count=1 -timeout=0 -v -for=$(TIME) -nodes=$(NODES) $(if $(filter file,$(origin SEED)),,-seed=$(SEED))
 
 .PHONY: chaos-partial
-chaos-partial: ## Check an app's decisions with a link down, a lossy node and lost large packets (needs root, ip, nft)
+chaos-partial: ## Check an app's decisions with bad links and slow nodes (needs root, ip, nft, strace)
 	go test ./loadtest/chaos -run TestPartialFailures -count=1 -timeout=20m -v -partial
 
 .PHONY: failover

@@ -91,7 +91,8 @@ func (n *Node) Collector() prometheus.Collector {
 	}
 	if c := n.cluster; c != nil {
 		all = append(all, c.net.Links.Collector(),
-			metrics.Cluster{Engine: n.engine, Network: c.net, Router: c.endpoint.Router, Transfers: &c.control.Transfers})
+			metrics.Cluster{Engine: n.engine, Network: c.net, Router: c.endpoint.Router, Transfers: &c.control.Transfers,
+				Degraded: c.control.Health.Degraded})
 	}
 	return all
 }

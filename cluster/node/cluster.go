@@ -88,6 +88,7 @@ func (c *cluster) run(e *engine.Engine, initial placement.Versions) <-chan struc
 	c.control.CheckHealth()
 	e.Tasks.Go(c.control.Run)
 	e.Tasks.Every(linkhealth.Interval, c.control.ProbeLinks)
+	e.Tasks.Every(time.Second, e.ProbeDisk)
 	e.Tasks.Go(func(ctx context.Context) {
 		e.Tasks.Fail(c.boot.Register(ctx))
 		e.Tasks.Fail(c.boot.WatchMembership(ctx, c.control.LastReport, c.control.Drained))

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -30,7 +31,10 @@ func (n *Node) Ready() error {
 	if loading := n.loadingRules.Load(); loading != nil {
 		return *loading
 	}
-	return n.checkLinks()
+	if n.cluster == nil {
+		return nil
+	}
+	return cmp.Or(n.checkLinks(), n.cluster.control.CheckSpeed())
 }
 
 func (n *Node) draining() bool {
@@ -44,9 +48,6 @@ func (n *Node) draining() bool {
 
 // checkLinks spares the sound end of a bad link, so that one faulty node does not take the others out of service.
 func (n *Node) checkLinks() error {
-	if n.cluster == nil {
-		return nil
-	}
 	view, self := n.cluster.net.LinkView(), n.engine.Node
 	overBadLink := func(r *replica.Replica) bool {
 		leader, known := n.engine.Leader(r.Shard)
@@ -65,7 +66,7 @@ func (n *Node) reachesLeader(r *replica.Replica) bool {
 	if known && leader == n.engine.Node {
 		return r.Status().Leading && n.engine.Unavailable(r.Shard) == ""
 	}
-	return known && n.cluster.net.Linked(leader)
+	return known && n.cluster.net.Linked(leader) && !n.cluster.net.LinkStalled(leader)
 }
 
 // checkHealth runs every second.

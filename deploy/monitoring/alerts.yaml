@@ -135,6 +135,13 @@ groups:
         annotations:
           summary: "A follower of {{ $labels.instance }} is over 10,000 entries behind."
           description: Run granary shard ls --under-replicated.
+      - alert: GranaryNodeDegraded
+        expr: max_over_time(granary_node_degraded[2m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is unfit to lead."
+          description: Run granary status for the cause, such as a slow disk or a bad link.
       - alert: GranaryClockOffset
         expr: abs(granary_clock_offset_seconds) > 0.5
         for: 2m

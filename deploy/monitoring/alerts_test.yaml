@@ -17,6 +17,7 @@ tests:
       - {series: 'granary_sealing_debt_segments{job="granary"}', values: 1.5+0x20 2.5+0x20}
       - {series: 'granary_commit_lag_seconds{job="granary"}', values: 0.2+0x20 0.3+0x20}
       - {series: 'granary_replication_lag_entries{job="granary"}', values: 9000+0x20 11000+0x20}
+      - {series: 'granary_node_degraded{job="granary"}', values: 0+0x20 1+0x20}
       - {series: 'granary_clock_offset_seconds{job="granary"}', values: 0.4+0x20 -0.6+0x20}
       - {series: 'granary_unfit_shards{job="granary"}', values: 0+0x20 1+0x20}
       - {series: 'granary_suspended_grains{job="granary"}', values: 0+0x20 1+0x20}
@@ -59,6 +60,7 @@ tests:
           - {labels: '{alertname="GranarySealingDebt"}', value: 1}
           - {labels: '{alertname="GranarySlowCommits"}', value: 1}
           - {labels: '{alertname="GranaryReplicationLag"}', value: 1}
+          - {labels: '{alertname="GranaryNodeDegraded"}', value: 1}
           - {labels: '{alertname="GranaryClockOffset"}', value: 1}
           - {labels: '{alertname="GranaryKindVersionMissing"}', value: 1}
           - {labels: '{alertname="GranaryGrainsSuspended"}', value: 1}

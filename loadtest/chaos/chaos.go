@@ -243,7 +243,7 @@ func (r *round) dial() ([]grpc.ClientConnInterface, error) {
 // enoughKinds of faults make a run count; for so long a round waits for them.
 const (
 	enoughKinds   = 3
-	graceForKinds = 15 * time.Second
+	graceForKinds = time.Minute
 )
 
 // trouble lets faults happen until the round is over, and leaves a node that is well.

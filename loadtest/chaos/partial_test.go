@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/granary-dev/granary/internal/testkit"
@@ -20,7 +21,7 @@ import (
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
-var partial = flag.Bool("partial", false, "run TestPartialFailures, which needs root, ip and nft")
+var partial = flag.Bool("partial", false, "run TestPartialFailures, which needs root, ip, nft and strace")
 
 const ringsApp = `
 app: rings
@@ -39,18 +40,32 @@ type partialFault struct {
 	name string
 	// drop returns the packets that a node drops from another one, in the words of nft, and whether there are any.
 	drop func(at, from int) (match string, ok bool)
+	// slow affects the first node, instead of drop.
+	slow slowdown
+	// says is a part of the status of every node. It is empty if the status varies.
+	says string
 	// unfit nodes must lose their leaderships, and the first unready of them their readiness.
 	unfit, unready int
 }
 
+const badLink = "its link to node"
+
 var partialFaults = []partialFault{
-	{name: "one link down", unfit: 2, drop: func(at, from int) (string, bool) { return "", at+from == 1 }},
-	{name: "large packets lost", unfit: 2, drop: func(at, from int) (string, bool) {
+	{name: "one link down", says: badLink, unfit: 2, drop: func(at, from int) (string, bool) { return "", at+from == 1 }},
+	{name: "large packets lost", says: badLink, unfit: 2, drop: func(at, from int) (string, bool) {
 		return "meta length > 1400", at == 0 && from == 1
 	}},
-	{name: "a lossy node", unfit: 1, unready: 1, drop: func(at, _ int) (string, bool) {
+	{name: "a lossy node", says: badLink, unfit: 1, unready: 1, drop: func(at, _ int) (string, bool) {
 		return "numgen random mod 100 < 25", at == 0
 	}},
+	{name: "a node receives no large packets", unfit: 1, unready: 1, drop: func(at, _ int) (string, bool) {
+		return "meta length > 1400", at == 0
+	}},
+	{name: "a node sends no large packets", unfit: 1, unready: 1, drop: func(_, from int) (string, bool) {
+		return "meta length > 1400", from == 0
+	}},
+	{name: "a slow disk", says: "its disk writes take", unfit: 1, unready: 1, slow: delaySyncs},
+	{name: "a stuttering node", says: "it pauses", unfit: 1, unready: 1, slow: stutter},
 }
 
 // TestPartialFailures checks blocks and limits after the leaders have moved, while payments go to all nodes.
@@ -101,7 +116,14 @@ func (p partialFault) run(t *testing.T, f *fleet) {
 	payer := &payer{fleet: f}
 	payer.start(ctx, 300*time.Millisecond)
 
-	failOn(t, p.inject(ctx, f, nodes))
+	slowing, stopSlowing := context.WithCancel(ctx)
+	defer stopSlowing()
+	var slowed errgroup.Group
+	if p.slow != nil {
+		slowed.Go(func() error { return p.slow(slowing, nodes[0].process, 600*time.Millisecond) })
+	} else {
+		failOn(t, p.inject(ctx, f, nodes))
+	}
 	start := time.Now()
 	if block(ctx, sound, "early") == nil { // it may also report that it cannot reach every leader
 		checkBlocks(ctx, t, sound, "early")
@@ -115,14 +137,25 @@ func (p partialFault) run(t *testing.T, f *fleet) {
 	checkBlocks(ctx, t, sound, "late")
 	checkLimit(ctx, t, sound)
 	for i, m := range nodes {
-		testkit.SucceedsSoon(t, func() error { return checkStatus(ctx, m, i >= p.unready) })
+		testkit.SucceedsSoon(t, func() error { return p.checkStatus(ctx, m) })
+		testkit.SucceedsSoon(t, func() error { return checkReady(ctx, m, i >= p.unready) })
+	}
+	for _, m := range nodes[:p.unready] {
+		time.Sleep(time.Until(start.Add(10 * time.Second))) // until the node has noticed the fault itself
+		for range 100 {
+			failOn(t, checkReady(ctx, m, false))
+			time.Sleep(100 * time.Millisecond)
+		}
 	}
 
+	stopSlowing()
+	failOn(t, slowed.Wait())
 	for _, m := range nodes {
 		failOn(t, run(ctx, "ip", "netns", "exec", f.net.space(m.number), "nft", "flush ruleset"))
 	}
 	_, err = f.healthy(ctx, healthyTime)
 	failOn(t, errors.Join(err, payer.finish(ctx, t)))
+	testkit.Eventually(t, "the leaders to return", func() bool { return len(leaderships(ctx, f, sound)) == len(nodes) })
 }
 
 func (p partialFault) inject(ctx context.Context, f *fleet, nodes []*member) (err error) {
@@ -202,11 +235,15 @@ func checkLimit(ctx context.Context, t *testing.T, m *member) {
 	}
 }
 
-func checkStatus(ctx context.Context, m *member, ready bool) error {
+func (p partialFault) checkStatus(ctx context.Context, m *member) error {
 	status, err := granaryv1.NewClusterServiceClient(m.conn).Status(ctx, &granaryv1.StatusRequest{})
-	if err != nil || !strings.Contains(status.Sentence, "its link to node") || status.FailuresSurvived != 0 {
+	if err != nil || !strings.Contains(status.Sentence, p.says) || p.says == badLink && status.FailuresSurvived != 0 {
 		return errors.Join(err, fmt.Errorf("%s says: %s", m.name, status.GetSentence()))
 	}
+	return nil
+}
+
+func checkReady(ctx context.Context, m *member, ready bool) error {
 	health, err := healthv1.NewHealthClient(m.conn).Check(ctx, &healthv1.HealthCheckRequest{})
 	if err != nil || ready != (health.Status == healthv1.HealthCheckResponse_SERVING) {
 		return errors.Join(err, fmt.Errorf("%s is %v", m.name, health.GetStatus()))

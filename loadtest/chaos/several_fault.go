@@ -18,6 +18,8 @@ var severalFaults = []fault{
 	{name: "kill -9", several: someKilled},
 	{name: "clean restart", several: someRestarted},
 	{name: "process stopped", several: someStopped},
+	{name: "stuttering node", several: slowed("pauses", stutter)},
+	{name: "slow disk", strace: true, several: slowed("fsyncs", delaySyncs)},
 	{name: "connections cut", several: func(ctx context.Context, r *severalRound) error { return cut(ctx, r.round, nil) }},
 	{name: "partition", network: true, several: partitioned},
 	{name: "one-way cut", network: true, several: oneWay},

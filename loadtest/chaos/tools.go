@@ -4,6 +4,7 @@ package chaos
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -47,7 +48,11 @@ func lookAround(ctx context.Context, o Options, r *Report) tools {
 		t.tmpfs = noDisk == nil
 	}
 	if names := wants(func(f fault) bool { return f.strace }); len(names) > 0 {
-		if noStrace = tryStrace(ctx, o.Dir); noStrace != nil {
+		noStrace = tryStrace(ctx, o.Dir)
+		if o.Nodes > 1 && os.Geteuid() != 0 {
+			noStrace = errors.New("strace needs root to attach to a running node")
+		}
+		if noStrace != nil {
 			r.Skipped = append(r.Skipped, fmt.Sprintf("%s: %v", strings.Join(names, ", "), noStrace))
 		}
 		t.strace = noStrace == nil

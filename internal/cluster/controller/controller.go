@@ -108,7 +108,9 @@ func (c *Controller) execute(ctx context.Context, fx reconciler.Effects) {
 		} else {
 			c.lastReport.Store(time.Now())
 		}
-		if c.dir.SampleLoad(); c.Engine.Meta.Leading() {
+		c.dir.SampleLoad()
+		// On a slow disk, the plan's commits would hold up the remaining evacuations.
+		if c.Engine.Meta.Leading() && len(fx.Evacuate) == 0 {
 			c.plan(ctx, fx.Plan)
 		}
 	}

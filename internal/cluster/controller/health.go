@@ -5,9 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
+	"slices"
 	"time"
 
 	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/internal/cluster/leadership"
+	"github.com/granary-dev/granary/internal/cluster/linkhealth"
+	"github.com/granary-dev/granary/internal/cluster/metrics"
 	"github.com/granary-dev/granary/internal/cluster/peer"
 	"github.com/granary-dev/granary/internal/cluster/replica"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
@@ -34,8 +39,34 @@ func (c *Controller) CheckHealth() {
 	c.Engine.Changed.Notify()
 }
 
-// ProbeLinks runs every linkhealth.Interval.
-func (c *Controller) ProbeLinks() { c.Network.ProbeLinks(c.unfit.Load() || c.stopping.Load()) }
+// ProbeLinks also compares the node's delays with those of its peers. It runs every [linkhealth.Interval].
+func (c *Controller) ProbeLinks() {
+	busy := metrics.CPUTime() / time.Duration(runtime.GOMAXPROCS(0))
+	delays := c.Engine.Slowness.Tick(time.Now(), busy, c.peers())
+	c.Network.ProbeLinks(linkhealth.Self{Unfit: c.unfit.Load() || c.stopping.Load(), DelayMillis: delays})
+}
+
+// CheckSpeed returns an error if this node is slow and another can take its calls.
+func (c *Controller) CheckSpeed() error {
+	problem := c.Engine.Slowness.Problem()
+	if problem == "" || !slices.ContainsFunc(c.peers(), func(p leadership.Peer) bool { return p.Fit }) {
+		return nil
+	}
+	return fmt.Errorf("this node is degraded because %s: send calls to another node", problem)
+}
+
+func (c *Controller) peers() (peers []leadership.Peer) {
+	table, view := c.dir.Placement(), c.Network.LinkView()
+	if table == nil {
+		return nil
+	}
+	for m := range table.Members() {
+		if m.ID != c.Engine.Node {
+			peers = append(peers, leadership.Peer{Fit: view.MayLead(m.ID), DelayMillis: view.DelayMillis[m.ID]})
+		}
+	}
+	return peers
+}
 
 func (c *Controller) problem() string {
 	if err := routing.Takes(c.Engine.Store); err != nil {
@@ -44,7 +75,7 @@ func (c *Controller) problem() string {
 	if c.Engine.Scheduler.Stalled.Load() {
 		return "its disk has stalled"
 	}
-	return cmp.Or(peer.ClockProblem(c.Network.ClockOffset()), c.Versions.Missing())
+	return cmp.Or(peer.ClockProblem(c.Network.ClockOffset()), c.Versions.Missing(), c.Engine.Slowness.Problem())
 }
 
 // StartRepair runs Repair in the background, unless it is running. A failed repair stops the node.

@@ -19,6 +19,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/admission"
 	"github.com/granary-dev/granary/internal/cluster/archiver"
 	"github.com/granary-dev/granary/internal/cluster/directory"
+	"github.com/granary-dev/granary/internal/cluster/leadership"
 	"github.com/granary-dev/granary/internal/cluster/multiraft"
 	"github.com/granary-dev/granary/internal/cluster/replica"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
@@ -85,6 +86,8 @@ type Engine struct {
 	BatchSize atomic.Int64
 	// Problems is shared by all parts of the node.
 	Problems problem.Board
+	// Slowness receives the delays of the Raft loop and its writes.
+	Slowness leadership.Slowness
 
 	peers    Peers
 	queue    raftQueue

@@ -2,14 +2,18 @@ package engine
 
 import (
 	"cmp"
+	"sync/atomic"
 	"time"
 
 	"github.com/granary-dev/granary/internal/cluster/admission"
+	"github.com/granary-dev/granary/internal/cluster/leadership"
 )
 
 type fsyncs struct {
 	sample func() admission.Signals
 	median time.Duration
+	// written is set if a write has begun since the last [Engine.ProbeDisk].
+	written atomic.Bool
 }
 
 // SampleFsync returns the median fsync latency since the last call, or the previous one if the disk was idle. Only one
@@ -21,4 +25,20 @@ func (e *Engine) SampleFsync() time.Duration {
 	}
 	f.median = cmp.Or(f.sample().FsyncMedian, f.median)
 	return f.median
+}
+
+// ProbeDisk syncs an idle disk, so that its latency can be compared with that of the peers. It runs every second.
+func (e *Engine) ProbeDisk() {
+	if !e.fsyncs.written.Load() && !e.Store.Full() && e.Directory.Size() > 2 {
+		e.fatal("syncing the journal", e.timeWrite(e.Store.Sync))
+	}
+	e.fsyncs.written.Store(false)
+}
+
+func (e *Engine) timeWrite(write func() error) error {
+	e.fsyncs.written.Store(true)
+	start := time.Now()
+	err := write()
+	e.Slowness.Note(leadership.Write, time.Since(start))
+	return err
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/granary-dev/granary/cluster/replication"
 	"github.com/granary-dev/granary/cluster/transport"
+	"github.com/granary-dev/granary/internal/cluster/leadership"
 	"github.com/granary-dev/granary/internal/cluster/multiraft"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
 )
@@ -107,7 +108,7 @@ func (e *Engine) runRaft(ctx context.Context) (err error) {
 	defer close(appends)
 	e.Tasks.Go(func(context.Context) {
 		for a := range appends {
-			appended <- a.Commit()
+			appended <- e.timeWrite(a.Commit)
 		}
 	})
 	ticker, delay := time.NewTicker(multiraft.TickInterval), time.NewTimer(0)
@@ -132,7 +133,9 @@ func (e *Engine) runRaft(ctx context.Context) (err error) {
 				err = e.process(appends, multiraft.Appended{})
 			}
 		case due := <-ticker.C:
-			inputs = append(e.queue.take(inputs), multiraft.Tick{Late: time.Since(due)})
+			late := time.Since(due)
+			e.Slowness.Note(leadership.Pause, late)
+			inputs = append(e.queue.take(inputs), multiraft.Tick{Late: late})
 			err = e.process(appends, inputs...)
 			e.tickReplicas(ticks)
 			ticks++

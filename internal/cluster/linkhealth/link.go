@@ -30,6 +30,10 @@ const (
 	// late while the queues are long.
 	retransmitTime = 2 * time.Second
 	largeInterval  = 2 * time.Second
+	// A link is stalled if one direction has carried no large probe for stallTime.
+	stallTime = 5 * time.Second
+	// maxLateLarge bounds the large probes whose echo still counts after their timeout.
+	maxLateLarge = 16
 	// reconnectTime is what a node that has returned may take to reach every other.
 	reconnectTime = 3 * time.Second
 )
@@ -47,10 +51,12 @@ type link struct {
 	heard, returned time.Time
 
 	// busy says that either node is short of CPU time.
-	busy        bool
-	wasLinked   bool
-	waiting     []sentProbe
-	largePassed time.Time
+	busy      bool
+	wasLinked bool
+	waiting   []sentProbe
+	// Large probes were last echoed at largePassed, and received at largeHeard. The evidence starts at began.
+	began, largePassed, largeHeard time.Time
+	largeSeqs                      []uint64
 	// fastest is the recent minimum of the round trips.
 	fastest time.Duration
 
@@ -70,7 +76,7 @@ func (l *link) noteReport(now time.Time, r *peerv1.LinkReport) {
 		return
 	}
 	if r.Epoch != l.report.GetEpoch() {
-		*l = link{sampled: l.sampled, counted: l.counted}
+		*l = link{began: now, sampled: l.sampled, counted: l.counted}
 	}
 	if now.Sub(l.heard) >= reportTTL {
 		l.returned = now
@@ -102,6 +108,7 @@ func (l *link) tick(now time.Time, p Peer, own *peerv1.LinkReport) *peerv1.LinkP
 	probe := &peerv1.LinkProbe{Seq: own.Seq, Retransmitting: retransmitting}
 	if large {
 		probe.Padding = padding
+		l.largeSeqs = append(l.largeSeqs[max(0, len(l.largeSeqs)+1-maxLateLarge):], own.Seq)
 	}
 	return probe
 }
@@ -117,6 +124,11 @@ func (l *link) countRetransmits(sample uint64) bool {
 
 func (l *link) isLossy(now time.Time) bool { return l.wasLinked && now.Sub(l.delayed) < time.Minute }
 
+// isStalled needs no reports, because a node that loses large packets hardly receives any.
+func (l *link) isStalled(now time.Time) bool {
+	return now.Sub(l.began) >= stallTime && max(now.Sub(l.largePassed), now.Sub(l.largeHeard)) >= stallTime
+}
+
 // fail counts a probe without an echo, if the node is alive. A node of an older release never reports.
 func (l *link) fail(now time.Time) {
 	if now.Sub(l.heard) < aliveFor && now.Sub(l.returned) >= reconnectTime {
@@ -128,15 +140,18 @@ func (l *link) noteMessage(now time.Time, p *peerv1.LinkProbe) {
 	if p.Retransmitting {
 		l.retransmitted = now
 	}
+	if len(p.Padding) > 0 {
+		l.largeHeard = now
+	}
+	if p.Echo && slices.Contains(l.largeSeqs, p.Seq) {
+		l.largePassed = now
+	}
 	i := slices.IndexFunc(l.waiting, func(sent sentProbe) bool { return sent.seq == p.Seq })
 	if !p.Echo || i < 0 {
 		return
 	}
 	sent := l.waiting[i]
 	l.waiting = slices.Delete(l.waiting, i, i+1)
-	if sent.large {
-		l.largePassed = now
-	}
 	roundTrip := now.Sub(sent.at)
 	l.fastest = min(roundTrip, cmp.Or(l.fastest, roundTrip)+time.Millisecond) // it follows a longer route slowly
 	lostPackets := l.retransmitted.After(l.delayed) && now.Sub(l.retransmitted) < retransmitTime

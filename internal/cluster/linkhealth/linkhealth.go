@@ -33,6 +33,14 @@ type Peer struct {
 	Retransmits uint64
 }
 
+// Self is what a node reports about itself.
+type Self struct {
+	// Unfit says that it cannot lead, for a reason other than its links.
+	Unfit bool
+	// DelayMillis becomes its entry in [View.DelayMillis].
+	DelayMillis []uint32
+}
+
 // Message is a probe to send.
 type Message struct {
 	To    uint64
@@ -52,19 +60,19 @@ func New(node, epoch uint64) *Monitor {
 	return &Monitor{own: &peerv1.LinkReport{Node: node, Epoch: epoch}, links: map[uint64]*link{}}
 }
 
-// Tick takes the other members, and whether this node is unfit to lead for another reason. It returns their probes.
-func (m *Monitor) Tick(now time.Time, peers []Peer, unfit bool) (probes []Message) {
+// Tick takes the other members, and returns their probes.
+func (m *Monitor) Tick(now time.Time, peers []Peer, self Self) (probes []Message) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !m.lastTick.IsZero() && now.Sub(m.lastTick) > Interval+lateTick {
 		m.lateAt = now
 	}
 	m.lastTick = now
-	m.own = &peerv1.LinkReport{Node: m.own.Node, Epoch: m.own.Epoch, Seq: m.own.Seq + 1, Unfit: unfit,
-		Busy: now.Sub(m.lateAt) < busyFor}
+	m.own = &peerv1.LinkReport{Node: m.own.Node, Epoch: m.own.Epoch, Seq: m.own.Seq + 1, Unfit: self.Unfit,
+		Busy: now.Sub(m.lateAt) < busyFor, DelayMillis: self.DelayMillis}
 	members := make(map[uint64]*link, len(peers))
 	for _, p := range peers {
-		l := cmp.Or(m.links[p.Node], &link{})
+		l := cmp.Or(m.links[p.Node], &link{began: now})
 		members[p.Node] = l
 		probe := l.tick(now, p, m.own)
 		if probe != nil {
@@ -106,6 +114,14 @@ func (m *Monitor) View(now time.Time) View {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return viewOf(m.reports(now))
+}
+
+// Stalled reports whether large messages have stopped passing to or from a node, even if it is connected.
+func (m *Monitor) Stalled(now time.Time, node uint64) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	l := m.links[node]
+	return l != nil && l.isStalled(now)
 }
 
 // reports returns the recent ones, in order of their nodes.

@@ -71,7 +71,7 @@ func (n *network) tick(node uint64) {
 			peers = append(peers, Peer{other, linked, n.retransmits[[2]uint64{node, other}]})
 		}
 	}
-	for _, m := range n.monitors[node].Tick(n.now, peers, node == n.unfit) {
+	for _, m := range n.monitors[node].Tick(n.now, peers, Self{Unfit: node == n.unfit}) {
 		n.send(delivery{from: node, to: m.To, probe: m.Probe})
 	}
 }
@@ -176,6 +176,28 @@ func TestLinkThatDropsLargeMessagesIsBad(t *testing.T) {
 	}
 	n.run(10*time.Second, nil)
 	n.run(time.Minute, n.expect(t, 1, 2))
+}
+
+func TestLinkIsStalledWithoutLargeMessagesInEitherDirection(t *testing.T) {
+	n := newNetwork(3)
+	expect := func(want bool) func() {
+		return func() {
+			got := [...]bool{n.monitors[1].Stalled(n.now, 2), n.monitors[2].Stalled(n.now, 1),
+				n.monitors[2].Stalled(n.now, 3)}
+			if got != [...]bool{want, want, false} {
+				t.Fatalf("stalled: %v, want %v for the first two", got, want)
+			}
+		}
+	}
+	n.delay = func(delivery) (time.Duration, bool) { return time.Second, false } // every echo is too late
+	n.run(time.Minute, expect(false))
+	n.delay = nil
+	n.lost = func(m delivery) bool { return m.to == 1 && len(m.probe.Padding) > 0 }
+	n.run(stallTime+time.Second, nil)
+	n.run(time.Minute, expect(true))
+	n.lost = nil
+	n.run(2*time.Second, nil)
+	n.run(time.Minute, expect(false))
 }
 
 func TestOtherFaultsExcludeNoNode(t *testing.T) {

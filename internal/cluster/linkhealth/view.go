@@ -27,13 +27,20 @@ type View struct {
 	Excluded map[uint64]bool
 	// Fit nodes have no other reason not to lead.
 	Fit map[uint64]bool
+	// DelayMillis has the delays that the nodes have measured in themselves.
+	DelayMillis map[uint64][]uint32
 }
 
+// MayLead reports whether a node is alive, fit and not excluded.
+func (v View) MayLead(node uint64) bool { return v.Fit[node] && !v.Excluded[node] }
+
 func viewOf(reports []*peerv1.LinkReport) View {
-	v := View{Links: map[uint64]map[uint64]State{}, Excluded: map[uint64]bool{}, Fit: map[uint64]bool{}}
+	v := View{Links: map[uint64]map[uint64]State{}, Excluded: map[uint64]bool{}, Fit: map[uint64]bool{},
+		DelayMillis: map[uint64][]uint32{}}
 	for _, r := range reports {
 		v.Links[r.Node] = map[uint64]State{}
 		v.Fit[r.Node] = !r.Unfit
+		v.DelayMillis[r.Node] = r.DelayMillis
 	}
 	for _, r := range reports {
 		for _, bad := range r.Bad {
@@ -79,8 +86,8 @@ func (v View) worst() (nodes []uint64) {
 // without a leader, it takes only one, and prefers one that is unfit anyway.
 func (v View) exclude(worst []uint64) {
 	spare := false
-	for node, fit := range v.Fit {
-		spare = spare || fit && !v.Excluded[node] && !slices.Contains(worst, node)
+	for node := range v.Fit {
+		spare = spare || v.MayLead(node) && !slices.Contains(worst, node)
 	}
 	if !spare || len(v.Excluded)+len(worst) >= usualReplicas {
 		i := slices.IndexFunc(worst, func(node uint64) bool { return !v.Fit[node] })

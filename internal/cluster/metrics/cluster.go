@@ -19,6 +19,8 @@ type Cluster struct {
 	Network   *peer.Network
 	Router    *remote.Router
 	Transfers *atomic.Uint64
+	// Degraded returns why the node should not lead, or "".
+	Degraded func() string
 }
 
 func clusterDesc(name, help string, labels ...string) *prometheus.Desc {
@@ -49,11 +51,12 @@ var (
 	clockDesc = clusterDesc("clock_offset_seconds",
 		"Offset of the majority's clocks from this node's, excluding measurement uncertainty. "+
 			"Positive if they are ahead.")
-	membersDesc = clusterDesc("members", "Nodes known to gossip, by status.", "status")
+	degradedDesc = clusterDesc("node_degraded", "1 while this node is unfit to lead, as when it is slow.")
+	membersDesc  = clusterDesc("members", "Nodes known to gossip, by status.", "status")
 
 	clusterDescs = []*prometheus.Desc{forwardedDesc, forwardedSizeDesc, resentDesc, forwardFailDesc, underWayDesc,
 		servedDesc, servedSizeDesc, notLeaderDesc, groupsLedDesc, groupsKnownDesc, leaderChangeDesc, handOverDesc,
-		confChangeDesc, lagDesc, raftDroppedDesc, clockDesc, membersDesc}
+		confChangeDesc, lagDesc, raftDroppedDesc, clockDesc, degradedDesc, membersDesc}
 )
 
 // Describe implements [prometheus.Collector].
@@ -93,6 +96,7 @@ func (c Cluster) Collect(ch chan<- prometheus.Metric) {
 	counter(confChangeDesc, c.Engine.Scheduler.ConfChanges.Load())
 	gauge(lagDesc, int(lagOf(g)))
 	ch <- prometheus.MustNewConstMetric(clockDesc, prometheus.GaugeValue, c.Network.ClockOffset().Seconds())
+	gauge(degradedDesc, int(one(c.Degraded() != "")))
 	counter(raftDroppedDesc, c.Engine.Dropped.Load())
 	members := map[string]int{"alive": 0}
 	for _, m := range c.Network.Members.Members() {

@@ -14,5 +14,9 @@ func newFlow() (c *flow.Controller) {
 
 // SampleFlow updates the conditions of flow control, given the longest round trip to a peer. It must run every second.
 func (m *Meter) SampleFlow(roundTrip time.Duration) {
-	m.Flow.Sample(time.Now(), m.engine.SampleFsync(), roundTrip, m.engine.SealingDebt())
+	fsync := m.engine.SampleFsync()
+	if m.engine.Slowness.Problem() != "" { // no commit waits for this node, so it must not lengthen the others' queues
+		fsync, roundTrip = 0, 0
+	}
+	m.Flow.Sample(time.Now(), fsync, roundTrip, m.engine.SealingDebt())
 }

@@ -168,6 +168,7 @@ func (m *Meter) Describe(ch chan<- *prometheus.Desc) {
 		ch <- f.desc
 	}
 	ch <- problemDesc
+	ch <- fsyncDesc
 	for _, d := range shardDescs {
 		ch <- d
 	}
@@ -188,6 +189,7 @@ func (m *Meter) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(f.desc, f.kind, f.value(r))
 	}
 	collectCommits(ch, &r.stats.Commits)
+	ch <- fsyncMetric(store.LogWriter.FsyncLatency)
 	m.collectShards(ch)
 	m.collectProblems(ch)
 }

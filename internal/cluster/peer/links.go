@@ -17,8 +17,8 @@ const probeKind = 9
 // maxNamedLinks bounds the description of a node's bad links.
 const maxNamedLinks = 3
 
-// ProbeLinks runs every [linkhealth.Interval], on one goroutine. unfit is as in [linkhealth.Monitor.Tick].
-func (n *Network) ProbeLinks(unfit bool) {
+// ProbeLinks runs every [linkhealth.Interval], on one goroutine.
+func (n *Network) ProbeLinks(own linkhealth.Self) {
 	t, self := n.dir.Placement(), n.Self()
 	if t == nil || n.Left.Load() {
 		return
@@ -33,7 +33,7 @@ func (n *Network) ProbeLinks(unfit bool) {
 				Retransmits: n.Links.Retransmits(s.Node)})
 		}
 	}
-	for _, m := range n.monitor.Load().Tick(time.Now(), peers, unfit) {
+	for _, m := range n.monitor.Load().Tick(time.Now(), peers, own) {
 		n.sendProbe(m.To, m.Probe)
 	}
 	n.noteFitness(n.LinkView())
@@ -76,6 +76,12 @@ func (n *Network) LinkView() linkhealth.View {
 		return linkhealth.View{}
 	}
 	return monitor.View(time.Now())
+}
+
+// LinkStalled is [linkhealth.Monitor.Stalled].
+func (n *Network) LinkStalled(node uint64) bool {
+	monitor := n.monitor.Load()
+	return monitor != nil && monitor.Stalled(time.Now(), node)
 }
 
 // LinkProblem names the bad links of a node if they keep it from leading, and otherwise returns "".
