@@ -305,6 +305,7 @@ smoke-peers: quick-build build/peers ## Run some of the benchmark's workloads br
 	build/peers -workloads small-cards -systems '*-many' -cards 1000 -rounds 1 -for 100ms \
 	  -warm-up 0s -out build/smoke-peers
 	build/peers -workloads small-million -cards 1000 -rounds 1 -for 100ms -warm-up 0s -out build/smoke-peers
+	build/peers -workloads cluster-callers -shards 4 -history 0 -rounds 1 -for 100ms -warm-up 0s -out build/smoke-peers
 	build/peers -workloads small-background -cards 1000 -for 300ms -out build/smoke-peers
 
 .PHONY: scale

@@ -1,6 +1,10 @@
 package actors
 
-import "github.com/granary-dev/granary/persistence"
+import (
+	"math/bits"
+
+	"github.com/granary-dev/granary/persistence"
+)
 
 const (
 	// A checkpoint is due after checkpointRecords, or after checkpointBytes for each of them. That bounds the replay
@@ -20,9 +24,10 @@ const (
 func (s *Shard) checkpoint(force bool) error {
 	records, bytes := s.index.Pending()
 	maxBytes := checkpointBytes * max(s.cfg.CheckpointRecords, checkpointRecords)
-	if !force && records < s.cfg.CheckpointRecords && bytes < maxBytes {
+	if !force && records < s.stagger(s.cfg.CheckpointRecords) && bytes < s.stagger(maxBytes) {
 		return nil
 	}
+	s.staggered = !force // other shards may be forced at the same moment
 	s.Stats.Checkpoints++
 	clear(s.sampler.first)
 	s.storeStates()
@@ -32,6 +37,15 @@ func (s *Shard) checkpoint(force bool) error {
 		cursor = s.outbox.cursor(applied)
 	}
 	return s.index.Checkpoint(cursor, s.index.LastTime()-s.idWindow)
+}
+
+// stagger shortens the first interval between checkpoints by a fraction that depends on the shard. Equally loaded
+// shards would otherwise all write theirs at the same moment, and stall every node.
+func (s *Shard) stagger(interval int) int {
+	if s.staggered {
+		return interval
+	}
+	return interval - interval/256*int(bits.Reverse8(uint8(s.cfg.Shard-1)))
 }
 
 // storeStates adds states to the next checkpoint, so that a load replays fewer records. Busy grains get a key of their

@@ -1,9 +1,6 @@
 package actors
 
-import (
-	"maps"
-	"slices"
-)
+import "slices"
 
 // lingerBytes is the size from which an entry gains little by waiting.
 const lingerBytes = 16 << 10
@@ -38,12 +35,11 @@ func (o *outbox) hurryTargets(s *Shard, fx *Effects) {
 		return
 	}
 	o.hurry = false
-	for _, to := range slices.Sorted(maps.Keys(o.targets)) {
-		t := o.targets[to]
+	for _, t := range o.pending {
 		if len(t.flying) == 0 || t.flying[len(t.flying)-1].hurried {
 			continue
 		}
 		t.flying[len(t.flying)-1].hurried = true
-		fx.Sends = append(fx.Sends, &Inbound{From: s.cfg.Shard, To: to, Lineage: s.index.Lineage()})
+		fx.Sends = append(fx.Sends, &Inbound{From: s.cfg.Shard, To: t.shard, Lineage: s.index.Lineage()})
 	}
 }

@@ -34,11 +34,12 @@ type outbox struct {
 	targets map[uint64]*target
 	touched []*target // with an open Inbound
 	taken   []taken   // what goes into those
-	behind  int       // targets that lag
-	slow    int       // targets that lag although they take sends in
-	late    uint64    // index of the last entry whose sends leave behind its commit; those of later ones may leave before theirs
-	held    uint64    // index of the split by which the shard was made: what was sent before is not known to be taken in; 0: it is
-	told    uint64    // the cursor that followers were told of, and when
+	pending pendingTargets
+	lagging []*target
+	slow    int    // targets that lag although they take sends in
+	late    uint64 // index of the last entry whose sends leave behind its commit; those of later ones may leave before theirs
+	held    uint64 // index of the split by which the shard was made: what was sent before is not known to be taken in; 0: it is
+	told    uint64 // the cursor that followers were told of, and when
 	toldAt  int64
 	hurry   bool         // see [Shard.Hurry]
 	reader  entry.Reader // for an entry whose sends leave early, and its record: their lists are used again
@@ -47,18 +48,21 @@ type outbox struct {
 
 // target is what the outbox knows of one target shard.
 type target struct {
-	sent   persistence.Mark // the last send handed over
-	link   persistence.Mark // what the next Inbound names as the one before
-	flying []parcel         // handed over and not confirmed
-	count  int
-	bytes  int
-	lags   bool  // sends behind sent are to be read from the log
-	away   bool  // refused or did not answer the last time
-	retry  int64 // not before
-	pause  int64 // between the last refusal and that
-	fed    bool  // this reading of the log is for it too
-	open   *Inbound
-	fill   int // sends that go into it
+	shard     uint64
+	place     int              // in pendingTargets, from 1; 0 if it has confirmed all sends
+	confirmed uint64           // the index up to which it has, while it has a place
+	sent      persistence.Mark // the last send handed over
+	link      persistence.Mark // what the next Inbound names as the one before
+	flying    []parcel         // handed over and not confirmed
+	count     int
+	bytes     int
+	lags      bool  // sends behind sent are to be read from the log
+	away      bool  // refused or did not answer the last time
+	retry     int64 // not before
+	pause     int64 // between the last refusal and that
+	fed       bool  // this reading of the log is for it too
+	open      *Inbound
+	fill      int // sends that go into it
 }
 
 // taken is a send on its way into the open Inbound of its target.
@@ -82,7 +86,7 @@ func (o *outbox) target(shard uint64, from persistence.Mark) *target {
 		if o.targets == nil {
 			o.targets = map[uint64]*target{}
 		}
-		t = &target{sent: from}
+		t = &target{shard: shard, sent: from}
 		o.targets[shard] = t
 	}
 	return t
@@ -201,6 +205,7 @@ func (o *outbox) takeFor(s *Shard, index uint64, rec *entry.Record, again bool) 
 		p := &t.flying[len(t.flying)-1]
 		p.last, p.count, p.bytes = m, p.count+1, p.bytes+len(e.Payload)
 		t.sent, t.link = m, m
+		o.pending.update(t)
 		t.count++
 		t.bytes += len(e.Payload)
 		s.Stats.Sends++
@@ -255,6 +260,7 @@ func (o *outbox) ack(s *Shard, a *Ack, now int64) {
 		if t.away && len(t.flying) == 0 { // of the try that was refused before: it is refused message by message
 			if t.sent.Less(floor) {
 				t.sent = floor
+				o.pending.update(t)
 			}
 			return
 		}
@@ -287,25 +293,25 @@ func (o *outbox) back(t *target, to persistence.Mark, now int64) {
 // set tells how a target stands. One that does not answer holds nobody up: its sends are in the log. One that takes them
 // in too slowly does.
 func (o *outbox) set(t *target, lags, away bool) {
-	if t.lags == lags && t.away == away {
-		return
+	switch {
+	case lags && !t.lags:
+		o.lagging = append(o.lagging, t)
+	case t.lags && !lags:
+		o.lagging = slices.DeleteFunc(o.lagging, func(other *target) bool { return other == t })
 	}
-	count := func(by int) {
-		if t.lags {
-			o.behind += by
-			if !t.away {
-				o.slow += by
-			}
-		}
+	if t.lags && !t.away {
+		o.slow--
 	}
-	count(-1)
+	if lags && !away {
+		o.slow++
+	}
 	t.lags, t.away = lags, away
-	count(+1)
+	o.pending.update(t)
 }
 
 // tick sends again what was under way for too long: it or its answer was lost.
 func (o *outbox) tick(now int64) {
-	for _, t := range o.targets {
+	for _, t := range slices.Clone(o.pending) {
 		if len(t.flying) == 0 {
 			continue
 		}
@@ -322,7 +328,7 @@ func (o *outbox) tick(now int64) {
 type Resend struct{}
 
 func (o *outbox) resend(now int64) {
-	for _, t := range o.targets {
+	for _, t := range slices.Clone(o.pending) {
 		if len(t.flying) > 0 {
 			o.back(t, after(t.flying[0].first-1), now)
 		}
@@ -343,13 +349,15 @@ func (t *target) hungry() bool {
 
 // catchUp feeds the targets that lag and have room again from the log. One reading serves all of them.
 func (o *outbox) catchUp(s *Shard, now int64, fx *Effects) error {
-	if o.behind == 0 || !s.leading {
+	if len(o.lagging) == 0 || !s.leading {
 		return nil
 	}
 	applied, _ := s.index.Applied()
 	index := applied + 1
-	for _, t := range o.targets {
-		if t.fed = t.lags && t.due(now) && t.hungry(); t.fed {
+	var fed []*target
+	for _, t := range o.lagging {
+		if t.due(now) && t.hungry() {
+			t.fed, fed = true, append(fed, t)
 			index = min(index, max(t.sent.Index, s.index.Floor().Index+1))
 		}
 	}
@@ -358,12 +366,13 @@ func (o *outbox) catchUp(s *Shard, now int64, fx *Effects) error {
 			return err
 		}
 		hungry := false
-		for _, t := range o.targets {
+		for _, t := range fed {
 			// one that is full goes on from its last send; nothing behind it may be handed over before
-			if t.fed && !t.full() {
+			if !t.full() {
 				hungry = true
 				if here := after(index); t.sent.Less(here) {
 					t.sent = here
+					o.pending.update(t)
 				}
 			}
 		}
@@ -372,8 +381,8 @@ func (o *outbox) catchUp(s *Shard, now int64, fx *Effects) error {
 		}
 		index++
 	}
-	for _, t := range o.targets {
-		if t.fed && !t.full() {
+	for _, t := range fed {
+		if !t.full() {
 			if !t.sent.Less(after(applied)) {
 				o.set(t, false, t.away)
 				o.late = s.next - 1 // it was passed over in what is under way
@@ -392,19 +401,7 @@ func (o *outbox) cursor(applied uint64, ignored ...uint64) uint64 {
 	if o.held != 0 {
 		return o.held
 	}
-	c := applied
-	for shard, t := range o.targets {
-		if slices.Contains(ignored, shard) {
-			continue
-		}
-		if len(t.flying) > 0 {
-			c = min(c, t.flying[0].first-1)
-		}
-		if t.lags {
-			c = min(c, max(t.sent.Index, 1)-1)
-		}
-	}
-	return c
+	return min(applied, o.pending.confirmed(0, ignored))
 }
 
 // Delivered returns the last applied index, and the index up to which the targets have committed the shard's sends.
@@ -420,17 +417,10 @@ func (s *Shard) DeliveredExcept(ignored []uint64) (applied, delivered uint64) {
 }
 
 // quiet tells whether all sends were taken in.
-func (o *outbox) quiet() bool {
-	if o.behind > 0 || o.held != 0 {
-		return false
-	}
-	for _, t := range o.targets {
-		if len(t.flying) > 0 {
-			return false
-		}
-	}
-	return true
-}
+func (o *outbox) quiet() bool { return len(o.pending) == 0 && o.held == 0 }
+
+// AwaitsAcks reports whether further sends can leave only after an [Ack].
+func (s *Shard) AwaitsAcks() bool { return len(s.outbox.lagging) > 0 }
 
 // tellTakenIn tells the replicas that follow how far sends were taken in, where that has changed. Without it each would know only
 // what was so when it led the last time, and read all entries since then before it leads again.

@@ -105,9 +105,9 @@ func (pub *publisher) sendEvents(ctx context.Context, req *appv1.SendEventsReque
 	if refusal != nil {
 		return nil, refusal
 	}
-	batch.Start(ctx, pub.router, n >= bulkEvents)
+	batch.Start(ctx, holdingRouter{pub.router, pub, ticket}, n >= bulkEvents)
 	batch.AwaitCommit(ctx)
-	pub.finish(ticket) // flow control measures commits, not the wait for the other entities
+	pub.finishCall(ctx, ticket) // flow control measures commits, not the wait for the other entities
 	return batch.Wait(ctx)
 }
 

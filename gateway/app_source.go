@@ -64,8 +64,8 @@ func (pub *publisher) sendToSource(ctx context.Context, req *appv1.SendToSourceR
 	if refusal != nil {
 		return nil, refusal
 	}
-	defer pub.finish(ticket)
-	return pub.apps.Sources.Commit(ctx, d, pub.router, false)
+	defer pub.finishCall(ctx, ticket)
+	return pub.apps.Sources.Commit(ctx, d, holdingRouter{pub.router, pub, ticket}, false)
 }
 
 // sourceRoute is SendToSource over HTTP, where a signature can stand in for a credential.

@@ -94,7 +94,7 @@ func connectionOf(ctx context.Context) flow.Source {
 	return new(flow.Source)
 }
 
-// admitCall admits a unary publish. The caller passes the ticket to finish.
+// admitCall admits a unary publish. The caller passes the ticket to finishCall.
 func (pub *publisher) admitCall(ctx context.Context, source flow.Source, events int, cost int64,
 ) (*flow.Ticket, *answer.Refusal) {
 	switch {
@@ -105,9 +105,49 @@ func (pub *publisher) admitCall(ctx context.Context, source flow.Source, events 
 	}
 	ticket := pub.flow.AdmitWrite(time.Now())
 	if ticket == nil {
-		return nil, answer.Overloaded()
+		refusal := answer.Overloaded()
+		refusal.RetryAfter = pub.flow.RetryDelay()
+		return nil, refusal
 	}
 	return ticket, nil
+}
+
+// finishCall is finish for the ticket of a unary publish.
+func (pub *publisher) finishCall(ctx context.Context, t *flow.Ticket) {
+	if t != nil && ctx.Err() != nil {
+		t.Abandon()
+	}
+	pub.finish(t)
+}
+
+// holdingRouter keeps a call's ticket until the shards have answered. They go on working for a caller that has timed
+// out, so its retry must not get the same place.
+type holdingRouter struct {
+	routing.Router
+	pub    *publisher
+	ticket *flow.Ticket // may be nil
+}
+
+// Publish implements [routing.Router].
+func (r holdingRouter) Publish(ctx context.Context, shard uint64, b *actors.Batch, wait bool) error {
+	if r.ticket != nil {
+		r.ticket.Hold()
+	}
+	return r.pub.publishPart(ctx, r.ticket, shard, b, wait)
+}
+
+// publishPart passes a batch to its shard as one part of a ticket.
+func (pub *publisher) publishPart(ctx context.Context, t *flow.Ticket, shard uint64, b *actors.Batch, wait bool) error {
+	done := b.Done
+	b.Done = func(b *actors.Batch) {
+		pub.finish(t)
+		done(b)
+	}
+	err := pub.router.Publish(ctx, shard, b, wait)
+	if err != nil {
+		pub.finish(t)
+	}
+	return err
 }
 
 // admitSource admits a batch of a connector's source. Like a stream, it waits without a limit.
@@ -136,16 +176,7 @@ func (r pacedRouter) Publish(ctx context.Context, shard uint64, b *actors.Batch,
 	if refusal != nil {
 		return refusal
 	}
-	done := b.Done
-	b.Done = func(b *actors.Batch) {
-		r.pub.finish(ticket)
-		done(b)
-	}
-	err := r.Router.Publish(ctx, shard, b, wait)
-	if err != nil {
-		r.pub.finish(ticket)
-	}
-	return err
+	return r.pub.publishPart(ctx, ticket, shard, b, wait)
 }
 
 // importRouter makes an import pay as background work. Live streams do not, because they must keep up.

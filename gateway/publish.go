@@ -105,6 +105,15 @@ func (c *call) leave(n int) {
 	}
 }
 
+// finishAbandoned keeps the ticket as [holdingRouter] does. The call and its parts are not reused.
+func (pub *publisher) finishAbandoned(ctx context.Context, c *call, ticket *flow.Ticket) {
+	select {
+	case <-c.done:
+	case <-pub.life.Stopping:
+	}
+	pub.finishCall(ctx, ticket)
+}
+
 // publish is EventService.Publish.
 func (pub *publisher) publish(ctx context.Context, in *publishRequest) (*granaryv1.PublishResponse, error) {
 	if in.mayBeEmpty && len(in.Events) == 0 {
@@ -135,7 +144,6 @@ func (pub *publisher) publish(ctx context.Context, in *publishRequest) (*granary
 		group.Release()
 		return nil, r
 	}
-	defer pub.finish(ticket)
 
 	c := calls.Get().(*call)
 	c.pending.Store(int32(len(group.Parts)) + 1) // one more, so that it does not end while parts are handed out
@@ -154,8 +162,9 @@ func (pub *publisher) publish(ctx context.Context, in *publishRequest) (*granary
 	c.leave(1)
 	select {
 	case <-c.done:
+		pub.finish(ticket)
 	case <-ctx.Done():
-		// The parts come back to nobody. They and the call are left to the garbage collector.
+		pub.life.Go(func() { pub.finishAbandoned(ctx, c, ticket) })
 		return nil, answer.Routing(context.Cause(ctx))
 	}
 	calls.Put(c)
@@ -258,6 +267,6 @@ func (pub *publisher) publishMessages(ctx context.Context, in *messagesRequest) 
 	if r != nil {
 		return nil, r
 	}
-	defer pub.finish(ticket)
+	defer pub.finishCall(ctx, ticket)
 	return pub.broker.Publish(ctx, in.Msg)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/broker"
+	"github.com/granary-dev/granary/internal/cluster/lookup"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/query/scan"
 )
@@ -58,6 +59,9 @@ func (g *Gateway) Attach(all *grains.Catalog, router routing.Router, cluster Clu
 	}
 	if source, ok := cluster.(interface{ Budget() pace.Budget }); ok {
 		b.budget, pub.background = source.Budget(), source.Budget()
+	}
+	if source, ok := cluster.(interface{ Lookups() *lookup.Reader }); ok {
+		b.apps.Registry.Kept = source.Lookups()
 	}
 	b.tasks, _ = cluster.(shardcall.Tasks)
 	if b.tasks != nil {

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"os"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -330,6 +332,10 @@ func (p *peer) link(addr string) (linked bool, err error) {
 			return true, context.Cause(ctx)
 		case <-p.wake:
 		}
+		// Go runs a woken goroutine next. Yielding lets the shards that are already runnable share the frame.
+		if !noYield {
+			runtime.Gosched()
+		}
 		for {
 			p.mu.Lock()
 			f := p.queue.Next()
@@ -438,3 +444,5 @@ type counts struct {
 	links, framesSent, bytesSent, framesReceived, bytesReceived atomic.Uint64
 	sent, received, dropped                                     [len(frame.Classes)]atomic.Uint64
 }
+
+var noYield = os.Getenv("X_NOYIELD") != ""

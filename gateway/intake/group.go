@@ -1,6 +1,7 @@
 package intake
 
 import (
+	"slices"
 	"strconv"
 	"sync"
 
@@ -29,6 +30,7 @@ type Group struct {
 	index   []int32  // of sorted events in the batch; hole where there is none
 	shards  []uint32 // of events in the batch
 	slots   []int32  // by shard: where its next event goes
+	used    []uint32 // the shards that have events, in order
 	holes   int
 	results []actors.Result
 	spare   []*Part
@@ -133,14 +135,22 @@ func (g *Group) begin(events, shards int, shard func(i int) uint64) {
 	if len(g.slots) < shards+1 {
 		g.slots = make([]int32, shards+1)
 	}
-	clear(g.slots)
+	for _, s := range g.used {
+		g.slots[s] = 0
+	}
+	g.used = g.used[:0]
 	for i := range events {
 		s := shard(i)
 		g.shards[i] = uint32(s)
+		if g.slots[s] == 0 {
+			g.used = append(g.used, uint32(s))
+		}
 		g.slots[s]++
 	}
+	slices.Sort(g.used)
 	from := int32(0)
-	for s, n := range g.slots {
+	for _, s := range g.used {
+		n := g.slots[s]
 		g.slots[s] = from
 		from += n
 	}
@@ -164,7 +174,8 @@ func (g *Group) refuse(i int, at int32, r *answer.Refusal) {
 // divide makes the parts. By now each shard's next slot is the first of the shard behind it.
 func (g *Group) divide() {
 	from := int32(0)
-	for shard, to := range g.slots {
+	for _, shard := range g.used {
+		to := g.slots[shard]
 		if n := g.close(from, to); n > 0 {
 			p := g.part()
 			p.Shard = uint64(shard)

@@ -63,3 +63,35 @@ func TestChangeWaitsForEveryLeader(t *testing.T) {
 		expect("this node")
 	})
 }
+
+type keptApp struct {
+	state *pb.App
+	index uint64
+	age   time.Duration
+}
+
+func (k keptApp) LastWithAge(grains.Ref) (proto.Message, actors.Revision, time.Duration) {
+	return k.state, actors.Revision{Index: k.index}, k.age
+}
+
+func TestLoadTakesTheNodesCopyForASecond(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 1, unlabelled+decides)
+		state := proto.CloneOf(r.app().State)
+		expect := func(what string, kept keptApp, after time.Duration, taken bool) {
+			t.Helper()
+			r.Registry.Kept = kept
+			r.ahead.Add(int64(after))
+			a, err := r.Registry.Load(t.Context(), "a")
+			r.must(err)
+			if (a.State == kept.state) != taken {
+				t.Errorf("%s: want taken = %t", what, taken)
+			}
+		}
+		const newer = 1 << 40
+		expect("an earlier state", keptApp{state, 1, 0}, time.Minute, false)
+		expect("a deleted app", keptApp{&pb.App{}, newer, 0}, time.Minute, false)
+		expect("a recent copy", keptApp{state, newer, 900 * time.Millisecond}, time.Minute, true)
+		expect("that copy after its second", keptApp{state, newer, time.Second}, 100*time.Millisecond, false)
+	})
+}

@@ -30,7 +30,7 @@ func newCgroup(roots []string, cores float64) (cgroup, error) {
 		problems = errors.Join(problems, err)
 	}
 	return "", fmt.Errorf("CPU quotas need a writable cgroup with the CPU controller; run as root, "+
-		"or leave out the workload scale-out:\n%w", problems)
+		"or leave out the workloads with quotas:\n%w", problems)
 }
 
 func (g cgroup) limit(quota int) error {

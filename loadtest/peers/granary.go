@@ -40,7 +40,7 @@ func startGranary(ctx context.Context, h *host, v variant) (server, error) {
 	s, conns := &granaryServer{cluster: c}, grpcConnections
 	dial := func(address string) (*grpc.ClientConn, error) { return client.Dial(address) }
 	if v.combined {
-		conns = 1
+		conns = v.nodes
 	} else if v.batch == 1 {
 		dial = func(address string) (*grpc.ClientConn, error) { return dialStock(address) }
 	} else {

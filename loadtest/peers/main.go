@@ -14,6 +14,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -29,6 +30,7 @@ type options struct {
 	keys, history      int
 	events, appNodes   int
 	cards              int
+	shards             []int
 	seed               uint64
 	dir, out           string
 	json, profile      bool
@@ -68,11 +70,13 @@ func parse(args []string) (*options, error) {
 			"or of app-decide and small-background (200)")
 	f.IntVar(&o.keys, "keys", 10_000, "`number` of keys")
 	f.IntVar(&o.history, "history", 200_000,
-		"`number` of events that scale and the small-* workloads on one node store first")
+		"`number` of events that scale, cluster-* and the small-* workloads on one node store first")
 	f.IntVar(&o.cards, "cards", 1_000_000,
-		"`number` of cards in small-million, small-soak, small-background and the *-many systems of small-cards")
+		"`number` of cards in cluster-*, small-million, small-soak, small-background and the *-many systems of small-cards")
 	f.IntVar(&o.events, "events", 100_000, "`number` of events in a run of the features workloads")
 	f.IntVar(&o.appNodes, "app-nodes", 3, "`number` of nodes in the app-* workloads and small-soak")
+	f.Func("shards", "comma-separated shard `counts` that the cluster-* workloads compare with the first "+
+		"(default: the binary's, or 16,256 in cluster-shards)", o.setShards)
 	f.Uint64Var(&o.seed, "seed", 1, "random `seed`")
 	f.StringVar(&o.dir, "dir", os.TempDir(), "parent `directory` of the servers' temporary data")
 	f.StringVar(&o.out, "out", "build/bench-peers", "`directory` for results.json, results.md and results.svg")
@@ -118,6 +122,17 @@ func usage(f *flag.FlagSet, o *options) {
 		}
 		fmt.Printf("  %-17s %s\n  %-17s %s\n", w.name, w.title, "", strings.Join(names, ", "))
 	}
+}
+
+func (o *options) setShards(text string) error {
+	for word := range strings.SplitSeq(text, ",") {
+		n, err := strconv.Atoi(word)
+		if err != nil || n < 1 || n > 1024 || n&(n-1) != 0 || slices.Contains(o.shards, n) {
+			return errors.New("want different powers of two up to 1024, such as 16,8,4")
+		}
+		o.shards = append(o.shards, n)
+	}
+	return nil
 }
 
 func (o *options) addBinary(text string) error {

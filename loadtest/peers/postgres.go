@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"syscall"
 
@@ -48,6 +49,11 @@ var postgresSettings = []string{
 	"enable_sort=off", // hash aggregation keeps the order of a key's amounts, which the recount verifies
 }
 
+// replicationSettings override those. As with three Raft replicas, a commit waits for the fsync of one other server.
+var replicationSettings = []string{
+	"wal_level=replica", "max_wal_senders=10", "wal_keep_size=16GB", "synchronous_standby_names=ANY 1 (*)",
+}
+
 type postgresServer struct {
 	connections
 	conn *pgx.Conn
@@ -55,7 +61,7 @@ type postgresServer struct {
 }
 
 func startPostgres(ctx context.Context, h *host, v variant) (server, error) {
-	url, err := launchPostgres(ctx, h)
+	url, err := launchPostgres(ctx, h, v.nodes-1)
 	if err != nil {
 		return nil, err
 	}
@@ -77,6 +83,12 @@ func startPostgres(ctx context.Context, h *host, v variant) (server, error) {
 	if err := s.conn.QueryRow(ctx, `SELECT current_setting('fsync') = 'on' AND
 		current_setting('synchronous_commit') = 'on'`).Scan(&durable); err != nil || !durable {
 		return nil, errors.Join(err, errors.New("postgres does not sync every commit; check PGOPTIONS"))
+	}
+	if v.nodes > 1 {
+		err = h.await(ctx, func(ctx context.Context) error { return s.checkStandbys(ctx, v.nodes-1) })
+		if err != nil {
+			return nil, err
+		}
 	}
 	if v.small {
 		return startSmallPostgres(ctx, s)
@@ -105,8 +117,8 @@ func startPostgres(ctx context.Context, h *host, v variant) (server, error) {
 	return s, err
 }
 
-// launchPostgres creates and starts a server, and returns its URL.
-func launchPostgres(ctx context.Context, h *host) (string, error) {
+// launchPostgres creates and starts a primary and its standbys, and returns the primary's URL.
+func launchPostgres(ctx context.Context, h *host, standbys int) (string, error) {
 	program, err := findProgram("postgres")
 	if err != nil {
 		return "", err
@@ -131,16 +143,45 @@ func launchPostgres(ctx context.Context, h *host) (string, error) {
 		"--locale=C", "--username=bench", "--auth=scram-sha-256", "--pwfile", passwordFile).Run(); err != nil {
 		return "", fmt.Errorf("initdb in %s, which its user must be able to reach: %w", h.dir, err)
 	}
-	ports, err := freePorts(1)
+	ports, err := freePorts(1 + standbys)
 	if err != nil {
 		return "", err
 	}
-	args := []string{"-D", data, "-p", ports[0]}
-	for _, setting := range postgresSettings {
-		args = append(args, "-c", setting)
-	}
 	url := "postgres://bench:" + password + "@" + loopback(ports[0]) + "/postgres?sslmode=disable"
-	return url, h.start(syscall.SIGQUIT, program, args...)
+	settings := postgresSettings
+	if standbys > 0 {
+		settings = slices.Concat(settings, replicationSettings)
+	}
+	start := func(dir, port string) error {
+		args := []string{"-D", dir, "-p", port}
+		for _, setting := range settings {
+			args = append(args, "-c", setting)
+		}
+		return h.start(syscall.SIGQUIT, program, args...)
+	}
+	err = start(data, ports[0])
+	h.environ = append(h.environ, "PGPASSWORD="+password)
+	for i := 1; i <= standbys && err == nil; i++ {
+		err = h.await(ctx, func(context.Context) error { // the copy may outlast an attempt's timeout
+			return h.command(ctx, filepath.Join(filepath.Dir(program), "pg_basebackup"), "--pgdata", dataDir(i),
+				"--host=127.0.0.1", "--port", ports[0], "--username=bench", "--write-recovery-conf", "--checkpoint=fast",
+				"--no-sync").Run()
+		})
+		if err == nil {
+			err = start(dataDir(i), ports[i])
+		}
+	}
+	return url, err
+}
+
+func (s *postgresServer) checkStandbys(ctx context.Context, want int) error {
+	const query = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming' AND sync_state = 'quorum'"
+	var got int
+	err := s.conn.QueryRow(ctx, query).Scan(&got)
+	if err == nil && got != want {
+		return fmt.Errorf("%d of %d standbys are in the quorum", got, want)
+	}
+	return err
 }
 
 func (s *postgresServer) read(ctx context.Context, keys []uint32) ([]total, error) {

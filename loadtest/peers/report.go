@@ -61,6 +61,11 @@ const (
 	deviceSeconds   figure = "one_device_seconds"
 	backtestSeconds figure = "backtest_seconds"
 
+	peerFrames      figure = "peer_frames_per_event"
+	peerMessages    figure = "peer_messages_per_event"
+	goodput         figure = "overload_goodput_to_capacity"
+	recoverySeconds figure = "overload_recovery_seconds"
+
 	readP50  figure = "read_p50_ms"
 	readRate figure = "reads_per_second"
 	busyP50  figure = "busy_read_p50_ms"
@@ -88,11 +93,13 @@ func (f figure) unit() string {
 		lateWritten: "late B written/event", writtenBytes: "B written/event", allocBytes: "B allocated/event",
 		medianP99: "ms p99 of the median interval", worstP99: "ms p99 of the worst interval",
 		worstToMedian: "× median interval's p99", slowdown: "× quiet p99", workSeconds: "s of work", cutOff: "cut off",
+		peerFrames: "frames/event", peerMessages: "peer messages/event",
+		goodput: "× capacity during overload", recoverySeconds: "s to recover",
 	}[f]
 }
 
 func (f figure) higherIsBetter() bool {
-	return slices.Contains([]figure{rate, callerRate, readRate, busyRate}, f)
+	return slices.Contains([]figure{rate, callerRate, readRate, busyRate, goodput}, f)
 }
 
 // result holds the figures of one run. Those that do not apply are absent.

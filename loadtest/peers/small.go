@@ -79,7 +79,9 @@ func smallWorkloads(o *options, calls variant) []workload {
 	}
 	withClient := func(v variant) []variant {
 		client := v.with(func(v *variant) { v.combined = true })
-		return slices.Concat(granary(v, "granary"), granary(client, "granary-client"), v.as("redis", "postgres"))
+		json := v.with(func(v *variant) { v.overHTTP = true })
+		return slices.Concat(granary(v, "granary"), granary(client, "granary-client"), granary(json, "granary-http"),
+			v.as("redis", "postgres"))
 	}
 	streams := calls.with(func(v *variant) { v.lanes, v.batch = historyInFlight/appBatch, appBatch })
 	single := calls.with(func(v *variant) { v.lanes = 1 })
@@ -104,7 +106,8 @@ func smallWorkloads(o *options, calls variant) []workload {
 			[]goal{{"granary", "redis", 6}, {"granary", "postgres", 0}}},
 		{"small-callers", "Decisions of a small app for 64 callers", rate,
 			withClient(calls),
-			[]goal{{"granary-client", "redis", 1.5}, {"granary", "redis", 0}, {"granary-client", "postgres", 0}}},
+			[]goal{{"granary-client", "redis", 1.5}, {"granary", "redis", 0}, {"granary-client", "postgres", 0},
+				{"granary-http", "postgres", 0}}},
 		{"small-single", "Decisions of a small app for one caller", rate,
 			withClient(single),
 			[]goal{{"granary-client", "redis", 0.8}, {"granary", "redis", 0}, {"granary-client", "postgres", 0}}},
@@ -141,6 +144,9 @@ func driveSmall(ctx context.Context, v variant, s smallServer, h *host) (result,
 		r, err = driveBackground(ctx, l, f, s.(*smallGranary))
 	} else {
 		r, err = l.measureSmall(ctx, f, s, h, scripted)
+	}
+	if err == nil && v.overload {
+		err = l.measureOverload(ctx, f, s.(*smallGranary), r)
 	}
 	if err == nil && v.asked {
 		err = l.measureCalls(ctx, f, s, h, r)
@@ -191,15 +197,17 @@ func (l *load) measureSmall(ctx context.Context, f *appFeed, s smallServer, h *h
 
 // prepareSmall creates every card and reads it back, stores the rest of the history, and warms up.
 func (l *load) prepareSmall(ctx context.Context, f *appFeed, s server) error {
-	err := l.store(ctx, f, l.keys)
-	if err != nil {
-		return err
+	if !l.newCards {
+		err := l.store(ctx, f, l.keys)
+		if err != nil {
+			return err
+		}
+		err = recount(ctx, s, l.sent, false)
+		if err != nil {
+			return err
+		}
 	}
-	err = recount(ctx, s, l.sent, false)
-	if err != nil {
-		return err
-	}
-	err = l.store(ctx, f, l.history)
+	err := l.store(ctx, f, l.history)
 	if err != nil || l.warmUp == 0 {
 		return err
 	}

@@ -47,7 +47,8 @@ type variant struct {
 	figures  []figure
 	features featureLoad // zero in the other workloads
 
-	nodes    int  // or stores of the bare pipeline
+	nodes    int  // or stores of the bare pipeline, or a PostgreSQL primary and its standbys
+	overHTTP bool // single payments are sent as JSON over HTTP/1.1
 	combined bool // concurrent calls are combined by the client
 	indexed  bool // PostgreSQL indexes its events by key
 	dir      string
@@ -62,6 +63,8 @@ type variant struct {
 	cards                bool // card transactions instead of measurements
 	app, trained         bool // payments to decidingApp instead; it first gets a history and a model
 	small                bool // payments to smallApp instead; the keys are cards, which the history creates
+	newCards             bool // the history need not create them all
+	overload             bool // open loops above and below the measured rate follow
 	compacted            bool // the server of smallApp compacts its data at the end, to measure their size
 	asked                bool // single calls follow the streams of smallApp, and questions the compaction
 	background           bool // single calls to smallApp at the rate follow the history, in phases
@@ -189,7 +192,7 @@ func workloads(o *options) []workload {
 			slices.Concat(asking.with(func(v *variant) { v.lanes = 0 }).as("granary"),
 				asking.with(func(v *variant) { v.lanes, v.cards = 0, false }).as("granary-plain")),
 			[]goal{{"granary", "granary-plain", 1.3}}},
-	}, featureWorkloads(o), smallWorkloads(o, calls))
+	}, featureWorkloads(o), smallWorkloads(o, calls), clusterWorkloads(o, calls, limited))
 }
 
 // selectWorkloads applies -workloads and -systems, and repeats Granary's variants for each binary.

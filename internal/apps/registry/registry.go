@@ -35,10 +35,18 @@ type Registry struct {
 	StartClock func(context.Context) error
 	// LastCopy, if set, supplies the apps that this registry has not read lately and cannot read now.
 	LastCopy func(grains.Ref) (proto.Message, actors.Revision)
+	// Kept, if set, spares a call the read of an app.
+	Kept Copies
 
 	tasks shardcall.Tasks // nil on a standalone node
 	cache sync.Map        // name to *cacheEntry, for apps that exist
 	index atomic.Pointer[pb.Index]
+}
+
+// Copies has the states that a node refreshes in the background.
+type Copies interface {
+	// LastWithAge returns a state or nil, and how long ago its linearizable read started.
+	LastWithAge(grains.Ref) (proto.Message, actors.Revision, time.Duration)
 }
 
 // App is a copy of an app's state. It must not be modified.
@@ -84,6 +92,10 @@ func (r *Registry) Load(ctx context.Context, name string) (*App, error) {
 	} else if age < app.MaxAge {
 		return a, nil
 	}
+	if kept := r.recentCopy(name, a); kept != nil {
+		r.remember(name, kept)
+		return kept, nil
+	}
 	if failed != nil && failed.After(a.read) && now.Sub(*failed) < app.MaxAge {
 		return existing(name, r.newest(name, a), nil)
 	}
@@ -94,6 +106,30 @@ func (r *Registry) Load(ctx context.Context, name string) (*App, error) {
 		return existing(name, r.newest(name, a), nil)
 	}
 	return existing(name, fresh, err)
+}
+
+// recentCopy returns the node's copy of an app, or nil if that is too old. It is at least as new as own.
+func (r *Registry) recentCopy(name string, own *App) *App {
+	if r.Kept == nil {
+		return nil
+	}
+	now := r.Grains.Clock.Now()
+	last, revision, age := r.Kept.LastWithAge(grains.Ref{Kind: app.RegistryKind, Key: name})
+	state, _ := last.(*pb.App)
+	if state.GetActive() == nil || age >= app.MaxAge {
+		return nil
+	}
+	a := *own
+	a.read = now.Add(-age)
+	if revision.Index <= own.revision.Index {
+		return &a
+	}
+	compiled, err := plan.Of(state)
+	if err != nil {
+		return nil
+	}
+	a.State, a.App, a.revision = state, compiled, revision
+	return &a
 }
 
 // newest returns the node's copy of an app if that is newer than the registry's own. It counts as read long ago.

@@ -21,6 +21,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/engine"
 	"github.com/granary-dev/granary/internal/cluster/flow"
 	"github.com/granary-dev/granary/internal/cluster/leadership"
+	"github.com/granary-dev/granary/internal/cluster/lookup"
 	"github.com/granary-dev/granary/internal/cluster/metrics"
 	"github.com/granary-dev/granary/internal/cluster/peer"
 	"github.com/granary-dev/granary/internal/cluster/versions"
@@ -51,6 +52,9 @@ func NewCluster(e *engine.Engine, m *metrics.Meter, n *peer.Network, v *versions
 
 // Flow returns the flow control for the node's gateway.
 func (c *Cluster) Flow() *flow.Controller { return c.meter.Flow }
+
+// Lookups returns the node's copies of grains.
+func (c *Cluster) Lookups() *lookup.Reader { return c.engine.Lookups }
 
 // Budget returns the node's budget for background work.
 func (c *Cluster) Budget() pace.Budget { return c.engine.Admission }

@@ -2,6 +2,7 @@ package archiver
 
 import (
 	"testing"
+	"time"
 
 	"github.com/granary-dev/granary/internal/cluster/replica"
 )
@@ -43,6 +44,15 @@ func TestDebtSpeedsUpSealing(t *testing.T) {
 	for debt, want := range map[float64]int{0: 1024, 0.5: 512, 2: 64, 100: 1} {
 		if got := Discount(1024, debt); got != want {
 			t.Errorf("debt %v: charged %d, want %d", debt, got, want)
+		}
+	}
+}
+
+func TestStreamPauseEndsBeforeDebtSlowsIngest(t *testing.T) {
+	const ms = time.Millisecond
+	for debt, want := range map[float64]time.Duration{0: 6 * ms, 0.25: 3 * ms, 0.5: 0, 2: 0} {
+		if got := StreamPause(2*ms, debt); got != want {
+			t.Errorf("debt %v: paused for %v, want %v", debt, got, want)
 		}
 	}
 }

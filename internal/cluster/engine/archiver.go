@@ -19,6 +19,8 @@ const (
 	segmentCacheBytes = 32 << 20
 	// cpusPerSealer lets sealing keep up: compressing the log costs about as much CPU as writing it.
 	cpusPerSealer = 2
+	// streamingTurns per second tell a stream from the reminders of an idle node.
+	streamingTurns = 100
 )
 
 // OpenArchiver completes cfg and creates the archiver. It must be called after Open and before Start.
@@ -55,11 +57,18 @@ func (e *Engine) startArchiver() {
 
 type sealingDebt struct {
 	archiver.Debt
-	latest atomic.Uint64 // bits of a float64
+	latest    atomic.Uint64 // bits of a float64
+	turns     uint64        // at the last check
+	streaming atomic.Bool
 }
 
 // CheckSealing updates [Engine.SealingDebt]. One goroutine must call it every second.
-func (e *Engine) CheckSealing() { e.debt.latest.Store(math.Float64bits(e.debt.Sample(e.Archiver))) }
+func (e *Engine) CheckSealing() {
+	e.debt.latest.Store(math.Float64bits(e.debt.Sample(e.Archiver)))
+	turns := e.Stats().Turns
+	e.debt.streaming.Store(turns >= e.debt.turns+streamingTurns)
+	e.debt.turns = turns
+}
 
 // SealingDebt returns the last sample of [archiver.Debt].
 func (e *Engine) SealingDebt() float64 { return math.Float64frombits(e.debt.latest.Load()) }

@@ -94,6 +94,7 @@ type Engine struct {
 	metaWake tasks.Signal
 	turns    *slots.File // may be nil
 	stalls   stalls
+	exchange exchange
 	debt     sealingDebt
 	fsyncs   fsyncs
 	running  atomic.Bool
@@ -148,6 +149,7 @@ func (e *Engine) Start() {
 	e.startArchiver()
 	if e.peers != nil {
 		e.Tasks.Go(e.runMeta)
+		e.Tasks.Go(e.runExchange)
 	}
 }
 

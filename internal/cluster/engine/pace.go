@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cluster/admission"
 	"github.com/granary-dev/granary/internal/cluster/archiver"
 )
@@ -40,8 +41,16 @@ type archiverBudget struct {
 	engine *Engine
 }
 
+func (b archiverBudget) Contended() bool {
+	return b.Controller.Contended() || b.engine.debt.streaming.Load()
+}
+
 func (b archiverBudget) Spend(ctx context.Context, cpu time.Duration) {
-	if !b.engine.Archiver.UnderPressure() {
-		b.SpendAs(ctx, admission.Storage, archiver.Discount(cpu, b.engine.SealingDebt()))
+	switch debt := b.engine.SealingDebt(); {
+	case b.engine.Archiver.UnderPressure():
+	case b.Controller.Contended():
+		b.SpendAs(ctx, admission.Storage, archiver.Discount(cpu, debt))
+	case b.engine.debt.streaming.Load():
+		retry.Sleep(ctx, archiver.StreamPause(cpu, debt))
 	}
 }

@@ -3,6 +3,8 @@ package flow
 import (
 	"math"
 	"time"
+
+	"github.com/granary-dev/granary/internal/base/retry"
 )
 
 const (
@@ -19,6 +21,11 @@ const (
 	overloadTime = 2 * time.Second
 	// minWrites always fit, so that a few callers of a slow handler are never refused.
 	minWrites = 256
+	// If callers give up sooner than that, these replace overloadWait and minWrites.
+	shortWait   = 50 * time.Millisecond
+	shortWrites = 64
+	// A refusal costs CPU time too. While most calls are refused, their retry delay doubles in each interval.
+	minRetryDelay, maxRetryDelay = 50 * time.Millisecond, time.Second
 
 	bucketsPerOctave = 4
 )
@@ -58,26 +65,40 @@ type calls struct {
 	late        int       // intervals in a row
 	limit       int       // 0 without overload
 	pressed     time.Time // last refusal or late interval
+	// Of the interval's writes, refused got no ticket, and abandoned had lost their caller when they ended.
+	refused, abandoned int
+	timingOut          bool // callers have given up during this overload
+	retryDelay         time.Duration
 }
 
 // adjustLimit ends an interval, given what a commit takes without queues.
 func (s *calls) adjustLimit(now time.Time, commit time.Duration) {
 	wait := s.writes.longest(s.writes.count*3/4) - commit
-	s.late++
-	if wait < lateCall {
+	wasted := wait >= shortWait && s.abandoned > s.writes.count/2
+	switch {
+	case wasted: // their retries add to the load, so the backlog grows quickly
+		s.late += lateIntervals / 2
+	case wait >= lateCall:
+		s.late++
+	default:
 		s.late = 0
+	}
+	s.timingOut = s.timingOut || wasted
+	target, least := overloadWait, minWrites
+	if s.timingOut {
+		target, least = shortWait, shortWrites
 	}
 	if s.late >= lateIntervals {
 		s.pressed = now
 	}
 	switch {
 	case now.Sub(s.pressed) > overloadTime:
-		s.limit = 0
-	case wait < overloadWait/2: // if the limit is reached, its writes wait for a stalled shard
+		s.limit, s.timingOut = 0, false
+	case wait < target/2: // if the limit is reached, its writes wait for a stalled shard
 		s.limit += s.limit / 2
 	default:
 		perSecond := float64(s.writes.count) / now.Sub(s.since).Seconds()
-		s.limit = max(minWrites, int(perSecond*(overloadWait+commit).Seconds()))
+		s.limit = max(least, int(perSecond*(target+commit).Seconds()))
 	}
 }
 
@@ -90,11 +111,34 @@ func (c *Controller) AdmitWrite(now time.Time) *Ticket {
 	s := &c.calls
 	if s.limit > 0 && s.inFlight >= s.limit {
 		s.pressed = now
+		s.refused++
 		c.Refused.Add(1)
 		return nil
 	}
 	s.inFlight++
-	return &Ticket{state: calling, since: now}
+	return &Ticket{Parts: 1, state: calling, since: now}
+}
+
+// RetryDelay returns how long a caller that [Controller.AdmitWrite] has refused should wait.
+func (c *Controller) RetryDelay() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return max(minRetryDelay, c.calls.retryDelay)
+}
+
+// Hold makes an unfinished ticket wait for one more [Controller.Done].
+func (t *Ticket) Hold() { t.done.Add(-1) }
+
+// Abandon records that the caller of a write has given up.
+func (t *Ticket) Abandon() { t.abandoned.Store(true) }
+
+func (s *calls) finish(now time.Time, t *Ticket) {
+	t.state = finished
+	s.inFlight--
+	s.writes.add(now.Sub(t.since))
+	if t.abandoned.Load() {
+		s.abandoned++
+	}
 }
 
 // Answered records the latency of a [Controller.Call].
@@ -122,7 +166,12 @@ func (c *Controller) endInterval(now time.Time) {
 		report.CallLatency = s.all.tail()
 	}
 	s.adjustLimit(now, c.commit)
-	s.since, s.all, s.writes = now, latencies{}, latencies{}
+	if s.refused > s.writes.count {
+		s.retryDelay = retry.Next(s.retryDelay, 2*minRetryDelay, maxRetryDelay)
+	} else {
+		s.retryDelay /= 2
+	}
+	s.since, s.all, s.writes, s.refused, s.abandoned = now, latencies{}, latencies{}, 0, 0
 }
 
 // CallLatency returns the recent tail latency of calls at the slowest gateway, or 0 if none serves calls.

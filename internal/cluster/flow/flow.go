@@ -49,10 +49,11 @@ type Ticket struct {
 	// Grant is called once the work may start, under the controller's lock.
 	Grant func()
 
-	done    atomic.Int32
-	state   state
-	since   time.Time // of the current state
-	limited bool      // the window was in use when it was granted
+	done      atomic.Int32
+	abandoned atomic.Bool
+	state     state
+	since     time.Time // of the current state
+	limited   bool      // the window was in use when it was granted
 }
 
 // Slice returns how many of a batch's next parts share a ticket, and their cost. A large batch takes several tickets,
@@ -130,12 +131,14 @@ func (c *Controller) Done(now time.Time, t *Ticket) {
 	}
 	c.mu.Lock()
 	if t.state == calling {
-		c.calls.inFlight--
-		c.calls.writes.add(now.Sub(t.since))
+		c.calls.finish(now, t)
 		c.answerAndUnlock(now, now.Sub(t.since))
 		return
 	}
 	defer c.mu.Unlock()
+	if t.state == finished {
+		return
+	}
 	if t.state == flying && t.since.After(c.timely) {
 		c.timely = t.since
 	}

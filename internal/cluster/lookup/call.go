@@ -120,7 +120,8 @@ func (r *Reader) acquireCall(req *request, n *need, now time.Duration) *lane {
 	return l
 }
 
-// dispatch returns the parcels of the lanes that are idle, or whose parcel may have gone to a dead node.
+// dispatch returns the parcels of the lanes that are idle, or whose parcel may have gone to a dead node. A lane may
+// be listed several times.
 func (r *Reader) dispatch(lanes []*lane, now time.Duration) (parcels []*parcel) {
 	for _, l := range lanes {
 		if l.newest == nil || now-l.newest.started >= hedgeAfter {

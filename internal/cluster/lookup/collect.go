@@ -29,7 +29,12 @@ type need struct {
 	notBefore time.Duration // the earliest start of a read that serves it
 	request   []byte        // of its call, if it makes one
 	caller    actors.Caller
+	// live says that eventTime is the present, and so advances with the clock.
+	live bool
 }
+
+// maxLiveLag is how far the time of a live event may be from its arrival, in microseconds.
+const maxLiveLag = 60_000_000
 
 func (n *need) key() cacheKey {
 	return cacheKey{grain: n.Grain, seq: n.Seq, stale: n.Stale, immutable: n.Immutable}
@@ -269,6 +274,7 @@ func (c *collector) needOf(l grains.Lookup, o origin) (need, bool) {
 	if l.IgnoreEventTime {
 		n.eventTime = 0
 	}
+	n.live = n.eventTime != 0 && max(o.arrived-n.eventTime, n.eventTime-o.arrived) <= maxLiveLag
 	if l.Call != nil && l.Call.ID != 0 && o.calls == makeCalls {
 		n.request = l.Call.EncodeWith(time.UnixMicro(o.arrived), c.lastCopy)
 	}
@@ -285,7 +291,7 @@ func (c *collector) merge(add need) {
 	n.MaxAge, n.Timeout, n.Stale = min(n.MaxAge, add.MaxAge), min(n.Timeout, add.Timeout), n.Stale && add.Stale
 	n.eventTime, n.notBefore = max(n.eventTime, add.eventTime), max(n.notBefore, add.notBefore)
 	n.Immutable, n.Prefetch = n.Immutable && add.Immutable, n.Prefetch && add.Prefetch
-	n.Required = n.Required || add.Required
+	n.Required, n.live = n.Required || add.Required, n.live || add.live
 	if add.Then != nil {
 		n.Then = add.Then
 	}

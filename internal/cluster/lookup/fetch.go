@@ -33,6 +33,7 @@ type fetch struct {
 	newest    *attempt
 	waits     []*wait
 	eventTime int64         // the newest of its lookups
+	live      bool          // any of them is
 	since     time.Duration // when it began or last succeeded
 	wanted    time.Duration // the last lookup
 	failures  int
@@ -69,6 +70,7 @@ func (r *Reader) want(n *need, now time.Duration) (*fetch, *attempt) {
 		r.fetches[key] = f
 	}
 	f.eventTime, f.wanted = max(f.eventTime, n.eventTime), now
+	f.live = f.live || n.live
 	if f.newest == nil || now-f.newest.started >= hedgeAfter {
 		return f, r.next(f, now)
 	}
@@ -158,6 +160,7 @@ func (r *Reader) succeeded(a *attempt, c *cached) {
 	f, now := a.fetch, r.cfg.Now()
 	var successor *attempt
 	r.mu.Lock()
+	c.took, c.live = now-c.started, f.live
 	switch last := r.cacheOf(f.key).Get(f.key); {
 	case last != nil && last.started > c.started:
 	case c.size > maxCached:

@@ -16,7 +16,7 @@ const (
 	KeepInterval = 200 * time.Millisecond
 	// keepAge is the age at which a kept copy is read again. With KeepInterval, it is below the second that a change of
 	// a policy or a list waits before it is acknowledged. It is above half of that second, so that the lookups of a busy
-	// node refresh the copy first: only their reads advance its event time.
+	// node refresh the copy first: only their reads advance the event time of a backlog.
 	keepAge = 600 * time.Millisecond
 	// loadsPerSweep bounds the states that a starting node has in transit.
 	loadsPerSweep = 16
@@ -83,8 +83,12 @@ func (r *Reader) keep(s *sweep, n *need) (*keptGrain, *cached, *attempt) {
 	switch {
 	case last != nil:
 		final := n.Immutable && last.state != nil
-		due = due && !final && now-last.started >= keepAge
-		n.eventTime = last.eventTime
+		age := keepAge - min(last.took, keepAge-KeepInterval) // a slow read must also end before the copy expires
+		due = !final && now-max(k.askedAt, last.started) >= age
+		n.eventTime, n.live = last.eventTime, last.live
+		if n.live {
+			n.eventTime += (now - last.started).Microseconds()
+		}
 	case r.fetches[key] != nil:
 		s.unread = append(s.unread, n.Grain)
 	case r.cacheOf(key).Free() < maxCached: // it might displace another one, which the next sweep would read again
@@ -117,14 +121,20 @@ func (r *Reader) startKeeping(key cacheKey) *keptGrain {
 
 // Last returns the node's last copy of a grain, of any age, or nil. The caller must not modify it.
 func (r *Reader) Last(grain grains.Ref) (proto.Message, actors.Revision) {
+	state, revision, _ := r.LastWithAge(grain)
+	return state, revision
+}
+
+// LastWithAge is [Reader.Last], and also returns how long ago the copy's linearizable read started.
+func (r *Reader) LastWithAge(grain grains.Ref) (proto.Message, actors.Revision, time.Duration) {
 	key := cacheKey{grain: grain}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	last := r.cacheOf(key).Get(key)
 	if last == nil {
-		return nil, actors.Revision{}
+		return nil, actors.Revision{}, 0
 	}
-	return last.state, last.revision
+	return last.state, last.revision, r.cfg.Now() - last.started
 }
 
 // lastCopy is [Reader.Last] for a grain that may be immutable.

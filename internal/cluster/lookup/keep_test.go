@@ -242,3 +242,38 @@ func TestKeepDropsReplacedImmutableGrains(t *testing.T) {
 		t.Errorf("%d bytes are still in use", immutableBytes-free)
 	}
 }
+
+// waitsBesideKeep sends occasional events whose kept grain takes 300 ms to read, and counts those that wait.
+func waitsBesideKeep(t *testing.T, lag time.Duration) (waits int) {
+	const step, readSteps = 20 * ms, 15
+	r, reading := newRig(t), 0
+	for i := range 2000 {
+		if i%37 == 0 && i%5 < 3 {
+			e := r.event("e", of("x", time.Second))
+			e.Time = epoch*1000 + (r.now - lag).Nanoseconds()
+			r.admit("e", batch(e))
+			if !r.queue.Empty() {
+				waits++
+			}
+		}
+		if r.now%KeepInterval == 0 {
+			r.reader.Keep([]grains.Lookup{of("x", 0)})
+		}
+		r.advance(step)
+		reading += len(r.reads)
+		if reading == readSteps {
+			reading = 0
+			r.answer("x", 1)
+		}
+	}
+	return waits
+}
+
+func TestKeptCopyServesOccasionalLiveEvents(t *testing.T) {
+	if waits := waitsBesideKeep(t, 3*time.Second); waits != 1 {
+		t.Errorf("%d live events waited, want only the first", waits)
+	}
+	if waits := waitsBesideKeep(t, time.Hour); waits < 10 {
+		t.Errorf("only %d events of a backlog waited, although their time had passed the copy's", waits)
+	}
+}

@@ -116,6 +116,8 @@ type cached struct {
 	freshness
 	revision actors.Revision
 	changed  time.Duration // when the node first saw the revision
+	took     time.Duration // its read
+	live     bool          // as in [need]
 	state    proto.Message // nil for the empty state
 	record   *grains.Record
 	size     int64
@@ -193,10 +195,7 @@ func (r *Reader) acquire(req *request, needs []need) (deadline time.Duration) {
 	for i := range needs {
 		n := &needs[i]
 		if n.request != nil && !r.prefersCopy(n, now) {
-			l := r.acquireCall(req, n, now)
-			if !slices.Contains(lanes, l) {
-				lanes = append(lanes, l)
-			}
+			lanes = append(lanes, r.acquireCall(req, n, now))
 			continue
 		}
 		a := r.acquireCopy(req, n, now)

@@ -1,7 +1,9 @@
 package multiraft
 
 import (
+	"cmp"
 	"slices"
+	"sort"
 
 	"google.golang.org/protobuf/proto"
 
@@ -29,12 +31,11 @@ type Group struct {
 
 // Group returns a group that this node leads, or nil.
 func (v *View) Group(shard uint64) *Group {
-	for i := range v.Led {
-		if v.Led[i].Shard == shard {
-			return &v.Led[i]
-		}
+	i, found := sort.Find(len(v.Led), func(i int) int { return cmp.Compare(shard, v.Led[i].Shard) })
+	if !found {
+		return nil
 	}
-	return nil
+	return &v.Led[i]
 }
 
 func (v *View) follows(node uint64) bool {

@@ -20,7 +20,9 @@ type inbox struct {
 	events, bytes, requests int
 	shedder                 shedder
 	overloaded, closed      bool
-	room                    chan struct{} // closed when blocked publishers should retry
+	// woken is set once the driver knows of the inputs. acksWait says that a tick will come before any ack is needed.
+	woken, acksWait bool
+	room            chan struct{} // closed when blocked publishers should retry
 }
 
 // wakeUp only causes a Run.
@@ -43,11 +45,18 @@ func (r *Replica) pushAndUnlock(in any) {
 	if !r.inbox.closed {
 		r.inbox.inputs = append(r.inbox.inputs, in)
 	}
-	first := len(r.inbox.inputs) == 1
+	first := !r.inbox.woken && !r.inbox.canWait(in)
+	r.inbox.woken = r.inbox.woken || first
 	r.mu.Unlock()
 	if first {
 		r.wake()
 	}
+}
+
+// canWait reports whether an input needs no Run of its own. Whatever depends on an ack is queued after it.
+func (q *inbox) canWait(in any) bool {
+	ack, ok := in.(*actors.Ack)
+	return ok && q.acksWait && !ack.Refused
 }
 
 func (r *Replica) take(now int64) (inputs []any, paused bool) {
@@ -56,6 +65,7 @@ func (r *Replica) take(now int64) (inputs []any, paused bool) {
 	q := &r.inbox
 	inputs = q.inputs
 	q.inputs, q.events, q.bytes, r.spare = r.spare, 0, 0, nil
+	q.woken, q.acksWait = false, false
 	q.shedder.run(now)
 	return inputs, r.status.Paused
 }

@@ -136,6 +136,7 @@ func (r *Replica) publish(now int64, paused bool) {
 	st.Drained = paused && !restarting && r.parked.Empty() && (m == nil || m.Settled())
 	r.accepting.Store(m != nil && m.Leading() && !st.Paused && !st.Evacuating)
 	r.awake.Store(restarting || m != nil && m.Awake(now))
+	q.acksWait = r.Awake() && r.Accepting() && !m.AwaitsAcks()
 	q.overloaded = restarting || r.parkedFull() || m != nil && m.Overloaded()
 	if q.room != nil && !q.overloaded && q.events < MaxQueued && q.bytes < MaxQueuedBytes {
 		close(q.room)

@@ -23,31 +23,39 @@ type CommitOptions struct {
 type Commit struct {
 	caller  Caller
 	started bool
-	batches []*actors.Batch // by shard
+	shards  []uint64        // that have events, in order
+	batches []*actors.Batch // one for each of them
 	places  []place         // by event
 	done    chan struct{}
 	err     error
 }
 
 // place is where an event is among the batches.
-type place struct{ shard, index uint32 }
+type place struct{ batch, index int }
 
 // StartCommit passes events to their shards, in order per grain, without waiting for the outcome.
 func (c Caller) StartCommit(ctx context.Context, events []actors.Event, o CommitOptions) *Commit {
 	table := c.Table()
-	w := &Commit{caller: c, started: o.Started, batches: make([]*actors.Batch, table.Len()+1),
-		places: make([]place, len(events))}
-	sizes := append(make([]uint32, 0, 128), make([]uint32, len(w.batches))...) // usually on the stack
+	shardOf := make([]uint64, 0, 128) // usually on the stack
 	for i := range events {
-		shard := table.Shard("", events[i].Kind.Name, events[i].Key)
-		w.places[i] = place{uint32(shard), sizes[shard]}
-		sizes[shard]++
+		shardOf = append(shardOf, table.Shard("", events[i].Kind.Name, events[i].Key))
+	}
+	w := &Commit{caller: c, started: o.Started, places: make([]place, len(events))}
+	w.shards = append(w.shards, shardOf...)
+	slices.Sort(w.shards)
+	w.shards = slices.Compact(w.shards)
+	w.batches = make([]*actors.Batch, len(w.shards))
+	sizes := make([]int, len(w.shards))
+	for i, shard := range shardOf {
+		batch, _ := slices.BinarySearch(w.shards, shard)
+		w.places[i] = place{batch, sizes[batch]}
+		sizes[batch]++
 	}
 	for i, p := range w.places {
 		if p.index == 0 {
-			w.batches[p.shard] = &actors.Batch{Ask: o.Ask, Replies: o.Replies, Events: make([]actors.Event, sizes[p.shard])}
+			w.batches[p.batch] = &actors.Batch{Ask: o.Ask, Replies: o.Replies, Events: make([]actors.Event, sizes[p.batch])}
 		}
-		w.batches[p.shard].Events[p.index] = events[i]
+		w.batches[p.batch].Events[p.index] = events[i]
 	}
 	w.err = w.publish(ctx, w.batches, w.started)
 	return w
@@ -57,12 +65,9 @@ func (w *Commit) publish(ctx context.Context, batches []*actors.Batch, wait bool
 	done := make(chan struct{}, len(batches))
 	w.done = done
 	signal := func(*actors.Batch) { done <- struct{}{} }
-	for shard, batch := range batches {
-		if batch == nil {
-			continue
-		}
+	for i, batch := range batches {
 		batch.Done = signal
-		if err := w.caller.Publish(ctx, uint64(shard), batch, wait); err != nil {
+		if err := w.caller.Publish(ctx, w.shards[i], batch, wait); err != nil {
 			return UncertainIf(wait, answer.Routing(err))
 		}
 		wait = true
@@ -71,13 +76,10 @@ func (w *Commit) publish(ctx context.Context, batches []*actors.Batch, wait bool
 }
 
 func (w *Commit) await(ctx context.Context, batches []*actors.Batch) error {
-	for shard, batch := range batches {
-		if batch == nil {
-			continue
-		}
+	for i, batch := range batches {
 		if err := w.caller.Await(ctx, w.done); err != nil {
 			if batch.Ask {
-				w.caller.GiveUp(uint64(shard), batch)
+				w.caller.GiveUp(w.shards[i], batch)
 			}
 			return err
 		}
@@ -94,8 +96,8 @@ func (w *Commit) Wait(ctx context.Context) ([]actors.Result, error) {
 		return nil, err
 	}
 	// A leader on another node refuses the first batch only after the others have left.
-	first := w.batches[:1+slices.IndexFunc(w.batches, func(b *actors.Batch) bool { return b != nil })]
-	if !w.started && first[len(first)-1].Refused == actors.Overloaded && slices.ContainsFunc(w.batches, mayBeApplied) {
+	first := w.batches[:1]
+	if !w.started && first[0].Refused == actors.Overloaded && slices.ContainsFunc(w.batches, mayBeApplied) {
 		if err := w.publish(ctx, first, true); err != nil {
 			return nil, err
 		}
@@ -104,22 +106,22 @@ func (w *Commit) Wait(ctx context.Context) ([]actors.Result, error) {
 		}
 	}
 	for _, p := range w.places {
-		if refusal := answer.Batch(w.batches[p.shard]); refusal != nil {
+		if refusal := answer.Batch(w.batches[p.batch]); refusal != nil {
 			return nil, UncertainIf(w.started || slices.ContainsFunc(w.batches, mayBeApplied), refusal)
 		}
 	}
-	if all := first[len(first)-1].Results; len(all) == len(w.places) {
+	if all := first[0].Results; len(all) == len(w.places) {
 		return all, nil
 	}
 	results := make([]actors.Result, len(w.places))
 	for i, p := range w.places {
-		results[i] = w.batches[p.shard].Results[p.index]
+		results[i] = w.batches[p.batch].Results[p.index]
 	}
 	return results, nil
 }
 
 func mayBeApplied(b *actors.Batch) bool {
-	return b != nil && (b.Refused == actors.Folded || b.Refused == actors.Unavailable)
+	return b.Refused == actors.Folded || b.Refused == actors.Unavailable
 }
 
 // UncertainIf replaces a refusal that promises no effect, if a part of the request has started.

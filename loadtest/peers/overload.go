@@ -1,0 +1,86 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/granary-dev/granary/internal/base/rpcretry"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+// A caller repeats a payment after attemptTimeout, besides the Go client's own retries, until paymentTimeout.
+const attemptTimeout, paymentTimeout = time.Second, 2 * time.Second
+
+var overloadLimits = []limit{{goodput, new(0.7)}, {recoverySeconds, new(paymentTimeout.Seconds())}}
+
+// openLoop starts payments at a rate, however many are unanswered.
+type openLoop struct {
+	server *smallGranary
+	next   feed
+	calls  sync.WaitGroup
+
+	mu         sync.Mutex
+	complete   int // decisions that were neither late nor degraded
+	unanswered []string
+	lastFailed time.Time // the start of the last payment without a complete decision
+}
+
+// measureOverload offers three times the measured rate, and then half of it.
+func (l *load) measureOverload(ctx context.Context, f *appFeed, s *smallGranary, r result) error {
+	o := &openLoop{server: s, next: f.feeds(1, 1)[0]}
+	begin := time.Now()
+	o.offer(ctx, 3*r[rate], l.duration)
+	end := time.Now()
+	o.mu.Lock()
+	r[goodput] = float64(o.complete) / end.Sub(begin).Seconds() / r[rate]
+	o.mu.Unlock()
+	o.offer(ctx, r[rate]/2, l.duration)
+	o.calls.Wait()
+	r[recoverySeconds] = max(0, o.lastFailed.Sub(end).Seconds())
+	for payments := range slices.Chunk(o.unanswered, 10*appBatch) { // the recount expects each payment once
+		request := &appv1.SendEventsRequest{App: s.app, Event: "payment", Events: payments, OmitDecisions: true}
+		err := rpcretry.Call(ctx, stallTimeout, func() error {
+			_, err := s.service.SendEvents(ctx, request)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return context.Cause(ctx)
+}
+
+func (o *openLoop) offer(ctx context.Context, rate float64, d time.Duration) {
+	for begin, sent := time.Now(), 0; time.Since(begin) < d && sleep(ctx, time.Millisecond) == nil; {
+		for due := int(rate * time.Since(begin).Seconds()); sent < due; sent++ {
+			service := appv1.NewAppServiceClient(o.server.conns[sent%len(o.server.conns)])
+			request := &appv1.SendEventsRequest{App: o.server.app, Event: "payment", Events: o.next(nil).payments}
+			o.calls.Go(func() { o.pay(ctx, service, request) })
+		}
+	}
+}
+
+func (o *openLoop) pay(ctx context.Context, service appv1.AppServiceClient, request *appv1.SendEventsRequest) {
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(ctx, paymentTimeout)
+	defer cancel()
+	var response *appv1.SendEventsResponse
+	err := rpcretry.Call(ctx, paymentTimeout, func() (err error) {
+		ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+		defer cancel()
+		response, err = service.SendEvents(ctx, request)
+		return err
+	})
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if err != nil {
+		o.unanswered = append(o.unanswered, request.Events...)
+	}
+	if err == nil && len(response.Decisions[0].Unavailable) == 0 {
+		o.complete++
+	} else if began.After(o.lastFailed) {
+		o.lastFailed = began
+	}
+}
