@@ -34,4 +34,4 @@ plugins:
       granary.sql.v1.SQLService, granary.sql.v1.ViewService, granary.app.v1.AppService, granary.app.v1.BacktestService,
       granary.app.v1.CatalogService, granary.app.v1.LabelService, granary.app.v1.RetractionService,
       granary.app.v1.SourceService, granary.review.v1.ReviewService, granary.upgrade.v1.UpgradeService,
-      granary.sql.v1.SyncService, granary.operations.v1.OperationsService]
+      granary.sql.v1.SyncService, granary.operations.v1.OperationsService, granary.app.v1.RevenueService]

@@ -1979,7 +1979,9 @@ type DeleteEntityRequest struct {
 	// The entity's name, or ENTITY@GENERATION for only that generation of its key.
 	Entity string `protobuf:"bytes,2,opt,name=entity,proto3" json:"entity,omitempty"`
 	// The key, as in GetFeaturesRequest.
-	Key           string `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	Key string `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	// Also delete the other grains that store the key's events and nobody else's, such as a user's cookies.
+	WithOwners    bool `protobuf:"varint,4,opt,name=with_owners,json=withOwners,proto3" json:"with_owners,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2035,6 +2037,13 @@ func (x *DeleteEntityRequest) GetKey() string {
 	return ""
 }
 
+func (x *DeleteEntityRequest) GetWithOwners() bool {
+	if x != nil {
+		return x.WithOwners
+	}
+	return false
+}
+
 // DeleteEntityResponse is the response of DeleteEntity.
 type DeleteEntityResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2042,12 +2051,28 @@ type DeleteEntityResponse struct {
 	Existed bool `protobuf:"varint,1,opt,name=existed,proto3" json:"existed,omitempty"`
 	// Each ENTITY@GENERATION whose equal key was kept, because it stores an event that now has another key.
 	Spared []string `protobuf:"bytes,2,rep,name=spared,proto3" json:"spared,omitempty"`
-	// The events that could not be erased, because their grain also stores those of others.
+	// The events that have the key or label its events, and stay in other grains. At most 1,000 entries.
 	Remaining []*RemainingEvents `protobuf:"bytes,3,rep,name=remaining,proto3" json:"remaining,omitempty"`
 	// Each ENTITY.FEATURE that may have copied values of the erased events into the decisions of other owners.
 	CopiedBy []string `protobuf:"bytes,4,rep,name=copied_by,json=copiedBy,proto3" json:"copied_by,omitempty"`
 	// The other entities that have lost keys which contain this one, such as an account with the key [customer, currency].
-	Dependents    []string `protobuf:"bytes,5,rep,name=dependents,proto3" json:"dependents,omitempty"`
+	Dependents []string `protobuf:"bytes,5,rep,name=dependents,proto3" json:"dependents,omitempty"`
+	// The grains that with_owners has deleted, as KIND/KEY.
+	Owners []string `protobuf:"bytes,6,rep,name=owners,proto3" json:"owners,omitempty"`
+	// All of the app's history was searched. A node before release 0.7.0 does not search, and ignores with_owners.
+	Searched bool `protobuf:"varint,7,opt,name=searched,proto3" json:"searched,omitempty"`
+	// There are more events than remaining or mentions counts.
+	Truncated bool `protobuf:"varint,8,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	// For an item of a ranking, the number of other owners' events that name it. They are not in remaining.
+	Mentions uint32 `protobuf:"varint,9,opt,name=mentions,proto3" json:"mentions,omitempty"`
+	// The other entities whose histories may keep the key, with the values that their features took from its events.
+	CountedBy []string `protobuf:"bytes,10,rep,name=counted_by,json=countedBy,proto3" json:"counted_by,omitempty"`
+	// The timers of other entities that may keep the key.
+	Timers []string `protobuf:"bytes,11,rep,name=timers,proto3" json:"timers,omitempty"`
+	// The lists that have the key.
+	Lists []string `protobuf:"bytes,12,rep,name=lists,proto3" json:"lists,omitempty"`
+	// The subscriptions that feed the app. Their topics and dead-letter topics keep their messages.
+	Feeds         []string `protobuf:"bytes,13,rep,name=feeds,proto3" json:"feeds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2117,6 +2142,181 @@ func (x *DeleteEntityResponse) GetDependents() []string {
 	return nil
 }
 
+func (x *DeleteEntityResponse) GetOwners() []string {
+	if x != nil {
+		return x.Owners
+	}
+	return nil
+}
+
+func (x *DeleteEntityResponse) GetSearched() bool {
+	if x != nil {
+		return x.Searched
+	}
+	return false
+}
+
+func (x *DeleteEntityResponse) GetTruncated() bool {
+	if x != nil {
+		return x.Truncated
+	}
+	return false
+}
+
+func (x *DeleteEntityResponse) GetMentions() uint32 {
+	if x != nil {
+		return x.Mentions
+	}
+	return 0
+}
+
+func (x *DeleteEntityResponse) GetCountedBy() []string {
+	if x != nil {
+		return x.CountedBy
+	}
+	return nil
+}
+
+func (x *DeleteEntityResponse) GetTimers() []string {
+	if x != nil {
+		return x.Timers
+	}
+	return nil
+}
+
+func (x *DeleteEntityResponse) GetLists() []string {
+	if x != nil {
+		return x.Lists
+	}
+	return nil
+}
+
+func (x *DeleteEntityResponse) GetFeeds() []string {
+	if x != nil {
+		return x.Feeds
+	}
+	return nil
+}
+
+// PreviewDeletionRequest is the request of PreviewDeletion.
+type PreviewDeletionRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The app's name.
+	App string `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	// As in DeleteEntityRequest.
+	Entity string `protobuf:"bytes,2,opt,name=entity,proto3" json:"entity,omitempty"`
+	// As in DeleteEntityRequest.
+	Key string `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
+	// As in DeleteEntityRequest.
+	WithOwners    bool `protobuf:"varint,4,opt,name=with_owners,json=withOwners,proto3" json:"with_owners,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PreviewDeletionRequest) Reset() {
+	*x = PreviewDeletionRequest{}
+	mi := &file_granary_app_v1_app_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PreviewDeletionRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PreviewDeletionRequest) ProtoMessage() {}
+
+func (x *PreviewDeletionRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_app_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PreviewDeletionRequest.ProtoReflect.Descriptor instead.
+func (*PreviewDeletionRequest) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *PreviewDeletionRequest) GetApp() string {
+	if x != nil {
+		return x.App
+	}
+	return ""
+}
+
+func (x *PreviewDeletionRequest) GetEntity() string {
+	if x != nil {
+		return x.Entity
+	}
+	return ""
+}
+
+func (x *PreviewDeletionRequest) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *PreviewDeletionRequest) GetWithOwners() bool {
+	if x != nil {
+		return x.WithOwners
+	}
+	return false
+}
+
+// PreviewDeletionResponse is the response of PreviewDeletion.
+type PreviewDeletionResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What DeleteEntity would return.
+	Deletion      *DeleteEntityResponse `protobuf:"bytes,1,opt,name=deletion,proto3" json:"deletion,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PreviewDeletionResponse) Reset() {
+	*x = PreviewDeletionResponse{}
+	mi := &file_granary_app_v1_app_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PreviewDeletionResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PreviewDeletionResponse) ProtoMessage() {}
+
+func (x *PreviewDeletionResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_app_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PreviewDeletionResponse.ProtoReflect.Descriptor instead.
+func (*PreviewDeletionResponse) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *PreviewDeletionResponse) GetDeletion() *DeleteEntityResponse {
+	if x != nil {
+		return x.Deletion
+	}
+	return nil
+}
+
 // RemainingEvents are events of a deleted key, or events that label them.
 type RemainingEvents struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2125,14 +2325,20 @@ type RemainingEvents struct {
 	// Their type.
 	Event string `protobuf:"bytes,2,opt,name=event,proto3" json:"event,omitempty"`
 	// Their number.
-	Count         uint32 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	Count uint32 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	// The grain stores nobody else's events, so with_owners deletes it.
+	Exclusive bool `protobuf:"varint,4,opt,name=exclusive,proto3" json:"exclusive,omitempty"`
+	// If set, remove them by DeleteEntity with this entity and key, and otherwise by DeleteGrain.
+	Entity string `protobuf:"bytes,5,opt,name=entity,proto3" json:"entity,omitempty"`
+	// The grain's key in that entity.
+	Key           string `protobuf:"bytes,6,opt,name=key,proto3" json:"key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RemainingEvents) Reset() {
 	*x = RemainingEvents{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[29]
+	mi := &file_granary_app_v1_app_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2144,7 +2350,7 @@ func (x *RemainingEvents) String() string {
 func (*RemainingEvents) ProtoMessage() {}
 
 func (x *RemainingEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[29]
+	mi := &file_granary_app_v1_app_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2157,7 +2363,7 @@ func (x *RemainingEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemainingEvents.ProtoReflect.Descriptor instead.
 func (*RemainingEvents) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{29}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RemainingEvents) GetGrain() string {
@@ -2179,6 +2385,27 @@ func (x *RemainingEvents) GetCount() uint32 {
 		return x.Count
 	}
 	return 0
+}
+
+func (x *RemainingEvents) GetExclusive() bool {
+	if x != nil {
+		return x.Exclusive
+	}
+	return false
+}
+
+func (x *RemainingEvents) GetEntity() string {
+	if x != nil {
+		return x.Entity
+	}
+	return ""
+}
+
+func (x *RemainingEvents) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
 }
 
 var File_granary_app_v1_app_proto protoreflect.FileDescriptor
@@ -2334,11 +2561,13 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\x03row\x18\x03 \x01(\v2\x1a.granary.app.v1.FeatureRowR\x03row\x124\n" +
 	"\bdecision\x18\x04 \x01(\v2\x18.granary.app.v1.DecisionR\bdecision\x121\n" +
 	"\aranking\x18\x05 \x01(\v2\x17.granary.app.v1.RankingR\aranking\x125\n" +
-	"\amissing\x18\x06 \x03(\v2\x1b.granary.app.v1.MissingItemR\amissing\"Q\n" +
+	"\amissing\x18\x06 \x03(\v2\x1b.granary.app.v1.MissingItemR\amissing\"r\n" +
 	"\x13DeleteEntityRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x16\n" +
 	"\x06entity\x18\x02 \x01(\tR\x06entity\x12\x10\n" +
-	"\x03key\x18\x03 \x01(\tR\x03key\"\xc4\x01\n" +
+	"\x03key\x18\x03 \x01(\tR\x03key\x12\x1f\n" +
+	"\vwith_owners\x18\x04 \x01(\bR\n" +
+	"withOwners\"\x95\x03\n" +
 	"\x14DeleteEntityResponse\x12\x18\n" +
 	"\aexisted\x18\x01 \x01(\bR\aexisted\x12\x16\n" +
 	"\x06spared\x18\x02 \x03(\tR\x06spared\x12=\n" +
@@ -2346,11 +2575,32 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\tcopied_by\x18\x04 \x03(\tR\bcopiedBy\x12\x1e\n" +
 	"\n" +
 	"dependents\x18\x05 \x03(\tR\n" +
-	"dependents\"S\n" +
+	"dependents\x12\x16\n" +
+	"\x06owners\x18\x06 \x03(\tR\x06owners\x12\x1a\n" +
+	"\bsearched\x18\a \x01(\bR\bsearched\x12\x1c\n" +
+	"\ttruncated\x18\b \x01(\bR\ttruncated\x12\x1a\n" +
+	"\bmentions\x18\t \x01(\rR\bmentions\x12\x1d\n" +
+	"\n" +
+	"counted_by\x18\n" +
+	" \x03(\tR\tcountedBy\x12\x16\n" +
+	"\x06timers\x18\v \x03(\tR\x06timers\x12\x14\n" +
+	"\x05lists\x18\f \x03(\tR\x05lists\x12\x14\n" +
+	"\x05feeds\x18\r \x03(\tR\x05feeds\"u\n" +
+	"\x16PreviewDeletionRequest\x12\x10\n" +
+	"\x03app\x18\x01 \x01(\tR\x03app\x12\x16\n" +
+	"\x06entity\x18\x02 \x01(\tR\x06entity\x12\x10\n" +
+	"\x03key\x18\x03 \x01(\tR\x03key\x12\x1f\n" +
+	"\vwith_owners\x18\x04 \x01(\bR\n" +
+	"withOwners\"[\n" +
+	"\x17PreviewDeletionResponse\x12@\n" +
+	"\bdeletion\x18\x01 \x01(\v2$.granary.app.v1.DeleteEntityResponseR\bdeletion\"\x9b\x01\n" +
 	"\x0fRemainingEvents\x12\x14\n" +
 	"\x05grain\x18\x01 \x01(\tR\x05grain\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x14\n" +
-	"\x05count\x18\x03 \x01(\rR\x05count2\xc0\r\n" +
+	"\x05count\x18\x03 \x01(\rR\x05count\x12\x1c\n" +
+	"\texclusive\x18\x04 \x01(\bR\texclusive\x12\x16\n" +
+	"\x06entity\x18\x05 \x01(\tR\x06entity\x12\x10\n" +
+	"\x03key\x18\x06 \x01(\tR\x03key2\xa4\x0e\n" +
 	"\n" +
 	"AppService\x12M\n" +
 	"\bApplyApp\x12\x1f.granary.app.v1.ApplyAppRequest\x1a .granary.app.v1.ApplyAppResponse\x12M\n" +
@@ -2368,6 +2618,7 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\vGetFeatures\x12\".granary.app.v1.GetFeaturesRequest\x1a#.granary.app.v1.GetFeaturesResponse\x12Y\n" +
 	"\fPreviewEvent\x12#.granary.app.v1.PreviewEventRequest\x1a$.granary.app.v1.PreviewEventResponse\x12Y\n" +
 	"\fDeleteEntity\x12#.granary.app.v1.DeleteEntityRequest\x1a$.granary.app.v1.DeleteEntityResponse\x12b\n" +
+	"\x0fPreviewDeletion\x12&.granary.app.v1.PreviewDeletionRequest\x1a'.granary.app.v1.PreviewDeletionResponse\x12b\n" +
 	"\x0fExplainDecision\x12&.granary.app.v1.ExplainDecisionRequest\x1a'.granary.app.v1.ExplainDecisionResponse\x12V\n" +
 	"\vChangeLists\x12\".granary.app.v1.ChangeListsRequest\x1a#.granary.app.v1.ChangeListsResponse\x12M\n" +
 	"\bGetLists\x12\x1f.granary.app.v1.GetListsRequest\x1a .granary.app.v1.GetListsResponse\x12M\n" +
@@ -2388,7 +2639,7 @@ func file_granary_app_v1_app_proto_rawDescGZIP() []byte {
 	return file_granary_app_v1_app_proto_rawDescData
 }
 
-var file_granary_app_v1_app_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_granary_app_v1_app_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_granary_app_v1_app_proto_goTypes = []any{
 	(*AppVersion)(nil),              // 0: granary.app.v1.AppVersion
 	(*App)(nil),                     // 1: granary.app.v1.App
@@ -2419,107 +2670,112 @@ var file_granary_app_v1_app_proto_goTypes = []any{
 	(*PreviewEventResponse)(nil),    // 26: granary.app.v1.PreviewEventResponse
 	(*DeleteEntityRequest)(nil),     // 27: granary.app.v1.DeleteEntityRequest
 	(*DeleteEntityResponse)(nil),    // 28: granary.app.v1.DeleteEntityResponse
-	(*RemainingEvents)(nil),         // 29: granary.app.v1.RemainingEvents
-	(*timestamppb.Timestamp)(nil),   // 30: google.protobuf.Timestamp
-	(*Spec)(nil),                    // 31: granary.app.v1.Spec
-	(*structpb.Struct)(nil),         // 32: google.protobuf.Struct
-	(*Decision)(nil),                // 33: granary.app.v1.Decision
-	(*FeatureRow)(nil),              // 34: granary.app.v1.FeatureRow
-	(*Ranking)(nil),                 // 35: granary.app.v1.Ranking
-	(*MissingItem)(nil),             // 36: granary.app.v1.MissingItem
-	(*GetAppStatsRequest)(nil),      // 37: granary.app.v1.GetAppStatsRequest
-	(*AcceptTrainingRequest)(nil),   // 38: granary.app.v1.AcceptTrainingRequest
-	(*ExplainDecisionRequest)(nil),  // 39: granary.app.v1.ExplainDecisionRequest
-	(*ChangeListsRequest)(nil),      // 40: granary.app.v1.ChangeListsRequest
-	(*GetListsRequest)(nil),         // 41: granary.app.v1.GetListsRequest
-	(*EditListRequest)(nil),         // 42: granary.app.v1.EditListRequest
-	(*ReplaceListRequest)(nil),      // 43: granary.app.v1.ReplaceListRequest
-	(*GetListRowsRequest)(nil),      // 44: granary.app.v1.GetListRowsRequest
-	(*RankRequest)(nil),             // 45: granary.app.v1.RankRequest
-	(*GetAppStatsResponse)(nil),     // 46: granary.app.v1.GetAppStatsResponse
-	(*AcceptTrainingResponse)(nil),  // 47: granary.app.v1.AcceptTrainingResponse
-	(*ExplainDecisionResponse)(nil), // 48: granary.app.v1.ExplainDecisionResponse
-	(*ChangeListsResponse)(nil),     // 49: granary.app.v1.ChangeListsResponse
-	(*GetListsResponse)(nil),        // 50: granary.app.v1.GetListsResponse
-	(*EditListResponse)(nil),        // 51: granary.app.v1.EditListResponse
-	(*ReplaceListResponse)(nil),     // 52: granary.app.v1.ReplaceListResponse
-	(*GetListRowsResponse)(nil),     // 53: granary.app.v1.GetListRowsResponse
-	(*RankResponse)(nil),            // 54: granary.app.v1.RankResponse
+	(*PreviewDeletionRequest)(nil),  // 29: granary.app.v1.PreviewDeletionRequest
+	(*PreviewDeletionResponse)(nil), // 30: granary.app.v1.PreviewDeletionResponse
+	(*RemainingEvents)(nil),         // 31: granary.app.v1.RemainingEvents
+	(*timestamppb.Timestamp)(nil),   // 32: google.protobuf.Timestamp
+	(*Spec)(nil),                    // 33: granary.app.v1.Spec
+	(*structpb.Struct)(nil),         // 34: google.protobuf.Struct
+	(*Decision)(nil),                // 35: granary.app.v1.Decision
+	(*FeatureRow)(nil),              // 36: granary.app.v1.FeatureRow
+	(*Ranking)(nil),                 // 37: granary.app.v1.Ranking
+	(*MissingItem)(nil),             // 38: granary.app.v1.MissingItem
+	(*GetAppStatsRequest)(nil),      // 39: granary.app.v1.GetAppStatsRequest
+	(*AcceptTrainingRequest)(nil),   // 40: granary.app.v1.AcceptTrainingRequest
+	(*ExplainDecisionRequest)(nil),  // 41: granary.app.v1.ExplainDecisionRequest
+	(*ChangeListsRequest)(nil),      // 42: granary.app.v1.ChangeListsRequest
+	(*GetListsRequest)(nil),         // 43: granary.app.v1.GetListsRequest
+	(*EditListRequest)(nil),         // 44: granary.app.v1.EditListRequest
+	(*ReplaceListRequest)(nil),      // 45: granary.app.v1.ReplaceListRequest
+	(*GetListRowsRequest)(nil),      // 46: granary.app.v1.GetListRowsRequest
+	(*RankRequest)(nil),             // 47: granary.app.v1.RankRequest
+	(*GetAppStatsResponse)(nil),     // 48: granary.app.v1.GetAppStatsResponse
+	(*AcceptTrainingResponse)(nil),  // 49: granary.app.v1.AcceptTrainingResponse
+	(*ExplainDecisionResponse)(nil), // 50: granary.app.v1.ExplainDecisionResponse
+	(*ChangeListsResponse)(nil),     // 51: granary.app.v1.ChangeListsResponse
+	(*GetListsResponse)(nil),        // 52: granary.app.v1.GetListsResponse
+	(*EditListResponse)(nil),        // 53: granary.app.v1.EditListResponse
+	(*ReplaceListResponse)(nil),     // 54: granary.app.v1.ReplaceListResponse
+	(*GetListRowsResponse)(nil),     // 55: granary.app.v1.GetListRowsResponse
+	(*RankResponse)(nil),            // 56: granary.app.v1.RankResponse
 }
 var file_granary_app_v1_app_proto_depIdxs = []int32{
-	30, // 0: granary.app.v1.AppVersion.apply_time:type_name -> google.protobuf.Timestamp
-	31, // 1: granary.app.v1.AppVersion.spec:type_name -> granary.app.v1.Spec
+	32, // 0: granary.app.v1.AppVersion.apply_time:type_name -> google.protobuf.Timestamp
+	33, // 1: granary.app.v1.AppVersion.spec:type_name -> granary.app.v1.Spec
 	0,  // 2: granary.app.v1.App.active:type_name -> granary.app.v1.AppVersion
 	0,  // 3: granary.app.v1.App.pending:type_name -> granary.app.v1.AppVersion
 	3,  // 4: granary.app.v1.App.backfill:type_name -> granary.app.v1.Backfill
 	0,  // 5: granary.app.v1.App.history:type_name -> granary.app.v1.AppVersion
 	2,  // 6: granary.app.v1.App.owners:type_name -> granary.app.v1.Ownership
-	30, // 7: granary.app.v1.App.create_time:type_name -> google.protobuf.Timestamp
-	30, // 8: granary.app.v1.Backfill.start_time:type_name -> google.protobuf.Timestamp
+	32, // 7: granary.app.v1.App.create_time:type_name -> google.protobuf.Timestamp
+	32, // 8: granary.app.v1.Backfill.start_time:type_name -> google.protobuf.Timestamp
 	6,  // 9: granary.app.v1.ApplyAppRequest.files:type_name -> granary.app.v1.ModelFile
 	4,  // 10: granary.app.v1.ApplyAppResponse.changes:type_name -> granary.app.v1.Change
 	1,  // 11: granary.app.v1.ListAppsResponse.apps:type_name -> granary.app.v1.App
 	1,  // 12: granary.app.v1.GetAppResponse.app:type_name -> granary.app.v1.App
 	0,  // 13: granary.app.v1.GetAppVersionResponse.version:type_name -> granary.app.v1.AppVersion
 	19, // 14: granary.app.v1.SendEventsRequest.false_labels:type_name -> granary.app.v1.FalseLabel
-	32, // 15: granary.app.v1.SendEventsRequest.objects:type_name -> google.protobuf.Struct
-	30, // 16: granary.app.v1.FalseLabel.time:type_name -> google.protobuf.Timestamp
-	33, // 17: granary.app.v1.SendEventsResponse.decisions:type_name -> granary.app.v1.Decision
+	34, // 15: granary.app.v1.SendEventsRequest.objects:type_name -> google.protobuf.Struct
+	32, // 16: granary.app.v1.FalseLabel.time:type_name -> google.protobuf.Timestamp
+	35, // 17: granary.app.v1.SendEventsResponse.decisions:type_name -> granary.app.v1.Decision
 	18, // 18: granary.app.v1.StreamEventsRequest.batch:type_name -> granary.app.v1.SendEventsRequest
 	20, // 19: granary.app.v1.StreamEventsResponse.result:type_name -> granary.app.v1.SendEventsResponse
-	30, // 20: granary.app.v1.GetFeaturesRequest.at:type_name -> google.protobuf.Timestamp
-	34, // 21: granary.app.v1.GetFeaturesResponse.rows:type_name -> granary.app.v1.FeatureRow
-	32, // 22: granary.app.v1.PreviewEventRequest.object:type_name -> google.protobuf.Struct
-	34, // 23: granary.app.v1.PreviewEventResponse.row:type_name -> granary.app.v1.FeatureRow
-	33, // 24: granary.app.v1.PreviewEventResponse.decision:type_name -> granary.app.v1.Decision
-	35, // 25: granary.app.v1.PreviewEventResponse.ranking:type_name -> granary.app.v1.Ranking
-	36, // 26: granary.app.v1.PreviewEventResponse.missing:type_name -> granary.app.v1.MissingItem
-	29, // 27: granary.app.v1.DeleteEntityResponse.remaining:type_name -> granary.app.v1.RemainingEvents
-	5,  // 28: granary.app.v1.AppService.ApplyApp:input_type -> granary.app.v1.ApplyAppRequest
-	8,  // 29: granary.app.v1.AppService.ListApps:input_type -> granary.app.v1.ListAppsRequest
-	10, // 30: granary.app.v1.AppService.GetApp:input_type -> granary.app.v1.GetAppRequest
-	12, // 31: granary.app.v1.AppService.GetAppVersion:input_type -> granary.app.v1.GetAppVersionRequest
-	37, // 32: granary.app.v1.AppService.GetAppStats:input_type -> granary.app.v1.GetAppStatsRequest
-	38, // 33: granary.app.v1.AppService.AcceptTraining:input_type -> granary.app.v1.AcceptTrainingRequest
-	14, // 34: granary.app.v1.AppService.RebuildApp:input_type -> granary.app.v1.RebuildAppRequest
-	16, // 35: granary.app.v1.AppService.DeleteApp:input_type -> granary.app.v1.DeleteAppRequest
-	18, // 36: granary.app.v1.AppService.SendEvents:input_type -> granary.app.v1.SendEventsRequest
-	21, // 37: granary.app.v1.AppService.StreamEvents:input_type -> granary.app.v1.StreamEventsRequest
-	23, // 38: granary.app.v1.AppService.GetFeatures:input_type -> granary.app.v1.GetFeaturesRequest
-	25, // 39: granary.app.v1.AppService.PreviewEvent:input_type -> granary.app.v1.PreviewEventRequest
-	27, // 40: granary.app.v1.AppService.DeleteEntity:input_type -> granary.app.v1.DeleteEntityRequest
-	39, // 41: granary.app.v1.AppService.ExplainDecision:input_type -> granary.app.v1.ExplainDecisionRequest
-	40, // 42: granary.app.v1.AppService.ChangeLists:input_type -> granary.app.v1.ChangeListsRequest
-	41, // 43: granary.app.v1.AppService.GetLists:input_type -> granary.app.v1.GetListsRequest
-	42, // 44: granary.app.v1.AppService.EditList:input_type -> granary.app.v1.EditListRequest
-	43, // 45: granary.app.v1.AppService.ReplaceList:input_type -> granary.app.v1.ReplaceListRequest
-	44, // 46: granary.app.v1.AppService.GetListRows:input_type -> granary.app.v1.GetListRowsRequest
-	45, // 47: granary.app.v1.AppService.Rank:input_type -> granary.app.v1.RankRequest
-	7,  // 48: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
-	9,  // 49: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
-	11, // 50: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
-	13, // 51: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
-	46, // 52: granary.app.v1.AppService.GetAppStats:output_type -> granary.app.v1.GetAppStatsResponse
-	47, // 53: granary.app.v1.AppService.AcceptTraining:output_type -> granary.app.v1.AcceptTrainingResponse
-	15, // 54: granary.app.v1.AppService.RebuildApp:output_type -> granary.app.v1.RebuildAppResponse
-	17, // 55: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
-	20, // 56: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
-	22, // 57: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
-	24, // 58: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
-	26, // 59: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
-	28, // 60: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
-	48, // 61: granary.app.v1.AppService.ExplainDecision:output_type -> granary.app.v1.ExplainDecisionResponse
-	49, // 62: granary.app.v1.AppService.ChangeLists:output_type -> granary.app.v1.ChangeListsResponse
-	50, // 63: granary.app.v1.AppService.GetLists:output_type -> granary.app.v1.GetListsResponse
-	51, // 64: granary.app.v1.AppService.EditList:output_type -> granary.app.v1.EditListResponse
-	52, // 65: granary.app.v1.AppService.ReplaceList:output_type -> granary.app.v1.ReplaceListResponse
-	53, // 66: granary.app.v1.AppService.GetListRows:output_type -> granary.app.v1.GetListRowsResponse
-	54, // 67: granary.app.v1.AppService.Rank:output_type -> granary.app.v1.RankResponse
-	48, // [48:68] is the sub-list for method output_type
-	28, // [28:48] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	32, // 20: granary.app.v1.GetFeaturesRequest.at:type_name -> google.protobuf.Timestamp
+	36, // 21: granary.app.v1.GetFeaturesResponse.rows:type_name -> granary.app.v1.FeatureRow
+	34, // 22: granary.app.v1.PreviewEventRequest.object:type_name -> google.protobuf.Struct
+	36, // 23: granary.app.v1.PreviewEventResponse.row:type_name -> granary.app.v1.FeatureRow
+	35, // 24: granary.app.v1.PreviewEventResponse.decision:type_name -> granary.app.v1.Decision
+	37, // 25: granary.app.v1.PreviewEventResponse.ranking:type_name -> granary.app.v1.Ranking
+	38, // 26: granary.app.v1.PreviewEventResponse.missing:type_name -> granary.app.v1.MissingItem
+	31, // 27: granary.app.v1.DeleteEntityResponse.remaining:type_name -> granary.app.v1.RemainingEvents
+	28, // 28: granary.app.v1.PreviewDeletionResponse.deletion:type_name -> granary.app.v1.DeleteEntityResponse
+	5,  // 29: granary.app.v1.AppService.ApplyApp:input_type -> granary.app.v1.ApplyAppRequest
+	8,  // 30: granary.app.v1.AppService.ListApps:input_type -> granary.app.v1.ListAppsRequest
+	10, // 31: granary.app.v1.AppService.GetApp:input_type -> granary.app.v1.GetAppRequest
+	12, // 32: granary.app.v1.AppService.GetAppVersion:input_type -> granary.app.v1.GetAppVersionRequest
+	39, // 33: granary.app.v1.AppService.GetAppStats:input_type -> granary.app.v1.GetAppStatsRequest
+	40, // 34: granary.app.v1.AppService.AcceptTraining:input_type -> granary.app.v1.AcceptTrainingRequest
+	14, // 35: granary.app.v1.AppService.RebuildApp:input_type -> granary.app.v1.RebuildAppRequest
+	16, // 36: granary.app.v1.AppService.DeleteApp:input_type -> granary.app.v1.DeleteAppRequest
+	18, // 37: granary.app.v1.AppService.SendEvents:input_type -> granary.app.v1.SendEventsRequest
+	21, // 38: granary.app.v1.AppService.StreamEvents:input_type -> granary.app.v1.StreamEventsRequest
+	23, // 39: granary.app.v1.AppService.GetFeatures:input_type -> granary.app.v1.GetFeaturesRequest
+	25, // 40: granary.app.v1.AppService.PreviewEvent:input_type -> granary.app.v1.PreviewEventRequest
+	27, // 41: granary.app.v1.AppService.DeleteEntity:input_type -> granary.app.v1.DeleteEntityRequest
+	29, // 42: granary.app.v1.AppService.PreviewDeletion:input_type -> granary.app.v1.PreviewDeletionRequest
+	41, // 43: granary.app.v1.AppService.ExplainDecision:input_type -> granary.app.v1.ExplainDecisionRequest
+	42, // 44: granary.app.v1.AppService.ChangeLists:input_type -> granary.app.v1.ChangeListsRequest
+	43, // 45: granary.app.v1.AppService.GetLists:input_type -> granary.app.v1.GetListsRequest
+	44, // 46: granary.app.v1.AppService.EditList:input_type -> granary.app.v1.EditListRequest
+	45, // 47: granary.app.v1.AppService.ReplaceList:input_type -> granary.app.v1.ReplaceListRequest
+	46, // 48: granary.app.v1.AppService.GetListRows:input_type -> granary.app.v1.GetListRowsRequest
+	47, // 49: granary.app.v1.AppService.Rank:input_type -> granary.app.v1.RankRequest
+	7,  // 50: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
+	9,  // 51: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
+	11, // 52: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
+	13, // 53: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
+	48, // 54: granary.app.v1.AppService.GetAppStats:output_type -> granary.app.v1.GetAppStatsResponse
+	49, // 55: granary.app.v1.AppService.AcceptTraining:output_type -> granary.app.v1.AcceptTrainingResponse
+	15, // 56: granary.app.v1.AppService.RebuildApp:output_type -> granary.app.v1.RebuildAppResponse
+	17, // 57: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
+	20, // 58: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
+	22, // 59: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
+	24, // 60: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
+	26, // 61: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
+	28, // 62: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
+	30, // 63: granary.app.v1.AppService.PreviewDeletion:output_type -> granary.app.v1.PreviewDeletionResponse
+	50, // 64: granary.app.v1.AppService.ExplainDecision:output_type -> granary.app.v1.ExplainDecisionResponse
+	51, // 65: granary.app.v1.AppService.ChangeLists:output_type -> granary.app.v1.ChangeListsResponse
+	52, // 66: granary.app.v1.AppService.GetLists:output_type -> granary.app.v1.GetListsResponse
+	53, // 67: granary.app.v1.AppService.EditList:output_type -> granary.app.v1.EditListResponse
+	54, // 68: granary.app.v1.AppService.ReplaceList:output_type -> granary.app.v1.ReplaceListResponse
+	55, // 69: granary.app.v1.AppService.GetListRows:output_type -> granary.app.v1.GetListRowsResponse
+	56, // 70: granary.app.v1.AppService.Rank:output_type -> granary.app.v1.RankResponse
+	50, // [50:71] is the sub-list for method output_type
+	29, // [29:50] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_app_proto_init() }
@@ -2541,7 +2797,7 @@ func file_granary_app_v1_app_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_app_proto_rawDesc), len(file_granary_app_v1_app_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   30,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

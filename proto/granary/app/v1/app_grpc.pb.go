@@ -32,6 +32,7 @@ const (
 	AppService_GetFeatures_FullMethodName     = "/granary.app.v1.AppService/GetFeatures"
 	AppService_PreviewEvent_FullMethodName    = "/granary.app.v1.AppService/PreviewEvent"
 	AppService_DeleteEntity_FullMethodName    = "/granary.app.v1.AppService/DeleteEntity"
+	AppService_PreviewDeletion_FullMethodName = "/granary.app.v1.AppService/PreviewDeletion"
 	AppService_ExplainDecision_FullMethodName = "/granary.app.v1.AppService/ExplainDecision"
 	AppService_ChangeLists_FullMethodName     = "/granary.app.v1.AppService/ChangeLists"
 	AppService_GetLists_FullMethodName        = "/granary.app.v1.AppService/GetLists"
@@ -73,6 +74,8 @@ type AppServiceClient interface {
 	PreviewEvent(ctx context.Context, in *PreviewEventRequest, opts ...grpc.CallOption) (*PreviewEventResponse, error)
 	// DeleteEntity deletes one key of an entity, with the events that it owns.
 	DeleteEntity(ctx context.Context, in *DeleteEntityRequest, opts ...grpc.CallOption) (*DeleteEntityResponse, error)
+	// PreviewDeletion returns what DeleteEntity would, and deletes nothing.
+	PreviewDeletion(ctx context.Context, in *PreviewDeletionRequest, opts ...grpc.CallOption) (*PreviewDeletionResponse, error)
 	// ExplainDecision returns a past decision with its event, rules and labels.
 	ExplainDecision(ctx context.Context, in *ExplainDecisionRequest, opts ...grpc.CallOption) (*ExplainDecisionResponse, error)
 	// ChangeLists blocks, allows or unlists keys. It returns once every node uses the change.
@@ -230,6 +233,16 @@ func (c *appServiceClient) DeleteEntity(ctx context.Context, in *DeleteEntityReq
 	return out, nil
 }
 
+func (c *appServiceClient) PreviewDeletion(ctx context.Context, in *PreviewDeletionRequest, opts ...grpc.CallOption) (*PreviewDeletionResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PreviewDeletionResponse)
+	err := c.cc.Invoke(ctx, AppService_PreviewDeletion_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *appServiceClient) ExplainDecision(ctx context.Context, in *ExplainDecisionRequest, opts ...grpc.CallOption) (*ExplainDecisionResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ExplainDecisionResponse)
@@ -332,6 +345,8 @@ type AppServiceServer interface {
 	PreviewEvent(context.Context, *PreviewEventRequest) (*PreviewEventResponse, error)
 	// DeleteEntity deletes one key of an entity, with the events that it owns.
 	DeleteEntity(context.Context, *DeleteEntityRequest) (*DeleteEntityResponse, error)
+	// PreviewDeletion returns what DeleteEntity would, and deletes nothing.
+	PreviewDeletion(context.Context, *PreviewDeletionRequest) (*PreviewDeletionResponse, error)
 	// ExplainDecision returns a past decision with its event, rules and labels.
 	ExplainDecision(context.Context, *ExplainDecisionRequest) (*ExplainDecisionResponse, error)
 	// ChangeLists blocks, allows or unlists keys. It returns once every node uses the change.
@@ -394,6 +409,9 @@ func (UnimplementedAppServiceServer) PreviewEvent(context.Context, *PreviewEvent
 }
 func (UnimplementedAppServiceServer) DeleteEntity(context.Context, *DeleteEntityRequest) (*DeleteEntityResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteEntity not implemented")
+}
+func (UnimplementedAppServiceServer) PreviewDeletion(context.Context, *PreviewDeletionRequest) (*PreviewDeletionResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PreviewDeletion not implemented")
 }
 func (UnimplementedAppServiceServer) ExplainDecision(context.Context, *ExplainDecisionRequest) (*ExplainDecisionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ExplainDecision not implemented")
@@ -660,6 +678,24 @@ func _AppService_DeleteEntity_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _AppService_PreviewDeletion_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PreviewDeletionRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AppServiceServer).PreviewDeletion(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AppService_PreviewDeletion_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AppServiceServer).PreviewDeletion(ctx, req.(*PreviewDeletionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _AppService_ExplainDecision_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ExplainDecisionRequest)
 	if err := dec(in); err != nil {
@@ -840,6 +876,10 @@ var AppService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DeleteEntity",
 			Handler:    _AppService_DeleteEntity_Handler,
+		},
+		{
+			MethodName: "PreviewDeletion",
+			Handler:    _AppService_PreviewDeletion_Handler,
 		},
 		{
 			MethodName: "ExplainDecision",

@@ -443,6 +443,225 @@ func (*ReportFeedResponse) Descriptor() ([]byte, []int) {
 	return file_granary_app_v1_catalog_proto_rawDescGZIP(), []int{6}
 }
 
+// CheckItemsRequest is the request of CheckItems.
+type CheckItemsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The app's name.
+	App string `protobuf:"bytes,1,opt,name=app,proto3" json:"app,omitempty"`
+	// The type of the events.
+	Event string `protobuf:"bytes,2,opt,name=event,proto3" json:"event,omitempty"`
+	// Up to 1,000 JSON objects.
+	Events []string `protobuf:"bytes,3,rep,name=events,proto3" json:"events,omitempty"`
+	// For a catalogue, count the items that some ranking may return, until at least this many are found.
+	CountOffered  uint32 `protobuf:"varint,4,opt,name=count_offered,json=countOffered,proto3" json:"count_offered,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckItemsRequest) Reset() {
+	*x = CheckItemsRequest{}
+	mi := &file_granary_app_v1_catalog_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckItemsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckItemsRequest) ProtoMessage() {}
+
+func (x *CheckItemsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_catalog_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckItemsRequest.ProtoReflect.Descriptor instead.
+func (*CheckItemsRequest) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_catalog_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *CheckItemsRequest) GetApp() string {
+	if x != nil {
+		return x.App
+	}
+	return ""
+}
+
+func (x *CheckItemsRequest) GetEvent() string {
+	if x != nil {
+		return x.Event
+	}
+	return ""
+}
+
+func (x *CheckItemsRequest) GetEvents() []string {
+	if x != nil {
+		return x.Events
+	}
+	return nil
+}
+
+func (x *CheckItemsRequest) GetCountOffered() uint32 {
+	if x != nil {
+		return x.CountOffered
+	}
+	return 0
+}
+
+// CheckItemsResponse is the response of CheckItems.
+type CheckItemsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// For each row of a catalogue, why it would take its item out of some lists, or an empty text.
+	Losses []string `protobuf:"bytes,1,rep,name=losses,proto3" json:"losses,omitempty"`
+	// What those rows would change. Unset unless the event is the catalogue of a ranking.
+	Changes *FeedChanges `protobuf:"bytes,2,opt,name=changes,proto3" json:"changes,omitempty"`
+	// The result of count_offered.
+	Offered uint32 `protobuf:"varint,3,opt,name=offered,proto3" json:"offered,omitempty"`
+	// One entry for each field that names items. A row of a catalogue is unknown if it only updates an unlisted item.
+	Matches       []*ItemMatch `protobuf:"bytes,4,rep,name=matches,proto3" json:"matches,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckItemsResponse) Reset() {
+	*x = CheckItemsResponse{}
+	mi := &file_granary_app_v1_catalog_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckItemsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckItemsResponse) ProtoMessage() {}
+
+func (x *CheckItemsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_catalog_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckItemsResponse.ProtoReflect.Descriptor instead.
+func (*CheckItemsResponse) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_catalog_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *CheckItemsResponse) GetLosses() []string {
+	if x != nil {
+		return x.Losses
+	}
+	return nil
+}
+
+func (x *CheckItemsResponse) GetChanges() *FeedChanges {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
+}
+
+func (x *CheckItemsResponse) GetOffered() uint32 {
+	if x != nil {
+		return x.Offered
+	}
+	return 0
+}
+
+func (x *CheckItemsResponse) GetMatches() []*ItemMatch {
+	if x != nil {
+		return x.Matches
+	}
+	return nil
+}
+
+// ItemMatch counts the events whose item is not in the catalogue. One element stands for a list.
+type ItemMatch struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The field, or FIELD.MEMBER for a list of objects.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The events that have a key in it.
+	Events uint32 `protobuf:"varint,2,opt,name=events,proto3" json:"events,omitempty"`
+	// Those whose item has no record, or is delisted.
+	Unknown uint32 `protobuf:"varint,3,opt,name=unknown,proto3" json:"unknown,omitempty"`
+	// One of their keys.
+	Example       string `protobuf:"bytes,4,opt,name=example,proto3" json:"example,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ItemMatch) Reset() {
+	*x = ItemMatch{}
+	mi := &file_granary_app_v1_catalog_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ItemMatch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ItemMatch) ProtoMessage() {}
+
+func (x *ItemMatch) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_catalog_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ItemMatch.ProtoReflect.Descriptor instead.
+func (*ItemMatch) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_catalog_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *ItemMatch) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ItemMatch) GetEvents() uint32 {
+	if x != nil {
+		return x.Events
+	}
+	return 0
+}
+
+func (x *ItemMatch) GetUnknown() uint32 {
+	if x != nil {
+		return x.Unknown
+	}
+	return 0
+}
+
+func (x *ItemMatch) GetExample() string {
+	if x != nil {
+		return x.Example
+	}
+	return ""
+}
+
 var File_granary_app_v1_catalog_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_catalog_proto_rawDesc = "" +
@@ -473,12 +692,29 @@ const file_granary_app_v1_catalog_proto_rawDesc = "" +
 	"\x11ReportFeedRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12(\n" +
 	"\x04feed\x18\x02 \x01(\v2\x14.granary.app.v1.FeedR\x04feed\"\x14\n" +
-	"\x12ReportFeedResponse2\x8f\x02\n" +
+	"\x12ReportFeedResponse\"x\n" +
+	"\x11CheckItemsRequest\x12\x10\n" +
+	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
+	"\x05event\x18\x02 \x01(\tR\x05event\x12\x16\n" +
+	"\x06events\x18\x03 \x03(\tR\x06events\x12#\n" +
+	"\rcount_offered\x18\x04 \x01(\rR\fcountOffered\"\xb2\x01\n" +
+	"\x12CheckItemsResponse\x12\x16\n" +
+	"\x06losses\x18\x01 \x03(\tR\x06losses\x125\n" +
+	"\achanges\x18\x02 \x01(\v2\x1b.granary.app.v1.FeedChangesR\achanges\x12\x18\n" +
+	"\aoffered\x18\x03 \x01(\rR\aoffered\x123\n" +
+	"\amatches\x18\x04 \x03(\v2\x19.granary.app.v1.ItemMatchR\amatches\"k\n" +
+	"\tItemMatch\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06events\x18\x02 \x01(\rR\x06events\x12\x18\n" +
+	"\aunknown\x18\x03 \x01(\rR\aunknown\x12\x18\n" +
+	"\aexample\x18\x04 \x01(\tR\aexample2\xe4\x02\n" +
 	"\x0eCatalogService\x12P\n" +
 	"\tListItems\x12 .granary.app.v1.ListItemsRequest\x1a!.granary.app.v1.ListItemsResponse\x12V\n" +
 	"\vRemoveItems\x12\".granary.app.v1.RemoveItemsRequest\x1a#.granary.app.v1.RemoveItemsResponse\x12S\n" +
 	"\n" +
-	"ReportFeed\x12!.granary.app.v1.ReportFeedRequest\x1a\".granary.app.v1.ReportFeedResponseB;Z9github.com/granary-dev/granary/proto/granary/app/v1;appv1b\x06proto3"
+	"ReportFeed\x12!.granary.app.v1.ReportFeedRequest\x1a\".granary.app.v1.ReportFeedResponse\x12S\n" +
+	"\n" +
+	"CheckItems\x12!.granary.app.v1.CheckItemsRequest\x1a\".granary.app.v1.CheckItemsResponseB;Z9github.com/granary-dev/granary/proto/granary/app/v1;appv1b\x06proto3"
 
 var (
 	file_granary_app_v1_catalog_proto_rawDescOnce sync.Once
@@ -492,7 +728,7 @@ func file_granary_app_v1_catalog_proto_rawDescGZIP() []byte {
 	return file_granary_app_v1_catalog_proto_rawDescData
 }
 
-var file_granary_app_v1_catalog_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_granary_app_v1_catalog_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_granary_app_v1_catalog_proto_goTypes = []any{
 	(*CatalogItem)(nil),           // 0: granary.app.v1.CatalogItem
 	(*ListItemsRequest)(nil),      // 1: granary.app.v1.ListItemsRequest
@@ -501,26 +737,34 @@ var file_granary_app_v1_catalog_proto_goTypes = []any{
 	(*RemoveItemsResponse)(nil),   // 4: granary.app.v1.RemoveItemsResponse
 	(*ReportFeedRequest)(nil),     // 5: granary.app.v1.ReportFeedRequest
 	(*ReportFeedResponse)(nil),    // 6: granary.app.v1.ReportFeedResponse
-	(*timestamppb.Timestamp)(nil), // 7: google.protobuf.Timestamp
-	(*Feed)(nil),                  // 8: granary.app.v1.Feed
+	(*CheckItemsRequest)(nil),     // 7: granary.app.v1.CheckItemsRequest
+	(*CheckItemsResponse)(nil),    // 8: granary.app.v1.CheckItemsResponse
+	(*ItemMatch)(nil),             // 9: granary.app.v1.ItemMatch
+	(*timestamppb.Timestamp)(nil), // 10: google.protobuf.Timestamp
+	(*Feed)(nil),                  // 11: granary.app.v1.Feed
+	(*FeedChanges)(nil),           // 12: granary.app.v1.FeedChanges
 }
 var file_granary_app_v1_catalog_proto_depIdxs = []int32{
-	7, // 0: granary.app.v1.CatalogItem.row_time:type_name -> google.protobuf.Timestamp
-	0, // 1: granary.app.v1.ListItemsResponse.items:type_name -> granary.app.v1.CatalogItem
-	7, // 2: granary.app.v1.ListItemsResponse.read_time:type_name -> google.protobuf.Timestamp
-	0, // 3: granary.app.v1.RemoveItemsRequest.items:type_name -> granary.app.v1.CatalogItem
-	8, // 4: granary.app.v1.ReportFeedRequest.feed:type_name -> granary.app.v1.Feed
-	1, // 5: granary.app.v1.CatalogService.ListItems:input_type -> granary.app.v1.ListItemsRequest
-	3, // 6: granary.app.v1.CatalogService.RemoveItems:input_type -> granary.app.v1.RemoveItemsRequest
-	5, // 7: granary.app.v1.CatalogService.ReportFeed:input_type -> granary.app.v1.ReportFeedRequest
-	2, // 8: granary.app.v1.CatalogService.ListItems:output_type -> granary.app.v1.ListItemsResponse
-	4, // 9: granary.app.v1.CatalogService.RemoveItems:output_type -> granary.app.v1.RemoveItemsResponse
-	6, // 10: granary.app.v1.CatalogService.ReportFeed:output_type -> granary.app.v1.ReportFeedResponse
-	8, // [8:11] is the sub-list for method output_type
-	5, // [5:8] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	10, // 0: granary.app.v1.CatalogItem.row_time:type_name -> google.protobuf.Timestamp
+	0,  // 1: granary.app.v1.ListItemsResponse.items:type_name -> granary.app.v1.CatalogItem
+	10, // 2: granary.app.v1.ListItemsResponse.read_time:type_name -> google.protobuf.Timestamp
+	0,  // 3: granary.app.v1.RemoveItemsRequest.items:type_name -> granary.app.v1.CatalogItem
+	11, // 4: granary.app.v1.ReportFeedRequest.feed:type_name -> granary.app.v1.Feed
+	12, // 5: granary.app.v1.CheckItemsResponse.changes:type_name -> granary.app.v1.FeedChanges
+	9,  // 6: granary.app.v1.CheckItemsResponse.matches:type_name -> granary.app.v1.ItemMatch
+	1,  // 7: granary.app.v1.CatalogService.ListItems:input_type -> granary.app.v1.ListItemsRequest
+	3,  // 8: granary.app.v1.CatalogService.RemoveItems:input_type -> granary.app.v1.RemoveItemsRequest
+	5,  // 9: granary.app.v1.CatalogService.ReportFeed:input_type -> granary.app.v1.ReportFeedRequest
+	7,  // 10: granary.app.v1.CatalogService.CheckItems:input_type -> granary.app.v1.CheckItemsRequest
+	2,  // 11: granary.app.v1.CatalogService.ListItems:output_type -> granary.app.v1.ListItemsResponse
+	4,  // 12: granary.app.v1.CatalogService.RemoveItems:output_type -> granary.app.v1.RemoveItemsResponse
+	6,  // 13: granary.app.v1.CatalogService.ReportFeed:output_type -> granary.app.v1.ReportFeedResponse
+	8,  // 14: granary.app.v1.CatalogService.CheckItems:output_type -> granary.app.v1.CheckItemsResponse
+	11, // [11:15] is the sub-list for method output_type
+	7,  // [7:11] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_catalog_proto_init() }
@@ -535,7 +779,7 @@ func file_granary_app_v1_catalog_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_catalog_proto_rawDesc), len(file_granary_app_v1_catalog_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -22,6 +22,7 @@ const (
 	CatalogService_ListItems_FullMethodName   = "/granary.app.v1.CatalogService/ListItems"
 	CatalogService_RemoveItems_FullMethodName = "/granary.app.v1.CatalogService/RemoveItems"
 	CatalogService_ReportFeed_FullMethodName  = "/granary.app.v1.CatalogService/ReportFeed"
+	CatalogService_CheckItems_FullMethodName  = "/granary.app.v1.CatalogService/CheckItems"
 )
 
 // CatalogServiceClient is the client API for CatalogService service.
@@ -36,6 +37,8 @@ type CatalogServiceClient interface {
 	RemoveItems(ctx context.Context, in *RemoveItemsRequest, opts ...grpc.CallOption) (*RemoveItemsResponse, error)
 	// ReportFeed records a feed for GetAppStats. It replaces an earlier report with the same event and import_id.
 	ReportFeed(ctx context.Context, in *ReportFeedRequest, opts ...grpc.CallOption) (*ReportFeedResponse, error)
+	// CheckItems compares events with the catalogue of a ranking. It stores nothing, and returns no item's values.
+	CheckItems(ctx context.Context, in *CheckItemsRequest, opts ...grpc.CallOption) (*CheckItemsResponse, error)
 }
 
 type catalogServiceClient struct {
@@ -76,6 +79,16 @@ func (c *catalogServiceClient) ReportFeed(ctx context.Context, in *ReportFeedReq
 	return out, nil
 }
 
+func (c *catalogServiceClient) CheckItems(ctx context.Context, in *CheckItemsRequest, opts ...grpc.CallOption) (*CheckItemsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckItemsResponse)
+	err := c.cc.Invoke(ctx, CatalogService_CheckItems_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // CatalogServiceServer is the server API for CatalogService service.
 // All implementations must embed UnimplementedCatalogServiceServer
 // for forward compatibility.
@@ -88,6 +101,8 @@ type CatalogServiceServer interface {
 	RemoveItems(context.Context, *RemoveItemsRequest) (*RemoveItemsResponse, error)
 	// ReportFeed records a feed for GetAppStats. It replaces an earlier report with the same event and import_id.
 	ReportFeed(context.Context, *ReportFeedRequest) (*ReportFeedResponse, error)
+	// CheckItems compares events with the catalogue of a ranking. It stores nothing, and returns no item's values.
+	CheckItems(context.Context, *CheckItemsRequest) (*CheckItemsResponse, error)
 	mustEmbedUnimplementedCatalogServiceServer()
 }
 
@@ -106,6 +121,9 @@ func (UnimplementedCatalogServiceServer) RemoveItems(context.Context, *RemoveIte
 }
 func (UnimplementedCatalogServiceServer) ReportFeed(context.Context, *ReportFeedRequest) (*ReportFeedResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReportFeed not implemented")
+}
+func (UnimplementedCatalogServiceServer) CheckItems(context.Context, *CheckItemsRequest) (*CheckItemsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckItems not implemented")
 }
 func (UnimplementedCatalogServiceServer) mustEmbedUnimplementedCatalogServiceServer() {}
 func (UnimplementedCatalogServiceServer) testEmbeddedByValue()                        {}
@@ -182,6 +200,24 @@ func _CatalogService_ReportFeed_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _CatalogService_CheckItems_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CheckItemsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CatalogServiceServer).CheckItems(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: CatalogService_CheckItems_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CatalogServiceServer).CheckItems(ctx, req.(*CheckItemsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // CatalogService_ServiceDesc is the grpc.ServiceDesc for CatalogService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -200,6 +236,10 @@ var CatalogService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReportFeed",
 			Handler:    _CatalogService_ReportFeed_Handler,
+		},
+		{
+			MethodName: "CheckItems",
+			Handler:    _CatalogService_CheckItems_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -514,8 +514,10 @@ type Experiment struct {
 	Variants []*VariantStats `protobuf:"bytes,6,rep,name=variants,proto3" json:"variants,omitempty"`
 	// The units are too many to count exactly, so each variant has its share of an estimated total.
 	UnitsEstimated bool `protobuf:"varint,7,opt,name=units_estimated,json=unitsEstimated,proto3" json:"units_estimated,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Identifies it within its app.
+	Id            string `protobuf:"bytes,8,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Experiment) Reset() {
@@ -595,6 +597,13 @@ func (x *Experiment) GetUnitsEstimated() bool {
 		return x.UnitsEstimated
 	}
 	return false
+}
+
+func (x *Experiment) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
 }
 
 // VariantStats counts the lists of one variant.
@@ -1027,7 +1036,7 @@ const file_granary_app_v1_rank_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x18\n" +
 	"\areasons\x18\x02 \x03(\tR\areasons\x12\x19\n" +
 	"\x05score\x18\x03 \x01(\x01H\x00R\x05score\x88\x01\x01B\b\n" +
-	"\x06_score\"\xfb\x01\n" +
+	"\x06_score\"\x8b\x02\n" +
 	"\n" +
 	"Experiment\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12#\n" +
@@ -1036,7 +1045,8 @@ const file_granary_app_v1_rank_proto_rawDesc = "" +
 	"\x06active\x18\x04 \x01(\bR\x06active\x12\x14\n" +
 	"\x05split\x18\x05 \x01(\tR\x05split\x128\n" +
 	"\bvariants\x18\x06 \x03(\v2\x1c.granary.app.v1.VariantStatsR\bvariants\x12'\n" +
-	"\x0funits_estimated\x18\a \x01(\bR\x0eunitsEstimated\"\x8e\x02\n" +
+	"\x0funits_estimated\x18\a \x01(\bR\x0eunitsEstimated\x12\x0e\n" +
+	"\x02id\x18\b \x01(\tR\x02id\"\x8e\x02\n" +
 	"\fVariantStats\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05lists\x18\x02 \x01(\x03R\x05lists\x12\x14\n" +

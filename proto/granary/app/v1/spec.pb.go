@@ -2651,7 +2651,11 @@ type RankSpec struct {
 	// The list whose keys take the positions in its column position, as lists.NAME. It may be empty.
 	Pin string `protobuf:"bytes,12,opt,name=pin,proto3" json:"pin,omitempty"`
 	// Applying a file sets it once the shares or variants of a ranking have changed.
-	Allocation    *Allocation `protobuf:"bytes,13,opt,name=allocation,proto3" json:"allocation,omitempty"`
+	Allocation *Allocation `protobuf:"bytes,13,opt,name=allocation,proto3" json:"allocation,omitempty"`
+	// The feature with the product of which an item is a variant. Blocks and exclusions then cover whole products.
+	Product string `protobuf:"bytes,14,opt,name=product,proto3" json:"product,omitempty"`
+	// Unset if its experiments measure no revenue.
+	Revenue       *RevenueSpec `protobuf:"bytes,20,opt,name=revenue,proto3" json:"revenue,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2784,6 +2788,102 @@ func (x *RankSpec) GetAllocation() *Allocation {
 	return nil
 }
 
+func (x *RankSpec) GetProduct() string {
+	if x != nil {
+		return x.Product
+	}
+	return ""
+}
+
+func (x *RankSpec) GetRevenue() *RevenueSpec {
+	if x != nil {
+		return x.Revenue
+	}
+	return nil
+}
+
+// RevenueSpec names the events that an experiment attributes to its variants by the key of the split.
+type RevenueSpec struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The type of the orders.
+	OrderEvent string `protobuf:"bytes,1,opt,name=order_event,json=orderEvent,proto3" json:"order_event,omitempty"`
+	// Their field with the amount.
+	OrderAmount string `protobuf:"bytes,2,opt,name=order_amount,json=orderAmount,proto3" json:"order_amount,omitempty"`
+	// The type of the refunds. It may be empty.
+	RefundEvent string `protobuf:"bytes,3,opt,name=refund_event,json=refundEvent,proto3" json:"refund_event,omitempty"`
+	// Their field with the amount.
+	RefundAmount string `protobuf:"bytes,4,opt,name=refund_amount,json=refundAmount,proto3" json:"refund_amount,omitempty"`
+	// Their field with the order's id. It may be empty.
+	RefundOrder   string `protobuf:"bytes,5,opt,name=refund_order,json=refundOrder,proto3" json:"refund_order,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RevenueSpec) Reset() {
+	*x = RevenueSpec{}
+	mi := &file_granary_app_v1_spec_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RevenueSpec) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RevenueSpec) ProtoMessage() {}
+
+func (x *RevenueSpec) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_spec_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RevenueSpec.ProtoReflect.Descriptor instead.
+func (*RevenueSpec) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *RevenueSpec) GetOrderEvent() string {
+	if x != nil {
+		return x.OrderEvent
+	}
+	return ""
+}
+
+func (x *RevenueSpec) GetOrderAmount() string {
+	if x != nil {
+		return x.OrderAmount
+	}
+	return ""
+}
+
+func (x *RevenueSpec) GetRefundEvent() string {
+	if x != nil {
+		return x.RefundEvent
+	}
+	return ""
+}
+
+func (x *RevenueSpec) GetRefundAmount() string {
+	if x != nil {
+		return x.RefundAmount
+	}
+	return ""
+}
+
+func (x *RevenueSpec) GetRefundOrder() string {
+	if x != nil {
+		return x.RefundOrder
+	}
+	return ""
+}
+
 // Allocation says which units of a split each variant has, so that a new version moves as few of them as it can.
 type Allocation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2799,7 +2899,7 @@ type Allocation struct {
 
 func (x *Allocation) Reset() {
 	*x = Allocation{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[25]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2811,7 +2911,7 @@ func (x *Allocation) String() string {
 func (*Allocation) ProtoMessage() {}
 
 func (x *Allocation) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[25]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2824,7 +2924,7 @@ func (x *Allocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Allocation.ProtoReflect.Descriptor instead.
 func (*Allocation) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{25}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Allocation) GetStrata() uint32 {
@@ -2861,7 +2961,7 @@ type RankQuota struct {
 
 func (x *RankQuota) Reset() {
 	*x = RankQuota{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[26]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2873,7 +2973,7 @@ func (x *RankQuota) String() string {
 func (*RankQuota) ProtoMessage() {}
 
 func (x *RankQuota) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[26]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2886,7 +2986,7 @@ func (x *RankQuota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankQuota.ProtoReflect.Descriptor instead.
 func (*RankQuota) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{26}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RankQuota) GetName() string {
@@ -2922,7 +3022,7 @@ type RankSource struct {
 
 func (x *RankSource) Reset() {
 	*x = RankSource{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[27]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2934,7 +3034,7 @@ func (x *RankSource) String() string {
 func (*RankSource) ProtoMessage() {}
 
 func (x *RankSource) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[27]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2947,7 +3047,7 @@ func (x *RankSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankSource.ProtoReflect.Descriptor instead.
 func (*RankSource) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{27}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RankSource) GetName() string {
@@ -3000,7 +3100,7 @@ type Variant struct {
 
 func (x *Variant) Reset() {
 	*x = Variant{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[28]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3012,7 +3112,7 @@ func (x *Variant) String() string {
 func (*Variant) ProtoMessage() {}
 
 func (x *Variant) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[28]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3025,7 +3125,7 @@ func (x *Variant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variant.ProtoReflect.Descriptor instead.
 func (*Variant) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{28}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Variant) GetName() string {
@@ -3266,7 +3366,7 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\x04cidr\x18\x02 \x01(\bR\x04cidr\x12\x1f\n" +
 	"\vignore_case\x18\x03 \x01(\bR\n" +
 	"ignoreCase\x12/\n" +
-	"\acolumns\x18\x04 \x03(\v2\x15.granary.app.v1.FieldR\acolumns\"\xe2\x03\n" +
+	"\acolumns\x18\x04 \x03(\v2\x15.granary.app.v1.FieldR\acolumns\"\xb3\x04\n" +
 	"\bRankSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04each\x18\x02 \x01(\tR\x04each\x124\n" +
@@ -3288,7 +3388,16 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\x03pin\x18\f \x01(\tR\x03pin\x12:\n" +
 	"\n" +
 	"allocation\x18\r \x01(\v2\x1a.granary.app.v1.AllocationR\n" +
-	"allocation\"T\n" +
+	"allocation\x12\x18\n" +
+	"\aproduct\x18\x0e \x01(\tR\aproduct\x125\n" +
+	"\arevenue\x18\x14 \x01(\v2\x1b.granary.app.v1.RevenueSpecR\arevenue\"\xbc\x01\n" +
+	"\vRevenueSpec\x12\x1f\n" +
+	"\vorder_event\x18\x01 \x01(\tR\n" +
+	"orderEvent\x12!\n" +
+	"\forder_amount\x18\x02 \x01(\tR\vorderAmount\x12!\n" +
+	"\frefund_event\x18\x03 \x01(\tR\vrefundEvent\x12#\n" +
+	"\rrefund_amount\x18\x04 \x01(\tR\frefundAmount\x12!\n" +
+	"\frefund_order\x18\x05 \x01(\tR\vrefundOrder\"T\n" +
 	"\n" +
 	"Allocation\x12\x16\n" +
 	"\x06strata\x18\x01 \x01(\rR\x06strata\x12\x12\n" +
@@ -3351,7 +3460,7 @@ func file_granary_app_v1_spec_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_app_v1_spec_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_granary_app_v1_spec_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_granary_app_v1_spec_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_granary_app_v1_spec_proto_goTypes = []any{
 	(Type)(0),                     // 0: granary.app.v1.Type
 	(Aggregate)(0),                // 1: granary.app.v1.Aggregate
@@ -3380,11 +3489,12 @@ var file_granary_app_v1_spec_proto_goTypes = []any{
 	(*Role)(nil),                  // 24: granary.app.v1.Role
 	(*ListSpec)(nil),              // 25: granary.app.v1.ListSpec
 	(*RankSpec)(nil),              // 26: granary.app.v1.RankSpec
-	(*Allocation)(nil),            // 27: granary.app.v1.Allocation
-	(*RankQuota)(nil),             // 28: granary.app.v1.RankQuota
-	(*RankSource)(nil),            // 29: granary.app.v1.RankSource
-	(*Variant)(nil),               // 30: granary.app.v1.Variant
-	(*timestamppb.Timestamp)(nil), // 31: google.protobuf.Timestamp
+	(*RevenueSpec)(nil),           // 27: granary.app.v1.RevenueSpec
+	(*Allocation)(nil),            // 28: granary.app.v1.Allocation
+	(*RankQuota)(nil),             // 29: granary.app.v1.RankQuota
+	(*RankSource)(nil),            // 30: granary.app.v1.RankSource
+	(*Variant)(nil),               // 31: granary.app.v1.Variant
+	(*timestamppb.Timestamp)(nil), // 32: google.protobuf.Timestamp
 }
 var file_granary_app_v1_spec_proto_depIdxs = []int32{
 	8,  // 0: granary.app.v1.Spec.events:type_name -> granary.app.v1.EventSpec
@@ -3417,21 +3527,22 @@ var file_granary_app_v1_spec_proto_depIdxs = []int32{
 	16, // 27: granary.app.v1.LabelSpec.sources:type_name -> granary.app.v1.LabelSource
 	20, // 28: granary.app.v1.DecideSpec.rules:type_name -> granary.app.v1.RuleSpec
 	19, // 29: granary.app.v1.DecideSpec.costs:type_name -> granary.app.v1.Costs
-	31, // 30: granary.app.v1.Value.time_value:type_name -> google.protobuf.Timestamp
+	32, // 30: granary.app.v1.Value.time_value:type_name -> google.protobuf.Timestamp
 	22, // 31: granary.app.v1.Value.list_value:type_name -> granary.app.v1.ValueList
 	21, // 32: granary.app.v1.ValueList.values:type_name -> granary.app.v1.Value
 	21, // 33: granary.app.v1.FeatureRow.values:type_name -> granary.app.v1.Value
 	7,  // 34: granary.app.v1.Role.key:type_name -> granary.app.v1.Field
 	7,  // 35: granary.app.v1.ListSpec.columns:type_name -> granary.app.v1.Field
-	29, // 36: granary.app.v1.RankSpec.sources:type_name -> granary.app.v1.RankSource
-	30, // 37: granary.app.v1.RankSpec.variants:type_name -> granary.app.v1.Variant
-	28, // 38: granary.app.v1.RankSpec.at_most:type_name -> granary.app.v1.RankQuota
-	27, // 39: granary.app.v1.RankSpec.allocation:type_name -> granary.app.v1.Allocation
-	40, // [40:40] is the sub-list for method output_type
-	40, // [40:40] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	30, // 36: granary.app.v1.RankSpec.sources:type_name -> granary.app.v1.RankSource
+	31, // 37: granary.app.v1.RankSpec.variants:type_name -> granary.app.v1.Variant
+	29, // 38: granary.app.v1.RankSpec.at_most:type_name -> granary.app.v1.RankQuota
+	28, // 39: granary.app.v1.RankSpec.allocation:type_name -> granary.app.v1.Allocation
+	27, // 40: granary.app.v1.RankSpec.revenue:type_name -> granary.app.v1.RevenueSpec
+	41, // [41:41] is the sub-list for method output_type
+	41, // [41:41] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_spec_proto_init() }
@@ -3454,7 +3565,7 @@ func file_granary_app_v1_spec_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_spec_proto_rawDesc), len(file_granary_app_v1_spec_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   29,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -507,6 +507,61 @@ func (x *Deletion) GetSeq() uint64 {
 	return 0
 }
 
+// KeptEvents names events that a deletion has left, and that a repeated one could not find by the key.
+type KeptEvents struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Their type.
+	Type string `protobuf:"bytes,1,opt,name=type,proto3" json:"type,omitempty"`
+	// For each, a hash of its owner, seq and journal time.
+	Hashes        []uint64 `protobuf:"fixed64,2,rep,packed,name=hashes,proto3" json:"hashes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeptEvents) Reset() {
+	*x = KeptEvents{}
+	mi := &file_granary_entity_v1_backfill_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeptEvents) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeptEvents) ProtoMessage() {}
+
+func (x *KeptEvents) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_backfill_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeptEvents.ProtoReflect.Descriptor instead.
+func (*KeptEvents) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_backfill_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *KeptEvents) GetType() string {
+	if x != nil {
+		return x.Type
+	}
+	return ""
+}
+
+func (x *KeptEvents) GetHashes() []uint64 {
+	if x != nil {
+		return x.Hashes
+	}
+	return nil
+}
+
 // Deleted is the state of granary.deletions.
 type Deleted struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -518,7 +573,7 @@ type Deleted struct {
 
 func (x *Deleted) Reset() {
 	*x = Deleted{}
-	mi := &file_granary_entity_v1_backfill_proto_msgTypes[6]
+	mi := &file_granary_entity_v1_backfill_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -530,7 +585,7 @@ func (x *Deleted) String() string {
 func (*Deleted) ProtoMessage() {}
 
 func (x *Deleted) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_backfill_proto_msgTypes[6]
+	mi := &file_granary_entity_v1_backfill_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -543,7 +598,7 @@ func (x *Deleted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deleted.ProtoReflect.Descriptor instead.
 func (*Deleted) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_backfill_proto_rawDescGZIP(), []int{6}
+	return file_granary_entity_v1_backfill_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Deleted) GetTime() int64 {
@@ -562,7 +617,7 @@ type Discard struct {
 
 func (x *Discard) Reset() {
 	*x = Discard{}
-	mi := &file_granary_entity_v1_backfill_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_backfill_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -574,7 +629,7 @@ func (x *Discard) String() string {
 func (*Discard) ProtoMessage() {}
 
 func (x *Discard) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_backfill_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_backfill_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -587,7 +642,7 @@ func (x *Discard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Discard.ProtoReflect.Descriptor instead.
 func (*Discard) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_backfill_proto_rawDescGZIP(), []int{7}
+	return file_granary_entity_v1_backfill_proto_rawDescGZIP(), []int{8}
 }
 
 var File_granary_entity_v1_backfill_proto protoreflect.FileDescriptor
@@ -634,7 +689,11 @@ const file_granary_entity_v1_backfill_proto_rawDesc = "" +
 	"\x04open\x18\x02 \x01(\v2\x17.granary.entity.v1.OpenR\x04open\"0\n" +
 	"\bDeletion\x12\x12\n" +
 	"\x04hash\x18\x01 \x01(\x06R\x04hash\x12\x10\n" +
-	"\x03seq\x18\x02 \x01(\x04R\x03seq\"\x1d\n" +
+	"\x03seq\x18\x02 \x01(\x04R\x03seq\"8\n" +
+	"\n" +
+	"KeptEvents\x12\x12\n" +
+	"\x04type\x18\x01 \x01(\tR\x04type\x12\x16\n" +
+	"\x06hashes\x18\x02 \x03(\x06R\x06hashes\"\x1d\n" +
 	"\aDeleted\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\"\t\n" +
 	"\aDiscardBAZ?github.com/granary-dev/granary/proto/granary/entity/v1;entityv1b\x06proto3"
@@ -651,33 +710,34 @@ func file_granary_entity_v1_backfill_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_backfill_proto_rawDescData
 }
 
-var file_granary_entity_v1_backfill_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_granary_entity_v1_backfill_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_granary_entity_v1_backfill_proto_goTypes = []any{
-	(*Part)(nil),      // 0: granary.entity.v1.Part
-	(*Range)(nil),     // 1: granary.entity.v1.Range
-	(*StartPart)(nil), // 2: granary.entity.v1.StartPart
-	(*Advance)(nil),   // 3: granary.entity.v1.Advance
-	(*Opening)(nil),   // 4: granary.entity.v1.Opening
-	(*Deletion)(nil),  // 5: granary.entity.v1.Deletion
-	(*Deleted)(nil),   // 6: granary.entity.v1.Deleted
-	(*Discard)(nil),   // 7: granary.entity.v1.Discard
-	(*Cutoff)(nil),    // 8: granary.entity.v1.Cutoff
-	(*v1.Cursor)(nil), // 9: granary.scan.v1.Cursor
-	(*Delivery)(nil),  // 10: granary.entity.v1.Delivery
-	(*Labelling)(nil), // 11: granary.entity.v1.Labelling
-	(*Open)(nil),      // 12: granary.entity.v1.Open
+	(*Part)(nil),       // 0: granary.entity.v1.Part
+	(*Range)(nil),      // 1: granary.entity.v1.Range
+	(*StartPart)(nil),  // 2: granary.entity.v1.StartPart
+	(*Advance)(nil),    // 3: granary.entity.v1.Advance
+	(*Opening)(nil),    // 4: granary.entity.v1.Opening
+	(*Deletion)(nil),   // 5: granary.entity.v1.Deletion
+	(*KeptEvents)(nil), // 6: granary.entity.v1.KeptEvents
+	(*Deleted)(nil),    // 7: granary.entity.v1.Deleted
+	(*Discard)(nil),    // 8: granary.entity.v1.Discard
+	(*Cutoff)(nil),     // 9: granary.entity.v1.Cutoff
+	(*v1.Cursor)(nil),  // 10: granary.scan.v1.Cursor
+	(*Delivery)(nil),   // 11: granary.entity.v1.Delivery
+	(*Labelling)(nil),  // 12: granary.entity.v1.Labelling
+	(*Open)(nil),       // 13: granary.entity.v1.Open
 }
 var file_granary_entity_v1_backfill_proto_depIdxs = []int32{
 	1,  // 0: granary.entity.v1.Part.ranges:type_name -> granary.entity.v1.Range
 	5,  // 1: granary.entity.v1.Part.deleted:type_name -> granary.entity.v1.Deletion
-	8,  // 2: granary.entity.v1.Part.cutoffs:type_name -> granary.entity.v1.Cutoff
-	9,  // 3: granary.entity.v1.Range.cursor:type_name -> granary.scan.v1.Cursor
+	9,  // 2: granary.entity.v1.Part.cutoffs:type_name -> granary.entity.v1.Cutoff
+	10, // 3: granary.entity.v1.Range.cursor:type_name -> granary.scan.v1.Cursor
 	1,  // 4: granary.entity.v1.Advance.ranges:type_name -> granary.entity.v1.Range
-	10, // 5: granary.entity.v1.Advance.deliveries:type_name -> granary.entity.v1.Delivery
+	11, // 5: granary.entity.v1.Advance.deliveries:type_name -> granary.entity.v1.Delivery
 	4,  // 6: granary.entity.v1.Advance.openings:type_name -> granary.entity.v1.Opening
-	11, // 7: granary.entity.v1.Advance.labels:type_name -> granary.entity.v1.Labelling
-	8,  // 8: granary.entity.v1.Advance.cutoffs:type_name -> granary.entity.v1.Cutoff
-	12, // 9: granary.entity.v1.Opening.open:type_name -> granary.entity.v1.Open
+	12, // 7: granary.entity.v1.Advance.labels:type_name -> granary.entity.v1.Labelling
+	9,  // 8: granary.entity.v1.Advance.cutoffs:type_name -> granary.entity.v1.Cutoff
+	13, // 9: granary.entity.v1.Opening.open:type_name -> granary.entity.v1.Open
 	10, // [10:10] is the sub-list for method output_type
 	10, // [10:10] is the sub-list for method input_type
 	10, // [10:10] is the sub-list for extension type_name
@@ -699,7 +759,7 @@ func file_granary_entity_v1_backfill_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_backfill_proto_rawDesc), len(file_granary_entity_v1_backfill_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
