@@ -26,6 +26,7 @@ const laterMethods = `      {"service": "granary.app.v1.AppService", "method": "
       {"service": "granary.app.v1.AppService", "method": "SendEvents"},
       {"service": "granary.app.v1.AppService", "method": "GetFeatures"},
       {"service": "granary.app.v1.AppService", "method": "PreviewEvent"},
+      {"service": "granary.app.v1.AppService", "method": "PreviewDeletion"},
       {"service": "granary.app.v1.AppService", "method": "ExplainDecision"},
       {"service": "granary.app.v1.AppService", "method": "ChangeLists"},
       {"service": "granary.app.v1.AppService", "method": "GetLists"},

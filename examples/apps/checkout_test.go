@@ -36,38 +36,49 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// checkout runs a shop through the template stripe-checkout, on a node in simulated time.
+// checkout runs a shop through the template stripe-checkout.
 type checkout struct {
-	*testing.T
+	*server
 	*shop
+}
+
+// server runs a template on a node in simulated time.
+type server struct {
+	*testing.T
+	node  *node.Node
 	conn  *grpc.ClientConn
 	app   *testapp.Client
 	ahead atomic.Int64
 }
 
 // now advances with each call, because simulated time stands still while the node works.
-func (c *checkout) now() time.Time {
-	return time.Now().Add(time.Duration(c.ahead.Add(int64(time.Microsecond))))
+func (s *server) now() time.Time {
+	return time.Now().Add(time.Duration(s.ahead.Add(int64(time.Microsecond))))
 }
 
 func newCheckout(t *testing.T) *checkout {
+	return &checkout{serve(t, "stripe-checkout"), newShop(*checkoutSeed)}
+}
+
+func serve(t *testing.T, template string) *server {
 	time.Sleep(time.Until(opening))
-	c, listener := &checkout{T: t, shop: newShop(*checkoutSeed)}, bufconn.Listen(64<<10)
-	o := node.Options{Catalog: testapp.Catalog(), Shards: 2, DataDir: "data", FS: vfs.NewMem(), Now: c.now}
+	s, listener := &server{T: t}, bufconn.Listen(64<<10)
+	o := node.Options{Catalog: testapp.Catalog(), Shards: 2, DataDir: "data", FS: vfs.NewMem(), Now: s.now}
 	process := must(node.Serve(t.Context(), node.ProcessOptions{Options: o, Listener: listener}))
+	s.node = process.Node()
 	dial := func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }
-	c.conn = must(grpc.NewClient("passthrough:///memory", grpc.WithContextDialer(dial),
+	s.conn = must(grpc.NewClient("passthrough:///memory", grpc.WithContextDialer(dial),
 		grpc.WithTransportCredentials(insecure.NewCredentials())))
 	t.Cleanup(func() {
-		_ = c.conn.Close() // fails only if it is closed
+		_ = s.conn.Close() // fails only if it is closed
 		err := process.Shutdown(context.WithoutCancel(t.Context()))
 		if err != nil {
 			t.Error(err)
 		}
 	})
-	c.app = testapp.New(t, c.conn)
-	c.app.Apply(apps.Source("stripe-checkout"))
-	return c
+	s.app = testapp.New(t, s.conn)
+	s.app.Apply(apps.Source(template))
+	return s
 }
 
 // runDays moves the node's clock once a day, and then sends that day's messages.

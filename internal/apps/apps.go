@@ -71,7 +71,7 @@ func New(catalog *grains.Catalog, router routing.Router, clock shardcall.Clock) 
 	s.Backfills = &backfill.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Lists: s.Lists, Locate: s.Locate,
 		Retrain: s.Retrain}
 	s.Retractions = &retract.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier}
-	s.Erase = &erase.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Locate: s.Locate}
+	s.Erase = &erase.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Locate: s.Locate, Lists: s.Lists}
 	s.Monitor = &monitor.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Retrain: s.Retrain, Timers: s.Timers}
 	s.Reviews = reviews.Service{Apps: s.Registry, Barrier: s.Barrier, Ingest: s.Ingest, Reads: s.Reads}
 	return s

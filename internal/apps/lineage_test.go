@@ -354,21 +354,18 @@ func TestErasureAfterAnEarlierReleaseRenamedTheOwner(t *testing.T) {
 	})
 }
 
-func TestDeletionScansOnlyAfterEventsHaveMoved(t *testing.T) {
+func TestDeletionSkipsTheEventsThatItsEntityOwns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // not parallel, because the process has one count of scanned records
 		time.Sleep(time.Until(time.Date(2027, 1, 1, 12, 0, 0, 0, time.UTC)))
-		const login = "  login: {key: login, features: {n: {count: sale}}}\n"
-		r := newLabelRig(t, 1, strings.Replace(byCard.file(), "decide:", login+"decide:", 1))
-		r.buy(1, "ada", "1")
-		r.buy(2, "bob", "2")
-		r.chargeBack(1)
-		r.apply(variant{"customer", "card", "30d"}.file())
+		r := newLabelRig(t, 1, withShops)
+		r.send(sale("ada", "x"), sale("bob", "x"))
+		r.apply(strings.Replace(cardsOnly, "  card:", "  customer:", 1))
 		before := scan.RecordsRead()
 		r.erase("customer", "ada")
 		if read := scan.RecordsRead() - before; read != 0 {
 			t.Errorf("the deletion scanned %d records", read)
 		}
-		r.wantStored("2", "")
+		r.wantRows("SELECT card FROM a_sale", "('bob')")
 	})
 }
 

@@ -33,7 +33,9 @@ func sealedYear(t *testing.T) *querier {
 	r.apply(`
 app: a
 events: {sale: {fields: {ref: int, at: time, card: string, cents: int}, id: ref, time: at}}
-entities: {card: {key: card, features: {n: {count: sale, over: 1d}}}}
+entities:
+  card: {key: card, features: {n: {count: sale, over: 1d}}}
+  price: {key: cents, features: {n: {count: sale, where: ref < 0}}}
 decide: {sale: {rules: [{name: busy, when: card.n > 99, then: decline}]}}`)
 	last, step := time.Date(2024, 3, 30, 0, 0, 0, 0, time.UTC), 365*24*time.Hour/time.Duration(*seals)
 	for n := range *seals {
@@ -76,6 +78,11 @@ func TestQuestionsOfAYearOfSmallSegments(t *testing.T) {
 			if got != want.rows || records > 0 || rows > uint64(want.read) {
 				t.Errorf("%s: got %d rows from %d records and %d rows of copies, want %v", where, got, records, rows, want)
 			}
+		}
+		before := rowsRead()
+		res := q.r.erase("price", "100")
+		if read := rowsRead() - before; len(res.Remaining) != salesPerSeal || read > uint64(all/20) {
+			t.Errorf("a deletion found %v in %d rows", res.Remaining, read)
 		}
 	})
 }

@@ -59,6 +59,7 @@ func (s *Service) Methods() []api.Method {
 		api.Unary(appv1.AppService_DeleteApp_FullMethodName, "DeleteApp", s.deleteApp).Needs(adminApp).HoldsShutdown(),
 		api.Unary(appv1.AppService_DeleteEntity_FullMethodName, "DeleteEntity", s.deleteEntity).
 			Needs(adminApp).HoldsShutdown().AlsoAt(deleteRoute),
+		api.Unary(appv1.AppService_PreviewDeletion_FullMethodName, "PreviewDeletion", s.previewDeletion).Needs(adminApp),
 		api.Unary(appv1.AppService_GetFeatures_FullMethodName, "GetFeatures", s.getFeatures).
 			Needs(readApp).LatencySensitive().AlsoAt(featureRoutes...),
 		api.Unary(appv1.AppService_PreviewEvent_FullMethodName, "PreviewEvent", s.previewEvent).
@@ -164,11 +165,6 @@ func (s *Service) rebuildApp(ctx context.Context, req *appv1.RebuildAppRequest) 
 
 func (s *Service) deleteApp(ctx context.Context, req *appv1.DeleteAppRequest) (*appv1.DeleteAppResponse, error) {
 	return &appv1.DeleteAppResponse{}, s.Apps.Registry.Delete(ctx, req.App)
-}
-
-func (s *Service) deleteEntity(ctx context.Context, req *appv1.DeleteEntityRequest,
-) (*appv1.DeleteEntityResponse, error) {
-	return s.Apps.Erase.DeleteEntity(ctx, req)
 }
 
 func (s *Service) getFeatures(ctx context.Context, req *appv1.GetFeaturesRequest) (*appv1.GetFeaturesResponse, error) {

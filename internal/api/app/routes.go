@@ -182,23 +182,3 @@ func parsePreview(r *http.Request, body []byte, req *appv1.PreviewEventRequest) 
 func renderPreview(_ *appv1.PreviewEventRequest, res *appv1.PreviewEventResponse) (int, []byte) {
 	return http.StatusOK, appjson.Preview(res).Close()
 }
-
-func parseDelete(r *http.Request, _ []byte, req *appv1.DeleteEntityRequest) error {
-	req.App, req.Entity, req.Key = r.PathValue("app"), r.PathValue("entity"), r.PathValue("key")
-	_, err := parseQuery(r.URL.RawQuery)
-	return err
-}
-
-func renderDelete(_ *appv1.DeleteEntityRequest, res *appv1.DeleteEntityResponse) (int, []byte) {
-	out := appjson.Object{}.With("existed", res.Existed)
-	if len(res.Remaining) > 0 {
-		out = out.With("remaining", res.Remaining)
-	}
-	if len(res.Dependents) > 0 {
-		out = out.With("dependents", res.Dependents)
-	}
-	if len(res.CopiedBy) > 0 {
-		out = out.With("copiedBy", res.CopiedBy)
-	}
-	return http.StatusOK, out.Close()
-}

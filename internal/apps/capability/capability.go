@@ -97,6 +97,7 @@ var (
 // Capabilities of release 0.7.0.
 var (
 	ErasedRetractions = Capability{app.DeletionsKind, 2, refused} // a retraction outlives its owner
+	KeptEvents        = Capability{app.DeletionsKind, 2, omitted} // a repeated deletion lists the same labels
 	LabelPaths        = Capability{app.RegistryKind, 3, refused}  // a label whose paths change is backfilled
 	MessageIDs        = Capability{app.EntityKind, 5, omitted}    // an id in a header such as svix-id is stored
 	Remnants          = Capability{app.CaseKind, 4, refused}      // labels still adjust an erased owner's recent events

@@ -2,42 +2,34 @@ package erase
 
 import (
 	"context"
-	"slices"
 
 	"github.com/granary-dev/granary/internal/apps/eventlog"
-	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/query/scan"
 )
 
-// deleteDependents deletes the keys of other entities that contain an owner's deleted grain key. It lists them instead
-// of reading the owner's history, which may have expired, and is gone when a failed deletion is repeated.
-func (e *erasure) deleteDependents(ctx context.Context, a *registry.App, entity *plan.Entity, key string) error {
-	for _, d := range a.Dependents(entity, key) {
-		keys, err := e.findDependents(ctx, d)
+// dependentsOf returns the keys of other entities that contain an owner's grain key. It lists them instead of reading
+// the owner's history, which may have expired, and is gone when a failed deletion is repeated.
+func (s *survey) dependentsOf(ctx context.Context, entity *plan.Entity, key string) (all []string, _ error) {
+	for _, d := range s.app.Dependents(entity, key) {
+		keys, err := s.findDependents(ctx, d)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		if len(keys) == 0 {
-			continue
+		if len(keys) > 0 {
+			s.response.Dependents = appendNew(s.response.Dependents, d.Entity.Name)
 		}
-		_, err = e.deleteGrains(ctx, keys...)
-		if err != nil {
-			return err
-		}
-		if !slices.Contains(e.response.Dependents, d.Entity.Name) {
-			e.response.Dependents = append(e.response.Dependents, d.Entity.Name)
-		}
+		all = append(all, keys...)
 	}
-	return nil
+	return all, nil
 }
 
 // findDependents returns the matching grain keys that store no events. It reports the events of the other matches,
 // because those also belong to the rest of their key.
-func (e *erasure) findDependents(ctx context.Context, d plan.KeyPattern) (keys []string, _ error) {
+func (s *survey) findDependents(ctx context.Context, d plan.KeyPattern) (keys []string, _ error) {
 	req := scan.Request{Source: scan.States, Name: app.EntityKind, Keys: scan.Prefix(d.Prefix()), Project: true}
-	for page, err := range scan.Serial(e.Grains.Caller).Pages(ctx, req) {
+	for page, err := range scan.Serial(s.Grains.Caller).Pages(ctx, req) {
 		if err != nil {
 			return nil, err
 		}
@@ -46,7 +38,7 @@ func (e *erasure) findDependents(ctx context.Context, d plan.KeyPattern) (keys [
 			if !d.Matches(key) {
 				continue
 			}
-			stores, err := e.noteEventsOf(ctx, key)
+			stores, err := s.noteEventsOf(ctx, key)
 			if err != nil {
 				return nil, err
 			}
@@ -59,12 +51,12 @@ func (e *erasure) findDependents(ctx context.Context, d plan.KeyPattern) (keys [
 }
 
 // noteEventsOf records a grain's events as remaining, and reports whether it has any.
-func (e *erasure) noteEventsOf(ctx context.Context, key string) (stores bool, _ error) {
-	for event, err := range (eventlog.Join{}).Owned(ctx, e.Grains, key, 0) {
+func (s *survey) noteEventsOf(ctx context.Context, key string) (stores bool, _ error) {
+	for event, err := range (eventlog.Join{}).Owned(ctx, s.Grains, key, 0) {
 		if err != nil {
 			return false, err
 		}
-		e.noteRemaining(event.RecordID, event.Type)
+		s.note(event.RecordID, event.Type, 0)
 		stores = true
 	}
 	return stores, nil

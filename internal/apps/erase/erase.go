@@ -2,21 +2,16 @@
 package erase
 
 import (
-	"cmp"
 	"context"
-	"fmt"
-
-	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/apps/backfill"
 	"github.com/granary-dev/granary/internal/apps/barrier"
-	"github.com/granary-dev/granary/internal/apps/entities"
+	"github.com/granary-dev/granary/internal/apps/lists"
 	"github.com/granary-dev/granary/internal/apps/locate"
 	"github.com/granary-dev/granary/internal/apps/registry"
-	"github.com/granary-dev/granary/internal/base/spelling"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -32,57 +27,29 @@ type Service struct {
 	Apps    *registry.Registry
 	Barrier *barrier.Waiter
 	Locate  *locate.Service
+	Lists   *lists.Service
 }
 
 // DeleteEntity is AppService.DeleteEntity.
 func (s *Service) DeleteEntity(ctx context.Context, req *appv1.DeleteEntityRequest,
 ) (*appv1.DeleteEntityResponse, error) {
-	a, err := s.Apps.LoadFresh(ctx, req.App)
+	found, err := s.survey(ctx, req)
+	if err == nil {
+		err = found.execute(ctx)
+	}
+	if err != nil {
+		return nil, explainFailure(err)
+	}
+	return found.response, nil
+}
+
+// Preview returns what [Service.DeleteEntity] would, and deletes nothing.
+func (s *Service) Preview(ctx context.Context, req *appv1.DeleteEntityRequest) (*appv1.DeleteEntityResponse, error) {
+	found, err := s.survey(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	// The grains of an earlier version may store events that have to be erased.
-	const earlier = "to delete a key of an earlier version, use granary grain delete " + app.EntityKind + "/APP/ENTITY/KEY"
-	named := cmp.Or(a.Active.Entity(req.Entity), a.Newest().Entity(req.Entity))
-	entity := cmp.Or(named, plan.FindGeneration(a.State, req.Entity))
-	if entity == nil {
-		return nil, answer.InvalidCode(codes.NotFound, registry.UnknownEntity, "entity", "%s; %s",
-			spelling.Unknown("entity", req.Entity, spec.Names(a.Active.Entities)), earlier)
-	}
-	active, newest := a.Active.ByGrainName(entity.GrainName()), a.Newest().ByGrainName(entity.GrainName())
-	if named != nil && active != nil && newest != nil && active.Generation != newest.Generation {
-		return nil, &answer.Refusal{Code: codes.FailedPrecondition, Reason: registry.KeyChanging, Message: fmt.Sprintf(
-			"version %d changes the key of %s, so the key may stand for two people; repeat the deletion with the new key "+
-				"once that version is active, or roll it back", a.Pending.Number, entity.Name)}
-	}
-	key, err := entity.ParseKey(req.Key)
-	if err != nil {
-		return nil, answer.Invalid(registry.InvalidKey, "key", "%v; %s", err, earlier)
-	}
-	if err := s.checkUpgrade(ctx, a, key); err != nil {
-		return nil, err
-	}
-	e := s.newErasure(req.App)
-	if _, err := e.deleteGrains(ctx, key); err != nil {
-		return nil, err
-	}
-	if named != nil { // a name with a generation has no others
-		if err := e.deleteOldKeys(ctx, a, entity, key); err != nil {
-			return nil, err
-		}
-	}
-	err = e.deleteDependents(ctx, a, entity, key)
-	if err != nil {
-		return nil, err
-	}
-	if err := e.findRemainingLabels(ctx, a, entity); err != nil {
-		return nil, err
-	}
-	e.response.Remaining = e.countRemaining()
-	if e.response.Existed && active != nil {
-		e.response.CopiedBy = a.Active.CopiedBy(active)
-	}
-	return e.response, nil
+	return found.response, nil
 }
 
 // DeleteGrain deletes the entity with a grain key and the copies of its events, so that no backfill or label restores
@@ -108,17 +75,13 @@ func (s *Service) DeleteGrain(ctx context.Context, key string) (*v1.DeleteGrainR
 // erasure is one request to delete a key of an app.
 type erasure struct {
 	*Service
-	app      string
-	response *appv1.DeleteEntityResponse
-	// started has the grain keys that it has started to delete, and cases the keys of their events' cases.
-	started, cases map[string]bool
-	// remaining has the type of each event that it cannot erase.
-	remaining map[entities.RecordID]string
+	app string
+	// started has the grain keys that it has started to delete.
+	started map[string]bool
 }
 
 func (s *Service) newErasure(name string) *erasure {
-	return &erasure{Service: s, app: name, response: &appv1.DeleteEntityResponse{}, started: map[string]bool{},
-		cases: map[string]bool{}, remaining: map[entities.RecordID]string{}}
+	return &erasure{Service: s, app: name, started: map[string]bool{}}
 }
 
 // deleteGrains returns the result of the last key.
@@ -139,13 +102,17 @@ func (e *erasure) deleteGrains(ctx context.Context, keys ...string) (*v1.DeleteG
 		if err == nil { // the events that arrived meanwhile were deleted too
 			_, err = e.mark(ctx, keys[i], deletions[i].Seq)
 		}
-		e.response.Existed = e.response.Existed || res.GetRecords() > 0
 	}
+	return res, explainFailure(err)
+}
+
+// explainFailure replaces an error after which the deletion should be repeated. It accepts nil.
+func explainFailure(err error) error {
 	if err != nil && answer.Of(err).RetryAfter > 0 {
-		return nil, answer.Outcome(actors.Unavailable, "the key may not be deleted yet, because a shard is unavailable or "+
+		return answer.Outcome(actors.Unavailable, "the key may not be deleted yet, because a shard is unavailable or "+
 			"has events on their way; check granary status and repeat the deletion")
 	}
-	return res, err
+	return err
 }
 
 // mark returns the seq of a marker. A key's second marker names its first, which shows that the deletion has finished.

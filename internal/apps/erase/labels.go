@@ -17,8 +17,7 @@ import (
 // chargebacks. It comes first, so that a deletion that fails can be repeated.
 func (c *closer) eraseLabels(ctx context.Context) (err error) {
 	keys := slices.Sorted(maps.Keys(c.owners))
-	reportsOthers := c.erasure != nil && len(c.app.Active.LabellingEvents()) > 0
-	if !reportsOthers && !c.app.State.HasAliases { // saves reading the other cases
+	if !c.app.State.HasAliases { // saves reading the other cases
 		keys, err = c.withStores(ctx, keys)
 	}
 	if err == nil {
@@ -26,11 +25,6 @@ func (c *closer) eraseLabels(ctx context.Context) (err error) {
 	}
 	if err != nil {
 		return err
-	}
-	if c.erasure != nil {
-		for _, key := range keys {
-			c.erasure.cases[key] = true
-		}
 	}
 	keys, err = c.withStores(ctx, keys)
 	if err != nil {

@@ -1,83 +1,128 @@
 package erase
 
 import (
-	"cmp"
 	"context"
+	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
+	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/apps/eventlog"
-	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
-	"github.com/granary-dev/granary/internal/query/scan"
+	"github.com/granary-dev/granary/persistence/entry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-type visitor func(entities.RecordID, *plan.Stored)
+const (
+	// maxListed bounds the remaining entries of a response.
+	maxListed = 1000
+	// hashesPerRecord bounds a [pb.KeptEvents].
+	hashesPerRecord = 4096
+)
 
-// scanEvents visits the selected events, if the active version declares them.
-func (e *erasure) scanEvents(ctx context.Context, a *registry.App, selected []scan.AppEvents, visit visitor) error {
-	req := eventlog.Request(e.app, app.EventType)
-	req.AppEvents, req.Details = selected, false
-	for event, err := range (eventlog.Join{}).Events(ctx, scan.Serial(e.Grains.Caller).Pages(ctx, req)) {
-		if err != nil {
-			return err
+// foundEvent is an event of the deleted key in another grain.
+type foundEvent struct {
+	name string
+	// hash is 0 if the key suffices to find the event again.
+	hash uint64
+}
+
+func (s *survey) note(id entities.RecordID, name string, hash uint64) {
+	if s.found[id.Owner] == nil {
+		s.found[id.Owner] = map[uint64]foundEvent{}
+	}
+	s.found[id.Owner][id.Seq] = foundEvent{strings.Clone(name), hash}
+}
+
+// noteIndirect records an event that only the erased events link to the key.
+func (s *survey) noteIndirect(e *eventlog.Event) { s.note(e.RecordID, e.Type, recordHash(e)) }
+
+// recordHash is stored, so it must not change.
+func recordHash(e *eventlog.Event) uint64 {
+	return max(1, app.KeyHash(fmt.Sprintf("%s %d %d", e.Owner, e.Seq, e.Arrived)))
+}
+
+// keptKey returns the key of the grain of [app.DeletionsKind] whose history has the [pb.KeptEvents].
+func (s *survey) keptKey() string { return app.DeletionRef(s.key).Key + "/kept" }
+
+// remember journals the hashes of the indirect events, for [survey.recall].
+func (s *survey) remember(ctx context.Context) error {
+	if !capability.KeptEvents.ActiveIn(s.Grains.Catalog) {
+		return nil
+	}
+	byType := map[string][]uint64{}
+	for _, events := range s.found {
+		for _, e := range events {
+			if e.hash != 0 && !s.remembered[e.hash] {
+				byType[e.name] = append(byType[e.name], e.hash)
+			}
 		}
-		if stored := event.Read(a.App); stored.Event != nil {
-			visit(event.RecordID, &stored)
+	}
+	for _, name := range slices.Sorted(maps.Keys(byType)) {
+		slices.Sort(byType[name])
+		for hashes := range slices.Chunk(byType[name], hashesPerRecord) {
+			_, err := s.Grains.CommitToAll(ctx, &pb.KeptEvents{Type: name, Hashes: hashes}, app.DeletionsKind+"/"+s.keptKey())
+			if err != nil {
+				return err
+			}
 		}
 	}
 	return nil
 }
 
-// noteRemaining records an event of some type that stays in its grain.
-func (e *erasure) noteRemaining(id entities.RecordID, event string) { e.remaining[id] = event }
-
-// countRemaining returns the remaining events by grain and type. A grain may have been deleted after it was noted.
-func (e *erasure) countRemaining() (all []*appv1.RemainingEvents) {
-	counts := map[[2]string]uint32{}
-	for id, event := range e.remaining {
-		if !e.started[id.Owner] {
-			counts[[2]string{app.EntityGrain(id.Owner), event}]++
+// recall notes the indirect events of earlier deletions that are still stored.
+func (s *survey) recall(ctx context.Context) error {
+	types := map[string][]*plan.Reference{}
+	err := s.Grains.FoldInputs(ctx, app.DeletionsKind, s.keptKey(), new(uint64), func(r *entry.Record) error {
+		kept := &pb.KeptEvents{}
+		err := kept.UnmarshalVT(r.Payload)
+		types[kept.Type] = nil
+		for _, hash := range kept.Hashes {
+			s.remembered[hash] = true
 		}
-	}
-	for key, count := range counts {
-		all = append(all, &appv1.RemainingEvents{Grain: key[0], Event: key[1], Count: count})
-	}
-	slices.SortFunc(all, func(a, b *appv1.RemainingEvents) int {
-		return cmp.Or(cmp.Compare(a.Grain, b.Grain), cmp.Compare(a.Event, b.Event))
+		return err
 	})
-	return all
-}
-
-// findRemainingLabels reports the events that label the erased ones, but are stored with another entity or in a shared
-// grain. It has to scan, because a case does not know the retracted ones. An event of another key of the same entity
-// belongs to that key.
-func (e *erasure) findRemainingLabels(ctx context.Context, a *registry.App, entity *plan.Entity) error {
-	if len(e.cases) == 0 {
-		return nil
+	if err != nil {
+		return err
 	}
-	var selected []scan.AppEvents
-	for _, event := range a.Active.LabellingEvents() {
-		stored, err := e.Locate.NewLocator(ctx, a, event)
+	for event, err := range s.search(ctx, types, nil) {
 		if err != nil {
 			return err
 		}
-		if !stored.Labelling || event.HasOtherOwner(entity.GrainName()) {
-			selected = append(selected, scan.AppEvents{App: e.app, Type: event.Name})
+		if s.remembered[recordHash(event)] {
+			s.noteIndirect(event)
 		}
 	}
-	if len(selected) == 0 {
-		return nil
-	}
-	return e.scanEvents(ctx, a, selected, func(id entities.RecordID, stored *plan.Stored) {
-		_, owner, _ := plan.SplitKey(id.Owner)
-		_, _, given := stored.Labels(0)
-		labelsErased := slices.ContainsFunc(given, func(l *pb.Labelling) bool { return e.cases[plan.SubjectOf(l)] })
-		if labelsErased && owner != entity.GrainName() {
-			e.noteRemaining(id, stored.Event.Name)
+	return nil
+}
+
+// keptGrains returns the keys of the grains with remaining events, in order.
+func (s *survey) keptGrains() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.found)), func(key string) bool { return s.erased[key] })
+}
+
+// reportRemaining counts the remaining events by grain and type.
+func (s *survey) reportRemaining() {
+	for _, owner := range s.keptGrains() {
+		counts := map[string]uint32{}
+		for _, e := range s.found[owner] {
+			counts[e.name]++
 		}
-	})
+		for _, name := range slices.Sorted(maps.Keys(counts)) {
+			if len(s.response.Remaining) == maxListed {
+				s.response.Truncated = true
+				return
+			}
+			left := &appv1.RemainingEvents{Grain: app.EntityGrain(owner), Event: name, Count: counts[name],
+				Exclusive: s.exclusive[owner]}
+			if s.ownsItsActivity(owner) { // it may have remaining events of its own
+				left.Entity, left.Key = s.app.NameOf(owner)
+			}
+			s.response.Remaining = append(s.response.Remaining, left)
+		}
+	}
 }

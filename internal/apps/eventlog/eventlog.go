@@ -111,6 +111,23 @@ var decisionID = (&appv1.Decision{}).ProtoReflect().Descriptor().Fields().ByName
 // DecodeRecord is [Decode] for a record of one grain's history.
 func DecodeRecord(r *actors.HistoryRecord) (*Event, error) { return Decode(new(rowOf(r))) }
 
+// Journaled returns the event in a record of any outcome, without the results of its turn. It returns nil for a mark,
+// and for any other message. The result shares the row's memory.
+func Journaled(row scan.Row) *Event {
+	if row.Type != app.EventType {
+		return nil
+	}
+	e := &Event{Event: &pb.Event{}, RecordID: idOf(&row), Arrived: row.Time}
+	err := e.UnmarshalVTUnsafe(row.Data)
+	if err != nil || e.Mark != nil {
+		return nil
+	}
+	return e
+}
+
+// JournaledRecord is [Journaled] for a record of one grain's history.
+func JournaledRecord(r *actors.HistoryRecord) *Event { return Journaled(rowOf(r)) }
+
 func rowOf(r *actors.HistoryRecord) scan.Row {
 	row := scan.Row{Key: r.Key, Seq: r.Seq, Time: r.Time, Type: r.Event, Data: r.Payload, Value: r.Value(),
 		Source: []byte(r.Source), ID: r.ID, Position: entry.Position{Index: r.Index}}

@@ -55,11 +55,26 @@ func (r *run) erase(entity string, key int) {
 	if slices.ContainsFunc(r.model.Records, (*model.Record).Misfiled) {
 		res.Remaining = slices.DeleteFunc(res.Remaining, func(e *appv1.RemainingEvents) bool { return e.Event == "dispute" })
 	}
-	r.compare("erasure", "what remains", fmt.Sprint(res.Remaining), model.Exactly("[]"))
 	r.model.Erase(entity, key)
+	r.checkRemaining(entity, key, res.Remaining)
 	if r.punctual || r.app().ShopsExpire { // a clock jump does not age the erased records in the node's cache
 		r.restart(r.ctx, false)
 	}
+}
+
+// checkRemaining compares what a deletion has listed with the other owners' payments and logins that have its key.
+func (r *run) checkRemaining(entity string, key int, remaining []*appv1.RemainingEvents) {
+	hasRoles := entity == "card" && r.anyVersion(1, func(a *model.App) bool { return a.Roles })
+	want := r.model.Select(func(e *model.Record) bool {
+		return e.Erased == 0 && (e.Keys[entity] == key || hasRoles && e.Keys["recipient"] == key)
+	})
+	listed := 0
+	for _, e := range remaining {
+		if e.Event != "line" {
+			listed += int(e.Count)
+		}
+	}
+	r.compare("erasure", fmt.Sprint("the number of events in ", remaining), listed, model.Exactly(len(want)))
 }
 
 // idle lets all shops expire except one, which logins keep alive.

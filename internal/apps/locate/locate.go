@@ -23,14 +23,17 @@ type Service struct {
 	Apps    *registry.Registry
 	Barrier *barrier.Waiter
 
-	versions *lru.Cache[string, *versionSummary]
-	losses   *lru.Cache[string, *caseLosses]
+	versions   *lru.Cache[string, *versionSummary]
+	losses     *lru.Cache[string, *caseLosses]
+	references *lru.Cache[string, referenceLog]
 }
 
 // New returns a service with empty caches.
 func New(apps *registry.Registry, waiter *barrier.Waiter) *Service {
 	return &Service{Grains: apps.Grains, Apps: apps, Barrier: waiter,
-		versions: lru.New[string, *versionSummary](registry.MaxApps), losses: lru.New[string, *caseLosses](registry.MaxApps)}
+		references: lru.New[string, referenceLog](registry.MaxApps),
+		versions:   lru.New[string, *versionSummary](registry.MaxApps),
+		losses:     lru.New[string, *caseLosses](registry.MaxApps)}
 }
 
 // Locator tells one query where the events of one type are stored. It covers the events that were acknowledged before

@@ -17,7 +17,7 @@ import (
 // The grain APP lists the deletions in its history, which must never expire. Turns read the grain APP/HASH of one key.
 var deletions = grains.Kind[*pb.Deleted]{
 	Name: DeletionsKind, Version: 2, Doc: "The hashes of an app's deleted keys.",
-	Handlers: grains.Handlers[*pb.Deleted]{grains.On(stampDeletion), grains.On(keepRetractions)},
+	Handlers: grains.Handlers[*pb.Deleted]{grains.On(stampDeletion), grains.On(keepRetractions), grains.On(noteKept)},
 	Earlier:  []grains.Logic[*pb.Deleted]{{Version: 1, Handlers: grains.Handlers[*pb.Deleted]{grains.On(stampDeletion)}}},
 }
 
@@ -28,6 +28,9 @@ func stampDeletion(t *grains.Turn, s *pb.Deleted, _ *pb.Deletion) error {
 
 // keepRetractions only journals its event, for the readers of history.
 func keepRetractions(*grains.Turn, *pb.Deleted, *pb.ErasedRetractions) error { return nil }
+
+// noteKept only journals its event, for a repeated deletion.
+func noteKept(*grains.Turn, *pb.Deleted, *pb.KeptEvents) error { return nil }
 
 // DeletionRef returns the grain that knows when the entity with a grain key was last deleted.
 func DeletionRef(key string) grains.Ref {

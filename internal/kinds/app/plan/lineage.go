@@ -180,13 +180,3 @@ func labelledBy(s *appv1.Spec, event *appv1.EventSpec) (of, by string) {
 	}
 	return "", ""
 }
-
-// LabellingEvents returns the types of events that exist to label others, such as chargebacks.
-func (v *Version) LabellingEvents() (events []*Event) {
-	for _, event := range v.Events {
-		if of, _ := labelledBy(v.Spec, event.EventSpec); of != "" {
-			events = append(events, event)
-		}
-	}
-	return events
-}

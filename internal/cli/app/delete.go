@@ -1,0 +1,211 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+
+	"github.com/granary-dev/granary/internal/cli"
+	"github.com/granary-dev/granary/internal/kinds/app/table"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+const useUpgradedNode = "repeat the command with an upgraded node as --target"
+
+// deletion is one run of app delete.
+type deletion struct {
+	appv1.DeleteEntityRequest
+	dryRun bool
+}
+
+func deleteCommand(a *cli.App, t *cli.Target) *cobra.Command {
+	var yes bool
+	d := &deletion{}
+	cmd := &cobra.Command{
+		Use:   "delete APP ENTITY KEY",
+		Short: "Delete one key of an entity",
+		Long: `Deletes the features of one key, and the events that are stored with it. This cannot be undone. Those events
+leave first, last and top of other entities, but stay in their other features. Their chargebacks are deleted too, as are
+the key's events from before the entity's key changed, and the keys that contain it, such as ada/eur of
+[customer, currency]. ENTITY@0 names the entity's first keys.
+
+The command searches the app's history for events of other owners that have the key or label its events. It lists each
+such owner with the command that deletes it, and then fails, also when it is repeated and with --dry-run. The events
+that name an item of a ranking are only counted.
+
+Use --with-owners only for a person's key. It also deletes a user's cookies with their events from before the login,
+unless another user has logged in with them.
+
+JSON output: app, entity, key, dryRun, existed, owners and dependents (also deleted), remaining (grain, event, count,
+exclusive, command), truncated, mentions, spared (the generations that keep an equal key), and the other places that may
+keep its values: copiedBy (features), countedBy (entities), timers, lists and feeds.`,
+		Example: `  granary app delete payments card c1 --yes
+  granary app delete store user ada --with-owners --dry-run`,
+		Args:              cli.ExactArgs(3, `an app, an entity and a key; "granary app rm" deletes an app`),
+		ValidArgsFunction: Complete(t, entityNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			d.App, d.Entity, d.Key = args[0], args[1], args[2]
+			if !yes && !d.dryRun {
+				return cli.Usage(cmd, "deleting %s cannot be undone; add --yes to confirm", d.subject())
+			}
+			allowScan(cmd, t)
+			line := a.NewLiveLine()
+			line.Show("searching the history for " + d.subject())
+			r, err := d.call(cmd.Context(), appv1.NewAppServiceClient(t.For(cmd)))
+			line.Clear()
+			if err != nil {
+				return err
+			}
+			err = a.Result(d.view(r), d.describe(r))
+			if err != nil {
+				return err
+			}
+			return d.checkComplete(r)
+		},
+	}
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "confirm the deletion; required without --dry-run")
+	cmd.Flags().BoolVar(&d.dryRun, "dry-run", false, "show what would be deleted and what would remain")
+	cmd.Flags().BoolVar(&d.WithOwners, "with-owners", false,
+		"also delete the other owners of its events that store nobody else's")
+	return cmd
+}
+
+func (d *deletion) subject() string { return cli.Plain(d.Entity + " " + d.Key + " of " + d.App) }
+
+// call has its own method for a dry run, because an older node would ignore a field and delete the key.
+func (d *deletion) call(ctx context.Context, client appv1.AppServiceClient) (*appv1.DeleteEntityResponse, error) {
+	if !d.dryRun {
+		return client.DeleteEntity(ctx, &d.DeleteEntityRequest)
+	}
+	r, err := client.PreviewDeletion(ctx,
+		&appv1.PreviewDeletionRequest{App: d.App, Entity: d.Entity, Key: d.Key, WithOwners: d.WithOwners})
+	if f, ok := errors.AsType[*cli.Failure](err); ok && f.Code == cli.CodeName(codes.Unimplemented) {
+		return nil, cli.Fail(useUpgradedNode, "app delete: --dry-run needs a node of release 0.7.0 or later")
+	}
+	return r.GetDeletion(), err
+}
+
+// commandLine quotes the arguments, and keeps one that starts with a dash from being read as a flag.
+func commandLine(command string, args ...string) string {
+	if slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") }) {
+		command += " --"
+	}
+	for _, arg := range args {
+		command += " " + cli.ShellQuote(arg)
+	}
+	return "granary " + command
+}
+
+// removal returns the command that erases some remaining events, with all others in their grain.
+func (d *deletion) removal(left *appv1.RemainingEvents) string {
+	if left.Entity == "" {
+		return commandLine("grain delete --yes", left.Grain)
+	}
+	return commandLine("app delete --yes", d.App, left.Entity, left.Key)
+}
+
+func (d *deletion) view(r *appv1.DeleteEntityResponse) map[string]any {
+	remaining := []map[string]any{}
+	for _, left := range r.Remaining {
+		remaining = append(remaining, map[string]any{"grain": left.Grain, "event": left.Event, "count": left.Count,
+			"exclusive": left.Exclusive, "command": d.removal(left)})
+	}
+	return map[string]any{"app": d.App, "entity": d.Entity, "key": d.Key, "dryRun": d.dryRun, "existed": r.Existed,
+		"owners": orEmpty(r.Owners), "dependents": orEmpty(r.Dependents), "remaining": remaining, "truncated": r.Truncated,
+		"mentions": r.Mentions, "spared": orEmpty(r.Spared), "copiedBy": orEmpty(r.CopiedBy),
+		"countedBy": orEmpty(r.CountedBy), "timers": orEmpty(r.Timers), "lists": orEmpty(r.Lists), "feeds": orEmpty(r.Feeds)}
+}
+
+// deletionText collects lines that are safe for a terminal.
+type deletionText []string
+
+func (t *deletionText) addf(format string, args ...any) {
+	*t = append(*t, cli.Plain(fmt.Sprintf(format, args...)))
+}
+
+func (t *deletionText) addNames(text string, names []string) {
+	if len(names) > 0 {
+		t.addf("%s %s", text, strings.Join(names, ", "))
+	}
+}
+
+func (d *deletion) tense(past, conditional string) string {
+	if d.dryRun {
+		return conditional
+	}
+	return past
+}
+
+func (d *deletion) describe(r *appv1.DeleteEntityResponse) string {
+	text := deletionText{d.subject() + " does not exist"}
+	if r.Existed {
+		text[0] = d.tense("deleted ", "would delete ") + d.subject()
+	}
+	also := d.tense("also deleted", "would also delete")
+	text.addNames(also+" its keys of", r.Dependents)
+	for _, grain := range r.Owners {
+		text.addf("%s %s", also, grain)
+	}
+	text.addNames("the stored decisions of other keys may keep its values in", r.CopiedBy)
+	text.addNames("until retention removes them, its key and counted values may stay in the histories of", r.CountedBy)
+	text.addNames("until 48 hours after they are due, its key may stay in the timers", r.Timers)
+	text.addNames("its messages may stay in the topics and dead-letter topics of the subscriptions", r.Feeds)
+	return strings.Join(append(text, d.describeKept(r)...), "\n")
+}
+
+func (d *deletion) describeKept(r *appv1.DeleteEntityResponse) (text deletionText) {
+	kept := d.tense("kept", "would keep")
+	for _, generation := range r.Spared {
+		text.addf("%s the equal key of %s, whose events now have another key; to delete it, run: %s", kept, generation,
+			commandLine("app delete --yes", d.App, generation, d.Key))
+	}
+	for _, list := range r.Lists {
+		command := commandLine("app list --remove="+cli.ShellQuote(d.Key), d.App, list)
+		if table.IsBuiltIn(list) {
+			command = commandLine("app unlist", d.App, d.Entity, d.Key)
+		}
+		text.addf("%s its entry in %s; to remove it, run: %s", kept, list, command)
+	}
+	if r.Mentions > 0 {
+		text.addf("%s %s of other owners with this item", kept, cli.Plural(r.Mentions, "event"))
+	}
+	for i, left := range r.Remaining {
+		text.addf("%s %s in %s", kept, cli.Plural(left.Count, left.Event+" event"), left.Grain)
+		switch {
+		case i+1 < len(r.Remaining) && r.Remaining[i+1].Grain == left.Grain:
+		case left.Exclusive:
+			text.addf("  it has no events of another %s; to delete it, run: %s", d.Entity, d.removal(left))
+		default:
+			text.addf("  it may have other people's data; to delete all of it, run: %s", d.removal(left))
+		}
+	}
+	if r.Truncated {
+		text.addf("more events have the key than are shown")
+	}
+	if !r.Searched {
+		text.addf("other owners may keep more of its events, because this node is too old to search for them")
+	}
+	return text
+}
+
+// checkComplete fails if events of the key remain.
+func (d *deletion) checkComplete(r *appv1.DeleteEntityResponse) error {
+	next := "check each grain with granary grain history before you delete it, or let retention remove the events"
+	switch {
+	case d.WithOwners && !r.Searched:
+		return cli.Fail(useUpgradedNode, "app delete: --with-owners needs a node of release 0.7.0 or later")
+	case len(r.Remaining) == 0 && (!r.Truncated || r.Mentions > 0):
+		return nil
+	case len(r.Remaining) == 0:
+		next = "repeat the deletion to find the rest"
+	case slices.ContainsFunc(r.Remaining, (*appv1.RemainingEvents).GetExclusive):
+		next = "if the key is a person, add --with-owners to delete the grains without events of another " + d.Entity
+	}
+	return cli.Fail(next, "app delete: some events of %s %s with other owners", d.subject(),
+		d.tense("remain", "would remain"))
+}
