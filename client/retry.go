@@ -38,6 +38,7 @@ const laterMethods = `      {"service": "granary.app.v1.AppService", "method": "
       {"service": "granary.app.v1.CatalogService", "method": "ListItems"},
       {"service": "granary.app.v1.CatalogService", "method": "RemoveItems"},
       {"service": "granary.app.v1.CatalogService", "method": "ReportFeed"},
+      {"service": "granary.app.v1.CatalogService", "method": "CheckItems"},
       {"service": "granary.app.v1.LabelService", "method": "MatchLabels"},
       {"service": "granary.app.v1.RetractionService", "method": "RetractEvents"},
       {"service": "granary.app.v1.RetractionService", "method": "UndoImport"},

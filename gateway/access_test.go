@@ -38,7 +38,7 @@ var permitted = map[string]string{
 	// These requests name no app, or another one. TestAppRoles checks their scopes.
 	"publish admin": `AppService/SendEvents AppService/StreamEvents /apps/{app}/events/{event} ReviewService/MarkCase
 		AppService/Rank /apps/{app}/rank/{event} CatalogService/RemoveItems LabelService/MatchLabels
-		SourceService/SendToSource /apps/{app}/sources/{source} CatalogService/ReportFeed`,
+		SourceService/SendToSource /apps/{app}/sources/{source} CatalogService/ReportFeed CatalogService/CheckItems`,
 	"read admin": `AppService/GetAppVersion AppService/GetFeatures AppService/PreviewEvent /apps/{app}/preview/{event}
 		AppService/ExplainDecision /apps/{app}/events/{event}/{id} ReviewService/GetCase
 		AppService/GetAppStats /apps/{app}/stats AppService/GetLists /apps/{app}/lists /apps/{app}/lists/{name}

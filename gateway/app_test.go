@@ -284,6 +284,7 @@ func TestAppRoles(t *testing.T) {
 			{"read", "GrainService/List", &v1.ListRequest{Kind: "granary.entity", Prefix: app + "/"}},
 			{"publish", appv1.CatalogService_RemoveItems_FullMethodName, &appv1.RemoveItemsRequest{App: app}},
 			{"publish", appv1.CatalogService_ReportFeed_FullMethodName, &appv1.ReportFeedRequest{App: app}},
+			{"publish", appv1.CatalogService_CheckItems_FullMethodName, &appv1.CheckItemsRequest{App: app}},
 			{"admin", appv1.AppService_AcceptTraining_FullMethodName, &appv1.AcceptTrainingRequest{App: app}},
 			{"admin", appv1.RetractionService_RetractEvents_FullMethodName, &appv1.RetractEventsRequest{App: app}},
 			{"admin", appv1.RetractionService_UndoImport_FullMethodName, &appv1.UndoImportRequest{App: app}},

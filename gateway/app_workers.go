@@ -5,6 +5,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/apps/decisionmetrics"
 	"github.com/granary-dev/granary/internal/apps/erase"
+	"github.com/granary-dev/granary/internal/apps/itemcheck"
 	"github.com/granary-dev/granary/internal/apps/monitor"
 	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/broker/feed"
@@ -50,6 +51,12 @@ func (g *Gateway) monitorApps(b *backend) {
 	}
 	g.life.Run(faults.Run)
 	g.life.Run(b.apps.Sources.Run)
+	g.life.Run(func(ctx context.Context) {
+		for ctx.Err() == nil {
+			b.apps.Catalogs.CheckRecent(ctx, b.broker.Problems)
+			b.apps.Grains.Clock.Wait(ctx, nil, itemcheck.Period)
+		}
+	})
 	g.life.Run(func(ctx context.Context) {
 		for ctx.Err() == nil {
 			b.apps.Rankings.Lengths.Check(b.broker.Problems)

@@ -43,8 +43,8 @@ type Services struct {
 	Sources     *source.Service
 	Timers      *timers.Service
 	Rankings    *rank.Service
-	Catalogs    rank.Catalogs
 	Reads       *read.Service
+	Catalogs    rank.Catalogs
 	Retrain     *retrain.Service
 	Backfills   *backfill.Service
 	Retractions *retract.Service
@@ -65,8 +65,8 @@ func New(catalog *grains.Catalog, router routing.Router, clock shardcall.Clock) 
 	s.Sources = &source.Service{Grains: g, Apps: s.Registry, Ingest: s.Ingest}
 	s.Timers = &timers.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Ingest: s.Ingest, Started: clock.Now()}
 	s.Rankings = rank.New(s.Registry, s.Lists, s.Ingest)
-	s.Catalogs = rank.Catalogs{Apps: s.Registry, Ingest: s.Ingest}
 	s.Reads = &read.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Lists: s.Lists, Rankings: s.Rankings}
+	s.Catalogs = rank.Catalogs{Apps: s.Registry, Ingest: s.Ingest, GetFeatures: s.Reads.Features}
 	s.Retrain = &retrain.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Lists: s.Lists, Locate: s.Locate}
 	s.Backfills = &backfill.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Lists: s.Lists, Locate: s.Locate,
 		Retrain: s.Retrain}

@@ -43,6 +43,8 @@ type AppEvent struct {
 type AppSchema struct {
 	// Multiply has decimal factors for numeric fields.
 	Multiply map[string]string
+	// SKUs has, for a field or FIELD.MEMBER, the path of a file that gives each SKU its product.
+	SKUs map[string]string
 	// Warn receives a message for each declared field that the file lacks.
 	Warn func(string)
 	// Labels are read from their own columns, and never become fields.
@@ -95,6 +97,10 @@ func (s *AppSchema) Read(ctx context.Context, in io.ReaderAt, o Options) (*Set[A
 	if err != nil {
 		return nil, err
 	}
+	err = s.readSKUs(ctx, fields, o.Options)
+	if err != nil {
+		return nil, err
+	}
 	var wanted []tabular.Field
 	for _, f := range fields {
 		wanted = append(wanted, s.wanted(f))
@@ -115,8 +121,8 @@ func (s *AppSchema) Read(ctx context.Context, in io.ReaderAt, o Options) (*Set[A
 	for i, f := range fields {
 		f.column = t.Columns[i]
 	}
-	p := &appParser{AppSchema: s, labels: slices.Clone(t.Columns[len(fields):])}
-	p.catalog.items, p.catalog.attributes = AttributesOf(s.declared)
+	p := &appParser{AppSchema: s, kept: t.Kept, labels: slices.Clone(t.Columns[len(fields):])}
+	p.catalog.items, p.catalog.attributes = plan.AttributesOf(s.declared)
 	defer p.catalog.keys.Close()
 	p.fields = s.withoutLabels(t, fields, p.labels)
 	p.labelled = slices.ContainsFunc(p.labels, (*tabular.Column).Present)
@@ -194,6 +200,9 @@ type appParser struct {
 	whole bool
 	// unwraps means that the rows are change records, from which the import takes the fields out.
 	unwraps bool
+	// kept has the columns without a field, and tooLong the names of those that some row had no room for.
+	kept    []*tabular.Column
+	tooLong []string
 	// These are reused for each row.
 	hashed, members []tabular.Member
 	values          []string
@@ -217,6 +226,7 @@ func (a *appParser) convert(r *tabular.Row) bool {
 		if !a.timed {
 			s.checkTotal(r, converted)
 		}
+		sent = a.mapSKUs(r, s, sent)
 		if r.Err != nil {
 			return false
 		}
@@ -252,6 +262,7 @@ func (a *appParser) assemble(r *tabular.Row) string {
 	}
 	o.sort()
 	a.buffer = o.append(a.buffer[:0])
+	a.fit(r)
 	return string(a.buffer)
 }
 

@@ -4,55 +4,14 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/granary-dev/granary/internal/base/excerpt"
 	"github.com/granary-dev/granary/internal/base/extsort"
 	"github.com/granary-dev/granary/internal/dataset/tabular"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
-	"github.com/granary-dev/granary/internal/kinds/rule"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
-
-// Attribute is a feature that has the latest value of a field of a catalogue.
-type Attribute struct {
-	*appv1.Feature
-	// Index is that of the field in a row.
-	Index int
-	where *rule.Expression // or nil
-	event *plan.Event
-}
-
-// AttributesOf returns the items that an event describes, and their attributes. It returns nil without replaces.
-func AttributesOf(e *plan.Event) (items *plan.Target, all []Attribute) {
-	items, _ = e.Subject()
-	if items == nil {
-		return nil, nil
-	}
-	for _, f := range items.Features {
-		isLatest := f.Whole && f.Aggregate == appv1.Aggregate_AGGREGATE_LAST
-		if !isLatest || f.Event != e.Name || f.Role != "" && f.Role != items.Role {
-			continue
-		}
-		a := Attribute{Feature: f, Index: spec.Index(e.Fields, f.Field.Name), event: e}
-		if f.Where != "" {
-			a.where, _ = rule.NewExpression(f.Where, spec.FieldVariables(e.EventSpec)) // the event has been compiled
-		}
-		all = append(all, a)
-	}
-	return items, all
-}
-
-// Takes reports whether a row sets or clears the attribute.
-func (a Attribute) Takes(row plan.Row) bool {
-	return a.where == nil || a.event.Delists(row) || a.where.Evaluate(row) == true
-}
-
-// ItemKey returns the key of a row's item, or "".
-func ItemKey(items *plan.Target, row plan.Row) string {
-	return strings.TrimPrefix(items.GrainKey(row), items.Prefix)
-}
 
 // describeForFeeds says which column of a shop's export a field of a catalogue takes.
 func (s *AppSchema) describeForFeeds(f *appField, w *tabular.Field) {
@@ -80,7 +39,7 @@ func (s *AppSchema) describeForFeeds(f *appField, w *tabular.Field) {
 type catalogCheck struct {
 	// items is nil for other events.
 	items      *plan.Target
-	attributes []Attribute
+	attributes []plan.Attribute
 	// lacking has the fields without a column that only some rows would clear.
 	lacking []lackingField
 	// keys has the key, time, line and content of each row without an id.
@@ -91,15 +50,18 @@ type catalogCheck struct {
 }
 
 type lackingField struct {
-	attributes []Attribute
+	attributes []plan.Attribute
 	// report is called for the first row that clears the field.
 	report func(*tabular.Row)
 }
 
 // deferClearing returns false if every row clears a field that has no column. Otherwise the rows decide.
 func (c *catalogCheck) deferClearing(field int, report func(*tabular.Row)) bool {
-	reading := slices.DeleteFunc(slices.Clone(c.attributes), func(a Attribute) bool { return a.Index != field })
-	if len(reading) == 0 || slices.ContainsFunc(reading, func(a Attribute) bool { return a.where == nil }) {
+	reading := slices.DeleteFunc(slices.Clone(c.attributes), func(a plan.Attribute) bool { return a.Index != field })
+	if len(reading) == 0 { // only a whole record needs the field
+		reading = slices.DeleteFunc(slices.Clone(c.attributes), func(a plan.Attribute) bool { return !a.Delisting })
+	}
+	if len(reading) == 0 || slices.ContainsFunc(reading, func(a plan.Attribute) bool { return a.Where == "" }) {
 		return false
 	}
 	c.lacking = append(c.lacking, lackingField{reading, report})
@@ -108,7 +70,7 @@ func (c *catalogCheck) deferClearing(field int, report func(*tabular.Row)) bool 
 
 func (c *catalogCheck) checkClearing(r *tabular.Row, row plan.Row) {
 	c.lacking = slices.DeleteFunc(c.lacking, func(f lackingField) bool {
-		clears := slices.ContainsFunc(f.attributes, func(a Attribute) bool { return a.Takes(row) && !a.event.Delists(row) })
+		clears := slices.ContainsFunc(f.attributes, func(a plan.Attribute) bool { return a.Replaces(row) })
 		if clears {
 			f.report(r)
 		}
@@ -120,7 +82,7 @@ func (c *catalogCheck) addKey(row plan.Row, at int64, line int, content int64) {
 	if c.items == nil || c.err != nil {
 		return
 	}
-	key := ItemKey(c.items, row)
+	key := plan.ItemKey(c.items, row)
 	if key == "" {
 		c.keyless++
 		c.firstKeyless = cmp.Or(c.firstKeyless, line)

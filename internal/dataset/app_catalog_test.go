@@ -2,6 +2,7 @@ package dataset
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -97,6 +98,7 @@ func TestFeeds(t *testing.T) {
 	const both = "; products and their variations are both items; to import only one kind, pass " +
 		"--where 'Type!~variation' or --where 'Type~variation'"
 	const lamps = "a1 0 10 Home > Lamps a; a2 1 1200 Home > Lamps a; b 1 12 - b"
+	long := strings.Repeat("x", 90_000)
 	for name, c := range map[string]struct{ fields, file, key, want string }{
 		"old Shopify": {storeFields, oldShopify + shopifyRows, "", products},
 		"new Shopify": {storeFields, newShopify + shopifyRows, "", products},
@@ -104,7 +106,24 @@ func TestFeeds(t *testing.T) {
 			"001 false Mill coat; c-m true Mill coat; cap-l false Mill cap; cap-s false Mill cap; c-l true Mill coat; " +
 				"d-s false Mill draft; d-m false Mill draft; h false Mill hidden; l true Mill later; g true Mill gift"},
 		"an app for the old names": {`stock: {type: int, from: "Variant Inventory Qty"}`,
-			newShopify + "a,A,,,,S,,shopify,0,,1,,active\na,,,,,M,,shopify,4,,1,,\n", "", "a 4"},
+			newShopify + "a,A,,,,S,,shopify,0,,1,,active\na,,,,,M,,shopify,4,,1,,\n", "", `a 4; the variants of "a" ` +
+				`differ in "Inventory quantity", but the field stock keeps only the value of the cheapest one in stock; ` +
+				`declare it as a list to keep them all`},
+		"sizes in stock, and all SKUs": {`stock: int, sizes: {type: [string], from: "Option1 Value"}, sku: [string]`,
+			oldShopify + shopifyRows[:strings.Index(shopifyRows, "draft")], "",
+			"cap 0 [] [cap-l cap-s]; coat 5 [M L] [001 c-m c-l]"},
+		"sizes of Google": {"stock: int, size: [int], color: [string]", "id,item_group_id,availability,size,color\n" +
+			"a1,a,in_stock,41,red|tan\na2,a,out_of_stock,42,blue\na3,a,in_stock,43,red\n", "item_group_id",
+			"a 2 [41 43] [red tan]"},
+		"sizes of WooCommerce": {`stock: int, sizes: {type: [string], from: "Attribute 1 value(s)"}`,
+			"ID,Type,Published,In stock?,Regular price,Parent,Attribute 1 value(s)\n1,variable,1,1,,,\"S, M, L\"\n" +
+				"2,variation,1,1,9,id:1,S\n3,variation,1,0,9,id:1,M\n4,variation,1,1,9,id:1,L\n", "",
+			"1 2 [S L]; 2 1 [S]; 3 0 [M]; 4 1 [L]" + both},
+		"long description": {"stock: int", "Handle,Title,Body (HTML),Variant Inventory Qty,Status\na,A,x,1,active\n" +
+			"b,B," + long + ",2,active\nc,C," + long + ",3,active\n", "", `a 1; b 2; c 3; the column "Body (HTML)", which ` +
+			`no field reads, is not stored where it makes the event exceed 64 KiB, as in line 3`},
+		"long field": {"stock: int, title: string", "item,stock,title,note\na,1," + long + ",x\n", "",
+			`line 2: the value of "title" makes the event exceed 64 KiB; shorten it, or give the event store: declared`},
 		"several locations": {"stock: int", "Handle,Variant Price,Variant Inventory Tracker,Status\n" +
 			"a,1,shopify,active\nb,1,shopify,archived\n", "",
 			"a 1; b 0; the file has no quantities, so every published product counts as in stock"},
@@ -195,11 +214,56 @@ func TestRepeatedKeysAreReported(t *testing.T) {
 	}
 }
 
+func rejectsOf(t *testing.T, file string) string {
+	t.Helper()
+	fields := []tabular.Field{{Name: "item", Subject: true}}
+	table, err := tabular.Open(t.Context(), strings.NewReader(file), fields, tabular.Options{Catalog: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var rejects tabular.Rejects
+	defer rejects.Close()
+	for r, err := range table.Rows() {
+		if err == nil && r.Err != nil {
+			err = rejects.Add(r.Err)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	var out strings.Builder
+	if err := rejects.Write(&out, table); err != nil {
+		t.Fatal(err)
+	}
+	return out.String()
+}
+
+func TestCorrectedRejectsGiveWholeProducts(t *testing.T) {
+	for _, c := range []struct{ file, price, key, where, want string }{
+		{oldShopify + shopifyRows, "45.00", "Handle", "Handle!=x", "coat 5 40 Coats coat"},
+		{oldShopify + strings.Replace(shopifyRows, "Coats", "+Size", 1), "30.00", "Handle", "Handle!=x",
+			"coat 5 40 +Size coat"},
+		{wooCommerce, "14,,", "ID", "Type!~variation", "1 5 12 Wear > Tees id:1"},
+		{googleRSS, "10.00 USD", "item_group_id", "id!=x", "a 1 1200 Home > Lamps a"},
+	} {
+		price := strings.TrimRight(c.price, ",")
+		rejects := rejectsOf(t, strings.Replace(c.file, c.price, "ASK"+c.price[len(price):], 1))
+		for _, file := range []string{rejects, rejectsOf(t, rejects)} {
+			o := tabular.Options{Map: map[string]string{"item": c.key}, Where: []string{c.where}}
+			got := readCatalog(t, storeFields, strings.ReplaceAll(file, "ASK", price), o)
+			if got != c.want {
+				t.Errorf("got %s, want %s from\n%s", got, c.want, file)
+			}
+		}
+	}
+}
+
 func FuzzFeed(f *testing.F) {
 	for _, file := range []string{oldShopify + shopifyRows, wooCommerce, googleTSV, googleRSS, googleAtom} {
 		f.Add(file)
 	}
-	fields := []tabular.Field{{Name: "item", Subject: true}, {Name: "stock", Computed: tabular.FeedStock, Optional: true}}
+	fields := []tabular.Field{{Name: "item", Subject: true}, {Name: "stock", Computed: tabular.FeedStock, Optional: true},
+		{Name: "sku", List: true, Optional: true}}
 	f.Fuzz(func(t *testing.T, file string) {
 		table, err := tabular.Open(t.Context(), strings.NewReader(file), fields, tabular.Options{Catalog: true})
 		if err != nil || table.Feed == nil {
@@ -216,6 +280,10 @@ func FuzzFeed(f *testing.F) {
 			line = r.Line
 			if r.Err != nil {
 				continue
+			}
+			skus, _ := r.Variants(table.Columns[2])
+			if slices.Contains(skus, "") {
+				t.Fatalf("line %d has the SKUs %q", line, skus)
 			}
 			if table.IsComputed(stock) && strings.HasPrefix(r.Text(stock), "-") {
 				t.Fatalf("line %d has the stock %s", line, r.Text(stock))

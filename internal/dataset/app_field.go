@@ -5,9 +5,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/big"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/tidwall/gjson"
 
 	"github.com/granary-dev/granary/internal/dataset/tabular"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -18,6 +21,7 @@ type appField struct {
 	*appv1.Field
 	column *tabular.Column
 	factor *big.Rat
+	skus   []skuMapping
 	// isID marks the event's id and the keys of entities, isTime the event time, and isTruth a label's value.
 	isID, isTime, isTruth bool
 	// feedsKey marks a field from which a key is computed.
@@ -54,6 +58,9 @@ func valueJSON(value any) string {
 
 // json returns a cell as a JSON value, or "" if it is missing.
 func (f *appField) json(r *tabular.Row, c *tabular.Column) string {
+	if cells, merged := r.Variants(c); merged {
+		return variantsJSON(cells)
+	}
 	switch isText := f.Type == appv1.Type_TYPE_STRING; {
 	case r.MissingText(c) || !isText && r.Missing(c):
 		return ""
@@ -93,6 +100,22 @@ func plainListJSON(text string) string {
 		element = strings.TrimSpace(element)
 		if element != "" {
 			elements = append(elements, tabular.JSONString(element))
+		}
+	}
+	return "[" + strings.Join(elements, ",") + "]"
+}
+
+// variantsJSON returns the different elements in the cells of a product's variants.
+func variantsJSON(cells []string) string {
+	var elements []string
+	for _, cell := range cells {
+		if !strings.HasPrefix(cell, "[") || !json.Valid([]byte(cell)) {
+			cell = plainListJSON(cell)
+		}
+		for _, element := range gjson.Parse(cell).Array() {
+			if !slices.Contains(elements, element.Raw) {
+				elements = append(elements, element.Raw)
+			}
 		}
 	}
 	return "[" + strings.Join(elements, ",") + "]"

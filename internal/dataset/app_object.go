@@ -43,6 +43,24 @@ func (n *jsonNode) index(name string) int {
 	return -1
 }
 
+func (n *jsonNode) isScalar() bool { return n.text != "" && n.text[0] != '{' && n.text[0] != '[' }
+
+// at returns the value at a path, or nil.
+func (n *jsonNode) at(path []string) *jsonNode {
+	for _, step := range path {
+		if n.isScalar() {
+			return nil
+		}
+		n.open()
+		i := n.index(step)
+		if i < 0 {
+			return nil
+		}
+		n = &n.children[i]
+	}
+	return n
+}
+
 // set puts a value at a path, and creates the objects that lead to it.
 func (n *jsonNode) set(path []string, value string) {
 	for _, step := range path {
@@ -60,7 +78,7 @@ func (n *jsonNode) set(path []string, value string) {
 
 // remove deletes every value at a path. An item of an array becomes null, so that the others keep their indexes.
 func (n *jsonNode) remove(path []string) {
-	if n.text != "" && n.text[0] != '{' && n.text[0] != '[' {
+	if n.isScalar() {
 		return
 	}
 	n.open()

@@ -161,8 +161,8 @@ func TestAppCommandsFollowTheNode(t *testing.T) {
 	}
 }
 
-func TestImportAppNeedsOnlyItsPublishRole(t *testing.T) {
-	t.Parallel()
+// startWithRoles starts a node with TLS. It returns the flags of its admin, and a function for those of a new key.
+func startWithRoles(t *testing.T) (s *session, flags string, as func(role string) string) {
 	dir := t.TempDir()
 	if err := certs.Init(dir, []string{"127.0.0.1"}, time.Hour); err != nil {
 		t.Fatal(err)
@@ -173,11 +173,16 @@ func TestImportAppNeedsOnlyItsPublishRole(t *testing.T) {
 	}
 	server := testnode.Serve(t, node.ProcessOptions{Cluster: node.ClusterOptions{TLS: store},
 		Options: node.Options{Catalog: testapp.Catalog(importlog.Kind.MustDefine(), auth.Kind.MustDefine())}})
-	s, flags := &session{t: t, dir: "none", target: server.Addr()}, " --timeout 1m --certs-dir "+dir
-	as := func(role string) string {
+	s, flags = &session{t: t, dir: "none", target: server.Addr()}, " --timeout 1m --certs-dir "+dir
+	return s, flags, func(role string) string {
 		created := s.granary("auth key create k --target --role "+role+flags, "")
 		return flags + " --token " + regexp.MustCompile(`gry_\S+`).FindString(created)
 	}
+}
+
+func TestImportAppNeedsOnlyItsPublishRole(t *testing.T) {
+	t.Parallel()
+	s, flags, as := startWithRoles(t)
 	s.expect("app apply - -m why"+flags, tinyApp, "applied version 1")
 	publisher, stranger := as("publish:app/a"), as("publish:app/b")
 	s.expect("import app a e -"+as("read:app/a"), "k\n1", "lacks the role publish:app/a")

@@ -10,8 +10,8 @@ events:
       category: string
       price: double
       stock: int
-      stock_only: {type: bool, value: "has(stock) && !has(price) && !has(parent) && !has(category)"}
-    replaces: true  # a row is the item's whole record, unless it has only the stock
+      partial: {type: bool, value: "(has(stock) || has(price)) && !has(parent) && !has(category)"}
+    replaces: true  # a row is the item's whole record, unless it has only the stock or the price
   view: {fields: {at: time, visitor: string, item: string}, time: at, store: declared}
   home: {fields: {id: string, visitor: string, category: string, max_price: double}, id: id}  # a request for a list
   click: {fields: {list: string, item: string}}
@@ -29,11 +29,11 @@ entities:
   item:
     key: item
     features:
-      stock: {last: catalog.stock}
-      price: {last: catalog.price, where: "!stock_only"}
-      parent: {last: catalog.parent, where: "!stock_only"}
-      category: {last: catalog.category, where: "!stock_only"}
-      catalog_delisted: {last: catalog.delisted, where: "!stock_only"}  # new stock does not list an item again
+      stock: {last: catalog.stock, where: "has(stock) || !partial"}
+      price: {last: catalog.price, where: "has(price) || !partial"}
+      parent: {last: catalog.parent, n: 1}  # with n, no row clears it
+      category: {last: catalog.category, where: "!partial"}
+      catalog_delisted: {last: catalog.delisted, where: "!partial"}  # an update does not list an item again
       age: {since_first: catalog}  # an input of the model
       views: {count: view, over: [1h, 7d]}
       visitors: {distinct: view.visitor, over: 7d}    # popularity, in which a crawler counts once
@@ -57,8 +57,10 @@ rank:
       - {current: item.visitors, match: {item.category: category}}
     exclude: [visitor.seen, visitor.bought]
     pin: lists.promoted        # these take their positions
+    product: item.parent       # a block or an exclusion covers all sizes
     at_most: {item.parent: 1}  # one size of each product
     where: >-
+      (has(item.catalog_delisted) || has(item.price)) &&
       item.stock > 0 && (!has(max_price) || item.price <= max_price) &&
       (!has(category) || item.category == category)
     score: {control: source.score, learnt: ctr}
@@ -68,8 +70,8 @@ rank:
 
 tests:  # granary app test app.yaml
   a visitor gets what others viewed with the same item:
-    - {send: catalog, with: {item: tent, stock: 5}}
-    - {send: catalog, with: {item: stove, stock: 5}}
+    - {send: catalog, with: {item: tent, price: 90, stock: 5}}
+    - {send: catalog, with: {item: stove, price: 60, stock: 5}}
     - {send: view, with: {visitor: bob, item: tent}}
     - {send: view, with: {visitor: bob, item: stove}}
     - {send: view, with: {visitor: ada, item: tent}}
@@ -86,20 +88,34 @@ tests:  # granary app test app.yaml
   a stock update does not bring back a delisted item:
     - {send: catalog, with: {item: stove, price: 60, stock: 5}}
     - {send: catalog, with: {item: stove, delisted: true}}
-    - {send: catalog, with: {item: stove, stock: 3}}
+    - {send: catalog, with: {item: stove, price: 50, stock: 3}}
     - {rank: home, with: {visitor: ada}, expect: {items: []}}
-    - {send: catalog, with: {item: stove, price: 60, stock: 3}}
+    - {send: catalog, with: {item: stove, category: camping, price: 60, stock: 3}}
     - {rank: home, with: {visitor: ada}, expect: {items: [stove]}}
   an ordered item is not offered again:
     - {send: catalog, with: {item: pan, category: kitchen, stock: 20}}
     - {rank: home, with: {visitor: ada, category: kitchen}, expect: {items: [pan]}}
     - {send: order, with: {visitor: ada, items: [pan], cents: 4000}}
     - {rank: home, with: {visitor: ada, category: kitchen}, expect: {items: []}}
+  a stock update does not list an unknown key:
+    - {send: catalog, with: {item: unreleased, stock: 50}}
+    - {rank: home, with: {visitor: ada, items: [unreleased]}, expect: {items: []}}
+  a blocked product stays hidden in all sizes after a new price:
+    - {send: catalog, with: {item: helmet-$n, parent: helmet, price: 40, stock: 6}, repeat: 2}
+    - {block: item, key: helmet}
+    - {send: catalog, with: {item: helmet-1, price: 30, stock: 5}}
+    - {rank: home, with: {visitor: ada}, expect: {items: []}}
+  the buyer of one size is offered no other, even once that size is delisted:
+    - {send: catalog, with: {item: boots-$n, parent: boots, stock: 6}, repeat: 2}
+    - {send: order, with: {id: o1, visitor: ada, items: [boots-1], cents: 9000}}
+    - {send: catalog, with: {item: boots-1, delisted: true}}
+    - {rank: home, with: {visitor: ada}, expect: {items: []}}
+    - {rank: home, with: {visitor: bob}, expect: {items: [boots-2]}}
   a list has one size of a product:
     - {send: catalog, with: {item: jacket-$n, parent: jacket, stock: 6}, repeat: 2}
     - {rank: home, with: {visitor: ada, items: [jacket-1, jacket-2]}, expect: {items: [jacket-1]}}
   a pinned item takes its position, and a blocked one is hidden:
-    - {send: catalog, with: {item: mug-$n, stock: 6}, repeat: 3}
+    - {send: catalog, with: {item: mug-$n, price: 8, stock: 6}, repeat: 3}
     - {list: promoted, entries: {mug-3: {position: 1}}}
     - {block: item, key: mug-1}
     - {rank: home, with: {visitor: ada}, expect: {items: [mug-3, mug-2]}}

@@ -20,6 +20,7 @@ func (s *Catalogs) Methods() []api.Method {
 			Needs(api.Access{Action: auth.Publish, Target: appTarget}).HoldsShutdown(),
 		api.Unary(appv1.CatalogService_ReportFeed_FullMethodName, "ReportFeed", s.reportFeed).
 			Needs(api.Access{Action: auth.Publish, Target: appTarget}).HoldsShutdown(),
+		api.Unary(appv1.CatalogService_CheckItems_FullMethodName, "CheckItems", s.checkItems).Needs(Publish),
 	}
 }
 
@@ -33,4 +34,8 @@ func (s *Catalogs) removeItems(ctx context.Context, req *appv1.RemoveItemsReques
 
 func (s *Catalogs) reportFeed(ctx context.Context, req *appv1.ReportFeedRequest) (*appv1.ReportFeedResponse, error) {
 	return s.Catalogs.ReportFeed(ctx, req)
+}
+
+func (s *Catalogs) checkItems(ctx context.Context, req *appv1.CheckItemsRequest) (*appv1.CheckItemsResponse, error) {
+	return s.Catalogs.CheckItems(ctx, req)
 }

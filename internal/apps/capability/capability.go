@@ -105,6 +105,8 @@ var (
 	// EventTime lets files use the keys of spec.HasEventTimeKeys, and events have the time of their message.
 	EventTime = Capability{app.EntityKind, 5, refused}
 	Timers    = Capability{app.TimerKind, 1, refused}
+	// Products lets files use the keys of spec.HasProductKeys.
+	Products = Capability{app.EntityKind, 5, refused}
 	// Checkout lets files use the keys of spec.HasCheckoutKeys.
 	Checkout = Capability{app.CaseKind, 4, refused}
 )

@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/internal/apps/barrier"
 	"github.com/granary-dev/granary/internal/apps/capability"
+	"github.com/granary-dev/granary/internal/apps/itemcheck"
 	"github.com/granary-dev/granary/internal/apps/lists"
 	"github.com/granary-dev/granary/internal/apps/locate"
 	"github.com/granary-dev/granary/internal/apps/ordered"
@@ -33,6 +34,8 @@ type Service struct {
 	Feeds func(app string) []ordered.Feed
 	// Paced, if set, returns a router that admits each wave of an app's runs as bulk work.
 	Paced func(app string) routing.Router
+	// Items has the items that the latest events have named.
+	Items itemcheck.Recent
 
 	// times has an *appTimes for each app.
 	times sync.Map

@@ -29,8 +29,9 @@ const minShardPage = 32
 
 // Catalogs implements CatalogService.
 type Catalogs struct {
-	Apps   *registry.Registry
-	Ingest *ingest.Service
+	Apps        *registry.Registry
+	Ingest      *ingest.Service
+	GetFeatures func(context.Context, *appv1.GetFeaturesRequest) (*appv1.GetFeaturesResponse, error)
 }
 
 // catalog is an event with replaces, and the entity that its rows describe.

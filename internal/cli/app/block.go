@@ -90,7 +90,7 @@ func changeListsCommand(a *cli.App, t *cli.Target, action appv1.ListAction, cmd 
 			warnOfPorts(a, req.Keys)
 			status, _ := fetch(cmd.Context(), t.For(cmd), req.App) // the change has succeeded
 			warnOfBlocked(a, status.GetActive().GetSpec())
-			warnOfUnknownItems(cmd.Context(), a, appv1.NewAppServiceClient(t.For(cmd)), status.GetActive().GetSpec(), req)
+			warnOfUnknownItems(cmd.Context(), a, t.For(cmd), status.GetActive().GetSpec(), req)
 		}
 		return printListChange(a, verb, len(req.Keys), r)
 	}
@@ -170,41 +170,6 @@ func warnOfBlocked(a *cli.App, s *appv1.Spec) {
 			fmt.Fprintf(a.Err, "warning: a blocked %s gets the outcome %s, which no rule gives; \"blocked\" under decide "+
 				"sets another\n", d.Name, d.Blocked)
 		}
-	}
-}
-
-// maxCheckedItems is the number of keys that fit in one read of features.
-const maxCheckedItems = 1000
-
-// warnOfUnknownItems covers a mistyped key of a ranked item. The key is valid, because a later feed may bring it.
-func warnOfUnknownItems(ctx context.Context, a *cli.App, client appv1.AppServiceClient, s *appv1.Spec,
-	change *appv1.ChangeListsRequest,
-) {
-	req := &appv1.GetFeaturesRequest{App: change.App, Entity: change.Name,
-		Keys: change.Keys[:min(len(change.Keys), maxCheckedItems)]}
-	for _, f := range spec.Find(s.GetEntities(), change.Name).GetFeatures() {
-		if f.Whole {
-			req.Features = append(req.Features, f.Name)
-		}
-	}
-	isRanked := slices.ContainsFunc(s.GetRank(), func(r *appv1.RankSpec) bool { return r.Each == change.Name })
-	if !isRanked || len(req.Features) == 0 {
-		return
-	}
-	res, _ := client.GetFeatures(ctx, req) // the change has succeeded
-	hasValue := func(v *appv1.Value) bool {
-		list := v.GetListValue()
-		return v.GetKind() != nil && (list == nil || len(list.Values) > 0)
-	}
-	var unknown []string
-	for i, row := range res.GetRows() {
-		if !slices.ContainsFunc(row.Values, hasValue) {
-			unknown = append(unknown, req.Keys[i])
-		}
-	}
-	if len(unknown) > 0 {
-		fmt.Fprintf(a.Err, "warning: the catalogue has no values for %s, such as %q; a block hides only the %s with "+
-			"exactly that key\n", cli.Plural(len(unknown), "key"), unknown[0], change.Name)
 	}
 }
 

@@ -20,10 +20,13 @@ type AppFlags struct {
 // AddTo adds the flags of a file, and those of an app's events.
 func (f *AppFlags) AddTo(a *cli.App, cmd *cobra.Command, in *Flags) {
 	f.Schema.Multiply = map[string]string{}
+	f.Schema.SKUs = map[string]string{}
 	f.Schema.Warn = func(text string) { fmt.Fprintln(a.Err, "warning:", cli.Plain(text)) }
 	in.AddFileFlags(cmd)
 	cmd.Flags().Func("multiply", "scale a numeric field, as `field=factor`; repeatable",
 		func(text string) error { return AssignField(f.Schema.Multiply, text) })
+	cmd.Flags().Func("skus", "replace a field's SKUs by their products in a shop's export, as `field=file`; repeatable",
+		func(text string) error { return AssignField(f.Schema.SKUs, text) })
 	cmd.Flags().Func("label", "`column` with the label (default: named like the label)", func(text string) error {
 		f.label = &text
 		return nil

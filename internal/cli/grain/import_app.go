@@ -47,7 +47,9 @@ names one, nothing is sent; pass --allow-unmatched for labels that come before t
 
 Rows of an event with replaces: true are sent again by every import. With --complete, the items that the file lacks
 leave the lists (removed in JSON). A file that would take over half of the items out of the lists needs --shrink. The
-product exports of Shopify, Google Merchant and WooCommerce are recognized, and their variants are merged.
+product exports of Shopify, Google Merchant and WooCommerce are recognized, and their variants are merged. Other
+events get a warning if over a quarter name an item that the catalogue lacks (unknownItemShare in JSON). If they name
+the SKUs of its products, --skus maps them through such an export.
 
 Several files are merged by event time, so that each decision sees the earlier events and labels of all of them. An
 option that describes a file, such as --map or --label, applies to all files, unless its value starts with EVENT: or
@@ -130,7 +132,7 @@ func (r *appImport) run(ctx context.Context) (err error) {
 		r.warnBefore(f, inputsOf(files))
 		r.warnOfTimers(f, appcli.TimersAfter(appcli.Newest(app).GetSpec(), f.event))
 	}
-	r.options.Warn = r.files[0].Schema.Warn
+	r.options.Warn = func(text string) { fmt.Fprintln(r.app.Err, "warning:", cli.Plain(text)) }
 	err = r.send(ctx, files...)
 	for _, f := range r.files {
 		r.warnAfter(f)

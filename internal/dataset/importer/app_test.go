@@ -91,7 +91,7 @@ func (f appFixture) run(ctx context.Context, file string, hook func() error) (Re
 
 func (f appFixture) options(hook func() error) Options {
 	o := Options{Conn: f.conn, Kind: "app/shop", IDWindow: time.Hour, RetryFor: time.Minute, Timeout: time.Minute,
-		Reject: func(*tabular.RowError) error { return nil }, Progress: func(string, int, int) {}}
+		Reject: func(*tabular.RowError) error { return nil }, Progress: func(string, int, int) {}, Warn: func(string) {}}
 	if hook != nil {
 		o.Conn = lossyConn{f.conn, hook}
 	}

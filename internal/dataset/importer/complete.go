@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/internal/base/extsort"
-	"github.com/granary-dev/granary/internal/dataset"
+	appplan "github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -77,6 +77,9 @@ func (r *removal) selectParts(parts []*part) error {
 		case !p.snapshot:
 			return &IncompleteError{p.fileName() + " has event ids, so an item that is listed again would be a duplicate",
 				"remove id from the event " + p.event.Name + ", or its column from the file"}
+		case p.Summary.Table.IsRejects():
+			return &IncompleteError{p.fileName() + " has only rejected rows; nothing was changed",
+				"import it without --complete"}
 		case p.Summary.Len == 0:
 			return &IncompleteError{p.fileName() + " has no rows; nothing was changed", "export the catalogue again"}
 		}
@@ -136,7 +139,7 @@ func (r *removal) addFile(ctx context.Context, p *part, entity string) error {
 			continue
 		}
 		row := p.event.Read(it.json)
-		key := dataset.ItemKey(target, row)
+		key := appplan.ItemKey(target, row)
 		if key == "" {
 			r.keyless++
 		}

@@ -4,38 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"reflect"
 	"slices"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
-
-// countChange takes the attributes of an item before and after one row.
-func (c *shrinkCheck) countChange(before, after []any) {
-	switch {
-	case reflect.DeepEqual(before, after), !c.isListed(before) && !c.isListed(after):
-	case !c.isListed(before):
-		c.changes.Added++
-	default:
-		c.changes.Changed++
-		for i, a := range c.attributes {
-			if !reflect.DeepEqual(before[i], after[i]) {
-				c.countFeature(a.Name)
-			}
-		}
-	}
-}
-
-func (c *shrinkCheck) countFeature(name string) {
-	if spec.Index(c.changes.Features, name) < 0 {
-		c.changes.Features = append(c.changes.Features, &appv1.NamedCount{Name: name})
-	}
-	spec.Find(c.changes.Features, name).Count++
-}
 
 // reportFeeds records the catalogues of an import that has finished or was refused. A refused feed matters most,
 // because the lists then stay as they were.

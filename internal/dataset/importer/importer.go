@@ -43,7 +43,7 @@ type Options struct {
 	Complete *Complete
 	// Shrink accepts a catalogue that looks truncated, or takes most items out of the lists.
 	Shrink bool
-	// Warn is needed for a catalogue.
+	// Warn is needed for an app with a catalogue.
 	Warn func(string)
 	// Rebuild, if set, ends an undo whose events have expired, by rebuilding the app without them.
 	Rebuild func(ctx context.Context, app string) error
@@ -68,6 +68,8 @@ type Report struct {
 	Removed int `json:"removed,omitempty"`
 	// StillDelisted counts its items that stay out of the lists, as when their rows are older than their delisting.
 	StillDelisted int `json:"stillDelisted,omitempty"`
+	// UnknownItemShare is the share of the events whose item is not in the catalogue, if that is large.
+	UnknownItemShare float64 `json:"unknownItemShare,omitempty"`
 	// Incomplete counts the published events of an app whose decisions had incomplete values.
 	Incomplete int `json:"incomplete,omitempty"`
 	// Late counts the published events that the decisions of earlier imports should have seen. LateFor is one of those.
@@ -111,6 +113,9 @@ func Merge(ctx context.Context, files []File, o Options) (own Import, _ []Report
 	if err == nil {
 		err = send(ctx, &own, parts, o)
 		reportFeeds(ctx, own.ID, parts, err)
+	}
+	if err == nil {
+		warnOfUnknownItems(ctx, own, parts)
 	}
 	reports := make([]Report, len(parts))
 	for i, p := range parts {
@@ -159,7 +164,7 @@ func send(ctx context.Context, own *Import, parts []*part, o Options) error {
 			return err
 		}
 	}
-	err := checkShrinking(ctx, parts, removal, o)
+	err := checkShrinking(ctx, parts, removal)
 	if err != nil {
 		return err
 	}

@@ -1,17 +1,10 @@
 package importer
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
-
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
-	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 const rankedApp = `
@@ -90,27 +83,5 @@ func TestFileOfStockKeepsThePrices(t *testing.T) {
 	}
 	if got := f.Features("item", "i0", time.Time{}); got["stock"] != int64(7) || got["price"] != 5.0 {
 		t.Errorf("got %v", got)
-	}
-}
-
-// publisherConn stands for a credential without the role read.
-type publisherConn struct{ grpc.ClientConnInterface }
-
-func (c publisherConn) Invoke(ctx context.Context, method string, in, out any, options ...grpc.CallOption) error {
-	if method == appv1.AppService_GetFeatures_FullMethodName {
-		return status.Error(codes.PermissionDenied, "needs read")
-	}
-	return c.ClientConnInterface.Invoke(ctx, method, in, out, options...)
-}
-
-func TestPublisherImportsWithoutTheComparison(t *testing.T) {
-	f := &feedFixture{appFixture: startWith(t, rankedApp)}
-	var warning string
-	f.edit = func(o *Options) {
-		o.Complete, o.Conn, o.Warn = nil, publisherConn{o.Conn}, func(text string) { warning = text }
-	}
-	f.expectFeed(rankedHeader+rowsOf(0, 3, "4,5,hats,"), Report{Published: 3})
-	if !strings.Contains(warning, "lacks the role read") {
-		t.Errorf("got the warning %q", warning)
 	}
 }

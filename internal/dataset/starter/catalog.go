@@ -40,37 +40,53 @@ type catalogPage struct {
 	InCategory string
 	// Parent says that products are variants of others.
 	Parent bool
-	// StockOnly is the condition that an event has nothing but the stock, or empty.
-	StockOnly string
+	// Updated has the fields that an event may change without being a whole record.
+	Updated []string
 }
 
-// Unless ends the definition of a feature, so that a stock update does not clear it.
-func (p *catalogPage) Unless(feature string) string {
-	if p.StockOnly == "" || feature == "stock" {
+// Options ends the definition of a feature, so that an update does not clear it.
+func (p *catalogPage) Options(feature string) string {
+	switch {
+	case feature == "parent" && p.Parent:
+		return ", n: 1" // no row clears it, so a blocked product keeps its sizes
+	case p.Updated == nil, feature == "stock" && len(p.Updated) == 1:
 		return ""
+	case slices.Contains(p.Updated, feature):
+		return `, where: "has(` + feature + `) || !partial"`
 	}
-	return `, where: "!stock_only"`
+	return `, where: "!partial"`
 }
 
-// computedFields also sets StockOnly.
-func (p *catalogPage) computedFields() (fields []string) {
+func isPrice(field string) bool { return slices.Contains(tabular.Words(field), "price") }
+
+// computedFields also sets Updated. Prices can be updated only if every row has another value that marks it as whole.
+func (p *catalogPage) computedFields(d *Draft) (fields []string) {
 	others := slices.DeleteFunc(slices.Clone(p.Features), func(name string) bool { return name == "stock" })
 	if p.Timed {
 		others = append(others, "time")
 		fields = append(fields, `listed: {type: int, value: "int(time)"}`)
 	}
-	if p.InStock != "" && len(others) > 0 {
-		p.StockOnly = "has(stock) && !has(" + strings.Join(others, ") && !has(") + ")"
-		fields = append(fields, fmt.Sprintf("stock_only: {type: bool, value: %q}", p.StockOnly))
+	if p.InStock == "" || len(others) == 0 {
+		return fields
 	}
-	return fields
+	p.Updated = []string{"stock"}
+	hasUpdate := "has(stock)"
+	marksWhole := func(name string) bool { return !isPrice(name) && d.byField(name).missing.rows == 0 }
+	if slices.ContainsFunc(others, isPrice) && slices.ContainsFunc(others, marksWhole) {
+		prices := slices.DeleteFunc(slices.Clone(others), func(name string) bool { return !isPrice(name) })
+		p.Updated = append(p.Updated, prices...)
+		hasUpdate = "(has(" + strings.Join(p.Updated, ") || has(") + "))"
+		others = slices.DeleteFunc(others, isPrice)
+	}
+	partial := hasUpdate + " && !has(" + strings.Join(others, ") && !has(") + ")"
+	return append(fields, fmt.Sprintf("partial: {type: bool, value: %q}", partial))
 }
 
 // Where returns the filter of the ranking. It also hides the products that have no row or an unknown stock.
 func (p *catalogPage) Where() string {
-	terms := []string{"has(product.catalog_delisted)"} // every row sets it
+	terms := []string{"has(product.catalog_delisted)"} // every whole record sets it
 	if p.InStock != "" {
-		terms = []string{"has(product.stock)", p.InStock}
+		terms = append(terms, "has(product.stock)", p.InStock)
 	}
 	if p.InCategory != "" {
 		terms = append(terms, "(!has(category) || has(product.category) && "+p.InCategory+")")
@@ -104,7 +120,7 @@ func (r *Recommender) ReadCatalog(ctx context.Context, in io.ReaderAt, o dataset
 			"pass --map catalog:product=COLUMN", key.Name, r.product.Name))
 	}
 	r.Catalog, r.page.Catalog = d, &catalogPage{}
-	for _, name := range []string{"user", "also", "users", "total", "age", "idle", "ctr", "listed", "stock_only",
+	for _, name := range []string{"user", "also", "users", "total", "age", "idle", "ctr", "listed", "partial",
 		spec.Delisted, "catalog_delisted", "home_impressions", "users_" + r.page.Short, "users_" + r.page.Long} {
 		d.names.add(name)
 	}
@@ -126,7 +142,7 @@ func (r *Recommender) ReadCatalog(ctx context.Context, in io.ReaderAt, o dataset
 	if len(key.from) == 1 && !slices.Contains(t.Header, key.Field) { // an update may name the product as a click does
 		key.from = append(key.from, key.Field)
 	}
-	r.page.Catalog.Fields = d.fieldList(r.page.Catalog.computedFields()...)
+	r.page.Catalog.Fields = d.fieldList(r.page.Catalog.computedFields(d)...)
 	return r.readEvents(ctx, in, t, o, d)
 }
 

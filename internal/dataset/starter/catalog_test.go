@@ -49,7 +49,7 @@ func TestFeedsAreKeyedAsTheViewsAre(t *testing.T) {
 	} {
 		source := recommend(t, views, catalog)
 		wantText(t, source, "from: [product, "+want.key+"]", "stock: double", "product.stock > 0",
-			`price: {last: catalog.price, where: "!stock_only"}`)
+			`price: {last: catalog.price, where: "`, `!partial"}`)
 		if strings.Contains(source, "at_most:") != want.variants || strings.Contains(source, "catalog.variant_grams") ||
 			strings.Contains(source, "not their variations") != want.filters {
 			t.Errorf("%s:\n%s", catalog, source)

@@ -229,6 +229,7 @@ func (t *Table) bind() (*Table, error) {
 			t.usable[i] = ""
 		}
 	}
+	t.undoRejects()
 	t.names = indexNames(t.usable)
 	t = t.asFeed()
 	if err := t.bindFields(t.fields, t.names); err != nil {

@@ -49,6 +49,9 @@ type feedReader struct {
 	computed []string
 	// shared has the indexes of the cells that a variant takes from its product.
 	shared []int
+	// options has the columns of WooCommerce's attributes.
+	options       []*Column
+	variantFields []*variantField
 	// products is filled by the first read. A product may have several names.
 	products map[string]*product
 	// hasParents says that a row, valid or not, has the Type of a product with variants.
@@ -84,6 +87,9 @@ type product struct {
 	hasPool bool
 	// best is the cheapest variant in stock, or else the cheapest. Its line is 0 if there is no variant.
 	best variant
+	// cells has the different values of each variantField. inStock says which values of options can be bought.
+	cells   [][]string
+	inStock map[string]bool
 }
 
 type variant struct {
@@ -112,10 +118,13 @@ func (t *Table) asFeed() *Table {
 		if slices.ContainsFunc(format.shared, isShared) || strings.Contains(name, "product.metafields.") {
 			f.shared = append(f.shared, i)
 		}
+		if optionColumn.MatchString(name) {
+			f.options = append(f.options, t.column(i))
+		}
 	}
 	f.chooseComputed()
 	view.Header, view.usable = slices.Concat(t.Header, f.computed), slices.Concat(t.usable, f.computed)
-	view.computed, view.read = len(f.computed), f.read
+	view.feed, view.computed, view.read = f, len(f.computed), f.read
 	view.names = indexNames(view.usable)
 	format.addSynonyms(view.names)
 	view.names[0][feedKey] = f.columns[format.key].indexes
@@ -205,6 +214,7 @@ func (f *feedReader) unescape(r *Row) {
 
 // summarize reads the products and then their variants, because a file may have its rows in any order.
 func (f *feedReader) summarize() error {
+	f.variantFields = f.findVariantFields()
 	products := map[string]*product{}
 	err := f.offers(func(r *Row, o offer) bool {
 		if f.parent != "" && strings.Contains(f.word(r, "type"), f.parent) {
@@ -252,6 +262,8 @@ func (p *product) stockOf(o offer) float64 {
 
 func (f *feedReader) addVariant(p *product, r *Row, o offer) {
 	o.stock = p.stockOf(o)
+	f.collect(p, r, o)
+	f.collectOptions(p, r, o)
 	if math.IsNaN(p.stock) {
 		p.stock = o.stock
 	} else if o.stock > 0 && (!o.pooled || !p.hasPool) {
@@ -333,7 +345,7 @@ func (f *feedReader) complete(r *Row, o offer, merges bool) bool {
 	case merges && r.Line != p.best.line:
 		return false
 	case merges:
-		o.stock = p.stock
+		o.stock, r.product = p.stock, p
 		r.Cells[f.columns[f.group].indexes[0]] = p.name
 	}
 	if p != nil {
@@ -354,7 +366,7 @@ func (f *feedReader) summarizeIn(r *Row, o *offer, p *product) {
 	if p == nil || p.best.line == 0 {
 		return
 	}
-	o.stock = p.stock
+	o.stock, r.product = p.stock, p
 	for n, name := range f.prices {
 		if c := f.columns[name]; c != nil {
 			r.Cells[c.indexes[0]], r.typed[c.indexes[0]] = p.best.prices[n], p.best.typed[n]

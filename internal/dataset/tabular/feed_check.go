@@ -3,6 +3,8 @@ package tabular
 import (
 	"fmt"
 	"slices"
+
+	"github.com/granary-dev/granary/internal/base/excerpt"
 )
 
 func (f *feedReader) warnings() (all []string) {
@@ -11,6 +13,13 @@ func (f *feedReader) warnings() (all []string) {
 	}
 	if f.status != "" && !f.has(Normalize(f.status)) {
 		all = append(all, "the file has no column "+f.status+", so drafts may count as published")
+	}
+	for _, field := range f.variantFields {
+		if field.differsIn != "" {
+			all = append(all, fmt.Sprintf("the variants of %q differ in %q, but the field %s keeps only the value of the "+
+				"cheapest one in stock; declare it as a list to keep them all", excerpt.Of(field.differsIn),
+				excerpt.Of(field.Name), field.Field))
+		}
 	}
 	if f.variant == "" {
 		return all

@@ -86,7 +86,7 @@ var commaSeparated = regexp.MustCompile(`(?:\\,|[^,])+`)
 
 // splitAtCommas leaves a comma that follows a backslash in its value.
 func splitAtCommas(text string) (values []string) {
-	for _, value := range commaSeparated.FindAllString(text, maxFeedCategories) {
+	for _, value := range commaSeparated.FindAllString(text, -1) {
 		values = append(values, strings.ReplaceAll(value, `\,`, ","))
 	}
 	return values

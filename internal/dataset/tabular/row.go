@@ -44,6 +44,8 @@ type Row struct {
 	raw    [][]byte // the text of its members
 	// values has those of each leaf of a Parquet row.
 	values [][]parquet.Value
+	// product is set if a row of a feed stands for several variants.
+	product *product
 }
 
 func (t *Table) newTypedRow() *Row {
@@ -51,7 +53,7 @@ func (t *Table) newTypedRow() *Row {
 }
 
 func (r *Row) reset(line int) {
-	r.Line, r.Err = line, nil
+	r.Line, r.Err, r.product = line, nil, nil
 	clear(r.Cells)
 	clear(r.typed)
 	clear(r.raw)

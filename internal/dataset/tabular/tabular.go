@@ -87,6 +87,7 @@ type Table struct {
 	isJSON     bool
 	isXML      bool
 	keptByName map[string]*Column
+	feed       *feedReader
 	// computed counts the last columns of Header, which are added to a feed.
 	computed int
 	// paths has the path of each column of a JSON or Parquet file.

@@ -192,6 +192,9 @@ func (e *Event) checkChangeRecord(object gjson.Result) *FieldError {
 	return nil
 }
 
+// ReadsMember reports whether the path of a field starts with a member.
+func (e *Event) ReadsMember(name string) bool { return e.reads([]string{name}) }
+
 // reads reports whether the path of a field leads through a member.
 func (e *Event) reads(path []string) bool {
 	return slices.ContainsFunc(e.members, func(m *member) bool {

@@ -1,7 +1,10 @@
 package plan
 
 import (
+	"strings"
+
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -20,12 +23,33 @@ func (s *source) input(row Row) any {
 		return nil
 	case s.event.Replaces && s.field == len(s.event.Fields)-1: // an absent delisted is false
 		return row[s.field] == true
-	case s.feature.Member == "" || row[s.field] == nil:
-		return row[s.field]
+	}
+	return keyColumn{s.field, s.feature.Member}.valueIn(row)
+}
+
+// keyColumn is a column, or one member of the objects in its list.
+type keyColumn struct {
+	column int
+	member string
+}
+
+// keyColumn finds a column or FIELD.MEMBER. The column is -1 if there is neither.
+func (e *Event) keyColumn(name string) keyColumn {
+	if i := spec.Index(e.Columns, name); i >= 0 {
+		return keyColumn{column: i}
+	}
+	field, member, _ := strings.Cut(name, ".")
+	return keyColumn{spec.Index(e.Fields, field), member}
+}
+
+// valueIn returns nil, a value, or a []any of values.
+func (k keyColumn) valueIn(row Row) any {
+	if k.member == "" || row[k.column] == nil {
+		return row[k.column]
 	}
 	values := []any{}
-	for _, object := range row[s.field].([]any) {
-		if value := object.(map[string]any)[s.feature.Member]; value != nil {
+	for _, object := range row[k.column].([]any) {
+		if value := object.(map[string]any)[k.member]; value != nil {
 			values = append(values, value)
 		}
 	}

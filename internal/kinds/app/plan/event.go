@@ -40,6 +40,8 @@ type Event struct {
 	AliasScheme uint32
 	// Aggregated has the series that take a derived value or a feature from its decisions.
 	Aggregated []*Aggregated
+	// ItemFields are those that name the items of a ranked catalogue.
+	ItemFields []ItemField
 
 	// featureNames are those of the columns that are not read from the JSON.
 	featureNames []string

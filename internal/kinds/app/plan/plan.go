@@ -254,6 +254,7 @@ func Compile(version *pb.Version) (*Version, error) {
 		v.Events = append(v.Events, event)
 	}
 	v.linkChildren()
+	v.findItemFields()
 	return v, nil
 }
 

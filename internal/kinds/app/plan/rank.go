@@ -105,11 +105,9 @@ func (w *ranking) rank(r *Ranker, req *RankRequest, store Store) *pb.Ranked {
 		Offset: uint32(req.Offset)}
 	ranked := &pb.Ranked{Ranking: w.out, Assignment: assignment, Unit: unit}
 	w.readContext()
-	if slices.ContainsFunc(r.exclude, w.isUnread) {
-		note(&w.out.Failed, "exclude")
-	}
 	w.readModels()
 	w.loadToken()
+	w.markExcluded()
 	w.gather()
 	w.reservePins()
 	w.examine(w.firstBatch())

@@ -45,7 +45,7 @@ func (w *ranking) categories(s rankSource) (names []string) {
 		return []string{""}
 	}
 	usable := !w.isUnread(s.column)
-	for _, value := range elementsOf(w.row[s.column]) {
+	for _, value := range elementsOf(s.valueIn(w.row)) {
 		switch name := keyText(value); {
 		case len(name) > aggregate.MaxTextBytes, w.precisions[s.column] == aggregate.Cut && aggregate.MayBeCut(name):
 			usable = false

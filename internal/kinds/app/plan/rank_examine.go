@@ -57,11 +57,8 @@ func (w *ranking) readItems(batch []*candidate) (valid []*candidate) {
 	copies := slices.Repeat([]*Copy{noKey}, len(batch)*len(w.items))
 	for _, c := range batch {
 		c.examined = true
-		if len(c.key) > aggregate.MaxTextBytes { // a feature of exclude has only its start
-			i, known := w.indexes[aggregate.Truncate(c.key)]
-			if known && w.candidates[i].excluded {
-				continue
-			}
+		if len(c.key) > aggregate.MaxTextBytes && w.isExcluded(aggregate.Truncate(c.key)) {
+			continue // a feature of exclude has only its start
 		}
 		values, err := w.each.KeyValues(c.key)
 		if err == nil && keyText(values[0]) == c.key && w.each.checkKey(w.each.Prefix+c.key) == nil {
@@ -131,8 +128,13 @@ func (w *ranking) filter(c *candidate) (reason string) {
 		return reasonDeleted
 	case w.each.isDelisted(w.row):
 		return reasonDelisted
-	case w.isBlocked(c.key):
+	case w.isBlocked(c.key), w.hasProduct(w.isBlocked):
 		return reasonBlocked
+	case w.hasProduct(w.isExcluded):
+		return reasonExcluded
+	case w.product >= 0 && w.precisions[w.product] == aggregate.Cut: // it may be blocked
+		note(&w.out.Failed, "product")
+		return reasonUnavailable
 	case w.where != nil && w.evaluate(w.where, c.failsAs()) != true:
 		return reasonWhere
 	case slices.ContainsFunc(w.quotas, w.isUnread):

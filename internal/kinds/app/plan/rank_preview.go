@@ -55,7 +55,7 @@ func (w *ranking) explain(key string) *appv1.MissingItem {
 		reason = w.filter(&c)
 	}
 	if reason != "" {
-		m.Reasons = append(m.Reasons, reason)
+		note(&m.Reasons, reason)
 	}
 	if len(m.Reasons) > 0 {
 		return m

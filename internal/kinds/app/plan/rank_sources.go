@@ -71,11 +71,6 @@ func (c *candidate) add(source string, score float64) {
 
 // gather asks all sources for their candidates.
 func (w *ranking) gather() {
-	for _, column := range w.exclude {
-		for _, key := range elementsOf(w.row[column]) {
-			w.find(keyText(key)).excluded = true
-		}
-	}
 	for _, s := range w.sources {
 		switch {
 		case s.index != nil:
@@ -87,7 +82,7 @@ func (w *ranking) gather() {
 		case s.view != nil:
 			w.addSeeded(s)
 		default:
-			w.addList(s, wholeKeys(w.row[s.column], w.precisions[s.column]), 1)
+			w.addList(s, wholeKeys(s.valueIn(w.row), w.precisions[s.column]), 1)
 		}
 	}
 }
@@ -127,7 +122,7 @@ func (w *ranking) addRequested() {
 
 func (w *ranking) addSeeded(s rankSource) {
 	var seeds []string
-	for _, seed := range elementsOf(w.row[s.column]) {
+	for _, seed := range elementsOf(s.valueIn(w.row)) {
 		key, err := s.view.ParseKey(keyText(seed))
 		if err == nil && !slices.Contains(seeds, key) {
 			seeds = append(seeds, key)

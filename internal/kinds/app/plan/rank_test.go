@@ -99,6 +99,8 @@ func TestRank(t *testing.T) {
 		{from + `, where: "!has(shelf.cap) || item.price < shelf.cap"`, ada + `}`, "shelf/x", "from where shelf"},
 		{from, `{"items":["z"," y ",7,"z"]}`, "", "z y 7"},
 		{from, `{}`, "", ""},
+		{"from: request, exclude: cart, product: item.price", `{"items":["a","b"],"cart":["1"]}`, "", "b"},
+		{"from: request, exclude: cart, product: item.price", `{"items":["b"],"cart":["a"]}`, "item/a", "b exclude item"},
 		{"from: cart, where: source.score > 0.09", `{"cart":["a","a","a","b","c"]}`, "", "a b"},
 		{"from: {shelf.fresh: category}", `{"category":"y"}`, "", "d c b"},
 		{from + ", at_most: {source.name: 1}", ada + `}`, "", "b e"},

@@ -34,12 +34,15 @@ type Ranker struct {
 	context, items []*View
 	each           *Target
 	sources        []rankSource
-	exclude        []int
+	exclude        []keyColumn
 	quotas         []int            // the column of each entry of AtMost
 	where          *rule.Expression // or nil
 	scores         []*rule.Expression
 	// These are columns. Without explore, impressions is -1.
 	key, position, sourceScore, sourceName, impressions int
+	// product is the column of Product, or -1. products reads only that feature.
+	product  int
+	products *View
 	// shared and own are the columns that are journaled once, and for each item.
 	shared, own []int
 }
@@ -63,11 +66,11 @@ type View struct {
 
 type rankSource struct {
 	name string
-	// column has the candidates, the keys for view, or the categories for index. It is -1 for the caller's items and
+	// keyColumn has the candidates, the keys for view, or the categories for index. It is -1 for the caller's items and
 	// for the whole catalogue.
-	column int
-	view   *View      // or nil
-	index  *ItemIndex // or nil
+	keyColumn
+	view  *View      // or nil
+	index *ItemIndex // or nil
 }
 
 // compileRanker takes any event. That of shown items gives its request, which precedes it, a ranker.
@@ -94,7 +97,7 @@ func (v *Version) compileRanker(e *Event, variables []rule.Variable) (fault *rul
 		r.where, fault = e.compile(r.Where, variables)
 	}
 	for _, name := range r.Exclude {
-		r.exclude = append(r.exclude, spec.Index(e.Columns, name))
+		r.exclude = append(r.exclude, e.keyColumn(name))
 	}
 	for _, q := range r.AtMost {
 		r.quotas = append(r.quotas, spec.Index(e.Columns, q.Name))
@@ -102,6 +105,7 @@ func (v *Version) compileRanker(e *Event, variables []rule.Variable) (fault *rul
 	for _, s := range r.Sources {
 		r.sources = append(r.sources, r.compileSource(v, s, variables))
 	}
+	r.compileProduct()
 	r.compileFilters()
 	r.compileViews()
 	r.chooseJournaled()
@@ -113,13 +117,13 @@ func (r *Ranker) itemAge() time.Duration { return time.Duration(r.StaleMicros) *
 
 func (r *Ranker) compileSource(v *Version, s *appv1.RankSource, variables []rule.Variable) rankSource {
 	if s.Current {
-		return rankSource{name: "current" + strings.TrimPrefix(s.Name, r.Each), column: spec.Index(r.Shown.Columns, s.Seeds),
+		return rankSource{name: "current" + strings.TrimPrefix(s.Name, r.Each), keyColumn: r.Shown.keyColumn(s.Seeds),
 			index: r.compileIndex(s, variables)}
 	}
 	if s.Name == spec.RequestSource {
-		return rankSource{name: s.Name, column: -1}
+		return rankSource{name: s.Name, keyColumn: keyColumn{column: -1}}
 	}
-	source := rankSource{name: s.Name, column: spec.Index(r.Shown.Columns, cmp.Or(s.Seeds, s.Name))}
+	source := rankSource{name: s.Name, keyColumn: r.Shown.keyColumn(cmp.Or(s.Seeds, s.Name))}
 	if s.Seeds != "" {
 		name, feature, _ := strings.Cut(s.Name, ".")
 		entity := v.Entity(name)
@@ -130,11 +134,11 @@ func (r *Ranker) compileSource(v *Version, s *appv1.RankSource, variables []rule
 	return source
 }
 
-// uses reports whether a source, an exclusion, a quota or an expression names a column.
+// uses reports whether a source, an exclusion, the product, a quota or an expression names a column.
 func (r *Ranker) uses(column int) bool {
 	names := func(e *rule.Expression) bool { return e != nil && slices.Contains(e.Uses, column) }
 	return names(r.where) || slices.ContainsFunc(r.scores, names) || slices.ContainsFunc(r.Shown.derived, names) ||
-		slices.Contains(r.exclude, column) || slices.Contains(r.quotas, column) ||
+		slices.Contains(r.exclude, keyColumn{column: column}) || column == r.product || slices.Contains(r.quotas, column) ||
 		slices.ContainsFunc(r.sources, func(s rankSource) bool { return s.column == column })
 }
 

@@ -50,6 +50,9 @@ func (p *parser) rank(r *appv1.RankSpec, o map[string]*yaml.Node) {
 	if n := o["where"]; n != nil {
 		r.Where = p.rankExpression(r, n, "where", typeBool)
 	}
+	if n := o["product"]; n != nil {
+		r.Product = p.itemFeature(r, n, "feature with keys", canCategorize)
+	}
 	p.quotas(r, o["at_most"])
 	p.pin(r, o["pin"])
 	p.variants(r, o["score"])
@@ -122,6 +125,11 @@ func (p *parser) keysOfRequest(r *appv1.RankSpec, n *yaml.Node) string {
 		if canBeKey(f.Type) || canBeKey(f.Element) {
 			known = append(known, f.Name)
 		}
+		for _, member := range f.Members {
+			if canBeKey(member.Type) {
+				known = append(known, f.Name+"."+member.Name)
+			}
+		}
 	}
 	for _, entity := range p.spec.Entities {
 		for _, role := range Roles(request, entity) {
@@ -143,6 +151,15 @@ func (p *parser) keysOfRequest(r *appv1.RankSpec, n *yaml.Node) string {
 		p.fail(n, "%s", spelling.Unknown("field or feature with keys", name, known))
 	}
 	return name
+}
+
+// KeysOf returns the names of the fields, members and features from which a ranking takes keys.
+func KeysOf(r *appv1.RankSpec) []string {
+	names := slices.Clone(r.Exclude)
+	for _, s := range r.Sources {
+		names = append(names, cmp.Or(s.Seeds, s.Name))
+	}
+	return names
 }
 
 // quotas reads at_most.
@@ -254,6 +271,9 @@ func (p *parser) split(r *appv1.RankSpec, o map[string]*yaml.Node) {
 
 // DescribeRank returns the keys of a ranking that have a value, as a file would have them.
 func DescribeRank(r *appv1.RankSpec) []string {
+	if len(r.Variants) == 0 { // a publisher gets no other key
+		return []string{"each: " + r.Each}
+	}
 	var sources, scores []string
 	for _, s := range r.Sources {
 		sources = append(sources, describeSource(s))
@@ -273,6 +293,7 @@ func DescribeRank(r *appv1.RankSpec) []string {
 	for _, q := range r.AtMost {
 		quotas = append(quotas, fmt.Sprint(q.Name, ": ", q.Count))
 	}
+	keys = append(keys, "product: "+r.Product)
 	if len(quotas) > 0 {
 		keys = append(keys, "at_most: {"+strings.Join(quotas, ", ")+"}")
 	}

@@ -116,6 +116,19 @@ func attributes(entity *appv1.EntitySpec, role, event string) []*appv1.Feature {
 	})
 }
 
+// warnOfUnlisted finds a ranking that returns keys which have had only updates, and never a whole record.
+func (p *parser) warnOfUnlisted(r *appv1.RankSpec, at *yaml.Node) {
+	features := EntityOf(p.spec, r.Each).Features
+	i := slices.IndexFunc(features, IsDelisting)
+	if i < 0 || features[i].Where == "" {
+		return
+	}
+	name := r.Each + "." + features[i].Name
+	if !strings.Contains(r.Where, name) {
+		p.warn(at, "a stock update for an unknown key may put it into the lists; add has(%s) to where", name)
+	}
+}
+
 // warnOfLogs finds the sources that take the rows of a catalogue for its items.
 func (p *parser) warnOfLogs(r *appv1.RankSpec, from *yaml.Node) {
 	for _, source := range r.Sources {

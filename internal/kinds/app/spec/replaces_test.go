@@ -40,6 +40,18 @@ func TestCatalogMessages(t *testing.T) {
 	}
 }
 
+func TestRankingOfUnlistedKeysIsReported(t *testing.T) {
+	for where, want := range map[string]bool{"item.stock > 0": true, "has(item.catalog_delisted)": false} {
+		_, warnings, err := spec.Check(`{app: a, edition: 2, rank: {home: {each: item, from: request, where: `+where+`}},
+  events: {catalog: {fields: {item: string, stock: int, price: int}, replaces: true}, home: {fields: {id: string}}},
+  entities: {item: {key: item, features: {stock: {last: catalog.stock},
+    catalog_delisted: {last: catalog.delisted, where: has(price)}}}}}`, nil)
+		if err != nil || strings.Contains(fmt.Sprint(warnings), "add has(item.catalog_delisted)") != want {
+			t.Errorf("%s: got %v, %v", where, warnings, err)
+		}
+	}
+}
+
 func TestOnlyTheSubjectIsDelisted(t *testing.T) {
 	const offer = "  offer: {key: [item, category], features: {a: {last: catalog.stock}, b: {last: catalog.tags}}}\n"
 	for subject, entity := range map[string]string{"item": "", "offer": offer} {

@@ -2,6 +2,7 @@ package spec
 
 import (
 	"slices"
+	"strings"
 
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -47,6 +48,17 @@ func HasMerchandisingKeys(s *appv1.Spec) bool {
 	isOff := func(v *appv1.Variant) bool { return v.Share == 0 }
 	return slices.ContainsFunc(s.Rank, func(r *appv1.RankSpec) bool {
 		return r.Pin != "" || HasShares(r) && slices.ContainsFunc(r.Variants, isOff)
+	})
+}
+
+// HasProductKeys reports whether a ranking has a product or takes keys from a member, which release 0.6.0 cannot run.
+func HasProductKeys(s *appv1.Spec) bool {
+	return slices.ContainsFunc(s.Rank, func(r *appv1.RankSpec) bool {
+		isMember := func(name string) bool {
+			field, member, _ := strings.Cut(name, ".")
+			return Index(Find(Find(s.Events, r.Name).GetFields(), field).GetMembers(), member) >= 0
+		}
+		return r.Product != "" || slices.ContainsFunc(KeysOf(r), isMember)
 	})
 }
 

@@ -91,6 +91,7 @@ rank:
       - {current: item.clicks, match: {item.category: category}, order: ascending}
     exclude: visitor.seen
     where: true
+    product: item.category
     at_most: {item.category: 2}
     score: {control: source.score, flat: 1}
     shares: {flat: 0.1}

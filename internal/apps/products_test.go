@@ -1,0 +1,125 @@
+package apps_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/granary-dev/granary/internal/apps/itemcheck"
+	"github.com/granary-dev/granary/internal/apps/registry"
+	"github.com/granary-dev/granary/internal/base/problem"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+const sizedShop = `
+app: a
+edition: 2
+events:
+  catalog: {fields: {item: string, parent: string, stock: int}, replaces: true}
+  order: {fields: {visitor: string, lines: [{sku: string}]}}
+  parcel: {fields: {visitor: string, contents: [{item: string}]}}
+  shipped: {each: parcel.contents}
+  home: {fields: {visitor: string, cart: [{sku: string, parent: string}]}}
+entities:
+  visitor: {key: visitor, features: {bought: {last: order.lines.sku, n: 8}}}
+  item:
+    key: item
+    features:
+      stock: {last: catalog.stock}
+      parent: {last: catalog.parent, n: 1}
+      with: {together: order.lines.sku, by: visitor}
+rank:
+  home: {each: item, `
+
+func newSizedShop(t *testing.T, keys string) *rig {
+	r := newRig(t, 1, sizedShop+keys+"}")
+	r.sendAs("catalog", true, `{"item":"boots-s","parent":"boots","stock":4}`,
+		`{"item":"boots-m","parent":"boots","stock":3}`, `{"item":"laces","stock":2}`, `{"item":"cap","stock":1}`)
+	return r
+}
+
+func TestProductCoversItsSizes(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		const all = `{"items":["boots-s","boots-m","laces","cap"]`
+		r := newSizedShop(t, "from: request, product: item.parent, exclude: [visitor.bought, cart.sku]")
+		r.sendAs("order", true, `{"visitor":"ada","lines":[{"sku":"boots-m"},{"sku":"cap"}]}`)
+		r.wantList(all+`,"visitor":"ada"}`, "laces")
+		r.wantList(all+`,"cart":[{"sku":"boots"},{}]}`, "laces cap")
+		r.sleeps = true
+		for _, c := range [][2]string{{"boots-s", "boots-m laces cap"}, {"boots", "laces cap"}} {
+			_, err := r.Lists.Change(t.Context(), &appv1.ChangeListsRequest{App: "a", Name: "item", Keys: c[:1],
+				Action: appv1.ListAction_LIST_ACTION_BLOCK})
+			r.must(err)
+			r.wantList(all+"}", c[1])
+		}
+		r.sendAs("catalog", true, `{"item":"boots-m","stock":9}`)
+		r.wantList(all+"}", "laces cap")
+	})
+}
+
+func TestMemberOfLinesIsAListOfKeys(t *testing.T) {
+	for from, want := range map[string]string{
+		"cart.sku":                    "cap",
+		"{item.with: cart.sku}":       "laces",
+		"{item.with: visitor.bought}": "cap",
+		"{current: item.stock, match: {item.parent: cart.parent}}": "boots-s boots-m",
+	} {
+		runInBubble(t, from, func(t *testing.T) {
+			r := newSizedShop(t, "from: "+from)
+			r.sendAs("order", true, `{"visitor":"bob","lines":[{"sku":"laces"},{"sku":"cap"}]}`,
+				`{"visitor":"ada","lines":[{"sku":"laces"}]}`)
+			r.wantList(`{"visitor":"ada","cart":[{"sku":"cap","parent":"boots"}]}`, want)
+		})
+	}
+}
+
+func TestProductsWaitForTheUpgrade(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newSizedShop(t, "from: request")
+		r.Grains.Catalog = r.Grains.Catalog.WithActive(func(string) uint32 { return 4 })
+		for _, keys := range []string{"cart.sku}", "request, exclude: cart.sku}", "request, product: item.parent}"} {
+			file, err := r.Registry.Parse(t.Context(), sizedShop+"from: "+keys, nil, registry.Anyone)
+			r.must(err)
+			_, err = r.Registry.Apply(t.Context(), file, false, "")
+			if !strings.Contains(fmt.Sprint(err), "giving a ranking a product") {
+				t.Errorf("%s: got %v", keys, err)
+			}
+		}
+	})
+}
+
+func TestUnknownItemsAreAProblem(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newSizedShop(t, "from: {item.with: visitor.bought}")
+		var board problem.Board
+		expect := func(want ...string) {
+			t.Helper()
+			r.Catalogs.CheckRecent(t.Context(), &board)
+			var got []string
+			for _, p := range board.List() {
+				got = append(got, p.Subject)
+			}
+			if !slices.Equal(got, want) {
+				t.Fatalf("got %v, want %v", board.List(), want)
+			}
+		}
+		send := func(n int, event, lines string) {
+			r.sendAs(event, true, slices.Repeat([]string{`{"visitor":"ada",` + lines + `}`}, n)...)
+		}
+		send(10, "order", `"lines":[{"sku":"CAP-M"}]`)
+		expect()
+		send(30, "order", `"lines":[{"sku":"cap"}]`)
+		expect()
+		send(1, "order", `"lines":[{"sku":"CAP-M"}]`)
+		send(20, "parcel", `"contents":[{"item":"cap"},{"item":"CAP-L"}]`)
+		expect("a/order/lines.sku", "a/parcel/contents.item")
+		r.sendAs("catalog", true, `{"item":"CAP-M","stock":0}`)
+		expect("a/parcel/contents.item")
+		for range time.Hour / itemcheck.Period {
+			r.Catalogs.CheckRecent(t.Context(), &board)
+		}
+		expect()
+	})
+}

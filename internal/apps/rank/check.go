@@ -1,0 +1,55 @@
+package rank
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/apps/itemcheck"
+	"github.com/granary-dev/granary/internal/apps/registry"
+	"github.com/granary-dev/granary/internal/base/problem"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+// CheckItems is CatalogService.CheckItems.
+func (s Catalogs) CheckItems(ctx context.Context, req *appv1.CheckItemsRequest) (*appv1.CheckItemsResponse, error) {
+	if len(req.Events) > itemcheck.MaxEvents {
+		return nil, answer.Invalid(registry.InvalidEvent, "events", "has %d events; at most %d are allowed",
+			len(req.Events), itemcheck.MaxEvents)
+	}
+	for i, text := range req.Events {
+		if fault := plan.CheckObject(text); fault != nil {
+			return nil, registry.ErrInvalidEvent(fmt.Sprintf("events[%d]", i), fault)
+		}
+	}
+	a, err := s.Apps.LoadFresh(ctx, req.App)
+	if err != nil {
+		return nil, err
+	}
+	if a.Event(req.Event) == nil {
+		return nil, registry.Unknown(registry.UnknownEvent, "event", req.Event, spec.Names(a.Newest().Events))
+	}
+	return s.checker(a).Check(ctx, req)
+}
+
+// CheckRecent reports the fields whose latest events on this node name many items that are not in the catalogue.
+func (s Catalogs) CheckRecent(ctx context.Context, board *problem.Board) {
+	ctx, cancel := context.WithTimeout(ctx, itemcheck.Period)
+	defer cancel()
+	s.Ingest.Items.Check(ctx, board, func(name string) (itemcheck.Checker, error) {
+		a, err := s.Apps.Load(ctx, name)
+		switch {
+		case err == nil:
+			return s.checker(a), nil
+		case answer.Of(err).Reason == registry.UnknownApp:
+			return itemcheck.Checker{}, nil
+		}
+		return itemcheck.Checker{}, err
+	})
+}
+
+func (s Catalogs) checker(a *registry.App) itemcheck.Checker {
+	return itemcheck.Checker{Version: a.Active, GetFeatures: s.GetFeatures, ListItems: s.ListItems}
+}
