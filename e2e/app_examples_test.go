@@ -38,7 +38,8 @@ func TestStoreExample(t *testing.T) {
 	t.Parallel()
 	wantMatches(t, followAppExample(t, "store"), `examined, 1 filtered out`, ` stove .* clicked is true`,
 		` hammock .* current.`, ` lantern .* item.also`, ` jacket-[sml] `, `\n1 +kettle .*\n2 +pan `,
-		`\n1 +kettle .* pin\b`, `pan .*blocked`)
+		`\n1 +kettle .* pin\b`, `pan .*blocked`, `\n1 +lantern .* item.with`, `\n1 +tent .* visitor.seen`,
+		`\nnet +\w+ +60.00 EUR `)
 }
 
 func needWebhookTools(t *testing.T) {

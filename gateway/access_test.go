@@ -40,7 +40,7 @@ var permitted = map[string]string{
 		AppService/Rank /apps/{app}/rank/{event} CatalogService/RemoveItems LabelService/MatchLabels
 		SourceService/SendToSource /apps/{app}/sources/{source} CatalogService/ReportFeed CatalogService/CheckItems`,
 	"read admin": `AppService/GetAppVersion AppService/GetFeatures AppService/PreviewEvent /apps/{app}/preview/{event}
-		AppService/ExplainDecision /apps/{app}/events/{event}/{id} ReviewService/GetCase
+		AppService/ExplainDecision /apps/{app}/events/{event}/{id} ReviewService/GetCase RevenueService/MeasureRevenue
 		AppService/GetAppStats /apps/{app}/stats AppService/GetLists /apps/{app}/lists /apps/{app}/lists/{name}
 		AppService/GetListRows /apps/{app}/lists/{name}/rows CatalogService/ListItems
 		/apps/{app}/entities/{entity} /apps/{app}/entities/{entity}/{key}`,

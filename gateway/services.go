@@ -120,6 +120,10 @@ func (g *Gateway) wire() []api.Method {
 		return app.Backtests{Apps: b.apps, Scanner: b.scanner, Guard: g.guard, Life: &g.life, Limits: queries(),
 			Budget: b.budget, Tasks: b.tasks}
 	})
+	provide(w, func() app.Revenue {
+		return app.Revenue{Apps: b.apps, Scanner: b.scanner, Life: &g.life, Limits: queries(), Budget: b.budget,
+			Slots: semaphore.NewWeighted(app.RevenueSlots)}
+	})
 	tables := provide(w, func() sql.Service {
 		return sql.Service{Catalog: b.catalog, Scanner: b.scanner, Broker: b.broker, Guard: g.guard, Life: &g.life,
 			Budget: b.budget, Apps: b.apps, Grains: reads, Messaging: queues, Admin: cluster, Limits: queries(),

@@ -10,6 +10,7 @@ events:
   catalog: {fields: {item: string, stock: int, title: string}}
   click: {fields: {list: string, item: string, cents: int, jpy_minor: int}}
   home: {fields: {id: string, visitor: string}, id: id}
+  order: {fields: {visitor: string, cents: int, currency: string}}
 entities:
   visitor: {key: visitor, features: {visits: {count: home}}}
   item: {key: item, features: {stock: {last: catalog.stock}, title: {last: catalog.title}, shown: {count: home_shown}}}
@@ -19,7 +20,8 @@ labels:
   bought: {of: home}
 models: {ctr: {learn: clicked}}
 rank:
-  home: {each: item, from: request, where: item.stock > 0, split: visitor, score: {control: item.stock, learnt: ctr}}`;
+  home: {each: item, from: request, where: item.stock > 0, split: visitor,
+    revenue: {orders: order.cents}, score: {control: item.stock, learnt: ctr}}`;
 
 test('variants are compared, and a list is explained', async ({ page, demo }) => {
   const call = (method: string, message: object) => demo.client.call(`app.v1.AppService/${method}`, message);
@@ -31,16 +33,18 @@ test('variants are compared, and a list is explained', async ({ page, demo }) =>
     'catalog',
     items.map((item, stock) => ({ item, stock, title: item })),
   );
-  const [clicks, misses]: object[][] = [[], []];
+  const [clicks, misses, orders]: object[][] = [[], [], []];
   for (let i = 0; i < 160; i++) {
     const id = markup + i;
     const { ranking } = await call('Rank', { app, event: 'home', json: JSON.stringify({ id, visitor: id, items }) });
     if (ranking.variant === 'learnt' ? i % 5 !== 1 : i % 4 === 0)
       clicks.push({ list: id, item: markup, cents: 5, jpy_minor: 1500 });
     else misses.push({ id, item: markup, value: false });
+    orders.push({ visitor: id, cents: ranking.variant === 'learnt' ? 900 : 400, currency: 'EUR' });
     misses.push({ id, item: 'tea', value: false });
   }
   await send('click', clicks);
+  await send('order', [...orders, { visitor: markup + 0, cents: 700, currency: 'jpy' }, { cents: 1 }]);
 
   await page.goto(url('app', { name: app }));
   const ranking = panel(page, 'Ranking of home');
@@ -53,7 +57,10 @@ test('variants are compared, and a list is explained', async ({ page, demo }) =>
   await expect(ranking).toContainText('The amounts of clicked are minor units divided by 100');
   const yen = ranking.getByRole('row', { name: 'paid amount in' }).locator('[data-label=Total]');
   await expect(yen).toHaveText([control, learnt].map((sum) => `${(sum * 30_000).toLocaleString('en-US')} JPY`));
-  await expect(ranking.getByRole('columnheader', { name: 'Per visitor' })).toBeVisible();
+  await expect(ranking.getByRole('columnheader', { name: 'Per visitor', exact: true })).toBeVisible();
+  await expect(ranking.getByRole('row', { name: 'EUR revenue in learnt' })).toContainText(/\+5\.00.*Higher than/s);
+  await expect(ranking.getByRole('row', { name: 'JPY revenue in learnt' })).toContainText('Too little data');
+  await expect(ranking).toContainText("orders and refunds without the split's key (1)");
   await expect(ranking.getByRole('row', { name: 'bought in learnt' })).toContainText('Too little data');
   await expect(panel(page, 'Model ctr on home_shown')).toContainText('Not trained yet');
   await expect(page.getByText('decides on no event')).toHaveCount(0);
@@ -61,6 +68,7 @@ test('variants are compared, and a list is explained', async ({ page, demo }) =>
   const shown = await granary('app', 'show', app, '--target', demo.nodes[0].listen);
   expect(shown).toContain('learnt has a higher rate than control, per visitor');
   expect(shown).toContain('learnt has a higher amount than control, per visitor');
+  expect(shown).toContain('learnt has a higher net revenue (EUR) than control, per visitor');
 
   await page.goto(url('entity', { app, entity: 'visitor', key: markup + 0 }));
   await page.getByRole('link', { name: 'list of 2 items' }).click();

@@ -74,6 +74,7 @@ export interface RankSpec {
   variants: { name?: string; score: string }[];
   pin?: string;
   split?: string;
+  revenue?: object;
   explore?: number;
   staleMicros: Int64;
   candidates: number;

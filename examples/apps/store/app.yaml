@@ -1,4 +1,4 @@
-# Recommends products that are in stock, and tests a learnt ranking against a fixed one.
+# Recommends products on a shop's home page, product pages and cart, and tests a learnt ranking by its revenue.
 app: store
 edition: 2
 
@@ -12,10 +12,23 @@ events:
       stock: int
       partial: {type: bool, value: "(has(stock) || has(price)) && !has(parent) && !has(category)"}
     replaces: true  # a row is the item's whole record, unless it has only the stock or the price
+  # visitor is a browser's cookie. Add user, the account, once it has logged in.
   view: {fields: {at: time, visitor: string, item: string}, time: at, store: declared}
-  home: {fields: {id: string, visitor: string, category: string, max_price: double}, id: id}  # a request for a list
-  click: {fields: {list: string, item: string}}
-  order: {fields: {list: string, visitor: string, items: [string], cents: int}}
+  login: {fields: {visitor: string, user: string}, store: declared}
+  ban: {fields: {visitor: string, user: string, item: string}, store: declared}  # "never show me this"
+  # Requests for lists, and clicks on their items.
+  home: {fields: {id: string, visitor: string, user: string, category: string, max_price: double}, id: id}
+  similar: {fields: {id: string, visitor: string, user: string, page: string}, id: id}
+  cart: {fields: {id: string, visitor: string, user: string, contents: [string]}, id: id}
+  click: {fields: {list: string, visitor: string, item: string}, store: declared}
+  similar_click: {fields: {list: string, visitor: string, item: string}, store: declared}
+  cart_click: {fields: {list: string, visitor: string, item: string}, store: declared}
+  order:
+    fields: {id: string, at: time, visitor: string, user: string, items: [string], cents: int, currency: string}
+    id: id           # a redelivery counts once,
+    store: declared  # even if its other members differ
+    time: at
+  refund: {fields: {id: string, order: string, cents: int}, id: id, store: declared}
 
 lists:
   promoted: {type: string, columns: {position: int}}
@@ -26,6 +39,13 @@ entities:
     features:
       seen: {last: view.item, n: 8}
       bought: {last: order.items, n: 100}
+      banned: {last: ban.item, n: 100}
+  user:
+    key: user
+    features:
+      cookies: {last: login.visitor, n: 32}
+      bought: {last: order.items, n: 100}
+      banned: {last: ban.item, n: 100}
   item:
     key: item
     features:
@@ -40,9 +60,14 @@ entities:
       also: {together: view.item, by: visitor, n: 64, damped: true}  # what the same visitors viewed
       with: {together: order.items, by: visitor}                     # and ordered
 
+derive:
+  banned: (has(visitor.banned) && item in visitor.banned) || (has(user.banned) && item in user.banned)
+
 labels:
   clicked: {of: home, by: click.list, item: click.item, otherwise: false, after: 30m}
-  ordered: {of: home, by: order.list, amount: order.cents, otherwise: false, after: 1d}
+  similar_clicked: {of: similar, by: similar_click.list, item: similar_click.item, otherwise: false, after: 30m}
+  cart_clicked: {of: cart, by: cart_click.list, item: cart_click.item, otherwise: false, after: 30m}
+  refunded: {of: order, by: refund.order}  # erasing a buyer then erases their refunds
 
 models:
   ctr: {learn: clicked}
@@ -54,19 +79,34 @@ rank:
       - request  # the caller's own items
       - {item.also: visitor.seen}
       - {item.with: visitor.bought}
+      - {item.with: user.bought}
+      - {visitor.seen: user.cookies}  # what the user viewed in other browsers, also as a guest
       - {current: item.visitors, match: {item.category: category}}
-    exclude: [visitor.seen, visitor.bought]
+    exclude: [visitor.seen, visitor.bought, user.bought]
     pin: lists.promoted        # these take their positions
     product: item.parent       # a block or an exclusion covers all sizes
     at_most: {item.parent: 1}  # one size of each product
     where: >-
       (has(item.catalog_delisted) || has(item.price)) &&
-      item.stock > 0 && (!has(max_price) || item.price <= max_price) &&
+      item.stock > 0 && !banned && (!has(max_price) || item.price <= max_price) &&
       (!has(category) || item.category == category)
     score: {control: source.score, learnt: ctr}
     shares: {learnt: 0.2}
     split: visitor  # a visitor always gets the same variant
     explore: 0.05   # the share of positions for new items, which have few impressions
+    revenue: {orders: order.cents, refunds: refund.cents, by: refund.order}
+  similar:
+    each: item
+    from: [{item.also: page}, {current: item.visitors}]
+    exclude: [page, visitor.bought, user.bought]
+    at_most: {item.parent: 1}
+    where: item.stock > 0 && !banned
+  cart:
+    each: item
+    from: [{item.with: contents}, {current: item.visitors}]
+    exclude: [contents, visitor.bought, user.bought]
+    at_most: {item.parent: 1}
+    where: item.stock > 0 && !banned
 
 tests:  # granary app test app.yaml
   a visitor gets what others viewed with the same item:
@@ -119,3 +159,31 @@ tests:  # granary app test app.yaml
     - {list: promoted, entries: {mug-3: {position: 1}}}
     - {block: item, key: mug-1}
     - {rank: home, with: {visitor: ada}, expect: {items: [mug-3, mug-2]}}
+  a product page starts with what others viewed with it:
+    - {send: catalog, with: {item: mug-$n, category: kitchen, price: 9, stock: 6}, repeat: 3}
+    - {send: view, with: {visitor: v$n, item: mug-2}, repeat: 3}
+    - {send: view, with: {visitor: bob, item: mug-1}}
+    - {send: view, with: {visitor: bob, item: mug-3}}
+    - {rank: similar, with: {visitor: ada, page: mug-1}, expect: {items: [mug-3, mug-2]}}
+  the cart starts with what others ordered with it:
+    - {send: catalog, with: {item: mug-$n, category: kitchen, price: 9, stock: 6}, repeat: 3}
+    - {send: order, with: {id: o1, visitor: bob, items: [mug-1, mug-3], cents: 1800}}
+    - {rank: cart, with: {visitor: ada, contents: [mug-1]}, expect: {items: [mug-3, mug-2]}}
+  a guest's views follow them after a login:
+    - {send: catalog, with: {item: mug-$n, category: kitchen, price: 9, stock: 6}, repeat: 2}
+    - {send: view, with: {visitor: v$n, item: mug-1}, repeat: 3}
+    - {send: view, with: {visitor: phone, item: mug-2}}
+    - {rank: home, with: {id: a, visitor: laptop, user: ada}, expect: {items: [mug-1, mug-2]}}
+    - {send: login, with: {visitor: phone, user: ada}}
+    - {rank: home, with: {id: b, visitor: laptop, user: ada}, expect: {items: [mug-2, mug-1]}}
+  a ban hides an item from that shopper alone:
+    - {send: catalog, with: {item: mug-$n, category: kitchen, price: 9, stock: 6}, repeat: 2}
+    - {send: ban, with: {visitor: phone, user: ada, item: mug-1}}
+    - {rank: home, with: {visitor: phone}, expect: {items: [mug-2]}}
+    - {rank: cart, with: {visitor: laptop, user: ada}, expect: {items: [mug-2]}}
+    - {rank: similar, with: {visitor: phone, page: mug-2}, expect: {items: []}}
+    - {rank: home, with: {visitor: bob}, expect: {items: [mug-1, mug-2]}}
+  a redelivered order counts once:
+    - {send: order, with: '{"id": "o1", "visitor": "ada", "items": ["pan"], "delivery": 1}'}
+    - {send: order, with: '{"id": "o1", "visitor": "ada", "items": ["pan"], "delivery": 2}'}
+    - {get: visitor, key: ada, expect: {features: {bought: [pan]}}}

@@ -101,6 +101,7 @@ var (
 	LabelPaths        = Capability{app.RegistryKind, 3, refused}  // a label whose paths change is backfilled
 	MessageIDs        = Capability{app.EntityKind, 5, omitted}    // an id in a header such as svix-id is stored
 	Remnants          = Capability{app.CaseKind, 4, refused}      // labels still adjust an erased owner's recent events
+	Revenue           = Capability{app.RegistryKind, 3, refused}  // rankings may have the key revenue
 
 	// EventTime lets files use the keys of spec.HasEventTimeKeys, and events have the time of their message.
 	EventTime = Capability{app.EntityKind, 5, refused}

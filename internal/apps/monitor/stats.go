@@ -74,6 +74,26 @@ func (s *Service) Stats(ctx context.Context, req *appv1.GetAppStatsRequest) (*ap
 	return res, nil
 }
 
+// Experiments returns the experiments of [Service.Stats], but fails if a part of their counts is unavailable.
+func (s *Service) Experiments(ctx context.Context, active *plan.Version) ([]*appv1.Experiment, error) {
+	kind, err := s.Grains.Kind(app.TallyKind)
+	if err != nil {
+		return nil, err
+	}
+	merged := &pb.Tally{}
+	var reads []statsRead
+	for n := range app.Tallies {
+		reads = append(reads, s.startTally(kind, app.TallyKey(active.Spec.App, n), merged))
+	}
+	for _, r := range reads {
+		err = r.wait(ctx)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return stats.Experiments(active, merged), nil
+}
+
 // statsRead is a read that has started. Its subject is empty for a tally.
 type statsRead struct {
 	subject string

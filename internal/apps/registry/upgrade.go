@@ -45,6 +45,8 @@ func checkFile(catalog *grains.Catalog, state *pb.App, f *File) error {
 		return capability.Refusal("using a timer, each, ahead, session or since")
 	case (lacks(capability.EventTime) || lacks(capability.Checkout)) && spec.HasCheckoutKeys(f.Spec):
 		return capability.Refusal("using alias, costs, a label's unless, or a source's where or hmac")
+	case lacks(capability.Revenue) && spec.HasRevenue(f.Spec):
+		return capability.Refusal("using revenue")
 	case lacks(capability.Lineage):
 		return checkEntities(plan.WithLineage(state, f.Spec))
 	}

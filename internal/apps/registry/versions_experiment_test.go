@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/granary-dev/granary/grains"
@@ -32,5 +33,21 @@ func TestExperimentsWaitForTheLastNode(t *testing.T) {
 		if err != nil || (e.Spec.Rank[0].Experiment != 0) != upgraded {
 			t.Errorf("a released ranking at version %d: %v, %v", active, e, err)
 		}
+	}
+}
+
+func TestRevenueWaitsForTheUpgrade(t *testing.T) {
+	kinds, err := grains.NewCatalog(&grains.Definition{Name: app.EntityKind, Version: 4},
+		&grains.Definition{Name: app.RegistryKind, Version: 3})
+	if err != nil {
+		t.Fatal(err)
+	}
+	catalog := kinds.WithActive(func(kind string) uint32 {
+		return map[string]uint32{app.EntityKind: 4, app.RegistryKind: 2}[kind]
+	})
+	file := &File{Spec: &appv1.Spec{Rank: []*appv1.RankSpec{{Revenue: &appv1.RevenueSpec{}}}}}
+	_, err = applyEvent(catalog, &pb.App{}, file)
+	if err == nil || !strings.Contains(err.Error(), "using revenue") {
+		t.Errorf("got %v", err)
 	}
 }

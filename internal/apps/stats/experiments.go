@@ -1,8 +1,8 @@
 package stats
 
 import (
-	"math"
 	"slices"
+	"strconv"
 
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -22,7 +22,7 @@ func Experiments(active *plan.Version, t *pb.Tally) (all []*appv1.Experiment) {
 			counts = counted[i]
 			counted = slices.Delete(counted, i, i+1)
 		}
-		e := &appv1.Experiment{Event: declared.Name, Split: declared.Split, Active: true}
+		e := &appv1.Experiment{Id: ExperimentID(id), Event: declared.Name, Split: declared.Split, Active: true}
 		for _, v := range declared.Variants {
 			e.Variants = append(e.Variants, &appv1.VariantStats{Name: v.Name, Share: v.Share})
 		}
@@ -30,12 +30,17 @@ func Experiments(active *plan.Version, t *pb.Tally) (all []*appv1.Experiment) {
 		all = append(all, e)
 	}
 	for _, counts := range counted {
-		e := &appv1.Experiment{Event: counts.Counts[0].Event, Split: counts.Counts[0].Assignment.GetSplit()}
+		first := counts.Counts[0]
+		e := &appv1.Experiment{Id: ExperimentID(first.Assignment.GetExperiment()), Event: first.Event,
+			Split: first.Assignment.GetSplit()}
 		fillExperiment(e, counts, active)
 		all = append(all, e)
 	}
 	return all
 }
+
+// ExperimentID returns a stored id as text, because JSON numbers lose its last digits.
+func ExperimentID(id uint64) string { return strconv.FormatUint(id, 16) }
 
 func fillExperiment(e *appv1.Experiment, counts tally.Experiment, active *plan.Version) {
 	e.FirstVersion, e.LastVersion = counts.FirstVersion, counts.LastVersion
@@ -70,8 +75,7 @@ func addRates(e *appv1.Experiment, arms []arm, file *appv1.Spec, label *plan.Lab
 		m := arms[i].measure(label.Id)
 		rate := &appv1.VariantRate{Label: label.Name, Positives: m.perList.positives, Rate: m.perList.rate(),
 			PerUnit: m.perUnit.rate()}
-		amount := &appv1.VariantAmount{Sum: math.Round(m.amountPerUnit.sum*plan.AmountScale) / plan.AmountScale,
-			PerUnit: m.amountPerUnit.estimate()}
+		amount := &appv1.VariantAmount{Sum: RoundAmount(m.amountPerUnit.sum), PerUnit: m.amountPerUnit.estimate()}
 		if i == 0 {
 			control = m
 		} else {

@@ -46,7 +46,7 @@ func TestStatsShowFaultsAndCoverage(t *testing.T) {
 			{Event: "login", Fault: appv1.Fault_FAULT_REFUSED, Count: 1, Total: 50, Share: 0.02}},
 		Models: []*appv1.ModelStats{model("a", &appv1.Period{Negatives: 9, LeftOut: 7, PassedOnly: true}),
 			model("b", &appv1.Period{LeftOut: 7, HeldOut: 2})}}
-	err := printStats(&cli.App{Out: out}, &appv1.App{Name: "pay"}, &appv1.AppVersion{}, res)
+	err := printStats(&cli.App{Out: out}, &appv1.App{Name: "pay"}, &appv1.AppVersion{}, res, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

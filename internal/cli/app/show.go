@@ -26,6 +26,9 @@ type showView struct {
 	// One of these is set.
 	Stats      json.RawMessage `json:"stats,omitempty"`
 	StatsError string          `json:"statsError,omitempty"`
+	// With Stats, one of these is set if a ranking measures revenue.
+	Revenue      json.RawMessage `json:"revenue,omitempty"`
+	RevenueError string          `json:"revenueError,omitempty"`
 }
 
 type eventView struct {
@@ -60,7 +63,7 @@ type itemView struct {
 }
 
 func showCommand(a *cli.App, t *cli.Target) *cobra.Command {
-	var source, quality bool
+	var source, quality, waitForRevenue bool
 	var by string
 	var number uint32
 	cmd := &cobra.Command{
@@ -81,10 +84,14 @@ For a ranking, it compares each variant's true labels per list with those of the
 lacked its model, a degraded one could not read an input, and in a failed one an expression used a null. The latest
 feeds of its catalogue follow, with the items that each added, changed and removed.
 
+If a ranking has the key revenue, the command reads the stored lists, orders and refunds, and compares the variants'
+revenue per visitor. Without --revenue, it gives that up after 3 seconds.
+
 It also lists the shares of recent events that were refused, lacked a field or failed a rule, beside the usual ones.
 
 JSON output: ` + statusFields + `; of the version in shown: events, entities, derived, rank, source; stats, which is
-the message granary.app.v1.GetAppStatsResponse, or else statsError.`,
+the message granary.app.v1.GetAppStatsResponse, or else statsError; revenue, which is
+granary.app.v1.RevenueReport, or else revenueError.`,
 		Example: `  granary app show payments
   granary app show payments --quality --by week
   granary app show payments --version 2 --source > app.yaml`,
@@ -120,10 +127,17 @@ the message granary.app.v1.GetAppStatsResponse, or else statsError.`,
 			switch {
 			case err == nil:
 				view.Stats = stats.JSON(counted)
-			case quality || cmd.Context().Err() != nil:
+			case quality || waitForRevenue || cmd.Context().Err() != nil:
 				return err
 			default:
 				view.StatsError = err.Error()
+			}
+			var revenue *appv1.RevenueReport
+			if err == nil && !quality {
+				revenue, err = view.addRevenue(cmd.Context(), a, t, app, waitForRevenue)
+				if err != nil {
+					return err
+				}
 			}
 			if a.JSON() {
 				return a.PrintJSON(view)
@@ -134,14 +148,22 @@ the message granary.app.v1.GetAppStatsResponse, or else statsError.`,
 			} else if view.StatsError != "" { // a publisher may see the app's events, but not its figures
 				return a.PrintFigures(cli.Figure{}, cli.Figure{"statistics", "not shown: " + cli.Plain(view.StatsError)})
 			}
-			return printStats(a, app, version, counted)
+			err = printStats(a, app, version, counted, revenue)
+			if err != nil || view.RevenueError == "" {
+				return err
+			}
+			return a.PrintFigures(cli.Figure{}, cli.Figure{"revenue", "not shown: " + cli.Plain(view.RevenueError)})
 		},
 	}
 	cmd.Flags().BoolVar(&quality, "quality", false, "print the models' quality and drift over time, and their inputs")
 	cli.ChoiceFlag(cmd, &by, "by", "`unit` of the periods of --quality", stats.Lengths...)
 	cmd.Flags().BoolVar(&source, "source", false, "print the version's file")
 	cmd.Flags().Uint32Var(&number, "version", 0, "`number` of the version (default: the active one)")
+	cmd.Flags().BoolVar(&waitForRevenue, "revenue", false, "wait for the experiments' revenue, however long it takes")
 	cmd.MarkFlagsMutuallyExclusive("source", "quality")
+	cmd.MarkFlagsMutuallyExclusive("source", "revenue")
+	cmd.MarkFlagsMutuallyExclusive("quality", "revenue")
+	cmd.MarkFlagsMutuallyExclusive("by", "revenue")
 	return cmd
 }
 

@@ -12,7 +12,9 @@ import (
 )
 
 // printStats prints the decisions of one version in full, and one line for each of the others.
-func printStats(a *cli.App, app *appv1.App, version *appv1.AppVersion, s *appv1.GetAppStatsResponse) error {
+func printStats(a *cli.App, app *appv1.App, version *appv1.AppVersion, s *appv1.GetAppStatsResponse,
+	revenue *appv1.RevenueReport,
+) error {
 	err := printProgress(a, s)
 	if err != nil {
 		return err
@@ -30,6 +32,9 @@ func printStats(a *cli.App, app *appv1.App, version *appv1.AppVersion, s *appv1.
 	for _, e := range s.Experiments {
 		// Every experiment is measured by the active version's labels.
 		err := printExperiment(a, app.Active.GetSpec(), e)
+		if err == nil {
+			err = printRevenue(a, e, revenue)
+		}
 		if err != nil {
 			return err
 		}

@@ -16,7 +16,7 @@ func statsText(t *testing.T, s *appv1.Spec, res *appv1.GetAppStatsResponse) stri
 	out := &strings.Builder{}
 	app := &appv1.App{Name: "store", Active: &appv1.AppVersion{Number: 2, Spec: s}}
 	shown := &appv1.AppVersion{Number: 1, Spec: &appv1.Spec{}}
-	err := printStats(&cli.App{Out: out}, app, shown, res)
+	err := printStats(&cli.App{Out: out}, app, shown, res, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,14 +1,25 @@
 <!-- @component The variants of a ranking, compared with the first one. -->
 <script lang="ts">
+  import Load from '../../components/Load.svelte';
   import Panel from '../../components/Panel.svelte';
   import Table from '../../components/Table.svelte';
   import type { RankSpec, Spec } from '../../lib/apps';
-  import { decimal, integer, money } from '../../lib/format';
+  import { count, decimal, integer, money, plainAmount } from '../../lib/format';
+  import type { Resource } from '../../lib/resource.svelte';
   import { amountUnit, isMinor } from '../review/units';
-  import type { Estimate, Experiment } from './stats';
+  import type { Estimate, Experiment, RevenueReport } from './stats';
 
-  /** The definition is known only for an active experiment. */
-  const { experiment, defined, spec }: { experiment: Experiment; defined?: RankSpec; spec: Spec } = $props();
+  interface Props {
+    experiment: Experiment;
+    /** The definition is known only for an active experiment. */
+    defined?: RankSpec;
+    spec: Spec;
+    revenue: Resource<RevenueReport>;
+    /** The records that have been read for the revenue so far. */
+    read: number;
+  }
+
+  const { experiment, defined, spec, revenue, read }: Props = $props();
   const { event, active, firstVersion, lastVersion, split, unitsEstimated, variants } = $derived(experiment);
   const control = $derived(variants[0]);
   const compares = $derived(variants.length > 1);
@@ -69,6 +80,40 @@
   {#if e?.low !== undefined}<span class="muted">({signed(e.low)} to {signed(e.high)})</span>{/if}
 {/snippet}
 
+{#snippet revenueTable({ experiments }: RevenueReport)}
+  {const measured = $derived(experiments?.find(({ id }) => id === experiment.id))}
+  <Table
+    stacked
+    rows={measured?.currencies?.flatMap(({ currency = '', variants }) => variants.map((v) => ({ ...v, currency }))) ?? []}
+    empty="No order has followed a list of its {unit}."
+  >
+    {#snippet head()}
+      <th>Revenue</th><th class="number">Orders</th><th class="number">Refunded</th><th class="number">Net</th>
+      <th class="number">Net per {unit}</th>
+      {#if compares}<th class="number">Difference (95% interval)</th><th>Result</th>{/if}
+    {/snippet}
+    {#snippet row({ name, currency, orders, refunded, net })}
+      {const format = (n = 0) => plainAmount(n, currency, false)}
+      <tr>
+        <td class="wrap name">{currency} revenue{name ? ` in ${name}` : ''}</td>
+        <td class="number" data-label="Orders">{integer(orders)}</td>
+        <td class="number" data-label="Refunded">{format(refunded)}</td>
+        <td class="number" data-label="Net">{format(net.sum)}</td>
+        <td class="number" data-label="Net per {unit}">{mean(net.perUnit, format)}</td>
+        {#if compares}
+          <td class="number" data-label="Difference">{@render difference(net.perUnitDifference, format)}</td>
+          <td class="wrap">{net.verdict ? `${verdicts[net.verdict]} ${control.name}` : ''}</td>
+        {/if}
+      </tr>
+    {/snippet}
+  </Table>
+  {#if measured?.omitted}
+    <p class="pad rule muted">
+      The revenue leaves out {measured.omitted.map((o) => `${o.description} (${integer(o.count)})`).join('; ')}.
+    </p>
+  {/if}
+{/snippet}
+
 <Panel title="Ranking of {event}{active ? '' : ` until version ${lastVersion}`}">
   {#snippet tools()}
     <span class="muted">Since version {firstVersion}{compares ? `, split by ${unit}` : ''}</span>
@@ -99,6 +144,15 @@
       {/snippet}
     </Table>
   </div>
+  {#if split && spec.rank?.some((r) => r.name === event && r.revenue)}
+    <div class="rule">
+      {#if revenue.value || revenue.error}
+        <Load from={revenue} children={revenueTable} />
+      {:else}
+        <p class="empty" role="status">Measuring revenue: read {count(read, 'record')}…</p>
+      {/if}
+    </div>
+  {/if}
   <div class="rule">
     <Table stacked rows={[...counts, ...amounts]} empty="Add a label of {event} to measure its lists.">
       {#snippet head()}

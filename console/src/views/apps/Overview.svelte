@@ -11,8 +11,9 @@
   import Feeds from './Feeds.svelte';
   import Progress from './Progress.svelte';
   import Quality from './Quality.svelte';
+  import { streamReport } from './report';
   import Sources from './Sources.svelte';
-  import type { Stats } from './stats';
+  import type { RevenueReport, Stats } from './stats';
   import Unavailable from './Unavailable.svelte';
 
   const { name, active }: { name: string; active: AppVersion } = $props();
@@ -25,6 +26,16 @@
     { every: 5, keep: true },
   );
   const rankings = $derived(active.spec?.rank ?? []);
+  const hasRevenue = $derived(rankings.some((r) => r.revenue));
+  let read = $state(0);
+  const revenue = new Resource<RevenueReport>(
+    async (signal) => {
+      void number;
+      if (!hasRevenue) return {};
+      return streamReport('RevenueService/MeasureRevenue', { app: name }, signal, (p) => (read = Number(p.read)));
+    },
+    { every: 15, pausePerLoad: 30 },
+  );
   const version = $derived(param('version') || String(number));
 </script>
 
@@ -64,6 +75,8 @@
     {#each stats.value?.experiments ?? [] as experiment, i (i)}
       <Experiment
         {experiment}
+        {revenue}
+        {read}
         spec={active.spec ?? {}}
         defined={rankings.find((r) => experiment.active && r.name === experiment.event)}
       />

@@ -1,8 +1,7 @@
-import { disconnected, request } from '../../lib/api';
 import type { Spec } from '../../lib/apps';
-import { serverEvents } from '../../lib/events';
 import { inMinorUnits, minorDigits, money } from '../../lib/format';
 import type { Int64 } from '../../lib/messages';
+import { streamReport } from './report';
 
 type Part = 'positive' | 'negative' | 'unlabelled';
 
@@ -137,23 +136,5 @@ export interface Progress {
   steps?: Int64;
 }
 
-/** Runs BacktestApp. The node stops it when the signal ends the request. */
-export async function backtest(message: object, signal: AbortSignal, progress: (p: Progress) => void): Promise<Report> {
-  const init = { method: 'POST', body: JSON.stringify(message), signal };
-  const response = await request('granary.app.v1.BacktestService/BacktestApp', init, {
-    'Content-Type': 'application/json',
-  });
-  try {
-    for await (const events of serverEvents(response)) {
-      for (const { event, data = '{}' } of events) {
-        const parsed: Progress & { report?: Report; message?: string } = JSON.parse(data);
-        if (event === 'error') return Promise.reject(new Error(parsed.message));
-        if (parsed.report) return parsed.report;
-        if (parsed.read) progress(parsed);
-      }
-    }
-  } catch {
-    // The connection broke, as when the stream ends without a report.
-  }
-  throw disconnected();
-}
+export const backtest = (message: object, signal: AbortSignal, progress: (p: Progress) => void): Promise<Report> =>
+  streamReport('BacktestService/BacktestApp', message, signal, progress);

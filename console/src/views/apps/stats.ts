@@ -101,7 +101,24 @@ interface VariantStats extends Partial<Record<'lists' | 'items' | 'fallbacks' | 
   })[];
 }
 
+interface VariantRevenue extends Partial<Record<'units' | 'orders' | 'refunds', Int64>> {
+  name?: string;
+  ordered?: number;
+  refunded?: number;
+  net: Comparison & { sum?: number };
+}
+
+/** The result of MeasureRevenue. */
+export interface RevenueReport {
+  experiments?: {
+    id: string;
+    currencies?: { currency?: string; variants: VariantRevenue[] }[];
+    omitted?: { reason: string; count: Int64; description: string }[];
+  }[];
+}
+
 export interface Experiment {
+  id?: string;
   event: string;
   firstVersion: number;
   lastVersion: number;

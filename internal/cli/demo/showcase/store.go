@@ -134,10 +134,10 @@ func (s *store) reactions(requests []event, lists []*appv1.Ranking) []batch {
 				ignored.events = append(ignored.events, event{"id": list.Id, "item": item.Key, "value": false})
 				continue
 			}
-			clicks.events = append(clicks.events, event{"list": list.Id, "item": item.Key})
+			clicks.events = append(clicks.events, event{"list": list.Id, "visitor": requests[i]["visitor"], "item": item.Key})
 			if s.random.IntN(3) == 0 {
 				orders.events = append(orders.events, event{"list": list.Id, "visitor": requests[i]["visitor"],
-					"items": []string{item.Key}, "cents": 100 * price})
+					"id": list.Id + "-" + item.Key, "items": []string{item.Key}, "cents": 100 * price, "currency": "EUR"})
 			}
 		}
 	}

@@ -25,17 +25,18 @@ type Amount struct {
 }
 
 // Amount returns the column of [spec.AmountField]. It searches the columns, so keep the result for many rows.
-func (e *Event) Amount() Amount { return e.amountNamed(spec.AmountField(e.file, e.EventSpec)) }
+func (e *Event) Amount() Amount { return e.AmountNamed(spec.AmountField(e.file, e.EventSpec)) }
 
 // FieldAmount is for rows that have only fields. It replaces a derived amount by the default.
 func (e *Event) FieldAmount() Amount {
 	if a := e.Amount(); a.Column < len(e.Fields) {
 		return a
 	}
-	return e.amountNamed(spec.AmountField(nil, e.EventSpec))
+	return e.AmountNamed(spec.AmountField(nil, e.EventSpec))
 }
 
-func (e *Event) amountNamed(name string) Amount {
+// AmountNamed returns the amount in a field or derived value.
+func (e *Event) AmountNamed(name string) Amount {
 	a := Amount{Field: name, Column: spec.Index(e.Columns, name), FixedCurrency: monetary.CurrencyInName(name), event: e}
 	field := spec.CurrencyField(e.EventSpec)
 	if a.FixedCurrency == "" && !e.derivesFrom(a.Column, spec.Index(e.Fields, field)) {

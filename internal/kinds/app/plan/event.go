@@ -190,6 +190,15 @@ func (e *Event) ID(row Row) string {
 	return keyText(row[e.id])
 }
 
+// FieldKey returns the value of a field as a key, or "". Unlike [Event.ListKey], it ignores entities of that name.
+func (e *Event) FieldKey(row Row, name string) string {
+	i, declared := e.fields[name]
+	if !declared || row[i] == nil {
+		return ""
+	}
+	return keyText(row[i])
+}
+
 // Time returns the event time in Unix microseconds, or arrived if the event has none.
 func (e *Event) Time(row Row, arrived int64) int64 {
 	if e.time < 0 || row[e.time] == nil {

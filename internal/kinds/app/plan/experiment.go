@@ -23,13 +23,25 @@ const maxNamedEdits = 4
 // key is a unit of its own. The group, the unit's hash and the position among the shares use different bits.
 func (r *Ranker) assign(req *RankRequest) (_ *pb.Assignment, unit uint32) {
 	key := cmp.Or(r.Request.ListKey(req.Fields, r.Split), req.FirstID())
-	hash := xxhash.Sum64String("split " + CaseKey(r.Request.app, r.Name, key))
+	hash := r.splitHash(key)
 	variant := variantOf(r.allocation, hash)
 	if req.Variant != "" {
 		variant = spec.Index(r.Variants, req.Variant)
 	}
 	return &pb.Assignment{Experiment: r.ExperimentID, Split: r.Split, Group: uint32(hash % Groups),
-		Variant: uint32(variant), Share: r.Variants[variant].Share}, max(1, uint32(hash/Groups))
+		Variant: uint32(variant), Share: r.Variants[variant].Share}, unitOf(hash)
+}
+
+func (r *Ranker) splitHash(key string) uint64 {
+	return xxhash.Sum64String("split " + CaseKey(r.Request.app, r.Name, key))
+}
+
+func unitOf(hash uint64) uint32 { return max(1, uint32(hash/Groups)) }
+
+// WasSplitBy reports whether a key chose the variant of a stored list. A later version may read another key from the
+// same request.
+func (r *Ranker) WasSplitBy(ranked *pb.Ranked, key string) bool {
+	return key != "" && (ranked.Unit == 0 || ranked.Unit == unitOf(r.splitHash(key)))
 }
 
 // experimentID falls back on the id under which earlier releases have stored their counts.

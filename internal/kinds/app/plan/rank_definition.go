@@ -25,7 +25,7 @@ type rankDefinition struct {
 // withoutEffect has the fields that change no list, or whose elements are parts of their own.
 var withoutEffect = map[protoreflect.Name][]protoreflect.Name{
 	"Spec":       {"app", "events", "entities", "derived", "labels", "models", "decide", "lists", "extended", "rank"},
-	"RankSpec":   {"experiment", "allocation"},
+	"RankSpec":   {"experiment", "allocation", "revenue"},
 	"EventSpec":  {"fields", "owner", "store_declared"},
 	"Field":      {"required"},
 	"EntitySpec": {"features", "generation"},

@@ -20,6 +20,11 @@ func ranking() node {
 		"stale":   duration().doc("How old a node's copy of an item may be. The default is the entity's stale, or 5s."),
 		"candidates": integer(1, spec.MaxCandidates).
 			doc("How many of the best candidates are filtered and scored. The default is 100."),
+		"revenue": object(keys{
+			"orders":  reference().doc("The amount of an order, as in order.cents."),
+			"refunds": reference().doc("The amount of a refund, as in refund.cents."),
+			"by":      reference().doc("The refund's field with the id of its order, as in refund.order."),
+		}, "orders").doc("Compares the variants by the orders and refunds of each key of the split."),
 	}, "each", "from")
 }
 

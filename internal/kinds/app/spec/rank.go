@@ -49,6 +49,7 @@ func (p *parser) rank(r *appv1.RankSpec, o map[string]*yaml.Node) {
 	}
 	if n := o["where"]; n != nil {
 		r.Where = p.rankExpression(r, n, "where", typeBool)
+		p.checkNewVisitors(r, n)
 	}
 	if n := o["product"]; n != nil {
 		r.Product = p.itemFeature(r, n, "feature with keys", canCategorize)
@@ -58,6 +59,7 @@ func (p *parser) rank(r *appv1.RankSpec, o map[string]*yaml.Node) {
 	p.variants(r, o["score"])
 	p.shares(r, o["shares"])
 	p.split(r, o)
+	p.revenue(r, o["revenue"])
 	p.checkLateInputs(ShownEvent(r.Name), o["each"])
 }
 
@@ -249,17 +251,21 @@ func (p *parser) rankExpression(r *appv1.RankSpec, n *yaml.Node, what string, ty
 	return p.canonical(text, e.Divisions)
 }
 
-func (p *parser) split(r *appv1.RankSpec, o map[string]*yaml.Node) {
-	request := Find(p.spec.Events, r.Name)
-	var known []string
+// splitKeys returns the entities, roles and fields of an event that can be a split.
+func (p *parser) splitKeys(event *appv1.EventSpec) (known []string) {
 	for _, entity := range p.spec.Entities {
-		known = append(known, Names(Roles(request, entity))...)
+		known = append(known, Names(Roles(event, entity))...)
 	}
-	for _, f := range request.Fields {
+	for _, f := range event.Fields {
 		if canBeKey(f.Type) && !slices.Contains(known, f.Name) {
 			known = append(known, f.Name)
 		}
 	}
+	return known
+}
+
+func (p *parser) split(r *appv1.RankSpec, o map[string]*yaml.Node) {
+	known := p.splitKeys(Find(p.spec.Events, r.Name))
 	r.Split = p.text(o["split"], "split")
 	switch {
 	case o["split"] != nil && !slices.Contains(known, r.Split):
@@ -288,7 +294,8 @@ func DescribeRank(r *appv1.RankSpec) []string {
 	keys := []string{"each: " + r.Each, "from: [" + strings.Join(sources, ", ") + "]",
 		"exclude: " + strings.Join(r.Exclude, " "), "where: " + OneLine(r.Where), "score: " + OneLine(score),
 		"split: " + r.Split, fmt.Sprint("explore: ", r.Explore), "stale: " + FormatMicros(r.StaleMicros),
-		fmt.Sprint("candidates: ", r.Candidates), "shares: " + describeShares(r), "pin: " + r.Pin}
+		fmt.Sprint("candidates: ", r.Candidates), "shares: " + describeShares(r), "pin: " + r.Pin,
+		"revenue: " + describeRevenue(r.Revenue)}
 	var quotas []string
 	for _, q := range r.AtMost {
 		quotas = append(quotas, fmt.Sprint(q.Name, ": ", q.Count))

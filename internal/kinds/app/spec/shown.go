@@ -54,8 +54,9 @@ func shownFields(key *appv1.Field) []*appv1.Field {
 // declareRank adds a ranking with the event of its items. It precedes the entities, whose features may count those.
 func (p *parser) declareRank(def pair, entities *yaml.Node) {
 	before := len(p.problems)
-	o := p.options(def.value, "a ranking", "product",
-		"each", "from", "exclude", "where", "score", "split", "explore", "stale", "candidates", "at_most", "shares", "pin")
+	o := p.options(def.value, "a ranking",
+		"each", "from", "exclude", "where", "score", "split", "explore", "stale", "candidates", "at_most", "shares", "pin",
+		"product", "revenue")
 	request := lookup(&p.reader, def.key, "event", def.key.Value, p.spec.Events[:len(p.spec.Events)-len(p.spec.Rank)])
 	if len(p.problems) == before && (o["each"] == nil || o["from"] == nil) {
 		p.fail(def.key, "a ranking needs each and from; for example {each: item, from: request}")

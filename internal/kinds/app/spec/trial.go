@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"go.yaml.in/yaml/v3"
+
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/rule"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -59,14 +61,7 @@ func (p *parser) checkNewKeys(event *appv1.EventSpec, conditions []expression) {
 		if len(conditions) == 0 || Index(Roles(event, entity), role.Name) < 0 {
 			continue
 		}
-		t := p.newTrial(event.Name)
-		first := slices.IndexFunc(t.variables, func(v rule.Variable) bool {
-			return v.Name == role.Name+"."+entity.Features[0].Name
-		})
-		for i, f := range entity.Features {
-			t.values[first+i] = p.valueOfNothing(f)
-		}
-		t.derive()
+		t := p.newKeyTrial(event.Name, role.Name)
 		for _, c := range conditions {
 			if cause := t.causeOfNull(c); cause != "" {
 				p.warn(c.node, "the rule fails for every new %s, because %s, and add a rule for new keys if they need one",
@@ -74,6 +69,61 @@ func (p *parser) checkNewKeys(event *appv1.EventSpec, conditions []expression) {
 			}
 		}
 	}
+}
+
+// checkNewVisitors finds the terms of a ranking's where that drop every item while a key of the request has no events.
+func (p *parser) checkNewVisitors(r *appv1.RankSpec, where *yaml.Node) {
+	if len(p.problems) > 0 {
+		return
+	}
+	shown := ShownEvent(r.Name)
+	variables := slices.Concat(p.variables[shown], RankVariables(p.spec, shown))
+	var terms []*rule.Expression
+	for _, text := range rule.Conjuncts(r.Where) {
+		term, fault := rule.NewExpression(text, variables)
+		if fault == nil {
+			terms = append(terms, term)
+		}
+	}
+	for _, entity := range p.spec.Entities {
+		for _, role := range Roles(Find(p.spec.Events, r.Name), entity) {
+			// A key that only the catalogue describes, such as the page's item, is expected to be known.
+			if entity == EntityOf(p.spec, r.Each) {
+				continue
+			}
+			if name := p.newKeyTrial(shown, role.Name).unguardedNull(terms); name != "" {
+				p.warn(where, "the list is empty for every new %s, because %s is null; write (!has(%[2]s) || ...)",
+					role.Name, name)
+			}
+		}
+	}
+}
+
+// unguardedNull names a null variable on which a term of a conjunction fails, unless another term is false anyway.
+func (t *trial) unguardedNull(terms []*rule.Expression) (name string) {
+	for _, term := range terms {
+		null := slices.IndexFunc(term.Uses, func(i int) bool { return t.values[i] == nil })
+		value := term.Evaluate(t.values)
+		if value == false {
+			return ""
+		} else if value == nil && null >= 0 {
+			name = t.variables[term.Uses[null]].Name
+		}
+	}
+	return name
+}
+
+// newKeyTrial returns a trial in which the key of a role has had no events.
+func (p *parser) newKeyTrial(event, role string) *trial {
+	t, entity := p.newTrial(event), EntityOf(p.spec, role)
+	first := slices.IndexFunc(t.variables, func(v rule.Variable) bool {
+		return v.Name == role+"."+entity.Features[0].Name
+	})
+	for i, f := range entity.Features {
+		t.values[first+i] = p.valueOfNothing(f)
+	}
+	t.derive()
+	return t
 }
 
 func (p *parser) valueOfNothing(f *appv1.Feature) any {

@@ -26,6 +26,7 @@ events:
   home: {fields: {visitor: string, category: string}}
   browse: {fields: {category: string}}
   click: {fields: {list: string, visitor: string, item: string, cents: int}}
+  order: {fields: {id: string, visitor: string, total: int}, id: id}
 lists:
   promoted: {type: string, columns: {position: int}}
   names: {type: string, ignore_case: true, columns: {weight: int}}
@@ -97,6 +98,7 @@ rank:
     shares: {flat: 0.1}
     pin: lists.promoted
     split: visitor
+    revenue: {orders: order.total, refunds: update.total, by: update.payment}
     explore: 0.1
     stale: 1s
     candidates: 50
