@@ -196,7 +196,7 @@ compat-all: build/proto build/compat.test ## Like compat, for every release
 	$(compat) -test.skip 'API$$' -test.v
 
 .PHONY: walkthrough
-walkthrough: ## Follow docs/kinds.md in an empty directory (downloads Go modules)
+walkthrough: ## Follow docs/reference/kinds.md in an empty directory (downloads Go modules)
 	GRANARY_WALKTHROUGH=1 $(go_test) -count=1 -timeout=20m -run TestWalkThrough ./e2e
 
 .PHONY: race

@@ -63,9 +63,9 @@ func TestSampleConfiguration(t *testing.T) {
 	}
 }
 
-// TestConfigurationTable: docs/configuration.md has the keys as they are.
+// TestConfigurationTable: docs/reference/configuration.md has the keys as they are.
 func TestConfigurationTable(t *testing.T) {
-	const path = "docs/configuration.md"
+	const path = "docs/reference/configuration.md"
 	const begin, end = "<!-- keys: written by go test . -run Configuration -rewrite -->\n", "<!-- end of keys -->\n"
 	text, err := os.ReadFile(path)
 	if err != nil {

@@ -1,5 +1,5 @@
 // Package granary is a whole node and its command line as one function, so that ten lines make a binary with kinds of one's
-// own. docs/kinds.md walks through it; examples/ownkind is what comes out.
+// own. docs/reference/kinds.md walks through it; examples/ownkind is what comes out.
 //
 // Here lives the way from the process (arguments, streams, signals) to package commands and back (the exit code), and the
 // choice of what a node is made of; nothing else. Here never live kinds: whoever calls [Main] brings them.

@@ -1,4 +1,4 @@
-# Three nodes with TLS on one machine. See docs/deployment.md.
+# Three nodes with TLS on one machine. See docs/operations/deployment.md.
 name: granary
 
 x-node: &node

@@ -67,6 +67,6 @@ func TestStripeExample(t *testing.T) {
 
 func TestRankingPage(t *testing.T) {
 	t.Parallel()
-	wantMatches(t, newPageShell(t).run(shellBlocks(t, "docs/ranking.md")), ` stove .* item.also`,
+	wantMatches(t, newPageShell(t).run(shellBlocks(t, "docs/guides/ranking.md")), ` stove .* item.also`,
 		` mat(-xl)? .* current.visitors`, `\nlamp .*where`)
 }

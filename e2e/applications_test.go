@@ -27,7 +27,7 @@ import (
 	windowv1 "github.com/granary-dev/granary/proto/granary/window/v1"
 )
 
-func TestApplicationsPage(t *testing.T) { followPage(t, "docs/built-in-kinds.md") }
+func TestApplicationsPage(t *testing.T) { followPage(t, "docs/reference/built-in-kinds.md") }
 
 func TestStreamKindsImportFiles(t *testing.T) {
 	t.Parallel()

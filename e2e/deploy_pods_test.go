@@ -77,7 +77,7 @@ type localPods struct {
 	running [4]*exec.Cmd
 }
 
-// chartSecrets are the secrets that docs/deployment.md creates.
+// chartSecrets are the secrets that docs/operations/deployment.md creates.
 var chartSecrets = map[string][]string{
 	"granary-tls":   {"ca.crt", "node.crt", "node.key", "gossip.key"},
 	"granary-admin": {"ca.crt", "client.crt", "client.key"},

@@ -25,7 +25,7 @@ func TestReadmeCluster(t *testing.T) {
 func TestDeployGrpcurlPage(t *testing.T) {
 	t.Parallel()
 	runTool(t, "grpcurl", "-version")
-	out := newShell(t).run(shellBlocks(t, "docs/grpcurl.md"))
+	out := newShell(t).run(shellBlocks(t, "docs/guides/grpcurl.md"))
 	wantOutput(t, out,
 		"granary.app.v1.AppService\n",
 		"repeated string events = 3;",
@@ -39,7 +39,7 @@ func TestDeployGrpcurlPage(t *testing.T) {
 	wantMatches(t, out, `"id": "p3",\s+"outcome": "decline"`)
 }
 
-// proxyChecks continues docs/proxy.md with what its text promises beyond its commands.
+// proxyChecks continues docs/operations/proxy.md with what its text promises beyond its commands.
 const proxyChecks = `
 set +x # the trace would have megabytes of events
 echo "assets: $(api ui/ | grep -oE '"\./[a-z.]+"' | tr -d '"' | xargs)"
@@ -66,7 +66,7 @@ func TestDeployProxyPage(t *testing.T) {
 	t.Parallel()
 	runTool(t, "grpcurl", "-version")
 	runTool(t, "nginx", "-v")
-	script := strings.Replace(shellBlocks(t, "docs/proxy.md"), stopNodes, proxyChecks+stopNodes, 1)
+	script := strings.Replace(shellBlocks(t, "docs/operations/proxy.md"), stopNodes, proxyChecks+stopNodes, 1)
 	wantOutput(t, newShell(t).run(script),
 		`{"features":{"spent":450}`,
 		"assets: ./icon.svg ./console.js ./console.css\n",

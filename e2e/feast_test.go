@@ -33,7 +33,8 @@ func TestFeastClient(t *testing.T) {
 		must(t, err)
 		return string(text)
 	}
-	_, section, _ := strings.Cut(read("../docs/api.md"), "\n## Feast\n")
+	guide := read("../docs/guides/apps.md")
+	_, section, _ := strings.Cut(read("../docs/reference/api.md"), "\n## Feast\n")
 	block := func(language string) string {
 		return regexp.MustCompile("(?ms)^```" + language + "\n(.*?)^```$").FindStringSubmatch(section)[1]
 	}
@@ -42,7 +43,7 @@ func TestFeastClient(t *testing.T) {
 		"feature_store.yaml": s.remap(block("yaml")),
 		"example.py":         block("python"),
 		"client.py":          read("testdata/feast_client.py"),
-		"payments.yaml":      regexp.MustCompile(`(?s)<<'YAML'\n(.*?)YAML`).FindStringSubmatch(read("../docs/apps.md"))[1],
+		"payments.yaml":      regexp.MustCompile(`(?s)<<'YAML'\n(.*?)YAML`).FindStringSubmatch(guide)[1],
 		"shop.yaml":          feastShop,
 		"secret.yaml":        strings.Replace(feastShop, "web-shop", "secret", 1),
 	} {

@@ -11,7 +11,7 @@ import (
 func TestLoadTestingPage(t *testing.T) {
 	t.Parallel()
 	const stop = "kill $!; wait"
-	script := strings.Replace(shellBlocks(t, "docs/load-testing.md"), stop, `
+	script := strings.Replace(shellBlocks(t, "docs/operations/load-testing.md"), stop, `
 exits() { local code=0; granary load "${@:2}" 2>&1 || code=$?; [[ $code == $1 ]]; }
 grep -c '<svg' report.html | grep -x 3
 exits 0 compare before.json after.json

@@ -62,7 +62,7 @@ for variant, model in {"xgb": xgb, "lgb": lightgbm.Booster(model_file="ranker.tx
 
 // TestModelsOfRanking follows the manual: export the shown items, train rankers in Python, and rank with them.
 func TestModelsOfRanking(t *testing.T) {
-	page, err := os.ReadFile("../docs/sql.md")
+	page, err := os.ReadFile("../docs/reference/sql.md")
 	must(t, err)
 	s := newShell(t)
 	train := regexp.MustCompile("```python\n([^`]*XGBRanker[^`]*)```").FindSubmatch(page)[1]

@@ -31,7 +31,7 @@ assert scores == {True, False}
 
 // TestModelsRoundTrip follows the manual: export a training set, train in Python, and apply the file.
 func TestModelsRoundTrip(t *testing.T) {
-	page, err := os.ReadFile("../docs/decisions.md")
+	page, err := os.ReadFile("../docs/guides/decisions.md")
 	must(t, err)
 	s := newShell(t)
 	train := regexp.MustCompile("(?ms)^```python\n(.*?)^```$").FindSubmatch(page)[1]

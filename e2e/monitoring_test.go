@@ -84,7 +84,7 @@ echo '{"k": 2, "n": 1}' | granary topic publish hooks`)
 }
 
 func monitoringPage(t *testing.T) string {
-	page, err := os.ReadFile("../docs/monitoring.md")
+	page, err := os.ReadFile("../docs/operations/monitoring.md")
 	must(t, err)
 	return string(page)
 }
@@ -93,7 +93,7 @@ func monitoringPage(t *testing.T) string {
 func monitoringTable(t *testing.T, heading string) string {
 	_, table, found := strings.Cut(monitoringPage(t), "| "+heading+" |")
 	if !found {
-		t.Fatalf("docs/monitoring.md has no table with the heading %s", heading)
+		t.Fatalf("docs/operations/monitoring.md has no table with the heading %s", heading)
 	}
 	table, _, _ = strings.Cut(table, "\n\n")
 	return table
@@ -130,7 +130,7 @@ func checkDocumentedMetrics(t *testing.T, withFeatures string) {
 	member := scrapeNode(t, "--insecure", "--listen-peer", "127.0.0.1:0", "--listen-gossip", "127.0.0.1:0")
 	for _, name := range metricName.FindAllString(monitoringPage(t), -1) {
 		if servedMetrics(withFeatures, name) == nil {
-			t.Errorf("docs/monitoring.md names %s, which no node serves", name)
+			t.Errorf("docs/operations/monitoring.md names %s, which no node serves", name)
 		}
 	}
 	for _, table := range []struct{ heading, with, without string }{

@@ -10,9 +10,9 @@ import (
 	"testing"
 )
 
-func TestBackupPage(t *testing.T)     { followPage(t, "docs/backup.md") }
-func TestFraudPage(t *testing.T)      { followPage(t, "docs/fraud.md") }
-func TestOperationsPage(t *testing.T) { followPage(t, "docs/operations.md") }
+func TestBackupPage(t *testing.T)     { followPage(t, "docs/operations/backup.md") }
+func TestFraudPage(t *testing.T)      { followPage(t, "docs/reference/fraud.md") }
+func TestOperationsPage(t *testing.T) { followPage(t, "docs/operations/cluster.md") }
 
 func TestQuickStart(t *testing.T) {
 	t.Parallel()
@@ -25,7 +25,7 @@ func TestQuickStart(t *testing.T) {
 
 func TestAppsPage(t *testing.T) {
 	t.Parallel()
-	out := newPageShell(t).run(shellBlocks(t, "docs/apps.md"))
+	out := newPageShell(t).run(shellBlocks(t, "docs/guides/apps.md"))
 	for _, want := range []string{`cards\s+2\n`, `games\W+49900`, `shop\.largest\s+yes`} {
 		if !regexp.MustCompile(want).MatchString(out) {
 			t.Errorf("the output does not match %s", want)

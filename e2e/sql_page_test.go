@@ -12,7 +12,7 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/fraud/feature"
 )
 
-const sqlPage = "docs/sql.md"
+const sqlPage = "docs/reference/sql.md"
 
 // trainingQuery returns the statement that the page tells its reader to copy.
 func trainingQuery(t *testing.T) string {

@@ -50,7 +50,7 @@ wait $victim || true
 sleep 2
 launch 2 --certs-dir new
 await 2 --certs-dir new`+checkLoad+stopNodes,
-	).Replace(shellBlocks(t, "docs/security.md"))
+	).Replace(shellBlocks(t, "docs/operations/security.md"))
 	wantOutput(t, newPageShell(t).run(nodeFunctions+script), cleanLedger, "the node rejected this client",
 		"lacks the role publish:account")
 }

@@ -36,7 +36,7 @@ func TestTutorial(t *testing.T) {
 		"until granary app show payments | grep -E '^shared_device +decline +1 '; do sleep 1; done\n"+
 			"granary app show payments",
 		"kill $(jobs -p)", markInTheConsole+"kill $(jobs -p) && wait",
-	).Replace(shellBlocks(t, "docs/tutorial.md"))
+	).Replace(shellBlocks(t, "docs/guides/tutorial.md"))
 	out := s.run(tutorial)
 	wantNoWarning(t, out+s.stderr)
 	wantMatches(t, out, `high_risk skipped [\d,]+ events before its model was trained`)
@@ -46,7 +46,7 @@ func TestTutorial(t *testing.T) {
 		`webhook: t5 declined by high_risk`, `webhook: t5 is genuine: known customer`)
 
 	// The guide's timeout is too short for a loaded machine.
-	checkout := strings.Replace(shellBlocks(t, "docs/checkout.md"), "timeout=0.8", "timeout=30", 1)
+	checkout := strings.Replace(shellBlocks(t, "docs/guides/checkout.md"), "timeout=0.8", "timeout=30", 1)
 	wantMatches(t, s.run(checkout+`python3 - <<'EOF'
 import os, subprocess
 from datetime import datetime, timezone

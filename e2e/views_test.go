@@ -14,7 +14,7 @@ func TestViewsPage(t *testing.T) {
 	t.Parallel()
 	s := newPageShell(t)
 	startMessaging(s)
-	got := s.run(strings.Replace(shellBlocks(t, "docs/views.md"), "granary view rm", `granary view ls
+	got := s.run(strings.Replace(shellBlocks(t, "docs/reference/views.md"), "granary view rm", `granary view ls
 granary sql --window 1m 'SELECT 1' 2>&1 || true
 granary view create other 'SELECT * FROM account' 2>&1 || true
 granary sql --follow --from beginning --window 1h --settle 1ms --idle 1ms --max 1 -o csv \

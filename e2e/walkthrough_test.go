@@ -17,7 +17,7 @@ import (
 	"github.com/granary-dev/granary/internal/testkit"
 )
 
-// TestWalkThrough does in an empty folder what docs/kinds.md says: each command of the page, in its order, and the files
+// TestWalkThrough does in an empty folder what docs/reference/kinds.md says: each command of the page, in its order, and the files
 // that the page links to, each in its section. It takes modules from where go gets them, so it runs only when asked for
 // by the environment variable GRANARY_WALKTHROUGH.
 func TestWalkThrough(t *testing.T) {
@@ -28,7 +28,7 @@ func TestWalkThrough(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile("../docs/kinds.md")
+	page, err := os.ReadFile("../docs/reference/kinds.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -51,7 +51,7 @@ func TestConnectorsPage(t *testing.T) {
 	})
 	s.run(strings.NewReplacer("http://127.0.0.1:7980", url, "granary subscription ls",
 		`until [ "$(granary subscription ls -o json | grep -c '"lag":0,')" = 3 ]; do sleep 0.3; done`,
-	).Replace(shellBlocks(t, "docs/connectors.md")))
+	).Replace(shellBlocks(t, "docs/reference/connectors.md")))
 	t.Log(&got)
 	wantOutput(t, got.String(), "/streams/inbox.notifications inbox/ada", `"Lunch?"`, "/streams/job.finished job/7",
 		"/streams/monitor.drift monitor/latency")

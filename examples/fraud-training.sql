@@ -1,4 +1,4 @@
--- A training set of the built-in fraud kinds; see docs/sql.md.
+-- A training set of the built-in fraud kinds; see docs/reference/sql.md.
 --
 -- a and m are the journaled features of the account and the merchant. Those lists omit trailing zeros, hence ifnull.
 -- min(time) makes SQLite take the other columns from the first decision.

@@ -21,7 +21,7 @@ from_conda() {
 
 command -v helm >/dev/null || from_conda kubernetes-helm bin/helm
 command -v grpcurl >/dev/null || from_conda grpcurl bin/grpcurl
-# docs/proxy.md needs nginx 1.25.1, which is newer than Debian 12's, so an nginx on PATH does not count.
+# docs/operations/proxy.md needs nginx 1.25.1, which is newer than Debian 12's, so an nginx on PATH does not count.
 [ -x "$tools/bin/nginx" ] || from_conda 'nginx>=1.25.1' sbin/nginx
 
 # conda-forge's prometheus lacks promtool. Installing Debian's would start a server, so only unpack it.

@@ -44,13 +44,13 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has corrupt data."
-          description: See docs/recovery.md.
+          description: See docs/operations/recovery.md.
       - alert: GranaryReplicasDiverged
         expr: increase(granary_agreement_differences_total[1h]) > 0
         labels: {severity: critical}
         annotations:
           summary: "A consistency check on {{ $labels.instance }} found a divergent replica."
-          description: Find the replica in that node's log, and see docs/recovery.md.
+          description: Find the replica in that node's log, and see docs/operations/recovery.md.
       - alert: GranaryDiskFull
         expr: granary_disk_full == 1
         labels: {severity: critical}

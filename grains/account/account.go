@@ -1,6 +1,6 @@
 // Package account is the kind "account": one payment card, with its totals, recent transactions and labels. It computes
 // the card's fraud features, decides on authorizations and passes each charge to its merchant.
-// See docs/fraud.md.
+// See docs/reference/fraud.md.
 //
 // The totals and windows equal a recount of the accepted transactions in any order of arrival. The state is bounded.
 package account

@@ -1,5 +1,5 @@
 // Package merchant is the kind "merchant": one place that takes cards, with its totals and frauds. It adds its fraud
-// features to the charges that accounts send, and scores them. See docs/fraud.md.
+// features to the charges that accounts send, and scores them. See docs/reference/fraud.md.
 //
 // The totals and windows equal a recount of the transactions in any order of arrival. The state is bounded.
 package merchant

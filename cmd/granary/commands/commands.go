@@ -131,7 +131,7 @@ did before. An app is one YAML file with your events, features, rules and models
 virtual actor whose events are journaled and replicated with Raft.
 
 Start with an app. The built-in kinds of grain are ready-made alternatives with fixed events, for card fraud,
-recommendations and other jobs; see docs/built-in-kinds.md.`,
+recommendations and other jobs; see docs/reference/built-in-kinds.md.`,
 		Example: `  # Try the demo, a local cluster with sample traffic:
   granary demo
   # Or run a node of your own:

@@ -11,7 +11,7 @@ var documentedApp = regexp.MustCompile("(?s)```yaml\n(app: (\\S+).*?)```")
 
 func TestCookbook(t *testing.T) {
 	for _, page := range []string{"cookbook.md", "app-tests.md"} {
-		text, err := os.ReadFile("../../../docs/" + page)
+		text, err := os.ReadFile("../../../docs/guides/" + page)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -18,9 +18,9 @@ import (
 
 const regenerate = "go test ./cmd/granary/commands -run Reference -rewrite"
 
-// TestReference checks that docs/cli.md matches the command tree.
+// TestReference checks that docs/reference/cli.md matches the command tree.
 func TestReference(t *testing.T) {
-	const path = "../../../docs/cli.md"
+	const path = "../../../docs/reference/cli.md"
 	want := reference(newRoot(new(cli.App), Environment{}))
 	if flag.Lookup("rewrite").Value.String() == "true" { // defined by datadriven
 		if err := os.WriteFile(path, []byte(want), 0o600); err != nil {
@@ -32,7 +32,7 @@ func TestReference(t *testing.T) {
 		t.Fatal(err)
 	}
 	if string(got) != want {
-		t.Errorf("docs/cli.md is out of date; run: %s", regenerate)
+		t.Errorf("docs/reference/cli.md is out of date; run: %s", regenerate)
 	}
 }
 

@@ -38,7 +38,7 @@ config:
     format: json
 
 # Further environment variables of the node, such as AWS_SECRET_ACCESS_KEY or OTEL_EXPORTER_OTLP_HEADERS from a secret.
-# GRANARY_HOLD_UPGRADE=true keeps a rollback possible after a new image; see docs/upgrades.md.
+# GRANARY_HOLD_UPGRADE=true keeps a rollback possible after a new image; see docs/operations/upgrades.md.
 env: []
 
 storage:

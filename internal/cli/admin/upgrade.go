@@ -41,7 +41,7 @@ JSON output: activated.`,
 	}
 	return t.Group(&cobra.Command{Use: "upgrade", Short: "Hold or finalize an upgrade",
 		Long: `By default, a release's new versions become active once every node runs it, which rules out a rollback.
-A hold postpones that; see docs/upgrades.md.`,
+A hold postpones that; see docs/operations/upgrades.md.`,
 		Example: "  granary upgrade hold\n  granary upgrade finalize"}, hold, finalize)
 }
 

@@ -87,7 +87,7 @@ func verifyDir(ctx context.Context, a *cli.App, check verifyFunc, o verify.Optio
 			"verify: %s: %s missing or corrupt", dir, cli.Plural(report.Total, "segment"))
 	}
 	if !report.OK() {
-		return cli.Fail("back up the directory and do not start a node on it; see docs/recovery.md",
+		return cli.Fail("back up the directory and do not start a node on it; see docs/operations/recovery.md",
 			"verify: %s is corrupt: %s", dir, cli.Plural(report.Total, "finding"))
 	}
 	return nil

@@ -1,5 +1,5 @@
 // Package replay runs a kind's history under the logic of this binary and reports what would differ. See
-// docs/replay.md.
+// docs/reference/replay.md.
 //
 // Invariant: every count is a sum over grains, and a grain's share depends only on its own records or, in a backtest,
 // on those about one account. The reports of parts therefore add up to the report of the whole.

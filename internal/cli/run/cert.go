@@ -26,7 +26,7 @@ func certCommand(a *cli.App) *cobra.Command {
 		Use:   "cert",
 		Short: "Create, renew and list TLS certificates",
 		Long: `Works on local certificate directories. Running nodes load changed files within a second.
-docs/security.md describes rotation and the use of another CA.
+docs/operations/security.md describes rotation and the use of another CA.
 
 JSON output of every subcommand: certificates, each with file, type, name, hosts, roles, expires.`,
 		Example: `  granary cert init certs --hosts node1.example.com,node2.example.com

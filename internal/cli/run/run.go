@@ -23,7 +23,7 @@ func startCommand(a *cli.App, h *Host) *cobra.Command {
 		Use:   "start",
 		Short: "Start a node from flags or a configuration file",
 		Long: `Starts a node. Flags override environment variables such as GRANARY_LISTEN_API, which override the
-configuration file. docs/configuration.md describes every key.
+configuration file. docs/reference/configuration.md describes every key.
 
 On SIGINT or SIGTERM, the node refuses new events with a retryable error, commits those in flight and exits. A
 second signal exits immediately. Neither loses acknowledged events.

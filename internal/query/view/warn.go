@@ -21,7 +21,7 @@ func warningsOf(q *sqlv1.ContinuousQuery, catalog *sql.Catalog) []string {
 	}
 	return []string{fmt.Sprintf("without a window, %s sees only one batch of new rows of %s, often a single row, and "+
 		"misses all earlier ones; set a window (--window), or use an app's features for running totals and its timers "+
-		"for missing events (docs/timers.md)", construct, q.Source)}
+		"for missing events (docs/guides/timers.md)", construct, q.Source)}
 }
 
 // storedWarnings returns those of a view, or none while its tables cannot be listed.

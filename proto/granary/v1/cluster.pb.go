@@ -527,7 +527,7 @@ func (x *StatusResponse) GetLastBackup() *timestamppb.Timestamp {
 // Warning is a lack of capacity on one node, or work that needs an operator, such as a failing view.
 type Warning struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A fixed name such as "overload" or "view_failing"; see docs/monitoring.md. Later releases may add more.
+	// A fixed name such as "overload" or "view_failing"; see docs/operations/monitoring.md. Later releases may add more.
 	Condition string `protobuf:"bytes,1,opt,name=condition,proto3" json:"condition,omitempty"`
 	// Id of the node.
 	NodeId uint64 `protobuf:"varint,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`

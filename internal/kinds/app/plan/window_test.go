@@ -98,7 +98,7 @@ func TestInvalidBoundsAreRefused(t *testing.T) {
 
 func TestExamplesHaveAhead(t *testing.T) {
 	examples, _ := filepath.Glob("../../../../examples/apps/*/app.yaml")
-	pages, _ := filepath.Glob("../../../../docs/*.md")
+	pages, _ := filepath.Glob("../../../../docs/*/*.md")
 	apps := regexp.MustCompile("(?ms)^(app: .*?)(^```|^EOF|\\z)")
 	for _, path := range append(examples, pages...) {
 		text, err := os.ReadFile(path)

@@ -17,7 +17,7 @@ const (
 	maxListedLines = 8
 )
 
-// Warnings for a file without an edition. Each is a row of the table of editions in docs/app-reference.md.
+// Warnings for a file without an edition. Each is a row of the table of editions in docs/reference/app-file.md.
 const (
 	editionText = "a text keeps the spaces around it, and an empty one counts as a value; add edition: 2 to trim texts"
 	editionSum  = "a sum of no events is null, so a limit on it passes a key's first event; add edition: 2 to make it 0"
