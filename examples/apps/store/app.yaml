@@ -99,14 +99,16 @@ rank:
     each: item
     from: [{item.also: page}, {current: item.visitors}]
     exclude: [page, visitor.bought, user.bought]
+    product: item.parent
     at_most: {item.parent: 1}
-    where: item.stock > 0 && !banned
+    where: (has(item.catalog_delisted) || has(item.price)) && item.stock > 0 && !banned
   cart:
     each: item
     from: [{item.with: contents}, {current: item.visitors}]
     exclude: [contents, visitor.bought, user.bought]
+    product: item.parent
     at_most: {item.parent: 1}
-    where: item.stock > 0 && !banned
+    where: (has(item.catalog_delisted) || has(item.price)) && item.stock > 0 && !banned
 
 tests:  # granary app test app.yaml
   a visitor gets what others viewed with the same item:
@@ -140,11 +142,15 @@ tests:  # granary app test app.yaml
   a stock update does not list an unknown key:
     - {send: catalog, with: {item: unreleased, stock: 50}}
     - {rank: home, with: {visitor: ada, items: [unreleased]}, expect: {items: []}}
+    - {rank: similar, with: {visitor: ada, page: tent}, expect: {items: []}}
+    - {rank: cart, with: {visitor: ada, contents: [tent]}, expect: {items: []}}
   a blocked product stays hidden in all sizes after a new price:
     - {send: catalog, with: {item: helmet-$n, parent: helmet, price: 40, stock: 6}, repeat: 2}
     - {block: item, key: helmet}
     - {send: catalog, with: {item: helmet-1, price: 30, stock: 5}}
     - {rank: home, with: {visitor: ada}, expect: {items: []}}
+    - {rank: similar, with: {visitor: ada, page: tent}, expect: {items: []}}
+    - {rank: cart, with: {visitor: ada, contents: [tent]}, expect: {items: []}}
   the buyer of one size is offered no other, even once that size is delisted:
     - {send: catalog, with: {item: boots-$n, parent: boots, stock: 6}, repeat: 2}
     - {send: order, with: {id: o1, visitor: ada, items: [boots-1], cents: 9000}}
