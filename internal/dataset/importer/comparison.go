@@ -13,8 +13,8 @@ import (
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
-// sampledRows of a file are enough to find a large share of unknown items.
-const sampledRows = 2000
+// comparedRows of a file are enough to find a large share of unknown items.
+const comparedRows = 2000
 
 // comparison compares the rows of one type of event with a ranking's catalogue.
 type comparison struct {
@@ -121,7 +121,7 @@ func (p *part) matchItems(ctx context.Context, own Import) error {
 	if err != nil {
 		return err
 	}
-	err = c.addFile(ctx, p, 1+p.Summary.Len/sampledRows)
+	err = c.addFile(ctx, p, 1+p.Summary.Len/comparedRows)
 	if err != nil {
 		return err
 	}
