@@ -68,5 +68,5 @@ func TestStripeExample(t *testing.T) {
 func TestRankingPage(t *testing.T) {
 	t.Parallel()
 	wantMatches(t, newPageShell(t).run(shellBlocks(t, "docs/guides/ranking.md")), ` stove .* item.also`,
-		` mat(-xl)? .* current.visitors`, `\nlamp .*where`)
+		` mat .* current.visitors`, `\nlamp .*where`, `version 2 of store is active`, `\nstove .*blocked`)
 }

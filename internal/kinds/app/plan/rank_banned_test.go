@@ -8,7 +8,7 @@ import (
 )
 
 func TestManualsRecipeForBannedItems(t *testing.T) {
-	manual, err := os.ReadFile("../../../../docs/guides/ranking.md")
+	manual, err := os.ReadFile("../../../../docs/reference/rankings.md")
 	if err != nil {
 		t.Fatal(err)
 	}
