@@ -111,7 +111,7 @@ test-clients: check-clients e2e/testdata/senders/node_modules build/e2e.test ## 
 test-readme test-deploy: export PATH := $(CURDIR)/build/deploy-tools/bin:$(PATH)
 
 .PHONY: test-readme
-test-readme: build/e2e.test ## Start, load and scale a cluster as the README does (needs Linux and grpcurl)
+test-readme: build/e2e.test ## Scale a cluster with the README's app, as docs/guides/scaling.md does (needs Linux and grpcurl)
 	$(e2e) '^TestReadmeCluster$$'
 
 .PHONY: test-deploy

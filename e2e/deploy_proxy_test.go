@@ -7,10 +7,12 @@ import (
 	"testing"
 )
 
+// TestReadmeCluster follows the scaling guide, which continues with the README's app.
 func TestReadmeCluster(t *testing.T) {
 	runTool(t, "grpcurl", "-version")
 	const probe = "(: <>/dev/tcp/$(tr : / <<<127.0.0.1:7280)) || echo the drained port is closed\n"
-	out := newPageShell(t).run(strings.Replace(shellBlocks(t, "README.md"), "wait $load", probe+"wait $load", 1))
+	script := shellBlocks(t, "README.md") + shellBlocks(t, "docs/guides/scaling.md")
+	out := newPageShell(t).run(strings.Replace(script, "wait $load", probe+"wait $load", 1))
 	wantOutput(t, out,
 		"the drained port is closed",
 		`"accepted": 1,`,

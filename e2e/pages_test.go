@@ -6,7 +6,6 @@ package e2e
 import (
 	"os/exec"
 	"regexp"
-	"strings"
 	"testing"
 )
 
@@ -16,8 +15,7 @@ func TestOperationsPage(t *testing.T) { followPage(t, "docs/operations/cluster.m
 
 func TestQuickStart(t *testing.T) {
 	t.Parallel()
-	script, _, _ := strings.Cut(shellBlocks(t, "README.md"), "granary key generate") // TestReadmeCluster runs it all
-	out := newPageShell(t).run(script)
+	out := newPageShell(t).run(shellBlocks(t, "README.md"))
 	if _, err := exec.LookPath("curl"); err == nil {
 		wantMatches(t, out, `(?s)("outcome":"approve".*){3}"outcome":"decline","rule":"card_testing".*"device.cards_1h":3`)
 	}
