@@ -31,6 +31,12 @@ func TestAppsPage(t *testing.T) {
 	}
 }
 
+func TestPaymentsPage(t *testing.T) {
+	t.Parallel()
+	out := newShell(t).run(shellBlocks(t, "docs/guides/payments.md"))
+	wantMatches(t, out, `p2 +decline +limit`, `p3 +approve`, `spent +45000\n`, `refunded +5000\n`, `frauds +1\n`)
+}
+
 func followPage(t *testing.T, page string) {
 	t.Parallel()
 	newPageShell(t).run(shellBlocks(t, page))

@@ -52,8 +52,8 @@ import os, subprocess
 from datetime import datetime, timezone
 from checkout import *
 
-payment = {"id": "o1", "time": datetime.now(timezone.utc), "card": "c7", "device": "d107", "shop": "s1", "amount": 500}
-print("down:", decide(payment), decide(payment | {"id": "o2", "amount": 20}))
+payment = {"id": "o1", "time": datetime.now(timezone.utc), "card": "bob", "cents": 200000}
+print("down:", decide(payment), decide(payment | {"id": "o2", "cents": 2000}))
 node = subprocess.Popen(["granary", "dev", "--data-dir", "data"], stdout=subprocess.DEVNULL)
 os.system("until granary status >/dev/null 2>&1; do sleep 0.2; done")
 catch_up()
@@ -64,5 +64,14 @@ while "fraud" not in (labels := app.explain("payment", "o1").labels):
 print("label:", labels["fraud"].value)
 node.terminate()
 node.wait()
-EOF`), `down: review approve\n`, `retry: (decline|review) 0\n`, `label: True\n`)
+EOF`), `a1 approve\na2 decline\na3 approve\na4 decline\n`,
+		`down: review approve\n`, `retry: decline 0\n`, `label: True\n`)
+}
+
+// TestDecisionsPage follows the guides to decisions and costs, which use the tutorial's sample.
+func TestDecisionsPage(t *testing.T) {
+	t.Parallel()
+	sample, _, _ := strings.Cut(shellBlocks(t, "docs/guides/tutorial.md"), "granary app init")
+	out := newShell(t).run(sample + shellBlocks(t, "docs/guides/decisions.md") + shellBlocks(t, "docs/guides/costs.md"))
+	wantMatches(t, out, `t1 +decline +likely`, `the rule unusual was changed`, `The edit gains about`)
 }
