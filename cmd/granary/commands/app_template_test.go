@@ -26,7 +26,7 @@ func TestTemplateIsRenamed(t *testing.T) {
 	s.expect("app init --template store --name my-shop --dir DIR -o json", "", `"app": "my-shop"`)
 	for file, wants := range map[string][]string{
 		"app.yaml":        {"$schema=app.schema.json\n", "\napp: my-shop\n", "store: declared"},
-		"README.md":       {"for a store\n", "import app my-shop catalog", "app show my-shop\n"},
+		"README.md":       {"for a store\n", "import app my-shop catalog", "app show my-shop --revenue\n"},
 		"app.schema.json": {`"title": "Granary app"`},
 	} {
 		text, err := os.ReadFile(filepath.Join(s.dir, file))
