@@ -258,6 +258,17 @@ func TestCorrectedRejectsGiveWholeProducts(t *testing.T) {
 	}
 }
 
+func TestRejectsImplyNoDecimalPoint(t *testing.T) {
+	rejects := rejectsOf(t, "Handle;Title;Variant Price;Status\na;A;12,50;active\nb;B;1.200;ASK\n")
+	corrected := strings.ReplaceAll(rejects, "ASK", "active")
+	for decimal, want := range map[string]string{"": "pass --decimal", "comma": "b 1200"} {
+		got := readCatalog(t, "stock: {type: int, from: \"Variant Price\"}", corrected, tabular.Options{Decimal: decimal})
+		if !strings.Contains(got, want) {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
 func FuzzFeed(f *testing.F) {
 	for _, file := range []string{oldShopify + shopifyRows, wooCommerce, googleTSV, googleRSS, googleAtom} {
 		f.Add(file)

@@ -85,8 +85,9 @@ func parseSign(around string) (sign string, ok bool) {
 // Number returns a decimal number in Go syntax, with all its digits. It returns "0" for a bad cell.
 func (r *Row) Number(c *Column) string {
 	// Unlike amounts, measurements often have three decimals, and a comma-separated file implies a decimal point.
+	// Rejects are comma-separated whatever their original was.
 	fallback := ""
-	if r.table.delimiter == "," && !strings.Contains(r.cell(c), ",") {
+	if r.table.delimiter == "," && !r.table.IsRejects() && !strings.Contains(r.cell(c), ",") {
 		fallback = "point"
 	}
 	n := parseNumber(r.Text(c))
@@ -129,7 +130,7 @@ func (r *Row) Amount(c *Column, decimals func(symbol string) int) Amount {
 		switch {
 		case digits == 0 && (asGroup == "point" || !strings.HasSuffix(n.point, ".000")):
 			fallback = asGroup
-		case digits == 3 && asDecimal == "point" && r.table.delimiter != ";":
+		case digits == 3 && asDecimal == "point" && r.table.delimiter != ";" && !r.table.IsRejects():
 			fallback = asDecimal
 		case digits == 3:
 			hint = " (the currency has three decimals, which suggests " + asDecimal + ")"
