@@ -51,7 +51,7 @@ func TestAppEventsKeepOtherColumns(t *testing.T) {
 		{fields: "d: double", file: "k,d\na,1e999", want: "does not fit a double"},
 		{fields: "i: int", file: "k,i\nNA,1", want: "pass --null NA if it does"},
 		{fields: "i: int", file: "k,x\na,\xe9", want: "--encoding"},
-		{fields: "i: int", file: "k,x\na," + strings.Repeat("x", 70_000), want: "line 2: the event has 70016 bytes"},
+		{fields: "i: int", file: "k,x\na," + strings.Repeat("x", 70_000), want: "line 2, column x: the value makes"},
 	} {
 		events, err := readAppEvents(t, c.fields, c.file, c.options)
 		got := fmt.Sprint(err)
