@@ -69,7 +69,7 @@ func (a *appParser) mapSKUs(r *tabular.Row, s *appSource, value string) string {
 	for _, m := range s.field.skus {
 		for _, n := range m.find(root, s.field.Type == appv1.Type_TYPE_LIST) {
 			sku := strings.TrimSpace(gjson.Parse(n.text).String())
-			switch product, known := m.products[sku]; {
+			switch product, known := m.products.Of(sku); {
 			case !known || product == sku:
 			case product == "":
 				r.FailCell(s.column, fmt.Sprintf("the SKU %q has several products in the file of --skus", excerpt.Of(sku)))

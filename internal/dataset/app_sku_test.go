@@ -38,6 +38,7 @@ func TestSKUsBecomeProducts(t *testing.T) {
 			`{"lines":[{"variant":{"sku":"a"},"n":2},{"variant":7},null]}`},
 		{"Product;SKU\na;x\nb;y\nc;y\n", "item", "item\nx\n", `{"item":"a"}`},
 		{"Product;SKU\na;x\nb;y\nc;y\n", "item", "item\ny\n", `the SKU "y" has several products`},
+		{"sku,product\nA\u0308,a\n\u00d6,o\n", "items", "items\n\u00c4|O\u0308\n", `{"items":["a","o"]}`},
 		{"code,name\nx,a\n", "item", "item\nx\n", "the file gives no SKU a product"},
 		{googleTSV, "lines", "item\nx\n", `--skus: unknown field with keys "lines"`},
 	} {

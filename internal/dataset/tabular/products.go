@@ -6,12 +6,21 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"golang.org/x/text/unicode/norm"
 )
 
 // Products has the key of each SKU's product, or "" for a SKU of several products.
 type Products map[string]string
 
+// Of returns the product of a SKU. Two systems may encode its accents differently.
+func (p Products) Of(sku string) (product string, known bool) {
+	product, known = p[norm.NFC.String(sku)]
+	return product, known
+}
+
 func (p Products) add(sku, product string) {
+	sku = norm.NFC.String(sku)
 	switch earlier, known := p[sku]; {
 	case sku == "" || product == "":
 	case !known:
