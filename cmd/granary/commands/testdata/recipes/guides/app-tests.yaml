@@ -1,0 +1,4 @@
+Testing an app:
+  tests:
+    a new key:
+      - {send: payment, with: {card: ada}, expect: {outcome: approve, failed: []}}

@@ -1,0 +1,5 @@
+Install:
+  tests:
+    a new key:
+      - {send: payment, with: {id: p1, card: ada, cents: 1001}, expect: {rule: limit}}
+      - {send: payment, with: {id: p2, card: ada, cents: 1000}, expect: {outcome: approve, failed: []}}

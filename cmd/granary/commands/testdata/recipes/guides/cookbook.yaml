@@ -1,0 +1,97 @@
+Card testing:
+  tests:
+    a new key:
+      - {send: payment, with: {card: c, device: d, cents: 100}, expect: {outcome: approve, failed: []}}
+Daily spending limit:
+  tests:
+    a new key:
+      - {send: payment, with: {card: ada, cents: 50000}, expect: {outcome: approve, failed: []}}
+      - {send: payment, with: {card: bob, cents: 50001}, expect: {rule: limit}}
+Limit across currencies:
+  tests:
+    a new key:
+      - {list: rates, entries: {EUR: {eur: 1}}}
+      - {send: payment, with: {id: p1, card: ada, firm: a, cents: 1, currency: EUR}, expect: {outcome: approve, failed: []}}
+      - {send: payment, with: {id: p2, card: bob, firm: b, cents: 80001, currency: EUR}, expect: {matched: [card_limit, firm_limit]}}
+Refund abuse:
+  tests:
+    a new key:
+      - {send: order, with: {id: o1, customer: ada, cents: 100}, expect: {outcome: approve, failed: []}}
+Fraud ring:
+  tests:
+    a new key:
+      - {send: payment, with: {id: p1, card: c, device: d}, expect: {outcome: approve, failed: []}}
+Unusual amount:
+  tests:
+    a new key:
+      - {send: payment, with: {customer: ada, cents: 100}, expect: {outcome: approve, failed: []}}
+Compromised terminal:
+  tests:
+    a new key:
+      - {send: payment, with: {id: p1, terminal: t}, expect: {outcome: approve, failed: []}}
+Gift cards in a basket:
+  tests:
+    a new key:
+      - {send: order, with: {buyer: {id: ada}, items: [{sku: lamp, cents: 1}]}, expect: {outcome: approve, failed: []}}
+      - {send: order, with: {buyer: {id: bob}, items: [{sku: gift-250, cents: 25000}]}, expect: {rule: gift_cards}}
+Units sold per hour:
+  tests:
+    a new key:
+      - {get: product, key: tea, expect: {features: {sold: 0}}}
+Risk points:
+  tests:
+    a new key:
+      - {send: payment, with: {card: ada, country: DE}, expect: {outcome: approve, failed: []}}
+Mule account:
+  tests:
+    a new key:
+      - {send: transfer, with: {sender: ada, receiver: bob, cents: 100}, expect: {outcome: approve, failed: []}}
+Structuring:
+  tests:
+    a new key:
+      - {list: rates, entries: {USD: {usd: 1}}}
+      - {send: deposit, with: {account: a, cents: 950000, currency: USD}, expect: {outcome: approve, failed: []}}
+New payee after a password reset:
+  tests:
+    a new key:
+      - {send: transfer, with: {user: ada, payee: bob}, expect: {outcome: approve, failed: []}}
+Unpaid order:
+  tests:
+    a new key:
+      - {send: order, with: {order: o1, user: ada}}
+      - {fired: unpaid, after: 30m, expect: {outcome: remind, failed: []}}
+Silent device:
+  tests:
+    a new key:
+      - {send: heartbeat, with: {device: d, battery: 50}}
+      - {fired: silent, after: 5m, expect: {outcome: inspect, failed: []}}
+Name screening:
+  tests:
+    a new key:
+      - {send: transfer, with: {account: a, payee: Ada}, expect: {outcome: approve, failed: []}}
+Disposable email:
+  tests:
+    a new key:
+      - {send: signup, with: {email: ada@mail.example}, expect: {outcome: approve, failed: []}}
+Password spraying:
+  tests:
+    a new key:
+      - {send: login, with: {user: ada, ip: 192.0.2.7, ok: true}, expect: {outcome: approve, failed: []}}
+Failed logins since the last success:
+  tests:
+    a new key:
+      - {send: login, with: {user: ada, ok: false}, expect: {outcome: approve, failed: []}}
+Order without browsing:
+  tests:
+    a new key:
+      - {send: order, with: {user: ada}, expect: {rule: no_browsing, failed: []}}
+Impossible travel:
+  tests:
+    a new key:
+      - {list: places, entries: {192.0.2.0/24: {lat: 52.5, lon: 13.4}}}
+      - {send: login, with: {user: ada, ip: 192.0.2.7}, expect: {outcome: approve, failed: []}}
+    an address without a place does not hide a journey:
+      - {list: places, entries: {192.0.2.0/24: {lat: 52.5, lon: 13.4}, 203.0.113.0/24: {lat: 40.7, lon: -74}}}
+      - {send: login, with: {user: ada, ip: 192.0.2.7}}
+      - {send: login, with: {user: ada, ip: 198.51.100.1}, expect: {outcome: approve, failed: []}}
+      - {send: login, with: {user: ada, ip: 203.0.113.9}, expect: {rule: travel}}

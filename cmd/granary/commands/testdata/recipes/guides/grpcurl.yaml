@@ -1,0 +1,5 @@
+Calling the API with grpcurl:
+  tests:
+    a new key:
+      - {send: payment, with: {id: p1, card: ada, cents: 1000}, expect: {outcome: approve, failed: []}}
+      - {send: payment, with: {id: p2, card: bob, cents: 1001}, expect: {rule: limit}}

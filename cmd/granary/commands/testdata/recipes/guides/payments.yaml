@@ -1,0 +1,14 @@
+A payment's life:
+  tests:
+    a new key:
+      - {list: rates, entries: {USD: {eur: 0.5}}}
+      - {send: payment, with: {id: p1, card: ada, cents: 200000, currency: USD}, expect: {outcome: approve, failed: []}}
+      - {send: payment, with: {id: p2, card: bob, cents: 200002, currency: USD}, expect: {rule: limit}}
+      - {send: payment, with: {id: p3, card: eve, cents: 1, currency: CHF}, expect: {rule: no_rate}}
+    a void, refunds and a dispute:
+      - {list: rates, entries: {EUR: {eur: 1}}}
+      - {send: payment, with: {id: p$n, card: ada, cents: 900, currency: EUR}, repeat: 2}
+      - {send: update, with: {id: v, payment: p1, status: voided}}
+      - {send: update, with: {id: u$n, payment: p2, refunded: $n00}, repeat: 2}
+      - {send: dispute, with: {id: d, payment: p2, reason: fraudulent}}
+      - {get: card, key: ada, expect: {features: {spent: 900, refunded: 200, frauds: 1}}}
