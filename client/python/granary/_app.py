@@ -325,13 +325,17 @@ class AsyncApp:
         *,
         item: Id | None = None,
         at: datetime | None = None,
+        wait_all: bool = False,
         timeout: float | None = None,
     ) -> None:
-        """Report the truth about the event with this id, or about an item of its list. The latest value wins."""
+        """Report the truth about the event with this id, or about an item of its list. The latest value wins.
+
+        With `wait_all`, the call returns once all features have counted the label.
+        """
         event = {"id": _text(id), "value": value, "at": at}
         if item is not None:
             event["item"] = _text(item)
-        await self.send(f"{name}_label", event, timeout=timeout)
+        await self.send(f"{name}_label", event, wait_all=wait_all, timeout=timeout)
 
     async def retract(
         self, event: str, ids: Id | Iterable[Id], *, owner: str | None = None, timeout: float | None = None

@@ -241,9 +241,13 @@ export class App {
 
   /**
    * Reports the truth about the event with this id, or about an `item` of its list. `value` defaults to true, and the
-   * latest one wins.
+   * latest one wins. With `waitAll`, the call returns once all features have counted the label.
    */
-  async label(name: string, id: Id, options: CallOptions & { value?: boolean; item?: Id; at?: Date } = {}) {
+  async label(
+    name: string,
+    id: Id,
+    options: CallOptions & { value?: boolean; item?: Id; at?: Date; waitAll?: boolean } = {},
+  ) {
     const { value = true, item, at, ...rest } = options;
     await this.send(
       `${name}_label`,
