@@ -56,7 +56,7 @@ func TestHelp(t *testing.T) {
 // pflag takes any backquoted word of a usage string as the placeholder.
 func TestFlagPlaceholders(t *testing.T) {
 	known := strings.Fields(`HOST:PORT NAME=VALUE date directory distribution duration file format id level mode name
-		CEL I/N policy prefix column=type FIELD=N FIELD=FRACTION exponent text
+		CEL I/N policy prefix column=type FIELD=N FIELD=FRACTION exponent text field=file
 		node number position rate seed size source time type action column delay field=column field=factor field=value
 		key kind table mark names order rating separator set sign unit words zone URL audience claim fraction role condition`)
 	for _, cmd := range documented(newRoot(new(cli.App), Environment{})) {
