@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/cluster/linkhealth"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 )
@@ -78,10 +79,13 @@ func (n *Network) LinkView() linkhealth.View {
 	return monitor.View(time.Now())
 }
 
-// LinkStalled is [linkhealth.Monitor.Stalled].
+// LinkStalled is [linkhealth.Monitor.Stalled], once every member must answer probes. Releases up to 0.5.0 drop them.
 func (n *Network) LinkStalled(node uint64) bool {
 	monitor := n.monitor.Load()
-	return monitor != nil && monitor.Stalled(time.Now(), node)
+	if monitor == nil || n.dir.Placement().Active.Cluster < clusterversion.Operations {
+		return false
+	}
+	return monitor.Stalled(time.Now(), node)
 }
 
 // LinkProblem names the bad links of a node if they keep it from leading, and otherwise returns "".
