@@ -5,11 +5,14 @@ import contextlib
 import os
 import re
 import ssl
+import tempfile
 import time
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
 _MAX_TOKEN = 16 << 10
+_UTF16_MARKS = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -66,8 +69,9 @@ def load_tls(credentials: Credentials) -> ssl.SSLContext | None:
     except (OSError, ValueError) as error:
         raise ValueError(f"cannot load the CA file {ca}: {error}") from None
     if cert and key:
-        try:  # without a password, OpenSSL would prompt for one
-            context.load_cert_chain(Path(cert).expanduser(), Path(key).expanduser(), password="")
+        try:
+            with _as_utf8(cert) as cert_path, _as_utf8(key) as key_path:
+                context.load_cert_chain(cert_path, key_path, password="")  # without one, OpenSSL would prompt
         except OSError as error:
             raise ValueError(f"cannot load the client certificate {cert} with the key {key}: {error}") from None
     return context
@@ -108,5 +112,18 @@ def _check_token(token: str) -> str:
 def _read_text(path: str | Path) -> str:
     """Read a file that Windows tools may have written with a byte order mark."""
     data = Path(path).expanduser().read_bytes()
-    wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    wide = data.startswith(_UTF16_MARKS)
     return data.decode("utf-16" if wide else "utf-8-sig", "replace")
+
+
+@contextlib.contextmanager
+def _as_utf8(path: str | Path) -> Iterator[Path]:
+    """Yield the path, or that of a private, temporary copy of a UTF-16 file: ssl reads keys only from files."""
+    path = Path(path).expanduser()
+    if not path.read_bytes().startswith(_UTF16_MARKS):
+        yield path
+        return
+    with tempfile.TemporaryDirectory() as directory:
+        copy = Path(directory, path.name)
+        copy.write_bytes(_read_text(path).encode())
+        yield copy

@@ -10,6 +10,7 @@ from mock_node import DROP, TestCase, refusal
 
 import granary
 from granary import _transport
+from granary._credentials import load_tls
 from granary._transport import backoff
 
 STATE = {"json": {"n": 1}}
@@ -104,6 +105,20 @@ class Settings(TestCase):
         granary.Client("localhost:1,[::1]:1,127.0.0.2:1", token)
         self.failure(granary.Unauthenticated, granary.Client, "127.0.0.1:1,127.0.0.1.invalid:1", token)
         self.assertNotIn("secret", repr(token))
+
+    def test_converts_a_utf16_key_and_removes_the_copy(self):
+        loaded = {}
+
+        def load(*paths, password):
+            loaded.update({path: path.read_bytes() for path in paths})
+
+        with tempfile.TemporaryDirectory() as directory, patch("ssl.SSLContext.load_cert_chain", side_effect=load):
+            cert, key = Path(directory, "client.crt"), Path(directory, "client.key")
+            cert.write_text("cert")
+            key.write_text("key", encoding="utf-16")
+            load_tls(granary.Credentials(cert_file=cert, key_file=key))
+            self.assertEqual(list(loaded.values()), [b"cert", b"key"])
+            self.assertEqual([path for path in loaded if path.exists()], [cert])
 
     def test_reads_the_environment_and_a_renewed_token(self):
         node = self.node(STATE)
