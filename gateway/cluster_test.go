@@ -112,14 +112,21 @@ func TestClusterStatus(t *testing.T) {
 
 func TestDrainNode(t *testing.T) {
 	n, cluster := startTown(t)
+	draining := func(changed bool) *granaryv1.DrainNodeResponse {
+		warning := &granaryv1.Warning{Condition: "zone_majority", NodeId: 2,
+			Message: "without node 2, the loss of zone z can stop writes",
+			Remedy:  "add a node in another zone, or run granary node drain 2 --cancel"}
+		return &granaryv1.DrainNodeResponse{Node: 2, Name: "n2", State: granaryv1.DrainState_DRAIN_STATE_UNDER_WAY,
+			Replicas: 200, Leaders: 1, Changed: changed, Warnings: []*granaryv1.Warning{warning}}
+	}
 	for _, test := range []struct {
 		req    *granaryv1.DrainNodeRequest
 		want   *granaryv1.DrainNodeResponse
 		code   codes.Code
 		reason string
 	}{
-		{&granaryv1.DrainNodeRequest{Node: "n2"}, &granaryv1.DrainNodeResponse{Node: 2, Name: "n2", State: granaryv1.DrainState_DRAIN_STATE_UNDER_WAY, Replicas: 200, Leaders: 1}, codes.OK, ""},
-		{&granaryv1.DrainNodeRequest{Node: "n2", Force: true}, &granaryv1.DrainNodeResponse{Node: 2, Name: "n2", State: granaryv1.DrainState_DRAIN_STATE_UNDER_WAY, Replicas: 200, Leaders: 1, Changed: true}, codes.OK, ""},
+		{&granaryv1.DrainNodeRequest{Node: "n2"}, draining(false), codes.OK, ""},
+		{&granaryv1.DrainNodeRequest{Node: "n2", Force: true}, draining(true), codes.OK, ""},
 		{&granaryv1.DrainNodeRequest{Node: "n2", Cancel: true}, &granaryv1.DrainNodeResponse{Node: 2, Name: "n2", Changed: true}, codes.OK, ""},
 		{&granaryv1.DrainNodeRequest{Node: "n7"}, nil, codes.NotFound, answer.UnknownNode},
 		{&granaryv1.DrainNodeRequest{}, nil, codes.InvalidArgument, answer.UnknownNode},
