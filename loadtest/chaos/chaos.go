@@ -246,6 +246,18 @@ const (
 	graceForKinds = time.Minute
 )
 
+// isOver extends a round until the run has had enough kinds of faults, or all that were asked for.
+func (r *round) isOver(until time.Time) bool {
+	kinds := enoughKinds
+	if len(r.o.Faults) > 0 {
+		kinds = min(kinds, len(r.o.Faults))
+	}
+	if len(r.report.Faults) < kinds {
+		until = until.Add(graceForKinds)
+	}
+	return time.Now().After(until)
+}
+
 // trouble lets faults happen until the round is over, and leaves a node that is well.
 func (r *round) trouble(ctx context.Context, conn grpc.ClientConnInterface) error {
 	for until := r.begin.Add(r.length); len(r.report.Violations) == 0; {
@@ -256,8 +268,7 @@ func (r *round) trouble(ctx context.Context, conn grpc.ClientConnInterface) erro
 			r.violated("the node ended although nothing was done to it: %s", how)
 			return r.node.start(ctx, nil)
 		}
-		// the last round of a run goes on until the run has what makes it count
-		if time.Now().After(until) && (len(r.report.Faults) >= enoughKinds || time.Now().After(until.Add(graceForKinds))) {
+		if r.isOver(until) {
 			break
 		}
 		if err := r.happen(ctx, r.draw(faults, r.disk), conn); err != nil {

@@ -122,7 +122,7 @@ func (r *severalRound) trouble(ctx context.Context) error {
 				return nil
 			}
 		}
-		if time.Now().After(until) && (len(r.report.Faults) >= enoughKinds || time.Now().After(until.Add(graceForKinds))) {
+		if r.isOver(until) {
 			return nil
 		}
 		f := r.draw(severalFaults, r.fleet.nodes[0].disk)
