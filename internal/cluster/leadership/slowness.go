@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/granary-dev/granary/internal/cluster/multiraft"
 )
 
 // Cause is where a node has measured a delay.
@@ -220,8 +222,11 @@ func usualDelay(peers []Peer, horizon, n int) (delay time.Duration, known bool) 
 
 func describe(x sample, usual time.Duration) string {
 	symptom := "its disk writes take"
-	if x.cause == Pause {
+	switch {
+	case x.cause == Pause:
 		symptom = "it pauses or waits for a CPU for"
+	case x.longest < minDelay+multiraft.TickInterval: // the timer can miss a pause this short
+		symptom = "a slow disk or a throttled CPU makes its writes take"
 	}
 	return fmt.Sprintf("it is slow (%s %v, against %v on its peers)", symptom, x.longest.Round(10*time.Millisecond), usual)
 }

@@ -125,8 +125,8 @@ func TestSlowNodeIsFoundAndRecovers(t *testing.T) {
 		found, recovers time.Duration
 		says            string
 	}{
-		"fsyncs of 100 ms": {slowDisk(100 * ms), 9 * time.Second, 20 * time.Second, "writes take 100ms, against 1ms"},
-		"fsyncs of 1 s":    {slowDisk(time.Second), 9 * time.Second, 20 * time.Second, "writes take 1s"},
+		"fsyncs of 100 ms": {slowDisk(100 * ms), 9 * time.Second, 20 * time.Second, "CPU makes its writes take 100ms"},
+		"fsyncs of 1 s":    {slowDisk(time.Second), 9 * time.Second, 20 * time.Second, "disk writes take 1s, against 1ms"},
 		"fsyncs of 3 s":    {slowDisk(3 * time.Second), 12 * time.Second, 20 * time.Second, "writes take 3s"},
 		"a starved CPU":    {stutter(90*ms, 100*ms), 9 * time.Second, 20 * time.Second, "CPU for 90ms"},
 		"frequent pauses":  {stutter(400*ms, time.Second), 10 * time.Second, 20 * time.Second, "CPU for 400ms"},
