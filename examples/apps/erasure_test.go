@@ -8,13 +8,17 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/protobuf/types/known/durationpb"
+
 	"github.com/granary-dev/granary/examples/apps"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/query/scan"
+	"github.com/granary-dev/granary/internal/storage/retention"
 	"github.com/granary-dev/granary/internal/testkit/testapp"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
+	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 const erased, bystander = "adelheid", "bertram"
@@ -58,6 +62,11 @@ var lives = map[string]struct {
 		`home {"id":"WHO-list","visitor":"WHO-phone","email":"WHO@mail"}`,
 		`click {"list":"WHO-list","visitor":"WHO-phone","item":"tee","email":"WHO@mail"}`,
 		`login {"visitor":"WHO-phone","user":"WHO"}`,
+		`similar {"id":"WHO-similar","visitor":"WHO-phone","user":"WHO","page":"cap","email":"WHO@mail"}`,
+		`similar_click {"list":"WHO-similar","visitor":"WHO-phone","item":"tee"}`,
+		`cart {"id":"WHO-cart","visitor":"WHO-laptop","user":"WHO","contents":["cap"],"email":"WHO@mail"}`,
+		`cart_click {"list":"WHO-cart","visitor":"WHO-laptop","item":"tee"}`,
+		`ban {"visitor":"WHO-phone","user":"WHO","item":"cap"}`,
 		`order {"id":"WHO-1","visitor":"WHO-laptop","user":"WHO","items":["tee","cap"],"cents":30}`,
 		`order {"id":"WHO-2","user":"WHO","items":["tee"],"cents":20}`,
 		`refund {"id":"WHO-r","order":"WHO-1","cents":10,"email":"WHO@mail"}`,
@@ -72,7 +81,7 @@ func (s *server) live(who string, steps []string) {
 		case "stripe":
 			must(appv1.NewSourceServiceClient(s.conn).SendToSource(s.Context(),
 				&appv1.SendToSourceRequest{App: s.app.App, Source: event, Body: []byte(body)}))
-		case "home":
+		case "home", "similar", "cart":
 			must(s.app.Rank(s.Context(), &appv1.RankRequest{App: s.app.App, Event: event, Json: body, Fresh: true}))
 		default:
 			s.app.Send(event, body)
@@ -136,11 +145,57 @@ func erasePerson(t *testing.T, template string) {
 	if !res.Existed || res.Remaining != nil {
 		t.Errorf("got %v", res)
 	}
-	left := slices.Concat(s.searchTables(erased), s.searchGrains(erased, res.CountedBy), s.searchGrains(erased+"@", nil))
+	left := slices.DeleteFunc(s.searchGrains(erased, res.CountedBy), isBookkeeping)
+	left = slices.Concat(left, s.searchTables(erased), s.searchGrains(erased+"@", nil))
 	if len(left) > 0 {
 		t.Errorf("after %v, the person remains in\n%s", res, strings.Join(left, "\n"))
 	}
 	if after := s.searchTables(bystander); !slices.Equal(after, others) {
 		t.Errorf("another person had rows in %v, and now in %v", others, after)
 	}
+	s.expireBookkeeping()
+	if left := s.searchGrains(erased, res.CountedBy); len(left) > 0 {
+		t.Errorf("after %v, the person remains in\n%s", retention.BookkeepingAge, strings.Join(left, "\n"))
+	}
+}
+
+func isBookkeeping(grain string) bool {
+	kind, _, _ := strings.Cut(grain, "/")
+	return slices.Contains(app.BookkeepingKinds, kind)
+}
+
+func (s *server) expireBookkeeping() {
+	s.compact()
+	s.ahead.Add(int64(retention.BookkeepingAge + time.Hour))
+	must(v1.NewRetentionServiceClient(s.conn).ResumeRetention(s.Context(), &v1.ResumeRetentionRequest{}))
+	s.compact()
+	s.compact()
+}
+
+func (s *server) compact() {
+	for res := (&v1.CompactStorageResponse{}); !res.Done; time.Sleep(time.Second) {
+		res = must(v1.NewStorageServiceClient(s.conn).CompactStorage(s.Context(), &v1.CompactStorageRequest{Id: res.Id}))
+	}
+}
+
+func TestErasureSparesACookieWhoseOtherLoginHasExpired(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, login := serve(t, "store"), []string{`login {"visitor":"family","user":"WHO"}`}
+		policy := &retention.Policy{App: s.app.App, MaxAge: durationpb.New(time.Minute)}
+		must(v1.NewRetentionServiceClient(s.conn).SetPolicy(t.Context(), &v1.SetPolicyRequest{Policy: policy}))
+		s.live(bystander, login)
+		s.compact()
+		time.Sleep(2 * time.Minute)
+		s.compact()
+		s.compact()
+		s.live(erased, login)
+		if rows := testapp.Query(s, s.conn, "SELECT user FROM store_login"); len(rows) != 1 {
+			t.Fatalf("retention has left the logins %v", rows)
+		}
+		res := must(s.app.DeleteEntity(t.Context(),
+			&appv1.DeleteEntityRequest{App: s.app.App, Entity: "user", Key: erased, WithOwners: true}))
+		if res.Owners != nil || len(res.Remaining) != 1 {
+			t.Errorf("got %v", res)
+		}
+	})
 }

@@ -4,9 +4,12 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -83,6 +86,120 @@ func TestErasureTakesOnlyUnsharedCookies(t *testing.T) {
 		r.wantErasure("user/ada", true, "item/cap 1 click, item/tee 1 click, visitor/family 1 login")
 		r.wantKeys(false, "user/ada", "visitor/phone", "taste/phone/tee")
 		r.wantKeys(true, "user/bob", "visitor/family", "visitor/guest", "item/tee")
+	})
+}
+
+// failErasure deletes the user ada with her cookies through a router, and wants an error.
+func (r *rig) failErasure(through routing.Router) {
+	r.t.Helper()
+	eraser := apps.New(r.Grains.Catalog, through, r).Erase
+	res, err := eraser.DeleteEntity(r.t.Context(),
+		&appv1.DeleteEntityRequest{App: "a", Entity: "user", Key: "ada", WithOwners: true})
+	if err == nil {
+		r.t.Fatalf("got %v, want an error", res)
+	}
+}
+
+func TestErasureSparesACookieThatIsSharedDuringTheSearch(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newCookieShop(t)
+		r.failErasure(hookRouter{r.Grains.Router, func() error { // its first write follows the search
+			r.sendAs("login", true, `{"visitor":"phone","user":"bob"}`)
+			return nil
+		}})
+		r.wantKeys(true, "user/ada", "visitor/phone", "taste/phone/tee")
+	})
+}
+
+func TestInterruptedErasureStillFindsTheCookies(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newCookieShop(t)
+		r.failErasure(failingDeletion{r.Grains.Router})
+		r.wantErasure("user/ada", true, "item/cap 1 click, item/tee 1 click, visitor/family 1 login")
+		r.wantKeys(false, "user/ada", "visitor/phone", "taste/phone/tee")
+	})
+}
+
+func TestErasureSparesAPageThatGuestsHaveViewed(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 1, `
+app: a
+events: {view: {fields: {page: string, visitor: string, user: string}}}
+entities:
+  page: {key: page, features: {n: {count: view}}}
+  visitor: {key: visitor, features: {n: {count: view}}}
+  user: {key: user, features: {n: {count: view}}}`)
+		r.sendAs("view", true, `{"page":"news","visitor":"stranger"}`, `{"page":"news","visitor":"phone","user":"ada"}`,
+			`{"page":"draft","visitor":"phone"}`, `{"page":"draft","visitor":"phone","user":"ada"}`)
+		r.wantErasure("user/ada", true, "page/news 1 view")
+		r.wantKeys(false, "page/draft")
+	})
+}
+
+const logins = `
+app: a
+events: {login: {fields: {visitor: string, user: string, site: string}, owner: visitor}}
+entities:
+  visitor: {key: visitor, features: {n: {count: login}}}
+  user: {key: user, features: {n: {count: login}}}
+  habit: {key: [user, site], features: {n: {count: login}}}
+`
+
+func TestErasureSparesACookieThatWasSharedBeforeAnEdit(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 1, strings.Replace(logins, "owner: visitor", "owner: user", 1))
+		r.sendAs("login", true, `{"visitor":"family","user":"bob"}`)
+		r.change(logins)
+		r.sendAs("login", true, `{"visitor":"family","user":"ada"}`, `{"visitor":"phone","user":"ada"}`)
+		r.change(strings.Replace(logins, "{n: ", "{site: {distinct: login.user}, n: ", 1)) // a backfill shares no cookie
+		r.wantErasure("user/ada", true, "visitor/family 1 login")
+	})
+}
+
+func TestErasureWithOwnersTakesTheKeysThatContainAPerson(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 1, logins)
+		r.sendAs("login", true, `{"visitor":"phone","user":"ada","site":"x"}`, `{"visitor":"pc","user":"bob","site":"ada"}`)
+		r.wantErasure("user/ada", true, "")
+		r.wantKeys(false, "habit/ada/x")
+		r.wantKeys(true, "habit/bob/ada")
+	})
+}
+
+func TestRepeatedErasureNamesARemovedEntity(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 1, withShops)
+		r.send(sale("ada", "x"))
+		r.apply(cardsOnly)
+		for range 2 {
+			res := r.erase("card", "ada")
+			if fmt.Sprint(res.CountedBy) != "[shop]" {
+				t.Errorf("got %v", res)
+			}
+		}
+	})
+}
+
+func TestErasureListsADisputeThatNamesOnlyAnAlias(t *testing.T) {
+	source := strings.NewReplacer("cents: int}", "bank: string}, owner: bank",
+		"decide:", "  bank: {key: bank, features: {n: {count: dispute}}}\ndecide:").Replace(aliasApp)
+	inAliasRig(t, 2, source, func(r aliasRig) {
+		r.sale("ada")
+		r.claim("ada", "ch1")
+		r.sendApart("dispute", `{"id":"1","charge":"ch1","bank":"b"}`, `{"id":"2","charge":"ch2","bank":"b"}`)
+		r.wantErasure("card/ada", true, "bank/b 1 dispute")
+	})
+}
+
+func TestErasureListsAFiredTimer(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newTimerRig(t)
+		r.order("x", 0)
+		r.work(time.Minute)
+		r.wantFired("x")
+		r.wantErasure("sale/x", false, "user/x 1 order!, user/x 1 unpaid!")
+		r.wantErasure("user/x", false, "")
+		r.wantFired("")
 	})
 }
 

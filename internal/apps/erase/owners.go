@@ -2,6 +2,7 @@ package erase
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/granary-dev/granary/actors"
@@ -40,25 +41,29 @@ func (s *survey) classify(ctx context.Context) (err error) {
 func (s *survey) isSomeoneElse(key string) bool {
 	_, name, _ := plan.SplitKey(key)
 	entity, v := s.app.Active.ByGrainName(name), s.app.Active
-	return entity != nil && (v.IsDecidedOn(entity) || v.IsItem(entity) || s.entity.StaleMicros != 0 || s.isItem())
+	return entity != nil && (v.IsDecidedOn(entity) || v.IsItem(entity) || !s.mayBePerson())
 }
 
-// isExclusive reads a grain's history up to the first event of someone else. In a grain such as a cookie, the events
-// without a key of the entity belong to the only key that the others have. Any other grain must have only found events,
-// and no sample of another owner.
+func (s *survey) mayBePerson() bool { return s.entity.StaleMicros == 0 && !s.isItem() }
+
+// isExclusive reads a grain's history up to the first record that may be someone else's, which an expired one may be.
+// In a grain such as a cookie, the guest events, which have no key of the entity, belong to the only key that the
+// others have. Any other grain must have only found events.
 func (s *survey) isExclusive(ctx context.Context, key string) (bool, error) {
 	if s.isSomeoneElse(key) {
 		return false, nil
 	}
 	adoptsGuests, hasKey, next := s.ownsItsActivity(key), false, uint64(1)
 	isOther := func(named string) bool { return named != s.clientKey() }
+	// seenWithKey says for each party whether an event names it together with the deleted key.
+	seenWithKey := map[string]bool{}
 	shard := s.Grains.Table().Shard("", app.EntityKind, key)
 	for r, err := range s.Grains.Records(ctx, shard, app.EntityKind, actors.History{Key: key}) {
 		if err != nil {
 			return false, err
 		}
 		hasExpired := r.Seq > next
-		if !adoptsGuests && (hasExpired || s.isForeign(r)) {
+		if hasExpired || s.isForeign(r, adoptsGuests) {
 			return false, nil
 		}
 		next = r.Seq + 1
@@ -72,19 +77,23 @@ func (s *survey) isExclusive(ctx context.Context, key string) (bool, error) {
 			return false, nil
 		}
 		hasKey = hasKey || len(keys) > 0
+		for _, party := range s.app.Active.Parties(event.Type, event.Json) {
+			seenWithKey[party] = seenWithKey[party] || len(keys) > 0
+		}
 	}
-	return hasKey || !adoptsGuests, nil
+	hasStrangers := slices.Contains(slices.Collect(maps.Values(seenWithKey)), false)
+	return !adoptsGuests || hasKey && !hasStrangers, nil
 }
 
 // isForeign reports whether a record may stem from an event that is not erased.
-func (s *survey) isForeign(r *actors.HistoryRecord) bool {
+func (s *survey) isForeign(r *actors.HistoryRecord, ownsItsActivity bool) bool {
 	switch sender := string(r.Sender.Key); r.Sender.Kind {
 	case "", app.CaseKind:
 		return false
 	case app.EntityKind:
 		return sender != string(r.Key) && !s.erased[sender]
 	}
-	return true
+	return !ownsItsActivity // a backfill or a combiner does not name the event's owner
 }
 
 // addOwners adds the exclusive grains, until their remaining events lead to no further one.

@@ -29,7 +29,9 @@ type survey struct {
 	key string
 	// oneGeneration says that the request has the form ENTITY@GENERATION.
 	oneGeneration bool
-	references    plan.References
+	// isPerson says that the request has with_owners, and that the key may be a person's.
+	isPerson   bool
+	references plan.References
 	// keyReaders find the entity's keys, by the type of event.
 	keyReaders map[string][]*plan.Reference
 
@@ -38,6 +40,8 @@ type survey struct {
 	own, owners, ownerDependents, unmarked []string
 	// erased has the grains whose events are deleted, including the label stores.
 	erased map[string]bool
+	// cleared names the entities in which only dependent keys have counted those events.
+	cleared []string
 
 	// found has the events that were outside those grains when they were found, by owner and seq.
 	found map[string]map[uint64]foundEvent
@@ -62,6 +66,7 @@ func (s *Service) survey(ctx context.Context, req *appv1.DeleteEntityRequest) (*
 	if err != nil {
 		return nil, err
 	}
+	v.isPerson = req.WithOwners && v.mayBePerson()
 	steps := []func(context.Context) error{v.prepare, v.addOwn, v.recall, v.findOwn, v.classify}
 	if req.WithOwners {
 		steps = append(steps, v.addOwners)

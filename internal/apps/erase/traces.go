@@ -11,7 +11,8 @@ import (
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
-// findTraces names the places that may keep the key or its values outside of events.
+// findTraces names the places that may keep the key or its values outside of events. They outlast the key, so it
+// need not exist.
 func (s *survey) findTraces(ctx context.Context) error {
 	erased := []*plan.Entity{s.active()}
 	for _, key := range s.owners {
@@ -19,17 +20,29 @@ func (s *survey) findTraces(ctx context.Context) error {
 	}
 	res, v := s.response, s.app.Active
 	for _, entity := range v.Entities {
-		if !res.Existed || !slices.Contains(erased, entity) {
+		if !slices.Contains(erased, entity) {
 			continue
 		}
 		counting, timers := v.Recipients(entity)
 		res.CopiedBy = appendNew(res.CopiedBy, v.CopiedBy(entity)...)
 		res.CountedBy = appendNew(res.CountedBy, counting...)
+		res.CountedBy = appendNew(res.CountedBy, s.everCounting(entity)...)
 		res.Timers = appendNew(res.Timers, timers...)
 	}
-	isDependent := func(name string) bool { return slices.Contains(res.Dependents, name) }
-	res.CountedBy = slices.DeleteFunc(res.CountedBy, isDependent)
+	isCleared := func(name string) bool { return slices.Contains(s.cleared, name) }
+	res.CountedBy = slices.DeleteFunc(res.CountedBy, isCleared)
 	return s.findListed(ctx)
+}
+
+// everCounting names the entities that have counted an entity's events in any version. An edit leaves their histories.
+func (s *survey) everCounting(entity *plan.Entity) []string {
+	names := s.references.Counting(entity.GrainName())
+	for i, name := range names {
+		if active := s.app.Active.ByGrainName(name); active != nil {
+			names[i] = active.Name
+		}
+	}
+	return names
 }
 
 // findListed names the lists with the key. They keep it, so that an erasure request cannot lift a block.

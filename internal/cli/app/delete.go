@@ -39,7 +39,7 @@ such owner with the command that deletes it, and then fails, also when it is rep
 that name an item of a ranking are only counted.
 
 Use --with-owners only for a person's key. It also deletes a user's cookies with their events from before the login,
-unless another user has logged in with them.
+unless another user has logged in with them or some of their history has expired.
 
 JSON output: app, entity, key, dryRun, existed, owners and dependents (also deleted), remaining (grain, event, count,
 exclusive, command), truncated, mentions, spared (the generations that keep an equal key), and the other places that may
@@ -152,7 +152,8 @@ func (d *deletion) describe(r *appv1.DeleteEntityResponse) string {
 		text.addf("%s %s", also, grain)
 	}
 	text.addNames("the stored decisions of other keys may keep its values in", r.CopiedBy)
-	text.addNames("until retention removes them, its key and counted values may stay in the histories of", r.CountedBy)
+	text.addNames("its key and counted values may stay in the grains and histories of", r.CountedBy)
+	text.addf("for 48 hours, its key and values may stay in the histories of helper grains, such as tallies")
 	text.addNames("until 48 hours after they are due, its key may stay in the timers", r.Timers)
 	text.addNames("its messages may stay in the topics and dead-letter topics of the subscriptions", r.Feeds)
 	return strings.Join(append(text, d.describeKept(r)...), "\n")

@@ -31,17 +31,24 @@ func (p KeyPattern) equal(other KeyPattern) bool {
 }
 
 // Dependents returns other entities' keys that contain a valid grain key, such as [customer, currency] for a customer.
-// Only the first owner of an event has any: the key of a shop or a device stays in its customers' events anyway.
-func (a *App) Dependents(entity *Entity, grainKey string) (all []KeyPattern) {
+// Unless the key is known to be a person's, only the first owner of an event has any: the key of a shop or a device
+// stays in its customers' events anyway.
+func (a *App) Dependents(entity *Entity, grainKey string, isPerson bool) (all []KeyPattern) {
 	values, _ := entity.KeyValues(grainKey[len(entity.Prefix):])
 	for _, e := range slices.Concat(a.Active.Events, a.Newest().Events) {
-		if len(e.owners) == 0 || e.owners[0].Prefix != entity.Prefix {
-			continue
+		subjects := e.owners[:min(1, len(e.owners))]
+		if isPerson {
+			subjects = e.Targets
 		}
-		for _, t := range e.Targets {
-			p, ok := t.keysContaining(e.owners[0], values)
-			if ok && t.Prefix != entity.Prefix && !slices.ContainsFunc(all, p.equal) {
-				all = append(all, p)
+		for _, subject := range subjects {
+			if subject.Prefix != entity.Prefix {
+				continue
+			}
+			for _, t := range e.Targets {
+				p, ok := t.keysContaining(subject, values)
+				if ok && t.Prefix != entity.Prefix && !slices.ContainsFunc(all, p.equal) {
+					all = append(all, p)
+				}
 			}
 		}
 	}

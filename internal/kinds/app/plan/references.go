@@ -52,13 +52,18 @@ func (r *Reference) readsOwnID() bool {
 // References has those of several versions, newest first. The zero value has none.
 type References struct {
 	// Events are the types of events that the versions store.
-	Events []string
-	all    []*Reference
+	Events   []string
+	all      []*Reference
+	counters []counter
 }
+
+// counter says that the entity with a [GrainName] has had a feature of a type of event.
+type counter struct{ entity, event string }
 
 // With returns a copy that also covers a newer version.
 func (rs References) With(s *appv1.Spec) (_ References, failed error) {
-	next := References{slices.Clone(rs.Events), slices.Clone(rs.all)}
+	next := References{slices.Clone(rs.Events), slices.Clone(rs.all), slices.Clone(rs.counters)}
+	next.addCounters(s)
 	add := func(r *Reference, key ...*appv1.Field) { failed = cmp.Or(failed, next.add(s, r, key)) }
 	for _, event := range s.Events {
 		if event.ShownBy != "" {
@@ -86,6 +91,28 @@ func (rs References) With(s *appv1.Spec) (_ References, failed error) {
 		}
 	}
 	return next, failed
+}
+
+func (rs *References) addCounters(s *appv1.Spec) {
+	for _, e := range s.Entities {
+		for _, f := range e.Features {
+			c := counter{GrainName(e), f.Event}
+			if !slices.Contains(rs.counters, c) {
+				rs.counters = append(rs.counters, c)
+			}
+		}
+	}
+}
+
+// Counting returns the other entities that have had a feature of an event with an entity's key, all by [GrainName].
+func (rs References) Counting(entity string) (others []string) {
+	for _, c := range rs.counters {
+		hasKey := func(r *Reference) bool { return r.Entity == entity && r.Event == c.event }
+		if c.entity != entity && slices.ContainsFunc(rs.all, hasKey) && !slices.Contains(others, c.entity) {
+			others = append(others, c.entity)
+		}
+	}
+	return others
 }
 
 // add compiles a reference, and puts it first.

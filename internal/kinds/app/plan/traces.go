@@ -36,6 +36,29 @@ func (v *Version) IsDecidedOn(entity *Entity) bool {
 	})
 }
 
+// Parties returns the grain keys of an event that may stand for a person. It leaves out items, entities with stale, and
+// keys that contain another entity's.
+func (v *Version) Parties(event, json string) (keys []string) {
+	e := v.Event(event)
+	if e == nil {
+		return nil
+	}
+	row := e.Read(json)
+	for _, t := range e.Targets {
+		key := t.GrainKey(row)
+		if key != "" && t.StaleMicros == 0 && !v.IsItem(t.Entity) && !slices.ContainsFunc(e.Targets, t.extends) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// extends reports whether the target's key has all fields of another's, and more.
+func (t *Target) extends(other *Target) bool {
+	_, contains := t.keysContaining(other, make(Row, len(other.KeyFields)))
+	return contains && len(t.KeyFields) > len(other.KeyFields)
+}
+
 // Recipients returns the entities and timers whose other keys get records from the events that name an entity.
 func (v *Version) Recipients(entity *Entity) (entities, timers []string) {
 	for _, e := range v.Events {
