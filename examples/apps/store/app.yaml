@@ -62,7 +62,7 @@ entities:
       with: {together: order.items, by: visitor}                     # and ordered
 
 derive:  # unlike exclude, a condition also hides the item while the bans cannot be read
-  banned: (has(visitor.banned) && item in visitor.banned) || (has(user.banned) && item in user.banned)
+  banned: (has(visitor.banned) && item in visitor.banned) || (has(user) && has(user.banned) && item in user.banned)
 
 labels:
   clicked: {of: home, by: click.list, item: click.item, otherwise: false, after: 30m}

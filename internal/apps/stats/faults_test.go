@@ -16,13 +16,15 @@ app: shop
 edition: 2
 events:
   order: {fields: {at: time, item: string, kind: string, cents: int, coupon: int, tip: int}, time: at}
-  home: {fields: {id: string, category: string, most: int, least: int}, id: id}
+  home: {fields: {id: string, category: string, most: int, least: int, user: string}, id: id}
   report: {fields: {order: string, reason: string}}
+  login: {fields: {user: string}}
 labels:
   fraud: {of: order, by: report.order, where: "!has(reason) || reason == 'fraud'"}
 entities:
   item: {key: item, features: {kind: {last: order.kind}, sold: {count: order}}}
-derive: {tipped: has(tip)}
+  user: {key: user, features: {logins: {count: login}}}
+derive: {tipped: has(tip), regular: has(user) && user.logins > 1}
 decide:
   order: {rules: [{name: large, when: has(item) && has(coupon) && cents > 9, then: review}]}
 rank:
@@ -50,6 +52,7 @@ func TestOptionalFieldsAreListedOnlyIfRaised(t *testing.T) {
 		{"order", []int64{0, 200}, "at item kind cents coupon tip"},
 		{"home", []int64{200, 200}, "least"},
 		{"report", []int64{200, 200}, "order"},
+		{"login", []int64{200, 200}, "user"},
 	} {
 		state := &pb.Faults{}
 		for _, missing := range c.missing {

@@ -27,10 +27,10 @@ func (d *Decider) awaitsTraining(index int, scores []*appv1.Score) bool {
 }
 
 // Optional reports whether the app provides for the absence of a field: it has a default, or an expression tests for
-// it. A key is never optional, because its entity would miss the event.
+// it. A key is not optional if a feature of its entity would miss the event.
 func (e *Event) Optional(field int) bool {
-	isKey := slices.ContainsFunc(e.Targets, func(t *Target) bool { return slices.Contains(t.KeyFields, field) })
-	if isKey {
+	needsKey := func(t *Target) bool { return len(t.sources) > 0 && slices.Contains(t.KeyFields, field) }
+	if slices.ContainsFunc(e.Targets, needsKey) {
 		return false
 	}
 	expressions := slices.Clone(e.derived)
