@@ -84,7 +84,8 @@
   {const measured = $derived(experiments?.find(({ id }) => id === experiment.id))}
   <Table
     stacked
-    rows={measured?.currencies?.flatMap(({ currency = '', variants }) => variants.map((v) => ({ ...v, currency }))) ?? []}
+    rows={measured?.currencies?.flatMap(({ currency = '', variants }) => variants.map((v) => ({ ...v, currency }))) ??
+      []}
     empty="No order has followed a list of its {unit}."
   >
     {#snippet head()}

@@ -592,15 +592,16 @@ entities:
       price: {last: catalog.price, where: "has(price) || !partial"}
       parent: {last: catalog.parent, n: 1}  # with n, no row clears it
       category: {last: catalog.category, where: "!partial"}
-      catalog_delisted: {last: catalog.delisted, where: "!partial"}  # an update does not list an item again
+      # An update lists an item again only if it has delisted: false.
+      catalog_delisted: {last: catalog.delisted, where: "!partial || has(delisted)"}
       age: {since_first: catalog}  # an input of the model
       views: {count: view, over: [1h, 7d]}
       visitors: {distinct: view.visitor, over: 7d}    # popularity, in which a crawler counts once
       also: {together: view.item, by: visitor, n: 64, damped: true}  # what the same visitors viewed
       with: {together: order.items, by: visitor}                     # and ordered
 
-derive:
-  banned: (has(visitor.banned) && item in visitor.banned) || (has(user.banned) && item in user.banned)
+derive:  # unlike exclude, a condition also hides the item while the bans cannot be read
+  banned: (has(visitor.banned) && item in visitor.banned) || (has(user) && has(user.banned) && item in user.banned)
 
 labels:
   clicked: {of: home, by: click.list, item: click.item, otherwise: false, after: 30m}
@@ -621,7 +622,7 @@ rank:
       - {item.with: user.bought}
       - {visitor.seen: user.cookies}  # what the user viewed in other browsers, also as a guest
       - {current: item.visitors, match: {item.category: category}}
-    exclude: [visitor.seen, visitor.bought, user.bought]
+    exclude: [visitor.seen, visitor.bought, user.bought, visitor.banned, user.banned]
     pin: lists.promoted        # these take their positions
     product: item.parent       # a block or an exclusion covers all sizes
     at_most: {item.parent: 1}  # one size of each product
@@ -637,15 +638,17 @@ rank:
   similar:
     each: item
     from: [{item.also: page}, {current: item.visitors}]
-    exclude: [page, visitor.bought, user.bought]
+    exclude: [page, visitor.bought, user.bought, visitor.banned, user.banned]
+    product: item.parent
     at_most: {item.parent: 1}
-    where: item.stock > 0 && !banned
+    where: (has(item.catalog_delisted) || has(item.price)) && item.stock > 0 && !banned
   cart:
     each: item
     from: [{item.with: contents}, {current: item.visitors}]
-    exclude: [contents, visitor.bought, user.bought]
+    exclude: [contents, visitor.bought, user.bought, visitor.banned, user.banned]
+    product: item.parent
     at_most: {item.parent: 1}
-    where: item.stock > 0 && !banned
+    where: (has(item.catalog_delisted) || has(item.price)) && item.stock > 0 && !banned
 
 tests:  # granary app test app.yaml
   a visitor gets what others viewed with the same item:
@@ -671,6 +674,10 @@ tests:  # granary app test app.yaml
     - {rank: home, with: {visitor: ada}, expect: {items: []}}
     - {send: catalog, with: {item: stove, category: camping, price: 60, stock: 3}}
     - {rank: home, with: {visitor: ada}, expect: {items: [stove]}}
+  an item without a category can be listed again:
+    - {send: catalog, with: {item: stove, delisted: true}}
+    - {send: catalog, with: {item: stove, price: 60, stock: 3, delisted: false}}
+    - {rank: home, with: {visitor: ada}, expect: {items: [stove]}}
   an ordered item is not offered again:
     - {send: catalog, with: {item: pan, category: kitchen, stock: 20}}
     - {rank: home, with: {visitor: ada, category: kitchen}, expect: {items: [pan]}}
@@ -679,11 +686,15 @@ tests:  # granary app test app.yaml
   a stock update does not list an unknown key:
     - {send: catalog, with: {item: unreleased, stock: 50}}
     - {rank: home, with: {visitor: ada, items: [unreleased]}, expect: {items: []}}
+    - {rank: similar, with: {visitor: ada, page: tent}, expect: {items: []}}
+    - {rank: cart, with: {visitor: ada, contents: [tent]}, expect: {items: []}}
   a blocked product stays hidden in all sizes after a new price:
     - {send: catalog, with: {item: helmet-$n, parent: helmet, price: 40, stock: 6}, repeat: 2}
     - {block: item, key: helmet}
     - {send: catalog, with: {item: helmet-1, price: 30, stock: 5}}
     - {rank: home, with: {visitor: ada}, expect: {items: []}}
+    - {rank: similar, with: {visitor: ada, page: tent}, expect: {items: []}}
+    - {rank: cart, with: {visitor: ada, contents: [tent]}, expect: {items: []}}
   the buyer of one size is offered no other, even once that size is delisted:
     - {send: catalog, with: {item: boots-$n, parent: boots, stock: 6}, repeat: 2}
     - {send: order, with: {id: o1, visitor: ada, items: [boots-1], cents: 9000}}
@@ -722,6 +733,13 @@ tests:  # granary app test app.yaml
     - {rank: cart, with: {visitor: laptop, user: ada}, expect: {items: [mug-2]}}
     - {rank: similar, with: {visitor: phone, page: mug-2}, expect: {items: []}}
     - {rank: home, with: {visitor: bob}, expect: {items: [mug-1, mug-2]}}
+  a ban covers all sizes:
+    - {send: catalog, with: {item: boots-$n, parent: boots, stock: 6}, repeat: 2}
+    - {send: ban, with: {visitor: phone, user: ada, item: boots-1}}
+    - {send: ban, with: {visitor: bob, item: boots}}
+    - {rank: home, with: {visitor: phone}, expect: {items: []}}
+    - {rank: cart, with: {visitor: laptop, user: ada}, expect: {items: []}}
+    - {rank: similar, with: {visitor: bob, page: tent}, expect: {items: []}}
   a redelivered order counts once:
     - {send: order, with: '{"id": "o1", "visitor": "ada", "items": ["pan"], "delivery": 1}'}
     - {send: order, with: '{"id": "o1", "visitor": "ada", "items": ["pan"], "delivery": 2}'}
