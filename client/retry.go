@@ -51,6 +51,8 @@ const laterMethods = `      {"service": "granary.app.v1.AppService", "method": "
       {"service": "granary.operations.v1.OperationsService", "method": "CordonNode"},
       {"service": "granary.operations.v1.OperationsService", "method": "SetLeaderZones"},
       {"service": "granary.operations.v1.OperationsService", "method": "RecordBackup"},
+      {"service": "granary.sql.v1.SyncService", "method": "DescribeSync"},
+      {"service": "granary.sql.v1.SyncService", "method": "FindRemovedRows"},
 `
 
 // RetryServiceConfig is [RetryConfig] without the methods of apps.
@@ -78,8 +80,6 @@ const methodConfig = `"methodConfig": [{
       {"service": "granary.messaging.v1.SubscriptionService", "method": "Release"},
       {"service": "granary.sql.v1.SQLService", "method": "Query"},
       {"service": "granary.sql.v1.SQLService", "method": "ListTables"},
-      {"service": "granary.sql.v1.SyncService", "method": "DescribeSync"},
-      {"service": "granary.sql.v1.SyncService", "method": "FindRemovedRows"},
       {"service": "granary.sql.v1.ViewService", "method": "CreateView"},
       {"service": "granary.sql.v1.ViewService", "method": "ListViews"},
       {"service": "granary.sql.v1.ViewService", "method": "GetView"},
