@@ -27,7 +27,6 @@ func (s *Shard) checkpoint(force bool) error {
 	if !force && records < s.stagger(s.cfg.CheckpointRecords) && bytes < s.stagger(maxBytes) {
 		return nil
 	}
-	s.staggered = !force // other shards may be forced at the same moment
 	s.Stats.Checkpoints++
 	clear(s.sampler.first)
 	s.storeStates()
@@ -42,7 +41,7 @@ func (s *Shard) checkpoint(force bool) error {
 // stagger shortens the first interval between checkpoints by a fraction that depends on the shard. Equally loaded
 // shards would otherwise all write theirs at the same moment, and stall every node.
 func (s *Shard) stagger(interval int) int {
-	if s.staggered {
+	if s.Stats.Checkpoints > 0 {
 		return interval
 	}
 	return interval - interval/256*int(bits.Reverse8(uint8(s.cfg.Shard-1)))

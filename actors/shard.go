@@ -134,7 +134,6 @@ type Shard struct {
 	premature bool            // unfit until the cluster activates a version that this binary has
 
 	projectors []*Projector
-	staggered  bool // see [Shard.stagger]
 
 	reminders reminders
 	floor     floorWork

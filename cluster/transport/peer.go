@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"os"
 	"runtime"
 	"slices"
 	"sync"
@@ -333,9 +332,7 @@ func (p *peer) link(addr string) (linked bool, err error) {
 		case <-p.wake:
 		}
 		// Go runs a woken goroutine next. Yielding lets the shards that are already runnable share the frame.
-		if !noYield {
-			runtime.Gosched()
-		}
+		runtime.Gosched()
 		for {
 			p.mu.Lock()
 			f := p.queue.Next()
@@ -444,5 +441,3 @@ type counts struct {
 	links, framesSent, bytesSent, framesReceived, bytesReceived atomic.Uint64
 	sent, received, dropped                                     [len(frame.Classes)]atomic.Uint64
 }
-
-var noYield = os.Getenv("X_NOYIELD") != ""

@@ -94,7 +94,6 @@ type Engine struct {
 	metaWake tasks.Signal
 	turns    *slots.File // may be nil
 	stalls   stalls
-	exchange exchange
 	debt     sealingDebt
 	fsyncs   fsyncs
 	running  atomic.Bool
@@ -149,7 +148,6 @@ func (e *Engine) Start() {
 	e.startArchiver()
 	if e.peers != nil {
 		e.Tasks.Go(e.runMeta)
-		e.Tasks.Go(e.runExchange)
 	}
 }
 

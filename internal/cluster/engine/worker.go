@@ -66,12 +66,6 @@ func (w *worker) run() {
 func (w *worker) execute(fx *replica.Effects) {
 	e, r := w.engine, w.replica
 	e.execute(fx) // first: on a standalone node, a send's entry must reach the log before its delivery does
-	if x := &e.exchange; xDelay > 0 {
-		x.mu.Lock()
-		x.sends, x.acks = append(x.sends, fx.Sends...), append(x.acks, fx.Acks...)
-		x.mu.Unlock()
-		fx.Sends, fx.Acks = fx.Sends[:0], fx.Acks[:0]
-	}
 	for _, in := range fx.Sends {
 		e.Send(in)
 	}
