@@ -60,6 +60,8 @@ type Leader struct {
 	// Every is the beat of its questions in microseconds. Of Shards each, numbered from 1 on, begins at another time.
 	Every         int64
 	Shard, Shards int
+	// Stretch multiplies Every for a shard that takes entries, at most to the interval of an idle one. 0 means 1.
+	Stretch int
 	// Own is its replica, Conf the configuration, Proposed the last index with anything in it.
 	Own      uint64
 	Conf     *raftpb.ConfState
@@ -75,12 +77,13 @@ func (m *Machine) Ask(now int64, l Leader) (q *peerv1.AgreementQuestion, replica
 	if m.asked != nil {
 		return nil, nil
 	}
-	every := l.Every
+	const idleStretch = int64(Idle / Every)
+	every := l.Every * min(max(int64(l.Stretch), 1), idleStretch)
 	if m.at == 0 { // shards ask one after the other
 		m.at, m.logFrom = now-every+every*int64(l.Shard-1)/int64(l.Shards), max(m.logFrom, 1)
 	}
 	if l.Proposed == m.index {
-		every *= int64(Idle / Every)
+		every = l.Every * idleStretch
 	}
 	if since := now - m.at; since >= 0 && since < every { // a clock that was set back delays nothing
 		return nil, nil

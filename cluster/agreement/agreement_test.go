@@ -33,3 +33,23 @@ func TestClockSetBack(t *testing.T) {
 		t.Error("nothing is asked behind a clock that was set back")
 	}
 }
+
+func TestStretchEndsAtTheIdleInterval(t *testing.T) {
+	for _, c := range []struct{ stretch, entries, want int }{{0, 1, 24}, {4, 1, 6}, {100, 1, 2}, {4, 0, 2}} {
+		leader := Leader{Every: Every.Microseconds(), Stretch: c.stretch, Shard: 1, Shards: 1, Own: 1, Proposed: 1,
+			Conf: &raftpb.ConfState{Voters: []uint64{1, 2, 3}}}
+		var m Machine
+		checks := 0
+		for now := time.Hour; now < time.Hour+2*time.Minute; now += time.Second {
+			leader.Proposed += uint64(c.entries)
+			m.Due(now.Microseconds())
+			q, _ := m.Ask(now.Microseconds(), leader)
+			if q != nil {
+				checks++
+			}
+		}
+		if checks != c.want {
+			t.Errorf("%+v: %d checks in two minutes", c, checks)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -123,7 +124,7 @@ func (e *Engine) Open(peers Peers, catalog *grains.Catalog) (err error) {
 	cfg := replica.Config{Node: e.Node, Standalone: peers == nil, Store: e.Store, DataDir: e.DataDir, Logger: e.Logger,
 		Directory: e.Directory, Backlog: &e.Scheduler.Backlog, CheckInterval: e.CheckInterval.Microseconds(),
 		Done: e.Tasks.Done(), Machine: e.Machine, Attach: e.attach, Go: e.archiveReads(),
-		Lookups: e.lookupConfig(catalog), Router: e.Router}
+		Lookups: e.lookupConfig(catalog), Router: e.Router, Cores: runtime.GOMAXPROCS(0)}
 	var meta *replica.Meta
 	if peers != nil {
 		cfg.Send, cfg.CanSendSnapshot, meta = peers.SendInput, peers.CanSendSnapshot, e.Meta

@@ -13,6 +13,10 @@ import (
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 )
 
+// checksPerCore is about how many checks a node starts per interval and CPU. Each costs every replica a checkpoint and
+// a read of its log.
+const checksPerCore = 4
+
 // Check is the part of a consistency check that reads the disk.
 type Check struct {
 	question *peerv1.AgreementQuestion
@@ -28,7 +32,8 @@ func (r *Replica) startCheck(now int64) {
 		return
 	}
 	r.announce(r.checker.Due(now))
-	q, replicas := r.checker.Ask(now, agreement.Leader{Every: r.cfg.CheckInterval, Shard: int(r.Shard),
+	stretch := len(r.cfg.Directory.Groups().Led) / (checksPerCore * max(r.cfg.Cores, 1))
+	q, replicas := r.checker.Ask(now, agreement.Leader{Every: r.cfg.CheckInterval, Stretch: stretch, Shard: int(r.Shard),
 		Shards: len(r.set.All()), Own: r.Status().ID, Conf: r.index.Conf(), Proposed: r.machine.Proposed()})
 	if q != nil {
 		r.set.Checks.Add(1)

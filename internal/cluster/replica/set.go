@@ -30,6 +30,8 @@ type Config struct {
 	Backlog    *multiraft.Backlog
 	// CheckInterval is the period of consistency checks, in microseconds.
 	CheckInterval int64
+	// Cores is the number of CPUs, which limits the rate of checks. 0 means 1.
+	Cores int
 	// Done is closed when the drivers stop.
 	Done <-chan struct{}
 	// Machine returns the catalog and limits of a state machine, given the current number of shards.
