@@ -106,7 +106,8 @@ insecure: false
 replication_factor: 3
 
 # Number of shards at bootstrap, a power of two up to 65536; only splits change it later. The default
-# is 4 per CPU (8 to 64) or, when 3 or more nodes bootstrap, 2 per CPU across all nodes (16 to 256).
+# is 4 per CPU (8 to 64) or, when 3 or more nodes bootstrap, 1 per CPU across all nodes (16 to 256).
+# Each node counts as at least 4 CPUs.
 shards: 0
 
 # Memory for active grains, shared by the node's shards. auto is up to a quarter of the node's memory.

@@ -74,16 +74,15 @@ const (
 
 // Bounds of the number of shards that a cluster of several nodes begins with.
 const (
-	shardsPerCore  = 2
-	leastOfCluster = 16
-	mostOfCluster  = 256
+	leastPerNode  = 4 // each node still leads two after the cluster has doubled
+	mostOfCluster = 256
 )
 
-// clusterShards is how many shards a cluster of several nodes begins with: two for each core of all of them, rounded up to a power of
-// two, 16 to 256. Each has three replicas, so that a core has six or more to look after (docs/adr/0017).
+// clusterShards returns the default shard count of a cluster: one per core, rounded up to a power of two. More shards
+// would make smaller batches (docs/adr/0052).
 func clusterShards(cores, nodes int) int {
-	n := max(cores, 1) * nodes * shardsPerCore
-	return min(max(1<<bits.Len(uint(n-1)), leastOfCluster), mostOfCluster)
+	n := max(cores, leastPerNode) * nodes
+	return min(1<<bits.Len(uint(n-1)), mostOfCluster)
 }
 
 // Default is the configuration of a node that nothing is set of.

@@ -262,7 +262,9 @@ func TestSizes(t *testing.T) {
 
 // TestClusterShards: a power of two, and bounded, whatever the machines.
 func TestClusterShards(t *testing.T) {
-	for _, c := range []struct{ cores, nodes, want int }{{0, 3, 16}, {1, 3, 16}, {2, 3, 16}, {2, 5, 32}, {8, 3, 64}, {16, 3, 128}, {64, 9, 256}} {
+	for _, c := range []struct{ cores, nodes, want int }{
+		{0, 3, 16}, {2, 3, 16}, {4, 3, 16}, {1, 5, 32}, {8, 3, 32}, {16, 3, 64}, {8, 10, 128}, {64, 9, 256},
+	} {
 		if got := clusterShards(c.cores, c.nodes); got != c.want {
 			t.Errorf("%d nodes of %d cores: %d shards, want %d", c.nodes, c.cores, got, c.want)
 		}

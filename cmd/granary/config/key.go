@@ -160,7 +160,7 @@ func Keys() []Key {
 			Usage: "initial `number` of shards, a power of two (default: based on CPU count)", Alone: true,
 			Doc: "Number of shards at bootstrap, a power of two up to 65536; only splits change it later. The " +
 				"default is 4 per CPU (8 to 64) or, when 3 or more nodes bootstrap, " +
-				"2 per CPU across all nodes (16 to 256).",
+				"1 per CPU across all nodes (16 to 256). Each node counts as at least 4 CPUs.",
 			value: func(c *Config) Value { return number{&c.Shards} }},
 		{Name: "memory_budget", Flag: "memory", Usage: "memory budget for active grains", Alone: true,
 			Doc: "Memory for active grains, shared by the node's shards. auto is up to a quarter of the node's " +
