@@ -47,7 +47,7 @@ func clusterWorkloads(o *options, calls, limited variant) []workload {
 			sharded, against(sharded[0], sharded[1:], 1.3)},
 		{"cluster-scale-out", "Streamed decisions on three and six nodes with equal CPU quotas", rate,
 			slices.Concat(three, six), doubling},
-		{"cluster-overload", "Retrying callers at three times the capacity of three nodes", rate,
+		{"cluster-overload", "Retrying callers at three times the capacity of three nodes", goodput,
 			slices.Concat(overloaded.with(withQuota).byShards("granary", o.shards),
 				overloaded.byShards("granary-unlimited", o.shards)), nil},
 	}

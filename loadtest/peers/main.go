@@ -55,7 +55,8 @@ func main() {
 func parse(args []string) (*options, error) {
 	o := &options{}
 	f := flag.NewFlagSet("bench-peers", flag.ContinueOnError)
-	f.StringVar(&o.workloads, "workloads", "streams,callers,single,scale", "comma-separated `names`; see below")
+	f.StringVar(&o.workloads, "workloads", "streams,callers,single,scale,cluster-callers",
+		"comma-separated `names`; see below")
 	f.StringVar(&o.systems, "systems", "", "comma-separated `names` of rows, such as granary,redis; "+
 		"a name may end in * (default all)")
 	f.Func("granary", "`[LABEL=]PATH [FLAG...]` of a binary; repeat to compare with the first (default bin/granary)",

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -13,7 +14,11 @@ import (
 // A caller repeats a payment after attemptTimeout, besides the Go client's own retries, until paymentTimeout.
 const attemptTimeout, paymentTimeout = time.Second, 2 * time.Second
 
-var overloadLimits = []limit{{goodput, new(0.7)}, {recoverySeconds, new(paymentTimeout.Seconds())}}
+// saturatingCallers is what three gateways admit under any load. Fewer would understate the capacity, because batches
+// grow with the calls in flight.
+const saturatingCallers = 3 * 256
+
+var overloadLimits = []limit{{capacity, nil}, {goodput, new(0.7)}, {recoverySeconds, new(paymentTimeout.Seconds())}}
 
 // openLoop starts payments at a rate, however many are unanswered.
 type openLoop struct {
@@ -27,16 +32,21 @@ type openLoop struct {
 	lastFailed time.Time // the start of the last payment without a complete decision
 }
 
-// measureOverload offers three times the measured rate, and then half of it.
+// measureOverload offers three times the capacity, and then half of it.
 func (l *load) measureOverload(ctx context.Context, f *appFeed, s *smallGranary, r result) error {
 	o := &openLoop{server: s, next: f.feeds(1, 1)[0]}
+	r[capacity] = o.saturate(ctx, l.duration)
+	if r[capacity] == 0 {
+		return errors.New("no decision was complete while the capacity was measured")
+	}
+	o.complete = 0
 	begin := time.Now()
-	o.offer(ctx, 3*r[rate], l.duration)
+	o.offer(ctx, 3*r[capacity], l.duration)
 	end := time.Now()
 	o.mu.Lock()
-	r[goodput] = float64(o.complete) / end.Sub(begin).Seconds() / r[rate]
+	r[goodput] = float64(o.complete) / end.Sub(begin).Seconds() / r[capacity]
 	o.mu.Unlock()
-	o.offer(ctx, r[rate]/2, l.duration)
+	o.offer(ctx, r[capacity]/2, l.duration)
 	o.calls.Wait()
 	r[recoverySeconds] = max(0, o.lastFailed.Sub(end).Seconds())
 	for payments := range slices.Chunk(o.unanswered, 10*appBatch) { // the recount expects each payment once
@@ -52,17 +62,32 @@ func (l *load) measureOverload(ctx context.Context, f *appFeed, s *smallGranary,
 	return context.Cause(ctx)
 }
 
+// saturate returns the complete decisions per second of a closed loop.
+func (o *openLoop) saturate(ctx context.Context, d time.Duration) float64 {
+	begin := time.Now()
+	for caller := range saturatingCallers {
+		o.calls.Go(func() {
+			for time.Since(begin) < d && ctx.Err() == nil {
+				o.pay(ctx, caller)
+			}
+		})
+	}
+	o.calls.Wait()
+	return float64(o.complete) / time.Since(begin).Seconds()
+}
+
 func (o *openLoop) offer(ctx context.Context, rate float64, d time.Duration) {
 	for begin, sent := time.Now(), 0; time.Since(begin) < d && sleep(ctx, time.Millisecond) == nil; {
 		for due := int(rate * time.Since(begin).Seconds()); sent < due; sent++ {
-			service := appv1.NewAppServiceClient(o.server.conns[sent%len(o.server.conns)])
-			request := &appv1.SendEventsRequest{App: o.server.app, Event: "payment", Events: o.next(nil).payments}
-			o.calls.Go(func() { o.pay(ctx, service, request) })
+			caller := sent
+			o.calls.Go(func() { o.pay(ctx, caller) })
 		}
 	}
 }
 
-func (o *openLoop) pay(ctx context.Context, service appv1.AppServiceClient, request *appv1.SendEventsRequest) {
+func (o *openLoop) pay(ctx context.Context, caller int) {
+	service := appv1.NewAppServiceClient(o.server.conns[caller%len(o.server.conns)])
+	request := &appv1.SendEventsRequest{App: o.server.app, Event: "payment", Events: o.next(nil).payments}
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, paymentTimeout)
 	defer cancel()

@@ -63,6 +63,7 @@ const (
 
 	peerFrames      figure = "peer_frames_per_event"
 	peerMessages    figure = "peer_messages_per_event"
+	capacity        figure = "capacity_per_second"
 	goodput         figure = "overload_goodput_to_capacity"
 	recoverySeconds figure = "overload_recovery_seconds"
 
@@ -94,12 +95,12 @@ func (f figure) unit() string {
 		medianP99: "ms p99 of the median interval", worstP99: "ms p99 of the worst interval",
 		worstToMedian: "× median interval's p99", slowdown: "× quiet p99", workSeconds: "s of work", cutOff: "cut off",
 		peerFrames: "frames/event", peerMessages: "peer messages/event",
-		goodput: "× capacity during overload", recoverySeconds: "s to recover",
+		capacity: "decisions/s of capacity", goodput: "× capacity during overload", recoverySeconds: "s to recover",
 	}[f]
 }
 
 func (f figure) higherIsBetter() bool {
-	return slices.Contains([]figure{rate, callerRate, readRate, busyRate, goodput}, f)
+	return slices.Contains([]figure{rate, callerRate, readRate, busyRate, capacity, goodput}, f)
 }
 
 // result holds the figures of one run. Those that do not apply are absent.
