@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/granary-dev/granary/internal/base/rpcretry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -40,6 +42,10 @@ func (l *load) measureOverload(ctx context.Context, f *appFeed, s *smallGranary,
 		return errors.New("no decision was complete while the capacity was measured")
 	}
 	o.complete = 0
+	var profiler errgroup.Group
+	if l.profile != "" {
+		profiler.Go(func() error { return s.profile(ctx, l.profile, l.duration) })
+	}
 	begin := time.Now()
 	o.offer(ctx, 3*r[capacity], l.duration)
 	end := time.Now()
@@ -59,7 +65,7 @@ func (l *load) measureOverload(ctx context.Context, f *appFeed, s *smallGranary,
 			return err
 		}
 	}
-	return context.Cause(ctx)
+	return errors.Join(context.Cause(ctx), profiler.Wait())
 }
 
 // saturate returns the complete decisions per second of a closed loop.
