@@ -118,21 +118,33 @@ func (m *multiplexer) intercept(ctx context.Context, method string, req, reply a
 	return invoke(ctx, method, req, reply, conn, options...) // under the retry policy
 }
 
-// run opens a stream and offers it to calls for its lifetime.
+// run offers streams to calls, each for its lifetime. A busy stream takes calls until the next one is open. On an
+// overloaded node that takes long, and unary calls would meanwhile add to the load.
 func (m *multiplexer) run(conn *grpc.ClientConn) {
-	s, err := openCallStream(conn, m.generation.Load())
-	if err != nil {
-		time.AfterFunc(reopenPause, func() { m.missed.Store(0) })
-		return
+	for busy := true; busy; {
+		s, err := openCallStream(conn, m.generation.Load())
+		m.replace(s)
+		if err != nil {
+			time.AfterFunc(reopenPause, func() { m.missed.Store(0) })
+			return
+		}
+		select {
+		case <-time.After(streamLifetime):
+			busy = s.busy()
+		case <-s.retired:
+			busy = false
+		}
 	}
-	m.current.Store(s)
-	select {
-	case <-time.After(streamLifetime):
-		s.retire()
-	case <-s.retired:
-	}
-	m.current.Store(nil)
+	m.replace(nil)
 	m.missed.Store(0)
+}
+
+// replace retires the current stream. The next one may be nil.
+func (m *multiplexer) replace(next *callStream) {
+	last := m.current.Swap(next)
+	if last != nil {
+		last.retire()
+	}
 }
 
 func callMethod(method string) granaryv1.CallMethod {

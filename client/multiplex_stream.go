@@ -97,6 +97,12 @@ func (s *callStream) cancel(c *granaryv1.Call) {
 	s.poke()
 }
 
+func (s *callStream) busy() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.waiting) >= callsBeforeStream
+}
+
 // retire refuses further calls.
 func (s *callStream) retire() {
 	s.mu.Lock()

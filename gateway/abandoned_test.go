@@ -88,6 +88,10 @@ entities: {card: {key: card, features: {n: {count: sale}}}}
 			t.Fatalf("a retry while the shard still has the event: %v", err)
 		}
 	}
+	_, err := c.SendEvents(t.Context(), &appv1.SendEventsRequest{App: "a", Event: "sale", Events: []string{"{"}})
+	if err == nil || grpcFailure(err).code != codes.ResourceExhausted {
+		t.Errorf("an event without a place was parsed: %v", err)
+	}
 	held.Refused = actors.Unavailable
 	held.Done(held)
 	testkit.Eventually(t, "the place is free", func() bool { return send(t.Context()) == nil })

@@ -81,6 +81,10 @@ func (pub *publisher) sendEvents(ctx context.Context, req *appv1.SendEventsReque
 		return nil, err
 	}
 	n, cost := len(req.Events), costOfBatch(req)
+	err = pub.shedCall(ctx, n)
+	if err != nil {
+		return nil, err
+	}
 	if !pub.budget.TryAcquire(cost) {
 		return nil, answer.Overloaded()
 	}

@@ -105,11 +105,26 @@ func (pub *publisher) admitCall(ctx context.Context, source flow.Source, events 
 	}
 	ticket := pub.flow.AdmitWrite(time.Now())
 	if ticket == nil {
-		refusal := answer.Overloaded()
-		refusal.RetryAfter = pub.flow.RetryDelay()
-		return nil, refusal
+		return nil, pub.overloaded()
 	}
 	return ticket, nil
+}
+
+// shedCall refuses a call before its events are parsed, if its caller has left or admitCall would refuse it.
+func (pub *publisher) shedCall(ctx context.Context, events int) error {
+	if ctx.Err() != nil {
+		return answer.Routing(context.Cause(ctx))
+	}
+	if pub.flow != nil && events < bulkEvents && pub.flow.Shed(time.Now()) {
+		return pub.overloaded()
+	}
+	return nil
+}
+
+func (pub *publisher) overloaded() *answer.Refusal {
+	refusal := answer.Overloaded()
+	refusal.RetryAfter = pub.flow.RetryDelay()
+	return refusal
 }
 
 // finishCall is finish for the ticket of a unary publish.

@@ -67,7 +67,7 @@ type calls struct {
 	pressed     time.Time // last refusal or late interval
 	// Of the interval's writes, refused got no ticket, and abandoned had lost their caller when they ended.
 	refused, abandoned int
-	timingOut          bool // callers have given up during this overload
+	timingOut          bool // callers have given up before lateCall during this overload
 	retryDelay         time.Duration
 }
 
@@ -83,7 +83,7 @@ func (s *calls) adjustLimit(now time.Time, commit time.Duration) {
 	default:
 		s.late = 0
 	}
-	s.timingOut = s.timingOut || wasted
+	s.timingOut = s.timingOut || wasted && wait < lateCall
 	target, least := overloadWait, minWrites
 	if s.timingOut {
 		target, least = shortWait, shortWrites
@@ -109,14 +109,29 @@ func (c *Controller) AdmitWrite(now time.Time) *Ticket {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := &c.calls
-	if s.limit > 0 && s.inFlight >= s.limit {
-		s.pressed = now
-		s.refused++
-		c.Refused.Add(1)
+	if c.shed(now) {
 		return nil
 	}
 	s.inFlight++
 	return &Ticket{Parts: 1, state: calling, since: now}
+}
+
+// Shed refuses a write for which [Controller.AdmitWrite] has no place now, and reports whether it did.
+func (c *Controller) Shed(now time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.shed(now)
+}
+
+func (c *Controller) shed(now time.Time) bool {
+	s := &c.calls
+	if s.limit == 0 || s.inFlight < s.limit {
+		return false
+	}
+	s.pressed = now
+	s.refused++
+	c.Refused.Add(1)
+	return true
 }
 
 // RetryDelay returns how long a caller that [Controller.AdmitWrite] has refused should wait.
