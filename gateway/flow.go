@@ -115,7 +115,8 @@ func (pub *publisher) shedCall(ctx context.Context, events int) error {
 	if ctx.Err() != nil {
 		return answer.Routing(context.Cause(ctx))
 	}
-	if pub.flow != nil && events < bulkEvents && pub.flow.Shed(time.Now()) {
+	deadline, _ := ctx.Deadline()
+	if pub.flow != nil && events < bulkEvents && pub.flow.Shed(time.Now(), deadline) {
 		return pub.overloaded()
 	}
 	return nil

@@ -380,3 +380,33 @@ func TestMultiplexingClientFollowsItsTokenFile(t *testing.T) {
 		return err == nil && log.multiplexed.Load()
 	})
 }
+
+func TestBusyStreamTakesCallsUntilTheNextIsOpen(t *testing.T) {
+	t.Parallel()
+	var log callLog
+	n := start(t, withDesks, log.install)
+	opening := make(chan struct{})
+	holdOpen := func(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string,
+		open grpc.Streamer, options ...grpc.CallOption,
+	) (grpc.ClientStream, error) {
+		for range 2 { // before and after the test's call
+			select {
+			case opening <- struct{}{}:
+			case <-t.Context().Done():
+			}
+		}
+		return open(ctx, desc, conn, method, options...)
+	}
+	events := dialEvents(t, n.addr, grpc.WithChainStreamInterceptor(holdOpen), client.Multiplex(true))
+	testkit.Eventually(t, "a call is multiplexed while a stream opens", func() bool {
+		select {
+		case <-opening:
+			defer func() { <-opening }()
+			_, _ = events.Publish(t.Context(), batchOf())
+			return log.multiplexed.Load()
+		case <-time.After(20 * time.Millisecond):
+			go func() { _, _ = events.Ask(t.Context(), askDesk("", "defer")) }()
+			return false
+		}
+	})
+}

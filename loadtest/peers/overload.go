@@ -41,7 +41,8 @@ func (l *load) measureOverload(ctx context.Context, f *appFeed, s *smallGranary,
 	if r[capacity] == 0 {
 		return errors.New("no decision was complete while the capacity was measured")
 	}
-	o.complete = 0
+	o.offer(ctx, r[capacity]/2, l.warmUp)
+	before := o.completed()
 	var profiler errgroup.Group
 	if l.profile != "" {
 		profiler.Go(func() error { return s.profile(ctx, l.profile, l.duration) })
@@ -49,9 +50,7 @@ func (l *load) measureOverload(ctx context.Context, f *appFeed, s *smallGranary,
 	begin := time.Now()
 	o.offer(ctx, 3*r[capacity], l.duration)
 	end := time.Now()
-	o.mu.Lock()
-	r[goodput] = float64(o.complete) / end.Sub(begin).Seconds() / r[capacity]
-	o.mu.Unlock()
+	r[goodput] = float64(o.completed()-before) / end.Sub(begin).Seconds() / r[capacity]
 	o.offer(ctx, r[capacity]/2, l.duration)
 	o.calls.Wait()
 	r[recoverySeconds] = max(0, o.lastFailed.Sub(end).Seconds())
@@ -66,6 +65,12 @@ func (l *load) measureOverload(ctx context.Context, f *appFeed, s *smallGranary,
 		}
 	}
 	return errors.Join(context.Cause(ctx), profiler.Wait())
+}
+
+func (o *openLoop) completed() int {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.complete
 }
 
 // saturate returns the complete decisions per second of a closed loop.

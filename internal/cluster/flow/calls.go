@@ -16,6 +16,10 @@ const (
 	// one stall drains sooner, and an unavailable shard delays fewer.
 	lateCall      = 500 * time.Millisecond
 	lateIntervals = 4
+	// A surge must be found sooner, because its backlog would outlast the callers. In each of surgeIntervals in a row,
+	// the wait rises by surgeRise and the backlog by half of the answers. After a stall, both fall.
+	surgeRise      = 20 * time.Millisecond
+	surgeIntervals = 2
 	// It then keeps as many in flight as it answers in overloadWait, until it has refused none for overloadTime.
 	overloadWait = 200 * time.Millisecond
 	overloadTime = 2 * time.Second
@@ -69,6 +73,37 @@ type calls struct {
 	refused, abandoned int
 	timingOut          bool // callers have given up before lateCall during this overload
 	retryDelay         time.Duration
+	// wait and backlog are from the end of the last interval.
+	wait    time.Duration
+	backlog int
+	rising  int // intervals in a row
+}
+
+// timeToAnswer estimates how long some writes take at the interval's rate.
+func (s *calls) timeToAnswer(now time.Time, writes int) time.Duration {
+	return now.Sub(s.since) / time.Duration(max(s.writes.count, 1)) * time.Duration(writes)
+}
+
+// detectSurge ends an interval, and reports whether writes keep arriving much faster than they are answered.
+func (s *calls) detectSurge(now time.Time, wait time.Duration) bool {
+	s.rising++
+	if wait < s.wait+surgeRise || s.inFlight <= s.backlog+s.writes.count/2 {
+		s.rising = 0
+	}
+	s.wait, s.backlog = max(wait, 0), s.inFlight
+	return s.rising >= surgeIntervals && s.inFlight > minWrites && s.timeToAnswer(now, s.inFlight) >= lateCall
+}
+
+// adjustRetryDelay keeps refused callers away at least until the backlog fits the limit.
+func (s *calls) adjustRetryDelay(now time.Time) {
+	if s.refused > s.writes.count {
+		s.retryDelay = retry.Next(s.retryDelay, 2*minRetryDelay, maxRetryDelay)
+	} else {
+		s.retryDelay /= 2
+	}
+	if s.limit > 0 {
+		s.retryDelay = min(max(s.retryDelay, s.timeToAnswer(now, s.inFlight-s.limit)), maxRetryDelay)
+	}
 }
 
 // adjustLimit ends an interval, given what a commit takes without queues.
@@ -88,13 +123,14 @@ func (s *calls) adjustLimit(now time.Time, commit time.Duration) {
 	if s.timingOut {
 		target, least = shortWait, shortWrites
 	}
-	if s.late >= lateIntervals {
+	surge := s.detectSurge(now, wait)
+	if surge || s.late >= lateIntervals {
 		s.pressed = now
 	}
 	switch {
 	case now.Sub(s.pressed) > overloadTime:
 		s.limit, s.timingOut = 0, false
-	case wait < target/2: // if the limit is reached, its writes wait for a stalled shard
+	case wait < target/2 && !surge: // if the limit is reached, its writes wait for a stalled shard
 		s.limit += s.limit / 2
 	default:
 		perSecond := float64(s.writes.count) / now.Sub(s.since).Seconds()
@@ -116,10 +152,15 @@ func (c *Controller) AdmitWrite(now time.Time) *Ticket {
 	return &Ticket{Parts: 1, state: calling, since: now}
 }
 
-// Shed refuses a write for which [Controller.AdmitWrite] has no place now, and reports whether it did.
-func (c *Controller) Shed(now time.Time) bool {
+// Shed refuses a write for which [Controller.AdmitWrite] has no place now, and reports whether it did. During an
+// overload, it also refuses one that would miss its deadline, which may be zero.
+func (c *Controller) Shed(now, deadline time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.calls.limit > 0 && !deadline.IsZero() && deadline.Sub(now) < 2*min(c.calls.wait, overloadWait) {
+		c.Refused.Add(1)
+		return true
+	}
 	return c.shed(now)
 }
 
@@ -181,11 +222,7 @@ func (c *Controller) endInterval(now time.Time) {
 		report.CallLatency = s.all.tail()
 	}
 	s.adjustLimit(now, c.commit)
-	if s.refused > s.writes.count {
-		s.retryDelay = retry.Next(s.retryDelay, 2*minRetryDelay, maxRetryDelay)
-	} else {
-		s.retryDelay /= 2
-	}
+	s.adjustRetryDelay(now)
 	s.since, s.all, s.writes, s.refused, s.abandoned = now, latencies{}, latencies{}, 0, 0
 }
 

@@ -117,3 +117,27 @@ func TestOneStallRefusesNoWrite(t *testing.T) {
 		}
 	}
 }
+
+func TestUnavailableShardsAreNoSurge(t *testing.T) {
+	q := &writeQueue{Controller: New(nil), now: time.Unix(1e9, 0)}
+	q.run(100*time.Millisecond, 1, 0)
+	for range 5000 {
+		q.AdmitWrite(q.now) // never answered
+		q.run(time.Millisecond, 1, 1)
+	}
+	if refused := q.Refused.Load(); refused > 0 {
+		t.Errorf("%d writes were refused", refused)
+	}
+}
+
+func TestOnlyOverloadShedsByDeadline(t *testing.T) {
+	q := overloadedQueue()
+	if !q.Shed(q.now, q.now.Add(shortWait)) || q.Shed(q.now, q.now.Add(time.Second)) || q.Shed(q.now, time.Time{}) {
+		t.Error("want only the write with the short deadline refused")
+	}
+	q.run(120*time.Millisecond, 0, 2)
+	q.run(5*time.Second, 1, 1)
+	if q.Shed(q.now, q.now.Add(shortWait)) {
+		t.Error("a write was refused after the overload")
+	}
+}
