@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -54,17 +56,25 @@ func (l *load) measureOverload(ctx context.Context, f *appFeed, s *smallGranary,
 	o.offer(ctx, r[capacity]/2, l.duration)
 	o.calls.Wait()
 	r[recoverySeconds] = max(0, o.lastFailed.Sub(end).Seconds())
-	for payments := range slices.Chunk(o.unanswered, 10*appBatch) { // the recount expects each payment once
-		request := &appv1.SendEventsRequest{App: s.app, Event: "payment", Events: payments, OmitDecisions: true}
-		err := rpcretry.Call(ctx, stallTimeout, func() error {
-			_, err := s.service.SendEvents(ctx, request)
-			return err
+	fmt.Fprintf(os.Stderr, "%.2f of the capacity; repeating %d payments; ", r[goodput], len(o.unanswered))
+	return errors.Join(o.repeatUnanswered(ctx), context.Cause(ctx), profiler.Wait())
+}
+
+// repeatUnanswered stores the remaining payments, because the recount expects each one once.
+func (o *openLoop) repeatUnanswered(ctx context.Context) error {
+	var calls errgroup.Group
+	calls.SetLimit(historyInFlight / appBatch)
+	for i, payments := range slices.Collect(slices.Chunk(o.unanswered, appBatch)) {
+		service := appv1.NewAppServiceClient(o.server.conns[i%len(o.server.conns)])
+		request := &appv1.SendEventsRequest{App: o.server.app, Event: "payment", Events: payments, OmitDecisions: true}
+		calls.Go(func() error {
+			return rpcretry.Call(ctx, stallTimeout, func() error {
+				_, err := service.SendEvents(ctx, request)
+				return err
+			})
 		})
-		if err != nil {
-			return err
-		}
 	}
-	return errors.Join(context.Cause(ctx), profiler.Wait())
+	return calls.Wait()
 }
 
 func (o *openLoop) completed() int {
