@@ -13,16 +13,20 @@ events:
       partial: {type: bool, value: "(has(stock) || has(price)) && !has(parent) && !has(category)"}
     replaces: true  # a row is the item's whole record, unless it has only the stock or the price
   # visitor is a browser's cookie. Add user, the account, once it has logged in.
-  view: {fields: {at: time, visitor: string, item: string}, time: at, store: declared}
+  view: {fields: {at: time, visitor: string, user: string, item: string}, time: at, store: declared}
   login: {fields: {visitor: string, user: string}, store: declared}
   ban: {fields: {visitor: string, user: string, item: string}, store: declared}  # "never show me this"
-  # Requests for lists, and clicks on their items.
+  # Requests for lists, and clicks on their items. A click without a visitor could not be erased with the person.
   home: {fields: {id: string, visitor: string, user: string, category: string, max_price: double}, id: id}
   similar: {fields: {id: string, visitor: string, user: string, page: string}, id: id}
   cart: {fields: {id: string, visitor: string, user: string, contents: [string]}, id: id}
-  click: {fields: {list: string, visitor: string, item: string}, store: declared}
-  similar_click: {fields: {list: string, visitor: string, item: string}, store: declared}
-  cart_click: {fields: {list: string, visitor: string, item: string}, store: declared}
+  click: {fields: {list: string, visitor: {type: string, required: true}, user: string, item: string}, store: declared}
+  similar_click:
+    fields: {list: string, visitor: {type: string, required: true}, user: string, item: string}
+    store: declared
+  cart_click:
+    fields: {list: string, visitor: {type: string, required: true}, user: string, item: string}
+    store: declared
   order:
     fields: {id: string, at: time, visitor: string, user: string, items: [string], cents: int, currency: string}
     id: id           # a redelivery counts once,
