@@ -330,7 +330,8 @@ class AsyncApp:
     ) -> None:
         """Report the truth about the event with this id, or about an item of its list. The latest value wins.
 
-        With `wait_all`, the call returns once all features have counted the label.
+        With `wait_all`, the call returns once all features have the label. It counts from `at`, even if that is in the
+        future. An unknown id is no error: the label waits for its event, and `granary app show` counts it as unmatched.
         """
         event = {"id": _text(id), "value": value, "at": at}
         if item is not None:

@@ -82,7 +82,7 @@ entities:
     key: card
     features:
       customers: {distinct: payment.customer, over: 30d}
-      frauds: {count: fraud, over: 180d}
+      frauds: {count: fraud}  # a window would miss the dispute of an older payment
   device:
     key: device
     features:
@@ -134,6 +134,10 @@ tests:  # granary app test app.yaml
     - {send: report, with: {type: charge.dispute.closed, data: {object: {charge: ch_2, reason: fraudulent, status: lost}}}}
     - {get: card, key: c1, expect: {features: {frauds: 0}}}
     - {get: card, key: c2, expect: {features: {frauds: 1}}}
+  a dispute counts however old its payment is:
+    - {send: payment, with: {id: ch_1, customer: eve, card: c1, cents: 900}}
+    - {send: report, with: {type: charge.dispute.created, data: {object: {charge: ch_1, reason: fraudulent}}}, after: 400d}
+    - {send: payment, with: {id: try2, customer: bob, card: c1, cents: 900}, expect: {rule: known_fraud}}
   a lost parcel is no fraud:
     - {send: payment, with: {id: try1, customer: ada, card: c1, cents: 900}}
     - {send: charge, with: {data: {object: {id: ch_1, metadata: {attempt: try1}}}}}

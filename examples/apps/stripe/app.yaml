@@ -116,7 +116,7 @@ entities:
   card:
     key: card
     features:
-      frauds: {count: fraud, over: 180d}
+      frauds: {count: fraud}  # a window would miss the dispute of an older payment
   account:  # amounts add up only within a currency
     key: [customer, currency]
     features:
@@ -197,9 +197,9 @@ tests:  # granary app test app.yaml
     - send: charge
       with: {data: {object: {id: ch_2, payment_method_details: {card: {fingerprint: f}}}}}
       expect: {rule: known_fraud, failed: []}
-  an early notice of fraud marks the card, and a won dispute clears it:
+  a notice of fraud marks the card at any age, and a won dispute clears it:
     - {send: charge, with: {data: {object: {id: ch_1, customer: ada, payment_method_details: {card: {fingerprint: f}}}}}}
-    - {send: report, with: {type: radar.early_fraud_warning.created, data: {object: {charge: ch_1}}}}
+    - {send: report, with: {type: radar.early_fraud_warning.created, data: {object: {charge: ch_1}}}, after: 400d}
     - {get: card, key: f, expect: {features: {frauds: 1}}}
     - {send: report, with: {type: charge.dispute.closed, data: {object: {charge: ch_1, reason: fraudulent, status: won}}}}
     - {send: reinstatement, with: {data: {object: {id: dp_1, charge: ch_1, reason: fraudulent, amount: 600}}}}

@@ -7,12 +7,36 @@ Daily spending limit:
     a new key:
       - {send: payment, with: {card: ada, cents: 50000}, expect: {outcome: approve, failed: []}}
       - {send: payment, with: {card: bob, cents: 50001}, expect: {rule: limit}}
+    a negative amount does not raise the limit:
+      - {send: payment, with: {card: ada, cents: -500}}
+      - {send: payment, with: {card: ada, cents: 50001}, expect: {rule: limit}}
+Limit that resets at midnight:
+  tests:
+    a new key:
+      - {send: payment, with: {card: ada, cents: 50001, at: $now}, expect: {rule: limit}}
+      - {send: payment, with: {card: ada, cents: 50000, at: $now}, expect: {outcome: approve, failed: []}}
+    a negative amount does not raise the limit:
+      - {send: payment, with: {card: ada, cents: -500, at: $now}}
+      - {send: payment, with: {card: ada, cents: 50001, at: $now}, expect: {rule: limit}}
+    a day of 25 hours:
+      - {send: payment, with: {card: ada, cents: 50000, at: $now}, at: 2026-10-25T00:00:00+02:00, expect: {outcome: approve}}
+      - {send: payment, with: {card: ada, cents: 1, at: $now}, at: 2026-10-25T23:59:59+01:00, expect: {rule: limit}}
+      - {send: payment, with: {card: ada, cents: 50000, at: $now}, expect: {outcome: approve}}
+    a late payment counts in its own day:
+      - {send: payment, with: {card: ada, cents: 40000, at: $now}, at: 2026-12-31T23:59:59+01:00, expect: {outcome: approve}}
+      - {send: payment, with: {card: ada, cents: 50000, at: $now}, expect: {outcome: approve}}
+      - {send: payment, with: {card: ada, cents: 10001, at: 2026-12-31T00:00:00+01:00}, expect: {rule: limit}}
+      - {send: payment, with: {card: ada, cents: 10000, at: 2026-12-31T00:00:00+01:00}, expect: {outcome: approve}}
 Limit across currencies:
   tests:
     a new key:
       - {list: rates, entries: {EUR: {eur: 1}}}
       - {send: payment, with: {id: p1, card: ada, firm: a, cents: 1, currency: EUR}, expect: {outcome: approve, failed: []}}
       - {send: payment, with: {id: p2, card: bob, firm: b, cents: 80001, currency: EUR}, expect: {matched: [card_limit, firm_limit]}}
+    a negative amount does not raise the limit:
+      - {list: rates, entries: {EUR: {eur: 1}}}
+      - {send: payment, with: {id: p1, card: ada, cents: -500, firm: a, currency: EUR}}
+      - {send: payment, with: {id: p2, card: ada, cents: 1, firm: a, currency: EUR}, expect: {features: {card.spent: 0, firm.spent: 0}}}
 Refund abuse:
   tests:
     a new key:
@@ -21,6 +45,10 @@ Fraud ring:
   tests:
     a new key:
       - {send: payment, with: {id: p1, card: c, device: d}, expect: {outcome: approve, failed: []}}
+    a dispute of an old payment counts:
+      - {send: payment, with: {id: p1, card: a, device: d}}
+      - {send: dispute, with: {payment: p1, reason: fraudulent}, after: 400d}
+      - {send: payment, with: {id: p2, card: b, device: d}, expect: {rule: fraud_device}}
 Unusual amount:
   tests:
     a new key:
@@ -34,6 +62,8 @@ Gift cards in a basket:
     a new key:
       - {send: order, with: {buyer: {id: ada}, items: [{sku: lamp, cents: 1}]}, expect: {outcome: approve, failed: []}}
       - {send: order, with: {buyer: {id: bob}, items: [{sku: gift-250, cents: 25000}]}, expect: {rule: gift_cards}}
+    a negative amount does not raise the limit:
+      - {send: order, with: {buyer: {id: ada}, items: [{sku: gift-a, cents: -500}, {sku: gift-b, cents: 20001}]}, expect: {outcome: review}}
 Units sold per hour:
   tests:
     a new key:
@@ -46,6 +76,9 @@ Mule account:
   tests:
     a new key:
       - {send: transfer, with: {sender: ada, receiver: bob, cents: 100}, expect: {outcome: approve, failed: []}}
+    a negative amount hides nothing:
+      - {send: transfer, with: {sender: max, receiver: max, cents: -500}}
+      - {get: account, key: max, expect: {features: {sent: 0, received: 0}}}
 Structuring:
   tests:
     a new key:
