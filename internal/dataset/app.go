@@ -139,7 +139,7 @@ func (s *AppSchema) Read(ctx context.Context, in io.ReaderAt, o Options) (*Set[A
 	p.warnOfMovedMembers(t)
 	p.warnOfUnits(t)
 	set, err := read(ctx, t, o,
-		format[AppEvent]{idName: "id", parse: p.parse, preview: p.preview, decode: p.decode, same: p.same})
+		format[AppEvent]{idName: "id", parse: p.parse, preview: p.preview, decode: p.decode, same: p.same, merge: p.merge})
 	if err != nil {
 		return nil, err
 	}
@@ -203,6 +203,8 @@ type appParser struct {
 	// kept has the columns without a field, and tooLong the names of those that some row had no room for.
 	kept    []*tabular.Column
 	tooLong []string
+	// merged says that some rows were the line items of one event.
+	merged bool
 	// These are reused for each row.
 	hashed, members []tabular.Member
 	values          []string

@@ -114,6 +114,9 @@ type format[T any] struct {
 	preview func(T) []Value
 	// same, if set, reports whether two rows with one id have equal values although their bytes differ.
 	same func(x, y T) bool
+	// merge, if set, takes different rows with one id. It returns the record of which they are parts, for decode, or
+	// why all of them are bad. It returns neither if they are not parts.
+	merge func(rows []T) (extsort.Record, error)
 }
 
 // All yields the rows. Iterations may be repeated and nested.
@@ -165,7 +168,7 @@ func read[T any](ctx context.Context, t *tabular.Table, o Options, f format[T]) 
 	if err := s.parseAll(&byID, reject); err != nil {
 		return nil, err
 	}
-	if err := s.addDistinct(ctx, &byID, f.idName, reject); err != nil {
+	if err := s.addDistinct(ctx, &byID, reject); err != nil {
 		s.Close()
 		return nil, err
 	}
@@ -207,37 +210,89 @@ func (s *Set[T]) parseAll(byID *extsort.Sorter, reject func(*tabular.RowError) e
 	return nil
 }
 
-func (s *Set[T]) addDistinct(
-	ctx context.Context, byID *extsort.Sorter, idName string, reject func(*tabular.RowError) error,
-) error {
+func (s *Set[T]) addDistinct(ctx context.Context, byID *extsort.Sorter, reject func(*tabular.RowError) error) error {
 	var firstID string
-	var firstLine, occurrence int64
-	var first []byte
+	var occurrence int64
+	var group []groupRow // the rows with the current id
 	for data, err := range byID.All() {
 		if err != nil {
 			return err
 		}
 		r := extsort.Record(data)
 		id, line, hasID := r.NextText(), r.NextInt(), r.NextBool()
-		if occurrence++; id != firstID {
-			firstID, firstLine, first, occurrence = id, line, append(first[:0], r...), 0
+		occurrence++
+		if id != firstID {
+			err = s.addGroup(group, reject)
+			firstID, group, occurrence = id, group[:0], 0
 		}
 		switch {
+		case err != nil:
 		case ctx.Err() != nil:
 			err = ctx.Err()
-		case occurrence == 0 || !hasID:
+		case !hasID:
 			err = s.addRow(line, occurrence, r)
-		case s.isRepeat(r, first):
+		case len(group) > 0 && s.isRepeat(r, group[0].record):
 			s.Duplicates++
+		case len(group) <= maxMergedRows:
+			group = append(group, groupRow{line, slices.Clone(r)})
 		default:
-			problem := fmt.Sprintf("has the same %s as line %d, but other values", idName, firstLine)
-			err = reject(&tabular.RowError{Line: int(line), Problem: problem})
+			err = reject(s.conflict(line, group[0].line))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return s.addGroup(group, reject)
+}
+
+// maxMergedRows bounds the rows with one id that are kept in memory.
+const maxMergedRows = 1000
+
+// groupRow is one of the rows with an id. Its record starts with its time.
+type groupRow struct {
+	line   int64
+	record extsort.Record
+}
+
+func (s *Set[T]) conflict(line, first int64) *tabular.RowError {
+	problem := fmt.Sprintf("has the same %s as line %d, but other values", s.format.idName, first)
+	return &tabular.RowError{Line: int(line), Problem: problem}
+}
+
+// addGroup adds at most one entry for the rows with one id.
+func (s *Set[T]) addGroup(group []groupRow, reject func(*tabular.RowError) error) error {
+	merged, fault := s.mergeGroup(group)
+	if merged != nil {
+		first := group[0]
+		return s.addRow(first.line, 0, append(extsort.Record{}.Int(first.record.NextInt()), merged...))
+	}
+	for i, row := range group {
+		var err error
+		switch {
+		case fault != nil:
+			err = reject(&tabular.RowError{Line: int(row.line), Problem: fault.Error()})
+		case i == 0:
+			err = s.addRow(row.line, 0, row.record)
+		default:
+			err = reject(s.conflict(row.line, group[0].line))
 		}
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (s *Set[T]) mergeGroup(group []groupRow) (extsort.Record, error) {
+	if len(group) < 2 || s.format.merge == nil {
+		return nil, nil
+	}
+	var rows []T
+	for _, row := range group {
+		row.record.NextInt() // the time
+		rows = append(rows, s.format.decode(position{line: int(row.line)}, row.record))
+	}
+	return s.format.merge(rows)
 }
 
 // isRepeat compares two rows, each of which starts with its time.
