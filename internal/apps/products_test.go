@@ -21,7 +21,7 @@ events:
   order: {fields: {visitor: string, lines: [{sku: string}]}}
   parcel: {fields: {visitor: string, contents: [{item: string}]}}
   shipped: {each: parcel.contents}
-  home: {fields: {visitor: string, cart: [{sku: string, parent: string}]}}
+  home: {fields: {at: time, visitor: string, cookies: [string], cart: [{sku: string, parent: string}]}, time: at}
 entities:
   visitor: {key: visitor, features: {bought: {last: order.lines.sku, n: 8}}}
   item:
@@ -79,7 +79,8 @@ func TestProductsWaitForTheUpgrade(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newSizedShop(t, "from: request")
 		r.Grains.Catalog = r.Grains.Catalog.WithActive(func(string) uint32 { return 4 })
-		for _, keys := range []string{"cart.sku}", "request, exclude: cart.sku}", "request, product: item.parent}"} {
+		for _, keys := range []string{"cart.sku}", "request, exclude: cart.sku}", "request, product: item.parent}",
+			"request, exclude: {item.with: visitor.bought}}"} {
 			file, err := r.Registry.Parse(t.Context(), sizedShop+"from: "+keys, nil, registry.Anyone)
 			r.must(err)
 			_, err = r.Registry.Apply(t.Context(), file, false, "")
@@ -121,5 +122,40 @@ func TestUnknownItemsAreAProblem(t *testing.T) {
 			r.Catalogs.CheckRecent(t.Context(), &board)
 		}
 		expect()
+	})
+}
+
+func TestExclusionReadsOtherKeys(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newSizedShop(t, "from: {current: item.stock}, product: item.parent, exclude: {visitor.bought: cookies}")
+		var cookies string
+		for i := range 31 {
+			cookies += fmt.Sprintf(`"c%d",`, i)
+		}
+		r.sendAs("order", true, `{"visitor":"phone","lines":[{"sku":"boots-m"}]}`)
+		r.wantList(`{}`, "boots-s boots-m laces cap")
+		r.wantList(`{"cookies":[`+cookies+`"phone"]}`, "laces cap")
+		r.wantFailures(`{"cookies":[` + cookies + `"phone"]}`)
+		r.wantFailures(`{"cookies":[`+cookies+`"tablet","phone"]}`, "exclude")
+	})
+}
+
+func (r *rig) wantFailures(request string, want ...string) {
+	r.t.Helper()
+	res, err := r.tryRank(request)
+	r.must(err)
+	if !slices.Equal(res.Ranking.Failed, want) {
+		r.t.Errorf("%s: got %v, want the failures %v", request, res.Ranking, want)
+	}
+}
+
+func TestRequestBeforeTheCatalogFails(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newSizedShop(t, `from: {current: item.stock}, where: "has(item.stock) && !has(visitor)"`)
+		early := fmt.Sprintf(`{"at":%q}`, r.Now().Add(-time.Hour).Format(time.RFC3339))
+		r.wantFailures(early, "time")
+		r.wantList(`{}`, "boots-s boots-m laces cap")
+		r.wantFailures(early, "time")
+		r.wantFailures(`{"visitor":"ada"}`)
 	})
 }

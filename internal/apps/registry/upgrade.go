@@ -38,7 +38,7 @@ func checkFile(catalog *grains.Catalog, state *pb.App, f *File) error {
 	case lacks(capability.Merchandising) && plan.NeedsAllocation(active, f.Spec):
 		return capability.Refusal("keeping visitors in their variants through this change of shares or variants")
 	case lacks(capability.Products) && spec.HasProductKeys(f.Spec):
-		return capability.Refusal("giving a ranking a product, or keys from a list of objects,")
+		return capability.Refusal("giving a ranking a product, keys from a list of objects, or a mapping in exclude")
 	case !hasLifeKeys(catalog) && spec.HasLifeKeys(f.Spec):
 		return capability.Refusal("using the keys for a payment's life, or aggregating a decision's values,")
 	case (lacks(capability.EventTime) || lacks(capability.Timers)) && spec.HasEventTimeKeys(f.Spec):

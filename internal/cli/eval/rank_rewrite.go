@@ -7,6 +7,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -63,7 +64,15 @@ func (a *RankApp) excludeSeen(root *yaml.Node) error {
 	if a.user.Role != a.user.Name {
 		feature["as"] = a.user.Role
 	}
-	exclude := append(slices.Clone(a.Request.Ranker.Exclude), a.user.Role+"."+replaySeen)
+	var exclude []any
+	for _, e := range spec.Exclusions(a.Request.Ranker.RankSpec) {
+		if e.Seeds == "" {
+			exclude = append(exclude, e.Name)
+		} else {
+			exclude = append(exclude, map[string]string{e.Name: e.Seeds})
+		}
+	}
+	exclude = append(exclude, a.user.Role+"."+replaySeen)
 	return cmp.Or(member(root, "entities", a.user.Name, "features", replaySeen).Encode(feature),
 		member(root, "rank", a.Request.Name, "exclude").Encode(exclude))
 }

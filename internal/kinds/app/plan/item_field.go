@@ -54,7 +54,7 @@ func (v *Version) findItemFields() {
 func (v *Version) featuresWithItems(r *appv1.RankSpec, items *Entity) (features []*appv1.Feature) {
 	var names []string
 	if r.Product == "" { // otherwise they may be keys of products
-		names = append(names, r.Exclude...)
+		names = spec.Names(spec.Exclusions(r))
 	}
 	for _, s := range r.Sources {
 		switch {

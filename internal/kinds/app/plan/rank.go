@@ -114,6 +114,7 @@ func (w *ranking) rank(r *Ranker, req *RankRequest, store Store) *pb.Ranked {
 	w.skipOffset()
 	w.journal(ranked, w.requestedPage())
 	w.reportDepth()
+	w.reportTime()
 	return ranked
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tidwall/gjson"
 
@@ -41,6 +42,8 @@ type RankRequest struct {
 	// Variant is empty, or names the one that a preview has chosen.
 	Variant string
 
+	// age is the time from the event to its arrival.
+	age     time.Duration
 	earlier pageToken
 	ignored []string
 }
@@ -71,6 +74,7 @@ func (r *Ranker) ReadRequest(text string, now int64) (*RankRequest, *FieldError)
 	if len(req.ID) > maxListIDBytes {
 		return nil, fieldError(r.Request.Id, "the id of a list must be at most %d bytes", maxListIDBytes)
 	}
+	req.age = time.Duration(now-r.Request.Time(fields, now)) * time.Microsecond
 	req.ignored = r.Request.ignoredMembers(gjson.Parse(text))
 	var fault *FieldError
 	req.Items, fault = r.readItems(text)

@@ -120,18 +120,22 @@ func (w *ranking) addRequested() {
 	}
 }
 
-func (w *ranking) addSeeded(s rankSource) {
-	var seeds []string
+// seeds returns the first grain keys for which a source's view is read.
+func (w *ranking) seeds(s rankSource, limit int) (seeds []string) {
 	for _, seed := range elementsOf(s.valueIn(w.row)) {
 		key, err := s.view.ParseKey(keyText(seed))
 		if err == nil && !slices.Contains(seeds, key) {
 			seeds = append(seeds, key)
 		}
-		if len(seeds) == maxSeeds {
+		if len(seeds) == limit {
 			break
 		}
 	}
-	for i, c := range w.store.Read(s.view, seeds)() {
+	return seeds
+}
+
+func (w *ranking) addSeeded(s rankSource) {
+	for i, c := range w.store.Read(s.view, w.seeds(s, maxSeeds))() {
 		weight := 1 / float64(1+i)
 		switch {
 		case c == nil:

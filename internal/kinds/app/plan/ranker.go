@@ -34,7 +34,7 @@ type Ranker struct {
 	context, items []*View
 	each           *Target
 	sources        []rankSource
-	exclude        []keyColumn
+	exclude        []rankSource
 	quotas         []int            // the column of each entry of AtMost
 	where          *rule.Expression // or nil
 	scores         []*rule.Expression
@@ -96,8 +96,8 @@ func (v *Version) compileRanker(e *Event, variables []rule.Variable) (fault *rul
 	if r.Where != "" {
 		r.where, fault = e.compile(r.Where, variables)
 	}
-	for _, name := range r.Exclude {
-		r.exclude = append(r.exclude, e.keyColumn(name))
+	for _, s := range spec.Exclusions(declared) {
+		r.exclude = append(r.exclude, r.compileExclusion(v, s))
 	}
 	for _, q := range r.AtMost {
 		r.quotas = append(r.quotas, spec.Index(e.Columns, q.Name))
@@ -137,9 +137,10 @@ func (r *Ranker) compileSource(v *Version, s *appv1.RankSource, variables []rule
 // uses reports whether a source, an exclusion, the product, a quota or an expression names a column.
 func (r *Ranker) uses(column int) bool {
 	names := func(e *rule.Expression) bool { return e != nil && slices.Contains(e.Uses, column) }
+	reads := func(s rankSource) bool { return s.column == column }
 	return names(r.where) || slices.ContainsFunc(r.scores, names) || slices.ContainsFunc(r.Shown.derived, names) ||
-		slices.Contains(r.exclude, keyColumn{column: column}) || column == r.product || slices.Contains(r.quotas, column) ||
-		slices.ContainsFunc(r.sources, func(s rankSource) bool { return s.column == column })
+		slices.ContainsFunc(r.exclude, reads) || column == r.product || slices.Contains(r.quotas, column) ||
+		slices.ContainsFunc(r.sources, reads)
 }
 
 // compileViews leaves out the lists that nothing uses, because they are large and no model takes them.

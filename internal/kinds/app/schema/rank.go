@@ -7,7 +7,8 @@ func ranking() node {
 		"each": reference().doc("The entity or role to rank."),
 		"from": oneOrMore(source()).
 			doc("The sources of candidates, such as request, visitor.seen, {item.also: visitor.seen} or {current: item.views}."),
-		"exclude": oneOrMore(reference()).doc("Fields or features with keys to leave out, such as a cart."),
+		"exclude": oneOrMore(anyOf(reference(), featureWithKeys().nonEmpty())).
+			doc("Fields or features with keys to leave out, such as a cart or {visitor.banned: user.cookies}."),
 		"product": reference().doc("The feature with an item's product. Blocks and exclude then cover all its sizes."),
 		"where":   text().doc("A CEL condition that an item must meet."),
 		"at_most": mapOf(integer(1, spec.MaxCandidates)).doc("How many items may share a value, as in {item.parent: 1}."),

@@ -45,7 +45,7 @@ func (p *parser) rank(r *appv1.RankSpec, o map[string]*yaml.Node) {
 		r.Sources = append(r.Sources, p.rankSource(r, n))
 	}
 	for _, n := range p.list(o["exclude"], "exclude", MaxSources) {
-		r.Exclude = append(r.Exclude, p.keysOfRequest(r, n))
+		r.Exclude = append(r.Exclude, p.exclusion(r, n))
 	}
 	if n := o["where"]; n != nil {
 		r.Where = p.rankExpression(r, n, "where", typeBool)
@@ -87,9 +87,31 @@ func (p *parser) rankSource(r *appv1.RankSpec, n *yaml.Node) *appv1.RankSource {
 	if isCurrentSource(n) {
 		return p.currentSource(r, n)
 	}
-	pairs := p.pairs(n, "a source", 1)
+	return p.seededFeature(r, n, "a source")
+}
+
+// exclusion reads KEYS or {ENTITY.FEATURE: KEYS}, and returns it in that form.
+func (p *parser) exclusion(r *appv1.RankSpec, n *yaml.Node) string {
+	if n.Kind != yaml.MappingNode {
+		return p.keysOfRequest(r, n)
+	}
+	return describeSource(cmp.Or(p.seededFeature(r, n, "an exclusion"), &appv1.RankSource{}))
+}
+
+// Exclusions returns the entries of exclude, each as the source that has the same keys.
+func Exclusions(r *appv1.RankSpec) (all []*appv1.RankSource) {
+	for _, text := range r.Exclude {
+		name, seeds, _ := strings.Cut(strings.Trim(text, "{}"), ": ")
+		all = append(all, &appv1.RankSource{Name: name, Seeds: seeds})
+	}
+	return all
+}
+
+// seededFeature reads {ENTITY.FEATURE: KEYS}.
+func (p *parser) seededFeature(r *appv1.RankSpec, n *yaml.Node, what string) *appv1.RankSource {
+	pairs := p.pairs(n, what, 1)
 	if len(pairs) == 0 {
-		p.fail(n, "a source names one feature and the keys to read it for, as in {item.also: visitor.seen}")
+		p.fail(n, "%s names one feature and the keys to read it for, as in {item.also: visitor.seen}", what)
 		return nil
 	}
 	var known []string
@@ -147,7 +169,7 @@ func (p *parser) keysOfRequest(r *appv1.RankSpec, n *yaml.Node) string {
 	switch entity := EntityOf(p.spec, role); {
 	case slices.Contains(known, name):
 	case isFeature && entity != nil && Index(Roles(request, entity), role) < 0:
-		p.fail(n, "%s has no key of %s; in from, name the keys to read it for, as in {%s: visitor.seen}", r.Name, role,
+		p.fail(n, "%s has no key of %s; name the keys to read it for, as in {%s: visitor.seen}", r.Name, role,
 			excerpt.Of(name))
 	default:
 		p.fail(n, "%s", spelling.Unknown("field or feature with keys", name, known))
@@ -156,9 +178,8 @@ func (p *parser) keysOfRequest(r *appv1.RankSpec, n *yaml.Node) string {
 }
 
 // KeysOf returns the names of the fields, members and features from which a ranking takes keys.
-func KeysOf(r *appv1.RankSpec) []string {
-	names := slices.Clone(r.Exclude)
-	for _, s := range r.Sources {
+func KeysOf(r *appv1.RankSpec) (names []string) {
+	for _, s := range slices.Concat(Exclusions(r), r.Sources) {
 		names = append(names, cmp.Or(s.Seeds, s.Name))
 	}
 	return names

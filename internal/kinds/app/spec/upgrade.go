@@ -51,14 +51,16 @@ func HasMerchandisingKeys(s *appv1.Spec) bool {
 	})
 }
 
-// HasProductKeys reports whether a ranking has a product or takes keys from a member, which release 0.6.0 cannot run.
+// HasProductKeys reports whether a ranking has a product, takes keys from a member, or has a mapping in exclude.
+// Release 0.6.0 cannot run those.
 func HasProductKeys(s *appv1.Spec) bool {
 	return slices.ContainsFunc(s.Rank, func(r *appv1.RankSpec) bool {
 		isMember := func(name string) bool {
 			field, member, _ := strings.Cut(name, ".")
 			return Index(Find(Find(s.Events, r.Name).GetFields(), field).GetMembers(), member) >= 0
 		}
-		return r.Product != "" || slices.ContainsFunc(KeysOf(r), isMember)
+		isSeeded := func(e *appv1.RankSource) bool { return e.Seeds != "" }
+		return r.Product != "" || slices.ContainsFunc(KeysOf(r), isMember) || slices.ContainsFunc(Exclusions(r), isSeeded)
 	})
 }
 
