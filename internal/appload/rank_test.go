@@ -69,8 +69,8 @@ func TestLedgerOfLists(t *testing.T) {
 		}
 		return nil
 	})
-	if r := verify(t, f, server.Conn, time.Minute); r.Wrong > 0 || len(r.Skipped) != 3 {
-		t.Errorf("got %+v, want only also, with and clicks skipped", r)
+	if r := verify(t, f, server.Conn, time.Minute); r.Wrong > 0 || len(r.Skipped) != 4 {
+		t.Errorf("got %+v, want only also, with, clicks and shop skipped", r)
 	}
 	testkit.Eventually(t, "a shown item has a click", func() bool {
 		return slices.ContainsFunc(spec.Find(f.entities, "item").keys, func(key string) bool {

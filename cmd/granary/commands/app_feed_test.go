@@ -2,8 +2,11 @@ package commands
 
 import (
 	"os"
+	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/granary-dev/granary/internal/testkit"
 )
 
 const sizesFeed = `Handle,Title,Type,Variant SKU,Variant Inventory Qty,Variant Price,Status
@@ -27,6 +30,7 @@ func TestShopJobsWithAPublishKey(t *testing.T) {
 	s.expect(catalog+publisher, strings.ReplaceAll(sizesFeed, ",4,", ",0,"),
 		"2 of the 2 items out of the lists, mostly because they would fail a condition on item.stock;")
 	s.expect(catalog+publisher, "item,stock\nBOOTS-M,3\n", `only update an item that is not in the catalogue`)
+	s.expect(catalog+publisher, "item,price,stock\nBOOTS-S,9,3\n", `only update an item that is not in the catalogue`)
 	s.expect(catalog+" --complete"+admin, "rejected_line,rejected_column,rejected_reason,item,stock\n2,,,boots,1\n",
 		"import it without --complete")
 
@@ -46,4 +50,32 @@ func TestShopJobsWithAPublishKey(t *testing.T) {
 
 	s.expect(catalog+publisher, "item,parent,category,price,stock\nCAP-M,cap,Hats,9,1\n", "exit 0")
 	s.expect("app block store item cap kap"+admin, "", `no values for 1 key, such as "kap"`)
+}
+
+func TestAdviceOnUnknownItemsWorks(t *testing.T) {
+	t.Parallel()
+	s, admin, _ := startWithRoles(t)
+	const catalog, views = "import app store catalog - --complete", "import app store view -"
+	const feed = "id,item_group_id,title,product_type,availability,price\nCAP-M,cap,Cap,Hats,in_stock,20.00 EUR\n"
+	rows := "visitor,item\n" + strings.Repeat("ada,cap\n", 20)
+	isReported := func() bool { return strings.Contains(s.granary("status --target"+admin, ""), "not in the catalogue") }
+	s.expect("app apply ../../../examples/apps/store/app.yaml"+admin, "", "applied version 1")
+	s.expect(catalog+admin, feed, "exit 0")
+	got := s.granary(views+" --target"+admin, rows)
+	if !strings.Contains(got, "--complete --shrink --map item=COLUMN") {
+		t.Fatal(got)
+	}
+	testkit.Eventually(t, "the problem", isReported)
+	s.expect(regexp.MustCompile(`import undo \w+`).FindString(got)+" --yes"+admin, "", "exit 0")
+	testkit.Eventually(t, "the end of the problem", func() bool { return !isReported() })
+
+	got = s.granary(catalog+" -o json --target"+admin, feed)
+	if strings.Contains(got, `"removed"`) || !strings.Contains(got, `"hiddenKeys": 1`) {
+		t.Errorf("after the undo: %s", got)
+	}
+	s.expect(catalog+" --shrink --map item=item_group_id -o json"+admin, feed, `"removed": 1`)
+	got = s.granary(views+" --target"+admin, rows)
+	if !strings.Contains(got, "exit 0") || strings.Contains(got, "catalogue") {
+		t.Errorf("with a catalogue of products: %s", got)
+	}
 }

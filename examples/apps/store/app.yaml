@@ -11,15 +11,24 @@ events:
       price: double
       stock: int
       partial: {type: bool, value: "(has(stock) || has(price)) && !has(parent) && !has(category)"}
+      shop: {type: string, value: "'main'"}
     replaces: true  # a row is the item's whole record, unless it has only the stock or the price
   # visitor is a browser's cookie. Add user, the account, once it has logged in.
   view: {fields: {at: time, visitor: string, user: string, item: string}, time: at, store: declared}
   login: {fields: {visitor: string, user: string}, store: declared}
   ban: {fields: {visitor: string, user: string, item: string}, store: declared}  # "never show me this"
   # Requests for lists, and clicks on their items. A click without a visitor could not be erased with the person.
-  home: {fields: {id: string, visitor: string, user: string, category: string, max_price: double}, id: id}
-  similar: {fields: {id: string, visitor: string, user: string, page: string}, id: id}
-  cart: {fields: {id: string, visitor: string, user: string, contents: [string]}, id: id}
+  home:
+    fields:
+      {id: string, visitor: string, user: string, category: string, max_price: double,
+       shop: {type: string, value: "'main'"}}
+    id: id
+  similar:
+    fields: {id: string, visitor: string, user: string, page: string, shop: {type: string, value: "'main'"}}
+    id: id
+  cart:
+    fields: {id: string, visitor: string, user: string, contents: [string], shop: {type: string, value: "'main'"}}
+    id: id
   click: {fields: {list: string, visitor: {type: string, required: true}, user: string, item: string}, store: declared}
   similar_click:
     fields: {list: string, visitor: {type: string, required: true}, user: string, item: string}
@@ -64,8 +73,16 @@ entities:
       visitors: {distinct: view.visitor, over: 7d}    # popularity, in which a crawler counts once
       also: {together: view.item, by: visitor, n: 64, damped: true}  # what the same visitors viewed
       with: {together: order.items, by: visitor}                     # and ordered
+  shop:  # one key for the whole catalogue
+    key: shop
+    stale: 1s
+    features:
+      first_record: {first: catalog.item, where: "has(category) || has(parent)"}
 
-derive:  # unlike exclude, a condition also hides the item while the bans cannot be read
+derive:
+  # A price lists a new key only in a shop without categories and parents. Elsewhere it is an update of an unknown key.
+  known: has(item.catalog_delisted) || !has(shop.first_record)
+  # Unlike exclude, a condition also hides the item while the bans cannot be read.
   banned: (has(visitor.banned) && item in visitor.banned) || (has(user) && has(user.banned) && item in user.banned)
 
 labels:
@@ -87,12 +104,13 @@ rank:
       - {item.with: user.bought}
       - {visitor.seen: user.cookies}  # what the user viewed in other browsers, also as a guest
       - {current: item.visitors, match: {item.category: category}}
-    exclude: [visitor.seen, visitor.bought, user.bought, visitor.banned, user.banned]
+    exclude: [visitor.seen, visitor.bought, user.bought, visitor.banned, user.banned,
+              {visitor.bought: user.cookies}, {visitor.banned: user.cookies}]
     pin: lists.promoted        # these take their positions
     product: item.parent       # a block or an exclusion covers all sizes
     at_most: {item.parent: 1}  # one size of each product
     where: >-
-      (has(item.catalog_delisted) || has(item.price)) &&
+      (has(item.catalog_delisted) || has(item.price)) && known &&
       item.stock > 0 && !banned && (!has(max_price) || item.price <= max_price) &&
       (!has(category) || item.category == category)
     score: {control: source.score, learnt: ctr}
@@ -103,17 +121,19 @@ rank:
   similar:
     each: item
     from: [{item.also: page}, {current: item.visitors}]
-    exclude: [page, visitor.bought, user.bought, visitor.banned, user.banned]
+    exclude: [page, visitor.bought, user.bought, visitor.banned, user.banned,
+              {visitor.bought: user.cookies}, {visitor.banned: user.cookies}]
     product: item.parent
     at_most: {item.parent: 1}
-    where: (has(item.catalog_delisted) || has(item.price)) && item.stock > 0 && !banned
+    where: (has(item.catalog_delisted) || has(item.price)) && known && item.stock > 0 && !banned
   cart:
     each: item
     from: [{item.with: contents}, {current: item.visitors}]
-    exclude: [contents, visitor.bought, user.bought, visitor.banned, user.banned]
+    exclude: [contents, visitor.bought, user.bought, visitor.banned, user.banned,
+              {visitor.bought: user.cookies}, {visitor.banned: user.cookies}]
     product: item.parent
     at_most: {item.parent: 1}
-    where: (has(item.catalog_delisted) || has(item.price)) && item.stock > 0 && !banned
+    where: (has(item.catalog_delisted) || has(item.price)) && known && item.stock > 0 && !banned
 
 tests:  # granary app test app.yaml
   a visitor gets what others viewed with the same item:
@@ -151,6 +171,13 @@ tests:  # granary app test app.yaml
   a stock update does not list an unknown key:
     - {send: catalog, with: {item: unreleased, stock: 50}}
     - {rank: home, with: {visitor: ada, items: [unreleased]}, expect: {items: []}}
+    - {rank: similar, with: {visitor: ada, page: tent}, expect: {items: []}}
+    - {rank: cart, with: {visitor: ada, contents: [tent]}, expect: {items: []}}
+  a price lists no unknown key once the catalogue has categories:
+    - {send: catalog, with: {item: helmet, category: cycling, price: 40, stock: 6}}
+    - {block: item, key: helmet}
+    - {send: catalog, with: {item: HELMET-M, price: 15, stock: 2}}
+    - {rank: home, with: {visitor: ada}, expect: {items: []}}
     - {rank: similar, with: {visitor: ada, page: tent}, expect: {items: []}}
     - {rank: cart, with: {visitor: ada, contents: [tent]}, expect: {items: []}}
   a blocked product stays hidden in all sizes after a new price:
@@ -191,6 +218,14 @@ tests:  # granary app test app.yaml
     - {rank: home, with: {id: a, visitor: laptop, user: ada}, expect: {items: [mug-1, mug-2]}}
     - {send: login, with: {visitor: phone, user: ada}}
     - {rank: home, with: {id: b, visitor: laptop, user: ada}, expect: {items: [mug-2, mug-1]}}
+  a guest's bans and orders follow them after a login:
+    - {send: catalog, with: {item: mug-$n, category: kitchen, price: 9, stock: 6}, repeat: 3}
+    - {send: ban, with: {visitor: phone, item: mug-1}}
+    - {send: order, with: {id: o1, visitor: phone, items: [mug-2], cents: 900}}
+    - {send: login, with: {visitor: phone, user: ada}}
+    - {rank: home, with: {visitor: laptop, user: ada}, expect: {items: [mug-3]}}
+    - {rank: similar, with: {visitor: laptop, user: ada, page: tent}, expect: {items: [mug-3]}}
+    - {rank: cart, with: {visitor: laptop, user: ada}, expect: {items: [mug-3]}}
   a ban hides an item from that shopper alone:
     - {send: catalog, with: {item: mug-$n, category: kitchen, price: 9, stock: 6}, repeat: 2}
     - {send: ban, with: {visitor: phone, user: ada, item: mug-1}}

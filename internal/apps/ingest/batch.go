@@ -142,7 +142,7 @@ func (b *Batch) Add(ctx context.Context, events []string, fallbackID func(int) s
 			return err
 		case fault == nil:
 			b.faults.Checked(declared, nil)
-			b.service.Items.Add(b.app, b.routed, row)
+			b.service.Items.Add(b.app, b.header.ImportId, b.routed, row)
 		case stored[i]:
 			row, fault = b.routed.Read(json), nil
 		default:

@@ -22,6 +22,8 @@ type catalog struct {
 	// delisted is the index of the attribute that ends an item's listing, or -1.
 	delisted int
 	filters  []itemFilter
+	// needsRecord says that updates alone list no key, whatever the terms of the filters say.
+	needsRecord bool
 }
 
 // itemFilter is the part of a ranking that depends on the catalogue.
@@ -146,7 +148,24 @@ func (c *catalog) describe(term *filterTerm) string {
 
 // isKnown is false for a delisted item, and for a key that only updates have named, unless a ranking may return it.
 func (c *catalog) isKnown(item []any) bool {
-	return c.delisted < 0 || item[c.delisted] == false || c.isOffered(item)
+	return c.delisted < 0 || item[c.delisted] == false || !c.needsRecord && c.isOffered(item)
+}
+
+// findRecords sets needsRecord for a ranking that asks for a whole record in a term that cannot be evaluated here. It
+// assumes that the term applies once the catalogue has such a record, among the given items or on its first page.
+func (c *catalog) findRecords(ctx context.Context, items map[string][]any) error {
+	if !slices.ContainsFunc(c.filters, func(f itemFilter) bool { return slices.Contains(f.needs, c.delisted) }) {
+		return nil
+	}
+	for _, item := range items {
+		if item[c.delisted] == false {
+			c.needsRecord = true
+			return nil
+		}
+	}
+	page, err := c.ListItems(ctx, &appv1.ListItemsRequest{App: c.Version.Spec.App, Event: c.event.Name})
+	c.needsRecord = slices.ContainsFunc(page.GetItems(), func(item *appv1.CatalogItem) bool { return !item.NoRow })
+	return err
 }
 
 // apply returns an item as a row would leave it.

@@ -27,6 +27,8 @@ type Checker struct {
 	Version     *plan.Version
 	GetFeatures func(context.Context, *appv1.GetFeaturesRequest) (*appv1.GetFeaturesResponse, error)
 	ListItems   func(context.Context, *appv1.ListItemsRequest) (*appv1.ListItemsResponse, error)
+	// IsUndone reports whether an import is known to be undone. Only [Recent.Check] needs it.
+	IsUndone func(ctx context.Context, importID string) bool
 	// QuotesWhere lets the results have the conditions of rankings, which a publisher must not see.
 	QuotesWhere bool
 }
@@ -64,6 +66,9 @@ func (k Checker) Check(ctx context.Context, req *appv1.CheckItemsRequest) (*appv
 func (k Checker) match(ctx context.Context, f plan.ItemField, keys []string) (*appv1.ItemMatch, error) {
 	c, match := k.open(f.Catalog), &appv1.ItemMatch{Name: f.Name}
 	items, err := c.read(ctx, keys)
+	if err == nil {
+		err = c.findRecords(ctx, items)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -100,6 +105,9 @@ func (c *catalog) compare(ctx context.Context, rows []plan.Row, enough uint32) (
 		keys = append(keys, plan.ItemKey(c.items, row))
 	}
 	items, err := c.read(ctx, keys)
+	if err == nil {
+		err = c.findRecords(ctx, items)
+	}
 	if err != nil {
 		return nil, err
 	}

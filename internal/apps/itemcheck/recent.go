@@ -3,6 +3,7 @@ package itemcheck
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -40,6 +41,8 @@ func (n fieldName) String() string { return n.app + "/" + n.event + "/" + n.fiel
 type recentKeys struct {
 	// ring has copies, because a key would keep its whole request in memory.
 	ring [maxKeys][]byte
+	// imports has the id of each key's import, or "".
+	imports [maxKeys]string
 	// added counts all keys, and quiet the checks since the latest.
 	added, quiet int
 	// passed says that the last check has found no problem. Only Check uses it.
@@ -47,7 +50,7 @@ type recentKeys struct {
 }
 
 // Add takes any valid event.
-func (r *Recent) Add(app string, e *plan.Event, row plan.Row) {
+func (r *Recent) Add(app, importID string, e *plan.Event, row plan.Row) {
 	if len(e.ItemFields) == 0 {
 		return
 	}
@@ -63,16 +66,17 @@ func (r *Recent) Add(app string, e *plan.Event, row plan.Row) {
 			keys = &recentKeys{}
 			r.fields[name] = keys
 		}
-		keys.add(f.Key(row, keys.added))
+		keys.add(f.Key(row, keys.added), importID)
 	}
 }
 
-func (k *recentKeys) add(key string) {
+func (k *recentKeys) add(key, importID string) {
 	if key == "" {
 		return
 	}
 	slot := &k.ring[k.added%maxKeys]
 	*slot = append((*slot)[:0], key[:min(len(key), maxKeyBytes)]...)
+	k.imports[k.added%maxKeys] = strings.Clone(importID)
 	k.added++
 	k.quiet = 0
 }
@@ -80,8 +84,9 @@ func (k *recentKeys) add(key string) {
 // dueField is a field to check, with a copy of its keys.
 type dueField struct {
 	fieldName
-	state *recentKeys
-	keys  []string
+	state   *recentKeys
+	keys    []string
+	imports [maxKeys]string
 }
 
 // advance starts a period. A field with a problem is due without new events, because a feed may bring its items.
@@ -96,7 +101,7 @@ func (r *Recent) advance(board *problem.Board) (due []dueField) {
 		case k.quiet > reportedChecks:
 			board.Clear(unknownCondition, name.String())
 		case k.added >= minKeys && (k.quiet == 1 || !k.passed):
-			f := dueField{fieldName: name, state: k}
+			f := dueField{fieldName: name, state: k, imports: k.imports}
 			for _, key := range k.ring[:min(k.added, maxKeys)] {
 				f.keys = append(f.keys, string(key))
 			}
@@ -122,7 +127,8 @@ func (r *Recent) Check(ctx context.Context, board *problem.Board, open func(app 
 			board.Set(problem.Problem{Condition: unknownCondition, Subject: f.String(),
 				Message: fmt.Sprintf("app %s: in %d of the last %d %s events on this node, %s names an item that is not in "+
 					"the catalogue", f.app, m.Unknown, m.Events, f.event, f.field),
-				Remedy: "import the catalogue, and send its keys in the events; an import maps SKUs to products with --skus"})
+				Remedy: "import the catalogue by the keys that the events have, choosing its column with --map; " +
+					"or import the events with --skus, which maps SKUs to products"})
 		default:
 			f.state.passed = true
 			board.Clear(unknownCondition, f.String())
@@ -130,11 +136,25 @@ func (r *Recent) Check(ctx context.Context, board *problem.Board, open func(app 
 	}
 }
 
-// match counts nothing for a field that an edit has removed.
+// match counts nothing for a field that an edit has removed, or that an undo has left with few keys.
 func (f dueField) match(ctx context.Context, checker Checker) (*appv1.ItemMatch, error) {
 	e := checker.Version.Event(f.event)
 	if e == nil || spec.Index(e.ItemFields, f.field) < 0 {
 		return &appv1.ItemMatch{}, nil
 	}
-	return checker.match(ctx, spec.Find(e.ItemFields, f.field), f.keys)
+	var keys []string
+	undone := map[string]bool{"": false}
+	for i, key := range f.keys {
+		id := f.imports[i]
+		if _, known := undone[id]; !known {
+			undone[id] = checker.IsUndone(ctx, id)
+		}
+		if !undone[id] {
+			keys = append(keys, key)
+		}
+	}
+	if len(keys) < minKeys {
+		return &appv1.ItemMatch{}, nil
+	}
+	return checker.match(ctx, spec.Find(e.ItemFields, f.field), keys)
 }

@@ -10,7 +10,9 @@ import (
 	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/importlog"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	importlogv1 "github.com/granary-dev/granary/proto/granary/importlog/v1"
 )
 
 // CheckItems is CatalogService.CheckItems.
@@ -51,5 +53,11 @@ func (s Catalogs) CheckRecent(ctx context.Context, board *problem.Board) {
 }
 
 func (s Catalogs) checker(a *registry.App) itemcheck.Checker {
-	return itemcheck.Checker{Version: a.Active, GetFeatures: s.GetFeatures, ListItems: s.ListItems}
+	isUndone := func(ctx context.Context, id string) bool {
+		key := importlog.SummaryPrefix("app/"+a.Active.Spec.App, a.State.Created) + id
+		state := &importlogv1.Batch{}
+		err := s.Apps.Grains.Get(ctx, importlog.Kind.Name+"/"+key, state)
+		return err == nil && state.Summary.GetPhase() == importlogv1.Phase_PHASE_UNDONE
+	}
+	return itemcheck.Checker{Version: a.Active, GetFeatures: s.GetFeatures, ListItems: s.ListItems, IsUndone: isUndone}
 }

@@ -229,6 +229,7 @@ func (r importJSON) eventFigures() []cli.Figure {
 		{published, cli.Plural(r.Published, "event")},
 		{"already imported", unlessZero(r.AlreadyImported, "event")},
 		{removed, unlessZero(r.Removed, "item")},
+		{"unknown, hidden", unlessZero(r.HiddenKeys, "key")},
 		{"still delisted", unlessZero(r.StillDelisted, "item")},
 		{"unmatched", unmatched},
 		{"refused", unlessZero(r.Refused, "event")},

@@ -136,8 +136,20 @@ func (p *part) matchItems(ctx context.Context, own Import) error {
 		share := float64(m.Unknown) / float64(m.Events)
 		p.report.UnknownItemShare = max(p.report.UnknownItemShare, share)
 		p.Warn(fmt.Sprintf("%.0f%% of the keys in the field %s of %s, such as %q, are not in the catalogue, so they count "+
-			"for none of its items; if they are SKUs of its products, %s with --skus %[2]s=FEED", 100*share, m.Name,
-			p.fileName(), excerpt.Of(m.Example), again))
+			"for none of its items; if they are SKUs of its products, %s with --skus %[2]s=FEED; if they are products and the "+
+			"catalogue has their sizes, import the catalogue again with --complete --shrink --map %[6]s=COLUMN, naming the "+
+			"product's column, such as item_group_id", 100*share, m.Name, p.fileName(), excerpt.Of(m.Example), again,
+			c.catalogKey()))
 	}
 	return nil
+}
+
+// catalogKey returns the name of the catalogue's field with the item's key.
+func (c *comparison) catalogKey() string {
+	for _, e := range c.local.Version.Events {
+		if items, _ := e.Subject(); items != nil {
+			return e.Fields[items.KeyFields[0]].Name
+		}
+	}
+	return "FIELD"
 }

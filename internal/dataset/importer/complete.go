@@ -231,16 +231,31 @@ func (r *removal) checkRows() error {
 func (r *removal) run(ctx context.Context, importID string) error {
 	report := &r.parts[0].report
 	if r.DryRun {
-		report.Removed = r.missing
+		report.Removed, report.HiddenKeys = r.missingRows, r.missing-r.missingRows
 		return nil
 	}
 	return r.visitMissing(func(items []*appv1.CatalogItem) error {
-		r.Progress("removing", report.Removed, r.missing)
-		req := &appv1.RemoveItemsRequest{App: r.app, Event: r.event, Items: items, ImportId: importID}
-		res, err := callWithRetries(ctx, r.RetryFor, r.service.RemoveItems, req)
-		report.Removed += int(res.GetRemoved())
-		return err
+		r.Progress("removing", report.delistings(), r.missing)
+		byNoRow := map[bool][]*appv1.CatalogItem{}
+		for _, item := range items {
+			byNoRow[item.NoRow] = append(byNoRow[item.NoRow], item)
+		}
+		err := r.remove(ctx, importID, byNoRow[false], &report.Removed)
+		if err != nil {
+			return err
+		}
+		return r.remove(ctx, importID, byNoRow[true], &report.HiddenKeys)
 	})
+}
+
+func (r *removal) remove(ctx context.Context, importID string, items []*appv1.CatalogItem, count *int) error {
+	if len(items) == 0 {
+		return nil
+	}
+	req := &appv1.RemoveItemsRequest{App: r.app, Event: r.event, Items: items, ImportId: importID}
+	res, err := callWithRetries(ctx, r.RetryFor, r.service.RemoveItems, req)
+	*count += int(res.GetRemoved())
+	return err
 }
 
 // countStillDelisted must follow the sending of the rows. A row may be older than its item's delisting, or not meet the

@@ -101,9 +101,9 @@ func TestNightlyFeeds(t *testing.T) {
 	f.live("view", `{"item":"c"}`)
 	f.live("view", `{"item":"d"}`)
 	f.edit = func(o *Options) { o.DryRun = true }
-	f.expectFeed(second, Report{Published: 2, Removed: 2})
+	f.expectFeed(second, Report{Published: 2, Removed: 1, HiddenKeys: 1})
 	f.expectStock("1 1 1 <nil>")
-	f.expectFeed(second, Report{Published: 2, Removed: 2})
+	f.expectFeed(second, Report{Published: 2, Removed: 1, HiddenKeys: 1})
 	f.expectStock("2 1 - -")
 	f.expectFeed(first, Report{Published: 3})
 	f.expectStock("1 1 1 -")

@@ -66,6 +66,8 @@ type Report struct {
 	Refused         int `json:"refused"`
 	// Removed counts the items that a complete catalogue lacked.
 	Removed int `json:"removed,omitempty"`
+	// HiddenKeys counts the other keys that it lacked, which only views, orders or updates had named.
+	HiddenKeys int `json:"hiddenKeys,omitempty"`
 	// StillDelisted counts its items that stay out of the lists, as when their rows are older than their delisting.
 	StillDelisted int `json:"stillDelisted,omitempty"`
 	// UnknownItemShare is the share of the events whose item is not in the catalogue, if that is large.
@@ -76,6 +78,8 @@ type Report struct {
 	Late    int      `json:"late,omitempty"`
 	LateFor Imported `json:"-"`
 }
+
+func (r *Report) delistings() int { return r.Removed + r.HiddenKeys }
 
 // File is one of the inputs of [Merge].
 type File struct {

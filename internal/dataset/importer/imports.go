@@ -2,7 +2,6 @@ package importer
 
 import (
 	"context"
-	"fmt"
 	"strings"
 	"time"
 
@@ -30,7 +29,7 @@ func AppDestination(app *appv1.App) Destination {
 // App returns the name of the app, if the destination is one.
 func (d Destination) App() (string, bool) { return strings.CutPrefix(d.Kind, "app/") }
 
-func (d Destination) prefix() string { return fmt.Sprintf("%s:import:%d:", d.Kind, d.created) }
+func (d Destination) prefix() string { return importlog.SummaryPrefix(d.Kind, d.created) }
 
 // Import is an entry of the list of imports.
 type Import struct {

@@ -56,8 +56,8 @@ func (s *sender) logProgress(ctx context.Context, finished bool) error {
 	}
 	e := &importlogv1.Progressed{Finished: finished, Exact: finished && !s.uncounted}
 	for _, p := range s.parts {
-		stored := p.report.Published + p.report.Removed
-		f := &importlogv1.File{Name: p.fileName(), Events: uint64(p.plan.events + p.report.Removed),
+		stored := p.report.Published + p.report.delistings()
+		f := &importlogv1.File{Name: p.fileName(), Events: uint64(p.plan.events + p.report.delistings()),
 			Published: uint64(stored - p.summarized)}
 		if p.event != nil {
 			f.Event = p.event.Name

@@ -1,6 +1,7 @@
 package importlog
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/granary-dev/granary/grains"
@@ -9,6 +10,11 @@ import (
 
 // MaxFiles bounds the files of one import, each of which takes memory for its sorts.
 const MaxFiles = 64
+
+// SummaryPrefix precedes an import's id in the key of its summary. created is the time of an app's creation, or 0.
+func SummaryPrefix(destination string, created int64) string {
+	return fmt.Sprintf("%s:import:%d:", destination, created)
+}
 
 func progressed(t *grains.Turn, b *importlogv1.Batch, e *importlogv1.Progressed) error {
 	tooLong := func(f *importlogv1.File) bool { return len(f.GetName())+len(f.GetEvent()) > maxFileBytes }
