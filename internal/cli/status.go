@@ -112,6 +112,9 @@ func hintFor(f *Failure, c codes.Code) string {
 	if position := f.Values["oldest_position"]; position != "" {
 		return "to skip what has expired, use --from " + ShellQuote(Plain(position))
 	}
+	if column := f.Values["incomplete_column"]; column != "" {
+		return "to read all rows, add the column, as in SELECT *, " + Plain(column)
+	}
 	if hint, ok := ReasonHints[f.Reason]; ok {
 		return hint
 	}

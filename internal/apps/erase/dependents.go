@@ -31,21 +31,31 @@ func (s *survey) dependentsOf(ctx context.Context, entity *plan.Entity, key stri
 // findDependents returns the matching grain keys that store no events. It reports the events of the other matches,
 // because those also belong to the rest of their key.
 func (s *survey) findDependents(ctx context.Context, d plan.KeyPattern) (keys []string, _ error) {
-	req := scan.Request{Source: scan.States, Name: app.EntityKind, Keys: scan.Prefix(d.Prefix()), Project: true}
+	matches, err := s.listKeys(ctx, d.Prefix(), d.Matches)
+	if err != nil {
+		return nil, err
+	}
+	for _, key := range matches {
+		stores, err := s.noteEventsOf(ctx, key)
+		if err != nil {
+			return nil, err
+		}
+		if !stores {
+			keys = append(keys, key)
+		}
+	}
+	return keys, nil
+}
+
+// listKeys returns the matching grain keys with a prefix.
+func (s *survey) listKeys(ctx context.Context, prefix string, matches func(string) bool) (keys []string, _ error) {
+	req := scan.Request{Source: scan.States, Name: app.EntityKind, Keys: scan.Prefix(prefix), Project: true}
 	for page, err := range scan.Serial(s.Grains.Caller).Pages(ctx, req) {
 		if err != nil {
 			return nil, err
 		}
 		for _, row := range page.Rows {
-			key := string(row.Key)
-			if !d.Matches(key) {
-				continue
-			}
-			stores, err := s.noteEventsOf(ctx, key)
-			if err != nil {
-				return nil, err
-			}
-			if !stores {
+			if key := string(row.Key); matches(key) {
 				keys = append(keys, key)
 			}
 		}

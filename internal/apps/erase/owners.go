@@ -25,6 +25,11 @@ func (s *survey) ownsItsActivity(key string) bool {
 	return entity != nil && s.app.Active.OwnsItsActivity(entity)
 }
 
+func (s *survey) isItemGrain(key string) bool {
+	entity := s.entityOf(key)
+	return entity != nil && s.app.Active.IsItem(entity)
+}
+
 // classify finds the exclusive grains among those with remaining events.
 func (s *survey) classify(ctx context.Context) (err error) {
 	for _, key := range s.keptGrains() {
@@ -57,8 +62,7 @@ func (s *survey) isExclusive(ctx context.Context, key string) (bool, error) {
 	isOther := func(named string) bool { return named != s.clientKey() }
 	// seenWithKey says for each party whether an event names it together with the deleted key.
 	seenWithKey := map[string]bool{}
-	shard := s.Grains.Table().Shard("", app.EntityKind, key)
-	for r, err := range s.Grains.Records(ctx, shard, app.EntityKind, actors.History{Key: key}) {
+	for r, err := range s.records(ctx, key) {
 		if err != nil {
 			return false, err
 		}

@@ -49,7 +49,8 @@ func recordHash(e *eventlog.Event) uint64 {
 // keptKey returns the key of the grain of [app.DeletionsKind] whose history has the [pb.KeptEvents].
 func (s *survey) keptKey() string { return app.DeletionRef(s.key).Key + "/kept" }
 
-// remember journals the hashes of the indirect events, for [survey.recall].
+// remember journals the hashes of the indirect events and personal keys, for [survey.recall]. The type of a key is its
+// entity's prefix.
 func (s *survey) remember(ctx context.Context) error {
 	if !capability.KeptEvents.ActiveIn(s.Grains.Catalog) {
 		return nil
@@ -60,6 +61,12 @@ func (s *survey) remember(ctx context.Context) error {
 			if e.hash != 0 && !s.remembered[e.hash] {
 				byType[e.name] = append(byType[e.name], e.hash)
 			}
+		}
+	}
+	for _, key := range s.personal {
+		prefix, hash := s.entityOf(key).Prefix, app.KeyHash(key)
+		if !s.remembered[hash] {
+			byType[prefix] = append(byType[prefix], hash)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(byType)) {
@@ -74,7 +81,7 @@ func (s *survey) remember(ctx context.Context) error {
 	return nil
 }
 
-// recall notes the indirect events of earlier deletions that are still stored.
+// recall notes the indirect events and personal keys of earlier deletions that are still stored.
 func (s *survey) recall(ctx context.Context) error {
 	types := map[string][]*plan.Reference{}
 	err := s.Grains.FoldInputs(ctx, app.DeletionsKind, s.keptKey(), new(uint64), func(r *entry.Record) error {
@@ -88,6 +95,16 @@ func (s *survey) recall(ctx context.Context) error {
 	})
 	if err != nil {
 		return err
+	}
+	for _, name := range slices.Sorted(maps.Keys(types)) {
+		if !strings.HasSuffix(name, "/") {
+			continue
+		}
+		delete(types, name)
+		err := s.recallKeys(ctx, name)
+		if err != nil {
+			return err
+		}
 	}
 	for event, err := range s.search(ctx, types, nil) {
 		if err != nil {
@@ -108,6 +125,8 @@ func (s *survey) keptGrains() []string {
 // reportRemaining counts the remaining events by grain and type.
 func (s *survey) reportRemaining() {
 	for _, owner := range s.keptGrains() {
+		kept := s.kept[owner]
+		entity, key := s.app.NameOf(owner)
 		counts := map[string]uint32{}
 		for _, e := range s.found[owner] {
 			counts[e.name]++
@@ -118,9 +137,13 @@ func (s *survey) reportRemaining() {
 				return
 			}
 			left := &appv1.RemainingEvents{Grain: app.EntityGrain(owner), Event: name, Count: counts[name],
-				Exclusive: s.exclusive[owner]}
+				Exclusive: s.exclusive[owner], Item: s.isItemGrain(owner), Others: kept.others, Partial: kept.partial,
+				Ids: kept.ids[name]}
+			if left.Ids != nil {
+				left.Owner = entity + "/" + key
+			}
 			if s.ownsItsActivity(owner) { // it may have remaining events of its own
-				left.Entity, left.Key = s.app.NameOf(owner)
+				left.Entity, left.Key = entity, key
 			}
 			s.response.Remaining = append(s.response.Remaining, left)
 		}

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -15,9 +15,6 @@ import (
 // grain. It has to scan, because a case does not know the retracted ones. An event of another key of the same entity
 // belongs to that key.
 func (s *survey) findLabels(ctx context.Context, owners []string) error {
-	if !s.app.State.HasCases || len(s.references.Labels()) == 0 {
-		return nil
-	}
 	cases := map[string]bool{}
 	for _, owner := range owners {
 		keys, err := s.casesOf(ctx, owner)
@@ -27,20 +24,55 @@ func (s *survey) findLabels(ctx context.Context, owners []string) error {
 		for _, key := range keys {
 			cases[key] = true
 			s.erased[plan.LabelStore(key)] = true
+			s.labelStores = append(s.labelStores, plan.LabelStore(key))
 		}
 	}
+	if len(cases) == 0 {
+		return nil
+	}
 	types, err := s.labelsElsewhere(ctx)
-	if err != nil || len(cases) == 0 {
+	if err != nil {
 		return err
 	}
+	return s.searchLabels(ctx, types, cases, s.noteIndirect)
+}
+
+// findKeptLabels notes the labels of a person's remaining events, such as the refund of an order on a shared computer.
+// They are not remembered, because those events lead to them again.
+func (s *survey) findKeptLabels(ctx context.Context) error {
+	if !s.isPerson {
+		return nil
+	}
+	cases := map[string]bool{}
+	for _, owner := range slices.DeleteFunc(s.keptGrains(), s.isItemGrain) {
+		keys, err := s.casesOf(ctx, owner)
+		if err != nil {
+			return err
+		}
+		for _, key := range keys {
+			cases[key] = true
+		}
+	}
+	if len(cases) == 0 {
+		return nil
+	}
+	return s.searchLabels(ctx, s.references.Labels(), cases, func(e *eventlog.Event) {
+		s.note(e.RecordID, e.Type, s.found[e.Owner][e.Seq].hash)
+	})
+}
+
+// searchLabels visits the events of some types that label any of some cases.
+func (s *survey) searchLabels(ctx context.Context, types map[string][]*plan.Reference, cases map[string]bool,
+	visit func(*eventlog.Event),
+) error {
 	for event, err := range s.search(ctx, types, nil) {
 		if err != nil {
 			return err
 		}
-		labelsErased := func(r *plan.Reference) bool { return cases[plan.CaseKey(s.name, r.Labelled, r.Read(event.Json))] }
+		labelsCase := func(r *plan.Reference) bool { return cases[plan.CaseKey(s.name, r.Labelled, r.Read(event.Json))] }
 		_, entity, _ := plan.SplitKey(event.Owner)
-		if entity != s.entity.GrainName() && slices.ContainsFunc(types[event.Type], labelsErased) {
-			s.noteIndirect(event)
+		if entity != s.entity.GrainName() && slices.ContainsFunc(types[event.Type], labelsCase) {
+			visit(event)
 		}
 	}
 	return nil
@@ -64,13 +96,19 @@ func (s *survey) labelsElsewhere(ctx context.Context) (map[string][]*plan.Refere
 	return types, nil
 }
 
-// casesOf returns the keys of the cases whose labels belong to a grain's events, and their aliases.
+// casesOf returns the keys of the cases whose labels belong to a grain's erased or found events, and their aliases.
 func (s *survey) casesOf(ctx context.Context, owner string) (all []string, _ error) {
+	if !s.app.State.HasCases || len(s.references.Labels()) == 0 {
+		return nil, nil
+	}
 	c := &closer{grains: s.Grains, app: s.app, owners: map[string][]string{}}
-	shard, owners := s.Grains.Table().Shard("", app.EntityKind, owner), []string{owner}
-	for r, err := range s.Grains.Records(ctx, shard, app.EntityKind, actors.History{Key: owner}) {
+	owners := []string{owner}
+	for r, err := range s.records(ctx, owner) {
 		if err != nil {
 			return nil, err
+		}
+		if _, isFound := s.found[owner][r.Seq]; !isFound && !s.erased[owner] {
+			continue
 		}
 		keys, err := app.CasesOf(s.app.App, &r.Record)
 		if err != nil {

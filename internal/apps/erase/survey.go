@@ -39,7 +39,8 @@ type survey struct {
 	// grains, and ownerDependents the keys that contain theirs. unmarked has equal keys that may be someone else's.
 	own, owners, ownerDependents, unmarked []string
 	// erased has the grains whose events are deleted, including the label stores.
-	erased map[string]bool
+	erased      map[string]bool
+	labelStores []string
 	// cleared names the entities in which only dependent keys have counted those events.
 	cleared []string
 
@@ -49,6 +50,11 @@ type survey struct {
 	exclusive map[string]bool
 	// remembered has the hashes that earlier deletions of the key have journaled.
 	remembered map[uint64]bool
+	// kept describes the keys of found that are not erased.
+	kept map[string]contents
+	// named has other grain keys of the key's events, and personal those that nobody else is known to have used.
+	named    map[string]bool
+	personal []string
 
 	response *appv1.DeleteEntityResponse
 }
@@ -61,6 +67,7 @@ func (s *Service) survey(ctx context.Context, req *appv1.DeleteEntityRequest) (*
 	}
 	v := &survey{Service: s, name: req.App, app: a, erased: map[string]bool{}, exclusive: map[string]bool{},
 		found: map[string]map[uint64]foundEvent{}, remembered: map[uint64]bool{},
+		kept: map[string]contents{}, named: map[string]bool{},
 		response: &appv1.DeleteEntityResponse{Searched: true}}
 	err = v.resolveKey(req)
 	if err != nil {
@@ -69,8 +76,9 @@ func (s *Service) survey(ctx context.Context, req *appv1.DeleteEntityRequest) (*
 	v.isPerson = req.WithOwners && v.mayBePerson()
 	steps := []func(context.Context) error{v.prepare, v.addOwn, v.recall, v.findOwn, v.classify}
 	if req.WithOwners {
-		steps = append(steps, v.addOwners)
+		steps = append(steps, v.addOwners, v.findKeptLabels)
 	}
+	steps = append(steps, v.countErased, v.inspectKept, v.findKeptDependents, v.findPersonalKeys)
 	for _, step := range append(steps, v.checkExistence, v.findTraces) {
 		err := step(ctx)
 		if err != nil {

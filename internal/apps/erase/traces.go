@@ -31,6 +31,7 @@ func (s *survey) findTraces(ctx context.Context) error {
 	}
 	isCleared := func(name string) bool { return slices.Contains(s.cleared, name) }
 	res.CountedBy = slices.DeleteFunc(res.CountedBy, isCleared)
+	res.Incomplete = s.incompleteFeatures(erased)
 	return s.findListed(ctx)
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -11,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/internal/cli"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/table"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -41,9 +43,10 @@ that name an item of a ranking are only counted.
 Use --with-owners only for a person's key. It also deletes a user's cookies with their events from before the login,
 unless another user has logged in with them or some of their history has expired.
 
-JSON output: app, entity, key, dryRun, existed, owners and dependents (also deleted), remaining (grain, event, count,
-exclusive, command), truncated, mentions, spared (the generations that keep an equal key), and the other places that may
-keep its values: copiedBy (features), countedBy (entities), timers, lists and feeds.`,
+JSON output: app, entity, key, dryRun, existed, erased (events by type), owners and dependents (also deleted), remaining
+(grain, event, count, exclusive, command, its loss, and a retract command), remainingKeys (entity, key, dependent,
+command), incomplete (features), truncated, mentions, spared (the generations that keep an equal key), and the other
+places that may keep its values: copiedBy (features), countedBy (entities), timers, lists and feeds.`,
 		Example: `  granary app delete payments card c1 --yes
   granary app delete store user ada --with-owners --dry-run`,
 		Args:              cli.ExactArgs(3, `an app, an entity and a key; "granary app rm" deletes an app`),
@@ -109,14 +112,63 @@ func (d *deletion) removal(left *appv1.RemainingEvents) string {
 	return commandLine("app delete --yes", d.App, left.Entity, left.Key)
 }
 
+// retraction returns the command that retracts some remaining events and no others, or "".
+func (d *deletion) retraction(left *appv1.RemainingEvents) string {
+	if len(left.Ids) == 0 || left.Exclusive {
+		return ""
+	}
+	args := append([]string{d.App, left.Event}, left.Ids...)
+	return commandLine("app retract --yes --owner="+cli.ShellQuote(left.Owner), args...)
+}
+
+func (d *deletion) keyRemoval(left *appv1.RemainingKey) string {
+	return commandLine("app delete --yes", d.App, left.Entity, left.Key)
+}
+
+func eventCounts(byType map[string]uint32) (texts []string) {
+	for _, name := range slices.Sorted(maps.Keys(byType)) {
+		texts = append(texts, cli.Plural(byType[name], name+" event"))
+	}
+	return texts
+}
+
+// lossOf describes what else the deletion of a grain erases, or returns "".
+func lossOf(left *appv1.RemainingEvents) string {
+	events := eventCounts(left.Others)
+	if left.Partial {
+		events = append(events, "later events that were not counted")
+	}
+	_, key, _ := strings.Cut(left.Grain, "/")
+	_, entity, _ := plan.SplitKey(key)
+	if entity == plan.Unowned { // it has no features
+		return strings.Join(events, ", ")
+	}
+	loss := "its features, but no other event"
+	if len(events) > 0 {
+		loss = "its features, and these with their labels: " + strings.Join(events, ", ")
+	}
+	if left.Item {
+		loss += "; the item is not ranked until you import the catalogue again"
+	}
+	return loss
+}
+
 func (d *deletion) view(r *appv1.DeleteEntityResponse) map[string]any {
 	remaining := []map[string]any{}
 	for _, left := range r.Remaining {
 		remaining = append(remaining, map[string]any{"grain": left.Grain, "event": left.Event, "count": left.Count,
-			"exclusive": left.Exclusive, "command": d.removal(left)})
+			"exclusive": left.Exclusive, "command": d.removal(left), "loss": lossOf(left), "retract": d.retraction(left)})
 	}
+	keys := []map[string]any{}
+	for _, left := range r.RemainingKeys {
+		keys = append(keys, map[string]any{"entity": left.Entity, "key": left.Key, "dependent": left.Dependent,
+			"command": d.keyRemoval(left)})
+	}
+	erased := map[string]uint32{}
+	maps.Copy(erased, r.Erased)
 	return map[string]any{"app": d.App, "entity": d.Entity, "key": d.Key, "dryRun": d.dryRun, "existed": r.Existed,
 		"owners": orEmpty(r.Owners), "dependents": orEmpty(r.Dependents), "remaining": remaining, "truncated": r.Truncated,
+		"erased": erased, "remainingKeys": keys, "incomplete": orEmpty(r.Incomplete),
 		"mentions": r.Mentions, "spared": orEmpty(r.Spared), "copiedBy": orEmpty(r.CopiedBy),
 		"countedBy": orEmpty(r.CountedBy), "timers": orEmpty(r.Timers), "lists": orEmpty(r.Lists), "feeds": orEmpty(r.Feeds)}
 }
@@ -151,7 +203,12 @@ func (d *deletion) describe(r *appv1.DeleteEntityResponse) string {
 	for _, grain := range r.Owners {
 		text.addf("%s %s", also, grain)
 	}
-	text.addNames("the stored decisions of other keys may keep its values in", r.CopiedBy)
+	text.addNames(d.tense("erased", "would erase"), eventCounts(r.Erased))
+	for _, feature := range r.Incomplete {
+		text.addf("where %s came from an erased event, it %s null, and SQL reads it only together with _incomplete",
+			feature, d.tense("is now", "would be"))
+	}
+	text.addNames("the stored decisions and training sets of other keys may keep its values in", r.CopiedBy)
 	text.addNames("its key and counted values may stay in the grains and histories of", r.CountedBy)
 	text.addf("for 48 hours, its key and values may stay in the histories of helper grains, such as tallies")
 	text.addNames("until 48 hours after they are due, its key may stay in the timers", r.Timers)
@@ -162,8 +219,8 @@ func (d *deletion) describe(r *appv1.DeleteEntityResponse) string {
 func (d *deletion) describeKept(r *appv1.DeleteEntityResponse) (text deletionText) {
 	kept := d.tense("kept", "would keep")
 	for _, generation := range r.Spared {
-		text.addf("%s the equal key of %s, whose events now have another key; to delete it, run: %s", kept, generation,
-			commandLine("app delete --yes", d.App, generation, d.Key))
+		text.addf("%s the equal key of %s, whose events now have another key; to delete it with them, run: %s", kept,
+			generation, commandLine("app delete --yes", d.App, generation, d.Key))
 	}
 	for _, list := range r.Lists {
 		command := commandLine("app list --remove="+cli.ShellQuote(d.Key), d.App, list)
@@ -175,16 +232,15 @@ func (d *deletion) describeKept(r *appv1.DeleteEntityResponse) (text deletionTex
 	if r.Mentions > 0 {
 		text.addf("%s %s of other owners with this item", kept, cli.Plural(r.Mentions, "event"))
 	}
-	for i, left := range r.Remaining {
-		text.addf("%s %s in %s", kept, cli.Plural(left.Count, left.Event+" event"), left.Grain)
-		switch {
-		case i+1 < len(r.Remaining) && r.Remaining[i+1].Grain == left.Grain:
-		case left.Exclusive:
-			text.addf("  it has no events of another %s; to delete it, run: %s", d.Entity, d.removal(left))
-		default:
-			text.addf("  it may have other people's data; to delete all of it, run: %s", d.removal(left))
+	for _, left := range r.RemainingKeys {
+		why := "which its events name and may be personal"
+		if left.Dependent {
+			why = "which contains its key"
 		}
+		text.addf("%s %s %s, %s; to delete it with its features, run: %s", kept, left.Entity, left.Key, why,
+			d.keyRemoval(left))
 	}
+	text = append(text, d.describeRemaining(r.Remaining)...)
 	if r.Truncated {
 		text.addf("more events have the key than are shown")
 	}
@@ -194,12 +250,39 @@ func (d *deletion) describeKept(r *appv1.DeleteEntityResponse) (text deletionTex
 	return text
 }
 
-// checkComplete fails if events of the key remain.
+func (d *deletion) describeRemaining(all []*appv1.RemainingEvents) (text deletionText) {
+	for i, left := range all {
+		text.addf("%s %s in %s", d.tense("kept", "would keep"), cli.Plural(left.Count, left.Event+" event"), left.Grain)
+		if command := d.retraction(left); command != "" {
+			text.addf("  to remove %d from features and event tables, but not from the history, run: %s", len(left.Ids), command)
+		}
+		if i+1 < len(all) && all[i+1].Grain == left.Grain {
+			continue
+		}
+		loss := lossOf(left)
+		if loss == "" {
+			text.addf("  it has nothing else; to delete it, run: %s", d.removal(left))
+			continue
+		}
+		text.addf("  deleting the grain also erases %s", loss)
+		if left.Exclusive {
+			text.addf("  it has no events of another %s; to delete it, run: %s", d.Entity, d.removal(left))
+		} else {
+			text.addf("  it may have other people's data; to delete all of it, run: %s", d.removal(left))
+		}
+	}
+	return text
+}
+
+// checkComplete fails if events of the key remain, or keys that contain it.
 func (d *deletion) checkComplete(r *appv1.DeleteEntityResponse) error {
 	next := "check each grain with granary grain history before you delete it, or let retention remove the events"
 	switch {
 	case d.WithOwners && !r.Searched:
 		return cli.Fail(useUpgradedNode, "app delete: --with-owners needs a node of release 0.7.0 or later")
+	case len(r.Remaining) == 0 && slices.ContainsFunc(r.RemainingKeys, (*appv1.RemainingKey).GetDependent):
+		return cli.Fail("if the key is a person, add --with-owners to delete them",
+			"app delete: some keys that contain %s %s", d.subject(), d.tense("remain", "would remain"))
 	case len(r.Remaining) == 0 && (!r.Truncated || r.Mentions > 0):
 		return nil
 	case len(r.Remaining) == 0:

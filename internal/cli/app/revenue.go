@@ -78,7 +78,8 @@ func printRevenue(a *cli.App, e *appv1.Experiment, report *appv1.RevenueReport) 
 		if r.Id != e.Id {
 			continue
 		}
-		rows := [][]string{{"REVENUE", "VARIANT", ">AMOUNT", ">EVENTS", ">PER " + strings.ToUpper(e.Split),
+		unit := strings.ToUpper(e.Split)
+		rows := [][]string{{"REVENUE", "VARIANT", ">AMOUNT", ">EVENTS", ">STORED " + unit + "S", ">PER " + unit,
 			"DIFFERENCE (95% INTERVAL)"}}
 		for _, c := range r.Currencies {
 			rows = append(rows, revenueRows(c)...)
@@ -102,7 +103,7 @@ func revenueRows(c *appv1.CurrencyRevenue) (rows [][]string) {
 		if v.Units > 0 {
 			mean = fmt.Sprintf("%"+verb, sum/float64(v.Units))
 		}
-		rows = append(rows, []string{measure, cli.Dash(v.Name), amount, cli.Count(events), mean,
+		rows = append(rows, []string{measure, cli.Dash(v.Name), amount, cli.Count(events), cli.Count(v.Units), mean,
 			estimateText("%+"+verb, difference)})
 	}
 	for _, v := range c.Variants {

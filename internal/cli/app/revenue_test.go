@@ -21,7 +21,7 @@ func TestRevenueIsShownByCurrency(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantLines(t, out.String(), `ordered +a +0\.00 EUR +0 +- +-`, `refunded +b +20\.00 EUR +1 +2\.000 +-`,
-		`net +b +80 JPY +4 +8\.0 +\+2\.0 \(\+1\.0 to \+3\.0\)`,
+	wantLines(t, out.String(), `ordered +a +0\.00 EUR +0 +0 +- +-`, `refunded +b +20\.00 EUR +1 +10 +2\.000 +-`,
+		`net +b +80 JPY +4 +10 +8\.0 +\+2\.0 \(\+1\.0 to \+3\.0\)`,
 		`revenue:? +b has a higher net revenue \(EUR\) than a, per visitor`, `left out:? +strays: 7`)
 }

@@ -177,7 +177,8 @@ func (f flagger) flag(values []any, slot int, precision aggregate.Precision) {
 		values[slot] = &answer.Refusal{Code: codes.OutOfRange, Reason: answer.HistoryExpired, Message: fmt.Sprintf(
 			"a value of %s.%s is incomplete, because it needs events that have expired, were deleted or were skipped, or "+
 				"whose own value is unknown; add WHERE %s IS NULL to omit such rows, or select that column to accept them",
-			f.table, f.names[slot], f.names[incompleteSlot])}
+			f.table, f.names[slot], f.names[incompleteSlot]),
+			Metadata: []string{"incomplete_column", f.names[incompleteSlot]}}
 		return
 	case precision >= aggregate.Incomplete:
 		list = incompleteSlot

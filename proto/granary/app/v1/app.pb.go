@@ -2072,7 +2072,13 @@ type DeleteEntityResponse struct {
 	// The lists that have the key.
 	Lists []string `protobuf:"bytes,12,rep,name=lists,proto3" json:"lists,omitempty"`
 	// The subscriptions that feed the app. Their topics and dead-letter topics keep their messages.
-	Feeds         []string `protobuf:"bytes,13,rep,name=feeds,proto3" json:"feeds,omitempty"`
+	Feeds []string `protobuf:"bytes,13,rep,name=feeds,proto3" json:"feeds,omitempty"`
+	// The number of erased events by type.
+	Erased map[string]uint32 `protobuf:"bytes,14,rep,name=erased,proto3" json:"erased,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// The keys of other entities that stay and may identify the same person.
+	RemainingKeys []*RemainingKey `protobuf:"bytes,15,rep,name=remaining_keys,json=remainingKeys,proto3" json:"remaining_keys,omitempty"`
+	// Each ENTITY.FEATURE with first that becomes null and incomplete where it came from an erased event.
+	Incomplete    []string `protobuf:"bytes,16,rep,name=incomplete,proto3" json:"incomplete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2198,6 +2204,91 @@ func (x *DeleteEntityResponse) GetFeeds() []string {
 	return nil
 }
 
+func (x *DeleteEntityResponse) GetErased() map[string]uint32 {
+	if x != nil {
+		return x.Erased
+	}
+	return nil
+}
+
+func (x *DeleteEntityResponse) GetRemainingKeys() []*RemainingKey {
+	if x != nil {
+		return x.RemainingKeys
+	}
+	return nil
+}
+
+func (x *DeleteEntityResponse) GetIncomplete() []string {
+	if x != nil {
+		return x.Incomplete
+	}
+	return nil
+}
+
+// RemainingKey is a key of a deleted key's events.
+type RemainingKey struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The entity's name.
+	Entity string `protobuf:"bytes,1,opt,name=entity,proto3" json:"entity,omitempty"`
+	// As clients write it.
+	Key string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	// It contains the deleted key. Otherwise its history shows no unrelated owner.
+	Dependent     bool `protobuf:"varint,3,opt,name=dependent,proto3" json:"dependent,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemainingKey) Reset() {
+	*x = RemainingKey{}
+	mi := &file_granary_app_v1_app_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemainingKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemainingKey) ProtoMessage() {}
+
+func (x *RemainingKey) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_app_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemainingKey.ProtoReflect.Descriptor instead.
+func (*RemainingKey) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *RemainingKey) GetEntity() string {
+	if x != nil {
+		return x.Entity
+	}
+	return ""
+}
+
+func (x *RemainingKey) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *RemainingKey) GetDependent() bool {
+	if x != nil {
+		return x.Dependent
+	}
+	return false
+}
+
 // PreviewDeletionRequest is the request of PreviewDeletion.
 type PreviewDeletionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2215,7 +2306,7 @@ type PreviewDeletionRequest struct {
 
 func (x *PreviewDeletionRequest) Reset() {
 	*x = PreviewDeletionRequest{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[29]
+	mi := &file_granary_app_v1_app_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2227,7 +2318,7 @@ func (x *PreviewDeletionRequest) String() string {
 func (*PreviewDeletionRequest) ProtoMessage() {}
 
 func (x *PreviewDeletionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[29]
+	mi := &file_granary_app_v1_app_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2240,7 +2331,7 @@ func (x *PreviewDeletionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewDeletionRequest.ProtoReflect.Descriptor instead.
 func (*PreviewDeletionRequest) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{29}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PreviewDeletionRequest) GetApp() string {
@@ -2282,7 +2373,7 @@ type PreviewDeletionResponse struct {
 
 func (x *PreviewDeletionResponse) Reset() {
 	*x = PreviewDeletionResponse{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[30]
+	mi := &file_granary_app_v1_app_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2294,7 +2385,7 @@ func (x *PreviewDeletionResponse) String() string {
 func (*PreviewDeletionResponse) ProtoMessage() {}
 
 func (x *PreviewDeletionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[30]
+	mi := &file_granary_app_v1_app_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2307,7 +2398,7 @@ func (x *PreviewDeletionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewDeletionResponse.ProtoReflect.Descriptor instead.
 func (*PreviewDeletionResponse) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{30}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PreviewDeletionResponse) GetDeletion() *DeleteEntityResponse {
@@ -2331,14 +2422,24 @@ type RemainingEvents struct {
 	// If set, remove them by DeleteEntity with this entity and key, and otherwise by DeleteGrain.
 	Entity string `protobuf:"bytes,5,opt,name=entity,proto3" json:"entity,omitempty"`
 	// The grain's key in that entity.
-	Key           string `protobuf:"bytes,6,opt,name=key,proto3" json:"key,omitempty"`
+	Key string `protobuf:"bytes,6,opt,name=key,proto3" json:"key,omitempty"`
+	// The number of the grain's other events by type, which its deletion would erase too.
+	Others map[string]uint32 `protobuf:"bytes,7,rep,name=others,proto3" json:"others,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// The grain's history is too long, so others and ids cover only its start.
+	Partial bool `protobuf:"varint,8,opt,name=partial,proto3" json:"partial,omitempty"`
+	// The grain is an item of a ranking, so its deletion removes it from the catalogue.
+	Item bool `protobuf:"varint,9,opt,name=item,proto3" json:"item,omitempty"`
+	// The ids of up to 100 of these events that RetractEvents can still retract.
+	Ids []string `protobuf:"bytes,10,rep,name=ids,proto3" json:"ids,omitempty"`
+	// The owner for RetractEvents. Set with ids.
+	Owner         string `protobuf:"bytes,11,opt,name=owner,proto3" json:"owner,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RemainingEvents) Reset() {
 	*x = RemainingEvents{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[31]
+	mi := &file_granary_app_v1_app_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2350,7 +2451,7 @@ func (x *RemainingEvents) String() string {
 func (*RemainingEvents) ProtoMessage() {}
 
 func (x *RemainingEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[31]
+	mi := &file_granary_app_v1_app_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2363,7 +2464,7 @@ func (x *RemainingEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemainingEvents.ProtoReflect.Descriptor instead.
 func (*RemainingEvents) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{31}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RemainingEvents) GetGrain() string {
@@ -2404,6 +2505,41 @@ func (x *RemainingEvents) GetEntity() string {
 func (x *RemainingEvents) GetKey() string {
 	if x != nil {
 		return x.Key
+	}
+	return ""
+}
+
+func (x *RemainingEvents) GetOthers() map[string]uint32 {
+	if x != nil {
+		return x.Others
+	}
+	return nil
+}
+
+func (x *RemainingEvents) GetPartial() bool {
+	if x != nil {
+		return x.Partial
+	}
+	return false
+}
+
+func (x *RemainingEvents) GetItem() bool {
+	if x != nil {
+		return x.Item
+	}
+	return false
+}
+
+func (x *RemainingEvents) GetIds() []string {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
+func (x *RemainingEvents) GetOwner() string {
+	if x != nil {
+		return x.Owner
 	}
 	return ""
 }
@@ -2567,7 +2703,7 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\x06entity\x18\x02 \x01(\tR\x06entity\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\tR\x03key\x12\x1f\n" +
 	"\vwith_owners\x18\x04 \x01(\bR\n" +
-	"withOwners\"\x95\x03\n" +
+	"withOwners\"\xff\x04\n" +
 	"\x14DeleteEntityResponse\x12\x18\n" +
 	"\aexisted\x18\x01 \x01(\bR\aexisted\x12\x16\n" +
 	"\x06spared\x18\x02 \x03(\tR\x06spared\x12=\n" +
@@ -2585,7 +2721,19 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	" \x03(\tR\tcountedBy\x12\x16\n" +
 	"\x06timers\x18\v \x03(\tR\x06timers\x12\x14\n" +
 	"\x05lists\x18\f \x03(\tR\x05lists\x12\x14\n" +
-	"\x05feeds\x18\r \x03(\tR\x05feeds\"u\n" +
+	"\x05feeds\x18\r \x03(\tR\x05feeds\x12H\n" +
+	"\x06erased\x18\x0e \x03(\v20.granary.app.v1.DeleteEntityResponse.ErasedEntryR\x06erased\x12C\n" +
+	"\x0eremaining_keys\x18\x0f \x03(\v2\x1c.granary.app.v1.RemainingKeyR\rremainingKeys\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\x10 \x03(\tR\n" +
+	"incomplete\x1a9\n" +
+	"\vErasedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"V\n" +
+	"\fRemainingKey\x12\x16\n" +
+	"\x06entity\x18\x01 \x01(\tR\x06entity\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\x12\x1c\n" +
+	"\tdependent\x18\x03 \x01(\bR\tdependent\"u\n" +
 	"\x16PreviewDeletionRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x16\n" +
 	"\x06entity\x18\x02 \x01(\tR\x06entity\x12\x10\n" +
@@ -2593,14 +2741,23 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\vwith_owners\x18\x04 \x01(\bR\n" +
 	"withOwners\"[\n" +
 	"\x17PreviewDeletionResponse\x12@\n" +
-	"\bdeletion\x18\x01 \x01(\v2$.granary.app.v1.DeleteEntityResponseR\bdeletion\"\x9b\x01\n" +
+	"\bdeletion\x18\x01 \x01(\v2$.granary.app.v1.DeleteEntityResponseR\bdeletion\"\xf1\x02\n" +
 	"\x0fRemainingEvents\x12\x14\n" +
 	"\x05grain\x18\x01 \x01(\tR\x05grain\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\rR\x05count\x12\x1c\n" +
 	"\texclusive\x18\x04 \x01(\bR\texclusive\x12\x16\n" +
 	"\x06entity\x18\x05 \x01(\tR\x06entity\x12\x10\n" +
-	"\x03key\x18\x06 \x01(\tR\x03key2\xa4\x0e\n" +
+	"\x03key\x18\x06 \x01(\tR\x03key\x12C\n" +
+	"\x06others\x18\a \x03(\v2+.granary.app.v1.RemainingEvents.OthersEntryR\x06others\x12\x18\n" +
+	"\apartial\x18\b \x01(\bR\apartial\x12\x12\n" +
+	"\x04item\x18\t \x01(\bR\x04item\x12\x10\n" +
+	"\x03ids\x18\n" +
+	" \x03(\tR\x03ids\x12\x14\n" +
+	"\x05owner\x18\v \x01(\tR\x05owner\x1a9\n" +
+	"\vOthersEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x012\xa4\x0e\n" +
 	"\n" +
 	"AppService\x12M\n" +
 	"\bApplyApp\x12\x1f.granary.app.v1.ApplyAppRequest\x1a .granary.app.v1.ApplyAppResponse\x12M\n" +
@@ -2639,7 +2796,7 @@ func file_granary_app_v1_app_proto_rawDescGZIP() []byte {
 	return file_granary_app_v1_app_proto_rawDescData
 }
 
-var file_granary_app_v1_app_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_granary_app_v1_app_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_granary_app_v1_app_proto_goTypes = []any{
 	(*AppVersion)(nil),              // 0: granary.app.v1.AppVersion
 	(*App)(nil),                     // 1: granary.app.v1.App
@@ -2670,112 +2827,118 @@ var file_granary_app_v1_app_proto_goTypes = []any{
 	(*PreviewEventResponse)(nil),    // 26: granary.app.v1.PreviewEventResponse
 	(*DeleteEntityRequest)(nil),     // 27: granary.app.v1.DeleteEntityRequest
 	(*DeleteEntityResponse)(nil),    // 28: granary.app.v1.DeleteEntityResponse
-	(*PreviewDeletionRequest)(nil),  // 29: granary.app.v1.PreviewDeletionRequest
-	(*PreviewDeletionResponse)(nil), // 30: granary.app.v1.PreviewDeletionResponse
-	(*RemainingEvents)(nil),         // 31: granary.app.v1.RemainingEvents
-	(*timestamppb.Timestamp)(nil),   // 32: google.protobuf.Timestamp
-	(*Spec)(nil),                    // 33: granary.app.v1.Spec
-	(*structpb.Struct)(nil),         // 34: google.protobuf.Struct
-	(*Decision)(nil),                // 35: granary.app.v1.Decision
-	(*FeatureRow)(nil),              // 36: granary.app.v1.FeatureRow
-	(*Ranking)(nil),                 // 37: granary.app.v1.Ranking
-	(*MissingItem)(nil),             // 38: granary.app.v1.MissingItem
-	(*GetAppStatsRequest)(nil),      // 39: granary.app.v1.GetAppStatsRequest
-	(*AcceptTrainingRequest)(nil),   // 40: granary.app.v1.AcceptTrainingRequest
-	(*ExplainDecisionRequest)(nil),  // 41: granary.app.v1.ExplainDecisionRequest
-	(*ChangeListsRequest)(nil),      // 42: granary.app.v1.ChangeListsRequest
-	(*GetListsRequest)(nil),         // 43: granary.app.v1.GetListsRequest
-	(*EditListRequest)(nil),         // 44: granary.app.v1.EditListRequest
-	(*ReplaceListRequest)(nil),      // 45: granary.app.v1.ReplaceListRequest
-	(*GetListRowsRequest)(nil),      // 46: granary.app.v1.GetListRowsRequest
-	(*RankRequest)(nil),             // 47: granary.app.v1.RankRequest
-	(*GetAppStatsResponse)(nil),     // 48: granary.app.v1.GetAppStatsResponse
-	(*AcceptTrainingResponse)(nil),  // 49: granary.app.v1.AcceptTrainingResponse
-	(*ExplainDecisionResponse)(nil), // 50: granary.app.v1.ExplainDecisionResponse
-	(*ChangeListsResponse)(nil),     // 51: granary.app.v1.ChangeListsResponse
-	(*GetListsResponse)(nil),        // 52: granary.app.v1.GetListsResponse
-	(*EditListResponse)(nil),        // 53: granary.app.v1.EditListResponse
-	(*ReplaceListResponse)(nil),     // 54: granary.app.v1.ReplaceListResponse
-	(*GetListRowsResponse)(nil),     // 55: granary.app.v1.GetListRowsResponse
-	(*RankResponse)(nil),            // 56: granary.app.v1.RankResponse
+	(*RemainingKey)(nil),            // 29: granary.app.v1.RemainingKey
+	(*PreviewDeletionRequest)(nil),  // 30: granary.app.v1.PreviewDeletionRequest
+	(*PreviewDeletionResponse)(nil), // 31: granary.app.v1.PreviewDeletionResponse
+	(*RemainingEvents)(nil),         // 32: granary.app.v1.RemainingEvents
+	nil,                             // 33: granary.app.v1.DeleteEntityResponse.ErasedEntry
+	nil,                             // 34: granary.app.v1.RemainingEvents.OthersEntry
+	(*timestamppb.Timestamp)(nil),   // 35: google.protobuf.Timestamp
+	(*Spec)(nil),                    // 36: granary.app.v1.Spec
+	(*structpb.Struct)(nil),         // 37: google.protobuf.Struct
+	(*Decision)(nil),                // 38: granary.app.v1.Decision
+	(*FeatureRow)(nil),              // 39: granary.app.v1.FeatureRow
+	(*Ranking)(nil),                 // 40: granary.app.v1.Ranking
+	(*MissingItem)(nil),             // 41: granary.app.v1.MissingItem
+	(*GetAppStatsRequest)(nil),      // 42: granary.app.v1.GetAppStatsRequest
+	(*AcceptTrainingRequest)(nil),   // 43: granary.app.v1.AcceptTrainingRequest
+	(*ExplainDecisionRequest)(nil),  // 44: granary.app.v1.ExplainDecisionRequest
+	(*ChangeListsRequest)(nil),      // 45: granary.app.v1.ChangeListsRequest
+	(*GetListsRequest)(nil),         // 46: granary.app.v1.GetListsRequest
+	(*EditListRequest)(nil),         // 47: granary.app.v1.EditListRequest
+	(*ReplaceListRequest)(nil),      // 48: granary.app.v1.ReplaceListRequest
+	(*GetListRowsRequest)(nil),      // 49: granary.app.v1.GetListRowsRequest
+	(*RankRequest)(nil),             // 50: granary.app.v1.RankRequest
+	(*GetAppStatsResponse)(nil),     // 51: granary.app.v1.GetAppStatsResponse
+	(*AcceptTrainingResponse)(nil),  // 52: granary.app.v1.AcceptTrainingResponse
+	(*ExplainDecisionResponse)(nil), // 53: granary.app.v1.ExplainDecisionResponse
+	(*ChangeListsResponse)(nil),     // 54: granary.app.v1.ChangeListsResponse
+	(*GetListsResponse)(nil),        // 55: granary.app.v1.GetListsResponse
+	(*EditListResponse)(nil),        // 56: granary.app.v1.EditListResponse
+	(*ReplaceListResponse)(nil),     // 57: granary.app.v1.ReplaceListResponse
+	(*GetListRowsResponse)(nil),     // 58: granary.app.v1.GetListRowsResponse
+	(*RankResponse)(nil),            // 59: granary.app.v1.RankResponse
 }
 var file_granary_app_v1_app_proto_depIdxs = []int32{
-	32, // 0: granary.app.v1.AppVersion.apply_time:type_name -> google.protobuf.Timestamp
-	33, // 1: granary.app.v1.AppVersion.spec:type_name -> granary.app.v1.Spec
+	35, // 0: granary.app.v1.AppVersion.apply_time:type_name -> google.protobuf.Timestamp
+	36, // 1: granary.app.v1.AppVersion.spec:type_name -> granary.app.v1.Spec
 	0,  // 2: granary.app.v1.App.active:type_name -> granary.app.v1.AppVersion
 	0,  // 3: granary.app.v1.App.pending:type_name -> granary.app.v1.AppVersion
 	3,  // 4: granary.app.v1.App.backfill:type_name -> granary.app.v1.Backfill
 	0,  // 5: granary.app.v1.App.history:type_name -> granary.app.v1.AppVersion
 	2,  // 6: granary.app.v1.App.owners:type_name -> granary.app.v1.Ownership
-	32, // 7: granary.app.v1.App.create_time:type_name -> google.protobuf.Timestamp
-	32, // 8: granary.app.v1.Backfill.start_time:type_name -> google.protobuf.Timestamp
+	35, // 7: granary.app.v1.App.create_time:type_name -> google.protobuf.Timestamp
+	35, // 8: granary.app.v1.Backfill.start_time:type_name -> google.protobuf.Timestamp
 	6,  // 9: granary.app.v1.ApplyAppRequest.files:type_name -> granary.app.v1.ModelFile
 	4,  // 10: granary.app.v1.ApplyAppResponse.changes:type_name -> granary.app.v1.Change
 	1,  // 11: granary.app.v1.ListAppsResponse.apps:type_name -> granary.app.v1.App
 	1,  // 12: granary.app.v1.GetAppResponse.app:type_name -> granary.app.v1.App
 	0,  // 13: granary.app.v1.GetAppVersionResponse.version:type_name -> granary.app.v1.AppVersion
 	19, // 14: granary.app.v1.SendEventsRequest.false_labels:type_name -> granary.app.v1.FalseLabel
-	34, // 15: granary.app.v1.SendEventsRequest.objects:type_name -> google.protobuf.Struct
-	32, // 16: granary.app.v1.FalseLabel.time:type_name -> google.protobuf.Timestamp
-	35, // 17: granary.app.v1.SendEventsResponse.decisions:type_name -> granary.app.v1.Decision
+	37, // 15: granary.app.v1.SendEventsRequest.objects:type_name -> google.protobuf.Struct
+	35, // 16: granary.app.v1.FalseLabel.time:type_name -> google.protobuf.Timestamp
+	38, // 17: granary.app.v1.SendEventsResponse.decisions:type_name -> granary.app.v1.Decision
 	18, // 18: granary.app.v1.StreamEventsRequest.batch:type_name -> granary.app.v1.SendEventsRequest
 	20, // 19: granary.app.v1.StreamEventsResponse.result:type_name -> granary.app.v1.SendEventsResponse
-	32, // 20: granary.app.v1.GetFeaturesRequest.at:type_name -> google.protobuf.Timestamp
-	36, // 21: granary.app.v1.GetFeaturesResponse.rows:type_name -> granary.app.v1.FeatureRow
-	34, // 22: granary.app.v1.PreviewEventRequest.object:type_name -> google.protobuf.Struct
-	36, // 23: granary.app.v1.PreviewEventResponse.row:type_name -> granary.app.v1.FeatureRow
-	35, // 24: granary.app.v1.PreviewEventResponse.decision:type_name -> granary.app.v1.Decision
-	37, // 25: granary.app.v1.PreviewEventResponse.ranking:type_name -> granary.app.v1.Ranking
-	38, // 26: granary.app.v1.PreviewEventResponse.missing:type_name -> granary.app.v1.MissingItem
-	31, // 27: granary.app.v1.DeleteEntityResponse.remaining:type_name -> granary.app.v1.RemainingEvents
-	28, // 28: granary.app.v1.PreviewDeletionResponse.deletion:type_name -> granary.app.v1.DeleteEntityResponse
-	5,  // 29: granary.app.v1.AppService.ApplyApp:input_type -> granary.app.v1.ApplyAppRequest
-	8,  // 30: granary.app.v1.AppService.ListApps:input_type -> granary.app.v1.ListAppsRequest
-	10, // 31: granary.app.v1.AppService.GetApp:input_type -> granary.app.v1.GetAppRequest
-	12, // 32: granary.app.v1.AppService.GetAppVersion:input_type -> granary.app.v1.GetAppVersionRequest
-	39, // 33: granary.app.v1.AppService.GetAppStats:input_type -> granary.app.v1.GetAppStatsRequest
-	40, // 34: granary.app.v1.AppService.AcceptTraining:input_type -> granary.app.v1.AcceptTrainingRequest
-	14, // 35: granary.app.v1.AppService.RebuildApp:input_type -> granary.app.v1.RebuildAppRequest
-	16, // 36: granary.app.v1.AppService.DeleteApp:input_type -> granary.app.v1.DeleteAppRequest
-	18, // 37: granary.app.v1.AppService.SendEvents:input_type -> granary.app.v1.SendEventsRequest
-	21, // 38: granary.app.v1.AppService.StreamEvents:input_type -> granary.app.v1.StreamEventsRequest
-	23, // 39: granary.app.v1.AppService.GetFeatures:input_type -> granary.app.v1.GetFeaturesRequest
-	25, // 40: granary.app.v1.AppService.PreviewEvent:input_type -> granary.app.v1.PreviewEventRequest
-	27, // 41: granary.app.v1.AppService.DeleteEntity:input_type -> granary.app.v1.DeleteEntityRequest
-	29, // 42: granary.app.v1.AppService.PreviewDeletion:input_type -> granary.app.v1.PreviewDeletionRequest
-	41, // 43: granary.app.v1.AppService.ExplainDecision:input_type -> granary.app.v1.ExplainDecisionRequest
-	42, // 44: granary.app.v1.AppService.ChangeLists:input_type -> granary.app.v1.ChangeListsRequest
-	43, // 45: granary.app.v1.AppService.GetLists:input_type -> granary.app.v1.GetListsRequest
-	44, // 46: granary.app.v1.AppService.EditList:input_type -> granary.app.v1.EditListRequest
-	45, // 47: granary.app.v1.AppService.ReplaceList:input_type -> granary.app.v1.ReplaceListRequest
-	46, // 48: granary.app.v1.AppService.GetListRows:input_type -> granary.app.v1.GetListRowsRequest
-	47, // 49: granary.app.v1.AppService.Rank:input_type -> granary.app.v1.RankRequest
-	7,  // 50: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
-	9,  // 51: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
-	11, // 52: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
-	13, // 53: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
-	48, // 54: granary.app.v1.AppService.GetAppStats:output_type -> granary.app.v1.GetAppStatsResponse
-	49, // 55: granary.app.v1.AppService.AcceptTraining:output_type -> granary.app.v1.AcceptTrainingResponse
-	15, // 56: granary.app.v1.AppService.RebuildApp:output_type -> granary.app.v1.RebuildAppResponse
-	17, // 57: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
-	20, // 58: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
-	22, // 59: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
-	24, // 60: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
-	26, // 61: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
-	28, // 62: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
-	30, // 63: granary.app.v1.AppService.PreviewDeletion:output_type -> granary.app.v1.PreviewDeletionResponse
-	50, // 64: granary.app.v1.AppService.ExplainDecision:output_type -> granary.app.v1.ExplainDecisionResponse
-	51, // 65: granary.app.v1.AppService.ChangeLists:output_type -> granary.app.v1.ChangeListsResponse
-	52, // 66: granary.app.v1.AppService.GetLists:output_type -> granary.app.v1.GetListsResponse
-	53, // 67: granary.app.v1.AppService.EditList:output_type -> granary.app.v1.EditListResponse
-	54, // 68: granary.app.v1.AppService.ReplaceList:output_type -> granary.app.v1.ReplaceListResponse
-	55, // 69: granary.app.v1.AppService.GetListRows:output_type -> granary.app.v1.GetListRowsResponse
-	56, // 70: granary.app.v1.AppService.Rank:output_type -> granary.app.v1.RankResponse
-	50, // [50:71] is the sub-list for method output_type
-	29, // [29:50] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	35, // 20: granary.app.v1.GetFeaturesRequest.at:type_name -> google.protobuf.Timestamp
+	39, // 21: granary.app.v1.GetFeaturesResponse.rows:type_name -> granary.app.v1.FeatureRow
+	37, // 22: granary.app.v1.PreviewEventRequest.object:type_name -> google.protobuf.Struct
+	39, // 23: granary.app.v1.PreviewEventResponse.row:type_name -> granary.app.v1.FeatureRow
+	38, // 24: granary.app.v1.PreviewEventResponse.decision:type_name -> granary.app.v1.Decision
+	40, // 25: granary.app.v1.PreviewEventResponse.ranking:type_name -> granary.app.v1.Ranking
+	41, // 26: granary.app.v1.PreviewEventResponse.missing:type_name -> granary.app.v1.MissingItem
+	32, // 27: granary.app.v1.DeleteEntityResponse.remaining:type_name -> granary.app.v1.RemainingEvents
+	33, // 28: granary.app.v1.DeleteEntityResponse.erased:type_name -> granary.app.v1.DeleteEntityResponse.ErasedEntry
+	29, // 29: granary.app.v1.DeleteEntityResponse.remaining_keys:type_name -> granary.app.v1.RemainingKey
+	28, // 30: granary.app.v1.PreviewDeletionResponse.deletion:type_name -> granary.app.v1.DeleteEntityResponse
+	34, // 31: granary.app.v1.RemainingEvents.others:type_name -> granary.app.v1.RemainingEvents.OthersEntry
+	5,  // 32: granary.app.v1.AppService.ApplyApp:input_type -> granary.app.v1.ApplyAppRequest
+	8,  // 33: granary.app.v1.AppService.ListApps:input_type -> granary.app.v1.ListAppsRequest
+	10, // 34: granary.app.v1.AppService.GetApp:input_type -> granary.app.v1.GetAppRequest
+	12, // 35: granary.app.v1.AppService.GetAppVersion:input_type -> granary.app.v1.GetAppVersionRequest
+	42, // 36: granary.app.v1.AppService.GetAppStats:input_type -> granary.app.v1.GetAppStatsRequest
+	43, // 37: granary.app.v1.AppService.AcceptTraining:input_type -> granary.app.v1.AcceptTrainingRequest
+	14, // 38: granary.app.v1.AppService.RebuildApp:input_type -> granary.app.v1.RebuildAppRequest
+	16, // 39: granary.app.v1.AppService.DeleteApp:input_type -> granary.app.v1.DeleteAppRequest
+	18, // 40: granary.app.v1.AppService.SendEvents:input_type -> granary.app.v1.SendEventsRequest
+	21, // 41: granary.app.v1.AppService.StreamEvents:input_type -> granary.app.v1.StreamEventsRequest
+	23, // 42: granary.app.v1.AppService.GetFeatures:input_type -> granary.app.v1.GetFeaturesRequest
+	25, // 43: granary.app.v1.AppService.PreviewEvent:input_type -> granary.app.v1.PreviewEventRequest
+	27, // 44: granary.app.v1.AppService.DeleteEntity:input_type -> granary.app.v1.DeleteEntityRequest
+	30, // 45: granary.app.v1.AppService.PreviewDeletion:input_type -> granary.app.v1.PreviewDeletionRequest
+	44, // 46: granary.app.v1.AppService.ExplainDecision:input_type -> granary.app.v1.ExplainDecisionRequest
+	45, // 47: granary.app.v1.AppService.ChangeLists:input_type -> granary.app.v1.ChangeListsRequest
+	46, // 48: granary.app.v1.AppService.GetLists:input_type -> granary.app.v1.GetListsRequest
+	47, // 49: granary.app.v1.AppService.EditList:input_type -> granary.app.v1.EditListRequest
+	48, // 50: granary.app.v1.AppService.ReplaceList:input_type -> granary.app.v1.ReplaceListRequest
+	49, // 51: granary.app.v1.AppService.GetListRows:input_type -> granary.app.v1.GetListRowsRequest
+	50, // 52: granary.app.v1.AppService.Rank:input_type -> granary.app.v1.RankRequest
+	7,  // 53: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
+	9,  // 54: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
+	11, // 55: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
+	13, // 56: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
+	51, // 57: granary.app.v1.AppService.GetAppStats:output_type -> granary.app.v1.GetAppStatsResponse
+	52, // 58: granary.app.v1.AppService.AcceptTraining:output_type -> granary.app.v1.AcceptTrainingResponse
+	15, // 59: granary.app.v1.AppService.RebuildApp:output_type -> granary.app.v1.RebuildAppResponse
+	17, // 60: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
+	20, // 61: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
+	22, // 62: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
+	24, // 63: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
+	26, // 64: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
+	28, // 65: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
+	31, // 66: granary.app.v1.AppService.PreviewDeletion:output_type -> granary.app.v1.PreviewDeletionResponse
+	53, // 67: granary.app.v1.AppService.ExplainDecision:output_type -> granary.app.v1.ExplainDecisionResponse
+	54, // 68: granary.app.v1.AppService.ChangeLists:output_type -> granary.app.v1.ChangeListsResponse
+	55, // 69: granary.app.v1.AppService.GetLists:output_type -> granary.app.v1.GetListsResponse
+	56, // 70: granary.app.v1.AppService.EditList:output_type -> granary.app.v1.EditListResponse
+	57, // 71: granary.app.v1.AppService.ReplaceList:output_type -> granary.app.v1.ReplaceListResponse
+	58, // 72: granary.app.v1.AppService.GetListRows:output_type -> granary.app.v1.GetListRowsResponse
+	59, // 73: granary.app.v1.AppService.Rank:output_type -> granary.app.v1.RankResponse
+	53, // [53:74] is the sub-list for method output_type
+	32, // [32:53] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_app_proto_init() }
@@ -2797,7 +2960,7 @@ func file_granary_app_v1_app_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_app_proto_rawDesc), len(file_granary_app_v1_app_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   32,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
