@@ -166,6 +166,20 @@ func TestErasureWithOwnersTakesTheKeysThatContainAPerson(t *testing.T) {
 	})
 }
 
+func TestErasureListsOnlyUnsharedKeysOfABackfill(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 1, cardsOnly)
+		r.send(sale("ada", "own"), sale("ada", "shared"), sale("bob", "shared"))
+		r.change(withShops)
+		for range 2 {
+			keys := r.erase("card", "ada").RemainingKeys
+			if len(keys) != 1 || keys[0].Key != "own" {
+				t.Errorf("got %v", keys)
+			}
+		}
+	})
+}
+
 func TestRepeatedErasureNamesARemovedEntity(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newLabelRig(t, 1, withShops)

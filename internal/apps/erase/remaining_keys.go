@@ -7,6 +7,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -68,39 +69,89 @@ func (s *survey) findKeptDependents(ctx context.Context) error {
 // findPersonalKeys reports the noted keys that nobody else is known to have used. They are never deleted, because a
 // shop with one customer looks the same.
 func (s *survey) findPersonalKeys(ctx context.Context) error {
+	unknown := map[*plan.Entity][]string{}
 	for _, key := range slices.Sorted(maps.Keys(s.named)) {
-		if s.isReported(key) || s.entityOf(key) == nil {
+		entity := s.entityOf(key)
+		if s.isReported(key) || entity == nil {
 			continue
 		}
-		personal, err := s.isPersonal(ctx, key, maxInspected/len(s.named))
+		use, err := s.readUse(ctx, key, maxInspected/len(s.named))
+		switch {
+		case err != nil:
+			return err
+		case use == personalUse:
+			s.personal = append(s.personal, key)
+		case use == unknownUse:
+			unknown[entity] = append(unknown[entity], key[len(entity.Prefix):])
+		}
+	}
+	for _, entity := range s.app.Active.Entities {
+		err := s.addUnshared(ctx, entity, unknown[entity])
 		if err != nil {
 			return err
 		}
-		if personal {
-			s.personal = append(s.personal, key)
-			s.reportKey(key, false)
-		}
+	}
+	for _, key := range s.personal {
+		s.reportKey(key, false)
 	}
 	return nil
 }
 
-// isPersonal reports whether a grain has a short history without events, whose senders are all reported or deleted.
-func (s *survey) isPersonal(ctx context.Context, key string, limit int) (bool, error) {
-	count, gone := 0, map[string]bool{}
+// addUnshared adds those of an entity's keys to the personal ones that no unreported owner's event has.
+func (s *survey) addUnshared(ctx context.Context, entity *plan.Entity, keys []string) error {
+	if len(keys) == 0 {
+		return nil
+	}
+	readers := s.references.Keys(entity.GrainName())
+	for event, err := range s.searchKeys(ctx, entity, readers, slices.Clone(keys)...) {
+		if err != nil {
+			return err
+		}
+		if s.isReported(event.Owner) {
+			continue
+		}
+		shared := plan.ReadKeys(readers[event.Type], event.Json)
+		keys = slices.DeleteFunc(keys, func(key string) bool { return slices.Contains(shared, key) })
+		if len(keys) == 0 {
+			break
+		}
+	}
+	for _, key := range keys {
+		s.personal = append(s.personal, entity.Prefix+key)
+	}
+	return nil
+}
+
+// keyUse is what a grain's history shows about the owners whose events it has counted.
+type keyUse int
+
+const (
+	otherUse    keyUse = iota // the history is empty, too long, or has someone else's data
+	personalUse               // all are reported or deleted
+	unknownUse                // a backfill or a combiner does not name them
+)
+
+func (s *survey) readUse(ctx context.Context, key string, limit int) (keyUse, error) {
+	use, count, gone := otherUse, 0, map[string]bool{}
 	for r, err := range s.records(ctx, key) {
 		if err != nil || count == limit || eventlog.JournaledRecord(r) != nil {
-			return false, err
+			return otherUse, err
 		}
 		count++
+		use = max(use, personalUse)
+		if r.Sender.Kind != app.EntityKind {
+			use = unknownUse
+			continue
+		}
 		sender := string(r.Sender.Key)
-		if r.Sender.Kind != app.EntityKind || sender == key || s.isReported(sender) || gone[sender] {
+		if sender == key || s.isReported(sender) || gone[sender] {
 			continue
 		}
 		others, err := s.existing(ctx, sender)
 		if err != nil || len(others) > 0 {
-			return false, err
+			return otherUse, err
 		}
 		gone[sender] = true
 	}
-	return count > 0, nil
+	return use, nil
 }
