@@ -294,7 +294,7 @@ entities:
   card:
     key: card
     features:
-      frauds: {count: fraud, over: 180d}
+      frauds: {count: fraud}  # a window would miss the dispute of an older payment
   account:  # amounts add up only within a currency
     key: [customer, currency]
     features:
@@ -375,9 +375,9 @@ tests:  # granary app test app.yaml
     - send: charge
       with: {data: {object: {id: ch_2, payment_method_details: {card: {fingerprint: f}}}}}
       expect: {rule: known_fraud, failed: []}
-  an early notice of fraud marks the card, and a won dispute clears it:
+  a notice of fraud marks the card at any age, and a won dispute clears it:
     - {send: charge, with: {data: {object: {id: ch_1, customer: ada, payment_method_details: {card: {fingerprint: f}}}}}}
-    - {send: report, with: {type: radar.early_fraud_warning.created, data: {object: {charge: ch_1}}}}
+    - {send: report, with: {type: radar.early_fraud_warning.created, data: {object: {charge: ch_1}}}, after: 400d}
     - {get: card, key: f, expect: {features: {frauds: 1}}}
     - {send: report, with: {type: charge.dispute.closed, data: {object: {charge: ch_1, reason: fraudulent, status: won}}}}
     - {send: reinstatement, with: {data: {object: {id: dp_1, charge: ch_1, reason: fraudulent, amount: 600}}}}
@@ -472,7 +472,7 @@ entities:
     key: card
     features:
       customers: {distinct: payment.customer, over: 30d}
-      frauds: {count: fraud, over: 180d}
+      frauds: {count: fraud}  # a window would miss the dispute of an older payment
   device:
     key: device
     features:
@@ -524,6 +524,10 @@ tests:  # granary app test app.yaml
     - {send: report, with: {type: charge.dispute.closed, data: {object: {charge: ch_2, reason: fraudulent, status: lost}}}}
     - {get: card, key: c1, expect: {features: {frauds: 0}}}
     - {get: card, key: c2, expect: {features: {frauds: 1}}}
+  a dispute counts however old its payment is:
+    - {send: payment, with: {id: ch_1, customer: eve, card: c1, cents: 900}}
+    - {send: report, with: {type: charge.dispute.created, data: {object: {charge: ch_1, reason: fraudulent}}}, after: 400d}
+    - {send: payment, with: {id: try2, customer: bob, card: c1, cents: 900}, expect: {rule: known_fraud}}
   a lost parcel is no fraud:
     - {send: payment, with: {id: try1, customer: ada, card: c1, cents: 900}}
     - {send: charge, with: {data: {object: {id: ch_1, metadata: {attempt: try1}}}}}
@@ -550,18 +554,31 @@ events:
       price: double
       stock: int
       partial: {type: bool, value: "(has(stock) || has(price)) && !has(parent) && !has(category)"}
+      shop: {type: string, value: "'main'"}
     replaces: true  # a row is the item's whole record, unless it has only the stock or the price
   # visitor is a browser's cookie. Add user, the account, once it has logged in.
-  view: {fields: {at: time, visitor: string, item: string}, time: at, store: declared}
+  view: {fields: {at: time, visitor: string, user: string, item: string}, time: at, store: declared}
   login: {fields: {visitor: string, user: string}, store: declared}
   ban: {fields: {visitor: string, user: string, item: string}, store: declared}  # "never show me this"
-  # Requests for lists, and clicks on their items.
-  home: {fields: {id: string, visitor: string, user: string, category: string, max_price: double}, id: id}
-  similar: {fields: {id: string, visitor: string, user: string, page: string}, id: id}
-  cart: {fields: {id: string, visitor: string, user: string, contents: [string]}, id: id}
-  click: {fields: {list: string, visitor: string, item: string}, store: declared}
-  similar_click: {fields: {list: string, visitor: string, item: string}, store: declared}
-  cart_click: {fields: {list: string, visitor: string, item: string}, store: declared}
+  # Requests for lists, and clicks on their items. A click without a visitor could not be erased with the person.
+  home:
+    fields:
+      {id: string, visitor: string, user: string, category: string, max_price: double,
+       shop: {type: string, value: "'main'"}}
+    id: id
+  similar:
+    fields: {id: string, visitor: string, user: string, page: string, shop: {type: string, value: "'main'"}}
+    id: id
+  cart:
+    fields: {id: string, visitor: string, user: string, contents: [string], shop: {type: string, value: "'main'"}}
+    id: id
+  click: {fields: {list: string, visitor: {type: string, required: true}, user: string, item: string}, store: declared}
+  similar_click:
+    fields: {list: string, visitor: {type: string, required: true}, user: string, item: string}
+    store: declared
+  cart_click:
+    fields: {list: string, visitor: {type: string, required: true}, user: string, item: string}
+    store: declared
   order:
     fields: {id: string, at: time, visitor: string, user: string, items: [string], cents: int, currency: string}
     id: id           # a redelivery counts once,
@@ -599,8 +616,16 @@ entities:
       visitors: {distinct: view.visitor, over: 7d}    # popularity, in which a crawler counts once
       also: {together: view.item, by: visitor, n: 64, damped: true}  # what the same visitors viewed
       with: {together: order.items, by: visitor}                     # and ordered
+  shop:  # one key for the whole catalogue
+    key: shop
+    stale: 1s
+    features:
+      first_record: {first: catalog.item, where: "has(category) || has(parent)"}
 
-derive:  # unlike exclude, a condition also hides the item while the bans cannot be read
+derive:
+  # A price lists a new key only in a shop without categories and parents. Elsewhere it is an update of an unknown key.
+  known: has(item.catalog_delisted) || !has(shop.first_record)
+  # Unlike exclude, a condition also hides the item while the bans cannot be read.
   banned: (has(visitor.banned) && item in visitor.banned) || (has(user) && has(user.banned) && item in user.banned)
 
 labels:
@@ -622,12 +647,13 @@ rank:
       - {item.with: user.bought}
       - {visitor.seen: user.cookies}  # what the user viewed in other browsers, also as a guest
       - {current: item.visitors, match: {item.category: category}}
-    exclude: [visitor.seen, visitor.bought, user.bought, visitor.banned, user.banned]
+    exclude: [visitor.seen, visitor.bought, user.bought, visitor.banned, user.banned,
+              {visitor.bought: user.cookies}, {visitor.banned: user.cookies}]
     pin: lists.promoted        # these take their positions
     product: item.parent       # a block or an exclusion covers all sizes
     at_most: {item.parent: 1}  # one size of each product
     where: >-
-      (has(item.catalog_delisted) || has(item.price)) &&
+      (has(item.catalog_delisted) || has(item.price)) && known &&
       item.stock > 0 && !banned && (!has(max_price) || item.price <= max_price) &&
       (!has(category) || item.category == category)
     score: {control: source.score, learnt: ctr}
@@ -638,17 +664,19 @@ rank:
   similar:
     each: item
     from: [{item.also: page}, {current: item.visitors}]
-    exclude: [page, visitor.bought, user.bought, visitor.banned, user.banned]
+    exclude: [page, visitor.bought, user.bought, visitor.banned, user.banned,
+              {visitor.bought: user.cookies}, {visitor.banned: user.cookies}]
     product: item.parent
     at_most: {item.parent: 1}
-    where: (has(item.catalog_delisted) || has(item.price)) && item.stock > 0 && !banned
+    where: (has(item.catalog_delisted) || has(item.price)) && known && item.stock > 0 && !banned
   cart:
     each: item
     from: [{item.with: contents}, {current: item.visitors}]
-    exclude: [contents, visitor.bought, user.bought, visitor.banned, user.banned]
+    exclude: [contents, visitor.bought, user.bought, visitor.banned, user.banned,
+              {visitor.bought: user.cookies}, {visitor.banned: user.cookies}]
     product: item.parent
     at_most: {item.parent: 1}
-    where: (has(item.catalog_delisted) || has(item.price)) && item.stock > 0 && !banned
+    where: (has(item.catalog_delisted) || has(item.price)) && known && item.stock > 0 && !banned
 
 tests:  # granary app test app.yaml
   a visitor gets what others viewed with the same item:
@@ -686,6 +714,13 @@ tests:  # granary app test app.yaml
   a stock update does not list an unknown key:
     - {send: catalog, with: {item: unreleased, stock: 50}}
     - {rank: home, with: {visitor: ada, items: [unreleased]}, expect: {items: []}}
+    - {rank: similar, with: {visitor: ada, page: tent}, expect: {items: []}}
+    - {rank: cart, with: {visitor: ada, contents: [tent]}, expect: {items: []}}
+  a price lists no unknown key once the catalogue has categories:
+    - {send: catalog, with: {item: helmet, category: cycling, price: 40, stock: 6}}
+    - {block: item, key: helmet}
+    - {send: catalog, with: {item: HELMET-M, price: 15, stock: 2}}
+    - {rank: home, with: {visitor: ada}, expect: {items: []}}
     - {rank: similar, with: {visitor: ada, page: tent}, expect: {items: []}}
     - {rank: cart, with: {visitor: ada, contents: [tent]}, expect: {items: []}}
   a blocked product stays hidden in all sizes after a new price:
@@ -726,6 +761,14 @@ tests:  # granary app test app.yaml
     - {rank: home, with: {id: a, visitor: laptop, user: ada}, expect: {items: [mug-1, mug-2]}}
     - {send: login, with: {visitor: phone, user: ada}}
     - {rank: home, with: {id: b, visitor: laptop, user: ada}, expect: {items: [mug-2, mug-1]}}
+  a guest's bans and orders follow them after a login:
+    - {send: catalog, with: {item: mug-$n, category: kitchen, price: 9, stock: 6}, repeat: 3}
+    - {send: ban, with: {visitor: phone, item: mug-1}}
+    - {send: order, with: {id: o1, visitor: phone, items: [mug-2], cents: 900}}
+    - {send: login, with: {visitor: phone, user: ada}}
+    - {rank: home, with: {visitor: laptop, user: ada}, expect: {items: [mug-3]}}
+    - {rank: similar, with: {visitor: laptop, user: ada, page: tent}, expect: {items: [mug-3]}}
+    - {rank: cart, with: {visitor: laptop, user: ada}, expect: {items: [mug-3]}}
   a ban hides an item from that shopper alone:
     - {send: catalog, with: {item: mug-$n, category: kitchen, price: 9, stock: 6}, repeat: 2}
     - {send: ban, with: {visitor: phone, user: ada, item: mug-1}}
