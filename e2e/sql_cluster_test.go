@@ -148,6 +148,7 @@ func (c *sqlCluster) await(query, want string) {
 		} else if time.Now().After(deadline) {
 			c.t.Fatalf("%s: got %q, %v; want %s", query, out, err, want)
 		}
+		c.next-- // the same node again, so that three calls wait for all three
 	}
 }
 
