@@ -137,8 +137,8 @@ func TestItemReturnsWithItsOldRowTime(t *testing.T) {
 	const two = one + "b,1,2024-01-02T00:00:00Z\n"
 	f.live("view", `{"item":"a"}`)
 	f.live("view", `{"item":"b"}`)
-	for range 2 {
-		f.expectFeed(one+"c,1,2024-01-01T00:00:00Z\n", Report{Published: 2, Removed: 1})
+	for _, want := range []Report{{Published: 2, HiddenKeys: 1}, {Published: 2, Removed: 1}} {
+		f.expectFeed(one+"c,1,2024-01-01T00:00:00Z\n", want)
 		f.expectStock("1 -")
 		f.expectFeed(two, Report{Published: 2, Removed: 1})
 		f.expectStock("1 1 -")

@@ -3,6 +3,7 @@ package testapp
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -29,6 +30,7 @@ func (c *Client) SampleNothing(router routing.Router) {
 			app.ModelGrain(plan.LabelKey(c.App, l.Id)))
 		c.check(err)
 	}
+	time.Sleep(app.MaxAge) // the node's copies of the samplers expire
 }
 
 // Compact seals all history, and waits for its columnar copies.
