@@ -112,7 +112,7 @@ quietly "$binary" app init --template store --dir store
 awk -v now="$now" -f store/views.awk >store/views.csv
 granary app apply store/app.yaml >/dev/null
 quietly granary import app store catalog store/catalog.csv
-quietly granary import app store view store/views.csv
+quietly granary import app store view store/views.csv --map user=
 await stove granary app get store item tent
 show sed -n '/^rank:/,/^$/p' store/app.yaml
 rank() { show granary app rank store home '{"visitor":"ada","category":"camping","max_price":100}' --fresh; }
