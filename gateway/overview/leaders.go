@@ -45,9 +45,20 @@ func (v *View) leaderWarnings() (all []*granaryv1.Warning) {
 		all = append(all, &granaryv1.Warning{Condition: "leaders_outside_zones", NodeId: v.Self,
 			Message: fmt.Sprintf("%s led outside the preferred zones (%s)", of(outside, len(v.Shards), "are", "is"),
 				strings.Join(v.LeaderZones, ", ")),
-			Remedy: "if this lasts, repair or uncordon the nodes there, or choose others with granary node prefer-zones"})
+			Remedy: "if this lasts, add, repair or uncordon nodes there, or choose others with granary node prefer-zones"})
 	}
 	return all
+}
+
+// preferenceWarnings warns if the preferred zones would be empty without a node.
+func (v *View) preferenceWarnings(without uint64) []*granaryv1.Warning {
+	remains := func(n Node) bool { return n.ID != without && n.Drain == Stays && slices.Contains(v.LeaderZones, n.Zone) }
+	if len(v.LeaderZones) == 0 || slices.ContainsFunc(v.Nodes, remains) {
+		return nil
+	}
+	return []*granaryv1.Warning{{Condition: "leaders_outside_zones", NodeId: without,
+		Message: fmt.Sprintf("without node %d, no node is in a preferred zone", without),
+		Remedy:  "add a node there, or choose other zones with granary node prefer-zones"}}
 }
 
 func (v *View) cordonNotice() string {

@@ -42,6 +42,32 @@ func (v *View) lostWith(zone string) (shards int, meta bool) {
 	return shards, lost(&Shard{Replicas: v.MetaReplicas})
 }
 
+// withoutQuorum counts the shards that cannot commit, because too many of their voters are down.
+func (v *View) withoutQuorum() (count int) {
+	down := map[uint64]bool{}
+	for _, n := range v.Nodes {
+		down[n.ID] = n.Status == Down
+	}
+	placed := func(Replica) bool { return true }
+	running := func(r Replica) bool { return !down[r.Node] }
+	for i := range v.Shards {
+		s := &v.Shards[i]
+		count += int(one(spareVotes(s, placed) >= 0 && spareVotes(s, running) < 0))
+	}
+	return count
+}
+
+// quorumWarnings reports a lost quorum, or else the zones that put one at risk.
+func (v *View) quorumWarnings() []*granaryv1.Warning {
+	lost := v.withoutQuorum()
+	if lost == 0 {
+		return v.zoneWarnings()
+	}
+	return []*granaryv1.Warning{{Condition: "quorum_lost", NodeId: v.Self,
+		Message: of(lost, len(v.Shards), "have", "has") + " no quorum among the nodes that this one can reach",
+		Remedy:  "start or reconnect the nodes that are down; only if they are lost for good, see granary recover --help"}}
+}
+
 func (v *View) zoneWarnings() (all []*granaryv1.Warning) {
 	for _, zone := range v.CriticalZones() {
 		effect := "the meta group, which places replicas and announces leaders"
@@ -101,6 +127,10 @@ func (v *View) crowdedZones(without uint64) (crowded []string) {
 
 // DrainWarnings returns the risks of running without a node.
 func (v *View) DrainWarnings(node uint64) []*granaryv1.Warning {
+	return slices.Concat(v.crowdingWarnings(node), v.preferenceWarnings(node))
+}
+
+func (v *View) crowdingWarnings(node uint64) []*granaryv1.Warning {
 	crowded := v.crowdedZones(node)
 	if len(crowded) == 0 {
 		return nil

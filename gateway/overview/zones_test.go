@@ -84,3 +84,21 @@ func TestLeadersAgainstThePreference(t *testing.T) {
 		t.Error("a degraded or cordoned node is taken for a successor")
 	}
 }
+
+func TestLostQuorumReplacesTheZoneWarning(t *testing.T) {
+	v := zoned("baa", 3)
+	v.Nodes[1].Status = Down
+	expectWarning(t, v, "would stop")
+	v.Nodes[2].Status = Down
+	if got := v.Warnings(); len(got) != 1 || got[0].Condition != "quorum_lost" {
+		t.Errorf("the warnings are %v", got)
+	}
+}
+
+func TestDrainOfTheLastPreferredNodeWarns(t *testing.T) {
+	v := zoned("abcd", 3)
+	v.LeaderZones = []string{"d"}
+	if last, other := v.DrainWarnings(4), v.DrainWarnings(1); len(last) != 1 || len(other) != 0 {
+		t.Errorf("got %v for the preferred node, and %v for another", last, other)
+	}
+}
