@@ -137,7 +137,8 @@ func (s *store) reactions(requests []event, lists []*appv1.Ranking) []batch {
 			clicks.events = append(clicks.events, event{"list": list.Id, "visitor": requests[i]["visitor"], "item": item.Key})
 			if s.random.IntN(3) == 0 {
 				orders.events = append(orders.events, event{"list": list.Id, "visitor": requests[i]["visitor"],
-					"id": list.Id + "-" + item.Key, "items": []string{item.Key}, "cents": 100 * price, "currency": "EUR"})
+					"user": fmt.Sprint("user-", requests[i]["visitor"]), "id": list.Id + "-" + item.Key,
+					"items": []string{item.Key}, "cents": 100 * price, "currency": "EUR"})
 			}
 		}
 	}
