@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path"
+	"runtime/debug"
 	"strings"
 	"testing/synctest"
 	"time"
@@ -189,6 +190,9 @@ func (w *world) sync(disk *Disk, name string) error {
 	}
 	if w.yield != nil {
 		return nil // how often a purge syncs depends on the store's goroutines
+	}
+	if strings.Contains(string(debug.Stack()), ".rotateWAL(") {
+		return nil // Pebble's unseeded skiplist heights decide which write fills a memtable
 	}
 	if p.fail && !w.rounds {
 		return nil // the store ends its process in the middle of an image, and this one with it
