@@ -64,6 +64,8 @@ func (c *checker) compare(e ast.Expr, how comparison, x, y value) {
 // mismatch describes why comparing x with y does not do what it seems to, or returns "".
 func mismatch(how comparison, x, y value) string {
 	switch {
+	case x.json && (y.isNumber() || truthValue.MatchString(y.literal)):
+		return jsonAsNumber(x)
 	case x.isTime() && y.isNumber():
 		return "this compares a time, which is text, with a number; quote a date, as in '2024-03-01', " +
 			"or convert with unixepoch(TIME) or datetime(SECONDS, 'unixepoch')"

@@ -24,7 +24,7 @@ func (c *checker) value(s *scope, expr ast.Expr) value {
 	case *ast.ParenExpr:
 		return c.value(s, e.X)
 	case *ast.UnaryExpr:
-		return c.unary(e, c.value(s, e.X))
+		return c.unary(e, c.operand(s, e.X))
 	case *ast.BinaryExpr:
 		return c.binary(s, e)
 	case *ast.CastExpr:
@@ -48,6 +48,23 @@ func (c *checker) values(s *scope, list []ast.Expr) (values []value) {
 		values = append(values, c.value(s, e))
 	}
 	return values
+}
+
+// operand is [checker.value] for an expression that is read as a number or a truth value.
+func (c *checker) operand(s *scope, expr ast.Expr) value {
+	v := c.value(s, expr)
+	if v.json {
+		return c.warn(expr, "%s", jsonAsNumber(v))
+	}
+	return v
+}
+
+func jsonAsNumber(v value) string {
+	const problem = "the column is JSON, and a list or an object counts as 0 or false; "
+	if v.label != "" {
+		return problem + "the label of that name is " + v.label
+	}
+	return problem + "take a member with ->>, or use json_array_length"
 }
 
 // visit checks the children of a node that has no rule of its own.
@@ -74,7 +91,11 @@ func (c *checker) choice(s *scope, e *ast.CaseExpr) value {
 	operand := c.value(s, e.Operand)
 	var results []value
 	for _, when := range e.Whens {
-		c.compare(e, equality, operand, c.value(s, when.When))
+		if e.Operand == nil {
+			c.operand(s, when.When)
+		} else {
+			c.compare(e, equality, operand, c.value(s, when.When))
+		}
 		results = append(results, c.value(s, when.Then))
 	}
 	return computed(append(results, c.value(s, e.Else))...)
@@ -104,16 +125,18 @@ func (c *checker) binary(s *scope, e *ast.BinaryExpr) value {
 	if e.Op == ast.OpMul && inner != nil && c.text(inner.Y) == c.text(e.Y) { // n / 10 * 10 is a bucket
 		c.wantsFraction[inner] = false
 	}
-	x, y := c.value(s, e.X), c.value(s, e.Y)
 	switch e.Op {
 	case ast.OpAdd, ast.OpSub, ast.OpMul, ast.OpDiv, ast.OpMod:
-		return c.arithmetic(e, x, y)
+		return c.arithmetic(e, c.operand(s, e.X), c.operand(s, e.Y))
 	case ast.OpEq, ast.OpNe:
-		c.compare(e, equality, x, y)
+		c.compare(e, equality, c.value(s, e.X), c.value(s, e.Y))
 	case ast.OpLt, ast.OpLe, ast.OpGt, ast.OpGe:
-		c.compare(e, order, x, y)
+		c.compare(e, order, c.value(s, e.X), c.value(s, e.Y))
 	case ast.OpAnd, ast.OpOr:
+		c.operand(s, e.X)
+		c.operand(s, e.Y)
 	default:
+		c.visit(s, e)
 		return value{}
 	}
 	return value{class: boolean}
@@ -149,6 +172,27 @@ func (c *checker) arithmetic(e *ast.BinaryExpr, x, y value) value {
 		result.class = x.class
 	}
 	return result
+}
+
+// wantFraction records whether the divisions that an expression can yield should keep their fractions.
+func (c *checker) wantFraction(expr ast.Expr, wanted bool) {
+	var branches []ast.Expr
+	switch e := unwrap(expr).(type) {
+	case *ast.BinaryExpr:
+		c.wantsFraction[e] = wanted
+	case *ast.CaseExpr:
+		branches = append(branches, e.Else)
+		for _, when := range e.Whens {
+			branches = append(branches, when.Then)
+		}
+	case *ast.FuncCall:
+		if slices.Contains([]string{"iif", "if", "coalesce", "ifnull", "abs"}, nameOf(e.Name)) {
+			branches = e.Args
+		}
+	}
+	for _, branch := range branches {
+		c.wantFraction(branch, wanted)
+	}
 }
 
 // losesFraction tells ratios from buckets, such as cents / 1000, which divide a row's value by a constant.
@@ -198,7 +242,7 @@ func (c *checker) cast(s *scope, e *ast.CastExpr) value {
 		name = strings.ToLower(e.Type.Name)
 	}
 	if integerType.MatchString(name) || floatType.MatchString(name) {
-		c.wantsFraction[unwrap(e.X)] = floatType.MatchString(name)
+		c.wantFraction(e.X, floatType.MatchString(name))
 	}
 	x := c.value(s, e.X)
 	result := value{class: float, affinity: true, constant: x.constant, total: x.total}
@@ -215,6 +259,8 @@ func (c *checker) cast(s *scope, e *ast.CastExpr) value {
 		return c.warn(e, noSuchType+"write %v = 'true'", e.X)
 	case textType.MatchString(name), blobType.MatchString(name):
 		return value{}
+	case x.json:
+		return c.warn(e, "%s", jsonAsNumber(x))
 	case x.isTime():
 		return c.warn(e, yearOnly+"write unixepoch(%v) for seconds, or date_part('year', %[1]v)", e.X)
 	case x.class == unixTime || x.class == julianDay:

@@ -9,14 +9,17 @@ import (
 func (c *checker) call(s *scope, e *ast.FuncCall) value {
 	name := nameOf(e.Name)
 	if len(e.Args) > 0 && slices.Contains([]string{"floor", "trunc", "round", "ceil", "ceiling", "sum", "avg"}, name) {
-		c.wantsFraction[unwrap(e.Args[0])] = name != "floor" && name != "trunc"
+		c.wantFraction(e.Args[0], name != "floor" && name != "trunc")
 	}
 	args := c.values(s, e.Args)
-	c.value(s, e.Filter)
+	c.operand(s, e.Filter)
 	if e.Over != nil {
 		c.window(s, e.Over)
 	}
 	first := argument(args, 0)
+	if first.json && slices.Contains([]string{"sum", "total", "avg", "count_if", "iif", "if"}, name) {
+		return c.warn(e.Args[0], "%s", jsonAsNumber(first))
+	}
 	switch name {
 	case "date", "time", "datetime", "unixepoch", "julianday":
 		return c.sqliteTime(e, 0, args, timeClasses[name])
@@ -61,12 +64,19 @@ func (c *checker) numericCall(e *ast.FuncCall, name string, args []value) value 
 		return c.warn(e, "%s takes numbers, but a time is text; pass unixepoch(%v), or use date_trunc", name, e.Args[i])
 	}
 	switch first := argument(args, 0); {
+	case name == "round" && len(args) == 2 && isNegative(e.Args[1]):
+		return c.warn(e, "round ignores negative digits; for thousands, write round((%v) / 1000.0) * 1000", e.Args[0])
 	case first.isInteger() && (name == "sum" || name == "abs"):
 		return value{class: integer, total: name == "sum"}
 	case first.class == unixTime || first.class == julianDay:
 		return value{class: first.class}
 	}
 	return value{class: float}
+}
+
+func isNegative(expr ast.Expr) bool {
+	e, isUnary := unwrap(expr).(*ast.UnaryExpr)
+	return isUnary && e.Op == ast.OpMinus
 }
 
 // ordering is the last term of a window's ORDER BY. A RANGE with an offset has only one.

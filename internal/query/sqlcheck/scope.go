@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/sqlc-dev/meyer/ast"
+
+	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
 // maxWork bounds the columns that a check visits, because nested stars multiply them. Later names are unknown.
@@ -95,11 +97,14 @@ func (c *checker) core(outer *scope, core ast.SelectCore) []column {
 		s.windows[nameOf(w.Name)] = c.window(s, w)
 	}
 	s.results = c.results(s, q.Columns)
-	c.values(s, slices.Concat(conditions, []ast.Expr{q.Where, q.Having}, q.GroupBy))
+	c.values(s, conditions)
+	c.operand(s, q.Where)
+	c.operand(s, q.Having)
+	c.values(s, q.GroupBy)
 	for _, term := range q.OrderBy {
 		c.value(s, term.Expr)
 	}
-	c.ungrouped(q)
+	c.ungrouped(s, q)
 	return s.results
 }
 
@@ -139,12 +144,24 @@ func (c *checker) table(s *scope, name string) (columns []column) {
 	if c.work > maxWork {
 		return nil
 	}
-	for _, declared := range c.schema(name) {
+	schema := c.schema(name)
+	for _, declared := range schema {
 		v := value{class: columnClasses[declared.Type], affinity: true, choices: declared.Choices}
+		if declared.Type == sqlv1.ColumnType_COLUMN_TYPE_JSON {
+			v.json, v.label = true, labelColumn(schema, declared.Name)
+		}
 		columns = append(columns, column{v, strings.ToLower(declared.Name), declared.Hidden})
 	}
 	c.spend(len(columns))
 	return columns
+}
+
+// labelColumn returns the column of the label with that name, or "".
+func labelColumn(schema []Column, name string) string {
+	if slices.ContainsFunc(schema, func(c Column) bool { return c.Hidden && c.Name == "_"+name }) {
+		return "_" + name
+	}
+	return ""
 }
 
 func (c *checker) results(s *scope, list []*ast.ResultColumn) (results []column) {

@@ -44,6 +44,9 @@ type value struct {
 	decimal bool
 	// choices has the values of an enum column.
 	choices []string
+	// json is set for a JSON column, and label names the hidden column of a label with the same name.
+	json  bool
+	label string
 	// local is set for the result of timezone.
 	local bool
 	// current is set for the date or time at which the statement runs.
