@@ -225,6 +225,9 @@ func markOf(o order, index int, fact plan.Fact, cause *pb.Label, u use) contribu
 	if cause.Untimed { // its time is not comparable to the times of imported events
 		at.time = o.time + max(0, cause.Arrived-o.arrived)
 	}
+	if cause.Untimed && u.has(pastSamples) && cause.Arrived > o.arrived {
+		u |= untimed
+	}
 	// The labels that have waited for the event or for their alias keep their order.
 	if met := max(o.arrived, cause.Claimed); u.has(liveSamples) && cause.Arrived < met {
 		at.time, at.arrived = o.time, met

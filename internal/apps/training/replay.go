@@ -24,6 +24,8 @@ const (
 	// decided marks an event with a decision, and owned one that the key stores.
 	decided
 	owned
+	// untimed marks a label without a time of its own that arrived after its event.
+	untimed
 	// paired marks the pairs that an event causes. It is the highest bit, so they follow the row of that event.
 	paired
 )
@@ -48,6 +50,7 @@ func (c *computation) replayByTime(ctx context.Context) error {
 	defer c.byKey.Close()
 	var current lives
 	var currentKey string
+	var held heldMarks
 	for record, err := range c.byKey.All() {
 		err = c.step(ctx, err)
 		if err != nil {
@@ -56,7 +59,7 @@ func (c *computation) replayByTime(ctx context.Context) error {
 		r := extsort.Record(record)
 		key, index := r.NextText(), r.NextInt()
 		if key != currentKey {
-			current, currentKey = lives{}, key
+			current, currentKey, held = lives{}, key, heldMarks{}
 		}
 		if index == arrivalPart {
 			current.arrive(r)
@@ -68,6 +71,7 @@ func (c *computation) replayByTime(ctx context.Context) error {
 		if eval.Predates(event, life.Born, life.TTL) {
 			continue
 		}
+		held.release(event)
 		if u.has(pastRow) {
 			err = c.addFeatures(state, nil, arrival{key, life.Born, index, o}, e.pastQueries, o.arrived)
 		}
@@ -77,7 +81,11 @@ func (c *computation) replayByTime(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if c.uses.has(pastRow) && u.has(pastSamples) {
+		switch {
+		case !c.uses.has(pastRow) || !u.has(pastSamples):
+		case u.has(untimed):
+			held.hold(o.arrived, state, r)
+		default:
 			aggregate.Of(state).Apply(&pb.Update{Samples: r})
 		}
 	}

@@ -125,3 +125,11 @@ func TestVeryLateRowSeesWhatHadArrived(t *testing.T) {
 		}
 	}
 }
+
+func TestLabelWithoutATimeLeavesImportedRowsComplete(t *testing.T) {
+	const day = 86400
+	events := asHistory([]Event{arriving("a", day, 100*day), arriving("b", 6*day, 100*day),
+		arriving("c", 14*day, 100*day), arriving("d", 20*day, 100*day), badLabel(`"id":"a"`, 100*day+1),
+		arriving("e", 30*day, 100*day+2), arriving("f", 40*day, 100*day+2)})
+	expectColumn(t, labelled, badColumn, events, "0 0 0 0 1 1")
+}
