@@ -52,6 +52,18 @@ func TestErasureTakesTheKeysThatContainAnOwner(t *testing.T) {
 	})
 }
 
+func TestErasureTakesTheDependentKeysOfRemovedEntities(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newLabelRig(t, 2, withDependents)
+		r.send(`{"id":"1","card":"ada","shop":"x"}`, `{"id":"2","card":"bob","shop":"ada"}`)
+		r.change(cardsOnly)
+		r.wantKeys(true, "twin/ada", "pair/ada/x", "guest/x/ada")
+		r.wantErasure("card/ada", false, "")
+		r.wantKeys(false, "twin/ada", "pair/ada/x", "guest/x/ada")
+		r.wantKeys(true, "twin/bob", "pair/bob/ada", "guest/ada/bob", "shop/ada")
+	})
+}
+
 func TestErasureReportsADependentKeyThatStoresEvents(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newLabelRig(t, 2, withDependents)

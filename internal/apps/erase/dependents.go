@@ -12,7 +12,7 @@ import (
 // dependentsOf returns the keys of other entities that contain an owner's grain key. It lists them instead of reading
 // the owner's history, which may have expired, and is gone when a failed deletion is repeated.
 func (s *survey) dependentsOf(ctx context.Context, entity *plan.Entity, key string) (all []string, _ error) {
-	for _, d := range s.app.Dependents(entity, key, s.isPerson) {
+	for _, d := range s.app.Dependents(s.app.State, entity, key, s.isPerson) {
 		if len(entity.Roles) < 2 && len(plan.GenerationsOf(s.app.State, d.Entity.GrainName())) == 1 {
 			s.cleared = appendNew(s.cleared, d.Entity.Name)
 		}

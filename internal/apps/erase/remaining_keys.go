@@ -47,7 +47,7 @@ func (s *survey) findKeptDependents(ctx context.Context) error {
 		return nil
 	}
 	var all []string
-	for _, d := range s.app.Dependents(s.entity, s.key, true) {
+	for _, d := range s.app.Dependents(s.app.State, s.entity, s.key, true) {
 		if slices.Contains(s.cleared, d.Entity.Name) {
 			continue
 		}

@@ -1,6 +1,12 @@
 package plan
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
 
 // KeyPattern selects the keys of an entity by some of their parts.
 type KeyPattern struct {
@@ -23,7 +29,8 @@ func (p KeyPattern) Prefix() string {
 // Matches takes a grain key of the entity.
 func (p KeyPattern) Matches(grainKey string) bool {
 	parts, err := p.Entity.KeyValues(grainKey[len(p.Entity.Prefix):])
-	return err == nil && slices.EqualFunc(p.parts, parts, func(want, got any) bool { return want == nil || want == got })
+	matches := func(want, got any) bool { return want == nil || keyText(want) == keyText(got) }
+	return err == nil && slices.EqualFunc(p.parts, parts, matches)
 }
 
 func (p KeyPattern) equal(other KeyPattern) bool {
@@ -33,8 +40,9 @@ func (p KeyPattern) equal(other KeyPattern) bool {
 // Dependents returns other entities' keys that contain a valid grain key, such as [customer, currency] for a customer.
 // Unless the key is known to be a person's, only the first owner of an event has any: the key of a shop or a device
 // stays in its customers' events anyway.
-func (a *App) Dependents(entity *Entity, grainKey string, isPerson bool) (all []KeyPattern) {
+func (a *App) Dependents(state *pb.App, entity *Entity, grainKey string, isPerson bool) (all []KeyPattern) {
 	values, _ := entity.KeyValues(grainKey[len(entity.Prefix):])
+	retired := a.retiredBesides(state, entity)
 	for _, e := range slices.Concat(a.Active.Events, a.Newest().Events) {
 		subjects := e.owners[:min(1, len(e.owners))]
 		if isPerson {
@@ -44,9 +52,9 @@ func (a *App) Dependents(entity *Entity, grainKey string, isPerson bool) (all []
 			if subject.Prefix != entity.Prefix {
 				continue
 			}
-			for _, t := range e.Targets {
-				p, ok := t.keysContaining(subject, values)
-				if ok && t.Prefix != entity.Prefix && !slices.ContainsFunc(all, p.equal) {
+			for _, n := range slices.Concat(e.namings(), retired) {
+				p, ok := n.keysContaining(e.keyOf(subject), values)
+				if ok && n.entity.Prefix != entity.Prefix && !slices.ContainsFunc(all, p.equal) {
 					all = append(all, p)
 				}
 			}
@@ -55,12 +63,51 @@ func (a *App) Dependents(entity *Entity, grainKey string, isPerson bool) (all []
 	return all
 }
 
-// keysContaining reports false unless the target's key has the fields of an owner's key.
-func (t *Target) keysContaining(owner *Target, values Row) (KeyPattern, bool) {
-	p := KeyPattern{Entity: t.Entity, parts: make(Row, len(t.KeyFields))}
-	for i, field := range owner.KeyFields {
-		position := slices.Index(t.KeyFields, field)
-		if position < 0 {
+// naming is the fields by which an event names an entity.
+type naming struct {
+	entity *Entity
+	key    []*appv1.Field
+}
+
+func (e *Event) keyOf(t *Target) (key []*appv1.Field) {
+	for _, i := range t.KeyFields {
+		key = append(key, e.Fields[i])
+	}
+	return key
+}
+
+func (e *Event) namings() (all []naming) {
+	for _, t := range e.Targets {
+		all = append(all, naming{t.Entity, e.keyOf(t)})
+	}
+	return all
+}
+
+// retiredBesides returns the namings of removed entities and replaced keys, whose grains remain. It leaves out the
+// earlier forms of one entity, because an equal key of those may be someone else.
+func (a *App) retiredBesides(state *pb.App, entity *Entity) (all []naming) {
+	skipped := slices.Concat(a.Active.Entities, a.Newest().Entities, GenerationsOf(state, entity.GrainName()),
+		Predecessors(state, entity))
+	for _, g := range Generations(state) {
+		retired := &Entity{EntitySpec: g.Entities[0], Prefix: Prefix(g.App, g.Entities[0])}
+		if slices.ContainsFunc(skipped, func(e *Entity) bool { return e.Prefix == retired.Prefix }) {
+			continue
+		}
+		for _, event := range g.Events {
+			for _, role := range spec.Roles(event, retired.EntitySpec) {
+				all = append(all, naming{retired, role.Key})
+			}
+		}
+	}
+	return all
+}
+
+// keysContaining reports false unless the naming has the fields of an owner's key.
+func (n naming) keysContaining(owner []*appv1.Field, values Row) (KeyPattern, bool) {
+	p := KeyPattern{Entity: n.entity, parts: make(Row, len(n.key))}
+	for i, field := range owner {
+		position := spec.Index(n.key, field.Name)
+		if position < 0 || !sameSource(n.key[position], field) {
 			return p, false
 		}
 		p.parts[position] = values[i]

@@ -55,8 +55,8 @@ func (v *Version) Parties(event, json string) (keys []string) {
 
 // extends reports whether the target's key has all fields of another's, and more.
 func (t *Target) extends(other *Target) bool {
-	_, contains := t.keysContaining(other, make(Row, len(other.KeyFields)))
-	return contains && len(t.KeyFields) > len(other.KeyFields)
+	lacks := func(field int) bool { return !slices.Contains(t.KeyFields, field) }
+	return len(t.KeyFields) > len(other.KeyFields) && !slices.ContainsFunc(other.KeyFields, lacks)
 }
 
 // Recipients returns the entities and timers whose other keys get records from the events that name an entity.
