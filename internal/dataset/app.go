@@ -138,8 +138,8 @@ func (s *AppSchema) Read(ctx context.Context, in io.ReaderAt, o Options) (*Set[A
 	}
 	p.warnOfMovedMembers(t)
 	p.warnOfUnits(t)
-	set, err := read(ctx, t, o,
-		format[AppEvent]{idName: "id", parse: p.parse, preview: p.preview, decode: p.decode, same: p.same, merge: p.merge})
+	set, err := read(ctx, t, o, format[AppEvent]{idName: "id", parse: p.parse, preview: p.preview, decode: p.decode,
+		same: p.same, merge: p.merge, partOf: p.partOf})
 	if err != nil {
 		return nil, err
 	}

@@ -11,14 +11,46 @@ import (
 
 	"github.com/granary-dev/granary/internal/base/excerpt"
 	"github.com/granary-dev/granary/internal/base/extsort"
+	"github.com/granary-dev/granary/internal/dataset/tabular"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
+// mayMerge reports whether a row may be one line item. A JSON object or a record has its whole list.
+func (a *appParser) mayMerge() bool {
+	isList := func(s *appSource) bool { return s.field.Type == appv1.Type_TYPE_LIST && s.column.Present() }
+	return !a.whole && !a.declared.Replaces && slices.ContainsFunc(a.sources, isList)
+}
+
+// partOf returns the id of a bad row, so that its order is not stored without it. It returns nil if that is unknown.
+func (a *appParser) partOf(bad *tabular.Row) extsort.Record {
+	idField := spec.Find(a.declared.Fields, a.declared.Id)
+	if idField == nil || !a.mayMerge() {
+		return nil
+	}
+	inputs := spec.WithInputs(a.declared.EventSpec, idField)
+	r, text := *bad, "{}"
+	r.Err = nil
+	for _, s := range a.sources {
+		if !slices.Contains(inputs, s.field.Field) {
+			continue
+		}
+		value := s.field.json(&r, s.column)
+		if value != "" {
+			text = WithValue(text, s.path, value)
+		}
+	}
+	id := a.routed.ID(a.routed.Read(text))
+	if id == "" || r.Err != nil {
+		return nil
+	}
+	return extsort.Record{}.Text(id)
+}
+
 // merge makes one event of an order that has a row for each line item.
 func (a *appParser) merge(rows []AppEvent) (extsort.Record, error) {
 	i := slices.IndexFunc(a.sources, func(s *appSource) bool { return len(s.lineItems(rows)) > 1 })
-	if i < 0 || a.whole || a.declared.Replaces { // a JSON object or a record has its whole list
+	if i < 0 || !a.mayMerge() {
 		return nil, nil
 	} else if len(rows) > maxMergedRows {
 		return nil, fmt.Errorf("over %d rows have this id; check the column of %s", maxMergedRows, a.declared.Id)

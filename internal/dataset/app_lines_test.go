@@ -23,6 +23,8 @@ func TestLineItemsBecomeOneEvent(t *testing.T) {
 		{"o,a,5, o,b,5, o,a,5, o,b,5,", "[o [a b] 5]", "", ""},
 		{"o,a,5, o,b,6, p,c,1,", "[p [c] 1]", "23", "pass --map cents=COLUMN"},
 		{"o,a,5,x o,b,5,y", "", "23", `"note"; pass --ignore`},
+		{"o,a,abc, o,b,, p,c,1,", "[p [c] 1]", "23", "as line 2, which is bad"},
+		{"o,a,5, p,c,1, o,b,abc, o,d,5,", "[p [c] 1]", "425", "as line 4, which is bad"},
 		{"o,a,5, o,a|b,5,", "[o [a] 5]", "3", "but other values"},
 		{"o,a,5, o,a,6,", "[o [a] 5]", "3", "but other values"},
 	} {

@@ -4,6 +4,7 @@ package dataset
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -117,6 +118,8 @@ type format[T any] struct {
 	// merge, if set, takes different rows with one id. It returns the record of which they are parts, for decode, or
 	// why all of them are bad. It returns neither if they are not parts.
 	merge func(rows []T) (extsort.Record, error)
+	// partOf, if set, returns the id of a bad row that may be such a part, or nil. The other parts are then bad too.
+	partOf func(*tabular.Row) extsort.Record
 }
 
 // All yields the rows. Iterations may be repeated and nested.
@@ -186,7 +189,7 @@ func (s *Set[T]) parseAll(byID *extsort.Sorter, reject func(*tabular.RowError) e
 		if s.Rows++; r.Err == nil && !s.Table.Where.Matches(r) {
 			s.Filtered++
 		} else if keep := r.Err == nil && s.format.parse(r, &p); r.Err != nil {
-			err = reject(r.Err)
+			err = cmp.Or(reject(r.Err), s.addBadPart(byID, r))
 		} else if p.unpaid != "" {
 			s.Unpaid[p.unpaid]++
 		} else if !keep {
@@ -210,9 +213,21 @@ func (s *Set[T]) parseAll(byID *extsort.Sorter, reject func(*tabular.RowError) e
 	return nil
 }
 
+// addBadPart records a bad row's id. Its line is negated, so that it sorts before the good rows with that id.
+func (s *Set[T]) addBadPart(byID *extsort.Sorter, r *tabular.Row) error {
+	if s.format.partOf == nil {
+		return nil
+	}
+	id := s.format.partOf(r)
+	if id == nil {
+		return nil
+	}
+	return byID.Add(extsort.Record{}.Text(string(id)).Int(-int64(r.Line)).Bool(true))
+}
+
 func (s *Set[T]) addDistinct(ctx context.Context, byID *extsort.Sorter, reject func(*tabular.RowError) error) error {
 	var firstID string
-	var occurrence int64
+	var occurrence, badLine int64
 	var group []groupRow // the rows with the current id
 	for data, err := range byID.All() {
 		if err != nil {
@@ -223,12 +238,17 @@ func (s *Set[T]) addDistinct(ctx context.Context, byID *extsort.Sorter, reject f
 		occurrence++
 		if id != firstID {
 			err = s.addGroup(group, reject)
-			firstID, group, occurrence = id, group[:0], 0
+			firstID, group, occurrence, badLine = id, group[:0], 0, 0
 		}
 		switch {
 		case err != nil:
 		case ctx.Err() != nil:
 			err = ctx.Err()
+		case line < 0:
+			badLine = -line
+		case badLine > 0:
+			problem := fmt.Sprintf("has the same %s as line %d, which is bad", s.format.idName, badLine)
+			err = reject(&tabular.RowError{Line: int(line), Problem: problem})
 		case !hasID:
 			err = s.addRow(line, occurrence, r)
 		case len(group) > 0 && s.isRepeat(r, group[0].record):
