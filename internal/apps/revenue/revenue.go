@@ -169,7 +169,7 @@ func (m *measurement) matchRefunds(ctx context.Context) error {
 	return m.byOrder.each(ctx, func(n, first entry) error {
 		switch {
 		case n.kind != refund:
-		case first.kind == order:
+		case first.kind == order && first.at >= m.experiments[n.experiment].start:
 			n.visitor, n.at = first.visitor, first.at
 			n.currency = cmp.Or(n.currency, first.currency)
 		default:

@@ -165,7 +165,9 @@ func TestRefundsFollowTheirOrder(t *testing.T) {
 	s.send(50, "order", `{"visitor":"bob","cents":-800}`)
 	s.send(50, "refund", `{"order":"before","visitor":"bob","cents":700}`)
 	s.send(50, "refund", `{"order":"unknown","visitor":"bob","cents":700}`)
-	s.want("b (50-15)/1=35, no_list 2, no_order 1")
+	s.send(50, "order", `{"id":"old","visitor":"bob","cents":700,"at":"2025-06-01T00:00:00Z"}`)
+	s.send(50, "refund", `{"order":"old","cents":700}`)
+	s.want("b (50-15)/1=35, no_list 2, no_order 2")
 }
 
 func TestCurrenciesAreNeverAdded(t *testing.T) {
