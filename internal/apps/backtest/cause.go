@@ -131,10 +131,11 @@ func (p pair) inputCause(rule string) *appv1.Cause {
 			return cause("model", m.Name, fmt.Sprintf("the model %s %s, so %s", m.Name, change, rescoring(m)))
 		}
 	}
+	countsDecisions := func(c plan.Column) bool { return dependsOnDecisions(e, spec.Index(e.Columns, c.Name)) }
 	switch {
 	case reads.Lists && p.before.lookups != p.after.lookups:
 		return listsCause()
-	case len(decisionSeries(e)) > 0 && (rescored || len(reads.Columns) > 0):
+	case len(decisionSeries(e)) > 0 && (rescored || slices.ContainsFunc(reads.Columns, countsDecisions)):
 		return cause("decisions", "", "features count the earlier decisions, and some of those differ")
 	case rescored:
 		return cause("model", reads.Models[0].Name, "the model "+reads.Models[0].Name+" gives another score")

@@ -164,6 +164,12 @@ func TestCausesOutsideTheFile(t *testing.T) {
 		"lost version": {watched, func(_ []training.Event, q *Query) {
 			q.SpecOf = func(uint32) (*appv1.Spec, error) { return nil, nil }
 		}, "approve>decline version: [p2]"},
+		// The rule reads no feature that counts decisions, although the app has one.
+		"other input": {nil, func(events []training.Event, _ *Query) {
+			events[2].JSON = strings.Replace(events[2].JSON, `"value":7`, `"value":8`, 1)
+			d := events[2].Judgment.Decision
+			d.Outcome, d.Rule, d.Matched = "review", "total", []string{"odd", "total"}
+		}, "review>approve input:total [p2]"},
 		// The decision missed an earlier decline of its card, which came late or could not be read.
 		"stale feature": {nil, func(events []training.Event, _ *Query) {
 			events[3].JSON = strings.Replace(events[3].JSON, `"c"`, `"b"`, 1)

@@ -1,6 +1,7 @@
 package backtest
 
 import (
+	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -142,6 +143,15 @@ func (g *gain) report(currency string, scale float64) *appv1.BacktestGain {
 		Events: uint64(g.events), Estimated: uint64(g.estimated), Unknown: uint64(g.unknown)}
 }
 
+// pricedRange says how much of the tested time is priced, or returns "" if all of it is.
+func (r *reporter) pricedRange(first int64) string {
+	if first == r.first {
+		return ""
+	}
+	days := func(from int64) float64 { return math.Ceil(float64(r.last-from) / float64(duration.Day.Microseconds())) }
+	return fmt.Sprintf("only the time since the first training counts, %.0f of the %.0f days", days(first), days(r.first))
+}
+
 // price adds the gains, the curves and the summary to the report.
 func (r *reporter) price(e *estimator) {
 	out := r.report
@@ -177,7 +187,7 @@ func (r *reporter) price(e *estimator) {
 			out.Curves = append(out.Curves, r.plot(c, e, scale))
 		}
 	}
-	out.Summary = summaryOf(out, stops, r.money.unpriced, first > r.first)
+	out.Summary = summaryOf(out, stops, r.money.unpriced, r.pricedRange(first))
 	if len(out.Tested.Money) > 1 && r.costs.Fee+r.costs.Review > 0 {
 		r.warn("fee and review count as the same number in each currency; for one answer, let decide.%s.amount name a "+
 			"derived value in one currency, such as eur_cents, and keep it out of the models' inputs", out.Event)

@@ -203,7 +203,11 @@ func TestGainLeavesOutTheTimeBeforeTheFirstTraining(t *testing.T) {
 	s.pay(30*day, 10000, "EUR", 0.6)
 	s.label("fraud", 31*day)
 	s.pay(60*day, 1000, "EUR", 0)
-	if r := s.backtest(t, 0, 61, 90, "0.9", "0.5"); len(r.Gains) != 1 || r.Gains[0].Gain != 11500 {
+	r := s.backtest(t, 0, 61, 90, "0.9", "0.5")
+	if len(r.Gains) != 1 || r.Gains[0].Gain != 11500 {
 		t.Errorf("got %v, want one fraud and its fee per month", r.Gains)
+	}
+	if !strings.HasSuffix(r.Summary, "since the first training counts, 30 of the 60 days.") {
+		t.Errorf("got %q", r.Summary)
 	}
 }

@@ -36,15 +36,11 @@ func newOutcomes(q Query) *outcomes {
 	keys := spillMap[decidedKey]{query: &q, encode: (*decidedKey).encode, decode: decodeKey}
 	o := &outcomes{Query: &q, start: q.firstDecided(), series: decisionSeries(q.Event), keys: keys,
 		layouts: map[string]*pb.Layout{}}
-	affected := map[int]bool{}
 	for _, t := range q.Event.Targets {
 		o.layouts[t.GrainName()] = keepingOldSamples(q.App.Layout(t.GrainName()))
-		for i, query := range t.Queries {
-			affected[t.FirstColumn+i] = o.series[query.Series]
-		}
 	}
 	for i := range q.Event.Columns {
-		if q.Event.IsDerived(i) && !q.Event.DependsOn(i, func(column int) bool { return affected[column] }) {
+		if q.Event.IsDerived(i) && !dependsOnDecisions(q.Event, i) {
 			o.unaffected = append(o.unaffected, i)
 		}
 	}
@@ -71,6 +67,17 @@ func decisionSeries(e *plan.Event) eval.Series {
 		}
 	}
 	return series
+}
+
+// dependsOnDecisions reports whether a column reads one of the [decisionSeries], also through its inputs.
+func dependsOnDecisions(e *plan.Event, column int) bool {
+	series, counting := decisionSeries(e), map[int]bool{}
+	for _, t := range e.Targets {
+		for i, query := range t.Queries {
+			counting[t.FirstColumn+i] = series[query.Series]
+		}
+	}
+	return e.DependsOn(column, func(input int) bool { return counting[input] })
 }
 
 // keyOf returns "" if a row lacks a key, or if that was deleted after the row.

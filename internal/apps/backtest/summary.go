@@ -14,7 +14,7 @@ import (
 const maxSummaryCurrencies = 3
 
 // summaryOf takes the number of unknown events that were stopped, and that of the events without an amount.
-func summaryOf(r *appv1.BacktestReport, stops, unpriced uint64, onlyTrained bool) string {
+func summaryOf(r *appv1.BacktestReport, stops, unpriced uint64, pricedRange string) string {
 	var effects []string
 	var events, estimated, unknown uint64
 	for _, g := range r.Gains {
@@ -43,8 +43,8 @@ func summaryOf(r *appv1.BacktestReport, stops, unpriced uint64, onlyTrained bool
 	if unpriced > 0 {
 		text += "; events without a usable amount are left out"
 	}
-	if onlyTrained {
-		text += "; the time before the first training is left out"
+	if pricedRange != "" {
+		text += "; " + pricedRange
 	}
 	return text + "."
 }
