@@ -148,7 +148,9 @@ func (r *reporter) pricedRange(first int64) string {
 	if first == r.first {
 		return ""
 	}
-	days := func(from int64) float64 { return math.Ceil(float64(r.last-from) / float64(duration.Day.Microseconds())) }
+	days := func(from int64) float64 {
+		return math.Ceil(float64(r.last-from) / float64(duration.Day.Microseconds()))
+	}
 	return fmt.Sprintf("only the time since the first training counts, %.0f of the %.0f days", days(first), days(r.first))
 }
 
