@@ -35,7 +35,9 @@ func IsMissingTable(err error) bool {
 	return ok && r.Reason == InvalidSQL && len(r.Metadata) > 0 && r.Metadata[0] == missingTable
 }
 
-func readOnly() error { return invalid("only SELECT statements are allowed") }
+func readOnly() error {
+	return invalid("only SELECT statements are allowed, also after EXPLAIN QUERY PLAN")
+}
 
 // Exceeded is the error of a query that reached a limit.
 func Exceeded(limit, format string, args ...any) *answer.Refusal {

@@ -47,8 +47,11 @@ func Check(statement string, schema Schema, parameters []*sqlv1.Parameter) Repor
 	c := &checker{statement: statement, schema: schema, parameters: parameterValues(parameters),
 		wantsFraction: map[ast.Expr]bool{}}
 	query, isQuery := parsed[0].(*ast.SelectStmt)
-	if !isQuery { // EXPLAIN
+	if !isQuery {
 		c.visit(&scope{}, parsed[0])
+		if explain, ok := parsed[0].(*ast.ExplainStmt); ok && !explain.QueryPlan {
+			c.warn(explain, "this lists SQLite's bytecode; for the scans and their conditions, write EXPLAIN QUERY PLAN")
+		}
 		return c.Report
 	}
 	for i, result := range c.query(&scope{}, query, nil) {

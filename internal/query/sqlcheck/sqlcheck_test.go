@@ -118,6 +118,7 @@ var mistakes = [][2]string{
 	{"WITH a(t) AS (SELECT at FROM pay) SELECT T - 1 FROM (SELECT * FROM a)", "'-1 days'"},
 	{"WITH d(x) AS (SELECT date('now') UNION SELECT x + 1 FROM d) SELECT * FROM d", "date(x, '+1 days')"},
 	{"SELECT * FROM generate_series('2024-03-01', '2024-04-01')", "86400"},
+	{"EXPLAIN SELECT count(*) FROM pay", "write EXPLAIN QUERY PLAN"},
 	{"EXPLAIN QUERY PLAN SELECT at - 1 FROM pay", "'-1 days'"},
 }
 
