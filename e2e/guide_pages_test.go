@@ -16,6 +16,18 @@ func TestMistakesPage(t *testing.T) {
 		` spent +5100\n`, `the file of version 1`)
 }
 
+func TestAnalysisPage(t *testing.T) {
+	t.Parallel()
+	wantMatches(t, newShell(t).run(shellBlocks(t, "docs/guides/analysis.md")), `2025-03-04 +1515\.0\n`,
+		`NULL +2 +0\.0\nlarge +2 +0\.5\n`, `3 days written`, `1 day written .*, 2 unchanged`)
+}
+
+func TestErasurePage(t *testing.T) {
+	t.Parallel()
+	wantMatches(t, newShell(t).run(shellBlocks(t, "docs/guides/erasure.md")), `would also delete \S+/phone\n`,
+		`run: granary app delete --yes shop visitor family\n`, `exit code 1\n`, `kept user bob`, `logins\n +0\n`)
+}
+
 func TestWebhooksPage(t *testing.T) {
 	t.Parallel()
 	needWebhookTools(t)
