@@ -101,6 +101,10 @@ func TestClusterStatus(t *testing.T) {
 		Health: granaryv1.ClusterHealth_CLUSTER_HEALTH_DEGRADED, Sentence: h.Sentence, ClusterId: "00000000000000ab", ClusterName: "town", NodeId: 3, NodeName: "n3", Version: "v9",
 		ReplicationFactor: 3, Nodes: 3, NodesUp: 2, Shards: 200, ShardsLed: 180, ShardsUnderReplicated: 200, ShardsUnavailable: 20, Moves: 20,
 	}
+	if len(got.Warnings) != 1 || got.Warnings[0].Condition != "quorum_lost" { // one of each shard's two voters is down
+		t.Fatalf("got the warnings %v", got.Warnings)
+	}
+	want.Warnings = got.Warnings
 	if !proto.Equal(got, want) {
 		t.Errorf("got  %v\nwant %v", got, want)
 	}

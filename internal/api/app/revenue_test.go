@@ -91,11 +91,11 @@ func TestRevenueFollowsTheStoredEvents(t *testing.T) {
 	check(appv1.NewRetractionServiceClient(server.Conn).RetractEvents(t.Context(),
 		&appv1.RetractEventsRequest{App: "shop", Event: "order", Ids: []string{"2"}}))
 	check(c.DeleteEntity(t.Context(), &appv1.DeleteEntityRequest{App: "shop", Entity: "visitor", Key: "cy"}))
-	wantRevenue(t, server.Conn, "7/1 20/2 missing_list")
+	wantRevenue(t, server.Conn, "7/1 no_order 20/2 missing_list")
 
 	testapp.Compact(t, server.Conn)
 	before := node.store.copies.Load()
-	wantRevenue(t, server.Conn, "7/1 20/2 missing_list")
+	wantRevenue(t, server.Conn, "7/1 no_order 20/2 missing_list")
 	if node.store.copies.Load() == before {
 		t.Error("the measurement has read no columnar copy")
 	}
