@@ -52,7 +52,9 @@ func (v *View) leaderWarnings() (all []*granaryv1.Warning) {
 
 // preferenceWarnings warns if the preferred zones would be empty without a node.
 func (v *View) preferenceWarnings(without uint64) []*granaryv1.Warning {
-	remains := func(n Node) bool { return n.ID != without && n.Drain == Stays && slices.Contains(v.LeaderZones, n.Zone) }
+	remains := func(n Node) bool {
+		return n.ID != without && n.Drain == Stays && slices.Contains(v.LeaderZones, n.Zone)
+	}
 	if len(v.LeaderZones) == 0 || slices.ContainsFunc(v.Nodes, remains) {
 		return nil
 	}
