@@ -22,6 +22,7 @@ var fixedLives = []struct {
 	{"a backfill waits for its new list", 41, "time/,checkout/", 0x8d72d5c2},
 	{"a retraction outlives an owner that is also a payee", 10002, "time/,checkout/", 0x405a1446},
 	{"erasing a remnant's device keeps later news", 10219, "time/,checkout/", 0xd994ecdb},
+	{"a pending timer outlives a rebuild", 30010, "", 0xa87fda6},
 }
 
 func TestFixedLives(t *testing.T) {

@@ -15,7 +15,8 @@ import (
 const lostRevisions, lostSeries = 1 << 10, 1 << 10
 
 func resolveRebuild(s *pb.App, e *pb.Apply, now int64) plan.Resolution {
-	blank := &pb.App{Active: &pb.Version{}, Changed: s.Changed, LastSeries: s.LastSeries, EventTypes: s.EventTypes}
+	blank := &pb.App{Changed: s.Changed, LastSeries: s.LastSeries, EventTypes: s.EventTypes}
+	blank.Active = &pb.Version{Timers: s.Active.GetTimers()} // a timer that seemed new would drop its pending events
 	if e.Rebuild.Recovered {
 		blank.LastSeries += lostSeries
 	}
