@@ -38,7 +38,9 @@ func readKeyList(ctx context.Context, a *cli.App, path string, list dataset.KeyL
 	switch {
 	case err != nil:
 		return fmt.Errorf("%s: %w", in.Name, err)
-	case read.Bad > 0 && (flags.Rejects == "" || read.Keys == 0):
+	case read.Bad > 0 && read.Keys == 0 && flags.Rejects != "":
+		return in.RowFailure("the list is unchanged", "fix the file, or name its column of keys with --map key=COLUMN")
+	case read.Bad > 0 && flags.Rejects == "":
 		return in.RowFailure("the list is unchanged",
 			"fix the file, name its column of keys with --map key=COLUMN, or skip bad rows with --rejects FILE")
 	}

@@ -110,8 +110,10 @@ func ReadSet[T any](ctx context.Context, in *File, read dataset.Reader[T]) (*dat
 	}
 	switch err = in.SaveRejects(set.Table); {
 	case err != nil:
-	case set.Bad > 0 && (in.flags.Rejects == "" || set.Len == 0):
+	case set.Bad > 0 && in.flags.Rejects == "":
 		err = in.RowFailure("nothing was sent", "fix the file and run again, or skip bad rows with --rejects FILE")
+	case set.Bad > 0 && set.Len == 0:
+		err = in.RowFailure("nothing was sent", "no row is valid; fix the file and run again")
 	default:
 		return set, nil
 	}
