@@ -119,6 +119,8 @@ func (s *compactionScheduler) awaitRoom(cause error) {
 func (s *Store) compactRange(ctx context.Context, first, last []byte) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	resume := s.pacer.suspend()
+	defer resume()
 	go func() {
 		for tick := time.Tick(pausePoll); ctx.Err() == nil; {
 			select {

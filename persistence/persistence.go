@@ -108,6 +108,7 @@ type Store struct {
 
 	excising    sync.Mutex // see excise
 	compactions *compactionScheduler
+	pacer       *tablePacer
 
 	manifest *atomic.Uint64 // file number of Pebble's current MANIFEST
 	filling  sync.Mutex     // see replaceManifest
@@ -215,7 +216,8 @@ func Open(o Options) (*Store, error) {
 	found := &damageFound{}
 	p := pebbleOptions(o, cache, lock, found)
 	throttle := &throttlingFS{FS: tracker, compactions: p.Experimental.CompactionScheduler.(*compactionScheduler),
-		room: func(bytes uint64) error { return fits(o.FS, o.Dir, bytes, o.ReserveBytes/8*leftByCompaction) }}
+		pacer: &tablePacer{memtableBytes: o.GatherBytes},
+		room:  func(bytes uint64) error { return fits(o.FS, o.Dir, bytes, o.ReserveBytes/8*leftByCompaction) }}
 	walFS, spans := &purgingFS{FS: throttle}, &logSpans{}
 	p.FS, p.Experimental.SpanPolicyFunc = walFS, spans.policy
 	manifest := new(atomic.Uint64)
@@ -236,7 +238,7 @@ func Open(o Options) (*Store, error) {
 		db: db, cache: cache, lock: lock, tracker: tracker, dir: o.Dir, fs: o.FS, found: found, walFS: walFS,
 		tail: o.TailBytes, inline: o.InlineBytes, reserve: o.ReserveBytes, imageTable: imageTable, imageRead: imageRead,
 		opened:      &room{limit: o.OpenedBytes, of: map[uint64]int{}},
-		compactions: throttle.compactions, spans: spans, manifest: manifest,
+		compactions: throttle.compactions, pacer: throttle.pacer, spans: spans, manifest: manifest,
 	}
 	s.tables, s.reads = p.MakeWriterOptions(len(p.Levels)-1, db.TableFormat()), p.MakeReaderOptions()
 	s.tables.Compression = snapshotCompression()

@@ -50,6 +50,8 @@ func (fs *purgingFS) ReuseForWrite(old, name string, category vfs.DiskWriteCateg
 // Purge removes the deleted and overwritten data of some shards, or of all if none is named, from the store's tables,
 // WAL files and MANIFEST. It rewrites all of their tables, and may run while the store is in use.
 func (s *Store) Purge(ctx context.Context, shards ...uint64) error {
+	resume := s.pacer.suspend()
+	defer resume()
 	if err := s.compactions.paused(); err != nil {
 		return err
 	}

@@ -96,6 +96,8 @@ func (s *Store) drop(shard, replica, little uint64) error {
 func (s *Store) excise(tables []string, lower, upper []byte) error {
 	s.excising.Lock()
 	defer s.excising.Unlock()
+	resume := s.pacer.suspend()
+	defer resume()
 	if err := s.db.Flush(); err != nil {
 		return err
 	}

@@ -26,6 +26,7 @@ const (
 type throttlingFS struct {
 	vfs.FS
 	compactions *compactionScheduler
+	pacer       *tablePacer
 	db          atomic.Pointer[pebble.DB] // nil until it is open
 	room        func(bytes uint64) error
 }
@@ -41,9 +42,9 @@ func (fs *throttlingFS) Create(name string, category vfs.DiskWriteCategory) (vfs
 	case err != nil:
 		return nil, err
 	case category == compactionCategory:
-		return &compactionFile{File: newTableFile(f), fs: fs}, nil
+		return &compactionFile{File: fs.pacer.wrap(newTableFile(f), category), fs: fs}, nil
 	case category == flushCategory:
-		return newTableFile(f), nil
+		return fs.pacer.wrap(newTableFile(f), category), nil
 	}
 	return f, nil
 }

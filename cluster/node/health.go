@@ -76,7 +76,7 @@ func (n *Node) checkHealth() {
 	n.checkSpace()
 	n.engine.CheckDisks()
 	n.checkCorruption()
-	n.engine.CheckSealing()
+	n.engine.PaceStorage()
 	n.decisions.CheckDegraded(&n.engine.Problems)
 	var roundTrip time.Duration
 	if c := n.cluster; c != nil {

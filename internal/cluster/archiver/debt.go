@@ -64,9 +64,9 @@ func Discount[Cost int | time.Duration](cost Cost, debt float64) Cost {
 	return Cost(math.Ceil(float64(cost) * math.Exp2(-2*debt)))
 }
 
-// StreamPause returns the pause after a slice of work on a node that takes streams. Work gets a quarter of a CPU, and
+// StreamPause returns the pause after a slice of work on a node that takes streams. Work gets an eighth of a CPU, and
 // all that it needs from half a segment of debt on. A long slice was mostly a wait, so the pause is bounded.
 func StreamPause(work time.Duration, debt float64) time.Duration {
 	const longestSlice = 20 * time.Millisecond
-	return time.Duration(3 * float64(min(work, longestSlice)) * max(0, 1-2*debt))
+	return time.Duration(7 * float64(min(work, longestSlice)) * max(0, 1-2*debt))
 }

@@ -50,7 +50,7 @@ func TestDebtSpeedsUpSealing(t *testing.T) {
 
 func TestStreamPauseEndsBeforeDebtSlowsIngest(t *testing.T) {
 	const ms = time.Millisecond
-	for debt, want := range map[float64]time.Duration{0: 6 * ms, 0.25: 3 * ms, 0.5: 0, 2: 0} {
+	for debt, want := range map[float64]time.Duration{0: 14 * ms, 0.25: 7 * ms, 0.5: 0, 2: 0} {
 		if got := StreamPause(2*ms, debt); got != want {
 			t.Errorf("debt %v: paused for %v, want %v", debt, got, want)
 		}

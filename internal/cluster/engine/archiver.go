@@ -62,12 +62,16 @@ type sealingDebt struct {
 	streaming atomic.Bool
 }
 
-// CheckSealing updates [Engine.SealingDebt]. One goroutine must call it every second.
-func (e *Engine) CheckSealing() {
+// PaceStorage updates [Engine.SealingDebt], and paces flushes and compactions beside client work. One goroutine must
+// call it every second.
+func (e *Engine) PaceStorage() {
 	e.debt.latest.Store(math.Float64bits(e.debt.Sample(e.Archiver)))
 	turns := e.Stats().Turns
 	e.debt.streaming.Store(turns >= e.debt.turns+streamingTurns)
 	e.debt.turns = turns
+	if e.debt.streaming.Load() || e.Admission.Contended() {
+		e.Store.PaceTables()
+	}
 }
 
 // SealingDebt returns the last sample of [archiver.Debt].

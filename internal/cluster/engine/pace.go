@@ -10,6 +10,9 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/archiver"
 )
 
+// streamStepPause spaces a shard's floor steps beside streams, which do not shrink the admission budget.
+const streamStepPause = 25 * time.Millisecond
+
 // shardPacer implements [actors.Pacer]. It waits for admission on another goroutine, and then wakes the worker.
 type shardPacer struct {
 	*worker
@@ -28,6 +31,9 @@ func (p *shardPacer) Admit(cost int) bool {
 		p.requested = true
 		p.engine.Tasks.Go(func(ctx context.Context) {
 			_ = p.engine.Admission.Wait(ctx, admission.Storage, cost) // it fails only when the node stops
+			if !p.Contended() && !p.engine.Archiver.UnderPressure() {
+				retry.Sleep(ctx, streamStepPause)
+			}
 			p.granted.Store(true)
 			p.wake.Notify()
 		})
