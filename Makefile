@@ -33,8 +33,7 @@ go_test  := go test -vet=off
 e2e_tags := deploy,dist,examples,feast,models,s3,sql
 e2e      := cd e2e && "$(CURDIR)/build/e2e.test" -test.timeout=10m -test.run
 
-buf      := "$$("$(CURDIR)/scripts/tool.sh" buf)"
-golangci := scripts/tool.sh golangci-lint
+buf := "$$("$(CURDIR)/scripts/tool.sh" buf)"
 
 # In a workspace, the other modules share Granary's compiled packages even with -trimpath.
 modules   := . ./examples/ownkind ./loadtest/peers
@@ -214,17 +213,13 @@ check: check-generated lint tidy vuln ## Run check-generated, lint, tidy and vul
 check-generated: ## Check that the generated code is up to date
 	scripts/check-generated.sh
 
-# The linter's cache has absolute paths, so a shared one fails once another checkout is deleted.
-lint: export GOLANGCI_LINT_CACHE := $(CURDIR)/build/lint-cache
-
 .PHONY: lint
 lint: build/proto build/modules.work ## Run buf lint, gofmt, the line length check and golangci-lint
 	$(buf) lint
 	@unformatted=$$(gofmt -l $$(git ls-files --cached --others --exclude-standard '*.go')); \
 	  if [ -n "$$unformatted" ]; then echo "these files are not formatted; run gofmt -w on them:"; echo "$$unformatted"; exit 1; fi
 	scripts/line-length.sh
-	lint=$$($(golangci)) && $(workspace) $$lint run --allow-serial-runners --build-tags compat,$(e2e_tags) \
-	  $(addsuffix /...,$(modules))
+	scripts/lint-go.sh --build-tags compat,$(e2e_tags) $(addsuffix /...,$(modules))
 
 .PHONY: portable-math
 portable-math: ## Check that the built-in kinds compute the same on every CPU
