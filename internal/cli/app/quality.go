@@ -16,6 +16,9 @@ import (
 // topInputs is how many inputs the summary of a model names.
 const topInputs = 5
 
+// minWeightedDrift is a moderate drift in an input with a tenth of the importance.
+const minWeightedDrift = 0.01
+
 var periodTitles = []string{">DECISIONS", ">TRUE", ">MEAN SCORE", ">RATE", ">AP", ">AUC", "DRIFT", "LABELS"}
 
 func periodCells(p *appv1.Period, drift *appv1.Drift) []string {
@@ -101,25 +104,34 @@ func trainerFigures(m *appv1.ModelStats) []cli.Figure {
 	if t.MaturitySeconds > 0 {
 		maturity = spec.FormatMicros(int64(t.MaturitySeconds*1e6)) + ", then an unlabelled event counts as false"
 	}
-	var important, drifting []string
+	var important []string
 	for _, in := range m.Inputs {
 		if in.Importance >= 0.005 && len(important) < topInputs {
 			important = append(important, fmt.Sprintf("%s %.0f%%", in.Input, 100*in.Importance))
-		}
-	}
-	for _, in := range slices.SortedStableFunc(slices.Values(m.Inputs), func(a, b *appv1.InputStats) int {
-		return cmp.Compare(b.Drift.GetPsi(), a.Drift.GetPsi())
-	}) {
-		if in.Drift != nil && in.Drift.Level != stats.Stable && len(drifting) < topInputs {
-			drifting = append(drifting, in.Input+" "+driftText(in.Drift))
 		}
 	}
 	figures := []cli.Figure{{}, {"model", m.Model + ": " + status}, {"warning", trainingWarning(m.History)},
 		{"ready", fmt.Sprintf("%s true and %s false examples", cli.Count(t.Positives), cli.Count(t.Negatives))},
 		{"waiting", fmt.Sprintf("%s true and %s unlabelled, until their period is labelled or mature",
 			cli.Count(t.WaitingPositives), cli.Count(t.Waiting))},
-		{"maturity", maturity}, {"important", strings.Join(important, ", ")}, {"drifting", strings.Join(drifting, ", ")}}
+		{"maturity", maturity}, {"important", strings.Join(important, ", ")}, {"drifting", driftingInputs(m.Inputs)}}
 	return slices.DeleteFunc(figures, func(f cli.Figure) bool { return f[0] != "" && f[1] == "" })
+}
+
+// driftingInputs names the inputs whose drift matters most to the model. The features of an entity with few keys drift
+// even in steady traffic, so the drift alone is no reason for a warning.
+func driftingInputs(inputs []*appv1.InputStats) string {
+	weighted := func(in *appv1.InputStats) float64 { return in.Drift.GetPsi() * in.Importance }
+	sorted := slices.SortedStableFunc(slices.Values(inputs), func(a, b *appv1.InputStats) int {
+		return cmp.Compare(weighted(b), weighted(a))
+	})
+	var names []string
+	for _, in := range sorted {
+		if weighted(in) >= minWeightedDrift && in.Drift.Level != stats.Stable && len(names) < topInputs {
+			names = append(names, in.Input+" "+driftText(in.Drift))
+		}
+	}
+	return strings.Join(names, ", ")
 }
 
 // printQuality lists the models of each period together, so that live and shadow ones can be compared.

@@ -96,7 +96,7 @@ The app cards declines fraud with a trained model. Review its open cases:
 The app store tests a learnt ranking against a fixed one:
   http://%[1]s/ui/app?name=store
   granary app rank store home '{"visitor":"v1"}' --target %[1]s
-The traffic is generated and sped up, so both models report drifting inputs.
+The traffic is generated and sped up, so the models may report drifting inputs.
 Start your own app from either:
   granary app init --template card-fraud --dir cards
 `, address)
