@@ -22,6 +22,8 @@ const (
 	retryMost  = 5_000_000
 	// silence is how long what is under way may stay without an answer before it is sent again (µs).
 	silence = 10_000_000
+	// firstSilence replaces silence at the start of a leadership (µs).
+	firstSilence = 500_000
 	// tellEvery is how often the replicas that follow hear how far sends were taken in (µs).
 	tellEvery = 1_000_000
 	// probe is how many sends may be under way to a target that did not take the last ones in.
@@ -41,6 +43,7 @@ type outbox struct {
 	held    uint64 // index of the split by which the shard was made: what was sent before is not known to be taken in; 0: it is
 	told    uint64 // the cursor that followers were told of, and when
 	toldAt  int64
+	began   int64        // the first tick of this leadership (µs)
 	hurry   bool         // see [Shard.Hurry]
 	reader  entry.Reader // for an entry whose sends leave early, and its record: their lists are used again
 	record  entry.Record
@@ -100,6 +103,7 @@ func after(index uint64) persistence.Mark {
 // begin reads the log from the stored cursor: what lies behind it may have been lost on the way. Targets know what they
 // took in before.
 func (o *outbox) begin(s *Shard, fx *Effects) error {
+	o.began = 0
 	if o.held != 0 {
 		return nil
 	}
@@ -311,6 +315,9 @@ func (o *outbox) set(t *target, lags, away bool) {
 
 // tick sends again what was under way for too long: it or its answer was lost.
 func (o *outbox) tick(now int64) {
+	if o.began == 0 || now < o.began {
+		o.began = now
+	}
 	for _, t := range slices.Clone(o.pending) {
 		if len(t.flying) == 0 {
 			continue
@@ -318,10 +325,16 @@ func (o *outbox) tick(now int64) {
 		p := &t.flying[0]
 		if p.seen == 0 || now < p.seen { // or the clock was set back
 			p.seen = now
-		} else if now-p.seen >= silence {
+		} else if now-p.seen >= o.timeout(p) {
 			o.back(t, after(p.first-1), now)
 		}
 	}
+}
+
+// timeout grows with the age of the leadership. Until a target's node learns of a new leader, its acknowledgements go
+// to the former one, which may be down.
+func (o *outbox) timeout(p *parcel) int64 {
+	return min(silence, max(firstSilence, p.seen-o.began))
 }
 
 // Resend makes a shard repeat its unconfirmed sends without waiting for their timeout, because a link was lost.

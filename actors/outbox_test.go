@@ -192,6 +192,36 @@ func TestLostMessagesWithClockSetBack(t *testing.T) {
 	w.checkSends()
 }
 
+func TestOnlyANewLeaderRepeatsSendsSoon(t *testing.T) {
+	w := sender(t, 0)
+	defer w.close()
+	r := w.shards[0]
+	ticksUntilRepeat := func() (ticks int) {
+		more(w, 100)
+		w.net = nil
+		for ; w.under() == 0 && ticks < 200; ticks++ {
+			w.now += 100_000
+			r.step(actors.Tick{})
+			r.idle()
+		}
+		w.settle()
+		return ticks
+	}
+	for range 2 {
+		r.lose()
+		r.step(actors.Tick{}) // the time as a follower does not count
+		w.now += 60_000_000
+		r.lead()
+		early := ticksUntilRepeat()
+		w.now += 60_000_000
+		late := ticksUntilRepeat()
+		if early != 7 || late != 102 {
+			t.Errorf("repeated after %d ticks, and a minute later after %d; want 7 and 102", early, late)
+		}
+	}
+	w.checkSends()
+}
+
 func TestLostLinkRepeatsSendsWithoutTheirTimeout(t *testing.T) {
 	w := sender(t, 100)
 	defer w.close()

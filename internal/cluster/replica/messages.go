@@ -77,6 +77,16 @@ func (r *Replica) ReceiveSends(in *actors.Inbound) {
 	}
 }
 
+// receiveAck queues an acknowledgement, or forwards it if its sender has yet to learn of a new leader.
+func (r *Replica) receiveAck(a *actors.Ack) {
+	leader := r.cfg.Directory.Following(r.Shard)
+	if leader == 0 {
+		r.Post(a)
+		return
+	}
+	r.send(leader, kindAck, remote.EncodeAck(a))
+}
+
 // Pause makes requests wait in the router for a leadership transfer. It returns false if one is in progress.
 func (r *Replica) Pause() bool {
 	r.mu.Lock()
@@ -141,6 +151,8 @@ func (s *Set) Receive(from, shard uint64, kind uint32, data []byte) error {
 	switch m := message.(type) {
 	case *actors.Inbound:
 		s.Get(shard).ReceiveSends(m)
+	case *actors.Ack:
+		s.Get(shard).receiveAck(m)
 	case copied:
 		s.Splits.Copied(s.cfg.Directory.Now(), from, uint64(m))
 	default:
