@@ -134,7 +134,11 @@ check-console: console/node_modules ## Lint and type-check the console, and chec
 
 .PHONY: test-console
 test-console: console/node_modules $(if $(GRANARY_BINARY),,quick-build) ## Test the console of GRANARY_BINARY (a new build) in a browser (needs npm, chromium, curl)
-	cd console && GRANARY_BINARY="$(abspath $(GRANARY_BINARY))" npm run --silent test
+	cd console && GRANARY_BINARY="$(abspath $(GRANARY_BINARY))" npm run --silent test -- $(console_specs)
+
+.PHONY: smoke-console
+smoke-console: console_specs := analyst.spec.ts screens.spec.ts security.spec.ts
+smoke-console: test-console ## Run only the tests that visit each screen, and those of security (needs the same)
 
 console/node_modules client/typescript/node_modules e2e/testdata/senders/node_modules: %/node_modules: %/package-lock.json
 	cd $* && npm ci --ignore-scripts --no-audit --no-fund --loglevel error
