@@ -193,6 +193,20 @@ test('a renewal outlasts refused scopes and a missing ID token', async ({ page, 
   await expect(button(page, 'New app')).toBeVisible();
 });
 
+test('renewals that bring no ID token end at the expiry', async ({ page, sso }) => {
+  await page.goto('apps');
+  await signIn(page);
+  await expect(page.getByRole('banner')).toContainText('analyst:app/sso');
+  await page.route('**/token', async (route) => {
+    const tokens = await (await route.fetch()).json();
+    await route.fulfill({ json: { ...tokens, id_token: undefined } });
+  });
+  expect(await stored(page)).toContain('refreshToken');
+  await skipHours(page, 1.1);
+  await expect.poll(() => stored(page)).not.toContain('refreshToken');
+  expect(sso.received('/token')).toHaveLength(2);
+});
+
 test('Google is asked for offline access with its own parameter', async ({ page, sso }) => {
   await page.goto('apps');
   const settings = await page.evaluate(async () => (await fetch('sign-in.json')).json());

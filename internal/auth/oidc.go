@@ -104,6 +104,7 @@ type issuer struct {
 	now       func() time.Time
 	log       *slog.Logger
 	warn      rate.Sometimes
+	tokenWarn rate.Sometimes // for failed token requests, whose responses refer to the log
 	requests  *rate.Limiter
 	discovery singleflight.Group
 	current   atomic.Pointer[verifier]
@@ -132,6 +133,7 @@ func newIssuer(o OIDC, now func() time.Time, log *slog.Logger) *issuer {
 	return &issuer{OIDC: o, now: now, log: log, warn: rate.Sometimes{Interval: time.Minute},
 		requests: rate.NewLimiter(1, 10), subjects: roleMap(o.SubjectRoles), groups: roleMap(o.GroupRoles),
 		userinfoClient: credentialClient(), tokenClient: credentialClient(),
+		tokenWarn: rate.Sometimes{Interval: time.Second},
 		profiles:  lru.New[string, cachedProfile](maxCachedProfiles),
 		clientIDs: append(strings.Fields(strings.ReplaceAll(o.ClientIDs, ",", " ")), o.Audience)}
 }

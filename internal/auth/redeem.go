@@ -67,7 +67,7 @@ func (a *Authenticator) Redeem(ctx context.Context, form url.Values) (Tokens, er
 	}
 	secret, err := ReadClientSecret(i.ConsoleClientSecretFile) // each time, so that it can be rotated
 	if err != nil {
-		i.warn.Do(func() { i.log.Warn("cannot read the OIDC client secret", "err", err) })
+		i.tokenWarn.Do(func() { i.log.Warn("cannot read the OIDC client secret", "err", err) })
 		return Tokens{}, errNoTokens
 	}
 	// Unlike oauth2.Config, this sends any grant with any parameters. Without a style, it would repeat each failure.
@@ -117,7 +117,7 @@ func (i *issuer) grantOf(form url.Values) url.Values {
 // refusesClient reports whether the provider has not authenticated the client, and so has not spent the grant.
 func refusesClient(err error) bool {
 	refusal, ok := errors.AsType[*oauth2.RetrieveError](err)
-	if !ok {
+	if !ok || refusal.ErrorCode == "invalid_grant" {
 		return false
 	}
 	missesParameter := refusal.ErrorCode == "invalid_request" && strings.Contains(refusal.ErrorDescription, "client_")
@@ -125,15 +125,26 @@ func refusesClient(err error) bool {
 		refusal.Response.StatusCode == http.StatusUnauthorized
 }
 
+// redeemError returns the provider's refusal of a grant. Other causes go to the log, because anyone can be the caller.
 func (i *issuer) redeemError(err error, secret string) error {
 	refusal, ok := errors.AsType[*oauth2.RetrieveError](err)
-	if !ok || refusal.ErrorCode == "" || refusal.Response.StatusCode >= http.StatusTooManyRequests {
-		i.warn.Do(func() { i.log.Warn("cannot get OIDC tokens", "issuer", i.Issuer, "err", withoutBody(err)) })
+	if !ok || refusal.ErrorCode == "" {
+		i.logTokenFailure(withoutBody(err))
 		return errNoTokens
 	}
-	if refusal.ErrorCode == "invalid_client" { // its description is about the secret
-		return &GrantError{refusal.ErrorCode, "check oidc.console_client_id and the node's client secret"}
-	}
 	redact := strings.NewReplacer(secret, "[secret]", url.QueryEscape(secret), "[secret]")
-	return &GrantError{refusal.ErrorCode, redact.Replace(refusal.ErrorDescription)}
+	cause := &GrantError{refusal.ErrorCode, redact.Replace(refusal.ErrorDescription)}
+	switch {
+	case refusal.Response.StatusCode >= http.StatusTooManyRequests:
+		i.logTokenFailure(refusal.Response.Status + ": " + cause.Error())
+		return errNoTokens
+	case cause.Code == "invalid_client":
+		i.logTokenFailure(cause.Error())
+		return &GrantError{cause.Code, "check oidc.console_client_id and the node's client secret; see the node's log"}
+	}
+	return cause
+}
+
+func (i *issuer) logTokenFailure(cause string) {
+	i.tokenWarn.Do(func() { i.log.Warn("cannot get OIDC tokens", "issuer", i.Issuer, "err", cause) })
 }

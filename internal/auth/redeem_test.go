@@ -54,3 +54,45 @@ func TestCodeIsSpentOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestCauseOfATokenFailureIsShownOrLogged(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "secret")
+	err := os.WriteFile(file, []byte("hunter2"), 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const cause = "[secret] has expired"
+	for _, c := range []struct {
+		status   int
+		code     string
+		logged   bool
+		requests int32
+	}{
+		{http.StatusUnauthorized, "invalid_grant", false, 1},
+		{http.StatusUnauthorized, "invalid_client", true, 2},
+		{http.StatusServiceUnavailable, "temporarily_unavailable", true, 1},
+	} {
+		var requests atomic.Int32
+		provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Type", "application/json")
+			if r.Method == http.MethodGet {
+				fmt.Fprintf(w, `{"issuer":"%[1]s","authorization_endpoint":"%[1]s/a","token_endpoint":"%[1]s/t"}`,
+					"http://"+r.Host)
+				return
+			}
+			requests.Add(1)
+			w.WriteHeader(c.status)
+			fmt.Fprintf(w, `{"error":%q,"error_description":"hunter2 has expired"}`, c.code)
+		}))
+		t.Cleanup(provider.Close)
+		var log strings.Builder
+		config := OIDC{Issuer: provider.URL, Audience: "us", ConsoleClientID: "console", ConsoleClientSecretFile: file}
+		a := New(Options{OIDC: config}, slog.New(slog.NewTextHandler(&log, nil)))
+		a.oidc.warn.Do(func() {}) // another warning does not suppress this one
+		_, err := a.Redeem(t.Context(), url.Values{"grant_type": {"refresh_token"}, "refresh_token": {"r"}})
+		shown, logged := strings.Contains(fmt.Sprint(err), cause), strings.Contains(log.String(), cause)
+		if shown == c.logged || logged != c.logged || requests.Load() != c.requests {
+			t.Errorf("%s: got %v after %d requests, and logged %q", c.code, err, requests.Load(), &log)
+		}
+	}
+}

@@ -203,8 +203,9 @@ async function renew(grant: Grant, onrenewed: () => void) {
     const lateFailures = grant.lateFailures + Number(Date.now() > grant.expiresAt);
     // A response without a token for the node may still have replaced the refresh token. The next try is at the expiry.
     const newest = tokens?.refresh_token ?? grant.refreshToken;
-    const refreshToken = error instanceof Refusal || lateFailures >= maxLateFailures ? undefined : newest;
     const renewAt = Math.max(Date.now() + retryMillis, tokens ? grant.expiresAt - timeoutMillis : 0);
+    const wasLastTry = tokens ? renewAt > grant.expiresAt : lateFailures >= maxLateFailures;
+    const refreshToken = error instanceof Refusal || wasLastTry ? undefined : newest;
     session.use(session.token, { ...grant, refreshToken, lateFailures, renewAt });
   }
 }

@@ -34,7 +34,7 @@ func TestClientSecretStaysOnTheNode(t *testing.T) {
 		case code == "used":
 			writeJSON(w, http.StatusBadRequest, auth.GrantError{Code: "invalid_grant", Description: "not for " + secret})
 		case password != secret:
-			writeJSON(w, http.StatusUnauthorized, auth.GrantError{Code: "invalid_client", Description: "want " + secret})
+			writeJSON(w, http.StatusUnauthorized, auth.GrantError{Code: "invalid_client", Description: "not " + password})
 		default:
 			writeJSON(w, http.StatusOK, map[string]any{
 				"access_token": "a", "id_token": "i", "refresh_token": "r", "expires_in": 60, "echo": password})
@@ -69,7 +69,7 @@ func TestClientSecretStaysOnTheNode(t *testing.T) {
 
 	const code, refresh = "grant_type=authorization_code&code_verifier=v&code=", "grant_type=refresh_token&refresh_token=r"
 	const tokens = `{"access_token":"a","id_token":"i","refresh_token":"r","expires_in":60}`
-	setSecret("previous")
+	setSecret(secret + "-previous")
 	expect(code+"c", http.StatusBadRequest, "invalid_client")
 	setSecret(secret)
 	expect(code+"crash", http.StatusServiceUnavailable, "see the node's log")
