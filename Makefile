@@ -13,6 +13,9 @@ build dist bench profile: export GOFLAGS := $(caller_goflags)
 # Compilers, linkers and tests have small heaps, and would spend much of their time on GC.
 quick-build install tools test test-core test-long race race-long compat-api build/e2e.test build/dist: export GOGC ?= 400
 
+# Property tests draw the same cases in every run. RAPID_SEED=0 draws new ones, and a failure prints its seed.
+export RAPID_SEED ?= 1
+
 SEEDS    ?= 1000
 SEED     ?= 1
 TIME     ?= 60s

@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -16,15 +15,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"pgregory.net/rapid"
 
-	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/persistence/entry"
 )
-
-// TestMain gives the random tests a seed, so that a run can be repeated; -rapid.seed=N is another one.
-func TestMain(m *testing.M) {
-	testkit.DefaultFlags(map[string]string{"rapid.seed": "1", "rapid.nofailfile": "true"})
-	os.Exit(m.Run())
-}
 
 type failer interface {
 	Helper()

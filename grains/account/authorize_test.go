@@ -73,11 +73,16 @@ func TestProfile(t *testing.T) {
 		s := def.NewState().(*accountv1.Account)
 		var runner grains.Runner
 		var all []taken
+		charged := map[string]bool{} // a repeated charge is accepted, but counts once
 		for i, e := range generate(rt) {
-			if c, ok := e.Message.(*accountv1.Charged); ok {
-				if out := runner.Run(typ, grains.Input{Seq: uint64(i + 1), EventTime: e.At.UnixNano()}, s, c); out.Err == nil {
-					all = append(all, takenOf(c, e.At))
-				}
+			c, ok := e.Message.(*accountv1.Charged)
+			if !ok {
+				continue
+			}
+			out := runner.Run(typ, grains.Input{Seq: uint64(i + 1), EventTime: e.At.UnixNano()}, s, c)
+			if out.Err == nil && !charged[c.TransactionId] {
+				charged[c.TransactionId] = true
+				all = append(all, takenOf(c, e.At))
 			}
 		}
 		now := time.UnixMicro(s.LastAtMicros).Add(time.Duration(rapid.IntRange(-100, 24*40).Draw(rt, "hours")) * time.Hour)

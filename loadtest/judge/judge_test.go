@@ -2,22 +2,14 @@ package judge
 
 import (
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
 
-	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/loadtest/workload"
 )
-
-// TestMain gives the random tests a seed, so that a run can be repeated; -rapid.seed=N is another one.
-func TestMain(m *testing.M) {
-	testkit.DefaultFlags(map[string]string{"rapid.seed": "1", "rapid.nofailfile": "true"})
-	os.Exit(m.Run())
-}
 
 // trial is a sound history that a test may break.
 type trial struct {
