@@ -38,16 +38,18 @@ var (
 	turns   = grainstest.Evenly("charge", "charge", "charge", "label")
 	faults  = grainstest.Evenly(append(slices.Repeat([]string{"none"}, 36), "negative", "huge", "merchant", "id")...)
 	lengths = grainstest.Evenly(0, 20, 80)
+	repeats = grainstest.Evenly(false, false, false, false, true)
 )
 
 const day = 24 * time.Hour
 
 // generate draws transactions and labels around a clock that mostly goes on, sometimes far, and sometimes back. One
-// transaction in ten is bad.
+// transaction in ten is bad, and some are sent again later.
 func generate(rt *rapid.T) []grainstest.Event {
 	at := time.Date(2018, 4, 1, 0, 0, 0, 0, time.UTC)
 	var events []grainstest.Event
 	var charges []*accountv1.Labelled // what can be labelled
+	var sent []*accountv1.Charged
 	for range lengths.Draw(rt, "events") + rapid.IntRange(0, 20).Draw(rt, "more") {
 		switch moves.Draw(rt, "move") {
 		case "on":
@@ -91,6 +93,11 @@ func generate(rt *rapid.T) []grainstest.Event {
 			events = append(events, grainstest.Event{Message: a, At: at})
 		}
 		events = append(events, grainstest.Event{Message: e, At: at})
+		sent = append(sent, e)
+		if repeats.Draw(rt, "repeat") {
+			again := proto.CloneOf(grainstest.Evenly(sent...).Draw(rt, "repeated"))
+			events = append(events, grainstest.Event{Message: again, At: at})
+		}
 	}
 	return events
 }

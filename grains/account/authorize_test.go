@@ -2,6 +2,7 @@ package account
 
 import (
 	"math"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -57,7 +58,11 @@ func TestAuthorizeIsWhatChargedWouldBe(t *testing.T) {
 				rt.Fatalf("state %v, before %v", s, before)
 			}
 			after := run(charge, e.At, c)
-			if (out.Err == nil) != (after.Err == nil) || out.Err == nil && (told.Decision.AccountScore != s.Score || len(told.Decision.Reasons) != len(s.Reasons)) {
+			reasons := slices.DeleteFunc(slices.Clone(told.Decision.GetReasons()), func(r accountv1.Reason) bool {
+				return r == accountv1.Reason_REASON_RULE // policy rules apply only to decisions
+			})
+			same := told.Decision.GetAccountScore() == s.Score && slices.Equal(reasons, s.Reasons)
+			if (out.Err == nil) != (after.Err == nil) || out.Err == nil && !same {
 				rt.Fatalf("told %v %v, charged %v %v", &told, out.Err, s, after.Err)
 			}
 		}
