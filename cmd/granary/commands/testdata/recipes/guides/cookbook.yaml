@@ -27,6 +27,26 @@ Limit that resets at midnight:
       - {send: payment, with: {card: ada, cents: 50000, at: $now}, expect: {outcome: approve}}
       - {send: payment, with: {card: ada, cents: 10001, at: 2026-12-31T00:00:00+01:00}, expect: {rule: limit}}
       - {send: payment, with: {card: ada, cents: 10000, at: 2026-12-31T00:00:00+01:00}, expect: {outcome: approve}}
+Limit that refunds free:
+  tests:
+    a new key:
+      - {send: payment, with: {id: p1, card: ada, cents: 50000}, expect: {outcome: approve, failed: []}}
+      - {send: payment, with: {id: p2, card: bob, cents: 50001}, expect: {rule: limit}}
+    a refund that arrives after the later failure frees nothing:
+      - {send: payment, with: {id: p1, card: ada, cents: 50000}, at: 2026-03-04T12:00:00Z}
+      - {send: update, with: {id: u2, payment: p1, status: failed}, at: 2026-03-04T14:00:00Z}
+      - {send: update, with: {id: u1, payment: p1, status: refunded, cents: 10000, at: 2026-03-04T13:00:00Z}}
+      - {send: payment, with: {id: p2, card: ada, cents: 50000}, expect: {outcome: approve}}
+      - {send: payment, with: {id: p3, card: ada, cents: 1}, expect: {rule: limit}}
+    a refund of a declined payment lets no payment exceed the limit:
+      - {send: payment, with: {id: p1, card: ada, cents: 90000}, expect: {rule: limit}}
+      - {send: update, with: {id: u1, payment: p1, status: refunded, cents: 90000}, after: 1m}
+      - {send: payment, with: {id: p2, card: ada, cents: 50001}, expect: {rule: limit}}
+    a refund leaves the window with its payment:
+      - {send: payment, with: {id: p1, card: ada, cents: 50000}}
+      - {send: update, with: {id: u1, payment: p1, status: refunded, cents: 50000}, after: 23h}
+      - {send: payment, with: {id: p2, card: ada, cents: 50000}, after: 2h, expect: {outcome: approve}}
+      - {send: payment, with: {id: p3, card: ada, cents: 1}, expect: {rule: limit}}
 Limit across currencies:
   tests:
     a new key:
