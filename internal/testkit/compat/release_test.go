@@ -32,6 +32,7 @@ var releases = []*release{
 	{version: "0.4.0", commit: "104dbe4c", clusterVersion: 5, edition: 2},
 	{version: "0.5.0", commit: "ce6b81bd", clusterVersion: 6, edition: 2},
 	{version: "0.6.0", commit: "009a2938", clusterVersion: 6, edition: 2, suffix: "-dev"},
+	{version: "0.7.0", commit: "f8b24b2b", clusterVersion: 7, edition: 2, suffix: "-dev"},
 }
 
 // current is the working tree.
