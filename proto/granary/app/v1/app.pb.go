@@ -1467,7 +1467,9 @@ type SendEventsResponse struct {
 	Undoable bool `protobuf:"varint,6,opt,name=undoable,proto3" json:"undoable,omitempty"`
 	// The indexes of the false_labels that were stored. Send the others as events: their event was not new, or a trainer
 	// must not get them before their time.
-	StoredLabels  []uint32 `protobuf:"varint,7,rep,packed,name=stored_labels,json=storedLabels,proto3" json:"stored_labels,omitempty"`
+	StoredLabels []uint32 `protobuf:"varint,7,rep,packed,name=stored_labels,json=storedLabels,proto3" json:"stored_labels,omitempty"`
+	// What the app has ignored in the events, such as a label's time under another name.
+	Warnings      []string `protobuf:"bytes,8,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1547,6 +1549,13 @@ func (x *SendEventsResponse) GetUndoable() bool {
 func (x *SendEventsResponse) GetStoredLabels() []uint32 {
 	if x != nil {
 		return x.StoredLabels
+	}
+	return nil
+}
+
+func (x *SendEventsResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -2657,7 +2666,7 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"FalseLabel\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12.\n" +
-	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\x87\x02\n" +
+	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xa3\x02\n" +
 	"\x12SendEventsResponse\x12\x1a\n" +
 	"\baccepted\x18\x01 \x01(\rR\baccepted\x12\x1e\n" +
 	"\n" +
@@ -2669,7 +2678,8 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"incomplete\x18\x05 \x03(\rR\n" +
 	"incomplete\x12\x1a\n" +
 	"\bundoable\x18\x06 \x01(\bR\bundoable\x12#\n" +
-	"\rstored_labels\x18\a \x03(\rR\fstoredLabels\"N\n" +
+	"\rstored_labels\x18\a \x03(\rR\fstoredLabels\x12\x1a\n" +
+	"\bwarnings\x18\b \x03(\tR\bwarnings\"N\n" +
 	"\x13StreamEventsRequest\x127\n" +
 	"\x05batch\x18\x01 \x01(\v2!.granary.app.v1.SendEventsRequestR\x05batch\"R\n" +
 	"\x14StreamEventsResponse\x12:\n" +

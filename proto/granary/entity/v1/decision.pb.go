@@ -419,7 +419,9 @@ type RemnantLabel struct {
 	// The label's values from before the erasure, without amounts.
 	Received []*Label `protobuf:"bytes,3,rep,name=received,proto3" json:"received,omitempty"`
 	// The sum of the adjustments that the entities have.
-	Sent          []*Adjustment `protobuf:"bytes,4,rep,name=sent,proto3" json:"sent,omitempty"`
+	Sent []*Adjustment `protobuf:"bytes,4,rep,name=sent,proto3" json:"sent,omitempty"`
+	// If set, the series sum the amounts of the label with this id, and the case gives each sample that label's total.
+	AmountOf      uint32 `protobuf:"fixed32,5,opt,name=amount_of,json=amountOf,proto3" json:"amount_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -480,6 +482,13 @@ func (x *RemnantLabel) GetSent() []*Adjustment {
 		return x.Sent
 	}
 	return nil
+}
+
+func (x *RemnantLabel) GetAmountOf() uint32 {
+	if x != nil {
+		return x.AmountOf
+	}
+	return 0
 }
 
 // WaitingRetraction is that of an event or of a label.
@@ -587,7 +596,9 @@ type Verdict struct {
 	// As in Mark. It is unset if the first value arrived before version 4 of the kind.
 	Dated bool `protobuf:"varint,18,opt,name=dated,proto3" json:"dated,omitempty"`
 	// Set for a label with unless.
-	Voiding       *Voiding `protobuf:"bytes,19,opt,name=voiding,proto3" json:"voiding,omitempty"`
+	Voiding *Voiding `protobuf:"bytes,19,opt,name=voiding,proto3" json:"voiding,omitempty"`
+	// For each id in the amounts_unless of Expected, the sum of the adjustments that the case has sent.
+	NetAmounts    []*Adjustments `protobuf:"bytes,20,rep,name=net_amounts,json=netAmounts,proto3" json:"net_amounts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -751,6 +762,13 @@ func (x *Verdict) GetDated() bool {
 func (x *Verdict) GetVoiding() *Voiding {
 	if x != nil {
 		return x.Voiding
+	}
+	return nil
+}
+
+func (x *Verdict) GetNetAmounts() []*Adjustments {
+	if x != nil {
+		return x.NetAmounts
 	}
 	return nil
 }
@@ -2619,18 +2637,19 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"\x06claims\x18\x01 \x03(\v2\x1c.granary.entity.v1.LabellingR\x06claims\"\\\n" +
 	"\aRemnant\x12\x18\n" +
 	"\aarrived\x18\x01 \x01(\x03R\aarrived\x127\n" +
-	"\x06labels\x18\x02 \x03(\v2\x1f.granary.entity.v1.RemnantLabelR\x06labels\"\xc4\x01\n" +
+	"\x06labels\x18\x02 \x03(\v2\x1f.granary.entity.v1.RemnantLabelR\x06labels\"\xe1\x01\n" +
 	"\fRemnantLabel\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\aR\x02id\x12;\n" +
 	"\n" +
 	"deliveries\x18\x02 \x03(\v2\x1b.granary.entity.v1.DeliveryR\n" +
 	"deliveries\x124\n" +
 	"\breceived\x18\x03 \x03(\v2\x18.granary.entity.v1.LabelR\breceived\x121\n" +
-	"\x04sent\x18\x04 \x03(\v2\x1d.granary.entity.v1.AdjustmentR\x04sent\"s\n" +
+	"\x04sent\x18\x04 \x03(\v2\x1d.granary.entity.v1.AdjustmentR\x04sent\x12\x1b\n" +
+	"\tamount_of\x18\x05 \x01(\aR\bamountOf\"s\n" +
 	"\x11WaitingRetraction\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x18\n" +
 	"\aarrived\x18\x02 \x01(\x03R\aarrived\x12.\n" +
-	"\x05label\x18\x03 \x01(\v2\x18.granary.entity.v1.LabelR\x05label\"\xb5\x05\n" +
+	"\x05label\x18\x03 \x01(\v2\x18.granary.entity.v1.LabelR\x05label\"\xf6\x05\n" +
 	"\aVerdict\x12\x14\n" +
 	"\x05label\x18\x01 \x01(\aR\x05label\x120\n" +
 	"\x06latest\x18\x02 \x01(\v2\x18.granary.entity.v1.LabelR\x06latest\x12\x12\n" +
@@ -2652,7 +2671,9 @@ const file_granary_entity_v1_decision_proto_rawDesc = "" +
 	"lostAmount\x12#\n" +
 	"\roldest_series\x18\x11 \x01(\x03R\foldestSeries\x12\x14\n" +
 	"\x05dated\x18\x12 \x01(\bR\x05dated\x124\n" +
-	"\avoiding\x18\x13 \x01(\v2\x1a.granary.entity.v1.VoidingR\avoidingB\n" +
+	"\avoiding\x18\x13 \x01(\v2\x1a.granary.entity.v1.VoidingR\avoiding\x12?\n" +
+	"\vnet_amounts\x18\x14 \x03(\v2\x1e.granary.entity.v1.AdjustmentsR\n" +
+	"netAmountsB\n" +
 	"\n" +
 	"\b_applied\"\xcd\x01\n" +
 	"\aVoiding\x12\x16\n" +
@@ -2890,40 +2911,41 @@ var file_granary_entity_v1_decision_proto_depIdxs = []int32{
 	37, // 20: granary.entity.v1.Verdict.marks:type_name -> granary.entity.v1.Mark
 	38, // 21: granary.entity.v1.Verdict.adjusted:type_name -> granary.entity.v1.Adjustments
 	9,  // 22: granary.entity.v1.Verdict.voiding:type_name -> granary.entity.v1.Voiding
-	38, // 23: granary.entity.v1.Voiding.adjusted:type_name -> granary.entity.v1.Adjustments
-	39, // 24: granary.entity.v1.Open.event:type_name -> granary.entity.v1.Event
-	40, // 25: granary.entity.v1.Open.judgment:type_name -> granary.entity.v1.Judgment
-	41, // 26: granary.entity.v1.Open.labels:type_name -> granary.entity.v1.Expected
-	32, // 27: granary.entity.v1.Open.flag:type_name -> granary.entity.v1.Flag
-	42, // 28: granary.entity.v1.Open.row_labels:type_name -> granary.entity.v1.RowLabel
-	11, // 29: granary.entity.v1.Fetched.open:type_name -> granary.entity.v1.Open
-	5,  // 30: granary.entity.v1.Close.remnant:type_name -> granary.entity.v1.Remnant
-	43, // 31: granary.entity.v1.Trainer.sample:type_name -> granary.fraud.v1.Trainer
-	18, // 32: granary.entity.v1.Trainer.training:type_name -> granary.entity.v1.Training
-	44, // 33: granary.entity.v1.Trainer.fitting:type_name -> granary.entity.v1.Fitting
-	45, // 34: granary.entity.v1.Trainer.rollout:type_name -> granary.entity.v1.Rollout
-	26, // 35: granary.entity.v1.Training.models:type_name -> granary.entity.v1.Model
-	46, // 36: granary.entity.v1.Supply.examples:type_name -> granary.fraud.v1.Example
-	18, // 37: granary.entity.v1.Supply.training:type_name -> granary.entity.v1.Training
-	22, // 38: granary.entity.v1.OutdatedRequest.order:type_name -> granary.entity.v1.HistoryOrder
-	46, // 39: granary.entity.v1.OutdatedResponse.examples:type_name -> granary.fraud.v1.Example
-	18, // 40: granary.entity.v1.OutdatedResponse.training:type_name -> granary.entity.v1.Training
-	47, // 41: granary.entity.v1.OutdatedResponse.live:type_name -> granary.entity.v1.KeptModel
-	48, // 42: granary.entity.v1.OutdatedResponse.histories:type_name -> granary.app.v1.ModelHistory
-	46, // 43: granary.entity.v1.Offer.example:type_name -> granary.fraud.v1.Example
-	26, // 44: granary.entity.v1.Models.models:type_name -> granary.entity.v1.Model
-	49, // 45: granary.entity.v1.Models.sampler:type_name -> granary.fraud.v1.Sampler
-	48, // 46: granary.entity.v1.Models.histories:type_name -> granary.app.v1.ModelHistory
-	50, // 47: granary.entity.v1.Model.trees:type_name -> granary.trees.v1.Ensemble
-	26, // 48: granary.entity.v1.SetModels.models:type_name -> granary.entity.v1.Model
-	48, // 49: granary.entity.v1.SetModels.histories:type_name -> granary.app.v1.ModelHistory
-	29, // 50: granary.entity.v1.Lists.lists:type_name -> granary.entity.v1.ListedKeys
-	51, // 51: granary.entity.v1.Lists.named:type_name -> granary.entity.v1.NamedList
-	52, // [52:52] is the sub-list for method output_type
-	52, // [52:52] is the sub-list for method input_type
-	52, // [52:52] is the sub-list for extension type_name
-	52, // [52:52] is the sub-list for extension extendee
-	0,  // [0:52] is the sub-list for field type_name
+	38, // 23: granary.entity.v1.Verdict.net_amounts:type_name -> granary.entity.v1.Adjustments
+	38, // 24: granary.entity.v1.Voiding.adjusted:type_name -> granary.entity.v1.Adjustments
+	39, // 25: granary.entity.v1.Open.event:type_name -> granary.entity.v1.Event
+	40, // 26: granary.entity.v1.Open.judgment:type_name -> granary.entity.v1.Judgment
+	41, // 27: granary.entity.v1.Open.labels:type_name -> granary.entity.v1.Expected
+	32, // 28: granary.entity.v1.Open.flag:type_name -> granary.entity.v1.Flag
+	42, // 29: granary.entity.v1.Open.row_labels:type_name -> granary.entity.v1.RowLabel
+	11, // 30: granary.entity.v1.Fetched.open:type_name -> granary.entity.v1.Open
+	5,  // 31: granary.entity.v1.Close.remnant:type_name -> granary.entity.v1.Remnant
+	43, // 32: granary.entity.v1.Trainer.sample:type_name -> granary.fraud.v1.Trainer
+	18, // 33: granary.entity.v1.Trainer.training:type_name -> granary.entity.v1.Training
+	44, // 34: granary.entity.v1.Trainer.fitting:type_name -> granary.entity.v1.Fitting
+	45, // 35: granary.entity.v1.Trainer.rollout:type_name -> granary.entity.v1.Rollout
+	26, // 36: granary.entity.v1.Training.models:type_name -> granary.entity.v1.Model
+	46, // 37: granary.entity.v1.Supply.examples:type_name -> granary.fraud.v1.Example
+	18, // 38: granary.entity.v1.Supply.training:type_name -> granary.entity.v1.Training
+	22, // 39: granary.entity.v1.OutdatedRequest.order:type_name -> granary.entity.v1.HistoryOrder
+	46, // 40: granary.entity.v1.OutdatedResponse.examples:type_name -> granary.fraud.v1.Example
+	18, // 41: granary.entity.v1.OutdatedResponse.training:type_name -> granary.entity.v1.Training
+	47, // 42: granary.entity.v1.OutdatedResponse.live:type_name -> granary.entity.v1.KeptModel
+	48, // 43: granary.entity.v1.OutdatedResponse.histories:type_name -> granary.app.v1.ModelHistory
+	46, // 44: granary.entity.v1.Offer.example:type_name -> granary.fraud.v1.Example
+	26, // 45: granary.entity.v1.Models.models:type_name -> granary.entity.v1.Model
+	49, // 46: granary.entity.v1.Models.sampler:type_name -> granary.fraud.v1.Sampler
+	48, // 47: granary.entity.v1.Models.histories:type_name -> granary.app.v1.ModelHistory
+	50, // 48: granary.entity.v1.Model.trees:type_name -> granary.trees.v1.Ensemble
+	26, // 49: granary.entity.v1.SetModels.models:type_name -> granary.entity.v1.Model
+	48, // 50: granary.entity.v1.SetModels.histories:type_name -> granary.app.v1.ModelHistory
+	29, // 51: granary.entity.v1.Lists.lists:type_name -> granary.entity.v1.ListedKeys
+	51, // 52: granary.entity.v1.Lists.named:type_name -> granary.entity.v1.NamedList
+	53, // [53:53] is the sub-list for method output_type
+	53, // [53:53] is the sub-list for method input_type
+	53, // [53:53] is the sub-list for extension type_name
+	53, // [53:53] is the sub-list for extension extendee
+	0,  // [0:53] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_decision_proto_init() }

@@ -1646,7 +1646,9 @@ type Adjustments struct {
 	// The total lacks some amounts.
 	Incomplete bool `protobuf:"varint,5,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	// They say when the event is void for the label, and count in the label's own series.
-	Void          bool `protobuf:"varint,6,opt,name=void,proto3" json:"void,omitempty"`
+	Void bool `protobuf:"varint,6,opt,name=void,proto3" json:"void,omitempty"`
+	// If set, the amounts count only while the label with this id is not true, and only in the series with that unless.
+	Unless        uint32 `protobuf:"fixed32,7,opt,name=unless,proto3" json:"unless,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1721,6 +1723,13 @@ func (x *Adjustments) GetVoid() bool {
 		return x.Void
 	}
 	return false
+}
+
+func (x *Adjustments) GetUnless() uint32 {
+	if x != nil {
+		return x.Unless
+	}
+	return 0
 }
 
 // RowLabel is a false label that the record of an imported row holds, instead of an event of its own.
@@ -1990,7 +1999,9 @@ type Expected struct {
 	// A series takes its adjustments.
 	Adjusts bool `protobuf:"varint,8,opt,name=adjusts,proto3" json:"adjusts,omitempty"`
 	// The id of the label that its unless names, or 0.
-	Unless        uint32 `protobuf:"fixed32,9,opt,name=unless,proto3" json:"unless,omitempty"`
+	Unless uint32 `protobuf:"fixed32,9,opt,name=unless,proto3" json:"unless,omitempty"`
+	// The ids of the labels that a sum of its amounts names in unless.
+	AmountsUnless []uint32 `protobuf:"fixed32,10,rep,packed,name=amounts_unless,json=amountsUnless,proto3" json:"amounts_unless,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2086,6 +2097,13 @@ func (x *Expected) GetUnless() uint32 {
 		return x.Unless
 	}
 	return 0
+}
+
+func (x *Expected) GetAmountsUnless() []uint32 {
+	if x != nil {
+		return x.AmountsUnless
+	}
+	return nil
 }
 
 // Judgment is a decision as it is journaled.
@@ -4517,7 +4535,7 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x18\n" +
 	"\auntimed\x18\x02 \x01(\bR\auntimed\x12\x14\n" +
 	"\x05truth\x18\x03 \x01(\x11R\x05truth\x12\x16\n" +
-	"\x06amount\x18\x04 \x01(\x12R\x06amount\"\xc0\x01\n" +
+	"\x06amount\x18\x04 \x01(\x12R\x06amount\"\xd8\x01\n" +
 	"\vAdjustments\x12\x14\n" +
 	"\x05label\x18\x01 \x01(\aR\x05label\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x03R\x05after\x12\x18\n" +
@@ -4526,7 +4544,8 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\n" +
 	"incomplete\x18\x05 \x01(\bR\n" +
 	"incomplete\x12\x12\n" +
-	"\x04void\x18\x06 \x01(\bR\x04void\"B\n" +
+	"\x04void\x18\x06 \x01(\bR\x04void\x12\x16\n" +
+	"\x06unless\x18\a \x01(\aR\x06unless\"B\n" +
 	"\bRowLabel\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\aR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -4545,7 +4564,7 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	" \x01(\bR\x05dated\"M\n" +
 	"\tLabelling\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12.\n" +
-	"\x05label\x18\x02 \x01(\v2\x18.granary.entity.v1.LabelR\x05label\"\xe4\x01\n" +
+	"\x05label\x18\x02 \x01(\v2\x18.granary.entity.v1.LabelR\x05label\"\x8b\x02\n" +
 	"\bExpected\x12\x14\n" +
 	"\x05label\x18\x01 \x01(\aR\x05label\x12 \n" +
 	"\vprobability\x18\x02 \x01(\x02R\vprobability\x12\x14\n" +
@@ -4555,7 +4574,9 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\arebuilt\x18\x06 \x01(\bR\arebuilt\x12\x12\n" +
 	"\x04fact\x18\a \x01(\bR\x04fact\x12\x18\n" +
 	"\aadjusts\x18\b \x01(\bR\aadjusts\x12\x16\n" +
-	"\x06unless\x18\t \x01(\aR\x06unless\"X\n" +
+	"\x06unless\x18\t \x01(\aR\x06unless\x12%\n" +
+	"\x0eamounts_unless\x18\n" +
+	" \x03(\aR\ramountsUnless\"X\n" +
 	"\bJudgment\x124\n" +
 	"\bdecision\x18\x01 \x01(\v2\x18.granary.app.v1.DecisionR\bdecision\x12\x16\n" +
 	"\x06values\x18\x02 \x01(\fR\x06values\"\xeb\x06\n" +

@@ -1473,6 +1473,12 @@ func (m *Adjustments) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Unless != 0 {
+		i -= 4
+		binary.LittleEndian.PutUint32(dAtA[i:], uint32(m.Unless))
+		i--
+		dAtA[i] = 0x3d
+	}
 	if m.Void {
 		i--
 		if m.Void {
@@ -1771,6 +1777,15 @@ func (m *Expected) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if len(m.AmountsUnless) > 0 {
+		for iNdEx := len(m.AmountsUnless) - 1; iNdEx >= 0; iNdEx-- {
+			i -= 4
+			binary.LittleEndian.PutUint32(dAtA[i:], uint32(m.AmountsUnless[iNdEx]))
+		}
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.AmountsUnless)*4))
+		i--
+		dAtA[i] = 0x52
 	}
 	if m.Unless != 0 {
 		i -= 4
@@ -4532,6 +4547,9 @@ func (m *Adjustments) SizeVT() (n int) {
 	if m.Void {
 		n += 2
 	}
+	if m.Unless != 0 {
+		n += 5
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -4651,6 +4669,9 @@ func (m *Expected) SizeVT() (n int) {
 	}
 	if m.Unless != 0 {
 		n += 5
+	}
+	if len(m.AmountsUnless) > 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(len(m.AmountsUnless)*4)) + len(m.AmountsUnless)*4
 	}
 	n += len(m.unknownFields)
 	return n
@@ -9433,6 +9454,16 @@ func (m *Adjustments) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Void = bool(v != 0)
+		case 7:
+			if wireType != 5 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Unless", wireType)
+			}
+			m.Unless = 0
+			if (iNdEx + 4) > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Unless = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
+			iNdEx += 4
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -10169,6 +10200,58 @@ func (m *Expected) UnmarshalVT(dAtA []byte) error {
 			}
 			m.Unless = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
 			iNdEx += 4
+		case 10:
+			if wireType == 5 {
+				var v uint32
+				if (iNdEx + 4) > l {
+					return io.ErrUnexpectedEOF
+				}
+				v = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
+				iNdEx += 4
+				m.AmountsUnless = append(m.AmountsUnless, v)
+			} else if wireType == 2 {
+				var packedLen int
+				for shift := uint(0); ; shift += 7 {
+					if shift >= 64 {
+						return protohelpers.ErrIntOverflow
+					}
+					if iNdEx >= l {
+						return io.ErrUnexpectedEOF
+					}
+					b := dAtA[iNdEx]
+					iNdEx++
+					packedLen |= int(b&0x7F) << shift
+					if b < 0x80 {
+						break
+					}
+				}
+				if packedLen < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				postIndex := iNdEx + packedLen
+				if postIndex < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				if postIndex > l {
+					return io.ErrUnexpectedEOF
+				}
+				var elementCount int
+				elementCount = packedLen / 4
+				if elementCount != 0 && len(m.AmountsUnless) == 0 {
+					m.AmountsUnless = make([]uint32, 0, elementCount)
+				}
+				for iNdEx < postIndex {
+					var v uint32
+					if (iNdEx + 4) > l {
+						return io.ErrUnexpectedEOF
+					}
+					v = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
+					iNdEx += 4
+					m.AmountsUnless = append(m.AmountsUnless, v)
+				}
+			} else {
+				return fmt.Errorf("proto: wrong wireType = %d for field AmountsUnless", wireType)
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -19247,6 +19330,16 @@ func (m *Adjustments) UnmarshalVTUnsafe(dAtA []byte) error {
 				}
 			}
 			m.Void = bool(v != 0)
+		case 7:
+			if wireType != 5 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Unless", wireType)
+			}
+			m.Unless = 0
+			if (iNdEx + 4) > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Unless = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
+			iNdEx += 4
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -19992,6 +20085,58 @@ func (m *Expected) UnmarshalVTUnsafe(dAtA []byte) error {
 			}
 			m.Unless = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
 			iNdEx += 4
+		case 10:
+			if wireType == 5 {
+				var v uint32
+				if (iNdEx + 4) > l {
+					return io.ErrUnexpectedEOF
+				}
+				v = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
+				iNdEx += 4
+				m.AmountsUnless = append(m.AmountsUnless, v)
+			} else if wireType == 2 {
+				var packedLen int
+				for shift := uint(0); ; shift += 7 {
+					if shift >= 64 {
+						return protohelpers.ErrIntOverflow
+					}
+					if iNdEx >= l {
+						return io.ErrUnexpectedEOF
+					}
+					b := dAtA[iNdEx]
+					iNdEx++
+					packedLen |= int(b&0x7F) << shift
+					if b < 0x80 {
+						break
+					}
+				}
+				if packedLen < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				postIndex := iNdEx + packedLen
+				if postIndex < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				if postIndex > l {
+					return io.ErrUnexpectedEOF
+				}
+				var elementCount int
+				elementCount = packedLen / 4
+				if elementCount != 0 && len(m.AmountsUnless) == 0 {
+					m.AmountsUnless = make([]uint32, 0, elementCount)
+				}
+				for iNdEx < postIndex {
+					var v uint32
+					if (iNdEx + 4) > l {
+						return io.ErrUnexpectedEOF
+					}
+					v = uint32(binary.LittleEndian.Uint32(dAtA[iNdEx:]))
+					iNdEx += 4
+					m.AmountsUnless = append(m.AmountsUnless, v)
+				}
+			} else {
+				return fmt.Errorf("proto: wrong wireType = %d for field AmountsUnless", wireType)
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
