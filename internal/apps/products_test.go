@@ -3,12 +3,10 @@ package apps_test
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/granary-dev/granary/internal/apps/itemcheck"
-	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/base/problem"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -73,22 +71,6 @@ func TestMemberOfLinesIsAListOfKeys(t *testing.T) {
 			r.wantList(`{"visitor":"ada","cart":[{"sku":"cap","parent":"boots"}]}`, want)
 		})
 	}
-}
-
-func TestProductsWaitForTheUpgrade(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
-		r := newSizedShop(t, "from: request")
-		r.Grains.Catalog = r.Grains.Catalog.WithActive(func(string) uint32 { return 4 })
-		for _, keys := range []string{"cart.sku}", "request, exclude: cart.sku}", "request, product: item.parent}",
-			"request, exclude: {item.with: visitor.bought}}"} {
-			file, err := r.Registry.Parse(t.Context(), sizedShop+"from: "+keys, nil, registry.Anyone)
-			r.must(err)
-			_, err = r.Registry.Apply(t.Context(), file, false, "")
-			if !strings.Contains(fmt.Sprint(err), "giving a ranking a product") {
-				t.Errorf("%s: got %v", keys, err)
-			}
-		}
-	})
 }
 
 func TestUnknownItemsAreAProblem(t *testing.T) {

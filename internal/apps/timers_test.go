@@ -304,6 +304,6 @@ func TestTimersDuringAHeldUpgrade(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r, _ := newHeldRig(t, map[string]uint32{app.EntityKind: 4}, timed(unpaidTimer, ""))
 		_, err := r.tryApply(timed())
-		r.wantUpgradePending(err, "a timer")
+		r.wantUpgradePending(err, "using after")
 	})
 }

@@ -31,7 +31,7 @@ func newHeldRig(t *testing.T, release map[string]uint32, source string) (r *rig,
 	all := r.Grains.Catalog
 	r.Grains.Catalog = all.WithActive(func(name string) uint32 {
 		switch {
-		case name == app.OrderKind, name == app.SourcesKind:
+		case release[app.RegistryKind] < 2 && (name == app.OrderKind || name == app.SourcesKind): // before 0.6.0
 			return 0
 		case release[name] > 0:
 			return release[name]

@@ -39,7 +39,6 @@ const (
 // Capabilities of release 0.4.0.
 var (
 	CaseOwners     = Capability{app.EntityKind, 2, slower}  // leaders can name the owners of cases
-	ClosedLoopKeys = Capability{app.EntityKind, 2, refused} // files may use the keys of spec.HasNewKeys
 	Forgetting     = Capability{app.EntityKind, 2, refused} // an erased owner's values leave other entities
 	ImportedLabels = Capability{app.EntityKind, 2, omitted} // a label says whether it came with history
 	KeyGenerations = Capability{app.EntityKind, 2, refused} // an entity whose key changes gets new grains
@@ -55,7 +54,7 @@ var (
 // Capabilities of release 0.5.0.
 var (
 	AnalystRole     = Capability{app.EntityKind, 3, refused}
-	CorrectionKeys  = Capability{app.EntityKind, 3, refused}  // files may have a message, and spec.HasCorrectionKeys
+	ApplyMessages   = Capability{app.EntityKind, 3, refused}  // a version may have a message
 	Experiments     = Capability{app.EntityKind, 3, refused}  // an edit of a ranking's lists starts a new experiment
 	HoldoutSalt     = Capability{app.EntityKind, 3, refused}  // senders cannot predict a new holdout
 	RankPaging      = Capability{app.EntityKind, 3, refused}  // the positions of a list start after its offset
@@ -74,19 +73,15 @@ var (
 	ColumnCopies  = Capability{app.EntityKind, 4, slower}    // every node deletes a segment's columnar copy with it
 	DisplayNames  = Capability{app.RegistryKind, 2, omitted} // verdicts and versions store the name of their author
 	Feeds         = Capability{app.SourcesKind, 1, omitted}  // imports of catalogues are recorded
-	Folding       = Capability{app.EntityKind, 4, refused}   // expressions may call fold
 	LabelMatches  = Capability{app.EntityKind, 4, slower}    // leaders can name the cases that have no event
 	Lineage       = Capability{app.RegistryKind, 2, refused} // grains, owners and blocks follow an edited entity
-	Merchandising = Capability{app.CaseKind, 3, refused}     // rankings have allocations, and spec.HasMerchandisingKeys
+	Merchandising = Capability{app.CaseKind, 3, refused}     // rankings have allocations
 	Rebuilds      = Capability{app.CaseKind, 3, refused}     // a case repeats its labels for a rebuild
 	RowLabels     = Capability{app.EntityKind, 4, slower}    // an imported row's record can hold its false labels
-	Sources       = Capability{app.SourcesKind, 1, refused}  // files may have sources
 
 	// HistoryOrder computes the features of events that came out of order again. Such history is refused, and a late
 	// live decision flags its features as incomplete.
 	HistoryOrder = Capability{app.OrderKind, 1, refused | flagged}
-	// LifeKeys are those of spec.HasLifeKeys, which are refused. A label that is only a fact keeps its trainer.
-	LifeKeys = Capability{app.CaseKind, 3, refused | slower}
 	// Retraining gives examples their new inputs. An edit of a model's inputs is refused, or waits if an older node took
 	// it. A model that takes all inputs omits a new one, which the apply flags.
 	Retraining = Capability{app.LearnerKind, 3, refused | waits | flagged}
@@ -97,19 +92,12 @@ var (
 // Capabilities of release 0.7.0.
 var (
 	ErasedRetractions = Capability{app.DeletionsKind, 2, refused} // a retraction outlives its owner
+	EventTime         = Capability{app.EntityKind, 5, refused}    // events have the time of their message
 	KeptEvents        = Capability{app.DeletionsKind, 2, omitted} // a repeated deletion lists the same labels
 	LabelPaths        = Capability{app.RegistryKind, 3, refused}  // a label whose paths change is backfilled
 	MessageIDs        = Capability{app.EntityKind, 5, omitted}    // an id in a header such as svix-id is stored
 	Remnants          = Capability{app.CaseKind, 4, refused}      // labels still adjust an erased owner's recent events
-	Revenue           = Capability{app.RegistryKind, 3, refused}  // rankings may have the key revenue
-
-	// EventTime lets files use the keys of spec.HasEventTimeKeys, and events have the time of their message.
-	EventTime = Capability{app.EntityKind, 5, refused}
-	Timers    = Capability{app.TimerKind, 1, refused}
-	// Products lets files use the keys of spec.HasProductKeys.
-	Products = Capability{app.EntityKind, 5, refused}
-	// Checkout lets files use the keys of spec.HasCheckoutKeys.
-	Checkout = Capability{app.CaseKind, 4, refused}
+	ReviewAmounts     = Capability{app.CaseKind, 4, slower}       // leaders sort the review queue by major units
 )
 
 // Remedy says how to activate a capability.

@@ -20,43 +20,29 @@ import (
 func checkFile(catalog *grains.Catalog, state *pb.App, f *File) error {
 	lacks := func(c capability.Capability) bool { return !c.ActiveIn(catalog) }
 	active := state.Active.GetSpec()
-	switch {
-	case lacks(capability.ClosedLoopKeys) && spec.HasNewKeys(plan.WithGenerations(state, f.Spec)):
-		return capability.Refusal("changing an entity's key, or using a key of release 0.4.0 such as edition or rank,")
-	case lacks(capability.CorrectionKeys) && (f.Message != "" || spec.HasCorrectionKeys(f.Spec)):
-		return capability.Refusal("using a message, or a key of release 0.5.0 such as store, pin or shares,")
+	switch needs := spec.Requires(plan.WithGenerations(state, f.Spec)); {
+	case !capability.HasKeysOf(needs.Release, catalog):
+		return capability.Refusal(describeRequirement(needs))
+	case lacks(capability.ApplyMessages) && f.Message != "":
+		return capability.Refusal("using a message")
 	case lacks(capability.HoldoutSalt) && plan.HasHoldout(f.Spec) && (active == nil || !plan.HasHoldout(active)):
 		return capability.Refusal("adding a holdout")
 	case lacks(capability.Experiments) && plan.MixesExperiments(active, f.Spec):
 		return capability.Refusal("changing the lists of a running experiment without renaming a variant")
-	case lacks(capability.Folding) && f.Spec.Folds:
-		return capability.Refusal("calling fold")
-	case lacks(capability.Sources) && len(f.Spec.Sources) > 0:
-		return capability.Refusal("declaring sources")
-	case lacks(capability.Merchandising) && spec.HasMerchandisingKeys(f.Spec):
-		return capability.Refusal("giving a ranking a pin or a share of 0")
 	case lacks(capability.Merchandising) && plan.NeedsAllocation(active, f.Spec):
 		return capability.Refusal("keeping visitors in their variants through this change of shares or variants")
-	case lacks(capability.Products) && spec.HasProductKeys(f.Spec):
-		return capability.Refusal("giving a ranking a product, keys from a list of objects, or a mapping in exclude")
-	case !hasLifeKeys(catalog) && spec.HasLifeKeys(f.Spec):
-		return capability.Refusal("using the keys for a payment's life, or aggregating a decision's values,")
-	case (lacks(capability.EventTime) || lacks(capability.Timers)) && spec.HasEventTimeKeys(f.Spec):
-		return capability.Refusal("using a timer, each, ahead, session or since")
-	case (lacks(capability.EventTime) || lacks(capability.Checkout)) && spec.HasCheckoutKeys(f.Spec):
-		return capability.Refusal("using alias, costs, a label's unless, or a source's where or hmac")
-	case lacks(capability.Revenue) && spec.HasRevenue(f.Spec):
-		return capability.Refusal("using revenue")
 	case lacks(capability.Lineage):
 		return checkEntities(plan.WithLineage(state, f.Spec))
 	}
 	return nil
 }
 
-// hasLifeKeys needs the versions of the three kinds that act on those keys.
-func hasLifeKeys(catalog *grains.Catalog) bool {
-	return capability.LifeKeys.ActiveIn(catalog) && capability.Lineage.ActiveIn(catalog) &&
-		capability.RowLabels.ActiveIn(catalog)
+func describeRequirement(r spec.Requirement) string {
+	use := "using " + r.Key
+	if r.Place != "" {
+		use += " in " + r.Place
+	}
+	return fmt.Sprintf("%s, which needs release %s,", use, r.Release)
 }
 
 // checkEntities refuses the entities that need their lineage to keep their grains, or their blocked and allowed keys.

@@ -116,7 +116,7 @@ func applyEvent(catalog *grains.Catalog, state *pb.App, f *File) (*pb.Apply, err
 	if err := checkFile(catalog, state, f); err != nil {
 		return nil, err
 	}
-	if !hasLifeKeys(catalog) {
+	if !capability.HasKeysOf("0.6.0", catalog) { // a label that is only a fact keeps its trainer
 		for _, label := range f.Spec.Labels {
 			label.Fact = false
 		}

@@ -4,19 +4,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 func TestExperimentsWaitForTheLastNode(t *testing.T) {
-	kinds, err := grains.NewCatalog(&grains.Definition{Name: app.EntityKind, Version: 3})
-	if err != nil {
-		t.Fatal(err)
-	}
 	for active, upgraded := range map[uint32]bool{2: false, 3: true} {
-		catalog := kinds.WithActive(func(string) uint32 { return active })
+		catalog := catalogWith(t, app.EntityKind, active)
 		for _, s := range []*appv1.Spec{
 			{Rank: []*appv1.RankSpec{{Variants: []*appv1.Variant{{Share: 0.1}}}}},
 			{Rank: []*appv1.RankSpec{{Name: "home"}},
@@ -37,16 +32,8 @@ func TestExperimentsWaitForTheLastNode(t *testing.T) {
 }
 
 func TestRevenueWaitsForTheUpgrade(t *testing.T) {
-	kinds, err := grains.NewCatalog(&grains.Definition{Name: app.EntityKind, Version: 4},
-		&grains.Definition{Name: app.RegistryKind, Version: 3})
-	if err != nil {
-		t.Fatal(err)
-	}
-	catalog := kinds.WithActive(func(kind string) uint32 {
-		return map[string]uint32{app.EntityKind: 4, app.RegistryKind: 2}[kind]
-	})
 	file := &File{Spec: &appv1.Spec{Rank: []*appv1.RankSpec{{Revenue: &appv1.RevenueSpec{}}}}}
-	_, err = applyEvent(catalog, &pb.App{}, file)
+	_, err := applyEvent(catalogWith(t, app.RegistryKind, 2), &pb.App{}, file)
 	if err == nil || !strings.Contains(err.Error(), "using revenue") {
 		t.Errorf("got %v", err)
 	}

@@ -62,7 +62,7 @@ func (s Service) ListSorted(ctx context.Context, sources []string, req *reviewv1
 func (q *search) fromIndexes(ctx context.Context, after string, limit int) (*summary, error) {
 	needed := capability.ReviewIndex
 	if q.filter.Order == reviewv1.Order_ORDER_AMOUNT { // earlier leaders ignore the currency's decimals
-		needed = capability.Checkout
+		needed = capability.ReviewAmounts
 	}
 	if !needed.ActiveIn(q.Apps.Grains.Catalog) {
 		return nil, errNoIndex

@@ -39,7 +39,7 @@ type ownerVersion uint32
 
 const (
 	openLoop ownerVersion = 1
-	// closedLoop marks stopped events and imported labels. With it, files may use the keys of [spec.HasNewKeys], and
+	// closedLoop marks stopped events and imported labels. With it, files may use the keys of release 0.4.0, and
 	// events the forms that [plan.Event.CheckPlain] refuses. It also asks other entities for their features, packs small
 	// states, journals a decision only in the turn's value, and takes a Retract and a Forget.
 	closedLoop ownerVersion = 2
@@ -49,7 +49,7 @@ const (
 	reorderable ownerVersion = 4
 	// locating gives every case the position of its event, and keeps the false labels of an imported row in its record.
 	locating = reorderable
-	// adjustable lets files use the keys of [spec.HasLifeKeys].
+	// adjustable lets files use the keys of release 0.6.0.
 	adjustable = reorderable
 	// dating takes the marks with which a stopped event counts only from its first label on.
 	dating ownerVersion = 5

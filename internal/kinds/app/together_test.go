@@ -109,7 +109,7 @@ func TestTogetherWithRoles(t *testing.T) {
 }
 
 func TestTogetherNeedsAnUpgradedCluster(t *testing.T) {
-	if !spec.HasNewKeys(newMemoryCluster(t).apply(pairedItems).Active.Spec) {
+	if spec.Requires(newMemoryCluster(t).apply(pairedItems).Active.Spec).Release != "0.4.0" {
 		t.Error("version 1 of the entity kind would get the feature")
 	}
 }
@@ -128,7 +128,7 @@ func TestOnlyDampedPairsLeaveOutACrawler(t *testing.T) {
 	c := newMemoryCluster(t)
 	both := "by: visitor}, damped: {together: view.item, by: visitor, damped: true}"
 	applied := c.apply(strings.Replace(pairedItems, "by: visitor}", both, 1))
-	if !spec.HasCorrectionKeys(applied.Active.Spec) {
+	if spec.Requires(applied.Active.Spec).Release != "0.5.0" {
 		t.Error("version 2 of the entity kind would get the feature")
 	}
 	for item := range 150 {

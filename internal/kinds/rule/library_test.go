@@ -254,3 +254,16 @@ func FuzzExtended(f *testing.F) {
 		}
 	})
 }
+
+// An older node cannot compile an app's expression that calls a newer function.
+func TestNewFunctionsWaitForTheUpgrade(t *testing.T) {
+	const released = 344
+	overloads := 0
+	for _, function := range extended().Functions() {
+		overloads += len(function.OverloadDecls())
+	}
+	if overloads != released {
+		t.Errorf("got %d overloads, want %d; mark the use of a new one in spec.proto, as with folds, and then count it here",
+			overloads, released)
+	}
+}

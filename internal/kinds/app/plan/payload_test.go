@@ -130,7 +130,7 @@ func TestKeyBecomesARole(t *testing.T) {
 	if got := fmt.Sprint(r.Backfilled, r.Version.Owners[0].Entities); got != "[] [payer]" {
 		t.Errorf("got the backfill and the owners %s", got)
 	}
-	if spec.HasNewKeys(before.Version.Spec) || !spec.HasNewKeys(r.Version.Spec) {
+	if spec.Requires(before.Version.Spec).Key != "" || spec.Requires(r.Version.Spec).Release != "0.4.0" {
 		t.Error("only the roles must wait for an upgrade")
 	}
 }

@@ -43,7 +43,4 @@ func TestTextAliasOfANumber(t *testing.T) {
 	if id := spec.Find(s.Events, "fraud_label").Fields[0]; id.Type != appv1.Type_TYPE_STRING {
 		t.Errorf("the label's event cannot take an alias: %v", id)
 	}
-	if !spec.HasCheckoutKeys(s) {
-		t.Error("an upgrade would accept the file")
-	}
 }

@@ -56,12 +56,6 @@ func (p *parser) costs(n *yaml.Node, d *appv1.DecideSpec, event *appv1.EventSpec
 		Review: p.number(o["review"], "review", 0, MaxFee, false)}
 }
 
-func hasCostKeys(s *appv1.Spec) bool {
-	return slices.ContainsFunc(s.Decide, func(d *appv1.DecideSpec) bool {
-		return d.Costs != nil || isDerivedFor(s, d.Amount, d.Name)
-	})
-}
-
 // requiredText matches a term of a condition such as currency == "EUR".
 var requiredText = regexp.MustCompile(`^(\w+) == ["'](\w+)["']$`)
 

@@ -34,7 +34,7 @@ func TestCosts(t *testing.T) {
 		got := fmt.Sprint(err)
 		if err == nil {
 			c := s.Decide[0].Costs
-			got = fmt.Sprint(c.GetFee(), c.GetMargin(), c.GetReview(), spec.HasCheckoutKeys(s))
+			got = fmt.Sprint(c.GetFee(), c.GetMargin(), c.GetReview(), spec.Requires(s).Release == "0.7.0")
 		}
 		if !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %s", decision, got, want)

@@ -24,7 +24,7 @@ func TestAmountAndShow(t *testing.T) {
 		s, _, err := parse(spend + "derive: {high: cents > 5}\ndecide: {payment: {" + options + "}}")
 		got := fmt.Sprint(err)
 		if err == nil {
-			got = fmt.Sprint(spec.AmountField(s, s.Events[0]), " ", s.Decide[0].Show, " ", spec.HasNewKeys(s))
+			got = fmt.Sprint(spec.AmountField(s, s.Events[0]), " ", s.Decide[0].Show, " ", spec.Requires(s).Key != "")
 		}
 		if !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %s", options, got, want)

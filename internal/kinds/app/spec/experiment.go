@@ -99,7 +99,3 @@ func (p *parser) labelAmounts(label *appv1.LabelSpec, amounts *yaml.Node) {
 func HasAmount(label *appv1.LabelSpec) bool {
 	return slices.ContainsFunc(label.Sources, func(s *appv1.LabelSource) bool { return s.Amount != "" })
 }
-
-func hasExperimentKeys(s *appv1.Spec) bool {
-	return slices.ContainsFunc(s.Labels, HasAmount) || slices.ContainsFunc(s.Rank, HasShares)
-}

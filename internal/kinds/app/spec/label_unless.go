@@ -10,11 +10,6 @@ import (
 
 // An event is void for a label while the label has no value, and the one that its unless names is true.
 
-// HasLabelUnless reports whether a label has the key unless.
-func HasLabelUnless(s *appv1.Spec) bool {
-	return slices.ContainsFunc(s.Labels, func(l *appv1.LabelSpec) bool { return l.Unless != "" })
-}
-
 // Voids reports whether the unless of another label names a label.
 func Voids(s *appv1.Spec, label string) bool {
 	return slices.ContainsFunc(s.Labels, func(l *appv1.LabelSpec) bool { return l.Unless == label })

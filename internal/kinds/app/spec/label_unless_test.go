@@ -27,7 +27,7 @@ func TestLabelUnlessMakesAFactInEitherOrder(t *testing.T) {
 			t.Fatal(err)
 		}
 		l := spec.Find(s.Labels, "abuse")
-		if l.Unless != "failed" || l.Fact || !spec.Find(s.Labels, "failed").Fact || !spec.HasCheckoutKeys(s) {
+		if l.Unless != "failed" || l.Fact || !spec.Find(s.Labels, "failed").Fact {
 			t.Errorf("got %v", s.Labels)
 		}
 	}

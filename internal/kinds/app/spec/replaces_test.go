@@ -80,7 +80,7 @@ func TestShopKeysWaitForAnUpgrade(t *testing.T) {
 		{"rank:", "labels: {sold: {of: home, by: catalog.item, amount: catalog.stock}}\nrank:"},
 	} {
 		s, err := spec.Parse(strings.NewReplacer(edits...).Replace(released))
-		if err != nil || spec.HasCorrectionKeys(s) != (len(edits) > 0) {
+		if err != nil || (spec.Requires(s).Release == "0.5.0") != (len(edits) > 0) {
 			t.Errorf("%q has the wrong gate, or the error %v", edits, err)
 		}
 	}

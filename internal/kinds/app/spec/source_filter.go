@@ -7,7 +7,6 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/granary-dev/granary/internal/kinds/rule"
-	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 var sourceLanguage = rule.NewUntyped(cel.Variable("body", cel.DynType), cel.Variable("item", cel.DynType))
@@ -52,6 +51,3 @@ func (p *parser) sourceFilter(n *yaml.Node) string {
 	}
 	return text
 }
-
-// isCheckoutSource reports whether a source has a key that release 0.6.0 would ignore.
-func isCheckoutSource(s *appv1.SourceSpec) bool { return s.Where != "" || s.Hmac != nil }
