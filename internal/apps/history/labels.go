@@ -7,6 +7,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/apps/training"
+	"github.com/granary-dev/granary/internal/base/bloom"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/query/group"
 	"github.com/granary-dev/granary/internal/query/scan"
@@ -67,7 +68,7 @@ func groupOtherIDs(wanted training.Range) *scan.Grouping {
 }
 
 // withIDs drops the events that were decided at once under an id that a filter lacks, which saves decoding them.
-func withIDs(rows []scan.Row, ids *training.IDFilter) (kept []scan.Row) {
+func withIDs(rows []scan.Row, ids *bloom.Filter) (kept []scan.Row) {
 	for i := range rows {
 		id := eventlog.DecidedID(&rows[i])
 		if len(id) == 0 || ids.MayHave(string(id)) {

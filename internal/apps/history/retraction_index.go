@@ -8,6 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/granary-dev/granary/internal/base/bloom"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -21,7 +22,6 @@ const (
 	// deliveryLag allows for the time between an owner's turn and its effect on other entities. That may also come
 	// first, through a hold or a batch.
 	deliveryLag = int64(shardcall.MaxPollTime / time.Microsecond)
-	recordBits  = 1 << 24
 	// maxSpans bounds an index to about 30 MiB. Further retractions count for all keys.
 	maxSpans = 1 << 18
 )
@@ -30,8 +30,7 @@ const (
 type retractionIndex struct {
 	// from is 0 until the first scan. Records before expiredBefore may have been lost.
 	from, expiredBefore int64
-	// records is a Bloom filter with one hash function.
-	records []byte
+	records             bloom.Filter
 	// hashes has the same records, until they are too many for a grouping.
 	hashes []uint64
 	// counted has disjoint spans in order of journal time.
@@ -67,28 +66,18 @@ type span struct{ from, to, first, last int64 }
 
 func (x *retractionIndex) covers(journalTime int64) bool { return x.from != 0 && x.from <= journalTime }
 
-func recordBit(owner []byte, seq uint64) (index uint64, mask byte) {
-	bit := (xxhash.Sum64(owner) + seq) % recordBits
-	return bit / 8, 1 << (bit % 8)
-}
-
 // mayHave reports whether a record may be retracted.
 func (x *retractionIndex) mayHave(row *scan.Row) bool {
 	if !x.covers(row.Time) || row.Time <= x.expiredBefore {
 		return true
 	}
-	i, mask := recordBit(row.Key, row.Seq)
-	return x.records != nil && x.records[i]&mask != 0
+	return x.records.MayHaveHash(xxhash.Sum64(row.Key) + row.Seq)
 }
 
 // add takes the record of a retraction, and its payload.
 func (x *retractionIndex) add(row *scan.Row, e *pb.RetractEvent) {
-	if x.records == nil {
-		x.records = make([]byte, recordBits/8)
-	}
 	for _, seq := range append(e.Rechecks, e.Seq) {
-		i, mask := recordBit(row.Key, app.RecordSeq(seq))
-		x.records[i] |= mask
+		x.records.AddHash(xxhash.Sum64(row.Key) + app.RecordSeq(seq))
 		if len(x.hashes) <= group.MaxSeparate {
 			x.hashes = append(x.hashes, group.RecordHash(row.Key, app.RecordSeq(seq)))
 		}

@@ -20,7 +20,7 @@ const (
 
 // addLabel takes an encoded label of the event with an id or alias.
 func (c *computation) addLabel(id, event string, aliased bool, value extsort.Record) error {
-	c.labelled.add(id)
+	c.labelled.Add(id)
 	if !aliased {
 		return c.addResolved(id, event, value, 0)
 	}
@@ -53,7 +53,7 @@ func (c *computation) addClaimsOf(e *parsed, wanted func(alias string) bool) err
 		if alias == "" || !c.needsLabels(source.Of) || !wanted(alias) {
 			continue
 		}
-		c.labelled.add(id)
+		c.labelled.Add(id)
 		c.record = c.record[:0].Text(alias).Text(source.Of).Int(claimRecord).Int(e.Arrived).Int(e.time).Text(id)
 		err := c.byAlias.Add(c.record)
 		if err != nil {

@@ -4,10 +4,7 @@ import (
 	"cmp"
 	"context"
 	"math"
-	"math/bits"
 	"slices"
-
-	"github.com/cespare/xxhash/v2"
 
 	"github.com/granary-dev/granary/internal/base/extsort"
 	"github.com/granary-dev/granary/internal/kinds/app/eval"
@@ -18,35 +15,6 @@ import (
 
 // In byID, the labels of an id precede its events.
 const labelRecord, eventRecord = 0, 1
-
-// IDFilter is a Bloom filter with one hash function. With a million ids, 6% of the others pass it.
-type IDFilter []byte
-
-const idFilterBits = 1 << 24
-
-func (f *IDFilter) add(id string) {
-	if *f == nil {
-		*f = make(IDFilter, idFilterBits/8)
-	}
-	bit := xxhash.Sum64String(id) % idFilterBits
-	(*f)[bit/8] |= 1 << (bit % 8)
-}
-
-// MayHave is true for each id that was added.
-func (f *IDFilter) MayHave(id string) bool {
-	bit := xxhash.Sum64String(id) % idFilterBits
-	return *f != nil && (*f)[bit/8]&(1<<(bit%8)) != 0
-}
-
-// Hashes returns the low 24 bits of the XXH64 of each id. It stops once it has more than a limit.
-func (f *IDFilter) Hashes(limit int) (hashes []uint64) {
-	for i, b := range *f {
-		for ; b != 0 && len(hashes) <= limit; b &= b - 1 {
-			hashes = append(hashes, uint64(8*i+bits.TrailingZeros8(b)))
-		}
-	}
-	return hashes
-}
 
 // needsLabels reports whether the rows or their features depend on the labels of a type of event.
 func (c *computation) needsLabels(event string) bool {
@@ -89,7 +57,7 @@ func (c *computation) addToJoin(e *parsed) error {
 	if err != nil {
 		return err
 	}
-	c.joined.add(e.id)
+	c.joined.Add(e.id)
 	c.firstJoined = min(c.firstJoined, e.arrived)
 	c.record = e.appendTo(c.record[:0].Text(e.id).Text(e.Type).Int(eventRecord).Int(e.arrived))
 	c.record = appendRowLabels(c.record, e.RowLabels)

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/granary-dev/granary/internal/base/bloom"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -21,7 +22,7 @@ type Range struct {
 	// Needs is nil if the reader uses all of each event.
 	Needs *Needs
 	// IDs, if set, lets a source leave out the events with other ids.
-	IDs *IDFilter
+	IDs *bloom.Filter
 }
 
 // Needs names what a reader uses of each event's JSON and journaled values. A source may leave out the rest.

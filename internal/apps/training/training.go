@@ -18,6 +18,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/granary-dev/granary/internal/base/bloom"
 	"github.com/granary-dev/granary/internal/base/extsort"
 	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
@@ -201,7 +202,7 @@ type computation struct {
 	// wall clock, it leaves the end of an imported history immature.
 	now int64
 	// labelled has the ids of the labels in byID, and joined those of the events. With onlyJoined, no event follows.
-	labelled, joined IDFilter
+	labelled, joined bloom.Filter
 	onlyJoined       bool
 	// firstJoined is the earliest arrival of those events.
 	firstJoined int64

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/granary-dev/granary/internal/base/bloom"
 	appplan "github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -188,17 +189,16 @@ func newLabelValue(label, id string, value bool) labelValue {
 	return labelValue{hash(record().Text(label).Text(id)), value}
 }
 
-// trueLabels is a Bloom filter of the labels that have been true. A false positive costs only a request.
-type trueLabels [1 << 18]uint64
+// trueLabels has the labels that have been true. A false positive costs only a request.
+type trueLabels struct{ bloom.Filter }
 
 // add reports whether some values may change a feature: they are true, or withdraw one that was.
 func (f *trueLabels) add(values []labelValue) (urgent bool) {
 	for _, v := range values {
-		word, bit := &f[uint64(v.id)>>6%uint64(len(f))], uint64(1)<<(v.id&63)
 		if v.value {
-			*word |= bit
+			f.AddHash(uint64(v.id))
 		}
-		urgent = urgent || *word&bit != 0
+		urgent = urgent || f.MayHaveHash(uint64(v.id))
 	}
 	return urgent
 }
