@@ -14,6 +14,7 @@ import (
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/warning"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -132,7 +133,7 @@ func TestLinesOfEarlierEventsAreIncomplete(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newRig(t, 2, withoutLines)
 		r.settles = true
-		edit := func(source, warning string) {
+		edit := func(source, want string) {
 			t.Helper()
 			res, err := r.tryApply(source)
 			r.must(err)
@@ -140,8 +141,8 @@ func TestLinesOfEarlierEventsAreIncomplete(t *testing.T) {
 			r.must(err)
 			tested, err := plan.DraftIn(r.app().State, draft.Spec)
 			r.must(err)
-			if all := fmt.Sprint(res.Warnings, plan.LineWarnings(tested.Active.Version)); strings.Count(all, warning) != 2 {
-				t.Errorf("the warnings of the apply and the backtest are %s, want %q in each", all, warning)
+			if all := fmt.Sprint(res.Warnings, warning.OfLines(tested.Active.Version)); strings.Count(all, want) != 2 {
+				t.Errorf("the warnings of the apply and the backtest are %s, want %q in each", all, want)
 			}
 			r.apply(source)
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/app/warning"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -119,7 +120,7 @@ entities:
 rank: {home: {from: request, each: `
 		state := newRig(t, 1, source+"item}}").app().State
 		next, _ := spec.Parse(source + "shop}}")
-		if got := fmt.Sprint(plan.Warnings(state, plan.Resolve(state, next, 1))); !strings.Contains(got, "keys of shop") {
+		if got := fmt.Sprint(warning.OfVersion(state, plan.Resolve(state, next, 1))); !strings.Contains(got, "keys of shop") {
 			t.Errorf("got the warnings %s", got)
 		}
 		if _, err := spec.Parse(source + "slot}}"); err == nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/app/warning"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	treesv1 "github.com/granary-dev/granary/proto/granary/trees/v1"
 )
@@ -442,7 +443,7 @@ func (r *reporter) summarize() *appv1.BacktestReport {
 	}
 	r.money.finish(out)
 	r.price(r.estimate())
-	for _, text := range plan.LineWarnings(r.query.App.Active.Version) {
+	for _, text := range warning.OfLines(r.query.App.Active.Version) {
 		warn("%s", text)
 	}
 	if names := r.incompleteColumns(); names != "" {

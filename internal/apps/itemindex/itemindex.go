@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
-	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/ranking"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -28,7 +28,7 @@ const (
 
 // Index orders the items of each category. It is an actors.Projection, and is not safe for concurrent use.
 type Index struct {
-	indexer *plan.Indexer
+	indexer *ranking.Indexer
 	// at is the event time of the entries. It never decreases.
 	at   int64
 	live bool
@@ -39,7 +39,7 @@ type Index struct {
 	ordered, shuffled, expiring *btree.BTreeG[entry]
 }
 
-// item is a [plan.IndexEntry] with the hashes of its categories.
+// item is a [ranking.IndexEntry] with the hashes of its categories.
 type item struct {
 	key        string
 	categories []uint64
@@ -63,7 +63,7 @@ func less(a, b entry) bool {
 
 // New returns an empty index for the definition of a [plan.ItemIndex], at an event time.
 func New(definition []byte, at int64) (*Index, error) {
-	indexer, err := plan.NewIndexer(definition)
+	indexer, err := ranking.NewIndexer(definition)
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +107,7 @@ func (x *Index) Set(now int64, grainKey string, state proto.Message) {
 	}
 }
 
-func (it *item) set(e plan.IndexEntry) {
+func (it *item) set(e ranking.IndexEntry) {
 	it.value, it.until, it.isNew = e.Value, e.Until, e.New
 	it.categories = make([]uint64, len(e.Categories))
 	for i, name := range e.Categories {
@@ -146,7 +146,7 @@ func (x *Index) Due(now int64, limit int) (keys []string) {
 }
 
 // Head returns the first items of a category.
-func (x *Index) Head(q plan.ItemQuery) *pb.ItemsResponse {
+func (x *Index) Head(q ranking.ItemQuery) *pb.ItemsResponse {
 	res, category := &pb.ItemsResponse{}, xxhash.Sum64String(q.Category)
 	start := func(value float64) entry { return entry{category, value, &item{}} }
 	add := func(e entry) bool {

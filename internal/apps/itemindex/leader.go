@@ -8,7 +8,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
-	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/ranking"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -33,7 +33,7 @@ func serveItems(p actors.Peeker, req *pb.ItemsRequest) (*pb.ItemsResponse, error
 	if err != nil {
 		return nil, err
 	}
-	res := index.Head(plan.ItemQuery{Category: req.Category, Limit: int(req.Limit), Sample: req.Sample, Seed: req.Seed})
+	res := index.Head(ranking.ItemQuery{Category: req.Category, Limit: int(req.Limit), Sample: req.Sample, Seed: req.Seed})
 	res.Behind, res.Unreadable, res.LastHash = behind, projector.Unreadable() > 0, extent.LastHash
 	return res, nil
 }

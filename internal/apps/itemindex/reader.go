@@ -10,7 +10,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/base/lru"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
-	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/ranking"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -29,12 +29,12 @@ const (
 
 // Reader caches the heads of categories for a node. It is safe for concurrent use.
 type Reader struct {
-	heads *lru.Cache[plan.ItemQuery, *head]
+	heads *lru.Cache[ranking.ItemQuery, *head]
 }
 
 // head is the start of a category, merged from all shards.
 type head struct {
-	plan.Items
+	ranking.Items
 	// behind says that some shard is still building its index.
 	behind bool
 	// read is when the read started, and at its event time.
@@ -56,15 +56,15 @@ type Call struct {
 
 // NewReader returns a reader with an empty cache.
 func NewReader() *Reader {
-	return &Reader{lru.New[plan.ItemQuery, *head](cacheBytes).ExpireIdle(spec.MaxStale)}
+	return &Reader{lru.New[ranking.ItemQuery, *head](cacheBytes).ExpireIdle(spec.MaxStale)}
 }
 
-// Read implements Current of [plan.Store].
-func (r *Reader) Read(ctx context.Context, c Call, q plan.ItemQuery) plan.Items {
+// Read implements Current of [ranking.Store].
+func (r *Reader) Read(ctx context.Context, c Call, q ranking.ItemQuery) ranking.Items {
 	if q.Index.Backdated != nil && c.isBackdated() {
 		q.Index = q.Index.Backdated
 	}
-	key := plan.ItemQuery{Index: q.Index, Category: strings.Clone(q.Category), Sample: q.Sample}
+	key := ranking.ItemQuery{Index: q.Index, Category: strings.Clone(q.Category), Sample: q.Sample}
 	last, timeout := r.heads.Get(key), buildTimeout
 	switch {
 	case c.Fresh:
@@ -84,11 +84,11 @@ func (r *Reader) Read(ctx context.Context, c Call, q plan.ItemQuery) plan.Items 
 
 func (h *head) covers(limit int) bool { return len(h.Keys) >= limit || !h.More }
 
-func (h *head) first(limit int) plan.Items {
+func (h *head) first(limit int) ranking.Items {
 	if len(h.Keys) <= limit {
 		return h.Items
 	}
-	return plan.Items{Keys: h.Keys[:limit], More: true, Degraded: h.Degraded}
+	return ranking.Items{Keys: h.Keys[:limit], More: true, Degraded: h.Degraded}
 }
 
 func (h *head) size() int {
@@ -109,7 +109,7 @@ func (c Call) isRecent(h *head, maxAge time.Duration) bool {
 }
 
 // readHead asks each shard for twice its share of the items, and for more if they are spread unevenly.
-func (c Call) readHead(ctx context.Context, q plan.ItemQuery, timeout time.Duration) *head {
+func (c Call) readHead(ctx context.Context, q ranking.ItemQuery, timeout time.Duration) *head {
 	req := &pb.ItemsRequest{Name: q.Index.Name, Definition: q.Index.Definition, At: c.At, Category: q.Category,
 		Limit: uint32(2*q.Limit/max(1, c.Caller.Table().Len()) + spareItems), Sample: q.Sample, Seed: q.Seed}
 	if c.Now {

@@ -12,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/ranking"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -68,7 +69,7 @@ func TestReaderReportsMissingItems(t *testing.T) {
 		shards, r := &twoShards{second: test.second}, NewReader()
 		call := Call{Caller: shardcall.Caller{Router: shards, Clock: shards},
 			Await: func(_ uint64, _ time.Time, wait func(context.Context) error) error { return wait(t.Context()) }}
-		q := plan.ItemQuery{Index: &plan.ItemIndex{MaxAge: time.Minute}}
+		q := ranking.ItemQuery{Index: &plan.ItemIndex{MaxAge: time.Minute}}
 		for _, q.Limit = range []int{10, 500} { // only the first waits
 			got := r.Read(t.Context(), call, q)
 			waited := shards.now.Sub(time.Time{})

@@ -26,6 +26,7 @@ import (
 	"github.com/granary-dev/granary/internal/base/spelling"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/ranking"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -48,7 +49,7 @@ type Service struct {
 	lists  *lists.Service
 	ingest *ingest.Service
 
-	copies *lru.Cache[copyKey, *aged[*plan.Copy]]
+	copies *lru.Cache[copyKey, *aged[*ranking.Copy]]
 	items  *itemindex.Reader
 	// shared has the last models and lists, by grain.
 	shared *lru.Cache[grains.Ref, *aged[any]]
@@ -61,7 +62,7 @@ type Service struct {
 // New returns a service with empty caches.
 func New(apps *registry.Registry, listed *lists.Service, events *ingest.Service) *Service {
 	return &Service{Grains: apps.Grains, Apps: apps, lists: listed, ingest: events, items: itemindex.NewReader(),
-		copies: lru.New[copyKey, *aged[*plan.Copy]](copyCacheBytes).ExpireIdle(spec.MaxStale),
+		copies: lru.New[copyKey, *aged[*ranking.Copy]](copyCacheBytes).ExpireIdle(spec.MaxStale),
 		shared: lru.New[grains.Ref, *aged[any]](sharedCacheBytes)}
 }
 
@@ -88,7 +89,7 @@ func (s *Service) Rank(ctx context.Context, req *appv1.RankRequest) (*appv1.Rank
 		return nil, registry.ErrInvalidEvent("json", fault)
 	}
 	now, e := s.Apps.Now().UnixMicro(), b.Last()
-	request, fault := ranker.ReadRequest(req.Json, now)
+	request, fault := ranking.ReadRequest(ranker, req.Json, now)
 	if fault != nil {
 		return nil, registry.ErrInvalidEvent("json", fault)
 	}
@@ -103,7 +104,7 @@ func (s *Service) Rank(ctx context.Context, req *appv1.RankRequest) (*appv1.Rank
 	store := &rankStore{Service: s, ctx: ctx, app: b.App(), owner: e.Key, at: at, now: at == now,
 		fresh: req.Fresh}
 	message := e.Message.(*pb.Event)
-	message.Ranked = ranker.Rank(request, store)
+	message.Ranked = request.Rank(store)
 	if store.err != nil {
 		return nil, store.err
 	} else if message.Ranked.SizeVT() > maxRankedBytes {
@@ -118,7 +119,7 @@ func (s *Service) Rank(ctx context.Context, req *appv1.RankRequest) (*appv1.Rank
 	if err != nil {
 		return nil, err
 	}
-	res.Ranking = ranker.Respond(request, res.Ranking)
+	res.Ranking = request.Respond(res.Ranking)
 	if res.Ranking.Offset == 0 && !res.Duplicate { // a last page is short, and a retry is no new list
 		s.Lengths.Add(req.App, req.Event, len(res.Ranking.Items), request.Limit)
 	}
@@ -137,7 +138,7 @@ func (s *Service) Preview(ctx context.Context, a *registry.App, req *appv1.Previ
 		return nil, nil, err
 	}
 	now := s.Apps.Now().UnixMicro()
-	request, fault := ranker.ReadRequest(req.Json, now)
+	request, fault := ranking.ReadRequest(ranker, req.Json, now)
 	if fault != nil {
 		return nil, nil, registry.ErrInvalidEvent("json", fault)
 	}
@@ -148,7 +149,7 @@ func (s *Service) Preview(ctx context.Context, a *registry.App, req *appv1.Previ
 	}
 	at := ranker.Request.Time(request.Fields, now)
 	store := &rankStore{Service: s, ctx: ctx, app: a, at: at, now: at == now, fresh: true}
-	list, missing := ranker.Preview(request, store, req.Why)
+	list, missing := request.Preview(store, req.Why)
 	return list, missing, nil
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/ranking"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -95,12 +96,12 @@ func scatter[Req, Res any](r *rankStore, m shardcall.Method[Req, Res], kind stri
 }
 
 // startCopies returns a function that waits for the copies of some grain keys. Those of failed shards are missing.
-func (r *rankStore) startCopies(v *plan.View, keys []string) func() map[string]*plan.Copy {
+func (r *rankStore) startCopies(v *plan.View, keys []string) func() map[string]*ranking.Copy {
 	responses := scatter(r, copyMethod, app.EntityKind, keys, func(keys []string) *pb.CopyRequest {
 		return &pb.CopyRequest{Keys: keys, Queries: v.Features, At: r.at, Now: r.now, Passive: v.Passive}
 	})
-	return func() map[string]*plan.Copy {
-		copies := make(map[string]*plan.Copy, len(keys))
+	return func() map[string]*ranking.Copy {
+		copies := make(map[string]*ranking.Copy, len(keys))
 		var unknown []string
 		for keys, res := range responses {
 			for i := 0; res != nil && i < len(keys); i++ {
@@ -117,7 +118,7 @@ func (r *rankStore) startCopies(v *plan.View, keys []string) func() map[string]*
 }
 
 // markDeleted tells the deleted items from the new ones. The features of other entities may still name either.
-func (r *rankStore) markDeleted(copies map[string]*plan.Copy, unknown []string) {
+func (r *rankStore) markDeleted(copies map[string]*ranking.Copy, unknown []string) {
 	items := map[string]string{}
 	for _, key := range unknown {
 		items[app.DeletionRef(key).Key] = key

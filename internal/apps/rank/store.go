@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/ranking"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -79,8 +80,8 @@ func (r *rankStore) await(shard uint64, started time.Time, wait func(context.Con
 }
 
 // Read never falls back on a copy that is too old, because its item may be out of stock.
-func (r *rankStore) Read(v *plan.View, keys []string) func() []*plan.Copy {
-	started, copies := r.Grains.Clock.Now(), make([]*plan.Copy, len(keys))
+func (r *rankStore) Read(v *plan.View, keys []string) func() []*ranking.Copy {
+	started, copies := r.Grains.Clock.Now(), make([]*ranking.Copy, len(keys))
 	var missing []string
 	for i, key := range keys {
 		copies[i] = r.cached(v, key, started)
@@ -89,30 +90,30 @@ func (r *rankStore) Read(v *plan.View, keys []string) func() []*plan.Copy {
 		}
 	}
 	if missing == nil {
-		return func() []*plan.Copy { return copies }
+		return func() []*ranking.Copy { return copies }
 	}
 	wait := r.startCopies(v, missing)
-	return func() []*plan.Copy {
+	return func() []*ranking.Copy {
 		found := wait()
 		for i, key := range keys {
 			c := found[key]
 			copies[i] = cmp.Or(copies[i], c)
 			if c != nil && v.MaxAge > 0 {
 				size := copyOverhead + len(key) + sizeOf(c.Values)
-				r.copies.Put(copyKey{v, key}, &aged[*plan.Copy]{c, started, r.at}, int64(size))
+				r.copies.Put(copyKey{v, key}, &aged[*ranking.Copy]{c, started, r.at}, int64(size))
 			}
 		}
 		return copies
 	}
 }
 
-func (r *rankStore) Current(q plan.ItemQuery) plan.Items {
+func (r *rankStore) Current(q ranking.ItemQuery) ranking.Items {
 	call := itemindex.Call{Caller: r.Grains.Caller, Await: r.await, At: r.at, Now: r.now, Fresh: r.fresh}
 	return r.items.Read(r.ctx, call, q)
 }
 
 // cached returns a copy that is recent by the clock and in event time, or nil.
-func (r *rankStore) cached(v *plan.View, key string, now time.Time) *plan.Copy {
+func (r *rankStore) cached(v *plan.View, key string, now time.Time) *ranking.Copy {
 	if r.fresh || v.MaxAge == 0 {
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/ranking"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -51,7 +52,7 @@ func (s *Service) Preview(ctx context.Context, req *appv1.PreviewEventRequest) (
 			res.Decision, err = s.previewDecision(ctx, event.Decider, in)
 		}
 		// Without the items that its list needs, a request still has features.
-		if len(req.Why) > 0 || req.Variant != "" || event.Ranker != nil && !event.Ranker.LacksItems(req.Json) {
+		if len(req.Why) > 0 || req.Variant != "" || event.Ranker != nil && !ranking.LacksItems(event.Ranker, req.Json) {
 			res.Ranking, res.Missing, err = s.Rankings.Preview(ctx, a, req)
 		}
 		return revision, err

@@ -17,6 +17,7 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/app/warning"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -67,9 +68,9 @@ func (r *Registry) Apply(ctx context.Context, f *File, dryRun bool, author strin
 		resolved.Since = a.State.Backfill.GetSince()
 	}
 	res.Changes = plan.Changes(a.State.Active.GetSpec(), resolved)
-	risks = append(risks, plan.OutcomeRisks(app.Newest(a.State).GetSpec(), parsed)...)
-	res.Warnings, res.Risky = slices.Concat(f.warnings, plan.Warnings(a.State, resolved), risks), len(risks) > 0
-	res.Warnings = append(res.Warnings, plan.ExperimentWarnings(a.State.Active.GetSpec(), e.Spec)...)
+	risks = append(risks, warning.OutcomeRisks(app.Newest(a.State).GetSpec(), parsed)...)
+	res.Warnings, res.Risky = slices.Concat(f.warnings, warning.OfVersion(a.State, resolved), risks), len(risks) > 0
+	res.Warnings = append(res.Warnings, warning.OfExperiments(a.State.Active.GetSpec(), e.Spec)...)
 	if res.Unchanged && e.Salt != nil {
 		res.Warnings = append(res.Warnings, "the holdout of this version has no salt, so a sender can choose ids that are "+
 			"held out; apply any edit, such as a comment, to add one")

@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/internal/base/extsort"
 	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/ranking"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -149,7 +150,7 @@ func (m *measurement) addList(n entry, ranker *plan.Ranker, ranked *pb.Ranked) e
 	e.end = max(e.end, n.at)
 	n.at -= n.at % 1e6 // many orders have their time in whole seconds
 	e.start = min(e.start, n.at)
-	if !ranker.WasSplitBy(ranked, n.visitor) {
+	if !ranking.WasSplitBy(ranker, ranked, n.visitor) {
 		e.omitted[listWithoutKey]++
 		return nil
 	}

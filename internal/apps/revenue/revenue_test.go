@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/internal/apps/stats"
 	"github.com/granary-dev/granary/internal/apps/training"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/ranking"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -59,12 +60,12 @@ func newShop(t *testing.T, file string) *shop {
 	return &shop{t: t, Query: Query{Active: app.Active, Experiments: stats.Experiments(app.Active, &pb.Tally{})}}
 }
 
-type emptyStore struct{ plan.Store }
+type emptyStore struct{ ranking.Store }
 
 func (emptyStore) Lists() (*plan.Lists, bool) { return nil, false }
 
-func (emptyStore) Read(*plan.View, []string) func() []*plan.Copy {
-	return func() []*plan.Copy { return nil }
+func (emptyStore) Read(*plan.View, []string) func() []*ranking.Copy {
+	return func() []*ranking.Copy { return nil }
 }
 
 func (s *shop) Read(_ context.Context, ranges ...training.Range) iter.Seq2[training.Event, error] {
@@ -81,12 +82,12 @@ func (s *shop) Read(_ context.Context, ranges ...training.Range) iter.Seq2[train
 // list returns the stored list of a visitor. Without a variant, the split chooses one.
 func (s *shop) list(visitor, variant string) training.Event {
 	ranker, text := s.Active.Event("home").Ranker, fmt.Sprintf(`{"visitor":%q,"items":[]}`, visitor)
-	request, fault := ranker.ReadRequest(text, 0)
+	request, fault := ranking.ReadRequest(ranker, text, 0)
 	if fault != nil {
 		s.t.Fatal(fault)
 	}
 	request.Variant = variant
-	return training.Event{Type: "home", JSON: text, Ranked: ranker.Rank(request, emptyStore{})}
+	return training.Event{Type: "home", JSON: text, Ranked: request.Rank(emptyStore{})}
 }
 
 func (s *shop) store(at int, e training.Event) {

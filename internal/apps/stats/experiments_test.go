@@ -8,6 +8,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/ranking"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -32,14 +33,14 @@ rank:
 `
 
 // emptyStore has only the methods that rankedSource needs.
-type emptyStore struct{ plan.Store }
+type emptyStore struct{ ranking.Store }
 
 func (emptyStore) Model(*plan.Model) (*pb.Model, bool) { return nil, false }
 func (emptyStore) Lists() (*plan.Lists, bool)          { return nil, false }
 
 // Read reports every key as unavailable.
-func (emptyStore) Read(_ *plan.View, keys []string) func() []*plan.Copy {
-	return func() []*plan.Copy { return make([]*plan.Copy, len(keys)) }
+func (emptyStore) Read(_ *plan.View, keys []string) func() []*ranking.Copy {
+	return func() []*ranking.Copy { return make([]*ranking.Copy, len(keys)) }
 }
 
 func (w *world) active() *plan.Version {
@@ -49,8 +50,8 @@ func (w *world) active() *plan.Version {
 
 func rankFor(v *plan.Version, visitor, list int) *pb.Event {
 	ranker, text := v.Event("home").Ranker, fmt.Sprintf(`{"id":"%d","visitor":"%d","items":[]}`, list, visitor)
-	request, _ := ranker.ReadRequest(text, 0)
-	return &pb.Event{Type: "home", Json: text, Ranked: ranker.Rank(request, emptyStore{})}
+	request, _ := ranking.ReadRequest(ranker, text, 0)
+	return &pb.Event{Type: "home", Json: text, Ranked: request.Rank(emptyStore{})}
 }
 
 func TestExperimentsFollowVersionsAndLabels(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/ranking"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -91,10 +92,10 @@ func (r Row) DecodeColumn(i int, data []byte) (rest []byte) {
 }
 
 // DecodeCopy is [Row.Decode] for the features that a ranking reads.
-func DecodeCopy(v *plan.View, data []byte) (_ *plan.Copy, rest []byte) {
+func DecodeCopy(v *plan.View, data []byte) (_ *ranking.Copy, rest []byte) {
 	r := NewRow(len(v.Features))
 	rest = r.Decode(data)
-	return &plan.Copy{Values: r.Values, Precisions: r.Precisions}, rest
+	return &ranking.Copy{Values: r.Values, Precisions: r.Precisions}, rest
 }
 
 // Series is a set of series, by id.

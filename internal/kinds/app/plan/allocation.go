@@ -40,8 +40,9 @@ func extend(a *appv1.Allocation, variant int, end float64) {
 	}
 }
 
-// variantOf takes the hash of a unit.
-func variantOf(a *appv1.Allocation, hash uint64) int {
+// VariantOf returns the index of the variant for the hash of a unit.
+func (r *Ranker) VariantOf(hash uint64) int {
+	a := r.allocation
 	stratum := hash / Groups % uint64(a.Strata)
 	position := (float64(stratum) + (float64(hash>>40)+0.5)/(1<<24)) / float64(a.Strata)
 	i, _ := slices.BinarySearch(a.Ends, position)

@@ -85,14 +85,3 @@ func describeCosts(c *appv1.Costs) string {
 	}
 	return fmt.Sprintf("{fee: %.15g, margin: %.15g, review: %.15g}", c.Fee, c.Margin, c.Review)
 }
-
-// currencyWarnings finds the experiments that may add different currencies.
-func currencyWarnings(s *appv1.Spec) (warnings []string) {
-	for _, label := range s.Labels {
-		if _, mixed := spec.LabelCurrency(s, label); mixed && spec.IsRanked(s, label.Event) {
-			warnings = append(warnings, fmt.Sprintf("the amounts of %s may be in several currencies; select one, as in "+
-				"where: currency == 'EUR', or convert them in a field with a name such as eur_cents", label.Name))
-		}
-	}
-	return warnings
-}

@@ -30,7 +30,7 @@ func (r *reader) element(f *appv1.Field, value gjson.Result) (any, *FieldError) 
 		return r.scalar("", f.Element, &value)
 	}
 	if !value.IsObject() {
-		return nil, misfit("", fmt.Sprintf("an object such as {%q: ...}", f.Members[0].Name), value)
+		return nil, Misfit("", fmt.Sprintf("an object such as {%q: ...}", f.Members[0].Name), value)
 	}
 	row, fault := r.event.objects[f.Name].read(nil, value, r.mode)
 	object := make(map[string]any, len(row))

@@ -73,7 +73,7 @@ func (e *Event) Check(text string, now time.Time) (Row, *FieldError) {
 		return nil, fieldError(e.Id, "an id must be at most %d bytes without control characters", MaxIDBytes)
 	}
 	for _, field := range e.idFields() {
-		if id := row[field]; id != nil && !ValidID(keyText(id)) {
+		if id := row[field]; id != nil && !ValidID(KeyText(id)) {
 			return nil, fieldError(e.Fields[field].Name, "an id must be at most %d bytes without control characters", MaxIDBytes)
 		}
 	}

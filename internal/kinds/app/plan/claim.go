@@ -81,7 +81,7 @@ func (r *Resolution) resolveSchemes(app *pb.App, since int64) {
 	}
 	for _, event := range s.Events {
 		for _, a := range event.Aliases {
-			if SchemeIn(app.Active, AliasScheme(s, a.Of)) == nil && mayHaveEvents(app, event.Name) {
+			if SchemeIn(app.Active, AliasScheme(s, a.Of)) == nil && MayHaveEvents(app, event.Name) {
 				r.Since = since
 				r.Backfilled = append(r.Backfilled, event.Name+"."+a.Field)
 			}
@@ -107,7 +107,7 @@ func (s *ClaimSource) Read(row Row) (alias, id string) {
 	if row[s.alias] == nil || row[s.id] == nil || s.where != nil && s.where.Evaluate(row) != true {
 		return "", ""
 	}
-	alias, id = keyText(row[s.alias]), keyText(row[s.id])
+	alias, id = KeyText(row[s.alias]), KeyText(row[s.id])
 	if alias == "" || id == "" || alias == id || !ValidID(alias) || !ValidID(id) {
 		return "", ""
 	}

@@ -70,7 +70,7 @@ func (e *Event) DeriveWith(row Row, precisions []aggregate.Precision, lists *Lis
 	if len(e.derived) == 0 {
 		return
 	}
-	tables := lists.values(e.file)
+	tables := lists.Values(e.file)
 	buffer := rows.Get().(*Row)
 	defer rows.Put(buffer)
 	values := usable(buffer, row, precisions, len(tables))
@@ -78,7 +78,7 @@ func (e *Event) DeriveWith(row Row, precisions []aggregate.Precision, lists *Lis
 	for n, expression := range e.derived {
 		i := len(row) - len(e.derived) + n
 		if slices.Contains(kept, i) {
-			values[i] = usableValue(row[i], precisions[i])
+			values[i] = UsableValue(row[i], precisions[i])
 			continue
 		}
 		value, exceeded := expression.EvaluateChecked(append(values[:i], tables...), &budget)
@@ -101,7 +101,7 @@ func (e *Event) DeriveWith(row Row, precisions []aggregate.Precision, lists *Lis
 			precision = max(precision, aggregate.Approximate)
 		}
 		row[i], precisions[i] = value, precision
-		values[i] = usableValue(value, precision)
+		values[i] = UsableValue(value, precision)
 	}
 }
 
@@ -113,12 +113,13 @@ func usable(buffer *Row, row Row, precisions []aggregate.Precision, room int) Ro
 	*buffer = slices.Grow(*buffer, len(row)+room)
 	values := (*buffer)[:len(row)]
 	for i, value := range row {
-		values[i] = usableValue(value, precisions[i])
+		values[i] = UsableValue(value, precisions[i])
 	}
 	return values
 }
 
-func usableValue(value any, precision aggregate.Precision) any {
+// UsableValue returns a value as expressions see it.
+func UsableValue(value any, precision aggregate.Precision) any {
 	if precision != aggregate.Cut {
 		return value
 	} else if value == nil {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/rule"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -17,11 +18,34 @@ type Doubt struct {
 	Certain, Possible any
 }
 
+// LiveRulesOn returns the indexes of the live rules that use a column, also through derived values.
+func (d *Decider) LiveRulesOn(column int) (rules []int) {
+	uses := func(variable int) bool {
+		return variable < len(d.event.Columns) && d.event.DependsOn(variable, func(i int) bool { return i == column })
+	}
+	for i, r := range d.Rules {
+		if !r.Shadow && slices.ContainsFunc(d.conditions[i].Uses, uses) {
+			rules = append(rules, i)
+		}
+	}
+	return rules
+}
+
+// ResultWith evaluates a rule for one value of a numeric column, with all other inputs unknown.
+func (d *Decider) ResultWith(index, column int, value int64) any {
+	size := len(d.event.Columns) + len(spec.RuleVariables(d.event.file, d.DecideSpec))
+	values := slices.Repeat([]any{rule.Unknown{}}, size)
+	values[column] = value
+	if d.event.Columns[column].Type == appv1.Type_TYPE_DOUBLE {
+		values[column] = float64(value)
+	}
+	return d.conditions[index].Evaluate(values)
+}
+
 func (d *Decider) findContested() {
-	reads := func(int, int, *appv1.Feature) bool { return true }
 	for _, t := range d.event.Targets {
 		for i, f := range t.Features {
-			if spec.SelectsDecisions(f) && f.Event == d.Name && d.anyLiveRule(t.FirstColumn+i, f, reads) {
+			if spec.SelectsDecisions(f) && f.Event == d.Name && d.LiveRulesOn(t.FirstColumn+i) != nil {
 				t.Contested = append(t.Contested, i)
 			}
 		}
@@ -80,7 +104,7 @@ func (d Doubt) values(f *appv1.Feature) []any {
 func (d *Decider) differsWith(row Row, in Input, decision *appv1.Decision) bool {
 	lists, precisions := in.Lists.Fresh(), slices.Clone(in.Precisions)
 	d.event.DeriveWith(row, precisions, lists)
-	tables := lists.values(d.event.file)
+	tables := lists.Values(d.event.file)
 	buffer := rows.Get().(*Row)
 	defer rows.Put(buffer)
 	values := usable(buffer, row, precisions, len(in.Models)+len(tables)+1+len(d.Rules))

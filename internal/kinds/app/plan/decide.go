@@ -117,13 +117,13 @@ func (v *Version) modelsOf(e *Event) (models []*Model) {
 }
 
 // columnsOf returns the event's column for each input of a trained model, or -1.
-func (m *Model) columnsOf(e *Event, trained *pb.Model) []int {
+func (m *Model) columnsOf(trained *pb.Model) []int {
 	if m.Label == "" {
 		return m.columns
 	}
 	columns := make([]int, len(trained.Columns)) // it may have been trained for an earlier version
 	for i, id := range trained.Columns {
-		columns[i] = e.ColumnByID(id)
+		columns[i] = m.event.ColumnByID(id)
 	}
 	return columns
 }
@@ -133,8 +133,19 @@ func setInputs(inputs []float64, trained *pb.Model, columns []int, row Row) {
 	for i, column := range columns {
 		inputs[i] = math.NaN()
 		if column >= 0 {
-			inputs[i] = inputOf(row[column], trained.Trees.Inputs[i].Categories)
+			inputs[i] = InputOf(row[column], trained.Trees.Inputs[i].Categories)
 		}
+	}
+}
+
+// Scorer returns a function that scores rows with the result of [Model.In]. It is not safe for concurrent use.
+func (m *Model) Scorer(trained *pb.Model) func(Row) float64 {
+	columns := m.columnsOf(trained)
+	both := make([]float64, 2*len(columns))
+	return func(row Row) float64 {
+		inputs, effects := both[:len(columns)], both[len(columns):]
+		setInputs(inputs, trained, columns, row)
+		return trees.Score(trained.Trees, inputs, effects)
 	}
 }
 
@@ -172,7 +183,7 @@ type Input struct {
 // Decide returns a decision without features.
 func (d *Decider) Decide(in Input) *appv1.Decision {
 	out := &appv1.Decision{Id: in.ID, Version: d.version}
-	tables := in.Lists.values(d.event.file)
+	tables := in.Lists.Values(d.event.file)
 	buffer := rows.Get().(*Row)
 	defer rows.Put(buffer)
 	values := usable(buffer, in.Row, in.Precisions, len(in.Models)+len(tables)+1+len(d.Rules))
@@ -192,7 +203,7 @@ func (d *Decider) score(out *appv1.Decision, m *Model, trained *pb.Model, row Ro
 	if out.Scores = append(out.Scores, score); trained == nil {
 		return nil
 	}
-	columns := m.columnsOf(d.event, trained)
+	columns := m.columnsOf(trained)
 	both := make([]float64, 2*len(columns))
 	inputs, effects := both[:len(columns)], both[len(columns):]
 	setInputs(inputs, trained, columns, row)
@@ -222,8 +233,8 @@ func (d *Decider) score(out *appv1.Decision, m *Model, trained *pb.Model, row Ro
 	return value
 }
 
-// inputOf returns NaN for a null, and for a text that is not among the categories.
-func inputOf(value any, categories []string) float64 {
+// InputOf returns NaN for a null, and for a text that is not among the categories.
+func InputOf(value any, categories []string) float64 {
 	switch v := value.(type) {
 	case int64:
 		return float64(v)

@@ -152,35 +152,13 @@ func ForFeatures(d *appv1.Decision) *appv1.Decision {
 		Unavailable: d.Unavailable}
 }
 
-// filledFromListWarnings names the lists that a backfill reads.
-func filledFromListWarnings(before *appv1.Spec, r Resolution) (warnings []string) {
-	isUnsupplied := func(s *pb.SeriesSpec) bool { return s.UnsuppliedFrom != 0 && s.Since == r.Since }
-	if !slices.ContainsFunc(r.Version.Series, isUnsupplied) {
-		return nil
-	}
-	v, err := Compile(r.Version)
-	if err != nil {
-		return nil // the file is refused elsewhere
-	}
-	known, added := v.backfilledLists(before, r.Since)
-	for _, list := range known {
-		warnings = append(warnings, fmt.Sprintf("the backfill gives earlier events the present rows of the list %s, not "+
-			"those of their time", list.Name))
-	}
-	for _, list := range added {
-		warnings = append(warnings, fmt.Sprintf("the backfill needs the rows of the list %s; %s", list.Name,
-			LoadRemedy(v.Spec.App, list.Name)))
-	}
-	return warnings
-}
-
 // LoadRemedy says how to end a backfill's wait for a list.
 func LoadRemedy(app, list string) string {
 	return fmt.Sprintf("run granary app list %s %s with --from FILE, or with --clear to leave it empty", app, list)
 }
 
-// backfilledLists returns the lists from which a backfill computes the values that an earlier spec did not journal.
-func (v *Version) backfilledLists(before *appv1.Spec, since int64) (known, added []*appv1.ListSpec) {
+// BackfilledLists returns the lists from which a backfill computes the values that an earlier spec did not journal.
+func (v *Version) BackfilledLists(before *appv1.Spec, since int64) (known, added []*appv1.ListSpec) {
 	for n, list := range v.Spec.Lists {
 		isRead := slices.ContainsFunc(v.Events, func(e *Event) bool {
 			reads := func(column int) bool {

@@ -21,15 +21,15 @@ func (p KeyPattern) Prefix() string {
 	case p.parts[0] == nil:
 		return p.Entity.Prefix
 	case len(p.parts) == 1:
-		return p.Entity.Prefix + keyText(p.parts[0])
+		return p.Entity.Prefix + KeyText(p.parts[0])
 	}
-	return p.Entity.Prefix + escapeKeyPart.Replace(keyText(p.parts[0])) + "/"
+	return p.Entity.Prefix + escapeKeyPart.Replace(KeyText(p.parts[0])) + "/"
 }
 
 // Matches takes a grain key of the entity.
 func (p KeyPattern) Matches(grainKey string) bool {
 	parts, err := p.Entity.KeyValues(grainKey[len(p.Entity.Prefix):])
-	matches := func(want, got any) bool { return want == nil || keyText(want) == keyText(got) }
+	matches := func(want, got any) bool { return want == nil || KeyText(want) == KeyText(got) }
 	return err == nil && slices.EqualFunc(p.parts, parts, matches)
 }
 

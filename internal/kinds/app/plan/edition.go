@@ -21,3 +21,6 @@ func meaningOf(s *appv1.Spec) meaning {
 	}
 	return meaning{emptySumIsZero: true, trims: true, ahead: MaxAhead}
 }
+
+// DefaultAhead returns how far a decision's windows reach beyond its time, unless their features have ahead.
+func DefaultAhead(s *appv1.Spec) time.Duration { return meaningOf(s).ahead }

@@ -24,31 +24,39 @@ func (s *source) input(row Row) any {
 	case s.event.Replaces && s.field == len(s.event.Fields)-1: // an absent delisted is false
 		return row[s.field] == true
 	}
-	return keyColumn{s.field, s.feature.Member}.valueIn(row)
+	return keyColumn{s.field, s.feature.Member}.ValueIn(row)
+}
+
+// ElementsOf takes a list, a single value or nil.
+func ElementsOf(value any) []any {
+	if list, ok := value.([]any); ok || value == nil {
+		return list
+	}
+	return []any{value}
 }
 
 // keyColumn is a column, or one member of the objects in its list.
 type keyColumn struct {
-	column int
+	Column int
 	member string
 }
 
 // keyColumn finds a column or FIELD.MEMBER. The column is -1 if there is neither.
 func (e *Event) keyColumn(name string) keyColumn {
 	if i := spec.Index(e.Columns, name); i >= 0 {
-		return keyColumn{column: i}
+		return keyColumn{Column: i}
 	}
 	field, member, _ := strings.Cut(name, ".")
 	return keyColumn{spec.Index(e.Fields, field), member}
 }
 
-// valueIn returns nil, a value, or a []any of values.
-func (k keyColumn) valueIn(row Row) any {
-	if k.member == "" || row[k.column] == nil {
-		return row[k.column]
+// ValueIn returns nil, a value, or a []any of values.
+func (k keyColumn) ValueIn(row Row) any {
+	if k.member == "" || row[k.Column] == nil {
+		return row[k.Column]
 	}
 	values := []any{}
-	for _, object := range row[k.column].([]any) {
+	for _, object := range row[k.Column].([]any) {
 		if value := object.(map[string]any)[k.member]; value != nil {
 			values = append(values, value)
 		}

@@ -187,7 +187,7 @@ func (e *Event) ID(row Row) string {
 	if e.id < 0 || row[e.id] == nil {
 		return ""
 	}
-	return keyText(row[e.id])
+	return KeyText(row[e.id])
 }
 
 // FieldKey returns the value of a field as a key, or "". Unlike [Event.ListKey], it ignores entities of that name.
@@ -196,7 +196,7 @@ func (e *Event) FieldKey(row Row, name string) string {
 	if !declared || row[i] == nil {
 		return ""
 	}
-	return keyText(row[i])
+	return KeyText(row[i])
 }
 
 // Time returns the event time in Unix microseconds, or arrived if the event has none.
@@ -232,7 +232,7 @@ func (e *Event) OwnerKey(row Row, spread uint64) string {
 		}
 	}
 	if by := e.ownership.GetBy(); by != "" && row[e.fields[by]] != nil {
-		if id := keyText(row[e.fields[by]]); id != "" && ValidID(id) {
+		if id := KeyText(row[e.fields[by]]); id != "" && ValidID(id) {
 			return LabelStore(CaseKey(e.app, e.ownership.Of, id))
 		}
 	}

@@ -83,7 +83,7 @@ func (e *Event) Supplied(s Stamp, row Row, columns []int) []byte {
 	features := appendFeature(nil, versionColumn, version)
 	features = appendFeature(features, revisionColumn, float32(s.Revision))
 	for _, i := range columns {
-		features = appendFeature(features, e.Columns[i].ID, float32(inputOf(row[i], nil)))
+		features = appendFeature(features, e.Columns[i].ID, float32(InputOf(row[i], nil)))
 	}
 	return features
 }

@@ -43,7 +43,7 @@ func RemembersIDs(until, now int64) bool {
 
 // ownerPart returns the part of a version that finds an event's owner, or nil if it does not store that event.
 func ownerPart(v *pb.Version, name string) *pb.Version {
-	event, owners := spec.Find(v.Spec.Events, name), ownersOf(v, name)
+	event, owners := spec.Find(v.Spec.Events, name), OwnersOf(v, name)
 	if event == nil || event.ShownBy != "" || event.Each != "" {
 		return nil
 	}

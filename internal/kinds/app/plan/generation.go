@@ -168,6 +168,26 @@ func sharesNaming(before, after *appv1.Spec) bool {
 	return slices.ContainsFunc(old, func(naming []*appv1.Field) bool { return hasNaming(next, naming, sameSource) })
 }
 
+// EventsWithNewKey returns the events that name an entity by another key, although its generation stays.
+func EventsWithNewKey(before, after *appv1.Spec, grainName string) (events []string) {
+	before = keySpec(before, FindByGrainName(before.Entities, grainName))
+	after = keySpec(after, FindByGrainName(after.Entities, grainName))
+	same := func(a, b *appv1.Field) bool { return a.Type == b.Type && sameSource(a, b) }
+	for _, old := range before.Events {
+		event := spec.Find(after.Events, old.Name)
+		if event == nil || old.ShownBy != "" {
+			continue
+		}
+		was, is := namings(old, before.Entities[0]), namings(event, after.Entities[0])
+		dropped := slices.ContainsFunc(was, func(naming []*appv1.Field) bool { return !hasNaming(is, naming, same) })
+		added := slices.ContainsFunc(is, func(naming []*appv1.Field) bool { return !hasNaming(was, naming, same) })
+		if dropped && added {
+			events = append(events, old.Name)
+		}
+	}
+	return events
+}
+
 // isMade reports whether the cluster makes an event: a shown item, a timer or a line.
 func isMade(event *appv1.EventSpec) bool { return event.ShownBy != "" || event.Parent != "" }
 

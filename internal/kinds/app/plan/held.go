@@ -38,6 +38,12 @@ func (t *Target) HoldsDecisions() bool {
 	return t.Contested != nil || slices.ContainsFunc(t.sources, isHeld)
 }
 
+// Holds reports whether the feature with an index counts the held events that it may select.
+func (t *Target) Holds(feature int) bool {
+	isHeld := func(s source) bool { return s.Shape.Id == t.Queries[feature].Series && s.countsHeld(Possible) }
+	return t.StaleMicros == 0 && slices.ContainsFunc(t.sources, isHeld)
+}
+
 // HeldFact returns the fact of an event that has yet to be decided. It asks for the lists only if a value needs them.
 func (e *Event) HeldFact(fields Row, lists func() *Lists) Fact {
 	fact := Fact{Stopped: true, held: true} // the series of labels depend on the decision

@@ -22,11 +22,11 @@ func (f ItemField) GetName() string { return f.Name }
 
 // Key returns a row's key, or "". Of a list, it returns the nth element modulo the length.
 func (f ItemField) Key(row Row, n int) string {
-	keys := elementsOf(f.keys.valueIn(row))
+	keys := ElementsOf(f.keys.ValueIn(row))
 	if len(keys) == 0 {
 		return ""
 	}
-	return keyText(keys[n%len(keys)])
+	return KeyText(keys[n%len(keys)])
 }
 
 func (v *Version) findItemFields() {
@@ -85,7 +85,7 @@ func (e *Event) addItemField(name string, catalog *Event) {
 		return
 	}
 	keys := e.keyColumn(name)
-	isField := keys.column >= 0 && keys.column < len(e.Fields)
+	isField := keys.Column >= 0 && keys.Column < len(e.Fields)
 	if isField && !e.Replaces && e.ShownBy == "" && spec.Index(e.ItemFields, name) < 0 {
 		e.ItemFields = append(e.ItemFields, ItemField{name, catalog, keys})
 	}

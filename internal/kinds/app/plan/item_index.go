@@ -3,11 +3,9 @@ package plan
 import (
 	"bytes"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
-	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/kinds/rule"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -28,11 +26,11 @@ type ItemIndex struct {
 
 // itemQuery returns the feature of the ranked entity in a column, or nil.
 func (r *Ranker) itemQuery(column int) *pb.Query {
-	i := column - r.each.FirstColumn
-	if i < 0 || i >= len(r.each.Features) {
+	i := column - r.Item.FirstColumn
+	if i < 0 || i >= len(r.Item.Features) {
 		return nil
 	}
-	return r.each.liveQueries[i]
+	return r.Item.liveQueries[i]
 }
 
 func (r *Ranker) compileIndex(s *appv1.RankSource, variables []rule.Variable) *ItemIndex {
@@ -46,16 +44,16 @@ func (r *Ranker) compileIndex(s *appv1.RankSource, variables []rule.Variable) *I
 
 func (r *Ranker) defineIndex(s *appv1.RankSource, variables []rule.Variable, withWindows bool) *ItemIndex {
 	columns := r.Shown.Columns
-	d := &pb.ItemIndex{Prefix: r.each.Prefix, Order: r.itemQuery(spec.Index(columns, s.Name)), Ascending: s.Ascending,
-		Categories: r.itemQuery(spec.Index(columns, s.Match)), Impressions: r.itemQuery(r.impressions)}
-	for i, f := range r.each.Features {
+	d := &pb.ItemIndex{Prefix: r.Item.Prefix, Order: r.itemQuery(spec.Index(columns, s.Name)), Ascending: s.Ascending,
+		Categories: r.itemQuery(spec.Index(columns, s.Match)), Impressions: r.itemQuery(r.ImpressionsColumn)}
+	for i, f := range r.Item.Features {
 		if spec.Find(r.Shown.file.Events, f.Event).ShownBy == "" {
-			d.Series = append(d.Series, r.each.Queries[i].Series)
+			d.Series = append(d.Series, r.Item.Queries[i].Series)
 		}
 	}
 	var used []int
-	if feature := r.each.Delisting(); feature >= 0 {
-		i := r.each.FirstColumn + feature
+	if feature := r.Item.Delisting(); feature >= 0 {
+		i := r.Item.FirstColumn + feature
 		used = append(used, i)
 		d.Conditions = append(d.Conditions, fmt.Sprintf("!has(%s) || !%[1]s", columns[i].Name))
 	}
@@ -83,110 +81,15 @@ func (r *Ranker) canIndex(condition string, columns []int, withWindows bool) boo
 		switch {
 		case q == nil, q.Labels, q.Aggregate == appv1.Aggregate_AGGREGATE_TOGETHER, hasWindow(q) && !withWindows:
 			return false
-		case isElapsedTime(q) && condition != "has("+r.Shown.Columns[i].Name+")":
+		case IsElapsedTime(q) && condition != "has("+r.Shown.Columns[i].Name+")":
 			return false
 		}
 	}
 	return true
 }
 
-func isElapsedTime(q *pb.Query) bool {
+// IsElapsedTime reports whether a query returns the time since an event.
+func IsElapsedTime(q *pb.Query) bool {
 	return q.Aggregate == appv1.Aggregate_AGGREGATE_SINCE_FIRST || q.Aggregate == appv1.Aggregate_AGGREGATE_SINCE_LAST ||
 		q.Aggregate == appv1.Aggregate_AGGREGATE_SINCE_STREAK
-}
-
-// Indexer computes the entries of an [ItemIndex]. It needs no copy of the app.
-type Indexer struct {
-	*pb.ItemIndex
-	conditions []*rule.Expression
-}
-
-// IndexEntry is what an index knows of an item.
-type IndexEntry struct {
-	// Categories includes "", the whole catalogue. It is empty for an item that no list may have.
-	Categories []string
-	// Value sorts the best item first.
-	Value float64
-	// New items have few impressions.
-	New bool
-	// Until is the event time at which the entry must be computed again.
-	Until int64
-}
-
-// NewIndexer compiles the definition of an [ItemIndex].
-func NewIndexer(definition []byte) (*Indexer, error) {
-	x := &Indexer{ItemIndex: &pb.ItemIndex{}}
-	err := x.UnmarshalVT(definition)
-	if err != nil {
-		return nil, err
-	}
-	var variables []rule.Variable
-	for _, v := range x.Variables {
-		variables = append(variables, spec.FeatureVariable(v.Name, v.Type, v.List))
-	}
-	for _, text := range x.Conditions {
-		condition, fault := rule.NewExpression(text, variables)
-		if fault != nil {
-			return nil, fmt.Errorf("cannot compile %s: %w", text, fault)
-		}
-		x.conditions = append(x.conditions, condition)
-	}
-	return x, nil
-}
-
-// Entry evaluates an unpacked item at an event time.
-func (x *Indexer) Entry(e *pb.Entity, at int64) IndexEntry {
-	entry := IndexEntry{Until: aggregate.Never}
-	exists := func(s *pb.Series) bool { return slices.Contains(x.Series, s.Id) && !aggregate.OnlyPaired(s) }
-	if !slices.ContainsFunc(e.Series, exists) {
-		return entry
-	}
-	read := func(q *pb.Query) (any, aggregate.Precision) {
-		if q == nil {
-			return nil, aggregate.Exact
-		}
-		entry.Until = min(entry.Until, aggregate.NextChange(e, q, at))
-		return EvaluateFor(e, q, at, math.MaxInt64)
-	}
-	values := make(Row, len(x.Variables))
-	retired := false // the item then stays in the index, so that the request's filter reports the failure
-	for i, v := range x.Variables {
-		values[i] = usableValue(read(v.Query))
-		retired = retired || v.Query != nil && aggregate.Of(e).Retired(v.Query.Series)
-	}
-	for _, condition := range x.conditions {
-		budget := rule.NewBudget(nil)
-		met, exceeded := condition.EvaluateChecked(values, &budget)
-		if met != true && !exceeded && !retired { // a request has a larger budget
-			return entry
-		}
-	}
-	entry.Categories = []string{""}
-	for _, category := range wholeKeys(read(x.Categories)) {
-		entry.Categories = append(entry.Categories, keyText(category))
-	}
-	order, _ := read(x.Order)
-	entry.Value = x.sortValue(order, at)
-	impressions, _ := read(x.Impressions)
-	count, explores := impressions.(int64)
-	entry.New = explores && count < FewImpressions
-	return entry
-}
-
-// sortValue makes values comparable that were read at different times.
-func (x *Indexer) sortValue(value any, at int64) float64 {
-	if t, ok := value.(time.Time); ok {
-		value = t.UnixMicro()
-	}
-	number := inputOf(value, nil)
-	if isElapsedTime(x.Order) {
-		number = math.Round(number*1e6) - float64(at)
-	}
-	switch {
-	case value == nil:
-		return math.Inf(1)
-	case x.Ascending:
-		return number
-	}
-	return -number
 }

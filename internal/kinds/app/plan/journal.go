@@ -207,7 +207,7 @@ func (e *Event) SetJournaled(row Row, precisions []aggregate.Precision, values [
 // Example returns the journaled values that trainers sample, as pairs of a column's id and a float32.
 func Example(values []byte) (features []byte) {
 	for j := range DecodeValues(values) {
-		if x := inputOf(j.Value, nil); j.sampled && !math.IsNaN(x) {
+		if x := InputOf(j.Value, nil); j.sampled && !math.IsNaN(x) {
 			features = appendFeature(features, j.ID, float32(x))
 		}
 	}

@@ -15,7 +15,8 @@ import (
 
 var escapeKeyPart = strings.NewReplacer("%", "%25", "/", "%2F")
 
-func keyText(value any) string {
+// KeyText returns a value of a [Row] as it is written in a key.
+func KeyText(value any) string {
 	switch v := value.(type) {
 	case string:
 		return v
@@ -36,7 +37,7 @@ func (e *Entity) appendKey(data []byte, part func(i int) any) []byte {
 		if value == nil || value == "" {
 			return data
 		}
-		text := keyText(value)
+		text := KeyText(value)
 		if len(e.Key) > 1 {
 			text = escapeKeyPart.Replace(text)
 		}

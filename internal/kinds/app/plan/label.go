@@ -119,7 +119,7 @@ func (s *LabelSource) ReadAt(json string, given, arrived int64) (id string, _ *p
 		value = s.value.Evaluate(row)
 	}
 	if row[s.field] != nil {
-		id = keyText(row[s.field])
+		id = KeyText(row[s.field])
 	}
 	if id == "" || value == nil || !ValidID(id) {
 		return "", nil
@@ -129,7 +129,7 @@ func (s *LabelSource) ReadAt(json string, given, arrived int64) (id string, _ *p
 		if row[s.item] == nil {
 			return "", nil
 		}
-		item = ItemHash(keyText(row[s.item]))
+		item = ItemHash(KeyText(row[s.item]))
 		id = shownID(id, item)
 	}
 	imported := s.event.Implicit && gjson.Get(json, spec.LabelImportedMember).Type == gjson.True
@@ -151,7 +151,7 @@ func (s *LabelSource) amountsIn(row Row) pb.Amounts {
 
 // exceedsAmount reports whether a feature would get less than the amount of a row.
 func (s *LabelSource) exceedsAmount(row Row) bool {
-	return s.amountsIn(row) != pb.Amounts_AMOUNTS_UNSPECIFIED && math.Abs(inputOf(row[s.amount], nil)) > maxLabelAmount
+	return s.amountsIn(row) != pb.Amounts_AMOUNTS_UNSPECIFIED && math.Abs(InputOf(row[s.amount], nil)) > maxLabelAmount
 }
 
 func (s *LabelSource) amountIn(row Row) int64 {

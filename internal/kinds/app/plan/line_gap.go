@@ -1,10 +1,8 @@
 package plan
 
 import (
-	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -36,7 +34,7 @@ func LineGaps(app *pb.App, s *appv1.Spec, now int64) (gaps []*pb.LineGap) {
 			case f.Origin == 0:
 			case f.Origin == spec.Find(made.GetFields(), f.Name).GetOrigin():
 				since = gapSince(current, event.Name, f)
-			case mayHaveEvents(app, event.Parent), mayHaveEvents(app, event.Name):
+			case MayHaveEvents(app, event.Parent), MayHaveEvents(app, event.Name):
 				since = now
 			}
 			if since != 0 {
@@ -90,35 +88,14 @@ func linesMissingBefore(v *pb.Version, entity *appv1.EntitySpec, f *appv1.Featur
 	return since + (gapMargin + MaxAhead).Microseconds()
 }
 
-// LineWarnings describes the gaps that a version or a draft adds.
-func LineWarnings(v *pb.Version) (warnings []string) {
-	isNew := func(since int64) bool { return since == v.Applied || since == notApplied }
-	for _, event := range v.Spec.Events {
-		made := spec.ReadFields(event)
-		missing := slices.DeleteFunc(slices.Clone(made), func(f *appv1.Field) bool {
-			return !isNew(gapSince(v, event.Name, f))
-		})
-		if len(missing) == 0 {
-			continue
-		}
-		text := fmt.Sprintf("the %s events that are already stored get no %s events from %s", event.Parent, event.Name,
-			event.Each)
-		if len(missing) < len(made) {
-			text = fmt.Sprintf("the %s events that are already stored do not get the new or changed %s", event.Name,
-				strings.Join(spec.Names(missing), ", "))
-		}
-		var features []string
-		for _, entity := range v.Spec.Entities {
-			for _, f := range entity.Features {
-				if (f.Event == event.Name || f.Since == event.Name) && isNew(featureGap(v, entity, f)) {
-					features = append(features, entity.Name+"."+f.Name)
-				}
-			}
-		}
-		if len(features) > 0 {
-			text += ", so these features are incomplete while their windows reach them: " + strings.Join(features, ", ")
-		}
-		warnings = append(warnings, text)
-	}
-	return warnings
+// AddsFieldGap reports whether a version or a draft adds a gap to a field of lines.
+func AddsFieldGap(v *pb.Version, event string, f *appv1.Field) bool {
+	return isNewGap(v, gapSince(v, event, f))
 }
+
+// AddsFeatureGap is [AddsFieldGap] for the fields that a feature depends on.
+func AddsFeatureGap(v *pb.Version, entity *appv1.EntitySpec, f *appv1.Feature) bool {
+	return isNewGap(v, featureGap(v, entity, f))
+}
+
+func isNewGap(v *pb.Version, since int64) bool { return since == v.Applied || since == notApplied }

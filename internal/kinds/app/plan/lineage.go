@@ -133,10 +133,10 @@ func NextOwners(app *pb.App, s *appv1.Spec) []*appv1.Ownership {
 	v := &pb.Version{}
 	for _, event := range s.Events {
 		if event.ShownBy != "" {
-			v.Owners = append(v.Owners, &appv1.Ownership{Event: event.Name, Entities: ownersOf(v, event.ShownBy).Entities})
+			v.Owners = append(v.Owners, &appv1.Ownership{Event: event.Name, Entities: OwnersOf(v, event.ShownBy).Entities})
 			continue
 		}
-		earlier := renameOwners(earlierOwners(app, event), app, s)
+		earlier := RenameOwners(earlierOwners(app, event), app, s)
 		// Otherwise the second owner would succeed a removed first one, even if the file now starts with another entity.
 		if len(earlier.GetEntities()) > 0 && spec.EntityOf(s, earlier.Entities[0]) == nil {
 			earlier = nil
@@ -151,7 +151,7 @@ func NextOwners(app *pb.App, s *appv1.Spec) []*appv1.Ownership {
 		}
 		// A chargeback in the history of its shop could not be erased with its payment.
 		o.Entities = slices.DeleteFunc(o.Entities, func(role string) bool {
-			return role != event.Owner && slices.Index(ownersOf(v, spec.Root(s, o.Of).Name).Entities, role) > 0
+			return role != event.Owner && slices.Index(OwnersOf(v, spec.Root(s, o.Of).Name).Entities, role) > 0
 		})
 	}
 	inheritOwners(s, v.Owners)

@@ -95,7 +95,7 @@ func (n *listName) keys(row Row) (keys []string) {
 		keys = append(keys, key)
 	}
 	if n.field >= 0 && row[n.field] != nil {
-		keys = append(keys, keyText(row[n.field]))
+		keys = append(keys, KeyText(row[n.field]))
 	}
 	return keys
 }

@@ -44,6 +44,12 @@ func (l *Lists) SetTable(name string, t *table.Table) {
 	l.tables[name] = t
 }
 
+// Table returns what [Lists.SetTable] has set. A list that is not set is empty.
+func (l *Lists) Table(name string) (_ *table.Table, isSet bool) {
+	t, isSet := l.tables[name]
+	return t, isSet
+}
+
 // Set replaces the rows of a named list. Its error is a [*RowError].
 func (l *Lists) Set(s *appv1.ListSpec, rows []*appv1.ListRow) error {
 	parsed, err := ListFormat{s, s}.ParseAll(rows)
@@ -76,6 +82,15 @@ func (l *Lists) Empty() bool {
 	return l == nil || l.builtIn.Block.List == nil && l.builtIn.Allow.List == nil && len(l.tables) == 0
 }
 
+// Blocks reports whether the block list has a key of a ranked entity.
+func (l *Lists) Blocks(r *Ranker, key string) bool {
+	if l == nil || l.builtIn.Block.List == nil {
+		return false
+	}
+	_, found := l.builtIn.Block.FindIn(r.Shown.listNames[0].scope, key, false)
+	return found
+}
+
 // Lookups returns what has been looked up, each key once.
 func (l *Lists) Lookups() []*appv1.ListLookup {
 	if l == nil {
@@ -106,8 +121,8 @@ func (l *Lists) record(lookup *appv1.ListLookup) {
 	l.bytes += size
 }
 
-// values returns those of [spec.ListVariables].
-func (l *Lists) values(s *appv1.Spec) []any {
+// Values returns those of [spec.ListVariables].
+func (l *Lists) Values(s *appv1.Spec) []any {
 	if len(s.Lists) == 0 {
 		return nil
 	}

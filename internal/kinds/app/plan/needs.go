@@ -49,9 +49,9 @@ func (e *Event) Optional(field int) bool {
 // optional includes the id, which is generated, and the category of a current source, which defaults to all.
 func (r *Ranker) optional(name string) bool {
 	column, ok := r.Shown.fields[name]
-	isCategory := slices.ContainsFunc(r.sources, func(s rankSource) bool { return s.index != nil && s.column == column })
+	isCategory := slices.ContainsFunc(r.From, func(s RankSource) bool { return s.Index != nil && s.Column == column })
 	return name == r.Request.Id ||
-		ok && (isCategory || anyTests(column, r.where) || anyTests(column, r.scores...) || r.Shown.Optional(column))
+		ok && (isCategory || anyTests(column, r.Condition) || anyTests(column, r.Scores...) || r.Shown.Optional(column))
 }
 
 func anyTests(column int, expressions ...*rule.Expression) bool {

@@ -239,23 +239,6 @@ func TestRetryWithAListInAnotherSpelling(t *testing.T) {
 	}
 }
 
-func TestWarningsOfRolesAndOutcomes(t *testing.T) {
-	app := &pb.App{Active: resolve(t, &pb.App{}, bank).Version, EventTypes: []string{"e"}, LastSeries: 4}
-	for _, c := range [][3]string{
-		{"payer", "debtor", "[]"},
-		{"payer: sender, payee: receiver", "payer: receiver, payee: sender", "[the owners of e events change"},
-		{"lowerAscii", "upperAscii", "[the key of domain changes"},
-		{"large", "big", "[domain.marked selects a rule or outcome"},
-		{": decline", ": deny", "[account.declines selects a rule or outcome"},
-		{"rule: large", "rule: gift", "[]"},
-	} {
-		got := fmt.Sprint(Warnings(app, resolve(t, app, strings.ReplaceAll(bank, c[0], c[1]))))
-		if !strings.HasPrefix(got, c[2]) {
-			t.Errorf("%s: got %s, want %s", c[1], got, c[2])
-		}
-	}
-}
-
 func TestRoleWithAnotherTypeInOneEvent(t *testing.T) {
 	_, err := spec.Parse(`app: a
 events: {e: {fields: {a: string, b: string}}, refund: {fields: {a: string, b: int}}}

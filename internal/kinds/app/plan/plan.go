@@ -158,7 +158,7 @@ func compileApp(state *pb.App) (*App, error) {
 	a.DecisionLists = a.Active.Spec
 	if a.Pending != nil {
 		a.anticipate(state.Backfill.GetStage())
-		_, a.NewLists = a.Pending.backfilledLists(a.Active.Spec, state.Backfill.GetSince())
+		_, a.NewLists = a.Pending.BackfilledLists(a.Active.Spec, state.Backfill.GetSince())
 	}
 	a.layouts[""] = &pb.Layout{Revision: state.Revision, LastSeries: state.LastSeries}
 	for _, v := range []*pb.Version{state.Active, state.Pending} {
@@ -276,7 +276,7 @@ func (v *Version) compileEvent(declared *appv1.EventSpec, features []feature) (*
 		return nil, fault
 	}
 	e.compileVisits()
-	e.ownership = ownersOf(v.Version, declared.Name)
+	e.ownership = OwnersOf(v.Version, declared.Name)
 	for _, role := range e.ownership.GetEntities() {
 		e.owners = append(e.owners, e.Target(role))
 	}

@@ -106,20 +106,6 @@ func TestLabelDefaultsToTrueOnlyWithoutOtherMembers(t *testing.T) {
 	}
 }
 
-func TestWarningsAboutLabels(t *testing.T) {
-	app := &pb.App{Active: resolve(t, &pb.App{}, labelled).Version}
-	for _, c := range []struct{ from, to, want string }{
-		{"false}", "false, after: 1d}", ""},
-		{"bad", "worse", "the values that were sent as bad_label do not count for worse"},
-		{"of: e,", "of: e, by: e.user,", "the definition of bad changes, so risk is trained anew"},
-	} {
-		got := strings.Join(Warnings(app, resolve(t, app, strings.ReplaceAll(labelled, c.from, c.to))), "\n")
-		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
-			t.Errorf("%s to %s: got %q, want %q", c.from, c.to, got, c.want)
-		}
-	}
-}
-
 func TestReadConvertsWhatWasUndeclared(t *testing.T) {
 	got := compileSource(t).Event("e").Read(`{"user":5,"x":"2.5","ok":"1","n":"many","at":"1960-01-01"}`)
 	if want := (Row{nil, nil, "5", nil, 2.5, true}); !reflect.DeepEqual(got, want) {
@@ -206,25 +192,6 @@ func TestOwners(t *testing.T) {
 		r := resolve(t, c.app, strings.Replace(file, c.from, c.to, 1))
 		if got := strings.Join(r.Version.Owners[0].Entities, " "); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.to, got, c.want)
-		}
-	}
-}
-
-func TestWarningsAboutStoredEvents(t *testing.T) {
-	app := &pb.App{Active: resolve(t, &pb.App{}, file).Version}
-	for _, c := range []struct{ from, to, want string }{
-		{"total:", "renamed:", ""},
-		{"id: id,", "id: n,", "the id of e events changes"},
-		{"key: user,", "key: id,", "the key of user changes"},
-		{"user: string", "user: int", "the key of user changes in e events"},
-		{"user: string", "user: {type: string, from: [login, user]}", ""},
-		{"user: string", "user: {type: string, from: login}", "the key of user changes"},
-		{"[user, n]", "[n, user]", "the key of pair changes"},
-		{"  pair:", "  couple:", "the grains of pair stay"},
-	} {
-		got := strings.Join(Warnings(app, resolve(t, app, strings.Replace(file, c.from, c.to, 1))), "\n")
-		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
-			t.Errorf("%s to %s: got %q, want %q", c.from, c.to, got, c.want)
 		}
 	}
 }

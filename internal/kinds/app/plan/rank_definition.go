@@ -37,8 +37,8 @@ var withoutEffect = map[protoreflect.Name][]protoreflect.Name{
 // nameOrText also matches quoted texts, which keeps their words from being taken for names.
 var nameOrText = regexp.MustCompile(`"(\\.|[^"\\])*"|'(\\.|[^'\\])*'|\w+(\.\w+)?`)
 
-// rankEdits returns the parts of a ranking that differ between two specs, both of which have it.
-func rankEdits(before, after *appv1.Spec, event string) (edits []string) {
+// RankEdits returns the parts of a ranking that differ between two specs, both of which have it.
+func RankEdits(before, after *appv1.Spec, event string) (edits []string) {
 	old, parts := rankParts(before, event), rankParts(after, event)
 	for _, name := range slices.Sorted(maps.Keys(parts)) {
 		// A part comes or goes through an edit of the part that names it.

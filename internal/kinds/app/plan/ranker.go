@@ -8,13 +8,14 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/kinds/rule"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// Ranker makes the lists of one type of event.
+// Ranker is the compiled ranking of one type of event. Package ranking runs it.
 type Ranker struct {
 	*appv1.RankSpec
 	// Request is the type of the ranked event, and Shown that of its items. Rows have the columns of the latter.
@@ -24,25 +25,25 @@ type Ranker struct {
 	// ExperimentID identifies the counts of its lists.
 	ExperimentID uint64
 
-	version    uint32
+	Version *Version
+	// Item is the ranked entity.
+	Item *Target
+	// ContextViews has a view for each entity of the request, and ItemViews one for each that depends on the item.
+	ContextViews, ItemViews []*View
+	// ProductView reads only the feature that Product names. It is nil without one.
+	ProductView *View
+
+	// These are the compiled Sources, Exclude, Where, Variants and AtMost. Condition may be nil, and Quotas has columns.
+	From, Exclusions []RankSource
+	Condition        *rule.Expression
+	Scores           []*rule.Expression
+	Quotas           []int
+	// ProductColumn is -1 without Product, and ImpressionsColumn without Explore.
+	ProductColumn, ImpressionsColumn int
+	// Filters are the fields of a request that select or order its items. A page token holds only for their values.
+	Filters []int
+
 	allocation *appv1.Allocation
-	// pins is the list that Pin names, or nil.
-	pins *appv1.ListSpec
-	// filters are the fields of a request that select or order its items. A page token holds only for their values.
-	filters []int
-	// context has a view for each entity of the request, and items one for each that depends on the item.
-	context, items []*View
-	each           *Target
-	sources        []rankSource
-	exclude        []rankSource
-	quotas         []int            // the column of each entry of AtMost
-	where          *rule.Expression // or nil
-	scores         []*rule.Expression
-	// These are columns. Without explore, impressions is -1.
-	key, position, sourceScore, sourceName, impressions int
-	// product is the column of Product, or -1. products reads only that feature.
-	product  int
-	products *View
 	// shared and own are the columns that are journaled once, and for each item.
 	shared, own []int
 }
@@ -59,18 +60,19 @@ type View struct {
 	// Passive is as in [pb.CopyRequest].
 	Passive []uint32
 
-	// target is nil for the view of a source. Otherwise columns has the column of each feature.
-	target  *Target
-	columns []int
+	// Target is nil for the view of a source. Otherwise Columns has the column of each feature.
+	Target  *Target
+	Columns []int
 }
 
-type rankSource struct {
-	name string
-	// keyColumn has the candidates, the keys for view, or the categories for index. It is -1 for the caller's items and
+// RankSource is a source of candidates, or of excluded items.
+type RankSource struct {
+	Name string
+	// keyColumn has the candidates, the keys for View, or the categories for Index. It is -1 for the caller's items and
 	// for the whole catalogue.
 	keyColumn
-	view  *View      // or nil
-	index *ItemIndex // or nil
+	View  *View      // or nil
+	Index *ItemIndex // or nil
 }
 
 // compileRanker takes any event. That of shown items gives its request, which precedes it, a ranker.
@@ -79,31 +81,29 @@ func (v *Version) compileRanker(e *Event, variables []rule.Variable) (fault *rul
 	if declared == nil {
 		return nil
 	}
-	r := &Ranker{RankSpec: declared, Request: v.Event(e.ShownBy), Shown: e, Models: v.modelsOf(e), version: v.Number,
-		each: e.Target(declared.Each), position: e.fields[spec.Position], sourceScore: e.fields[spec.SourceScore],
-		sourceName: e.fields[spec.SourceName]}
-	r.key = r.each.KeyFields[0]
-	r.impressions = spec.Index(e.Columns, r.Each+"."+spec.Impressions(r.Name))
+	r := &Ranker{RankSpec: declared, Request: v.Event(e.ShownBy), Shown: e, Models: v.modelsOf(e), Version: v,
+		Item: e.Target(declared.Each)}
+	r.ImpressionsColumn = spec.Index(e.Columns, r.Each+"."+spec.Impressions(r.Name))
 	variables = slices.Concat(variables, spec.RankVariables(v.Spec, e.Name))
 	for _, variant := range r.Variants {
 		score, fault := e.compile(variant.Score, variables)
 		if fault != nil {
 			return fault
 		}
-		r.scores = append(r.scores, score)
+		r.Scores = append(r.Scores, score)
 	}
-	r.ExperimentID, r.allocation, r.pins = experimentID(declared), allocationOf(declared), spec.PinList(v.Spec, declared)
+	r.ExperimentID, r.allocation = experimentID(declared), allocationOf(declared)
 	if r.Where != "" {
-		r.where, fault = e.compile(r.Where, variables)
+		r.Condition, fault = e.compile(r.Where, variables)
 	}
 	for _, s := range spec.Exclusions(declared) {
-		r.exclude = append(r.exclude, r.compileExclusion(v, s))
+		r.Exclusions = append(r.Exclusions, r.compileExclusion(v, s))
 	}
 	for _, q := range r.AtMost {
-		r.quotas = append(r.quotas, spec.Index(e.Columns, q.Name))
+		r.Quotas = append(r.Quotas, spec.Index(e.Columns, q.Name))
 	}
 	for _, s := range r.Sources {
-		r.sources = append(r.sources, r.compileSource(v, s, variables))
+		r.From = append(r.From, r.compileSource(v, s, variables))
 	}
 	r.compileProduct()
 	r.compileFilters()
@@ -115,42 +115,83 @@ func (v *Version) compileRanker(e *Event, variables []rule.Variable) (fault *rul
 
 func (r *Ranker) itemAge() time.Duration { return time.Duration(r.StaleMicros) * time.Microsecond }
 
-func (r *Ranker) compileSource(v *Version, s *appv1.RankSource, variables []rule.Variable) rankSource {
+func (r *Ranker) compileSource(v *Version, s *appv1.RankSource, variables []rule.Variable) RankSource {
 	if s.Current {
-		return rankSource{name: "current" + strings.TrimPrefix(s.Name, r.Each), keyColumn: r.Shown.keyColumn(s.Seeds),
-			index: r.compileIndex(s, variables)}
+		return RankSource{Name: "current" + strings.TrimPrefix(s.Name, r.Each), keyColumn: r.Shown.keyColumn(s.Seeds),
+			Index: r.compileIndex(s, variables)}
 	}
 	if s.Name == spec.RequestSource {
-		return rankSource{name: s.Name, keyColumn: keyColumn{column: -1}}
+		return RankSource{Name: s.Name, keyColumn: keyColumn{Column: -1}}
 	}
-	source := rankSource{name: s.Name, keyColumn: r.Shown.keyColumn(cmp.Or(s.Seeds, s.Name))}
+	source := RankSource{Name: s.Name, keyColumn: r.Shown.keyColumn(cmp.Or(s.Seeds, s.Name))}
 	if s.Seeds != "" {
 		name, feature, _ := strings.Cut(s.Name, ".")
 		entity := v.Entity(name)
 		q := proto.CloneOf(entity.liveQueries[spec.Index(entity.Features, feature)])
 		q.Scores = q.Aggregate == appv1.Aggregate_AGGREGATE_TOGETHER
-		source.view = &View{Entity: entity, Features: []*pb.Query{q}, MaxAge: r.itemAge()}
+		source.View = &View{Entity: entity, Features: []*pb.Query{q}, MaxAge: r.itemAge()}
 	}
 	return source
+}
+
+func (r *Ranker) compileExclusion(v *Version, s *appv1.RankSource) RankSource {
+	if s.Seeds == "" {
+		return RankSource{keyColumn: r.Shown.keyColumn(s.Name)}
+	}
+	e := r.compileSource(v, s, nil)
+	e.View.Features[0].Scores = false
+	if e.View.Entity != r.Item.Entity { // a ban applies as soon as one of the request's own visitor does
+		e.View.MaxAge = time.Duration(e.View.StaleMicros) * time.Microsecond
+	}
+	return e
+}
+
+func (r *Ranker) compileProduct() {
+	r.ProductColumn = spec.Index(r.Shown.Columns, r.Product)
+	if r.ProductColumn >= 0 {
+		r.ProductView = &View{Entity: r.Item.Entity, Features: []*pb.Query{r.itemQuery(r.ProductColumn)}, MaxAge: r.itemAge()}
+	}
+}
+
+// compileFilters leaves out a list that only seeds a source, such as a cart, because it may change between pages.
+func (r *Ranker) compileFilters() {
+	var used []int
+	for _, e := range append(slices.Clip(r.Scores), r.Condition) {
+		if e != nil {
+			used = append(used, e.Uses...)
+		}
+	}
+	for _, s := range r.From {
+		if s.Column >= 0 && (s.Index != nil || !r.Shown.Columns[s.Column].List) {
+			used = append(used, s.Column)
+		}
+	}
+	for i := range r.Request.Fields {
+		isField := func(column int) bool { return column == i }
+		uses := func(column int) bool { return column < len(r.Shown.Columns) && r.Shown.DependsOn(column, isField) }
+		if i != r.Request.id && i != r.Request.time && slices.ContainsFunc(used, uses) {
+			r.Filters = append(r.Filters, i)
+		}
+	}
 }
 
 // uses reports whether a source, an exclusion, the product, a quota or an expression names a column.
 func (r *Ranker) uses(column int) bool {
 	names := func(e *rule.Expression) bool { return e != nil && slices.Contains(e.Uses, column) }
-	reads := func(s rankSource) bool { return s.column == column }
-	return names(r.where) || slices.ContainsFunc(r.scores, names) || slices.ContainsFunc(r.Shown.derived, names) ||
-		slices.ContainsFunc(r.exclude, reads) || column == r.product || slices.Contains(r.quotas, column) ||
-		slices.ContainsFunc(r.sources, reads)
+	reads := func(s RankSource) bool { return s.Column == column }
+	return names(r.Condition) || slices.ContainsFunc(r.Scores, names) || slices.ContainsFunc(r.Shown.derived, names) ||
+		slices.ContainsFunc(r.Exclusions, reads) || column == r.ProductColumn || slices.Contains(r.Quotas, column) ||
+		slices.ContainsFunc(r.From, reads)
 }
 
 // compileViews leaves out the lists that nothing uses, because they are large and no model takes them.
 func (r *Ranker) compileViews() {
 	for _, t := range r.Shown.Targets {
-		view := &View{Entity: t.Entity, target: t, MaxAge: time.Duration(t.StaleMicros) * time.Microsecond}
+		view := &View{Entity: t.Entity, Target: t, MaxAge: time.Duration(t.StaleMicros) * time.Microsecond}
 		for i, f := range t.Features {
 			if !spec.ReturnsList(f) || r.uses(t.FirstColumn+i) {
 				view.Features = append(view.Features, t.liveQueries[i])
-				view.columns = append(view.columns, t.FirstColumn+i)
+				view.Columns = append(view.Columns, t.FirstColumn+i)
 			}
 			if spec.Find(r.Shown.file.Events, f.Event).ShownBy != "" {
 				view.Passive = append(view.Passive, t.Queries[i].Series)
@@ -159,15 +200,15 @@ func (r *Ranker) compileViews() {
 				view.Passive = append(view.Passive, t.Queries[i].SinceSeries)
 			}
 		}
-		if t == r.each {
+		if t == r.Item {
 			view.MaxAge, view.OfCandidates = r.itemAge(), true
 		}
 		switch {
-		case len(view.Features) == 0 && t != r.each:
+		case len(view.Features) == 0 && t != r.Item:
 		case r.Request.Target(t.Role) != nil:
-			r.context = append(r.context, view)
+			r.ContextViews = append(r.ContextViews, view)
 		default:
-			r.items = append(r.items, view)
+			r.ItemViews = append(r.ItemViews, view)
 		}
 	}
 }
@@ -175,7 +216,7 @@ func (r *Ranker) compileViews() {
 // ignoreOtherSeries makes the retired and pending series passive. They may have the impressions of a deleted item.
 func (v *Version) ignoreOtherSeries(last uint32) {
 	for _, r := range v.Spec.Rank {
-		for _, view := range v.Event(r.Name).Ranker.items {
+		for _, view := range v.Event(r.Name).Ranker.ItemViews {
 			for id := uint32(1); view.OfCandidates && id <= last; id++ {
 				if !slices.ContainsFunc(v.Series, func(s *pb.SeriesSpec) bool { return s.Shape.Id == id }) {
 					view.Passive = append(view.Passive, id)
@@ -195,4 +236,22 @@ func (r *Ranker) chooseJournaled() {
 			r.own = append(r.own, i)
 		}
 	}
+}
+
+// JournalShared returns the journaled values that the items of a list have in common.
+func (r *Ranker) JournalShared(row Row, precisions []aggregate.Precision) []byte {
+	return slices.Concat(r.Shown.stamp, r.encode(r.shared, row, precisions))
+}
+
+// JournalItem returns the other journaled values of an item.
+func (r *Ranker) JournalItem(row Row, precisions []aggregate.Precision) []byte {
+	return r.encode(r.own, row, precisions)
+}
+
+func (r *Ranker) encode(columns []int, row Row, precisions []aggregate.Precision) []byte {
+	data := make([]byte, 0, 14*len(columns))
+	for _, i := range columns {
+		data = r.Shown.Columns[i].appendValue(data, row[i], precisions[i])
+	}
+	return data
 }

@@ -197,7 +197,7 @@ func (r *reader) scalar(name string, to appv1.Type, original *gjson.Result) (any
 	}
 	converted := convert(&value, to)
 	if converted == nil || r.mode == plainOnly && !isPlain(*original, to) {
-		return nil, misfit(name, wanted[to], value)
+		return nil, Misfit(name, wanted[to], value)
 	}
 	isNewTime := to == appv1.Type_TYPE_TIME && r.mode != lenient
 	if isNewTime && IsDateNumber(value, name != "" && name == r.event.EventSpec.Time) {
@@ -207,6 +207,7 @@ func (r *reader) scalar(name string, to appv1.Type, original *gjson.Result) (any
 	return converted, nil
 }
 
-func misfit(name, want string, got gjson.Result) *FieldError {
+// Misfit refuses a value that is not of the wanted form.
+func Misfit(name, want string, got gjson.Result) *FieldError {
 	return fieldError(name, "want %s, got %s", want, excerpt.Of(got.Raw))
 }

@@ -143,9 +143,6 @@ func TestNewPathRefillsFeaturesAndKeepsModelInputs(t *testing.T) {
 	if got := fmt.Sprint(r.Backfilled); got != "[card.total]" {
 		t.Errorf("backfilled %s, want only card.total", got)
 	}
-	if got := fmt.Sprint(Warnings(app, r)); !strings.Contains(got, "write from: [amount, cents]") {
-		t.Errorf("the warnings %s do not say how to keep the stored values", got)
-	}
 	before, after := compileText(t, nested).Event("e").Columns, compileText(t, moved).Event("e").Columns
 	if !reflect.DeepEqual(before, after) {
 		t.Errorf("the columns change from %v to %v", before, after)

@@ -23,12 +23,6 @@ func (e *Event) Subject() (_ *Target, feature int) {
 // replacing event, the catalogue. The end of another record, such as a sale, only clears its fields.
 func (t *Target) Delisting() int { return slices.IndexFunc(t.Features, spec.IsDelisting) }
 
-// isDelisted takes a row of all columns.
-func (t *Target) isDelisted(row Row) bool {
-	i := t.Delisting()
-	return i >= 0 && row[t.FirstColumn+i] == true
-}
-
 // Clears reports whether events leave out a field on purpose, to clear it.
 func (e *Event) Clears(field int) bool {
 	return e.Replaces && field != e.id && field != e.time && !e.namesSubject(field)

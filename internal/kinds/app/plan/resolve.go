@@ -70,7 +70,7 @@ func Resolve(app *pb.App, s *appv1.Spec, now int64) Resolution {
 			if series = bySource[f.source]; series == nil {
 				shape := &pb.Shape{Id: app.LastSeries + uint32(len(bySource)) + 1}
 				series = &pb.SeriesSpec{Shape: shape, Since: since, Entity: f.entity}
-				if f.Decided && !f.Score && mayHaveEvents(app, f.Event) {
+				if f.Decided && !f.Score && MayHaveEvents(app, f.Event) {
 					series.UnsuppliedFrom = 1
 				}
 				bySource[f.source], byID[shape.Id] = series, series
@@ -84,7 +84,7 @@ func Resolve(app *pb.App, s *appv1.Spec, now int64) Resolution {
 		}
 		byID[id].Features = append(byID[id].Features, f.Name)
 		byID[id].Shape.KeepLast = max(byID[id].Shape.KeepLast, keptForBounds(f.Feature))
-		if active[f.definition] == nil && mayHaveEvents(app, f.Event) {
+		if active[f.definition] == nil && MayHaveEvents(app, f.Event) {
 			r.Since, r.Backfilled = since, append(r.Backfilled, f.entity+"."+spec.DeclaredName(f.Name))
 		}
 	}
@@ -93,11 +93,11 @@ func Resolve(app *pb.App, s *appv1.Spec, now int64) Resolution {
 	}
 	for _, event := range s.Events {
 		if event.ShownBy != "" {
-			owners := &appv1.Ownership{Event: event.Name, Entities: ownersOf(r.Version, event.ShownBy).Entities}
+			owners := &appv1.Ownership{Event: event.Name, Entities: OwnersOf(r.Version, event.ShownBy).Entities}
 			r.Version.Owners = append(r.Version.Owners, owners)
 			continue
 		}
-		earlier := renameOwners(earlierOwners(app, event), app, s)
+		earlier := RenameOwners(earlierOwners(app, event), app, s)
 		r.Version.Owners = append(r.Version.Owners, chooseOwners(s, event, earlier))
 	}
 	inheritOwners(s, r.Version.Owners)
@@ -105,7 +105,8 @@ func Resolve(app *pb.App, s *appv1.Spec, now int64) Resolution {
 	return r
 }
 
-func mayHaveEvents(app *pb.App, event string) bool {
+// MayHaveEvents reports whether an app may have stored events of a type.
+func MayHaveEvents(app *pb.App, event string) bool {
 	return len(app.EventTypes) >= MaxEventTypes || slices.Contains(app.EventTypes, event)
 }
 
@@ -122,10 +123,10 @@ func (r *Resolution) resolveLabels(app *pb.App, since int64, reopened []uint32) 
 	for _, l := range s.Labels {
 		version := &pb.LabelVersion{Id: labelID(s, l), Since: since}
 		version.Rebuilt = slices.Contains(reopened, version.Id)
-		hasEvents := func(source *appv1.LabelSource) bool { return mayHaveEvents(app, source.Event) }
+		hasEvents := func(source *appv1.LabelSource) bool { return MayHaveEvents(app, source.Event) }
 		if known := labelIn(app.Active, version.Id); known != nil && !version.Rebuilt {
 			version.Since, version.Rebuilt = known.Since, known.Rebuilt
-		} else if mayHaveEvents(app, l.Event) || slices.ContainsFunc(l.Sources, hasEvents) {
+		} else if MayHaveEvents(app, l.Event) || slices.ContainsFunc(l.Sources, hasEvents) {
 			r.Since, r.Backfilled = since, append(r.Backfilled, l.Name)
 		}
 		r.Version.Labels = append(r.Version.Labels, version)
@@ -164,7 +165,8 @@ func require(shape *pb.Shape, f *appv1.Feature) {
 	}
 }
 
-func ownersOf(v *pb.Version, event string) *appv1.Ownership {
+// OwnersOf returns the owners of a type of event, or nil. The version may be nil.
+func OwnersOf(v *pb.Version, event string) *appv1.Ownership {
 	for _, o := range v.GetOwners() {
 		if o.Event == event {
 			return o
@@ -174,12 +176,12 @@ func ownersOf(v *pb.Version, event string) *appv1.Ownership {
 }
 
 func earlierOwners(app *pb.App, event *appv1.EventSpec) *appv1.Ownership {
-	return cmp.Or(ownersOf(app.Active, event.Name), ownersOf(app.Pending, event.Name))
+	return cmp.Or(OwnersOf(app.Active, event.Name), OwnersOf(app.Pending, event.Name))
 }
 
-// renameOwners returns each owner as the role that has its key in a new spec, or else as its entity. The events stay
+// RenameOwners returns each owner as the role that has its key in a new spec, or else as its entity. The events stay
 // with their grains when a key becomes a role, or a role or an entity gets another name.
-func renameOwners(owners *appv1.Ownership, app *pb.App, s *appv1.Spec) *appv1.Ownership {
+func RenameOwners(owners *appv1.Ownership, app *pb.App, s *appv1.Spec) *appv1.Ownership {
 	owners = proto.CloneOf(owners)
 	for i, name := range owners.GetEntities() {
 		before := cmp.Or(spec.EntityOf(app.Active.GetSpec(), name), spec.EntityOf(app.Pending.GetSpec(), name))

@@ -135,29 +135,3 @@ func (s *Stored) TimerEvent(name string, deadline int64) (text, key string) {
 	}
 	return FlatJSON(s.Event.Fields, row), s.Event.triggers[i].key(s.Row)
 }
-
-// timerWarnings describes the timers that would not fire as the author of a version may expect.
-func timerWarnings(app *pb.App, v *pb.Version) (warnings []string) {
-	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
-	earlier, timers := spec.Timers(app.Active.GetSpec()), spec.Timers(v.Spec)
-	for _, before := range earlier {
-		if spec.Find(timers, before.Name).GetParent() != before.Parent {
-			warn("the pending %s timers of %s events will not fire", before.Name, before.Parent)
-		}
-	}
-	for _, e := range timers {
-		switch before := spec.Find(earlier, e.Name); {
-		case before.GetParent() != e.Parent && mayHaveEvents(app, e.Parent):
-			warn("the stored %s events start no %s timers; only new ones do", e.Parent, e.Name)
-		case before != nil && before.Timer.WaitMicros != e.Timer.WaitMicros:
-			warn("the pending %s timers keep their deadlines", e.Name)
-		}
-		for _, owner := range ownersOf(v, e.Parent).GetEntities() {
-			ttl := spec.EntityOf(v.Spec, owner).TtlMicros
-			if ttl > 0 && ttl <= e.Timer.WaitMicros {
-				warn("%s cannot fire once its %s event is deleted; make the ttl of %s longer than wait", e.Name, e.Parent, owner)
-			}
-		}
-	}
-	return warnings
-}

@@ -74,7 +74,7 @@ func visitMode(f *appv1.Feature) int64 {
 
 // itemKeys returns the grain keys that an event visits.
 func (s *source) itemKeys(row Row) (keys []string) {
-	for _, element := range elementsOf(s.input(row)) {
+	for _, element := range ElementsOf(s.input(row)) {
 		key := s.item.GrainKey(Row{element})
 		if key != "" && !slices.Contains(keys, key) {
 			keys = append(keys, key)

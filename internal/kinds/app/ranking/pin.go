@@ -1,10 +1,11 @@
-package plan
+package ranking
 
 import (
 	"cmp"
 	"slices"
 	"strings"
 
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/kinds/app/table"
 )
@@ -12,14 +13,7 @@ import (
 // maxPins rows are read for each list.
 const maxPins = 100
 
-// isBlocked reports whether the block list has a key of the ranked entity.
-func (w *ranking) isBlocked(key string) bool {
-	if w.lists == nil || w.lists.builtIn.Block.List == nil {
-		return false
-	}
-	_, found := w.lists.builtIn.Block.FindIn(w.Shown.listNames[0].scope, key, false)
-	return found
-}
+func (w *ranking) isBlocked(key string) bool { return w.lists.Blocks(w.Ranker, key) }
 
 // failsAs returns the key to report if the filter lacks a value. A pinned key without values is usually mistyped.
 func (c *candidate) failsAs() string {
@@ -31,10 +25,11 @@ func (c *candidate) failsAs() string {
 
 // markPins names the pinned keys as candidates. It reports a row that it cannot use.
 func (w *ranking) markPins() {
-	if w.pins == nil || w.lists == nil {
+	declared := spec.PinList(w.Version.Spec, w.RankSpec)
+	if declared == nil || w.lists == nil {
 		return
 	}
-	list, isSet := w.lists.tables[w.pins.Name]
+	list, isSet := w.lists.Table(declared.Name)
 	if !isSet {
 		return
 	}
@@ -42,8 +37,9 @@ func (w *ranking) markPins() {
 		note(&w.out.Failed, "pin")
 		return
 	}
+	format := plan.ListFormat{Declared: declared, Stored: list.List.Spec}
 	for row := range list.After("") {
-		position, _ := ListFormat{w.pins, list.List.Spec}.Values(row)[spec.Position].(int64)
+		position, _ := format.Values(row)[spec.Position].(int64)
 		if position < 1 {
 			note(&w.out.Failed, "pin")
 			continue
@@ -57,7 +53,7 @@ func (w *ranking) markPins() {
 func (w *ranking) reservePins() {
 	w.markPins()
 	var batch []*candidate
-	for i := 0; w.pins != nil && i < len(w.candidates); i++ {
+	for i := 0; w.Pin != "" && i < len(w.candidates); i++ {
 		if c := &w.candidates[i]; c.pin > 0 && !c.excluded && !w.isOnEarlierPage(c.key) {
 			batch = append(batch, c)
 		}

@@ -1,4 +1,4 @@
-package plan
+package ranking
 
 import (
 	"fmt"
@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 )
 
@@ -27,7 +28,7 @@ func (s *catalogStore) Current(q ItemQuery) Items {
 	return items
 }
 
-func (s *catalogStore) Read(v *View, keys []string) func() []*Copy {
+func (s *catalogStore) Read(v *plan.View, keys []string) func() []*Copy {
 	s.reads += len(keys)
 	return s.fakeStore.Read(v, keys)
 }
@@ -44,9 +45,9 @@ func TestCurrentReadsOnlyAsDeepAsNeeded(t *testing.T) {
 		{500, 497, 2000, "3 []"},
 	} {
 		r := rankerWith(t, fmt.Sprintf(`from: {current: item.price}, where: "int(item) >= %d"`, test.first))
-		req, _ := r.ReadRequest("{}", 1)
+		req, _ := ReadRequest(r, "{}", 1)
 		store := &catalogStore{size: test.size}
-		list := r.Rank(req, store).Ranking
+		list := req.Rank(store).Ranking
 		got := fmt.Sprint(len(list.Items), list.Failed)
 		if got != test.want || store.reads > test.maxReads || list.Items[0].Key != strconv.Itoa(test.first) {
 			t.Errorf("%+v: got %v after %d reads", test, list, store.reads)
@@ -57,7 +58,7 @@ func TestCurrentReadsOnlyAsDeepAsNeeded(t *testing.T) {
 func TestIndexTakesTheConditionsOnTheItemAlone(t *testing.T) {
 	r := rankerWith(t, `from: {current: item.price},
   where: "item.price > 0 && (item.price < shelf.cap && (item.price < 5 || item.price > 9)) && source.score > 0.0"`)
-	x, err := NewIndexer(r.sources[0].index.Definition)
+	x, err := NewIndexer(r.From[0].Index.Definition)
 	if err != nil || !slices.Equal(x.Conditions, []string{"item.price > 0", "item.price < 5 || item.price > 9"}) {
 		t.Errorf("got %v, %v", x, err)
 	}

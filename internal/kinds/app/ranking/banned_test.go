@@ -1,4 +1,4 @@
-package plan
+package ranking
 
 import (
 	"fmt"
@@ -23,12 +23,12 @@ rank: {home: {each: item, from: request, %s}}`,
 		regexp.MustCompile(`where: "[^"]*visitor\.banned[^"]*"`).Find(manual))).Event("home").Ranker
 	store := fakeStore{values: map[string]map[string]any{"visitor/ada": {"banned": []any{"cap"}}}, down: "visitor/unread"}
 	for visitor, want := range map[string]string{"ada": "[tee]", "new": "[cap tee]", "unread": "[]"} {
-		req, fault := r.ReadRequest(fmt.Sprintf(`{"visitor":%q,"items":["cap","tee"]}`, visitor), 1)
+		req, fault := ReadRequest(r, fmt.Sprintf(`{"visitor":%q,"items":["cap","tee"]}`, visitor), 1)
 		if fault != nil {
 			t.Fatal(fault)
 		}
 		var keys []string
-		for _, item := range r.Rank(req, store).Ranking.Items {
+		for _, item := range req.Rank(store).Ranking.Items {
 			keys = append(keys, item.Key)
 		}
 		if fmt.Sprint(keys) != want {

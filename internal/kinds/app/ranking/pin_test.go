@@ -1,4 +1,4 @@
-package plan
+package ranking
 
 import (
 	"fmt"
@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -15,8 +17,8 @@ func (s *pagedShop) pin(positions map[string]int) {
 	for key, position := range positions {
 		rows = append(rows, &appv1.ListRow{Key: key, Json: fmt.Sprintf(`{"position":%d}`, position)})
 	}
-	s.store.lists = NewLists()
-	err := s.store.lists.Set(s.pins, rows)
+	s.store.lists = plan.NewLists()
+	err := s.store.lists.Set(spec.PinList(s.Version.Spec, s.RankSpec), rows)
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-package plan
+package ranking
 
 import (
 	"fmt"
@@ -8,7 +8,9 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/app/warning"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -96,11 +98,11 @@ func TestOnlyEditsOfListsStartAnExperiment(t *testing.T) {
 		{"by: order.list", "by: order.list, amount: order.cents", ""},
 		{"spare: {", "spare: {pin: 3, ", ""},
 	} {
-		for _, before := range []*appv1.Spec{released, WithExperiments(&pb.App{}, released)} {
+		for _, before := range []*appv1.Spec{released, plan.WithExperiments(&pb.App{}, released)} {
 			app := &pb.App{Active: &pb.Version{Spec: before}, Revision: 1}
-			after := WithExperiments(app, editedExperiment(t, c.from, c.to))
-			restarts := experimentID(before.Rank[0]) != experimentID(after.Rank[0])
-			said := strings.Join(ExperimentWarnings(before, after), "\n")
+			after := plan.WithExperiments(app, editedExperiment(t, c.from, c.to))
+			restarts := rankerOf(t, before).ExperimentID != rankerOf(t, after).ExperimentID
+			said := strings.Join(warning.OfExperiments(before, after), "\n")
 			if restarts != (c.named != "") || restarts != (said != "") || !strings.Contains(said, c.named) {
 				t.Errorf("%q: restarts is %v, with the warning %q", c.to, restarts, said)
 			}
@@ -110,10 +112,10 @@ func TestOnlyEditsOfListsStartAnExperiment(t *testing.T) {
 
 func TestExperimentsAcrossVersions(t *testing.T) {
 	original, edited := editedExperiment(t, "", ""), editedExperiment(t, "over: 1d", "over: 2d")
-	first := &pb.Version{Spec: WithExperiments(&pb.App{}, original)}
-	second := &pb.Version{Spec: WithExperiments(&pb.App{Active: first, Revision: 1}, edited)}
+	first := &pb.Version{Spec: plan.WithExperiments(&pb.App{}, original)}
+	second := &pb.Version{Spec: plan.WithExperiments(&pb.App{Active: first, Revision: 1}, edited)}
 	continues := func(app *pb.App, s *appv1.Spec, v *pb.Version) bool {
-		return WithExperiments(app, s).Rank[0].Experiment == v.Spec.Rank[0].Experiment
+		return plan.WithExperiments(app, s).Rank[0].Experiment == v.Spec.Rank[0].Experiment
 	}
 	backfilling := &pb.App{Active: first, Pending: second, Revision: 2}
 	if !continues(backfilling, edited, second) || !continues(backfilling, original, first) {
@@ -122,20 +124,24 @@ func TestExperimentsAcrossVersions(t *testing.T) {
 	if continues(&pb.App{Active: second, Revision: 3}, original, first) {
 		t.Error("a reverted edit resumes an ended experiment")
 	}
-	if !MixesExperiments(original, edited) || MixesExperiments(original, original) {
+	if !plan.MixesExperiments(original, edited) || plan.MixesExperiments(original, original) {
 		t.Error("during an upgrade, only the edit must mix lists")
 	}
 }
 
-func assignBrowsers(t *testing.T, s *appv1.Spec) (all []*pb.Assignment) {
-	a, err := Draft(s)
+func rankerOf(t *testing.T, s *appv1.Spec) *plan.Ranker {
+	a, err := plan.Draft(s)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := a.Active.Event("home").Ranker
+	return a.Active.Event("home").Ranker
+}
+
+func assignBrowsers(t *testing.T, s *appv1.Spec) (all []*pb.Assignment) {
+	r := rankerOf(t, s)
 	for i := range 5000 {
-		req, _ := r.ReadRequest(fmt.Sprintf(`{"id":"r","visitor":"v","browser":"%d"}`, i), 0)
-		assignment, _ := r.assign(req)
+		req, _ := ReadRequest(r, fmt.Sprintf(`{"id":"r","visitor":"v","browser":"%d"}`, i), 0)
+		assignment, _ := req.assign()
 		all = append(all, assignment)
 	}
 	return all
@@ -188,7 +194,7 @@ func TestOnlyUnitsOfAShrinkingVariantMove(t *testing.T) {
 		"{d: ctr, a: ctr}\n    shares: {d: 0, a: 1}",
 		three,
 	} {
-		s := WithAllocations(app, editedExperiment(t, "{control: boost, spare: ctr}", keys))
+		s := plan.WithAllocations(app, editedExperiment(t, "{control: boost, spare: ctr}", keys))
 		next, after := s.Rank[0], assignBrowsers(t, s)
 		shares := make([]float64, len(next.Variants))
 		for i, a := range after {

@@ -1,4 +1,5 @@
-package plan
+// Package warning finds what may surprise the author of an app's new version.
+package warning
 
 import (
 	"cmp"
@@ -6,13 +7,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// Warnings returns what may surprise the author of a version.
-func Warnings(app *pb.App, r Resolution) (warnings []string) {
+// OfVersion returns what may surprise the author of a version.
+func OfVersion(app *pb.App, r plan.Resolution) (warnings []string) {
 	for _, o := range r.Version.Owners {
 		for i, name := range o.Entities {
 			events, ttl := o.Event+" events", spec.EntityOf(r.Version.Spec, name).TtlMicros
@@ -24,8 +26,8 @@ func Warnings(app *pb.App, r Resolution) (warnings []string) {
 					events, name, spec.FormatMicros(ttl)))
 			}
 		}
-		earlier := ownersOf(app.Active, o.Event)
-		if earlier != nil && !slices.Equal(renameOwners(earlier, app, r.Version.Spec).Entities, o.Entities) {
+		earlier := plan.OwnersOf(app.Active, o.Event)
+		if earlier != nil && !slices.Equal(plan.RenameOwners(earlier, app, r.Version.Spec).Entities, o.Entities) {
 			warnings = append(warnings, fmt.Sprintf("the owners of %s events change from [%s] to [%s]; an event that "+
 				"is sent both before and after that may count twice", o.Event, strings.Join(earlier.Entities, ", "),
 				strings.Join(o.Entities, ", ")))
@@ -38,15 +40,19 @@ func Warnings(app *pb.App, r Resolution) (warnings []string) {
 		}
 	}
 	for _, before := range app.Active.GetSpec().GetEntities() {
-		if after := FindByGrainName(r.Version.Spec.Entities, GrainName(before)); after == nil {
+		if after := plan.FindByGrainName(r.Version.Spec.Entities, plan.GrainName(before)); after == nil {
 			warnings = append(warnings, fmt.Sprintf("the grains of %s stay until the app is deleted, without a ttl, "+
 				"because they may store events", before.Name))
 		} else if after.Generation != before.Generation {
 			warnings = append(warnings, fmt.Sprintf("the key of %s changes: its old keys stay with their events in the "+
 				"grains under %s, without a ttl, and an event that is sent again may count twice", before.Name,
-				Prefix(r.Version.Spec.App, before)))
+				plan.Prefix(r.Version.Spec.App, before)))
 		} else {
-			warnings = append(warnings, namingWarnings(keySpec(app.Active.Spec, before), keySpec(r.Version.Spec, after))...)
+			for _, event := range plan.EventsWithNewKey(app.Active.Spec, r.Version.Spec, plan.GrainName(before)) {
+				warnings = append(warnings, fmt.Sprintf("the key of %s changes in %s events, but an equal old key shares its "+
+					"grain: deleting the new key erases its events too, and an event that is sent again may count twice; "+
+					"rename the entity to keep old and new keys apart", before.Name, event))
+			}
 		}
 	}
 	for _, before := range app.Active.GetSpec().GetRank() {
@@ -55,7 +61,7 @@ func Warnings(app *pb.App, r Resolution) (warnings []string) {
 			continue
 		}
 		switch was, is := spec.EntityOf(app.Active.Spec, before.Each), spec.EntityOf(r.Version.Spec, after.Each); {
-		case GrainName(was) != GrainName(is):
+		case plan.GrainName(was) != plan.GrainName(is):
 			warnings = append(warnings, fmt.Sprintf("the items in the stored lists of %s were keys of %s, and will count as "+
 				"keys of %s; if those are different things, rank a new event instead", before.Name, before.Each, after.Each))
 		case was.Generation != is.Generation:
@@ -67,10 +73,10 @@ func Warnings(app *pb.App, r Resolution) (warnings []string) {
 	warnings = append(warnings, pathWarnings(app.Active.GetSpec(), r.Version.Spec)...)
 	warnings = append(warnings, sourceWarnings(app.Active.GetSpec(), r.Version.Spec)...)
 	warnings = append(warnings, storeWarnings(app.Active.GetSpec(), r.Version.Spec)...)
-	warnings = append(warnings, LineWarnings(r.Version)...)
+	warnings = append(warnings, OfLines(r.Version)...)
 	warnings = append(warnings, listWarnings(app.Active.GetSpec(), r.Version.Spec)...)
 	warnings = append(warnings, outcomeWarnings(app.Active.GetSpec(), r)...)
-	warnings = append(warnings, labelWarnings(app.Active.GetSpec(), r.Version.Spec)...)
+	warnings = append(warnings, labelWarnings(app.Active, r.Version)...)
 	warnings = append(warnings, amountWarnings(app.Active.GetSpec(), r.Version.Spec)...)
 	warnings = append(warnings, currencyWarnings(r.Version.Spec)...)
 	warnings = append(warnings, filledFromListWarnings(app.Active.GetSpec(), r)...)
@@ -86,54 +92,36 @@ func ruleWarnings(version *pb.Version) (warnings []string) {
 	if len(version.Spec.Decide) == 0 {
 		return nil
 	}
-	v, err := Compile(version)
+	v, err := plan.Compile(version)
 	if err != nil {
 		return nil // the file is refused elsewhere
 	}
 	for _, d := range v.Spec.Decide {
-		e := v.Event(d.Name)
-		warnings = slices.Concat(warnings, e.burstWarnings(), e.Decider.aheadWarnings())
-	}
-	return warnings
-}
-
-// namingWarnings takes two results of [keySpec] that have the same generation.
-func namingWarnings(before, after *appv1.Spec) (warnings []string) {
-	same := func(a, b *appv1.Field) bool { return a.Type == b.Type && sameSource(a, b) }
-	for _, old := range before.Events {
-		event := spec.Find(after.Events, old.Name)
-		if event == nil || old.ShownBy != "" {
-			continue
-		}
-		was, is := namings(old, before.Entities[0]), namings(event, after.Entities[0])
-		dropped := slices.ContainsFunc(was, func(naming []*appv1.Field) bool { return !hasNaming(is, naming, same) })
-		added := slices.ContainsFunc(is, func(naming []*appv1.Field) bool { return !hasNaming(was, naming, same) })
-		if dropped && added {
-			warnings = append(warnings, fmt.Sprintf("the key of %s changes in %s events, but an equal old key shares its "+
-				"grain: deleting the new key erases its events too, and an event that is sent again may count twice; "+
-				"rename the entity to keep old and new keys apart", before.Entities[0].Name, old.Name))
-		}
+		r := rulesOf(v, d.Name)
+		warnings = slices.Concat(warnings, r.burstWarnings(), r.aheadWarnings())
 	}
 	return warnings
 }
 
 // outcomeWarnings finds the features that a backfill leaves empty, as after a rule was renamed.
-func outcomeWarnings(before *appv1.Spec, r Resolution) (warnings []string) {
-	for _, f := range featuresOf(r.Version.Spec) {
-		name := f.entity + "." + f.Name
-		if !spec.OfDecisions(f.Feature) || !slices.Contains(r.Backfilled, name) {
-			continue
-		}
-		d := cmp.Or(spec.Find(before.GetDecide(), f.Event), &appv1.DecideSpec{})
-		isNew := func(outcome string) bool { return !slices.Contains(spec.Outcomes(d), outcome) }
-		rule := spec.Find(d.Rules, f.Rule)
-		if f.Rule != "" && (rule == nil || rule.Shadow) || slices.ContainsFunc(f.Outcomes, isNew) {
-			warnings = append(warnings, fmt.Sprintf("%s selects a rule or outcome that the active version does not have; "+
-				"a backfill uses the stored decisions, so that one counts only from now on", name))
-		}
-		if f.Score && spec.Index(before.GetModels(), f.Field.Name) < 0 {
-			warnings = append(warnings, fmt.Sprintf("%s takes the scores of %s from the stored decisions, which have none; "+
-				"it counts only from now on", name, f.Field.Name))
+func outcomeWarnings(before *appv1.Spec, r plan.Resolution) (warnings []string) {
+	for _, entity := range r.Version.Spec.Entities {
+		for _, f := range entity.Features {
+			name := entity.Name + "." + f.Name
+			if !spec.OfDecisions(f) || !slices.Contains(r.Backfilled, name) {
+				continue
+			}
+			d := cmp.Or(spec.Find(before.GetDecide(), f.Event), &appv1.DecideSpec{})
+			isNew := func(outcome string) bool { return !slices.Contains(spec.Outcomes(d), outcome) }
+			rule := spec.Find(d.Rules, f.Rule)
+			if f.Rule != "" && (rule == nil || rule.Shadow) || slices.ContainsFunc(f.Outcomes, isNew) {
+				warnings = append(warnings, fmt.Sprintf("%s selects a rule or outcome that the active version does not have; "+
+					"a backfill uses the stored decisions, so that one counts only from now on", name))
+			}
+			if f.Score && spec.Index(before.GetModels(), f.Field.Name) < 0 {
+				warnings = append(warnings, fmt.Sprintf("%s takes the scores of %s from the stored decisions, which have none; "+
+					"it counts only from now on", name, f.Field.Name))
+			}
 		}
 	}
 	return warnings
@@ -223,8 +211,9 @@ func readPaths(fields ...*appv1.Field) (paths []string) {
 	return paths
 }
 
-// labelWarnings takes the active spec, which may be nil, and the new one.
-func labelWarnings(before, after *appv1.Spec) (warnings []string) {
+// labelWarnings takes the active version, which may be nil, and the new one.
+func labelWarnings(active, next *pb.Version) (warnings []string) {
+	before, after := active.GetSpec(), next.Spec
 	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
 	for _, old := range before.GetLabels() {
 		for _, label := range after.Labels {
@@ -236,7 +225,7 @@ func labelWarnings(before, after *appv1.Spec) (warnings []string) {
 	}
 	for _, m := range after.Models {
 		label, old := spec.Find(after.Labels, m.Label), spec.Find(before.GetLabels(), m.Label)
-		if label != nil && old != nil && labelID(after, label) != labelID(before, old) {
+		if label != nil && old != nil && labelID(next, m.Label) != labelID(active, m.Label) {
 			warn("the definition of %s changes, so %s is trained anew from the stored decisions, and at first without the "+
 				"features of %[1]s", label.Name, m.Name)
 		}
@@ -247,6 +236,8 @@ func labelWarnings(before, after *appv1.Spec) (warnings []string) {
 	}
 	return warnings
 }
+
+func labelID(v *pb.Version, name string) uint32 { return v.Labels[spec.Index(v.Spec.Labels, name)].Id }
 
 // amountWarnings finds the labels whose amounts a backfill may lose. The active spec may be nil.
 func amountWarnings(before, after *appv1.Spec) (warnings []string) {

@@ -1,4 +1,4 @@
-package plan
+package warning
 
 import (
 	"cmp"
@@ -6,17 +6,18 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 // aheadWarnings finds the limits and sequences without ahead. Only an event with a time of its own can be late.
-func (d *Decider) aheadWarnings() (warnings []string) {
+func (d *rules) aheadWarnings() (warnings []string) {
 	if d.event.EventSpec.Time == "" {
 		return nil
 	}
 	var limits, sequences []string
-	byDefault := meaningOf(d.event.file).ahead.Microseconds()
+	byDefault := plan.DefaultAhead(d.file).Microseconds()
 	for _, t := range d.event.Targets {
 		for n, f := range t.Features {
 			name, window := t.Name+"."+f.Name, cmp.Or(f.WindowMicros, spec.MaxWindow.Microseconds())
@@ -45,17 +46,12 @@ func joinDistinct(texts []string) string {
 	return strings.Join(slices.Compact(texts), ", ")
 }
 
-func (d *Decider) anyLiveRule(column int, f *appv1.Feature, is func(index, column int, f *appv1.Feature) bool) bool {
-	for i, r := range d.Rules {
-		if !r.Shadow && d.event.dependsOn(d.conditions[i], column) && is(i, column, f) {
-			return true
-		}
-	}
-	return false
+func (d *rules) anyLiveRule(column int, f *appv1.Feature, is func(index, column int, f *appv1.Feature) bool) bool {
+	return slices.ContainsFunc(d.LiveRulesOn(column), func(index int) bool { return is(index, column, f) })
 }
 
 // isLimit reports whether a rule bounds its own matches or the approved events, or stops too many events in a window.
-func (d *Decider) isLimit(index, column int, f *appv1.Feature) bool {
+func (d *rules) isLimit(index, column int, f *appv1.Feature) bool {
 	r := d.Rules[index]
 	switch {
 	case f.Rule == r.Name && f.Event == d.Name:
@@ -63,20 +59,20 @@ func (d *Decider) isLimit(index, column int, f *appv1.Feature) bool {
 	case f.Event != d.Name || f.Aggregate == appv1.Aggregate_AGGREGATE_SINCE_LAST || !d.limits(index, column, f):
 		return false
 	case spec.SelectsDecisions(f):
-		return spec.CountsApproved(d.event.file, f)
+		return spec.CountsApproved(d.file, f)
 	}
 	return f.WindowMicros > 0 && spec.Stops(d.DecideSpec, r.Then)
 }
 
 // isSequence reports whether a rule asks for the previous event, or whether another type of event has just occurred.
-func (d *Decider) isSequence(index, column int, f *appv1.Feature) bool {
+func (d *rules) isSequence(index, column int, f *appv1.Feature) bool {
 	switch f.Aggregate {
 	case appv1.Aggregate_AGGREGATE_SINCE_LAST:
 		return true
 	case appv1.Aggregate_AGGREGATE_LAST:
 		return f.Event == d.Name
 	case appv1.Aggregate_AGGREGATE_COUNT:
-		return f.Event != d.Name && f.WindowMicros > 0 && d.resultWith(index, column, 0) != d.resultWith(index, column, 1)
+		return f.Event != d.Name && f.WindowMicros > 0 && d.ResultWith(index, column, 0) != d.ResultWith(index, column, 1)
 	}
 	return false
 }

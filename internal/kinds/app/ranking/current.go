@@ -1,10 +1,11 @@
-package plan
+package ranking
 
 import (
 	"math"
 	"slices"
 
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 )
 
 const (
@@ -16,7 +17,7 @@ const (
 
 // ItemQuery asks for the first items of a category. Its fields are as in ItemsRequest.
 type ItemQuery struct {
-	Index    *ItemIndex
+	Index    *plan.ItemIndex
 	Category string
 	Limit    int
 	// With Sample, a store may return a recent result for another seed.
@@ -40,14 +41,14 @@ type cursor struct {
 }
 
 // categories returns those that the request names for a source, or "" for the whole catalogue.
-func (w *ranking) categories(s rankSource) (names []string) {
-	if s.column < 0 {
+func (w *ranking) categories(s plan.RankSource) (names []string) {
+	if s.Column < 0 {
 		return []string{""}
 	}
-	usable := !w.isUnread(s.column)
-	for _, value := range elementsOf(s.valueIn(w.row)) {
-		switch name := keyText(value); {
-		case len(name) > aggregate.MaxTextBytes, w.precisions[s.column] == aggregate.Cut && aggregate.MayBeCut(name):
+	usable := !w.isUnread(s.Column)
+	for _, value := range plan.ElementsOf(s.ValueIn(w.row)) {
+		switch name := plan.KeyText(value); {
+		case len(name) > aggregate.MaxTextBytes, w.precisions[s.Column] == aggregate.Cut && aggregate.MayBeCut(name):
 			usable = false
 		case name == "", slices.Contains(names, name):
 		case len(names) == maxSeeds:
@@ -64,10 +65,10 @@ func (w *ranking) categories(s rankSource) (names []string) {
 	return names
 }
 
-func (w *ranking) addCurrent(s rankSource) {
+func (w *ranking) addCurrent(s plan.RankSource) {
 	for i, category := range w.categories(s) {
-		q := ItemQuery{Index: s.index, Category: category}
-		w.cursors = append(w.cursors, cursor{ItemQuery: q, source: s.name, weight: listWeight / float64(1+i)})
+		q := ItemQuery{Index: s.Index, Category: category}
+		w.cursors = append(w.cursors, cursor{ItemQuery: q, source: s.Name, weight: listWeight / float64(1+i)})
 		w.advance(len(w.cursors)-1, max(int(w.Candidates), w.request.Limit))
 	}
 }

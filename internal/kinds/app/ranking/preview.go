@@ -1,8 +1,9 @@
-package plan
+package ranking
 
 import (
 	"slices"
 
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -24,14 +25,13 @@ const (
 )
 
 // Preview returns the response to a request, and why its list lacks some keys.
-func (r *Ranker) Preview(req *RankRequest, store Store, keys []string,
-) (_ *appv1.Ranking, missing []*appv1.MissingItem) {
+func (req *Request) Preview(store Store, keys []string) (_ *appv1.Ranking, missing []*appv1.MissingItem) {
 	w := rankings.Get().(*ranking)
 	defer w.release()
-	list := r.Respond(req, w.rank(r, req, store).Ranking)
+	list := req.Respond(w.rank(req, store).Ranking)
 	w.row[w.position] = int64(1)
 	for i, key := range keys {
-		if ShownIndex(list, ItemHash(key)) < 0 && !slices.Contains(keys[:i], key) {
+		if plan.ShownIndex(list, plan.ItemHash(key)) < 0 && !slices.Contains(keys[:i], key) {
 			missing = append(missing, w.explain(key))
 		}
 	}

@@ -1,4 +1,4 @@
-package plan
+package ranking
 
 import (
 	"cmp"
@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 )
 
@@ -41,14 +42,6 @@ type candidate struct {
 	explored    bool
 }
 
-// elementsOf takes a list, a single value or nil.
-func elementsOf(value any) []any {
-	if list, ok := value.([]any); ok || value == nil {
-		return list
-	}
-	return []any{value}
-}
-
 func scoreAt(rank int) float64 { return halfRank / float64(halfRank+rank) }
 
 // find returns the candidate with a key, which is valid until the next call.
@@ -71,43 +64,43 @@ func (c *candidate) add(source string, score float64) {
 
 // gather asks all sources for their candidates.
 func (w *ranking) gather() {
-	for _, s := range w.sources {
+	for _, s := range w.From {
 		switch {
-		case s.index != nil:
+		case s.Index != nil:
 			w.addCurrent(s)
-		case s.column < 0:
+		case s.Column < 0:
 			w.addRequested()
-		case w.isUnread(s.column):
+		case w.isUnread(s.Column):
 			note(&w.out.Failed, "from")
-		case s.view != nil:
+		case s.View != nil:
 			w.addSeeded(s)
 		default:
-			w.addList(s, wholeKeys(s.valueIn(w.row), w.precisions[s.column]), 1)
+			w.addList(s, wholeKeys(s.ValueIn(w.row), w.precisions[s.Column]), 1)
 		}
 	}
 }
 
 // addList counts a key once. A repeat, such as an update of an item, adds nothing and takes no place.
-func (w *ranking) addList(s rankSource, keys []any, weight float64) {
+func (w *ranking) addList(s plan.RankSource, keys []any, weight float64) {
 	w.lastList++
 	rank := 0
 	for _, key := range keys {
-		c := w.find(keyText(key))
+		c := w.find(plan.KeyText(key))
 		if c.list != w.lastList {
-			c.add(s.name, float64(weight*listWeight*scoreAt(rank)))
+			c.add(s.Name, float64(weight*listWeight*scoreAt(rank)))
 			rank++
 		}
-		c.listed, c.list = c.listed || s.view == nil, w.lastList
+		c.listed, c.list = c.listed || s.View == nil, w.lastList
 	}
 }
 
 // wholeKeys leaves out the texts of which a feature has kept only the start.
 func wholeKeys(value any, precision aggregate.Precision) []any {
 	if precision != aggregate.Cut {
-		return elementsOf(value)
+		return plan.ElementsOf(value)
 	}
-	mayBeCut := func(key any) bool { return aggregate.MayBeCut(keyText(key)) }
-	return slices.DeleteFunc(slices.Clone(elementsOf(value)), mayBeCut)
+	mayBeCut := func(key any) bool { return aggregate.MayBeCut(plan.KeyText(key)) }
+	return slices.DeleteFunc(slices.Clone(plan.ElementsOf(value)), mayBeCut)
 }
 
 func (w *ranking) addRequested() {
@@ -121,9 +114,9 @@ func (w *ranking) addRequested() {
 }
 
 // seeds returns the first grain keys for which a source's view is read.
-func (w *ranking) seeds(s rankSource, limit int) (seeds []string) {
-	for _, seed := range elementsOf(s.valueIn(w.row)) {
-		key, err := s.view.ParseKey(keyText(seed))
+func (w *ranking) seeds(s plan.RankSource, limit int) (seeds []string) {
+	for _, seed := range plan.ElementsOf(s.ValueIn(w.row)) {
+		key, err := s.View.ParseKey(plan.KeyText(seed))
 		if err == nil && !slices.Contains(seeds, key) {
 			seeds = append(seeds, key)
 		}
@@ -134,17 +127,17 @@ func (w *ranking) seeds(s rankSource, limit int) (seeds []string) {
 	return seeds
 }
 
-func (w *ranking) addSeeded(s rankSource) {
-	for i, c := range w.store.Read(s.view, w.seeds(s, maxSeeds))() {
+func (w *ranking) addSeeded(s plan.RankSource) {
+	for i, c := range w.store.Read(s.View, w.seeds(s, maxSeeds))() {
 		weight := 1 / float64(1+i)
 		switch {
 		case c == nil:
-			note(&w.out.Unavailable, s.view.Name)
+			note(&w.out.Unavailable, s.View.Name)
 		case c.Values[0] == nil && c.Precisions[0] == aggregate.Cut:
 			note(&w.out.Failed, "from")
-		case s.view.Features[0].Scores:
-			for pair := range slices.Chunk(elementsOf(c.Values[0]), 2) {
-				w.find(keyText(pair[0])).add(s.name, float64(weight*pair[1].(float64)))
+		case s.View.Features[0].Scores:
+			for pair := range slices.Chunk(plan.ElementsOf(c.Values[0]), 2) {
+				w.find(plan.KeyText(pair[0])).add(s.Name, float64(weight*pair[1].(float64)))
 			}
 		default:
 			w.addList(s, wholeKeys(c.Values[0], c.Precisions[0]), weight)

@@ -1,12 +1,13 @@
-package plan
+package ranking
 
 import (
 	"cmp"
 	"math"
 	"slices"
 
+	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
-	"github.com/granary-dev/granary/internal/kinds/learn/trees"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/rule"
 )
 
@@ -54,23 +55,23 @@ func (w *ranking) nextBatch() []*candidate {
 
 // readItems gives some candidates their copies. It drops those whose key is not valid.
 func (w *ranking) readItems(batch []*candidate) (valid []*candidate) {
-	copies := slices.Repeat([]*Copy{noKey}, len(batch)*len(w.items))
+	copies := slices.Repeat([]*Copy{noKey}, len(batch)*len(w.ItemViews))
 	for _, c := range batch {
 		c.examined = true
 		if len(c.key) > aggregate.MaxTextBytes && w.isExcluded(aggregate.Truncate(c.key)) {
 			continue // a feature of exclude has only its start
 		}
-		values, err := w.each.KeyValues(c.key)
-		if err == nil && keyText(values[0]) == c.key && w.each.checkKey(w.each.Prefix+c.key) == nil {
-			c.value, c.copies = values[0], copies[len(valid)*len(w.items):][:len(w.items)]
+		values, err := w.Item.KeyValues(c.key)
+		if err == nil && plan.KeyText(values[0]) == c.key && grains.CheckKey(w.Item.Prefix+c.key) == nil {
+			c.value, c.copies = values[0], copies[len(valid)*len(w.ItemViews):][:len(w.ItemViews)]
 			valid = append(valid, c)
 		}
 	}
-	for i, v := range w.items {
+	for i, v := range w.ItemViews {
 		keys, readers := make([]string, 0, len(valid)), make([]*candidate, 0, len(valid))
 		for _, c := range valid {
 			w.row[w.key], w.row[w.sourceName] = c.value, c.source
-			if key := v.target.GrainKey(w.row); key != "" {
+			if key := v.Target.GrainKey(w.row); key != "" {
 				keys = append(keys, key)
 				readers = append(readers, c)
 			}
@@ -85,7 +86,7 @@ func (w *ranking) readItems(batch []*candidate) (valid []*candidate) {
 // load puts a candidate into the row.
 func (w *ranking) load(c *candidate) {
 	w.row[w.key], w.row[w.sourceScore], w.row[w.sourceName] = c.value, c.sourceScore, c.source
-	for i, v := range w.items {
+	for i, v := range w.ItemViews {
 		w.set(v, c.copies[i])
 	}
 	w.Shown.DeriveWith(w.row, w.precisions, w.lists)
@@ -121,34 +122,39 @@ func (w *ranking) filter(c *candidate) (reason string) {
 		return reasonUnavailable
 	}
 	for i, value := range w.row {
-		w.values[i] = usableValue(value, w.precisions[i])
+		w.values[i] = plan.UsableValue(value, w.precisions[i])
 	}
 	switch {
 	case slices.ContainsFunc(c.copies, func(c *Copy) bool { return c.Deleted }):
 		return reasonDeleted
-	case w.each.isDelisted(w.row):
+	case w.isDelisted():
 		return reasonDelisted
 	case w.isBlocked(c.key), w.hasProduct(w.isBlocked):
 		return reasonBlocked
 	case w.hasProduct(w.isExcluded):
 		return reasonExcluded
-	case w.product >= 0 && w.precisions[w.product] == aggregate.Cut: // it may be blocked
+	case w.ProductColumn >= 0 && w.precisions[w.ProductColumn] == aggregate.Cut: // it may be blocked
 		note(&w.out.Failed, "product")
 		return reasonUnavailable
-	case w.where != nil && w.evaluate(w.where, c.failsAs()) != true:
+	case w.Condition != nil && w.evaluate(w.Condition, c.failsAs()) != true:
 		return reasonWhere
-	case slices.ContainsFunc(w.quotas, w.isUnread):
+	case slices.ContainsFunc(w.Quotas, w.isUnread):
 		note(&w.out.Failed, "at_most")
 		return reasonAtMost
 	}
 	return ""
 }
 
+func (w *ranking) isDelisted() bool {
+	i := w.Item.Delisting()
+	return i >= 0 && w.row[w.Item.FirstColumn+i] == true
+}
+
 // choiceOf scores the candidate that has just passed the filter.
 func (w *ranking) choiceOf(c *candidate) choice {
 	c.score = w.scoreOf(c)
-	if w.impressions >= 0 {
-		c.impressions, _ = w.row[w.impressions].(int64)
+	if w.ImpressionsColumn >= 0 {
+		c.impressions, _ = w.row[w.ImpressionsColumn].(int64)
 	}
 	return choice{candidate: *c, groups: w.groups()}
 }
@@ -167,12 +173,11 @@ func (w *ranking) scoreOf(c *candidate) float64 {
 		return c.sourceScore
 	}
 	for _, s := range w.scorers {
-		setInputs(s.inputs, s.Model, s.columns, w.row)
-		w.values[s.variable] = trees.Score(s.Trees, s.inputs, s.effects)
+		w.values[s.variable] = s.score(w.row)
 	}
 	value := w.evaluate(w.score, "score")
 	if value == nil {
 		return math.Inf(-1)
 	}
-	return inputOf(value, nil)
+	return plan.InputOf(value, nil)
 }

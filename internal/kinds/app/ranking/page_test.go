@@ -1,4 +1,4 @@
-package plan
+package ranking
 
 import (
 	"encoding/base64"
@@ -9,13 +9,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 // pagedShop has the items 0 to 59 on one shelf, in that order. Each three have a parent, and each price is the key.
 type pagedShop struct {
-	*Ranker
+	*plan.Ranker
 	t     testing.TB
 	store fakeStore
 }
@@ -47,8 +48,8 @@ rank: {home: {each: item, from: rack.all, exclude: cart, candidates: 8, `+keys+`
 
 func (s pagedShop) item(key any) map[string]any { return s.store.values[fmt.Sprint("item/", key)] }
 
-func (s pagedShop) request(id, members string) *RankRequest {
-	req, fault := s.ReadRequest(`{"shelf":"x",`+members+`}`, 1)
+func (s pagedShop) request(id, members string) *Request {
+	req, fault := ReadRequest(s.Ranker, `{"shelf":"x",`+members+`}`, 1)
 	if fault != nil {
 		s.t.Fatal(fault)
 	}
@@ -59,16 +60,17 @@ func (s pagedShop) request(id, members string) *RankRequest {
 // page also checks that features and models see the continued positions.
 func (s pagedShop) page(id, members string) (_ *appv1.Ranking, keys []string) {
 	req := s.request(id, members)
-	ranked := s.Rank(req, s.store)
+	ranked, position := req.Rank(s.store), positionColumn(s.Ranker)
 	for i, item := range ranked.Ranking.Items {
 		keys = append(keys, item.Key)
-		shown := s.Shown.Read(Shown(&pb.Event{Json: "{}", Ranked: ranked}, i).Json)[s.position]
-		trained := ExampleReader([]uint32{s.Shown.Columns[s.position].ID})(Example(ShownJudgment(ranked, i).Values))
+		shown := s.Shown.Read(plan.Shown(&pb.Event{Json: "{}", Ranked: ranked}, i).Json)[position]
+		example := plan.Example(plan.ShownJudgment(ranked, i).Values)
+		trained := plan.ExampleReader([]uint32{s.Shown.Columns[position].ID})(example)
 		if want := req.Offset + i + 1; shown != int64(want) || trained[0] != float32(want) {
 			s.t.Errorf("position %d is shown as %v and trained as %v", want, shown, trained)
 		}
 	}
-	return s.Respond(req, ranked.Ranking), keys
+	return req.Respond(ranked.Ranking), keys
 }
 
 func TestAtMostCountsElementsButNotNulls(t *testing.T) {
@@ -146,7 +148,7 @@ func TestPreviewExplainsMissingItems(t *testing.T) {
 	for key, want := range map[string]string{"0": "earlier_page", "1": "excluded", "2": "at_most", "3": "", "4": "where",
 		"5": "at_most", "6": "score", "7": "unavailable", "59": "candidates", "other": "no_source",
 		"unknown": "no_source where", "": "no_source invalid_key"} {
-		list, missing := s.Preview(req, s.store, []string{key, key})
+		list, missing := req.Preview(s.store, []string{key, key})
 		var got []string
 		for _, m := range missing {
 			got = append(got, m.Reasons...)
@@ -161,13 +163,13 @@ func TestTokenHoldsOnlyForItsFilters(t *testing.T) {
 	s := newPagedShop(t, "least: int, note: string", "where: item.price >= least")
 	first, _ := s.page("1", `"limit":2,"least":1`)
 	token := fmt.Sprintf(`,"limit":2,"pageToken":%q`, first.NextPageToken)
-	parsed, _ := s.parseToken(first.NextPageToken)
+	parsed, _ := parseToken(s.Ranker, first.NextPageToken)
 	parsed.groups = nil
 	for members, want := range map[string]string{
 		`"least":1,"note":"a","cart":["3"]` + token: "[4 5] []",
 		`"least":0` + token:                         "[0 1] [pageToken]",
 		// A token of an earlier release has no filters.
-		fmt.Sprintf(`"least":0,"limit":2,"pageToken":%q`, s.formatToken(parsed)): "[0 3] []",
+		fmt.Sprintf(`"least":0,"limit":2,"pageToken":%q`, formatToken(s.Ranker, parsed)): "[0 3] []",
 	} {
 		list, keys := s.page("2", members)
 		if got := fmt.Sprint(keys, list.Ignored); got != want {
@@ -182,13 +184,13 @@ func FuzzPageToken(f *testing.F) {
 	f.Add([]byte("\x00\x09\x00\x00short"))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		data := slices.Concat(make([]byte, hashBytes), body)
-		binary.BigEndian.PutUint32(data, s.tokenChecksum(data))
+		binary.BigEndian.PutUint32(data, tokenChecksum(s.Ranker, data))
 		text := base64.RawURLEncoding.EncodeToString(data)
-		if token, ok := s.parseToken(text); ok && s.formatToken(token) != text {
+		if token, ok := parseToken(s.Ranker, text); ok && formatToken(s.Ranker, token) != text {
 			t.Errorf("%s is read as %v", text, token)
 		}
 		data[0]++
-		if _, ok := s.parseToken(base64.RawURLEncoding.EncodeToString(data)); ok {
+		if _, ok := parseToken(s.Ranker, base64.RawURLEncoding.EncodeToString(data)); ok {
 			t.Error("a corrupt token is accepted")
 		}
 	})

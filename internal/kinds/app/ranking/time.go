@@ -1,16 +1,17 @@
-package plan
+package ranking
 
 import (
 	"slices"
 	"time"
 
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 // reportTime marks the empty list of a backdated request that has found no item with a catalogue row at its time.
 func (w *ranking) reportTime() {
 	isEmpty := len(w.out.Items) == 0 && w.request.Offset == 0 && len(w.out.Unavailable) == 0
-	if !isEmpty || w.request.age <= 0 || w.each.Delisting() < 0 || slices.ContainsFunc(w.candidates, w.hasCatalogRow) {
+	if !isEmpty || w.request.age <= 0 || w.Item.Delisting() < 0 || slices.ContainsFunc(w.candidates, w.hasCatalogRow) {
 		return
 	}
 	// An index that has served only backdated requests has no later items either.
@@ -27,10 +28,10 @@ func (w *ranking) hasCatalogRow(c candidate) bool {
 		return false
 	}
 	w.load(&c)
-	catalog := w.each.Features[w.each.Delisting()].Event
-	for i, f := range w.each.Features {
+	catalog := w.Item.Features[w.Item.Delisting()].Event
+	for i, f := range w.Item.Features {
 		isLatest := f.Event == catalog && f.Aggregate == appv1.Aggregate_AGGREGATE_LAST
-		if isLatest && len(elementsOf(w.row[w.each.FirstColumn+i])) > 0 {
+		if isLatest && len(plan.ElementsOf(w.row[w.Item.FirstColumn+i])) > 0 {
 			return true
 		}
 	}

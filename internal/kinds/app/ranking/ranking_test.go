@@ -1,4 +1,4 @@
-package plan
+package ranking
 
 import (
 	"fmt"
@@ -10,6 +10,8 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	treesv1 "github.com/granary-dev/granary/proto/granary/trees/v1"
 )
@@ -19,10 +21,10 @@ type fakeStore struct {
 	values map[string]map[string]any
 	down   string
 	model  *pb.Model
-	lists  *Lists
+	lists  *plan.Lists
 }
 
-func (s fakeStore) Read(v *View, keys []string) func() []*Copy {
+func (s fakeStore) Read(v *plan.View, keys []string) func() []*Copy {
 	copies := make([]*Copy, len(keys))
 	for i, key := range keys {
 		key = strings.TrimPrefix(key, "s/")
@@ -38,10 +40,26 @@ func (s fakeStore) Read(v *View, keys []string) func() []*Copy {
 	return func() []*Copy { return copies }
 }
 
-func (s fakeStore) Model(*Model) (*pb.Model, bool) { return s.model, false }
-func (s fakeStore) Lists() (*Lists, bool)          { return s.lists.Fresh(), false }
+func (s fakeStore) Model(*plan.Model) (*pb.Model, bool) { return s.model, false }
+func (s fakeStore) Lists() (*plan.Lists, bool)          { return s.lists.Fresh(), false }
 
-func rankerWith(t testing.TB, keys string) *Ranker {
+func compileText(t testing.TB, text string) *plan.Version {
+	t.Helper()
+	s, err := spec.Parse(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	a, err := plan.Draft(s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return a.Active
+}
+
+// positionColumn is that of a shown item's position.
+func positionColumn(r *plan.Ranker) int { return spec.Index(r.Shown.Fields, spec.Position) }
+
+func rankerWith(t testing.TB, keys string) *plan.Ranker {
 	return compileText(t, `
 app: s
 edition: 2
@@ -67,17 +85,17 @@ var shopValues = map[string]map[string]any{
 	"item/d":      {"price": int64(4), "home_impressions": int64(100)},
 }
 
-func rankJSON(r *Ranker, id, json string, store fakeStore) (*pb.Ranked, *FieldError) {
+func rankJSON(r *plan.Ranker, id, json string, store fakeStore) (*pb.Ranked, *plan.FieldError) {
 	_, fault := r.Request.Check(json, time.Unix(1, 0))
 	if fault != nil {
 		return nil, fault
 	}
-	req, fault := r.ReadRequest(json, 1)
+	req, fault := ReadRequest(r, json, 1)
 	if fault != nil {
 		return nil, fault
 	}
 	req.ID, store.values = id, shopValues
-	return r.Rank(req, store), nil
+	return req.Rank(store), nil
 }
 
 func TestRank(t *testing.T) {
@@ -134,13 +152,13 @@ func TestRank(t *testing.T) {
 
 func TestPositionIsAnInputOnlyInTraining(t *testing.T) {
 	r := rankerWith(t, "from: request, score: ctr")
-	columns := []uint32{r.Shown.Columns[r.position].ID}
+	columns := []uint32{r.Shown.Columns[positionColumn(r)].ID}
 	model := &pb.Model{Columns: columns, Trees: &treesv1.Ensemble{Inputs: []*treesv1.Input{{}}, Roots: []uint32{0},
 		Children: []uint32{1, 0, 0}, Tested: []uint32{0, 0, 0}, Thresholds: []float64{1.5, 0, 0}, Flags: []byte{1, 0, 0},
 		Values: []float64{0, 0.5, 0.1}}}
 	ranked, _ := rankJSON(r, "1", `{"items":["a","b","c"]}`, fakeStore{model: model})
 	for i := range 3 {
-		inputs := ExampleReader(columns)(Example(ShownJudgment(ranked, i).Values))
+		inputs := plan.ExampleReader(columns)(plan.Example(plan.ShownJudgment(ranked, i).Values))
 		if item := ranked.Ranking.Items[i]; item.GetScore() != 0.5 || inputs[0] != float32(i+1) {
 			t.Errorf("%v trains with the position %v", item, inputs)
 		}
@@ -167,9 +185,9 @@ func FuzzShown(f *testing.F) {
 	f.Fuzz(func(t *testing.T, json string) {
 		ranked, _ := rankJSON(r, "1", json, fakeStore{})
 		for i, item := range ranked.GetRanking().GetItems() {
-			shown := Shown(&pb.Event{Type: "home", Json: json, Ranked: ranked}, i)
+			shown := plan.Shown(&pb.Event{Type: "home", Json: json, Ranked: ranked}, i)
 			row := r.Shown.Read(shown.Json)
-			if !gjson.Valid(shown.Json) || row[r.key] != item.Key || row[r.position] != int64(i+1) {
+			if !gjson.Valid(shown.Json) || row[r.Item.KeyFields[0]] != item.Key || row[positionColumn(r)] != int64(i+1) {
 				t.Errorf("%v became %s, which reads as %v", item, shown.Json, row)
 			}
 		}

@@ -1,4 +1,4 @@
-package plan
+package ranking
 
 import (
 	"math"
@@ -6,6 +6,8 @@ import (
 	"strconv"
 
 	"github.com/cespare/xxhash/v2"
+
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 )
 
 // choice is a candidate that has passed the filter.
@@ -28,8 +30,8 @@ func (c *choice) finiteScore() *float64 {
 // groups returns those of the loaded candidate. Items without a value have nothing in common, so they form no group.
 func (w *ranking) groups() (groups []group) {
 	for i, q := range w.AtMost {
-		for _, value := range elementsOf(w.row[w.quotas[i]]) {
-			g := group{shortHash(q.Name + " " + keyText(value)), q.Count}
+		for _, value := range plan.ElementsOf(w.row[w.Quotas[i]]) {
+			g := group{shortHash(q.Name + " " + plan.KeyText(value)), q.Count}
 			if value != "" && !slices.Contains(groups, g) {
 				groups = append(groups, g)
 			}
@@ -168,7 +170,7 @@ func (w *ranking) exploredPositions() (positions []int) {
 func (w *ranking) explore(rest []*choice) *choice {
 	chosen, best := rest[0], 0.0
 	for _, c := range rest {
-		if c.impressions >= FewImpressions || !w.fits(c) {
+		if c.impressions >= fewImpressions || !w.fits(c) {
 			continue
 		}
 		if chance := w.random(c.key) / float64(1+c.impressions); chance > best {

@@ -1,22 +1,24 @@
-package plan
+// Package ranking makes ranked lists. It runs a [plan.Ranker] for one request, and reads through a [Store].
+package ranking
 
 import (
 	"slices"
 	"sync"
 
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/kinds/rule"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// FewImpressions is the number of impressions at which an item is no longer explored.
-const FewImpressions = 100
+// fewImpressions is the number of impressions at which an item is no longer explored.
+const fewImpressions = 100
 
-// Copy is the values of a [View] for one key. It is shared, and must not be modified.
+// Copy is the values of a [plan.View] for one key. It is shared, and must not be modified.
 type Copy struct {
-	Values     Row
+	Values     plan.Row
 	Precisions []aggregate.Precision
 	// Deleted says that the key was deleted, and has had no event since.
 	Deleted bool
@@ -25,29 +27,32 @@ type Copy struct {
 // Store is what a ranking reads.
 type Store interface {
 	// Read starts to read some grain keys. The result has nil for each key that is unavailable.
-	Read(v *View, keys []string) (wait func() []*Copy)
+	Read(v *plan.View, keys []string) (wait func() []*Copy)
 	// Current reads a source of current items.
 	Current(q ItemQuery) Items
 	// Model returns nil for an untrained model.
-	Model(m *Model) (_ *pb.Model, degraded bool)
+	Model(m *plan.Model) (_ *pb.Model, degraded bool)
 	// Lists returns a view for this ranking alone.
-	Lists() (_ *Lists, degraded bool)
+	Lists() (_ *plan.Lists, degraded bool)
 }
 
 // ranking is the work on one request.
 type ranking struct {
-	*Ranker
-	request *RankRequest
+	*plan.Ranker
+	request *Request
 	store   Store
 	out     *appv1.Ranking
 
 	// row has the request's columns, and those of one candidate at a time. values is the same as expressions see it,
 	// followed by the scores and the lists.
-	row, values Row
+	row, values plan.Row
 	precisions  []aggregate.Precision
-	lists       *Lists
-	score       *rule.Expression
-	scorers     []scorer
+	// These are columns.
+	key, position, sourceScore, sourceName int
+
+	lists   *plan.Lists
+	score   *rule.Expression
+	scorers []scorer
 
 	candidates []candidate
 	indexes    map[string]int
@@ -69,10 +74,8 @@ type ranking struct {
 
 // scorer is a trained model that the variant uses.
 type scorer struct {
-	*pb.Model
-	variable        int
-	columns         []int
-	inputs, effects []float64
+	variable int
+	score    func(plan.Row) float64
 }
 
 // rankings are reused for their candidates, of which there are usually several hundred.
@@ -92,18 +95,20 @@ func note(names *[]string, name string) {
 }
 
 // Rank makes a list. It returns no item for which where or at_most could not be checked.
-func (r *Ranker) Rank(req *RankRequest, store Store) *pb.Ranked {
+func (req *Request) Rank(store Store) *pb.Ranked {
 	w := rankings.Get().(*ranking)
 	defer w.release()
-	return w.rank(r, req, store)
+	return w.rank(req, store)
 }
 
-func (w *ranking) rank(r *Ranker, req *RankRequest, store Store) *pb.Ranked {
-	assignment, unit := r.assign(req)
-	w.Ranker, w.request, w.store, w.score = r, req, store, r.scores[assignment.Variant]
-	w.out = &appv1.Ranking{Id: req.ID, Version: r.version, Variant: r.Variants[assignment.Variant].Name,
+func (w *ranking) rank(req *Request, store Store) *pb.Ranked {
+	r := req.ranker
+	assignment, unit := req.assign()
+	w.Ranker, w.request, w.store, w.score = r, req, store, r.Scores[assignment.Variant]
+	w.out = &appv1.Ranking{Id: req.ID, Version: r.Version.Number, Variant: r.Variants[assignment.Variant].Name,
 		Offset: uint32(req.Offset)}
 	ranked := &pb.Ranked{Ranking: w.out, Assignment: assignment, Unit: unit}
+	w.findColumns()
 	w.readContext()
 	w.readModels()
 	w.loadToken()
@@ -118,6 +123,13 @@ func (w *ranking) rank(r *Ranker, req *RankRequest, store Store) *pb.Ranked {
 	return ranked
 }
 
+func (w *ranking) findColumns() {
+	w.key = w.Item.KeyFields[0]
+	w.position = spec.Index(w.Shown.Fields, spec.Position)
+	w.sourceScore = spec.Index(w.Shown.Fields, spec.SourceScore)
+	w.sourceName = spec.Index(w.Shown.Fields, spec.SourceName)
+}
+
 func (w *ranking) isUnread(column int) bool {
 	return w.row[column] == nil && w.precisions[column] == aggregate.Cut
 }
@@ -127,15 +139,15 @@ func (w *ranking) readContext() {
 	e := w.Shown
 	w.row, w.precisions = e.Widen(slices.Clip(w.request.Fields)), make([]aggregate.Precision, len(e.Columns))
 	w.row[w.position] = int64(1)
-	w.row[e.fields[spec.ShownList]] = w.out.Id
-	w.row[e.fields[spec.ShownVariant]] = w.out.Variant
-	waits := make([]func() []*Copy, len(w.context))
-	for i, v := range w.context {
-		if key := v.target.GrainKey(w.row); key != "" {
+	w.row[spec.Index(e.Fields, spec.ShownList)] = w.out.Id
+	w.row[spec.Index(e.Fields, spec.ShownVariant)] = w.out.Variant
+	waits := make([]func() []*Copy, len(w.ContextViews))
+	for i, v := range w.ContextViews {
+		if key := v.Target.GrainKey(w.row); key != "" {
 			waits[i] = w.store.Read(v, []string{key})
 		}
 	}
-	for i, v := range w.context {
+	for i, v := range w.ContextViews {
 		if waits[i] != nil {
 			w.set(v, waits[i]()[0])
 		}
@@ -145,18 +157,18 @@ func (w *ranking) readContext() {
 	if degraded {
 		note(&w.out.Unavailable, "lists")
 	}
-	w.values = append(make(Row, len(w.row)+len(w.Models)), w.lists.values(e.file)...)
+	w.values = append(make(plan.Row, len(w.row)+len(w.Models)), w.lists.Values(w.Version.Spec)...)
 }
 
 // noKey is the copy of an entity whose key the request lacks.
-var noKey = &Copy{Values: make(Row, spec.MaxFeatures), Precisions: make([]aggregate.Precision, spec.MaxFeatures)}
+var noKey = &Copy{Values: make(plan.Row, spec.MaxFeatures), Precisions: make([]aggregate.Precision, spec.MaxFeatures)}
 
 // set fills the columns of a view. Without a copy they are unusable, so that a filter cannot take them for absent.
-func (w *ranking) set(v *View, c *Copy) {
+func (w *ranking) set(v *plan.View, c *Copy) {
 	if c == nil {
-		note(&w.out.Unavailable, v.target.Role)
+		note(&w.out.Unavailable, v.Target.Role)
 	}
-	for i, column := range v.columns {
+	for i, column := range v.Columns {
 		if c == nil {
 			w.row[column], w.precisions[column] = nil, aggregate.Cut
 		} else {
@@ -179,9 +191,7 @@ func (w *ranking) readModels() {
 			w.out.Fallback = w.out.Fallback || !w.score.Tests(variable)
 			continue
 		}
-		columns := m.columnsOf(w.Shown, trained)
-		w.scorers = append(w.scorers,
-			scorer{trained, variable, columns, make([]float64, len(columns)), make([]float64, len(columns))})
+		w.scorers = append(w.scorers, scorer{variable, m.Scorer(trained)})
 	}
 }
 
@@ -196,15 +206,7 @@ func (w *ranking) journal(ranked *pb.Ranked, chosen []*choice) {
 			item.Groups = append(item.Groups, g.hash)
 		}
 		w.out.Items = append(w.out.Items, item)
-		ranked.ItemValues = append(ranked.ItemValues, w.encode(w.own))
+		ranked.ItemValues = append(ranked.ItemValues, w.JournalItem(w.row, w.precisions))
 	}
-	ranked.Values = slices.Concat(w.Shown.stamp, w.encode(w.shared))
-}
-
-func (w *ranking) encode(columns []int) []byte {
-	data := make([]byte, 0, 14*len(columns))
-	for _, i := range columns {
-		data = w.Shown.Columns[i].appendValue(data, w.row[i], w.precisions[i])
-	}
-	return data
+	ranked.Values = w.JournalShared(w.row, w.precisions)
 }
