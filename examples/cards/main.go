@@ -132,12 +132,13 @@ func profile(ctx context.Context, out io.Writer, conn grpc.ClientConnInterface, 
 	return nil
 }
 
-// alerts reads what was published of this card, from the beginning to the present.
+// alerts follows the card's alerts until that of its last payment. The merchant assesses a payment after the account has
+// acknowledged it, so a feed with UntilLive could end before the alert is published.
 func alerts(ctx context.Context, out io.Writer, conn grpc.ClientConnInterface, card string) error {
 	s := client.Subscribe(ctx, conn, &granaryv1.SubscribeRequest{
 		Source:    &granaryv1.SubscribeRequest_Stream{Stream: "fraud.alerts"},
 		From:      &granaryv1.SubscribeRequest_Start{Start: granaryv1.SubscribeStart_SUBSCRIBE_START_BEGINNING},
-		KeyPrefix: card, UntilLive: true, Format: granaryv1.StateFormat_STATE_FORMAT_PROTOBUF,
+		KeyPrefix: card, Format: granaryv1.StateFormat_STATE_FORMAT_PROTOBUF,
 	})
 	defer s.Close()
 	n := 0
@@ -152,6 +153,9 @@ func alerts(ctx context.Context, out io.Writer, conn grpc.ClientConnInterface, c
 		n++
 		fmt.Fprintf(out, "alert: %s on %s, score %d, reasons %v\n", a.GetTransactionId(), item.GetGrain(), a.GetScore(),
 			a.GetReasons())
+		if a.GetTransactionId() == "t-30" {
+			break
+		}
 	}
 	fmt.Fprintf(out, "total alerts: %d\n", n)
 	return nil
