@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps/ordered"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/kinds/app"
@@ -127,6 +128,72 @@ func TestLinesUpToTheLimit(t *testing.T) {
 		r.takeBack("sale", "1")
 		r.wantTea("1 1")
 	})
+}
+
+// renamedLines makes two lines of each item while it is pending.
+var renamedLines = strings.NewReplacer("  line:", "  part:", "line.count", "part.count",
+	"sales:", "variety: {sum: sale.kinds}, sales:").Replace(withLines)
+
+func teaSaleOf(id, items int) string { return teaSale(id, "ada", slices.Repeat([]int{1}, items)...) }
+
+func TestLinesOfBothVersionsCountTogether(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newRig(t, 2, withLines)
+		r.settles = true
+		stored, large := teaSaleOf(1, 1001), teaSaleOf(2, 1001)
+		r.sendAs("sale", true, stored)
+		r.apply(renamedLines)
+
+		for _, history := range []bool{false, true} {
+			_, err := r.Send(t.Context(),
+				&appv1.SendEventsRequest{App: "a", Event: "sale", History: history, Events: []string{large}})
+			if err == nil || !strings.Contains(err.Error(), "2002 lines") {
+				t.Errorf("history=%t: got %v", history, err)
+			}
+		}
+		results, err := r.Ingest.DeliverInOrder(t.Context(), "a", []ordered.Event{{Type: "sale", JSON: large}})
+		r.must(err)
+		if results[0].Outcome != actors.Rejected || !strings.Contains(results[0].Reason, "2002 lines") {
+			t.Errorf("a feed got %+v", results[0])
+		}
+		res := r.sendAs("sale", true, stored, teaSaleOf(3, 1000))
+		if res.Accepted != 1 || len(res.Duplicates) != 1 {
+			t.Errorf("a retry and a sale at the limit got %v", res)
+		}
+		r.wantTea("2001 1")
+
+		r.fill(nil)
+		r.sleeps = true
+		r.sendAs("sale", true, large)
+		r.wantRows("SELECT id, count(*) FROM a_part GROUP BY id", "(2, 1001), (3, 1000)")
+	})
+}
+
+func TestOwnerReturnsAnEventThatAnEarlierVersionChecked(t *testing.T) {
+	const limit = "decide: {sale: {rules: [{name: many, when: card.daily > 5, then: decline}]}}"
+	withLimit := strings.NewReplacer("sales:", "daily: {count: sale, over: 1d, ahead: 1d}, sales:")
+	for _, c := range []struct{ name, decide, reason string }{
+		{"one attempt", "", answer.ShardOverloaded},
+		{"several attempts", limit, answer.ShardUnavailable},
+	} {
+		runInBubble(t, c.name, func(t *testing.T) {
+			r := newRig(t, 2, withLimit.Replace(withLines)+c.decide)
+			r.settles = true
+			req, err := r.Ingest.Prepare(t.Context(),
+				&appv1.SendEventsRequest{App: "a", Event: "sale", Events: []string{secondsAgo(600, teaSaleOf(1, 1001))}})
+			r.must(err)
+			r.apply(withLimit.Replace(renamedLines) + c.decide)
+			time.Sleep(2 * app.MaxAge) // the owner reads the app again
+			req.Start(t.Context(), r.Grains.Router, false)
+			_, err = req.Wait(t.Context())
+			if err == nil || answer.Of(err).Reason != c.reason {
+				t.Errorf("got %v, want %s", err, c.reason)
+			}
+			r.wantRows("SELECT count(*) FROM a_sale", "(0)")
+			r.sendAs("sale", true, teaSaleOf(1, 500)) // the id is still free
+			r.wantTea("500 1")
+		})
+	}
 }
 
 func TestLinesOfEarlierEventsAreIncomplete(t *testing.T) {

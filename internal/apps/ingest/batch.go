@@ -170,6 +170,9 @@ func (b *Batch) check(json string) (declared, routed plan.Row, fault *plan.Field
 		routed = b.routed.Read(json)
 		fault = cmp.Or(b.declared.CheckStored(json, b.routed), b.routed.CheckDecidable(json, routed))
 	}
+	if fault == nil {
+		fault = b.loaded.CheckPendingLines(b.routed.Name, json)
+	}
 	return declared, routed, fault
 }
 

@@ -112,6 +112,10 @@ func (b *Batch) finishAttempts(ctx context.Context) {
 		if len(postponed) < sent {
 			a.fruitless = 0
 		}
+		if a.fruitless > maxFruitless { // the owners wait for no decision, so the event must be checked again
+			b.err = answer.Outcome(actors.Unavailable, "the event's owner has another version of the app; send it again")
+			return
+		}
 		if len(postponed) > 0 {
 			b.caller.Clock.Wait(ctx, nil, retry.Nth(a.fruitless, firstPause, lastPause))
 		}

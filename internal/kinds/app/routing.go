@@ -147,6 +147,9 @@ func (r *router) route() (_ *pb.Routing, err error) {
 		return r.routing, nil
 	}
 	r.stored = r.plan.ReadInto(&r.Buffers, e.Event, e.Arrived)
+	if progress == settled && !r.routeLines() {
+		return nil, postpone.Err
+	}
 	r.findHolders()
 	r.routing.Timers = r.stored.TimerSignals(r.Key(), r.Seq(), e.Applied)
 	if progress != undecided {
@@ -157,10 +160,15 @@ func (r *router) route() (_ *pb.Routing, err error) {
 	if r.postponed {
 		return nil, postpone.Err
 	}
-	if progress == settled {
-		r.routing.Lines = r.stored.LineGroups(r.Seq())
-	}
 	return r.routing, r.routeSamples()
+}
+
+// routeLines returns false for a new event with too many lines, which its gateway has checked against another version
+// of the app. Once both have the same version, the event is refused or fits.
+func (r *router) routeLines() bool {
+	lines, fault := r.stored.CheckedLineGroups(r.Seq())
+	r.routing.Lines = lines
+	return fault == nil || !r.first
 }
 
 func (r *router) isOrphan() bool {

@@ -41,27 +41,35 @@ func (a *App) findLines() {
 // LinesOf returns the types of lines that a type of event makes.
 func (a *App) LinesOf(event string) []*Event { return a.lines[event] }
 
-// LineGroups returns the lines of an event, for the turn with a seq. An event that exceeds the limits has none. Only
-// one that was checked before each was added can do so.
+// LineGroups returns the lines of an event, for the turn with a seq.
 func (s *Stored) LineGroups(seq uint64) []*pb.Lines {
-	e := s.event
-	if e.Mark != nil || s.app.LinesOf(e.Type) == nil {
-		return nil
-	}
-	groups := s.app.lineGroups(e.Type, e.Json, &pb.Event{Time: s.Time, History: e.History, Live: e.Live,
-		ImportId: e.ImportId, PredatesFeed: e.PredatesFeed, LaggingFeeds: e.LaggingFeeds,
-		Line: &pb.Line{Seq: seq, Arrived: s.arrived}})
-	if checkGroups(groups) != nil {
-		return nil
-	}
+	groups, _ := s.CheckedLineGroups(seq)
 	return groups
 }
 
-func (a *App) lineGroups(event, text string, header *pb.Event) (groups []*pb.Lines) {
-	for _, line := range a.LinesOf(event) {
-		groups = append(groups, line.groups(line.parent.Read(text), header)...)
+// CheckedLineGroups is [Stored.LineGroups] for an event that another version of the app may have checked. With a fault,
+// the groups lack the types of lines that exceed the limits.
+func (s *Stored) CheckedLineGroups(seq uint64) ([]*pb.Lines, *FieldError) {
+	e := s.event
+	if e.Mark != nil || s.app.LinesOf(e.Type) == nil {
+		return nil, nil
 	}
-	return groups
+	return s.app.lineGroups(e.Type, e.Json, &pb.Event{Time: s.Time, History: e.History, Live: e.Live,
+		ImportId: e.ImportId, PredatesFeed: e.PredatesFeed, LaggingFeeds: e.LaggingFeeds,
+		Line: &pb.Line{Seq: seq, Arrived: s.arrived}})
+}
+
+// lineGroups returns the types of lines that fit in the limits, with those of the active version first.
+func (a *App) lineGroups(event, text string, header *pb.Event) (groups []*pb.Lines, fault *FieldError) {
+	for _, line := range a.LinesOf(event) {
+		more := append(groups, line.groups(line.parent.Read(text), header)...)
+		if excess := checkGroups(more); excess != nil {
+			fault = fieldError(line.Each, "%v", excess)
+			continue
+		}
+		groups = more
+	}
+	return groups, fault
 }
 
 // Lines returns the lines of an event as they will be stored.

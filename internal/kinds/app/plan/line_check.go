@@ -44,7 +44,11 @@ func (a *App) CheckPendingLines(event, json string) *FieldError {
 	if a.Pending == nil {
 		return nil
 	}
-	return checkGroups(a.lineGroups(event, json, &pb.Event{Line: &pb.Line{}}))
+	_, fault := a.lineGroups(event, json, &pb.Event{Line: &pb.Line{}})
+	if fault != nil {
+		fault.Reason += " (the lines of the active and the pending version count together until the backfill has ended)"
+	}
+	return fault
 }
 
 func checkGroups(groups []*pb.Lines) *FieldError {
