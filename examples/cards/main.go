@@ -132,8 +132,8 @@ func profile(ctx context.Context, out io.Writer, conn grpc.ClientConnInterface, 
 	return nil
 }
 
-// alerts follows the card's alerts until that of its last payment. The merchant assesses a payment after the account has
-// acknowledged it, so a feed with UntilLive could end before the alert is published.
+// alerts follows the card's alerts until that of its last payment. The merchant assesses a payment after the account
+// has acknowledged it, so a feed with UntilLive could end before the alert is published.
 func alerts(ctx context.Context, out io.Writer, conn grpc.ClientConnInterface, card string) error {
 	s := client.Subscribe(ctx, conn, &granaryv1.SubscribeRequest{
 		Source:    &granaryv1.SubscribeRequest_Stream{Stream: "fraud.alerts"},
