@@ -130,10 +130,11 @@ func TestImportMatchesEvaluation(t *testing.T) {
 	check(t, schema.Use(app, "login"))
 	input := importer.AppEvents(readLogins(t, schema, loginsFile(imported)), app, schema,
 		dataset.LabelProtocol{Delay: protocol.LabelDelay})
-	report, err := importer.Run(t.Context(), input, importer.Options{Conn: s.Conn, Kind: "app/logins", History: true,
+	files := []importer.File{{Input: input}}
+	_, reports, err := importer.Merge(t.Context(), files, importer.Options{Conn: s.Conn, Kind: "app/logins", History: true,
 		IDWindow: time.Hour, RetryFor: time.Minute, Timeout: time.Minute, Progress: noProgress})
-	if err != nil || report != (importer.Report{Published: 2 * imported}) {
-		t.Fatal(report, err)
+	if err != nil || reports[0] != (importer.Report{Published: 2 * imported}) {
+		t.Fatal(reports, err)
 	}
 
 	p, set := planApp(t, loginsApp, file, protocol), readLogins(t, schema, file)

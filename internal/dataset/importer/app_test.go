@@ -86,7 +86,7 @@ func (f appFixture) run(ctx context.Context, file string, hook func() error) (Re
 	}
 	defer set.Close()
 	in := AppEvents(set, r.App, schema, dataset.LabelProtocol{Delay: dataset.DefaultLabelDelay})
-	return Run(ctx, in, f.options(hook))
+	return runOne(ctx, in, f.options(hook))
 }
 
 func (f appFixture) options(hook func() error) Options {

@@ -89,14 +89,9 @@ type File struct {
 	Reject func(*tabular.RowError) error
 }
 
-// Run imports the events. When ctx ends it finishes the batches in flight. The report is valid with an error too.
-func Run(ctx context.Context, in Input, o Options) (Report, error) {
-	_, reports, err := Merge(ctx, []File{{in, o.File, o.Reject}}, o)
-	return reports[0], err
-}
-
-// Merge is [Run] for several files of one app, whose events it sends in order of time. It returns a report for each.
-// The import has no summary if it had nothing to send.
+// Merge imports the events of some files, and sends those of an app in order of time. When ctx ends it finishes the
+// batches in flight. It returns a report for each file, also with an error. The import has no summary if it had nothing
+// to send.
 func Merge(ctx context.Context, files []File, o Options) (own Import, _ []Report, _ error) {
 	o.imports = importCache{Destination{Kind: o.Kind}, map[string]Import{}}
 	if app := files[0].app; app != nil {

@@ -152,7 +152,7 @@ func TestTogglingHistoryCountsNothingTwice(t *testing.T) {
 			if run.killed {
 				o.Conn = faultyConn{conn, func() error { return errKilled }}
 			}
-			got, err := Run(t.Context(), Transactions(set, 0), o)
+			got, err := runOne(t.Context(), Transactions(set, 0), o)
 			if got != run.want || (err != nil) != run.killed {
 				t.Errorf("history %v, run %d: got %+v, %v; want %+v", history, i, got, err, run.want)
 			}
@@ -179,7 +179,7 @@ func checkEdit(t *testing.T, conn grpc.ClientConnInterface, start, before, after
 			t.Fatal(err)
 		}
 		t.Cleanup(set.Close)
-		if got, err := Run(t.Context(), Transactions(set, 0), o); got != want || err != nil {
+		if got, err := runOne(t.Context(), Transactions(set, 0), o); got != want || err != nil {
 			t.Errorf("run %d: got %+v, %v; want %+v", i, got, err, want)
 		}
 	}
@@ -211,7 +211,7 @@ func (a attempt) run(t *testing.T, conn grpc.ClientConnInterface, key string) {
 	case is("interrupt"):
 		o.Conn = faultyConn{conn, func() error { cancel(); return nil }}
 	}
-	if report, err := Run(ctx, Events(set, schema), o); report != a.report || !errors.Is(err, a.err) {
+	if report, err := runOne(ctx, Events(set, schema), o); report != a.report || !errors.Is(err, a.err) {
 		t.Errorf("got %+v, %v; want %+v, %v", report, err, a.report, a.err)
 	}
 	var state number
@@ -285,4 +285,9 @@ func TestHashesAreStable(t *testing.T) {
 
 func counts(published, alreadyImported, refused int) Report {
 	return Report{Published: published, AlreadyImported: alreadyImported, Refused: refused}
+}
+
+func runOne(ctx context.Context, in Input, o Options) (Report, error) {
+	_, reports, err := Merge(ctx, []File{{in, o.File, o.Reject}}, o)
+	return reports[0], err
 }

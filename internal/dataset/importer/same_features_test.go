@@ -185,7 +185,7 @@ func (in inputs) importFile(file string, o tabular.Options) {
 	set, err := schema.Read(ctx, strings.NewReader(file), dataset.Options{Options: o})
 	in.must(err)
 	defer set.Close()
-	_, err = Run(ctx, AppEvents(set, r.App, schema, dataset.LabelProtocol{}), Options{Conn: in.server.Conn,
+	_, err = runOne(ctx, AppEvents(set, r.App, schema, dataset.LabelProtocol{}), Options{Conn: in.server.Conn,
 		Kind: "app/" + in.App, IDWindow: time.Hour, RetryFor: time.Minute, Timeout: time.Minute,
 		Reject: func(e *tabular.RowError) error { return e }, Progress: func(string, int, int) {}})
 	in.must(err)
