@@ -13,9 +13,6 @@ build dist bench profile: export GOFLAGS := $(caller_goflags)
 # Compilers, linkers and tests have small heaps, and would spend much of their time on GC.
 quick-build install tools test test-core test-long race race-long compat-api build/e2e.test build/dist: export GOGC ?= 400
 
-# Property tests draw the same cases in every run. RAPID_SEED=0 draws new ones, and a failure prints its seed.
-export RAPID_SEED ?= 1
-
 SEEDS    ?= 1000
 SEED     ?= 1
 TIME     ?= 60s
@@ -24,6 +21,10 @@ ROUNDS   ?= 9
 FUZZTIME ?= 10s
 COUNT    ?= 5
 PKG      ?= ./...
+
+# SEED selects the cases of the property tests, the random lives and the other tests that call testkit.Seed.
+export RAPID_SEED        ?= $(SEED)
+export GRANARY_TEST_SEED := $(SEED)
 
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 
@@ -74,7 +75,7 @@ demo-cluster: quick-build ## Run three nodes with sample traffic until Ctrl-C
 test: build/modules.work ## Run the tests of PKG (all), except the long ones
 	scripts/test.sh short $(chosen_packages)
 ifeq ($(chosen_packages),)
-	$(go_test) ./loadtest/sim -run '^(TestSeeds|TestSeveralNodes)$$' -seed=1 -seeds=1
+	$(go_test) ./loadtest/sim -run '^(TestSeeds|TestSeveralNodes|TestMessaging)$$' -seed=1 -seeds=1
 	$(workspace) $(go_test) ./examples/ownkind/...
 endif
 
@@ -108,7 +109,7 @@ check-clients: client/typescript/node_modules ## Lint all Python files, and lint
 test-clients: check-clients e2e/testdata/senders/node_modules build/e2e.test ## Check and test those clients, the tutorial, and webhooks from the senders' own libraries (needs the same)
 	cd client/python && PYTHONPATH=. python3 -B -m unittest discover --quiet -s tests
 	cd client/typescript && npm run --silent test
-	$(e2e) '^Test(Clients|ClientsPage|TimersPage|Tutorial|DecisionsPage|Senders)$$'
+	$(e2e) '^Test(Clients|ClientsPage|TimersPage|Tutorial|CheckoutPage|DecisionsPage|Senders)$$'
 
 test-readme test-deploy: export PATH := $(CURDIR)/build/deploy-tools/bin:$(PATH)
 
@@ -221,11 +222,12 @@ check-generated: ## Check that the generated code is up to date
 	scripts/check-generated.sh
 
 .PHONY: lint
-lint: build/proto build/modules.work ## Run buf lint, gofmt, the line length check and golangci-lint
+lint: build/proto build/modules.work ## Run buf lint, gofmt, the checks of line length and unused functions, and golangci-lint
 	$(buf) lint
 	@unformatted=$$(gofmt -l $$(git ls-files --cached --others --exclude-standard '*.go')); \
 	  if [ -n "$$unformatted" ]; then echo "these files are not formatted; run gofmt -w on them:"; echo "$$unformatted"; exit 1; fi
 	scripts/line-length.sh
+	$(go_test) -count=1 -run '^TestInternalFunctionsAreUsed$$' ./internal/testkit/lint
 	scripts/lint-go.sh --build-tags compat,$(e2e_tags) $(addsuffix /...,$(modules))
 
 .PHONY: portable-math

@@ -18,10 +18,11 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
-var imageSeed = flag.Uint64("image.seed", 1, "seed of crashes and flipped bits")
+var imageSeed = flag.Uint64("image.seed", testkit.Seed(), "seed of crashes and flipped bits")
 
 // kv is a key of an image that a test makes up.
 type kv struct{ k, v []byte }

@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# Runs a suite of Go tests for the Makefile. Usage: test.sh short|core|long|race|race-long [PACKAGE...]
+# Runs a suite of Go tests for the Makefile. Usage: test.sh short|core|long|race|race-long [-n | PACKAGE...]
 #
+# -n prints an equivalent `go test` command instead.
 # Packages with real clusters run last, once the compiler and the other packages no longer need the CPU.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-suite=${1:?usage: test.sh short|core|long|race|race-long [PACKAGE...]}
+suite=${1:?usage: test.sh short|core|long|race|race-long [-n | PACKAGE...]}
 shift
 
 # Elections and failure detectors run on real time in these packages. The slowest is first.
@@ -38,6 +39,18 @@ with_tests() {
 
 packages_of() {
 	git grep --untracked -lE "^func ($1)\(" -- '*_test.go' | sed 's|^|./|; s|/[^/]*$||' | sort -u
+}
+
+# replay_saved_cases runs the long property tests on only the cases that once failed.
+replay_saved_cases() {
+	local directory name code=0
+	for directory in $(git ls-files --cached --others --exclude-standard '*/testdata/rapid/*.fail' | xargs -rn1 dirname | uniq); do
+		name=${directory##*/}
+		name=${name%%_*} # a subtest's name follows
+		[[ $name =~ ^($long_tests)$ ]] || continue
+		RAPID_CHECKS=0 "${go_test[@]}" "./${directory%/testdata/*}" -run "^$name$" || code=1
+	done
+	return $code
 }
 
 # The pure packages of ARCHITECTURE.md and the simulation start no goroutines, and chaos tests drive other processes.
@@ -94,6 +107,7 @@ race-long)
 	;;
 *) echo "test.sh: unknown suite $suite" >&2 && exit 2 ;;
 esac
+[ "$*" != -n ] || exec echo "${go_test[@]}" $patterns "${flags[@]}"
 [ $# -eq 0 ] || exec "${go_test[@]}" "$@" "${flags[@]}"
 
 packages=$(with_tests $patterns)
@@ -102,6 +116,7 @@ others=$(grep -vxF "$clusters" <<<"$packages")
 status=0
 [[ $suite != race* ]] || go list "${race_flags[@]}" -export -deps -test $packages >/dev/null # compile before any test
 "${go_test[@]}" $others "${flags[@]}" || status=1
+[ "$suite" != short ] || replay_saved_cases || status=1
 # The binaries are kept, so the long suite does not link them again.
 "${go_test[@]}" -c -o "$binaries/" $clusters
 [[ $suite != core && $suite != long ]] || go build -o "$binaries/granary" ./cmd/granary # for the chaos tests

@@ -17,7 +17,7 @@ import (
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
-var shopSeed = flag.Uint64("shop-seed", 1, "the seed of TestShopForSixtyDays")
+var shopSeed = flag.Uint64("shop-seed", testkit.Seed(), "the seed of TestShopForSixtyDays")
 
 const (
 	seasonStale    = 50 * time.Millisecond

@@ -8,13 +8,14 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/cluster/placement"
+	"github.com/granary-dev/granary/internal/testkit"
 	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
 )
 
 var (
 	paperNodes  = flag.Int("paper-nodes", 30, "nodes of the cluster on paper")
 	paperShards = flag.Int("paper-shards", 512, "shards of the cluster on paper")
-	paperSeed   = flag.Uint64("paper-seed", 1, "seed of what befalls the cluster on paper")
+	paperSeed   = flag.Uint64("paper-seed", testkit.Seed(), "seed of what befalls the cluster on paper")
 )
 
 // paper is a cluster on paper with the planner's own limits, in which a move takes some seconds.

@@ -18,7 +18,7 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-var daySeed = flag.Uint64("seed", 1, "`seed` of the day that is restored")
+var daySeed = flag.Uint64("seed", testkit.Seed(), "`seed` of the day that is restored")
 
 const (
 	dayCards, dayShops = 6, 3

@@ -2,15 +2,27 @@
 package testkit
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"maps"
+	"os"
+	"strconv"
 	"testing"
 	"time"
 )
 
 // Timeout is how long a test waits for anything. It detects hangs, so it is long enough for an overloaded machine.
 const Timeout = 2 * time.Minute
+
+// Seed returns the default seed of a random test. That is 1, unless make has passed on another SEED.
+func Seed() uint64 {
+	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("GRANARY_TEST_SEED"), "1"), 10, 64)
+	if err != nil {
+		panic("GRANARY_TEST_SEED: " + err.Error())
+	}
+	return seed
+}
 
 // Eventually polls until done returns true, and fails the test after [Timeout].
 func Eventually(t testing.TB, what string, done func() bool) {

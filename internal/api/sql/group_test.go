@@ -21,6 +21,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/query/scan"
 	"github.com/granary-dev/granary/internal/query/sql"
+	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/internal/testkit/testapp"
 	"github.com/granary-dev/granary/internal/testkit/testnode"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -28,7 +29,7 @@ import (
 )
 
 var (
-	groupSeed       = flag.Uint64("group-seed", 1, "seed of TestGroupsEqualRows")
+	groupSeed       = flag.Uint64("group-seed", testkit.Seed(), "seed of TestGroupsEqualRows")
 	groupStatements = flag.Int("group-statements", 40, "statements for each of its steps")
 )
 

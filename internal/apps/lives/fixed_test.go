@@ -25,11 +25,13 @@ var fixedLives = []struct {
 	{"a pending timer outlives a rebuild", 30010, "", 0xa87fda6},
 }
 
+func checksumOf(story []step) uint32 { return crc32.ChecksumIEEE([]byte(format(story))) }
+
 func TestFixedLives(t *testing.T) {
 	for _, l := range fixedLives {
 		t.Run(l.name, func(t *testing.T) {
 			t.Parallel()
-			checksum := crc32.ChecksumIEEE([]byte(format(storyOf(t, l.seed, l.without))))
+			checksum := checksumOf(storyOf(t, l.seed, l.without))
 			if checksum != l.checksum {
 				t.Errorf("the story of seed %d now has the checksum %#x; list the new operation or trait in without",
 					l.seed, checksum)

@@ -7,10 +7,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/granary-dev/granary/internal/testkit"
 )
 
 var (
-	firstSeed = flag.Uint64("seed", 1, "the first `seed` of TestRandomLives")
+	firstSeed = flag.Uint64("seed", testkit.Seed(), "the first `seed` of TestRandomLives")
 	seeds     = flag.Uint64("seeds", 100, "the `number` of random lives")
 	without   = flag.String("without", "", "the `names` of operations and traits to leave out, separated by commas")
 	shrinks   = flag.Bool("shrink", true, "shorten the story of a life that fails")
@@ -50,6 +52,7 @@ func storyOf(t *testing.T, seed uint64, without string) []step {
 // live plays the life of a seed, and reports its story if it diverges.
 func live(t *testing.T, seed uint64, without string) (counts map[string]int) {
 	story := storyOf(t, seed, without)
+	fixed := fmt.Sprintf(`{"WHAT MUST HOLD", %d, %q, %#x},`, seed, without, checksumOf(story))
 	res := play(t, story)
 	d := res.divergence
 	if d == nil {
@@ -62,8 +65,8 @@ func live(t *testing.T, seed uint64, without string) (counts map[string]int) {
 	if without != "" {
 		command += " WITHOUT=" + without
 	}
-	t.Errorf("the node and the model diverge:\n%s=> %s: %s\nTo repeat: %s",
-		format(story[:d.step+1]), d.reader, d.detail, command)
+	t.Errorf("the node and the model diverge:\n%s=> %s: %s\nTo repeat: %s\nFor fixedLives: %s",
+		format(story[:d.step+1]), d.reader, d.detail, command, fixed)
 	return res.counts
 }
 
