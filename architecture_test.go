@@ -293,27 +293,45 @@ func TestProductionUsesNoTestHooks(t *testing.T) {
 	}
 }
 
-// Readers that each put an event together from its records come to disagree about it.
-func TestOnlyEventlogDecodesStoredEvents(t *testing.T) {
-	// The kinds write the records, and the simulation's checker must not share the reader's mistakes.
-	allowed := []string{"internal/apps/eventlog", "internal/kinds/app", "internal/kinds/app/decided", "loadtest/sim"}
+// storedEventRules keep each rule about stored events in one place, because readers that repeat one come to disagree.
+// In a pattern, PB stands for the package of the entity kind's messages.
+var storedEventRules = []struct {
+	pattern, remedy string
+	// under is the directory that the rule covers, or "" for all. except has packages and files.
+	under  string
+	except []string
+}{
+	{`PB\.(Routing|Recheck)\b`, "read stored events with package eventlog", "",
+		// The kinds write the records, and the simulation's checker must not share the reader's mistakes.
+		[]string{"internal/apps/eventlog", "internal/kinds/app", "internal/kinds/app/decided", "loadtest/sim"}},
+	{`PB\.(Event|Ranked|RetractEvent)\{\}`, "use package wire or eventlog", "internal/query", nil},
+	{`pbwire\.(Bytes|Fixed64|Bool)\(`, "add a function to package wire", "internal/query",
+		[]string{"internal/query/scan/extract.go"}}, // it reads an Any
+	{`pbwire\.\w+\(.*\bwire\.(Event|Recheck|Routing)\w+\)`, "add a function to package wire", "", nil},
+	{`[aA]pplied [<>]=? [\w.]*[cC]reated`, "use wire.BelongsTo", "", []string{"internal/kinds/app/wire"}},
+}
+
+func TestStoredEventsHaveOneReader(t *testing.T) {
 	imported := regexp.MustCompile(`(\w+) "` + module + `/proto/granary/entity/v1"`)
 	for _, p := range listPackages(t, "./...") {
-		if slices.Contains(allowed, p.path()) {
-			continue
-		}
 		for _, name := range p.GoFiles {
 			source, err := os.ReadFile(filepath.Join(p.Dir, name))
 			if err != nil {
 				t.Fatal(err)
 			}
-			alias := "entityv1"
+			alias, file := "entityv1", path.Join(p.path(), name)
 			if match := imported.FindSubmatch(source); match != nil {
 				alias = string(match[1])
 			}
-			use := regexp.MustCompile(alias + `\.(Routing|Recheck)\b`).Find(source)
-			if use != nil {
-				t.Errorf("%s/%s uses %s: read stored events with package eventlog", p.path(), name, use)
+			for _, rule := range storedEventRules {
+				exempt := slices.Contains(rule.except, p.path()) || slices.Contains(rule.except, file)
+				if exempt || !strings.HasPrefix(file, rule.under) || strings.HasPrefix(file, "proto/") {
+					continue
+				}
+				use := regexp.MustCompile(strings.ReplaceAll(rule.pattern, "PB", alias)).Find(source)
+				if use != nil {
+					t.Errorf("%s has %s: %s", file, use, rule.remedy)
+				}
 			}
 		}
 	}

@@ -6,17 +6,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/granary-dev/granary/internal/base/pbwire"
 	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	"github.com/granary-dev/granary/persistence/entry"
-)
-
-// All apps store their events in one kind and two messages, so summaries look inside them. These names are
-// part of the format.
-const (
-	appKind        = "granary.entity"
-	eventMessage   = "granary.entity.v1.Event"
-	recheckMessage = "granary.entity.v1.Recheck"
 )
 
 // Tag is the hash of a name. It is never 0. A collision only makes a reader read more.
@@ -43,25 +34,21 @@ type Span struct {
 
 func (s *Span) include(from, to int64) { s.Min, s.Max = min(s.Min, from), max(s.Max, to) }
 
-// SpanOf returns the span of one record. That of an app's event also covers the time that its turn read from it.
+// SpanOf returns the span of one record. All apps store their events in one kind and two messages, so it looks inside
+// them. The span of such an event also covers the time that its turn read from it.
 func SpanOf(r *entry.Record) Span {
 	at := cmp.Or(r.EventTime, r.Time*1000) / 1000
 	s := Span{Class: Class{Kind: TagOf(r.Kind), Message: TagOf(r.Event)}, Min: at, Max: at}
-	if r.Kind != appKind {
+	if r.Kind != wire.OwnerKind {
 		return s
 	}
 	app, _, _ := bytes.Cut(r.Key, []byte("/"))
 	s.App = tagOfBytes(app)
-	event := r.Payload
-	switch r.Event {
-	case eventMessage:
-	case recheckMessage:
-		event = pbwire.Bytes(event, wire.RecheckEvent)
-	default:
+	if !wire.HoldsEvent(r.Event) {
 		return s
 	}
-	s.Type = tagOfBytes(pbwire.Bytes(event, wire.EventType))
-	s.Mark = pbwire.Bytes(event, wire.EventMark) != nil
+	event := wire.EventOf(r.Event, r.Payload)
+	s.Type, s.Mark = tagOfBytes(event.Type()), event.IsMark()
 	if routing := r.Value(); len(routing) > 0 {
 		routed := wire.Time(routing)
 		s.include(routed, routed)

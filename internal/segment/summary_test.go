@@ -7,13 +7,14 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	"github.com/granary-dev/granary/persistence/entry"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 func appRecord(m proto.Message, routedAt int64) entry.Record {
 	value := must(proto.Marshal(&pb.Routing{Applied: 1, Time: routedAt}))
-	return entry.Record{Type: entry.Input, Kind: appKind, Key: []byte("shop/card/a"), Seq: 1, Time: 900,
+	return entry.Record{Type: entry.Input, Kind: wire.OwnerKind, Key: []byte("shop/card/a"), Seq: 1, Time: 900,
 		EventTime: 500_999, Event: string(proto.MessageName(m)), Payload: must(proto.Marshal(m)),
 		Extensions: []entry.Extension{{ID: entry.ExtensionValue, Data: value}}}
 }
@@ -32,7 +33,7 @@ func TestSpanOfAppRecords(t *testing.T) {
 		{&pb.Update{Samples: []byte("payment")}, 100, Span{Class{}, 500, 500}},
 	} {
 		r := appRecord(c.message, c.routedAt)
-		c.want.Kind, c.want.Message, c.want.App = TagOf(appKind), TagOf(r.Event), TagOf("shop")
+		c.want.Kind, c.want.Message, c.want.App = TagOf(wire.OwnerKind), TagOf(r.Event), TagOf("shop")
 		if got := SpanOf(&r); got != c.want {
 			t.Errorf("%v: got %+v, want %+v", c.message, got, c.want)
 		}

@@ -117,7 +117,10 @@ func (w *worker) newRefill(ctx context.Context, rows []scan.Row, r *pb.Range) (*
 		if err != nil {
 			return nil, err
 		}
-		if record == nil || !Missed(record, b.since) || record.Applied < w.app.State.Created || !used.Less(row.Position) {
+		if record == nil || !Missed(record, b.since) || !used.Less(row.Position) {
+			continue
+		}
+		if record.Applied == 0 || !record.BelongsTo(w.app.State) { // no version of this app has taken it
 			continue
 		}
 		if needsDecisions {

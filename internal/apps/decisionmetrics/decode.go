@@ -5,7 +5,6 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/granary-dev/granary/internal/base/pbwire"
 	"github.com/granary-dev/granary/internal/kinds/app/decided"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/kinds/app/wire"
@@ -61,7 +60,7 @@ func appDecision(r *entry.Record, e *entry.Effect) decision {
 	app, event, encoded := message[1].bytes, message[2].bytes, message[5].bytes
 	if decided.Derived(r, e) {
 		app, _, _ = bytes.Cut(r.Key, []byte("/"))
-		event, encoded = pbwire.Bytes(r.Payload, wire.EventType), wire.Decision(r.Value())
+		event, encoded = wire.Event(r.Payload).Type(), wire.Decision(r.Value())
 	}
 	d := fieldsOf(encoded)
 	return decision{app: app, event: event, outcome: d[2].bytes, rule: d[3].bytes, version: d[4].varint,

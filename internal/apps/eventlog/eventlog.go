@@ -13,7 +13,6 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/internal/apps/entities"
-	"github.com/granary-dev/granary/internal/base/pbwire"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -78,7 +77,7 @@ func ColumnRequest(name string, columns *scanv1.Columns) scan.Request {
 // Decode returns what one record has of an event, or nil unless it is an applied Event or Recheck. The result shares
 // the row's memory.
 func Decode(row *scan.Row) (_ *Event, err error) {
-	if row.Outcome != scan.Applied || row.Type != app.EventType && row.Type != app.RecheckType {
+	if row.Outcome != scan.Applied || !wire.HoldsEvent(row.Type) {
 		return nil, nil
 	}
 	e := &Event{Event: &pb.Event{}, RecordID: idOf(row), Arrived: row.Time, Source: string(row.Source), ID: string(row.ID)}
@@ -103,10 +102,8 @@ func DecidedID(row *scan.Row) []byte {
 	if row.Type != app.EventType {
 		return nil
 	}
-	return pbwire.Bytes(wire.Decision(row.Value), decisionID)
+	return wire.IDOf(wire.Decision(row.Value))
 }
-
-var decisionID = (&appv1.Decision{}).ProtoReflect().Descriptor().Fields().ByName("id").Number()
 
 // DecodeRecord is [Decode] for a record of one grain's history.
 func DecodeRecord(r *actors.HistoryRecord) (*Event, error) { return Decode(new(rowOf(r))) }
@@ -167,7 +164,7 @@ func (e *Event) DecidedEarlier() bool { return e.IsRecheck() && !e.recheck.Undec
 func (e *Event) Decides(id string) bool { return e.recheck.GetId() == id && !e.Undecided }
 
 // BelongsTo reports whether it is an event of an app, and not of a deleted one with the same name.
-func (e *Event) BelongsTo(a *pb.App) bool { return e.Applied == 0 || e.Applied >= a.Created }
+func (e *Event) BelongsTo(a *pb.App) bool { return wire.BelongsTo(e.Applied, a.Created) }
 
 // Read returns the event as the versions of its app read it, with all the values that series have taken from it.
 func (e *Event) Read(a *plan.App) plan.Stored {

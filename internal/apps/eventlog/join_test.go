@@ -15,10 +15,9 @@ import (
 func TestJoinTellsTheEventsOfABatchApart(t *testing.T) {
 	page := &scan.Page{}
 	add := func(payload proto.Message, routing *pb.Routing) {
-		data, _ := proto.Marshal(payload)
-		value, _ := proto.Marshal(routing)
-		page.Rows = append(page.Rows, scan.Row{Key: []byte("a/card/1"), Seq: uint64(len(page.Rows) + 1), Time: 7,
-			Type: string(proto.MessageName(payload)), Data: data, Value: value, Outcome: scan.Applied})
+		row := recordOf(payload, routing)
+		row.Key, row.Seq, row.Time = []byte("a/card/1"), uint64(len(page.Rows)+1), 7
+		page.Rows = append(page.Rows, row)
 	}
 	twin, late := &pb.Event{Json: "twin"}, &pb.Event{Json: "late"}
 	add(twin, &pb.Routing{Provisional: true})

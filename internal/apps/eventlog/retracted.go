@@ -9,6 +9,15 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
+// DecodeRetraction takes a RetractEvent record. It returns nil unless that has taken effect in an app.
+func DecodeRetraction(row *scan.Row, a *pb.App) (*pb.RetractEvent, error) {
+	if row.Outcome != scan.Applied || row.Time < a.Created {
+		return nil, nil
+	}
+	e := &pb.RetractEvent{}
+	return e, e.UnmarshalVT(row.Data)
+}
+
 // Remaining returns Event and Recheck records without the retracted ones, and without the retracted labels of the
 // others. It asks only for the rows with some indexes, and modifies none.
 func Remaining(ctx context.Context, g *shardcall.Grains, rows []scan.Row, candidates []int) ([]scan.Row, error) {

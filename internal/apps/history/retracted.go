@@ -110,15 +110,13 @@ func (r *Reader) extendIndex(ctx context.Context, from int64) error {
 		r.Scanned.Add(uint64(len(page.Rows)))
 		index.expiredBefore = max(index.expiredBefore, page.ExpiredBefore)
 		for i := range page.Rows {
-			row, e := &page.Rows[i], &pb.RetractEvent{}
-			if row.Outcome != scan.Applied || row.Time < r.App.State.Created {
-				continue
-			}
-			err := e.UnmarshalVT(row.Data)
+			e, err := eventlog.DecodeRetraction(&page.Rows[i], r.App.State)
 			if err != nil {
 				return err
 			}
-			index.add(row, e)
+			if e != nil {
+				index.add(&page.Rows[i], e)
+			}
 		}
 	}
 	err := r.addErased(ctx, from) // after the scan, because a deletion copies them before it erases them

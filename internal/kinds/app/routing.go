@@ -9,6 +9,7 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	"github.com/granary-dev/granary/internal/kinds/postpone"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -179,7 +180,7 @@ func (r *router) isOrphan() bool {
 }
 
 func (r *router) ofDeletedApp() bool {
-	return r.plan != nil && r.event.Applied != 0 && r.event.Applied < r.app.State.Created
+	return r.plan != nil && !wire.BelongsTo(r.event.Applied, r.app.State.Created)
 }
 
 // awaitsLists reports whether a Recheck or a line must defer its decision, because it could miss a block.

@@ -6,7 +6,6 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/granary-dev/granary/internal/base/pbwire"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	"github.com/granary-dev/granary/internal/segment"
@@ -94,7 +93,7 @@ func (t *tableBuilder) addPayload(payload []byte) error {
 		t.column(payloadSource, 0).add(t.rows, payload)
 		return nil
 	}
-	t.addJSON(string(pbwire.Bytes(payload, wire.EventJSON)))
+	t.addJSON(string(wire.Event(payload).JSON()))
 	return eachField(payload, func(number protowire.Number, field []byte) error {
 		if number != wire.EventType && number != wire.EventJSON {
 			t.column(eventSource, uint32(number)).add(t.rows, field)
@@ -110,9 +109,8 @@ func (t *tableBuilder) addRoutingField(number protowire.Number, field []byte) er
 		}
 		return nil
 	}
-	judgment := wire.Judgment(field)
 	t.column(judgedSource, 0).add(t.rows, []byte{1})
-	for id, value := range plan.SplitValues(pbwire.Bytes(judgment, wire.JudgmentValues)) {
+	for id, value := range plan.SplitValues(wire.Values(field)) {
 		c := t.column(valueSource, id)
 		if len(c.ends) <= t.rows {
 			c.add(t.rows, value)
@@ -120,7 +118,7 @@ func (t *tableBuilder) addRoutingField(number protowire.Number, field []byte) er
 			c.cell(t.rows)[0] |= value[0]
 		}
 	}
-	return eachField(pbwire.Bytes(judgment, wire.JudgmentDecision), func(number protowire.Number, field []byte) error {
+	return eachField(wire.Decision(field), func(number protowire.Number, field []byte) error {
 		t.column(decisionSource, uint32(number)).add(t.rows, field)
 		return nil
 	})

@@ -9,7 +9,6 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/granary-dev/granary/internal/base/pace"
-	"github.com/granary-dev/granary/internal/base/pbwire"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	"github.com/granary-dev/granary/internal/segment"
@@ -53,7 +52,7 @@ func (w *writer) addEntry(ctx context.Context, e *segment.Entry) error {
 	reader, err := entry.Open(e.Data)
 	for more := err == nil; more && err == nil; {
 		more, err = reader.NextOf(app.EntityKind, &w.record)
-		if more && isStoredEvent(&w.record) {
+		if more && w.record.Type.Numbered() && wire.HoldsEvent(w.record.Event) {
 			pace.Yield(ctx)
 			err = w.addRecord(&reader.Header, &w.record)
 		}
@@ -64,17 +63,10 @@ func (w *writer) addEntry(ctx context.Context, e *segment.Entry) error {
 	return err
 }
 
-func isStoredEvent(r *entry.Record) bool {
-	return r.Type.Numbered() && (r.Event == app.EventType || r.Event == app.RecheckType)
-}
-
 func (w *writer) addRecord(h *entry.Header, r *entry.Record) error {
-	span, rechecks, event := segment.SpanOf(r), r.Event == app.RecheckType, r.Payload
-	if rechecks {
-		event = pbwire.Bytes(event, wire.RecheckEvent)
-	}
+	span, rechecks := segment.SpanOf(r), r.Event == wire.RecheckMessage
 	name, _, _ := bytes.Cut(r.Key, []byte("/"))
-	eventType := pbwire.Bytes(event, wire.EventType)
+	eventType := wire.EventOf(r.Event, r.Payload).Type()
 	i := slices.IndexFunc(w.tables, func(t *tableBuilder) bool {
 		return t.info.Type == string(eventType) && t.info.App == string(name) && t.info.Marks == span.Mark &&
 			t.info.Rechecks == rechecks

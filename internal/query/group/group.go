@@ -8,14 +8,10 @@ package group
 import (
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/granary-dev/granary/internal/base/pbwire"
 	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	"github.com/granary-dev/granary/internal/query/columns"
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
-
-// decisionID is the number of the field that a scan must select if its grouping has separate ids.
-const decisionID = 1
 
 // Record is an applied Event. Its times are as in a row of a scan.
 type Record struct {
@@ -48,7 +44,7 @@ func New(spec *scanv1.Grouping) *Grouper {
 		return nil
 	}
 	g := &Grouper{spec: spec, records: openFilter(spec.SeparateRecords), ids: openFilter(spec.SeparateIds),
-		id: input{Input: &scanv1.Input{Source: scanv1.Source_SOURCE_DECISION, Number: decisionID}}}
+		id: input{Input: &scanv1.Input{Source: scanv1.Source_SOURCE_DECISION, Number: wire.DecisionID}}}
 	for _, wanted := range spec.Terms {
 		t := newTerm(wanted)
 		if t == nil {
@@ -109,14 +105,14 @@ func (g *Grouper) Absorb(r *Record, row int) bool {
 func (g *Grouper) isSeparate(r *Record) bool {
 	switch {
 	case r.Time <= g.spec.SeparateThrough,
-		g.table == nil && string(pbwire.Bytes(r.Data, wire.EventType)) != g.spec.Event,
+		g.table == nil && string(wire.Event(r.Data).Type()) != g.spec.Event,
 		len(g.records) > 0 && g.records.Check(RecordHash(r.Key, r.Seq)):
 		return true
 	case len(g.ids) == 0:
 		return false
 	}
 	cell, _ := g.id.cell(r, g.table) // a field is never ambiguous
-	return g.ids.Check(IDHash(xxhash.Sum64(pbwire.Bytes(cell, decisionID))))
+	return g.ids.Check(IDHash(xxhash.Sum64(wire.IDOf(cell))))
 }
 
 // Len returns the number of groups.

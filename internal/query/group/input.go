@@ -2,11 +2,9 @@ package group
 
 import (
 	"encoding/binary"
-	"iter"
 	"strconv"
 
 	"github.com/tidwall/gjson"
-	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/granary-dev/granary/internal/base/pbwire"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -63,7 +61,7 @@ var judged = []byte{1}
 func (in *input) recordCell(r *Record) (_ []byte, ok bool) {
 	switch in.Source {
 	case scanv1.Source_SOURCE_MEMBER:
-		return in.memberCell(gjson.ParseBytes(pbwire.Bytes(r.Data, wire.EventJSON)))
+		return in.memberCell(gjson.ParseBytes(wire.Event(r.Data).JSON()))
 	case scanv1.Source_SOURCE_EVENT:
 		return in.fieldCell(r.Data), true
 	case scanv1.Source_SOURCE_ROUTING:
@@ -71,11 +69,11 @@ func (in *input) recordCell(r *Record) (_ []byte, ok bool) {
 	case scanv1.Source_SOURCE_DECISION:
 		return in.fieldCell(wire.Decision(r.Value)), true
 	case scanv1.Source_SOURCE_JUDGED:
-		if len(wire.Judgment(r.Value)) > 0 {
+		if wire.Decided(r.Value) {
 			return judged, true
 		}
 	case scanv1.Source_SOURCE_VALUE:
-		return in.valueCell(pbwire.Bytes(wire.Judgment(r.Value), wire.JudgmentValues)), true
+		return in.valueCell(wire.Values(r.Value)), true
 	}
 	return nil, true
 }
@@ -92,25 +90,12 @@ func (in *input) valueCell(values []byte) (cell []byte) {
 
 func (in *input) fieldCell(message []byte) []byte {
 	in.buffer = in.buffer[:0]
-	for number, field := range fields(message) {
+	for number, field := range pbwire.Fields(message) {
 		if uint32(number) == in.Number {
 			in.buffer = append(in.buffer, field...)
 		}
 	}
 	return in.buffer
-}
-
-// fields yields the fields of a message that a turn has encoded, each with its tag.
-func fields(message []byte) iter.Seq2[protowire.Number, []byte] {
-	return func(yield func(protowire.Number, []byte) bool) {
-		for len(message) > 0 {
-			number, _, n := protowire.ConsumeField(message)
-			if n < 0 || !yield(number, message[:n]) {
-				return
-			}
-			message = message[n:]
-		}
-	}
 }
 
 func (in *input) memberCell(event gjson.Result) (_ []byte, ok bool) {

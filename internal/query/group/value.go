@@ -8,8 +8,8 @@ import (
 	"github.com/tidwall/gjson"
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/granary-dev/granary/internal/base/pbwire"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
@@ -22,9 +22,6 @@ const (
 
 	null = appv1.Type_TYPE_UNSPECIFIED
 )
-
-// Field numbers, each named after its message and its field.
-const scoreModel, scoreValue, rowLabelName = 1, 2, 2
 
 // value is a decoded cell. The zero value is null.
 type value struct {
@@ -93,18 +90,11 @@ func shortDecimal(cell []byte) (number float64, whole, ok bool) {
 }
 
 func (in *input) decodeScore(cell []byte) value {
-	for number, field := range fields(cell) {
-		score := pbwire.Bytes(field, number)
-		if string(pbwire.Bytes(score, scoreModel)) != in.Model {
-			continue
-		}
-		for number, field := range fields(score) {
-			if number == scoreValue {
-				return value{kind: appv1.Type_TYPE_DOUBLE, number: math.Float64frombits(pbwire.Fixed64(field, number))}
-			}
-		}
+	score, ok := wire.ScoreOf(cell, in.Model)
+	if !ok {
+		return value{}
 	}
-	return value{}
+	return value{kind: appv1.Type_TYPE_DOUBLE, number: score}
 }
 
 func valueOf(v any) value {
@@ -138,8 +128,8 @@ func (v value) isOrdinary() bool {
 
 // appendLabelNames leaves out the times of a record's own labels, which differ in every record.
 func appendLabelNames(key, cell []byte) []byte {
-	for number, field := range fields(cell) {
-		key = protowire.AppendBytes(append(key, 1), pbwire.Bytes(pbwire.Bytes(field, number), rowLabelName))
+	for name := range wire.RowLabelNames(cell) {
+		key = protowire.AppendBytes(append(key, 1), name)
 	}
 	return append(key, 0)
 }

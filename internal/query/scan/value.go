@@ -5,7 +5,6 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/granary-dev/granary/internal/base/pbwire"
 	"github.com/granary-dev/granary/internal/kinds/app/wire"
 )
 
@@ -18,7 +17,7 @@ func (r *Request) projectValue(dst, value []byte) []byte {
 			return append(dst, value...)
 		case !slices.Contains(r.ValueFields, int32(number)):
 		case number == wire.RoutingJudgment && len(r.DecisionFields) > 0:
-			dst = r.projectJudgment(dst, wire.Judgment(value[:n]))
+			dst = r.appendJudgment(dst, wire.Decision(value[:n]))
 		default:
 			dst = append(dst, value[:n]...)
 		}
@@ -27,8 +26,8 @@ func (r *Request) projectValue(dst, value []byte) []byte {
 	return dst
 }
 
-func (r *Request) projectJudgment(dst, judgment []byte) []byte {
-	decision := appendFields(make([]byte, 0, 256), pbwire.Bytes(judgment, wire.JudgmentDecision), r.DecisionFields)
+func (r *Request) appendJudgment(dst, whole []byte) []byte {
+	decision := appendFields(make([]byte, 0, 256), whole, r.DecisionFields)
 	dst = protowire.AppendTag(dst, wire.RoutingJudgment, protowire.BytesType)
 	dst = protowire.AppendVarint(dst, uint64(protowire.SizeTag(wire.JudgmentDecision)+protowire.SizeBytes(len(decision))))
 	dst = protowire.AppendTag(dst, wire.JudgmentDecision, protowire.BytesType)

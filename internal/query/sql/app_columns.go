@@ -6,6 +6,7 @@ import (
 
 	"github.com/ncruces/go-sqlite3"
 
+	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	"github.com/granary-dev/granary/internal/query/columns"
 	scanv1 "github.com/granary-dev/granary/proto/granary/scan/v1"
 )
@@ -26,7 +27,7 @@ func (s storedEvents) columns(r *read) *scanv1.Columns {
 		c := &r.table.columns[i]
 		if field := s.fieldOf(c); field >= 0 {
 			fields = append(fields, field)
-		} else if slices.Contains(c.fields, numbersOf(eventJSONField)[0]) {
+		} else if slices.Contains(c.fields, wire.EventJSON) {
 			selected.WholeJson = true
 		}
 	}

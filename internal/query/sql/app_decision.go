@@ -13,7 +13,6 @@ import (
 
 	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/apps/training"
-	"github.com/granary-dev/granary/internal/base/pbwire"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	appplan "github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -25,18 +24,20 @@ import (
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
-var eventHistoryField = wireFieldNamed(&pb.Event{}, "history")
-
 // decisionPart is a column that is computed from one field of a decision.
 type decisionPart struct {
 	column
-	field *wireField
+	field int32
 	of    func(*appv1.Decision) any
+}
+
+func decisionField(name protoreflect.Name) int32 {
+	return int32((&appv1.Decision{}).ProtoReflect().Descriptor().Fields().ByName(name).Number())
 }
 
 func part(name, declared string, field protoreflect.Name, of func(*appv1.Decision) any) decisionPart {
 	c := column{name: name, declared: declared, rank: decisionRank}
-	return decisionPart{c, wireFieldNamed(&appv1.Decision{}, field), of}
+	return decisionPart{c, decisionField(field), of}
 }
 
 func (p decisionPart) hidden() decisionPart { return decisionPart{p.hide(), p.field, p.of} }
@@ -77,8 +78,7 @@ func appendStopValues(values []any, declared *appplan.Event, e training.Event) [
 const stopSlots = 2
 
 // stopFields are those of a decision that the stopColumns need.
-var stopFields = []*wireField{wireFieldNamed(&appv1.Decision{}, "outcome"),
-	wireFieldNamed(&appv1.Decision{}, "stopped"), wireFieldNamed(&appv1.Decision{}, "holdout")}
+var stopFields = []int32{decisionField("outcome"), decisionField("stopped"), decisionField("holdout")}
 
 func orNull(s string) any {
 	if s == "" {
@@ -141,14 +141,6 @@ func scorePart(model string) decisionPart {
 	return p
 }
 
-// eventOf returns the encoded Event of a record. A Recheck decides if the event's own turn could not.
-func eventOf(row *scan.Row) []byte {
-	if row.Type == app.RecheckType {
-		return pbwire.Bytes(row.Data, wire.RecheckEvent)
-	}
-	return row.Data
-}
-
 // decidedTime returns the time of the event in Unix nanoseconds, which the record of a Recheck lacks.
 func decidedTime(row *scan.Row) int64 { return wire.Time(row.Value) * 1000 }
 
@@ -187,7 +179,7 @@ func (a App) decisionTable(e *appplan.Event) *Table {
 		has:    func(row *scan.Row) bool { return isDecision(row, e) && a.owns(row) },
 		narrow: stored.narrow, groupable: &groupable{stored, parts},
 		source: func(ctx context.Context, r *read) iter.Seq2[batch, error] {
-			r.Fields = append(r.Fields, wire.RecheckEvent, int32(eventHistoryField.number))
+			r.Fields = append(r.Fields, wire.RecheckEvent, wire.EventHistory)
 			r.ValueFields = append(r.ValueFields, wire.RoutingTime, wire.RoutingJudgment)
 			selectDecisions(r, e, parts)
 			return a.labelledDecisions(ctx, r, e, firstLabel, decisionValues(r, e, parts))
@@ -196,7 +188,7 @@ func (a App) decisionTable(e *appplan.Event) *Table {
 }
 
 func isDecision(row *scan.Row, e *appplan.Event) bool {
-	return len(wire.Judgment(row.Value)) > 0 && string(eventTypeField.bytesIn(eventOf(row))) == e.Name
+	return wire.Decided(row.Value) && string(eventOf(row).Type()) == e.Name
 }
 
 // usesFeatures reports whether a read of decisions needs their journaled values. first is the slot of the first field.
@@ -212,7 +204,7 @@ func selectDecisions(r *read, e *appplan.Event, parts []decisionPart) {
 			fields = append(fields, p.field)
 		}
 	}
-	r.Columns.DecisionFields = numbersOf(fields...)
+	r.Columns.DecisionFields = fields
 	if !usesFeatures(r, e, first) {
 		r.DecisionFields = r.Columns.DecisionFields
 		return
@@ -258,7 +250,7 @@ func decisionValues(r *read, e *appplan.Event, parts []decisionPart) func(*scan.
 		}
 		var fields appplan.Row
 		if parse {
-			fields = e.Read(string(eventJSONField.bytesIn(eventOf(row))))
+			fields = e.Read(string(eventOf(row).JSON()))
 			copy(values[first:], fields)
 		}
 		if features {
@@ -276,7 +268,6 @@ func decisionValues(r *read, e *appplan.Event, parts []decisionPart) func(*scan.
 		if !stops {
 			return values, nil
 		}
-		sent, _ := eventHistoryField.find(eventOf(row))
-		return appendStopValues(values, e, training.Event{History: sent.number != 0, Judgment: judgment}), nil
+		return appendStopValues(values, e, training.Event{History: eventOf(row).IsHistory(), Judgment: judgment}), nil
 	}
 }

@@ -7,50 +7,31 @@ import (
 	"iter"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protoreflect"
-
 	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/apps/history"
 	"github.com/granary-dev/granary/internal/base/pace"
-	"github.com/granary-dev/granary/internal/base/pbwire"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	appplan "github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	"github.com/granary-dev/granary/internal/query/scan"
-	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
-func wireFieldNamed(m proto.Message, name protoreflect.Name) *wireField {
-	return wireFieldOf(m.ProtoReflect().Descriptor().Fields().ByName(name))
-}
-
-// bytesIn returns a field of a message that a turn has already decoded, so that it cannot be malformed.
-func (f *wireField) bytesIn(data []byte) []byte {
-	w, _ := f.find(data)
-	return w.bytes
-}
-
 var (
-	eventTypeField = wireFieldNamed(&pb.Event{}, "type")
-	eventJSONField = wireFieldNamed(&pb.Event{}, "json")
-	eventMarkField = wireFieldNamed(&pb.Event{}, "mark")
-
 	// ownerColumn is the ENTITY/KEY in whose history an event is stored.
 	ownerColumn = metadata("owner", typeText, func(r *scan.Row, _ *[]byte) value {
 		return text(r.Key[bytes.IndexByte(r.Key, '/')+1:])
 	}).hide()
 	jsonColumn = metadata("json", typeJSON, func(r *scan.Row, _ *[]byte) value {
-		return text(readableJSON(eventJSONField.bytesIn(eventOf(r))))
-	}).from(eventJSONField).hide()
+		return text(readableJSON(eventOf(r).JSON()))
+	}).from(wire.EventJSON).hide()
 	eventColumns = []column{jsonColumn, ownerColumn.by(byOwner), positionColumn, timeColumn, eventTimeColumn}
 )
 
-// owns reports whether a record is of the app, and not of a deleted one with its name.
+func eventOf(row *scan.Row) wire.Event { return wire.EventOf(row.Type, row.Data) }
+
 func (a App) owns(row *scan.Row) bool {
-	applied := int64(pbwire.Fixed64(row.Value, wire.RoutingApplied))
-	return applied == 0 || applied >= a.State.Created
+	return wire.BelongsTo(wire.Applied(row.Value), a.State.Created)
 }
 
 func (a App) eventTable(e *appplan.Event) *Table {
@@ -71,14 +52,14 @@ func (a App) eventTable(e *appplan.Event) *Table {
 		Description: fmt.Sprintf("Stored %s events of the app %s", e.Name, a.name()),
 		Type:        sqlv1.TableType_TABLE_TYPE_EVENT, Scan: eventlog.Request(a.name(), app.EventType),
 		columns: resolveNames(columns), narrow: stored.narrow, groupable: groupableEvents(stored),
-		has: func(row *scan.Row) bool {
-			return string(eventTypeField.bytesIn(row.Data)) == e.Name && len(eventMarkField.bytesIn(row.Data)) == 0 &&
-				a.owns(row)
+		has: func(row *scan.Row) bool { return eventOf(row).Is(e.Name) && a.owns(row) },
+		derive: func(row *scan.Row) bool {
+			label := rowLabelOf(e)
+			return label != nil && eventOf(row).Is(label.Event) && a.toRowLabel(row, label)
 		},
-		derive: func(row *scan.Row) bool { return a.toRowLabel(row, rowLabelOf(e)) },
 		source: func(ctx context.Context, r *read) iter.Seq2[batch, error] {
 			return a.computedBy(ctx, r, a.withRowLabels(e), func(row *scan.Row) ([]any, error) {
-				return e.Read(string(eventJSONField.bytesIn(row.Data))), nil
+				return e.Read(string(eventOf(row).JSON())), nil
 			})
 		},
 	}

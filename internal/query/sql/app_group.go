@@ -64,8 +64,8 @@ func timeInput(source scanv1.Source, number uint32) []*scanv1.Input {
 
 var (
 	decidedTimeInput = timeInput(scanv1.Source_SOURCE_ROUTING, wire.RoutingTime)
-	stopInputs       = slices.Concat(fieldInputs(scanv1.Source_SOURCE_DECISION, numbersOf(stopFields...)...),
-		fieldInputs(scanv1.Source_SOURCE_EVENT, numbersOf(eventHistoryField)...))
+	stopInputs       = slices.Concat(fieldInputs(scanv1.Source_SOURCE_DECISION, stopFields...),
+		fieldInputs(scanv1.Source_SOURCE_EVENT, wire.EventHistory))
 	labelInputs = slices.Concat(stopInputs, fieldInputs(scanv1.Source_SOURCE_ROUTING, wire.RoutingRowLabels))
 	// rowInputs decide whether a table has a record.
 	rowInputs = slices.Concat(fieldInputs(scanv1.Source_SOURCE_ROUTING, wire.RoutingApplied),
@@ -98,7 +98,7 @@ func (g *groupable) inputsOf(c *column) (pushdown.Kind, []*scanv1.Input) {
 }
 
 func partInputs(p decisionPart) (pushdown.Kind, []*scanv1.Input) {
-	inputs := fieldInputs(scanv1.Source_SOURCE_DECISION, numbersOf(p.field)...)
+	inputs := fieldInputs(scanv1.Source_SOURCE_DECISION, p.field)
 	switch {
 	case p.dimension == byCase:
 		return pushdown.Unique, nil

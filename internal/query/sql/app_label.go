@@ -14,17 +14,10 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	"github.com/granary-dev/granary/internal/query/columns"
 	"github.com/granary-dev/granary/internal/query/scan"
-	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
-	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 // labelSlots counts the values of a label: its truth, its time and its maturity.
 const labelSlots = 3
-
-var (
-	decisionIDField = wireFieldNamed(&appv1.Decision{}, "id")
-	givenTimeField  = wireFieldNamed(&pb.Event{}, "time")
-)
 
 // labelColumns returns those of decisions. They must be among the first 63, whose use SQLite reports singly.
 func labelColumns(e *appplan.Event, firstSlot int) (all []column) {
@@ -122,12 +115,12 @@ func (a App) labelsOf(ctx context.Context, r *read, e *appplan.Event) (*history.
 func selectLabelInputs(r *read, e *appplan.Event, labels *history.Labels) {
 	r.Fields = append(r.Fields, wire.RecheckArrived)
 	r.ValueFields = append(r.ValueFields, wire.RoutingRowLabels)
-	r.Columns.DecisionFields = slices.Concat(r.Columns.DecisionFields, numbersOf(decisionIDField))
+	r.Columns.DecisionFields = slices.Concat(r.Columns.DecisionFields, []int32{wire.DecisionID})
 	if r.DecisionFields != nil {
 		r.DecisionFields = r.Columns.DecisionFields
 	}
 	if !labels.SameTime {
-		r.Fields = append(r.Fields, numbersOf(eventJSONField, givenTimeField)...)
+		r.Fields = append(r.Fields, wire.EventJSON, wire.EventTime)
 		r.Columns.Paths = append(r.Columns.Paths, columns.Paths(training.NeedsOf(e, e.EventSpec.Time).Paths)...)
 	}
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/apps/locate"
 	"github.com/granary-dev/granary/internal/base/pace"
-	"github.com/granary-dev/granary/internal/base/pbwire"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	appplan "github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/wire"
@@ -37,7 +36,7 @@ func (s storedEvents) markFields(columns []column) {
 	owner := s.FirstOwner(s.event)
 	for i, f := range s.event.Fields {
 		c := &columns[i]
-		c.fields = numbersOf(eventJSONField)
+		c.fields = []int32{wire.EventJSON}
 		switch {
 		case f.Name == s.event.EventSpec.Time:
 			c.dimension = byTimeField
@@ -65,7 +64,7 @@ type location struct {
 }
 
 func (s storedEvents) narrow(r *read) {
-	r.Fields = append(r.Fields, numbersOf(eventTypeField, eventMarkField)...)
+	r.Fields = append(r.Fields, wire.EventType, wire.EventMark)
 	r.ValueFields, r.Columns = []int32{wire.RoutingApplied}, s.columns(r)
 	if _, ok := r.s.run.Overlays[r.table]; ok { // its rows may no longer be in the cluster
 		return
@@ -170,7 +169,7 @@ func (s storedEvents) decidedAt(ctx context.Context, at location, id string) boo
 			return false
 		}
 		for _, row := range rows {
-			if string(pbwire.Bytes(row.Value, wire.RoutingID)) == id && isDecision(&row, s.event) {
+			if string(wire.CaseID(row.Value)) == id && isDecision(&row, s.event) {
 				return true
 			}
 		}

@@ -8,19 +8,15 @@ import (
 
 	appplan "github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	"github.com/granary-dev/granary/internal/query/scan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-var (
-	eventRankedField = wireFieldNamed(&pb.Event{}, "ranked")
-	rankingField     = wireFieldNamed(&pb.Ranked{}, "ranking")
-)
-
 // rankingOf returns nil for an event that was stored without a list.
 func rankingOf(row *scan.Row) (*appv1.Ranking, error) {
-	data := rankingField.bytesIn(eventRankedField.bytesIn(row.Data))
+	data := eventOf(row).Ranking()
 	if len(data) == 0 {
 		return nil, nil
 	}
@@ -47,7 +43,7 @@ func rankingColumn(name, declared string, of func(*appv1.Ranking) any) column {
 			return value{}, err
 		}
 		return computed(of(ranking), buffer)
-	}}.from(eventRankedField)
+	}}.from(wire.EventRanked)
 }
 
 // shownTable reads the records of the requests, and has a row for each of their items.
@@ -83,7 +79,7 @@ func shownRows(e *appplan.Event, request *scan.Row) (b batch, _ error) {
 	if err != nil {
 		return b, err
 	}
-	stored := &pb.Event{Json: string(eventJSONField.bytesIn(request.Data)), Ranked: &pb.Ranked{Ranking: ranking}}
+	stored := &pb.Event{Json: string(eventOf(request).JSON()), Ranked: &pb.Ranked{Ranking: ranking}}
 	for i := range ranking.GetItems() {
 		row := *request
 		row.Seq = itemSeq(request.Seq, i+1)

@@ -10,7 +10,6 @@ import (
 	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/apps/history"
 	"github.com/granary-dev/granary/internal/apps/training"
-	"github.com/granary-dev/granary/internal/base/pbwire"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	appplan "github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -84,9 +83,9 @@ func (a App) decidedHistory(event string) source {
 	}
 }
 
-// toRowLabel turns a record into the event of a label, if it holds that label. The label may be nil.
+// toRowLabel turns a record into the event of a label, if it holds that label.
 func (a App) toRowLabel(row *scan.Row, label *appplan.Label) bool {
-	if label == nil || pbwire.Bytes(row.Value, wire.RoutingRowLabels) == nil || !a.owns(row) {
+	if !wire.HasRowLabels(row.Value) || !a.owns(row) {
 		return false
 	}
 	labelled, _ := eventlog.Decode(row) // a turn has encoded it

@@ -10,7 +10,6 @@ import (
 	appplan "github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	"github.com/granary-dev/granary/internal/query/scan"
-	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
@@ -97,7 +96,7 @@ func (s *Synced) rows(ctx context.Context, r *read) iter.Seq2[batch, error] {
 // replacedValues returns the value of the replacedColumn.
 func (s *Synced) replacedValues(row *scan.Row) string {
 	object := []byte{'{'}
-	for j := range appplan.DecodeValues(judgmentValuesField.bytesIn(wire.Judgment(row.Value))) {
+	for j := range appplan.DecodeValues(wire.Values(row.Value)) {
 		if j.Value != nil && s.event.ColumnByID(j.ID) < 0 {
 			object = fmt.Appendf(object, `"%d":`, j.ID)
 			object = append(appendComputed(object, j.Value), ',')
@@ -105,8 +104,6 @@ func (s *Synced) replacedValues(row *scan.Row) string {
 	}
 	return string(closeWith(object, '}'))
 }
-
-var judgmentValuesField = wireFieldNamed(&pb.Judgment{}, "values")
 
 // gapSkipper reads past abandoned segments, whose rows a copy keeps like expired ones.
 type gapSkipper struct{ cluster *scan.Cluster }

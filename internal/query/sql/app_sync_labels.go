@@ -65,15 +65,11 @@ func (s *Synced) labelsRetractedBy(ctx context.Context, records []scan.Row) (b b
 	var keys []string
 	var labels []*pb.Label
 	for _, record := range records {
-		if record.Outcome != scan.Applied || record.Time < s.app.State.Created {
-			continue
-		}
-		e := &pb.RetractEvent{}
-		err := e.UnmarshalVT(record.Data)
+		e, err := eventlog.DecodeRetraction(&record, s.app.State)
 		if err != nil {
 			return batch{}, err
 		}
-		for _, l := range e.Labels {
+		for _, l := range e.GetLabels() {
 			if spec.Index(s.event.Labels, l.Label.GetName()) >= 0 && !appplan.IsClaim(l.Label) {
 				b.rows, keys, labels = append(b.rows, record), append(keys, l.Key), append(labels, l.Label)
 			}

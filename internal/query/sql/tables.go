@@ -117,8 +117,8 @@ func (c column) by(d dimension) column {
 }
 
 // from names the fields of the payload that a column reads.
-func (c column) from(fields ...*wireField) column {
-	c.fields = numbersOf(fields...)
+func (c column) from(fields ...int32) column {
+	c.fields = fields
 	return c
 }
 

@@ -44,13 +44,6 @@ func wireFieldOf(f protoreflect.FieldDescriptor) *wireField {
 	return w
 }
 
-func numbersOf(fields ...*wireField) (numbers []int32) {
-	for _, f := range fields {
-		numbers = append(numbers, int32(f.number))
-	}
-	return numbers
-}
-
 type wireValue struct {
 	found  bool
 	number uint64
