@@ -58,14 +58,12 @@ func TestSound(t *testing.T) {
 func TestPlanted(t *testing.T) {
 	for _, p := range plants {
 		t.Run(string(p.rule)+"/"+p.name, func(t *testing.T) {
-			planted := 0
 			rapid.Check(t, func(rt *rapid.T) {
 				w := draw(rt)
 				key, ok := p.plant(w)
 				if !ok {
-					return
+					rt.Skip("the history has no place for it") // rapid draws another, and fails if too few have one
 				}
-				planted++
 				found := w.check()
 				if !slices.ContainsFunc(found, func(v Violation) bool { return v.Rule == p.rule && v.Key == key }) {
 					rt.Fatalf("%s is not blamed for %s, but for\n%v\n%s", key, p.rule, found, w.history.Timeline(key))
@@ -74,9 +72,6 @@ func TestPlanted(t *testing.T) {
 					rt.Fatalf("porcupine sees nothing wrong\n%s\n%s", w.history.Timeline(key), workload.FormatList(w.final[key].Values))
 				}
 			})
-			if planted < 30 {
-				t.Errorf("planted only %d times", planted)
-			}
 		})
 	}
 	for _, rule := range Rules() {
