@@ -50,6 +50,8 @@ type Call struct {
 	// At is the event time. Now says that it is from this node's clock, which may lag behind those of the leaders.
 	At  int64
 	Now bool
+	// Lag is how far At is behind the apps' clock. The caller's clock only measures waits.
+	Lag int64
 	// Fresh bypasses the cache.
 	Fresh bool
 }
@@ -99,7 +101,7 @@ func (h *head) size() int {
 	return bytes
 }
 
-func (c Call) isBackdated() bool { return !c.Now && c.At <= c.Caller.Clock.Now().UnixMicro()-liveLag }
+func (c Call) isBackdated() bool { return !c.Now && c.Lag >= liveLag }
 
 func (c Call) isRecent(h *head, maxAge time.Duration) bool {
 	if h.Degraded {

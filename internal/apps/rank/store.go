@@ -108,7 +108,8 @@ func (r *rankStore) Read(v *plan.View, keys []string) func() []*ranking.Copy {
 }
 
 func (r *rankStore) Current(q ranking.ItemQuery) ranking.Items {
-	call := itemindex.Call{Caller: r.Grains.Caller, Await: r.await, At: r.at, Now: r.now, Fresh: r.fresh}
+	call := itemindex.Call{Caller: r.Grains.Caller, Await: r.await, At: r.at, Now: r.now, Fresh: r.fresh,
+		Lag: r.Apps.Now().UnixMicro() - r.at}
 	return r.items.Read(r.ctx, call, q)
 }
 
