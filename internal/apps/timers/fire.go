@@ -23,6 +23,15 @@ import (
 type dueTimer struct {
 	*pb.TimerInput
 	key, name string
+	// parent is the event that has started it, or nil if that is gone. index is its position in its shard's journal.
+	parent *eventlog.Event
+	index  uint64
+}
+
+// byDeadlineAndStart fires the timers of one deadline in the order in which they were started.
+func byDeadlineAndStart(a, b dueTimer) int {
+	return cmp.Or(cmp.Compare(a.Deadline, b.Deadline), cmp.Compare(a.Record.Arrived, b.Record.Arrived),
+		cmp.Compare(a.index, b.index))
 }
 
 // firing is the work on some keys of the queue.
@@ -75,28 +84,29 @@ func (f *firing) readDue(ctx context.Context, depth int) (due []dueTimer, _ erro
 	for i, state := range states {
 		for name, in := range timer.Pending(state) {
 			if f.depth(name) == depth && timer.Due(in) <= f.now && in.Deadline <= f.through {
-				due = append(due, dueTimer{in, f.keys[i], name})
+				due = append(due, dueTimer{TimerInput: in, key: f.keys[i], name: name})
 			}
 		}
 	}
-	slices.SortStableFunc(due, func(a, b dueTimer) int { return cmp.Compare(a.Deadline, b.Deadline) })
+	slices.SortStableFunc(due, byDeadlineAndStart)
 	return due, err
 }
 
 func (f *firing) fire(ctx context.Context, due []dueTimer) error {
-	parents, err := f.readParents(ctx, due)
+	err := f.readParents(ctx, due)
 	if err != nil {
 		return err
 	}
+	slices.SortStableFunc(due, byDeadlineAndStart)
 	var fired, moved []dueTimer
 	var events []ordered.Event
 	var newKeys []string
-	for i, d := range due {
-		if parents[i] == nil {
+	for _, d := range due {
+		if d.parent == nil {
 			f.drop(d, "the event that started it was erased or has expired")
 			continue
 		}
-		stored := parents[i].Read(f.app.App)
+		stored := d.parent.Read(f.app.App)
 		switch json, key := stored.TimerEvent(d.name, d.Deadline); key {
 		case d.key:
 			fired = append(fired, d)
@@ -118,27 +128,26 @@ func (f *firing) fire(ctx context.Context, due []dueTimer) error {
 	return f.deliver(ctx, fired, events)
 }
 
-// readParents returns the event that has started each timer, or nil if that is gone.
-func (f *firing) readParents(ctx context.Context, due []dueTimer) ([]*eventlog.Event, error) {
+// readParents sets the parent of each timer.
+func (f *firing) readParents(ctx context.Context, due []dueTimer) error {
 	ids := make([]entities.RecordID, len(due))
 	for i, d := range due {
 		ids[i] = entities.RecordID{Owner: d.Record.Owner, Seq: d.Record.Seq}
 	}
 	records, err := entities.Records(ctx, f.Grains, ids)
-	parents := make([]*eventlog.Event, len(due))
 	for i, record := range records {
 		if record == nil {
 			continue
 		}
 		e, err := eventlog.DecodeRecord(record)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		if e != nil && e.Arrived == due[i].Record.Arrived { // an erased owner uses its seqs again
-			parents[i] = e
+			due[i].parent, due[i].index = e, record.Index
 		}
 	}
-	return parents, err
+	return err
 }
 
 func (d dueTimer) event(json string) ordered.Event {
