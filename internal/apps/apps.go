@@ -63,7 +63,8 @@ func New(catalog *grains.Catalog, router routing.Router, clock shardcall.Clock) 
 	s.Lists = lists.New(s.Registry)
 	s.Ingest = &ingest.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Locate: s.Locate, Lists: s.Lists}
 	s.Sources = &source.Service{Grains: g, Apps: s.Registry, Ingest: s.Ingest}
-	s.Timers = &timers.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Ingest: s.Ingest, Started: clock.Now()}
+	s.Timers = &timers.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Ingest: s.Ingest, Started: clock.Now(),
+		Grace: timers.Grace, CallDelay: timers.CallDelay}
 	s.Rankings = rank.New(s.Registry, s.Lists, s.Ingest)
 	s.Reads = &read.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Lists: s.Lists, Rankings: s.Rankings}
 	s.Catalogs = rank.Catalogs{Apps: s.Registry, Ingest: s.Ingest, GetFeatures: s.Reads.Features}

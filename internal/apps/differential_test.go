@@ -9,12 +9,10 @@ import (
 	"math/rand/v2"
 	"regexp"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/granary-dev/granary/internal/apps/apptest"
 	"github.com/granary-dev/granary/internal/apps/backtest"
 	"github.com/granary-dev/granary/internal/apps/erase"
 	"github.com/granary-dev/granary/internal/apps/history"
@@ -108,7 +106,6 @@ type differential struct {
 	clock      time.Time
 	live       map[string]evaluation
 	previews   map[string]evaluation
-	script     strings.Builder
 }
 
 // advance also deletes the keys that have expired.
@@ -134,10 +131,6 @@ func (d *differential) eventTime() int64 {
 	return d.clock.Unix()
 }
 
-func (d *differential) addStep(action, text, rest string) {
-	fmt.Fprintf(&d.script, "  - {%s, at: %s, with: '%s'%s}\n", action, d.clock.Format(time.RFC3339), text, rest)
-}
-
 func (d *differential) transfer() {
 	id, device := fmt.Sprint(len(d.live)), d.pick(5)
 	extras := []string{"", `,"tip":0.5,"lines":[]`, `,"tip":null,"lines":[{"sku":"x"},{},{"sku":"y"}]`,
@@ -149,19 +142,13 @@ func (d *differential) transfer() {
 	d.previews[id] = evaluationOf(preview.Decision, preview.Features, valuesOf(preview.Row))
 	decision := d.sendAs("transfer", true, text).Decisions[0]
 	d.live[id] = evaluationOf(decision, decision.Features, valuesOf(decision.Row))
-	var features []string
-	for _, name := range decision.Features {
-		features = append(features, name+": "+d.live[id][name])
-	}
-	d.addStep("send: transfer", text,
-		fmt.Sprintf(", expect: {outcome: %s, features: {%s}}", decision.Outcome, strings.Join(features, ", ")))
 	if d.pick(8) == 0 {
 		d.mistake("wrong"+id, device)
 	}
 }
 
-// mistake sends a transfer with a label and retracts it. The app test never gets either. A retraction does not take
-// back the renewal of a ttl, so the device must just have been renewed.
+// mistake sends a transfer with a label and retracts it. A retraction does not take back the
+// renewal of a ttl, so the device must just have been renewed.
 func (d *differential) mistake(id string, device int) {
 	d.sendAs("transfer", true, fmt.Sprintf(`{"id":%q,"at":%d,"a":%d,"b":%d,"device":%d,"cents":%d,"tip":9,`+
 		`"lines":[{"sku":"w"}]}`, id, d.eventTime(), d.pick(4), d.pick(4), device, d.pick(200)))
@@ -172,14 +159,9 @@ func (d *differential) mistake(id string, device int) {
 func (d *differential) offer() {
 	text := fmt.Sprintf(`{"id":"%d","at":%d,"a":%d,"device":%d,"items":[0,1,2,3],"limit":3}`,
 		len(d.live), d.eventTime(), d.pick(4), d.pick(5))
-	res, err := d.Rankings.Rank(d.t.Context(), &appv1.RankRequest{App: "a", Event: "offer", Json: text, Fresh: true})
+	_, err := d.Rankings.Rank(d.t.Context(), &appv1.RankRequest{App: "a", Event: "offer", Json: text, Fresh: true})
 	d.must(err)
 	d.must(d.Barrier.AwaitDelivery(d.t.Context(), map[uint64]uint64{1: 0}))
-	var keys []string
-	for _, item := range res.Ranking.Items {
-		keys = append(keys, item.Key)
-	}
-	d.addStep("rank: offer", text, fmt.Sprintf(", expect: {items: [%s]}", strings.Join(keys, ", ")))
 }
 
 func (d *differential) label() {
@@ -190,7 +172,6 @@ func (d *differential) label() {
 	}
 	text := fmt.Sprintf(`{"id":%q,"at":%d,"value":%t}`, id, d.eventTime(), d.pick(3) > 0)
 	d.sendAs("fraud_label", true, text)
-	d.addStep("send: fraud_label", text, "")
 }
 
 func (d *differential) history() *history.Reader {
@@ -324,17 +305,6 @@ func (d *differential) compareClosedLoop() {
 	d.compare("the closed loop", got, d.live)
 }
 
-func (d *differential) compareAppTest() {
-	a := d.app().App
-	examples, err := spec.Examples("tests:\n  all:\n"+d.script.String(), a.Active.Spec)
-	d.must(err)
-	result, err := apptest.Run(d.t.Context(), a, nil, examples[0])
-	d.must(err)
-	for _, diff := range result.Differences {
-		d.t.Errorf("app test, line %d: %s is %s, but was %s live", diff.Line, diff.Name, diff.Got, diff.Want)
-	}
-}
-
 func TestAllDriversEvaluateAlike(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(4) {
@@ -347,7 +317,6 @@ func TestAllDriversEvaluateAlike(t *testing.T) {
 			d.compareTraining()
 			d.compareOffers()
 			d.compareOutcomes()
-			d.compareAppTest()
 			if !d.disorderly {
 				d.compareClosedLoop()
 			}

@@ -119,16 +119,14 @@ func newLife(t *testing.T, seed uint64, source string) *life {
 }
 
 func (l *life) setRates(rates map[string]float64) {
-	req, entries := &appv1.EditListRequest{App: "a", List: "rates"}, ""
+	req := &appv1.EditListRequest{App: "a", List: "rates"}
 	for currency, rate := range rates {
 		req.Add = append(req.Add, &appv1.ListRow{Key: currency, Json: fmt.Sprintf(`{"eur":%v}`, rate)})
-		entries += fmt.Sprintf("%s: {eur: %v}, ", currency, rate)
 	}
 	l.sleeps = true
 	_, err := l.Lists.Edit(l.t.Context(), req)
 	l.sleeps, l.rates = false, rates
 	l.must(err)
-	fmt.Fprintf(&l.script, "  - {list: rates, entries: {%s}}\n", entries)
 }
 
 func (l *life) payment(n int) *lifePayment {
@@ -155,11 +153,6 @@ func (l *life) pay() {
 		p.id, p.at, p.card, p.device, p.cents, p.currency)
 	d := l.sendAs("pay", true, text).Decisions[0]
 	l.live[p.id] = evaluationOf(d, d.Features, valuesOf(d.Row))
-	var expected []string
-	for _, name := range d.Features {
-		expected = append(expected, name+": "+l.live[p.id][name])
-	}
-	l.addStep("send: pay", text, fmt.Sprintf(", expect: {features: {%s}}", strings.Join(expected, ", ")))
 	for i, name := range d.Features {
 		entity, feature, _ := strings.Cut(name, ".")
 		if all := map[string]map[string]*float64{"card": want, "device": device}[entity]; all != nil {
@@ -190,10 +183,7 @@ func (l *life) report() {
 		event, members = "dispute", fmt.Sprintf(`"id":%q,"reason":%q,"amount":%v`, n.id, n.kind, n.amount)
 	}
 	text := fmt.Sprintf(`{"pay":%q,"at":%d,%s}`, p.id, n.at, members)
-	send := func() {
-		l.sendAs(event, true, text)
-		l.addStep("send: "+event, text, "")
-	}
+	send := func() { l.sendAs(event, true, text) }
 	send()
 	p.news, l.sentNews = append(p.news, n), append(l.sentNews, send)
 }
@@ -336,7 +326,6 @@ func TestPaymentsLivesEqualBruteForceInEveryDriver(t *testing.T) {
 				l.compare("training", l.collect(q, q.RowsOf(t.Context(), withoutValues{l.history()})), l.live)
 			}
 			l.compareBacktest(l.stored(nil))
-			l.compareAppTest()
 
 			l.setRates(map[string]float64{"eur": 1, "usd": 2, "jpy": 3}) // changes nothing that was decided
 			l.check("with other rates")

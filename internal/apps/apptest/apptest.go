@@ -1,14 +1,18 @@
-// Package apptest runs the tests of an app file in memory, with the code that reads, counts and decides on live events.
+// Package apptest runs the tests of an app file on the services and kinds of a node, over one shard in memory.
 //
 // Invariant: a test gets the decisions that a healthy cluster gives to the same events, sent one by one with wait=all.
 package apptest
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 
 	"github.com/granary-dev/granary/internal/apps/appjson"
-	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/cluster/memshard"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	treesv1 "github.com/granary-dev/granary/proto/granary/trees/v1"
 )
 
@@ -24,19 +28,29 @@ type Result struct {
 	Actual appjson.Object `json:"actual,omitempty"`
 }
 
-// Run runs a test on an empty app, whose imported models are given by digest. It fails only if ctx ends.
-func Run(ctx context.Context, app *plan.App, models map[string]*treesv1.Ensemble, e spec.Example) (Result, error) {
-	m := newMemory(app, models)
-	m.ReplaysLate = true
+// Run runs a test on an empty app, whose imported models are given by digest. An error means that it has no result.
+func Run(ctx context.Context, file *appv1.Spec, models map[string]*treesv1.Ensemble, e spec.Example) (Result, error) {
+	n, err := start(ctx, file, models)
+	if err != nil {
+		return Result{}, err
+	}
+	result, err := n.run(ctx, e)
+	return result, errors.Join(err, n.shard.Close())
+}
+
+func (n *node) run(ctx context.Context, e spec.Example) (Result, error) {
 	for _, step := range e.Steps {
-		for n := 1; n <= max(1, step.Repeat); n++ {
-			if ctx.Err() != nil {
-				return Result{}, ctx.Err()
+		for i := 1; i <= max(1, step.Repeat); i++ {
+			got, err := n.do(ctx, &step, i)
+			if err != nil {
+				got.refusal = refusalIn(err)
 			}
-			got := m.do(&step, n)
+			if err != nil && got.refusal == nil {
+				return Result{}, n.failure(ctx, &step, err)
+			}
 			differences := got.compare(&step)
 			if len(differences) > 0 {
-				return Result{Name: e.Name, Line: e.Line, Repetition: min(n, step.Repeat), Differences: differences,
+				return Result{Name: e.Name, Line: e.Line, Repetition: min(i, step.Repeat), Differences: differences,
 					Actual: got.object()}, nil
 			}
 		}
@@ -44,24 +58,43 @@ func Run(ctx context.Context, app *plan.App, models map[string]*treesv1.Ensemble
 	return Result{Name: e.Name, Line: e.Line, Passed: true}, nil
 }
 
-func (m *memory) do(step *spec.Step, n int) response {
+// failure prefers the cause of an error to the advice that services give to their clients.
+func (n *node) failure(ctx context.Context, step *spec.Step, err error) error {
+	err = cmp.Or(ctx.Err(), n.shard.Err(), err)
+	if errors.Is(err, memshard.ErrFull) {
+		err = fmt.Errorf("the test has stored more than %d MiB; send fewer or smaller events", maxJournalBytes>>20)
+	}
+	return fmt.Errorf("line %d: %w", step.Line, err)
+}
+
+// do runs one repetition of a step.
+func (n *node) do(ctx context.Context, step *spec.Step, repetition int) (response, error) {
+	switch step.Action {
+	case spec.ActionList:
+		return response{}, n.replaceList(ctx, step)
+	case spec.ActionBlock:
+		return response{}, n.changeLists(ctx, step, appv1.ListAction_LIST_ACTION_BLOCK)
+	case spec.ActionAllow:
+		return response{}, n.changeLists(ctx, step, appv1.ListAction_LIST_ACTION_ALLOW)
+	}
+	at, json := step.Event(repetition)
+	err := n.advance(ctx, at)
+	if err != nil {
+		return response{}, err
+	}
 	switch step.Action {
 	case spec.ActionSend:
-		at, json := step.Event(n)
-		m.advanceToEvent(at)
-		return m.send(m.app.Event(step.Name), json, step.Scores)
+		return n.sendWithScores(ctx, n.app.Event(step.Name), json, step.Scores)
 	case spec.ActionRank:
-		at, json := step.Event(n)
-		m.advanceToEvent(at)
-		return m.rank(m.app.Event(step.Name), json)
-	case spec.ActionGet:
-		m.advance(step.At.UnixMicro())
-		return m.get(m.app.Active.Entity(step.Name), step.Key)
-	case spec.ActionFired:
-		m.advance(step.At.UnixMicro())
-		return m.takeFired(step.Name)
-	case spec.ActionList:
-		return response{refusal: m.lists.Set(spec.Find(m.app.Active.Spec.Lists, step.Name), step.Entries)}
+		return n.rank(ctx, n.app.Event(step.Name), json)
 	}
-	return response{refusal: m.setListed(step.Name, step.Key, step.Action == spec.ActionBlock)}
+	// Only a read sees the timers of its own time, because an event may still cancel them.
+	err = n.fireTimers(ctx)
+	if err != nil {
+		return response{}, err
+	}
+	if step.Action == spec.ActionFired {
+		return n.takeFired(step.Name), nil
+	}
+	return n.get(ctx, step)
 }

@@ -1,23 +1,20 @@
 package apptest
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"math/rand/v2"
-	"reflect"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/tidwall/gjson"
-	"google.golang.org/protobuf/proto"
 
-	"github.com/granary-dev/granary/grains/grainstest"
 	"github.com/granary-dev/granary/internal/kinds/app"
-	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
-	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
-	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	treesv1 "github.com/granary-dev/granary/proto/granary/trees/v1"
 )
 
@@ -53,63 +50,105 @@ decide:
       - {name: total, when: points > 0 && share > 0.5, then: decline}
 `
 
-func draft(t testing.TB, source string, files spec.Files) (*appv1.Spec, *plan.App) {
-	s, err := spec.ParseWith(source, files)
+// parse returns a file's spec and tests. Every model file has the same model, whose score is 0.25.
+func parse(t testing.TB, source string) (*appv1.Spec, []spec.Example, error) {
+	s, err := spec.ParseWith(source, func(_, _ string) (string, []*treesv1.Input, error) {
+		return "digest", imported["digest"].Inputs, nil
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := plan.Draft(s)
+	examples, err := spec.Examples(source, s)
+	return s, examples, err
+}
+
+var imported = map[string]*treesv1.Ensemble{"digest": {Bias: 0.25, Inputs: []*treesv1.Input{{Name: "cents"}}}}
+
+func startNode(t *testing.T, s *appv1.Spec) *node {
+	n, err := start(t.Context(), s, imported)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return s, p
+	t.Cleanup(func() { _ = n.shard.Close() })
+	return n
 }
 
-func TestDecisionsEqualThoseOfTheKinds(t *testing.T) {
-	s, p := draft(t, bank, nil)
-	cluster := grainstest.NewCluster(t, app.Kinds()...)
-	publish := func(grain string, message proto.Message) proto.Message {
-		reply, err := cluster.Publish(grain, grainstest.Event{Message: message})
-		if err != nil {
-			t.Fatal(err)
+// pass runs all tests of a file, and returns the node of the last one.
+func pass(t *testing.T, source string) (n *node) {
+	t.Helper()
+	s, examples, err := parse(t, source)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, e := range examples {
+		n = startNode(t, s)
+		result, err := n.run(t.Context(), e)
+		if !result.Passed {
+			text, _ := json.Marshal(result)
+			t.Errorf("%s: got %s, %v", e.Name, text, err)
 		}
-		return reply
 	}
-	publish(app.RegistryGrain("bank"), &pb.Apply{Source: bank, Spec: s, Bounds: []uint64{0, 9}})
-	m := newMemory(p, nil)
-	send := func(event *plan.Event, text string) (response, proto.Message) {
-		cluster.Advance(time.Minute)
-		m.Now = cluster.Now().UnixMicro()
-		owner := app.EntityGrain(event.OwnerKey(event.Read(text), 0))
-		return m.send(event, text, nil), publish(owner, &pb.Event{Type: event.Name, Json: text})
+	return n
+}
+
+func TestFiles(t *testing.T) {
+	paths, _ := filepath.Glob("testdata/*.yaml")
+	if len(paths) == 0 {
+		t.Fatal("testdata has no app files")
 	}
-	pick, transfer := rand.New(rand.NewPCG(1, 2)).IntN, p.Event("transfer")
-	for i := range 300 {
-		// Labels come before and after their events, and change. Events are late, and some go to their sender.
-		send(p.Event("fraud_label"), fmt.Sprintf(`{"id":%d,"value":%d}`, i+3-pick(10), pick(2)))
-		got, reply := send(transfer, fmt.Sprintf(`{"id":%d,"at":%d,"a":%d,"b":%d,"cents":%d}`,
-			i, cluster.Now().Unix()-int64(pick(900)), pick(5), pick(5), pick(100)))
-		live := reply.(*pb.Routing).Judgment
-		row := make(plan.Row, len(got.row))
-		copy(row, got.row[:len(transfer.Fields)])
-		transfer.SetJournaled(row, make([]aggregate.Precision, len(row)), live.Values)
-		live.Decision.Version = 0
-		if !proto.Equal(got.decision, live.Decision) || !reflect.DeepEqual(got.row, row) {
-			t.Fatalf("event %d:\ngot  %v %v\nlive %v %v", i, got.decision, got.row, live.Decision, row)
+	for _, path := range paths {
+		t.Run(filepath.Base(path), func(t *testing.T) {
+			source, err := os.ReadFile(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			pass(t, string(source))
+		})
+	}
+}
+
+// Each event starts a timer, and ends the life of an earlier key.
+func TestWorkDependsOnEventsButNotOnTime(t *testing.T) {
+	const file = `
+app: a
+edition: 2
+events:
+  fill: {fields: {cart: int}}
+  left: {after: fill, wait: 1m, per: cart}
+entities: {cart: {key: cart, ttl: 1h, features: {n: {count: left}}}}
+tests:
+  one:
+  - {send: fill, with: {cart: $n}, repeat: %d, every: 1m}
+  - {fired: left, at: 2199-01-01T00:00:00Z, expect: {count: %[1]d}}`
+	for _, events := range []uint64{1, 500} {
+		turns := pass(t, fmt.Sprintf(file, events)).shard.Stats().Turns
+		if turns > 20*events {
+			t.Errorf("%d events took %d turns", events, turns)
 		}
 	}
 }
 
-func TestImportedModelRunsUnlessItsScoreIsGiven(t *testing.T) {
-	model := &treesv1.Ensemble{Bias: 0.25, Inputs: []*treesv1.Input{{Name: "cents"}}}
-	files := func(_, _ string) (string, []*treesv1.Input, error) { return "digest", model.Inputs, nil }
-	_, p := draft(t, bank+"models: {theirs: {file: m.json}}", files)
-	m := newMemory(p, map[string]*treesv1.Ensemble{"digest": model})
-	for want, scores := range map[float64]map[string]float64{0.25: nil, 0.9: {"theirs": 0.9}} {
-		got := m.send(p.Event("transfer"), `{"cents":1}`, scores).decision.Scores[0].GetValue()
-		if got != want {
-			t.Errorf("got the score %v, want %v", got, want)
+func TestEveryKindRunsItsNewestVersion(t *testing.T) {
+	kinds, err := catalog()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, newest := range app.Kinds() {
+		kind, ok := kinds.Kind(newest.Name)
+		if newest.Name != app.LearnerKind && (!ok || kinds.ActiveVersion(kind) != newest.Version) {
+			t.Errorf("%s does not run version %d", newest.Name, newest.Version)
 		}
+	}
+}
+
+func TestCancelledRunHasNoResult(t *testing.T) {
+	s, examples, _ := parse(t, bank+"tests: {one: [{send: transfer, with: {}, expect: {refused: true}}]}")
+	n := startNode(t, s)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	result, err := n.run(ctx, examples[0])
+	if result.Passed || !errors.Is(err, context.Canceled) {
+		t.Errorf("got %+v, %v", result, err)
 	}
 }
 
@@ -141,11 +180,11 @@ func FuzzRun(f *testing.F) {
 	f.Add(send + "expect: {points: 10, matched: [large], features: {payee.seen: 0, share: 0.50}}}")
 	f.Add("{list: nets, entries: {10.0.0.0/8: {risk: 1}}}, {block: account, key: x}, " + send + "expect: {refused: x}}")
 	f.Add(`{send: fraud_label, with: '{"id": 1}'}, {get: band, key: 1, after: 1d, expect: {features: {risk: [~]}}}`)
-	s, p := draft(f, bank, nil)
+	s, _, _ := parse(f, bank)
 	f.Fuzz(func(t *testing.T, steps string) {
 		examples, _ := spec.Examples("tests: {one: ["+steps+"]}", s)
 		for _, e := range examples {
-			result, err := Run(t.Context(), p, nil, e)
+			result, err := Run(t.Context(), s, nil, e)
 			if err == nil {
 				_, err = json.Marshal(result)
 			}

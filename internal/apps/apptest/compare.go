@@ -33,8 +33,6 @@ type response struct {
 	// columns names the values of row.
 	columns []plan.Column
 	row     plan.Row
-	// values has those that features take from the decision.
-	values []byte
 	// count is how often a timer has fired.
 	count int64
 }

@@ -3,8 +3,6 @@ package apptest
 import (
 	"strings"
 	"testing"
-
-	"github.com/granary-dev/granary/internal/kinds/app/spec"
 )
 
 const store = `
@@ -25,12 +23,14 @@ tests:
 
 // failure returns the problem of some further steps, or their first difference.
 func failure(t *testing.T, steps string) string {
-	s, p := draft(t, store, nil)
-	examples, err := spec.Examples(store+"  - "+steps, s)
+	s, examples, err := parse(t, store+"  - "+steps)
 	if err != nil {
 		return err.Error()
 	}
-	result, _ := Run(t.Context(), p, nil, examples[0])
+	result, err := Run(t.Context(), s, nil, examples[0])
+	if err != nil {
+		t.Fatal(err)
+	}
 	if result.Passed {
 		return ""
 	}
@@ -49,6 +49,12 @@ func TestRankCountsItemsAndLabels(t *testing.T) {
 	if got != "" {
 		t.Error(got)
 	}
+}
+
+func TestRankCurrentItems(t *testing.T) {
+	pass(t, strings.Replace(store, "from: request", "from: {current: item.price}", 1)+`
+  - {send: catalog, with: {item: 2, price: 9}}
+  - {rank: home, with: {}, expect: {items: [3, 1]}}`)
 }
 
 func TestRankFailures(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/cluster/expiry"
 	"github.com/granary-dev/granary/internal/kinds/app"
@@ -17,6 +18,7 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/kinds/review"
 	"github.com/granary-dev/granary/internal/storage/retention"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 const (
@@ -153,16 +155,22 @@ func (c Cleaner) deleteIdle(ctx context.Context, name string, shards []uint64, n
 		// Another generation gets no events, so it looks idle while its events still count for active keys.
 		prefix := a.ByGrainName(plan.GrainName(e)).Prefix
 		for _, shard := range shards {
-			if app.OwnsCases(a.State, e.Name) {
-				err = c.deleteIdleOwners(ctx, name, shard, prefix, now-e.TtlMicros)
-			} else {
-				_, err = expiry.DeleteIdleUnder(ctx, c.Grains.Caller, shard, app.EntityKind, prefix,
-					time.Duration(e.TtlMicros)*time.Microsecond, now)
-			}
-			failed = cmp.Or(failed, err)
+			failed = cmp.Or(failed, c.DeleteIdleUnder(ctx, a, e, shard, prefix, now))
 		}
 	}
 	return failed
+}
+
+// DeleteIdleUnder deletes the grains of an entity that have a prefix, and whose time to live has ended by now.
+func (s *Service) DeleteIdleUnder(ctx context.Context, a *registry.App, e *appv1.EntitySpec, shard uint64,
+	prefix string, now int64,
+) error {
+	if app.OwnsCases(a.State, e.Name) {
+		return s.deleteIdleOwners(ctx, a.Active.Spec.App, shard, prefix, now-e.TtlMicros)
+	}
+	_, err := expiry.DeleteIdleUnder(ctx, s.Grains.Caller, shard, app.EntityKind, prefix,
+		time.Duration(e.TtlMicros)*time.Microsecond, now)
+	return err
 }
 
 // Workers returns the work that must not wait for a retention pass, by a name that changes with the work. Each runs

@@ -45,6 +45,8 @@ type Service struct {
 	Apps   *registry.Registry
 	// Lengths follows the lists that this node has returned.
 	Lengths decisionmetrics.ListLengths
+	// NewID, if set, replaces the generator of list ids.
+	NewID func() string
 
 	lists  *lists.Service
 	ingest *ingest.Service
@@ -166,6 +168,9 @@ func rankerOf(a *registry.App, event string) (*plan.Ranker, error) {
 
 // generateListID returns an id that fits the event's id field, so that a label can name it.
 func (s *Service) generateListID(e *actors.Event, declared *plan.Event) string {
+	if s.NewID != nil {
+		return s.NewID()
+	}
 	hash := xxhash.Sum64(fmt.Append(slices.Clip(e.Payload), e.ID, s.Apps.Now().UnixNano(), s.generated.Add(1)))
 	if spec.Find(declared.Fields, declared.Id).GetType() == appv1.Type_TYPE_INT {
 		return strconv.FormatUint(hash>>1, 10)

@@ -28,18 +28,10 @@ func (s *Service) Preview(ctx context.Context, req *appv1.PreviewEventRequest) (
 			return 0, registry.ErrInvalidEvent("json", fault)
 		}
 		res = &appv1.PreviewEventResponse{Version: a.Active.Number, Row: &appv1.FeatureRow{}}
-		keys := event.AppendGrainKeys(nil, fields)
-		store, revision, err := s.readTargets(ctx, a, event, fields, keys)
+		row, lists, revision, err := s.Row(ctx, a, event, fields)
 		if err != nil {
 			return 0, err
 		}
-		lists, err := s.Lists.Read(ctx, a.Active.Spec)
-		if err != nil {
-			return 0, err
-		}
-		var row eval.Row
-		row.Reset(event, event.DefaultTime(fields, s.Apps.Now().UnixMicro()))
-		row.Assemble(event, keys, store, lists)
 		for i, c := range event.Columns {
 			if !event.IsRead(i) {
 				res.Features = append(res.Features, c.Name)
@@ -58,6 +50,24 @@ func (s *Service) Preview(ctx context.Context, req *appv1.PreviewEventRequest) (
 		return revision, err
 	})
 	return res, err
+}
+
+// Row returns all columns of an event that arrives now, the lists that they have used, and the newest revision that
+// one of its entities knows.
+func (s *Service) Row(ctx context.Context, a *registry.App, event *plan.Event, fields plan.Row,
+) (row eval.Row, _ *plan.Lists, revision uint64, _ error) {
+	keys := event.AppendGrainKeys(nil, fields)
+	store, revision, err := s.readTargets(ctx, a, event, fields, keys)
+	if err != nil {
+		return row, nil, 0, err
+	}
+	lists, err := s.Lists.Read(ctx, a.Active.Spec)
+	if err != nil {
+		return row, nil, 0, err
+	}
+	row.Reset(event, event.DefaultTime(fields, s.Apps.Now().UnixMicro()))
+	row.Assemble(event, keys, store, lists)
+	return row, lists, revision, nil
 }
 
 // readTargets reads the features of an event's entities, and returns the newest revision that one of them knows.

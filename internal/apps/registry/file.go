@@ -37,6 +37,8 @@ type File struct {
 	Message string
 	// AuthorName is the display name of the caller that applies it.
 	AuthorName string
+	// Salt, if set, replaces the random salt of a first holdout. No request sets it.
+	Salt string
 	// Models has the imported models by digest.
 	Models map[string]*treesv1.Ensemble
 	// sent has the digests of those that came with the file.

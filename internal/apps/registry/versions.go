@@ -141,7 +141,7 @@ func applyEvent(catalog *grains.Catalog, state *pb.App, f *File) (*pb.Apply, err
 		e.Spec = plan.WithAllocations(state, e.Spec)
 	}
 	if capability.HoldoutSalt.ActiveIn(catalog) && plan.HasHoldout(f.Spec) && app.Newest(state).GetSalt() == nil {
-		e.Salt = []byte(rand.Text())
+		e.Salt = []byte(cmp.Or(f.Salt, rand.Text()))
 	}
 	return e, nil
 }

@@ -58,7 +58,7 @@ func (r *round) handlePage(ctx context.Context) error {
 
 // findThrough returns the feed that sets the limit, if one does.
 func (r *round) findThrough(ctx context.Context) (slowest string, _ error) {
-	r.through = r.now - callDelay.Microseconds()
+	r.through = r.now - r.CallDelay.Microseconds()
 	if r.Watermark == nil {
 		return "", nil
 	}

@@ -10,8 +10,9 @@ import (
 	"math"
 	"time"
 
+	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/internal/apps/barrier"
-	"github.com/granary-dev/granary/internal/apps/ingest"
+	"github.com/granary-dev/granary/internal/apps/ordered"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
@@ -25,16 +26,23 @@ const (
 	Grace = time.Minute
 	// minOutage is the shortest time between two checks of the shards that counts as an outage.
 	minOutage = 5 * time.Second
-	// callDelay lets a call arrive that was made just before a deadline.
-	callDelay = 500 * time.Millisecond
+	// CallDelay lets a call arrive that was made just before a deadline.
+	CallDelay = 500 * time.Millisecond
 )
+
+// Ingest stores the events of timers.
+type Ingest interface {
+	DeliverInOrder(ctx context.Context, app string, events []ordered.Event) ([]actors.Result, error)
+}
 
 // Service fires timers. Two nodes may do so at once, because the events have ids.
 type Service struct {
 	Grains  *shardcall.Grains
 	Apps    *registry.Registry
 	Barrier *barrier.Waiter
-	Ingest  *ingest.Service
+	Ingest  Ingest
+	// Grace and CallDelay are the constants of these names, or 0 if no caller is ever late.
+	Grace, CallDelay time.Duration
 	// Started is when this node started.
 	Started time.Time
 	// Watermark returns the event time up to which an app's feeds have delivered, and the slowest feed. It may be nil.
@@ -112,7 +120,7 @@ func (r *round) checkAvailability(ctx context.Context) error {
 		}
 		p.GraceUntil = math.MaxInt64
 	}
-	p.GraceUntil = min(p.GraceUntil, now+Grace.Microseconds()) // also after the clock went back
+	p.GraceUntil = min(p.GraceUntil, now+r.Grace.Microseconds()) // also after the clock went back
 	p.Checked, r.now = now, now
 	if now < p.GraceUntil {
 		r.now = min(now, p.Outage)

@@ -74,14 +74,14 @@ func (r *testReport) run(ctx context.Context, a *cli.App, path string) error {
 	if problems, ok := errors.AsType[spec.Problems](err); ok {
 		return reportProblems(a, path, file.Source, problems, "its tests did not run")
 	}
-	app, err := plan.Draft(file.Spec)
+	_, err = plan.Draft(file.Spec)
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	for _, example := range examples {
-		result, err := apptest.Run(ctx, app, file.Models, example)
+		result, err := apptest.Run(ctx, file.Spec, file.Models, example)
 		if err != nil {
-			return err
+			return fmt.Errorf("%s: %w", path, err)
 		}
 		r.Tests = append(r.Tests, testView{path, result})
 		if result.Passed {

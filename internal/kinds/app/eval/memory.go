@@ -10,8 +10,6 @@ import (
 type Memory struct {
 	// Now is the journal time.
 	Now int64
-	// ReplaysLate keeps every sample, for the decisions on very late events.
-	ReplaysLate bool
 
 	app      *plan.App
 	entities map[string]*entity
@@ -20,7 +18,6 @@ type Memory struct {
 type entity struct {
 	state pb.Entity
 	life  Life
-	past  Arrivals
 }
 
 // NewMemory returns an app without entities.
@@ -35,12 +32,6 @@ func (m *Memory) find(key string) (_ *entity, exists bool) {
 	return &entity{state: pb.Entity{Layout: m.app.Layout(name)}, life: Life{TTL: m.app.TTL(key), Born: m.Now}}, false
 }
 
-// State returns the state of a grain key, which must not be modified.
-func (m *Memory) State(key string) *pb.Entity {
-	e, _ := m.find(key)
-	return &e.state
-}
-
 // Update adds samples to a key, and their pairs to the items. Even a nil update renews the key.
 func (m *Memory) Update(key string, update *pb.Update) {
 	e, exists := m.find(key)
@@ -49,9 +40,6 @@ func (m *Memory) Update(key string, update *pb.Update) {
 	}
 	m.entities[key] = e
 	e.life.Renew(m.Now)
-	if m.ReplaysLate {
-		e.past.Add(update.GetSamples())
-	}
 	pairs := aggregate.Change(&e.state, false, nil, update.GetSamples(), nil)
 	for _, d := range pairs {
 		m.Update(m.app.Active.Spec.App+"/"+d.Key, d.Update)
@@ -61,12 +49,12 @@ func (m *Memory) Update(key string, update *pb.Update) {
 // Mark delivers the changed label of an event that arrived at a journal time. An expired owner has taken the event
 // with it. Any other key that has since expired rejects the mark, which is still a record of its next life.
 func (m *Memory) Mark(owner string, arrived int64, deliveries []*pb.Delivery) {
-	if m.ExpiredSince(owner, arrived) {
+	if m.expiredSince(owner, arrived) {
 		return
 	}
 	m.Update(owner, nil)
 	for _, d := range deliveries {
-		if m.ExpiredSince(d.Key, arrived) {
+		if m.expiredSince(d.Key, arrived) {
 			m.Update(d.Key, &pb.Update{OnlyExisting: true})
 		} else {
 			m.Update(d.Key, d.Update)
@@ -74,8 +62,8 @@ func (m *Memory) Mark(owner string, arrived int64, deliveries []*pb.Delivery) {
 	}
 }
 
-// ExpiredSince reports whether a key has lost the events that arrived at a journal time.
-func (m *Memory) ExpiredSince(key string, arrived int64) bool {
+// expiredSince reports whether a key has lost the events that arrived at a journal time.
+func (m *Memory) expiredSince(key string, arrived int64) bool {
 	e, _ := m.find(key)
 	return Predates(arrived, e.life.Born, e.life.TTL)
 }
@@ -91,17 +79,9 @@ type memoryStore struct {
 
 func (s memoryStore) Read(t *plan.Target, key string, features Row) {
 	e, _ := s.find(key)
-	var late []*pb.Entity
-	if s.ReplaysLate {
-		late = e.past.LateStates(&e.state, t.QueriesFor(false), s.at)
-	}
 	for i, q := range t.QueriesFor(false) {
-		state := &e.state
-		if late != nil {
-			state = late[i]
-		}
 		if s.only == nil || s.only[q.Series] {
-			features.Values[i], features.Precisions[i] = Feature(state, q, s.at)
+			features.Values[i], features.Precisions[i] = Feature(&e.state, q, s.at)
 		}
 	}
 }

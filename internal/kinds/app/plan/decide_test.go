@@ -54,9 +54,8 @@ func summary(d *appv1.Decision) string {
 func TestHoldoutSparesOnlyTheStopsOfModels(t *testing.T) {
 	e := compileText(t, heldOut).Event("e")
 	sure := []*pb.Model{{Trees: &treesv1.Ensemble{Bias: 0.9}}}
-	blocked := NewLists()
-	blocked.SetListed(&pb.Lists{Lists: []*pb.ListedKeys{
-		{Name: "card", Keys: []string{"c"}, Blocked: []bool{true}, Until: []int64{0}}}})
+	blocked := ListsAt(&pb.Lists{Lists: []*pb.ListedKeys{
+		{Name: "card", Keys: []string{"c"}, Blocked: []bool{true}, Until: []int64{0}}}}, 0)
 	for name, c := range map[string]struct {
 		cents        int64
 		in           Input

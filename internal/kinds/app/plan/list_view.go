@@ -33,9 +33,6 @@ func NewLists() *Lists { return ListsAt(nil, 0) }
 // ListsAt returns the blocked and allowed keys that last at a journal time. The named lists are empty at first.
 func ListsAt(state *pb.Lists, now int64) *Lists { return &Lists{builtIn: table.BuiltInAt(state, now)} }
 
-// SetListed replaces the blocked and allowed keys.
-func (l *Lists) SetListed(state *pb.Lists) { l.builtIn = table.BuiltInAt(state, 0) }
-
 // SetTable replaces a named list. Nil makes it unavailable.
 func (l *Lists) SetTable(name string, t *table.Table) {
 	if l.tables == nil {

@@ -1,5 +1,4 @@
-// Package timer decides which of a key's events fire its timers. Grains and the tests of app files share it. Times are
-// in Unix microseconds.
+// Package timer decides which of a key's events fire its timers. Times are in Unix microseconds.
 //
 // Invariant: an input fires unless the next one by event time is within its deadline, in whichever order they arrive.
 package timer

@@ -1,13 +1,3 @@
-package apptest
-
-import (
-	"testing"
-
-	"github.com/granary-dev/granary/internal/kinds/app/spec"
-)
-
-func TestTogetherIsASource(t *testing.T) {
-	const file = `
 app: store
 events:
   view: {fields: {visitor: string, item: int}}
@@ -23,14 +13,3 @@ tests:
   - {send: view, with: {visitor: bob, item: 1}}
   - {rank: home, with: {visitor: bob}, expect: {items: [2, 3]}}
   - {send: bought_label, with: '{"id":"h","item":2}', expect: {refused: whole list}}
-`
-	s, p := draft(t, file, nil)
-	examples, err := spec.Examples(file, s)
-	if err != nil {
-		t.Fatal(err)
-	}
-	result, _ := Run(t.Context(), p, nil, examples[0])
-	if !result.Passed {
-		t.Errorf("got %+v", result)
-	}
-}

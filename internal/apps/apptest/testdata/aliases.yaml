@@ -1,13 +1,3 @@
-package apptest
-
-import (
-	"testing"
-
-	"github.com/granary-dev/granary/internal/kinds/app/spec"
-)
-
-func TestAliases(t *testing.T) {
-	const source = `
 app: a
 events:
   pay: {fields: {id: string}, id: id}
@@ -27,14 +17,4 @@ tests:
     - {send: result, with: {pay: p2, charge: other}}
     - {send: fraud_label, with: {id: other}}
     - {get: card, key: p2, expect: {features: {frauds: 1}}}
-    - {send: result, with: {pay: p2, charge: "a\tb"}, expect: {refused: charge}}`
-	s, p := draft(t, source, nil)
-	examples, err := spec.Examples(source, s)
-	if err != nil {
-		t.Fatal(err)
-	}
-	result, err := Run(t.Context(), p, nil, examples[0])
-	if !result.Passed {
-		t.Errorf("got %+v, %v", result, err)
-	}
-}
+    - {send: result, with: {pay: p2, charge: "a\tb"}, expect: {refused: charge}}

@@ -1,0 +1,84 @@
+package apptest
+
+import (
+	"context"
+	"time"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/internal/apps/eventlog"
+	"github.com/granary-dev/granary/internal/apps/ordered"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+)
+
+// advance moves the clock, and does the work of a node's background workers on the way. It leaves the timers that are
+// due at the end.
+func (n *node) advance(ctx context.Context, to time.Time) error {
+	for n.shard.Now().UnixMicro() < to.UnixMicro() && ctx.Err() == nil {
+		err := n.fireTimers(ctx)
+		if err == nil {
+			err = n.shard.Advance(to)
+		}
+		if err == nil {
+			err = n.expireKeys(ctx)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	n.dropCopies()
+	return ctx.Err()
+}
+
+// dropCopies makes the next event read the current states, whatever the file's stale allows.
+func (n *node) dropCopies() { n.shard.Clock.Sleep(spec.MaxStale) }
+
+func (n *node) fireTimers(ctx context.Context) error {
+	if len(n.app.State.Active.Timers) == 0 {
+		return nil
+	}
+	return n.Timers.Fire(ctx, n.name)
+}
+
+// DeliverInOrder implements [timers.Ingest]. It passes the events of timers on one by one, and notes their responses.
+func (n *node) DeliverInOrder(ctx context.Context, _ string, events []ordered.Event) (all []actors.Result, _ error) {
+	for _, e := range events {
+		result, err := n.deliver(ctx, e)
+		if err != nil {
+			return all, err
+		}
+		all = append(all, result)
+	}
+	return all, nil
+}
+
+func (n *node) deliver(ctx context.Context, e ordered.Event) (actors.Result, error) {
+	n.dropCopies()
+	event := n.app.Event(e.Type)
+	r, err := n.preview(ctx, event, e.JSON)
+	if err != nil {
+		return actors.Result{}, err
+	}
+	results, err := n.Ingest.DeliverInOrder(ctx, n.name, []ordered.Event{e})
+	if err != nil {
+		return actors.Result{}, err
+	}
+	result := results[0]
+	if result.Outcome != actors.Folded || result.Duplicate {
+		return result, nil
+	}
+	n.remember(event, event.ID(r.row), &r, false)
+	stored, _, err := eventlog.DecodeReply(result.Reply)
+	if err == nil && stored.Judgment != nil {
+		event.AddFeatures(stored.Judgment.Decision, stored.Judgment.Values)
+		r.setDecision(stored.Judgment.Decision)
+	}
+	r.count = n.fired[e.Type].count + 1
+	n.fired[e.Type] = r
+	return result, err
+}
+
+func (n *node) takeFired(name string) response {
+	r := n.fired[name]
+	delete(n.fired, name)
+	return r
+}
