@@ -72,6 +72,9 @@ func play(t *testing.T, story []step) result {
 			t.Errorf("stopping the node: %v", err)
 		}
 	})
+	if r.divergence == nil { // it needs no node, and is no line of the story
+		r.take(t.Context(), len(story)-1, step{do: (*run).checkAppTest})
+	}
 	return r.result
 }
 

@@ -1,0 +1,23 @@
+package lives_test
+
+import (
+	"strings"
+
+	"github.com/granary-dev/granary/internal/apps/apptest"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+)
+
+// checkAppTest runs the life's events as the tests of its newest file.
+func (r *run) checkAppTest() {
+	tests := r.model.Tests(r.app(), r.carts, keyCounts)
+	file := must(spec.Parse(r.app().File()))
+	for _, e := range must(spec.Examples(tests, file)) {
+		for _, d := range must(apptest.Run(r.ctx, file, nil, e)).Differences {
+			steps := strings.Split(tests, "\n")[e.Line:d.Line]
+			diverge("app test", "%s is %s, but the model has %s, after\n%s", d.Name, d.Got, d.Want, strings.Join(steps, "\n"))
+		}
+		for _, s := range e.Steps {
+			r.counts["app test of "+e.Name] += len(s.Expect)
+		}
+	}
+}
