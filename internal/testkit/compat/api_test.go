@@ -9,6 +9,13 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protodesc"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/descriptorpb"
+
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 const module = "github.com/granary-dev/granary"
@@ -28,7 +35,48 @@ func TestProtobufAPI(t *testing.T) {
 		image := filepath.Join(t.TempDir(), "old.binpb")
 		run(t, old.source, buf, "build", "proto", "-o", image)
 		run(t, current.source, buf, "breaking", "proto", "--against", image)
+		checkAnnotations(t, old, image)
 	})
+}
+
+// checkAnnotations compares the releases in spec.proto with a release's image. A new key with a copied annotation would
+// reach the nodes that ignore it.
+func checkAnnotations(t *testing.T, old *release, image string) {
+	data, err := os.ReadFile(image)
+	must(t, err)
+	set := &descriptorpb.FileDescriptorSet{}
+	must(t, proto.Unmarshal(data, set))
+	released, err := protodesc.NewFiles(set)
+	must(t, err)
+	for name, added := range annotatedReleases(appv1.File_granary_app_v1_spec_proto) {
+		_, err := released.FindDescriptorByName(name)
+		if has := err == nil; has != old.atLeast(added) {
+			t.Errorf("%s is annotated with %s, but its presence in %s is %v; name the first release that has it",
+				name, added, old.version, has)
+		}
+	}
+}
+
+func annotatedReleases(file protoreflect.FileDescriptor) map[protoreflect.FullName]string {
+	releases := map[protoreflect.FullName]string{}
+	add := func(d protoreflect.Descriptor, option protoreflect.ExtensionType) {
+		if added := proto.GetExtension(d.Options(), option).(*appv1.Addition); added != nil {
+			releases[d.FullName()] = added.Release
+		}
+	}
+	for i := range file.Messages().Len() {
+		fields := file.Messages().Get(i).Fields()
+		for j := range fields.Len() {
+			add(fields.Get(j), appv1.E_Added)
+		}
+	}
+	for i := range file.Enums().Len() {
+		values := file.Enums().Get(i).Values()
+		for j := range values.Len() {
+			add(values.Get(j), appv1.E_ValueAdded)
+		}
+	}
+	return releases
 }
 
 func TestGoAPI(t *testing.T) {

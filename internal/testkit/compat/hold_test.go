@@ -5,6 +5,7 @@ package compat
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -21,6 +22,7 @@ func (r *release) recordsHold() bool { return r.clusterVersion > 1 }
 
 func TestHeldUpgrade(t *testing.T) {
 	eachUpgrade(t, func(t *testing.T, old *release) {
+		old.skipUnlessMixes(t)
 		if !old.hasApps() {
 			testHoldWithoutApps(startCluster(t, old, 3), old)
 			return
@@ -31,7 +33,13 @@ func TestHeldUpgrade(t *testing.T) {
 		counters.check(1)
 		run(t, "", old.binary, "backup", "create", backups, "--target", first.API)
 
+		if old.hasCordons() {
+			run(t, "", old.binary, "node", "cordon", c.nodes[1].Name, "--wait", "--target", first.API)
+		}
 		c.upgradeHolding(old)
+		if old.hasCordons() {
+			c.endCordon(c.nodes[1])
+		}
 		app.startBackfill(first)
 		app.awaitBackfill(first)
 		c.compact(first)
@@ -68,6 +76,22 @@ func TestHeldUpgrade(t *testing.T) {
 		app.cluster = restored
 		app.expectAnswers(n, app.want)
 	})
+}
+
+// endCordon checks that a node is still cordoned, and that it leads again afterwards.
+func (c *cluster) endCordon(n *fleet.Node) {
+	c.t.Helper()
+	await := func(cordoned bool) {
+		testkit.SucceedsSoon(c.t, func() error {
+			nodes := c.retry(n, "ClusterService/ListNodes", object{})["nodes"].([]any)
+			listed := nodes[slices.IndexFunc(nodes, func(node any) bool { return node.(object)["name"] == n.Name })].(object)
+			must(c.t, expect((listed["cordoned"] == true) == cordoned, "want cordoned to be %v: %v", cordoned, listed))
+			return expect((listed["shardsLed"] == nil) == cordoned, "only a cordoned node leads no shard: %v", listed)
+		})
+	}
+	await(true)
+	run(c.t, "", current.binary, "node", "uncordon", n.Name, "--target", n.API)
+	await(false)
 }
 
 func testHoldWithoutApps(c *cluster, old *release) {

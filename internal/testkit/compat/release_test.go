@@ -35,6 +35,9 @@ var releases = []*release{
 	{version: "0.7.0", commit: "f8b24b2b", clusterVersion: 7, edition: 2, suffix: "-dev"},
 }
 
+// newestRelease stays the same when -run selects other releases.
+var newestRelease = releases[len(releases)-1]
+
 // current is the working tree.
 var current = &release{version: version.Number(), clusterVersion: clusterversion.Latest}
 
@@ -62,6 +65,19 @@ func (r *release) hasCorrections() bool { return r.atLeast("0.5.0") }
 
 // hasSources reports whether the release can run a [kiosk].
 func (r *release) hasSources() bool { return r.atLeast("0.6.0") }
+
+// hasTimers reports whether the release can run an [outlet].
+func (r *release) hasTimers() bool { return r.atLeast("0.7.0") }
+
+// hasCordons reports whether the release can keep leaders off a node.
+func (r *release) hasCordons() bool { return r.atLeast("0.7.0") }
+
+// skipUnlessMixes skips a test of a cluster with both binaries if their nodes refuse each other.
+func (r *release) skipUnlessMixes(t *testing.T) {
+	if r.knowsVersion() && r != newestRelease {
+		t.Skip("the release is more than one minor version older than the working tree")
+	}
+}
 
 // reportedVersion is what the binary calls itself. Up to 0.5.0, a build in a clone has a Go pseudo-version.
 func (r *release) reportedVersion() string {

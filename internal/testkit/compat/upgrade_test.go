@@ -19,6 +19,7 @@ import (
 
 func TestRollingUpgrade(t *testing.T) {
 	eachUpgrade(t, func(t *testing.T, old *release) {
+		old.skipUnlessMixes(t)
 		var config []string
 		if old.seals() {
 			config = append(config, "archive: {seal_size: 64KiB}")
@@ -38,6 +39,16 @@ func TestRollingUpgrade(t *testing.T) {
 		useKiosk := func(*fleet.Node) {}
 		if old.hasSources() {
 			useKiosk = newKiosk(c, c.nodes[0]).round
+		}
+		useOutlet, finishOutlet := func(*fleet.Node) {}, func(*fleet.Node) {}
+		if old.hasTimers() {
+			o := newOutlet(c, c.nodes[0])
+			o.leavePending(c.nodes[0])
+			useOutlet = o.round
+			finishOutlet = func(n *fleet.Node) {
+				o.finish(n)
+				o.awaitFired(n, "due fired later")
+			}
 		}
 		replace, afterUpgrade := c.replace, func() {}
 		if old.seals() {
@@ -59,14 +70,17 @@ func TestRollingUpgrade(t *testing.T) {
 			c.awaitReportedVersions()
 			useMarket(c.nodes[step.node])
 			useKiosk(c.nodes[step.node])
+			useOutlet(c.nodes[step.node])
 			checkDepot(c.nodes[step.node])
 			counters.check(1)
 			c.awaitConsistencyChecks()
 			must(t, c.hasVersion(old.clusterVersion))
 		}
 		counters.check(1)
-		_, err := output("", current.binary, "node", "cordon", "1", "--target", c.nodes[0].API)
-		must(t, expect(strings.Contains(fmt.Sprint(err), "upgrade every node"), "cordon with an old node: %v", err))
+		if !old.hasCordons() {
+			_, err := output("", current.binary, "node", "cordon", "1", "--target", c.nodes[0].API)
+			must(t, expect(strings.Contains(fmt.Sprint(err), "upgrade every node"), "cordon with an old node: %v", err))
+		}
 		last := c.nodes[2]
 		if old.edition == 1 {
 			c.expectNoNewForms(c.nodes[0], last)
@@ -87,6 +101,7 @@ func TestRollingUpgrade(t *testing.T) {
 		finishMarket(last)
 		finishDepot(last)
 		useKiosk(last)
+		finishOutlet(last)
 		if old.hasApps() {
 			app.finish(last)
 		} else {
