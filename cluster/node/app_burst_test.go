@@ -16,6 +16,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/backup"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/storage/retention"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -121,7 +122,7 @@ func (c appCluster) sendIndexed(id, card string) indexedPayment {
 		json, held := appPayment(id, card, "s"), &entityv1.Case{}
 		res := c.send("pay", json)
 		c.must(c.service().Grains.Get(c.t.Context(), app.CaseGrain("pay/payment/"+id), held))
-		if app.Indexed(held.Opened) {
+		if eval.Indexed(held.Opened) {
 			return indexedPayment{json, card, res.Decisions[0]}
 		}
 		id += "+"

@@ -14,6 +14,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/decided"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/persistence/entry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -142,7 +143,7 @@ func (a *appWorkload) readDecisions() ([]journaledEvent, error) {
 		}
 	}
 	for _, o := range opens {
-		if app.Indexed(o.Open) {
+		if eval.Indexed(o.Open) {
 			a.world.count("indexed case")
 			o.Open, _ = app.Resolve(o.Open, records[fmt.Sprint(o.sender, " ", o.Seq)])
 		}

@@ -201,7 +201,7 @@ func newRun(q Query, p pass) *run {
 			r.held = append(r.held, nil)
 			continue
 		}
-		i := slices.IndexFunc(r.trainers, func(t *trainer) bool { return t.label == m.LabelID })
+		i := slices.IndexFunc(r.trainers, func(t *trainer) bool { return t.label.Id == m.LabelID })
 		if i < 0 {
 			i, r.trainers = len(r.trainers), append(r.trainers, newTrainer(&r.Query, v.Label(m.Label)))
 			r.trainers[i].byArrival = q.ByArrival()
@@ -295,7 +295,7 @@ func (r *run) decide(row *training.Row, lists *plan.Lists, history bool) *appv1.
 // learn offers a decided row to the trainers. Only the decision that was obeyed, if any, has stopped it or held it out.
 func (r *run) learn(row *training.Row, decision, obeyed *appv1.Decision) {
 	for _, t := range r.trainers {
-		t.add(r.Event, row, obeyed, r.Event.Decider.Probability(decision, t.label))
+		t.add(r.Event, row, obeyed, r.Event.Decider.Probability(decision, t.label.Id))
 	}
 }
 

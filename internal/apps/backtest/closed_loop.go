@@ -58,7 +58,7 @@ func (l *closedLoop) decide(open *training.Row) (*appv1.Decision, plan.Row) {
 	row.Assemble(event, event.AppendGrainKeys(nil, row.Values), l.entities.At(row.Time, l.series), lists)
 	decision := l.own.decide(&row, lists, false)
 	if decision.Stopped {
-		row.Changes, row.Adjusting = nil, nil
+		row.Changes, row.Received = nil, nil
 	}
 	l.count(&row, decision)
 	l.own.learn(&row, decision, decision)
@@ -84,12 +84,9 @@ func (l *closedLoop) count(row *training.Row, decision *appv1.Decision) {
 	for _, d := range l.deliveries(row, event) {
 		l.entities.Update(d.Key, d.Update)
 	}
-	for _, fact := range eval.Marks(row.Changes, false) {
-		l.schedule(row, fact, fact.Label)
-	}
-	for cause, adjustments := range eval.Adjusting(l.open.Event, row.Adjusting) {
-		event.Adjustments = adjustments
-		l.schedule(row, event, cause)
+	judgment := &pb.Judgment{Decision: decision, Values: event.Values}
+	for _, fact := range eval.Facts(l.open.Event, judgment, false, row.Received) {
+		l.schedule(row, fact.Effect, fact.Cause)
 	}
 }
 

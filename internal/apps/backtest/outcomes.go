@@ -212,7 +212,11 @@ func factOf(e *plan.Event, row *training.Row, decision *appv1.Decision) plan.Fac
 
 // schedule gives a key the adjustments of a row, and returns their size.
 func (o *outcomes) schedule(k *decidedKey, t *plan.Target, row *training.Row, own, stored plan.Fact) (size int) {
-	for cause, adjustments := range eval.Adjusting(o.Event, row.Adjusting) {
+	for _, fact := range eval.Facts(o.Event, nil, false, row.Received) {
+		cause, adjustments := fact.Cause, fact.Effect.Adjustments
+		if adjustments == nil { // no series of decisions takes marks
+			continue
+		}
 		own.Adjustments, stored.Adjustments = adjustments, adjustments
 		c := o.changeOf(t, row, own, stored)
 		c.time = max(row.Time, adjustments.Changes[0].Time)

@@ -17,13 +17,13 @@ import (
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 )
 
-// trainer plays the cases, the trainer and the model grain of one label, with event time as its clock.
+// trainer plays the trainer and the model grain of one label, with event time as its clock.
 type trainer struct {
-	app           string
-	plan          *plan.App
-	label, unless uint32
-	state         *pb.Trainer
-	held          *pb.Models
+	app   string
+	plan  *plan.App
+	label *plan.Label
+	state *pb.Trainer
+	held  *pb.Models
 	// pending has the labels that are not known yet.
 	pending   *labelQueue
 	byArrival bool
@@ -35,8 +35,8 @@ type trainer struct {
 func newTrainer(q *Query, label *plan.Label) *trainer {
 	v := q.App.Active
 	state := &pb.Trainer{Offline: true, WeighsYoung: true, AllowsForStops: true}
-	t := &trainer{app: v.Spec.App, label: label.Id, state: state,
-		held: &pb.Models{}, pending: newLabelQueue(q), plan: q.App, unless: label.UnlessID}
+	t := &trainer{app: v.Spec.App, label: label, state: state,
+		held: &pb.Models{}, pending: newLabelQueue(q), plan: q.App}
 	app.Configure(t, t.app, t.state, plan.Training(v.Spec, label.LabelSpec))
 	return t
 }
@@ -53,7 +53,7 @@ func (t *trainer) After(d time.Duration, msg proto.Message) uint64 {
 func (t *trainer) Send(_ string, msg proto.Message) {
 	switch msg := msg.(type) {
 	case *pb.Assess:
-		app.AssessOffline(t, t.plan, t.label, t.state, t.held)
+		app.AssessOffline(t, t.plan, t.label.Id, t.state, t.held)
 	case *pb.SetModels:
 		t.held.Models = msg.Models
 	case *fraudv1.Sampler:
@@ -93,39 +93,19 @@ func (t *trainer) advance(until, arrived int64, live bool) {
 
 // add offers a decided event, and schedules its labels. The decision is the one that was obeyed, or nil.
 func (t *trainer) add(event *plan.Event, row *training.Row, obeyed *appv1.Decision, probability float32) {
-	e := app.Evidence{Key: plan.CaseKey(t.app, event.Name, row.ID), Time: row.Time, Decision: obeyed}
+	e := eval.Evidence{Key: plan.CaseKey(t.app, event.Name, row.ID), Time: row.Time, Decision: obeyed}
 	if row.ID == "" {
 		e.Key += fmt.Sprint(row.Owner, " ", row.Seq)
 	}
 	weight := e.Preselect(t.held.Sampler, probability)
-	if weight > 0 {
-		e.Values = event.EncodeValues(row.Values, row.Precisions)
-		app.Offer(t, t.app, t.state, e.Unlabelled(probability, weight))
-	}
-	var own, unless *pb.Label
+	values := func() []byte { return event.EncodeValues(row.Values, row.Precisions) }
 	var due int64
-	for _, label := range row.Changes {
-		was, wasVoid := own.GetValue(), eval.IsVoid(own, unless)
-		switch label.Id {
-		case t.label:
-			own = label
-		case t.unless:
-			unless = label
+	for _, offer := range e.Offers(t.label, probability, weight, row.Changes, values) {
+		if offer.Cause == nil {
+			app.Offer(t, t.app, t.state, offer.Effect)
+		} else {
+			due = t.schedule(row, offer.Cause, offer.Effect, due)
 		}
-		switch void := eval.IsVoid(own, unless); {
-		case void == wasVoid || weight == 0 || obeyed.GetStopped():
-		case void:
-			due = t.schedule(row, label, e.Void(), due)
-		default:
-			due = t.schedule(row, label, e.Unlabelled(probability, weight), due)
-		}
-		if label.Id != t.label || !e.Reports(label, weight > 0, was) {
-			continue
-		}
-		if e.Values == nil {
-			e.Values = event.EncodeValues(row.Values, row.Precisions)
-		}
-		due = t.schedule(row, label, e.Labelled(label), due)
 	}
 }
 

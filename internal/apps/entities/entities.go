@@ -12,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -169,7 +170,7 @@ func States[S any, P decodable[S]](ctx context.Context, g *shardcall.Grains, kin
 // Resolve returns the event of a case, which may be nil. It reads that of an indexed case from the owner's history, and
 // returns nil if that no longer has it.
 func Resolve(ctx context.Context, g *shardcall.Grains, opened *pb.Open) (*pb.Open, error) {
-	if !app.Indexed(opened) {
+	if !eval.Indexed(opened) {
 		return opened, nil
 	}
 	r, err := Record(ctx, g, opened.Owner, opened.Seq)

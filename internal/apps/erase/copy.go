@@ -10,6 +10,7 @@ import (
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/persistence/entry"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -26,7 +27,7 @@ var indexedMethod = shardcall.NewPeek("granary.entity.v1/Indexed",
 			if err != nil {
 				return nil, err
 			}
-			if opened := state.(*pb.Case).Opened; app.Indexed(opened) || opened.GetCopyOf() != 0 {
+			if opened := state.(*pb.Case).Opened; eval.Indexed(opened) || opened.GetCopyOf() != 0 {
 				res.Keys = append(res.Keys, key)
 			}
 		}

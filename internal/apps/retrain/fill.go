@@ -11,8 +11,8 @@ import (
 	"github.com/granary-dev/granary/internal/apps/history"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/apps/training"
-	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
@@ -98,7 +98,7 @@ func (f *fill) compute(ctx context.Context, outdated []*fraudv1.Example) ([]*fra
 		if err != nil {
 			return nil, err
 		}
-		e := byID[exampleID{row.Time, app.ExampleID(q.Event.CaseOf(row.ID))}]
+		e := byID[exampleID{row.Time, eval.ExampleID(q.Event.CaseOf(row.ID))}]
 		if e == nil || row.Judgment == nil {
 			continue
 		}

@@ -3,13 +3,11 @@ package training
 import (
 	"cmp"
 	"context"
-	"math"
 	"slices"
 
 	"github.com/granary-dev/granary/internal/base/extsort"
 	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
-	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -108,7 +106,8 @@ func (c *computation) join(ctx context.Context) error {
 // nextGiven reads a label of byID.
 func nextGiven(r extsort.Record) *pb.Label {
 	label := &pb.Label{Time: r.NextInt(), Arrived: r.NextInt()}
-	_, _ = r.NextInt(), r.NextInt() // they only order the labels
+	owner, seq := r.NextInt(), r.NextInt()
+	label.Origin = max(1, uint32(owner^seq)) // without amounts, it only tells the values apart
 	label.Id, label.Name = uint32(r.NextInt()), r.NextText()
 	label.Untimed, label.Value, label.Imported = r.NextBool(), r.NextBool(), r.NextBool()
 	label.Amounts = pb.Amounts(r.NextInt())
@@ -119,19 +118,14 @@ func nextGiven(r extsort.Record) *pb.Label {
 	return label
 }
 
-// addLabels adds the changes of an event's labels to its row, and their marks to its entities. The labels are in order
-// of time.
+// addLabels adds an event's labels to its row, and their marks to its entities. The labels are in order of time.
 func (c *computation) addLabels(declared *plan.Event, o order, r extsort.Record, labels []*pb.Label) error {
-	changes := eval.Changes(labels, math.MinInt64)
 	arrivals := slices.Clone(labels)
 	slices.SortStableFunc(arrivals, func(a, b *pb.Label) int {
 		return cmp.Or(cmp.Compare(plan.KnownAt(a), plan.KnownAt(b)), cmp.Compare(a.Arrived, b.Arrived))
 	})
 	if c.WithLabels && c.isRow(declared, o) {
-		adjusting := slices.DeleteFunc(slices.Clone(arrivals), func(l *pb.Label) bool {
-			return !spec.Find(declared.Labels, l.Name).Adjusts && !spec.Voids(c.App.Active.Spec, l.Name)
-		})
-		c.record = appendLabels(appendLabels(c.rowRecord(o).Int(labelsPart), changes), adjusting)
+		c.record = appendLabels(c.rowRecord(o).Int(labelsPart), arrivals)
 		if err := c.byTime.Add(c.record); err != nil {
 			return err
 		}
@@ -145,25 +139,16 @@ func (c *computation) addLabels(declared *plan.Event, o order, r extsort.Record,
 		return err
 	}
 	var marks []contribution
-	addAdjustments := func(labels []*pb.Label, u use) {
-		for cause, adjustments := range eval.Adjusting(declared, labels) {
-			fact := plan.Fact{Adjustments: adjustments, Decision: judgment.GetDecision(), Values: judgment.GetValues()}
-			marks = append(marks, markOf(o, len(marks), fact, cause, u))
+	addMarks := func(labels []*pb.Label, u use) {
+		for _, fact := range eval.Facts(declared, judgment, stopped, labels) {
+			marks = append(marks, markOf(o, len(marks), fact.Effect, fact.Cause, u))
 		}
 	}
 	if c.uses.has(pastRow) {
-		for i, fact := range eval.Marks(changes, stopped) {
-			marks = append(marks, markOf(o, i, fact, fact.Label, pastSamples))
-		}
-		addAdjustments(labels, pastSamples)
+		addMarks(labels, pastSamples)
 	}
 	if c.uses.has(liveRow) || c.renews {
-		for i, label := range arrivals {
-			for _, fact := range eval.MarksOf(arrivals[:i+1], stopped) {
-				marks = append(marks, markOf(o, len(marks), fact, label, liveSamples))
-			}
-		}
-		addAdjustments(arrivals, liveSamples)
+		addMarks(arrivals, liveSamples)
 	}
 	if marks == nil {
 		return nil
@@ -220,15 +205,14 @@ func appendLabels(r extsort.Record, labels []*pb.Label) extsort.Record {
 
 // setLabels reads what [computation.addLabels] has written.
 func (c *computation) setLabels(row *Row, r extsort.Record) error {
-	for _, list := range []*[]*pb.Label{&row.Changes, &row.Adjusting} {
-		for r.NextBool() {
-			label := &pb.Label{}
-			if err := label.UnmarshalVT([]byte(r.NextText())); err != nil {
-				return err
-			}
-			*list = append(*list, label)
+	for r.NextBool() {
+		label := &pb.Label{}
+		if err := label.UnmarshalVT([]byte(r.NextText())); err != nil {
+			return err
 		}
+		row.Received = append(row.Received, label)
 	}
+	row.Changes = eval.Timeline(row.Received)
 	c.setLatestLabels(row)
 	return nil
 }

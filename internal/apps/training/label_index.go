@@ -3,7 +3,6 @@ package training
 import (
 	"context"
 	"iter"
-	"math"
 
 	"github.com/granary-dev/granary/internal/base/extsort"
 	"github.com/granary-dev/granary/internal/kinds/app/eval"
@@ -83,7 +82,7 @@ func (x *LabelIndex) Row(e Event, at int64) (*Row, error) {
 	if err != nil {
 		return nil, err
 	}
-	row.Changes = eval.Changes(withRowLabels(given, c.Event, e.RowLabels, e.Arrived), math.MinInt64)
+	row.Changes = eval.Timeline(withRowLabels(given, c.Event, e.RowLabels, e.Arrived))
 	c.setLatestLabels(row)
 	return row, nil
 }

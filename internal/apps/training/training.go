@@ -75,8 +75,8 @@ type Row struct {
 	ID string
 	// Labels has the latest value of each of [plan.Event.Labels], or nil. Changes has the values that they took, in order.
 	Labels, Changes []*pb.Label
-	// Adjusting has all values of the labels that adjust a series, in order of arrival.
-	Adjusting []*pb.Label
+	// Received has all values that other events have given, in order of arrival.
+	Received []*pb.Label
 	// Lives has, for each role whose entity has a time to live, the journal time at which the key's life began.
 	// [Query.RowsOf] sets it only with ByArrival, for the entities of selected features that count decisions.
 	Lives map[string]int64

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
@@ -48,7 +49,9 @@ func forwardedCopy(t *grains.Turn, l *pb.Label) *pb.Label {
 }
 
 func indexOfForwarded(s *pb.Case, l *pb.Label) int {
-	return slices.IndexFunc(s.Forwarded, func(f *pb.Labelling) bool { return f.Label.Id == l.Id && sameLabel(f.Label, l) })
+	return slices.IndexFunc(s.Forwarded, func(f *pb.Labelling) bool {
+		return f.Label.Id == l.Id && eval.SameLabel(f.Label, l)
+	})
 }
 
 // labelOrClaim is the handler of labels from version 4 on.
@@ -63,7 +66,7 @@ func labelOrClaim(t *grains.Turn, s *pb.Case, e *pb.Label) error {
 	}
 	if e.Via != 0 { // the alias may have moved the label away and back
 		s.Retractions = slices.DeleteFunc(s.Retractions, func(r *pb.WaitingRetraction) bool {
-			return r.Label.GetId() == e.Id && sameLabel(r.Label, e)
+			return r.Label.GetId() == e.Id && eval.SameLabel(r.Label, e)
 		})
 	}
 	return datedLabel(t, s, e)
@@ -184,10 +187,9 @@ func recallLabel(t *grains.Turn, s *pb.Case) *pb.Label {
 // takeWaitingLabel removes a label that has preceded the claim. It returns nil if there is none.
 func takeWaitingLabel(t *grains.Turn, s *pb.Case) *pb.Label {
 	for _, v := range s.Verdicts {
-		received := receivedBy(v)
-		for i, l := range received {
+		for i, l := range eval.Received(v) {
 			if destination(t, s, l) != "" {
-				replaceReceived(t, s, v, slices.Delete(slices.Clone(received), i, i+1))
+				labelsOf(t, s).Remove(v, i)
 				dropUnused(t, s)
 				return l
 			}

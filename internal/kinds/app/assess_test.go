@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/grains/grainstest"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -42,7 +43,7 @@ func TestModelIsOffWhileItsLabelsAreRetracted(t *testing.T) {
 	key := c.saleType().Decider.Models[0].Key
 	grain := LearnerKind + "/" + key
 	label := func(from int) { // just enough for a training
-		for id := from; id < from+10*learner.MinPositives; id++ {
+		for id := from; id < from+10*eval.Learner.MinPositives; id++ {
 			c.decideSale(fmt.Sprint(id))
 			c.labelSale(fmt.Sprint(id), id%10 == 0, 1)
 		}
@@ -81,15 +82,17 @@ func TestModelIsOffWhileItsLabelsAreRetracted(t *testing.T) {
 
 func TestWithdrawnExamplesLeaveTheSamples(t *testing.T) {
 	for _, test := range []struct {
-		setting string
-		message func(Evidence) *pb.Withdraw
-		events  int
-	}{{"stops: []", Evidence.Retracted, 0}, {"stops: []", Evidence.LabelRetracted, 1}, {"", Evidence.LabelRetracted, 0}} {
+		setting   string
+		labelOnly bool
+		events    int
+	}{{"stops: []", false, 0}, {"stops: []", true, 1}, {"", false, 0}} {
 		c, sample := newStoppingShop(t, test.setting)
 		decision := c.decideSale("1").Judgment.Decision
 		c.labelSale("1", false, 1)
 		c.labelSale("1", true, 2)
-		e := test.message(Evidence{Key: "shop/sale/1", Time: sample().Frauds[0].AtMicros, Decision: decision})
+		example := &fraudv1.Example{Id: eval.ExampleID("shop/sale/1", 0), AtMicros: sample().Frauds[0].AtMicros,
+			Stopped: decision.Stopped}
+		e := &pb.Withdraw{Example: example, LabelOnly: test.labelOnly}
 		for range 2 {
 			c.publish(LearnerKind+"/"+c.saleType().Decider.Models[0].Key, grainstest.Event{Message: e})
 		}

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -42,7 +43,7 @@ func borrowing[E, V proto.Message](handle func(*grains.Turn, *pb.Case, E, V) err
 		if err != nil {
 			return err
 		}
-		if seq != 0 && !Indexed(opened) {
+		if seq != 0 && !eval.Indexed(opened) {
 			opened.CopyOf = seq
 		}
 		return finishTurn(t, s)
@@ -60,7 +61,7 @@ func finishTurn(t *grains.Turn, s *pb.Case) error {
 		return nil
 	}
 	s.Remnant = nil // the labels of the id belong to its new event
-	if Indexed(s.Opened) {
+	if eval.Indexed(s.Opened) {
 		return nil
 	}
 	if len(s.Retractions) > 0 && s.FetchReminder == 0 {
@@ -69,27 +70,15 @@ func finishTurn(t *grains.Turn, s *pb.Case) error {
 			return err
 		}
 	}
-	reviseMarks(t, s)
-	for _, v := range s.Verdicts {
-		if len(v.Received) > 0 && len(v.Waiting) == 0 {
-			countAmount(t, s, v)
-		}
-		adjust(t, s, v)
-	}
-	if o := s.Opened; o.CopyOf != 0 && !needsCopy(s) {
-		o.Seq, o.CopyOf, o.Stopped = o.CopyOf, 0, wasStopped(s)
+	labels := labelsOf(t, s)
+	labels.Finish()
+	// A label restarts the idle time of its case, which may then outlive the owner's record.
+	needsCopy := s.FetchReminder != 0 || s.Flag != nil
+	if o := s.Opened; o.CopyOf != 0 && !needsCopy && !labels.HasMarked() {
+		o.Seq, o.CopyOf, o.Stopped = o.CopyOf, 0, labels.Stopped()
 		o.Event, o.Time, o.Judgment = nil, 0, nil
 	}
 	return nil
-}
-
-// needsCopy also covers a review and a label that counts in features. A label restarts the idle time of its case, which
-// may then outlive the owner's record, and only the event can take the label back.
-func needsCopy(s *pb.Case) bool {
-	isMarked := func(v *pb.Verdict) bool {
-		return len(sentMarks(s, v)) > 0 || v.Adjusted != nil || v.Voiding.GetAdjusted() != nil
-	}
-	return s.FetchReminder != 0 || s.Flag != nil || slices.ContainsFunc(s.Verdicts, isMarked)
 }
 
 // labelAndFetch also fetches for a value that leaves the latest one as it is, because it may revise marks or amounts.
@@ -98,7 +87,7 @@ func labelAndFetch(t *grains.Turn, s *pb.Case, e *pb.Label) error {
 	if err != nil {
 		return err
 	}
-	if v := verdictOf(s, e.Id, e.Item); v.Open && len(v.Received) > 0 && Indexed(s.Opened) {
+	if v := labelsOf(t, s).Verdict(e.Id, e.Item); v.Open && len(v.Received) > 0 && eval.Indexed(s.Opened) {
 		requestEvent(t, s)
 	}
 	return nil
@@ -127,7 +116,7 @@ func hasUsedEvent(v *pb.Verdict) bool {
 }
 
 func retractionWaits(s *pb.Case) bool {
-	return len(s.Retractions) > 0 || Indexed(s.Opened) && slices.ContainsFunc(s.Verdicts, hasUsedEvent)
+	return len(s.Retractions) > 0 || eval.Indexed(s.Opened) && slices.ContainsFunc(s.Verdicts, hasUsedEvent)
 }
 
 func retractCaseOrWait(t *grains.Turn, s *pb.Case, e *pb.RetractCase) error {

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -114,12 +115,12 @@ func encode(t *testing.T, m proto.Message) []byte {
 // record returns a message, and the value that its turn has journaled.
 func (j *caseJournal) record(event *pb.Open) (message, value proto.Message) {
 	switch n := j.IntN(40); {
-	case n < 18 || j.floods && j.state.Opened != nil && !Indexed(j.state.Opened):
+	case n < 18 || j.floods && j.state.Opened != nil && !eval.Indexed(j.state.Opened):
 		j.labels = append(j.labels, j.label())
 		return j.labels[len(j.labels)-1], nil
 	case n < 24:
 		return j.open(event)
-	case n < 29 && Indexed(j.state.Opened):
+	case n < 29 && eval.Indexed(j.state.Opened):
 		fetched := &pb.Fetched{Open: j.events[j.state.Opened.Arrived%2]}
 		if j.oneIn(10) {
 			fetched = &pb.Fetched{Gone: true}

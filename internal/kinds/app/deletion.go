@@ -155,16 +155,16 @@ func restoreCase(t *grains.Turn, s, e *pb.Case) error {
 	}
 	later := s.Verdicts
 	s.Opened, s.Verdicts, s.Repeats, s.Flag, s.Retracted = e.Opened, e.Verdicts, e.Repeats, e.Flag, e.Retracted
-	if Indexed(s.Opened) { // the deletion has ended its fetch
+	if eval.Indexed(s.Opened) { // the deletion has ended its fetch
 		for _, v := range s.Verdicts {
-			applyLabel(t, s, v)
+			labelsOf(t, s).Apply(v)
 		}
 	} else {
 		applyWaiting(t, s)
 	}
 	for _, v := range later {
 		countMismatch(t, v.Label, -1)
-		for _, l := range receivedBy(v) {
+		for _, l := range eval.Received(v) {
 			if err := label(t, s, l); err != nil {
 				return err
 			}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/base/retry"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/persistence/entry"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -20,13 +21,7 @@ const (
 	fetchedFor   = 10 * time.Minute
 
 	firstFetch, lastFetch = 100 * time.Millisecond, time.Minute
-
-	// maxWaiting changes of each label bound the effects of the turn that applies them.
-	maxWaiting = 8
 )
-
-// Indexed reports whether an Open, which may be nil, has only the position of its event.
-func Indexed(e *pb.Open) bool { return e.GetSeq() != 0 }
 
 // Resolve returns an indexed event as its record has it. It returns nil for no record, or that of another event: the
 // owner was deleted, and has used the seq again.
@@ -46,17 +41,9 @@ func ResolveStored(indexed *pb.Open, r *entry.Record) (*pb.Open, error) {
 		Time: time.UnixMicro(r.Time)})
 }
 
-// awaitEvent queues each change of a label, because past reads and training sets see when it had which value.
-func awaitEvent(t *grains.Turn, s *pb.Case, v *pb.Verdict) {
-	if n := len(v.Waiting); n == 0 || v.Waiting[n-1].Value != v.Latest.Value {
-		v.Waiting = append(v.Waiting[max(0, n-maxWaiting+1):], v.Latest)
-	}
-	requestEvent(t, s)
-}
-
 // requestEvent causes a later turn in which the case has its event.
 func requestEvent(t *grains.Turn, s *pb.Case) {
-	if s.FetchReminder == 0 && Indexed(s.Opened) {
+	if s.FetchReminder == 0 && eval.Indexed(s.Opened) {
 		sendFetch(t, s, 0)
 	} else if s.FetchReminder == 0 {
 		s.FetchReminder = t.After(0, &pb.FetchDue{})
@@ -71,7 +58,7 @@ func sendFetch(t *grains.Turn, s *pb.Case, attempts uint32) {
 }
 
 func fetchDue(t *grains.Turn, s *pb.Case, e *pb.FetchDue) error {
-	if s.FetchReminder != 0 && Indexed(s.Opened) {
+	if s.FetchReminder != 0 && eval.Indexed(s.Opened) {
 		sendFetch(t, s, e.Attempts)
 	} else if s.FetchReminder != 0 {
 		applyWaiting(t, s)
@@ -105,7 +92,7 @@ func fetched(t *grains.Turn, s *pb.Case, _ *pb.Fetch, result *pb.Fetched) error 
 		fill(t, s, result.Open)
 	case result.Gone: // the labels start over, as those of an unknown event
 		for _, v := range s.Verdicts {
-			retracts := func(r *pb.WaitingRetraction) bool { return r.Label != nil && sameLabel(r.Label, v.Latest) }
+			retracts := func(r *pb.WaitingRetraction) bool { return r.Label != nil && eval.SameLabel(r.Label, v.Latest) }
 			if v.Latest != nil && !slices.ContainsFunc(s.Retractions, retracts) {
 				t.Send(t.Grain().String(), v.Latest)
 			}
@@ -121,7 +108,7 @@ func keepCopy(t *grains.Turn, s *pb.Case, e *pb.Fetched) error {
 	switch {
 	case t.Seq() == 1: // the case was deleted while the copy was on the way
 		t.Delete()
-	case Indexed(s.Opened) && s.Opened.Owner == e.Open.GetOwner() && s.Opened.Arrived == e.Open.GetArrived():
+	case eval.Indexed(s.Opened) && s.Opened.Owner == e.Open.GetOwner() && s.Opened.Arrived == e.Open.GetArrived():
 		fill(t, s, e.Open)
 	}
 	return nil
@@ -156,22 +143,10 @@ func cancelFetch(t *grains.Turn, s *pb.Case) {
 	}
 }
 
-// applyWaiting takes several turns for a list with many labels.
 func applyWaiting(t *grains.Turn, s *pb.Case) {
 	cancelFetch(t, s)
-	applied := 0
-	for _, v := range s.Verdicts {
-		latest, waiting := v.Latest, v.Waiting
-		applied += len(waiting)
-		if applied > labelsPerTurn && s.Opened.Event.GetRanked() != nil {
-			s.FetchReminder = t.After(0, &pb.FetchDue{})
-			return
-		}
-		v.Waiting = nil
-		for _, change := range waiting {
-			v.Latest = change
-			applyLabel(t, s, v)
-		}
-		v.Latest = latest
+	done := labelsOf(t, s).ApplyWaiting()
+	if !done {
+		s.FetchReminder = t.After(0, &pb.FetchDue{})
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/grains/grainstest"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
@@ -29,7 +30,7 @@ func (c memoryCluster) saleCase(id string) *pb.Case {
 func TestCaseFetchesItsEventForALabel(t *testing.T) {
 	c := newIndexingCluster(t, decidingShop)
 	want := c.decideSale("late").Judgment
-	if first, late := c.saleCase("first").Opened, c.saleCase("late").Opened; Indexed(first) || !Indexed(late) ||
+	if first, late := c.saleCase("first").Opened, c.saleCase("late").Opened; eval.Indexed(first) || !eval.Indexed(late) ||
 		late.Event != nil || late.Judgment != nil {
 		t.Fatalf("only the flagged sale needs a copy: %v, %v", first, late)
 	}

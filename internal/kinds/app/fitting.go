@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/learn"
 	"github.com/granary-dev/granary/internal/kinds/learn/boost"
@@ -29,7 +30,7 @@ const (
 func fitsTurn(s *pb.Trainer) bool {
 	work := 0
 	for _, m := range s.Training.GetModels() {
-		work += len(m.Columns)*binningTrees + (len(m.Columns)+rowInputs)*learner.Trees.Trees
+		work += len(m.Columns)*binningTrees + (len(m.Columns)+rowInputs)*eval.Learner.Trees.Trees
 	}
 	return work*(len(s.Sample.Charges)+len(s.Sample.Frauds)+len(s.Sample.Retained)) <= turnWork
 }
@@ -78,7 +79,7 @@ func noLookups(string, *pb.Fit) []grains.Lookup { return nil }
 // unfinished returns the first model that lacks trees, or nil.
 func unfinished(f *pb.Fitting) *pb.FittingModel {
 	for _, m := range f.Models {
-		if len(m.Trees.GetRoots()) < learner.Trees.Trees {
+		if len(m.Trees.GetRoots()) < eval.Learner.Trees.Trees {
 			return m
 		}
 	}
@@ -96,7 +97,7 @@ func fitNext(_ *grains.Reader, s *pb.Trainer, _ *pb.Fit) (*pb.Fitted, error) {
 		}
 		return next, nil
 	}
-	m, rows, params := unfinished(f), make([]boost.Row, len(f.Weights)), learner.Trees
+	m, rows, params := unfinished(f), make([]boost.Row, len(f.Weights)), eval.Learner.Trees
 	for i, weight := range f.Weights {
 		rows[i] = boost.Row{Positive: i < int(f.Positives), Weight: weight}
 	}

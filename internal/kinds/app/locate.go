@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -46,7 +47,7 @@ func (r *router) index(id string) {
 		if l.Fact {
 			continue
 		}
-		evidence := Evidence{Key: plan.CaseKey(appRef(r.Key()).Key, event.Name, id), Time: r.stored.Time,
+		evidence := eval.Evidence{Key: plan.CaseKey(appRef(r.Key()).Key, event.Name, id), Time: r.stored.Time,
 			Decision: routing.Judgment.Decision}
 		l.Weight = evidence.Preselect(samplerOf(r.Reader, l.Label), l.Probability)
 		routing.Indexed = routing.Indexed && l.Weight == 0

@@ -1,25 +1,14 @@
 package app
 
 import (
-	"maps"
-	"slices"
-	"strconv"
-
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 // A gateway makes a list and sends it with its event, so no turn reads the items. All its items share one case.
-
-const (
-	// maxItemLabels is how many labels one version expects for a list. It bounds the offers of a case, and the labels that
-	// it keeps for items that its list lacks, or that precede the list.
-	maxItemLabels = spec.MaxLabels * plan.MaxLimit
-	// labelsPerTurn of a list's labels fit in a turn's effects, beside those offers.
-	labelsPerTurn = 24
-)
 
 // rankingLookups names the samplers of the items' labels.
 func rankingLookups(key string, p *plan.App, stored *pb.Event) (lookups []grains.Lookup) {
@@ -44,33 +33,11 @@ func (r *router) routeRanking(id string) {
 	routing.Preselected, routing.Indexed = true, r.isWhole()
 	for _, l := range routing.Expected {
 		if l.Item != 0 {
-			evidence := Evidence{Key: exampleKey(key, l.Item), Time: r.stored.Time}
+			evidence := eval.EvidenceOf(key, l.Item, &pb.Open{Time: r.stored.Time})
 			l.Weight = evidence.Preselect(samplerOf(r.Reader, l.Label), l.Probability)
 			routing.Indexed = routing.Indexed && l.Weight == 0
 		}
 	}
-}
-
-// exampleKey returns the key under which a trainer knows the event of a case, or one of its items.
-func exampleKey(caseKey string, item uint64) string {
-	if item == 0 {
-		return caseKey
-	}
-	return caseKey + "/" + strconv.FormatUint(item, 16)
-}
-
-// subjectOf returns what an open verdict is about: the event of its case, or one of the items in its list.
-func subjectOf(s *pb.Case, v *pb.Verdict) *pb.Open {
-	o := s.Opened
-	if v.Item == 0 {
-		return o
-	}
-	index := plan.ShownIndex(o.Event.Ranked.Ranking, v.Item)
-	item := &pb.Open{Event: plan.Shown(o.Event, index), Time: o.Time, Arrived: o.Arrived, Owner: o.Owner}
-	if !o.Event.Ranked.Ranking.Items[index].Pinned { // without its values, no trainer gets it
-		item.Judgment = plan.ShownJudgment(o.Event.Ranked, index)
-	}
-	return item
 }
 
 func hasRoomFor(s *pb.Case, label *pb.Label) bool {
@@ -82,21 +49,7 @@ func hasRoomFor(s *pb.Case, label *pb.Label) bool {
 			unshown++
 		}
 	}
-	return unshown < maxItemLabels
-}
-
-// matchItems takes the items' labels that have preceded their list out of the mismatches, with one send per label.
-func matchItems(t *grains.Turn, s *pb.Case, expected []*pb.Expected) {
-	counts := map[uint32]int64{}
-	for _, v := range s.Verdicts {
-		opens := func(l *pb.Expected) bool { return l.Label == v.Label && l.Item == v.Item }
-		if v.Item != 0 && !v.Open && slices.ContainsFunc(expected, opens) {
-			counts[v.Label]++
-		}
-	}
-	for _, label := range slices.Sorted(maps.Keys(counts)) {
-		countMismatch(t, label, -counts[label])
-	}
+	return unshown < eval.MaxItemLabels
 }
 
 func listCount(e *pb.Event) *pb.ListCount {
@@ -116,12 +69,6 @@ func (v ownerVersion) countList(t *grains.Turn, e *pb.Event) {
 	if v >= correctable && e.Ranked.Unit != 0 { // an earlier release would drop it from the tally
 		count.Units, count.ListsWithUnit = []uint32{e.Ranked.Unit}, 1
 	}
-	sendListCount(t, count)
-}
-
-func countListLabel(t *grains.Turn, e *pb.Event, change *pb.LabelCount) {
-	count := listCount(e)
-	count.Labels = []*pb.LabelCount{change}
 	sendListCount(t, count)
 }
 

@@ -42,8 +42,8 @@ func closeWithRemnant(t *grains.Turn, s *pb.Case, e *pb.Close) error {
 func passOnRemnant(t *grains.Turn, s *pb.Case, r *pb.Remnant) {
 	r.Labels = slices.DeleteFunc(r.Labels, func(l *pb.RemnantLabel) bool { return len(l.Deliveries) == 0 })
 	for _, l := range r.Labels {
-		v := verdictOf(s, l.Id, 0)
-		for _, value := range receivedBy(v) {
+		v := labelsOf(t, s).Verdict(l.Id, 0)
+		for _, value := range eval.Received(v) {
 			l.Received = append(l.Received, &pb.Label{Value: value.Value, Time: value.Time, Untimed: value.Untimed,
 				Arrived: value.Arrived, Imported: value.Imported})
 		}
@@ -76,13 +76,13 @@ func keepRemnant(t *grains.Turn, s *pb.Case, e *pb.Remnant) error {
 	return nil
 }
 
-// adjustRemnant is [adjust] for a case without its event.
+// adjustRemnant is [eval.Case.Finish] for a case without its event.
 func adjustRemnant(t *grains.Turn, s *pb.Case) {
 	for _, l := range s.Remnant.GetLabels() {
 		received := l.Received
 		for _, v := range s.Verdicts {
 			if v.Label == l.Id {
-				received = slices.Concat(received, receivedBy(v))
+				received = slices.Concat(received, eval.Received(v))
 			}
 		}
 		wanted := eval.Adjustments(received)

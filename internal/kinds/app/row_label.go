@@ -1,10 +1,6 @@
 package app
 
 import (
-	"slices"
-
-	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -42,42 +38,4 @@ func retractedCount(s *pb.Entity, e *pb.RetractEvent) *pb.Count {
 		}
 	}
 	return count
-}
-
-func takeRowLabel(s *pb.Case, v *pb.Verdict, given []*pb.RowLabel, counted bool) {
-	i := slices.IndexFunc(given, func(l *pb.RowLabel) bool { return l.Id == v.Label })
-	if i < 0 {
-		return
-	}
-	label := plan.LabelOfRow(given[i], v.Label, s.Opened.Arrived)
-	noteReceived(s, v, label)
-	if plan.Replaces(label, v.Latest) {
-		v.Latest = label
-	}
-	if counted {
-		v.CountedFalse, v.Applied = true, new(false)
-	}
-}
-
-// dropRowLabel follows the retraction of the row. Its other labels wait for the next event with the id.
-func dropRowLabel(s *pb.Case, v *pb.Verdict) {
-	isOwn := func(l *pb.Label) bool { return plan.IsLabelOfRow(l, s.Opened.Arrived) }
-	if slices.ContainsFunc(receivedBy(v), isOwn) {
-		setReceived(v, slices.DeleteFunc(slices.Clone(receivedBy(v)), isOwn))
-	}
-	v.CountedFalse = false
-}
-
-// forgetRowLabel follows the retraction of a label alone. If a row held it, the owner no longer counts it as false.
-func forgetRowLabel(t *grains.Turn, s *pb.Case, v *pb.Verdict, retracted *pb.Label) {
-	if next := s.Successor; next != nil && plan.IsLabelOfRow(retracted, next.Arrived) {
-		next.RowLabels = slices.DeleteFunc(next.RowLabels, func(l *pb.RowLabel) bool { return l.Id == v.Label })
-	}
-	if !v.CountedFalse || !plan.IsLabelOfRow(retracted, s.Opened.GetArrived()) {
-		return
-	}
-	v.CountedFalse = false
-	if v.Applied != nil { // the case has counted only its difference from false
-		countLabel(t, s.Opened, &pb.Verdict{Label: v.Label}, retracted)
-	}
 }

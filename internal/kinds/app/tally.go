@@ -6,7 +6,6 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/tally"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -70,35 +69,6 @@ func countOf(event string, at int64, d *appv1.Decision) *pb.Count {
 		Decision: &appv1.Decision{Outcome: d.Outcome, Rule: d.Rule, Version: d.Version, Scores: d.Scores,
 			Shadow: d.Shadow, Matched: d.Matched, Failed: d.Failed, Unavailable: d.Unavailable, Listed: d.Listed,
 			Stopped: d.Stopped, Holdout: d.Holdout, Untrained: d.Untrained}}
-}
-
-// countLabel precedes the turn's change of the applied value to the next one, which may be nil.
-func countLabel(t *grains.Turn, opened *pb.Open, v *pb.Verdict, next *pb.Label) {
-	if opened.Judgment == nil && opened.Event.GetRanked() == nil || v.OldestSeries != 0 {
-		return
-	}
-	change := &pb.LabelCount{Label: v.Label}
-	add := func(value *bool, n int64) {
-		switch {
-		case value != nil && *value:
-			change.Positives += n
-		case value != nil, v.CountedFalse:
-			change.Negatives += n
-		}
-	}
-	add(eval.ValueOf(next), 1)
-	add(v.Applied, -1)
-	if opened.Event.Ranked != nil {
-		change.Amount = takeAmountChange(v)
-		countListLabel(t, opened.Event, change)
-		return
-	}
-	count := countOf(opened.Event.Type, opened.Time, opened.Judgment.Decision)
-	count.Change = change
-	if v.Dated && next != nil && !next.Untimed { // earlier versions of the case replay without the field
-		count.LabelDay = next.Time / tally.DayMicros
-	}
-	t.Send(tallyOf(t.Grain()), count)
 }
 
 // countMismatch takes the turn of a case.

@@ -8,10 +8,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/rollout"
 	"github.com/granary-dev/granary/internal/kinds/learn"
-	"github.com/granary-dev/granary/internal/kinds/learn/boost"
 	"github.com/granary-dev/granary/internal/kinds/learn/trees"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
@@ -101,14 +101,9 @@ var models = grains.Kind[*pb.Models]{
 // ModelGrain returns the grain with a key from [plan.LabelKey] or [plan.ModelKey].
 func ModelGrain(key string) string { return ModelKind + "/" + key }
 
-var learner = learn.Learner{
-	MaxExamples: 8000, MaxPositives: 3000, MinPositives: 30, MinNegatives: 200, AwaitPause: true,
-	Trees: boost.Params{Trees: 70, Depth: 4, LearningRate: 0.15, L2: 1, MinGain: 1.5, MinRows: 15, InputShare: 0.35},
-}
-
 // Selector returns the part of a trainer's logic that chooses and weighs its examples. It does not modify the state.
 func Selector(s *pb.Trainer) *learn.Learner {
-	l := learner
+	l := eval.Learner
 	l.WeighYoung, l.DeferDrifting, l.KeepStops = s.WeighsYoung, s.AllowsForStops, s.AllowsForStops
 	if s.InputsVersion != 0 {
 		l.Usable = func(e *fraudv1.Example) bool { return hasInputs(s, e) }

@@ -6,14 +6,6 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// Retracted returns the message that takes the event out of a trainer's samples.
-func (e Evidence) Retracted() *pb.Withdraw { return &pb.Withdraw{Example: e.example()} }
-
-// LabelRetracted returns the message that makes the event unlabelled again. A stopped event is then no example.
-func (e Evidence) LabelRetracted() *pb.Withdraw {
-	return &pb.Withdraw{Example: e.example(), LabelOnly: !e.Decision.GetStopped()}
-}
-
 func withdraw(t *grains.Turn, s *pb.Trainer, e *pb.Withdraw) error {
 	rollout.Start(s)
 	l := Learner(t.Key(), s)

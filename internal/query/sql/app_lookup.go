@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/internal/apps/locate"
 	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	appplan "github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/wire"
 	"github.com/granary-dev/granary/internal/query/scan"
@@ -152,7 +153,7 @@ func (s storedEvents) locateID(r *read, id string) location {
 		l.locator = nil
 	} else if open != nil {
 		at = location{open.Owner, scan.Interval{From: open.Arrived, To: open.Arrived + 1}}
-		if s.decisions && !app.Indexed(open) && !s.decidedAt(ctx, at, id) {
+		if s.decisions && !eval.Indexed(open) && !s.decidedAt(ctx, at, id) {
 			at.time.To = 0 // a Recheck has the decision
 		}
 	}

@@ -2,8 +2,6 @@ package eval
 
 import (
 	"cmp"
-	"iter"
-	"math"
 	"slices"
 
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -82,37 +80,48 @@ func Difference(from, to []*pb.Adjustment) (changes []*pb.Adjustment) {
 	return slices.DeleteFunc(changes, func(c *pb.Adjustment) bool { return c.Truth == 0 && c.Amount == 0 })
 }
 
-// Adjusting yields each label of an event that changes its adjustments, if they arrive in this order, with the change.
-// The change is for all series.
-func Adjusting(e *plan.Event, labels []*pb.Label) iter.Seq2[*pb.Label, *pb.Adjustments] {
-	return func(yield func(*pb.Label, *pb.Adjustments) bool) {
-		for _, declared := range e.Labels {
-			if declared.Adjusts && !yieldAdjusting(declared, labels, yield) {
-				return
-			}
+// voids returns how [IsVoid] changes over time. It takes all values of the two labels, in order of arrival.
+func voids(own, unless []*pb.Label) []*pb.Adjustment {
+	var first *pb.Label
+	if len(own) > 0 {
+		first = inOrderOfTime(own)[0]
+	}
+	var changes []*pb.Adjustment
+	var void int32
+	for _, change := range Adjustments(unless) {
+		if first == nil || change.Time < first.Time {
+			changes = append(changes, &pb.Adjustment{Time: change.Time, Untimed: change.Untimed, Truth: change.Truth})
+			void += change.Truth
 		}
 	}
+	if first != nil {
+		changes = append(changes, &pb.Adjustment{Time: first.Time, Untimed: first.Untimed, Truth: -void})
+	}
+	return Difference(nil, changes)
 }
 
-func yieldAdjusting(declared *plan.Label, labels []*pb.Label, yield func(*pb.Label, *pb.Adjustments) bool) bool {
-	var own, unless []*pb.Label
-	var sent [2][]*pb.Adjustment
-	for _, l := range labels {
-		switch l.Id {
-		case declared.Id:
-			own = append(own, l)
-		case declared.UnlessID:
-			unless = append(unless, l)
-		default:
-			continue
-		}
-		for i, wanted := range [...][]*pb.Adjustment{Adjustments(own), Voids(own, unless)} {
-			a := &pb.Adjustments{Label: declared.Id, Through: math.MaxInt64, Changes: Difference(sent[i], wanted), Void: i == 1}
-			if len(a.Changes) > 0 && !yield(l, a) {
-				return false
-			}
-			sent[i] = wanted
-		}
+// netAmounts returns how the total of a label changes, if it is 0 while another label is true. It takes the
+// [Adjustments] of both.
+func netAmounts(own, unless []*pb.Adjustment) []*pb.Adjustment {
+	var both []*pb.Adjustment
+	for _, a := range own {
+		both = append(both, &pb.Adjustment{Time: a.Time, Untimed: a.Untimed, Amount: a.Amount})
 	}
-	return true
+	for _, a := range unless {
+		both = append(both, &pb.Adjustment{Time: a.Time, Untimed: a.Untimed, Truth: a.Truth})
+	}
+	changes := Difference(nil, both)
+	var total, net int64
+	var truth int32
+	for _, a := range changes {
+		total += a.Amount
+		truth += a.Truth
+		next := total
+		if truth > 0 {
+			next = 0
+		}
+		a.Truth, a.Amount = 0, next-net
+		net = next
+	}
+	return Difference(nil, changes)
 }

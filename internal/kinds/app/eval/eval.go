@@ -1,6 +1,6 @@
 // Package eval has the rules that every driver of an app shares: how a row is assembled, when a key expires, and what a
-// changed label does. Live decisions, rankings, previews, training sets, backtests and app tests differ only in where
-// they keep the entities.
+// changed label does. Live decisions, rankings, previews, training sets and backtests differ only in where they keep
+// the entities.
 //
 // Invariant: the same events and labels, arriving at the same times, give the same rows in every driver.
 package eval

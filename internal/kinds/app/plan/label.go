@@ -3,6 +3,7 @@ package plan
 import (
 	"cmp"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -33,16 +34,32 @@ type Label struct {
 	Adjusts bool
 	// UnlessID is the id of the label that its unless names, or 0.
 	UnlessID uint32
+	// amountsUnless is as in [pb.Expected].
+	amountsUnless []uint32
 }
 
 func newLabel(version *pb.Version, index int) *Label {
 	declared := version.Spec.Labels[index]
 	l := &Label{LabelSpec: declared, LabelVersion: version.Labels[index]}
 	l.Adjusts = spec.Adjusts(version.Spec, l.Name)
+	idOf := func(name string) uint32 { return version.Labels[spec.Index(version.Spec.Labels, name)].Id }
 	if l.Unless != "" {
-		l.UnlessID = version.Labels[spec.Index(version.Spec.Labels, l.Unless)].Id
+		l.UnlessID = idOf(l.Unless)
+	}
+	for _, entity := range version.Spec.Entities {
+		for _, f := range entity.Features {
+			if f.AmountOf == l.Name && f.Unless != "" && !slices.Contains(l.amountsUnless, idOf(f.Unless)) {
+				l.amountsUnless = append(l.amountsUnless, idOf(f.Unless))
+			}
+		}
 	}
 	return l
+}
+
+// Expected returns what the case of an event must know of the label.
+func (l *Label) Expected() *pb.Expected {
+	return &pb.Expected{Label: l.Id, Since: l.Since, Rebuilt: l.Rebuilt, Fact: l.Fact, Adjusts: l.Adjusts,
+		Unless: l.UnlessID, AmountsUnless: l.amountsUnless}
 }
 
 // Maturity returns the age in microseconds at which an unlabelled event counts as false, with otherwise: false.

@@ -188,8 +188,7 @@ func (s *Stored) Labels(after int64) (id string, expected []*pb.Expected, given 
 			// A case has one id, so the active version's labels keep a version with another id from taking effect.
 			own := cmp.Or(listID, r.ID(r.row))
 			if label.Since > r.after && (expected == nil || own == id) && ValidID(own) {
-				id, expected = own, append(expected, &pb.Expected{Label: label.Id, Since: label.Since, Rebuilt: label.Rebuilt,
-					Fact: label.Fact, Adjusts: label.Adjusts, Unless: label.UnlessID})
+				id, expected = own, append(expected, label.Expected())
 			}
 		}
 		if ranking := s.event.Ranked.GetRanking(); ranking != nil && r.Ranker != nil {
