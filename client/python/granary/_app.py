@@ -117,6 +117,8 @@ class SendResult:
     duplicates: int
     decisions: list[Decision | None]
     """One for each event, if they were requested."""
+    warnings: list[str] = field(default_factory=list)
+    """What the app has ignored in the events, such as a label's time under another name."""
 
 
 @dataclass(frozen=True)
@@ -271,7 +273,10 @@ class AsyncApp:
                 outcomes[i] = AlreadyExists(message, response["reason"])
 
         await _batch.write(items, key, send_batch)
-        return SendResult(sum(r["accepted"] for r in responses), sum(r["duplicates"] for r in responses), decided)
+        accepted = sum(r["accepted"] for r in responses)
+        duplicates = sum(r["duplicates"] for r in responses)
+        warnings = sorted({warning for r in responses for warning in r.get("warnings", ())})
+        return SendResult(accepted, duplicates, decided, warnings)
 
     async def rank(
         self,

@@ -135,6 +135,8 @@ export interface SendResult {
   duplicates: number;
   /** One for each event, if they were requested. */
   decisions: (Decision | null)[];
+  /** What the app has ignored in the events, such as a label's time under another name. */
+  warnings?: string[];
 }
 
 /** Options of a retraction. */
@@ -204,6 +206,7 @@ export class App {
       const response = await call.send<SendResponse>(request);
       result.accepted += response.accepted;
       result.duplicates += response.duplicates;
+      if (response.warnings) result.warnings = [...new Set([...(result.warnings ?? []), ...response.warnings])];
       for (const [n, i] of batch.entries()) {
         if (decisions) result.decisions.push(toDecision(response.decisions?.[n]));
         const message = `events[${i}] was not stored: its id was used before with another body`;

@@ -100,6 +100,9 @@ func renderEvents(res *appv1.SendEventsResponse, batched bool) (int, []byte) {
 	} else if len(res.Decisions) > 0 {
 		out = out.WithDecision(res.Decisions[0])
 	}
+	if len(res.Warnings) > 0 {
+		out = out.With("warnings", res.Warnings)
+	}
 	if len(res.Conflicts) == 0 {
 		return http.StatusOK, out.Close()
 	}

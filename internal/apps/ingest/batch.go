@@ -62,6 +62,8 @@ type Batch struct {
 	skipsMarks bool
 	// faults is nil for events that are not live.
 	faults *faultcount.Event
+	// warnings are for the response.
+	warnings []string
 
 	caller  shardcall.Caller
 	options shardcall.CommitOptions
@@ -131,9 +133,13 @@ func (b *Batch) Add(ctx context.Context, events []string, fallbackID func(int) s
 	report func(int, plan.Row, *plan.FieldError),
 ) (err error) {
 	var stored []bool // looked up at the first fault
-	for i, json := range events {
-		json = auth.RedactKeys(json) // some senders repeat their credential in the body
+	for i, sent := range events {
+		sent = auth.RedactKeys(sent) // some senders repeat their credential in the body
+		json := b.withLabelTime(sent)
 		declared, row, fault := b.check(json)
+		if fault != nil && fault.Field == spec.LabelTimeField && json != sent {
+			fault.Field = plan.LabelTimeAlias
+		}
 		if fault != nil && stored == nil {
 			stored, err = b.findRetries(ctx, events, fallbackID)
 		}
@@ -155,6 +161,18 @@ func (b *Batch) Add(ctx context.Context, events []string, fallbackID func(int) s
 		report(i, row, fault)
 	}
 	return nil
+}
+
+// withLabelTime leaves the rows of a file as they are, because an import chooses the column of the time.
+func (b *Batch) withLabelTime(json string) string {
+	if b.request.GetFromFile() {
+		return json
+	}
+	json, warning := b.declared.WithLabelTime(json)
+	if warning != "" && b.warnings == nil {
+		b.warnings = []string{warning}
+	}
+	return json
 }
 
 // check returns an event's fields in the declaring and in the routing version.

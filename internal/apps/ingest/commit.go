@@ -97,7 +97,7 @@ func (b *Batch) outcome(ctx context.Context) (*appv1.SendEventsResponse, error) 
 	if b.err != nil {
 		return nil, b.err
 	}
-	res := &appv1.SendEventsResponse{Undoable: b.header.ImportId != ""}
+	res := &appv1.SendEventsResponse{Undoable: b.header.ImportId != "", Warnings: b.warnings}
 	for i, r := range b.results {
 		switch {
 		case r.Outcome == actors.Conflict:

@@ -109,9 +109,10 @@ func (b *Batch) original(ctx context.Context, e actors.Event, seq uint64) (_ act
 	return e, fault == nil && b.equalIn(earlier, sentText, storedText), nil
 }
 
-// equal compares a sent event with one that may have been stored before store: declared was set, or with an API key.
+// equal compares a sent event with one that may have been stored before store: declared was set, with an API key, or
+// with a label's time under its other name.
 func (b *Batch) equal(sent, stored string) bool {
-	return b.equalIn(b.routed, sent, b.storedText(auth.RedactKeys(stored)))
+	return b.equalIn(b.routed, sent, b.storedText(b.withLabelTime(auth.RedactKeys(stored))))
 }
 
 func (b *Batch) equalIn(version *plan.Event, sent, stored string) bool {

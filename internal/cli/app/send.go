@@ -51,6 +51,9 @@ decisions with ` + decisionFields + ".",
 }
 
 func reportSent(a *cli.App, r *appv1.SendEventsResponse) error {
+	for _, warning := range r.Warnings {
+		printWarning(a, warning)
+	}
 	text := "accepted " + cli.Plural(r.Accepted, "event")
 	if n := len(r.Duplicates); n > 0 {
 		text += " (" + cli.Count(n) + " already stored)"
