@@ -221,7 +221,7 @@ func (c *check) unverifiable(f *appv1.Feature) string {
 		return "has a window that starts at a gap or at another event"
 	case spec.OfDecisions(f):
 		return "depends on decisions"
-	case f.Label != "" || spec.AdjustedBy(f) != "":
+	case f.Label != "" || spec.IsAdjusted(f):
 		return "depends on labels"
 	case f.Aggregate == appv1.Aggregate_AGGREGATE_TOGETHER:
 		return "depends on the events of other keys"

@@ -1,6 +1,7 @@
 package erase
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -100,9 +101,12 @@ func (f *forgetter) remnants(ctx context.Context) (map[uint64]*pb.Remnant, error
 }
 
 // remnantLabels returns the samples that each label adjusts, given the ids of its series.
-func remnantLabels(deliveries []*pb.Delivery, byLabel map[uint32][]uint32) (labels []*pb.RemnantLabel) {
-	for _, id := range slices.Sorted(maps.Keys(byLabel)) {
-		l := &pb.RemnantLabel{Id: id}
+func remnantLabels(deliveries []*pb.Delivery, byLabel map[plan.Exclusion][]uint32) (labels []*pb.RemnantLabel) {
+	compare := func(a, b plan.Exclusion) int {
+		return cmp.Or(cmp.Compare(a.Unless, b.Unless), cmp.Compare(a.AmountOf, b.AmountOf))
+	}
+	for _, id := range slices.SortedFunc(maps.Keys(byLabel), compare) {
+		l := &pb.RemnantLabel{Id: id.Unless, AmountOf: id.AmountOf}
 		for _, d := range deliveries {
 			if samples := plan.ValuesIn(d.Update, byLabel[id]); samples != nil {
 				l.Deliveries = append(l.Deliveries, &pb.Delivery{Key: d.Key, Update: &pb.Update{Samples: samples}})

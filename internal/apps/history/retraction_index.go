@@ -12,7 +12,6 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
-	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/query/group"
 	"github.com/granary-dev/granary/internal/query/scan"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -153,9 +152,9 @@ func (x *retractionIndex) appendAffected(columns []int, t *plan.Target, key stri
 			return x.spanAt(subject{event, oneKey, hash}, arrived).inWindow(q, at) ||
 				x.spanAt(subject{event, allKeys, 0}, arrived).inWindow(q, at)
 		}
+		counted := func(label string) bool { return x.countedLabel(key, label, arrived) }
 		switch {
-		case (q.Labels || q.Adjusted) && x.countedLabel(key, cmp.Or(f.Label, spec.AdjustedBy(f)), arrived),
-			q.Labels && t.VoidedBy(i) != "" && x.countedLabel(key, t.VoidedBy(i), arrived),
+		case (q.Labels || q.Adjusted) && slices.ContainsFunc(t.LabelsOf(i), counted),
 			f.By != "" && x.spanAt(subject{f.Event, allPairs, 0}, arrived) != nil,
 			covers(f.Event),
 			f.Since != "" && covers(f.Since):

@@ -165,7 +165,8 @@ func (a *App) Column(f Feature) Column { return Column{a.Define(f), f.Entity} }
 // its definition stays equal.
 type Definition struct {
 	Feature
-	label                         label
+	// netOf is the unless of a sum of amounts.
+	label, netOf                  label
 	feeFactor                     int
 	roles, rekeyed, deviceRekeyed bool
 }
@@ -178,7 +179,7 @@ func (a *App) Define(f Feature) Definition {
 	}
 	d.label = a.label(f.Unless)
 	if f.ofLabel() {
-		d.label = a.label(f.Source)
+		d.label, d.netOf = a.label(f.Source), d.label
 	}
 	switch f.Field {
 	case "fee":

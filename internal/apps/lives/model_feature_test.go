@@ -125,11 +125,17 @@ func (m *Model) input(d Definition, r *Record, v view) (_ any, ok bool) {
 	if d.Unless != "" || d.Aggregate == "sum" {
 		until += v.ahead
 	}
-	label := m.verdict(d.label, r, func(n *Record) bool {
-		reaches := r.Erased == 0 || n.Arrived < r.Erased || d.Unless != ""
-		return reaches && n.At <= until && v.sees(n)
-	})
+	// Only the news that leaves an event out still reaches it after its erasure.
+	verdictOf := func(l label, leavesOut bool) verdict {
+		return m.verdict(l, r, func(n *Record) bool {
+			reaches := r.Erased == 0 || n.Arrived < r.Erased || leavesOut
+			return reaches && n.At <= until && v.sees(n)
+		})
+	}
+	label := verdictOf(d.label, d.Unless != "" && !d.ofLabel())
 	switch {
+	case d.ofLabel() && d.Unless != "" && verdictOf(d.netOf, true).value:
+		return nil, false
 	case d.Aggregate == "rate" && label.value:
 		return 1.0, true
 	case d.Aggregate == "rate":

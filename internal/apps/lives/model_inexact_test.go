@@ -26,6 +26,9 @@ func (m *Model) TooLate(column Column, p Event, route Route) bool {
 	}
 	return column.label.name != "" && slices.ContainsFunc(m.Records, func(r *Record) bool {
 		news := m.newsOf(column.label, r, func(*Record) bool { return true })
+		if column.netOf.name != "" {
+			news = append(news, m.newsOf(column.netOf, r, func(*Record) bool { return true })...)
+		}
 		return column.selects(r, p.Keys[column.KeyField]) && slices.ContainsFunc(news, isLater)
 	})
 }

@@ -42,6 +42,7 @@ func (g *generator) createApp() {
 		g.draft("a decline is a stop", func(a *model.App) { a.Stops = true })
 	}
 	g.includeUnless()
+	g.includeNetAmounts()
 	if g.include("roles", 0.25) {
 		g.draft("a card is a payer or a payee", func(a *model.App) { a.Roles = true })
 	}
@@ -108,10 +109,10 @@ func (g *generator) draftFeature(entity string) {
 	if f.Source != "login" && g.chance(0.25) {
 		f.Above = 300
 	}
-	if takesUnless(f) {
+	if g.takesUnless(f) {
 		f.Unless = g.unless()
 	}
-	if f.Source == "pay" && g.chance(0.25) {
+	if (f.Source == "pay" || g.filtersAmounts(f)) && g.chance(0.25) {
 		f.Outcome = pick(g, "approve", "approve", "decline")
 	}
 	if entity == "card" && g.uses["roles"] {
@@ -134,6 +135,6 @@ func (g *generator) unless() string {
 	return pick(g, "", "", "failed", "failed", "fraud")
 }
 
-func takesUnless(f model.Feature) bool {
-	return f.Source == "pay" && slices.Contains([]string{"count", "sum", "avg"}, f.Aggregate)
+func (g *generator) takesUnless(f model.Feature) bool {
+	return g.filtersAmounts(f) || f.Source == "pay" && slices.Contains([]string{"count", "sum", "avg"}, f.Aggregate)
 }

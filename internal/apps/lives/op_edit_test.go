@@ -86,7 +86,7 @@ func (g *generator) changeFeature() {
 			return
 		}
 		f.Over = over
-		if takesUnless(f) {
+		if g.takesUnless(f) {
 			f.Unless = unless
 		}
 		a.Features[name] = f

@@ -16,3 +16,15 @@ func (g *generator) includeUnless() {
 func (g *generator) switchUnless() {
 	g.edit("switch whether fraud has unless", func(a *model.App) { a.FraudUnlessFailed = !a.FraudUnlessFailed })
 }
+
+// includeNetAmounts may let sums of amounts take unless and outcome, and then prefers them.
+func (g *generator) includeNetAmounts() {
+	if g.include("amounts/net", 0.3) {
+		refunded, disputed := parseShape("sum:refunded.amount"), parseShape("sum:disputed.amount")
+		g.shapes = append(g.shapes, refunded, refunded, refunded, disputed, disputed, disputed)
+	}
+}
+
+func (g *generator) filtersAmounts(f model.Feature) bool {
+	return f.Field == "amount" && g.uses["amounts/net"]
+}

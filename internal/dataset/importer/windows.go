@@ -56,10 +56,8 @@ func (a *appTarget) needs(decided string) (needs []need) {
 					needs = append(needs, need{[]string{spec.Root(a.spec, event).GetName()}, window})
 				}
 			}
-			for _, name := range []string{f.Label, spec.AdjustedBy(f), spec.VoidedBy(a.spec, f)} {
-				if label := spec.Find(a.spec.Labels, name); label != nil {
-					needs = append(needs, need{sourcesOf(label), window})
-				}
+			for _, name := range spec.LabelsOf(a.spec, f) {
+				needs = append(needs, need{sourcesOf(spec.Find(a.spec.Labels, name)), window})
 			}
 		}
 	}

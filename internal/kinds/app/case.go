@@ -13,17 +13,22 @@ import (
 // repeated without effect, which lets a backfill send them again. [eval.Case] has the rules of labels; the grain adds
 // aliases, reviews and the fetching of its event.
 var cases = grains.Kind[*pb.Case]{
-	Name: CaseKind, Version: 4, Doc: "An event of an app with its decision and labels.",
+	Name: CaseKind, Version: 5, Doc: "An event of an app with its decision and labels.",
 	OneEvent: true, RarelyUsed: true,
 	Streams:  []string{LabelStream},
 	Requires: []*grains.Definition{review.Kind.MustDefine()},
-	Handlers: append(borrowingHandlers(labelOrClaim, closeWithRemnant), grains.On(finishing(keepRemnant)),
-		grains.On(linkAlias), grains.On(renewAlias), grains.On(eraseAlias)),
+	Handlers: aliasHandlers(),
 	Earlier: []grains.Logic[*pb.Case]{
 		{Version: 1, Handlers: caseHandlers(open)},
 		{Version: 2, Handlers: append(caseHandlers(openOrKeep), grains.On(retractCase), grains.On(retractLabel))},
 		{Version: 3, Handlers: borrowingHandlers(labelAndFetch, closeCase)},
+		{Version: 4, Handlers: aliasHandlers()}, // its records have no amounts with unless
 	},
+}
+
+func aliasHandlers() grains.Handlers[*pb.Case] {
+	return append(borrowingHandlers(labelOrClaim, closeWithRemnant), grains.On(finishing(keepRemnant)),
+		grains.On(linkAlias), grains.On(renewAlias), grains.On(eraseAlias))
 }
 
 func caseHandlers(open func(*grains.Turn, *pb.Case, *pb.Open, *pb.Preselection) error) grains.Handlers[*pb.Case] {

@@ -38,6 +38,7 @@ func renewLabels(labels, newer []*pb.Expected) {
 		for _, next := range newer {
 			if next.Label == l.Label && next.Since > l.Since {
 				l.Since, l.Rebuilt, l.Fact, l.Adjusts = next.Since, next.Rebuilt, next.Fact, next.Adjusts
+				l.AmountsUnless = next.AmountsUnless
 			}
 		}
 	}
@@ -97,7 +98,7 @@ func fetchedOrChecked(t *grains.Turn, s *pb.Case, e *pb.Fetch, result *pb.Fetche
 func replaceLostEvent(t *grains.Turn, s *pb.Case) error {
 	for _, v := range s.Verdicts {
 		v.Sampled, v.Applied, v.Marks, v.Waiting = false, nil, nil, nil
-		v.Adjusted, v.Voiding = nil, nil
+		v.Adjusted, v.NetAmounts, v.Voiding = nil, nil, nil
 	}
 	first := s.Flag
 	removeReview(t, s.SuccessorFlag.GetReview())

@@ -20,6 +20,7 @@ const RemnantAge = grains.LongIDWindow
 func closeWithRemnant(t *grains.Turn, s *pb.Case, e *pb.Close) error {
 	if s.Remnant == nil {
 		if e.Remnant != nil && isClosedBy(s, e) && s.Opened.Arrived == e.Remnant.Arrived {
+			takeTotals(labelsOf(t, s), e.Remnant)
 			passOnRemnant(t, s, e.Remnant)
 		}
 		return closeCase(t, s, e)
@@ -36,6 +37,29 @@ func closeWithRemnant(t *grains.Turn, s *pb.Case, e *pb.Close) error {
 		t.Delete()
 	}
 	return nil
+}
+
+// takeTotals gives the samples of amounts the total that a later failure must take out.
+func takeTotals(labels eval.Case, r *pb.Remnant) {
+	for _, l := range r.Labels {
+		if l.AmountOf == 0 {
+			continue
+		}
+		var total int64
+		for _, change := range labels.Verdict(l.AmountOf, 0).Adjusted.GetChanges() {
+			total += change.Amount
+		}
+		if total == 0 {
+			l.Deliveries = nil
+		}
+		for _, d := range l.Deliveries {
+			var b aggregate.Builder
+			aggregate.Samples(d.Update, func(series uint32, sample aggregate.Sample) {
+				b.Add(series, aggregate.Sample{Time: sample.Time, Value: total})
+			})
+			d.Update = b.Update
+		}
+	}
 }
 
 // passOnRemnant sends a remnant with the values of its labels to the next life of a case that is being deleted.

@@ -17,12 +17,14 @@ func (s *source) takesAdjustments(fact Fact) bool {
 		return false
 	case a.Void: // a stopped event is left out already
 		return s.voidedBy != nil && s.label.Id == a.Label && !fact.Decision.GetStopped()
+	case s.amountOf != nil:
+		return s.amountOf.Id == a.Label && s.unless.id() == a.Unless
 	}
-	return s.adjustedBy != nil && s.adjustedBy.Id == a.Label
+	return s.unless.id() == a.Label && a.Unless == 0
 }
 
-// VoidedBy returns [spec.VoidedBy] of the feature with an index.
-func (e *Entity) VoidedBy(feature int) string { return spec.VoidedBy(e.file, e.Features[feature]) }
+// LabelsOf returns [spec.LabelsOf] the feature with an index.
+func (e *Entity) LabelsOf(feature int) []string { return spec.LabelsOf(e.file, e.Features[feature]) }
 
 // add adds the sample of an event, or what a label does to it.
 func (s *source) add(b *aggregate.Builder, sample aggregate.Sample, fact Fact) {
@@ -45,17 +47,22 @@ func (s *source) add(b *aggregate.Builder, sample aggregate.Sample, fact Fact) {
 	}
 }
 
-// SeriesByUnless returns the ids of the series of either version that leave out the events with a label, by its id.
-func (a *App) SeriesByUnless() map[uint32][]uint32 {
-	byLabel := map[uint32][]uint32{}
+// Exclusion has the ids of a label that leaves events out of some series, and of any label whose amounts those sum.
+type Exclusion struct{ Unless, AmountOf uint32 }
+
+// SeriesByUnless returns the ids of the series of either version that leave out the events with a label.
+func (a *App) SeriesByUnless() map[Exclusion][]uint32 {
+	all := map[Exclusion][]uint32{}
 	for _, v := range []*Version{a.Active, a.Newest()} {
 		for _, series := range v.Series {
-			if label := v.Label(FeatureOf(v.Spec, series).Unless); label != nil {
-				byLabel[label.Id] = append(byLabel[label.Id], series.Shape.Id)
+			f := FeatureOf(v.Spec, series)
+			if f.Unless != "" {
+				key := Exclusion{v.Label(f.Unless).Id, v.Label(f.AmountOf).id()}
+				all[key] = append(all[key], series.Shape.Id)
 			}
 		}
 	}
-	return byLabel
+	return all
 }
 
 // amountType returns [pb.Query.Amount].

@@ -134,7 +134,8 @@ type source struct {
 	item  *Target // only for a visit
 	mode  int64   // only for a visit
 	// Each may be nil.
-	adjustedBy *Label
+	amountOf   *Label
+	unless     *Label
 	voidedBy   *Label
 	aggregated *Aggregated
 

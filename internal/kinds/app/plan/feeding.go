@@ -29,10 +29,10 @@ func (v *Version) Feeds(name string, reader *Event) bool {
 
 func (t *Target) countsLabelOf(from *Event) bool {
 	return slices.ContainsFunc(t.sources, func(s source) bool {
-		forwards := func(c *ClaimSource) bool { return c.Of == s.event.Name && (s.label != nil || s.adjustedBy != nil) }
-		return slices.ContainsFunc(from.Claims, forwards) || slices.ContainsFunc(from.Gives, func(l *LabelSource) bool {
-			return l.Label == s.label || l.Label == s.adjustedBy || l.Label == s.voidedBy
-		})
+		labels := spec.LabelsOf(s.event.file, s.feature)
+		forwards := func(c *ClaimSource) bool { return c.Of == s.event.Name && len(labels) > 0 }
+		gives := func(l *LabelSource) bool { return slices.Contains(labels, l.Name) }
+		return slices.ContainsFunc(from.Claims, forwards) || slices.ContainsFunc(from.Gives, gives)
 	})
 }
 

@@ -57,8 +57,11 @@ func describeLife(s *appv1.Spec, f *appv1.Feature, hashes map[string]uint64) (te
 	} else if f.Decided {
 		text += fmt.Sprint(" value ", hashes[f.Field.Name], " ", int(f.Field.Type))
 	}
-	if label := spec.AdjustedBy(f); label != "" {
-		text += fmt.Sprintf(" adjusted %t %d", f.AmountOf != "", labelID(s, spec.Find(s.Labels, label)))
+	if f.AmountOf != "" {
+		text += fmt.Sprint(" adjusted true ", labelID(s, spec.Find(s.Labels, f.AmountOf)))
+	}
+	if f.Unless != "" {
+		text += fmt.Sprint(" adjusted false ", labelID(s, spec.Find(s.Labels, f.Unless)))
 	}
 	if spec.VoidedBy(s, f) != "" {
 		text += " without void"

@@ -56,6 +56,14 @@ func newLabel(version *pb.Version, index int) *Label {
 	return l
 }
 
+// id returns 0 for nil.
+func (l *Label) id() uint32 {
+	if l == nil {
+		return 0
+	}
+	return l.Id
+}
+
 // Expected returns what the case of an event must know of the label.
 func (l *Label) Expected() *pb.Expected {
 	return &pb.Expected{Label: l.Id, Since: l.Since, Rebuilt: l.Rebuilt, Fact: l.Fact, Adjusts: l.Adjusts,

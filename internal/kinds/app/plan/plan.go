@@ -330,7 +330,7 @@ func (v *Version) compileSources(e *Event, entity *Entity) (sources []source, fa
 			continue
 		}
 		source := source{SeriesSpec: s, field: spec.Index(e.Fields, f.Field.GetName()), role: e.Target(f.Role),
-			adjustedBy: v.Label(spec.AdjustedBy(f)), event: e, feature: f}
+			amountOf: v.Label(f.AmountOf), unless: v.Label(f.Unless), event: e, feature: f}
 		if f.Label != "" {
 			source.label = v.Label(f.Label)
 			source.voidedBy = v.Label(spec.VoidedBy(v.Spec, f))

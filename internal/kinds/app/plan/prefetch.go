@@ -20,7 +20,7 @@ func (t *Target) SkipsStopped() bool {
 // MarkedKeys returns the grain keys whose features the labels of an event change.
 func (e *Event) MarkedKeys(row Row) (keys []string) {
 	for _, t := range e.Targets {
-		if !slices.ContainsFunc(t.sources, func(s source) bool { return s.label != nil || s.adjustedBy != nil }) {
+		if !slices.ContainsFunc(t.sources, func(s source) bool { return s.label != nil || spec.IsAdjusted(s.feature) }) {
 			continue
 		}
 		if key := t.GrainKey(row); key != "" {

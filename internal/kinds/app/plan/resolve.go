@@ -136,7 +136,7 @@ func (r *Resolution) resolveLabels(app *pb.App, since int64, reopened []uint32) 
 // require makes a shape keep what a feature needs.
 func require(shape *pb.Shape, f *appv1.Feature) {
 	shape.Doubles, shape.Texts = spec.InputType(f) == appv1.Type_TYPE_DOUBLE, shape.Texts || spec.KeepsText(f)
-	shape.Adjusted = spec.AdjustedBy(f) != ""
+	shape.Adjusted = spec.IsAdjusted(f)
 	if i, found := slices.BinarySearch(shape.Windows, f.WindowMicros); f.WindowMicros == 0 {
 		shape.AllTime = true
 	} else if !found {

@@ -1,7 +1,6 @@
 package spec
 
 import (
-	"cmp"
 	"slices"
 
 	"go.yaml.in/yaml/v3"
@@ -12,12 +11,18 @@ import (
 // amountMember follows the name of a label in a sum of its amounts.
 const amountMember = "amount"
 
-// AdjustedBy returns the label that leaves events out of a feature, or whose amounts it sums, or "".
-func AdjustedBy(f *appv1.Feature) string { return cmp.Or(f.Unless, f.AmountOf) }
+// IsAdjusted reports whether a feature leaves out the events with a label, or sums the amounts of one.
+func IsAdjusted(f *appv1.Feature) bool { return f.Unless != "" || f.AmountOf != "" }
 
-// TakesAdjustments reports whether a feature is [AdjustedBy] a label, or leaves out the events that are void for it.
+// LabelsOf returns the names of the labels whose values change a feature.
+func LabelsOf(s *appv1.Spec, f *appv1.Feature) []string {
+	names := []string{f.Label, f.AmountOf, f.Unless, VoidedBy(s, f)}
+	return slices.DeleteFunc(names, func(name string) bool { return name == "" })
+}
+
+// TakesAdjustments reports whether a feature [IsAdjusted] by a label, or leaves out the events that are void for it.
 func TakesAdjustments(s *appv1.Spec, f *appv1.Feature, label string) bool {
-	return AdjustedBy(f) == label || f.Label == label && VoidedBy(s, f) != ""
+	return f.Unless == label || f.AmountOf == label || f.Label == label && VoidedBy(s, f) != ""
 }
 
 // Adjusts reports whether any feature [TakesAdjustments] of a label.
@@ -45,8 +50,10 @@ func (p *parser) unless(f *appv1.Feature, n *yaml.Node) {
 	case label == nil:
 	case !slices.Contains(additive, f.Aggregate):
 		p.fail(n, "unless applies only to count, sum and avg; remove it")
-	case f.Label != "" || f.AmountOf != "":
-		p.fail(n, "unless applies to events, not to the label %s; remove it", cmp.Or(f.Label, f.AmountOf))
+	case f.Label != "":
+		p.fail(n, "unless applies to events and amounts, not to the label %s; remove it", f.Label)
+	case f.AmountOf == label.Name:
+		p.fail(n, "unless would leave out every amount of %s; name another label, such as failed", label.Name)
 	case label.Event != f.Event:
 		p.fail(n, "%s is a label of %s, but the feature counts %s", label.Name, label.Event, f.Event)
 	case IsRanked(p.spec, f.Event):
@@ -124,6 +131,6 @@ func (p *parser) markFacts() {
 // isLifeLabel reports whether a label uses where, unless or the amounts of features.
 func isLifeLabel(s *appv1.Spec, l *appv1.LabelSpec) bool {
 	selects := slices.ContainsFunc(l.Sources, func(source *appv1.LabelSource) bool { return source.Where != "" })
-	adjusts := hasFeature(s, func(f *appv1.Feature) bool { return AdjustedBy(f) == l.Name })
+	adjusts := hasFeature(s, func(f *appv1.Feature) bool { return f.Unless == l.Name || f.AmountOf == l.Name })
 	return selects || adjusts || Voids(s, l.Name) || HasAmount(l) && !IsRanked(s, l.Event)
 }

@@ -1,7 +1,6 @@
 package spec
 
 import (
-	"cmp"
 	"slices"
 
 	"go.yaml.in/yaml/v3"
@@ -47,8 +46,8 @@ func (p *parser) decisionFilter(f *appv1.Feature, o map[string]*yaml.Node, at *y
 	f.Rule = p.outcome(filter.rule, "a rule")
 	switch {
 	case !OfDecisions(f):
-	case f.Label != "" || f.AmountOf != "":
-		p.fail(at, "outcome and rule apply to events, not to the label %s; remove them", cmp.Or(f.Label, f.AmountOf))
+	case f.Label != "":
+		p.fail(at, "outcome and rule apply to events and amounts, not to the label %s; remove them", f.Label)
 	default:
 		p.filters = append(p.filters, filter)
 	}

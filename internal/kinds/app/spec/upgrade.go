@@ -115,6 +115,8 @@ func newValue(s *appv1.Spec, m proto.Message) (release, key string) {
 		}
 	case *appv1.Feature:
 		switch {
+		case m.AmountOf != "" && (m.Unless != "" || SelectsDecisions(m)):
+			return "0.8.0", "amounts with unless, outcome or rule"
 		case addsAmountsWithoutID(s, Find(s.Labels, m.AmountOf)):
 			return "0.7.0", "the amounts of an event without an id"
 		case m.Field.GetType() == typeList:

@@ -98,7 +98,7 @@ func ruleWarnings(version *pb.Version) (warnings []string) {
 	}
 	for _, d := range v.Spec.Decide {
 		r := rulesOf(v, d.Name)
-		warnings = slices.Concat(warnings, r.burstWarnings(), r.aheadWarnings())
+		warnings = slices.Concat(warnings, r.burstWarnings(), r.aheadWarnings(), r.amountWarnings())
 	}
 	return warnings
 }
