@@ -27,30 +27,32 @@ func (r *rig) refund(minute, sale, cents int) {
 }
 
 func TestAmountsOfDeclinedAndFailedSalesAreLeftOut(t *testing.T) {
-	for _, first := range []string{netRefunds, grossRefunds} { // the second needs a backfill
-		inBubble(t, func(t *testing.T) {
-			r := newLabelRig(t, 2, refunding(first))
-			r.refund(9, 4, 8000) // before its sale
-			r.sendApart("sale", saleOf(1, "ada", "x", 10), saleOf(2, "ada", "x", 2000), saleOf(3, "ada", "x", 10),
-				saleOf(4, "ada", "x", 10))
-			r.refund(5, 1, 1)
-			r.refund(6, 2, 20) // of the declined sale
-			r.refund(7, 3, 300)
-			r.tell(10, 3, true) // after its refund
-			r.tell(8, 4, true)  // dated before its refund
-			if first != netRefunds {
-				r.change(refunding(netRefunds))
-			}
-			r.wantExact(nil, "gross net", "8321 1")
-			r.wantExact(atMinute(9), "gross net", "8321 301")
+	for name, first := range map[string]string{"live": netRefunds, "backfilled": grossRefunds} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				r := newLabelRig(t, 2, refunding(first))
+				r.refund(9, 4, 8000) // before its sale
+				r.sendApart("sale", saleOf(1, "ada", "x", 10), saleOf(2, "ada", "x", 2000), saleOf(3, "ada", "x", 10),
+					saleOf(4, "ada", "x", 10))
+				r.refund(5, 1, 1)
+				r.refund(6, 2, 20) // of the declined sale
+				r.refund(7, 3, 300)
+				r.tell(10, 3, true) // after its refund
+				r.tell(8, 4, true)  // dated before its refund
+				if first != netRefunds {
+					r.change(refunding(netRefunds))
+				}
+				r.wantExact(nil, "gross net", "8321 1")
+				r.wantExact(atMinute(9), "gross net", "8321 301")
 
-			r.tell(11, 3, false)
-			r.wantExact(nil, "gross net", "8321 301")
-			r.takeBack("news", "8")
-			r.wantExact(nil, "gross net", "8321 8301")
-			r.takeBack("sale", "4")
-			r.takeBack("back", "5")
-			r.wantExact(nil, "gross net", "320 300")
+				r.tell(11, 3, false)
+				r.wantExact(nil, "gross net", "8321 301")
+				r.takeBack("news", "8")
+				r.wantExact(nil, "gross net", "8321 8301")
+				r.takeBack("sale", "4")
+				r.takeBack("back", "5")
+				r.wantExact(nil, "gross net", "320 300")
+			})
 		})
 	}
 }
