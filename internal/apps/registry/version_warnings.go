@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/granary-dev/granary/internal/base/excerpt"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -53,11 +54,7 @@ func describeUndone(v *pb.Applied, lost []string) string {
 	if v.Message != "" {
 		text += fmt.Sprintf(" (%q)", v.Message)
 	}
-	text += ": " + strings.Join(lost[:min(len(lost), maxNamedItems)], ", ")
-	if len(lost) > maxNamedItems {
-		text += fmt.Sprintf(" and %d more", len(lost)-maxNamedItems)
-	}
-	return text
+	return text + ": " + excerpt.List(lost, maxNamedItems)
 }
 
 // TakenTables describes the SQL tables of a file whose short names belong to older tables of apps. It does not name

@@ -2,6 +2,7 @@
 package excerpt
 
 import (
+	"fmt"
 	"strings"
 	"unicode/utf8"
 )
@@ -24,6 +25,14 @@ func Message(s string, n int) string {
 		return s
 	}
 	return s[:runeStart(s, n/2)] + "…" + s[runeStart(s, len(s)-n/2):]
+}
+
+// List joins at most n items with commas, and counts the others, as in "a, b and 3 more".
+func List(items []string, n int) string {
+	if len(items) <= n {
+		return strings.Join(items, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(items[:n], ", "), len(items)-n)
 }
 
 func runeStart(s string, i int) int {

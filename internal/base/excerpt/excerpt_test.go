@@ -22,3 +22,11 @@ func TestExcerpts(t *testing.T) {
 		}
 	}
 }
+
+func TestList(t *testing.T) {
+	for n, want := range map[int]string{2: "a, b and 1 more", 3: "a, b, c"} {
+		if got := List([]string{"a", "b", "c"}, n); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

@@ -2,9 +2,9 @@ package retention
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
+	"github.com/granary-dev/granary/internal/base/excerpt"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -49,11 +49,7 @@ func PauseText(p *granaryv1.RetentionPause) string {
 	if days := now.Sub(since).Hours() / 24; days >= 2 {
 		gap = fmt.Sprintf("%.0f days", days)
 	}
-	all := p.GetAffected()
-	affected := strings.Join(all[:min(len(all), namedInText)], ", ")
-	if len(all) > namedInText {
-		affected += fmt.Sprintf(" and %d more", len(all)-namedInText)
-	}
+	affected := excerpt.List(p.GetAffected(), namedInText)
 	const layout = "2006-01-02 15:04"
 	return fmt.Sprintf("retention is paused after a gap in time: resuming adds %s (%s to %s UTC) to the ages in %s",
 		gap, since.Format(layout), now.Format(layout), affected)

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/granary-dev/granary/internal/base/excerpt"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -80,17 +80,15 @@ func summarize(warnings []Problem) (summary []Problem) {
 
 func describeLines(lines []int) string {
 	var listed []string
-	for _, line := range lines[:min(len(lines), maxListedLines)] {
+	for _, line := range lines {
 		listed = append(listed, strconv.Itoa(line))
 	}
-	text := strings.Join(listed, ", ")
-	switch {
-	case len(lines) == 0:
+	text := excerpt.List(listed, maxListedLines)
+	switch len(lines) {
+	case 0:
 		return ""
-	case len(lines) == 1:
+	case 1:
 		return " (also on line " + text + ")"
-	case len(lines) > maxListedLines:
-		text += fmt.Sprintf(" and %d more", len(lines)-maxListedLines)
 	}
 	return " (also on lines " + text + ")"
 }

@@ -2,8 +2,8 @@ package warning
 
 import (
 	"fmt"
-	"strings"
 
+	"github.com/granary-dev/granary/internal/base/excerpt"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -19,13 +19,9 @@ func OfExperiments(before, after *appv1.Spec) (warnings []string) {
 			continue
 		}
 		edits := plan.RankEdits(before, after, running.Name)
-		named := strings.Join(edits[:min(len(edits), maxNamedEdits)], ", ")
-		if len(edits) > maxNamedEdits {
-			named += fmt.Sprintf(" and %d more", len(edits)-maxNamedEdits)
-		}
 		if len(edits) > 0 {
 			warnings = append(warnings, fmt.Sprintf("the experiment on %s ends and its counts start again, because its "+
-				"lists depend on the change of %s", next.Name, named))
+				"lists depend on the change of %s", next.Name, excerpt.List(edits, maxNamedEdits)))
 		}
 	}
 	return warnings
