@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// MaxDepth is the number of items that one list reads from a category.
-	MaxDepth = 10_000
+	// maxDepth is the number of items that one list reads from a category.
+	maxDepth = 10_000
 	// An exploration examines at least minSample of a pool of new items. The lists of a node share the pool.
 	minSample, samplePool = 8, 256
 )
@@ -96,11 +96,11 @@ func (w *ranking) advance(i, depth int) {
 	}
 }
 
-// deepen adds further current items. It returns false once every source has ended or reached [MaxDepth].
+// deepen adds further current items. It returns false once every source has ended or reached maxDepth.
 func (w *ranking) deepen() (advanced bool) {
 	for i, from := range w.cursors {
-		if from.more && from.Limit < MaxDepth {
-			w.advance(i, min(2*from.Limit, MaxDepth))
+		if from.more && from.Limit < maxDepth {
+			w.advance(i, min(2*from.Limit, maxDepth))
 			advanced = true
 		}
 	}

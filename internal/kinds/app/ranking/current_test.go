@@ -41,7 +41,7 @@ func TestCurrentReadsOnlyAsDeepAsNeeded(t *testing.T) {
 		{100_000, 0, 200, "10 []"},
 		{1_000_000, 0, 200, "10 []"},
 		{1_000_000, 1000, 5000, "10 []"},
-		{1_000_000, MaxDepth - 3, 4 * MaxDepth, "3 [from]"},
+		{1_000_000, maxDepth - 3, 4 * maxDepth, "3 [from]"},
 		{500, 497, 2000, "3 []"},
 	} {
 		r := rankerWith(t, fmt.Sprintf(`from: {current: item.price}, where: "int(item) >= %d"`, test.first))

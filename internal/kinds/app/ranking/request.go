@@ -41,8 +41,8 @@ type Request struct {
 	ignored []string
 }
 
-// FirstID returns the id of the first page, if a token names it, and otherwise the request's own.
-func (req *Request) FirstID() string { return cmp.Or(req.earlier.firstID, req.ID) }
+// firstID returns the id of the first page, if a token names it, and otherwise the request's own.
+func (req *Request) firstID() string { return cmp.Or(req.earlier.firstID, req.ID) }
 
 // ReadRequest reads an event that [plan.Event.Check] has accepted, at a time of arrival. The id may be empty.
 func ReadRequest(r *plan.Ranker, text string, now int64) (*Request, *plan.FieldError) {

@@ -14,7 +14,7 @@ import (
 // key is a unit of its own. The group, the unit's hash and the position among the shares use different bits.
 func (req *Request) assign() (_ *pb.Assignment, unit uint32) {
 	r := req.ranker
-	key := cmp.Or(r.Request.ListKey(req.Fields, r.Split), req.FirstID())
+	key := cmp.Or(r.Request.ListKey(req.Fields, r.Split), req.firstID())
 	hash := splitHash(r, key)
 	variant := r.VariantOf(hash)
 	if req.Variant != "" {
