@@ -308,7 +308,7 @@ var storedEventRules = []struct {
 	{`pbwire\.(Bytes|Fixed64|Bool)\(`, "add a function to package wire", "internal/query",
 		[]string{"internal/query/scan/extract.go"}}, // it reads an Any
 	{`pbwire\.\w+\(.*\bwire\.(Event|Recheck|Routing)\w+\)`, "add a function to package wire", "", nil},
-	{`[aA]pplied [<>]=? [\w.]*[cC]reated`, "use wire.BelongsTo", "", []string{"internal/kinds/app/wire"}},
+	{`[aA]pplied [<>]=? [\w.]*[cC]reated`, "use wire.BelongsTo", "internal", []string{"internal/kinds/app/wire"}},
 }
 
 func TestStoredEventsHaveOneReader(t *testing.T) {
