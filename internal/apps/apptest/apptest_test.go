@@ -122,7 +122,7 @@ tests:
   - {fired: left, at: 2199-01-01T00:00:00Z, expect: {count: %[1]d}}`
 	for _, events := range []uint64{1, 500} {
 		turns := pass(t, fmt.Sprintf(file, events)).shard.Stats().Turns
-		if turns > 20*events {
+		if turns > 10+15*events {
 			t.Errorf("%d events took %d turns", events, turns)
 		}
 	}

@@ -32,10 +32,13 @@ func (n *node) advance(ctx context.Context, to time.Time) error {
 // dropCopies makes the next event read the current states, whatever the file's stale allows.
 func (n *node) dropCopies() { n.shard.Clock.Sleep(spec.MaxStale) }
 
+// fireTimers runs the app's timer worker, which has new work only after a reminder.
 func (n *node) fireTimers(ctx context.Context) error {
-	if len(n.app.State.Active.Timers) == 0 {
+	reminders := n.shard.Stats().Reminders
+	if reminders == n.reminders {
 		return nil
 	}
+	n.reminders = reminders
 	return n.Timers.Fire(ctx, n.name)
 }
 

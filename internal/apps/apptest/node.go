@@ -44,8 +44,10 @@ type node struct {
 	// labelled has the events that can get labels. Their number names a ranking that has no id.
 	labelled map[eventID]bool
 	// fired has the last event of each timer that no step has checked yet.
-	fired  map[string]response
-	expiry expiry
+	fired map[string]response
+	// reminders is how many had fired when the timer worker last ran.
+	reminders uint64
+	expiry    expiry
 }
 
 type eventID struct{ owner, event, id string }
