@@ -75,7 +75,8 @@ func (c memoryCluster) expect(entity, key, want string) {
 	e := p.Newest().Entity(entity)
 	var values []any
 	for _, q := range e.Queries {
-		value, _ := plan.Evaluate(c.entity(e.Prefix+key), q, c.Now().UnixMicro())
+		now := c.Now().UnixMicro()
+		value, _ := plan.EvaluateFor(c.entity(e.Prefix+key), q, now, now)
 		values = append(values, value)
 	}
 	if got := fmt.Sprint(values); got != want {

@@ -32,7 +32,8 @@ entities:
 	if err != nil {
 		t.Fatal(err)
 	}
-	n, _ := plan.Evaluate(c.entity("shop/card/a"), p.Active.Entity("card").Queries[0], c.Now().UnixMicro())
+	now := c.Now().UnixMicro()
+	n, _ := plan.EvaluateFor(c.entity("shop/card/a"), p.Active.Entity("card").Queries[0], now, now)
 	if p.Pending == nil || n != int64(1001) {
 		t.Errorf("the active version counts %v lines, want 1001", n)
 	}

@@ -75,7 +75,8 @@ func TestTogetherKeepsAndScoresTheStrongest(t *testing.T) {
 	p, _ := plan.Of(c.app())
 	q := p.Active.Entity("item").Queries[0]
 	q = &pb.Query{Series: q.Series, Aggregate: q.Aggregate, N: 100, Scores: true}
-	value, _ := plan.Evaluate(c.entity("shop/item/a"), q, c.Now().UnixMicro())
+	now := c.Now().UnixMicro()
+	value, _ := plan.EvaluateFor(c.entity("shop/item/a"), q, now, now)
 	list, want := value.([]any), math.Pow(16, 0.75)*(1+32.0/(64+84))/math.Sqrt(100)
 	if len(list) != 2*aggregate.MaxTogether || list[0] != "15" || math.Abs(list[1].(float64)-want) > 1e-9 {
 		t.Errorf("got %v, want 15 with %v first", list, want)

@@ -49,7 +49,7 @@ func TestAggregatesOfLists(t *testing.T) {
 		aggregate.Of(user).Apply(b.Update)
 	}
 	for i, c := range cases {
-		got, precision := Evaluate(user, order.Targets[0].Queries[i], 9)
+		got, precision := EvaluateFor(user, order.Targets[0].Queries[i], 9, 9)
 		if fmt.Sprint(got) != c[1] || precision != aggregate.Exact {
 			t.Errorf("%s: got %v with precision %d, want %s", c[0], got, precision, c[1])
 		}

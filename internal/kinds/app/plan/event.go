@@ -348,13 +348,8 @@ func (s *source) sampleMark(b *aggregate.Builder, fact Fact, at int64) {
 	}
 }
 
-// Evaluate returns a feature as [aggregate.Evaluate] does, and also knows what its backfill missed.
-func Evaluate(e *pb.Entity, q *pb.Query, at int64) (any, aggregate.Precision) {
-	return EvaluateFor(e, q, at, at)
-}
-
-// EvaluateFor is [Evaluate] with [aggregate.EvaluateFor]. A series that a later version has retired is null and cut, so
-// that a rule or a filter reports a failure instead of taking the value for absent.
+// EvaluateFor is [aggregate.EvaluateFor], and also knows what a backfill missed. A series that a later version has
+// retired is null and cut, so that a rule or a filter reports a failure instead of taking the value for absent.
 func EvaluateFor(e *pb.Entity, q *pb.Query, at, arrived int64) (any, aggregate.Precision) {
 	if aggregate.Of(e).Retired(q.Series) || q.SinceSeries != 0 && aggregate.Of(e).Retired(q.SinceSeries) {
 		return nil, aggregate.Cut
