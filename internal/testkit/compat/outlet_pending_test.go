@@ -32,6 +32,8 @@ func (o *outlet) leavePending(n *fleet.Node) {
 		status := o.timerStatus(n)
 		return expect(status["due"] == "2" && strings.Contains(fmt.Sprint(status["held"]), "feed"), "timers: %v", status)
 	})
+	time.Sleep(2 * time.Second) // the worker runs every second; a timer that it has not seen waits after a restart
+
 	o.startTimer(n, "later", time.Now().Add(5*time.Second))
 }
 
