@@ -23,14 +23,14 @@ var timeName = regexp.MustCompile(
 // WithLabelTime returns a new event as it is stored, which for a label has at in place of time. If the label then has
 // no time, it warns of another member that seems to have one. That may be the labelled event's, so it is not read.
 func (e *Event) WithLabelTime(text string) (stored, warning string) {
-	if !e.Implicit || len(e.Gives) == 0 || gjson.Get(text, spec.LabelTimeField).Type != gjson.Null {
+	if !e.Implicit || len(e.Gives) == 0 || gjson.Get(text, spec.LabelTimeField).String() != "" {
 		return text, ""
 	}
 	labelled := spec.Find(e.file.Events, e.Gives[0].Event)
 	stored = text
 	gjson.Parse(text).ForEach(func(key, value gjson.Result) bool {
 		switch {
-		case value.Type == gjson.Null:
+		case value.String() == "":
 		case key.Str == LabelTimeAlias && !gjson.Get(text, spec.LabelTimeField).Exists():
 			stored = text[:key.Index] + strconv.Quote(spec.LabelTimeField) + text[key.Index+len(key.Raw):]
 			warning = ""

@@ -34,6 +34,7 @@ func TestLabelTimeUnderAnotherName(t *testing.T) {
 		{`{"at":4,"time":5}`, "", ""},
 		{`{"time":null,"note":{"time":5},"format":"x"}`, "", ""},
 		{`{"at":null,"time":5}`, "", "time"},
+		{`{"at":"","time":5}`, "", "time"},
 		{`{"timestamp":5}`, "", "timestamp"},
 		{`{"reportedAt":5}`, "", "reportedAt"},
 		{`{"paid":5}`, "", "paid"},

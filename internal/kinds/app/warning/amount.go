@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -17,9 +18,9 @@ func (d *rules) amountWarnings() (warnings []string) {
 			for s, sum := range t.Features {
 				keys := missingKeys(amounts, sum)
 				if keys != nil && d.offsets(t, s, a) {
-					warnings = append(warnings, fmt.Sprintf("%s.%s also counts the %s of a %s that %[1]s.%[5]s leaves out, "+
-						"and a rule sets one against the other; add %[6]s to %[1]s.%[2]s",
-						t.Name, amounts.Name, amounts.AmountOf, amounts.Event, sum.Name, strings.Join(keys, ", ")))
+					warnings = append(warnings, fmt.Sprintf("a rule sets %s.%s against %[1]s.%[3]s, but they cover different "+
+						"%[4]s events, so an amount may free room that was never used; give %[1]s.%[2]s {%[5]s}",
+						t.Name, amounts.Name, sum.Name, amounts.Event, strings.Join(keys, ", ")))
 				}
 			}
 		}
@@ -36,19 +37,26 @@ func (d *rules) offsets(t *plan.Target, sum, amounts int) bool {
 	})
 }
 
-// missingKeys returns the keys with which a sum leaves out events, and which a sum of their labels' amounts lacks.
+// missingKeys returns the keys with which a sum selects its events, where a sum of their labels' amounts differs.
 func missingKeys(amounts, sum *appv1.Feature) (keys []string) {
 	if amounts.AmountOf == "" || sum.Aggregate != appv1.Aggregate_AGGREGATE_SUM || sum.Event != amounts.Event {
 		return nil
 	}
-	if len(sum.Outcomes) > 0 && len(amounts.Outcomes) == 0 {
-		keys = append(keys, "outcome: ["+strings.Join(sum.Outcomes, ", ")+"]")
+	add := func(isSet, differs bool, key string) {
+		if isSet && differs {
+			keys = append(keys, key)
+		}
 	}
-	if sum.Rule != "" && amounts.Rule == "" {
-		keys = append(keys, "rule: "+sum.Rule)
-	}
-	if sum.Unless != "" && sum.Unless != amounts.AmountOf && amounts.Unless == "" {
-		keys = append(keys, "unless: "+sum.Unless)
-	}
+	isLonger := amounts.WindowMicros == 0 || amounts.WindowMicros > sum.WindowMicros
+	add(sum.WindowMicros != 0, isLonger, "over: "+spec.FormatMicros(sum.WindowMicros))
+	add(sum.AheadMicros != nil, amounts.AheadMicros == nil || sum.GetAheadMicros() != amounts.GetAheadMicros(),
+		"ahead: "+spec.FormatMicros(sum.GetAheadMicros()))
+	add(sum.Since != "", sum.Since != amounts.Since, "since: "+sum.Since)
+	add(sum.Role != "", sum.Role != amounts.Role, "as: "+sum.Role)
+	add(sum.Where != "", sum.Where != amounts.Where, fmt.Sprintf("where: %q", sum.Where))
+	add(sum.Outcomes != nil, !slices.Equal(sum.Outcomes, amounts.Outcomes),
+		"outcome: ["+strings.Join(sum.Outcomes, ", ")+"]")
+	add(sum.Rule != "", sum.Rule != amounts.Rule, "rule: "+sum.Rule)
+	add(sum.Unless != "" && sum.Unless != amounts.AmountOf, sum.Unless != amounts.Unless, "unless: "+sum.Unless)
 	return keys
 }

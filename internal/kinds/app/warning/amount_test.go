@@ -23,16 +23,18 @@ decide: {pay: {rules: [{name: r, when: "%s", then: decline}]}}
 `
 	const both, limit = ", outcome: approve, unless: failed", "card.spent - card.freed + cents > 500"
 	for _, c := range []struct{ spent, freed, when, want string }{
-		{both, "", limit, "add outcome: [approve], unless: failed to card.freed"},
-		{both, ", outcome: approve", limit, "add unless: failed to card.freed"},
-		{", unless: failed", "", "currency == 'usd' && euros > room", "add unless: failed to card.freed"},
+		{both, "", limit, "{outcome: [approve], unless: failed}"},
+		{both, ", outcome: approve", limit, "{unless: failed}"},
+		{both, ", outcome: decline, unless: failed", limit, "{outcome: [approve]}"},
+		{", unless: failed", "", "currency == 'usd' && euros > room", "{unless: failed}"},
+		{", over: 1d, ahead: 1d, where: cents > 0", ", over: 30d", limit, `{over: 1d, ahead: 1d, where: "cents > 0"}`},
 		{both, both, limit, ""},
 		{"", "", limit, ""},
 		{both, "", "card.spent + card.freed + cents > 500", ""},
 		{both, "", "card.freed > 500", ""},
 	} {
 		warnings := OfVersion(&pb.App{}, resolve(t, &pb.App{}, fmt.Sprintf(file, c.spent, c.freed, c.when)))
-		if _, got, _ := strings.Cut(strings.Join(warnings, ""), "; "); got != c.want {
+		if _, got, _ := strings.Cut(strings.Join(warnings, ""), "; give card.freed "); got != c.want {
 			t.Errorf("%+v: got %q", c, warnings)
 		}
 	}
