@@ -164,6 +164,10 @@ func testHeldSingleNode(c *cluster, old *release) (inactive string) {
 		c.compact(n)
 	}
 	c.expectHeld(old)
+	if old.hasApps() && !old.atLeast("0.8.0") {
+		_, err := call(n, appService+"ApplyApp", outletFile(t, freedFeature))
+		must(t, expect(strings.Contains(fmt.Sprint(err), "needs release 0.8.0"), "a newer key during the hold: %v", err))
+	}
 	c.replace(n, old)
 	if old.hasApps() {
 		c.expectApps(n)

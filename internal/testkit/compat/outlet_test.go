@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -56,11 +57,19 @@ var refundedOrders = []struct {
 	cents, spent int
 }{{"approved", orderCents, orderCents}, {"declined", 9 * orderCents, 0}, {"failed", orderCents, 0}}
 
+// freedFeature needs release 0.8.0.
+const freedFeature = "freed: {sum: refund.amount, outcome: approve, unless: failed}"
+
+// outletFile gives the buyer a further feature, which may be empty.
+func outletFile(t *testing.T, feature string) object {
+	source, err := os.ReadFile("testdata/outlet.yaml")
+	must(t, err)
+	return object{"source": strings.Replace(string(source), "# FEATURE", feature, 1)}
+}
+
 // newOutlet applies the app, refunds orders of each outcome, and runs the first round.
 func newOutlet(c *cluster, n *fleet.Node) *outlet {
-	source, err := os.ReadFile("testdata/outlet.yaml")
-	must(c.t, err)
-	c.retry(n, appService+"ApplyApp", object{"source": string(source)})
+	c.retry(n, appService+"ApplyApp", outletFile(c.t, ""))
 	o := &outlet{cluster: c, copyDir: c.t.TempDir()}
 	for _, order := range refundedOrders {
 		o.send(n, "order", object{"id": order.name, "at": checkoutTime(0), "buyer": order.name, "cents": order.cents})
@@ -126,15 +135,25 @@ func (o *outlet) finish(n *fleet.Node) {
 	o.round(n)
 	o.finishPending(n)
 
-	o.update(n, "approved", "refunded", 2)
-	o.awaitRow(n, "buyer", "approved", orderCents, 2*refundCents, 0, 0)
-	o.update(n, "approved", "failed", 3)
-	o.awaitRow(n, "buyer", "approved", 0, 2*refundCents, 0, 0)
-
 	o.cli(n, "app", "retract", "outlet", "order", "ch0", "--yes")
 	o.awaitOrders(n, o.rounds-1, o.rounds-2, o.rounds-1)
+	o.refundAgain(n)
 	o.cli(n, "app", "delete", "outlet", "buyer", "declined", "--yes")
 	o.sync(n, len(refundedOrders)+o.rounds-2, o.rounds-2)
+}
+
+// refundAgain adds freedFeature. It must count the old and the new refunds, but only those of the approved order.
+func (o *outlet) refundAgain(n *fleet.Node) {
+	o.t.Helper()
+	o.retry(n, appService+"ApplyApp", outletFile(o.t, freedFeature))
+	for _, order := range refundedOrders {
+		freed := min(order.spent, refundCents)
+		o.awaitRow(n, "buyer", order.name, order.spent, refundCents, 0, 0, freed)
+		o.update(n, order.name, "refunded", 2)
+		o.awaitRow(n, "buyer", order.name, order.spent, 2*refundCents, 0, 0, 2*freed)
+	}
+	o.update(n, "approved", "failed", 3)
+	o.awaitRow(n, "buyer", "approved", 0, 2*refundCents, 0, 0, 0)
 }
 
 func (o *outlet) awaitOrders(n *fleet.Node, orders, frauds, flags int) {

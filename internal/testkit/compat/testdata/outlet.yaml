@@ -23,6 +23,7 @@ entities:
       refunded: {sum: refund.amount}
       frauds: {count: fraud}
       flags: {count: flagged}
+      # FEATURE
   product: {key: sku, features: {units: {sum: line.units}}}
   user: {key: user, features: {logins: {count: login}, payouts: {count: payout}}}
 decide:
