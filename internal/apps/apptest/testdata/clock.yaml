@@ -39,8 +39,8 @@ tests:
     - {get: shop, key: s, at: 2026-01-05T14:00:00.000001Z, expect: {features: {fills: 0}}}
     - {get: shop, key: s2, expect: {features: {fills: 1}}}
   stale has no effect:
-    - {send: fill, with: {cart: $n, shop: s}, repeat: 3, every: 0s}
-    - {send: fill, with: {cart: 9, shop: s}, after: 0s, expect: {features: {shop.fills: 3}}}
+    - {send: fill, with: {cart: $n, shop: s}, repeat: 50, every: 0s}
+    - {send: fill, with: {cart: 99, shop: s}, after: 0s, expect: {features: {shop.fills: 50}}}
   a list takes no time:
     - {send: fill, with: {cart: 1}}
     - {block: cart, key: 1}
