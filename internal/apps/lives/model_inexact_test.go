@@ -7,7 +7,7 @@ const exactEvents = 1024
 
 // Excuses reports whether the manual has a reason for the marks of an inexact value. Any other value must be right.
 func (m *Model) Excuses(d Definition, got Reading) bool {
-	if len(m.Records) > exactEvents {
+	if len(m.Records) > exactEvents || d.Source == "line" && len(m.StoredLines()) > exactEvents {
 		return got.Approximate || got.Incomplete
 	}
 	if d.Source == "line" && m.LackedLines {
