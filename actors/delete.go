@@ -74,8 +74,11 @@ func (s *Shard) tombstone(a *activation, reason string) Result {
 	s.admit(next)
 	next.size(s, 0)
 	s.hasDeleted = true
-	s.time++ // the successor's reply tokens must differ
+	deferred := len(s.asks.deferred)
 	maps.DeleteFunc(s.asks.deferred, func(at asked, _ deferral) bool { return at.grain() == a.name })
+	if !s.cfg.ExactTime || len(s.asks.deferred) < deferred {
+		s.time++ // the successor's reply tokens must differ
+	}
 	maps.DeleteFunc(s.asks.uncommitted, func(at asked, _ uint64) bool { return at.grain() == a.name })
 	if s.suspended[a.name] != nil {
 		delete(s.suspended, a.name)

@@ -83,6 +83,9 @@ type Config struct {
 	OneLog bool
 	// Linger lets an entry with only sends that nobody awaits wait for the next Tick.
 	Linger bool
+	// ExactTime is for a simulated clock, with a leader that never changes. A deletion then moves the journal time
+	// ahead of that clock only if the grain has an unanswered reply token.
+	ExactTime bool
 	// Watch is told of each turn; may be nil. Condemned are events whose turns are not to run; nil with Watch.
 	Watch     Watch
 	Condemned *Condemned

@@ -81,7 +81,7 @@ func Open(cfg Config) (*Shard, error) {
 	}
 	s.machine = actors.NewShard(actors.Config{Shard: shardID, Shards: 1, Catalog: cfg.Catalog, Index: s.index,
 		System: system(), Route: func(string, []byte) uint64 { return shardID }, MemoryBudget: activeBytes,
-		Observe: cfg.Observe})
+		ExactTime: true, Observe: cfg.Observe})
 	reader := lookup.NewReader(lookup.Config{Catalog: cfg.Catalog, Now: s.Clock.sinceStart, After: s.Clock.after},
 		lookupRouter{s})
 	s.parked = reader.NewQueue(func() { s.woken = true })
@@ -111,9 +111,14 @@ func (s *Shard) Stats() actors.Stats { return s.machine.Stats }
 // Now returns the journal time.
 func (s *Shard) Now() time.Time { return time.UnixMicro(s.now).UTC() }
 
-// Advance moves the journal time to the next reminder and fires it, or to a limit if that comes first.
+// Advance moves the journal time to the next reminder and fires it, or to a limit if that comes first. The same
+// time passes on [Shard.Clock].
 func (s *Shard) Advance(limit time.Time) error {
-	s.now = max(s.now, min(max(s.now+1, s.index.NextDue()), limit.UnixMicro()))
+	next := min(max(s.now+1, s.index.NextDue()), limit.UnixMicro())
+	if next > s.now {
+		s.Clock.Sleep(time.Duration(next-s.now) * time.Microsecond)
+		s.now = next
+	}
 	return s.run(actors.Tick{})
 }
 
@@ -126,7 +131,7 @@ func (s *Shard) run(inputs ...any) error {
 		s.carryOut(&fx)
 		switch {
 		case len(s.inbox) > 0, s.woken, fx.Again, s.Clock.runDue():
-		case s.index.NextDue() <= s.now && tickedAt != s.last:
+		case s.index.NextDue() <= s.machine.JournalTime(s.now) && tickedAt != s.last:
 			tickedAt = s.last
 			s.inbox = append(s.inbox, actors.Tick{})
 		default:

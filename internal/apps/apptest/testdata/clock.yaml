@@ -38,6 +38,11 @@ tests:
     - {get: shop, key: s, at: 2026-01-05T14:00:00Z, expect: {features: {fills: 1}}}
     - {get: shop, key: s, at: 2026-01-05T14:00:00.000001Z, expect: {features: {fills: 0}}}
     - {get: shop, key: s2, expect: {features: {fills: 1}}}
+  deleting a key or its old timers takes no time:
+    - {send: fill, with: {cart: 1, shop: s}}
+    - {send: buy, with: {cart: 1}, after: 0s}
+    - {send: fill, with: {cart: 1}, after: 32d}
+    - {fired: left, after: 1h, expect: {features: {at: 2026-02-06T13:00:00Z}}}
   stale has no effect:
     - {send: fill, with: {cart: $n, shop: s}, repeat: 50, every: 0s}
     - {send: fill, with: {cart: 99, shop: s}, after: 0s, expect: {features: {shop.fills: 50}}}

@@ -13,3 +13,9 @@ tests:
     - {get: shop, key: s, expect: {features: {frauds: 0}}}
     - {send: fraud_label, with: {id: p2}}
     - {get: shop, key: s, expect: {features: {frauds: 1}}}
+  a label finds the event of an owner's second life:
+    - {send: pay, with: {id: p1, card: c, shop: s}}
+    - {send: fraud_label, with: {id: p1}}
+    - {send: pay, with: {id: p2, card: c, shop: s}, after: 50d}
+    - {send: fraud_label, with: {id: p2}, after: 1h}
+    - {get: shop, key: s, expect: {features: {frauds: 2}}}
