@@ -23,6 +23,7 @@ var fixedLives = []struct {
 	{"a retraction outlives an owner that is also a payee", 10002, "time/,checkout/,amounts/", 0x405a1446},
 	{"erasing a remnant's device keeps later news", 10219, "time/,checkout/,amounts/", 0xd994ecdb},
 	{"a pending timer outlives a rebuild", 30010, "amounts/", 0xa87fda6},
+	{"erasing an undone payment's card keeps the news of its correction", 70164, "", 0x10e6405},
 }
 
 func checksumOf(story []step) uint32 { return crc32.ChecksumIEEE([]byte(format(story))) }

@@ -146,6 +146,10 @@ func (m *Model) Erase(entity string, key int) {
 			continue
 		}
 		r.Erased = now
+		takesOver := func(next *Record) bool { return next.ID == r.ID && next.Arrived > r.Arrived }
+		if r.Retracted != 0 && slices.ContainsFunc(m.Records, takesOver) { // the news is about that event now
+			continue
+		}
 		for _, n := range m.news[r.ID] {
 			if n.Erased == 0 && !n.Misfiled() {
 				n.Erased = now
