@@ -92,7 +92,7 @@ func (j *caseJournal) replay(t *testing.T, kind *grains.Definition, out io.Write
 		result := runner.Run(handler, in, next, proto.Clone(message))
 		for _, e := range result.Effects {
 			fmt.Fprintln(out, e.Kind, e.To, e.Type, e.Timer, e.Due, e.Stream)
-			out.Write(e.Payload)
+			fmt.Fprintf(out, "%s", e.Payload)
 		}
 		if result.Deleted {
 			j.state, seq = &pb.Case{}, 0
@@ -100,7 +100,7 @@ func (j *caseJournal) replay(t *testing.T, kind *grains.Definition, out io.Write
 			j.state = next
 		}
 		fmt.Fprintln(out, result.Err == nil)
-		out.Write(encode(t, j.state))
+		fmt.Fprintf(out, "%s", encode(t, j.state))
 	}
 }
 
