@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 
 	"github.com/jhump/protoreflect/v2/protoprint"
@@ -54,10 +55,16 @@ func Write(dir string, kinds []*grains.Definition, overwrite bool) ([]string, er
 	return names, nil
 }
 
+// releaseOptions matches the options that date the keys of app files, with their definitions. Only a node reads them,
+// and they need descriptor.proto, which some installations of protoc lack.
+var releaseOptions = regexp.MustCompile(`(?m) \[\((value_)?added\)[^]]*\]` +
+	`|^import "google/protobuf/descriptor.proto";\n` +
+	`|^(//.*\n)*extend google\.protobuf\.[^}]*\}\n\n`)
+
 // source prefers the embedded original, because descriptors have no comments.
 func source(file protoreflect.FileDescriptor) ([]byte, error) {
 	if text, err := proto.Sources.ReadFile(file.Path()); err == nil {
-		return text, nil
+		return releaseOptions.ReplaceAll(text, nil), nil
 	}
 	var text bytes.Buffer
 	err := new(protoprint.Printer).PrintProtoFile(file, &text)

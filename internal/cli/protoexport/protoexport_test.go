@@ -15,6 +15,7 @@ import (
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/catalog"
+	"github.com/granary-dev/granary/internal/kinds/app"
 )
 
 // export checks that every import is exported too, and returns the files by import path.
@@ -52,6 +53,14 @@ func TestBuiltinFilesKeepComments(t *testing.T) {
 		if want, _ := os.ReadFile(root + name); strings.HasPrefix(name, "granary/") && !bytes.Equal(got, want) {
 			t.Errorf("%s differs from its source; embed it in proto/proto.go", name)
 		}
+	}
+}
+
+func TestAppFilesLackTheReleaseOptions(t *testing.T) {
+	text := string(export(t, app.Kinds()...)["granary/app/v1/spec.proto"])
+	if strings.Contains(text, "added)") || strings.Contains(text, "\nextend ") ||
+		!strings.Contains(text, "// The app's name.\n  string app = 1;") {
+		t.Errorf("got %.2000s", text)
 	}
 }
 
