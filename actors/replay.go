@@ -82,7 +82,7 @@ func (f *folder) rerun(kind *grains.Definition, state proto.Message, r *HistoryR
 	}
 	out = f.shard.runWatched(e, rerun.Input(f.shard.index.LineageOf(r.Index), &r.Record), state, msg)
 	if out.Err != nil {
-		return out, failf(LogicMissing, "%s now fails (%.200s): %s", r.Event, out.Err.Error(), versionAdvice)
+		return out, failf(LogicMissing, "%s now fails (%.400s): %s", r.Event, out.Err.Error(), versionAdvice)
 	}
 	return out, nil
 }

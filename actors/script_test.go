@@ -2,6 +2,7 @@ package actors_test
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -62,8 +63,11 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 	if s.out.Len() == 0 {
 		return "ok\n"
 	}
-	return s.out.String()
+	return panicPlace.ReplaceAllString(s.out.String(), "")
 }
+
+// panicPlace is left out of the output, because it moves with each edit of the tests.
+var panicPlace = regexp.MustCompile(`\w+_test\.go:\d+( from|:) `)
 
 // shard is the one that the argument shard names; 1 by default.
 func (s *script) shard(t *testing.T, d *datadriven.TestData) *replica {

@@ -43,7 +43,7 @@ func (d *Definition) Serve(c *Served, state proto.Message, request []byte) (resp
 	}
 	defer func() {
 		if p := recover(); p != nil {
-			err = &Panicked{p}
+			err = panicked(p)
 		}
 	}()
 	return d.serve(c, state, request)

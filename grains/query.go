@@ -66,7 +66,7 @@ func (q *QueryType) short() string { return string(q.Descriptor().Name()) }
 func (q *QueryType) Ask(v *View, state, query proto.Message) (reply proto.Message, err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			reply, err = nil, &Panicked{p}
+			reply, err = nil, panicked(p)
 		}
 		if v != nil && v.reads.err != nil {
 			reply, err = nil, v.reads.err

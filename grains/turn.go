@@ -178,8 +178,8 @@ type Outcome struct {
 	Effects []Effect
 	// Reply to the event's publisher, an encoded google.protobuf.Any; nil if the turn did not reply. Valid as Effects are.
 	Reply []byte
-	// Err is nil (folded), a [Reject] (refused, state untouched), or any other error or panic (the state may be half
-	// changed and must be thrown away).
+	// Err is nil (folded), a [Reject] (refused), or any other error or panic. The state may then be half changed, and
+	// the caller must restore it, except after a rejection by a kind with [Kind.ValidatesFirst].
 	Err error
 	// Deleted reports that the turn succeeded and called [Turn.Delete].
 	Deleted bool
@@ -192,14 +192,6 @@ type Outcome struct {
 // Runner runs turns one after the other and reuses what it can between them. Not safe for concurrent use.
 type Runner struct{ turn Turn }
 
-// Panicked is the error of a turn whose handler panicked.
-type Panicked struct {
-	// Value that the handler panicked with.
-	Value any
-}
-
-func (p *Panicked) Error() string { return fmt.Sprintf("the handler panicked: %v", p.Value) }
-
 // Run lets the handler of e fold event into state. A panic of the handler is returned as [*Panicked].
 func (r *Runner) Run(e *EventType, in Input, state, event proto.Message) (out Outcome) {
 	t := &r.turn
@@ -209,7 +201,7 @@ func (r *Runner) Run(e *EventType, in Input, state, event proto.Message) (out Ou
 	t.effects, t.arena = t.effects[:0], t.arena[:0]
 	defer func() {
 		if p := recover(); p != nil {
-			out = Outcome{Err: &Panicked{p}}
+			out = Outcome{Err: panicked(p)}
 		}
 	}()
 	if err := e.handle(t, state, event); err != nil {

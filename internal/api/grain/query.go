@@ -189,7 +189,7 @@ func (s *Queries) queryResponse(
 	if out.err != nil {
 		if panicked := (*grains.Panicked)(nil); errors.As(out.err, &panicked) {
 			s.Log.Error("query handler panicked", "kind", get.Kind.Name, "key", get.Key, "query", q.Name, "panic",
-				panicked.Value)
+				panicked.Value, "stack", panicked.Stack)
 		}
 		return nil, (&answer.Refusal{Code: codes.Internal, Reason: answer.QueryFailed,
 			Message: fmt.Sprintf("query %s failed: %v", q.Name, out.err)}).With("type", q.Name)

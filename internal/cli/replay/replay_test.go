@@ -110,7 +110,7 @@ func testFailingHandlers(t *testing.T, old *rig, s *shop) {
 	}
 	panics := on("20", func() error { panic("out of \x1b[2J stock") })
 	panics.fails("replay till", commands.ExitFailed, "failure till/20", `panicked: out of \u001b[2J stock`,
-		"fails on 1 grain", "no differences in what could be compared")
+		"fails: replay_test.go:", "fails on 1 grain", "no differences in what could be compared")
 	counts, _ := s.recount()
 	if got := panics.replay("till", ""); got.SkippedEvents == 0 || got.Events+got.SkippedEvents+1 != counts.Events {
 		t.Errorf("%+v, want %d events in all", got.Counts, counts.Events)
