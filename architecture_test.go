@@ -128,7 +128,7 @@ var confined = map[string][]string{
 	// Users' programs link these.
 	"client": {"internal/base", "proto"},
 	"grains": {"internal/kinds/affinity", "internal/kinds/fraud", "internal/kinds/recommend", "internal/kinds/review",
-		"proto"},
+		"internal/kinds/undo", "proto"},
 	"proto": {},
 }
 

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/undo"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -20,7 +21,8 @@ type activation struct {
 	keyBytes []byte
 	hash     uint64 // of the name; 0: see identity
 	state    proto.Message
-	fault    error // why there is no state
+	fault    error     // why there is no state
+	undo     *undo.Log // nil unless the grain has had a rejection recently
 
 	seq, last uint64 // of the last record, and the index of its entry
 	back      uint64 // its back pointer
@@ -55,7 +57,11 @@ func (a *activation) grain() []byte { return persistence.AppendGrain(nil, "", a.
 // size records that the state takes n bytes encoded, and updates the estimate of its memory.
 func (a *activation) size(s *Shard, n int64) {
 	a.encoded, a.added = n, 0
-	s.residents.grow(a, overhead+footprint(a.state, n)-a.bytes)
+	held := footprint(a.state, n)
+	if a.undo != nil {
+		held = 2*held + undo.LogRatio*n
+	}
+	s.residents.grow(a, overhead+held-a.bytes)
 }
 
 // activate returns the activation of a grain, loading it if need be.
@@ -198,6 +204,11 @@ func usable(kind *grains.Definition, head persistence.Head, base *persistence.St
 // storage errors are returned.
 func (s *Shard) rebuild(a *activation, fx *Effects) error {
 	s.flush(fx)
+	return s.reload(a)
+}
+
+// reload is [Shard.rebuild] for a grain that has nothing in the open entry.
+func (s *Shard) reload(a *activation) error {
 	head, base, err := s.index.Load(a.grain())
 	if !usable(a.kind, head, &base) {
 		base = persistence.State{}

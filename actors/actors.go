@@ -151,6 +151,8 @@ type Effects struct {
 	Mismatches []error
 	// LargeStates are grains that deserve a warning.
 	LargeStates []LargeState
+	// Panics are those of handlers that the shard has not reported before.
+	Panics []Panic
 	// Again asks for another Idle soon: there is more to do than one step should.
 	Again bool
 }

@@ -18,7 +18,7 @@ func (s *Shard) read(r *Read, fx *Effects) {
 		return
 	}
 	if r.Call != nil && r.Call.Method == ServeMethod {
-		err := s.serve(r.Call)
+		err := s.serve(r.Call, fx)
 		if err != nil {
 			s.failRead(r, err, fx)
 			return

@@ -6,6 +6,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/kinds/rerun"
+	"github.com/granary-dev/granary/internal/kinds/undo"
 )
 
 // maxCatchUp is how many newer records a shard applies to a rebuilt state. That many also end a call, during which
@@ -104,9 +105,10 @@ func (w Writer) catchUp(a *activation, r Rebuilt, records *uint64) ([]byte, erro
 	}
 	kind := s.running(a.kind)
 	state, err := kind.DecodeState(r.State)
+	var log undo.Log
 	for i := 0; i < len(tail) && err == nil; i++ {
 		if record := &tail[i]; rerun.IsEvent(&record.Record) {
-			_, err = rerun.Apply(s.runWatched, kind, state, s.index.LineageOf(record.Index), &record.Record)
+			_, err = rerun.Apply(s.runWatched, kind, state, &log, s.index.LineageOf(record.Index), &record.Record)
 		}
 	}
 	if err != nil {

@@ -136,6 +136,7 @@ func (r *rig) step(inputs ...any) {
 		}
 		r.seen.Mismatches = append(r.seen.Mismatches, fx.Mismatches...)
 		r.seen.LargeStates = append(r.seen.LargeStates, fx.LargeStates...)
+		r.seen.Panics = append(r.seen.Panics, fx.Panics...)
 		r.seen.Cuts = append(r.seen.Cuts, fx.Cuts...)
 	}
 }

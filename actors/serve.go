@@ -105,7 +105,7 @@ func (m *memories) forget(name grains.Ref) {
 	delete(m.previous, name)
 }
 
-func (s *Shard) serve(c *Call) error {
+func (s *Shard) serve(c *Call, fx *Effects) error {
 	calls, err := s.checkCalls(c.Request)
 	if err != nil {
 		return err
@@ -116,7 +116,7 @@ func (s *Shard) serve(c *Call) error {
 	var served grains.Served
 	for rest := c.Request; len(rest) > 0 && len(c.Response) < maxServedBytes; {
 		rest, _ = call.decode(rest) // it was checked
-		response, ok := s.serveOne(call, &served)
+		response, ok := s.serveOne(call, &served, fx)
 		if !ok {
 			c.Response = append(c.Response, 0)
 			continue
@@ -143,7 +143,7 @@ func (s *Shard) checkCalls(request []byte) (calls int, err error) {
 }
 
 // serveOne overwrites served, which the calls of a request share.
-func (s *Shard) serveOne(call servedCall, served *grains.Served) (response []byte, ok bool) {
+func (s *Shard) serveOne(call servedCall, served *grains.Served, fx *Effects) (response []byte, ok bool) {
 	kind, ok := s.cfg.Catalog.Kind(string(call.kind))
 	if !ok || s.deposed(call.from) {
 		return nil, false
@@ -154,9 +154,14 @@ func (s *Shard) serveOne(call servedCall, served *grains.Served) (response []byt
 	}
 	s.residents.touch(a)
 	*served = s.servedOf(a)
+	before := s.expectUndo(a)
 	response, err = kind.Serve(served, a.state, call.request)
 	s.memories.put(a, served.Memory)
-	return response, err == nil
+	if err != nil {
+		s.reportPanic(a, "Serve", err, fx)
+	}
+	undoErr := s.undo(a, before, fx)
+	return response, err == nil && undoErr == nil
 }
 
 func (s *Shard) servedOf(a *activation) grains.Served {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/asynkron/protoactor-go/actor"
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/actors/heat"
 	"github.com/granary-dev/granary/grains"
@@ -150,6 +151,9 @@ type Shard struct {
 	sampler    sampler
 	reported   map[uint64]int64 // sizes of large states, by name hash
 
+	panics     map[panicSite]bool                   // that were reported
+	tinyCopies map[*grains.Definition]proto.Message // see beginUndo
+
 	// covered is set from checkState until markHead, if the turn gets a snapshot of the state covering.
 	covered  bool
 	covering []byte
@@ -264,6 +268,7 @@ func NewShard(cfg Config) *Shard {
 	}
 	s := &Shard{cfg: cfg, index: cfg.Index, Heat: heat.Sketch{Seed: cfg.Shard}, reported: map[uint64]int64{}}
 	s.entryBytes, s.residents.pool = flushBytes, cfg.Pool
+	s.panics, s.tinyCopies = map[panicSite]bool{}, map[*grains.Definition]proto.Message{}
 	s.audit.contradicted = map[handlerID][]witness{}
 	s.sampler.first = map[handlerID]*[changedAfter]uint64{}
 	for _, k := range cfg.Catalog.Kinds() {

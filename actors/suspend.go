@@ -42,6 +42,7 @@ func (s *Shard) suspend(name grains.Ref, cause error) error {
 // discard drops the state of a resident grain. The activation stays, because it may have uncommitted records.
 func (s *Shard) discard(a *activation, cause error) error {
 	a.state, a.fault = nil, s.suspend(a.name, cause)
+	a.undo = nil
 	a.size(s, 0)
 	return a.fault
 }

@@ -79,9 +79,11 @@ func (s *Shard) turn(a *activation, e *grains.EventType, msg proto.Message, send
 	if s.traced() {
 		endSpan = s.startSpan()
 	}
-	out := s.run(a, e, grains.Input{Grain: a.name, Seq: rec.Seq, Now: rec.Time, EventTime: rec.EventTime, Sender: sender,
+	in := grains.Input{Grain: a.name, Seq: rec.Seq, Now: rec.Time, EventTime: rec.EventTime, Sender: sender,
 		Seed: rerun.Seed(s.index.Lineage(), a.keyBytes), StampToken: s.hasDeleted, Reads: s.copies,
-		Memory: s.memories.get(a)}, msg)
+		Memory: s.memories.get(a)}
+	before := s.beginUndo(a)
+	out := s.run(a, e, in, msg)
 	if s.postponed.allowed && errors.Is(out.Err, postpone.Err) {
 		s.postponed.add(a.name)
 		if endSpan != nil {
@@ -101,9 +103,14 @@ func (s *Shard) turn(a *activation, e *grains.EventType, msg proto.Message, send
 	if reason, ok := grains.Rejection(out.Err); ok {
 		rec.Type, rec.Reason = entry.Void, []byte(reason)
 		s.Stats.Rejected++
+		err := s.undo(a, before, fx)
+		if err != nil {
+			return 0, err
+		}
 	} else if out.Err != nil {
 		rec.Type, rec.Reason = entry.DeadLetter, []byte(out.Err.Error())
 		s.Stats.DeadLetters++
+		s.reportPanic(a, e.Name, out.Err, fx)
 		if !unrun(out.Err) && !s.stateless(a.kind) {
 			if err := s.rebuild(a, fx); err != nil {
 				return 0, err
@@ -120,6 +127,9 @@ func (s *Shard) turn(a *activation, e *grains.EventType, msg proto.Message, send
 		}
 		if out.Forgotten != nil {
 			s.forgetIDs(a.name, out.Forgotten)
+		}
+		if a.undo != nil {
+			a.undo.Applied(e, in, rec.Payload, out.Value)
 		}
 	}
 	if endSpan != nil {

@@ -28,6 +28,8 @@ type Definition struct {
 	SnapshotLimit int
 	// IgnoreUnknownJSON, OneEvent, SmallUpdates and RarelyUsed as in [Kind].
 	IgnoreUnknownJSON, OneEvent, SmallUpdates, RarelyUsed bool
+	// ValidatesFirst as in [Kind].
+	ValidatesFirst bool
 	// ExpectedStateBytes as in [Kind].
 	ExpectedStateBytes int64
 	// KeptKey as in [Kind].

@@ -32,6 +32,7 @@ import (
 	"fmt"
 	"slices"
 	"sort"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -71,6 +72,11 @@ type Kind[S proto.Message] struct {
 	// stays in memory only while it is reused, and otherwise gets a snapshot with each event. With OneEvent, the send
 	// that creates a small grain does not activate it.
 	RarelyUsed bool
+	// ValidatesFirst promises that the handlers of all versions reject an event before they change the state, and that
+	// Serve changes nothing. A rejection then costs the same whatever the size of the state; otherwise the node compares
+	// the state with a copy. A broken promise corrupts the grain, so package grainstest checks it. It is implied for
+	// Granary's own helper kinds.
+	ValidatesFirst bool
 	// ExpectedStateBytes is for a kind whose states are large but bounded by design. Nodes warn of a large state from
 	// this size instead of from 1 MiB, and at the latest from half of max_state_size.
 	ExpectedStateBytes int64
@@ -104,7 +110,8 @@ type Kind[S proto.Message] struct {
 	// IgnoreUnknownJSON discards the JSON fields that an event's message lacks, instead of refusing the event.
 	IgnoreUnknownJSON bool
 	// Serve answers the [Call] of another grain's lookup, for all versions of the kind. It runs between the shard's
-	// turns, so it must return quickly. It must neither modify nor keep the state or the request.
+	// turns, so it must return quickly. It must neither modify nor keep the state or the request. The node undoes
+	// changes to the state as after a rejection, so set ValidatesFirst if that is large.
 	Serve func(c *Served, s S, request []byte) (response []byte, err error)
 }
 
@@ -132,8 +139,8 @@ type Handler[S proto.Message] struct {
 
 // On makes a handler out of a function over the kind's state S and one event message E.
 //
-// The function folds e into s. It refuses the event by returning [Reject] before it changes s. Any other error, or a
-// panic, dead-letters the event: the state is restored and the publisher is told.
+// The function folds e into s. It refuses the event by returning [Reject]. Any other error, or a panic, dead-letters
+// the event. In both cases the state is restored, the turn has no effects, and the publisher is told.
 func On[S, E proto.Message](fn func(t *Turn, s S, e E) error) Handler[S] {
 	var e E
 	return Handler[S]{
@@ -167,6 +174,7 @@ func (k Kind[S]) Define() (*Definition, error) {
 		IgnoreUnknownJSON: k.IgnoreUnknownJSON, OneEvent: k.OneEvent, SmallUpdates: k.SmallUpdates,
 		RarelyUsed: k.RarelyUsed, KeptKey: k.KeptKey, state: newMessageType(s.ProtoReflect().Type()),
 		Fingerprint: k.Fingerprint, ExpectedStateBytes: k.ExpectedStateBytes,
+		ValidatesFirst: k.ValidatesFirst || strings.HasPrefix(k.Name, reservedPrefix),
 	}
 	if k.Serve != nil {
 		d.serve = func(c *Served, state proto.Message, request []byte) ([]byte, error) {
@@ -284,8 +292,8 @@ type rejection struct{ reason string }
 
 func (r *rejection) Error() string { return r.reason }
 
-// Reject is the error by which a handler refuses an event. It must be returned before the state is changed and before
-// anything is sent. The refusal is journaled, so that a retry of the event gets the same answer.
+// Reject is the error by which a handler refuses an event. The turn's changes to the state and its effects are
+// discarded. The refusal is journaled, so that a retry of the event gets the same answer.
 func Reject(reason string) error { return &rejection{reason} }
 
 // Rejectf is [Reject] with a format.

@@ -35,9 +35,10 @@ var Kind = grains.Kind[*accountv1.Account]{
 		grains.OnRead(fraud.AuthorizeLookups, assess, authorize),
 		fraud.OnSent(suspected), grains.Query(profile),
 	},
-	Streams:  []string{alertStream, decisionStream},
-	Earlier:  earlier,
-	Requires: []*grains.Definition{review.Kind.MustDefine()},
+	Streams:        []string{alertStream, decisionStream},
+	Earlier:        earlier,
+	Requires:       []*grains.Definition{review.Kind.MustDefine()},
+	ValidatesFirst: true,
 }
 
 type handlers = grains.Handlers[*accountv1.Account]

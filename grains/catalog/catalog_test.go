@@ -10,6 +10,9 @@ func TestBuiltin(t *testing.T) {
 		}
 	}
 	for _, k := range c.Kinds() {
+		if !k.ValidatesFirst {
+			t.Errorf("kind %q would pay for undoing rejections: set ValidatesFirst", k.Name)
+		}
 		if k.Doc == "" {
 			t.Errorf("kind %q has no sentence for `granary kind ls`", k.Name)
 		}

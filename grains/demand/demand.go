@@ -30,13 +30,14 @@ const (
 
 // Kind is keyed by product.
 var Kind = grains.Kind[*demandv1.Demand]{
-	Name:     kindName,
-	Version:  2,
-	Doc:      "a product's sales in the last hour, with top sellers and surge alerts",
-	Handlers: handlers(sold),
-	Earlier:  []grains.Logic[*demandv1.Demand]{{Version: 1, Handlers: handlers(soldV1)}},
-	Streams:  []string{minutesStream, surgesStream, lateStream},
-	Requires: []*grains.Definition{candidatesKind.MustDefine()},
+	Name:           kindName,
+	Version:        2,
+	Doc:            "a product's sales in the last hour, with top sellers and surge alerts",
+	Handlers:       handlers(sold),
+	Earlier:        []grains.Logic[*demandv1.Demand]{{Version: 1, Handlers: handlers(soldV1)}},
+	Streams:        []string{minutesStream, surgesStream, lateStream},
+	Requires:       []*grains.Definition{candidatesKind.MustDefine()},
+	ValidatesFirst: true,
 }
 
 func handlers(onSale func(*grains.Turn, *demandv1.Demand, *demandv1.Sold) error) grains.Handlers[*demandv1.Demand] {

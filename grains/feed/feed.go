@@ -27,6 +27,7 @@ var Kind = grains.Kind[*feedv1.Feed]{
 	Handlers: grains.Handlers[*feedv1.Feed]{
 		grains.On(posted), grains.On(shown), grains.On(clicked), grains.On(removed), grains.Query(rank),
 	},
+	ValidatesFirst: true,
 }
 
 func posted(t *grains.Turn, s *feedv1.Feed, e *feedv1.Posted) error {

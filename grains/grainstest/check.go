@@ -39,7 +39,7 @@ func checkReject(s Suite, events []Event) error {
 		case o.err != nil && !rejected:
 			err = fmt.Errorf("the event was dead-lettered: %w", o.err)
 		case rejected && !bytes.Equal(o.before, o.after):
-			err = fmt.Errorf("the event was rejected (%w), but the state changed:\n%s",
+			err = fmt.Errorf("the event was rejected (%w), but the state changed, although the kind has ValidatesFirst:\n%s",
 				o.err, s.difference("before", o.before, "after", o.after))
 		case rejected && len(o.effects)+len(o.reply) > 0:
 			err = fmt.Errorf("the event was rejected (%w), but the turn had effects", o.err)

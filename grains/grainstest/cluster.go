@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/undo"
 )
 
 // maxHops stops a cycle of sends.
@@ -46,6 +47,7 @@ type resident struct {
 	seq     uint64
 	records map[uint64]*grains.Record
 	served  grains.Served
+	undo    undo.Log
 }
 
 type delivery struct {
@@ -172,16 +174,25 @@ func (c *Cluster) turn(d delivery) grains.Outcome {
 	msg, err := event.Decode(d.Payload)
 	c.must(err)
 	r.seq++
-	out := c.runner.Run(event, grains.Input{
+	in := grains.Input{
 		Grain: d.To, Seq: r.seq, Now: c.now, EventTime: d.eventTime, Sender: d.from,
 		Seed: uint64(crc32.ChecksumIEEE([]byte(d.To.Key))), Reads: c.read(d.To.Key, msg, event.Lookups(d.To.Key, msg)),
-	}, r.state, msg)
+	}
+	r.undo.Begin(r.kind, r.state)
+	out := c.runner.Run(event, in, r.state, msg)
 	if _, rejected := grains.Rejection(out.Err); out.Err != nil && !rejected {
 		c.t.Fatalf("%v: %s was dead-lettered: %v", d.To, d.Type, out.Err)
 	}
 	r.served.Seq, r.served.Time = r.seq, c.Now()
 	if out.Err == nil {
 		r.records[r.seq] = &grains.Record{Event: d.Type, Payload: d.Payload, Value: slices.Clone(out.Value), Time: c.Now()}
+		r.undo.Applied(event, in, d.Payload, out.Value)
+	} else {
+		changed := c.restore(r)
+		if changed && r.kind.ValidatesFirst {
+			c.t.Fatalf("%v: %s was rejected (%v), but the state changed, although the kind has ValidatesFirst",
+				d.To, d.Type, out.Err)
+		}
 	}
 	for _, e := range out.Effects {
 		c.apply(d, e)
@@ -191,6 +202,13 @@ func (c *Cluster) turn(d delivery) grains.Outcome {
 		c.reminders = slices.DeleteFunc(c.reminders, func(r grains.Effect) bool { return r.To == d.To })
 	}
 	return out
+}
+
+// restore undoes the last call of a handler, and reports whether that had changed the state.
+func (c *Cluster) restore(r *resident) (changed bool) {
+	changed, err := r.undo.Restore(new(grains.Runner).Run)
+	c.must(err)
+	return changed
 }
 
 func (c *Cluster) apply(cause delivery, e grains.Effect) {

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/undo"
 )
 
 // grain is one activation of the kind under test, without anything around it.
@@ -51,7 +52,7 @@ type outcome struct {
 }
 
 // turn gives the grain one event. Like the runtime it hands the handler a message decoded from wire form, and it
-// restores the state if the handler failed. The error is one of the test itself, not of the handler.
+// restores the state if the handler refused or failed. The error is one of the test itself, not of the handler.
 func (g *grain) turn(e Event) (outcome, error) {
 	name := string(e.Message.ProtoReflect().Descriptor().FullName())
 	event, ok := g.kind.Event(name)
@@ -82,6 +83,8 @@ func (g *grain) turn(e Event) (outcome, error) {
 	if len(g.journal) > 0 {
 		in.Reads, g.journal = &grains.TurnReads{Value: g.journal[0].value}, g.journal[1:]
 	}
+	before := g.kind.NewState()
+	undo.Copy(before, g.state)
 	ran := g.runner.Run(event, in, g.state, msg)
 	o := outcome{event: name, err: ran.Err, before: g.wire, reply: bytes.Clone(ran.Reply),
 		value: bytes.Clone(ran.Value)}
@@ -93,9 +96,11 @@ func (g *grain) turn(e Event) (outcome, error) {
 		o.meddled = true
 	}
 
-	if _, rejected := grains.Rejection(o.err); o.err != nil && !rejected {
+	// A kind with ValidatesFirst keeps what it changed before a rejection, for checkReject to find.
+	if _, rejected := grains.Rejection(o.err); o.err != nil && !(rejected && g.kind.ValidatesFirst) {
 		o.after = o.before
-		return o, g.reload()
+		undo.Copy(g.state, before)
+		return o, nil
 	}
 	if o.deleted = ran.Deleted; o.deleted {
 		g.state, g.seq = g.kind.NewState(), 0

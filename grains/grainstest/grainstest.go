@@ -13,8 +13,8 @@
 //   - queries: a question asked twice has the same answer, and changes neither the state nor itself;
 //   - replay: a turn of [grains.OnRead] gives the same from its journaled value, so evaluate changes no state. Every
 //     grain that it reads is degraded and empty here; a [Cluster] has real ones;
-//   - reject: a refused event leaves the state's bytes as they were and sends nothing; no event is changed by its
-//     handler; nothing is dead-lettered.
+//   - reject: a kind with [grains.Kind.ValidatesFirst] changes no state before it refuses an event; any other kind's
+//     state is restored, as on a node. No event is changed by its handler, and nothing is dead-lettered.
 //
 // A failing sequence is shrunk and printed with the flags that reproduce it. Scripts also catch differences between
 // processes or architectures, because their expected output comes from another run.

@@ -46,8 +46,13 @@ func (c *Cluster) lookUp(reads *grains.TurnReads, l grains.Lookup) {
 		reads.Parts[grains.Part{Grain: l.Grain, Call: l.Call.ID}] = grains.Fetched{Degraded: true}
 	case request != nil:
 		r.served.Now = c.Now()
+		r.undo.Begin(r.kind, r.state)
 		response, err := r.kind.Serve(&r.served, r.state, request)
 		c.must(err)
+		changed := c.restore(r)
+		if changed {
+			c.t.Fatalf("%v: Serve modified the state", l.Grain)
+		}
 		reads.Parts[grains.Part{Grain: l.Grain, Call: l.Call.ID}] = grains.Fetched{Response: response}
 	case down:
 	case l.Seq != 0:

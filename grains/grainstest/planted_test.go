@@ -27,7 +27,7 @@ type (
 
 func kind(fold func(*grains.Turn, *words, *word) error) *grains.Definition {
 	return grains.Kind[*words]{
-		Name: "words", Version: 1, Handlers: grains.Handlers[*words]{grains.On(fold)},
+		Name: "words", Version: 1, Handlers: grains.Handlers[*words]{grains.On(fold)}, ValidatesFirst: true,
 	}.MustDefine()
 }
 
@@ -94,7 +94,7 @@ var planted = []struct {
 		}
 		return nil
 	}},
-	{"a panic", "reject", "dead-lettered", func(_ *grains.Turn, s *words, e *word) error {
+	{"a panic", "reject", "dead-lettered: planted_test.go:", func(_ *grains.Turn, s *words, e *word) error {
 		if len(s.Paths) > 2 {
 			panic("three are enough")
 		}

@@ -26,6 +26,7 @@ var Kind = grains.Kind[grains.NoState]{
 	Streams:           []string{alertsStream},
 	ExternalTypes:     map[string]proto.Message{"com.example.watch.reading": &heartbeatv1.Reading{}},
 	IgnoreUnknownJSON: true,
+	ValidatesFirst:    true,
 }
 
 func reading(t *grains.Turn, _ grains.NoState, e *heartbeatv1.Reading) error {

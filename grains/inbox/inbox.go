@@ -33,7 +33,8 @@ var Kind = grains.Kind[*inboxv1.Inbox]{
 		grains.On(message), grains.On(flush).AdminOnly(), grains.On(markRead), grains.On(mute), grains.On(unmute),
 		grains.Query(unread),
 	},
-	Streams: []string{notificationsStream},
+	Streams:        []string{notificationsStream},
+	ValidatesFirst: true,
 }
 
 func message(t *grains.Turn, s *inboxv1.Inbox, e *inboxv1.Message) error {

@@ -41,6 +41,7 @@ var Kind = grains.Kind[*instrumentv1.Instrument]{
 		grains.On(tick), grains.On(closeIdle).AdminOnly(), grains.On(configure).AdminOnly(),
 		grains.On(subscribe).AdminOnly(), grains.Query(quote),
 	},
+	ValidatesFirst: true,
 }
 
 // bars returns the windows of s. Closing a bar may append to signals.

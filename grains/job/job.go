@@ -32,7 +32,8 @@ var Kind = grains.Kind[*jobv1.Job]{
 	Handlers: grains.Handlers[*jobv1.Job]{
 		grains.On(start), grains.On(report), grains.On(expire).AdminOnly(), grains.Query(getProgress),
 	},
-	Streams: []string{finishedStream},
+	Streams:        []string{finishedStream},
+	ValidatesFirst: true,
 }
 
 func start(t *grains.Turn, s *jobv1.Job, e *jobv1.Start) error {

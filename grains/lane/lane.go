@@ -35,6 +35,7 @@ var Kind = grains.Kind[*lanev1.Lane]{
 	Handlers: grains.Handlers[*lanev1.Lane]{
 		grains.On(transit), grains.On(answer).AdminOnly(), grains.Query(routes),
 	},
+	ValidatesFirst: true,
 }
 
 func transit(t *grains.Turn, s *lanev1.Lane, e *lanev1.Transit) error {

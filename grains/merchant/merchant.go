@@ -33,8 +33,9 @@ var Kind = grains.Kind[*merchantv1.Merchant]{
 		fraud.OnSent(attempted), fraud.OnSent(verified), fraud.OnSent(refunded),
 		grains.On(vetV2).AdminOnly(), fraud.OnSent(refusedV2), // for requests from before an upgrade
 	},
-	Earlier:  earlier,
-	Requires: fraud.Kinds(),
+	Earlier:        earlier,
+	Requires:       fraud.Kinds(),
+	ValidatesFirst: true,
 }
 
 // count adds a transaction to the figures that cover all currencies.

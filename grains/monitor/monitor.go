@@ -28,12 +28,13 @@ const (
 
 // Kind declares the kind. A copy may be registered under another name.
 var Kind = grains.Kind[*monitorv1.Monitor]{
-	Name:     "monitor",
-	Version:  2,
-	Doc:      "drift detection on a series of numbers: ADWIN, Page-Hinkley and PSI",
-	Streams:  []string{DriftStream},
-	Handlers: version(2).handlers(),
-	Earlier:  []grains.Logic[*monitorv1.Monitor]{{Version: 1, Handlers: version(1).handlers()}},
+	Name:           "monitor",
+	Version:        2,
+	Doc:            "drift detection on a series of numbers: ADWIN, Page-Hinkley and PSI",
+	Streams:        []string{DriftStream},
+	Handlers:       version(2).handlers(),
+	Earlier:        []grains.Logic[*monitorv1.Monitor]{{Version: 1, Handlers: version(1).handlers()}},
+	ValidatesFirst: true,
 }
 
 // version is a version of the kind. Version 1 does not count clipped values, so its clippingBias is always 0.

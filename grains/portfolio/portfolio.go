@@ -36,6 +36,7 @@ var Kind = grains.Kind[*portfoliov1.Portfolio]{
 		grains.On(subscription).AdminOnly(), grains.On(signals).AdminOnly(),
 		grains.Query(value),
 	},
+	ValidatesFirst: true,
 }
 
 func deposited(_ *grains.Turn, s *portfoliov1.Portfolio, e *portfoliov1.Deposited) error {

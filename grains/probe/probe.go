@@ -32,7 +32,8 @@ var Kind = grains.Kind[*probev1.Probe]{
 		grains.On(remind), grains.On(reminded).AdminOnly(), grains.On(forget),
 		grains.On(measured),
 	},
-	Streams: []string{valuesStream},
+	Streams:        []string{valuesStream},
+	ValidatesFirst: true,
 }
 
 // appended adds a value, and passes it on if another probe is named.

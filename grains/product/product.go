@@ -35,8 +35,9 @@ var Kind = grains.Kind[*productv1.Product]{
 		grains.On(together).AdminOnly(), grains.On(apart).AdminOnly(),
 		grains.On(categorized), grains.On(hidden), grains.On(unhidden), grains.Query(visibleSimilar).ReadOnly(),
 	},
-	Earlier:  []grains.Logic[*productv1.Product]{version1},
-	Requires: []*grains.Definition{recommend.Trending},
+	Earlier:        []grains.Logic[*productv1.Product]{version1},
+	Requires:       []*grains.Definition{recommend.Trending},
+	ValidatesFirst: true,
 }
 
 func rated(t *grains.Turn, s *productv1.Product, e *productv1.Rated) error {

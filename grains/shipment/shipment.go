@@ -39,6 +39,7 @@ var Kind = grains.Kind[*shipmentv1.Shipment]{
 		grains.On(estimated).AdminOnly(), grains.On(reestimate).AdminOnly(),
 		grains.On(checkDeadline).AdminOnly(), grains.Query(track),
 	},
+	ValidatesFirst: true,
 }
 
 func booked(t *grains.Turn, s *shipmentv1.Shipment, e *shipmentv1.Booked) error {

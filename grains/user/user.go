@@ -36,8 +36,9 @@ var Kind = grains.Kind[*userv1.User]{
 		grains.On(suggested).AdminOnly(), grains.On(hidden), grains.On(unhidden),
 		grains.Query(recommendations).ReadOnly(),
 	},
-	Earlier:  []grains.Logic[*userv1.User]{version1, version2},
-	Requires: []*grains.Definition{recommend.Trending},
+	Earlier:        []grains.Logic[*userv1.User]{version1, version2},
+	Requires:       []*grains.Definition{recommend.Trending},
+	ValidatesFirst: true,
 }
 
 // A learner applies the start or end of an interest. It is the part of a turn that differs between versions.

@@ -74,8 +74,8 @@ const (
 
 // Add closes the windows that the turn's event time completes, and returns the open windows that contain that time for
 // the handler to update. A late event is counted and published, and gets those of its sliding windows that are still
-// open. An event more than 5 minutes or 60 steps ahead of the journal time is rejected, so call Add before changing
-// the state and return its error.
+// open. An event more than 5 minutes or 60 steps ahead of the journal time is rejected, so return Add's error.
+// With [grains.Kind.ValidatesFirst], call it before changing the state.
 func (s Set[W]) Add(t *grains.Turn, event proto.Message) (windows []W, err error) {
 	if err := s.Validate(); err != nil {
 		return nil, err

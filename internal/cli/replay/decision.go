@@ -141,7 +141,7 @@ func (f *fold) rescore(g *grain, lineage uint64, r *entry.Record) {
 		tx, _ = event.(*fraudv1.Score)
 		return f.runner(e, in, state, event)
 	}
-	out, err := rerun.Apply(run, f.Kind, g.state, lineage, r)
+	out, err := rerun.Apply(run, f.Kind, g.state, nil, lineage, r)
 	if err != nil {
 		f.fail(g, err)
 		return

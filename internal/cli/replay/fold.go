@@ -14,6 +14,7 @@ import (
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/rerun"
+	"github.com/granary-dev/granary/internal/kinds/undo"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -43,6 +44,7 @@ type grain struct {
 	time int64
 	// state is computed by new logic. It is nil after a failure, and from a gap to the next snapshot.
 	state proto.Message
+	undo  *undo.Log // nil if the kind needs none
 	recorded
 	Counts
 	differences Differences
@@ -109,6 +111,9 @@ func (f *fold) grainOf(r *entry.Record) *grain {
 		if !f.readsAssessments() {
 			g.state = f.Kind.NewState()
 		}
+		if undo.Needed(f.Kind) {
+			g.undo = &undo.Log{}
+		}
 		f.grains[g.key] = g
 	}
 	return g
@@ -160,7 +165,7 @@ func (f *fold) take(g *grain, lineage uint64, r *entry.Record) {
 
 func (f *fold) turn(g *grain, lineage uint64, r *entry.Record) {
 	f.followRecorded(g, lineage, r)
-	out, err := rerun.Apply(f.runner, f.Kind, g.state, lineage, r)
+	out, err := rerun.Apply(f.runner, f.Kind, g.state, g.undo, lineage, r)
 	if err != nil {
 		f.fail(g, err)
 		return

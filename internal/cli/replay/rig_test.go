@@ -225,6 +225,7 @@ func wrongSale(t *grains.Turn, s *probev1.Probe, e *sale) error {
 
 func fixedSale(t *grains.Turn, s *probev1.Probe, e *sale) error {
 	if e.Value > maxQuantity {
+		s.Balance = -1 // nodes, replays and rebuilds must all undo this
 		return grains.Reject("too many items")
 	}
 	return book(t, s, int64(e.Value)*e.Amount)

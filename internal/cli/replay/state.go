@@ -77,7 +77,7 @@ func (f *fold) followRecorded(g *grain, lineage uint64, r *entry.Record) {
 		g.folded, err = f.Kind.DecodeState(g.data)
 	}
 	if err == nil {
-		out, failure := rerun.Apply(f.runner, earlier, g.folded, lineage, r)
+		out, failure := rerun.Apply(f.runner, earlier, g.folded, nil, lineage, r)
 		g.known = failure == nil && out.Err == nil && f.sameTurn(r, out)
 	}
 	g.known = g.known && err == nil

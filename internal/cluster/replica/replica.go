@@ -329,6 +329,10 @@ func (r *Replica) logEffects() {
 		r.log.Error("grain suspended", "grain", s.Grain, "error", s.Reason,
 			"next", "correct the kind, or run: granary grain repair "+s.Grain)
 	}
+	for _, p := range r.fx.Panics {
+		r.log.Error("handler panicked; this shard logs each place once", "grain", p.Grain.String(),
+			"handler", p.Handler, "error", p.Reason, "stack", p.Stack)
+	}
 	for _, l := range r.fx.LargeStates {
 		r.log.Warn("large grain state: every snapshot of it delays the shard", "grain", l.Grain.String(),
 			"bytes", l.Bytes, "limit", l.Limit)

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/undo"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -46,12 +47,14 @@ func IsEvent(r *entry.Record) bool {
 }
 
 // Run runs one turn, like [grains.Runner.Run].
-type Run func(e *grains.EventType, in grains.Input, state, event proto.Message) grains.Outcome
+type Run = undo.Run
 
 // Apply runs the event of a record under any version of its kind. The outcome's Err is nil or a rejection. After an
 // error the state is undefined. A turn that deletes its grain empties the state.
+//
+// log belongs to the grain, and restores the state after a rejection. It may be nil if the state is then not used.
 func Apply(
-	run Run, kind *grains.Definition, state proto.Message, lineage uint64, r *entry.Record,
+	run Run, kind *grains.Definition, state proto.Message, log *undo.Log, lineage uint64, r *entry.Record,
 ) (grains.Outcome, error) {
 	e, ok := kind.Event(r.Event)
 	if !ok {
@@ -62,12 +65,26 @@ func Apply(
 	if err != nil {
 		return grains.Outcome{}, fmt.Errorf("seq %d: %w", r.Seq, err)
 	}
-	out := run(e, Input(lineage, r), state, event)
-	if _, rejected := grains.Rejection(out.Err); out.Err != nil && !rejected {
+	undoable := log != nil && undo.Needed(kind)
+	if undoable {
+		log.Begin(kind, state)
+	}
+	in := Input(lineage, r)
+	out := run(e, in, state, event)
+	_, rejected := grains.Rejection(out.Err)
+	switch {
+	case out.Err != nil && !rejected:
 		return grains.Outcome{}, fmt.Errorf("seq %d: %s fails: %w", r.Seq, r.Event, out.Err)
+	case !undoable:
+	case rejected:
+		_, err = log.Restore(run)
+	case out.Deleted:
+		*log = undo.Log{}
+	default:
+		log.Applied(e, in, r.Payload, out.Value)
 	}
 	if out.Deleted {
 		proto.Reset(state)
 	}
-	return out, nil
+	return out, err
 }

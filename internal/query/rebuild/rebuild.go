@@ -21,6 +21,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/rerun"
+	"github.com/granary-dev/granary/internal/kinds/undo"
 	"github.com/granary-dev/granary/internal/query/scan"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
@@ -62,6 +63,7 @@ type grain struct {
 	hash       uint64
 	seq, index uint64
 	state      proto.Message
+	undo       undo.Log
 	err        error
 }
 
@@ -185,11 +187,19 @@ func (r *Rebuild) apply(record *entry.Record, discover bool) error {
 		return Expired(r.Kind.Name, fmt.Sprintf("%s/%s lacks seq %d", r.Kind.Name, record.Key, record.Seq-1))
 	}
 	if g.seq, g.index = record.Seq, record.Cause.Index; g.err == nil && rerun.IsEvent(record) {
-		_, g.err = rerun.Apply(r.Watch.Run, r.Kind, g.state, record.Cause.Lineage, record)
-		r.bytes += stateFactor * int64(64+len(record.Payload))
+		_, g.err = rerun.Apply(r.Watch.Run, r.Kind, g.state, &g.undo, record.Cause.Lineage, record)
+		r.bytes += r.memoryFactor() * int64(64+len(record.Payload))
 		r.progress.Events++
 	}
 	return nil
+}
+
+// memoryFactor is the memory of a state and its undo log, as a multiple of the encoded size.
+func (r *Rebuild) memoryFactor() int64 {
+	if undo.Needed(r.Kind) {
+		return 2*stateFactor + undo.LogRatio
+	}
+	return stateFactor
 }
 
 func (r *Rebuild) dropOutsideRange() {
@@ -205,7 +215,7 @@ func (r *Rebuild) limitMemory() {
 	for {
 		r.bytes = 0
 		for _, g := range r.grains {
-			r.bytes += grainOverhead + stateFactor*r.Kind.StateSize(g.state)
+			r.bytes += grainOverhead + r.memoryFactor()*r.Kind.StateSize(g.state)
 		}
 		if r.bytes <= limit*3/4 || len(r.grains) <= 1 || r.records.LastHash() == r.first {
 			return
