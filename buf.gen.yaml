@@ -17,7 +17,7 @@ plugins:
     opt: paths=source_relative
     strategy: all
     # This code is three times the size of protoc-gen-go's. List a new package only if it is on a hot path.
-    types: [granary.account.v1, granary.app.v1, granary.auth.v1, granary.baseline.v1, granary.broker.v1,
+    types: [granary.account.v1, granary.actor.v1, granary.app.v1, granary.auth.v1, granary.baseline.v1, granary.broker.v1,
       granary.demand.v1, granary.entity.v1,
       granary.feed.v1, granary.fraud.v1, granary.gossip.v1, granary.heartbeat.v1, granary.importlog.v1,
       granary.inbox.v1, granary.instrument.v1, granary.job.v1, granary.lane.v1, granary.merchant.v1,
@@ -34,4 +34,5 @@ plugins:
       granary.sql.v1.SQLService, granary.sql.v1.ViewService, granary.app.v1.AppService, granary.app.v1.BacktestService,
       granary.app.v1.CatalogService, granary.app.v1.LabelService, granary.app.v1.RetractionService,
       granary.app.v1.SourceService, granary.review.v1.ReviewService, granary.upgrade.v1.UpgradeService,
-      granary.sql.v1.SyncService, granary.operations.v1.OperationsService, granary.app.v1.RevenueService]
+      granary.sql.v1.SyncService, granary.operations.v1.OperationsService, granary.app.v1.RevenueService,
+      granary.app.v1.ActorService]

@@ -185,6 +185,27 @@ func (w Writer) deleteSome(kind, prefix, after, reason string, selects func(pers
 	return deleted, next, nil
 }
 
+// IdleUnder returns the grains of a page that [Writer.DeleteIdleUnder] would delete if its ttl reached back to a time.
+func (s *Shard) IdleUnder(kind, prefix, after string, since int64) (idle []ListedGrain, next string, _ error) {
+	page, err := s.index.List("", kind, prefix, after, deletePage)
+	if err != nil {
+		return nil, "", err
+	}
+	for _, g := range page {
+		selected, err := s.idle(kind, g, since)
+		if err != nil {
+			return nil, "", err
+		}
+		if selected && !s.gave(kind, []byte(g.Key)) {
+			idle = append(idle, ListedGrain{Key: g.Key, Seq: g.Seq, Time: g.Time})
+		}
+	}
+	if len(page) == deletePage {
+		next = page[deletePage-1].Key
+	}
+	return idle, next, nil
+}
+
 func (s *Shard) idle(kind string, g persistence.Listed, since int64) (bool, error) {
 	if g.Time >= since || s.suspended[grains.Ref{Kind: kind, Key: g.Key}] != nil {
 		return false, nil

@@ -183,7 +183,9 @@ func (s *Shard) retry(now int64, in *Settle, at persistence.DeadLetter, fx *Effe
 	headers = append(headers, entry.Attribute{Name: []byte(RetryHeader), Value: strconv.AppendUint(nil, in.Seq, 10)})
 	s.rec = entry.Record{Event: rec.Event, EventTime: rec.EventTime, Source: rec.Source, Sender: rec.Sender, Hops: rec.Hops, Trace: rec.Trace,
 		Headers: headers, Payload: rec.Payload, Time: s.advance(now, 0)}
+	s.retrying = true
 	ordinal, err := s.turn(a, e, msg, grains.Ref{Kind: rec.Sender.Kind, Key: string(rec.Sender.Key)}, fx)
+	s.retrying = false
 	if err != nil {
 		return err
 	}

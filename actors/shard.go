@@ -184,6 +184,7 @@ type Shard struct {
 	copies           *grains.TurnReads // of the running input, if it is a [Prepared]
 	decoded          []Decoded
 	postponed        postponement
+	retrying         bool // the present turn retries a dead letter
 	extensions       [5]entry.Extension
 	fingerprint      [8]byte
 	Stats            Stats

@@ -81,7 +81,7 @@ func (s *Shard) turn(a *activation, e *grains.EventType, msg proto.Message, send
 	}
 	in := grains.Input{Grain: a.name, Seq: rec.Seq, Now: rec.Time, EventTime: rec.EventTime, Sender: sender,
 		Seed: rerun.Seed(s.index.Lineage(), a.keyBytes), StampToken: s.hasDeleted, Reads: s.copies,
-		Memory: s.memories.get(a)}
+		Memory: s.memories.get(a), Retry: s.retrying}
 	before := s.beginUndo(a)
 	out := s.run(a, e, in, msg)
 	if s.postponed.allowed && errors.Is(out.Err, postpone.Err) {
@@ -247,7 +247,8 @@ func (s *Shard) inbound(now int64, in *Inbound, fx *Effects) error {
 func (s *Shard) sent(now int64, in *Inbound, i int, fx *Effects) error {
 	rec, m := &s.rec, &in.Sends[i]
 	*rec = entry.Record{} // cleared in place, as in event
-	rec.Event, rec.EventTime, rec.Payload, rec.Trace, rec.Hops = m.Event, m.EventTime, m.Payload, m.Trace, m.Hops+1
+	rec.Event, rec.EventTime, rec.Payload, rec.Trace = m.Event, m.EventTime, m.Payload, m.Trace
+	rec.Hops = rerun.Hops(m.Kind, m.Hops)
 	rec.Time = s.advance(now, m.Time)
 	rec.Cause = entry.Position{Lineage: in.Lineage, Index: m.Index, Ordinal: m.Ordinal}
 	rec.Sender = entry.Sender{Shard: in.From, Effect: m.Effect, Kind: m.SenderKind, Key: m.SenderKey}

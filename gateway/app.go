@@ -134,6 +134,22 @@ func (pub *publisher) rank(ctx context.Context, req *appv1.RankRequest) (*appv1.
 	return pub.apps.Rankings.Rank(ctx, req)
 }
 
+// callActor is ActorService.CallActor. Like an ask, it takes no ticket, because its result may be deferred.
+func (pub *publisher) callActor(ctx context.Context, req *appv1.CallActorRequest) (*appv1.CallActorResponse, error) {
+	err := pub.shedCall(ctx, 1)
+	if err != nil {
+		return nil, err
+	}
+	cost := int64(min(req.SizeVT()+costOfEvent, minInFlight))
+	if !pub.budget.TryAcquire(cost) {
+		return nil, answer.Overloaded()
+	}
+	defer pub.budget.Release(cost)
+	pub.metrics.events.Inc()
+	api.AllowTime(ctx, defaultWait)
+	return app.CallActor(ctx, pub.apps.Actors, req)
+}
+
 type appStreamRequest = api.Request[appv1.StreamEventsRequest]
 
 // appStream serves one StreamEvents call with three goroutines, which read, start and answer its batches in order.

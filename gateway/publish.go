@@ -69,6 +69,8 @@ func (pub *publisher) Methods() []api.Method {
 			Needs(app.Publish).HoldsShutdown().WithoutRetries(),
 		api.Unary(appv1.AppService_Rank_FullMethodName, "Rank", pub.rank).
 			Needs(app.Publish).HoldsShutdown().LatencySensitive().AlsoAt(app.RankRoute),
+		api.Unary(appv1.ActorService_CallActor_FullMethodName, "CallActor", pub.callActor).
+			Needs(app.Publish).HoldsShutdown().AlsoAt(app.CallRoute),
 		api.BidiStream[appv1.StreamEventsRequest, appStreamRequest](
 			appv1.AppService_StreamEvents_FullMethodName, "StreamEvents", pub.streamEvents).
 			Needs(streamToApps).HoldsShutdown().OverHTTP1("send batches to /apps/APP/events/EVENT"),

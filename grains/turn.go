@@ -52,7 +52,12 @@ type Input struct {
 	Reads *TurnReads
 	// Memory is for [Reader.Memory].
 	Memory any
+	// Retry is for [Reader.Retried].
+	Retry bool
 }
+
+// Retried reports whether an operator has retried the event as a dead letter.
+func (r *Reader) Retried() bool { return r.turn.in.Retry }
 
 // Memory returns what the latest call of this grain left in [Served.Memory], or nil.
 func (r *Reader) Memory() any { return r.turn.in.Memory }

@@ -163,7 +163,7 @@ func (in *Intake) event(e *granaryv1.Event, horizon time.Time, out *actors.Event
 	if r != nil {
 		return r
 	}
-	if kind.Name == app.EntityKind {
+	if app.HoldsUserData(kind.Name) {
 		return answer.InvalidCode(codes.FailedPrecondition, answer.ReservedKind, "grain",
 			"an entity takes events only through its app; use granary app send or AppService.SendEvents")
 	}

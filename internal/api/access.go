@@ -38,7 +38,7 @@ type Target struct{ Kind, Prefix, Stream, App string }
 // role returns the narrowest role for an action. The entities and streams of an app belong to the app.
 func (t Target) role(action auth.Action) auth.Role {
 	name, _, ok := strings.Cut(t.Prefix, "/")
-	if ok && (t.Kind == app.EntityKind || app.IsStream(t.Stream)) {
+	if ok && (app.HoldsUserData(t.Kind) || app.IsStream(t.Stream)) {
 		return auth.Role{Action: action, App: name}
 	}
 	return auth.Role{Action: action, Kind: t.Kind, Stream: t.Stream, App: t.App}

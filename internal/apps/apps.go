@@ -11,6 +11,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/apps/actorcall"
 	"github.com/granary-dev/granary/internal/apps/backfill"
 	"github.com/granary-dev/granary/internal/apps/barrier"
 	"github.com/granary-dev/granary/internal/apps/erase"
@@ -36,6 +37,7 @@ type LastCopy func(grains.Ref) (proto.Message, actors.Revision)
 type Services struct {
 	Grains      *shardcall.Grains
 	Registry    *registry.Registry
+	Actors      *actorcall.Service
 	Barrier     *barrier.Waiter
 	Locate      *locate.Service
 	Lists       *lists.Service
@@ -58,6 +60,7 @@ func New(catalog *grains.Catalog, router routing.Router, clock shardcall.Clock) 
 	g := &shardcall.Grains{Caller: shardcall.Caller{Router: router, Clock: clock}, Catalog: catalog}
 	s := &Services{Grains: g}
 	s.Registry = &registry.Registry{Grains: g, Now: clock.Now}
+	s.Actors = &actorcall.Service{Grains: g, Apps: s.Registry}
 	s.Barrier = &barrier.Waiter{Grains: g, Apps: s.Registry}
 	s.Locate = locate.New(s.Registry, s.Barrier)
 	s.Lists = lists.New(s.Registry)
@@ -72,8 +75,10 @@ func New(catalog *grains.Catalog, router routing.Router, clock shardcall.Clock) 
 	s.Backfills = &backfill.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Lists: s.Lists, Locate: s.Locate,
 		Retrain: s.Retrain}
 	s.Retractions = &retract.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier}
-	s.Erase = &erase.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Locate: s.Locate, Lists: s.Lists}
-	s.Monitor = &monitor.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Retrain: s.Retrain, Timers: s.Timers}
+	s.Erase = &erase.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Locate: s.Locate, Lists: s.Lists,
+		Actors: s.Actors}
+	s.Monitor = &monitor.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Retrain: s.Retrain, Timers: s.Timers,
+		Actors: s.Actors}
 	s.Reviews = reviews.Service{Apps: s.Registry, Barrier: s.Barrier, Ingest: s.Ingest, Reads: s.Reads}
 	return s
 }

@@ -103,7 +103,7 @@ func (s *Service) listApps(ctx context.Context, _ *appv1.ListAppsRequest) (*appv
 		status := s.status(ctx, listing.Name, a)
 		for _, v := range []*appv1.AppVersion{status.Active, status.Pending} {
 			if v != nil {
-				v.Source = ""
+				v.Source, v.Spec = "", withoutScripts(v.Spec)
 			}
 		}
 		status.History, res.Apps = nil, append(res.Apps, status)
@@ -145,7 +145,14 @@ func (s *Service) getApp(ctx context.Context, req *appv1.GetAppRequest) (*appv1.
 	if err != nil {
 		return nil, err
 	}
-	return &appv1.GetAppResponse{App: s.status(ctx, req.App, a)}, nil
+	status := s.status(ctx, req.App, a)
+	if status.ScriptsVersion != 0 && s.Guard.Visible(ctx, appTarget(req)) {
+		ctx, cancel := context.WithTimeout(ctx, progressTimeout)
+		defer cancel()
+		status.Actors, err = s.Apps.Actors.Status(ctx, req.App)
+		status.ActorsIncomplete = err != nil
+	}
+	return &appv1.GetAppResponse{App: status}, nil
 }
 
 func (s *Service) getAppVersion(ctx context.Context, req *appv1.GetAppVersionRequest,

@@ -24,7 +24,7 @@ const (
 )
 
 func (s *Service) applyApp(ctx context.Context, req *appv1.ApplyAppRequest) (*appv1.ApplyAppResponse, error) {
-	file, err := s.Apps.Registry.Parse(ctx, req.Source, req.Files, func(name string) error {
+	file, err := s.Apps.Registry.ParseRequest(ctx, req, func(name string) error {
 		return s.Guard.Authorize(ctx, auth.Admin, api.Target{App: name})
 	})
 	if err != nil {

@@ -1,6 +1,8 @@
 package app
 
 import (
+	"google.golang.org/protobuf/proto"
+
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -27,6 +29,9 @@ func forPublisher(v *appv1.AppVersion) {
 	for _, r := range v.Spec.Rank {
 		s.Rank = append(s.Rank, &appv1.RankSpec{Name: r.Name, Each: r.Each})
 	}
+	for _, a := range v.Spec.Actors {
+		s.Actors = append(s.Actors, &appv1.ActorSpec{Name: a.Name, Methods: a.Methods})
+	}
 	v.Source, v.Message, v.Spec = "", "", s
 }
 
@@ -40,4 +45,16 @@ func recordFeatures(s *appv1.Spec, e *appv1.EntitySpec) (features []*appv1.Featu
 		}
 	}
 	return features
+}
+
+// withoutScripts keeps a list of apps small.
+func withoutScripts(s *appv1.Spec) *appv1.Spec {
+	if len(s.Actors) == 0 {
+		return s
+	}
+	s = proto.CloneOf(s)
+	for _, a := range s.Actors {
+		a.Script = ""
+	}
+	return s
 }

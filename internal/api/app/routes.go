@@ -29,6 +29,7 @@ const (
 	// Usage is the advice for a request under [RoutePrefix] that matches no route.
 	Usage = "use POST /apps/APP/events/EVENT, GET /apps/APP/events/EVENT/ID, POST /apps/APP/preview/EVENT, " +
 		"POST /apps/APP/rank/EVENT, GET or DELETE /apps/APP/entities/ENTITY/KEY, GET or POST /apps/APP/lists/NAME, " +
+		"POST /apps/APP/actors/ACTOR/KEY/METHOD, GET or DELETE /apps/APP/actors/ACTOR/KEY, " +
 		"POST /apps/APP/retract/EVENT, POST /apps/APP/sources/SOURCE, or GET /apps/APP/stats"
 
 	entityPath = "/apps/{app}/entities/{entity}"
@@ -141,8 +142,15 @@ func parseRead(r *http.Request, query url.Values, req *appv1.GetFeaturesRequest)
 		}
 		req.Features = append(req.Features, strings.Split(list, ",")...)
 	}
+	var err error
+	req.At, err = parseAt(query)
+	return err
+}
+
+// parseAt returns nil if the query has no time.
+func parseAt(query url.Values) (*timestamppb.Timestamp, error) {
 	if !query.Has("at") {
-		return nil
+		return nil, nil
 	}
 	text := query.Get("at")
 	at, ok := plan.ParseTime(text)
@@ -150,11 +158,10 @@ func parseRead(r *http.Request, query url.Values, req *appv1.GetFeaturesRequest)
 		at, ok = plan.ParseTime(text[:i] + "+" + text[i+1:])
 	}
 	if !ok {
-		return answer.Invalid(answer.InvalidTime, "at", "want a time such as 2026-03-01T12:00:00Z, or Unix seconds; got %q",
-			excerpt.Of(text))
+		return nil, answer.Invalid(answer.InvalidTime, "at",
+			"want a time such as 2026-03-01T12:00:00Z, or Unix seconds; got %q", excerpt.Of(text))
 	}
-	req.At = timestamppb.New(at)
-	return nil
+	return timestamppb.New(at), nil
 }
 
 func renderKey(_ *appv1.GetFeaturesRequest, res *appv1.GetFeaturesResponse) (int, []byte) {

@@ -7,6 +7,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/apps/actorcall"
 	"github.com/granary-dev/granary/internal/apps/backfill"
 	"github.com/granary-dev/granary/internal/apps/barrier"
 	"github.com/granary-dev/granary/internal/apps/lists"
@@ -28,6 +29,7 @@ type Service struct {
 	Barrier *barrier.Waiter
 	Locate  *locate.Service
 	Lists   *lists.Service
+	Actors  *actorcall.Service
 }
 
 // DeleteEntity is AppService.DeleteEntity.

@@ -30,7 +30,7 @@ type purgeResponse struct {
 var purgeMethod = shardcall.NewWrite("granary.entity.v1/Purge", shardcall.JSON,
 	func(w actors.Writer, q *purgeRequest) (_ *purgeResponse, err error) {
 		res, prefix := &purgeResponse{Gave: w.Ancestry().Gave}, q.App
-		if q.Kind == app.EntityKind || q.Kind == app.CaseKind { // saves listing those of apps with longer names
+		if app.HoldsUserData(q.Kind) || q.Kind == app.CaseKind { // saves listing those of apps with longer names
 			prefix += "/"
 		}
 		res.Next, err = w.DeleteIf(q.Kind, prefix, q.After, func(key string, last uint64) bool {

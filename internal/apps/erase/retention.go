@@ -138,7 +138,7 @@ func (c Cleaner) deleteOrphanedModels(ctx context.Context, name string, shard ui
 	return err
 }
 
-// deleteIdle deletes the idle grains of some entities, or of all if names is nil.
+// deleteIdle deletes the idle grains of some entities and actors, or of all if names is nil.
 func (c Cleaner) deleteIdle(ctx context.Context, name string, shards []uint64, names []string) (failed error) {
 	now, err := c.Time(ctx) // first, because an operator may raise a limit and then resume
 	if err != nil {
@@ -156,6 +156,11 @@ func (c Cleaner) deleteIdle(ctx context.Context, name string, shards []uint64, n
 		prefix := a.ByGrainName(plan.GrainName(e)).Prefix
 		for _, shard := range shards {
 			failed = cmp.Or(failed, c.DeleteIdleUnder(ctx, a, e, shard, prefix, now))
+		}
+	}
+	for _, declared := range app.ExpiringActors(a.State) {
+		for i := 0; i < len(shards) && (names == nil || slices.Contains(names, declared.Name)); i++ {
+			failed = cmp.Or(failed, c.Actors.Expire(ctx, name, declared, shards[i], now))
 		}
 	}
 	return failed
@@ -198,11 +203,17 @@ func (c Cleaner) ExpireSoon(ctx context.Context, name string) error {
 			return err
 		}
 		var due []string
-		for _, e := range app.Expiring(a.State) {
-			ttl := time.Duration(e.TtlMicros) * time.Microsecond
-			if now := clock.Now(); ttl <= shortTTL && now.Sub(checked[e.Name]) >= ttl/checksPerTTL {
-				due, checked[e.Name] = append(due, e.Name), now
+		check := func(name string, micros int64) {
+			ttl := time.Duration(micros) * time.Microsecond
+			if now := clock.Now(); ttl <= shortTTL && now.Sub(checked[name]) >= ttl/checksPerTTL {
+				due, checked[name] = append(due, name), now
 			}
+		}
+		for _, e := range app.Expiring(a.State) {
+			check(e.Name, e.TtlMicros)
+		}
+		for _, declared := range app.ExpiringActors(a.State) {
+			check(declared.Name, declared.TtlMicros)
 		}
 		if len(due) > 0 {
 			if err := c.deleteIdle(ctx, name, c.Grains.AllShards(), due); err != nil {

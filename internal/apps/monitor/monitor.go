@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/apps/actorcall"
 	"github.com/granary-dev/granary/internal/apps/barrier"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/apps/retrain"
@@ -55,6 +56,7 @@ type Service struct {
 	Barrier *barrier.Waiter
 	Retrain *retrain.Service
 	Timers  *timers.Service
+	Actors  *actorcall.Service
 }
 
 // FaultMonitor reports a node's counts of faults. For the apps that the node is responsible for, it also exports the
@@ -76,6 +78,7 @@ type appHealth struct {
 	pending retrain.Status
 	// unrepaired has the features that the rebuild after a recovery has left as they were.
 	unrepaired []string
+	runaways   []problem.Problem
 }
 
 // Run returns when ctx has ended.
@@ -134,6 +137,10 @@ func (m *FaultMonitor) read(ctx context.Context, name string) (appHealth, error)
 	if a.State.Recovered {
 		health.unrepaired = app.NotRebuilt(a.State)
 	}
+	runaways, err := m.Service.runaways(ctx, name, a)
+	if err == nil || len(runaways) > 0 {
+		health.runaways = runaways
+	}
 	state := &pb.Faults{}
 	err = m.Service.startFaults(name, state)(ctx)
 	if err != nil {
@@ -160,6 +167,9 @@ type problemKey struct{ condition, subject string }
 func problemsOf(byApp map[string]appHealth) map[problemKey]problem.Problem {
 	problems := map[problemKey]problem.Problem{}
 	for name, health := range byApp {
+		for _, p := range health.runaways {
+			problems[problemKey{p.Condition, p.Subject}] = p
+		}
 		for _, h := range health.models {
 			p, found := ModelProblem(name, h)
 			if found {

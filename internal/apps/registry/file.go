@@ -73,13 +73,54 @@ func readInTurn(ctx context.Context, data []byte) (digest string, _ *treesv1.Ens
 // Anyone authorizes every caller of [Registry.Parse].
 func Anyone(string) error { return nil }
 
-// Parse checks an app file. It calls authorize before it reads anything of the app, and before it returns a file. Each
-// violation of an invalid file has the field "line L, column C".
+// Parse is [Registry.ParseRequest] for a file whose scripts do not matter, as in a backtest. They are left empty.
 func (r *Registry) Parse(ctx context.Context, source string, files []*appv1.ModelFile, authorize func(app string) error,
+) (*File, error) {
+	return r.parse(ctx, source, files, authorize, func(*File, string, string) (string, bool, error) { return "", true, nil })
+}
+
+// ParseRequest checks an app file. It calls authorize before it reads anything of the app, and before it returns a
+// file. Each violation of an invalid file has the field "line L, column C".
+func (r *Registry) ParseRequest(ctx context.Context, req *appv1.ApplyAppRequest, authorize func(app string) error,
+) (*File, error) {
+	return r.parse(ctx, req.Source, req.Files, authorize, func(f *File, name, path string) (string, bool, error) {
+		if text, sent := req.Scripts[path]; sent {
+			return text, true, nil
+		}
+		a, err := r.Read(ctx, name)
+		if err != nil {
+			return "", false, err
+		}
+		newest := app.Newest(a.State)
+		text, stored := spec.ScriptsOf(newest.GetSpec())[path]
+		f.warnings = append(f.warnings,
+			fmt.Sprintf("the script %q was not sent, so that of version %d is kept", path, newest.GetNumber()))
+		return text, stored, nil
+	})
+}
+
+// scriptSource finds the script that a file names by a path.
+type scriptSource func(f *File, app, path string) (text string, found bool, _ error)
+
+func (r *Registry) parse(ctx context.Context, source string, files []*appv1.ModelFile, authorize func(app string) error,
+	scripts scriptSource,
 ) (*File, error) {
 	f := &File{Source: source, Models: map[string]*treesv1.Ensemble{}, sent: map[string]bool{}}
 	var failed error // not a fault of the file
-	parsed, warnings, err := spec.Check(source, func(name, path string) (digest string, _ []*treesv1.Input, err error) {
+	readScript := func(name, path string) (text string, _ error) {
+		found := false
+		if failed == nil {
+			failed = authorize(name)
+		}
+		if failed == nil {
+			text, found, failed = scripts(f, name, path)
+		}
+		if !found {
+			return "", errors.New("it was not sent, and no earlier version has it")
+		}
+		return text, nil
+	}
+	readModel := func(name, path string) (digest string, _ []*treesv1.Input, err error) {
 		if failed == nil {
 			failed = authorize(name)
 		}
@@ -101,7 +142,8 @@ func (r *Registry) Parse(ctx context.Context, source string, files []*appv1.Mode
 		}
 		f.Models[digest] = m
 		return digest, m.GetInputs(), err
-	})
+	}
+	parsed, warnings, err := spec.CheckWith(source, readModel, readScript)
 	if failed != nil {
 		return nil, failed
 	} else if ctx.Err() != nil {

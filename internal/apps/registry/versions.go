@@ -71,6 +71,8 @@ func (r *Registry) Apply(ctx context.Context, f *File, dryRun bool, author strin
 	risks = append(risks, warning.OutcomeRisks(app.Newest(a.State).GetSpec(), parsed)...)
 	res.Warnings, res.Risky = slices.Concat(f.warnings, warning.OfVersion(a.State, resolved), risks), len(risks) > 0
 	res.Warnings = append(res.Warnings, warning.OfExperiments(a.State.Active.GetSpec(), e.Spec)...)
+	res.Warnings = append(res.Warnings, warning.OfActors(a.State.Active.GetSpec(), e.Spec)...)
+	res.ScriptsWait = res.Backfill && !e.FixScripts && !app.SameActors(a.State.Active.GetSpec(), e.Spec)
 	if res.Unchanged && e.Salt != nil {
 		res.Warnings = append(res.Warnings, "the holdout of this version has no salt, so a sender can choose ids that are "+
 			"held out; apply any edit, such as a comment, to add one")
@@ -79,7 +81,9 @@ func (r *Registry) Apply(ctx context.Context, f *File, dryRun bool, author strin
 		return res, nil
 	}
 	expires := func(e *appv1.EntitySpec) bool { return e.TtlMicros != 0 }
-	if r.StartClock != nil && slices.ContainsFunc(parsed.Entities, expires) {
+	actorExpires := func(a *appv1.ActorSpec) bool { return a.TtlMicros != 0 }
+	if r.StartClock != nil &&
+		(slices.ContainsFunc(parsed.Entities, expires) || slices.ContainsFunc(parsed.Actors, actorExpires)) {
 		if err := r.StartClock(ctx); err != nil {
 			return nil, err
 		}
@@ -124,6 +128,7 @@ func applyEvent(catalog *grains.Catalog, state *pb.App, f *File) (*pb.Apply, err
 	}
 	e := &pb.Apply{Source: f.Source, Spec: f.Spec, Message: f.Message, ExpectedVersion: f.Replaces,
 		SeparateKeys: capability.KeyGenerations.ActiveIn(catalog), DateTables: capability.TableDates.ActiveIn(catalog)}
+	e.FixScripts = app.FixesScripts(state, f.Source, f.Spec)
 	if capability.Lineage.ActiveIn(catalog) {
 		e.Spec = plan.WithLineage(state, f.Spec)
 		e.Owners = plan.NextOwners(state, e.Spec)
@@ -247,6 +252,9 @@ func (r *Registry) Status(name string, a *App) *appv1.App {
 		return status
 	}
 	status.Active, status.Owners = describe(a.State, a.State.Active), a.Active.Owners
+	if len(a.Active.Actors) > 0 {
+		status.ScriptsVersion = cmp.Or(a.Active.ScriptsFrom, a.Active.Number)
+	}
 	status.NotRebuilt = app.NotRebuilt(a.State)
 	status.CreateTime = timestamppb.New(time.UnixMicro(a.State.Created))
 	for _, applied := range a.State.History {

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/granary-dev/granary/internal/cli"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -68,7 +69,7 @@ The files of imported models are read relative to FILE, or for - to the working 
 			if err != nil {
 				return err
 			}
-			return p.apply(cmd, file.Source, models)
+			return p.apply(cmd, file.Source, models, file.Spec)
 		},
 	})
 }
@@ -101,7 +102,7 @@ imported models, so their files are not needed. A learnt model is not rolled bac
 					models = append(models, &appv1.ModelFile{Path: m.File, Digest: m.Digest})
 				}
 			}
-			return p.apply(cmd, v.GetSource(), models)
+			return p.apply(cmd, v.GetSource(), models, v.GetSpec())
 		},
 	})
 }
@@ -150,8 +151,9 @@ type changeView struct {
 	Backfill bool   `json:"backfill"`
 }
 
-func (p *applier) apply(cmd *cobra.Command, source string, models []*appv1.ModelFile) error {
-	req := &appv1.ApplyAppRequest{Source: source, Files: models, DryRun: p.dryRun, Message: p.message, Author: p.author()}
+func (p *applier) apply(cmd *cobra.Command, source string, models []*appv1.ModelFile, checked *appv1.Spec) error {
+	req := &appv1.ApplyAppRequest{Source: source, Files: models, DryRun: p.dryRun, Message: p.message, Author: p.author(),
+		Scripts: spec.ScriptsOf(checked)}
 	if cmd.Flags().Changed("if-version") {
 		req.ExpectedVersion = &p.ifVersion
 	}

@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"strings"
 
 	"github.com/granary-dev/granary/internal/cli"
+	"github.com/granary-dev/granary/internal/kinds/app/script"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	treesv1 "github.com/granary-dev/granary/proto/granary/trees/v1"
 )
@@ -42,14 +44,28 @@ func checkFile(a *cli.App, path string) (_ *File, warnings []spec.Problem, _ err
 		return nil, nil, cli.Fail("pass an app file in YAML", "%s is larger than %d KiB", path, spec.MaxSourceBytes>>10)
 	}
 	file := &File{Source: string(data), Models: map[string]*treesv1.Ensemble{}, contents: map[string][]byte{}}
-	file.Spec, warnings, err = spec.Check(file.Source, func(_, model string) (string, []*treesv1.Input, error) {
-		return file.readModel(dir, model)
-	})
+	file.Spec, warnings, err = spec.CheckWith(file.Source,
+		func(_, model string) (string, []*treesv1.Input, error) { return file.readModel(dir, model) },
+		func(_, path string) (string, error) { return readScript(dir, path) })
 	problems, ok := errors.AsType[spec.Problems](err)
 	if !ok {
 		return file, warnings, err
 	}
 	return nil, nil, reportProblems(a, path, file.Source, problems, "nothing was applied")
+}
+
+// readScript reads one byte more than a script may have, so that the check of the app reports the limit.
+func readScript(dir, path string) (string, error) {
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(dir, path)
+	}
+	in, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer in.Close()
+	data, err := io.ReadAll(io.LimitReader(in, script.MaxScriptBytes+1))
+	return string(data), err
 }
 
 func sourceName(path string) string {

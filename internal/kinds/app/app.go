@@ -14,6 +14,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/app/actor"
 	"github.com/granary-dev/granary/internal/kinds/app/decided"
 	"github.com/granary-dev/granary/internal/kinds/review"
 )
@@ -73,19 +74,25 @@ const (
 
 // Kinds returns the kinds that apps need.
 func Kinds() []*grains.Definition {
-	return []*grains.Definition{registry.MustDefine(), index.MustDefine(), entity.MustDefine(), combiner.MustDefine(),
+	own := []*grains.Definition{registry.MustDefine(), index.MustDefine(), entity.MustDefine(), combiner.MustDefine(),
 		part.MustDefine(), deletions.MustDefine(), cases.MustDefine(), trainer.MustDefine(), models.MustDefine(),
 		lists.MustDefine(), listParts.MustDefine(), tallies.MustDefine(), faultShares.MustDefine(), order.MustDefine(),
 		sources.MustDefine(), timers.MustDefine(), timerQueues.MustDefine()}
+	return append(own, ActorKinds(nil)...)
 }
 
 // Hidden reports whether a kind is one of [Kinds] that clients reach only through the app service.
 func Hidden(kind string) bool {
-	return kind == RegistryKind || kind == IndexKind || kind != EntityKind && slices.Contains(OwnedKinds(), kind)
+	return kind == RegistryKind || kind == IndexKind || !HoldsUserData(kind) && slices.Contains(OwnedKinds(), kind)
 }
 
+// HoldsUserData reports whether a kind has the keys APP/TYPE/KEY, whose grains clients may read but not publish to.
+func HoldsUserData(kind string) bool { return kind == EntityKind || kind == actor.Kind }
+
 // IsStream reports whether apps share a stream. The keys of the grains that publish to it start with APP/.
-func IsStream(name string) bool { return name == DecisionStream || name == LabelStream }
+func IsStream(name string) bool {
+	return name == DecisionStream || name == LabelStream || name == actor.Stream
+}
 
 // RegistryGrain returns the grain of an app.
 func RegistryGrain(app string) string { return RegistryKind + "/" + app }

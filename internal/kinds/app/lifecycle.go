@@ -46,6 +46,9 @@ func shortestTTL(s *pb.App) (ttl int64) {
 	for _, e := range Expiring(s) {
 		ttl = min(cmp.Or(ttl, e.TtlMicros), e.TtlMicros)
 	}
+	for _, a := range ExpiringActors(s) {
+		ttl = min(cmp.Or(ttl, a.TtlMicros), a.TtlMicros)
+	}
 	return ttl
 }
 

@@ -20,14 +20,19 @@ const MaxHistory = 256
 
 // Version 2 differs only for an Apply with owners, retrains, a rebuild or renamed entities. Gateways send those once it
 // is active. The same holds for version 3 and the hashes of labels' paths.
-// It also takes the stages and the cleared lists of a backfill.
+// It also takes the stages and the cleared lists of a backfill. Version 4 differs only for an app with actors.
 var registry = grains.Kind[*pb.App]{
-	Name: RegistryKind, Version: 3, Doc: "The versions of an app.",
-	Handlers: append(registryHandlers(), grains.On(noteSupplied), grains.On(startStage), grains.On(listCleared)),
+	Name: RegistryKind, Version: 4, Doc: "The versions of an app.",
+	Handlers: stagedHandlers(),
 	Earlier: []grains.Logic[*pb.App]{
 		{Version: 1, Handlers: registryHandlers()},
 		{Version: 2, Handlers: append(registryHandlers(), grains.On(noteSupplied))},
+		{Version: 3, Handlers: stagedHandlers()},
 	},
+}
+
+func stagedHandlers() grains.Handlers[*pb.App] {
+	return append(registryHandlers(), grains.On(noteSupplied), grains.On(startStage), grains.On(listCleared))
 }
 
 func registryHandlers() grains.Handlers[*pb.App] {
@@ -100,7 +105,13 @@ func apply(t *grains.Turn, s *pb.App, e *pb.Apply) error {
 	if v.Salt == nil && len(e.Salt) > 0 {
 		v.Salt = &pb.Salt{Secret: e.Salt, FirstVersion: v.Number}
 	}
-	s.Created, s.LastSeries = cmp.Or(s.Created, v.Applied), max(s.LastSeries, v.Series[len(v.Series)-1].Shape.Id)
+	s.Created = cmp.Or(s.Created, v.Applied)
+	if len(v.Series) > 0 {
+		s.LastSeries = max(s.LastSeries, v.Series[len(v.Series)-1].Shape.Id)
+	}
+	if e.FixScripts && FixesScripts(s, e.Source, v.Spec) {
+		s.Active.Spec.Actors, s.Active.ScriptsFrom = proto.CloneOf(v.Spec).Actors, v.Number
+	}
 	s.History = append(s.History[max(0, len(s.History)-MaxHistory+1):],
 		&pb.Applied{Number: v.Number, Time: v.Applied, Seq: t.Seq(), Author: e.Author, AuthorName: e.AuthorName,
 			Message: e.Message})

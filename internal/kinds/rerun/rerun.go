@@ -88,3 +88,14 @@ func Apply(
 	}
 	return out, err
 }
+
+// ActorKind runs the scripted actors of apps.
+const ActorKind = "granary.actor"
+
+// Hops returns the hops of a send to a kind. Scripts limit their chains of calls themselves, so theirs start at 0.
+func Hops(kind string, senderHops uint64) uint64 {
+	if kind == ActorKind {
+		return 0
+	}
+	return senderHops + 1
+}

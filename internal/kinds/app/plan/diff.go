@@ -89,6 +89,9 @@ func items(s *appv1.Spec) (all []*appv1.Change) {
 			add("alias", e.Name+"."+a.Field, "of: "+a.Of, "id: "+a.Id, "where: "+a.Where)
 		}
 	}
+	for _, a := range s.GetActors() {
+		add("actor", a.Name, spec.DescribeActor(a)...)
+	}
 	for _, source := range s.GetSources() {
 		add("source", source.Name, spec.DescribeSource(source)...)
 	}

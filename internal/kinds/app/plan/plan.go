@@ -53,6 +53,7 @@ type Version struct {
 	Events   []*Event
 	Entities []*Entity
 	Labels   []*Label
+	Actors   []*Actor
 	// SourceFilters has one element for each source.
 	SourceFilters []spec.SourceFilter
 }
@@ -229,7 +230,11 @@ func (v *Version) Entity(name string) *Entity { return spec.Find(v.Entities, nam
 
 // Compile compiles a version from [Resolve].
 func Compile(version *pb.Version) (*Version, error) {
-	v := &Version{Version: version}
+	actors, err := compileActors(version.Spec)
+	if err != nil {
+		return nil, err
+	}
+	v := &Version{Version: version, Actors: actors}
 	for i := range version.Spec.Labels {
 		v.Labels = append(v.Labels, newLabel(version, i))
 	}

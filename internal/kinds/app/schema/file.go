@@ -24,9 +24,19 @@ func file() node {
 		"rank":   named(ranking(), spec.MaxRanks).doc("The ranking for each type of event that asks for a list of items."),
 		"sources": named(appSource(), spec.MaxAppSources).
 			doc("The senders of webhooks, each served at POST /apps/APP/sources/NAME."),
+		"actors": named(actor(), spec.MaxActors).doc("The types of actors, whose methods are functions in Starlark."),
 		"tests": mapOf(listOf(step()).with("minItems", 1)).
 			doc("Named tests for granary app test. Each is a list of steps, and starts with an empty app."),
-	}, "app", "events", "entities")
+	}, "app").with("anyOf", []node{{"required": []string{"events", "entities"}}, {"required": []string{"actors"}}})
+}
+
+func actor() node {
+	return object(keys{
+		"file": text().doc("The script, relative to this file."),
+		"state": named(node{}, spec.MaxStateMembers).
+			doc("The members of ctx.state with their defaults. Each is a column of the actor's SQL table."),
+		"ttl": duration().doc("Deletes an actor that has had no call for this long, and has no timer."),
+	}, "file")
 }
 
 func anyEvent() node { return anyOf(event(), timer(), line()) }

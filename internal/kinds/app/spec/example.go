@@ -96,7 +96,7 @@ func Examples(source string, s *appv1.Spec) (examples []Example, _ error) {
 	}
 	if len(examples)+len(p.problems) == 0 {
 		p.fail(root, "the file has no tests; add for example tests: {first: [{send: %s, with: {...}, expect: {...}}]}",
-			s.Events[0].Name)
+			someEvent(s))
 	}
 	if len(p.problems) > 0 {
 		slices.SortStableFunc(p.problems, byPlace)
@@ -117,7 +117,7 @@ func (p *exampleParser) example(def pair) Example {
 	before := len(p.problems)
 	e := Example{Name: p.text(def.key, "the name of a test"), Line: def.key.Line}
 	if def.value.Kind != yaml.SequenceNode {
-		p.fail(def.key, "a test must be a list of steps, such as [{send: %s, with: {...}}]", p.spec.Events[0].Name)
+		p.fail(def.key, "a test must be a list of steps, such as [{send: %s, with: {...}}]", someEvent(p.spec))
 		return e
 	}
 	p.now = time.Time{}
@@ -176,7 +176,7 @@ func (p *exampleParser) action(n *yaml.Node) Action {
 	}
 	if len(p.problems) == before {
 		p.fail(n, "a step needs one of %v; for example {send: %s, with: {...}}", slices.Sorted(maps.Keys(stepKeys)),
-			p.spec.Events[0].Name)
+			someEvent(p.spec))
 	}
 	return ""
 }

@@ -53,34 +53,34 @@ func (p *exampleParser) payload(n *yaml.Node, event *appv1.EventSpec, otherMembe
 	return p.json(n)
 }
 
-func (p *exampleParser) json(n *yaml.Node) string { return encodeJSON(p.value(n, 0)) }
+func (r *reader) json(n *yaml.Node) string { return encodeJSON(r.value(n, 0)) }
 
 // value keeps the digits of a number. What only YAML takes for a number, such as 007, is a text.
-func (p *exampleParser) value(n *yaml.Node, depth int) any {
+func (r *reader) value(n *yaml.Node, depth int) any {
 	switch {
-	case isNull(n), depth > 0 && len(p.problems) > 0: // an alias within its own anchor would branch without end
+	case isNull(n), depth > 0 && len(r.problems) > 0: // an alias within its own anchor would branch without end
 		return nil
 	case depth > 2*MaxPathDepth:
-		p.fail(n, "the value has more than %d levels", 2*MaxPathDepth)
+		r.fail(n, "the value has more than %d levels", 2*MaxPathDepth)
 		return nil
 	case n.Kind == yaml.MappingNode:
 		object := map[string]any{}
-		for _, def := range p.pairs(n, "an object", maxExampleItems) {
-			object[p.text(def.key, "a name")] = p.value(def.value, depth+1)
+		for _, def := range r.pairs(n, "an object", maxExampleItems) {
+			object[r.text(def.key, "a name")] = r.value(def.value, depth+1)
 		}
 		return object
 	case n.Kind == yaml.SequenceNode:
 		list := []any{}
 		for _, item := range n.Content {
-			list = append(list, p.value(resolve(item), depth+1))
+			list = append(list, r.value(resolve(item), depth+1))
 		}
 		return list
 	case n.Tag == "!!bool":
-		return p.flag(n, "a bool")
+		return r.flag(n, "a bool")
 	case (n.Tag == "!!int" || n.Tag == "!!float") && json.Valid([]byte(n.Value)):
 		return json.RawMessage(n.Value)
 	}
-	return p.text(n, "a value")
+	return r.text(n, "a value")
 }
 
 func encodeJSON(value any) string {

@@ -22,14 +22,19 @@ func ParseWith(source string, files Files) (*appv1.Spec, error) {
 	return s, err
 }
 
-// Check reads an app file. Its error is [Problems]. The warnings are about what may not work as its author expects.
+// Check is [CheckWith] for a file without actors.
 func Check(source string, files Files) (_ *appv1.Spec, warnings []Problem, _ error) {
+	return CheckWith(source, files, nil)
+}
+
+// CheckWith reads an app file. Its error is [Problems]. The warnings are about what may not work as its author expects.
+func CheckWith(source string, files Files, scripts Scripts) (_ *appv1.Spec, warnings []Problem, _ error) {
 	root, problem := decode(source)
 	if problem != nil {
 		return nil, nil, Problems{*problem}
 	}
 	p := &parser{reader: reader{lines: strings.Split(source, "\n")}, spec: &appv1.Spec{}, files: files,
-		variables: map[string][]rule.Variable{}, derived: map[string][]expression{},
+		scripts: scripts, variables: map[string][]rule.Variable{}, derived: map[string][]expression{},
 		decideOptions: map[string]map[string]*yaml.Node{}}
 	p.file(root)
 	if len(p.problems) > 0 {
@@ -45,6 +50,7 @@ type parser struct {
 	features, textFeatures int
 	patternSize            int
 	files                  Files
+	scripts                Scripts
 	warnings               []Problem
 	// variables has the fields, features and derived values of each declared event.
 	variables map[string][]rule.Variable
@@ -67,13 +73,9 @@ type parser struct {
 func (p *parser) file(root *yaml.Node) {
 	sections := p.options(root, "the file",
 		"app", "edition", "events", "lists", "entities", "labels", "derive", "models", "decide", "rank", "sources",
-		"tests")
+		"actors", "tests")
 	p.sections = sections
-	for _, key := range []string{"app", "events", "entities"} {
-		if n := sections[key]; len(p.problems) == 0 && (n == nil || n.Kind == yaml.MappingNode && len(n.Content) == 0) {
-			p.fail(root, "%s is missing; a file needs app, events and entities", key)
-		}
-	}
+	p.checkSections(root)
 	if p.spec.App = p.text(sections["app"], "app"); sections["app"] != nil && !ValidApp(p.spec.App) {
 		p.fail(sections["app"], "%q cannot name an app: use up to 64 of a-z, 0-9, '-' and '_', starting with a letter",
 			excerpt.Of(p.spec.App))
@@ -84,6 +86,10 @@ func (p *parser) file(root *yaml.Node) {
 		eventOptions = append(eventOptions, p.event(e))
 	}
 	p.resolveChildren(eventOptions)
+	if len(p.problems) == 0 && len(eventOptions) == 0 {
+		p.actors(sections["actors"])
+		return
+	}
 	if len(p.problems) > 0 {
 		return
 	}
@@ -137,7 +143,28 @@ func (p *parser) file(root *yaml.Node) {
 	for i, o := range eventOptions {
 		p.aliases(p.spec.Events[i], o["alias"])
 	}
+	p.actors(sections["actors"])
 }
+
+// checkSections allows a file of actors alone.
+func (p *parser) checkSections(root *yaml.Node) {
+	has := func(key string) bool {
+		n := p.sections[key]
+		return n != nil && (n.Kind != yaml.MappingNode || len(n.Content) > 0)
+	}
+	required := []string{"app", "events", "entities"}
+	if has("actors") && !slices.ContainsFunc(eventSections, has) {
+		required = required[:1]
+	}
+	for _, key := range required {
+		if len(p.problems) == 0 && !has(key) {
+			p.fail(root, "%s is missing; a file needs app, events and entities, or only app and actors", key)
+		}
+	}
+}
+
+// eventSections are the keys of a file that need events.
+var eventSections = []string{"events", "lists", "entities", "labels", "derive", "models", "decide", "rank", "sources"}
 
 func (p *parser) decisions(sections map[string]*yaml.Node, labelled []*yaml.Node) {
 	var rules [][]*yaml.Node

@@ -147,9 +147,15 @@ type App struct {
 	// The features that the last rebuild has left as they were, because some of their events had expired.
 	NotRebuilt []string `protobuf:"bytes,10,rep,name=not_rebuilt,json=notRebuilt,proto3" json:"not_rebuilt,omitempty"`
 	// The features of a version that has just become active which still lack the last decisions of its predecessor.
-	CatchingUp    []string `protobuf:"bytes,15,rep,name=catching_up,json=catchingUp,proto3" json:"catching_up,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	CatchingUp []string `protobuf:"bytes,15,rep,name=catching_up,json=catchingUp,proto3" json:"catching_up,omitempty"`
+	// The types of actors that have had failures. Only GetApp sets it, for a caller that may read the app.
+	Actors []*ActorStatus `protobuf:"bytes,16,rep,name=actors,proto3" json:"actors,omitempty"`
+	// The counts in actors may be too low, because a shard was unavailable.
+	ActorsIncomplete bool `protobuf:"varint,17,opt,name=actors_incomplete,json=actorsIncomplete,proto3" json:"actors_incomplete,omitempty"`
+	// The version whose scripts run. It is above the active one after a fix of only scripts during a backfill.
+	ScriptsVersion uint32 `protobuf:"varint,18,opt,name=scripts_version,json=scriptsVersion,proto3" json:"scripts_version,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *App) Reset() {
@@ -257,6 +263,27 @@ func (x *App) GetCatchingUp() []string {
 		return x.CatchingUp
 	}
 	return nil
+}
+
+func (x *App) GetActors() []*ActorStatus {
+	if x != nil {
+		return x.Actors
+	}
+	return nil
+}
+
+func (x *App) GetActorsIncomplete() bool {
+	if x != nil {
+		return x.ActorsIncomplete
+	}
+	return false
+}
+
+func (x *App) GetScriptsVersion() uint32 {
+	if x != nil {
+		return x.ScriptsVersion
+	}
+	return 0
 }
 
 // Ownership says where events are stored: with the first entity whose key they have, or else with none.
@@ -538,7 +565,9 @@ type ApplyAppRequest struct {
 	// Why the file is applied: one line of up to 256 bytes, which the history lists.
 	Message string `protobuf:"bytes,5,opt,name=message,proto3" json:"message,omitempty"`
 	// The caller's name, for a cluster without credentials. Otherwise the credential is the author.
-	Author        string `protobuf:"bytes,6,opt,name=author,proto3" json:"author,omitempty"`
+	Author string `protobuf:"bytes,6,opt,name=author,proto3" json:"author,omitempty"`
+	// The text of each script by its path in the file. For one that is left out, the newest version's is kept.
+	Scripts       map[string]string `protobuf:"bytes,7,rep,name=scripts,proto3" json:"scripts,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -613,6 +642,13 @@ func (x *ApplyAppRequest) GetAuthor() string {
 		return x.Author
 	}
 	return ""
+}
+
+func (x *ApplyAppRequest) GetScripts() map[string]string {
+	if x != nil {
+		return x.Scripts
+	}
+	return nil
 }
 
 // ModelFile is the file of an imported model.
@@ -696,7 +732,9 @@ type ApplyAppResponse struct {
 	Warnings []string `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// A person should confirm the warnings: the file undoes changes of another author, adds an unusual outcome that is
 	// not a stop, or ends the decisions of an event.
-	Risky         bool `protobuf:"varint,7,opt,name=risky,proto3" json:"risky,omitempty"`
+	Risky bool `protobuf:"varint,7,opt,name=risky,proto3" json:"risky,omitempty"`
+	// The version has changed scripts, which do not run until its backfill has ended.
+	ScriptsWait   bool `protobuf:"varint,8,opt,name=scripts_wait,json=scriptsWait,proto3" json:"scripts_wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -776,6 +814,13 @@ func (x *ApplyAppResponse) GetWarnings() []string {
 func (x *ApplyAppResponse) GetRisky() bool {
 	if x != nil {
 		return x.Risky
+	}
+	return false
+}
+
+func (x *ApplyAppResponse) GetScriptsWait() bool {
+	if x != nil {
+		return x.ScriptsWait
 	}
 	return false
 }
@@ -2557,7 +2602,7 @@ var File_granary_app_v1_app_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\n" +
-	"\x18granary/app/v1/app.proto\x12\x0egranary.app.v1\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1dgranary/app/v1/decision.proto\x1a\x1cgranary/app/v1/explain.proto\x1a\x1agranary/app/v1/lists.proto\x1a\x1bgranary/app/v1/models.proto\x1a\x19granary/app/v1/rank.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1agranary/app/v1/stats.proto\"\xf4\x01\n" +
+	"\x18granary/app/v1/app.proto\x12\x0egranary.app.v1\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1agranary/app/v1/actor.proto\x1a\x1dgranary/app/v1/decision.proto\x1a\x1cgranary/app/v1/explain.proto\x1a\x1agranary/app/v1/lists.proto\x1a\x1bgranary/app/v1/models.proto\x1a\x19granary/app/v1/rank.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1agranary/app/v1/stats.proto\"\xf4\x01\n" +
 	"\n" +
 	"AppVersion\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x129\n" +
@@ -2568,7 +2613,7 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\x04spec\x18\x05 \x01(\v2\x14.granary.app.v1.SpecR\x04spec\x12\x18\n" +
 	"\amessage\x18\x06 \x01(\tR\amessage\x12\x1f\n" +
 	"\vauthor_name\x18\a \x01(\tR\n" +
-	"authorName\"\xdd\x03\n" +
+	"authorName\"\xe8\x04\n" +
 	"\x03App\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x122\n" +
 	"\x06active\x18\x02 \x01(\v2\x1a.granary.app.v1.AppVersionR\x06active\x124\n" +
@@ -2586,7 +2631,10 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	" \x03(\tR\n" +
 	"notRebuilt\x12\x1f\n" +
 	"\vcatching_up\x18\x0f \x03(\tR\n" +
-	"catchingUp\"]\n" +
+	"catchingUp\x123\n" +
+	"\x06actors\x18\x10 \x03(\v2\x1b.granary.app.v1.ActorStatusR\x06actors\x12+\n" +
+	"\x11actors_incomplete\x18\x11 \x01(\bR\x10actorsIncomplete\x12'\n" +
+	"\x0fscripts_version\x18\x12 \x01(\rR\x0escriptsVersion\"]\n" +
 	"\tOwnership\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12\x1a\n" +
 	"\bentities\x18\x02 \x03(\tR\bentities\x12\x0e\n" +
@@ -2607,19 +2655,23 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\x04item\x18\x02 \x01(\tR\x04item\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x16\n" +
 	"\x06detail\x18\x04 \x01(\tR\x06detail\x12\x1a\n" +
-	"\bbackfill\x18\x05 \x01(\bR\bbackfill\"\xea\x01\n" +
+	"\bbackfill\x18\x05 \x01(\bR\bbackfill\"\xee\x02\n" +
 	"\x0fApplyAppRequest\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x17\n" +
 	"\adry_run\x18\x02 \x01(\bR\x06dryRun\x12/\n" +
 	"\x05files\x18\x03 \x03(\v2\x19.granary.app.v1.ModelFileR\x05files\x12.\n" +
 	"\x10expected_version\x18\x04 \x01(\rH\x00R\x0fexpectedVersion\x88\x01\x01\x12\x18\n" +
 	"\amessage\x18\x05 \x01(\tR\amessage\x12\x16\n" +
-	"\x06author\x18\x06 \x01(\tR\x06authorB\x13\n" +
+	"\x06author\x18\x06 \x01(\tR\x06author\x12F\n" +
+	"\ascripts\x18\a \x03(\v2,.granary.app.v1.ApplyAppRequest.ScriptsEntryR\ascripts\x1a:\n" +
+	"\fScriptsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x13\n" +
 	"\x11_expected_version\"K\n" +
 	"\tModelFile\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x16\n" +
-	"\x06digest\x18\x03 \x01(\tR\x06digest\"\xdc\x01\n" +
+	"\x06digest\x18\x03 \x01(\tR\x06digest\"\xff\x01\n" +
 	"\x10ApplyAppResponse\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\rR\aversion\x120\n" +
@@ -2627,7 +2679,8 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\tunchanged\x18\x04 \x01(\bR\tunchanged\x12\x1a\n" +
 	"\bbackfill\x18\x05 \x01(\bR\bbackfill\x12\x1a\n" +
 	"\bwarnings\x18\x06 \x03(\tR\bwarnings\x12\x14\n" +
-	"\x05risky\x18\a \x01(\bR\x05risky\"\x11\n" +
+	"\x05risky\x18\a \x01(\bR\x05risky\x12!\n" +
+	"\fscripts_wait\x18\b \x01(\bR\vscriptsWait\"\x11\n" +
 	"\x0fListAppsRequest\";\n" +
 	"\x10ListAppsResponse\x12'\n" +
 	"\x04apps\x18\x01 \x03(\v2\x13.granary.app.v1.AppR\x04apps\"!\n" +
@@ -2806,7 +2859,7 @@ func file_granary_app_v1_app_proto_rawDescGZIP() []byte {
 	return file_granary_app_v1_app_proto_rawDescData
 }
 
-var file_granary_app_v1_app_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_granary_app_v1_app_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_granary_app_v1_app_proto_goTypes = []any{
 	(*AppVersion)(nil),              // 0: granary.app.v1.AppVersion
 	(*App)(nil),                     // 1: granary.app.v1.App
@@ -2841,114 +2894,118 @@ var file_granary_app_v1_app_proto_goTypes = []any{
 	(*PreviewDeletionRequest)(nil),  // 30: granary.app.v1.PreviewDeletionRequest
 	(*PreviewDeletionResponse)(nil), // 31: granary.app.v1.PreviewDeletionResponse
 	(*RemainingEvents)(nil),         // 32: granary.app.v1.RemainingEvents
-	nil,                             // 33: granary.app.v1.DeleteEntityResponse.ErasedEntry
-	nil,                             // 34: granary.app.v1.RemainingEvents.OthersEntry
-	(*timestamppb.Timestamp)(nil),   // 35: google.protobuf.Timestamp
-	(*Spec)(nil),                    // 36: granary.app.v1.Spec
-	(*structpb.Struct)(nil),         // 37: google.protobuf.Struct
-	(*Decision)(nil),                // 38: granary.app.v1.Decision
-	(*FeatureRow)(nil),              // 39: granary.app.v1.FeatureRow
-	(*Ranking)(nil),                 // 40: granary.app.v1.Ranking
-	(*MissingItem)(nil),             // 41: granary.app.v1.MissingItem
-	(*GetAppStatsRequest)(nil),      // 42: granary.app.v1.GetAppStatsRequest
-	(*AcceptTrainingRequest)(nil),   // 43: granary.app.v1.AcceptTrainingRequest
-	(*ExplainDecisionRequest)(nil),  // 44: granary.app.v1.ExplainDecisionRequest
-	(*ChangeListsRequest)(nil),      // 45: granary.app.v1.ChangeListsRequest
-	(*GetListsRequest)(nil),         // 46: granary.app.v1.GetListsRequest
-	(*EditListRequest)(nil),         // 47: granary.app.v1.EditListRequest
-	(*ReplaceListRequest)(nil),      // 48: granary.app.v1.ReplaceListRequest
-	(*GetListRowsRequest)(nil),      // 49: granary.app.v1.GetListRowsRequest
-	(*RankRequest)(nil),             // 50: granary.app.v1.RankRequest
-	(*GetAppStatsResponse)(nil),     // 51: granary.app.v1.GetAppStatsResponse
-	(*AcceptTrainingResponse)(nil),  // 52: granary.app.v1.AcceptTrainingResponse
-	(*ExplainDecisionResponse)(nil), // 53: granary.app.v1.ExplainDecisionResponse
-	(*ChangeListsResponse)(nil),     // 54: granary.app.v1.ChangeListsResponse
-	(*GetListsResponse)(nil),        // 55: granary.app.v1.GetListsResponse
-	(*EditListResponse)(nil),        // 56: granary.app.v1.EditListResponse
-	(*ReplaceListResponse)(nil),     // 57: granary.app.v1.ReplaceListResponse
-	(*GetListRowsResponse)(nil),     // 58: granary.app.v1.GetListRowsResponse
-	(*RankResponse)(nil),            // 59: granary.app.v1.RankResponse
+	nil,                             // 33: granary.app.v1.ApplyAppRequest.ScriptsEntry
+	nil,                             // 34: granary.app.v1.DeleteEntityResponse.ErasedEntry
+	nil,                             // 35: granary.app.v1.RemainingEvents.OthersEntry
+	(*timestamppb.Timestamp)(nil),   // 36: google.protobuf.Timestamp
+	(*Spec)(nil),                    // 37: granary.app.v1.Spec
+	(*ActorStatus)(nil),             // 38: granary.app.v1.ActorStatus
+	(*structpb.Struct)(nil),         // 39: google.protobuf.Struct
+	(*Decision)(nil),                // 40: granary.app.v1.Decision
+	(*FeatureRow)(nil),              // 41: granary.app.v1.FeatureRow
+	(*Ranking)(nil),                 // 42: granary.app.v1.Ranking
+	(*MissingItem)(nil),             // 43: granary.app.v1.MissingItem
+	(*GetAppStatsRequest)(nil),      // 44: granary.app.v1.GetAppStatsRequest
+	(*AcceptTrainingRequest)(nil),   // 45: granary.app.v1.AcceptTrainingRequest
+	(*ExplainDecisionRequest)(nil),  // 46: granary.app.v1.ExplainDecisionRequest
+	(*ChangeListsRequest)(nil),      // 47: granary.app.v1.ChangeListsRequest
+	(*GetListsRequest)(nil),         // 48: granary.app.v1.GetListsRequest
+	(*EditListRequest)(nil),         // 49: granary.app.v1.EditListRequest
+	(*ReplaceListRequest)(nil),      // 50: granary.app.v1.ReplaceListRequest
+	(*GetListRowsRequest)(nil),      // 51: granary.app.v1.GetListRowsRequest
+	(*RankRequest)(nil),             // 52: granary.app.v1.RankRequest
+	(*GetAppStatsResponse)(nil),     // 53: granary.app.v1.GetAppStatsResponse
+	(*AcceptTrainingResponse)(nil),  // 54: granary.app.v1.AcceptTrainingResponse
+	(*ExplainDecisionResponse)(nil), // 55: granary.app.v1.ExplainDecisionResponse
+	(*ChangeListsResponse)(nil),     // 56: granary.app.v1.ChangeListsResponse
+	(*GetListsResponse)(nil),        // 57: granary.app.v1.GetListsResponse
+	(*EditListResponse)(nil),        // 58: granary.app.v1.EditListResponse
+	(*ReplaceListResponse)(nil),     // 59: granary.app.v1.ReplaceListResponse
+	(*GetListRowsResponse)(nil),     // 60: granary.app.v1.GetListRowsResponse
+	(*RankResponse)(nil),            // 61: granary.app.v1.RankResponse
 }
 var file_granary_app_v1_app_proto_depIdxs = []int32{
-	35, // 0: granary.app.v1.AppVersion.apply_time:type_name -> google.protobuf.Timestamp
-	36, // 1: granary.app.v1.AppVersion.spec:type_name -> granary.app.v1.Spec
+	36, // 0: granary.app.v1.AppVersion.apply_time:type_name -> google.protobuf.Timestamp
+	37, // 1: granary.app.v1.AppVersion.spec:type_name -> granary.app.v1.Spec
 	0,  // 2: granary.app.v1.App.active:type_name -> granary.app.v1.AppVersion
 	0,  // 3: granary.app.v1.App.pending:type_name -> granary.app.v1.AppVersion
 	3,  // 4: granary.app.v1.App.backfill:type_name -> granary.app.v1.Backfill
 	0,  // 5: granary.app.v1.App.history:type_name -> granary.app.v1.AppVersion
 	2,  // 6: granary.app.v1.App.owners:type_name -> granary.app.v1.Ownership
-	35, // 7: granary.app.v1.App.create_time:type_name -> google.protobuf.Timestamp
-	35, // 8: granary.app.v1.Backfill.start_time:type_name -> google.protobuf.Timestamp
-	6,  // 9: granary.app.v1.ApplyAppRequest.files:type_name -> granary.app.v1.ModelFile
-	4,  // 10: granary.app.v1.ApplyAppResponse.changes:type_name -> granary.app.v1.Change
-	1,  // 11: granary.app.v1.ListAppsResponse.apps:type_name -> granary.app.v1.App
-	1,  // 12: granary.app.v1.GetAppResponse.app:type_name -> granary.app.v1.App
-	0,  // 13: granary.app.v1.GetAppVersionResponse.version:type_name -> granary.app.v1.AppVersion
-	19, // 14: granary.app.v1.SendEventsRequest.false_labels:type_name -> granary.app.v1.FalseLabel
-	37, // 15: granary.app.v1.SendEventsRequest.objects:type_name -> google.protobuf.Struct
-	35, // 16: granary.app.v1.FalseLabel.time:type_name -> google.protobuf.Timestamp
-	38, // 17: granary.app.v1.SendEventsResponse.decisions:type_name -> granary.app.v1.Decision
-	18, // 18: granary.app.v1.StreamEventsRequest.batch:type_name -> granary.app.v1.SendEventsRequest
-	20, // 19: granary.app.v1.StreamEventsResponse.result:type_name -> granary.app.v1.SendEventsResponse
-	35, // 20: granary.app.v1.GetFeaturesRequest.at:type_name -> google.protobuf.Timestamp
-	39, // 21: granary.app.v1.GetFeaturesResponse.rows:type_name -> granary.app.v1.FeatureRow
-	37, // 22: granary.app.v1.PreviewEventRequest.object:type_name -> google.protobuf.Struct
-	39, // 23: granary.app.v1.PreviewEventResponse.row:type_name -> granary.app.v1.FeatureRow
-	38, // 24: granary.app.v1.PreviewEventResponse.decision:type_name -> granary.app.v1.Decision
-	40, // 25: granary.app.v1.PreviewEventResponse.ranking:type_name -> granary.app.v1.Ranking
-	41, // 26: granary.app.v1.PreviewEventResponse.missing:type_name -> granary.app.v1.MissingItem
-	32, // 27: granary.app.v1.DeleteEntityResponse.remaining:type_name -> granary.app.v1.RemainingEvents
-	33, // 28: granary.app.v1.DeleteEntityResponse.erased:type_name -> granary.app.v1.DeleteEntityResponse.ErasedEntry
-	29, // 29: granary.app.v1.DeleteEntityResponse.remaining_keys:type_name -> granary.app.v1.RemainingKey
-	28, // 30: granary.app.v1.PreviewDeletionResponse.deletion:type_name -> granary.app.v1.DeleteEntityResponse
-	34, // 31: granary.app.v1.RemainingEvents.others:type_name -> granary.app.v1.RemainingEvents.OthersEntry
-	5,  // 32: granary.app.v1.AppService.ApplyApp:input_type -> granary.app.v1.ApplyAppRequest
-	8,  // 33: granary.app.v1.AppService.ListApps:input_type -> granary.app.v1.ListAppsRequest
-	10, // 34: granary.app.v1.AppService.GetApp:input_type -> granary.app.v1.GetAppRequest
-	12, // 35: granary.app.v1.AppService.GetAppVersion:input_type -> granary.app.v1.GetAppVersionRequest
-	42, // 36: granary.app.v1.AppService.GetAppStats:input_type -> granary.app.v1.GetAppStatsRequest
-	43, // 37: granary.app.v1.AppService.AcceptTraining:input_type -> granary.app.v1.AcceptTrainingRequest
-	14, // 38: granary.app.v1.AppService.RebuildApp:input_type -> granary.app.v1.RebuildAppRequest
-	16, // 39: granary.app.v1.AppService.DeleteApp:input_type -> granary.app.v1.DeleteAppRequest
-	18, // 40: granary.app.v1.AppService.SendEvents:input_type -> granary.app.v1.SendEventsRequest
-	21, // 41: granary.app.v1.AppService.StreamEvents:input_type -> granary.app.v1.StreamEventsRequest
-	23, // 42: granary.app.v1.AppService.GetFeatures:input_type -> granary.app.v1.GetFeaturesRequest
-	25, // 43: granary.app.v1.AppService.PreviewEvent:input_type -> granary.app.v1.PreviewEventRequest
-	27, // 44: granary.app.v1.AppService.DeleteEntity:input_type -> granary.app.v1.DeleteEntityRequest
-	30, // 45: granary.app.v1.AppService.PreviewDeletion:input_type -> granary.app.v1.PreviewDeletionRequest
-	44, // 46: granary.app.v1.AppService.ExplainDecision:input_type -> granary.app.v1.ExplainDecisionRequest
-	45, // 47: granary.app.v1.AppService.ChangeLists:input_type -> granary.app.v1.ChangeListsRequest
-	46, // 48: granary.app.v1.AppService.GetLists:input_type -> granary.app.v1.GetListsRequest
-	47, // 49: granary.app.v1.AppService.EditList:input_type -> granary.app.v1.EditListRequest
-	48, // 50: granary.app.v1.AppService.ReplaceList:input_type -> granary.app.v1.ReplaceListRequest
-	49, // 51: granary.app.v1.AppService.GetListRows:input_type -> granary.app.v1.GetListRowsRequest
-	50, // 52: granary.app.v1.AppService.Rank:input_type -> granary.app.v1.RankRequest
-	7,  // 53: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
-	9,  // 54: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
-	11, // 55: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
-	13, // 56: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
-	51, // 57: granary.app.v1.AppService.GetAppStats:output_type -> granary.app.v1.GetAppStatsResponse
-	52, // 58: granary.app.v1.AppService.AcceptTraining:output_type -> granary.app.v1.AcceptTrainingResponse
-	15, // 59: granary.app.v1.AppService.RebuildApp:output_type -> granary.app.v1.RebuildAppResponse
-	17, // 60: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
-	20, // 61: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
-	22, // 62: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
-	24, // 63: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
-	26, // 64: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
-	28, // 65: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
-	31, // 66: granary.app.v1.AppService.PreviewDeletion:output_type -> granary.app.v1.PreviewDeletionResponse
-	53, // 67: granary.app.v1.AppService.ExplainDecision:output_type -> granary.app.v1.ExplainDecisionResponse
-	54, // 68: granary.app.v1.AppService.ChangeLists:output_type -> granary.app.v1.ChangeListsResponse
-	55, // 69: granary.app.v1.AppService.GetLists:output_type -> granary.app.v1.GetListsResponse
-	56, // 70: granary.app.v1.AppService.EditList:output_type -> granary.app.v1.EditListResponse
-	57, // 71: granary.app.v1.AppService.ReplaceList:output_type -> granary.app.v1.ReplaceListResponse
-	58, // 72: granary.app.v1.AppService.GetListRows:output_type -> granary.app.v1.GetListRowsResponse
-	59, // 73: granary.app.v1.AppService.Rank:output_type -> granary.app.v1.RankResponse
-	53, // [53:74] is the sub-list for method output_type
-	32, // [32:53] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	36, // 7: granary.app.v1.App.create_time:type_name -> google.protobuf.Timestamp
+	38, // 8: granary.app.v1.App.actors:type_name -> granary.app.v1.ActorStatus
+	36, // 9: granary.app.v1.Backfill.start_time:type_name -> google.protobuf.Timestamp
+	6,  // 10: granary.app.v1.ApplyAppRequest.files:type_name -> granary.app.v1.ModelFile
+	33, // 11: granary.app.v1.ApplyAppRequest.scripts:type_name -> granary.app.v1.ApplyAppRequest.ScriptsEntry
+	4,  // 12: granary.app.v1.ApplyAppResponse.changes:type_name -> granary.app.v1.Change
+	1,  // 13: granary.app.v1.ListAppsResponse.apps:type_name -> granary.app.v1.App
+	1,  // 14: granary.app.v1.GetAppResponse.app:type_name -> granary.app.v1.App
+	0,  // 15: granary.app.v1.GetAppVersionResponse.version:type_name -> granary.app.v1.AppVersion
+	19, // 16: granary.app.v1.SendEventsRequest.false_labels:type_name -> granary.app.v1.FalseLabel
+	39, // 17: granary.app.v1.SendEventsRequest.objects:type_name -> google.protobuf.Struct
+	36, // 18: granary.app.v1.FalseLabel.time:type_name -> google.protobuf.Timestamp
+	40, // 19: granary.app.v1.SendEventsResponse.decisions:type_name -> granary.app.v1.Decision
+	18, // 20: granary.app.v1.StreamEventsRequest.batch:type_name -> granary.app.v1.SendEventsRequest
+	20, // 21: granary.app.v1.StreamEventsResponse.result:type_name -> granary.app.v1.SendEventsResponse
+	36, // 22: granary.app.v1.GetFeaturesRequest.at:type_name -> google.protobuf.Timestamp
+	41, // 23: granary.app.v1.GetFeaturesResponse.rows:type_name -> granary.app.v1.FeatureRow
+	39, // 24: granary.app.v1.PreviewEventRequest.object:type_name -> google.protobuf.Struct
+	41, // 25: granary.app.v1.PreviewEventResponse.row:type_name -> granary.app.v1.FeatureRow
+	40, // 26: granary.app.v1.PreviewEventResponse.decision:type_name -> granary.app.v1.Decision
+	42, // 27: granary.app.v1.PreviewEventResponse.ranking:type_name -> granary.app.v1.Ranking
+	43, // 28: granary.app.v1.PreviewEventResponse.missing:type_name -> granary.app.v1.MissingItem
+	32, // 29: granary.app.v1.DeleteEntityResponse.remaining:type_name -> granary.app.v1.RemainingEvents
+	34, // 30: granary.app.v1.DeleteEntityResponse.erased:type_name -> granary.app.v1.DeleteEntityResponse.ErasedEntry
+	29, // 31: granary.app.v1.DeleteEntityResponse.remaining_keys:type_name -> granary.app.v1.RemainingKey
+	28, // 32: granary.app.v1.PreviewDeletionResponse.deletion:type_name -> granary.app.v1.DeleteEntityResponse
+	35, // 33: granary.app.v1.RemainingEvents.others:type_name -> granary.app.v1.RemainingEvents.OthersEntry
+	5,  // 34: granary.app.v1.AppService.ApplyApp:input_type -> granary.app.v1.ApplyAppRequest
+	8,  // 35: granary.app.v1.AppService.ListApps:input_type -> granary.app.v1.ListAppsRequest
+	10, // 36: granary.app.v1.AppService.GetApp:input_type -> granary.app.v1.GetAppRequest
+	12, // 37: granary.app.v1.AppService.GetAppVersion:input_type -> granary.app.v1.GetAppVersionRequest
+	44, // 38: granary.app.v1.AppService.GetAppStats:input_type -> granary.app.v1.GetAppStatsRequest
+	45, // 39: granary.app.v1.AppService.AcceptTraining:input_type -> granary.app.v1.AcceptTrainingRequest
+	14, // 40: granary.app.v1.AppService.RebuildApp:input_type -> granary.app.v1.RebuildAppRequest
+	16, // 41: granary.app.v1.AppService.DeleteApp:input_type -> granary.app.v1.DeleteAppRequest
+	18, // 42: granary.app.v1.AppService.SendEvents:input_type -> granary.app.v1.SendEventsRequest
+	21, // 43: granary.app.v1.AppService.StreamEvents:input_type -> granary.app.v1.StreamEventsRequest
+	23, // 44: granary.app.v1.AppService.GetFeatures:input_type -> granary.app.v1.GetFeaturesRequest
+	25, // 45: granary.app.v1.AppService.PreviewEvent:input_type -> granary.app.v1.PreviewEventRequest
+	27, // 46: granary.app.v1.AppService.DeleteEntity:input_type -> granary.app.v1.DeleteEntityRequest
+	30, // 47: granary.app.v1.AppService.PreviewDeletion:input_type -> granary.app.v1.PreviewDeletionRequest
+	46, // 48: granary.app.v1.AppService.ExplainDecision:input_type -> granary.app.v1.ExplainDecisionRequest
+	47, // 49: granary.app.v1.AppService.ChangeLists:input_type -> granary.app.v1.ChangeListsRequest
+	48, // 50: granary.app.v1.AppService.GetLists:input_type -> granary.app.v1.GetListsRequest
+	49, // 51: granary.app.v1.AppService.EditList:input_type -> granary.app.v1.EditListRequest
+	50, // 52: granary.app.v1.AppService.ReplaceList:input_type -> granary.app.v1.ReplaceListRequest
+	51, // 53: granary.app.v1.AppService.GetListRows:input_type -> granary.app.v1.GetListRowsRequest
+	52, // 54: granary.app.v1.AppService.Rank:input_type -> granary.app.v1.RankRequest
+	7,  // 55: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
+	9,  // 56: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
+	11, // 57: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
+	13, // 58: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
+	53, // 59: granary.app.v1.AppService.GetAppStats:output_type -> granary.app.v1.GetAppStatsResponse
+	54, // 60: granary.app.v1.AppService.AcceptTraining:output_type -> granary.app.v1.AcceptTrainingResponse
+	15, // 61: granary.app.v1.AppService.RebuildApp:output_type -> granary.app.v1.RebuildAppResponse
+	17, // 62: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
+	20, // 63: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
+	22, // 64: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
+	24, // 65: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
+	26, // 66: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
+	28, // 67: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
+	31, // 68: granary.app.v1.AppService.PreviewDeletion:output_type -> granary.app.v1.PreviewDeletionResponse
+	55, // 69: granary.app.v1.AppService.ExplainDecision:output_type -> granary.app.v1.ExplainDecisionResponse
+	56, // 70: granary.app.v1.AppService.ChangeLists:output_type -> granary.app.v1.ChangeListsResponse
+	57, // 71: granary.app.v1.AppService.GetLists:output_type -> granary.app.v1.GetListsResponse
+	58, // 72: granary.app.v1.AppService.EditList:output_type -> granary.app.v1.EditListResponse
+	59, // 73: granary.app.v1.AppService.ReplaceList:output_type -> granary.app.v1.ReplaceListResponse
+	60, // 74: granary.app.v1.AppService.GetListRows:output_type -> granary.app.v1.GetListRowsResponse
+	61, // 75: granary.app.v1.AppService.Rank:output_type -> granary.app.v1.RankResponse
+	55, // [55:76] is the sub-list for method output_type
+	34, // [34:55] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_app_proto_init() }
@@ -2956,6 +3013,7 @@ func file_granary_app_v1_app_proto_init() {
 	if File_granary_app_v1_app_proto != nil {
 		return
 	}
+	file_granary_app_v1_actor_proto_init()
 	file_granary_app_v1_decision_proto_init()
 	file_granary_app_v1_explain_proto_init()
 	file_granary_app_v1_lists_proto_init()
@@ -2970,7 +3028,7 @@ func file_granary_app_v1_app_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_app_proto_rawDesc), len(file_granary_app_v1_app_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   35,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -302,7 +302,9 @@ type Spec struct {
 	// Whether an expression calls fold, which releases before 0.6.0 lack.
 	Folds bool `protobuf:"varint,15,opt,name=folds,proto3" json:"folds,omitempty"`
 	// The senders of webhooks.
-	Sources       []*SourceSpec `protobuf:"bytes,12,rep,name=sources,proto3" json:"sources,omitempty"`
+	Sources []*SourceSpec `protobuf:"bytes,12,rep,name=sources,proto3" json:"sources,omitempty"`
+	// The types of scripted actors.
+	Actors        []*ActorSpec `protobuf:"bytes,16,rep,name=actors,proto3" json:"actors,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -428,6 +430,232 @@ func (x *Spec) GetSources() []*SourceSpec {
 	return nil
 }
 
+func (x *Spec) GetActors() []*ActorSpec {
+	if x != nil {
+		return x.Actors
+	}
+	return nil
+}
+
+// ActorSpec is a type of actor with its script.
+type ActorSpec struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its name.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The path of the script, as the app file spells it.
+	File string `protobuf:"bytes,2,opt,name=file,proto3" json:"file,omitempty"`
+	// The text of the script.
+	Script string `protobuf:"bytes,3,opt,name=script,proto3" json:"script,omitempty"`
+	// The declared members of the state, in the order of the file.
+	State []*StateMember `protobuf:"bytes,4,rep,name=state,proto3" json:"state,omitempty"`
+	// How long an idle actor is kept, or 0.
+	TtlMicros int64 `protobuf:"varint,5,opt,name=ttl_micros,json=ttlMicros,proto3" json:"ttl_micros,omitempty"`
+	// The methods that clients can call, ordered by name.
+	Methods       []*ActorMethod `protobuf:"bytes,6,rep,name=methods,proto3" json:"methods,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ActorSpec) Reset() {
+	*x = ActorSpec{}
+	mi := &file_granary_app_v1_spec_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ActorSpec) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ActorSpec) ProtoMessage() {}
+
+func (x *ActorSpec) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_spec_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ActorSpec.ProtoReflect.Descriptor instead.
+func (*ActorSpec) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ActorSpec) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ActorSpec) GetFile() string {
+	if x != nil {
+		return x.File
+	}
+	return ""
+}
+
+func (x *ActorSpec) GetScript() string {
+	if x != nil {
+		return x.Script
+	}
+	return ""
+}
+
+func (x *ActorSpec) GetState() []*StateMember {
+	if x != nil {
+		return x.State
+	}
+	return nil
+}
+
+func (x *ActorSpec) GetTtlMicros() int64 {
+	if x != nil {
+		return x.TtlMicros
+	}
+	return 0
+}
+
+func (x *ActorSpec) GetMethods() []*ActorMethod {
+	if x != nil {
+		return x.Methods
+	}
+	return nil
+}
+
+// StateMember is a declared member of an actor's state.
+type StateMember struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its name.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Its default, as JSON.
+	Json          string `protobuf:"bytes,2,opt,name=json,proto3" json:"json,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StateMember) Reset() {
+	*x = StateMember{}
+	mi := &file_granary_app_v1_spec_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StateMember) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StateMember) ProtoMessage() {}
+
+func (x *StateMember) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_spec_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StateMember.ProtoReflect.Descriptor instead.
+func (*StateMember) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *StateMember) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *StateMember) GetJson() string {
+	if x != nil {
+		return x.Json
+	}
+	return ""
+}
+
+// ActorMethod is the signature of a script's function.
+type ActorMethod struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its name.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The parameters after ctx that have no default.
+	Required []string `protobuf:"bytes,2,rep,name=required,proto3" json:"required,omitempty"`
+	// Those that have one.
+	Optional []string `protobuf:"bytes,3,rep,name=optional,proto3" json:"optional,omitempty"`
+	// The function has **kwargs, so it takes any further argument.
+	Open          bool `protobuf:"varint,4,opt,name=open,proto3" json:"open,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ActorMethod) Reset() {
+	*x = ActorMethod{}
+	mi := &file_granary_app_v1_spec_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ActorMethod) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ActorMethod) ProtoMessage() {}
+
+func (x *ActorMethod) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_spec_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ActorMethod.ProtoReflect.Descriptor instead.
+func (*ActorMethod) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ActorMethod) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ActorMethod) GetRequired() []string {
+	if x != nil {
+		return x.Required
+	}
+	return nil
+}
+
+func (x *ActorMethod) GetOptional() []string {
+	if x != nil {
+		return x.Optional
+	}
+	return nil
+}
+
+func (x *ActorMethod) GetOpen() bool {
+	if x != nil {
+		return x.Open
+	}
+	return false
+}
+
 // SourceSpec says how to verify, unpack and route the deliveries of one sender.
 type SourceSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -453,7 +681,7 @@ type SourceSpec struct {
 
 func (x *SourceSpec) Reset() {
 	*x = SourceSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[2]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -465,7 +693,7 @@ func (x *SourceSpec) String() string {
 func (*SourceSpec) ProtoMessage() {}
 
 func (x *SourceSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[2]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -478,7 +706,7 @@ func (x *SourceSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceSpec.ProtoReflect.Descriptor instead.
 func (*SourceSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{2}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *SourceSpec) GetName() string {
@@ -560,7 +788,7 @@ type HmacScheme struct {
 
 func (x *HmacScheme) Reset() {
 	*x = HmacScheme{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[3]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -572,7 +800,7 @@ func (x *HmacScheme) String() string {
 func (*HmacScheme) ProtoMessage() {}
 
 func (x *HmacScheme) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[3]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -585,7 +813,7 @@ func (x *HmacScheme) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HmacScheme.ProtoReflect.Descriptor instead.
 func (*HmacScheme) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{3}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *HmacScheme) GetHeader() string {
@@ -650,7 +878,7 @@ type Locator struct {
 
 func (x *Locator) Reset() {
 	*x = Locator{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[4]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -662,7 +890,7 @@ func (x *Locator) String() string {
 func (*Locator) ProtoMessage() {}
 
 func (x *Locator) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[4]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -675,7 +903,7 @@ func (x *Locator) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Locator.ProtoReflect.Descriptor instead.
 func (*Locator) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{4}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Locator) GetPaths() []string {
@@ -705,7 +933,7 @@ type SourceRoute struct {
 
 func (x *SourceRoute) Reset() {
 	*x = SourceRoute{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[5]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -717,7 +945,7 @@ func (x *SourceRoute) String() string {
 func (*SourceRoute) ProtoMessage() {}
 
 func (x *SourceRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[5]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -730,7 +958,7 @@ func (x *SourceRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceRoute.ProtoReflect.Descriptor instead.
 func (*SourceRoute) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{5}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *SourceRoute) GetName() string {
@@ -773,7 +1001,7 @@ type Field struct {
 
 func (x *Field) Reset() {
 	*x = Field{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[6]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -785,7 +1013,7 @@ func (x *Field) String() string {
 func (*Field) ProtoMessage() {}
 
 func (x *Field) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[6]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -798,7 +1026,7 @@ func (x *Field) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Field.ProtoReflect.Descriptor instead.
 func (*Field) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{6}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Field) GetName() string {
@@ -892,7 +1120,7 @@ type EventSpec struct {
 
 func (x *EventSpec) Reset() {
 	*x = EventSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[7]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -904,7 +1132,7 @@ func (x *EventSpec) String() string {
 func (*EventSpec) ProtoMessage() {}
 
 func (x *EventSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[7]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -917,7 +1145,7 @@ func (x *EventSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventSpec.ProtoReflect.Descriptor instead.
 func (*EventSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{7}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *EventSpec) GetName() string {
@@ -1028,7 +1256,7 @@ type AliasSpec struct {
 
 func (x *AliasSpec) Reset() {
 	*x = AliasSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[8]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1040,7 +1268,7 @@ func (x *AliasSpec) String() string {
 func (*AliasSpec) ProtoMessage() {}
 
 func (x *AliasSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[8]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1053,7 +1281,7 @@ func (x *AliasSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AliasSpec.ProtoReflect.Descriptor instead.
 func (*AliasSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{8}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *AliasSpec) GetOf() string {
@@ -1101,7 +1329,7 @@ type TimerSpec struct {
 
 func (x *TimerSpec) Reset() {
 	*x = TimerSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[9]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1113,7 +1341,7 @@ func (x *TimerSpec) String() string {
 func (*TimerSpec) ProtoMessage() {}
 
 func (x *TimerSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[9]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1126,7 +1354,7 @@ func (x *TimerSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerSpec.ProtoReflect.Descriptor instead.
 func (*TimerSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{9}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *TimerSpec) GetWaitMicros() int64 {
@@ -1170,7 +1398,7 @@ type EventFilter struct {
 
 func (x *EventFilter) Reset() {
 	*x = EventFilter{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[10]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1182,7 +1410,7 @@ func (x *EventFilter) String() string {
 func (*EventFilter) ProtoMessage() {}
 
 func (x *EventFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[10]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1195,7 +1423,7 @@ func (x *EventFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventFilter.ProtoReflect.Descriptor instead.
 func (*EventFilter) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{10}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *EventFilter) GetEvent() string {
@@ -1243,7 +1471,7 @@ type EntitySpec struct {
 
 func (x *EntitySpec) Reset() {
 	*x = EntitySpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[11]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1255,7 +1483,7 @@ func (x *EntitySpec) String() string {
 func (*EntitySpec) ProtoMessage() {}
 
 func (x *EntitySpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[11]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1268,7 +1496,7 @@ func (x *EntitySpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntitySpec.ProtoReflect.Descriptor instead.
 func (*EntitySpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{11}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *EntitySpec) GetName() string {
@@ -1402,7 +1630,7 @@ type Feature struct {
 
 func (x *Feature) Reset() {
 	*x = Feature{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[12]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1414,7 +1642,7 @@ func (x *Feature) String() string {
 func (*Feature) ProtoMessage() {}
 
 func (x *Feature) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[12]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1427,7 +1655,7 @@ func (x *Feature) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Feature.ProtoReflect.Descriptor instead.
 func (*Feature) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{12}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Feature) GetName() string {
@@ -1627,7 +1855,7 @@ type Derived struct {
 
 func (x *Derived) Reset() {
 	*x = Derived{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[13]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1639,7 +1867,7 @@ func (x *Derived) String() string {
 func (*Derived) ProtoMessage() {}
 
 func (x *Derived) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[13]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1652,7 +1880,7 @@ func (x *Derived) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Derived.ProtoReflect.Descriptor instead.
 func (*Derived) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{13}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Derived) GetName() string {
@@ -1703,7 +1931,7 @@ type LabelSpec struct {
 
 func (x *LabelSpec) Reset() {
 	*x = LabelSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[14]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1715,7 +1943,7 @@ func (x *LabelSpec) String() string {
 func (*LabelSpec) ProtoMessage() {}
 
 func (x *LabelSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[14]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1728,7 +1956,7 @@ func (x *LabelSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelSpec.ProtoReflect.Descriptor instead.
 func (*LabelSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{14}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *LabelSpec) GetName() string {
@@ -1815,7 +2043,7 @@ type LabelSource struct {
 
 func (x *LabelSource) Reset() {
 	*x = LabelSource{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[15]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1827,7 +2055,7 @@ func (x *LabelSource) String() string {
 func (*LabelSource) ProtoMessage() {}
 
 func (x *LabelSource) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[15]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1840,7 +2068,7 @@ func (x *LabelSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelSource.ProtoReflect.Descriptor instead.
 func (*LabelSource) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{15}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *LabelSource) GetEvent() string {
@@ -1912,7 +2140,7 @@ type ModelSpec struct {
 
 func (x *ModelSpec) Reset() {
 	*x = ModelSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[16]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1924,7 +2152,7 @@ func (x *ModelSpec) String() string {
 func (*ModelSpec) ProtoMessage() {}
 
 func (x *ModelSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[16]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1937,7 +2165,7 @@ func (x *ModelSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelSpec.ProtoReflect.Descriptor instead.
 func (*ModelSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{16}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ModelSpec) GetName() string {
@@ -2034,7 +2262,7 @@ type DecideSpec struct {
 
 func (x *DecideSpec) Reset() {
 	*x = DecideSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[17]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2046,7 +2274,7 @@ func (x *DecideSpec) String() string {
 func (*DecideSpec) ProtoMessage() {}
 
 func (x *DecideSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[17]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2059,7 +2287,7 @@ func (x *DecideSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecideSpec.ProtoReflect.Descriptor instead.
 func (*DecideSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{17}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DecideSpec) GetName() string {
@@ -2154,7 +2382,7 @@ type Costs struct {
 
 func (x *Costs) Reset() {
 	*x = Costs{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[18]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2166,7 +2394,7 @@ func (x *Costs) String() string {
 func (*Costs) ProtoMessage() {}
 
 func (x *Costs) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[18]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2179,7 +2407,7 @@ func (x *Costs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Costs.ProtoReflect.Descriptor instead.
 func (*Costs) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{18}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Costs) GetFee() float64 {
@@ -2222,7 +2450,7 @@ type RuleSpec struct {
 
 func (x *RuleSpec) Reset() {
 	*x = RuleSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[19]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2234,7 +2462,7 @@ func (x *RuleSpec) String() string {
 func (*RuleSpec) ProtoMessage() {}
 
 func (x *RuleSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[19]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2247,7 +2475,7 @@ func (x *RuleSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleSpec.ProtoReflect.Descriptor instead.
 func (*RuleSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{19}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RuleSpec) GetName() string {
@@ -2305,7 +2533,7 @@ type Value struct {
 
 func (x *Value) Reset() {
 	*x = Value{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[20]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2317,7 +2545,7 @@ func (x *Value) String() string {
 func (*Value) ProtoMessage() {}
 
 func (x *Value) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[20]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2330,7 +2558,7 @@ func (x *Value) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Value.ProtoReflect.Descriptor instead.
 func (*Value) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{20}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Value) GetKind() isValue_Kind {
@@ -2451,7 +2679,7 @@ type ValueList struct {
 
 func (x *ValueList) Reset() {
 	*x = ValueList{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[21]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2463,7 +2691,7 @@ func (x *ValueList) String() string {
 func (*ValueList) ProtoMessage() {}
 
 func (x *ValueList) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[21]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2476,7 +2704,7 @@ func (x *ValueList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValueList.ProtoReflect.Descriptor instead.
 func (*ValueList) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{21}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ValueList) GetValues() []*Value {
@@ -2503,7 +2731,7 @@ type FeatureRow struct {
 
 func (x *FeatureRow) Reset() {
 	*x = FeatureRow{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[22]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2515,7 +2743,7 @@ func (x *FeatureRow) String() string {
 func (*FeatureRow) ProtoMessage() {}
 
 func (x *FeatureRow) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[22]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2528,7 +2756,7 @@ func (x *FeatureRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeatureRow.ProtoReflect.Descriptor instead.
 func (*FeatureRow) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{22}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FeatureRow) GetValues() []*Value {
@@ -2572,7 +2800,7 @@ type Role struct {
 
 func (x *Role) Reset() {
 	*x = Role{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[23]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2584,7 +2812,7 @@ func (x *Role) String() string {
 func (*Role) ProtoMessage() {}
 
 func (x *Role) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[23]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2597,7 +2825,7 @@ func (x *Role) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Role.ProtoReflect.Descriptor instead.
 func (*Role) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{23}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Role) GetName() string {
@@ -2631,7 +2859,7 @@ type ListSpec struct {
 
 func (x *ListSpec) Reset() {
 	*x = ListSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[24]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2643,7 +2871,7 @@ func (x *ListSpec) String() string {
 func (*ListSpec) ProtoMessage() {}
 
 func (x *ListSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[24]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2656,7 +2884,7 @@ func (x *ListSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSpec.ProtoReflect.Descriptor instead.
 func (*ListSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{24}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListSpec) GetName() string {
@@ -2728,7 +2956,7 @@ type RankSpec struct {
 
 func (x *RankSpec) Reset() {
 	*x = RankSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[25]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2740,7 +2968,7 @@ func (x *RankSpec) String() string {
 func (*RankSpec) ProtoMessage() {}
 
 func (x *RankSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[25]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2753,7 +2981,7 @@ func (x *RankSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankSpec.ProtoReflect.Descriptor instead.
 func (*RankSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{25}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RankSpec) GetName() string {
@@ -2887,7 +3115,7 @@ type RevenueSpec struct {
 
 func (x *RevenueSpec) Reset() {
 	*x = RevenueSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[26]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2899,7 +3127,7 @@ func (x *RevenueSpec) String() string {
 func (*RevenueSpec) ProtoMessage() {}
 
 func (x *RevenueSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[26]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2912,7 +3140,7 @@ func (x *RevenueSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevenueSpec.ProtoReflect.Descriptor instead.
 func (*RevenueSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{26}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RevenueSpec) GetOrderEvent() string {
@@ -2965,7 +3193,7 @@ type Allocation struct {
 
 func (x *Allocation) Reset() {
 	*x = Allocation{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[27]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2977,7 +3205,7 @@ func (x *Allocation) String() string {
 func (*Allocation) ProtoMessage() {}
 
 func (x *Allocation) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[27]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2990,7 +3218,7 @@ func (x *Allocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Allocation.ProtoReflect.Descriptor instead.
 func (*Allocation) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{27}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Allocation) GetStrata() uint32 {
@@ -3027,7 +3255,7 @@ type RankQuota struct {
 
 func (x *RankQuota) Reset() {
 	*x = RankQuota{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[28]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3039,7 +3267,7 @@ func (x *RankQuota) String() string {
 func (*RankQuota) ProtoMessage() {}
 
 func (x *RankQuota) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[28]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3052,7 +3280,7 @@ func (x *RankQuota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankQuota.ProtoReflect.Descriptor instead.
 func (*RankQuota) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{28}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RankQuota) GetName() string {
@@ -3088,7 +3316,7 @@ type RankSource struct {
 
 func (x *RankSource) Reset() {
 	*x = RankSource{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[29]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3100,7 +3328,7 @@ func (x *RankSource) String() string {
 func (*RankSource) ProtoMessage() {}
 
 func (x *RankSource) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[29]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3113,7 +3341,7 @@ func (x *RankSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankSource.ProtoReflect.Descriptor instead.
 func (*RankSource) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{29}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RankSource) GetName() string {
@@ -3166,7 +3394,7 @@ type Variant struct {
 
 func (x *Variant) Reset() {
 	*x = Variant{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[30]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3178,7 +3406,7 @@ func (x *Variant) String() string {
 func (*Variant) ProtoMessage() {}
 
 func (x *Variant) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[30]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3191,7 +3419,7 @@ func (x *Variant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variant.ProtoReflect.Descriptor instead.
 func (*Variant) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{30}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Variant) GetName() string {
@@ -3258,7 +3486,7 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\bAddition\x12\x18\n" +
 	"\arelease\x18\x01 \x01(\tR\arelease\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x1c\n" +
-	"\tignorable\x18\x03 \x01(\bR\tignorable\"\x89\x06\n" +
+	"\tignorable\x18\x03 \x01(\bR\tignorable\"\xc9\x06\n" +
 	"\x04Spec\x12\x1d\n" +
 	"\x03app\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
 	"\x050.3.0R\x03app\x12>\n" +
@@ -3286,7 +3514,37 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\x05folds\x18\x0f \x01(\bB\x11\x9a\xa5&\r\n" +
 	"\x050.6.0\x12\x04foldR\x05folds\x12A\n" +
 	"\asources\x18\f \x03(\v2\x1a.granary.app.v1.SourceSpecB\v\x9a\xa5&\a\n" +
-	"\x050.6.0R\asources\"\x96\x03\n" +
+	"\x050.6.0R\asources\x12>\n" +
+	"\x06actors\x18\x10 \x03(\v2\x19.granary.app.v1.ActorSpecB\v\x9a\xa5&\a\n" +
+	"\x050.8.0R\x06actors\"\xa7\x02\n" +
+	"\tActorSpec\x12\x1f\n" +
+	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
+	"\x050.8.0R\x04name\x12\x1f\n" +
+	"\x04file\x18\x02 \x01(\tB\v\x9a\xa5&\a\n" +
+	"\x050.8.0R\x04file\x12#\n" +
+	"\x06script\x18\x03 \x01(\tB\v\x9a\xa5&\a\n" +
+	"\x050.8.0R\x06script\x12>\n" +
+	"\x05state\x18\x04 \x03(\v2\x1b.granary.app.v1.StateMemberB\v\x9a\xa5&\a\n" +
+	"\x050.8.0R\x05state\x12/\n" +
+	"\n" +
+	"ttl_micros\x18\x05 \x01(\x03B\x10\x9a\xa5&\f\n" +
+	"\x050.8.0\x12\x03ttlR\tttlMicros\x12B\n" +
+	"\amethods\x18\x06 \x03(\v2\x1b.granary.app.v1.ActorMethodB\v\x9a\xa5&\a\n" +
+	"\x050.8.0R\amethods\"O\n" +
+	"\vStateMember\x12\x1f\n" +
+	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
+	"\x050.8.0R\x04name\x12\x1f\n" +
+	"\x04json\x18\x02 \x01(\tB\v\x9a\xa5&\a\n" +
+	"\x050.8.0R\x04json\"\xa1\x01\n" +
+	"\vActorMethod\x12\x1f\n" +
+	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
+	"\x050.8.0R\x04name\x12'\n" +
+	"\brequired\x18\x02 \x03(\tB\v\x9a\xa5&\a\n" +
+	"\x050.8.0R\brequired\x12'\n" +
+	"\boptional\x18\x03 \x03(\tB\v\x9a\xa5&\a\n" +
+	"\x050.8.0R\boptional\x12\x1f\n" +
+	"\x04open\x18\x04 \x01(\bB\v\x9a\xa5&\a\n" +
+	"\x050.8.0R\x04open\"\x96\x03\n" +
 	"\n" +
 	"SourceSpec\x12\x1f\n" +
 	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
@@ -3779,96 +4037,102 @@ func file_granary_app_v1_spec_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_app_v1_spec_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_granary_app_v1_spec_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_granary_app_v1_spec_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_granary_app_v1_spec_proto_goTypes = []any{
 	(Type)(0),                             // 0: granary.app.v1.Type
 	(Aggregate)(0),                        // 1: granary.app.v1.Aggregate
 	(*Addition)(nil),                      // 2: granary.app.v1.Addition
 	(*Spec)(nil),                          // 3: granary.app.v1.Spec
-	(*SourceSpec)(nil),                    // 4: granary.app.v1.SourceSpec
-	(*HmacScheme)(nil),                    // 5: granary.app.v1.HmacScheme
-	(*Locator)(nil),                       // 6: granary.app.v1.Locator
-	(*SourceRoute)(nil),                   // 7: granary.app.v1.SourceRoute
-	(*Field)(nil),                         // 8: granary.app.v1.Field
-	(*EventSpec)(nil),                     // 9: granary.app.v1.EventSpec
-	(*AliasSpec)(nil),                     // 10: granary.app.v1.AliasSpec
-	(*TimerSpec)(nil),                     // 11: granary.app.v1.TimerSpec
-	(*EventFilter)(nil),                   // 12: granary.app.v1.EventFilter
-	(*EntitySpec)(nil),                    // 13: granary.app.v1.EntitySpec
-	(*Feature)(nil),                       // 14: granary.app.v1.Feature
-	(*Derived)(nil),                       // 15: granary.app.v1.Derived
-	(*LabelSpec)(nil),                     // 16: granary.app.v1.LabelSpec
-	(*LabelSource)(nil),                   // 17: granary.app.v1.LabelSource
-	(*ModelSpec)(nil),                     // 18: granary.app.v1.ModelSpec
-	(*DecideSpec)(nil),                    // 19: granary.app.v1.DecideSpec
-	(*Costs)(nil),                         // 20: granary.app.v1.Costs
-	(*RuleSpec)(nil),                      // 21: granary.app.v1.RuleSpec
-	(*Value)(nil),                         // 22: granary.app.v1.Value
-	(*ValueList)(nil),                     // 23: granary.app.v1.ValueList
-	(*FeatureRow)(nil),                    // 24: granary.app.v1.FeatureRow
-	(*Role)(nil),                          // 25: granary.app.v1.Role
-	(*ListSpec)(nil),                      // 26: granary.app.v1.ListSpec
-	(*RankSpec)(nil),                      // 27: granary.app.v1.RankSpec
-	(*RevenueSpec)(nil),                   // 28: granary.app.v1.RevenueSpec
-	(*Allocation)(nil),                    // 29: granary.app.v1.Allocation
-	(*RankQuota)(nil),                     // 30: granary.app.v1.RankQuota
-	(*RankSource)(nil),                    // 31: granary.app.v1.RankSource
-	(*Variant)(nil),                       // 32: granary.app.v1.Variant
-	(*timestamppb.Timestamp)(nil),         // 33: google.protobuf.Timestamp
-	(*descriptorpb.FieldOptions)(nil),     // 34: google.protobuf.FieldOptions
-	(*descriptorpb.EnumValueOptions)(nil), // 35: google.protobuf.EnumValueOptions
+	(*ActorSpec)(nil),                     // 4: granary.app.v1.ActorSpec
+	(*StateMember)(nil),                   // 5: granary.app.v1.StateMember
+	(*ActorMethod)(nil),                   // 6: granary.app.v1.ActorMethod
+	(*SourceSpec)(nil),                    // 7: granary.app.v1.SourceSpec
+	(*HmacScheme)(nil),                    // 8: granary.app.v1.HmacScheme
+	(*Locator)(nil),                       // 9: granary.app.v1.Locator
+	(*SourceRoute)(nil),                   // 10: granary.app.v1.SourceRoute
+	(*Field)(nil),                         // 11: granary.app.v1.Field
+	(*EventSpec)(nil),                     // 12: granary.app.v1.EventSpec
+	(*AliasSpec)(nil),                     // 13: granary.app.v1.AliasSpec
+	(*TimerSpec)(nil),                     // 14: granary.app.v1.TimerSpec
+	(*EventFilter)(nil),                   // 15: granary.app.v1.EventFilter
+	(*EntitySpec)(nil),                    // 16: granary.app.v1.EntitySpec
+	(*Feature)(nil),                       // 17: granary.app.v1.Feature
+	(*Derived)(nil),                       // 18: granary.app.v1.Derived
+	(*LabelSpec)(nil),                     // 19: granary.app.v1.LabelSpec
+	(*LabelSource)(nil),                   // 20: granary.app.v1.LabelSource
+	(*ModelSpec)(nil),                     // 21: granary.app.v1.ModelSpec
+	(*DecideSpec)(nil),                    // 22: granary.app.v1.DecideSpec
+	(*Costs)(nil),                         // 23: granary.app.v1.Costs
+	(*RuleSpec)(nil),                      // 24: granary.app.v1.RuleSpec
+	(*Value)(nil),                         // 25: granary.app.v1.Value
+	(*ValueList)(nil),                     // 26: granary.app.v1.ValueList
+	(*FeatureRow)(nil),                    // 27: granary.app.v1.FeatureRow
+	(*Role)(nil),                          // 28: granary.app.v1.Role
+	(*ListSpec)(nil),                      // 29: granary.app.v1.ListSpec
+	(*RankSpec)(nil),                      // 30: granary.app.v1.RankSpec
+	(*RevenueSpec)(nil),                   // 31: granary.app.v1.RevenueSpec
+	(*Allocation)(nil),                    // 32: granary.app.v1.Allocation
+	(*RankQuota)(nil),                     // 33: granary.app.v1.RankQuota
+	(*RankSource)(nil),                    // 34: granary.app.v1.RankSource
+	(*Variant)(nil),                       // 35: granary.app.v1.Variant
+	(*timestamppb.Timestamp)(nil),         // 36: google.protobuf.Timestamp
+	(*descriptorpb.FieldOptions)(nil),     // 37: google.protobuf.FieldOptions
+	(*descriptorpb.EnumValueOptions)(nil), // 38: google.protobuf.EnumValueOptions
 }
 var file_granary_app_v1_spec_proto_depIdxs = []int32{
-	9,  // 0: granary.app.v1.Spec.events:type_name -> granary.app.v1.EventSpec
-	13, // 1: granary.app.v1.Spec.entities:type_name -> granary.app.v1.EntitySpec
-	15, // 2: granary.app.v1.Spec.derived:type_name -> granary.app.v1.Derived
-	16, // 3: granary.app.v1.Spec.labels:type_name -> granary.app.v1.LabelSpec
-	18, // 4: granary.app.v1.Spec.models:type_name -> granary.app.v1.ModelSpec
-	19, // 5: granary.app.v1.Spec.decide:type_name -> granary.app.v1.DecideSpec
-	26, // 6: granary.app.v1.Spec.lists:type_name -> granary.app.v1.ListSpec
-	27, // 7: granary.app.v1.Spec.rank:type_name -> granary.app.v1.RankSpec
-	4,  // 8: granary.app.v1.Spec.sources:type_name -> granary.app.v1.SourceSpec
-	6,  // 9: granary.app.v1.SourceSpec.by:type_name -> granary.app.v1.Locator
-	6,  // 10: granary.app.v1.SourceSpec.id:type_name -> granary.app.v1.Locator
-	7,  // 11: granary.app.v1.SourceSpec.routes:type_name -> granary.app.v1.SourceRoute
-	5,  // 12: granary.app.v1.SourceSpec.hmac:type_name -> granary.app.v1.HmacScheme
-	0,  // 13: granary.app.v1.Field.type:type_name -> granary.app.v1.Type
-	0,  // 14: granary.app.v1.Field.element:type_name -> granary.app.v1.Type
-	8,  // 15: granary.app.v1.Field.members:type_name -> granary.app.v1.Field
-	8,  // 16: granary.app.v1.EventSpec.fields:type_name -> granary.app.v1.Field
-	11, // 17: granary.app.v1.EventSpec.timer:type_name -> granary.app.v1.TimerSpec
-	10, // 18: granary.app.v1.EventSpec.aliases:type_name -> granary.app.v1.AliasSpec
-	12, // 19: granary.app.v1.TimerSpec.unless:type_name -> granary.app.v1.EventFilter
-	8,  // 20: granary.app.v1.EntitySpec.key:type_name -> granary.app.v1.Field
-	14, // 21: granary.app.v1.EntitySpec.features:type_name -> granary.app.v1.Feature
-	25, // 22: granary.app.v1.EntitySpec.roles:type_name -> granary.app.v1.Role
-	13, // 23: granary.app.v1.EntitySpec.former:type_name -> granary.app.v1.EntitySpec
-	1,  // 24: granary.app.v1.Feature.aggregate:type_name -> granary.app.v1.Aggregate
-	8,  // 25: granary.app.v1.Feature.field:type_name -> granary.app.v1.Field
-	0,  // 26: granary.app.v1.Feature.type:type_name -> granary.app.v1.Type
-	17, // 27: granary.app.v1.LabelSpec.sources:type_name -> granary.app.v1.LabelSource
-	21, // 28: granary.app.v1.DecideSpec.rules:type_name -> granary.app.v1.RuleSpec
-	20, // 29: granary.app.v1.DecideSpec.costs:type_name -> granary.app.v1.Costs
-	33, // 30: granary.app.v1.Value.time_value:type_name -> google.protobuf.Timestamp
-	23, // 31: granary.app.v1.Value.list_value:type_name -> granary.app.v1.ValueList
-	22, // 32: granary.app.v1.ValueList.values:type_name -> granary.app.v1.Value
-	22, // 33: granary.app.v1.FeatureRow.values:type_name -> granary.app.v1.Value
-	8,  // 34: granary.app.v1.Role.key:type_name -> granary.app.v1.Field
-	8,  // 35: granary.app.v1.ListSpec.columns:type_name -> granary.app.v1.Field
-	31, // 36: granary.app.v1.RankSpec.sources:type_name -> granary.app.v1.RankSource
-	32, // 37: granary.app.v1.RankSpec.variants:type_name -> granary.app.v1.Variant
-	30, // 38: granary.app.v1.RankSpec.at_most:type_name -> granary.app.v1.RankQuota
-	29, // 39: granary.app.v1.RankSpec.allocation:type_name -> granary.app.v1.Allocation
-	28, // 40: granary.app.v1.RankSpec.revenue:type_name -> granary.app.v1.RevenueSpec
-	34, // 41: granary.app.v1.added:extendee -> google.protobuf.FieldOptions
-	35, // 42: granary.app.v1.value_added:extendee -> google.protobuf.EnumValueOptions
-	2,  // 43: granary.app.v1.added:type_name -> granary.app.v1.Addition
-	2,  // 44: granary.app.v1.value_added:type_name -> granary.app.v1.Addition
-	45, // [45:45] is the sub-list for method output_type
-	45, // [45:45] is the sub-list for method input_type
-	43, // [43:45] is the sub-list for extension type_name
-	41, // [41:43] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	12, // 0: granary.app.v1.Spec.events:type_name -> granary.app.v1.EventSpec
+	16, // 1: granary.app.v1.Spec.entities:type_name -> granary.app.v1.EntitySpec
+	18, // 2: granary.app.v1.Spec.derived:type_name -> granary.app.v1.Derived
+	19, // 3: granary.app.v1.Spec.labels:type_name -> granary.app.v1.LabelSpec
+	21, // 4: granary.app.v1.Spec.models:type_name -> granary.app.v1.ModelSpec
+	22, // 5: granary.app.v1.Spec.decide:type_name -> granary.app.v1.DecideSpec
+	29, // 6: granary.app.v1.Spec.lists:type_name -> granary.app.v1.ListSpec
+	30, // 7: granary.app.v1.Spec.rank:type_name -> granary.app.v1.RankSpec
+	7,  // 8: granary.app.v1.Spec.sources:type_name -> granary.app.v1.SourceSpec
+	4,  // 9: granary.app.v1.Spec.actors:type_name -> granary.app.v1.ActorSpec
+	5,  // 10: granary.app.v1.ActorSpec.state:type_name -> granary.app.v1.StateMember
+	6,  // 11: granary.app.v1.ActorSpec.methods:type_name -> granary.app.v1.ActorMethod
+	9,  // 12: granary.app.v1.SourceSpec.by:type_name -> granary.app.v1.Locator
+	9,  // 13: granary.app.v1.SourceSpec.id:type_name -> granary.app.v1.Locator
+	10, // 14: granary.app.v1.SourceSpec.routes:type_name -> granary.app.v1.SourceRoute
+	8,  // 15: granary.app.v1.SourceSpec.hmac:type_name -> granary.app.v1.HmacScheme
+	0,  // 16: granary.app.v1.Field.type:type_name -> granary.app.v1.Type
+	0,  // 17: granary.app.v1.Field.element:type_name -> granary.app.v1.Type
+	11, // 18: granary.app.v1.Field.members:type_name -> granary.app.v1.Field
+	11, // 19: granary.app.v1.EventSpec.fields:type_name -> granary.app.v1.Field
+	14, // 20: granary.app.v1.EventSpec.timer:type_name -> granary.app.v1.TimerSpec
+	13, // 21: granary.app.v1.EventSpec.aliases:type_name -> granary.app.v1.AliasSpec
+	15, // 22: granary.app.v1.TimerSpec.unless:type_name -> granary.app.v1.EventFilter
+	11, // 23: granary.app.v1.EntitySpec.key:type_name -> granary.app.v1.Field
+	17, // 24: granary.app.v1.EntitySpec.features:type_name -> granary.app.v1.Feature
+	28, // 25: granary.app.v1.EntitySpec.roles:type_name -> granary.app.v1.Role
+	16, // 26: granary.app.v1.EntitySpec.former:type_name -> granary.app.v1.EntitySpec
+	1,  // 27: granary.app.v1.Feature.aggregate:type_name -> granary.app.v1.Aggregate
+	11, // 28: granary.app.v1.Feature.field:type_name -> granary.app.v1.Field
+	0,  // 29: granary.app.v1.Feature.type:type_name -> granary.app.v1.Type
+	20, // 30: granary.app.v1.LabelSpec.sources:type_name -> granary.app.v1.LabelSource
+	24, // 31: granary.app.v1.DecideSpec.rules:type_name -> granary.app.v1.RuleSpec
+	23, // 32: granary.app.v1.DecideSpec.costs:type_name -> granary.app.v1.Costs
+	36, // 33: granary.app.v1.Value.time_value:type_name -> google.protobuf.Timestamp
+	26, // 34: granary.app.v1.Value.list_value:type_name -> granary.app.v1.ValueList
+	25, // 35: granary.app.v1.ValueList.values:type_name -> granary.app.v1.Value
+	25, // 36: granary.app.v1.FeatureRow.values:type_name -> granary.app.v1.Value
+	11, // 37: granary.app.v1.Role.key:type_name -> granary.app.v1.Field
+	11, // 38: granary.app.v1.ListSpec.columns:type_name -> granary.app.v1.Field
+	34, // 39: granary.app.v1.RankSpec.sources:type_name -> granary.app.v1.RankSource
+	35, // 40: granary.app.v1.RankSpec.variants:type_name -> granary.app.v1.Variant
+	33, // 41: granary.app.v1.RankSpec.at_most:type_name -> granary.app.v1.RankQuota
+	32, // 42: granary.app.v1.RankSpec.allocation:type_name -> granary.app.v1.Allocation
+	31, // 43: granary.app.v1.RankSpec.revenue:type_name -> granary.app.v1.RevenueSpec
+	37, // 44: granary.app.v1.added:extendee -> google.protobuf.FieldOptions
+	38, // 45: granary.app.v1.value_added:extendee -> google.protobuf.EnumValueOptions
+	2,  // 46: granary.app.v1.added:type_name -> granary.app.v1.Addition
+	2,  // 47: granary.app.v1.value_added:type_name -> granary.app.v1.Addition
+	48, // [48:48] is the sub-list for method output_type
+	48, // [48:48] is the sub-list for method input_type
+	46, // [46:48] is the sub-list for extension type_name
+	44, // [44:46] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_spec_proto_init() }
@@ -3876,8 +4140,8 @@ func file_granary_app_v1_spec_proto_init() {
 	if File_granary_app_v1_spec_proto != nil {
 		return
 	}
-	file_granary_app_v1_spec_proto_msgTypes[12].OneofWrappers = []any{}
-	file_granary_app_v1_spec_proto_msgTypes[20].OneofWrappers = []any{
+	file_granary_app_v1_spec_proto_msgTypes[15].OneofWrappers = []any{}
+	file_granary_app_v1_spec_proto_msgTypes[23].OneofWrappers = []any{
 		(*Value_StringValue)(nil),
 		(*Value_IntValue)(nil),
 		(*Value_DoubleValue)(nil),
@@ -3891,7 +4155,7 @@ func file_granary_app_v1_spec_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_spec_proto_rawDesc), len(file_granary_app_v1_spec_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   31,
+			NumMessages:   34,
 			NumExtensions: 2,
 			NumServices:   0,
 		},

@@ -502,7 +502,9 @@ type Version struct {
 	// The fields of lines that may be missing for some stored events.
 	LineGaps []*LineGap `protobuf:"bytes,10,rep,name=line_gaps,json=lineGaps,proto3" json:"line_gaps,omitempty"`
 	// An alias scheme for each type of event that has aliases. Its id is a hash of all their definitions.
-	AliasSchemes  []*LabelVersion `protobuf:"bytes,11,rep,name=alias_schemes,json=aliasSchemes,proto3" json:"alias_schemes,omitempty"`
+	AliasSchemes []*LabelVersion `protobuf:"bytes,11,rep,name=alias_schemes,json=aliasSchemes,proto3" json:"alias_schemes,omitempty"`
+	// If set, the spec has the scripts of this later version.
+	ScriptsFrom   uint32 `protobuf:"varint,12,opt,name=scripts_from,json=scriptsFrom,proto3" json:"scripts_from,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -612,6 +614,13 @@ func (x *Version) GetAliasSchemes() []*LabelVersion {
 		return x.AliasSchemes
 	}
 	return nil
+}
+
+func (x *Version) GetScriptsFrom() uint32 {
+	if x != nil {
+		return x.ScriptsFrom
+	}
+	return 0
 }
 
 // LineGap says that earlier events have no lines with a field, or that the field had another origin.
@@ -1283,7 +1292,9 @@ type Apply struct {
 	// If set, the file is that of the active version, and all features and labels are computed again.
 	Rebuild *AppRebuild `protobuf:"bytes,13,opt,name=rebuild,proto3" json:"rebuild,omitempty"`
 	// The author's display name, if the credential had one.
-	AuthorName    string `protobuf:"bytes,14,opt,name=author_name,json=authorName,proto3" json:"author_name,omitempty"`
+	AuthorName string `protobuf:"bytes,14,opt,name=author_name,json=authorName,proto3" json:"author_name,omitempty"`
+	// If it changes only the scripts of a pending version, the active version gets them too.
+	FixScripts    bool `protobuf:"varint,15,opt,name=fix_scripts,json=fixScripts,proto3" json:"fix_scripts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1414,6 +1425,13 @@ func (x *Apply) GetAuthorName() string {
 		return x.AuthorName
 	}
 	return ""
+}
+
+func (x *Apply) GetFixScripts() bool {
+	if x != nil {
+		return x.FixScripts
+	}
+	return false
 }
 
 // AppRebuild has the options of a rebuild.
@@ -1965,7 +1983,7 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\"C\n" +
 	"\x04Salt\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\fR\x06secret\x12#\n" +
-	"\rfirst_version\x18\x02 \x01(\rR\ffirstVersion\"\x85\x04\n" +
+	"\rfirst_version\x18\x02 \x01(\rR\ffirstVersion\"\xa8\x04\n" +
 	"\aVersion\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x03R\aapplied\x12\x16\n" +
@@ -1978,7 +1996,8 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\x06timers\x18\t \x03(\v2\x1f.granary.entity.v1.TimerVersionR\x06timers\x127\n" +
 	"\tline_gaps\x18\n" +
 	" \x03(\v2\x1a.granary.entity.v1.LineGapR\blineGaps\x12D\n" +
-	"\ralias_schemes\x18\v \x03(\v2\x1f.granary.entity.v1.LabelVersionR\faliasSchemes\"K\n" +
+	"\ralias_schemes\x18\v \x03(\v2\x1f.granary.entity.v1.LabelVersionR\faliasSchemes\x12!\n" +
+	"\fscripts_from\x18\f \x01(\rR\vscriptsFrom\"K\n" +
 	"\aLineGap\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12\x14\n" +
 	"\x05field\x18\x02 \x01(\tR\x05field\x12\x14\n" +
@@ -2024,7 +2043,7 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\x04list\x18\x01 \x01(\tR\x04list\"8\n" +
 	"\x06HotKey\x12\x12\n" +
 	"\x04hash\x18\x01 \x01(\x06R\x04hash\x12\x1a\n" +
-	"\breported\x18\x02 \x01(\x03R\breported\"\x90\x04\n" +
+	"\breported\x18\x02 \x01(\x03R\breported\"\xb1\x04\n" +
 	"\x05Apply\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12(\n" +
 	"\x04spec\x18\x02 \x01(\v2\x14.granary.app.v1.SpecR\x04spec\x12\x16\n" +
@@ -2042,7 +2061,9 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\bretrains\x18\f \x01(\bR\bretrains\x127\n" +
 	"\arebuild\x18\r \x01(\v2\x1d.granary.entity.v1.AppRebuildR\arebuild\x12\x1f\n" +
 	"\vauthor_name\x18\x0e \x01(\tR\n" +
-	"authorNameB\x13\n" +
+	"authorName\x12\x1f\n" +
+	"\vfix_scripts\x18\x0f \x01(\bR\n" +
+	"fixScriptsB\x13\n" +
 	"\x11_expected_version\"M\n" +
 	"\n" +
 	"AppRebuild\x12!\n" +

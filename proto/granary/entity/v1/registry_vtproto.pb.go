@@ -475,6 +475,11 @@ func (m *Version) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.ScriptsFrom != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.ScriptsFrom))
+		i--
+		dAtA[i] = 0x60
+	}
 	if len(m.AliasSchemes) > 0 {
 		for iNdEx := len(m.AliasSchemes) - 1; iNdEx >= 0; iNdEx-- {
 			size, err := m.AliasSchemes[iNdEx].MarshalToSizedBufferVT(dAtA[:i])
@@ -1134,6 +1139,16 @@ func (m *Apply) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.FixScripts {
+		i--
+		if m.FixScripts {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x78
 	}
 	if len(m.AuthorName) > 0 {
 		i -= len(m.AuthorName)
@@ -1925,6 +1940,9 @@ func (m *Version) SizeVT() (n int) {
 			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
 	}
+	if m.ScriptsFrom != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.ScriptsFrom))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -2196,6 +2214,9 @@ func (m *Apply) SizeVT() (n int) {
 	l = len(m.AuthorName)
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.FixScripts {
+		n += 2
 	}
 	n += len(m.unknownFields)
 	return n
@@ -3767,6 +3788,25 @@ func (m *Version) UnmarshalVT(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 12:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ScriptsFrom", wireType)
+			}
+			m.ScriptsFrom = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.ScriptsFrom |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -5575,6 +5615,26 @@ func (m *Apply) UnmarshalVT(dAtA []byte) error {
 			}
 			m.AuthorName = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 15:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field FixScripts", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.FixScripts = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -1,0 +1,78 @@
+package actorcall
+
+import (
+	"context"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/internal/base/pace"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/kinds/app/actor"
+	pb "github.com/granary-dev/granary/proto/granary/actor/v1"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+// An actor is erased by a turn of its own, because that turn tells the callers that wait for it.
+
+// Delete is ActorService.DeleteActor.
+func (s *Service) Delete(ctx context.Context, req *appv1.DeleteActorRequest) (*appv1.DeleteActorResponse, error) {
+	a, err := s.Apps.Load(ctx, req.App)
+	if err != nil {
+		return nil, err
+	}
+	key, err := grainKey(req.App, req.Actor, req.Key)
+	if err != nil {
+		return nil, err
+	}
+	res := &appv1.DeleteActorResponse{}
+	err = s.Grains.Ask(ctx, actor.Grain(key), &pb.Erase{}, res)
+	if err == nil && !res.Existed { // the name may be misspelt
+		_, err = declared(a, req.Actor)
+	}
+	return res, err
+}
+
+// The field names of idleRequest and idleResponse are part of the peer protocol.
+type idleRequest struct {
+	Prefix, After string
+	Since         int64
+}
+
+type idleResponse struct {
+	Idle []actors.ListedGrain
+	Next string
+}
+
+var idleMethod = shardcall.NewRead("granary.actor.v1/Idle", shardcall.JSON,
+	func(shard *actors.Shard, q *idleRequest) (*idleResponse, error) {
+		idle, next, err := shard.IdleUnder(actor.Kind, q.Prefix, q.After, q.Since)
+		return &idleResponse{Idle: idle, Next: next}, err
+	})
+
+// Expire erases a shard's actors of one type whose time to live has ended by a retention time, which is 0 if unknown.
+func (s *Service) Expire(ctx context.Context, app string, declared *appv1.ActorSpec, shard uint64, now int64) error {
+	q := &idleRequest{Prefix: actor.Prefix(app, declared.Name), Since: now - declared.TtlMicros}
+	for more := now != 0; more; more = q.After != "" {
+		page, err := idleMethod.OnShard(ctx, s.Grains.Caller, shard, q)
+		if err == nil {
+			err = s.eraseIdle(ctx, page.Idle)
+		}
+		if err != nil {
+			return err
+		}
+		q.After = page.Next
+		pace.Yield(ctx)
+	}
+	return nil
+}
+
+func (s *Service) eraseIdle(ctx context.Context, idle []actors.ListedGrain) (err error) {
+	events := make([]actors.Event, len(idle))
+	for i, g := range idle {
+		events[i], err = s.Grains.Event(actor.Grain(g.Key), &pb.Erase{IdleSince: g.Seq})
+		if err != nil {
+			return err
+		}
+	}
+	_, err = s.Grains.StartCommit(ctx, events, shardcall.CommitOptions{}).Wait(ctx)
+	return err
+}

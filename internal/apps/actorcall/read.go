@@ -1,0 +1,103 @@
+package actorcall
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/kinds/app/actor"
+	"github.com/granary-dev/granary/internal/kinds/app/document"
+	"github.com/granary-dev/granary/internal/kinds/app/script"
+	pb "github.com/granary-dev/granary/proto/granary/actor/v1"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+func timestamp(micros int64) *timestamppb.Timestamp { return timestamppb.New(time.UnixMicro(micros)) }
+
+// Get is ActorService.GetActor. It also reads an actor that the app no longer declares, if that has records.
+func (s *Service) Get(ctx context.Context, req *appv1.GetActorRequest) (*appv1.GetActorResponse, error) {
+	a, err := s.Apps.Load(ctx, req.App)
+	if err != nil {
+		return nil, err
+	}
+	found, unknown := declared(a, req.Actor)
+	get, err := s.fetch(ctx, req)
+	if unknown != nil && (err != nil || get.Seq == 0) {
+		return nil, unknown
+	}
+	if err != nil {
+		return nil, err
+	}
+	state := &pb.Actor{}
+	err = state.UnmarshalVT(get.State)
+	if err != nil {
+		return nil, err
+	}
+	res := &appv1.GetActorResponse{Json: document.JSON(document.WithDefaults(state.State, found.GetDefaults())),
+		Exists: state.State != nil, Seq: get.Seq, Waiters: uint32(len(state.Waiters))}
+	for _, t := range state.Timers {
+		res.Timers = append(res.Timers,
+			&appv1.ActorTimer{Name: t.Name, Due: timestamp(t.Due), Method: t.Method, Json: t.Args})
+	}
+	for _, q := range state.Requests {
+		res.Requests = append(res.Requests,
+			&appv1.ActorRequest{To: q.To, Method: q.Method, Then: q.Then, Time: timestamppb.New(script.IDTime(q.Id))})
+	}
+	return res, nil
+}
+
+func (s *Service) fetch(ctx context.Context, req *appv1.GetActorRequest) (*actors.Get, error) {
+	key, err := grainKey(req.App, req.Actor, req.Key)
+	if err != nil {
+		return nil, err
+	}
+	kind, err := s.Grains.Kind(actor.Kind)
+	if err != nil {
+		return nil, err
+	}
+	get := &actors.Get{Kind: kind, Key: key, AtSeq: req.AtSeq}
+	if req.At != nil {
+		if req.AtSeq != 0 || req.At.CheckValid() != nil {
+			return nil, answer.Invalid(answer.InvalidTime, "at", "must be a valid time, and cannot be combined with at_seq")
+		}
+		get.AtTime = max(req.At.AsTime().UnixMicro(), 1)
+	}
+	return get, s.Grains.Fetch(ctx, s.Grains.Table().Shard("", actor.Kind, key), &actors.Read{Get: get})
+}
+
+// Status adds up an app's outlets. With an error, it returns the counts of those that it could read.
+func (s *Service) Status(ctx context.Context, app string) (statuses []*appv1.ActorStatus, failed error) {
+	var reads []func() (*actors.Get, error)
+	for n := range uint64(actor.Outlets) {
+		reads = append(reads, s.Grains.StartGet(ctx, actor.OutletGrain(app, n)))
+	}
+	total := &pb.Outlet{}
+	for _, wait := range reads {
+		outlet := &pb.Outlet{}
+		get, err := wait()
+		if err == nil {
+			err = outlet.UnmarshalVT(get.State)
+		}
+		if err != nil {
+			failed = err
+		}
+		for _, incidents := range outlet.Incidents {
+			actor.AddIncidents(total, incidents)
+		}
+	}
+	for _, i := range total.Incidents {
+		statuses = append(statuses, &appv1.ActorStatus{Name: i.Name, Failures: i.Failures, DroppedResults: i.Dropped,
+			LastFailure: failureOf(i.LastFailure), LastRunaway: failureOf(i.LastRunaway)})
+	}
+	return statuses, failed
+}
+
+func failureOf(i *pb.Incident) *appv1.ActorFailure {
+	if i == nil {
+		return nil
+	}
+	return &appv1.ActorFailure{Time: timestamp(i.Time), Key: i.Key, Method: i.Method, Reason: i.Reason}
+}

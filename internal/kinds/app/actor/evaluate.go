@@ -1,0 +1,241 @@
+package actor
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/base/excerpt"
+	"github.com/granary-dev/granary/internal/base/lru"
+	"github.com/granary-dev/granary/internal/base/spelling"
+	"github.com/granary-dev/granary/internal/kinds/app/document"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/script"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	pb "github.com/granary-dev/granary/proto/granary/actor/v1"
+	entityv1 "github.com/granary-dev/granary/proto/granary/entity/v1"
+)
+
+const (
+	// maxChains is how many chains a node counts. An endless one is always among the recent ones.
+	maxChains = 1 << 16
+	// outcomeMargin leaves room for the fields that an outcome gets after its check.
+	outcomeMargin = 1 << 10
+)
+
+var errRunaway = fmt.Errorf("more than %d calls descend from one call or timer; actors may be calling each other "+
+	"without end, and a timer would start a new count", MaxChainCalls)
+
+// node evaluates the turns of one node. Its counts are not replicated, which is safe because outcomes are journaled.
+type node struct {
+	Config
+	mu sync.Mutex
+	// chains has the number of calls of each chain.
+	chains *lru.Cache[uint64, int]
+}
+
+func (n *node) appOf(grainKey string) grains.Ref {
+	app, _, _ := SplitKey(grainKey)
+	return grains.Ref{Kind: n.Registry, Key: app}
+}
+
+func lookupsOf[E proto.Message](n *node) func(string, E) []grains.Lookup {
+	return func(key string, event E) []grains.Lookup {
+		lookup := grains.Lookup{Grain: n.appOf(key), MaxAge: n.MaxAge, IgnoreEventTime: true, Required: true}
+		if sent, ok := any(event).(interface{ GetChain() *pb.Chain }); ok && sent.GetChain().GetNewVersion() {
+			lookup.MaxAge = 0
+		}
+		return []grains.Lookup{lookup}
+	}
+}
+
+func (n *node) evaluateCall(r *grains.Reader, s *pb.Actor, e *pb.Call) (*pb.Outcome, error) {
+	o, err := n.run(r, s, e.Method, e.Args, e.Chain)
+	if o.GetStatus() == pb.Status_STATUS_REJECTED && e.Request == 0 {
+		return nil, grains.Reject(o.Text)
+	}
+	return o, err
+}
+
+func (n *node) evaluateResult(r *grains.Reader, s *pb.Actor, e *pb.Result) (*pb.Outcome, error) {
+	i, found := findID(s.Requests, e.Request)
+	if !found {
+		return &pb.Outcome{Status: pb.Status_STATUS_DROPPED}, nil
+	}
+	q := s.Requests[i]
+	o, err := n.run(r, s, q.Then, script.ResultArguments(q.Keep, e), e.Chain)
+	if err != nil {
+		return nil, err
+	}
+	o.Method = q.Then
+	return o, nil
+}
+
+func (n *node) evaluateTimer(r *grains.Reader, s *pb.Actor, e *pb.Timer) (*pb.Outcome, error) {
+	i, found := findTimer(s, e.Name)
+	if !found || s.Timers[i].Id != e.Id {
+		return &pb.Outcome{Status: pb.Status_STATUS_DROPPED}, nil
+	}
+	return n.run(r, s, e.Method, e.Args, nil)
+}
+
+func (n *node) evaluateFailed(r *grains.Reader, s *pb.Actor, e *pb.Failed) (*pb.Outcome, error) {
+	if !r.Retried() {
+		return nil, errors.New(e.Reason)
+	}
+	o, err := n.run(r, s, e.Method, e.Args, nil)
+	switch o.GetStatus() {
+	case pb.Status_STATUS_REJECTED:
+		return nil, grains.Reject(o.Text)
+	case pb.Status_STATUS_FAILED:
+		return nil, errors.New(o.Text)
+	}
+	return o, err
+}
+
+// run runs a method as a part of a chain, or as the start of one. Its only error is that the app is gone.
+func (n *node) run(r *grains.Reader, s *pb.Actor, method, args string, chain *pb.Chain) (*pb.Outcome, error) {
+	app := grains.Other[*entityv1.App](r, n.appOf(r.Key())).State
+	if app.Active == nil {
+		return nil, grains.Reject("the app does not exist")
+	}
+	t := &turn{node: n, reader: r, state: s, chain: chain}
+	o := t.run(app, method, args)
+	o.Version, o.Runaway = cmp.Or(app.Active.ScriptsFrom, app.Active.Number), t.runaway
+	if chain == nil && len(o.Requests)+len(o.Answers) == 0 {
+		return o, nil
+	}
+	o.Chain = &pb.Chain{Id: chain.GetId(), NewVersion: r.Now().UnixMicro()-app.Changed < n.Fence.Microseconds()}
+	if chain == nil {
+		o.Chain.Id = xxhash.Sum64(fmt.Append(nil, r.Key(), r.Seq(), r.Now().UnixMicro()))
+	}
+	return o, nil
+}
+
+// turn is the [script.Host] of one run.
+type turn struct {
+	node    *node
+	reader  *grains.Reader
+	state   *pb.Actor
+	version *plan.Version
+	chain   *pb.Chain
+	runaway bool
+}
+
+// run turns even a panic into an outcome, because a dead letter would leave the caller waiting.
+func (t *turn) run(app *entityv1.App, method, args string) (o *pb.Outcome) {
+	defer func() {
+		if p := recover(); p != nil {
+			o = script.Failure(fmt.Sprintf("%s: internal error: %v", excerpt.Of(method), p))
+		}
+	}()
+	compiled, err := plan.Of(app)
+	if err != nil {
+		return script.Failure(err.Error())
+	}
+	t.version = compiled.Active
+	_, name, key := SplitKey(t.reader.Key())
+	declared := spec.Find(t.version.Actors, name)
+	if declared == nil {
+		return script.Failure("the app no longer has the actor " + name)
+	}
+	program, err := declared.Program()
+	if err != nil {
+		return script.Failure(err.Error())
+	}
+	arguments, err := document.Decode(args)
+	if err != nil {
+		return script.Failure(fmt.Sprintf("%s: the arguments of %s: %v", declared.File, method, err))
+	}
+	result := program.Run(&script.Turn{Host: t, Actor: name, Key: key, Now: t.reader.Now(), Method: method,
+		Args: arguments, State: t.state.State, Defaults: declared.Defaults, LastID: t.state.LastId})
+	err = checkLimits(t.state, result, t.reader.Now())
+	if err != nil {
+		return program.FailureOf(method, err)
+	}
+	return result.Outcome
+}
+
+func (t *turn) CheckActor(name string) error {
+	actor, key, _ := strings.Cut(name, "/")
+	if spec.Find(t.version.Actors, actor) == nil {
+		return errors.New(spelling.Unknown("actor", actor, spec.Names(t.version.Actors)))
+	}
+	return CheckKey(t.version.Spec.App, actor, key)
+}
+
+// CheckKey refuses a key that an actor cannot have.
+func CheckKey(app, actor, key string) error {
+	if room := grains.MaxKeyBytes - len(Prefix(app, actor)); key == "" || len(key) > room {
+		return fmt.Errorf("a key of %s must have 1 to %d bytes, as in %s/ada; got %d", actor, room, actor, len(key))
+	}
+	return grains.CheckKey(key)
+}
+
+// AdmitCall leaves out the first turn of a chain, so most calls take no lock.
+func (t *turn) AdmitCall() error {
+	if t.chain == nil {
+		return nil
+	}
+	n := t.node
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	calls := n.chains.Get(t.chain.Id) + 1
+	n.chains.Put(t.chain.Id, calls, 1)
+	if calls > MaxChainCalls {
+		t.runaway = true
+		return errRunaway
+	}
+	return nil
+}
+
+func (t *turn) Print(text string) {
+	if t.node.Print != nil {
+		_, name, _ := strings.Cut(t.reader.Key(), "/")
+		t.node.Print(name, text)
+	}
+}
+
+// checkLimits precedes the checks of the engine, whose dead letter could not tell the caller.
+func checkLimits(s *pb.Actor, r script.Result, now time.Time) error {
+	if size := r.SizeVT(); size > grains.MaxValueBytes-outcomeMargin {
+		return fmt.Errorf("the turn's changes, result and messages take %d KiB; at most %d KiB are allowed", size>>10,
+			(grains.MaxValueBytes-outcomeMargin)>>10)
+	}
+	if r.Deleted {
+		return nil
+	}
+	growth, timers, requests := r.Growth, len(s.Timers), len(s.Requests)
+	for _, timer := range r.Timers {
+		if i, found := findTimer(s, timer.Name); found {
+			growth, timers = growth-timerBytes(s.Timers[i]), timers-1
+		}
+		if timer.Due != 0 {
+			growth, timers = growth+timerBytes(timer), timers+1
+		}
+	}
+	for _, q := range r.Requests {
+		if q.Then != "" {
+			growth, requests = growth+requestBytes(q), requests+1
+		}
+	}
+	switch {
+	case growth > 0 && s.Bytes+growth > MaxStateBytes:
+		return fmt.Errorf("the state would take more than %d MiB; spread it over several actors", MaxStateBytes>>20)
+	case timers > max(MaxPending, len(s.Timers)):
+		return fmt.Errorf("the actor would have more than %d timers", MaxPending)
+	case requests > max(MaxPending, len(s.Requests)):
+		return fmt.Errorf("the actor would wait for more than %d results", MaxPending)
+	case r.Deferred != 0 && len(s.Waiters) >= MaxPending && !slices.ContainsFunc(s.Waiters, expiredAt(now)):
+		return fmt.Errorf("more than %d callers would wait for the actor", MaxPending)
+	}
+	return nil
+}

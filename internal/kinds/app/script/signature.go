@@ -1,0 +1,99 @@
+package script
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.starlark.net/starlark"
+
+	"github.com/granary-dev/granary/internal/base/spelling"
+	"github.com/granary-dev/granary/internal/kinds/app/document"
+	pb "github.com/granary-dev/granary/proto/granary/actor/v1"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+// namedParameters counts those before *args and **kwargs, which Starlark lists last.
+func namedParameters(fn *starlark.Function) int {
+	n := fn.NumParams()
+	if fn.HasVarargs() {
+		n--
+	}
+	if fn.HasKwargs() {
+		n--
+	}
+	return n
+}
+
+func takesContext(fn *starlark.Function) bool { return namedParameters(fn) > fn.NumKwonlyParams() }
+
+func nameOfParameter(fn *starlark.Function, i int) string {
+	name, _ := fn.Param(i)
+	return name
+}
+
+func signatureOf(name string, fn *starlark.Function) *appv1.ActorMethod {
+	m := &appv1.ActorMethod{Name: name, Open: fn.HasKwargs()}
+	for i := 1; i < namedParameters(fn); i++ {
+		if fn.ParamDefault(i) == nil {
+			m.Required = append(m.Required, nameOfParameter(fn, i))
+		} else {
+			m.Optional = append(m.Optional, nameOfParameter(fn, i))
+		}
+	}
+	return m
+}
+
+// CheckArguments refuses an object with a missing or unknown argument.
+func CheckArguments(m *appv1.ActorMethod, args *pb.Node) error {
+	for _, arg := range args.Children {
+		if m.Open || slices.Contains(m.Required, arg.Name) || slices.Contains(m.Optional, arg.Name) {
+			continue
+		}
+		return fmt.Errorf("%s: %s", Describe(m),
+			spelling.Unknown("argument", arg.Name, slices.Concat(m.Required, m.Optional)))
+	}
+	for _, name := range m.Required {
+		if _, found := document.Find(args, name); !found {
+			return fmt.Errorf("%s: the argument %s is missing", Describe(m), name)
+		}
+	}
+	return nil
+}
+
+// Describe returns a signature such as hold(id, cents, [seconds]).
+func Describe(m *appv1.ActorMethod) string {
+	parameters := slices.Clone(m.Required)
+	for _, name := range m.Optional {
+		parameters = append(parameters, "["+name+"]")
+	}
+	if m.Open {
+		parameters = append(parameters, "...")
+	}
+	return m.Name + "(" + strings.Join(parameters, ", ") + ")"
+}
+
+// Accepts reports whether a function takes all the arguments that an earlier form of it took.
+func Accepts(now, before *appv1.ActorMethod) bool {
+	isNew := func(name string) bool { return !slices.Contains(before.Required, name) }
+	isGone := func(name string) bool {
+		return !slices.Contains(now.Required, name) && !slices.Contains(now.Optional, name)
+	}
+	if slices.ContainsFunc(now.Required, isNew) {
+		return false
+	}
+	return now.Open || !before.Open && !slices.ContainsFunc(slices.Concat(before.Required, before.Optional), isGone)
+}
+
+// method returns the function that takes some arguments.
+func (p *Program) method(name string, args *pb.Node) (*function, error) {
+	fn := p.functions[name]
+	if fn == nil {
+		var names []string
+		for _, m := range p.Signatures() {
+			names = append(names, m.Name)
+		}
+		return nil, fmt.Errorf("%s", spelling.Unknown("method", name, names))
+	}
+	return fn, CheckArguments(fn.signature, args)
+}

@@ -1,0 +1,133 @@
+package spec
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/granary-dev/granary/internal/base/excerpt"
+	"github.com/granary-dev/granary/internal/kinds/app/document"
+	"github.com/granary-dev/granary/internal/kinds/app/script"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+// Limits of an app's actors.
+const (
+	MaxActors       = 64
+	MaxStateMembers = 256
+	// maxScriptsBytes applies to all scripts together, which every node's copy of the app holds.
+	maxScriptsBytes = 512 << 10
+	// maxDefaultBytes leaves room in the outcome of an actor's first turn.
+	maxDefaultBytes = 64 << 10
+)
+
+// Scripts returns the text of the script that an app names by a path.
+type Scripts func(app, path string) (string, error)
+
+func (p *parser) actors(n *yaml.Node) {
+	total := 0
+	for _, def := range p.pairs(n, "actors", MaxActors) {
+		taken := slices.Concat(Names(p.spec.Actors), Names(p.spec.Entities), Names(p.spec.Events)) // as SQL tables
+		a := &appv1.ActorSpec{Name: p.name(def.key, "an actor", plainName, taken)}
+		p.spec.Actors = append(p.spec.Actors, a)
+		before := len(p.problems)
+		o := p.options(def.value, "an actor", "file", "state", "ttl")
+		a.TtlMicros = p.duration(o["ttl"], "ttl", MinTTL, MaxWindow)
+		a.File = p.text(o["file"], "file")
+		p.stateMembers(a, o["state"])
+		switch {
+		case len(p.problems) > before:
+		case a.File == "":
+			p.fail(def.key, "the actor has no script; add file: %s.star", a.Name)
+		default:
+			p.script(a, o["file"])
+		}
+		total += len(a.Script)
+		if total > maxScriptsBytes {
+			p.fail(def.key, "the scripts have more than %d KiB in all; move some actors to another app", maxScriptsBytes>>10)
+			return
+		}
+	}
+}
+
+func (p *parser) stateMembers(a *appv1.ActorSpec, n *yaml.Node) {
+	size := 0
+	for _, def := range p.pairs(n, "state", MaxStateMembers) {
+		name := p.name(def.key, "a member of the state", plainName, Names(a.State))
+		value, err := document.Decode(p.json(def.value))
+		if err != nil {
+			p.fail(def.value, "%v", err)
+			continue
+		}
+		member := &appv1.StateMember{Name: name, Json: document.JSON(value)}
+		a.State = append(a.State, member)
+		size += len(member.Json)
+	}
+	if size > maxDefaultBytes {
+		p.fail(n, "the defaults have more than %d KiB; let a method fill the state", maxDefaultBytes>>10)
+	}
+}
+
+func (p *parser) script(a *appv1.ActorSpec, n *yaml.Node) {
+	err := errors.New("the file was not sent")
+	if p.scripts != nil {
+		a.Script, err = p.scripts(p.spec.App, a.File)
+	}
+	switch {
+	case err != nil:
+		p.fail(n, "cannot use %q: %v", excerpt.Of(a.File), err)
+	case len(a.Script) > script.MaxScriptBytes:
+		p.fail(n, "%q has more than %d KiB; split the actor", excerpt.Of(a.File), script.MaxScriptBytes>>10)
+	case !utf8.ValidString(a.Script):
+		p.fail(n, "%q is not UTF-8; save it in that encoding", excerpt.Of(a.File))
+	default:
+		p.methods(a, n)
+	}
+}
+
+func (p *parser) methods(a *appv1.ActorSpec, n *yaml.Node) {
+	program, err := script.Compile(a.File, a.Script)
+	if err != nil {
+		p.fail(n, "%v", err)
+		return
+	}
+	a.Methods = slices.DeleteFunc(program.Signatures(), func(m *appv1.ActorMethod) bool { return !script.Public(m.Name) })
+}
+
+// DescribeActor returns what a comparison of versions shows of an actor.
+func DescribeActor(a *appv1.ActorSpec) []string {
+	var members []string
+	for _, m := range a.State {
+		members = append(members, m.Name+": "+m.Json)
+	}
+	digest, ttl := sha256.Sum256([]byte(a.Script)), ""
+	if a.TtlMicros != 0 {
+		ttl = FormatMicros(a.TtlMicros)
+	}
+	return []string{fmt.Sprintf("file: %s (%x)", a.File, digest[:4]), "ttl: " + ttl,
+		"state: {" + strings.Join(members, ", ") + "}"}
+}
+
+// ScriptsOf returns the scripts of a spec by their paths, as an apply takes them.
+func ScriptsOf(s *appv1.Spec) map[string]string {
+	scripts := map[string]string{}
+	for _, a := range s.GetActors() {
+		scripts[a.File] = a.Script
+	}
+	return scripts
+}
+
+// someEvent returns the name of an event for an example in a message.
+func someEvent(s *appv1.Spec) string {
+	var first *appv1.EventSpec
+	if len(s.Events) > 0 {
+		first = s.Events[0]
+	}
+	return cmp.Or(first.GetName(), "EVENT")
+}

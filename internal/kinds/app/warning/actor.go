@@ -1,0 +1,63 @@
+package warning
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/granary-dev/granary/internal/kinds/app/script"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+// OfActors says what an edit does to the stored actors, and to the timers and calls that are in flight.
+func OfActors(before, next *appv1.Spec) (warnings []string) {
+	programs := compileScripts(before)
+	for i, old := range before.GetActors() {
+		now := spec.Find(next.Actors, old.Name)
+		if now == nil {
+			warnings = append(warnings, fmt.Sprintf("the actor %s is removed; its states are kept, and its pending timers "+
+				"and calls fail", old.Name))
+			continue
+		}
+		if now.TtlMicros != 0 && (old.TtlMicros == 0 || now.TtlMicros < old.TtlMicros) {
+			warnings = append(warnings, fmt.Sprintf("each %s that has been idle for %s is deleted, and a rollback does not "+
+				"restore it", now.Name, spec.FormatMicros(now.TtlMicros)))
+		}
+		if programs[i] != nil && now.Script != old.Script {
+			warnings = append(warnings, ofMethods(now, programs[i], programs)...)
+		}
+	}
+	return warnings
+}
+
+// compileScripts returns nil for a script that this release cannot compile.
+func compileScripts(s *appv1.Spec) []*script.Program {
+	programs := make([]*script.Program, len(s.GetActors()))
+	for i, a := range s.GetActors() {
+		programs[i], _ = script.Compile(a.File, a.Script)
+	}
+	return programs
+}
+
+func ofMethods(a *appv1.ActorSpec, old *script.Program, all []*script.Program) (warnings []string) {
+	program, err := script.Compile(a.File, a.Script)
+	if err != nil {
+		return nil
+	}
+	for _, was := range old.Signatures() {
+		mentions := func(p *script.Program) bool { return p != nil && p.Mentions(was.Name) }
+		if !script.Public(was.Name) && !slices.ContainsFunc(all, mentions) {
+			continue
+		}
+		change := "is removed"
+		now := spec.Find(program.Signatures(), was.Name)
+		if now != nil && script.Accepts(now, was) {
+			continue
+		} else if now != nil {
+			change = "becomes " + script.Describe(now)
+		}
+		warnings = append(warnings, fmt.Sprintf("%s.%s %s; timers and calls in flight that name it may fail, and become "+
+			"dead letters unless a caller waits", a.Name, script.Describe(was), change))
+	}
+	return warnings
+}
