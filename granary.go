@@ -130,6 +130,7 @@ func startNode(ctx context.Context, o commands.NodeOptions) (commands.Node, erro
 			MaxStateBytes: o.MaxStateSize, TurnLimit: o.TurnLimit, Logger: o.Logger, Version: o.Version,
 			CacheBytes: o.Storage.CacheSize, MaxCompactions: o.Storage.MaxCompactions,
 			Archive: archive, Tuning: o.Tuning, HoldUpgrade: o.HoldUpgrade,
+			RetiredKinds: o.RetiredKinds, RedefinedKinds: o.RedefinedKinds,
 		},
 		Cluster:  cluster,
 		Listen:   o.Listen.API,

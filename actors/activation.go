@@ -311,7 +311,7 @@ func (f *folder) fold(from persistence.State, index, seq uint64) (state proto.Me
 	fail := func(err error) (proto.Message, entry.Record, int64, error) { return nil, last, 0, f.fail(err) }
 	if from.Seq == 0 {
 		state = f.kind.NewState()
-	} else if state, err = f.kind.DecodeState(from.Data); err != nil { // its checksum matched
+	} else if state, err = f.shard.decodeState(f.kind, from.Data); err != nil { // its checksum matched
 		return fail(failf(LogicMissing, "the state saved at seq %d cannot be decoded: %w", from.Seq, err))
 	}
 	if seq == from.Seq {

@@ -45,6 +45,7 @@ type cut struct {
 type Lack struct {
 	Kind string
 	// Version that is needed, and Have, the present one of this binary; 0 where it does not have the kind at all.
+	// Both are 0 if any version would do.
 	Version, Have uint32
 	// Grains that have records of the version: behind their last snapshot, or anywhere if it is above the present one.
 	Grains int
@@ -52,6 +53,10 @@ type Lack struct {
 
 // String says it in a line.
 func (l Lack) String() string {
+	if l.Version == 0 && l.Have == 0 {
+		return fmt.Sprintf("this binary lacks the kind %q; start a binary that has it, or retire it with "+
+			"--retired-kinds=%s", l.Kind, l.Kind)
+	}
 	n := fmt.Sprintf("%d grains need", l.Grains)
 	if l.Grains == 1 {
 		n = "1 grain needs"

@@ -170,7 +170,7 @@ func (f *folder) tryTurns(data *[]byte, records []HistoryRecord) bool {
 func (f *folder) lastGood(a *activation, stored bool) (persistence.State, error) {
 	index, grain := f.shard.index, persistence.AppendGrain(nil, "", f.kind.Name, f.key)
 	decodes := func(base persistence.State) bool {
-		_, err := f.kind.DecodeState(base.Data)
+		_, err := f.shard.decodeState(f.kind, base.Data)
 		return err == nil && base.Logic <= f.kind.Version
 	}
 	_, saved, err := index.Load(grain)

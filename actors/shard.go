@@ -43,6 +43,8 @@ type Config struct {
 	Shard, Shards uint64
 	// Catalog of kinds.
 	Catalog *grains.Catalog
+	// Guard may be nil. A kind that the catalog lacks then counts as retired.
+	Guard Guard
 	// ClusterVersion returns the version that every member supports; nil means the latest.
 	ClusterVersion func() uint32
 	// LeaderTerm returns the term of a shard's latest known leader, or 0. It may be nil.
@@ -485,6 +487,9 @@ func (s *Shard) Step(now int64, input any, fx *Effects) error {
 // lead begins to lead: an empty entry of this term is applied, and with it everything that could be committed before.
 // Where this binary may lack logic that the journal needs, that is found out first.
 func (s *Shard) lead(fx *Effects) error {
+	if s.cfg.Guard != nil {
+		s.cfg.Guard.Observe(s.index)
+	}
 	if s.unfit = s.pinVersions(); s.unfit != nil {
 		s.premature, fx.Unfit = true, s.unfit
 		return nil

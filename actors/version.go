@@ -31,6 +31,9 @@ func (s *Shard) pinVersions() (unfit *Unfit) {
 			unfit = &Unfit{Shard: s.cfg.Shard, Lacks: []Lack{{Kind: kind.Name, Version: version, Have: kind.Version}}}
 		}
 	}
+	if missing := s.missingKinds(); len(missing) > 0 {
+		return &Unfit{Shard: s.cfg.Shard, Lacks: missing}
+	}
 	return unfit
 }
 
@@ -44,7 +47,9 @@ func (s *Shard) pin(kind, version *grains.Definition) {
 
 // adoptVersions starts a version migration for each kind whose newer version the cluster has activated.
 func (s *Shard) adoptVersions(fx *Effects) {
-	if s.premature && s.pinVersions() == nil {
+	nowFit := s.premature && s.pinVersions() == nil
+	nowUnfit := s.leading && len(s.missingKinds()) > 0 // another shard has found such a grain
+	if nowFit || nowUnfit {
 		s.startOver(fx)
 	}
 	if len(s.pinned) == 0 || !s.leading || s.gives != nil {
@@ -65,6 +70,9 @@ func (s *Shard) adoptVersions(fx *Effects) {
 // handler returns the running version's handler for a client's event. The gateway may have chosen another version,
 // because nodes learn of an activation at different moments.
 func (s *Shard) handler(e *Event) (_ *grains.EventType, err error) {
+	if _, err := s.cfg.Catalog.CheckEvent(e.Kind.Name, e.Type.Name, e.Payload); err != nil {
+		return nil, failf(Unavailable, "%w", err)
+	}
 	if len(e.Kind.Earlier()) == 0 {
 		return e.Type, nil
 	}
@@ -86,17 +94,27 @@ func (s *Shard) handler(e *Event) (_ *grains.EventType, err error) {
 	return nil, failf(outcome, "version %d of kind %q has no handler for %s", kind.Version, kind.Name, e.Type.Name)
 }
 
-// awaitsVersion reports whether a send after the watermark has a handler only in a version that is not active here
-// yet. Its source retries, which keeps the send from becoming a dead letter.
+// awaitsVersion reports whether a send after the watermark needs a version, kind or field that is not active here.
+// Its source retries, which keeps the send from becoming a dead letter or losing the field.
 func (s *Shard) awaitsVersion(in *Inbound, watermark persistence.Mark) bool {
-	return len(s.pinned) > 0 && slices.ContainsFunc(in.Sends, func(m Sent) bool {
-		running := s.pinned[m.Kind]
-		if running == nil || len(m.Token) > 0 || !watermark.Less(m.Mark) {
-			return false
+	for i := range in.Sends {
+		if m := &in.Sends[i]; len(m.Token) == 0 && watermark.Less(m.Mark) && s.tooEarly(m) {
+			return true
 		}
-		newest, _ := s.cfg.Catalog.Kind(m.Kind)
-		_, now := running.Event(m.Event)
-		_, later := newest.Event(m.Event)
-		return later && !now
-	})
+	}
+	return false
+}
+
+func (s *Shard) tooEarly(m *Sent) bool {
+	if _, err := s.cfg.Catalog.CheckEvent(m.Kind, m.Event, m.Payload); err != nil {
+		return true
+	}
+	running := s.pinned[m.Kind]
+	if running == nil {
+		return false
+	}
+	newest, _ := s.cfg.Catalog.Kind(m.Kind)
+	_, now := running.Event(m.Event)
+	_, later := newest.Event(m.Event)
+	return later && !now
 }

@@ -194,6 +194,14 @@ shutdown_delay: 0s
 # be rolled back. Without effect if it adds none.
 hold_upgrade: false
 
+# Comma-separated kinds that this binary lacks on purpose. Their grains stay stored, and their sends
+# and reminders become dead letters.
+retired_kinds: ""
+
+# Comma-separated kinds whose fields may have other types or numbers than before. Stored values of
+# such fields are lost or misread. Remove the setting after the deploy.
+redefined_kinds: ""
+
 # Run the node as a child process and restart it after a crash.
 supervise: true
 

@@ -276,6 +276,7 @@ type Catalog struct {
 	kinds  []*Definition
 	byName map[string]*Definition
 	active func(kind string) uint32 // nil: the newest versions run
+	check  EventCheck
 }
 
 // NewCatalog makes a catalog of the kinds and those they require. Two kinds of one name are an error, unless one is
@@ -295,7 +296,7 @@ func NewCatalog(kinds ...*Definition) (*Catalog, error) {
 
 // Without returns a catalog that lacks the kinds that omit selects, even if other kinds require them.
 func (c *Catalog) Without(omit func(kind string) bool) *Catalog {
-	rest := &Catalog{byName: map[string]*Definition{}, active: c.active}
+	rest := &Catalog{byName: map[string]*Definition{}, active: c.active, check: c.check}
 	for _, k := range c.kinds {
 		if !omit(k.Name) {
 			rest.kinds, rest.byName[k.Name] = append(rest.kinds, k), k

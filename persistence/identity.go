@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"runtime"
 	"slices"
@@ -57,6 +58,8 @@ type Identity struct {
 	Replaces uint64 `json:"replaces,omitempty"`
 	// Active is set by [Store.SetActiveVersions], and must not be modified. Releases up to 0.5.0 drop it when they start.
 	Active *Versions `json:"active,omitempty"`
+	// Kinds is set by [Store.SetKinds], and must not be modified. Releases up to 0.7.0 drop it when they start.
+	Kinds map[string][]string `json:"kinds,omitempty"`
 	// LastBackup is set by [Store.SetLastBackup].
 	LastBackup int64 `json:"last_backup,omitempty"`
 }
@@ -74,6 +77,15 @@ func (s *Store) SetActiveVersions(v Versions) error {
 	return s.change(func(id *Identity) (bool, error) {
 		changed := !reflect.DeepEqual(id.Active, &v)
 		id.Active = &v
+		return changed, nil
+	})
+}
+
+// SetKinds durably records the kinds that may have grains, each with its encoded fields. It keeps the map.
+func (s *Store) SetKinds(kinds map[string][]string) error {
+	return s.change(func(id *Identity) (bool, error) {
+		changed := !maps.EqualFunc(id.Kinds, kinds, slices.Equal)
+		id.Kinds = kinds
 		return changed, nil
 	})
 }

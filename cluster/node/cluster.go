@@ -14,6 +14,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/engine"
 	"github.com/granary-dev/granary/internal/cluster/linkhealth"
 	"github.com/granary-dev/granary/internal/cluster/peer"
+	"github.com/granary-dev/granary/internal/cluster/tasks"
 	"github.com/granary-dev/granary/internal/cluster/versions"
 )
 
@@ -52,7 +53,8 @@ func (n *Node) startMember(ctx context.Context, boot bootstrap.Config, peers pee
 		Versions: c.versions, Meter: n.meter, Recovery: recoveryTime, RebalancePause: rebalancePause})
 	c.endpoint.ShareFlow(n.meter.Flow)
 	operator := admin.NewCluster(e, n.meter, network, c.versions, &c.control.Health)
-	n.cluster, n.admin, n.opts.Catalog = c, operator, n.opts.Catalog.WithActive(c.versions.Kind)
+	n.cluster, n.admin = c, operator
+	n.opts.Catalog = n.opts.Catalog.WithActive(c.versions.Kind).WithEventCheck(c.versions.CheckEvent)
 	e.Meta.Changed = func(t *placement.Table) {
 		e.Tasks.Fail(versions.Check(t, clusterversion.Latest))
 		network.PlacementChanged(t)
@@ -107,15 +109,15 @@ func (c *cluster) run(e *engine.Engine, initial placement.Versions) <-chan struc
 	})
 	e.Tasks.Go(func(ctx context.Context) {
 		for retry.Sleep(ctx, directory.ReportInterval) {
-			err := c.versions.Sync(ctx)
-			if err != nil {
-				e.Logger.Info("cannot record the active versions yet; retrying", "error", err)
-			}
+			c.syncVersions(ctx, e)
 		}
 	})
 	ready := make(chan struct{})
 	e.Tasks.Go(func(ctx context.Context) {
 		if !c.boot.AwaitReady(ctx, e.Meta.Leading, initial) {
+			return
+		}
+		if !c.syncAtStart(ctx, e) {
 			return
 		}
 		known := c.versions.Infer(ctx)
@@ -125,6 +127,27 @@ func (c *cluster) run(e *engine.Engine, initial placement.Versions) <-chan struc
 		}
 	})
 	return ready
+}
+
+// syncAtStart checks and announces the node's fields before it serves. Without a quorum, that is left for later.
+func (c *cluster) syncAtStart(ctx context.Context, e *engine.Engine) (fit bool) {
+	ctx, cancel := context.WithTimeout(ctx, 2*directory.ReportInterval)
+	defer cancel()
+	return !tasks.Poll(ctx, 5*time.Millisecond, c.versions.MaySync) || c.syncVersions(ctx, e)
+}
+
+// syncVersions stops a node that would misread the cluster's data.
+func (c *cluster) syncVersions(ctx context.Context, e *engine.Engine) (fit bool) {
+	err := c.versions.Conflict()
+	if err != nil {
+		e.Tasks.Fail(err)
+		return false
+	}
+	err = c.versions.Sync(ctx)
+	if err != nil {
+		e.Logger.Info("cannot record the active versions yet; retrying", "error", err)
+	}
+	return true
 }
 
 // Leaving tells the other nodes that this one is about to stop, so that they give it nothing more to lead.

@@ -25,6 +25,9 @@ func (n *Node) Ready() error {
 	if n.draining() {
 		return errors.New("this node is being drained: send calls to another node")
 	}
+	if missing := n.versions.Missing(); len(missing) > 0 {
+		return errors.New(missing[0].String())
+	}
 	if !n.reachesAnyLeader() {
 		return errors.New("no shard has a leader that this node can reach: see granary status")
 	}
@@ -155,15 +158,18 @@ func (n *Node) checkCorruption() {
 	}
 }
 
-// logMissingLogic logs one line for each kind version that keeps shards from leading.
+// logMissingLogic logs one line for each kind or version that keeps shards from leading.
 func (n *Node) logMissingLogic() {
 	type missing struct {
 		actors.Lack
 		shards int
 	}
+	for _, l := range n.versions.Missing() {
+		n.opts.Logger.Error("cannot lead any shard: " + l.String())
+	}
 	var all []missing
 	for _, st := range n.engine.Statuses() {
-		if st.Unfit == nil {
+		if st.Unfit == nil || st.Unfit.Lacks[0].Version == 0 {
 			continue
 		}
 		for _, l := range st.Unfit.Lacks {

@@ -92,7 +92,11 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 func newNode(o Options, store *persistence.Store) *Node {
 	n := &Node{opts: o, store: store, tasks: tasks.NewGroup(), pool: actors.NewPool(o.MemoryBudget)}
 	n.dir = directory.New(func() int64 { return o.Now().UnixMicro() })
-	n.versions = versions.NewLocal(o.Catalog, store, o.HoldUpgrade)
+	n.versions = versions.NewLocal(o.Catalog, store,
+		versions.Settings{Hold: o.HoldUpgrade, Retired: o.RetiredKinds, Redefined: o.RedefinedKinds})
+	for _, kind := range n.versions.Unrecorded {
+		o.Logger.Warn("too many fields to record; changes to the messages of this kind are not checked", "kind", kind)
+	}
 	n.system = actorsystem.New()
 	cfg := engine.Config{Store: store, Directory: n.dir, Tasks: n.tasks, Logger: o.Logger, DataDir: o.DataDir,
 		Admission: admission.New(admission.Sampler(store.Metrics)), RecordTurns: o.FS == nil, TurnLimit: o.TurnLimit,
@@ -117,6 +121,7 @@ func (n *Node) machineConfig(index *persistence.Index, shards int) actors.Config
 	o := &n.opts
 	cfg := actors.Config{Catalog: o.Catalog, System: n.system, MaxStateBytes: o.MaxStateBytes, Tracer: o.Tracer,
 		Pool:              n.pool,
+		Guard:             n.versions,
 		Observe:           n.decisions.Observe,
 		CheckpointRecords: cmp.Or(o.CheckpointRecords, min(max(128<<10/shards, 4<<10), 16<<10)),
 		ClusterVersion:    n.versions.Cluster}
@@ -132,7 +137,7 @@ func (n *Node) machineConfig(index *persistence.Index, shards int) actors.Config
 }
 
 func (n *Node) startStandalone(ctx context.Context) error {
-	n.opts.Catalog = n.opts.Catalog.WithActive(n.versions.Kind)
+	n.opts.Catalog = n.opts.Catalog.WithActive(n.versions.Kind).WithEventCheck(n.versions.CheckEvent)
 	err := n.engine.Open(nil, n.opts.Catalog)
 	if err != nil {
 		return err

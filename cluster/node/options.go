@@ -69,6 +69,10 @@ type Options struct {
 	Version string
 	// HoldUpgrade keeps the versions that this binary adds inactive until the upgrade is finalized.
 	HoldUpgrade bool
+	// RetiredKinds may have grains although the catalog lacks them. With any other such kind, the node leads no shard.
+	RetiredKinds []string
+	// RedefinedKinds may have fields that conflict with the recorded ones. With any other such kind, the start fails.
+	RedefinedKinds []string
 	// Fatal is called when the store cannot go on, such as after a failed fsync. It must not return. By default it
 	// panics, which ends the process.
 	Fatal func(msg string)

@@ -14,9 +14,10 @@ import (
 
 // Limits of the machine.
 const (
-	maxCommand = 64 << 10  // bytes of one command
-	maxEntry   = 256 << 10 // bytes of commands in one entry, about
-	maxWaiting = 16 << 10  // commands
+	maxCommand  = 64 << 10  // bytes of one command
+	maxVersions = 1 << 20   // bytes of a command with versions, which include the fields of users' kinds
+	maxEntry    = 256 << 10 // bytes of commands in one entry, about
+	maxWaiting  = 16 << 10  // commands
 )
 
 // Effects are what a step wants done, in the order of each list. The caller empties them.
@@ -110,14 +111,17 @@ func (m *Machine) changing() bool {
 
 func (m *Machine) command(c *Command, fx *Effects) {
 	c.Result, c.Err = nil, nil
-	size := c.Request.SizeVT()
+	size, limit := c.Request.SizeVT(), maxCommand
+	if c.Request.GetSetVersions() != nil || c.Request.GetBirth().GetVersions() != nil {
+		limit = maxVersions
+	}
 	switch {
 	case !m.leading:
 		c.Err = ErrNotLeading
 	case len(c.Request.Id) != idBytes:
 		c.Err = fmt.Errorf("%w: its id has %d bytes instead of %d", ErrInvalid, len(c.Request.Id), idBytes)
-	case size > maxCommand:
-		c.Err = fmt.Errorf("%w: %d bytes exceed the limit of %d", ErrInvalid, size, maxCommand)
+	case size > limit:
+		c.Err = fmt.Errorf("%w: %d bytes exceed the limit of %d", ErrInvalid, size, limit)
 	case len(m.open) >= maxWaiting:
 		c.Err = ErrOverloaded
 	default:

@@ -191,6 +191,9 @@ func (in *Intake) event(e *granaryv1.Event, horizon time.Time, out *actors.Event
 	if r := in.payload(e, out); r != nil {
 		return r
 	}
+	if r := in.checkFields(e, out); r != nil {
+		return r
+	}
 	// The grain stays in memory under this name, and must not keep the whole request there with it.
 	out.Key = strings.Clone(key)
 	return nil
@@ -337,6 +340,9 @@ func (in *Intake) payload(e *granaryv1.Event, out *actors.Event) *answer.Refusal
 	case *granaryv1.Event_Protobuf:
 		out.Message, bad = fromProtobuf(p.Protobuf, out.Type, out.Type.Name, in.checks[out.Type])
 		out.Payload = p.Protobuf
+		if bad == nil {
+			bad = misread(out)
+		}
 	case *granaryv1.Event_Json:
 		out.Message, out.Payload, bad = fromJSON(p.Json, out.Type, in.checks[out.Type], out.Kind.IgnoreUnknownJSON)
 	default:

@@ -125,6 +125,12 @@ func (c *creation) manifest(ends *granaryv1.ListJournalsResponse) *Manifest {
 	at := ends.GetTime().AsTime().Truncate(time.Microsecond)
 	m := &Manifest{ID: at.Format("20060102-150405.000-") + randomText(4), Time: at, ClusterID: ends.GetClusterId(),
 		GoArch: ends.GetGoarch(), Version: ends.GetVersion(), Uploaded: c.uploaded.Load(), Shards: c.shards}
+	for _, kind := range ends.GetKinds() {
+		if m.Kinds == nil {
+			m.Kinds = map[string][]string{}
+		}
+		m.Kinds[kind.GetName()] = kind.GetFields()
+	}
 	for _, j := range ends.GetJournals() {
 		if t := j.GetTime().AsTime(); t.After(m.LastRecord) {
 			m.LastRecord = t

@@ -31,6 +31,8 @@ type Manifest struct {
 	GoArch     string    `json:"goarch"`
 	// Version is the cluster version that a binary must support to read the data.
 	Version uint32 `json:"version"`
+	// Kinds becomes [persistence.Identity.Kinds] of a restored node. Backups of releases up to 0.7.0 lack it.
+	Kinds map[string][]string `json:"kinds,omitempty"`
 	// Uploaded counts the bytes that the repository did not have before.
 	Uploaded int64    `json:"uploaded"`
 	Shards   []*Shard `json:"shards"`

@@ -271,6 +271,10 @@ func (w *restoration) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	err = w.store.SetKinds(w.target.Kinds)
+	if err != nil {
+		return err
+	}
 	w.begin("finding undelivered sends", 0)
 	return offline.Finish(ctx, w.store, w.shards, w.store.Identity().StoreID)
 }

@@ -51,6 +51,8 @@ type Config struct {
 	TurnLimit         time.Duration
 	ShutdownDelay     time.Duration
 	HoldUpgrade       bool
+	RetiredKinds      []string
+	RedefinedKinds    []string
 	Supervise         bool
 	Metrics           bool
 	Profiles          bool

@@ -232,6 +232,16 @@ func Keys() []Key {
 			Doc: "Keep the versions that this binary adds inactive until granary upgrade finalize, so that nodes can " +
 				"be rolled back. Without effect if it adds none.",
 			value: func(c *Config) Value { return flag{&c.HoldUpgrade} }},
+		{Name: "retired_kinds", Flag: "retired-kinds", Alone: true,
+			Usage: "comma-separated `KINDS` that this binary lacks on purpose",
+			Doc: "Comma-separated kinds that this binary lacks on purpose. Their grains stay stored, and their sends " +
+				"and reminders become dead letters.",
+			value: func(c *Config) Value { return kinds{&c.RetiredKinds} }},
+		{Name: "redefined_kinds", Flag: "redefined-kinds", Alone: true,
+			Usage: "comma-separated `KINDS` whose changed fields are accepted",
+			Doc: "Comma-separated kinds whose fields may have other types or numbers than before. Stored values of " +
+				"such fields are lost or misread. Remove the setting after the deploy.",
+			value: func(c *Config) Value { return kinds{&c.RedefinedKinds} }},
 		{Name: "supervise", Flag: "supervise", Usage: "run the node as a child process and restart it after a crash",
 			Alone: true,
 			Doc:   "Run the node as a child process and restart it after a crash.",

@@ -78,6 +78,9 @@ func (s *Service) listJournals(ctx context.Context, req *v1.ListJournalsRequest)
 			return nil, answer.Outcome(actors.Moved, "this node has not learned of a split yet")
 		}
 	}
+	if x, ok := s.Exporter.(interface{ Kinds() []*v1.RecordedKind }); ok { // gateway.Exporter cannot gain a method
+		out.Kinds = x.Kinds()
+	}
 	out.Version = s.backupVersion() // after the ends, so that it covers their records
 	return out, nil
 }

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"time"
 
@@ -50,6 +51,15 @@ func (x Exporter) ClusterID() string {
 		return id.StoreID
 	}
 	return fmt.Sprintf("%016x", id.ClusterID)
+}
+
+// Kinds returns what the data directory records of its kinds.
+func (x Exporter) Kinds() (kinds []*v1.RecordedKind) {
+	recorded := x.Engine.Store.Identity().Kinds
+	for _, name := range slices.Sorted(maps.Keys(recorded)) {
+		kinds = append(kinds, &v1.RecordedKind{Name: name, Fields: recorded[name]})
+	}
+	return kinds
 }
 
 // withReplica runs read if the local replica is healthy and has applied an index, and keeps the store open for it.

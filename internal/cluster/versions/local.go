@@ -2,45 +2,64 @@ package versions
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 
+	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/base/clusterversion"
+	"github.com/granary-dev/granary/internal/kinds/fields"
 	"github.com/granary-dev/granary/persistence"
 )
 
 // Local has the active versions that a data directory records. They are in force on a standalone node, and a cluster
 // that the node bootstraps starts with them. It is safe for concurrent use.
 type Local struct {
-	catalog *grains.Catalog
-	store   *persistence.Store
-	// holdUpgrades is the setting hold_upgrade.
-	holdUpgrades bool
-	active       atomic.Pointer[placement.Versions]
+	catalog  *grains.Catalog
+	store    *persistence.Store
+	settings Settings
+	fields   map[string]*fields.Kind
+	// Unrecorded are the kinds whose fields are too many to record.
+	Unrecorded []string
+
+	active      atomic.Pointer[placement.Versions]
+	differences atomic.Pointer[differences] // from active
+	missing     atomic.Pointer[[]actors.Lack]
 
 	mu        sync.Mutex        // also serializes the changes of active
 	journaled map[string]uint32 // the newest version of each kind in any journal
+	stranded  map[string]bool   // the kinds with grains that this binary lacks
 }
 
 // NewLocal returns versions that are valid after [Local.Open].
-func NewLocal(catalog *grains.Catalog, store *persistence.Store, holdUpgrades bool) *Local {
-	l := &Local{catalog: catalog, store: store, holdUpgrades: holdUpgrades, journaled: map[string]uint32{}}
+func NewLocal(catalog *grains.Catalog, store *persistence.Store, settings Settings) *Local {
+	l := &Local{catalog: catalog, store: store, settings: settings, journaled: map[string]uint32{},
+		stranded: map[string]bool{}}
+	l.fields, l.Unrecorded = collectFields(catalog)
 	l.active.Store(new(l.Supported()))
+	l.differences.Store(&noDifferences)
+	l.missing.Store(new([]actors.Lack))
 	return l
 }
 
-// Supported returns the newest versions in this binary.
+// Supported returns the newest versions in this binary, and its fields.
 func (l *Local) Supported() placement.Versions {
 	out := placement.Versions{Cluster: clusterversion.Latest, Kinds: map[string]uint32{}}
 	for _, kind := range l.catalog.Kinds() {
 		out.Kinds[kind.Name] = kind.Version
 	}
+	for kind, k := range l.fields {
+		for _, field := range k.Encoded() {
+			out.Kinds[fieldKey(kind, field)] = fieldActive
+		}
+	}
 	return out
 }
 
-// Observe notes the kind versions that a shard's journal has used.
+// Observe notes the kinds and versions that a shard's journal has used.
 func (l *Local) Observe(index *persistence.Index) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -49,40 +68,74 @@ func (l *Local) Observe(index *persistence.Index) {
 			l.journaled[kind] = max(l.journaled[kind], era.Version)
 		}
 	}
+	l.observeGrains(index)
 }
 
 // Open activates the versions of this binary, unless the upgrade to it is held. It must be called after every shard
-// was observed, and before any leads.
+// was observed, and before any leads. It refuses a binary that would misread the stored fields of a kind.
 func (l *Local) Open(standalone bool) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	id, previous := l.store.Identity(), l.Supported()
+	err := l.conflict(id.Kinds)
+	if err != nil {
+		return err
+	}
+	err = l.remember(l.earlierKinds(id), nil)
+	if err != nil {
+		return err
+	}
 	switch {
 	case id.Active != nil:
 		previous = placement.Versions(*id.Active)
-	case id.BootEpoch == 1 || !l.holdUpgrades:
+	case id.BootEpoch == 1 || !l.settings.Hold:
 	case standalone && predatesUnrecorded(id, l.journaled):
 		return fmt.Errorf("cannot hold the upgrade of a single node from a release before %s: "+
 			"upgrade to that release first, or start without hold_upgrade", unrecordedRelease)
 	case !followsUnrecorded(l.journaled):
 		previous = unrecordedVersions(l.journaled)
 	}
-	if l.holdUpgrades && len(l.newerThan(previous)) > 0 {
+	if l.settings.Hold && len(l.newerThan(previous)) > 0 {
 		previous.Held = true
 	}
+	next := l.Supported()
 	if previous.Held {
-		return l.record(previous)
+		next = previous
 	}
-	return l.record(l.Supported())
+	if !standalone { // the cluster has yet to activate its kinds and fields
+		return l.setActive(next)
+	}
+	return l.record(next)
 }
 
-// record needs l.mu.
+// earlierKinds returns the kinds that ran before this start. After the restore of a backup that does not record
+// them, only the journals show them.
+func (l *Local) earlierKinds(id persistence.Identity) []string {
+	switch {
+	case id.Active != nil:
+		return kindsOf(placement.Versions(*id.Active))
+	case id.Restored && id.Kinds == nil:
+		return slices.Collect(maps.Keys(l.journaled))
+	}
+	return nil
+}
+
+// record stores versions that are in force. It needs l.mu.
 func (l *Local) record(v placement.Versions) error {
+	err := l.remember(kindsOf(v), fieldsOf(v, fieldActive))
+	if err != nil {
+		return err
+	}
+	return l.setActive(v)
+}
+
+func (l *Local) setActive(v placement.Versions) error {
 	err := l.store.SetActiveVersions(persistence.Versions(v))
 	if err != nil {
 		return fmt.Errorf("cannot record the active versions: %w", err)
 	}
 	l.active.Store(&v)
+	l.differences.Store(l.compare(v))
 	return nil
 }
 
@@ -107,7 +160,7 @@ func (l *Local) newerThan(v placement.Versions) (names []string) {
 			names = append(names, fmt.Sprintf("%s version %d", kind.Name, kind.Version))
 		}
 	}
-	return names
+	return append(names, l.compare(v).inactive()...)
 }
 
 // Hold keeps the active versions of a standalone node when it starts with another binary.

@@ -25,7 +25,7 @@ func openUnrecorded(t *testing.T, journaled map[string]uint32) (*Local, error) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = store.Close() })
-	l := NewLocal(catalog.Builtin(), store, true)
+	l := NewLocal(catalog.Builtin(), store, Settings{Hold: true})
 	l.journaled = journaled
 	return l, l.Open(true)
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -25,6 +26,8 @@ type Tracker struct {
 	dir      *directory.Directory
 	net      *peer.Network
 	inferred legacy.Versions
+
+	differences atomic.Pointer[differences]
 
 	mu      sync.Mutex
 	reports map[uint64]report // by node, on the meta leader
@@ -64,8 +67,11 @@ func (v *Tracker) Kind(name string) uint32 {
 	return v.inferred.Version(kind)
 }
 
-// Missing describes an active kind version that this binary lacks, or returns "".
+// Missing describes a kind, or an active version or field of one, that this binary lacks, or returns "".
 func (v *Tracker) Missing() string {
+	if missing := v.local.Missing(); len(missing) > 0 {
+		return missing[0].String()
+	}
 	for _, kind := range v.local.catalog.Kinds() {
 		version := v.Kind(kind.Name)
 		if _, ok := kind.At(version); version != 0 && !ok {
@@ -73,7 +79,7 @@ func (v *Tracker) Missing() string {
 				version, kind.Name)
 		}
 	}
-	return ""
+	return v.compare().lacking()
 }
 
 // Inactive lists the versions in this binary that the cluster has not activated.
@@ -82,7 +88,7 @@ func (v *Tracker) Inactive() []string {
 	for _, kind := range v.local.catalog.Kinds() {
 		active.Kinds[kind.Name] = v.Kind(kind.Name)
 	}
-	return v.local.newerThan(active)
+	return append(v.local.newerThan(active), v.compare().inactive()...)
 }
 
 // Observe records the kind versions that a shard's journal has used.

@@ -71,7 +71,9 @@ type ListJournalsResponse struct {
 	// The highest cluster version that the node supports, which bounds the formats that it exports.
 	Version uint32 `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
 	// The cluster's clock at the start of the call.
-	Time          *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=time,proto3" json:"time,omitempty"`
+	Time *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=time,proto3" json:"time,omitempty"`
+	// The kinds that may have grains, sorted by name. Releases up to 0.7.0 list none.
+	Kinds         []*RecordedKind `protobuf:"bytes,6,rep,name=kinds,proto3" json:"kinds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -141,6 +143,68 @@ func (x *ListJournalsResponse) GetTime() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *ListJournalsResponse) GetKinds() []*RecordedKind {
+	if x != nil {
+		return x.Kinds
+	}
+	return nil
+}
+
+// RecordedKind lets a restored node check that its binary can read the grains of a kind.
+type RecordedKind struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name of the kind.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The fields of its messages, in an opaque form.
+	Fields        []string `protobuf:"bytes,2,rep,name=fields,proto3" json:"fields,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecordedKind) Reset() {
+	*x = RecordedKind{}
+	mi := &file_granary_v1_backup_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecordedKind) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecordedKind) ProtoMessage() {}
+
+func (x *RecordedKind) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_v1_backup_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecordedKind.ProtoReflect.Descriptor instead.
+func (*RecordedKind) Descriptor() ([]byte, []int) {
+	return file_granary_v1_backup_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *RecordedKind) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RecordedKind) GetFields() []string {
+	if x != nil {
+		return x.Fields
+	}
+	return nil
+}
+
 // Journal is the committed end of a shard's journal.
 type Journal struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -162,7 +226,7 @@ type Journal struct {
 
 func (x *Journal) Reset() {
 	*x = Journal{}
-	mi := &file_granary_v1_backup_proto_msgTypes[2]
+	mi := &file_granary_v1_backup_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -174,7 +238,7 @@ func (x *Journal) String() string {
 func (*Journal) ProtoMessage() {}
 
 func (x *Journal) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_backup_proto_msgTypes[2]
+	mi := &file_granary_v1_backup_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -187,7 +251,7 @@ func (x *Journal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Journal.ProtoReflect.Descriptor instead.
 func (*Journal) Descriptor() ([]byte, []int) {
-	return file_granary_v1_backup_proto_rawDescGZIP(), []int{2}
+	return file_granary_v1_backup_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Journal) GetShard() uint64 {
@@ -243,7 +307,7 @@ type ExportCheckpointRequest struct {
 
 func (x *ExportCheckpointRequest) Reset() {
 	*x = ExportCheckpointRequest{}
-	mi := &file_granary_v1_backup_proto_msgTypes[3]
+	mi := &file_granary_v1_backup_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -255,7 +319,7 @@ func (x *ExportCheckpointRequest) String() string {
 func (*ExportCheckpointRequest) ProtoMessage() {}
 
 func (x *ExportCheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_backup_proto_msgTypes[3]
+	mi := &file_granary_v1_backup_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -268,7 +332,7 @@ func (x *ExportCheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportCheckpointRequest.ProtoReflect.Descriptor instead.
 func (*ExportCheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_granary_v1_backup_proto_rawDescGZIP(), []int{3}
+	return file_granary_v1_backup_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ExportCheckpointRequest) GetShard() uint64 {
@@ -297,7 +361,7 @@ type ExportCheckpointResponse struct {
 
 func (x *ExportCheckpointResponse) Reset() {
 	*x = ExportCheckpointResponse{}
-	mi := &file_granary_v1_backup_proto_msgTypes[4]
+	mi := &file_granary_v1_backup_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -309,7 +373,7 @@ func (x *ExportCheckpointResponse) String() string {
 func (*ExportCheckpointResponse) ProtoMessage() {}
 
 func (x *ExportCheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_backup_proto_msgTypes[4]
+	mi := &file_granary_v1_backup_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -322,7 +386,7 @@ func (x *ExportCheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportCheckpointResponse.ProtoReflect.Descriptor instead.
 func (*ExportCheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_granary_v1_backup_proto_rawDescGZIP(), []int{4}
+	return file_granary_v1_backup_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ExportCheckpointResponse) GetIndex() uint64 {
@@ -377,7 +441,7 @@ type ExportJournalRequest struct {
 
 func (x *ExportJournalRequest) Reset() {
 	*x = ExportJournalRequest{}
-	mi := &file_granary_v1_backup_proto_msgTypes[5]
+	mi := &file_granary_v1_backup_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -389,7 +453,7 @@ func (x *ExportJournalRequest) String() string {
 func (*ExportJournalRequest) ProtoMessage() {}
 
 func (x *ExportJournalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_backup_proto_msgTypes[5]
+	mi := &file_granary_v1_backup_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -402,7 +466,7 @@ func (x *ExportJournalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportJournalRequest.ProtoReflect.Descriptor instead.
 func (*ExportJournalRequest) Descriptor() ([]byte, []int) {
-	return file_granary_v1_backup_proto_rawDescGZIP(), []int{5}
+	return file_granary_v1_backup_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ExportJournalRequest) GetShard() uint64 {
@@ -444,7 +508,7 @@ type ExportJournalResponse struct {
 
 func (x *ExportJournalResponse) Reset() {
 	*x = ExportJournalResponse{}
-	mi := &file_granary_v1_backup_proto_msgTypes[6]
+	mi := &file_granary_v1_backup_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -456,7 +520,7 @@ func (x *ExportJournalResponse) String() string {
 func (*ExportJournalResponse) ProtoMessage() {}
 
 func (x *ExportJournalResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_backup_proto_msgTypes[6]
+	mi := &file_granary_v1_backup_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -469,7 +533,7 @@ func (x *ExportJournalResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportJournalResponse.ProtoReflect.Descriptor instead.
 func (*ExportJournalResponse) Descriptor() ([]byte, []int) {
-	return file_granary_v1_backup_proto_rawDescGZIP(), []int{6}
+	return file_granary_v1_backup_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ExportJournalResponse) GetEntries() [][]byte {
@@ -492,7 +556,7 @@ type ExportSegmentRequest struct {
 
 func (x *ExportSegmentRequest) Reset() {
 	*x = ExportSegmentRequest{}
-	mi := &file_granary_v1_backup_proto_msgTypes[7]
+	mi := &file_granary_v1_backup_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -504,7 +568,7 @@ func (x *ExportSegmentRequest) String() string {
 func (*ExportSegmentRequest) ProtoMessage() {}
 
 func (x *ExportSegmentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_backup_proto_msgTypes[7]
+	mi := &file_granary_v1_backup_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -517,7 +581,7 @@ func (x *ExportSegmentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportSegmentRequest.ProtoReflect.Descriptor instead.
 func (*ExportSegmentRequest) Descriptor() ([]byte, []int) {
-	return file_granary_v1_backup_proto_rawDescGZIP(), []int{7}
+	return file_granary_v1_backup_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ExportSegmentRequest) GetShard() uint64 {
@@ -545,7 +609,7 @@ type ExportSegmentResponse struct {
 
 func (x *ExportSegmentResponse) Reset() {
 	*x = ExportSegmentResponse{}
-	mi := &file_granary_v1_backup_proto_msgTypes[8]
+	mi := &file_granary_v1_backup_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -557,7 +621,7 @@ func (x *ExportSegmentResponse) String() string {
 func (*ExportSegmentResponse) ProtoMessage() {}
 
 func (x *ExportSegmentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_backup_proto_msgTypes[8]
+	mi := &file_granary_v1_backup_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -570,7 +634,7 @@ func (x *ExportSegmentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportSegmentResponse.ProtoReflect.Descriptor instead.
 func (*ExportSegmentResponse) Descriptor() ([]byte, []int) {
-	return file_granary_v1_backup_proto_rawDescGZIP(), []int{8}
+	return file_granary_v1_backup_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ExportSegmentResponse) GetData() []byte {
@@ -586,14 +650,18 @@ const file_granary_v1_backup_proto_rawDesc = "" +
 	"\n" +
 	"\x17granary/v1/backup.proto\x12\n" +
 	"granary.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x15\n" +
-	"\x13ListJournalsRequest\"\xc8\x01\n" +
+	"\x13ListJournalsRequest\"\xf8\x01\n" +
 	"\x14ListJournalsResponse\x12/\n" +
 	"\bjournals\x18\x01 \x03(\v2\x13.granary.v1.JournalR\bjournals\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12\x16\n" +
 	"\x06goarch\x18\x03 \x01(\tR\x06goarch\x12\x18\n" +
 	"\aversion\x18\x04 \x01(\rR\aversion\x12.\n" +
-	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xc1\x01\n" +
+	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12.\n" +
+	"\x05kinds\x18\x06 \x03(\v2\x18.granary.v1.RecordedKindR\x05kinds\":\n" +
+	"\fRecordedKind\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06fields\x18\x02 \x03(\tR\x06fields\"\xc1\x01\n" +
 	"\aJournal\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12.\n" +
@@ -643,36 +711,38 @@ func file_granary_v1_backup_proto_rawDescGZIP() []byte {
 	return file_granary_v1_backup_proto_rawDescData
 }
 
-var file_granary_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_granary_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_granary_v1_backup_proto_goTypes = []any{
 	(*ListJournalsRequest)(nil),      // 0: granary.v1.ListJournalsRequest
 	(*ListJournalsResponse)(nil),     // 1: granary.v1.ListJournalsResponse
-	(*Journal)(nil),                  // 2: granary.v1.Journal
-	(*ExportCheckpointRequest)(nil),  // 3: granary.v1.ExportCheckpointRequest
-	(*ExportCheckpointResponse)(nil), // 4: granary.v1.ExportCheckpointResponse
-	(*ExportJournalRequest)(nil),     // 5: granary.v1.ExportJournalRequest
-	(*ExportJournalResponse)(nil),    // 6: granary.v1.ExportJournalResponse
-	(*ExportSegmentRequest)(nil),     // 7: granary.v1.ExportSegmentRequest
-	(*ExportSegmentResponse)(nil),    // 8: granary.v1.ExportSegmentResponse
-	(*timestamppb.Timestamp)(nil),    // 9: google.protobuf.Timestamp
+	(*RecordedKind)(nil),             // 2: granary.v1.RecordedKind
+	(*Journal)(nil),                  // 3: granary.v1.Journal
+	(*ExportCheckpointRequest)(nil),  // 4: granary.v1.ExportCheckpointRequest
+	(*ExportCheckpointResponse)(nil), // 5: granary.v1.ExportCheckpointResponse
+	(*ExportJournalRequest)(nil),     // 6: granary.v1.ExportJournalRequest
+	(*ExportJournalResponse)(nil),    // 7: granary.v1.ExportJournalResponse
+	(*ExportSegmentRequest)(nil),     // 8: granary.v1.ExportSegmentRequest
+	(*ExportSegmentResponse)(nil),    // 9: granary.v1.ExportSegmentResponse
+	(*timestamppb.Timestamp)(nil),    // 10: google.protobuf.Timestamp
 }
 var file_granary_v1_backup_proto_depIdxs = []int32{
-	2, // 0: granary.v1.ListJournalsResponse.journals:type_name -> granary.v1.Journal
-	9, // 1: granary.v1.ListJournalsResponse.time:type_name -> google.protobuf.Timestamp
-	9, // 2: granary.v1.Journal.time:type_name -> google.protobuf.Timestamp
-	0, // 3: granary.v1.BackupService.ListJournals:input_type -> granary.v1.ListJournalsRequest
-	3, // 4: granary.v1.BackupService.ExportCheckpoint:input_type -> granary.v1.ExportCheckpointRequest
-	5, // 5: granary.v1.BackupService.ExportJournal:input_type -> granary.v1.ExportJournalRequest
-	7, // 6: granary.v1.BackupService.ExportSegment:input_type -> granary.v1.ExportSegmentRequest
-	1, // 7: granary.v1.BackupService.ListJournals:output_type -> granary.v1.ListJournalsResponse
-	4, // 8: granary.v1.BackupService.ExportCheckpoint:output_type -> granary.v1.ExportCheckpointResponse
-	6, // 9: granary.v1.BackupService.ExportJournal:output_type -> granary.v1.ExportJournalResponse
-	8, // 10: granary.v1.BackupService.ExportSegment:output_type -> granary.v1.ExportSegmentResponse
-	7, // [7:11] is the sub-list for method output_type
-	3, // [3:7] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	3,  // 0: granary.v1.ListJournalsResponse.journals:type_name -> granary.v1.Journal
+	10, // 1: granary.v1.ListJournalsResponse.time:type_name -> google.protobuf.Timestamp
+	2,  // 2: granary.v1.ListJournalsResponse.kinds:type_name -> granary.v1.RecordedKind
+	10, // 3: granary.v1.Journal.time:type_name -> google.protobuf.Timestamp
+	0,  // 4: granary.v1.BackupService.ListJournals:input_type -> granary.v1.ListJournalsRequest
+	4,  // 5: granary.v1.BackupService.ExportCheckpoint:input_type -> granary.v1.ExportCheckpointRequest
+	6,  // 6: granary.v1.BackupService.ExportJournal:input_type -> granary.v1.ExportJournalRequest
+	8,  // 7: granary.v1.BackupService.ExportSegment:input_type -> granary.v1.ExportSegmentRequest
+	1,  // 8: granary.v1.BackupService.ListJournals:output_type -> granary.v1.ListJournalsResponse
+	5,  // 9: granary.v1.BackupService.ExportCheckpoint:output_type -> granary.v1.ExportCheckpointResponse
+	7,  // 10: granary.v1.BackupService.ExportJournal:output_type -> granary.v1.ExportJournalResponse
+	9,  // 11: granary.v1.BackupService.ExportSegment:output_type -> granary.v1.ExportSegmentResponse
+	8,  // [8:12] is the sub-list for method output_type
+	4,  // [4:8] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_granary_v1_backup_proto_init() }
@@ -686,7 +756,7 @@ func file_granary_v1_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_v1_backup_proto_rawDesc), len(file_granary_v1_backup_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

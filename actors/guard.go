@@ -1,0 +1,35 @@
+package actors
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/persistence"
+)
+
+// Guard compares this binary with the data of all shards of a node. It is safe for concurrent use.
+type Guard interface {
+	// Observe is called with the index of a shard that is about to lead.
+	Observe(*persistence.Index)
+	// Missing returns the kinds that have grains but are not in this binary. No shard leads then, because it would
+	// dead-letter their sends and reminders, and expire their ids early.
+	Missing() []Lack
+	// CheckState returns an error if a decoded state lacks something that was stored.
+	CheckState(kind string, state proto.Message) error
+}
+
+func (s *Shard) missingKinds() []Lack {
+	if s.cfg.Guard == nil {
+		return nil
+	}
+	return s.cfg.Guard.Missing()
+}
+
+// decodeState reads a stored state.
+func (s *Shard) decodeState(kind *grains.Definition, data []byte) (proto.Message, error) {
+	state, err := kind.DecodeState(data)
+	if err == nil && s.cfg.Guard != nil {
+		err = s.cfg.Guard.CheckState(kind.Name, state)
+	}
+	return state, err
+}
