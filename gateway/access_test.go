@@ -38,11 +38,13 @@ var permitted = map[string]string{
 	// These requests name no app, or another one. TestAppRoles checks their scopes.
 	"publish admin": `AppService/SendEvents AppService/StreamEvents /apps/{app}/events/{event} ReviewService/MarkCase
 		AppService/Rank /apps/{app}/rank/{event} CatalogService/RemoveItems LabelService/MatchLabels
-		SourceService/SendToSource /apps/{app}/sources/{source} CatalogService/ReportFeed CatalogService/CheckItems`,
+		SourceService/SendToSource /apps/{app}/sources/{source} CatalogService/ReportFeed CatalogService/CheckItems
+		ActorService/CallActor POST:/apps/{app}/actors/{actor}/{key}`,
 	"read admin": `AppService/GetAppVersion AppService/GetFeatures AppService/PreviewEvent /apps/{app}/preview/{event}
 		AppService/ExplainDecision /apps/{app}/events/{event}/{id} ReviewService/GetCase RevenueService/MeasureRevenue
 		AppService/GetAppStats /apps/{app}/stats AppService/GetLists /apps/{app}/lists /apps/{app}/lists/{name}
 		AppService/GetListRows /apps/{app}/lists/{name}/rows CatalogService/ListItems
+		ActorService/GetActor ActorService/ListActorCalls /apps/{app}/actors/{actor}/{key}
 		/apps/{app}/entities/{entity} /apps/{app}/entities/{entity}/{key}`,
 	"admin read publish": "AppService/GetApp",
 	// The file is invalid, so it names no app.
@@ -52,6 +54,7 @@ var permitted = map[string]string{
 		AppService/EditList POST:/apps/{app}/lists/{name}/edit AppService/ReplaceList POST:/apps/{app}/lists/{name}/replace
 		RetractionService/RetractEvents RetractionService/UndoImport /apps/{app}/retract/{event}
 		AppService/PreviewDeletion AppService/RebuildApp SourceService/SetSourceSecrets
+		ActorService/DeleteActor DELETE:/apps/{app}/actors/{actor}/{key}
 		AppService/DeleteApp AppService/DeleteEntity DELETE:/apps/{app}/entities/{entity}/{key}
 		SubscriptionService/CreateSubscription ViewService/CreateView ViewService/DeleteView ViewService/SkipViewRows`,
 	"admin:app/a admin admin:account admin:user": `SubscriptionService/Seek SubscriptionService/DeleteSubscription

@@ -2,6 +2,7 @@ package script
 
 import (
 	"fmt"
+	"slices"
 
 	"go.starlark.net/starlark"
 
@@ -15,7 +16,7 @@ const (
 	// entrySteps is the cost of an entry in a dict or set, or of a new tuple.
 	entrySteps = 4
 	// movedPerStep is how many elements an insertion or removal moves for a step.
-	movedPerStep = 256
+	movedPerStep = 64
 
 	maxDigits = document.MaxDigits
 	// maxIntBits allows every integer of maxDigits digits.
@@ -101,15 +102,20 @@ func (s *scale) value(v starlark.Value, depth int) error {
 		return s.value(v.fn.Receiver(), depth+1)
 	case *starlark.Function:
 		return s.function(v, depth)
-	case starlark.Iterable:
-		for element := range starlark.Elements(v) {
-			err := s.value(element, depth+1)
-			if err != nil {
-				return err
-			}
-		}
+	case starlark.Indexable:
+		return s.elements(v, depth)
+	case *starlark.Set:
+		return s.elements(starlark.Tuple(slices.Collect(v.Elements())), depth)
 	}
 	return s.charge(1)
+}
+
+func (s *scale) elements(list starlark.Indexable, depth int) error {
+	err := s.charge(1)
+	for i := 0; err == nil && i < list.Len(); i++ {
+		err = s.value(list.Index(i), depth+1)
+	}
+	return err
 }
 
 func (s *scale) dict(d *starlark.Dict, depth int) error {

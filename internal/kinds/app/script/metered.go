@@ -143,7 +143,7 @@ func (r *run) chargeMethod(receiver starlark.Value, name string, args starlark.T
 	case name == "extend":
 		return r.chargeCopies(0, args)
 	case name == "insert", name == "pop" && typeName(receiver) == "list":
-		return r.charge(starlark.Len(receiver) / movedPerStep)
+		return r.charge(min(len(args), 1) * starlark.Len(receiver) / movedPerStep)
 	case name == "keys", name == "values", name == "clear":
 		return r.chargeCopies(1, starlark.Tuple{receiver})
 	case name == "items":

@@ -212,7 +212,7 @@ func (w *rewriter) member(e *syntax.DotExpr, assigned bool) syntax.Expr {
 	isContext := name != nil && name.Name == "ctx"
 	switch {
 	case isContext && !isContextMember(e.Name.Name):
-		w.fail(e.NamePos, "%s", spelling.Unknown("member of ctx", e.Name.Name, contextMembers))
+		w.fail(e.Name.NamePos, "%s", spelling.Unknown("member of ctx", e.Name.Name, contextMembers))
 	case !isContext && !assigned:
 		return callAt(e.Dot, memberName, e)
 	}
@@ -257,14 +257,14 @@ func (w *rewriter) clauses(e *syntax.Comprehension, remaining []syntax.Node) []s
 		w.values(&e.Body)
 		return nil
 	}
+	if len(remaining) > maxNesting {
+		w.fail(e.Lbrack, "the comprehension has more than %d clauses; split it", maxNesting)
+		return remaining
+	}
 	loop, isLoop := remaining[0].(*syntax.ForClause)
 	if !isLoop {
 		w.values(&remaining[0].(*syntax.IfClause).Cond)
 		return append(remaining[:1:1], w.clauses(e, remaining[1:])...)
-	}
-	if len(remaining) > maxNesting {
-		w.fail(loop.For, "the comprehension has more than %d clauses; split it", maxNesting)
-		return remaining
 	}
 	w.values(&loop.X)
 	var inner []syntax.Node

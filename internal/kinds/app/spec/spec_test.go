@@ -45,14 +45,23 @@ const spend = card + "      spend: {avg: payment.cents}\n"
 
 // parse knows the model files named, unnamed and text.
 func parse(source string) (*appv1.Spec, []spec.Problem, error) {
-	return spec.Check(source, func(_, path string) (string, []*treesv1.Input, error) {
+	return spec.CheckWith(source, func(_, path string) (string, []*treesv1.Input, error) {
 		inputs := map[string][]*treesv1.Input{"named": {{Name: "cents"}, {Name: "card_spend"}}, "unnamed": {{}, {}},
 			"text": {{Name: "type", Categories: []string{"sale"}}}}[path]
 		if inputs == nil {
 			return "", nil, errors.New("no such file")
 		}
 		return "d", inputs, nil
-	})
+	}, readScript)
+}
+
+func readScript(_, path string) (string, error) {
+	text, found := map[string]string{"a.star": "def add(ctx, n, by = 1):\n  pass\ndef _own(ctx):\n  pass\n",
+		"bad.star": "\nX = y\n", "latin.star": "# \xe9\n", "long.star": strings.Repeat("#", 129<<10)}[path]
+	if !found {
+		return "", errors.New("no such file")
+	}
+	return text, nil
 }
 
 func sourceOf(d *datadriven.TestData) string {
@@ -136,7 +145,7 @@ func TestParse(t *testing.T) {
 			return err.Error()
 		}
 		for _, c := range plan.Changes(nil, plan.Resolve(&pb.App{}, s, 1)) {
-			if slices.Contains(strings.Fields(cmp.Or(printed[d.Cmd], "feature derive")), c.Item) {
+			if slices.Contains(strings.Fields(cmp.Or(printed[d.Cmd], "feature derive actor")), c.Item) {
 				out += c.Name + " = " + c.Detail + "\n"
 			}
 		}

@@ -117,6 +117,8 @@ sources:
       secret_encoding: hex
     where: body.live
     events: payment
+actors:
+  counter: {file: a.star, state: {n: 0}, ttl: 1d}
 tests:
   every step:
     - {list: names, entries: {ada: {weight: 1}, bob: null}}
