@@ -147,6 +147,8 @@ func (pub *publisher) callActor(ctx context.Context, req *appv1.CallActorRequest
 	defer pub.budget.Release(cost)
 	pub.metrics.events.Inc()
 	api.AllowTime(ctx, defaultWait)
+	ctx, cancel := context.WithTimeout(ctx, defaultWait)
+	defer cancel()
 	return app.CallActor(ctx, pub.apps.Actors, req)
 }
 
