@@ -37,6 +37,7 @@ func TestDeployGrpcurlPage(t *testing.T) {
 		`"principal": "cert:admin"`,
 		`"principal": "key:dashboard"`)
 	wantMatches(t, out, `"spent"\s+\],\s+"rows": [^}]+"intValue": "900"`)
+	wantMatches(t, out, `"result": \{\s+"total": 5\s+\}`)
 	wantMatches(t, out, `"id": "p2",\s+"outcome": "approve"`)
 	wantMatches(t, out, `"id": "p3",\s+"outcome": "decline"`)
 }

@@ -54,3 +54,19 @@ func TestAppEventsAsObjects(t *testing.T) {
 	}
 	s.expectVisits(4)
 }
+
+func TestDeepArgumentsOfAnActorAreRefused(t *testing.T) {
+	s := startSecured(t)
+	s.admin.expect("", applyApp, &appv1.ApplyAppRequest{Source: "app: a\nactors: {box: {file: box.star}}",
+		Scripts: map[string]string{"box.star": "def put(ctx, **args):\n    pass\n"}})
+	for levels, want := range map[int]string{
+		31: "", 32: "INVALID_ARGUMENTS", 65: "INVALID_ARGUMENTS", 3000: "INVALID_ARGUMENTS", 300_000: "NESTED_TOO_DEEP",
+	} {
+		req := &appv1.CallActorRequest{App: "a", Actor: "box", Key: "k", Method: "put"}
+		req.ProtoReflect().SetUnknown(protobufField(6, bomb(levels))) // the field object
+		got := s.admin.call(appv1.ActorService_CallActor_FullMethodName, req)
+		if got.reason != want || want == "" && got.code != 0 {
+			t.Errorf("%d levels: got %+v, want the reason %q", levels, got, want)
+		}
+	}
+}
