@@ -47,8 +47,8 @@ const (
 // see [Credentials]. Options override what Dial sets.
 //
 // Calls that fail for a while are repeated, see [RetryConfig]; Publish and Ask only if every event has an id,
-// SendEvents only with a batch id or fallback ids, and Rank only with a request id. Frequent calls share a stream;
-// see [Multiplex].
+// SendEvents only with a batch id or fallback ids, and Rank and CallActor only with a request id. Frequent calls share
+// a stream; see [Multiplex].
 //
 // A node that answers neither a call nor a health check for a quarter of the call's timeout, or 1 s at most, is left.
 // Waiting reads of grains and writes with ids are then also sent to the next node, and the earlier answer counts.
@@ -122,6 +122,8 @@ func repeatable(req any) bool {
 	case *messagingv1.PublishRequest:
 		return deduplicated(r)
 	case *appv1.RankRequest:
+		return r.GetRequestId() != ""
+	case *appv1.CallActorRequest:
 		return r.GetRequestId() != ""
 	case *appv1.SendEventsRequest: // only the node knows which field is the id
 		return r.GetBatchId() != "" || len(r.GetFallbackIds()) > 0 && !slices.Contains(r.GetFallbackIds(), "")

@@ -252,6 +252,10 @@ func grainOf(req any) string {
 		return r.GetGrain()
 	case *granaryv1.QueryRequest:
 		return r.GetGrain()
+	case *appv1.CallActorRequest:
+		return Actor{r.GetApp(), r.GetActor(), r.GetKey()}.grain()
+	case *appv1.GetActorRequest:
+		return Actor{r.GetApp(), r.GetActor(), r.GetKey()}.grain()
 	case *appv1.GetFeaturesRequest:
 		if len(r.GetKeys()) > 0 {
 			return "granary.entity/" + r.GetApp() + "/" + r.GetEntity() + "/" + r.GetKeys()[0]

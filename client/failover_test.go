@@ -121,6 +121,8 @@ func TestFailoverOfAppCalls(t *testing.T) {
 		{send, &appv1.SendEventsRequest{}, false},
 		{appv1.AppService_Rank_FullMethodName, &appv1.RankRequest{RequestId: "1"}, true},
 		{appv1.AppService_Rank_FullMethodName, &appv1.RankRequest{}, false},
+		{appv1.ActorService_CallActor_FullMethodName, &appv1.CallActorRequest{RequestId: "1"}, true},
+		{appv1.ActorService_CallActor_FullMethodName, &appv1.CallActorRequest{}, false},
 	} {
 		bad := &cannedNode{reason: "SHARD_UNAVAILABLE", notReady: true}
 		err := dialCanned(t, bad, bad, &cannedNode{}).Invoke(t.Context(), c.method, c.req, &appv1.SendEventsResponse{})

@@ -6,9 +6,9 @@ import "strings"
 // file. It makes five attempts over about four seconds, for idempotent methods only, and on another node where the
 // target resolves to several. A node may ask for another delay with the trailer grpc-retry-pushback-ms.
 //
-// Publish, Ask, SendEvents and Rank are idempotent only if every event has an id: a stock client that sends events
-// without ids must remove them from the list. [Dial] does that by itself. gRPC does not retry streams; [Producer] and
-// [Subscription] do.
+// Publish, Ask, SendEvents, Rank and CallActor are idempotent only if every event or call has an id: a stock client
+// that sends none must remove them from the list. [Dial] does that by itself. gRPC does not retry streams; [Producer]
+// and [Subscription] do.
 func RetryConfig() string { return withLaterMethods(RetryServiceConfig) }
 
 // withLaterMethods adds the methods that a released constant cannot gain.
@@ -35,6 +35,9 @@ const laterMethods = `      {"service": "granary.app.v1.AppService", "method": "
       {"service": "granary.app.v1.AppService", "method": "GetListRows"},
       {"service": "granary.app.v1.AppService", "method": "Rank"},
       {"service": "granary.app.v1.AppService", "method": "AcceptTraining"},
+      {"service": "granary.app.v1.ActorService", "method": "CallActor"},
+      {"service": "granary.app.v1.ActorService", "method": "GetActor"},
+      {"service": "granary.app.v1.ActorService", "method": "ListActorCalls"},
       {"service": "granary.app.v1.CatalogService", "method": "ListItems"},
       {"service": "granary.app.v1.CatalogService", "method": "RemoveItems"},
       {"service": "granary.app.v1.CatalogService", "method": "ReportFeed"},

@@ -26,6 +26,7 @@ var notIdempotent = []string{
 	"granary.app.v1.AppService.RebuildApp",
 	"granary.app.v1.SourceService.SendToSource",
 	"granary.app.v1.AppService.DeleteEntity",
+	"granary.app.v1.ActorService.DeleteActor",
 	"granary.sql.v1.ViewService.DeleteView",
 	"granary.sql.v1.ViewService.SkipViewRows",
 	"granary.v1.StorageService.AbandonSegment",

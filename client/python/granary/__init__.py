@@ -1,5 +1,6 @@
 """Python client for Granary. Start with `granary.Client`."""
 
+from ._actor import Actor
 from ._app import (
     App,
     Contribution,
@@ -39,6 +40,7 @@ from ._sql import Column, SqlWarning, Table
 
 __all__ = [
     "Aborted",
+    "Actor",
     "AlreadyExists",
     "App",
     "Client",

@@ -5,14 +5,15 @@ from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, cast
-from urllib.parse import quote, urlencode
+from urllib.parse import urlencode
 from uuid import UUID
 
 from . import _batch
+from ._actor import Actor, AsyncActor
 from ._blocking import blocking, iterate
 from ._errors import AlreadyExists, FailedPrecondition, GranaryError
 from ._json import dumps, parse_time
-from ._transport import Request, Transport
+from ._transport import Request, Transport, join_path
 
 if TYPE_CHECKING:
     import pandas
@@ -219,6 +220,13 @@ class AsyncApp:
     def __init__(self, transport: Transport, name: str) -> None:
         self.name = name
         self._transport = transport
+
+    def actor(self, name: str, key: Id) -> AsyncActor:
+        """Return a handle for one actor of a type that the app declares, without calling the cluster."""
+        text = _text(key)
+        if not text:
+            raise ValueError("an actor's key must not be empty")
+        return AsyncActor(self._transport, self._path("actors", name, text))
 
     async def decide(
         self,
@@ -461,7 +469,7 @@ class AsyncApp:
         return await self._transport.call(request, self._transport.deadline(timeout), hedge=hedge)
 
     def _path(self, *parts: str) -> str:
-        return "/apps/" + "/".join(quote(part, safe="").replace(".", "%2E") for part in (self.name, *parts))
+        return "/apps" + join_path(self.name, *parts)
 
 
 class App:
@@ -470,6 +478,10 @@ class App:
     def __init__(self, app: AsyncApp) -> None:
         self.name = app.name
         self._async = app
+
+    def actor(self, name: str, key: Id) -> Actor:
+        """Return a handle for one actor of a type that the app declares, without calling the cluster."""
+        return Actor(self._async.actor(name, key))
 
     decide = blocking(AsyncApp.decide)
     send = blocking(AsyncApp.send)

@@ -8,6 +8,7 @@ import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
+from urllib.parse import quote
 
 from ._credentials import Credentials, Token, load_tls
 from ._errors import DeadlineExceeded, GranaryError, Unauthenticated, Unavailable, from_response, is_retryable
@@ -34,6 +35,11 @@ class Request:
     idempotency_key: str | None = None
     parse: Callable[[bytes], Any] | None = None
     """Reads a successful response that is not one JSON object."""
+
+
+def join_path(*parts: str) -> str:
+    """Put a slash before each part, and escape it so that it stays one segment."""
+    return "".join("/" + quote(part, safe="").replace(".", "%2E") for part in parts)
 
 
 Send = Callable[[Request], Awaitable[Any]]

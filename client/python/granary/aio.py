@@ -4,12 +4,13 @@ import asyncio
 import functools
 from collections.abc import AsyncGenerator
 
+from ._actor import AsyncActor as Actor
 from ._app import AsyncApp as App
 from ._asyncio import AsyncioRuntime
 from ._client import Calls
 from ._consumer import Consumer, Delivery
 
-__all__ = ["App", "Client", "Message"]
+__all__ = ["Actor", "App", "Client", "Message"]
 
 
 class Message(Delivery):

@@ -38,7 +38,7 @@ class Aio(TestCase, unittest.IsolatedAsyncioTestCase):
 
         for name in granary.aio.__all__:
             blocking, aio = methods(getattr(granary, name)), methods(getattr(granary.aio, name))
-            if name == "App":  # only the client constructs one
+            if name in ("Actor", "App"):  # only the client constructs one
                 del blocking["__init__"], aio["__init__"]
             self.assertEqual(aio, blocking)
 

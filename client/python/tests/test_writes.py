@@ -27,6 +27,7 @@ class Writes(TestCase):
             (lambda client: client.publish_messages("t", [granary.TopicMessage("x")]), {}),
             (lambda client: client.app("a").send("e", {}), accept),
             (lambda client: client.app("a").rank("e", {}), LIST),
+            (lambda client: client.app("a").actor("t", "k").call("m"), {"result": None}),
         ):
             lost, live = self.node(DROP), self.node(reply)
             client = self.client(lost, live)

@@ -1,9 +1,10 @@
 // Events, decisions, rankings and features of an app.
+import { Actor } from './actor.js';
 import { join, keyOrNew, split, write } from './batch.js';
 import { AlreadyExists, FailedPrecondition, GranaryError } from './errors.js';
 import { stringify, type Json, type JsonObject } from './json.js';
 import type { CallOptions, WriteOptions } from './options.js';
-import type { Transport } from './transport.js';
+import { joinPath, type Transport } from './transport.js';
 
 /** A read may return 64,000 values, and an entity has up to 256 features. */
 const maxKeys = 250;
@@ -174,6 +175,12 @@ export class App {
   constructor(transport: Transport, name: string) {
     this.name = name;
     this.#transport = transport;
+  }
+
+  /** Returns a handle for one actor of a type that the app declares, without calling the cluster. */
+  actor(name: string, key: Id): Actor {
+    if (key === '') throw new TypeError("an actor's key must not be empty");
+    return new Actor(this.#transport, this.#path('actors', name, keyText(key)));
   }
 
   /** Stores one event, and returns the decision on it. */
@@ -354,7 +361,7 @@ export class App {
   }
 
   #path(...parts: string[]): string {
-    return `/apps/${[this.name, ...parts].map((part) => encodeURIComponent(part).replaceAll('.', '%2E')).join('/')}`;
+    return `/apps${joinPath(this.name, ...parts)}`;
   }
 }
 

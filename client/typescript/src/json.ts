@@ -15,18 +15,20 @@ export function parseInteger(text: string): number | bigint {
   return Number.isSafeInteger(Number(text)) ? Number(text) : BigInt(text);
 }
 
-export function parse(text: string): Json {
+/** A number with more than `maxDigits` digits is read as a double. */
+export function parse(text: string, maxDigits = 20): Json {
   if (!/(?:^|[:,[])\s*-?\d{16}/.test(text)) return JSON.parse(text) as Json;
-  const quoted = text.replace(stringOrNumber, (token) => (/^-?\d{16,20}$/.test(token) ? `"${marker}${token}"` : token));
+  const large = new RegExp(`^-?\\d{16,${maxDigits}}$`);
+  const quoted = text.replace(stringOrNumber, (token) => (large.test(token) ? `"${marker}${token}"` : token));
   return JSON.parse(quoted, (_, value: unknown) =>
     typeof value === 'string' && value.startsWith(marker) ? parseInteger(value.slice(marker.length)) : value,
   ) as Json;
 }
 
 /** Returns undefined unless the text is a JSON object. */
-export function parseObject(text: string): object | undefined {
+export function parseObject(text: string, maxDigits?: number): object | undefined {
   try {
-    const value = parse(text);
+    const value = parse(text, maxDigits);
     return value && typeof value === 'object' && !Array.isArray(value) ? value : undefined;
   } catch {
     return undefined;

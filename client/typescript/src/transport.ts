@@ -20,6 +20,13 @@ export interface Request {
   idempotencyKey?: string;
   /** Reads a successful response that is not one JSON object. */
   parse?: (body: Buffer) => object;
+  /** The length of the longest integer in the response. The default is that of 64 bits. */
+  maxDigits?: number;
+}
+
+/** Puts a slash before each part, and escapes it so that it stays one segment. */
+export function joinPath(...parts: string[]): string {
+  return parts.map((part) => `/${encodeURIComponent(part).replaceAll('.', '%2E')}`).join('');
 }
 
 export type Send = <T>(request: Request) => Promise<T>;
@@ -49,9 +56,9 @@ export interface Call {
 
 /** Sends idempotent requests to one node until it fails, and then to the node whose failure is the oldest. */
 export class Transport {
+  readonly timeoutMs: number;
   readonly #nodes: Node[];
   readonly #token: () => string;
-  readonly #timeoutMs: number;
   readonly #maxAttempts: number;
   readonly #budget = new HedgeBudget();
   #answered = false;
@@ -66,14 +73,14 @@ export class Transport {
         'TLS_REQUIRED',
       );
     }
-    this.#timeoutMs = checkTimeout(timeoutMs);
+    this.timeoutMs = checkTimeout(timeoutMs);
     this.#maxAttempts = maxAttempts;
   }
 
   start({ timeoutMs, signal }: CallOptions): Call {
     const callDeadline = timeoutMs === undefined ? undefined : performance.now() + checkTimeout(timeoutMs);
     const retry: Call['retry'] = (attempt, { waitMs = 0, hedge = true } = {}) => {
-      const deadline = callDeadline ?? performance.now() + this.#timeoutMs + waitMs;
+      const deadline = callDeadline ?? performance.now() + this.timeoutMs + waitMs;
       // A silent node gets only a part of a long timeout. That part doubles, so a slow call still completes.
       const silenceMs = Math.min(Math.max(1000, (deadline - performance.now()) / 3), 10_000) + waitMs;
       const hedged = hedge && this.#nodes.length > 1;
@@ -183,7 +190,7 @@ export class Transport {
       const { status, retryAfter, body } = await node.request(request.path, request.body, headers, limits);
       this.#answered = true;
       if (status === 200 && request.parse) return request.parse(body) as T;
-      const result = parseObject(body.toString());
+      const result = parseObject(body.toString(), request.maxDigits);
       if (result && (status === 200 || (status === 409 && 'conflicts' in result))) return result as T;
       throw fromResponse(status, retryAfter, body.toString());
     };

@@ -18,6 +18,7 @@ test('a retry repeats the generated ids', async (t) => {
     [(client) => client.publishMessages('t', [{ data: 'x' }]), {}],
     [(client) => client.app('a').send('e', {}), accept],
     [(client) => client.app('a').rank('e', {}), list],
+    [(client) => client.app('a').actor('t', 'k').call('m'), { result: null }],
   ]) {
     const nodes = [await startNode(t, drop), await startNode(t, reply)];
     const client = clientOf(...nodes);

@@ -27,3 +27,5 @@ decide:
       - {name: large, when: n > 9007199254740992, then: review}
       - {name: listed, when: "lists.sites['*'].rank > 0", points: 3}
       - {name: unknown, when: site in lists.sites, then: decline, shadow: true}
+actors:
+  counter: {file: counter.star, state: {n: 0}}

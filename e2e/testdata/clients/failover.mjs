@@ -8,6 +8,7 @@ const name = process.argv[2];
 const client = new Client({ timeoutMs: 120_000, maxAttempts: 1000 }); // an election can be slow on a loaded machine
 const [app, grain, topic] = [client.app('tally'), `probe/${name}`, name];
 const hits = [0, 1, 2, 3, 4].map((n) => ({ user: name + n, site: name, n }));
+const counter = app.actor('counter', name);
 const acknowledged = new Set();
 let rounds = 0;
 let at, decision;
@@ -26,6 +27,7 @@ for await (const message of client.consume(name)) {
   decision = await app.decide('hit', { user: name, site: name, n: large, at }, { waitAll: true });
   assert.deepEqual([decision.rule, decision.features['user.hits']], ['large', rounds]);
   await client.publishMessages(topic, [{ data: { round: ++rounds, n: large } }]);
+  assert.equal(await counter.call('add'), rounds);
   console.log(rounds);
 }
 
@@ -59,6 +61,16 @@ for await (const message of client.consume(`${name}_labels`)) {
 const charge = { transactionId: 't', merchant: 'm', amountCents: 5 };
 await client.publish({ grain: `account/${name}`, type: 'Charged', data: charge });
 assert.equal((await client.query(`account/${name}`, 'Profile')).count, '1');
+
+for (const key of ['a/../b//', '..', 'Zoë 100%?#']) assert.equal(await app.actor('counter', key).call('key'), key);
+const [before, huge] = [new Date(Date.now() + 1), 10n ** 30n]; // a Date drops microseconds
+await assert.rejects(counter.call('add', { n: -huge }), { reason: 'REJECTED', message: 'below zero' });
+await assert.rejects(counter.call('add', { n: 'text' }), { reason: 'SCRIPT_FAILED', message: /counter\.star:2/ });
+while (Date.now() <= before) await new Promise(setImmediate);
+const total = huge + BigInt(rounds);
+for (let i = 0; i < 2; i++) assert.equal(await counter.call('add', { n: huge }, { idempotencyKey: 'once' }), total);
+assert.equal(await counter.call('add_later', { seconds: 11 }), total + 1n); // longer than a node waits
+assert.deepEqual([await counter.state({ at: before }), await counter.state()], [{ n: rounds }, { n: total + 1n }]);
 
 for (const [credentials, reason] of [
   [{ tls: true }, 'TLS_HANDSHAKE_FAILED'],

@@ -11,6 +11,7 @@ LARGE = 2**53 + 1
 name = sys.argv[1]
 client = granary.Client(timeout=120, max_attempts=1000)  # an election can be slow on a loaded machine
 app, grain, topic = client.app("tally"), f"probe/{name}", name
+counter = app.actor("counter", name)
 rounds, acknowledged = 0, set()
 
 client.publish_messages(topic, [granary.TopicMessage({"round": 0, "n": LARGE})])
@@ -30,6 +31,7 @@ for message in client.consume(name):
     decision = app.decide("hit", {"user": name, "site": name, "n": LARGE, "at": now}, wait_all=True)
     assert (decision.rule, decision.features["user.hits"]) == ("large", rounds), decision
     rounds += 1
+    assert counter.call("add") == rounds
     client.publish_messages(topic, [granary.TopicMessage({"round": rounds, "n": LARGE})])
     print(rounds, flush=True)
 
@@ -60,6 +62,23 @@ for message in client.consume(f"{name}_labels"):
 assert decision.lookups and decision.shadow and decision.points, decision
 client.publish(granary.Event(f"account/{name}", "Charged", {"transactionId": "t", "merchant": "m", "amountCents": 5}))
 assert client.query(f"account/{name}", "Profile")["count"] == "1"
+
+for key in ("a/../b//", "..", "Zoë 100%?#"):
+    assert app.actor("counter", key).call("key") == key
+before = datetime.now(timezone.utc)
+for _ in range(2):
+    assert counter.call("add", {"n": 10**30}, idempotency_key="once") == 10**30 + rounds
+for n, code, reason, text in (
+    (-(10**31), "FAILED_PRECONDITION", "REJECTED", "below zero"),
+    ("text", "INTERNAL", "SCRIPT_FAILED", "counter.star:2"),
+):
+    try:
+        counter.call("add", {"n": n})
+        sys.exit(f"{n} was added")
+    except granary.GranaryError as error:
+        assert (error.code, error.reason) == (code, reason) and text in error.message, error
+assert counter.call("add_later", {"seconds": 11}) == 10**30 + rounds + 1  # longer than a node waits
+assert (counter.state(at=before), counter.state()) == ({"n": rounds}, {"n": 10**30 + rounds + 1})
 
 for credentials, reason in (
     ({"tls": True}, "TLS_HANDSHAKE_FAILED"),

@@ -22,10 +22,12 @@ async def main(name: str) -> None:
             decisions = await asyncio.gather(*(app.decide("hit", hit, wait_all=True) for hit in hits))
             assert [decision.features["user.hits"] for decision in decisions] == [rounds] * 5, decisions
             rounds += 1
+            assert await app.actor("counter", name).call("add") == rounds
             await client.publish_messages(name, [granary.TopicMessage({"round": rounds})])
             print(rounds, flush=True)
 
         assert (await app.features("site", name))["hits"] == 5 * rounds
+        assert await app.actor("counter", name).state() == {"n": rounds}
         assert len(await client.sql("SELECT zeroblob(1000) FROM generate_series(1, 5000)")) == 5000
         assert [row["key"] async for row in app.list_rows("sites")] == ["*"]
 

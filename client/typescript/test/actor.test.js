@@ -1,0 +1,33 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Client } from '../dist/index.js';
+import { clientOf, refusal, startNode } from './mock-node.js';
+
+const noResultYet = refusal('deadline_exceeded', 'DEADLINE_EXCEEDED');
+const actorOf = (client) => client.app('a').actor('t', 'k');
+
+test('a deferred result outlasts the attempts', async (t) => {
+  const node = await startNode(t, ...Array(8).fill(noResultYet), { result: 7 });
+  assert.equal(await actorOf(clientOf(node)).call('m'), 7);
+  assert.equal(new Set(node.calls.map((call) => call.headers['idempotency-key'])).size, 1);
+});
+
+test("the client's timeout ends the wait", async (t) => {
+  const { target } = await startNode(t, noResultYet);
+  const actor = actorOf(new Client({ targets: target, credentials: {}, timeoutMs: 200 }));
+  const expected = { name: 'DeadlineExceeded', idempotencyKey: 'mine' };
+  await assert.rejects(actor.call('m', {}, { idempotencyKey: 'mine' }), expected);
+});
+
+test('a rejection or failure is not retried', async (t) => {
+  for (const [code, reason] of Object.entries({ FAILED_PRECONDITION: 'REJECTED', INTERNAL: 'SCRIPT_FAILED' })) {
+    const node = await startNode(t, refusal(code, reason));
+    await assert.rejects(actorOf(clientOf(node)).call('m'), { code, reason });
+    assert.equal(node.calls.length, 1);
+  }
+});
+
+test('a key that would name another actor', async (t) => {
+  const app = clientOf(await startNode(t, {})).app('a');
+  for (const key of ['', undefined, 2 ** 60]) assert.throws(() => app.actor('t', key), TypeError);
+});
