@@ -34,3 +34,9 @@ func TestWebhooksPage(t *testing.T) {
 	wantMatches(t, newShell(t).run(shellBlocks(t, "docs/guides/webhooks.md")),
 		`"accepted":1.*\n.*"duplicates":1.*\n.*"ignored":1`, ` spent +900\n`)
 }
+
+func TestActorsPage(t *testing.T) {
+	t.Parallel()
+	wantMatches(t, newPageShell(t).run(shellBlocks(t, "docs/guides/actors.md")), `"ok": ?true`, `\nbob +150\n`,
+		`taxi`, `wallet\.star:7: key "fee" not in dict`, `the file of version 2`)
+}

@@ -17,7 +17,8 @@ func TestQuickStart(t *testing.T) {
 	t.Parallel()
 	out := newPageShell(t).run(shellBlocks(t, "README.md"))
 	if _, err := exec.LookPath("curl"); err == nil {
-		wantMatches(t, out, `(?s)("outcome":"approve".*){3}"outcome":"decline","rule":"card_testing".*"device.cards_1h":3`)
+		wantMatches(t, out, `(?s)("outcome":"approve".*){3}"outcome":"decline","rule":"card_testing".*"device.cards_1h":3`,
+			`\{"result":500\}`)
 	}
 }
 

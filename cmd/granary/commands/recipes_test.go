@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -18,6 +19,7 @@ const newKeyTest = "a new key"
 var (
 	headingOrBlock = regexp.MustCompile("(?ms)^#+ ([^\n]+)|^ *```([^\n]*)\n(.*?)^ *```$")
 	yamlHeredoc    = regexp.MustCompile(`(?ms)^cat (>>?) ?\S+\.ya?ml <<[^\n]+\n(.*?)^[A-Z]+$`)
+	scriptFence    = regexp.MustCompile(`^python (\w+\.star)$`)
 	yamlFence      = regexp.MustCompile(`^ya?ml\b`)
 	yamlDiffFence  = regexp.MustCompile(`^diff .*\.ya?ml$`)
 	// notAnApp matches the configuration files of nodes, connectors and Feast by their first key.
@@ -156,6 +158,7 @@ func runRecipes(t *testing.T, page string, fixtureFile []byte) error {
 	}
 	var failures []error
 	var file string
+	dir := saveScripts(t, page)
 	for _, r := range recipesOf(page) {
 		fixture := fixtures[r.name]
 		delete(fixtures, r.name)
@@ -165,7 +168,7 @@ func runRecipes(t *testing.T, page string, fixtureFile []byte) error {
 		}
 		file, err = r.apply(file)
 		if err == nil {
-			err = runRecipe(t, file, &fixture)
+			err = runRecipe(t, dir, file, &fixture)
 		}
 		if err != nil {
 			failures = append(failures, fmt.Errorf("%s: %w", r.name, err))
@@ -177,7 +180,23 @@ func runRecipes(t *testing.T, page string, fixtureFile []byte) error {
 	return errors.Join(failures...)
 }
 
-func runRecipe(t *testing.T, file string, fixture *yaml.Node) error {
+// saveScripts returns a directory with the scripts of a page's actors.
+func saveScripts(t *testing.T, page string) (dir string) {
+	dir = t.TempDir()
+	for _, match := range headingOrBlock.FindAllStringSubmatch(page, -1) {
+		name := scriptFence.FindStringSubmatch(match[2])
+		if name == nil {
+			continue
+		}
+		err := os.WriteFile(filepath.Join(dir, name[1]), []byte(match[3]), 0o600)
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	return dir
+}
+
+func runRecipe(t *testing.T, dir, file string, fixture *yaml.Node) error {
 	var document yaml.Node
 	err := yaml.Unmarshal([]byte(file), &document)
 	if err != nil {
@@ -195,8 +214,12 @@ func runRecipe(t *testing.T, file string, fixture *yaml.Node) error {
 	if valueIndex(app, "app") < 0 {
 		source = append(source, "app: recipe\nedition: 2\n"...)
 	}
-	s := &session{t: t, dir: "no-directory", target: "no-target"}
-	out := s.granary("app test -", string(source))
+	err = os.WriteFile(filepath.Join(dir, "app.yaml"), source, 0o600)
+	if err != nil {
+		return err
+	}
+	s := &session{t: t, dir: dir, target: "no-target"}
+	out := s.granary("app test DIR/app.yaml", "")
 	if !strings.Contains(out, " 0 failed\nexit 0") {
 		return fmt.Errorf("failures or warnings:\n%s\n%s", out, source)
 	}

@@ -5,3 +5,8 @@ Granary:
     the fourth card is declined:
       - {send: payment, with: {card: c$n, device: d}, repeat: 3, expect: {outcome: approve, failed: []}}
       - {send: payment, with: {card: c4, device: d}, expect: {rule: card_testing}}
+Granary (2):
+  tests:
+    a new key:
+      - {call: wallet.add, key: ada, with: {cents: -1}, expect: {refused: insufficient funds}}
+      - {call: wallet.add, key: ada, with: {cents: 500}, expect: {result: 500}}
