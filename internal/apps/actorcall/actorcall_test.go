@@ -258,6 +258,22 @@ func TestEndlessCallsAreStopped(t *testing.T) {
 	}
 }
 
+func TestChainOfHeavyTurnsIsStoppedButStillUndoesItsSteps(t *testing.T) {
+	n := start(t, `
+def spread(ctx):
+    for i in range(100):
+        ctx.call("a/%d" % i, "_work", then = "_done")
+def _work(ctx):
+    for _ in range(99):
+        "x" * 160000
+def _done(ctx, result, error):
+    ctx.state["failed" if error else "worked"] = ctx.state.get("failed" if error else "worked", 0) + 1
+`)
+	n.wantCall("k spread", "null")
+	n.want(n.get("k").Json, `{"failed":69,"log":[],"worked":31}`)
+	n.want(n.status().LastRunaway.GetReason(), "a.star:5: _work: the turns that descend from one call")
+}
+
 func TestStateLimitStillLetsTheStateShrink(t *testing.T) {
 	n := start(t, "def grow(ctx):\n  ctx.state['log'].append('x' * 250000)\ndef shrink(ctx):\n  ctx.state['log'].pop()\n")
 	for range actor.MaxStateBytes / 250000 {

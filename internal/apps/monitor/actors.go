@@ -7,7 +7,6 @@ import (
 
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/base/problem"
-	"github.com/granary-dev/granary/internal/kinds/app/actor"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -35,7 +34,7 @@ func (s *Service) runaways(ctx context.Context, name string, a *registry.App) (p
 func runawayProblem(name string, status *appv1.ActorStatus) problem.Problem {
 	last := status.LastRunaway
 	return problem.Problem{Condition: actorRunaway, Subject: name + "/" + status.Name,
-		Message: fmt.Sprintf("app %s: actors called each other without end, and were stopped after %d calls in %s of %q",
-			name, actor.MaxChainCalls, last.Method, status.Name+"/"+last.Key),
-		Remedy: "fix the script, then retry or discard the stopped calls; granary app show " + name + " has the line"}
+		Message: fmt.Sprintf("app %s: actors called each other without end, and were stopped in %s of %q", name,
+			last.Method, status.Name+"/"+last.Key),
+		Remedy: "fix the script, then retry or drop the stopped calls; granary app show " + name + " has the line"}
 }

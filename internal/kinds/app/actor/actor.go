@@ -31,8 +31,6 @@ const (
 	MaxStateBytes = 8 << 20
 	// MaxPending applies to the timers, to the requests and to the waiters.
 	MaxPending = 10_000
-	// MaxChainCalls is how many calls may descend from one client's call or one timer, on each node.
-	MaxChainCalls = 10_000
 	// MaxArgumentBytes is the JSON of a client's arguments.
 	MaxArgumentBytes = grains.MaxValueBytes
 	// RetryWindow is how long a client can get the first result of a call again.
@@ -51,7 +49,7 @@ type Config struct {
 
 // Kinds returns the kinds for one node, which share its counts of calls.
 func Kinds(cfg Config) []*grains.Definition {
-	n := &node{Config: cfg, chains: lru.New[uint64, int](maxChains)}
+	n := &node{Config: cfg, chains: chains{spent: lru.New[uint64, spending](maxChains)}}
 	actors := grains.Kind[*pb.Actor]{
 		Name: Kind, Version: 1, Doc: "A scripted actor of an app.", ExpectedStateBytes: MaxStateBytes,
 		Handlers: grains.Handlers[*pb.Actor]{

@@ -171,7 +171,7 @@ func forget(t *grains.Turn, s *pb.Actor, chain *pb.Chain) {
 }
 
 func erase(t *grains.Turn, s *pb.Actor, e *pb.Erase) error {
-	if e.IdleSince != 0 && e.IdleSince != t.Seq()-1 {
+	if e.IdleSince != 0 && t.Seq() > 1 && e.IdleSince != t.Seq()-1 {
 		return grains.Reject("the actor has been used since it was found idle")
 	}
 	abandonWaiters(t, s, nil)

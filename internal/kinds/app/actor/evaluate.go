@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -14,7 +13,6 @@ import (
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/base/excerpt"
-	"github.com/granary-dev/granary/internal/base/lru"
 	"github.com/granary-dev/granary/internal/base/spelling"
 	"github.com/granary-dev/granary/internal/kinds/app/document"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -24,22 +22,13 @@ import (
 	entityv1 "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-const (
-	// maxChains is how many chains a node counts. An endless one is always among the recent ones.
-	maxChains = 1 << 16
-	// outcomeMargin leaves room for the fields that an outcome gets after its check.
-	outcomeMargin = 1 << 10
-)
+// outcomeMargin leaves room for the fields that an outcome gets after its check.
+const outcomeMargin = 1 << 10
 
-var errRunaway = fmt.Errorf("more than %d calls descend from one call or timer; actors may be calling each other "+
-	"without end, and a timer would start a new count", MaxChainCalls)
-
-// node evaluates the turns of one node. Its counts are not replicated, which is safe because outcomes are journaled.
+// node evaluates the turns of one node.
 type node struct {
 	Config
-	mu sync.Mutex
-	// chains has the number of calls of each chain.
-	chains *lru.Cache[uint64, int]
+	chains chains
 }
 
 func (n *node) appOf(grainKey string) grains.Ref {
@@ -155,13 +144,29 @@ func (t *turn) run(app *entityv1.App, method, args string) (o *pb.Outcome) {
 	if err != nil {
 		return script.Failure(fmt.Sprintf("%s: the arguments of %s: %v", declared.File, method, err))
 	}
-	result := program.Run(&script.Turn{Host: t, Actor: name, Key: key, Now: t.reader.Now(), Method: method,
+	result := t.runWithinChain(program, &script.Turn{Host: t, Actor: name, Key: key, Now: t.reader.Now(), Method: method,
 		Args: arguments, State: t.state.State, Defaults: declared.Defaults, LastID: t.state.LastId})
 	err = checkLimits(t.state, result, t.reader.Now())
 	if err != nil {
 		return program.FailureOf(method, err)
 	}
 	return result.Outcome
+}
+
+// runWithinChain lets a chain that has used its steps go on with short turns, such as those that undo a step.
+func (t *turn) runWithinChain(program *script.Program, call *script.Turn) script.Result {
+	if t.node.chains.spend(t.chain, spending{}).steps > MaxChainSteps {
+		call.Withheld = script.MaxSteps - shortTurn
+	}
+	result := program.Run(call)
+	switch {
+	case call.Withheld > 0 && result.Steps > script.MaxSteps:
+		t.runaway = true
+		result = script.Result{Outcome: program.FailureOf(call.Method, errTooManySteps)}
+	case result.Steps > shortTurn:
+		t.node.chains.spend(t.chain, spending{steps: min(result.Steps, script.MaxSteps) - call.Withheld})
+	}
+	return result
 }
 
 func (t *turn) CheckActor(name string) error {
@@ -180,19 +185,10 @@ func CheckKey(app, actor, key string) error {
 	return grains.CheckKey(key)
 }
 
-// AdmitCall leaves out the first turn of a chain, so most calls take no lock.
 func (t *turn) AdmitCall() error {
-	if t.chain == nil {
-		return nil
-	}
-	n := t.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	calls := n.chains.Get(t.chain.Id) + 1
-	n.chains.Put(t.chain.Id, calls, 1)
-	if calls > MaxChainCalls {
+	if t.node.chains.spend(t.chain, spending{calls: 1}).calls > MaxChainCalls {
 		t.runaway = true
-		return errRunaway
+		return errTooManyCalls
 	}
 	return nil
 }

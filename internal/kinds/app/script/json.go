@@ -151,9 +151,9 @@ func (m *meter) memberName(key starlark.Value) (string, error) {
 	return string(name), m.charge(len(name) / stepBytes)
 }
 
-// textOf returns a value as JSON text.
+// textOf returns a value as JSON text. It leaves one level for the arguments of a then.
 func (m *meter) textOf(v starlark.Value) (string, error) {
-	n, err := m.nodeOf(v, 0)
+	n, err := m.nodeOf(v, 1)
 	if err != nil {
 		return "", err
 	}

@@ -22,6 +22,8 @@ type Turn struct {
 	Args, State, Defaults *pb.Node
 	// LastID is the highest id of a timer, request or waiter so far.
 	LastID int64
+	// Withheld is the part of [MaxSteps] that the turn may not use.
+	Withheld int
 }
 
 // Host is the app and the node that run a turn.
@@ -39,7 +41,8 @@ type Result struct {
 	*pb.Outcome
 	// Growth is the change of the state's [document.Size].
 	Growth int64
-	Steps  int
+	// Steps includes those that were withheld.
+	Steps int
 }
 
 // run is the execution of a turn, or of a script's top level.
@@ -89,6 +92,7 @@ func reject(_ *run, args starlark.Tuple, kwargs []starlark.Tuple) (starlark.Valu
 func (p *Program) Run(turn *Turn) Result {
 	r := newRun(turn)
 	r.program, r.outcome, r.draft.meter = p, &pb.Outcome{}, &r.meter
+	r.steps = turn.Withheld
 	defer r.draft.rollBack()
 	fn, err := p.method(turn.Method, turn.Args)
 	if err != nil {

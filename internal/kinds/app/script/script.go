@@ -37,6 +37,9 @@ var dialect = &syntax.FileOptions{Set: true, While: true}
 
 // Program is a compiled script. It is safe for concurrent use.
 type Program struct {
+	// Warnings are about what may not work as the author expects.
+	Warnings []*Error
+
 	file      string
 	functions map[string]*function
 	// literals has the strings of the script, some of which name functions.
@@ -72,15 +75,13 @@ func Compile(file, text string) (*Program, error) {
 	}
 	for _, name := range globals.Keys() {
 		fn, ok := globals[name].(*starlark.Function)
-		if !ok {
+		if !ok || !takesContext(fn) {
 			continue
 		}
-		if takesContext(fn) {
-			p.functions[name] = &function{fn, signatureOf(name, fn)}
-		}
-		if Public(name) && (!takesContext(fn) || !strings.HasPrefix(nameOfParameter(fn, 0), "ctx")) {
-			return nil, errorAt(fn.Position(), "clients can call %s, so its first parameter must be ctx; "+
-				"if it is a helper, name it _%s", name, name)
+		p.functions[name] = &function{fn, signatureOf(name, fn)}
+		if first := nameOfParameter(fn, 0); Public(name) && first != "ctx" {
+			p.Warnings = append(p.Warnings, errorAt(fn.Position(), "clients can call %s, which gets ctx as %s; "+
+				"if it is a helper, name it _%[1]s", name, first))
 		}
 	}
 	return p, nil

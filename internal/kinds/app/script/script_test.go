@@ -75,8 +75,6 @@ func TestCompileNamesTheLine(t *testing.T) {
 		"def f(ctx):\n  return 1 + missing\n":                              "a.star:2: undefined: missing",
 		"def f(ctx):\n  ctx.stat['a'] = 1\n":                               `a.star:2: unknown member of ctx "stat"`,
 		"\nload('b.star', 'g')\n":                                          "a.star:2: load is not supported",
-		"\ndef fee(cents):\n  return 1\n":                                  "a.star:2: clients can call fee",
-		"def f():\n  pass\n":                                               "a.star:1: clients can call f",
 		"\nX = [0] * 1000000000\n":                                         "a.star:2: the value would take more than 4 MiB",
 		"\nX = 1 // 0\n":                                                   "a.star:2: floored division by zero",
 		"X = 1" + strings.Repeat("+1", 50_000):                             "more than 500 levels",
@@ -89,6 +87,13 @@ func TestCompileNamesTheLine(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.60q: got %v, want %q", text, err, want)
 		}
+	}
+}
+
+func TestHelperThatClientsCanCallIsReported(t *testing.T) {
+	p := must(script.Compile("a.star", "def rate():\n  pass\ndef fee(cents):\n  pass\ndef _tax(cents):\n  pass\n"))
+	if len(p.Warnings) != 1 || !strings.HasPrefix(p.Warnings[0].Error(), "a.star:3: clients can call fee") {
+		t.Errorf("got %v", p.Warnings)
 	}
 }
 

@@ -97,6 +97,9 @@ func (p *parser) methods(a *appv1.ActorSpec, n *yaml.Node) {
 		p.fail(n, "%v", err)
 		return
 	}
+	for _, warning := range program.Warnings {
+		p.warn(n, "%v", warning)
+	}
 	a.Methods = slices.DeleteFunc(program.Signatures(), func(m *appv1.ActorMethod) bool { return !script.Public(m.Name) })
 }
 
