@@ -25,5 +25,5 @@ sed s/merchant/shop/ charge.json > typo.json
 exits 1 run template typo.json --rate 1000 --for 1h --fail-if 'errors>0'
 `+stop, 1)
 	wantOutput(t, newPageShell(t).run(script), cleanLedger, "phase 3", "read.p99", "rate differs: 200 in A, 400 in B",
-		"p50>1ns: failed", "requires a run with --reads", `unknown field "shop"`)
+		"p50>1ns: failed", "requires a run with --reads", `unknown field "shop"`, "× out of stock")
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -31,6 +32,11 @@ type phase struct {
 
 // String returns the text that was set.
 func (p *Profile) String() string { return p.text }
+
+// HasBatchSize reports whether a phase has a batch size of its own.
+func (p *Profile) HasBatchSize() bool {
+	return slices.ContainsFunc(p.phases, func(p phase) bool { return p.batch > 0 })
+}
 
 // Type names the value in help texts.
 func (p *Profile) Type() string { return "profile" }

@@ -60,7 +60,7 @@ events, approximate, wrong, seconds, findings, skipped).`,
 			} else if err := o.check(); err != nil {
 				return cli.Usage(cmd, "%w", err)
 			}
-			version, err := activeVersion(cmd.Context(), t, args[0])
+			version, err := activeVersion(cmd.Context(), t, loadApp, args[0])
 			if err != nil {
 				return err
 			}
@@ -129,8 +129,8 @@ func (o *appFlags) check() error {
 	return nil
 }
 
-func activeVersion(ctx context.Context, t *cli.Target, name string) (*appv1.AppVersion, error) {
-	conns, err := t.DialSeveral(ctx, loadApp, 1, (*cli.Target).DialCluster)
+func activeVersion(ctx context.Context, t *cli.Target, what, name string) (*appv1.AppVersion, error) {
+	conns, err := t.DialSeveral(ctx, what, 1, (*cli.Target).DialCluster)
 	if err != nil {
 		return nil, err
 	}
@@ -139,9 +139,9 @@ func activeVersion(ctx context.Context, t *cli.Target, name string) (*appv1.AppV
 	defer cancel()
 	res, err := appv1.NewAppServiceClient(conns[0]).GetApp(ctx, &appv1.GetAppRequest{App: name})
 	if err != nil {
-		return nil, conns[0].Failure(loadApp, err)
+		return nil, conns[0].Failure(what, err)
 	} else if res.GetApp().GetActive() == nil {
-		return nil, cli.Fail("granary app ls", "%s: the app %s is being deleted", loadApp, name)
+		return nil, cli.Fail("granary app ls", "%s: the app %s is being deleted", what, name)
 	}
 	return res.App.Active, nil
 }

@@ -23,7 +23,7 @@ func Command(a *cli.App) *cobra.Command {
 		Short:   "Run a workload against a cluster",
 		Example: "  granary load run transactions --for 10s",
 	}, loadTransactionsCommand(a), loadRatingsCommand(a), loadMeasurementsCommand(a), loadProbeCommand(a),
-		loadQueueCommand(a), loadTemplateCommand(a), loadAppCommand(a))
+		loadQueueCommand(a), loadTemplateCommand(a), loadAppCommand(a), loadActorsCommand(a))
 	return cli.Group(cmd, run, loadCompareCommand(a), loadBaselineCommand(a), loadBaselineServerCommand(a))
 }
 

@@ -21,9 +21,13 @@ func PrintResult(a *cli.App, report *loadreport.Result) error {
 		return a.PrintJSON(report)
 	}
 	r, figures := report.Load, loadFigures(report)
+	unit := "events"
+	if report.Calls != nil {
+		unit = "calls"
+	}
 	for i, p := range r.Phases {
 		figures = append(figures, cli.Figure{fmt.Sprintf("phase %d", i+1), fmt.Sprintf(
-			"%s events/s (target %s); %s p50, %s p99", cli.Count(uint64(p.Rate)), p.Target,
+			"%s %s/s (target %s); %s p50, %s p99", cli.Count(uint64(p.Rate)), unit, p.Target,
 			cli.Millis(p.Latency.P50), cli.Millis(p.Latency.P99))})
 	}
 	if report.Cluster != nil {
@@ -54,16 +58,9 @@ func PrintResult(a *cli.App, report *loadreport.Result) error {
 // loadFigures are the totals of a run.
 func loadFigures(report *loadreport.Result) []cli.Figure {
 	r := report.Load
-	figures := []cli.Figure{
-		{"sent", cli.Count(r.Sent)},
-		{"acknowledged", cli.Count(r.Acknowledged)},
-		{"refused", cli.Count(r.Refused) + cli.Listed(r.Refusals)},
-		{"unknown", cli.Count(r.Unknown)},
-		{"rate", fmt.Sprintf("%s events/s over %.1f s", cli.Count(uint64(r.Rate)), r.Seconds)},
-		{"latency", latencyText(r.Latency)},
-	}
-	if r.FirstRefusal != "" {
-		figures = append(figures, cli.Figure{"first refusal", cli.Plain(r.FirstRefusal)})
+	figures := eventFigures(r)
+	if report.Calls != nil {
+		figures = callFigures(r, report.Calls)
 	}
 	if r.Late > 0 {
 		figures = append(figures, cli.Figure{"late", cli.Millis(r.Late) + " max behind schedule"})
@@ -89,6 +86,21 @@ func loadFigures(report *loadreport.Result) []cli.Figure {
 			fmt.Sprintf("%s, %s answered%s; %s p50, %s p90, %s p99, %s max", cli.Count(x.Asked), cli.Count(x.Answered),
 				degraded+cli.Listed(x.Failed), cli.Millis(x.Latency.P50), cli.Millis(x.Latency.P90),
 				cli.Millis(x.Latency.P99), cli.Millis(x.Latency.Max))})
+	}
+	return figures
+}
+
+func eventFigures(r *driver.Report) []cli.Figure {
+	figures := []cli.Figure{
+		{"sent", cli.Count(r.Sent)},
+		{"acknowledged", cli.Count(r.Acknowledged)},
+		{"refused", cli.Count(r.Refused) + cli.Listed(r.Refusals)},
+		{"unknown", cli.Count(r.Unknown)},
+		{"rate", fmt.Sprintf("%s events/s over %.1f s", cli.Count(uint64(r.Rate)), r.Seconds)},
+		{"latency", latencyText(r.Latency)},
+	}
+	if r.FirstRefusal != "" {
+		figures = append(figures, cli.Figure{"first refusal", cli.Plain(r.FirstRefusal)})
 	}
 	return figures
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/appload"
 	"github.com/granary-dev/granary/internal/cli"
+	"github.com/granary-dev/granary/internal/cli/loadcalls"
 	"github.com/granary-dev/granary/internal/cli/loadreport"
 	"github.com/granary-dev/granary/loadtest/driver"
 	"github.com/granary-dev/granary/loadtest/ledger"
@@ -34,6 +35,10 @@ type proof[T any] struct {
 	recount func(context.Context, grpc.ClientConnInterface, *driver.Report) (*measurements.Recount, error)
 	// features is the ledger of an app. May be nil.
 	features func(context.Context, grpc.ClientConnInterface) (*appload.Report, error)
+	// calls returns the outcomes of calls to actors. May be nil.
+	calls func() *loadcalls.Report
+	// connections is their number, if it exceeds that of the streams.
+	connections int
 	// asks beside the load, if their rate is above 0.
 	asks driver.AskOptions
 	// stopIfRefused ends the run early when the cluster refuses all of the first events.
@@ -42,7 +47,7 @@ type proof[T any] struct {
 
 // prove runs a load and its ledger, and tells the result.
 func prove[T any](ctx context.Context, a *cli.App, t *cli.Target, s loadShape, p proof[T]) error {
-	conns, err := t.DialSeveral(ctx, p.what, max(s.driver.Streams, 1), (*cli.Target).DialCluster)
+	conns, err := t.DialSeveral(ctx, p.what, max(s.driver.Streams, p.connections, 1), (*cli.Target).DialCluster)
 	if err != nil {
 		return err
 	}
@@ -69,6 +74,9 @@ func prove[T any](ctx context.Context, a *cli.App, t *cli.Target, s loadShape, p
 	}
 	if report.Load == nil {
 		return conns[0].Failure(p.what, err)
+	}
+	if p.calls != nil {
+		report.Calls = p.calls()
 	}
 	// The ledger is drawn up even if the load was interrupted or given up: then it is most wanted.
 	late := context.WithoutCancel(ctx)
@@ -199,6 +207,9 @@ func Verdict(what, kinds string, report *loadreport.Result) error {
 		return cli.Fail("pass --ledger off to run without verification", "%s: no feature could be verified", what)
 	case r.Sent > 0 && r.Acknowledged == 0 && what == loadApp:
 		return cli.Fail("granary status", "%s: no event was acknowledged: %s", what, cmp.Or(r.FirstRefusal, "no answer"))
+	case r.Sent > 0 && r.Acknowledged == 0 && report.Calls != nil:
+		return cli.Fail("granary app show APP", "%s: every call ended in an error: %s", what,
+			cmp.Or(r.FirstRefusal, "no result"))
 	case report.Recount != nil && report.Recount.Wrong(r.Acknowledged, r.Unknown) != "":
 		return cli.Fail("stop the node, keep its data directory, and run: granary verify --data-dir DIR", "%s: %s", what,
 			report.Recount.Wrong(r.Acknowledged, r.Unknown))

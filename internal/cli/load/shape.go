@@ -34,10 +34,16 @@ type loadShape struct {
 }
 
 func (s *loadShape) addTo(cmd *cobra.Command) {
+	s.addUnbatched(cmd)
 	f := cmd.Flags()
-	f.Var(&s.rate, "rate", "event `rate` per second, or max")
 	f.IntVar(&s.driver.Streams, "streams", 4, "`number` of producer streams")
 	f.IntVar(&s.driver.Batch, "batch", 100, "`number` of events per batch, 1 to 1000")
+}
+
+// addUnbatched adds the flags that also apply to a load without streams and batches.
+func (s *loadShape) addUnbatched(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.Var(&s.rate, "rate", "event `rate` per second, or max")
 	f.Var(&s.driver.Profile, "profile",
 		"vary the `rate` during --for: ramp:FROM,TO, step:RATE,RATE,... or spike:BASE,PEAK")
 	f.Float64Var(&s.driver.Reads, "reads", 0,
@@ -74,6 +80,9 @@ func (s *loadShape) check(cmd *cobra.Command) error {
 			if rate := s.settings[prefix+"s"]; rate == "" || rate == "0" {
 				return cli.Usage(cmd, "--fail-if %q requires a run with --%ss", text, prefix)
 			}
+		}
+		if t.Metric == "rejections" && cmd.Flags().Lookup("call") == nil {
+			return cli.Usage(cmd, "--fail-if %q applies only to granary %s", text, loadActors)
 		}
 		s.thresholds = append(s.thresholds, t)
 	}

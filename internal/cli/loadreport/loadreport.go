@@ -14,6 +14,7 @@ import (
 	"golang.org/x/text/message"
 
 	"github.com/granary-dev/granary/internal/appload"
+	"github.com/granary-dev/granary/internal/cli/loadcalls"
 	"github.com/granary-dev/granary/loadtest/driver"
 	"github.com/granary-dev/granary/loadtest/ledger"
 	"github.com/granary-dev/granary/loadtest/measurements"
@@ -29,6 +30,8 @@ type Result struct {
 	Recount *measurements.Recount `json:"recount,omitempty"`
 	// Features is the ledger of an app.
 	Features *appload.Report `json:"features,omitempty"`
+	// Calls has the outcomes of calls to actors.
+	Calls *loadcalls.Report `json:"calls,omitempty"`
 	// Settings holds the workload's name and the flags that shape the load.
 	Settings map[string]string `json:"settings,omitempty"`
 	Cluster  *Cluster          `json:"cluster,omitempty"`

@@ -44,11 +44,18 @@ func (r *Result) metrics() []metric {
 	for _, n := range reads.Failed {
 		failed, operations = failed+n, operations+n
 	}
+	var rejected float64
+	if r.Calls != nil {
+		rejected = float64(r.Calls.Rejected)
+	}
+	called := r.Calls != nil && r.Load.Sent > 0
 	all := []metric{{"throughput", perSecond, r.Load.Rate, true}}
 	all = append(all, latencyMetrics("", r.Load.Latency)...)
 	all = append(all,
 		metric{"errors", total, float64(failed), operations > 0},
 		metric{"errors", percent, 100 * float64(failed) / float64(max(operations, 1)), operations > 0},
+		metric{"rejections", total, rejected, called},
+		metric{"rejections", percent, 100 * rejected / float64(max(r.Load.Sent, 1)), called},
 		metric{"read.throughput", perSecond, reads.Rate, r.Load.Reads != nil})
 	all = append(all, latencyMetrics("read.", reads.Latency)...)
 	return append(all, latencyMetrics("ask.", asks.Latency)...)

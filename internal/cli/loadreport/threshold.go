@@ -47,7 +47,7 @@ func ParseThreshold(text string) (Threshold, error) {
 	metrics := (&Result{Load: &driver.Report{}}).metrics()
 	t.index = slices.IndexFunc(metrics, func(m metric) bool { return m.name == t.Metric })
 	if t.index < 0 {
-		return t, fmt.Errorf("unknown metric %q; want throughput, read.throughput, errors, "+
+		return t, fmt.Errorf("unknown metric %q; want throughput, read.throughput, errors, rejections, "+
 			"or p50, p90, p99, p99.9, max or mean with an optional read. or ask. prefix", parts[1])
 	}
 	var suffix string
@@ -69,7 +69,7 @@ func ParseThreshold(text string) (Threshold, error) {
 		}
 	default:
 		if err != nil || suffix != "" && (suffix != "%" || t.limit > 100) || suffix == "" && strings.Contains(parts[3], ".") {
-			return t, errors.New("errors needs a count or a percentage, such as 0 or 0.1%")
+			return t, fmt.Errorf("%s needs a count or a percentage, such as 0 or 0.1%%", t.Metric)
 		}
 		if suffix == "%" {
 			t.index++ // the percentage follows the count

@@ -9,8 +9,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"strconv"
-	"strings"
-	"text/template"
 
 	"github.com/granary-dev/granary/client/cloudevents"
 	"github.com/granary-dev/granary/loadtest/driver"
@@ -19,10 +17,6 @@ import (
 )
 
 const (
-	// trialEvents is the number of events that New renders to find mistakes before a run.
-	trialEvents = 1000
-	// trialBytes ends the trial of a template with large events early.
-	trialBytes = 16 << 20
 	// maxGrains bounds the grain names kept for the ledger. Later grains get events, but are not verified.
 	maxGrains = 1_000_000
 	// untracked marks the number of such a grain.
@@ -38,32 +32,24 @@ type Event struct {
 
 // Feed is an endless source of events. It is not safe for concurrent use.
 type Feed struct {
-	template *template.Template
-	values   generators
+	text *Template
 	// opening replaces the first brace. It adds the attributes that a CloudEvent requires and the template omits.
-	opening  string
-	rendered limitedBuffer
-	numbers  map[string]uint32
-	grains   []string
+	opening string
+	numbers map[string]uint32
+	grains  []string
 }
 
 // New parses a template and renders trial events. The name appears in errors; run is the value of the function run.
 func New(name, text, run string, seed uint64) (*Feed, error) {
-	f := &Feed{values: newGenerators(run, seed), numbers: map[string]uint32{}}
-	var err error
-	if f.template, err = template.New(name).Option("missingkey=error").Funcs(f.values.funcs()).Parse(text); err != nil {
-		if strings.HasSuffix(err.Error(), "not defined") {
-			err = fmt.Errorf("%w; the generators are %s", err, f.values.names())
-		}
+	t, err := Parse(name, text, run, seed)
+	if err != nil {
 		return nil, err
 	}
-	for size := 0; f.values.seq < trialEvents && size < trialBytes; size += len(f.rendered) {
-		if _, err := f.render(); err != nil {
-			return nil, err
-		}
-	}
-	f.values = newGenerators(run, seed)
-	return f, nil
+	f := &Feed{text: t, numbers: map[string]uint32{}}
+	return f, t.Try(func() error {
+		_, err := f.render()
+		return err
+	})
 }
 
 // Workload returns the feed as a workload. Events get the run's source, and their position as the id.
@@ -98,7 +84,7 @@ func (f *Feed) Next() (Event, error) {
 	default:
 		owner = untracked | crc32.ChecksumIEEE([]byte(event.GetGrain()))
 	}
-	return Event{event, f.values.seq, owner}, nil
+	return Event{event, f.text.values.seq, owner}, nil
 }
 
 // Grain returns the name of a numbered grain, or "" if the name was not kept.
@@ -110,32 +96,31 @@ func (f *Feed) Grain(number uint32) string {
 }
 
 func (f *Feed) render() (*granaryv1.Event, error) {
-	f.values.seq++
-	f.rendered = f.rendered[:0]
-	if err := f.template.Execute(&f.rendered, map[string]any{}); err != nil {
+	rendered, err := f.text.Render()
+	if err != nil {
 		return nil, err
 	}
 	decode := func() (*granaryv1.Event, error) {
-		return cloudevents.Decode(bytes.Replace(f.rendered, []byte("{"), []byte(f.opening), 1))
+		return cloudevents.Decode(bytes.Replace(rendered, []byte("{"), []byte(f.opening), 1))
 	}
 	event, err := decode()
 	if err != nil {
 		// This is the first event, one with other attributes than the last, or a mistake.
-		if err = f.chooseOpening(); err == nil {
+		if err = f.chooseOpening(rendered); err == nil {
 			event, err = decode()
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: event %d: %w", f.template.Name(), f.values.seq, err)
+		return nil, fmt.Errorf("%s: event %d: %w", f.text.template.Name(), f.text.values.seq, err)
 	}
 	return event, nil
 }
 
-func (f *Feed) chooseOpening() error {
+func (f *Feed) chooseOpening(rendered []byte) error {
 	var attributes map[string]json.RawMessage
-	err := json.Unmarshal(f.rendered, &attributes)
+	err := json.Unmarshal(rendered, &attributes)
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		before := f.rendered[:syntax.Offset]
+		before := rendered[:syntax.Offset]
 		line := bytes.TrimSpace(before[bytes.LastIndexByte(before, '\n')+1:])
 		return fmt.Errorf("invalid JSON in line %d of the output, at `%s`: %w",
 			1+bytes.Count(before, []byte("\n")), bytes.ToValidUTF8(line[max(0, len(line)-60):], nil), err)
@@ -150,15 +135,4 @@ func (f *Feed) chooseOpening() error {
 		}
 	}
 	return nil
-}
-
-// limitedBuffer stops a template that renders more than an event can hold.
-type limitedBuffer []byte
-
-func (b *limitedBuffer) Write(p []byte) (int, error) {
-	if len(*b)+len(p) > cloudevents.MaxLine {
-		return 0, fmt.Errorf("the template renders more than %d bytes per event", cloudevents.MaxLine)
-	}
-	*b = append(*b, p...)
-	return len(p), nil
 }
