@@ -8,7 +8,7 @@ export CGO_ENABLED := 0
 # the debug information saves about a sixth of the compile time. Releases and benchmarks use the caller's flags.
 caller_goflags := $(shell go env GOFLAGS)
 export GOFLAGS := $(caller_goflags) -pgo=off -gcflags=all=-dwarf=false -ldflags=-s
-build dist bench profile: export GOFLAGS := $(caller_goflags)
+build dist bench profile build/walletnode: export GOFLAGS := $(caller_goflags)
 
 # Compilers, linkers and tests have small heaps, and would spend much of their time on GC.
 quick-build install tools test test-core test-long race race-long compat-api build/e2e.test build/dist: export GOGC ?= 400
@@ -144,7 +144,7 @@ test-console: console/node_modules $(if $(GRANARY_BINARY),,quick-build) ## Test 
 smoke-console: console_specs := analyst.spec.ts screens.spec.ts security.spec.ts
 smoke-console: test-console ## Run only the tests that visit each screen, and those of security (needs the same)
 
-console/node_modules client/typescript/node_modules e2e/testdata/senders/node_modules: %/node_modules: %/package-lock.json
+console/node_modules client/typescript/node_modules e2e/testdata/senders/node_modules loadtest/peers/restate/node_modules: %/node_modules: %/package-lock.json
 	cd $* && npm ci --ignore-scripts --no-audit --no-fund --loglevel error
 	@touch $@
 
@@ -294,12 +294,25 @@ build/peers: build/modules.work
 bench-peers: build build/peers ## Compare with Redis, PostgreSQL and the bare pipeline (needs both and Linux; ARGS=-help)
 	build/peers $(ARGS)
 
+# `$(offline) COMMAND` has only loopback, which keeps Restate from checking for updates.
+offline := unshare --net --map-root-user sh -c 'ip link set lo up && exec "$$@"' offline
+
+# A release build with a wallet in Go.
+.PHONY: build/walletnode
+build/walletnode:
+	go build -pgo=cmd/granary/default.pgo -o $@ ./loadtest/walletnode
+
+.PHONY: bench-actors
+bench-actors: build/walletnode build/peers loadtest/peers/restate/node_modules ## Compare scripted actors with Go and Restate (needs npm, ip and Linux; ARGS=-help)
+	$(offline) build/peers -granary build/walletnode -workloads actors-cpu,actors-state,actors-http \
+	  -warm-up 5s -for 30s -rounds 2 $(ARGS)
+
 .PHONY: test-peers
-test-peers: quick-build build/modules.work ## Test the benchmark's harness, also against the real servers (needs the same)
+test-peers: quick-build build/modules.work ## Test the benchmark's harness, also against the real servers (needs Redis, PostgreSQL and Linux)
 	$(workspace) $(go_test) ./loadtest/peers -args -granary $(CURDIR)/bin/granary
 
 .PHONY: smoke-peers
-smoke-peers: quick-build build/peers ## Run some of the benchmark's workloads briefly (needs the same)
+smoke-peers: quick-build build/peers loadtest/peers/restate/node_modules ## Run some of the benchmark's workloads briefly (needs the same, npm and ip)
 	build/peers -workloads streams,callers,authorize -rounds 1 \
 	  -for 100ms -warm-up 0s -keys 500 -out build/smoke-peers
 	build/peers -rounds 1 -for 100ms -keys 500 -events 4000 -out build/smoke-peers \
@@ -311,6 +324,9 @@ smoke-peers: quick-build build/peers ## Run some of the benchmark's workloads br
 	build/peers -workloads small-million -cards 1000 -rounds 1 -for 100ms -warm-up 0s -out build/smoke-peers
 	build/peers -workloads cluster-callers -shards 4 -history 0 -rounds 1 -for 100ms -warm-up 0s -out build/smoke-peers
 	build/peers -workloads small-background -cards 1000 -for 300ms -out build/smoke-peers
+	go build -o build/smoke-peers/walletnode ./loadtest/walletnode
+	$(offline) build/peers -granary build/smoke-peers/walletnode -workloads actors-cpu,actors-state,actors-http \
+	  -keys 500 -rounds 1 -for 100ms -warm-up 0s -out build/smoke-peers
 
 .PHONY: scale
 scale: build ## Scale from three nodes to five and back, then restart each, under load, COUNT (5) rounds

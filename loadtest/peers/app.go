@@ -143,11 +143,11 @@ func startApp(ctx context.Context, s *granaryServer) (server, error) {
 func (s *appCluster) connect(ctx context.Context, lane int) (sender, error) {
 	service := appv1.NewAppServiceClient(s.conns[lane%len(s.conns)])
 	stream := &appstream.Client{Service: service, RetryFor: stallTimeout, OnBreak: func() { s.refusals.Add(1) }}
-	caller := s.newHTTPCaller(lane)
+	caller := &httpCaller{address: s.addresses[lane%len(s.addresses)]}
 	send := func(b batch) error {
 		payments := &appv1.SendEventsRequest{App: s.app, Event: "payment", Events: b.payments}
 		if len(b.payments) == 1 && s.v.overHTTP {
-			return rpcretry.Call(ctx, stallTimeout, func() error { return caller.post(ctx, b.payments[0]) })
+			return rpcretry.Call(ctx, stallTimeout, func() error { return s.postPayment(ctx, caller, b.payments[0]) })
 		}
 		if len(b.payments) == 1 {
 			return rpcretry.Call(ctx, stallTimeout, func() error {

@@ -60,6 +60,9 @@ func (c *cluster) startNode(n int) error {
 	if v.profile != "" || v.small {
 		args = append(args, "--profiles")
 	}
+	if v.wallets.enabled {
+		args = append(args, "--seal-size", walletSealSize)
+	}
 	if v.shards > 0 {
 		args = append(args, fmt.Sprint("--shards=", v.shards))
 	}
@@ -154,10 +157,11 @@ func (m metrics) sum(name string) (sum float64) {
 	return sum
 }
 
-// The metrics that every release has, and sealing debt, which older ones lack.
+// The metrics that every release has, and those of sealing, which older ones lack.
 const (
 	mallocsMetric    = "go_memstats_mallocs_total"
 	allocBytesMetric = "go_memstats_alloc_bytes_total"
+	sealedMetric     = "granary_archive_written_segments_total"
 	debtMetric       = "granary_sealing_debt_segments"
 )
 

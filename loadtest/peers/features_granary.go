@@ -39,8 +39,12 @@ func (s *granaryServer) applyFirst(ctx context.Context, source string) error {
 
 // apply returns once an app file is served, which includes its backfill.
 func (s *granaryServer) apply(ctx context.Context, source string) error {
+	return s.applyRequest(ctx, &appv1.ApplyAppRequest{Source: source})
+}
+
+func (s *granaryServer) applyRequest(ctx context.Context, request *appv1.ApplyAppRequest) error {
 	service := appv1.NewAppServiceClient(s.conns[0])
-	applied, err := service.ApplyApp(ctx, &appv1.ApplyAppRequest{Source: source})
+	applied, err := service.ApplyApp(ctx, request)
 	if err == nil {
 		err = awaitActive(ctx, service, applied, 20*time.Millisecond)
 	}

@@ -57,6 +57,9 @@ func startGranary(ctx context.Context, h *host, v variant) (server, error) {
 	if v.small {
 		return startSmallGranary(ctx, s)
 	}
+	if v.wallets.enabled {
+		return startGranaryWallets(ctx, s)
+	}
 	if v.app {
 		return startApp(ctx, s)
 	}

@@ -67,7 +67,8 @@ func (h *host) command(ctx context.Context, program string, args ...string) *exe
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Dir, cmd.Stderr = h.dir, h.log
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(variable string) bool {
-		return strings.HasPrefix(variable, "GRANARY_") || strings.HasPrefix(variable, "PG")
+		return strings.HasPrefix(variable, "GRANARY_") || strings.HasPrefix(variable, "PG") ||
+			strings.HasPrefix(variable, "RESTATE_")
 	})
 	cmd.Env = append(cmd.Env, h.environ...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: h.user, Setpgid: true}
@@ -186,8 +187,11 @@ func freePorts(n int) ([]string, error) {
 
 func loopback(port string) string { return "127.0.0.1:" + port }
 
-// findProgram returns the server program of Redis or PostgreSQL. Debian keeps the latter's off the PATH.
+// findProgram returns the server program of a peer. Debian keeps PostgreSQL's off the PATH.
 func findProgram(system string) (string, error) {
+	if system == "restate" {
+		return findRestate()
+	}
 	name, pkg := "redis-server", "redis-server"
 	if system == "postgres" {
 		name, pkg = "postgres", "postgresql"
@@ -206,7 +210,7 @@ func findProgram(system string) (string, error) {
 func checkPrograms(plan []workload) error {
 	for _, w := range plan {
 		for _, v := range w.variants {
-			if system := v.system(); system == "redis" || system == "postgres" {
+			if system := v.system(); system != "granary" && system != "bare" {
 				if _, err := findProgram(system); err != nil {
 					return err
 				}

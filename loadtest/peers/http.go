@@ -13,37 +13,37 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// httpCaller sends payments over one connection. Like PostgreSQL's driver, it runs on the caller's goroutine:
+// httpCaller posts JSON over one connection. Like PostgreSQL's driver, it runs on the caller's goroutine:
 // http.Client would add two more, whose CPU time the servers would lack.
 type httpCaller struct {
-	*appCluster
 	address string
-	conn    net.Conn // nil until the first payment
+	conn    net.Conn // nil until the first request
 	reader  *bufio.Reader
 }
 
-func (s *appCluster) newHTTPCaller(lane int) *httpCaller {
-	return &httpCaller{appCluster: s, address: s.addresses[lane%len(s.addresses)]}
-}
-
-// post returns a gRPC status if the payment should be repeated. The connection ends with the first ctx.
-func (c *httpCaller) post(ctx context.Context, payment string) error {
+// post returns the response's body, or a gRPC status if the request should be repeated. The id is an idempotency key,
+// or empty. The connection ends with the first ctx.
+func (c *httpCaller) post(ctx context.Context, path, id, json string) ([]byte, error) {
 	if c.conn == nil {
 		conn, err := new(net.Dialer).DialContext(ctx, "tcp", c.address)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		context.AfterFunc(ctx, func() { _ = conn.Close() })
 		c.conn, c.reader = conn, bufio.NewReader(conn)
 	}
-	_, err := fmt.Fprintf(c.conn, "POST /apps/%s/events/payment HTTP/1.1\r\nHost: %s\r\n"+
-		"Content-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", c.app, c.address, len(payment), payment)
+	idHeader := ""
+	if id != "" {
+		idHeader = "Idempotency-Key: " + id + "\r\n"
+	}
+	_, err := fmt.Fprintf(c.conn, "POST %s HTTP/1.1\r\nHost: %s\r\n%s"+
+		"Content-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", path, c.address, idHeader, len(json), json)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	response, err := http.ReadResponse(c.reader, nil)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer response.Body.Close()
 	body, err := io.ReadAll(response.Body)
@@ -51,11 +51,22 @@ func (c *httpCaller) post(ctx context.Context, payment string) error {
 		c.conn = nil
 	}
 	switch code := response.StatusCode; {
-	case err != nil, code == http.StatusOK && bytes.Contains(body, []byte(`"outcome"`)):
-		return err
+	case err != nil, code == http.StatusOK, code == http.StatusCreated:
+		return body, err
 	case code == http.StatusTooManyRequests, code == http.StatusServiceUnavailable:
-		c.refusals.Add(1)
-		return status.Error(codes.Unavailable, string(body))
+		return nil, status.Error(codes.Unavailable, string(body))
 	}
-	return fmt.Errorf("no decision: %s: %s", response.Status, body)
+	return nil, fmt.Errorf("POST %s: %s: %s", path, response.Status, body)
+}
+
+// postPayment fails unless the response has a decision.
+func (s *appCluster) postPayment(ctx context.Context, caller *httpCaller, payment string) error {
+	body, err := caller.post(ctx, "/apps/"+s.app+"/events/payment", "", payment)
+	if status.Code(err) == codes.Unavailable {
+		s.refusals.Add(1)
+	}
+	if err == nil && !bytes.Contains(body, []byte(`"outcome"`)) {
+		return fmt.Errorf("no decision: %s", body)
+	}
+	return err
 }

@@ -1,5 +1,5 @@
-// Command peers benchmarks Granary against Redis, PostgreSQL and the bare pipeline of loadtest/baseline. Every run
-// starts its own servers on loopback, sends seeded events and ends with a recount. It needs Linux. Run it with
+// Command peers benchmarks Granary against Redis, PostgreSQL, Restate and the bare pipeline of loadtest/baseline. Every
+// run starts its own servers on loopback, sends seeded events and ends with a recount. It needs Linux. Run it with
 // `make bench-peers`; loadtest/README.md describes the method.
 package main
 

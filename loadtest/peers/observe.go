@@ -65,6 +65,8 @@ func (c sample) since(first sample) result {
 	if c.metrics != nil {
 		perEvent := func(name string) float64 { return (c.metrics.sum(name) - first.metrics.sum(name)) / events }
 		r[allocs], r[allocBytes] = perEvent(mallocsMetric), perEvent(allocBytesMetric)
+		r[snapshots] = 1000 * perEvent("granary_snapshots_total")
+		r[sealed] = c.metrics.sum(sealedMetric) - first.metrics.sum(sealedMetric)
 		if frames := perEvent("granary_peer_frames_total"); frames > 0 { // the sender and the receiver both count
 			r[peerFrames], r[peerMessages] = frames/2, perEvent("granary_peer_messages_total")/2
 		}

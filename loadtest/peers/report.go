@@ -27,6 +27,8 @@ const (
 	sustainedCPU figure = "server_us_sustained_to_burst"
 	backlog      figure = "backlog_events"
 	sealingDebt  figure = "sealing_debt"
+	sealed       figure = "sealed_segments"
+	snapshots    figure = "snapshots_per_1000_events"
 	askP50       figure = "authorize_p50_ms"
 	askP99       figure = "authorize_p99_ms"
 	refused      figure = "refused_calls"
@@ -94,13 +96,14 @@ func (f figure) unit() string {
 		lateWritten: "late B written/event", writtenBytes: "B written/event", allocBytes: "B allocated/event",
 		medianP99: "ms p99 of the median interval", worstP99: "ms p99 of the worst interval",
 		worstToMedian: "× median interval's p99", slowdown: "× quiet p99", workSeconds: "s of work", cutOff: "cut off",
+		sealed: "segments sealed", snapshots: "snapshots/1,000 events",
 		peerFrames: "frames/event", peerMessages: "peer messages/event",
 		capacity: "decisions/s of capacity", goodput: "× capacity during overload", recoverySeconds: "s to recover",
 	}[f]
 }
 
 func (f figure) higherIsBetter() bool {
-	return slices.Contains([]figure{rate, callerRate, readRate, busyRate, capacity, goodput}, f)
+	return slices.Contains([]figure{rate, callerRate, readRate, busyRate, capacity, goodput, sealed}, f)
 }
 
 // result holds the figures of one run. Those that do not apply are absent.

@@ -46,9 +46,10 @@ type variant struct {
 	// figures are reported, and compared by the goals. The default is that of the workload.
 	figures  []figure
 	features featureLoad // zero in the other workloads
+	wallets  walletLoad
 
 	nodes    int  // or stores of the bare pipeline, or a PostgreSQL primary and its standbys
-	overHTTP bool // single payments are sent as JSON over HTTP/1.1
+	overHTTP bool // single payments or deposits are sent as JSON over HTTP/1.1
 	combined bool // concurrent calls are combined by the client
 	indexed  bool // PostgreSQL indexes its events by key
 	dir      string
@@ -95,6 +96,7 @@ func (v variant) label() string {
 func (v variant) start(ctx context.Context, h *host) (server, error) {
 	return map[string]func(context.Context, *host, variant) (server, error){
 		"granary": startGranary, "bare": startBare, "redis": startRedis, "postgres": startPostgres,
+		"restate": startRestate,
 	}[v.system()](ctx, h, v)
 }
 
@@ -192,7 +194,7 @@ func workloads(o *options) []workload {
 			slices.Concat(asking.with(func(v *variant) { v.lanes = 0 }).as("granary"),
 				asking.with(func(v *variant) { v.lanes, v.cards = 0, false }).as("granary-plain")),
 			[]goal{{"granary", "granary-plain", 1.3}}},
-	}, featureWorkloads(o), smallWorkloads(o, calls), clusterWorkloads(o, calls, limited))
+	}, featureWorkloads(o), smallWorkloads(o, calls), clusterWorkloads(o, calls, limited), actorWorkloads(calls))
 }
 
 // selectWorkloads applies -workloads and -systems, and repeats Granary's variants for each binary.
