@@ -45,9 +45,12 @@ func newHost(parent string) (*host, error) {
 	return h, nil
 }
 
-// close ends everything and deletes the data. It adds the end of the servers' log to a failure.
+// close ends everything and deletes the data. It adds exited servers and the end of their log to a failure.
 func (h *host) close(failure error) error {
 	if failure != nil && !errors.Is(failure, context.Canceled) {
+		for len(h.exited) > 0 {
+			failure = errors.Join(failure, <-h.exited)
+		}
 		if log, _ := os.ReadFile(h.log.Name()); len(log) > 0 {
 			failure = fmt.Errorf("%w\nend of the server log:\n%s", failure, log[max(len(log)-2000, 0):])
 		}
