@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 
 	"google.golang.org/grpc/codes"
 
@@ -77,8 +78,16 @@ func (s *Service) prepare(ctx context.Context, req *appv1.CallActorRequest) (eve
 		}
 	}
 	event, err = s.Grains.Event(actor.Grain(key), &pb.Call{Method: req.Method, Args: document.JSON(args)})
-	event.ID = req.RequestId
+	event.ID, event.Source = req.RequestId, sourceOf(a)
 	return event, err
+}
+
+// sourceOf separates an app's idempotency keys from those of a deleted app with its name.
+func sourceOf(a *registry.App) string {
+	if a.State.Deletions == 0 {
+		return ""
+	}
+	return fmt.Sprint("client@", a.State.Deletions)
 }
 
 // grainKey also accepts an actor that the app no longer declares.
@@ -143,7 +152,8 @@ func checkMethod(a *registry.App, req *appv1.CallActorRequest, args *pb.Node) er
 }
 
 var knowsMethod = shardcall.NewPeek("granary.actor.v1/Knows", func(p actors.Peeker, req *pb.Retry) (*pb.Retry, error) {
-	known, err := p.Knows(actor.Kind, req.Key, "", req.Id)
+	source, id, _ := strings.Cut(req.Id, "/")
+	known, err := p.Knows(actor.Kind, req.Key, source, id)
 	return &pb.Retry{Known: known}, err
 })
 
@@ -154,7 +164,7 @@ func (s *Service) repeats(ctx context.Context, a *registry.App, key, id string) 
 		return false, nil //nolint:nilerr // no actor exists before its kind is active
 	}
 	res, err := knowsMethod.OnGrain(ctx, s.Grains.Caller, grains.Ref{Kind: actor.Kind, Key: key},
-		&pb.Retry{Key: key, Id: id})
+		&pb.Retry{Key: key, Id: sourceOf(a) + "/" + id})
 	return res.GetKnown(), err
 }
 
