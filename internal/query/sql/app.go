@@ -49,6 +49,8 @@ func (a App) tableFor(t appplan.Table) *Table {
 	switch t.Kind {
 	case appplan.EntityTable:
 		return a.entityTable(a.Active.Entity(t.Item))
+	case appplan.ActorTable:
+		return a.actorTable(spec.Find(a.Active.Actors, t.Item))
 	case appplan.EventTable:
 		return a.eventTable(a.Active.Event(t.Item))
 	case appplan.TrainingTable:

@@ -1,7 +1,6 @@
 package sql
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -77,8 +76,8 @@ func (r *entityReader) run(ctx context.Context, yield func(batch, error) bool) e
 	} else if err := r.chooseQueries(ctx); err != nil {
 		return err
 	}
-	request, prefix := r.Request, r.entity.Prefix
-	request.Keys = scan.KeyRange{From: prefix + r.Keys.From, To: prefix + cmp.Or(r.Keys.To, "\xff")}
+	prefix := r.entity.Prefix
+	request := r.under(prefix)
 	request.Project = len(r.queries) == 0
 	for rows, err := range r.scan(ctx, request) {
 		if err != nil {

@@ -137,9 +137,9 @@ func NewCatalog(kinds *grains.Catalog, system ...*Table) *Catalog {
 		t.Name = "" // a topic may have it
 		c.add(t, strings.Replace(name, "_", ":", 1), name)
 	}
-	// The records of all apps are in one kind. WithApps adds tables that show one app each.
+	// The records of all apps share their kinds. WithApps adds tables that show one app each.
 	public := slices.DeleteFunc(slices.Clone(kinds.Kinds()), func(k *grains.Definition) bool {
-		return k.Name == app.EntityKind
+		return app.HoldsUserData(k.Name)
 	})
 	var streams []string
 	for _, k := range public {

@@ -19,8 +19,9 @@ import (
 const (
 	InvalidSQL = "INVALID_SQL"
 	// LimitExceeded has the metadata "limit".
-	LimitExceeded = "SQL_LIMIT_EXCEEDED"
-	AppChanged    = "APP_CHANGED"
+	LimitExceeded  = "SQL_LIMIT_EXCEEDED"
+	AppChanged     = "APP_CHANGED"
+	MistypedMember = "MISTYPED_MEMBER"
 )
 
 func invalid(format string, args ...any) *answer.Refusal {

@@ -1,6 +1,7 @@
 package sql
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"slices"
@@ -52,6 +53,14 @@ func (r *read) usesAny(from, to int) bool {
 		c := &r.table.columns[i]
 		return c.get == nil && from <= c.slot && c.slot < to
 	})
+}
+
+// under returns a scan for whole states, if the table's keys are those of its grains without a prefix.
+func (r *read) under(prefix string) scan.Request {
+	request := r.Request
+	request.Keys = scan.KeyRange{From: prefix + r.Keys.From, To: prefix + cmp.Or(r.Keys.To, "\xff")}
+	request.Project = false
+	return request
 }
 
 // scan runs a scan for the table, and counts its rows.

@@ -34,7 +34,8 @@ func Catalog(others ...*grains.Definition) *grains.Catalog {
 // Client fails its test on any error.
 type Client struct {
 	appv1.AppServiceClient
-	T testing.TB
+	Actors appv1.ActorServiceClient
+	T      testing.TB
 	// App is the name in the file that was applied last.
 	App string
 }
@@ -48,7 +49,7 @@ func Serve(t testing.TB) (*testnode.Server, *Client) {
 
 // New returns a client on a connection.
 func New(t testing.TB, conn grpc.ClientConnInterface) *Client {
-	return &Client{AppServiceClient: appv1.NewAppServiceClient(conn), T: t}
+	return &Client{AppServiceClient: appv1.NewAppServiceClient(conn), Actors: appv1.NewActorServiceClient(conn), T: t}
 }
 
 func (c *Client) check(err error) {

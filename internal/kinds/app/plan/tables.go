@@ -12,9 +12,10 @@ import (
 // TableKind starts the qualified name of an app's SQL table.
 type TableKind string
 
-// The tables of an entity and of an event.
+// The tables of an entity, of an actor and of an event.
 const (
 	EntityTable   TableKind = "entity"
+	ActorTable    TableKind = "actor"
 	EventTable    TableKind = "app"
 	TrainingTable TableKind = "features"
 	DecisionTable TableKind = "decisions"
@@ -23,7 +24,7 @@ const (
 // Table is a SQL table of an app.
 type Table struct {
 	Kind TableKind
-	// Item is the name of the entity or event.
+	// Item is the name of the entity, actor or event.
 	App, Item string
 	since     int64
 }
@@ -33,7 +34,7 @@ func (t Table) Qualified() string { return string(t.Kind) + ":" + t.App + "/" + 
 
 // Short returns the name that the table gets unless an older one has it.
 func (t Table) Short() string {
-	if t.Kind == EntityTable || t.Kind == EventTable {
+	if t.Kind == EntityTable || t.Kind == ActorTable || t.Kind == EventTable {
 		return t.App + "_" + t.Item
 	}
 	return t.App + "_" + t.Item + "_" + string(t.Kind)
@@ -53,6 +54,7 @@ func Tables(apps []*pb.App) []Table {
 			return tables
 		}
 		all = append(all, of(EntityTable, spec.Names(s.Entities), dates.GetEntities())...)
+		all = append(all, of(ActorTable, spec.Names(s.Actors), dates.GetEntities())...)
 		all = append(all, of(EventTable, spec.Names(s.Events), dates.GetEvents())...)
 		all = append(all, of(TrainingTable, spec.Names(s.Events), dates.GetEvents())...)
 		// An event that is not decided may have been by an earlier version.
@@ -77,7 +79,12 @@ func DateTables(app *pb.App, next *appv1.Spec, now int64) *pb.TableDates {
 	}
 	active := app.Active.GetSpec()
 	return &pb.TableDates{
-		Entities: date(spec.Names(next.Entities), spec.Names(active.GetEntities()), app.TableDates.GetEntities()),
+		Entities: date(stateTables(next), stateTables(active), app.TableDates.GetEntities()),
 		Events:   date(spec.Names(next.Events), spec.Names(active.GetEvents()), app.TableDates.GetEvents()),
 	}
+}
+
+// stateTables returns the entities and the actors. They share a list of dates, because their names differ.
+func stateTables(s *appv1.Spec) []string {
+	return append(spec.Names(s.GetEntities()), spec.Names(s.GetActors())...)
 }
