@@ -48,7 +48,7 @@ type send struct {
 type changes struct {
 	// fates has the restored grains that were created again or have a pending erasure.
 	fates map[grains.Ref]fate
-	// markers are the grains that record a user's request to delete an entity.
+	// markers are the grains that record a user's request to delete an entity or an actor.
 	markers map[grains.Ref]bool
 	// removedApps has the journal time of each restored app's first removal.
 	removedApps      map[string]int64

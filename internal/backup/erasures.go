@@ -35,13 +35,13 @@ func (e Erasure) String() string {
 
 // deletable reports whether users delete the grains of a kind. Those of other kinds go with their owners.
 func deletable(kind string) bool {
-	return kind == app.EntityKind || !strings.HasPrefix(kind, "granary.")
+	return app.HoldsUserData(kind) || !strings.HasPrefix(kind, "granary.")
 }
 
 // requested reports whether a user may have asked for a grain's deletion after the cut. That leaves out the entities
-// that have expired or went with their app.
+// and actors that have expired or went with their app, and the actors that their scripts have deleted.
 func (c *changes) requested(g grains.Ref) bool {
-	return deletable(g.Kind) && (g.Kind != app.EntityKind || c.markers[app.DeletionRef(g.Key)])
+	return deletable(g.Kind) && (!app.HoldsUserData(g.Kind) || c.markers[app.DeletionMarker(g)])
 }
 
 // listErasures finds the restored apps and grains that were deleted by the time of a later backup.
@@ -62,7 +62,7 @@ func (w *restoration) listErasures(ctx context.Context, l *laterState) error {
 				if err != nil {
 					return err
 				}
-				if f != alive || g.Kind == app.EntityKind { // its records may have expired, but its marker proves it
+				if f != alive || app.HoldsUserData(g.Kind) { // its records may have expired, but its marker proves it
 					w.result.Erasures = append(w.result.Erasures, Erasure{Grain: g.String()})
 				}
 			}

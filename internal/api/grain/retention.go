@@ -15,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/actor"
 	"github.com/granary-dev/granary/internal/kinds/review"
 	"github.com/granary-dev/granary/internal/storage/retention"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -81,9 +82,9 @@ func (s *Retention) checkPolicyTarget(p *retention.Policy) *answer.Refusal {
 	}
 	kind, refusal := s.Intake.Kind("policy.kind", p.GetKind())
 	if refusal == nil && kind.Reserved() && p.GetIdleTtl() != nil {
-		if refusal = reservedKind("policy.idle_ttl", kind.Name); kind.Name == app.EntityKind {
+		if refusal = reservedKind("policy.idle_ttl", kind.Name); app.HoldsUserData(kind.Name) {
 			return answer.InvalidCode(refusal.Code, refusal.Reason, "policy.idle_ttl",
-				"does not apply to %s; set the entity's ttl in the app file", kind.Name)
+				"does not apply to %s; set a ttl in the app file", kind.Name)
 		}
 	}
 	return refusal
@@ -142,6 +143,8 @@ func (s *Retention) deleteGrain(ctx context.Context, req *v1.DeleteGrainRequest)
 	kind, unknown := s.Intake.Kind("grain", ref.Kind)
 	if unknown == nil && kind.Name == app.EntityKind {
 		return s.Erase.DeleteGrain(ctx, ref.Key)
+	} else if unknown == nil && kind.Name == actor.Kind {
+		return s.Erase.Actors.DeleteGrain(ctx, ref.Key)
 	} else if unknown == nil && kind.Name == reviews.Accounts {
 		return s.Reviews.DeleteAccount(ctx, ref.Key)
 	} else if unknown == nil && kind.Reserved() {

@@ -4,11 +4,17 @@ import (
 	"context"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/actor"
 	pb "github.com/granary-dev/granary/proto/granary/actor/v1"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	entityv1 "github.com/granary-dev/granary/proto/granary/entity/v1"
+	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 // An actor is erased by a turn of its own, because that turn tells the callers that wait for it.
@@ -23,12 +29,43 @@ func (s *Service) Delete(ctx context.Context, req *appv1.DeleteActorRequest) (*a
 	if err != nil {
 		return nil, err
 	}
-	res := &appv1.DeleteActorResponse{}
-	err = s.Grains.Ask(ctx, actor.Grain(key), &pb.Erase{}, res)
-	if err == nil && !res.Existed { // the name may be misspelt
+	deleted, err := s.erase(ctx, key)
+	if err == nil && deleted.Records == 0 { // the name may be misspelt
 		_, err = declared(a, req.Actor)
 	}
-	return res, err
+	return &appv1.DeleteActorResponse{Existed: deleted.GetRecords() > 0}, err
+}
+
+// DeleteGrain is RetentionService.DeleteGrain for a key of [actor.Kind].
+func (s *Service) DeleteGrain(ctx context.Context, key string) (*v1.DeleteGrainResponse, error) {
+	name, _, _ := actor.SplitKey(key)
+	_, err := s.Apps.Load(ctx, name)
+	switch {
+	case err == nil:
+		return s.erase(ctx, key)
+	case answer.Of(err).Reason != registry.UnknownApp:
+		return nil, err
+	}
+	return s.Grains.DeleteGrain(ctx, grains.Ref{Kind: actor.Kind, Key: key}) // it has no app, so no caller waits
+}
+
+// erase first leaves a marker, by which a restore tells this deletion from an expiry.
+func (s *Service) erase(ctx context.Context, key string) (*v1.DeleteGrainResponse, error) {
+	grain := grains.Ref{Kind: actor.Kind, Key: key}
+	_, err := s.Grains.CommitToAll(ctx, &entityv1.Deletion{}, app.DeletionMarker(grain).String())
+	if err != nil {
+		return nil, err
+	}
+	results, err := s.Grains.CommitToAll(ctx, &pb.Erase{}, grain.String())
+	switch {
+	case err != nil && answer.Of(err).Reason == answer.LogicMissing: // a suspended grain runs no turn
+		return s.Grains.DeleteGrain(ctx, grain)
+	case err != nil:
+		return nil, err
+	case results[0].Seq == 1:
+		return &v1.DeleteGrainResponse{}, nil
+	}
+	return &v1.DeleteGrainResponse{Records: results[0].Seq - 1, Position: answer.Position(results[0].Position)}, nil
 }
 
 // The field names of idleRequest and idleResponse are part of the peer protocol.
@@ -49,8 +86,8 @@ var idleMethod = shardcall.NewRead("granary.actor.v1/Idle", shardcall.JSON,
 	})
 
 // Expire erases a shard's actors of one type whose time to live has ended by a retention time, which is 0 if unknown.
-func (s *Service) Expire(ctx context.Context, app string, declared *appv1.ActorSpec, shard uint64, now int64) error {
-	q := &idleRequest{Prefix: actor.Prefix(app, declared.Name), Since: now - declared.TtlMicros}
+func (s *Service) Expire(ctx context.Context, name string, declared *appv1.ActorSpec, shard uint64, now int64) error {
+	q := &idleRequest{Prefix: actor.Prefix(name, declared.Name), Since: now - declared.TtlMicros}
 	for more := now != 0; more; more = q.After != "" {
 		page, err := idleMethod.OnShard(ctx, s.Grains.Caller, shard, q)
 		if err == nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	"github.com/granary-dev/granary/internal/storage/retention"
+	actorv1 "github.com/granary-dev/granary/proto/granary/actor/v1"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	entityv1 "github.com/granary-dev/granary/proto/granary/entity/v1"
 	viewv1 "github.com/granary-dev/granary/proto/granary/view/v1"
@@ -65,6 +66,8 @@ func consumes(e actors.Event) bool {
 func addsData(e actors.Event) bool {
 	switch m := e.Message.(type) {
 	case *entityv1.Deletion, *entityv1.Flush, *entityv1.Close, *entityv1.RemoveReview: // they precede a deletion
+		return false
+	case *actorv1.Erase:
 		return false
 	case *entityv1.SetSecrets: // a leaked secret must be replaceable
 		return false

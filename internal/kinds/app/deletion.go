@@ -37,6 +37,14 @@ func DeletionRef(key string) grains.Ref {
 	return grains.Ref{Kind: DeletionsKind, Key: appRef(key).Key + "/" + strconv.FormatUint(KeyHash(key), 16)}
 }
 
+// DeletionMarker returns the grain that records a user's request to delete an entity or an actor.
+func DeletionMarker(g grains.Ref) grains.Ref {
+	if g.Kind == EntityKind {
+		return DeletionRef(g.Key)
+	}
+	return DeletionRef(g.Key + "\x00" + g.Kind) // another version may have an entity with the actor's name
+}
+
 // markLookups names the deletions of the keys that a mark reaches.
 func markLookups(key string, message, app proto.Message) (lookups []grains.Lookup) {
 	p, _ := plan.Of(app.(*pb.App)) // the turn reports an error

@@ -175,7 +175,6 @@ func erase(t *grains.Turn, s *pb.Actor, e *pb.Erase) error {
 		return grains.Reject("the actor has been used since it was found idle")
 	}
 	abandonWaiters(t, s, nil)
-	t.Reply(&appv1.DeleteActorResponse{Existed: t.Seq() > 1})
 	t.Delete()
 	return nil
 }
