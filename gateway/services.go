@@ -73,7 +73,7 @@ func (g *Gateway) wire() []api.Method {
 
 	kinds := provide(w, func() grain.Kinds { return grain.Kinds{Catalog: b.catalog, Intake: b.intake} })
 	reads := provide(w, func() grain.Service {
-		return grain.Service{Catalog: b.catalog, Intake: b.intake, Shards: b.shards}
+		return grain.Service{Catalog: b.catalog, Intake: b.intake, Shards: b.shards, Apps: b.apps.Registry}
 	})
 	provide(w, func() grain.Queries {
 		return grain.Queries{Intake: b.intake, Shards: b.shards, Guard: g.guard, Now: o.Now, Log: g.log}

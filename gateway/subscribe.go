@@ -31,6 +31,7 @@ import (
 	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
+	"github.com/granary-dev/granary/internal/kinds/app/actor"
 	"github.com/granary-dev/granary/persistence/entry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -149,6 +150,10 @@ func (subs *subscriptions) subscriptionConfig(
 	}
 	if refusal := api.CheckPrefix("key_prefix", cfg.Prefix); refusal != nil {
 		return nil, refusal
+	}
+	if _, rest, _ := strings.Cut(cfg.Prefix, "/"); cfg.Stream == actor.Stream && rest != "" { // it would select outlets
+		return nil, answer.Invalid(answer.InvalidPrefix, "key_prefix",
+			"can only select an app of %s, as APP/; to select actors, create a subscription with a filter", actor.Stream)
 	}
 	if cfg.Types, refusal = wantedTypes(kind, req.GetTypes()); refusal != nil {
 		return nil, refusal

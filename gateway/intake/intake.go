@@ -27,6 +27,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/actor"
 	"github.com/granary-dev/granary/persistence/entry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -163,7 +164,11 @@ func (in *Intake) event(e *granaryv1.Event, horizon time.Time, out *actors.Event
 	if r != nil {
 		return r
 	}
-	if app.HoldsUserData(kind.Name) {
+	switch kind.Name {
+	case actor.Kind:
+		return answer.InvalidCode(codes.FailedPrecondition, answer.ReservedKind, "grain",
+			"a scripted actor takes only calls of its methods; use granary app call or ActorService.CallActor")
+	case app.EntityKind:
 		return answer.InvalidCode(codes.FailedPrecondition, answer.ReservedKind, "grain",
 			"an entity takes events only through its app; use granary app send or AppService.SendEvents")
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/apps/ordered"
 	"github.com/granary-dev/granary/internal/base/pbjson"
+	"github.com/granary-dev/granary/internal/kinds/app/actorjson"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
@@ -196,7 +197,7 @@ func appEvent(m *pb.Message) (string, error) {
 		return "", err
 	}
 	// To an app, an absent number is not 0.
-	text, err := pbjson.MarshalWith(protojson.MarshalOptions{EmitDefaultValues: true}, payload)
+	text, err := pbjson.MarshalWith(protojson.MarshalOptions{EmitDefaultValues: true}, actorjson.Readable(payload))
 	if err != nil {
 		return "", err
 	}

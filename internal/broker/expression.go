@@ -76,8 +76,11 @@ func dataOf(m *pb.Message) any {
 		return nil
 	}
 	data := fieldsOf(payload.ProtoReflect())
-	if decided, ok := payload.(*appv1.Decided); ok {
-		data["fields"] = rule.ParseJSON([]byte(decided.Json))
+	switch payload := payload.(type) {
+	case *appv1.Decided:
+		data["fields"] = rule.ParseJSON([]byte(payload.Json))
+	case *appv1.ActorMessage:
+		data["value"] = rule.ParseJSON([]byte(payload.Json))
 	}
 	return data
 }

@@ -69,7 +69,7 @@ func (b *Broker) Retention(
 // withoutAges leaves out the policies by which some streams expire by age.
 func withoutAges(policies retention.Policies, now int64, selects func(stream string) bool) retention.Policies {
 	return slices.DeleteFunc(slices.Clone(policies), func(p *retention.Policy) bool {
-		ofApp := p.App != "" && (selects(app.DecisionStream) || selects(app.LabelStream))
+		ofApp := p.App != "" && slices.ContainsFunc(app.Streams, selects)
 		return (ofApp || p.Stream != "" && selects(p.Stream)) && retention.ExpiredBefore(p, now) > 0
 	})
 }

@@ -27,6 +27,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/base/pbjson"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/actorjson"
 	"github.com/granary-dev/granary/internal/kinds/app/decided"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	"github.com/granary-dev/granary/persistence/entry"
@@ -45,8 +46,8 @@ type Source struct {
 	feedsApp bool
 }
 
-// SplitStream takes a subscription's stream. For the decisions or labels of one app, it returns their stream and the
-// prefix of the grains that publish them.
+// SplitStream takes a subscription's stream. For one app's part of a stream of apps, it returns that stream and the
+// prefix of the grains that publish the part.
 func SplitStream(name string) (stream, prefix string) {
 	if stream, one, ok := strings.Cut(name, "/"); ok && app.IsStream(stream) {
 		return stream, one + "/"
@@ -219,7 +220,7 @@ func jsonPayload(m *pb.Message) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return pbjson.Marshal(payload)
+	return pbjson.Marshal(actorjson.Readable(payload))
 }
 
 // AsJSON moves the payload from Data to Json, unless it is binary or of an unknown type.

@@ -2,20 +2,17 @@ package app
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
 	"strconv"
 	"strings"
-
-	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/apps/actorcall"
 	"github.com/granary-dev/granary/internal/apps/appjson"
 	"github.com/granary-dev/granary/internal/base/excerpt"
+	"github.com/granary-dev/granary/internal/kinds/app/actorjson"
 	"github.com/granary-dev/granary/internal/kinds/app/document"
-	actorv1 "github.com/granary-dev/granary/proto/granary/actor/v1"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -74,33 +71,8 @@ func CallActor(ctx context.Context, s *actorcall.Service, req *appv1.CallActorRe
 	if err != nil {
 		return nil, err
 	}
-	res.Result = structValue(result)
+	res.Result = actorjson.Value(result)
 	return res, nil
-}
-
-// structValue writes an integer that a double cannot hold as a string.
-func structValue(n *actorv1.Node) *structpb.Value {
-	switch n.Json {
-	case document.Object:
-		members := map[string]*structpb.Value{}
-		for _, member := range n.Children {
-			members[member.Name] = structValue(member)
-		}
-		return structpb.NewStructValue(&structpb.Struct{Fields: members})
-	case document.Array:
-		list := &structpb.ListValue{}
-		for _, element := range n.Children {
-			list.Values = append(list.Values, structValue(element))
-		}
-		return structpb.NewListValue(list)
-	}
-	var scalar any
-	_ = json.Unmarshal([]byte(n.Json), &scalar) // a document is valid
-	if number, ok := scalar.(float64); ok && max(number, -number) >= 1<<53 && !document.IsFloat(n.Json) {
-		scalar = n.Json
-	}
-	value, _ := structpb.NewValue(scalar)
-	return value
 }
 
 func parseCall(r *http.Request, body []byte, req *appv1.CallActorRequest) error {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"google.golang.org/protobuf/types/known/anypb"
+	"google.golang.org/protobuf/types/known/structpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/actors"
@@ -15,8 +16,15 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/api/render"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/actor"
+	"github.com/granary-dev/granary/internal/kinds/app/actorjson"
+	"github.com/granary-dev/granary/internal/kinds/app/document"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	actorv1 "github.com/granary-dev/granary/proto/granary/actor/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -25,6 +33,7 @@ type Service struct {
 	Catalog *grains.Catalog
 	Intake  *intake.Intake
 	Shards  shardcall.Caller
+	Apps    *registry.Registry
 }
 
 // Methods implements [api.Service].
@@ -77,7 +86,7 @@ func (s *Service) get(ctx context.Context, req *v1.GetRequest) (*v1.GetResponse,
 			if get.State, err = kind.AppendState(nil, kind.NewState()); err != nil {
 				return nil, err
 			}
-			return stateResponse(get, req.GetFormat())
+			return s.stateResponse(ctx, get, req.GetFormat())
 		}
 	case *v1.GetRequest_AtTime:
 		if get.AtTime, err = journalTime(at.AtTime); err != nil {
@@ -87,7 +96,7 @@ func (s *Service) get(ctx context.Context, req *v1.GetRequest) (*v1.GetResponse,
 	if err := s.Shards.Fetch(ctx, shard, &actors.Read{Stale: req.GetStale(), Get: get}); err != nil {
 		return nil, err
 	}
-	return stateResponse(get, req.GetFormat())
+	return s.stateResponse(ctx, get, req.GetFormat())
 }
 
 // journalTime is a time in the microseconds of journals, rounded down: a record at that microsecond is not after it. No
@@ -101,7 +110,7 @@ func journalTime(t *timestamppb.Timestamp) (int64, error) {
 	return max(t.AsTime().UnixMicro(), 1), nil
 }
 
-func stateResponse(get *actors.Get, format v1.StateFormat) (*v1.GetResponse, error) {
+func (s *Service) stateResponse(ctx context.Context, get *actors.Get, format v1.StateFormat) (*v1.GetResponse, error) {
 	out := &v1.GetResponse{
 		Grain: get.Kind.Name + "/" + get.Key, Seq: get.Seq, Position: answer.Position(get.Position),
 		LogicVersion: get.Kind.Version,
@@ -119,14 +128,32 @@ func stateResponse(get *actors.Get, format v1.StateFormat) (*v1.GetResponse, err
 	if format != v1.StateFormat_STATE_FORMAT_JSON {
 		out.State = &anypb.Any{TypeUrl: typeURL + string(get.Kind.StateDescriptor().FullName()), Value: get.State}
 	}
-	if format != v1.StateFormat_STATE_FORMAT_PROTOBUF {
-		state, err := get.Kind.DecodeState(get.State)
-		if err != nil {
-			return nil, err
-		}
-		out.Json = render.JSON(state)
+	if format == v1.StateFormat_STATE_FORMAT_PROTOBUF {
+		return out, nil
 	}
+	state, err := get.Kind.DecodeState(get.State)
+	if err != nil {
+		return nil, err
+	}
+	if scripted, ok := state.(*actorv1.Actor); ok {
+		out.Json, err = s.scriptState(ctx, get.Key, scripted)
+		return out, err
+	}
+	out.Json = render.JSON(state)
 	return out, nil
+}
+
+// scriptState returns what an actor's script would see as ctx.state.
+func (s *Service) scriptState(ctx context.Context, key string, stored *actorv1.Actor) (*structpb.Struct, error) {
+	appName, name, _ := actor.SplitKey(key)
+	var declared *plan.Actor
+	a, err := s.Apps.Load(ctx, appName)
+	if err == nil {
+		declared = spec.Find(a.Active.Actors, name)
+	} else if answer.Of(err).Reason != registry.UnknownApp {
+		return nil, err
+	}
+	return actorjson.Value(document.WithDefaults(stored.State, declared.GetDefaults())).GetStructValue(), nil
 }
 
 // history is GrainService.History.

@@ -16,6 +16,7 @@ import (
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/actor"
 	"github.com/granary-dev/granary/internal/kinds/rerun"
 	"github.com/granary-dev/granary/internal/query/rebuild"
 	"github.com/granary-dev/granary/internal/query/scan"
@@ -103,6 +104,9 @@ func (s *Rebuilds) rebuildable(ctx context.Context, name string) (*grains.Defini
 		return nil, answer.InvalidCode(codes.FailedPrecondition, reason, "kind", format, args...)
 	}
 	switch active, _ := s.Catalog.Active(newest); {
+	case name == actor.Kind:
+		return refuse(answer.ReservedKind, "scripted actors cannot be rebuilt: their history has the outcomes of calls, "+
+			"and no script runs again; change their states with a method")
 	case newest.Reserved():
 		return refuse(answer.ReservedKind, "%s cannot be rebuilt: Granary manages this kind itself", name)
 	case newest.Stateless():

@@ -17,6 +17,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/base/pbjson"
+	"github.com/granary-dev/granary/internal/kinds/app/actorjson"
 	"github.com/granary-dev/granary/internal/kinds/app/decided"
 	"github.com/granary-dev/granary/persistence/entry"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -219,10 +220,10 @@ func PayloadJSON(kind *grains.Definition, event string, payload []byte) *structp
 	return JSON(m)
 }
 
-// JSON is a message in the canonical JSON mapping; nil where that is not an object, or where the message holds an Any
-// of a type that this binary does not know.
+// JSON is a message in the canonical JSON mapping, except for [actorjson.Readable]; nil where that is not an object, or
+// where the message holds an Any of a type that this binary does not know.
 func JSON(m proto.Message) *structpb.Struct {
-	text, err := pbjson.Marshal(m)
+	text, err := pbjson.Marshal(actorjson.Readable(m))
 	if err != nil {
 		return nil
 	}

@@ -27,7 +27,7 @@ func grainGetCommand(a *cli.App, t *cli.Target) *cobra.Command {
 		Use:   "get KIND/KEY",
 		Short: "Show a grain's current or past state",
 		Long: `Shows a grain's state. The read includes every acknowledged event unless --stale is set. A grain
-without records has the empty state and seq 0.
+without records has the empty state and seq 0. A scripted actor's state is shown as its script sees it.
 
 --at takes an RFC 3339 time, a UTC date or minute (2026-03-01, "2026-03-01 12:00"), or an age (10m, 2d12h).
 

@@ -126,7 +126,7 @@ func showChanges(a *cli.App, r *granaryv1.HistoryRecord, changed []statediff.Cha
 	fmt.Fprintf(a.Out, "  from %s, id %s, effects %s, payload %s\n", cli.Plain(row[4]), cli.Plain(row[5]),
 		cli.Plain(row[6]),
 		cli.Plain(row[7]))
-	if value := r.GetValue(); value != nil {
+	if value := r.GetValue(); value != nil && value.GetType() != actorOutcomeType {
 		fmt.Fprintf(a.Out, "  value %s %s\n", cli.Plain(cli.LastPart(value.GetType())),
 			cli.Plain(string(payloadOf(value.GetPayload()))))
 	}
@@ -207,11 +207,14 @@ func outcomeName(o granaryv1.RecordOutcome) string {
 
 // describeRecord returns a record's type, outcome and payload as every command prints them. Only events have a type.
 func describeRecord(r *granaryv1.HistoryRecord, maxReason int) (typ, outcome, payload string) {
-	outcome = outcomeText(outcomeName(r.GetOutcome()))
-	if r.GetReason() != "" {
-		outcome += ": " + cli.Clip(r.GetReason(), maxReason)
+	outcome, reason := scriptOutcome(r)
+	if outcome == "" {
+		outcome, reason = outcomeText(outcomeName(r.GetOutcome())), r.GetReason()
 	}
-	return cli.Dash(cli.LastPart(r.GetType())), outcome, string(payloadOf(r.GetPayload()))
+	if reason != "" {
+		outcome += ": " + cli.Clip(reason, maxReason)
+	}
+	return cli.Dash(cli.LastPart(r.GetType())), outcome, cmp.Or(scriptCall(r), string(payloadOf(r.GetPayload())))
 }
 
 // recordRow is a record as a row of the table: types by their last part, and long texts clipped.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/actor"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -172,8 +173,8 @@ func describeKind(a *cli.App, k kindJSON, t *cli.Target) error {
 		state = "stateless"
 	}
 	fmt.Fprintf(a.Out, "%s, deduplication window %s\n", state, k.IDWindow)
-	if k.Name == app.EntityKind {
-		_, err := fmt.Fprintln(a.Out, "its events cannot be published; use granary app send")
+	if command := map[string]string{app.EntityKind: "send", actor.Kind: "call"}[k.Name]; command != "" {
+		_, err := fmt.Fprintln(a.Out, "its events cannot be published; use granary app", command)
 		return err
 	}
 	if k.IgnoreUnknownJSON {

@@ -16,6 +16,7 @@ import (
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/cli/fraudclient"
 	"github.com/granary-dev/granary/internal/cli/replay"
+	"github.com/granary-dev/granary/internal/kinds/app/actor"
 	"github.com/granary-dev/granary/internal/kinds/fraud"
 	"github.com/granary-dev/granary/internal/kinds/rerun"
 )
@@ -121,6 +122,10 @@ func chooseLogic(a *cli.App, cmd *cobra.Command, f *replayFlags, args []string) 
 		if f.Policy, err = fraud.CompletePolicy(policy); err != nil {
 			return err
 		}
+	}
+	if kind, _, _ := strings.Cut(name, "/"); kind == actor.Kind {
+		return cli.Fail("check a new script with granary app test", "replay: scripted actors cannot be replayed: their "+
+			"history has the outcomes of calls, so no script would run and nothing would differ")
 	}
 	f.Catalog = a.Catalog
 	if f.Kind, _ = a.Catalog.Kind(name); f.Kind != nil {

@@ -176,7 +176,8 @@ JSON output: ` + subscriptionFields + ".",
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&s.Stream, "stream", "", "`name` of the topic or stream, app.decisions/APP or app.labels/APP; required")
+	f.StringVar(&s.Stream, "stream", "",
+		"`name` of the topic or stream, app.decisions/APP, app.labels/APP or app.actors/APP; required")
 	f.StringVar(&from, "from", "now", "where to start: beginning, now, a `time`, or an age such as 2h")
 	f.Var(cli.EnumFlag(&s.Mode, cli.SubscriptionModes), "mode", "`mode`: failover, shared or key-shared")
 	f.StringVar(&s.Filter, "filter", "", "`CEL` condition over key, headers, text, data and message_type")

@@ -89,10 +89,11 @@ func Hidden(kind string) bool {
 // HoldsUserData reports whether a kind has the keys APP/TYPE/KEY, whose grains clients may read but not publish to.
 func HoldsUserData(kind string) bool { return kind == EntityKind || kind == actor.Kind }
 
-// IsStream reports whether apps share a stream. The keys of the grains that publish to it start with APP/.
-func IsStream(name string) bool {
-	return name == DecisionStream || name == LabelStream || name == actor.Stream
-}
+// Streams are shared by all apps. The keys of the grains that publish to them start with APP/.
+var Streams = []string{DecisionStream, LabelStream, actor.Stream}
+
+// IsStream reports whether a name is one of [Streams].
+func IsStream(name string) bool { return slices.Contains(Streams, name) }
 
 // RegistryGrain returns the grain of an app.
 func RegistryGrain(app string) string { return RegistryKind + "/" + app }

@@ -52,6 +52,7 @@ func Kinds(cfg Config) []*grains.Definition {
 	n := &node{Config: cfg, chains: chains{spent: lru.New[uint64, spending](maxChains)}}
 	actors := grains.Kind[*pb.Actor]{
 		Name: Kind, Version: 1, Doc: "A scripted actor of an app.", ExpectedStateBytes: MaxStateBytes,
+		Streams: []string{Stream}, // the outlets that publish it are hidden from clients
 		Handlers: grains.Handlers[*pb.Actor]{
 			grains.OnRead(lookupsOf[*pb.Call](n), n.evaluateCall, called),
 			grains.OnRead(lookupsOf[*pb.Result](n), n.evaluateResult, gotResult),
