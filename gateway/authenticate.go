@@ -50,7 +50,7 @@ var (
 		if r.GetStream() != "" {
 			return api.Target{Stream: r.GetStream(), Prefix: r.GetKeyPrefix()}
 		}
-		return api.Target{Kind: r.GetKind()}
+		return api.Target{Kind: r.GetKind(), Prefix: r.GetKeyPrefix()}
 	}}
 )
 

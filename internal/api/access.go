@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -35,7 +36,7 @@ type Access struct {
 // Target is a stream, an app, or the grains of a kind whose keys have a prefix. The zero value is everything.
 type Target struct{ Kind, Prefix, Stream, App string }
 
-// role returns the narrowest role for an action. The entities and streams of an app belong to the app.
+// role returns the narrowest role for an action. The entities, actors and streams of an app belong to the app.
 func (t Target) role(action auth.Action) auth.Role {
 	name, _, ok := strings.Cut(t.Prefix, "/")
 	if ok && (app.HoldsUserData(t.Kind) || app.IsStream(t.Stream)) {
@@ -79,8 +80,13 @@ func grainTarget(req any) Target {
 
 func kindTarget(req any) Target {
 	t := Target{Kind: req.(interface{ GetKind() string }).GetKind()}
-	if list, ok := req.(*v1.ListRequest); ok {
+	switch list := req.(type) {
+	case *v1.ListRequest:
 		t.Prefix = list.GetPrefix()
+	case *v1.DeadLetterServiceListRequest:
+		t.Prefix = list.GetPrefix()
+	case *v1.ListRemindersRequest:
+		t.Prefix = cmp.Or(list.GetKey(), list.GetPrefix())
 	}
 	return t
 }

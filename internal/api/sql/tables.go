@@ -13,6 +13,7 @@ import (
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/base/paging"
 	"github.com/granary-dev/granary/internal/broker"
+	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/review"
 	"github.com/granary-dev/granary/internal/query/scan"
 	"github.com/granary-dev/granary/internal/query/sql"
@@ -186,19 +187,21 @@ func (s *Service) casePage(ctx context.Context, token string) ([]*reviewv1.Case,
 func (s *Service) deadLetterPage(ctx context.Context, token string) ([]*v1.DeadLetter, string, error) {
 	list, err := s.Grains.ListDeadLetters(ctx, &v1.DeadLetterServiceListRequest{PageSize: api.MaxPage, PageToken: token})
 	return slices.DeleteFunc(list.GetDeadLetters(), func(l *v1.DeadLetter) bool {
-		kind, _, _ := strings.Cut(l.Grain, "/")
-		return !s.Guard.Visible(ctx, api.Target{Kind: kind})
+		kind, key, _ := strings.Cut(l.Grain, "/")
+		return !s.Guard.Visible(ctx, api.Target{Kind: kind, Prefix: key})
 	}), list.GetNextPageToken(), err
 }
 
 func (s *Service) reminderRows(ctx context.Context) iter.Seq2[proto.Message, error] {
 	return func(yield func(proto.Message, error) bool) {
-		for _, kind := range s.Catalog.Kinds() {
-			if _, active := s.Catalog.Active(kind); !active || !s.Guard.Visible(ctx, api.Target{Kind: kind.Name}) {
-				continue
-			}
+		targets, err := s.readableGrains(ctx)
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		for _, t := range targets {
 			page := func(ctx context.Context, token string) ([]*v1.Reminder, string, error) {
-				req := &v1.ListRemindersRequest{Kind: kind.Name, PageSize: api.MaxPage, PageToken: token}
+				req := &v1.ListRemindersRequest{Kind: t.Kind, Prefix: t.Prefix, PageSize: api.MaxPage, PageToken: token}
 				list, err := s.Grains.ListReminders(ctx, req)
 				return list.GetReminders(), list.GetNextPageToken(), err
 			}
@@ -209,4 +212,27 @@ func (s *Service) reminderRows(ctx context.Context) iter.Seq2[proto.Message, err
 			}
 		}
 	}
+}
+
+// readableGrains returns the active kinds that the caller may read, and of the others the parts that its apps own.
+func (s *Service) readableGrains(ctx context.Context) (targets []api.Target, _ error) {
+	for _, kind := range s.Catalog.Kinds() {
+		_, active := s.Catalog.Active(kind)
+		switch whole := (api.Target{Kind: kind.Name}); {
+		case !active:
+		case s.Guard.Visible(ctx, whole):
+			targets = append(targets, whole)
+		case app.HoldsUserData(kind.Name):
+			listings, err := s.Apps.Registry.LoadIndex(ctx)
+			if err != nil {
+				return nil, err
+			}
+			for _, l := range listings {
+				if part := (api.Target{Kind: kind.Name, Prefix: l.Name + "/"}); s.Guard.Visible(ctx, part) {
+					targets = append(targets, part)
+				}
+			}
+		}
+	}
+	return targets, nil
 }
