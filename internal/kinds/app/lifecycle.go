@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/granary-dev/granary/internal/kinds/app/actor"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/review"
 	"github.com/granary-dev/granary/persistence/entry"
@@ -26,7 +27,7 @@ var OwnedKinds = sync.OnceValue(func() (names []string) {
 
 // BookkeepingKinds are those whose old history is not needed. It is large or copies keys, so it expires soon.
 var BookkeepingKinds = []string{CombinerKind, BackfillKind, TallyKind, LearnerKind, ModelKind, FaultsKind, OrderKind,
-	SourcesKind, TimerKind, TimerQueueKind}
+	SourcesKind, TimerKind, TimerQueueKind, actor.OutletKind}
 
 // Expiring returns the entities that have a time to live. While a version is pending, the longer one applies.
 func Expiring(s *pb.App) (entities []*appv1.EntitySpec) {

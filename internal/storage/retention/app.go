@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/actor"
 	"github.com/granary-dev/granary/internal/segment"
 )
 
@@ -17,9 +18,12 @@ func AppPrefix(p *Policy) string { return p.GetApp() + "/" }
 
 func keyPrefix(key []byte) []byte { return key[:bytes.IndexByte(key, '/')+1] }
 
+// followsApp reports whether an app's policy limits the history of a kind. An outlet's repeats the app's messages.
+func followsApp(kind string) bool { return app.HoldsUserData(kind) || kind == actor.OutletKind }
+
 // historyPolicy returns the policy of the app that owns a grain's history, or nil.
 func (p *plan) historyPolicy(kind string, key []byte) *Policy {
-	if kind != app.EntityKind {
+	if !followsApp(kind) {
 		return nil
 	}
 	return p.apps[string(keyPrefix(key))]
@@ -34,7 +38,7 @@ func (p *plan) messagePolicy(stream string, key []byte) *Policy {
 }
 
 func holdsApps(kinds, streams []string) bool {
-	return slices.Contains(kinds, app.EntityKind) || slices.ContainsFunc(streams, app.IsStream)
+	return slices.ContainsFunc(kinds, followsApp) || slices.ContainsFunc(streams, app.IsStream)
 }
 
 // agedForAnApp reports whether the first entries of a segment are too old for the policy of some app.
