@@ -8,6 +8,7 @@
   import { param, view } from './lib/router';
   import { session } from './lib/session.svelte';
   import { theme, toggleTheme } from './lib/theme.svelte';
+  import Actor from './views/actor/Actor.svelte';
   import App from './views/apps/App.svelte';
   import Apps from './views/apps/Apps.svelte';
   import NewApp from './views/apps/NewApp.svelte';
@@ -45,6 +46,7 @@
     { name: 'new-app', title: 'New app', View: NewApp, under: 'apps' },
     { name: 'policy', title: 'Fraud policy', View: Policy, under: 'apps' },
     { name: 'entity', title: 'Entity', View: Entity, under: 'apps' },
+    { name: 'actor', title: 'Actor', View: Actor, under: 'apps' },
     { name: 'decision', title: 'Decision', View: Decision, under: 'apps' },
     { name: 'search', title: 'Search', View: Search, under: 'apps' },
     { name: 'model', title: 'Model quality', View: Model },
@@ -62,7 +64,14 @@
   const cluster = new Cluster();
   const current = $derived(views.find((v) => v.name === view()));
   /** The parameters that name what a view shows, if not "name". */
-  const subjects = new Map(Object.entries({ entity: ['entity', 'key'], decision: ['event', 'id'], search: ['q'] }));
+  const subjects = new Map(
+    Object.entries({
+      entity: ['entity', 'key'],
+      actor: ['app', 'actor', 'key'],
+      decision: ['event', 'id'],
+      search: ['q'],
+    }),
+  );
   const subject = $derived((subjects.get(view()) ?? ['name']).map(param).join('/'));
   const page = $derived(`${view()} ${subject}`);
   const lost = $derived(isTransient(cluster.nodes.error));

@@ -90,7 +90,7 @@ test('the search box finds decisions and entities in every app', async ({ page, 
   for (const text of ['never-sent', 'x'.repeat(3000)]) {
     await search(page, text);
     await expect(heading(page)).toContainText(text);
-    await expect(panel(page, 'Matches')).toContainText('No decision has this id and no entity has this key');
+    await expect(panel(page, 'Matches')).toContainText('No decision has this id and no entity or actor has this key');
   }
 });
 

@@ -139,7 +139,7 @@ test('the search and the neighbourhood need only the role to read an app', async
     .getByLabel('API key or token')
     .fill(await secured.createKey('analyst', 'read:app/mine', 'publish:app/sending'));
   await page.keyboard.press('Enter');
-  await expect(panel(page, 'Matches')).toContainText('no entity has this key in 1 app.');
+  await expect(panel(page, 'Matches')).toContainText('no entity or actor has this key in 1 app.');
   await expect(page.getByRole('main')).toContainText('Not searched, because you may only send events: sending.');
   await expect(page.getByRole('main')).not.toContainText('secret');
 

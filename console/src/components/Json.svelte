@@ -4,7 +4,14 @@
   import type { Json } from '../lib/messages';
   import Self from './Json.svelte';
 
-  const { value, name, depth = 0 }: { value: Json; name?: string; depth?: number } = $props();
+  interface Props {
+    value: Json;
+    name?: string;
+    depth?: number;
+    /** Shows each string as it is, without quotes. */
+    verbatim?: boolean;
+  }
+  const { value, name, depth = 0, verbatim }: Props = $props();
   const entries = $derived(value !== null && typeof value === 'object' ? Object.entries(value) : []);
   const isList = $derived(Array.isArray(value));
   let toggled = $state<boolean>();
@@ -16,14 +23,19 @@
 </script>
 
 {#snippet members()}
-  {#each entries.slice(0, shown) as [key, member] (key)}<Self value={member} name={key} depth={depth + 1} />{/each}
+  {#each entries.slice(0, shown) as [key, member] (key)}<Self
+      value={member}
+      name={key}
+      depth={depth + 1}
+      {verbatim}
+    />{/each}
   {#if entries.length > shown}
     <button class="small" onclick={() => (shown += 500)}>Show more of {integer(entries.length)}</button>
   {/if}
 {/snippet}
 
 {#if !entries.length}
-  {const text = $derived(literal(value))}
+  {const text = $derived(verbatim && typeof value === 'string' ? value : literal(value))}
   <div class="leaf mono">
     {#if name !== undefined}<bdi class="muted">{name}:</bdi>{/if}
     <bdi>{whole ? text : shorten(text, 160)}</bdi>

@@ -1,4 +1,5 @@
 // The messages and calls of AppService that several views share.
+import { actorKind, type ActorSpec, type ActorStatus } from './actors';
 import { call } from './api';
 import type { Int64 } from './messages';
 import { link } from './router';
@@ -95,6 +96,7 @@ export interface Spec {
   }[];
   derived?: { name: string; expression: string }[];
   lists?: ListSpec[];
+  actors?: ActorSpec[];
   rank?: RankSpec[];
   models?: { file?: string; digest?: string }[];
   decide?: {
@@ -134,6 +136,11 @@ export interface App {
   /** For each type of event, the entities that may store it, in order. */
   owners?: { event: string; entities?: string[] }[];
   incomplete?: string[];
+  /** The types of actors that have had failures. */
+  actors?: ActorStatus[];
+  actorsIncomplete?: boolean;
+  /** It is above the active version after a fix of only scripts during a backfill. */
+  scriptsVersion?: number;
 }
 
 export const callApps = <T>(method: string, message: object, signal?: AbortSignal) =>
@@ -160,6 +167,8 @@ export function fraudLabel({ labels = [], decide = [] }: Spec, event: string) {
 export const decisionLink = (app: string, event: string, id: string) => link('decision', { app, event, id });
 
 export const entityKind = 'granary.entity';
+/** Reports whether the grain keys of a kind start with an app, whose roles then apply. */
+export const belongsToApps = (kind: string) => kind === entityKind || kind === actorKind;
 export type StoredEntity = Pick<EntitySpec, 'name' | 'generation' | 'storedAs'>;
 export const entityGrain = (app: string, { name, generation, storedAs = name }: StoredEntity, key: string) =>
   `${entityKind}/${app}/${storedAs}${generation ? `@${generation}` : ''}/${key}`;

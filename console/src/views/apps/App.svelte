@@ -9,20 +9,33 @@
   import { Resource } from '../../lib/resource.svelte';
   import { may } from '../../lib/roles';
   import { link, param } from '../../lib/router';
+  import Actors from '../actor/Actors.svelte';
+  import Summary from '../actor/Summary.svelte';
   import Lookup from '../entity/Lookup.svelte';
   import Backtest from './Backtest.svelte';
   import Editor from './Editor.svelte';
   import Lists from './Lists.svelte';
   import Overview from './Overview.svelte';
   import RankedList from './RankedList.svelte';
-  import { appVersions, type Change, checkApp, withLF } from './subject';
+  import { scriptsOf } from './scripts';
+  import { appVersions, type Change, checkApp, type Checked, withLF } from './subject';
   import Versions from './Versions.svelte';
 
   const name = param('name'); // the shell creates the view again for another name
   const tab = $derived(param('tab'));
-  const tabs = { '': 'Overview', edit: 'Edit', versions: 'Versions', lists: 'Lists', entities: 'Entities' };
   const app = new Resource((signal) => getApp(name, signal), { every: 2 });
   const ranked = $derived(app.value?.active?.spec?.rank?.map((r) => r.name));
+  const actors = $derived(app.value?.active?.spec?.actors);
+  const onlyActors = $derived(actors !== undefined && !app.value?.active?.spec?.events);
+  const tabs = $derived({
+    '': 'Overview',
+    edit: 'Edit',
+    versions: 'Versions',
+    ...((!onlyActors || app.value?.active?.spec?.lists) && { lists: 'Lists' }),
+    ...(!onlyActors && { entities: 'Entities' }),
+    ...(actors && { actors: 'Actors' }),
+    ...(ranked && { explain: 'Explain' }),
+  });
   const check = checkApp(name);
 
   function decidedEvents({ decide = [] }: Spec, changes: Change[] = []) {
@@ -41,7 +54,7 @@
   </span>
 </div>
 <nav class="tabs" aria-label="App">
-  {#each Object.entries(ranked ? { ...tabs, explain: 'Explain' } : tabs) as [to, title] (to)}
+  {#each Object.entries(tabs) as [to, title] (to)}
     <a href={link('app', { name, tab: to })} aria-current={to === tab}>{title}</a>
   {/each}
 </nav>
@@ -51,8 +64,8 @@
     {#if !active}
       <p class="notice muted">The app is being deleted.</p>
     {:else}
-      {const { number, source } = $derived(pending ?? active)}
-      {const newest = $derived({ version: number, source: withLF(source ?? '') })}
+      {const { number, source, spec: newestSpec } = $derived(pending ?? active)}
+      {const newest = $derived({ version: number, source: withLF(source ?? ''), scripts: scriptsOf(newestSpec) })}
       {const spec = $derived(active.spec ?? {})}
       {#if pending && backfill}
         <Panel title="Backfill of version {pending.number}">
@@ -72,20 +85,27 @@
         </Panel>
       {/if}
       {#if incomplete}<p class="notice warn">The windows of {incomplete.join(', ')} reach expired history.</p>{/if}
-      {#if source === undefined}
+      {#if actors && (tab === 'actors' || (!tab && source === undefined))}
+        <Actors app={name} {actors} readable={source !== undefined} />
+      {:else if source === undefined}
         <p class="notice warn">Your roles only let you send events. This page needs the role read:app/{name}.</p>
       {:else if tab === 'edit'}
-        <Editor name="app/{name}" {newest} {check} onapplied={app.reload}>
-          {#snippet children(text, checked)}
-            <Backtest
-              app={name}
-              {spec}
-              source={text}
-              events={decidedEvents(spec, checked?.changes)}
-              valid={!checked?.errors.length}
-            />
-          {/snippet}
-        </Editor>
+        {#snippet backtest(text: string, checked?: Checked)}
+          <Backtest
+            app={name}
+            {spec}
+            source={text}
+            events={decidedEvents(spec, checked?.changes)}
+            valid={!checked?.errors.length}
+          />
+        {/snippet}
+        <Editor
+          name="app/{name}"
+          {newest}
+          {check}
+          onapplied={app.reload}
+          children={onlyActors ? undefined : backtest}
+        />
       {:else if tab === 'versions'}
         <Versions
           versions={appVersions(status)}
@@ -105,7 +125,8 @@
       {:else if tab === 'entities'}
         <Lookup app={name} {spec} />
       {:else}
-        <Overview {name} {active} />
+        {#if actors}<Summary app={status} {actors} />{/if}
+        {#if !onlyActors}<Overview {name} {active} />{/if}
       {/if}
     {/if}
   {/snippet}

@@ -22,8 +22,8 @@
     {#snippet children({ apps = [] })}
       <Table stacked rows={apps} key={(app) => app.name} empty="There is no app for which you have a role.">
         {#snippet head()}<th>App</th><th>Version</th><th>Decides on</th><th>Ranks</th><th>Entities</th><th>
-            Applied
-          </th>{/snippet}
+            Actors
+          </th><th>Applied</th>{/snippet}
         {#snippet row({ name, active, pending, backfill })}
           <tr class="pick">
             <td class="clip"><a href={link('app', { name })}>{name}</a></td>
@@ -36,6 +36,7 @@
             <td class="clip" data-label="Decides on">{names(active?.spec?.decide)}</td>
             <td class="clip" data-label="Ranks">{names(active?.spec?.rank)}</td>
             <td class="clip" data-label="Entities">{names(active?.spec?.entities)}</td>
+            <td class="clip" data-label="Actors">{names(active?.spec?.actors)}</td>
             <td class="muted"><Time at={active?.applyTime} /></td>
           </tr>
         {/snippet}

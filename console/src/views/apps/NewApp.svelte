@@ -4,6 +4,8 @@
   import stripe from '../../../../examples/apps/stripe/app.yaml?raw';
   import stripeCheckout from '../../../../examples/apps/stripe-checkout/app.yaml?raw';
   import takeover from '../../../../examples/apps/takeover/app.yaml?raw';
+  import walletScript from '../../../../examples/apps/wallet.star?raw';
+  import wallet from '../../../../examples/apps/wallet.yaml?raw';
   import Choice from '../../components/Choice.svelte';
   import { mayOnSomeApp } from '../../lib/roles';
   import { go, link, param } from '../../lib/router';
@@ -17,6 +19,7 @@
     { name: 'stripe', source: stripe, draft: 'new stripe app' },
     { name: 'stripe-checkout', source: stripeCheckout, draft: 'new stripe-checkout app' },
     { name: 'store', source: store, draft: 'new store app' },
+    { name: 'wallet', source: wallet, scripts: { 'wallet.star': walletScript }, draft: 'new wallet app' },
   ];
   const chosen = $derived(templates.find(({ name }) => name === param('template')) ?? templates[0]);
 </script>
@@ -30,7 +33,7 @@
   {#key chosen}
     <Editor
       name={chosen.draft}
-      template={chosen.source}
+      template={chosen}
       check={checkApp()}
       onapplied={({ app }) => go(link('app', { name: app }))}
     />

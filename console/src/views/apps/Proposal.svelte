@@ -3,35 +3,35 @@
   import Confirm from '../../components/Confirm.svelte';
   import Panel from '../../components/Panel.svelte';
   import { count } from '../../lib/format';
-  import Diff from './Diff.svelte';
-  import { type Change, type Checked, discarding, type Result, type Revision } from './subject';
+  import FileDiff from './FileDiff.svelte';
+  import { type Change, type Checked, discarding, type File, type Result, type Revision } from './subject';
 
   interface Props {
     /** Unset for a new app. */
     newest?: Revision;
-    source: string;
+    file: File;
     checked?: Checked;
-    /** The check is of this source and this version. */
+    /** The check is of this file and this version. */
     ready: boolean;
     verb: string;
     defaultMessage?: string;
-    onapplied: (result: Result, source: string) => void;
+    onapplied: (result: Result, file: File) => void;
   }
-  const { newest, source, checked, ready, verb, defaultMessage = '', onapplied }: Props = $props();
+  const { newest, file, checked, ready, verb, defaultMessage = '', onapplied }: Props = $props();
   const enabled = $derived(ready && checked?.apply !== undefined);
   const tones: Record<string, string> = { add: 'good', change: 'warn', remove: 'bad' };
 
   // The dialog applies what the user has seen, even if another version arrives meanwhile.
-  let asked = $state.raw<Checked & { replaces: number; source: string }>();
-  const ask = () => enabled && (asked = { ...checked!, source, replaces: newest?.version ?? 0 });
+  let asked = $state.raw<Checked & { replaces: number; file: File }>();
+  const ask = () => enabled && (asked = { ...checked!, file, replaces: newest?.version ?? 0 });
 
   let message = $derived(defaultMessage);
 
   async function act() {
-    const { apply, replaces, source } = asked!;
+    const { apply, replaces, file } = asked!;
     const result = await apply!(replaces, message.trim());
     message = defaultMessage;
-    onapplied(result, source);
+    onapplied(result, file);
   }
 
   const names = (changes: Change[]) => changes.map((c) => c.name).join(', ');
@@ -53,7 +53,7 @@
   {:else if !newest}
     <p class="empty">A valid file is summarized here.</p>
   {/if}
-  {#if newest}<div class={{ rule: checked?.changes?.length }}><Diff before={newest.source} after={source} /></div>{/if}
+  {#if newest}<div class={{ rule: checked?.changes?.length }}><FileDiff before={newest} after={file} /></div>{/if}
 </Panel>
 
 {#if asked}

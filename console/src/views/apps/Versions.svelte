@@ -9,7 +9,7 @@
   import Time from '../../components/Time.svelte';
   import { Resource } from '../../lib/resource.svelte';
   import { amend, param } from '../../lib/router';
-  import Diff from './Diff.svelte';
+  import FileDiff from './FileDiff.svelte';
   import { replacedModels } from './model-files';
   import Proposal from './Proposal.svelte';
   import type { Applied, Check, Revision } from './subject';
@@ -66,7 +66,7 @@
     {:else}
       {const { time, author, authorName, message, version } = $derived(selected)}
       <Load from={file}>
-        {#snippet children({ source, files })}
+        {#snippet children(loaded)}
           <Panel title="What version {version} changed">
             {#if time}
               <div class="pad stack tight wrap">
@@ -83,10 +83,10 @@
               {:else}
                 <Load from={previousFile}>
                   {#snippet children(before)}
-                    {#each replacedModels(before.files, files) as path (path)}
+                    {#each replacedModels(before.files, loaded.files) as path (path)}
                       <p class="pad wrap">The model file <code>{path}</code> was replaced.</p>
                     {/each}
-                    <Diff before={before.source} after={source} />
+                    <FileDiff {before} after={loaded} />
                   {/snippet}
                 </Load>
               {/if}
@@ -96,7 +96,7 @@
             <Problem error={checked.error ?? checked.value?.errors.at(0)?.message} retry={checked.reload} />
             <Proposal
               {newest}
-              {source}
+              file={loaded}
               checked={checked.value}
               ready
               verb="Roll back"
@@ -104,7 +104,10 @@
               {onapplied}
             />
           {/if}
-          <Panel title="File of version {chosen}"><pre class="pad">{source}</pre></Panel>
+          <Panel title="File of version {chosen}"><pre class="pad">{loaded.source}</pre></Panel>
+          {#each Object.entries(loaded.scripts ?? {}) as [path, script] (path)}
+            <Panel title="Script {path} of version {chosen}"><pre class="pad">{script}</pre></Panel>
+          {/each}
         {/snippet}
       </Load>
     {/if}

@@ -3,9 +3,14 @@ import { ApiError, call, newEventId, query } from '../../lib/api';
 import { type App, type AppVersion, callApps } from '../../lib/apps';
 import { history } from '../../lib/journal';
 import type { Int64 } from '../../lib/messages';
+import { scriptsOf } from './scripts';
+
+/** The text of each script by its path. */
+export type Scripts = Record<string, string>;
 
 export interface File {
   source: string;
+  scripts?: Scripts;
   /** The imported models, if they are not those of the newest version. */
   files?: { path?: string; digest?: string }[];
 }
@@ -69,7 +74,7 @@ export const checkApp =
   (name?: string): Check =>
   async (file, signal) => {
     type Response = { app: string; version: number; changes?: Change[]; warnings?: string[] };
-    const request = { source: file.source, files: file.files };
+    const request = { source: file.source, files: file.files, scripts: file.scripts };
     try {
       const dryRun = { ...request, dryRun: true, expectedVersion: name ? undefined : 0 };
       const { app, changes = [], warnings } = await callApps<Response>('ApplyApp', dryRun, signal);
@@ -106,7 +111,7 @@ export const appVersions = ({ name, history = [], active, pending }: App): Appli
         signal,
       );
       const files = version.spec?.models?.filter((m) => m.digest).map((m) => ({ path: m.file, digest: m.digest }));
-      return { source: withLF(version.source ?? ''), files };
+      return { source: withLF(version.source ?? ''), files, scripts: scriptsOf(version.spec) };
     },
   }));
 

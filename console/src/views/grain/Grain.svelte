@@ -1,5 +1,6 @@
 <script lang="ts">
-  import { entityKind, splitEntity } from '../../lib/apps';
+  import { actorKind, actorLink, splitActor } from '../../lib/actors';
+  import { belongsToApps, entityKind, splitEntity } from '../../lib/apps';
   import { splitGrain } from '../../lib/kinds';
   import { may } from '../../lib/roles';
   import { amend, link, param } from '../../lib/router';
@@ -8,7 +9,7 @@
 
   const grain = param('name'); // the shell creates the view again for another name
   const { kind, key } = splitGrain(grain);
-  const prefix = kind === entityKind && !may('read', kind) ? `${splitEntity(key).app}/` : '';
+  const prefix = belongsToApps(kind) && !may('read', kind) ? `${splitEntity(key).app}/` : '';
   const tab = $derived(param('tab'));
   const tabs = { '': 'Timeline', ...(may('publish', kind) && { event: 'Send an event' }), query: 'Query' };
 </script>
@@ -19,6 +20,7 @@
     <a href={amend({ tab: name, type: '' })} aria-current={name === tab}>{title}</a>
   {/each}
   {#if kind === entityKind}<a href={link('entity', splitEntity(key))}>Entity page</a>{/if}
+  {#if kind === actorKind}<a href={actorLink(splitActor(key))}>Actor page</a>{/if}
 </nav>
 {#if tab === 'event' || tab === 'query'}
   {#key tab}<Send {grain} {kind} isQuery={tab === 'query'} />{/key}

@@ -29,14 +29,16 @@
   });
 
   const summary = $derived.by(() => {
-    if (!query) return 'Enter the id of a decision or the key of an entity in the search box.';
+    if (!query) return 'Enter the id of a decision or the key of an entity or actor in the search box.';
     if (results.error) return 'The apps could not be listed, so none was searched.';
     if (searching || !results.value) return 'Searching…';
     const { searched, failures } = results.value;
     if (failures.size) return 'The search is incomplete, so there may be a match that is not shown.';
     if (!searched.length) return 'There is no app that you may read.';
     const apps = count(searched.length, 'app');
-    return matches.length ? `Searched ${apps}.` : `No decision has this id and no entity has this key in ${apps}.`;
+    return matches.length
+      ? `Searched ${apps}.`
+      : `No decision has this id and no entity or actor has this key in ${apps}.`;
   });
 </script>
 

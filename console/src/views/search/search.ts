@@ -1,4 +1,5 @@
-// Looks a text up as an id of each type of event, and as a key of each entity, in every app.
+// Looks a text up as an id of each type of event, and as a key of each entity and actor, in every app.
+import { actorKind, actorLink } from '../../lib/actors';
 import { ApiError, call, hasCode } from '../../lib/api';
 import { type App, callApps, decisionLink, entityGrain, type EntitySpec, getApp, type Spec } from '../../lib/apps';
 import type { Int64 } from '../../lib/messages';
@@ -11,11 +12,11 @@ const lookupSeconds = 10;
 
 export interface Match {
   app: string;
-  /** The type of event, or the entity. */
+  /** The type of event, the entity or the actor. */
   name: string;
   /** The id or key. */
   text: string;
-  what: 'decision' | 'list' | 'event' | 'entity';
+  what: 'decision' | 'list' | 'event' | 'entity' | 'actor';
   outcome?: string;
   time?: string;
   href: string;
@@ -48,19 +49,30 @@ async function findEvent(app: string, event: string, id: string, signal: AbortSi
   return { app, name: event, text: id, what, outcome: found.decision?.outcome, time: found.time, href };
 }
 
-async function findKey(app: string, spec: EntitySpec, key: string, signal: AbortSignal): Promise<Match | undefined> {
-  const entity = spec.name;
-  const message = { grain: entityGrain(app, spec, key), format: 'STATE_FORMAT_PROTOBUF' };
+/** Returns the match if its grain has a record. */
+async function findGrain(grain: string, match: Match, signal: AbortSignal): Promise<Match | undefined> {
+  const message = { grain, format: 'STATE_FORMAT_PROTOBUF' };
   const { seq, time } = await call<{ seq?: Int64; time?: string }>('GrainService/Get', message, signal, lookupSeconds);
-  if (!seq) return undefined;
-  return { app, name: entity, text: key, what: 'entity', time, href: link('entity', { app, entity, key }) };
+  return seq ? { ...match, time } : undefined;
+}
+
+function findKey(app: string, spec: EntitySpec, key: string, signal: AbortSignal) {
+  const href = link('entity', { app, entity: spec.name, key });
+  return findGrain(entityGrain(app, spec, key), { app, name: spec.name, text: key, what: 'entity', href }, signal);
+}
+
+function findActor(app: string, actor: string, key: string, signal: AbortSignal) {
+  const href = actorLink({ app, actor, key });
+  return findGrain(`${actorKind}/${app}/${actor}/${key}`, { app, name: actor, text: key, what: 'actor', href }, signal);
 }
 
 /** Every type of event is tried, because an earlier version may have decided on it. */
-function lookupsIn(app: string, { entities = [], events = [] }: Spec, text: string, signal: AbortSignal): Lookup[] {
+function lookupsIn(app: string, spec: Spec, text: string, signal: AbortSignal): Lookup[] {
+  const { entities = [], actors = [], events = [] } = spec;
   const stored = events.filter((event) => !event.implicit && !event.shownBy);
   return [
     ...entities.map((entity) => ({ app, run: () => findKey(app, entity, text, signal) })),
+    ...actors.map(({ name }) => ({ app, run: () => findActor(app, name, text, signal) })),
     ...stored.map(({ name }) => ({ app, run: () => findEvent(app, name, text, signal) })),
   ];
 }

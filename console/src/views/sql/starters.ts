@@ -46,6 +46,7 @@ const templates: Template[] = [
   },
   // Without _incomplete, a feature whose history has expired would fail the statement.
   { title: 'Features of recently active keys', for: /^STATE entity:/, sql: top('*, _incomplete', '_time') },
+  { title: 'Recently active actors', for: /^STATE actor:/, sql: top('*', '_time') },
   { title: 'Latest events, last 7 days of data', for: /^EVENT app:(?!.*_label$)/, sql: latest },
   {
     title: 'Fraud decisions by outcome and rule, last 7 days of data',

@@ -9,7 +9,7 @@
   import Table from '../../components/Table.svelte';
   import Time from '../../components/Time.svelte';
   import { call } from '../../lib/api';
-  import { entityKind } from '../../lib/apps';
+  import { belongsToApps } from '../../lib/apps';
   import { shortType } from '../../lib/format';
   import { listKinds, splitGrain } from '../../lib/kinds';
   import type { Int64, Paged, Result } from '../../lib/messages';
@@ -28,7 +28,7 @@
     { every: 5 },
   );
 
-  const appScope = (grain: string) => (grain.startsWith(`${entityKind}/`) ? `app/${grain.split('/')[1]}` : '');
+  const appScope = (grain: string) => (belongsToApps(splitGrain(grain).kind) ? `app/${grain.split('/')[1]}` : '');
 
   let dropping = $state<Letter>();
   let outcome = $state<{ text: string; grain: string; seq?: Int64; failure?: string }>();

@@ -1,0 +1,66 @@
+// The messages and calls of ActorService that several views share. Values are JSON text, so integers stay exact.
+import { call } from './api';
+import type { Int64 } from './messages';
+import { link } from './router';
+
+export interface Method {
+  name: string;
+  required?: string[];
+  optional?: string[];
+  /** It takes any further argument. */
+  open?: boolean;
+}
+
+/** A caller that may only publish gets the name and the methods. */
+export interface ActorSpec {
+  name: string;
+  file?: string;
+  script?: string;
+  state?: { name: string; json: string }[];
+  ttlMicros?: Int64;
+  methods?: Method[];
+}
+
+export interface ActorStatus {
+  name: string;
+  failures?: Int64;
+  droppedResults?: Int64;
+  lastFailure?: Failure;
+  lastRunaway?: Failure;
+}
+
+export interface Failure {
+  time: string;
+  key: string;
+  method?: string;
+  reason: string;
+}
+
+/** Names one actor, in requests and in links. */
+export type ActorName = { app: string; actor: string; key: string };
+
+export interface ActorState {
+  json: string;
+  exists?: boolean;
+  seq?: Int64;
+  timers?: { name: string; due: string; method: string; json: string }[];
+  requests?: { to: string; method: string; then: string; time: string }[];
+  waiters?: number;
+}
+
+export const actorKind = 'granary.actor';
+export const actorLink = (name: ActorName) => link('actor', name);
+
+/** Splits the key of an actor's grain. */
+export function splitActor(grainKey: string): ActorName {
+  const [app, actor, ...rest] = grainKey.split('/');
+  return { app, actor, key: rest.join('/') };
+}
+
+export const callActors = <T>(method: string, message: object, signal?: AbortSignal, seconds?: number) =>
+  call<T>(`app.v1.ActorService/${method}`, message, signal, seconds);
+
+export function signature({ name, required = [], optional = [], open }: Method) {
+  const parameters = [...required, ...optional.map((parameter) => `${parameter}=…`), ...(open ? ['**…'] : [])];
+  return `${name}(${parameters.join(', ')})`;
+}
