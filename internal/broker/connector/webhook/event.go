@@ -5,10 +5,12 @@ import (
 	"cmp"
 	"encoding/json"
 	"net/url"
+	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/granary-dev/granary/internal/broker/connector/push"
+	"github.com/granary-dev/granary/internal/kinds/app/actor"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
@@ -32,7 +34,7 @@ func encodeEvent(stream string, m *pb.Message) ([]byte, error) {
 		headers.Set(name, value)
 	}
 	e := cloudEvent{SpecVersion: "1.0", ID: m.GetId(), Source: "/streams/" + stream, Time: m.GetTime().AsTime(),
-		Type: cmp.Or(m.GetType(), "granary.message"), Subject: cmp.Or(m.GetGrain(), m.GetKey()), Headers: headers.Encode()}
+		Type: cmp.Or(m.GetType(), "granary.message"), Subject: subjectOf(m), Headers: headers.Encode()}
 	switch data := push.Payload(m); {
 	case m.GetTombstone():
 		e.Type = "granary.tombstone"
@@ -44,4 +46,13 @@ func encodeEvent(stream string, m *pb.Message) ([]byte, error) {
 		e.ContentType, e.Data = "text/plain; charset=utf-8", string(data)
 	}
 	return json.Marshal(e)
+}
+
+// subjectOf names an actor instead of the outlet that has published for it.
+func subjectOf(m *pb.Message) string {
+	if outlet, ok := strings.CutPrefix(m.GetGrain(), actor.OutletKind+"/"); ok {
+		app, _, _ := strings.Cut(outlet, "/")
+		return actor.Grain(app + "/" + m.GetKey())
+	}
+	return cmp.Or(m.GetGrain(), m.GetKey())
 }
