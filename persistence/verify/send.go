@@ -8,8 +8,6 @@ import (
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
-
-	"github.com/granary-dev/granary/internal/kinds/rerun"
 )
 
 // sends compares what each shard sent to each other with what that one took in. For a pair of shards it keeps, of either
@@ -85,7 +83,10 @@ func eachSend(s *shard, r *record, fn func(to uint64, d dispatched)) {
 			continue
 		}
 		m := mark{s.index, r.ordinal, uint32(i)}
-		hops := rerun.Hops(e.kind, r.hops)
+		hops := r.hops + 1
+		if e.kind == "granary.actor" { // scripts limit their chains of calls themselves
+			hops = 0
+		}
 		print := fingerprint(s.lineageOf(s.index), m, hops, eventTimeOf(r), [...]string{r.tenant, r.kind, e.kind, e.event},
 			[...][]byte{r.key, e.key, e.payload, r.trace, unstamped(e.token)})
 		fn(s.v.owner(grainKey(r.tenant, e.kind, e.key)), dispatched{m, print})

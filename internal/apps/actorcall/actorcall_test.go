@@ -94,9 +94,18 @@ func TestRetryGetsTheFirstResult(t *testing.T) {
 	}
 }
 
+func TestRetryAfterAnErasureRunsNothing(t *testing.T) {
+	n := start(t, basics)
+	n.want(n.call(`k note {"x":1}`, "1"), "1")
+	must(n.Actors.Delete(t.Context(), &appv1.DeleteActorRequest{App: "t", Actor: "a", Key: "k"}))
+	n.want(n.call(`k note {"x":1}`, "1"), "1")
+	n.wantLog("k", "[]")
+}
+
 func TestThenGetsEveryEnding(t *testing.T) {
 	n := start(t, basics)
-	for _, call := range []string{`"note","args":{"x":1}`, `"refuse"`, `"crash"`, `"missing"`, `"forward","args":{"to":"c"}`} {
+	for _, call := range []string{`"note","args":{"x":1}`, `"refuse"`, `"crash"`, `"missing"`,
+		`"forward","args":{"to":"c"}`} {
 		n.wantCall(`k ask {"to":"b","method":`+call+`}`, "null")
 	}
 	n.wantCall(`k ask {"to":"b","method":"wait"}`, "null")
@@ -104,7 +113,8 @@ func TestThenGetsEveryEnding(t *testing.T) {
 		t.Errorf("the caller waits for %v, and the callee is %v", waits, callee)
 	}
 	n.wantCall("b close", `"closed"`)
-	for _, want := range []string{`[["note",1,null],["refuse",null,"no"],["crash",null,"a.star:10: floored division by zero"],`,
+	for _, want := range []string{`[["note",1,null],["refuse",null,"no"],`,
+		`["crash",null,"a.star:10: floored division by zero"],`,
 		`["missing",null,"a.star: unknown method`, `["forward","from c",null],["wait",null,"` + actor.DeletedReason + `"]]`} {
 		if got := n.get("k"); !strings.Contains(got.Json, want) || len(got.Requests) > 0 {
 			t.Errorf("got %v, want %s", got, want)
@@ -288,10 +298,11 @@ func TestEditsKeepTheState(t *testing.T) {
 	n := start(t, basics)
 	n.wantCall(`k note {"x":1}`, "1")
 	res := n.apply("app: t\nactors:\n  a: {file: a.star, state: {limit: 5}, ttl: 1m}\n",
-		strings.NewReplacer("def _got(", "def _took(", "def huge(ctx", "def huge(ctx, n", "def wait(ctx", "def wait(ctx, n=1").
-			Replace(basics))
+		strings.NewReplacer("def _got(", "def _took(", "def huge(ctx", "def huge(ctx, n",
+			"def wait(ctx", "def wait(ctx, n=1").Replace(basics))
 	warnings := strings.Join(res.Warnings, "\n")
-	for _, want := range []string{"idle for 1m is deleted", "a._got(result, error, method) is removed", "a.huge() becomes huge(n)"} {
+	for _, want := range []string{"idle for 1m is deleted", "a._got(result, error, method) is removed",
+		"a.huge() becomes huge(n)"} {
 		if !strings.Contains(warnings, want) || len(res.Warnings) != 3 {
 			t.Errorf("got the warnings\n%s\nwant %q", warnings, want)
 		}

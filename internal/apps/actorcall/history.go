@@ -96,14 +96,16 @@ func describeCall(r *entry.Record) (*appv1.ActorCall, error) {
 		call.Outcome, call.Result = "ok", o.Text
 	}
 	for _, c := range o.Changes {
-		call.Changes = append(call.Changes, &appv1.ActorChange{Operation: operations[c.Operation], Path: c.Path, Json: c.Json})
+		call.Changes = append(call.Changes,
+			&appv1.ActorChange{Operation: operations[c.Operation], Path: c.Path, Json: c.Json})
 	}
 	call.Effects = describeEffects(o, r.Time)
 	return call, nil
 }
 
 var operations = map[pb.Operation]string{pb.Operation_OPERATION_UNSPECIFIED: "set",
-	pb.Operation_OPERATION_INSERT: "insert", pb.Operation_OPERATION_REMOVE: "remove", pb.Operation_OPERATION_CLEAR: "clear"}
+	pb.Operation_OPERATION_INSERT: "insert", pb.Operation_OPERATION_REMOVE: "remove",
+	pb.Operation_OPERATION_CLEAR: "clear"}
 
 func describeEvent(r *entry.Record) (*appv1.ActorCall, error) {
 	_, sender, _ := strings.Cut(string(r.Sender.Key), "/")
@@ -138,7 +140,8 @@ func describeEffects(o *pb.Outcome, now int64) (effects []string) {
 			effects = append(effects, "cancel "+t.Name)
 			continue
 		}
-		effects = append(effects, fmt.Sprintf("timer %s in %v: %s", t.Name, time.Duration(t.Due-now)*time.Microsecond, t.Method))
+		delay := time.Duration(t.Due-now) * time.Microsecond
+		effects = append(effects, fmt.Sprintf("timer %s in %v: %s", t.Name, delay, t.Method))
 	}
 	for _, a := range o.Answers {
 		effects = append(effects, "answer "+a.Json)

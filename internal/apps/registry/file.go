@@ -76,7 +76,8 @@ func Anyone(string) error { return nil }
 // Parse is [Registry.ParseRequest] for a file whose scripts do not matter, as in a backtest. They are left empty.
 func (r *Registry) Parse(ctx context.Context, source string, files []*appv1.ModelFile, authorize func(app string) error,
 ) (*File, error) {
-	return r.parse(ctx, source, files, authorize, func(*File, string, string) (string, bool, error) { return "", true, nil })
+	empty := func(*File, string, string) (string, bool, error) { return "", true, nil }
+	return r.parse(ctx, source, files, authorize, empty)
 }
 
 // ParseRequest checks an app file. It calls authorize before it reads anything of the app, and before it returns a

@@ -15,6 +15,8 @@ var calledIndirectly = []string{
 	"MarshalJSON", "MarshalText", "ProtoMethods", "MaxVersion", "NewIDs", "ConvertToNative",
 	// SQLite
 	"BestIndex", "CheckReservedLock", "DeviceCharacteristics", "FullPathname", "Inverse", "RowID", "SectorSize",
+	// Starlark
+	"Iterate", "SetIndex",
 	// internal/cli/eval/report.html
 	"Polyline",
 }

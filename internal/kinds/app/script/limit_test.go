@@ -88,10 +88,11 @@ return d == {} or "y" in d or not l`)))
 
 func TestOrdinaryWorkOnTenThousandEntriesFits(t *testing.T) {
 	for body, want := range map[string]string{
-		"n = 0\nfor k, v in ctx.state['d'].items():\n  if v['n'] > 3 and k.startswith('k'):\n    n += v['n']\nreturn n": "21420",
-		"return sorted(ctx.state['d'].items(), key = lambda e: (-e[1]['n'], e[0]))[0][0]":                               `"k00006"`,
-		"return len(str(ctx.state['l']))":                                            "30000",
-		"for i in range(10000):\n  ctx.state['l'][0] += 1\nreturn ctx.state['l'][0]": "10001",
+		"n = 0\nfor k, v in ctx.state['d'].items():\n" +
+			"  if v['n'] > 3 and k.startswith('k'):\n    n += v['n']\nreturn n": "21420",
+		"return sorted(ctx.state['d'].items(), key = lambda e: (-e[1]['n'], e[0]))[0][0]": `"k00006"`,
+		"return len(str(ctx.state['l']))":                                                 "30000",
+		"for i in range(10000):\n  ctx.state['l'][0] += 1\nreturn ctx.state['l'][0]":      "10001",
 	} {
 		result, _ := runBody(t, body, largeState(10_000))
 		if result.Text != want || len(result.Changes) > 1 {

@@ -247,7 +247,8 @@ func (r *run) meterOrder(name string, args starlark.Tuple, kwargs []starlark.Tup
 		comparisons += bits.Len(uint(max(starlark.Len(args[0]), 0))) / 2
 	}
 	var own starlark.Value = starlark.None
-	if i := slices.IndexFunc(kwargs, func(named starlark.Tuple) bool { return named[0] == starlark.String("key") }); i >= 0 {
+	isKey := func(named starlark.Tuple) bool { return named[0] == starlark.String("key") }
+	if i := slices.IndexFunc(kwargs, isKey); i >= 0 {
 		own = kwargs[i][1]
 		kwargs = slices.Delete(kwargs, i, i+1)
 	}

@@ -132,7 +132,8 @@ func TestFailuresNameTheLineAndChangeNothing(t *testing.T) {
 }
 
 func TestRejectionDropsTheEffects(t *testing.T) {
-	result, after := runBody(t, "ctx.state['n'] -= 5\nctx.publish(1)\nsorted([1], key = lambda x: reject('no'))", `{"n":1}`)
+	result, after := runBody(t, "ctx.state['n'] -= 5\nctx.publish(1)\nsorted([1], key = lambda x: reject('no'))",
+		`{"n":1}`)
 	if result.Status != pb.Status_STATUS_REJECTED || result.Text != "no" || result.Published != nil || after != `{"n":1}` {
 		t.Errorf("got %v and %s", result.Outcome, after)
 	}
