@@ -43,7 +43,7 @@ type Service struct {
 
 // Call is ActorService.CallActor for arguments as text. It sets only the response's text.
 func (s *Service) Call(ctx context.Context, req *appv1.CallActorRequest) (*appv1.CallActorResponse, error) {
-	event, err := s.prepare(ctx, req)
+	event, err := s.Prepare(ctx, req)
 	if err != nil {
 		return nil, err
 	}
@@ -51,10 +51,11 @@ func (s *Service) Call(ctx context.Context, req *appv1.CallActorRequest) (*appv1
 	if err != nil {
 		return nil, explainWait(err)
 	}
-	return respond(&results[0], req)
+	return Respond(&results[0], req)
 }
 
-func (s *Service) prepare(ctx context.Context, req *appv1.CallActorRequest) (event actors.Event, _ error) {
+// Prepare checks a call, and returns the event that makes it.
+func (s *Service) Prepare(ctx context.Context, req *appv1.CallActorRequest) (event actors.Event, _ error) {
 	a, err := s.Apps.Load(ctx, req.App)
 	if err != nil {
 		return event, err
@@ -177,7 +178,8 @@ func explainWait(err error) error {
 	return &refusal
 }
 
-func respond(r *actors.Result, req *appv1.CallActorRequest) (*appv1.CallActorResponse, error) {
+// Respond turns the result of an event from [Service.Prepare] into the response to its call.
+func Respond(r *actors.Result, req *appv1.CallActorRequest) (*appv1.CallActorResponse, error) {
 	result := &pb.Result{Status: pb.Status_STATUS_DELETED, Text: actor.DeletedReason}
 	switch {
 	case r.Outcome == actors.Rejected:

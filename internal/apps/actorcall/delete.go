@@ -87,8 +87,16 @@ var idleMethod = shardcall.NewRead("granary.actor.v1/Idle", shardcall.JSON,
 
 // Expire erases a shard's actors of one type whose time to live has ended by a retention time, which is 0 if unknown.
 func (s *Service) Expire(ctx context.Context, name string, declared *appv1.ActorSpec, shard uint64, now int64) error {
-	q := &idleRequest{Prefix: actor.Prefix(name, declared.Name), Since: now - declared.TtlMicros}
-	for more := now != 0; more; more = q.After != "" {
+	if now == 0 {
+		return nil
+	}
+	return s.ExpireUnder(ctx, shard, actor.Prefix(name, declared.Name), now-declared.TtlMicros)
+}
+
+// ExpireUnder erases a shard's actors whose grain keys have a prefix, and that have been idle since before a time.
+func (s *Service) ExpireUnder(ctx context.Context, shard uint64, prefix string, since int64) error {
+	q := &idleRequest{Prefix: prefix, Since: since}
+	for more := true; more; more = q.After != "" {
 		page, err := idleMethod.OnShard(ctx, s.Grains.Caller, shard, q)
 		if err == nil {
 			err = s.eraseIdle(ctx, page.Idle)
