@@ -26,6 +26,9 @@ type Result struct {
 	Differences []Difference `json:"differences,omitempty"`
 	// Actual has all the values that the failed step gave.
 	Actual appjson.Object `json:"actual,omitempty"`
+	// Printed has the first lines that the scripts have printed, and Unprinted counts the others.
+	Printed   []Printed `json:"printed,omitempty"`
+	Unprinted int       `json:"unprinted,omitempty"`
 }
 
 // Run runs a test on an empty app, whose imported models are given by digest. An error means that it has no result.
@@ -39,23 +42,48 @@ func Run(ctx context.Context, file *appv1.Spec, models map[string]*treesv1.Ensem
 }
 
 func (n *node) run(ctx context.Context, e spec.Example) (Result, error) {
-	for _, step := range e.Steps {
+	result, err := n.runSteps(ctx, e.Steps)
+	if err != nil {
+		return Result{}, err
+	}
+	result.Name, result.Line = e.Name, e.Line
+	result.Printed, result.Unprinted = n.scripts.printed, n.scripts.unprinted
+	return result, nil
+}
+
+func (n *node) runSteps(ctx context.Context, steps []spec.Step) (Result, error) {
+	for _, step := range steps {
+		n.scripts.step = &step
 		for i := 1; i <= max(1, step.Repeat); i++ {
 			got, err := n.do(ctx, &step, i)
+			if n.scripts.deadLetter != nil {
+				unexpected := spec.Step{Line: step.Line, Column: step.Column, Repeat: step.Repeat}
+				return judge(&unexpected, i, response{failure: n.scripts.deadLetter}), nil
+			}
 			if err != nil {
 				got.refusal = refusalIn(err)
 			}
 			if err != nil && got.refusal == nil {
 				return Result{}, n.failure(ctx, &step, err)
 			}
-			differences := got.compare(&step)
-			if len(differences) > 0 {
-				return Result{Name: e.Name, Line: e.Line, Repetition: min(i, step.Repeat), Differences: differences,
-					Actual: got.object()}, nil
+			result := n.judgeAnswers()
+			if result.Passed && !got.pending {
+				result = judge(&step, i, got)
+			}
+			if !result.Passed {
+				return result, nil
 			}
 		}
 	}
-	return Result{Name: e.Name, Line: e.Line, Passed: true}, nil
+	return n.judgeUnanswered(), nil
+}
+
+func judge(step *spec.Step, repetition int, got response) Result {
+	differences := got.compare(step)
+	if len(differences) == 0 {
+		return Result{Passed: true}
+	}
+	return Result{Repetition: min(repetition, step.Repeat), Differences: differences, Actual: got.object()}
 }
 
 // failure prefers the cause of an error to the advice that services give to their clients.
@@ -87,6 +115,10 @@ func (n *node) do(ctx context.Context, step *spec.Step, repetition int) (respons
 		return n.sendWithScores(ctx, n.app.Event(step.Name), json, step.Scores)
 	case spec.ActionRank:
 		return n.rank(ctx, n.app.Event(step.Name), json)
+	case spec.ActionCall:
+		return n.call(ctx, step, repetition, json)
+	case spec.ActionWait:
+		return response{}, nil
 	}
 	// Only a read sees the timers of its own time, because an event may still cancel them.
 	err = n.fireTimers(ctx)
@@ -95,6 +127,9 @@ func (n *node) do(ctx context.Context, step *spec.Step, repetition int) (respons
 	}
 	if step.Action == spec.ActionFired {
 		return n.takeFired(step.Name), nil
+	}
+	if spec.Find(n.app.Active.Actors, step.Name) != nil {
+		return n.getState(ctx, step)
 	}
 	return n.get(ctx, step)
 }

@@ -50,10 +50,14 @@ decide:
       - {name: total, when: points > 0 && share > 0.5, then: decline}
 `
 
-// parse returns a file's spec and tests. Every model file has the same model, whose score is 0.25.
+// parse returns a file's spec and tests. Every model file has the same model, whose score is 0.25. Scripts are in
+// testdata.
 func parse(t testing.TB, source string) (*appv1.Spec, []spec.Example, error) {
-	s, err := spec.ParseWith(source, func(_, _ string) (string, []*treesv1.Input, error) {
+	s, _, err := spec.CheckWith(source, func(_, _ string) (string, []*treesv1.Input, error) {
 		return "digest", imported["digest"].Inputs, nil
+	}, func(_, path string) (string, error) {
+		text, err := os.ReadFile(filepath.Join("testdata", path))
+		return string(text), err
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -129,7 +133,7 @@ tests:
 }
 
 func TestEveryKindRunsItsNewestVersion(t *testing.T) {
-	kinds, err := catalog()
+	kinds, err := catalog(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -168,6 +172,12 @@ func TestEqual(t *testing.T) {
 		{`[1,2]`, []any{int64(1), 2.0}, []any{int64(1)}},
 		{`{"a":1,"b":null}`, map[string]any{"a": 1.0}, map[string]any{"a": 1.0, "c": 1.0}},
 		{`"1970-01-01T01:00:01+01:00"`, time.Unix(1, 0), time.Unix(2, 0)},
+		{`5`, json.RawMessage(`5`), json.RawMessage(`"5"`)},
+		{`"5"`, json.RawMessage(`"5"`), json.RawMessage(`5`)},
+		{`9007199254740993`, json.RawMessage(`9007199254740993`), json.RawMessage(`9007199254740992`)},
+		{`[0.33]`, json.RawMessage(`[0.3333]`), json.RawMessage(`[0.34]`)},
+		{`{"a":null}`, json.RawMessage(`{"a":null}`), json.RawMessage(`{}`)},
+		{`true`, json.RawMessage(`true`), json.RawMessage(`false`)},
 	} {
 		if want := gjson.Parse(c.want); !equal(want, c.same) || equal(want, c.other) {
 			t.Errorf("%s must equal %v, and differ from %v", c.want, c.same, c.other)
@@ -180,7 +190,9 @@ func FuzzRun(f *testing.F) {
 	f.Add(send + "expect: {points: 10, matched: [large], features: {payee.seen: 0, share: 0.50}}}")
 	f.Add("{list: nets, entries: {10.0.0.0/8: {risk: 1}}}, {block: account, key: x}, " + send + "expect: {refused: x}}")
 	f.Add(`{send: fraud_label, with: '{"id": 1}'}, {get: band, key: 1, after: 1d, expect: {features: {risk: [~]}}}`)
-	s, _, _ := parse(f, bank)
+	f.Add("{call: gate.wait, key: a$n, with: {seconds: 5}, repeat: 2, expect: {result: late}}, {after: 1m}")
+	f.Add("{call: gate.divide, key: a, with: {by: 0}, expect: {failed: x}}, {get: gate, key: a, expect: {state: {n: 1}}}")
+	s, _, _ := parse(f, bank+"actors: {gate: {file: gate.star, state: {n: 0, waiting: []}}}\n")
 	f.Fuzz(func(t *testing.T, steps string) {
 		examples, _ := spec.Examples("tests: {one: ["+steps+"]}", s)
 		for _, e := range examples {

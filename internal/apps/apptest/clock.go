@@ -16,7 +16,10 @@ func (n *node) advance(ctx context.Context, to time.Time) error {
 	for n.shard.Now().UnixMicro() < to.UnixMicro() && ctx.Err() == nil {
 		err := n.fireTimers(ctx)
 		if err == nil {
-			err = n.shard.Advance(to)
+			err = n.shard.Advance(n.expiry.nextStop(to))
+		}
+		if err == nil {
+			err = n.scripts.check()
 		}
 		if err == nil {
 			err = n.expireKeys(ctx)

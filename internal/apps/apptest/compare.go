@@ -3,6 +3,7 @@ package apptest
 import (
 	"cmp"
 	"encoding/json"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/granary-dev/granary/internal/apps/appjson"
+	"github.com/granary-dev/granary/internal/kinds/app/document"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -27,7 +29,14 @@ type Difference struct {
 
 // response is what a step gives.
 type response struct {
-	refusal  error
+	refusal error
+	// failure is the error of a script.
+	failure error
+	// pending is set for a call, which is compared once it is answered.
+	pending bool
+	// result is that of a method, and state that of an actor.
+	result, state json.RawMessage
+
 	decision *appv1.Decision
 	ranking  *appv1.Ranking
 	// columns names the values of row.
@@ -42,14 +51,19 @@ func (r response) compare(step *spec.Step) (differences []Difference) {
 	if step.Action == spec.ActionFired && r.count == 0 {
 		expected = expected[:1]
 	}
-	if r.refusal != nil && !slices.ContainsFunc(expected, expectsRefusal) {
-		expected = []spec.Expectation{{Line: step.Line, Column: step.Column, Name: spec.ExpectRefused, Want: "false"}}
+	name, err := spec.ExpectRefused, r.refusal
+	if r.failure != nil {
+		name, err = spec.ExpectFailed, r.failure
+	}
+	expectsError := func(e spec.Expectation) bool { return !e.Feature && e.Name == name && e.Want != "false" }
+	if err != nil && !slices.ContainsFunc(expected, expectsError) {
+		expected = []spec.Expectation{{Line: step.Line, Column: step.Column, Name: name, Want: "false"}}
 	}
 	for _, e := range expected {
 		want, got := gjson.Parse(e.Want), r.value(e)
 		matches := equal(want, got)
-		if r.refusal != nil && expectsRefusal(e) {
-			matches = want.Type == gjson.True || strings.Contains(r.refusal.Error(), want.String())
+		if err != nil && expectsError(e) {
+			matches = want.Type == gjson.True || strings.Contains(err.Error(), want.String())
 		}
 		if !matches {
 			text, _ := json.Marshal(got) // a row has no number that JSON lacks
@@ -59,11 +73,10 @@ func (r response) compare(step *spec.Step) (differences []Difference) {
 	return differences
 }
 
-func expectsRefusal(e spec.Expectation) bool {
-	return !e.Feature && e.Name == spec.ExpectRefused && e.Want != "false"
-}
-
 func (r response) value(e spec.Expectation) any {
+	if e.Feature && r.state != nil {
+		return json.RawMessage(cmp.Or(gjson.ParseBytes(r.state).Map()[e.Name].Raw, "null"))
+	}
 	if e.Feature {
 		return r.row[spec.Index(r.columns, e.Name)]
 	}
@@ -87,15 +100,25 @@ func (r response) value(e spec.Expectation) any {
 		return int64(d.GetPoints())
 	case "matched":
 		return sorted(slices.Concat(d.Matched, d.Shadow.GetMatched()))
-	case "failed":
+	case spec.ExpectResult:
+		return r.result
+	case spec.ExpectFailed:
+		if d == nil {
+			return reasonOf(r.failure)
+		}
 		return sorted(d.Failed)
 	case "shadow":
 		return cmp.Or(d.Shadow.GetOutcome(), d.Outcome)
 	}
-	if r.refusal != nil {
-		return r.refusal.Error()
+	return reasonOf(r.refusal)
+}
+
+// reasonOf returns the text of an error, or false.
+func reasonOf(err error) any {
+	if err == nil {
+		return false
 	}
-	return false
+	return err.Error()
 }
 
 func sorted(names []string) []any {
@@ -106,10 +129,15 @@ func sorted(names []string) []any {
 	return list
 }
 
-// object returns the response in the form of expect, or nil for a refusal.
+// object returns the response in the form of expect, or nil for a refusal or a failure.
 func (r response) object() (o appjson.Object) {
-	if r.refusal != nil {
+	switch {
+	case r.refusal != nil, r.failure != nil:
 		return nil
+	case r.result != nil:
+		return o.With(spec.ExpectResult, r.result)
+	case r.state != nil:
+		return o.With("state", r.state)
 	}
 	if r.decision != nil {
 		for _, name := range []string{"outcome", "rule", "points", "matched", "failed"} {
@@ -149,8 +177,25 @@ func equal(want gjson.Result, got any) bool {
 		return want.IsArray() && slices.EqualFunc(want.Array(), got, equal)
 	case map[string]any:
 		return want.IsObject() && equalMembers(want.Map(), got)
+	case json.RawMessage:
+		return equalJSON(want, gjson.ParseBytes(got))
 	}
 	return want.Type == gjson.Null
+}
+
+// equalJSON converts nothing, because a script's values have no declared types.
+func equalJSON(want, got gjson.Result) bool {
+	switch {
+	case got.IsArray():
+		return want.IsArray() && slices.EqualFunc(want.Array(), got.Array(), equalJSON)
+	case got.IsObject():
+		return want.IsObject() && maps.EqualFunc(want.Map(), got.Map(), equalJSON)
+	case got.Type == gjson.Number && document.IsFloat(got.Raw):
+		return equal(want, got.Num)
+	case got.Type == gjson.Number:
+		return want.Raw == got.Raw
+	}
+	return want.Type == got.Type && want.Str == got.Str
 }
 
 // equalMembers takes an absent member for null.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/memshard"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/persistence/entry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	treesv1 "github.com/granary-dev/granary/proto/granary/trees/v1"
 )
@@ -22,14 +24,20 @@ import (
 // maxJournalBytes bounds the memory of a test.
 const maxJournalBytes = 1 << 30
 
-// catalog has no trainer, so that learnt models stay untrained.
-var catalog = sync.OnceValues(func() (*grains.Catalog, error) {
-	all, err := grains.NewCatalog(app.Kinds()...)
+var sharedKinds = sync.OnceValue(app.Kinds)
+
+// catalog has no trainer, so that learnt models stay untrained. Its kinds of actors are new, because they count calls.
+func catalog(output func(actor, text string)) (*grains.Catalog, error) {
+	kinds := slices.Clone(sharedKinds())
+	for _, own := range app.ActorKinds(output) {
+		kinds[slices.IndexFunc(kinds, func(k *grains.Definition) bool { return k.Name == own.Name })] = own
+	}
+	all, err := grains.NewCatalog(kinds...)
 	if err != nil {
 		return nil, err
 	}
 	return all.Without(func(kind string) bool { return kind == app.LearnerKind }), nil
-})
+}
 
 // node runs one test.
 type node struct {
@@ -48,20 +56,23 @@ type node struct {
 	// reminders is how many had fired when the timer worker last ran.
 	reminders uint64
 	expiry    expiry
+	scripts   scriptLog
+	// calls has the calls that were not answered at once. answered has those whose responses have yet to be compared.
+	calls, answered []*call
 }
 
 type eventID struct{ owner, event, id string }
 
 // start returns a node with an empty app. The caller closes its shard.
 func start(ctx context.Context, file *appv1.Spec, models map[string]*treesv1.Ensemble) (*node, error) {
-	kinds, err := catalog()
+	n := &node{name: file.App, imported: map[string]*treesv1.Ensemble{}, rows: map[eventID]plan.Row{},
+		labelled: map[eventID]bool{}, fired: map[string]response{}}
+	kinds, err := catalog(n.scripts.print)
 	if err != nil {
 		return nil, err
 	}
-	n := &node{name: file.App, imported: map[string]*treesv1.Ensemble{}, rows: map[eventID]plan.Row{},
-		labelled: map[eventID]bool{}, fired: map[string]response{}}
 	n.shard, err = memshard.Open(memshard.Config{Catalog: kinds, Start: time.UnixMicro(1), MaxBytes: maxJournalBytes,
-		Observe: n.expiry.observe})
+		Observe: n.observe})
 	if err != nil {
 		return nil, err
 	}
@@ -74,6 +85,11 @@ func start(ctx context.Context, file *appv1.Spec, models map[string]*treesv1.Ens
 		return nil, errors.Join(err, n.shard.Close())
 	}
 	return n, nil
+}
+
+func (n *node) observe(r *entry.Record) {
+	n.expiry.observe(r)
+	n.scripts.observe(r)
 }
 
 func (n *node) apply(ctx context.Context, file *appv1.Spec, models map[string]*treesv1.Ensemble) error {

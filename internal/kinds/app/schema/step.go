@@ -19,10 +19,24 @@ func step() node {
 		}),
 	})
 	get := timed(keys{
-		"get":    reference().doc("Reads the features of a key of this entity."),
-		"key":    key,
-		"expect": expect(keys{"features": expectedFeatures()}),
+		"get": reference().doc("Reads the features of a key of this entity, or the state of a key of this actor."),
+		"key": key,
+		"expect": expect(keys{
+			"features": expectedFeatures(),
+			"state":    node{"type": "object"}.doc("Members of the actor's state. null expects an absent member."),
+		}),
 	})
+	call := sending(keys{
+		"call": reference().doc("Calls a method of an actor, written as ACTOR.METHOD."),
+		"key":  text().doc("The actor's key."),
+		"expect": expect(keys{
+			"result":  node{}.doc("The method's whole result. A deferred one is compared when it arrives."),
+			"refused": text().doc("Whether the call is rejected, or a part of the reason."),
+			"failed":  text().doc("Whether the script fails, or a part of the error."),
+		}),
+	})
+	call["with"].doc("The method's arguments, or their JSON in quotes.")
+	call["repeat"].doc("Makes the call several times. $n in its key and texts becomes 1, 2, ...")
 	fired := timed(keys{
 		"fired": reference().doc("Checks the events of this timer since the last such step."),
 		"expect": expectedDecision("count",
@@ -38,6 +52,8 @@ func step() node {
 		object(rank, "rank", "with"),
 		object(fired, "fired", "expect"),
 		object(get, "get", "key"),
+		object(call, "call", "key"),
+		object(timed(keys{})).exactlyOneOf("at", "after"),
 		object(fill, "list", "entries"),
 		object(keys{"block": reference().doc("Blocks a key of this entity or field."), "key": key}, "block", "key"),
 		object(keys{"allow": reference().doc("Allows a key of this entity or field."), "key": key}, "allow", "key"),
@@ -46,7 +62,7 @@ func step() node {
 
 func timed(known keys) keys {
 	known["at"] = text().doc("Sets the test's clock to a time such as 2026-03-01T12:00:00Z.")
-	known["after"] = anyOf(duration(), enum(0)).doc("The time since the previous event or read. The default is 1s.")
+	known["after"] = anyOf(duration(), enum(0)).doc("The time since the previous step. The default is 1s.")
 	return known
 }
 

@@ -1,7 +1,6 @@
 package spec
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -124,13 +123,4 @@ func ScriptsOf(s *appv1.Spec) map[string]string {
 		scripts[a.File] = a.Script
 	}
 	return scripts
-}
-
-// someEvent returns the name of an event for an example in a message.
-func someEvent(s *appv1.Spec) string {
-	var first *appv1.EventSpec
-	if len(s.Events) > 0 {
-		first = s.Events[0]
-	}
-	return cmp.Or(first.GetName(), "EVENT")
 }

@@ -40,6 +40,9 @@ const (
 	ActionList  Action = "list"
 	ActionBlock Action = "block"
 	ActionAllow Action = "allow"
+	ActionCall  Action = "call"
+	// ActionWait only advances the clock. It has no key of its own.
+	ActionWait Action = "wait"
 )
 
 // stepKeys has the other keys of each action. The first one is required.
@@ -51,7 +54,11 @@ var stepKeys = map[Action][]string{
 	ActionList:  {"entries"},
 	ActionBlock: {"key"},
 	ActionAllow: {"key"},
+	ActionCall:  {"key", "with", "at", "after", "repeat", "every", "expect"},
 }
+
+// clockKeys set the time of a step.
+var clockKeys = []string{"at", "after"}
 
 // Example is an entry of a file's tests. It starts with an empty app.
 type Example struct {
@@ -64,8 +71,8 @@ type Example struct {
 type Step struct {
 	Line, Column int
 	Action       Action
-	// Name is that of the event, entity, list or field.
-	Name, Key string
+	// Name is that of the event, entity, actor, list or field.
+	Name, Key, Method string
 	// At is the time on the test's clock. Further events follow at intervals of Every.
 	At    time.Time
 	Every time.Duration
@@ -95,8 +102,8 @@ func Examples(source string, s *appv1.Spec) (examples []Example, _ error) {
 		}
 	}
 	if len(examples)+len(p.problems) == 0 {
-		p.fail(root, "the file has no tests; add for example tests: {first: [{send: %s, with: {...}, expect: {...}}]}",
-			someEvent(s))
+		p.fail(root, "the file has no tests; add for example tests: {first: [{%s, with: {...}, expect: {...}}]}",
+			p.someAction())
 	}
 	if len(p.problems) > 0 {
 		slices.SortStableFunc(p.problems, byPlace)
@@ -117,7 +124,7 @@ func (p *exampleParser) example(def pair) Example {
 	before := len(p.problems)
 	e := Example{Name: p.text(def.key, "the name of a test"), Line: def.key.Line}
 	if def.value.Kind != yaml.SequenceNode {
-		p.fail(def.key, "a test must be a list of steps, such as [{send: %s, with: {...}}]", someEvent(p.spec))
+		p.fail(def.key, "a test must be a list of steps, such as [{%s, with: {...}}]", p.someAction())
 		return e
 	}
 	p.now = time.Time{}
@@ -126,14 +133,17 @@ func (p *exampleParser) example(def pair) Example {
 	}
 	expects := func(s Step) bool { return len(s.Expect) > 0 }
 	if len(p.problems) == before && !slices.ContainsFunc(e.Steps, expects) {
-		p.fail(def.key, "the test expects nothing; add expect to a step, such as expect: {outcome: approve}")
+		p.fail(def.key, "the test expects nothing; add expect to a step, such as expect: {%s}", p.someExpectation())
 	}
 	return e
 }
 
 func (p *exampleParser) step(n *yaml.Node) Step {
 	s := Step{Line: n.Line, Column: n.Column, Action: p.action(n)}
-	if s.Action == "" {
+	if s.Action == ActionWait {
+		p.schedule(&s, n, p.options(n, "a step", clockKeys...))
+	}
+	if stepKeys[s.Action] == nil {
 		return s
 	}
 	before := len(p.problems)
@@ -160,6 +170,9 @@ func (p *exampleParser) step(n *yaml.Node) Step {
 	case ActionGet:
 		p.schedule(&s, n, o)
 		p.get(&s, o)
+	case ActionCall:
+		p.schedule(&s, n, o)
+		p.call(&s, o)
 	case ActionList:
 		p.entries(&s, o)
 	}
@@ -169,16 +182,37 @@ func (p *exampleParser) step(n *yaml.Node) Step {
 // action returns "" after a problem.
 func (p *exampleParser) action(n *yaml.Node) Action {
 	before := len(p.problems)
-	for _, def := range p.pairs(n, "a step", maxExampleItems) {
+	defs := p.pairs(n, "a step", maxExampleItems)
+	onlyClock := len(defs) > 0
+	for _, def := range defs {
 		if action := Action(def.key.Value); stepKeys[action] != nil {
 			return action
 		}
+		onlyClock = onlyClock && slices.Contains(clockKeys, def.key.Value)
+	}
+	if onlyClock {
+		return ActionWait
 	}
 	if len(p.problems) == before {
-		p.fail(n, "a step needs one of %v; for example {send: %s, with: {...}}", slices.Sorted(maps.Keys(stepKeys)),
-			someEvent(p.spec))
+		p.fail(n, "a step needs one of %v; for example {%s, with: {...}}", slices.Sorted(maps.Keys(stepKeys)),
+			p.someAction())
 	}
 	return ""
+}
+
+// someAction returns the start of a step that fits the app, for an example in a message.
+func (p *exampleParser) someAction() string {
+	if len(p.spec.Events) == 0 {
+		return "call: " + p.spec.Actors[0].Name + ".METHOD, key: KEY"
+	}
+	return "send: " + p.spec.Events[0].Name
+}
+
+func (p *exampleParser) someExpectation() string {
+	if len(p.spec.Events) == 0 {
+		return "result: 5"
+	}
+	return "outcome: approve"
 }
 
 // schedule gives a step its times, and advances the clock to the last one.
@@ -253,10 +287,21 @@ func (p *exampleParser) send(s *Step, o map[string]*yaml.Node) {
 }
 
 func (p *exampleParser) get(s *Step, o map[string]*yaml.Node) {
-	entity := lookup(&p.reader, o["get"], "entity", s.Name, p.spec.Entities)
-	if entity != nil {
-		features := p.options(o["expect"], "expect", "features")["features"]
-		s.Expect = p.featureExpectations(features, Names(entity.Features))
+	expected := p.options(o["expect"], "expect", "features", "state")
+	entity, isActor := Find(p.spec.Entities, s.Name), Find(p.spec.Actors, s.Name) != nil
+	switch {
+	case isActor && expected["features"] != nil:
+		p.fail(expected["features"], "the actor %s has no features; expect its state", s.Name)
+	case isActor:
+		s.Expect = p.stateExpectations(expected["state"])
+	case entity == nil && len(p.spec.Actors) > 0:
+		p.among(o["get"], "entity or actor", append(Names(p.spec.Entities), Names(p.spec.Actors)...))
+	case entity == nil:
+		p.among(o["get"], "entity", Names(p.spec.Entities))
+	case expected["state"] != nil:
+		p.fail(expected["state"], "the entity %s has no state; expect its features", s.Name)
+	default:
+		s.Expect = p.featureExpectations(expected["features"], Names(entity.Features))
 	}
 }
 

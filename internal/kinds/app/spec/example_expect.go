@@ -24,7 +24,7 @@ var decisionKeys = []string{"outcome", "rule", "points", "matched", "failed", "s
 // Expectation is a value that a step must give.
 type Expectation struct {
 	Line, Column int
-	// Name is a key under expect, or with Feature one under features.
+	// Name is a key under expect, or with Feature one under features or state.
 	Name    string
 	Feature bool
 	// Want is in JSON. A list of rules is sorted.

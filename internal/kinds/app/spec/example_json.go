@@ -16,11 +16,15 @@ import (
 // Event returns the time and the JSON of the nth event that a step sends, counting from 1.
 func (s *Step) Event(n int) (time.Time, string) {
 	at := s.At.Add(time.Duration(n-1) * s.Every)
-	text := strings.ReplaceAll(s.json, `"$now"`, encodeJSON(at))
-	if s.Repeat > 0 {
-		text = strings.ReplaceAll(text, "$n", strconv.Itoa(n))
+	return at, s.Numbered(strings.ReplaceAll(s.json, `"$now"`, encodeJSON(at)), n)
+}
+
+// Numbered replaces $n in a text, if the step has repeat.
+func (s *Step) Numbered(text string, n int) string {
+	if s.Repeat == 0 {
+		return text
 	}
-	return at, text
+	return strings.ReplaceAll(text, "$n", strconv.Itoa(n))
 }
 
 // payload reads an event. A node ignores a member that no field reads, but in a test that is most likely a typing

@@ -37,6 +37,7 @@ var badSteps = map[string]string{
 	"{send: sale, with: {}, scores: {risk: 1}}":               "unknown model",
 	"{send: sale, with: {}, every: 1m}":                       "add repeat",
 	"{send: sale, with: {}, repeat: 9999, every: 3650d}":      "between 1970 and 2200",
+	"{get: card, key: c, expect: {state: {n: 1}}}":            "expect its features",
 	"{get: card, key: c, at: noon}":                           "at must be a time",
 	"{list: places, entries: {10.0.0.0/8: {contry: DE}}}":     `did you mean "country"?`,
 
@@ -44,10 +45,36 @@ var badSteps = map[string]string{
 	"{get: card, key: c}\n  - {get: card, key: c, at: 2020-01-01T00:00:00Z}": "the clock is already at",
 }
 
-func TestExampleProblems(t *testing.T) {
-	for step, want := range badSteps {
-		source := testedApp + "  - " + step
-		s, err := Parse(source)
+const testedActors = "app: bank\nactors: {wallet: {file: wallet.star}}\ntests:\n  one:\n"
+
+var badActorSteps = map[string]string{
+	"{call: wallet, key: a}":      "an actor and a method",
+	"{call: walet.pay, key: a}":   `did you mean "wallet"?`,
+	"{call: wallet.pya, key: a}":  `unknown method of wallet "pya"`,
+	"{call: wallet._own, key: a}": "clients cannot call",
+	"{call: wallet.pay}":          `call needs "key"`,
+	"{call: wallet.pay, key: a}":  "the argument cents is missing",
+	"{get: walet, key: a}":        `unknown entity or actor "walet"`,
+	"{after: 1m}":                 "expects nothing; add expect to a step, such as expect: {result: 5}",
+	"{after: 1m, key: a}":         "for example {call: wallet.METHOD",
+	"{after: 1m, at: noon}":       "either at or after",
+
+	"{call: wallet.pay, key: a, with: {cent: 1}, expect: {refused: true}}":         `did you mean "cents"?`,
+	"{call: wallet.pay, key: a, with: [1]}":                                        "a mapping of the arguments",
+	"{call: wallet.pay, key: a, with: {cents: 1}, expect: {failed: ''}}":           "a part of the reason",
+	"{call: wallet.pay, key: a, with: {cents: 1}, expect: {result: 1, failed: x}}": "only one of",
+	"{get: wallet, key: a, expect: {features: {n: 1}}}":                            "expect its state",
+}
+
+func TestExampleProblems(t *testing.T) { checkBadSteps(t, testedApp, badSteps) }
+
+func TestActorExampleProblems(t *testing.T) { checkBadSteps(t, testedActors, badActorSteps) }
+
+func checkBadSteps(t *testing.T, app string, steps map[string]string) {
+	script := func(_, _ string) (string, error) { return "def pay(ctx, cents): pass\ndef _own(ctx): pass", nil }
+	for step, want := range steps {
+		source := app + "  - " + step
+		s, _, err := CheckWith(source, nil, script)
 		if err != nil {
 			t.Fatalf("%s: an app must not depend on its tests: %v", step, err)
 		}

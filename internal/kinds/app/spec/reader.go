@@ -113,7 +113,7 @@ func (r *reader) options(n *yaml.Node, what string, known ...string) map[string]
 			r.fail(p.key, "%s (a value with a comma needs quotes here)", spelling.Unknown("key", p.key.Value, known))
 		case !slices.Contains(known, p.key.Value):
 			r.fail(p.key, "%s", spelling.Unknown("key", p.key.Value, known))
-		case isNull(p.value):
+		case isNull(p.value) && p.key.Value != ExpectResult: // a method can return null
 			r.fail(p.key, "%s has no value; give it one, or remove it", p.key.Value)
 		default:
 			values[p.key.Value] = p.value

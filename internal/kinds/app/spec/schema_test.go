@@ -224,7 +224,7 @@ func TestSchemaAcceptsExamplesAndDocs(t *testing.T) {
 	s := compileSchema(t)
 	// An app ends with its file, code block or here-document.
 	app := regexp.MustCompile("(?ms)^(app: .*?)(^```|^[A-Z]+$|\\z)")
-	for _, pattern := range []string{"examples/apps/*/app.yaml", "README.md", "docs/*/*.md",
+	for _, pattern := range []string{"examples/apps/*/app.yaml", "examples/apps/*.yaml", "README.md", "docs/*/*.md",
 		"internal/testkit/compat/testdata/*.yaml"} {
 		paths, _ := filepath.Glob("../../../../" + pattern)
 		found := 0

@@ -140,3 +140,8 @@ tests:
     - fired: unsettled
       after: 1m
       expect: {outcome: approve, rule: "", points: 0, matched: [], failed: [], shadow: approve, features: {cents: null}}
+    - {call: counter.add, key: ada, with: {n: 1}, at: 2026-03-05T12:00:00Z, repeat: 2, every: 1s, expect: {result: null}}
+    - {call: counter.add, key: ada, with: '{}', after: 1m, expect: {refused: true, failed: false}}
+    - {after: 1m}
+    - {at: 2026-03-06T12:00:00Z}
+    - {get: counter, key: ada, expect: {state: {n: 0}}}
