@@ -78,6 +78,9 @@ var ReasonHints = map[string]string{
 	"UNKNOWN_EVENT":         appHint,
 	"UNKNOWN_ENTITY":        appHint,
 	"UNKNOWN_LIST":          appHint,
+	"UNKNOWN_ACTOR":         actorHint,
+	"UNKNOWN_METHOD":        actorHint,
+	"INVALID_ARGUMENTS":     actorHint,
 	"UNKNOWN_DECISION":      "find ids with: granary sql 'SELECT * FROM APP_EVENT_decisions' (or APP_EVENT for lists)",
 	"APP_DELETING":          "wait for the deletion with: granary app rm APP --yes",
 	"TOO_MANY_APPS":         "list the apps with: granary app ls",
@@ -96,6 +99,7 @@ var ReasonHints = map[string]string{
 // Hints for more than one reason.
 const (
 	appHint      = "list an app's events and entities with: granary app show APP"
+	actorHint    = "list an app's actors and their methods with: granary app show APP"
 	kindHint     = "list a kind's events and example payloads with: granary kind show KIND"
 	TablesHint   = "granary sql .tables lists the tables, and granary sql '.schema TABLE' their columns"
 	positionHint = "use a position that granary tail printed for the same stream or kind, or --from beginning"

@@ -12,13 +12,20 @@ import (
 func TestTemplatesPassTheirTests(t *testing.T) {
 	for _, name := range examples.Names() {
 		s := &session{t: t, target: "127.0.0.1:1", dir: t.TempDir()}
-		s.expect("app init --template "+name, "", examples.Source(name)+"stderr:\nnext: save the app as app.yaml")
+		s.expect("app init --template "+name, "", examples.Source(name)+"stderr:\nnext: ")
 		s.expect("app init --dir DIR/new/app --template "+name, "", "granary app test app.yaml")
 		out := s.granary("app test DIR/new/app/app.yaml", "")
 		if !strings.Contains(out, "tests passed, 0 failed") || strings.Contains(out, "warning") {
 			t.Errorf("%s:\n%s", name, out)
 		}
 	}
+}
+
+func TestPrintedTemplateSaysWhatElseItNeeds(t *testing.T) {
+	s := &session{t: t, target: "127.0.0.1:1", dir: t.TempDir()}
+	s.expect("app init --template store", "", "next: save the app as app.yaml")
+	s.expect("app init --template wallet", "", "next: the app also needs wallet.star; to write all its files, add --dir")
+	s.expect("app init --template wallet -o json", "", `"wallet.star": "# The methods of a wallet`)
 }
 
 func TestTemplateIsRenamed(t *testing.T) {

@@ -22,12 +22,14 @@ func Commands(a *cli.App) []*cobra.Command {
 		Use:   "app",
 		Short: "Define features, rules and models, and get decisions",
 		Long: `An app declares types of events, the entities that they concern, and features such as "payments per card in
-10 minutes". Granary keeps the features current as events arrive.`,
+10 minutes". Granary keeps the features current as events arrive. An app can also have actors, whose methods are
+written in Starlark.`,
 		Example: `  granary app apply app.yaml
   granary import app payments payment payments.csv
   granary app get payments card c1`,
 	}, initCommand(a), applyCommand(a, t), listCommand(a, t), showCommand(a, t), historyCommand(a, t),
 		rollbackCommand(a, t), removeCommand(a, t), sendCommand(a, t), getCommand(a, t), previewCommand(a, t),
+		callCommand(a, t), actorCommand(a, t),
 		deleteCommand(a, t), explainCommand(a, t), labelCommand(a, t), blockCommand(a, t), allowCommand(a, t),
 		unlistCommand(a, t), listsCommand(a, t), namedListCommand(a, t), backtestCommand(a, t), testCommand(a),
 		rankCommand(a, t), retractCommand(a, t), rebuildCommand(a, t), modelsCommand(a, t), acceptCommand(a, t),
@@ -82,6 +84,8 @@ func TimersAfter(s *appv1.Spec, event string) []string {
 }
 
 func entityNames(s *appv1.Spec) []string { return spec.Names(s.GetEntities()) }
+
+func actorNames(s *appv1.Spec) []string { return spec.Names(s.GetActors()) }
 
 // orEmpty makes JSON show an empty list as [] instead of null.
 func orEmpty[T any](list []T) []T { return append([]T{}, list...) }

@@ -20,7 +20,8 @@ At a terminal, it asks before it undoes someone else's changes, adds an unusual 
 the decisions of an event. Elsewhere it only warns, so pass --if-version in scripts.
 
 JSON output: app, version, dryRun, unchanged, backfill (the version needs one), active, warnings, and changes with
-action, item, name, detail and backfill. With --wait, awaitedLists has the lists that keep the version pending.`
+action, item, name, detail and backfill. With --wait, awaitedLists has the lists that keep the version pending.
+scriptsWait is true if changed scripts wait for the backfill.`
 
 // applier is what apply and rollback share.
 type applier struct {
@@ -55,7 +56,9 @@ func applyCommand(a *cli.App, t *cli.Target) *cobra.Command {
 		Long: `Checks an app file, prints what changes, and applies it; - is standard input. Applying the same file again
 changes nothing. New features are backfilled from the stored events, and the earlier version is served until then.
 
-The files of imported models are read relative to FILE, or for - to the working directory.`,
+Scripts and imported models are read relative to FILE, or for - to the working directory. Scripts go live with their
+version. If only a script differs from a version that is being backfilled, it goes live at once, unless that version
+changes an actor too.`,
 		Example: `  granary app apply app.yaml --dry-run
   granary app apply app.yaml --wait
   granary app apply app.yaml --if-version 4 --message 'Lower the daily limit'`,
@@ -81,7 +84,8 @@ func rollbackCommand(a *cli.App, t *cli.Target) *cobra.Command {
 		Short: "Apply an earlier version again",
 		Long: `Applies the file of an earlier version as a new version. The default is the version before the newest, which
 cancels a running backfill. Features that had been removed are backfilled again. The cluster keeps the
-imported models, so their files are not needed. A learnt model is not rolled back: see "granary app models".`,
+scripts and imported models, so their files are not needed. Actors keep their states. A learnt model is not rolled back:
+see "granary app models".`,
 		Example: `  granary app rollback payments
   granary app rollback payments 3 --wait`,
 		Args:              argsBetween(1, 2, "an app name and optionally a version"),
@@ -139,6 +143,8 @@ type applyView struct {
 	Active    bool         `json:"active"`
 	Warnings  []string     `json:"warnings"`
 	Changes   []changeView `json:"changes"`
+	// ScriptsWait is set if changed scripts do not run until the backfill has ended.
+	ScriptsWait bool `json:"scriptsWait,omitempty"`
 	// AwaitedLists have ended the wait, because a script loads them only after the apply.
 	AwaitedLists []string `json:"awaitedLists,omitempty"`
 }
@@ -167,7 +173,8 @@ func (p *applier) apply(cmd *cobra.Command, source string, models []*appv1.Model
 		return err
 	}
 	v := &applyView{App: r.App, Version: r.Version, DryRun: p.dryRun, Unchanged: r.Unchanged, Backfill: r.Backfill,
-		Active: !r.Backfill && (r.Unchanged || !p.dryRun), Warnings: orEmpty(r.Warnings), Changes: []changeView{}}
+		Active: !r.Backfill && (r.Unchanged || !p.dryRun), Warnings: orEmpty(r.Warnings), Changes: []changeView{},
+		ScriptsWait: r.ScriptsWait}
 	for _, c := range r.Changes {
 		v.Changes = append(v.Changes, changeView{c.Action, c.Item, c.Name, c.Detail, c.Backfill})
 	}
@@ -184,7 +191,7 @@ func (p *applier) apply(cmd *cobra.Command, source string, models []*appv1.Model
 			return p.app.Resultf(v, "version %d of %s stays pending until you load or clear %s", v.Version, v.App,
 				strings.Join(v.AwaitedLists, ", "))
 		}
-		v.Active = true
+		v.Active, v.ScriptsWait = true, false
 		return p.app.Resultf(v, "version %d of %s is active", v.Version, v.App)
 	} else if p.app.JSON() {
 		return p.app.PrintJSON(v)
@@ -217,14 +224,21 @@ func (p *applier) print(v *applyView) error {
 	}
 	switch {
 	case v.Version == 1 && !v.Unchanged:
-		text += fmt.Sprintf(" with %s and %s", cli.Plural(count["event"], "event type"),
-			cli.Plural(count["feature"], "feature"))
+		text += " with " + contentsText(count, v.Changes)
 	case v.Backfill && backfilled == 0:
 		text += "; it becomes active once its models are trained for it"
 	case v.Backfill:
 		text += "; it becomes active after the backfill of " + cli.Plural(backfilled, "feature")
 	case len(v.Changes) == 0 && !v.Unchanged:
 		text += "; no definition differs from the active version"
+	}
+	switch {
+	case v.ScriptsWait:
+		text += "\nits changes to actors wait until it is active"
+	case v.Backfill && count["actor"] > 0 && v.DryRun:
+		text += "\nits scripts would go live at once"
+	case v.Backfill && count["actor"] > 0:
+		text += "\nits scripts are live already"
 	}
 	if err := table.Flush(); err != nil {
 		return err
@@ -241,6 +255,28 @@ func (p *applier) print(v *applyView) error {
 		fmt.Fprintln(a.Err, "next: granary app show", v.App)
 	}
 	return nil
+}
+
+// contentsText describes a first version, given the number of its items of each type.
+func contentsText(count map[string]int, changes []changeView) string {
+	var names []string
+	for _, c := range changes {
+		if c.Item == "actor" {
+			names = append(names, c.Name)
+		}
+	}
+	actors := "the actors " + strings.Join(names, ", ")
+	if len(names) == 1 {
+		actors = "the actor " + names[0]
+	}
+	events, features := cli.Plural(count["event"], "event type"), cli.Plural(count["feature"], "feature")
+	switch {
+	case len(names) == 0:
+		return events + " and " + features
+	case count["event"] == 0:
+		return actors
+	}
+	return events + ", " + features + " and " + actors
 }
 
 func (p *applier) awaitActive(ctx context.Context, v *applyView) error {

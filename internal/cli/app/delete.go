@@ -29,8 +29,8 @@ func deleteCommand(a *cli.App, t *cli.Target) *cobra.Command {
 	var yes bool
 	d := &deletion{}
 	cmd := &cobra.Command{
-		Use:   "delete APP ENTITY KEY",
-		Short: "Delete one key of an entity",
+		Use:   "delete APP (ENTITY | ACTOR) KEY",
+		Short: "Delete one key of an entity, or one actor",
 		Long: `Deletes the features of one key, and the events that are stored with it. This cannot be undone. Those events
 leave first, last and top of other entities, but stay in their other features. Their chargebacks are deleted too, as are
 the key's events from before the entity's key changed, and the keys that contain it, such as ada/eur of
@@ -43,18 +43,28 @@ that name an item of a ranking are only counted.
 Use --with-owners only for a person's key. It also deletes a user's cookies with their events from before the login,
 unless another user has logged in with them or some of their history has expired.
 
+An actor is deleted with its timers and its history, and the callers that wait for it get an error.
+
 JSON output: app, entity, key, dryRun, existed, erased (events by type), owners and dependents (also deleted), remaining
 (grain, event, count, exclusive, command, its loss, and a retract command), remainingKeys (entity, key, dependent,
 command), incomplete (features), truncated, mentions, spared (the generations that keep an equal key), and the other
-places that may keep its values: copiedBy (features), countedBy (entities), timers, lists and feeds.`,
+places that may keep its values: copiedBy (features), countedBy (entities), timers, lists and feeds.
+For an actor: app, actor, key, dryRun, existed.`,
 		Example: `  granary app delete payments card c1 --yes
-  granary app delete store user ada --with-owners --dry-run`,
-		Args:              cli.ExactArgs(3, `an app, an entity and a key; "granary app rm" deletes an app`),
-		ValidArgsFunction: Complete(t, entityNames),
+  granary app delete store user ada --with-owners --dry-run
+  granary app delete bank wallet ada --yes`,
+		Args:              cli.ExactArgs(3, `an app, an entity or actor, and a key; "granary app rm" deletes an app`),
+		ValidArgsFunction: Complete(t, func(s *appv1.Spec) []string { return append(entityNames(s), actorNames(s)...) }),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			d.App, d.Entity, d.Key = args[0], args[1], args[2]
 			if !yes && !d.dryRun {
 				return cli.Usage(cmd, "deleting %s cannot be undone; add --yes to confirm", d.subject())
+			}
+			if d.namesActor(cmd.Context(), t.For(cmd)) {
+				if d.WithOwners {
+					return cli.Usage(cmd, "--with-owners applies to entities, and %s is an actor", d.Entity)
+				}
+				return d.deleteActor(cmd.Context(), a, t.For(cmd))
 			}
 			allowScan(cmd, t)
 			line := a.NewLiveLine()

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/internal/apps/appjson"
+	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -87,7 +88,7 @@ JSON output, one object per line: key, version, features, approximate, incomplet
 			}
 			r, err := appv1.NewAppServiceClient(t.For(cmd)).GetFeatures(cmd.Context(), req)
 			if err != nil {
-				return err
+				return suggestActor(cmd, t, req, cli.AsFailure(err))
 			}
 			table := a.NewTable("KEY", "FEATURE", "VALUE")
 			for i, row := range r.Rows {
@@ -105,6 +106,18 @@ JSON output, one object per line: key, version, features, approximate, incomplet
 	}
 	cmd.Flags().StringVar(&at, "at", "", "event `time` at which the windows end, or an age such as 2d (default: now)")
 	return cmd
+}
+
+// suggestActor names the command that reads an actor, if a request has taken one for an entity.
+func suggestActor(cmd *cobra.Command, t *cli.Target, req *appv1.GetFeaturesRequest, f *cli.Failure) error {
+	if f.Reason != registry.UnknownEntity {
+		return f
+	}
+	app, _ := fetch(cmd.Context(), t.For(cmd), req.App) // a failure keeps the general hint
+	if declaresActor(app, req.Entity) {
+		f.Next = "read an actor with: " + cli.Plain(commandLine("app actor", req.App, req.Entity+"/"+req.Keys[0]))
+	}
+	return f
 }
 
 func previewCommand(a *cli.App, t *cli.Target) *cobra.Command {

@@ -51,9 +51,10 @@ func initCommand(a *cli.App) *cobra.Command {
 		Use:   "init (--template NAME [--dir DIR] | --from FILE [--label COLUMN | --recommend])",
 		Short: "Start an app from a template or a data file",
 		Long: `--template prints an example app with tests: card-fraud decides on payments, takeover decides on logins,
-store recommends products, stripe follows charges, refunds and disputes from Stripe's webhooks, and stripe-checkout
-decides before Stripe charges a card. --dir writes it to a directory instead, with sample data, a walkthrough and the
-schema for editors. If one of those files exists, it writes none.
+store recommends products, stripe follows charges, refunds and disputes from Stripe's webhooks, stripe-checkout
+decides before Stripe charges a card, and wallet is an actor that holds and transfers money. --dir writes the app to a
+directory instead, with the schema for editors and any script, sample data and walkthrough. If one of those files
+exists, it writes none.
 
 --from finds the id, time, entity and numeric columns of a file, and prints a commented app with standard features
 and starter rules. With --label, the app also learns a model. Card numbers, security codes and columns that would
@@ -64,8 +65,9 @@ its user, product, time or rating, and --map catalog:FIELD=COLUMN the catalogue'
 parent or time.
 
 JSON output: app, event, source, imports, importFlags, warnings, guesses, and omitted with column and reason.
-With --template: app, source and files.`,
+With --template: app, source, files, and scripts (the text by path).`,
 		Example: `  granary app init --template card-fraud --dir cards
+  granary app init --template wallet --dir bank
   granary app init --from payments.csv --label is_fraud > app.yaml
   granary app init --from logins.parquet --event login --entity user --entity ip
   granary app init --recommend --from views.csv --catalog products.csv`,

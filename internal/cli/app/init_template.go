@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"os"
-	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -26,6 +24,8 @@ type templateView struct {
 	App    string   `json:"app"`
 	Source string   `json:"source"`
 	Files  []string `json:"files"`
+	// Scripts has the text of each script by its path.
+	Scripts map[string]string `json:"scripts,omitempty"`
 }
 
 var appLine = regexp.MustCompile(`(?m)^app: (\S+)`)
@@ -57,7 +57,9 @@ func (in *initializer) runTemplate(cmd *cobra.Command) error {
 			return cli.Fail("choose another --dir", "app init wrote no files: %w", err)
 		}
 	}
-	return in.printTemplate(templateView{name, files["app.yaml"], orEmpty(created)})
+	scripts := maps.Clone(files)
+	maps.DeleteFunc(scripts, func(file, _ string) bool { return filepath.Ext(file) != ".star" })
+	return in.printTemplate(templateView{name, files["app.yaml"], orEmpty(created), scripts})
 }
 
 // templateFiles returns the name of the app and the text of each file. An empty name keeps that of the template.
@@ -65,11 +67,9 @@ func templateFiles(template, name string) (string, map[string]string) {
 	original := appLine.FindStringSubmatch(examples.Source(template))[1]
 	name = cmp.Or(name, original)
 	mention := regexp.MustCompile(`(?m)(^app: |^granary import app |^granary app \w+ |/apps/)` + original + `\b`)
-	files := map[string]string{}
-	paths, _ := fs.Glob(examples.Files, template+"/*") // reading embedded files cannot fail
-	for _, file := range paths {
-		text, _ := examples.Files.ReadFile(file)
-		files[path.Base(file)] = mention.ReplaceAllString(string(text), "${1}"+name)
+	files := examples.Template(template)
+	for file, text := range files {
+		files[file] = mention.ReplaceAllString(text, "${1}"+name)
 	}
 	return name, files
 }
@@ -109,9 +109,17 @@ func (in *initializer) printTemplate(v templateView) error {
 		first = "run\n  cd " + cli.Plain(cli.ShellQuote(in.dir))
 		more = "Or follow README.md, which also loads sample data and sends the first requests."
 	}
+	if len(v.Scripts) > 0 {
+		more = "Then call a method with granary app call. granary app show " + v.App + " lists the methods."
+	}
 	_, err := fmt.Fprint(a.Out, out)
 	if err != nil {
 		return err
+	}
+	if len(v.Scripts) > 0 && in.dir == "" {
+		fmt.Fprintf(a.Err, "next: the app also needs %s; to write all its files, add --dir %s\n",
+			strings.Join(slices.Sorted(maps.Keys(v.Scripts)), ", "), v.App)
+		return nil
 	}
 	fmt.Fprintf(a.Err, `next: %s
   granary app test app.yaml

@@ -2,6 +2,7 @@ package app
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -10,14 +11,15 @@ import (
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
-const statusFields = "name, status (active, backfilling or deleting), version, pendingVersion, incomplete, and " +
-	"backfill\nwith features, events, fraction, startTime, models, blocked and remedy"
+const statusFields = "name, status (active, backfilling or deleting), version, pendingVersion,\n" +
+	"scriptsVersion, incomplete, and backfill with features, events, fraction, startTime, models, blocked and remedy"
 
 type statusView struct {
 	Name           string        `json:"name"`
 	Status         string        `json:"status"`
 	Version        uint32        `json:"version"`
 	PendingVersion uint32        `json:"pendingVersion,omitempty"`
+	ScriptsVersion uint32        `json:"scriptsVersion,omitempty"`
 	Incomplete     []string      `json:"incomplete"`
 	CatchingUp     []string      `json:"catchingUp,omitempty"`
 	Backfill       *backfillView `json:"backfill,omitempty"`
@@ -36,7 +38,8 @@ type backfillView struct {
 // statusOf returns an app's status as JSON and as text.
 func statusOf(app *appv1.App) (statusView, string) {
 	v := statusView{Name: app.Name, Status: "active", Version: app.Active.GetNumber(),
-		PendingVersion: app.Pending.GetNumber(), Incomplete: orEmpty(app.Incomplete), CatchingUp: app.CatchingUp}
+		PendingVersion: app.Pending.GetNumber(), Incomplete: orEmpty(app.Incomplete), CatchingUp: app.CatchingUp,
+		ScriptsVersion: app.ScriptsVersion}
 	if b := app.Backfill; b != nil {
 		v.Status = "backfilling"
 		v.Backfill = &backfillView{orEmpty(b.Features), b.Events, b.Fraction, cli.JSONTime(b.StartTime), b.Models,
@@ -64,6 +67,9 @@ func progressText(b *appv1.Backfill) string {
 	return text
 }
 
+// maxActorNames shortens the names of an app's actors in a list.
+const maxActorNames = 40
+
 func listCommand(a *cli.App, t *cli.Target) *cobra.Command {
 	return &cobra.Command{
 		Use:     "ls",
@@ -76,15 +82,23 @@ func listCommand(a *cli.App, t *cli.Target) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			table := a.NewTable("NAME", ">VERSION", ">ENTITIES", ">FEATURES", "STATUS")
+			anyActors := slices.ContainsFunc(r.Apps, func(app *appv1.App) bool { return app.ScriptsVersion != 0 })
+			row := func(name, version, entities, features, actors, status string) []string {
+				if anyActors {
+					return []string{name, version, entities, features, actors, status}
+				}
+				return []string{name, version, entities, features, status}
+			}
+			table := a.NewTable(row("NAME", ">VERSION", ">ENTITIES", ">FEATURES", "ACTORS", "STATUS")...)
 			return cli.PrintList(table, "app", r.Apps, func(app *appv1.App) error {
 				entities, features := app.Active.GetSpec().GetEntities(), 0
 				for _, e := range entities {
 					features += len(e.Features)
 				}
 				v, status := statusOf(app)
-				return table.Item(v, v.Name, cli.CountOrDash(uint64(v.Version)), cli.Count(len(entities)),
-					cli.Count(features), status)
+				actors := cli.Dash(strings.Join(actorNames(app.Active.GetSpec()), ", "))
+				return table.Item(v, row(v.Name, cli.CountOrDash(uint64(v.Version)), cli.Count(len(entities)),
+					cli.Count(features), cli.Clip(actors, maxActorNames), status)...)
 			})
 		},
 	}
@@ -96,6 +110,8 @@ type versionView struct {
 	Author    string `json:"author,omitempty"`
 	Status    string `json:"status"`
 	Message   string `json:"message,omitempty"`
+	// ScriptsLive is set for a fix whose scripts run although its version is not active.
+	ScriptsLive bool `json:"scriptsLive,omitempty"`
 }
 
 func viewOfVersion(app *appv1.App, v *appv1.AppVersion) versionView {
@@ -106,7 +122,15 @@ func viewOfVersion(app *appv1.App, v *appv1.AppVersion) versionView {
 	case app.Pending.GetNumber():
 		status = "backfilling"
 	}
-	return versionView{v.Number, cli.JSONTime(v.ApplyTime), v.Author, status, v.Message}
+	scriptsLive := status != "active" && v.Number == app.ScriptsVersion
+	return versionView{v.Number, cli.JSONTime(v.ApplyTime), v.Author, status, v.Message, scriptsLive}
+}
+
+func (v versionView) statusText() string {
+	if v.ScriptsLive {
+		return v.Status + ", scripts live"
+	}
+	return v.Status
 }
 
 func historyCommand(a *cli.App, t *cli.Target) *cobra.Command {
@@ -115,7 +139,8 @@ func historyCommand(a *cli.App, t *cli.Target) *cobra.Command {
 		Short: "Show the versions of an app",
 		Long: `Lists the latest 256 versions of an app, oldest first.
 
-JSON output, one object per line: version, applyTime, author, status (active, backfilling or replaced), message.`,
+JSON output, one object per line: version, applyTime, author, status (active, backfilling or replaced), message, and
+scriptsLive for a fix of scripts that did not wait for a backfill.`,
 		Example:           "  granary app history payments",
 		Args:              oneApp,
 		ValidArgsFunction: Complete(t, nil),
@@ -127,8 +152,8 @@ JSON output, one object per line: version, applyTime, author, status (active, ba
 			table := a.NewTable(">VERSION", "APPLIED", "AUTHOR", "STATUS", "MESSAGE")
 			return cli.PrintList(table, "version", app.History, func(version *appv1.AppVersion) error {
 				v := viewOfVersion(app, version)
-				return table.Item(v, fmt.Sprint(v.Version), cli.TimeText(version.ApplyTime), cli.Dash(v.Author), v.Status,
-					cli.Dash(v.Message))
+				return table.Item(v, fmt.Sprint(v.Version), cli.TimeText(version.ApplyTime), cli.Dash(v.Author),
+					v.statusText(), cli.Dash(v.Message))
 			})
 		},
 	}

@@ -32,6 +32,13 @@ JSON output: app, version, active, notRebuilt.`,
 		Args:              oneApp,
 		ValidArgsFunction: Complete(t, nil),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			before, err := fetch(cmd.Context(), t.For(cmd), args[0])
+			if err != nil {
+				return err
+			}
+			if hasOnlyActors(Newest(before).GetSpec()) {
+				return cli.Fail("", "app rebuild: %s has only actors, so it has no features, labels or cases", before.Name)
+			}
 			r, err := appv1.NewAppServiceClient(t.For(cmd)).RebuildApp(cmd.Context(),
 				&appv1.RebuildAppRequest{App: args[0], DropExpired: dropExpired})
 			if err != nil {

@@ -23,6 +23,10 @@ type showView struct {
 	Derived  []itemView   `json:"derived"`
 	Rank     []rankView   `json:"rank,omitempty"`
 	Source   string       `json:"source"`
+	Actors   []actorView  `json:"actors,omitempty"`
+	// Incidents cover all versions, and also the actors that have been removed.
+	Incidents           []incidentsView `json:"incidents,omitempty"`
+	IncidentsIncomplete bool            `json:"incidentsIncomplete,omitempty"`
 	// One of these is set.
 	Stats      json.RawMessage `json:"stats,omitempty"`
 	StatsError string          `json:"statsError,omitempty"`
@@ -64,13 +68,16 @@ type itemView struct {
 
 func showCommand(a *cli.App, t *cli.Target) *cobra.Command {
 	var source, quality, waitForRevenue bool
-	var by string
+	var by, actorName string
 	var number uint32
 	cmd := &cobra.Command{
 		Use:   "show APP",
 		Short: "Show an app's status, features, decisions and models",
 		Long: `Shows the active version of an app, and the progress of a backfill. An event is stored with the first of its
 owners whose key it has. A feature is incomplete while its window reaches history that expired before its backfill.
+
+It lists the actors with their methods. For each one, it counts the failed calls and the results that were dropped
+after a deletion, and shows the last failure and the last endless chain of calls that was stopped.
 
 For each subscription that feeds the app, it gives the state, the lag in event time and the number of dead letters.
 The timers that are due follow, with what holds them back.
@@ -89,12 +96,15 @@ revenue per visitor. Without --revenue, it gives that up after 3 seconds.
 
 It also lists the shares of recent events that were refused, lacked a field or failed a rule, beside the usual ones.
 
-JSON output: ` + statusFields + `; of the version in shown: events, entities, derived, rank, source; stats, which is
+JSON output: ` + statusFields + `; of the version in shown: events, entities, derived, rank, source, and
+actors (name, file, ttl, state, methods, script); incidents (actor, failures, droppedResults, lastFailure, lastRunaway)
+and incidentsIncomplete; stats, which is
 the message granary.app.v1.GetAppStatsResponse, or else statsError; revenue, which is
 granary.app.v1.RevenueReport, or else revenueError.`,
 		Example: `  granary app show payments
   granary app show payments --quality --by week
-  granary app show payments --version 2 --source > app.yaml`,
+  granary app show payments --version 2 --source > app.yaml
+  granary app show bank --version 2 --script wallet > wallet.star`,
 		Args:              oneApp,
 		ValidArgsFunction: Complete(t, nil),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -108,16 +118,20 @@ granary.app.v1.RevenueReport, or else revenueError.`,
 					return err
 				}
 			}
+			script := cmd.Flags().Changed("script")
 			switch status, _ := statusOf(app); {
-			case version == nil && source:
+			case version == nil && (source || script):
 				return cli.Fail("", "app show: %s is being deleted", app.Name)
 			case version == nil:
 				return a.Result(status, app.Name+" is being deleted")
-			case source && version.Source == "":
+			case (source || script) && version.Source == "":
 				return cli.Fail("use a credential with the role read:app/"+app.Name,
 					"app show: a publisher may not read the file of %s", app.Name)
+			case script:
+				return printScript(a, app.Name, version, actorName)
 			case source && !a.JSON():
 				_, err = io.WriteString(a.Out, version.Source)
+				noteScripts(a, version)
 				return err
 			}
 			view := describe(app, version)
@@ -158,18 +172,24 @@ granary.app.v1.RevenueReport, or else revenueError.`,
 	cmd.Flags().BoolVar(&quality, "quality", false, "print the models' quality and drift over time, and their inputs")
 	cli.ChoiceFlag(cmd, &by, "by", "`unit` of the periods of --quality", stats.Lengths...)
 	cmd.Flags().BoolVar(&source, "source", false, "print the version's file")
+	cmd.Flags().StringVar(&actorName, "script", "", "print the version's script of the actor with this `name`")
 	cmd.Flags().Uint32Var(&number, "version", 0, "`number` of the version (default: the active one)")
 	cmd.Flags().BoolVar(&waitForRevenue, "revenue", false, "wait for the experiments' revenue, however long it takes")
 	cmd.MarkFlagsMutuallyExclusive("source", "quality")
 	cmd.MarkFlagsMutuallyExclusive("source", "revenue")
 	cmd.MarkFlagsMutuallyExclusive("quality", "revenue")
 	cmd.MarkFlagsMutuallyExclusive("by", "revenue")
+	for _, other := range []string{"source", "quality", "by", "revenue"} {
+		cmd.MarkFlagsMutuallyExclusive("script", other)
+	}
 	return cmd
 }
 
 func describe(app *appv1.App, version *appv1.AppVersion) showView {
-	v := showView{Shown: viewOfVersion(app, version), Derived: []itemView{}, Source: version.Source}
+	v := showView{Shown: viewOfVersion(app, version), Events: []eventView{}, Entities: []entityView{},
+		Derived: []itemView{}, Source: version.Source}
 	v.statusView, _ = statusOf(app)
+	v.Actors, v.Incidents, v.IncidentsIncomplete = viewOfActors(version.Spec), viewOfIncidents(app), app.ActorsIncomplete
 	for _, e := range version.Spec.Events {
 		if e.Implicit || e.ShownBy != "" {
 			continue
@@ -226,11 +246,12 @@ func childDefinition(e *appv1.EventSpec) string {
 func printApp(a *cli.App, app *appv1.App, version *appv1.AppVersion) error {
 	v := describe(app, version)
 	_, status := statusOf(app)
-	shown := fmt.Sprintf("%d (%s), applied %s", version.Number, v.Shown.Status, cli.TimeText(version.ApplyTime))
+	shown := fmt.Sprintf("%d (%s), applied %s", version.Number, v.Shown.statusText(), cli.TimeText(version.ApplyTime))
 	if version.Author != "" {
 		shown += " by " + cli.Plain(version.Author)
 	}
 	figures := []cli.Figure{{"app", v.Name}, {"version", shown}, {"status", status},
+		{"scripts", scriptsText(app)},
 		{"backfilling", strings.Join(app.Backfill.GetFeatures(), ", ")}, {"incomplete", strings.Join(v.Incomplete, ", ")},
 		{"not rebuilt", strings.Join(app.NotRebuilt, ", ")},
 		{"blocked", app.Backfill.GetBlocked()}, {"remedy", app.Backfill.GetRemedy()}}
@@ -270,7 +291,11 @@ func printApp(a *cli.App, app *appv1.App, version *appv1.AppVersion) error {
 			rankings = append(rankings, []string{r.Event, key})
 		}
 	}
-	return printTables(a, events, children, entities, features, derived, rankings)
+	err := printTables(a, events, children, entities, features, derived, rankings)
+	if err != nil {
+		return err
+	}
+	return printActors(a, app, version.Spec)
 }
 
 // printTables takes the titles of each table from its first row.

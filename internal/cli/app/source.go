@@ -4,12 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"strings"
 
 	"github.com/granary-dev/granary/internal/cli"
-	"github.com/granary-dev/granary/internal/kinds/app/script"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	treesv1 "github.com/granary-dev/granary/proto/granary/trees/v1"
 )
@@ -44,28 +42,15 @@ func checkFile(a *cli.App, path string) (_ *File, warnings []spec.Problem, _ err
 		return nil, nil, cli.Fail("pass an app file in YAML", "%s is larger than %d KiB", path, spec.MaxSourceBytes>>10)
 	}
 	file := &File{Source: string(data), Models: map[string]*treesv1.Ensemble{}, contents: map[string][]byte{}}
+	scripts := &scriptFiles{dir: dir, texts: map[string]string{}}
 	file.Spec, warnings, err = spec.CheckWith(file.Source,
 		func(_, model string) (string, []*treesv1.Input, error) { return file.readModel(dir, model) },
-		func(_, path string) (string, error) { return readScript(dir, path) })
+		scripts.read)
 	problems, ok := errors.AsType[spec.Problems](err)
 	if !ok {
 		return file, warnings, err
 	}
-	return nil, nil, reportProblems(a, path, file.Source, problems, "nothing was applied")
-}
-
-// readScript reads one byte more than a script may have, so that the check of the app reports the limit.
-func readScript(dir, path string) (string, error) {
-	if !filepath.IsAbs(path) {
-		path = filepath.Join(dir, path)
-	}
-	in, err := os.Open(path)
-	if err != nil {
-		return "", err
-	}
-	defer in.Close()
-	data, err := io.ReadAll(io.LimitReader(in, script.MaxScriptBytes+1))
-	return string(data), err
+	return nil, nil, reportProblems(a, path, file.Source, scripts, problems, "nothing was applied")
 }
 
 func sourceName(path string) string {
@@ -75,15 +60,21 @@ func sourceName(path string) string {
 	return path
 }
 
-// reportProblems prints each problem with its line of the file, and returns the failure.
-func reportProblems(a *cli.App, path, source string, problems spec.Problems, consequence string) error {
+// reportProblems prints each problem with its line of the file or of a script, and returns the failure.
+func reportProblems(a *cli.App, path, source string, scripts *scriptFiles, problems spec.Problems, consequence string,
+) error {
 	f := cli.Fail("", "%s has %s; %s", path, cli.Plural(len(problems), "problem"), consequence)
 	f.Reason = "INVALID_APP"
 	lines := strings.Split(strings.TrimPrefix(source, "\ufeff"), "\n")
+	inScripts := scripts.faults()
 	for _, p := range problems {
 		if a.JSON() {
 			place := fmt.Sprintf("line %d, column %d", p.Line, p.Column)
 			f.Fields = append(f.Fields, cli.FieldProblem{Field: place, Problem: p.Message})
+			continue
+		}
+		if text, ok := inScripts[p.Message]; ok {
+			fmt.Fprint(a.Err, text)
 			continue
 		}
 		fmt.Fprintln(a.Err, cli.Plain(fmt.Sprintf("%s:%d:%d: %s", path, p.Line, p.Column, p.Message)))

@@ -39,10 +39,18 @@ compares features and decisions with the expected ones:
       - {send: payment, with: {card: ada}, repeat: 3, every: 1m}
       - {send: payment, with: {card: ada}, expect: {outcome: decline, features: {card.tries: 3}}}
 
+A test can also call actors, advance the clock and read states. It shows what the scripts print:
+
+    a hold ends:
+      - {call: wallet.deposit, key: ada, with: {cents: 5}, expect: {result: 5}}
+      - {call: wallet.hold, key: ada, with: {id: h1, cents: 5}}
+      - {get: wallet, key: ada, after: 10m, expect: {state: {balance: 5}}}
+
 The exit code is 1 if a test fails, or if a file is invalid or has no tests.
 
 JSON output: passed, failed, and tests with file, name, line and passed. A failed test also has repetition, actual,
-and differences with line, column, name, want and got.`,
+and differences with line, column, name, want and got. printed has line, actor and text, and unprinted counts the
+lines beyond the first 1,000.`,
 		Example: `  granary app test app.yaml
   granary app test apps/*.yaml --output json`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -72,7 +80,7 @@ func (r *testReport) run(ctx context.Context, a *cli.App, path string) error {
 	path = sourceName(path)
 	examples, err := spec.Examples(file.Source, file.Spec)
 	if problems, ok := errors.AsType[spec.Problems](err); ok {
-		return reportProblems(a, path, file.Source, problems, "its tests did not run")
+		return reportProblems(a, path, file.Source, &scriptFiles{}, problems, "its tests did not run")
 	}
 	_, err = plan.Draft(file.Spec)
 	if err != nil {
@@ -107,6 +115,12 @@ func printTest(a *cli.App, path string, r apptest.Result) {
 		line("FAIL  %s: %s (repetition %d)", path, r.Name, r.Repetition)
 	default:
 		line("FAIL  %s: %s", path, r.Name)
+	}
+	for _, p := range r.Printed {
+		line("      %s:%d: %s prints: %s", path, p.Line, p.Actor, p.Text)
+	}
+	if r.Unprinted > 0 {
+		line("      and %s", cli.Plural(r.Unprinted, "more printed line"))
 	}
 	for _, d := range r.Differences {
 		line("      %s:%d:%d: %s: want %s, got %s", path, d.Line, d.Column, d.Name, d.Want, d.Got)
