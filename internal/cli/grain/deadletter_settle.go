@@ -2,11 +2,13 @@ package grain
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -19,12 +21,14 @@ type settling struct {
 	// verb is the name of its command, past what was done then, and goal what every event is to become.
 	verb, past, goal string
 	one              func(context.Context, granaryv1.DeadLetterServiceClient, letterName) (settledJSON, error)
+	// concurrency is how many --all settles at once. Retries run one at a time, because their order matters.
+	concurrency int
 }
 
 func (s settling) asked(l letterName) string { return "deadletter " + s.verb + " " + l.String() }
 
 func deadLetterRetryCommand(a *cli.App, t *cli.Target) *cobra.Command {
-	return settleCommand(a, t, settling{"retry", "retried", "folded", retryLetter}, &cobra.Command{
+	return settleCommand(a, t, settling{"retry", "retried", "folded", retryLetter, 1}, &cobra.Command{
 		Short: "Run a dead letter's event again",
 		Long: `Atomically resolves a dead letter and runs its event as a new record. Repeating the command reports
 the earlier outcome. If the handler fails again, the new record becomes a dead letter. Exits 1 unless every
@@ -39,7 +43,7 @@ JSON output, one object per line: grain, seq, outcome, retriedAs, reason. The ou
 }
 
 func deadLetterDropCommand(a *cli.App, t *cli.Target) *cobra.Command {
-	return settleCommand(a, t, settling{"drop", "dropped", "dropped", dropLetter}, &cobra.Command{
+	return settleCommand(a, t, settling{"drop", "dropped", "dropped", dropLetter, 100}, &cobra.Command{
 		Short: "Resolve a dead letter without running it",
 		Long: `Resolves a dead letter without running its event. It stays in the grain's history but can no longer
 be retried. --all includes dead letters addressed to unknown kinds.
@@ -205,6 +209,12 @@ func settleAll(ctx context.Context, a *cli.App, t *cli.Target, how settling, arg
 	tally := &settleTally{how: how}
 	page := deadLetterPages(ctx, conn.Call(asked), argument)
 	small := func(_ uint32, token string) ([]*granaryv1.DeadLetter, string, error) { return page(100, token) }
+	var pending []letterName
+	flush := func() error {
+		letters := pending
+		pending = nil
+		return settleMany(ctx, a, conn, letters, tally)
+	}
 	_, _, err = cli.EachItem(0, small, func(d *granaryv1.DeadLetter) (err error) {
 		if d.GetGrain() != tally.grain {
 			tally.grain, tally.before = d.GetGrain(), map[uint64]bool{}
@@ -222,8 +232,15 @@ func settleAll(ctx context.Context, a *cli.App, t *cli.Target, how settling, arg
 				return nil
 			}
 		}
-		return settleNext(ctx, a, conn, letterName{d.GetGrain(), d.GetSeq()}, tally)
+		pending = append(pending, letterName{d.GetGrain(), d.GetSeq()})
+		if yes && len(pending) < how.concurrency {
+			return nil
+		}
+		return flush()
 	})
+	if err == nil {
+		err = flush()
+	}
 	if !a.JSON() {
 		fmt.Fprintln(a.Err, tally)
 	}
@@ -237,26 +254,40 @@ func settleAll(ctx context.Context, a *cli.App, t *cli.Target, how settling, arg
 	return nil
 }
 
-// settleNext settles one of many. It fails where the next one would fail as well.
-func settleNext(ctx context.Context, a *cli.App, conn *cli.Conn, l letterName, tally *settleTally) error {
-	s, err := tally.how.one(ctx, granaryv1.NewDeadLetterServiceClient(conn.Call(tally.how.asked(l))), l)
+// settleMany settles dead letters concurrently, so that they share commits, and reports them in order.
+func settleMany(ctx context.Context, a *cli.App, conn *cli.Conn, letters []letterName, tally *settleTally) error {
+	settled, errs := make([]settledJSON, len(letters)), make([]error, len(letters))
+	var calls sync.WaitGroup
+	for i, l := range letters {
+		client := granaryv1.NewDeadLetterServiceClient(conn.Call(tally.how.asked(l)))
+		calls.Go(func() { settled[i], errs[i] = tally.how.one(ctx, client, l) })
+	}
+	calls.Wait()
+	for i := range letters {
+		errs[i] = tally.add(a, settled[i], errs[i])
+	}
+	return cmp.Or(errs...)
+}
+
+// add counts and prints one outcome. It fails where the next dead letter would fail as well.
+func (r *settleTally) add(a *cli.App, s settledJSON, err error) error {
 	var f *cli.Failure
 	switch {
 	case errors.As(err, &f) && (f.Reason == "NOT_OPEN" || f.Reason == "NO_DEAD_LETTER"):
-		tally.left++ // somebody else was here meanwhile
+		r.left++ // somebody else was here meanwhile
 		s.Outcome, s.Reason = "failed", f.Problem
 	case errors.As(err, &f) && (f.Reason == "NOT_RUNNABLE" || f.Reason == "JOURNAL_CORRUPT"):
-		tally.failed++
+		r.failed++
 		s.Outcome, s.Reason = "failed", f.Problem
 	case err != nil:
 		return err
-	case s.Outcome == tally.how.goal:
-		tally.done++
+	case s.Outcome == r.how.goal:
+		r.done++
 	case s.Outcome == "rejected":
-		tally.rejected++
+		r.rejected++
 	default:
-		tally.dead++
-		tally.before[s.RetriedAs] = true
+		r.dead++
+		r.before[s.RetriedAs] = true
 	}
 	return tellSettled(a, s)
 }
