@@ -284,6 +284,16 @@ def _done(ctx, result, error):
 	n.want(n.status().LastRunaway.GetReason(), "a.star:5: _work: the turns that descend from one call")
 }
 
+func TestChainOfLargeCallsIsStoppedEarly(t *testing.T) {
+	n := start(t, "def echo(ctx, text = 'x' * 50000):\n  ctx.call('a/k', 'echo', {'text': text})\n")
+	n.wantCall("k echo", "null")
+	n.want(n.status().LastRunaway.GetReason(),
+		"a.star:2: ctx.call: the turns that descend from one call or timer have written")
+	if turns := n.shard.Stats().Turns; turns > actor.MaxChainBytes/50000+20 {
+		t.Errorf("the calls were stopped after %d turns", turns)
+	}
+}
+
 func TestStateLimitStillLetsTheStateShrink(t *testing.T) {
 	n := start(t, "def grow(ctx):\n  ctx.state['log'].append('x' * 250000)\ndef shrink(ctx):\n  ctx.state['log'].pop()\n")
 	for range actor.MaxStateBytes / 250000 {

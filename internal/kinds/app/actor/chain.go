@@ -14,6 +14,8 @@ const (
 	// MaxChainSteps leaves out short turns.
 	MaxChainSteps = 30_000_000
 	shortTurn     = 10_000
+	// MaxChainBytes counts the outcomes of the turns that make calls.
+	MaxChainBytes = 32 << 20
 )
 
 // maxChains is how many chains a node counts. An endless one is always among the recent ones.
@@ -24,9 +26,22 @@ var (
 		"without end, and a timer would start a new count", MaxChainCalls)
 	errTooManySteps = fmt.Errorf("the turns that descend from one call or timer have taken more than %d steps; "+
 		"a timer would start a new count", MaxChainSteps)
+	errTooManyBytes = fmt.Errorf("the turns that descend from one call or timer have written more than %d MiB; "+
+		"a timer would start a new count", MaxChainBytes>>20)
 )
 
-type spending struct{ calls, steps int }
+type spending struct{ calls, steps, bytes int }
+
+// checkCall refuses a further call.
+func (s spending) checkCall() error {
+	switch {
+	case s.calls > MaxChainCalls:
+		return errTooManyCalls
+	case s.bytes > MaxChainBytes:
+		return errTooManyBytes
+	}
+	return nil
+}
 
 // chains counts on one node. The counts are not replicated, which is safe because outcomes are journaled.
 type chains struct {
@@ -44,6 +59,7 @@ func (c *chains) spend(chain *pb.Chain, more spending) spending {
 	total := c.spent.Get(chain.Id)
 	total.calls += more.calls
 	total.steps += more.steps
+	total.bytes += more.bytes
 	if more != (spending{}) {
 		c.spent.Put(chain.Id, total, 1)
 	}

@@ -166,6 +166,9 @@ func (t *turn) runWithinChain(program *script.Program, call *script.Turn) script
 	case result.Steps > shortTurn:
 		t.node.chains.spend(t.chain, spending{steps: min(result.Steps, script.MaxSteps) - call.Withheld})
 	}
+	if len(result.Requests) > 0 {
+		t.node.chains.spend(t.chain, spending{bytes: result.SizeVT()})
+	}
 	return result
 }
 
@@ -186,11 +189,9 @@ func CheckKey(app, actor, key string) error {
 }
 
 func (t *turn) AdmitCall() error {
-	if t.node.chains.spend(t.chain, spending{calls: 1}).calls > MaxChainCalls {
-		t.runaway = true
-		return errTooManyCalls
-	}
-	return nil
+	err := t.node.chains.spend(t.chain, spending{calls: 1}).checkCall()
+	t.runaway = err != nil
+	return err
 }
 
 func (t *turn) Print(text string) {
