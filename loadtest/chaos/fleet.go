@@ -81,19 +81,23 @@ func newFleet(ctx context.Context, o fleetOptions) (f *fleet, err error) {
 			return f, err
 		}
 	}
+	join := `"` + strings.Join(gossips, `", "`) + `"`
+	if o.nodes == 1 {
+		join = ""
+	}
 	for i, m := range f.nodes {
 		text := fmt.Sprintf(`cluster: {name: chaos}
 node: {name: %s}
 data_dir: %s
 listen: {api: "%s", peer: "%s", gossip: "%s"}
-join: ["%s"]
+join: [%s]
 bootstrap_expect: %d
 gossip_key_file: %s
 insecure: true
 shards: %d
 supervise: false
 log: {level: warn}
-`, m.name, m.dir, m.listen, peers[i], gossips[i], strings.Join(gossips, `", "`), o.nodes, key, o.shards)
+`, m.name, m.dir, m.listen, peers[i], gossips[i], join, o.nodes, key, o.shards)
 		text += fmt.Sprintln("nodes_per_host:", o.nodes)
 		if o.memory != "" {
 			text += "memory_budget: " + o.memory + "\n"
