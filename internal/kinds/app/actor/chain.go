@@ -15,7 +15,7 @@ const (
 	MaxChainSteps = 30_000_000
 	shortTurn     = 10_000
 	// MaxChainBytes counts the outcomes of the turns that make calls.
-	MaxChainBytes = 32 << 20
+	MaxChainBytes = 8 << 20
 )
 
 // maxChains is how many chains a node counts. An endless one is always among the recent ones.
