@@ -76,12 +76,10 @@ func CallActor(ctx context.Context, s *actorcall.Service, req *appv1.CallActorRe
 }
 
 func parseCall(r *http.Request, body []byte, req *appv1.CallActorRequest) error {
-	rest := r.PathValue("key")
-	cut := strings.LastIndexByte(rest, '/')
-	if cut < 0 {
-		return answer.Invalid(answer.MalformedRequest, "path", "want POST /apps/APP/actors/ACTOR/KEY/METHOD")
+	req.App, req.Actor, req.Key = r.PathValue("app"), r.PathValue("actor"), r.PathValue("key")
+	if cut := strings.LastIndexByte(req.Key, '/'); cut >= 0 {
+		req.Key, req.Method = req.Key[:cut], req.Key[cut+1:]
 	}
-	req.App, req.Actor, req.Key, req.Method = r.PathValue("app"), r.PathValue("actor"), rest[:cut], rest[cut+1:]
 	req.Json, req.RequestId = string(trimBody(body)), r.Header.Get("Idempotency-Key")
 	_, err := parseQuery(r.URL.RawQuery)
 	return err

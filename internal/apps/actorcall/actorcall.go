@@ -137,6 +137,9 @@ func checkMethod(a *registry.App, req *appv1.CallActorRequest, args *pb.Node) er
 	method := spec.Find(found.Methods, req.Method)
 	pending := spec.Find(a.State.Pending.GetSpec().GetActors(), req.Actor)
 	switch {
+	case req.Method == "":
+		return answer.InvalidCode(codes.NotFound, UnknownMethod, "method",
+			"is missing; over HTTP, use POST /apps/APP/actors/ACTOR/KEY/METHOD")
 	case !script.Public(req.Method):
 		return answer.InvalidCode(codes.NotFound, UnknownMethod, "method",
 			"clients cannot call %q, because it starts with _ or on_", excerpt.Of(req.Method))
