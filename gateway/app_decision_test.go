@@ -125,7 +125,7 @@ func TestNoMethodReachesTheHelpersOfApps(t *testing.T) {
 	for _, kind := range app.Kinds() {
 		for path := range apiMethods() {
 			req := requestAbout(path, kind.Name+"/a/visit/0")
-			if kind.Name != app.EntityKind && strings.Contains(fmt.Sprint(req), kind.Name) && path != streamPath &&
+			if !app.HoldsUserData(kind.Name) && strings.Contains(fmt.Sprint(req), kind.Name) && path != streamPath &&
 				path != v1.RetentionService_SetPolicy_FullMethodName { // cases take a retention policy
 				s.admin.expect("UNKNOWN_KIND", path, req)
 			}

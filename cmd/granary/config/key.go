@@ -233,12 +233,12 @@ func Keys() []Key {
 				"be rolled back. Without effect if it adds none.",
 			value: func(c *Config) Value { return flag{&c.HoldUpgrade} }},
 		{Name: "retired_kinds", Flag: "retired-kinds", Alone: true,
-			Usage: "comma-separated `KINDS` that this binary lacks on purpose",
+			Usage: "comma-separated `names` of kinds that this binary lacks on purpose",
 			Doc: "Comma-separated kinds that this binary lacks on purpose. Their grains stay stored, and their sends " +
 				"and reminders become dead letters.",
 			value: func(c *Config) Value { return kinds{&c.RetiredKinds} }},
 		{Name: "redefined_kinds", Flag: "redefined-kinds", Alone: true,
-			Usage: "comma-separated `KINDS` whose changed fields are accepted",
+			Usage: "comma-separated `names` of kinds whose changed fields are accepted",
 			Doc: "Comma-separated kinds whose fields may have other types or numbers than before. Stored values of " +
 				"such fields are lost or misread. Remove the setting after the deploy.",
 			value: func(c *Config) Value { return kinds{&c.RedefinedKinds} }},

@@ -11,7 +11,7 @@ import (
 type kinds struct{ to *[]string }
 
 func (v kinds) String() string { return strings.Join(*v.to, ",") }
-func (v kinds) Type() string   { return "KINDS" }
+func (v kinds) Type() string   { return "names" }
 func (v kinds) Set(text string) error {
 	*v.to = strings.Fields(strings.ReplaceAll(text, ",", " "))
 	for _, name := range *v.to {

@@ -41,9 +41,8 @@ calls that succeeded or were rejected. It exits 1 if there were none.
 JSON output: load, settings and cluster as for "granary load run transactions", and calls (succeeded, rejected, errors,
 retries, methods). A method has name, succeeded, rejected, errors, rejection_reasons and error_reasons.`,
 		Example: `  granary load run actors bank --call 'wallet/{{int 1 1000}} deposit {"cents": 5}' --callers 16
-  granary load run actors bank --rate 500 --mix 3,1 --fail-if 'errors>0' \
-    --call 'wallet/{{zipf 1000 1.1}} deposit {"cents": {{int 1 99}}}' \
-    --call 'wallet/{{int 1 1000}} transfer {"to": "{{int 1 1000}}", "cents": 50}'`,
+  granary load run actors bank --rate 500 --fail-if 'errors>0' --call 'wallet/{{zipf 99 1.1}} deposit {"cents": 5}'
+  granary load run actors bank --mix 3,1 --call 'wallet/a deposit {"cents": 5}' --call 'wallet/a release {"id": "h"}'`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 || len(o.Calls) == 0 {
 				return cli.Usage(cmd, "%s requires the name of one app, and --call 'ACTOR/KEY METHOD [ARGUMENTS]'",

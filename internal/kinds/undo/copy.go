@@ -14,9 +14,10 @@ import (
 // Unlike proto.Equal and proto.Clone, it tells -0 from 0 and a nil map from an empty one, as handlers can.
 func Copy(dst, src proto.Message) (changed bool) {
 	to, from := reflect.ValueOf(dst), reflect.ValueOf(src)
-	t := typeOf(to.Type().Elem())
-	if !t.opaque {
-		return t.copyFields(to.UnsafePointer(), from.UnsafePointer())
+	if to.Kind() == reflect.Pointer {
+		if t := typeOf(to.Type().Elem()); t.generated && !t.opaque {
+			return t.copyFields(to.UnsafePointer(), from.UnsafePointer())
+		}
 	}
 	changed = !sameWire(dst, src)
 	if changed {

@@ -11,6 +11,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/descriptorpb"
+	"google.golang.org/protobuf/types/dynamicpb"
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/structpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
@@ -167,5 +169,22 @@ func BenchmarkCopy(b *testing.B) {
 				undo.Copy(state, saved)
 			}
 		})
+	}
+}
+
+type wrapped struct{ *dynamicpb.Message }
+
+func TestCopyOfHandWrittenMessages(t *testing.T) {
+	descriptor := (&durationpb.Duration{}).ProtoReflect().Descriptor()
+	for _, wrap := range []func(*dynamicpb.Message) proto.Message{
+		func(m *dynamicpb.Message) proto.Message { return wrapped{m} },
+		func(m *dynamicpb.Message) proto.Message { return &wrapped{m} },
+	} {
+		dst, src := dynamicpb.NewMessage(descriptor), dynamicpb.NewMessage(descriptor)
+		proto.Merge(dst, &durationpb.Duration{Nanos: 1})
+		proto.Merge(src, &durationpb.Duration{Seconds: 2})
+		if !undo.Copy(wrap(dst), wrap(src)) || !proto.Equal(dst, src) || undo.Copy(wrap(dst), wrap(src)) {
+			t.Errorf("got %v, want %v", dst, src)
+		}
 	}
 }

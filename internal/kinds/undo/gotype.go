@@ -8,6 +8,7 @@ import (
 	"unsafe"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/runtime/protoimpl"
 )
 
 // goType describes a Go type that occurs in generated messages. Walking a state with it is several times faster than
@@ -17,6 +18,8 @@ type goType struct {
 	kind   reflect.Kind
 	size   int
 	scalar bool
+	// generated is set for the struct of a generated message. A hand-written message may have any form.
+	generated bool
 	// opaque messages keep data in private fields, as those with extensions do. They are handled in wire form.
 	opaque  bool
 	fields  []field // of a struct
@@ -74,6 +77,7 @@ func (all goTypes) describe(typ reflect.Type) *goType {
 func (all goTypes) describeFields(t *goType) {
 	var data []reflect.StructField
 	for f := range t.typ.Fields() {
+		t.generated = t.generated || f.Type == reflect.TypeFor[protoimpl.MessageState]()
 		switch {
 		case f.IsExported() || f.Name == "unknownFields":
 			data = append(data, f)
