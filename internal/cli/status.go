@@ -47,6 +47,7 @@ var ReasonHints = map[string]string{
 	"HISTORY_EXPIRED":     "granary retention ls",
 	"ARCHIVE_UNAVAILABLE": "granary storage status",
 	"BACKFILL_RUNNING":    "granary app show APP has the progress of the backfill",
+	"MISTYPED_MEMBER":     "granary app actor APP ACTOR/KEY --calls shows which call has stored the value",
 	"UNKNOWN_SOURCE":      "granary app show APP lists the sources",
 	"AUTH_DISABLED":       "start the nodes with --certs-dir; see granary cert init --help",
 

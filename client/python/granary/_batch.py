@@ -17,9 +17,9 @@ def key_or_new(key: str | None) -> str:
     """Check a caller's idempotency key, or generate one."""
     if key is None:
         return uuid.uuid4().hex
-    if not re.fullmatch(r"[!-~]{1,128}", key):
+    if not re.fullmatch(r"[!-~]{1,128}", str(key)):
         raise ValueError("an idempotency key must have 1 to 128 printable ASCII characters and no spaces")
-    return key
+    return str(key)
 
 
 def join(items: Sequence[bytes], indexes: Sequence[int]) -> bytes:

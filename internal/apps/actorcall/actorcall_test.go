@@ -144,6 +144,15 @@ func TestUnawaitedFailureIsADeadLetterThatRunsTheFixedScript(t *testing.T) {
 	n.wantLog("b", `["lost","lost"]`)
 }
 
+func TestRejectionInAThenIsADeadLetter(t *testing.T) {
+	n := start(t, strings.Replace(basics, "note(ctx, [method, result, error])", "reject(error)", 1))
+	n.wantCall(`k ask {"to":"b","method":"refuse"}`, "null")
+	n.want(n.status().LastFailure.GetReason(), `a.star:23: reject("no") in a then has no caller to tell`)
+	n.apply(appFile, basics)
+	n.retry(n.deadLetters()[0])
+	n.wantLog("k", `[["refuse",null,"no"]]`)
+}
+
 func TestTimersFireOnceInOrder(t *testing.T) {
 	n := start(t, basics+`
 def preempt(ctx):

@@ -45,9 +45,9 @@ func TestActorStepsThatFail(t *testing.T) {
 			"{call: gate.wait, key: a, with: {seconds: 60}, expect: {result: late}}", "{after: 59s}"},
 		`8 result "early" "late"`: {
 			"{call: gate.wait, key: a, with: {seconds: 60}, expect: {result: early}}", "{after: 1m}"},
-		`8 failed false "dead letter of gate/b: ` + division: {
+		`8 failed false "dead letter of gate/b: ` + strings.TrimSuffix(division, `"`) + ` (in divide, from gate/a)"`: {
 			"{call: gate.tell, key: a, with: {to: gate/b, method: divide, args: {by: 0}}, expect: {failed: true}}"},
-		`9 failed false "dead letter of gate/a: ` + division: {
+		`9 failed false "dead letter of gate/a: ` + strings.TrimSuffix(division, `"`) + ` (in divide)"`: {
 			"{call: gate.later, key: a, with: {seconds: 5, method: divide, args: {by: 0}}}", "{after: 1d}", read},
 	} {
 		_, result, err := runGates(t, steps...)

@@ -43,7 +43,7 @@ that name an item of a ranking are only counted.
 Use --with-owners only for a person's key. It also deletes a user's cookies with their events from before the login,
 unless another user has logged in with them or some of their history has expired.
 
-An actor is deleted with its timers and its history, and the callers that wait for it get an error.
+An actor is deleted with its timers, history and dead letters. The callers that wait for it get an error.
 
 JSON output: app, entity, key, dryRun, existed, erased (events by type), owners and dependents (also deleted), remaining
 (grain, event, count, exclusive, command, its loss, and a retract command), remainingKeys (entity, key, dependent,

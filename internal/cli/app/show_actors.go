@@ -8,6 +8,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/base/spelling"
 	"github.com/granary-dev/granary/internal/cli"
+	"github.com/granary-dev/granary/internal/kinds/app/actor"
 	"github.com/granary-dev/granary/internal/kinds/app/script"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -115,15 +116,18 @@ func printActors(a *cli.App, app *appv1.App, s *appv1.Spec) error {
 }
 
 func incidentFigures(app *appv1.App) (figures []cli.Figure) {
-	add := func(title, actor string, f *appv1.ActorFailure) {
+	add := func(title, name string, f *appv1.ActorFailure) {
 		if f != nil {
-			text := fmt.Sprintf("%s in %s of %s/%s: %s", cli.TimeText(f.Time), f.Method, actor, f.Key, f.Reason)
+			text := fmt.Sprintf("%s in %s of %s/%s: %s", cli.TimeText(f.Time), f.Method, name, f.Key, f.Reason)
 			figures = append(figures, cli.Figure{title, cli.Plain(text)})
 		}
 	}
 	for _, status := range app.Actors {
 		add("last failure", status.Name, status.LastFailure)
 		add("last runaway", status.Name, status.LastRunaway)
+	}
+	if figures != nil {
+		figures = append(figures, cli.Figure{"dead letters", "granary deadletter ls " + actor.Grain(app.Name) + "/"})
 	}
 	if app.ActorsIncomplete {
 		figures = append(figures,

@@ -3,6 +3,7 @@ package actor
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -70,10 +71,20 @@ func eraseIfNew(t *grains.Turn) {
 // applyUnawaited makes the dead letter of a failure in a further turn, because a dead letter can have no effects.
 func applyUnawaited(t *grains.Turn, s *pb.Actor, method, args string, o *pb.Outcome) error {
 	if o.Status == pb.Status_STATUS_FAILED {
-		t.Send(t.Grain().String(), &pb.Failed{Method: method, Args: args, Reason: o.Text})
+		t.Send(t.Grain().String(), &pb.Failed{Method: method, Args: args, Reason: o.Text + origin(t, method)})
 		s.Deleted = 0 // the dead letter must not be erased
 	}
 	return apply(t, s, method, o)
+}
+
+// origin names the call of a dead letter, whose own sender is its actor.
+func origin(t *grains.Turn, method string) string {
+	sender, _ := t.Sender()
+	if sender.Kind != Kind || sender.Key == t.Key() {
+		return " (in " + method + ")"
+	}
+	_, name, _ := strings.Cut(sender.Key, "/")
+	return " (in " + method + ", from " + name + ")"
 }
 
 func apply(t *grains.Turn, s *pb.Actor, method string, o *pb.Outcome) error {

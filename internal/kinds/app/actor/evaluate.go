@@ -47,7 +47,7 @@ func lookupsOf[E proto.Message](n *node) func(string, E) []grains.Lookup {
 }
 
 func (n *node) evaluateCall(r *grains.Reader, s *pb.Actor, e *pb.Call) (*pb.Outcome, error) {
-	o, err := n.run(r, s, e.Method, e.Args, e.Chain)
+	o, err := n.run(r, s, invocation{method: e.Method, args: e.Args, chain: e.Chain})
 	if o.GetStatus() == pb.Status_STATUS_REJECTED && e.Request == 0 {
 		return nil, grains.Reject(o.Text)
 	}
@@ -60,7 +60,8 @@ func (n *node) evaluateResult(r *grains.Reader, s *pb.Actor, e *pb.Result) (*pb.
 		return &pb.Outcome{Status: pb.Status_STATUS_DROPPED}, nil
 	}
 	q := s.Requests[i]
-	o, err := n.run(r, s, q.Then, script.ResultArguments(q.Keep, e), e.Chain)
+	o, err := n.run(r, s, invocation{method: q.Then, args: script.ResultArguments(q.Keep, e),
+		chain: e.Chain, isThen: true})
 	if err != nil {
 		return nil, err
 	}
@@ -73,14 +74,14 @@ func (n *node) evaluateTimer(r *grains.Reader, s *pb.Actor, e *pb.Timer) (*pb.Ou
 	if !found || s.Timers[i].Id != e.Id {
 		return &pb.Outcome{Status: pb.Status_STATUS_DROPPED}, nil
 	}
-	return n.run(r, s, e.Method, e.Args, nil)
+	return n.run(r, s, invocation{method: e.Method, args: e.Args})
 }
 
 func (n *node) evaluateFailed(r *grains.Reader, s *pb.Actor, e *pb.Failed) (*pb.Outcome, error) {
 	if !r.Retried() {
 		return nil, errors.New(e.Reason)
 	}
-	o, err := n.run(r, s, e.Method, e.Args, nil)
+	o, err := n.run(r, s, invocation{method: e.Method, args: e.Args})
 	switch o.GetStatus() {
 	case pb.Status_STATUS_REJECTED:
 		return nil, grains.Reject(o.Text)
@@ -90,20 +91,28 @@ func (n *node) evaluateFailed(r *grains.Reader, s *pb.Actor, e *pb.Failed) (*pb.
 	return o, err
 }
 
-// run runs a method as a part of a chain, or as the start of one. Its only error is that the app is gone.
-func (n *node) run(r *grains.Reader, s *pb.Actor, method, args string, chain *pb.Chain) (*pb.Outcome, error) {
+// invocation is what an event asks a script to do.
+type invocation struct {
+	method, args string
+	// chain is nil if the turn starts one.
+	chain  *pb.Chain
+	isThen bool
+}
+
+// run runs a method. Its only error is that the app is gone.
+func (n *node) run(r *grains.Reader, s *pb.Actor, in invocation) (*pb.Outcome, error) {
 	app := grains.Other[*entityv1.App](r, n.appOf(r.Key())).State
 	if app.Active == nil {
 		return nil, grains.Reject("the app does not exist")
 	}
-	t := &turn{node: n, reader: r, state: s, chain: chain}
-	o := t.run(app, method, args)
+	t := &turn{node: n, reader: r, state: s, invocation: in}
+	o := t.run(app)
 	o.Version, o.Runaway = cmp.Or(app.Active.ScriptsFrom, app.Active.Number), t.runaway
-	if chain == nil && len(o.Requests)+len(o.Answers) == 0 {
+	if in.chain == nil && len(o.Requests)+len(o.Answers) == 0 {
 		return o, nil
 	}
-	o.Chain = &pb.Chain{Id: chain.GetId(), NewVersion: r.Now().UnixMicro()-app.Changed < n.Fence.Microseconds()}
-	if chain == nil {
+	o.Chain = &pb.Chain{Id: in.chain.GetId(), NewVersion: r.Now().UnixMicro()-app.Changed < n.Fence.Microseconds()}
+	if in.chain == nil {
 		o.Chain.Id = xxhash.Sum64(fmt.Append(nil, r.Key(), r.Seq(), r.Now().UnixMicro()))
 	}
 	return o, nil
@@ -111,19 +120,19 @@ func (n *node) run(r *grains.Reader, s *pb.Actor, method, args string, chain *pb
 
 // turn is the [script.Host] of one run.
 type turn struct {
+	invocation
 	node    *node
 	reader  *grains.Reader
 	state   *pb.Actor
 	version *plan.Version
-	chain   *pb.Chain
 	runaway bool
 }
 
 // run turns even a panic into an outcome, because a dead letter would leave the caller waiting.
-func (t *turn) run(app *entityv1.App, method, args string) (o *pb.Outcome) {
+func (t *turn) run(app *entityv1.App) (o *pb.Outcome) {
 	defer func() {
 		if p := recover(); p != nil {
-			o = script.Failure(fmt.Sprintf("%s: internal error: %v", excerpt.Of(method), p))
+			o = script.Failure(fmt.Sprintf("%s: internal error: %v", excerpt.Of(t.method), p))
 		}
 	}()
 	compiled, err := plan.Of(app)
@@ -140,15 +149,16 @@ func (t *turn) run(app *entityv1.App, method, args string) (o *pb.Outcome) {
 	if err != nil {
 		return script.Failure(err.Error())
 	}
-	arguments, err := document.Decode(args)
+	arguments, err := document.Decode(t.args)
 	if err != nil {
-		return script.Failure(fmt.Sprintf("%s: the arguments of %s: %v", declared.File, method, err))
+		return script.Failure(fmt.Sprintf("%s: the arguments of %s: %v", declared.File, t.method, err))
 	}
-	result := t.runWithinChain(program, &script.Turn{Host: t, Actor: name, Key: key, Now: t.reader.Now(), Method: method,
+	result := t.runWithinChain(program, &script.Turn{Host: t, Actor: name, Key: key, Now: t.reader.Now(),
+		Method: t.method, IsThen: t.isThen,
 		Args: arguments, State: t.state.State, Defaults: declared.Defaults, LastID: t.state.LastId})
 	err = checkLimits(t.state, result, t.reader.Now())
 	if err != nil {
-		return program.FailureOf(method, err)
+		return program.FailureOf(t.method, err)
 	}
 	return result.Outcome
 }

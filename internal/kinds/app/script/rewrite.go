@@ -208,8 +208,7 @@ func (w *rewriter) literal(e *syntax.Literal) {
 // member charges the methods of strings, lists and so on. Those of ctx charge for themselves.
 func (w *rewriter) member(e *syntax.DotExpr, assigned bool) syntax.Expr {
 	w.values(&e.X)
-	name, _ := e.X.(*syntax.Ident)
-	isContext := name != nil && name.Name == "ctx"
+	isContext := nameOf(e.X) == "ctx"
 	switch {
 	case isContext && !isContextMember(e.Name.Name):
 		w.fail(e.Name.NamePos, "%s", spelling.Unknown("member of ctx", e.Name.Name, contextMembers))
@@ -220,6 +219,7 @@ func (w *rewriter) member(e *syntax.DotExpr, assigned bool) syntax.Expr {
 }
 
 func (w *rewriter) binary(e *syntax.BinaryExpr) syntax.Expr {
+	w.checkTypeTest(e)
 	w.values(&e.X, &e.Y)
 	bounded := false // by a literal operand
 	switch e.Op {

@@ -2,6 +2,7 @@ package script
 
 import (
 	"errors"
+	"fmt"
 	"time"
 
 	"go.starlark.net/starlark"
@@ -22,6 +23,8 @@ type Turn struct {
 	Args, State, Defaults *pb.Node
 	// LastID is the highest id of a timer, request or waiter so far.
 	LastID int64
+	// IsThen makes a rejection a failure, because it would silently lose the result of a call that has taken effect.
+	IsThen bool
 	// Withheld is the part of [MaxSteps] that the turn may not use.
 	Withheld int
 }
@@ -79,11 +82,14 @@ type rejection struct{ reason string }
 
 func (r *rejection) Error() string { return r.reason }
 
-func reject(_ *run, args starlark.Tuple, kwargs []starlark.Tuple) (starlark.Value, error) {
+func reject(r *run, args starlark.Tuple, kwargs []starlark.Tuple) (starlark.Value, error) {
 	var reason string
 	err := starlark.UnpackArgs("reject", args, kwargs, "reason", &reason)
 	if err != nil {
 		return nil, err
+	}
+	if r.turn != nil && r.turn.IsThen {
+		return nil, fmt.Errorf("reject(%q) in a then has no caller to tell; undo the step, and use ctx.answer", reason)
 	}
 	return nil, &rejection{clip(reason)}
 }

@@ -121,15 +121,15 @@ func (p *Program) explain(err error) *Error {
 		return own
 	}
 	if invalid, ok := errors.AsType[syntax.Error](err); ok {
-		return errorAt(invalid.Pos, "%s", invalid.Msg)
+		return errorAt(invalid.Pos, "%s", withHint(invalid.Msg))
 	}
 	if unresolved, ok := errors.AsType[resolve.ErrorList](err); ok {
-		return errorAt(unresolved[0].Pos, "%s", unresolved[0].Msg)
+		return errorAt(unresolved[0].Pos, "%s", withHint(unresolved[0].Msg))
 	}
 	if failed, ok := errors.AsType[*starlark.EvalError](err); ok {
 		for _, frame := range slices.Backward(failed.CallStack) {
 			if frame.Pos.Filename() == p.file {
-				return errorAt(frame.Pos, "%s", viewNames.Replace(failed.Msg))
+				return errorAt(frame.Pos, "%s", withHint(viewNames.Replace(failed.Msg)))
 			}
 		}
 	}

@@ -90,6 +90,25 @@ func TestCompileNamesTheLine(t *testing.T) {
 	}
 }
 
+func TestHabitsFromPythonGetAHint(t *testing.T) {
+	for body, want := range map[string]string{
+		`return f"{1}"`: "no f-strings", "return 1 is None": "== None", "any(x for x in [1])": "no generators",
+		"del ctx.state['a']": ".pop(key)", "return 2 ** 3": "no ** for powers", "raise 1": "reject(reason)",
+		"import json": "only functions", "isinstance(1, int)": "compare type(x)", "sum([])": "in a loop",
+		"round(1)": "int(x + 0.5)", "[].sort()": "sorted(x)", "ctx.state.copy()": "dict(x)", "'%.2f' % 1": "no widths",
+		"'{:03d}'.format(1)": "no widths", "type(1) == int": `with "int"`, "type('') != 'str'": `with "string"`,
+	} {
+		p, err := script.Compile("a.star", method(body))
+		got := fmt.Sprint(err)
+		if err == nil {
+			got = p.Run(turnOn(nil)).Text
+		}
+		if !strings.Contains(got, want) {
+			t.Errorf("%s: got %s, want %s", body, got, want)
+		}
+	}
+}
+
 func TestHelperThatClientsCanCallIsReported(t *testing.T) {
 	p := must(script.Compile("a.star", "def rate():\n  pass\ndef fee(cents):\n  pass\ndef _tax(cents):\n  pass\n"))
 	if len(p.Warnings) != 1 || !strings.HasPrefix(p.Warnings[0].Error(), "a.star:3: clients can call fee") {
