@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/granary-dev/granary/internal/apps/monitor"
+	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/kinds/app/actor"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -142,6 +144,29 @@ func TestUnawaitedFailureIsADeadLetterThatRunsTheFixedScript(t *testing.T) {
 		n.retry(letter)
 	}
 	n.wantLog("b", `["lost","lost"]`)
+}
+
+func TestRetryDoesNotRunATimerThatWasReplaced(t *testing.T) {
+	n := start(t, basics)
+	for _, name := range []string{"kept", "replaced"} {
+		n.wantCall(`k later {"name":"`+name+`","seconds":1}`, "null")
+	}
+	n.apply(appFile, strings.Replace(basics, "def note(", "def _renamed(", 1)+"def note(ctx):\n  pass\n")
+	n.advance(time.Minute)
+	n.apply(appFile, basics)
+	n.wantCall(`k later {"name":"replaced","seconds":600}`, "null")
+	problems := &problem.Board{}
+	watcher := &monitor.FaultMonitor{Service: n.Monitor, Selects: func(string) bool { return true }, Problems: problems}
+	watcher.Check(t.Context())
+	n.want(fmt.Sprint(problems.List()), "[{actor_dead_letters t")
+	for _, letter := range n.deadLetters() {
+		n.retry(letter)
+	}
+	watcher.Check(t.Context())
+	n.want(fmt.Sprint(problems.List()), "[]")
+	n.wantLog("k", `["kept"]`)
+	n.advance(time.Hour)
+	n.wantLog("k", `["kept","replaced"]`)
 }
 
 func TestRejectionInAThenIsADeadLetter(t *testing.T) {
@@ -317,7 +342,7 @@ func TestEditsKeepTheState(t *testing.T) {
 	n := start(t, basics)
 	n.wantCall(`k note {"x":1}`, "1")
 	res := n.apply("app: t\nactors:\n  a: {file: a.star, state: {limit: 5}, ttl: 1m}\n",
-		strings.NewReplacer("def _got(", "def _took(", "def huge(ctx", "def huge(ctx, n",
+		strings.NewReplacer("_got", "_took", "def huge(ctx", "def huge(ctx, n",
 			"def wait(ctx", "def wait(ctx, n=1").Replace(basics))
 	warnings := strings.Join(res.Warnings, "\n")
 	for _, want := range []string{"idle for 1m is deleted", "a._got(result, error, method) is removed",
@@ -328,9 +353,10 @@ func TestEditsKeepTheState(t *testing.T) {
 	}
 	n.want(n.get("k").Json, `{"limit":5,"log":[1]}`)
 	n.wantCall(`k note {"x":2}`, "2")
-	n.apply("app: t\nactors:\n  a: {file: a.star, state: {limit: 9, log: []}}\n", basics)
+	res = n.apply("app: t\nactors:\n  a: {file: a.star, state: {limit: 9.5, log: []}}\n", basics)
+	n.want(strings.Join(res.Warnings, "\n"), "a.limit changes from int to float")
 	n.want(n.get("k").Json, `{"limit":5,"log":[1,2]}`)
-	n.want(n.get("new").Json, `{"limit":9,"log":[]}`)
+	n.want(n.get("new").Json, `{"limit":9.5,"log":[]}`)
 }
 
 func TestFixOfAScriptNeedNotWaitForABackfill(t *testing.T) {

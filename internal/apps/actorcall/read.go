@@ -2,6 +2,7 @@ package actorcall
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -38,7 +39,7 @@ func (s *Service) Get(ctx context.Context, req *appv1.GetActorRequest) (*appv1.G
 	}
 	res := &appv1.GetActorResponse{Json: document.JSON(document.WithDefaults(state.State, found.GetDefaults())),
 		Exists: state.State != nil, Seq: get.Seq, Waiters: uint32(len(state.Waiters))}
-	for _, t := range state.Timers {
+	for _, t := range slices.DeleteFunc(state.Timers, (*pb.Timer).GetFailed) {
 		res.Timers = append(res.Timers,
 			&appv1.ActorTimer{Name: t.Name, Due: timestamp(t.Due), Method: t.Method, Json: t.Args})
 	}
@@ -93,6 +94,18 @@ func (s *Service) Status(ctx context.Context, app string) (statuses []*appv1.Act
 			LastFailure: failureOf(i.LastFailure), LastRunaway: failureOf(i.LastRunaway)})
 	}
 	return statuses, failed
+}
+
+// HasDeadLetters reports whether any of an app's actors has an open dead letter.
+func (s *Service) HasDeadLetters(ctx context.Context, app string) (bool, error) {
+	for _, shard := range s.Grains.AllShards() {
+		read := &actors.DeadLetters{Kind: actor.Kind, Prefix: app + "/", Limit: 1}
+		err := s.Grains.Fetch(ctx, shard, &actors.Read{DeadLetters: read})
+		if err != nil || len(read.Found) > 0 {
+			return err == nil, err
+		}
+	}
+	return false, nil
 }
 
 func failureOf(i *pb.Incident) *appv1.ActorFailure {

@@ -7,17 +7,20 @@ import (
 
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/base/problem"
+	"github.com/granary-dev/granary/internal/kinds/app/actor"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 const (
-	actorRunaway = "actor_runaway"
+	actorRunaway     = "actor_runaway"
+	actorDeadLetters = "actor_dead_letters"
 	// runawayShown is how long a stopped chain of calls stays a problem, unless a new version follows it.
 	runawayShown = time.Hour
 )
 
-// runaways returns a problem for each type of actor in which the present version has lately stopped a chain of calls.
-func (s *Service) runaways(ctx context.Context, name string, a *registry.App) (problems []problem.Problem, _ error) {
+// actorProblems reports open dead letters, and the chains of calls that were lately stopped in the present version.
+func (s *Service) actorProblems(ctx context.Context, name string, a *registry.App,
+) (problems []problem.Problem, _ error) {
 	if len(a.Active.Actors) == 0 {
 		return nil, nil
 	}
@@ -27,6 +30,15 @@ func (s *Service) runaways(ctx context.Context, name string, a *registry.App) (p
 		if status.LastRunaway != nil && status.LastRunaway.Time.AsTime().After(since) {
 			problems = append(problems, runawayProblem(name, status))
 		}
+	}
+	if err != nil || len(statuses) == 0 { // each dead letter is counted as a failure
+		return problems, err
+	}
+	found, err := s.Actors.HasDeadLetters(ctx, name)
+	if found {
+		problems = append(problems, problem.Problem{Condition: actorDeadLetters, Subject: name,
+			Message: "app " + name + ": timers or calls between actors have failed, and wait as dead letters",
+			Remedy:  "see granary deadletter ls " + actor.Grain(name) + "/; fix the script, then retry or drop them"})
 	}
 	return problems, err
 }

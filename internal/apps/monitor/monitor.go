@@ -78,7 +78,7 @@ type appHealth struct {
 	pending retrain.Status
 	// unrepaired has the features that the rebuild after a recovery has left as they were.
 	unrepaired []string
-	runaways   []problem.Problem
+	actors     []problem.Problem
 }
 
 // Run returns when ctx has ended.
@@ -137,9 +137,9 @@ func (m *FaultMonitor) read(ctx context.Context, name string) (appHealth, error)
 	if a.State.Recovered {
 		health.unrepaired = app.NotRebuilt(a.State)
 	}
-	runaways, err := m.Service.runaways(ctx, name, a)
-	if err == nil || len(runaways) > 0 {
-		health.runaways = runaways
+	ofActors, err := m.Service.actorProblems(ctx, name, a)
+	if err == nil || len(ofActors) > 0 {
+		health.actors = ofActors
 	}
 	state := &pb.Faults{}
 	err = m.Service.startFaults(name, state)(ctx)
@@ -167,7 +167,7 @@ type problemKey struct{ condition, subject string }
 func problemsOf(byApp map[string]appHealth) map[problemKey]problem.Problem {
 	problems := map[problemKey]problem.Problem{}
 	for name, health := range byApp {
-		for _, p := range health.runaways {
+		for _, p := range health.actors {
 			problems[problemKey{p.Condition, p.Subject}] = p
 		}
 		for _, h := range health.models {

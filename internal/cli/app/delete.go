@@ -52,10 +52,13 @@ places that may keep its values: copiedBy (features), countedBy (entities), time
 For an actor: app, actor, key, dryRun, existed.`,
 		Example: `  granary app delete payments card c1 --yes
   granary app delete store user ada --with-owners --dry-run
-  granary app delete bank wallet ada --yes`,
-		Args:              cli.ExactArgs(3, `an app, an entity or actor, and a key; "granary app rm" deletes an app`),
+  granary app delete bank wallet/ada --yes`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			return cli.ExactArgs(3, `an app, an entity or actor, and a key; "granary app rm" deletes an app`)(cmd, splitKey(args))
+		},
 		ValidArgsFunction: Complete(t, func(s *appv1.Spec) []string { return append(entityNames(s), actorNames(s)...) }),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			args = splitKey(args)
 			d.App, d.Entity, d.Key = args[0], args[1], args[2]
 			if !yes && !d.dryRun {
 				return cli.Usage(cmd, "deleting %s cannot be undone; add --yes to confirm", d.subject())
@@ -86,6 +89,14 @@ For an actor: app, actor, key, dryRun, existed.`,
 	cmd.Flags().BoolVar(&d.WithOwners, "with-owners", false,
 		"also delete the other owners of its events that store nobody else's")
 	return cmd
+}
+
+// splitKey also accepts APP ACTOR/KEY, as the other commands for actors do.
+func splitKey(args []string) []string {
+	if len(args) != 2 {
+		return args
+	}
+	return append(args[:1:1], strings.SplitN(args[1], "/", 2)...)
 }
 
 func (d *deletion) subject() string { return cli.Plain(d.Entity + " " + d.Key + " of " + d.App) }

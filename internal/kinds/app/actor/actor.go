@@ -18,8 +18,9 @@ import (
 )
 
 const (
-	// Kind has the keys APP/ACTOR/KEY, and OutletKind the keys APP/N.
-	Kind       = rerun.ActorKind
+	// Kind has the keys APP/ACTOR/KEY.
+	Kind = rerun.ActorKind
+	// OutletKind has the keys APP/N.
 	OutletKind = "granary.outlet"
 	// Stream has the messages of all apps' actors. The outlets publish them.
 	Stream = "app.actors"

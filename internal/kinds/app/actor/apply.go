@@ -26,7 +26,7 @@ func requestBytes(q *pb.Request) int64 {
 func called(t *grains.Turn, s *pb.Actor, e *pb.Call, o *pb.Outcome) error {
 	sender, fromActor := t.Sender()
 	if fromActor && e.Request == 0 {
-		return applyUnawaited(t, s, e.Method, e.Args, o)
+		return applyUnawaited(t, s, &pb.Failed{Method: e.Method, Args: e.Args}, o)
 	}
 	result := &pb.Result{Status: o.Status, Text: o.Text}
 	switch {
@@ -54,10 +54,13 @@ func gotResult(t *grains.Turn, s *pb.Actor, e *pb.Result, o *pb.Outcome) error {
 	q := s.Requests[i]
 	s.Requests = slices.Delete(s.Requests, i, i+1)
 	s.Bytes -= requestBytes(q)
-	return applyUnawaited(t, s, q.Then, script.ResultArguments(q.Keep, e), o)
+	return applyUnawaited(t, s, &pb.Failed{Method: q.Then, Args: script.ResultArguments(q.Keep, e)}, o)
 }
 
 func retried(t *grains.Turn, s *pb.Actor, e *pb.Failed, o *pb.Outcome) error {
+	if e.Timer != nil {
+		removeTimer(s, e.Timer.Name)
+	}
 	return apply(t, s, e.Method, o)
 }
 
@@ -69,12 +72,13 @@ func eraseIfNew(t *grains.Turn) {
 }
 
 // applyUnawaited makes the dead letter of a failure in a further turn, because a dead letter can have no effects.
-func applyUnawaited(t *grains.Turn, s *pb.Actor, method, args string, o *pb.Outcome) error {
+func applyUnawaited(t *grains.Turn, s *pb.Actor, call *pb.Failed, o *pb.Outcome) error {
 	if o.Status == pb.Status_STATUS_FAILED {
-		t.Send(t.Grain().String(), &pb.Failed{Method: method, Args: args, Reason: o.Text + origin(t, method)})
+		call.Reason = o.Text + origin(t, call.Method)
+		t.Send(t.Grain().String(), call)
 		s.Deleted = 0 // the dead letter must not be erased
 	}
-	return apply(t, s, method, o)
+	return apply(t, s, call.Method, o)
 }
 
 // origin names the call of a dead letter, whose own sender is its actor.

@@ -70,8 +70,7 @@ func (n *node) evaluateResult(r *grains.Reader, s *pb.Actor, e *pb.Result) (*pb.
 }
 
 func (n *node) evaluateTimer(r *grains.Reader, s *pb.Actor, e *pb.Timer) (*pb.Outcome, error) {
-	i, found := findTimer(s, e.Name)
-	if !found || s.Timers[i].Id != e.Id {
+	if !hasTimer(s, e) {
 		return &pb.Outcome{Status: pb.Status_STATUS_DROPPED}, nil
 	}
 	return n.run(r, s, invocation{method: e.Method, args: e.Args})
@@ -80,6 +79,9 @@ func (n *node) evaluateTimer(r *grains.Reader, s *pb.Actor, e *pb.Timer) (*pb.Ou
 func (n *node) evaluateFailed(r *grains.Reader, s *pb.Actor, e *pb.Failed) (*pb.Outcome, error) {
 	if !r.Retried() {
 		return nil, errors.New(e.Reason)
+	}
+	if e.Timer != nil && !hasTimer(s, e.Timer) {
+		return nil, grains.Reject("the timer has been canceled or replaced since")
 	}
 	o, err := n.run(r, s, invocation{method: e.Method, args: e.Args})
 	switch o.GetStatus() {
@@ -237,7 +239,7 @@ func checkLimits(s *pb.Actor, r script.Result, now time.Time) error {
 	switch {
 	case growth > 0 && s.Bytes+growth > MaxStateBytes:
 		return fmt.Errorf("the state would take more than %d MiB; spread it over several actors", MaxStateBytes>>20)
-	case timers > max(MaxPending, len(s.Timers)):
+	case timers > max(MaxPending, len(s.Timers)) && timers-failedTimers(s) > MaxPending:
 		return fmt.Errorf("the actor would have more than %d timers", MaxPending)
 	case requests > max(MaxPending, len(s.Requests)):
 		return fmt.Errorf("the actor would wait for more than %d results", MaxPending)

@@ -23,26 +23,45 @@ func findTimer(s *pb.Actor, name string) (index int, found bool) {
 	})
 }
 
+// hasTimer reports whether a timer has been neither canceled nor replaced.
+func hasTimer(s *pb.Actor, timer *pb.Timer) bool {
+	i, found := findTimer(s, timer.Name)
+	return found && s.Timers[i].Id == timer.Id
+}
+
+func failedTimers(s *pb.Actor) (count int) {
+	for _, timer := range s.Timers {
+		if timer.Failed {
+			count++
+		}
+	}
+	return count
+}
+
 func timerBytes(t *pb.Timer) int64 {
 	return int64(document.NodeBytes + len(t.Name) + len(t.Method) + len(t.Args))
 }
 
-func removeTimer(s *pb.Actor, name string) (index int) {
+func addTimer(s *pb.Actor, timer *pb.Timer) {
+	i, _ := findTimer(s, timer.Name)
+	s.Timers = slices.Insert(s.Timers, i, timer)
+	s.Bytes += timerBytes(timer)
+}
+
+func removeTimer(s *pb.Actor, name string) {
 	i, found := findTimer(s, name)
 	if found {
 		s.Bytes -= timerBytes(s.Timers[i])
 		s.Timers = slices.Delete(s.Timers, i, i+1)
 	}
-	return i
 }
 
 func setTimers(t *grains.Turn, s *pb.Actor, timers []*pb.Timer) {
 	var earliest int64
 	for _, timer := range timers {
-		i := removeTimer(s, timer.Name)
+		removeTimer(s, timer.Name)
 		if timer.Due != 0 {
-			s.Timers = slices.Insert(s.Timers, i, timer)
-			s.Bytes += timerBytes(timer)
+			addTimer(s, timer)
 			earliest = min(cmp.Or(earliest, timer.Due), timer.Due)
 		}
 	}
@@ -114,5 +133,10 @@ func timerFired(t *grains.Turn, s *pb.Actor, e *pb.Timer, o *pb.Outcome) error {
 		return nil
 	}
 	removeTimer(s, e.Name)
-	return applyUnawaited(t, s, e.Method, e.Args, o)
+	call := &pb.Failed{Method: e.Method, Args: e.Args}
+	if o.Status == pb.Status_STATUS_FAILED {
+		call.Timer = &pb.Timer{Name: e.Name, Id: e.Id, Fired: true, Failed: true}
+		addTimer(s, call.Timer)
+	}
+	return applyUnawaited(t, s, call, o)
 }

@@ -18,9 +18,13 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/actor/v1"
 )
 
+// The Json of nodes that have children.
 const (
-	// Object and Array are the Json of nodes that have children.
-	Object, Array = "{}", "[]"
+	Object = "{}"
+	Array  = "[]"
+)
+
+const (
 	// MaxDepth is the number of nested objects and arrays.
 	MaxDepth = 32
 	// MaxDigits is the length of a number.

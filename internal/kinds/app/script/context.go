@@ -168,7 +168,8 @@ func (r *run) after(args starlark.Tuple, kwargs []starlark.Tuple) error {
 	}
 	seconds, isNumber := starlark.AsFloat(delay)
 	if !isNumber || math.IsNaN(seconds) || seconds > maxTimerSeconds {
-		return fmt.Errorf("seconds must be a number of at most %d, which is 10 years", maxTimerSeconds)
+		return fmt.Errorf("seconds must be a number of at most %d, which is 10 years; got %s", maxTimerSeconds,
+			typeName(delay))
 	}
 	arguments, err := r.objectArgument("args", given)
 	if err == nil {

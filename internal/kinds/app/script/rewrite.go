@@ -28,17 +28,17 @@ func operatorName(op syntax.Token) string { return "$" + op.String() }
 // depends on its operands through a function that charges it.
 type rewriter struct {
 	// steps is the cost of the present function or loop so far.
-	steps    int64
-	depth    int
-	literals map[string]bool
-	err      error
+	steps int64
+	depth int
+	mentions
+	err error
 }
 
-// rewrite changes a file in place, and returns its strings.
-func rewrite(file *syntax.File) (literals map[string]bool, _ error) {
-	w := &rewriter{literals: map[string]bool{}}
+// rewrite changes a file in place.
+func rewrite(file *syntax.File) (mentions, error) {
+	w := &rewriter{mentions: mentions{literals: map[string]bool{}}}
 	w.statements(file.Stmts)
-	return w.literals, w.err
+	return w.mentions, w.err
 }
 
 func (w *rewriter) fail(at syntax.Position, format string, args ...any) {
@@ -181,6 +181,7 @@ func (w *rewriter) expression(place *syntax.Expr, assigned bool) {
 	case *syntax.BinaryExpr:
 		*place = w.binary(e)
 	case *syntax.CallExpr:
+		w.noteCallback(e)
 		w.values(&e.Fn)
 		w.arguments(e.Args)
 	case *syntax.LambdaExpr:

@@ -42,8 +42,7 @@ type Program struct {
 
 	file      string
 	functions map[string]*function
-	// literals has the strings of the script, some of which name functions.
-	literals map[string]bool
+	mentions
 }
 
 type function struct {
@@ -84,6 +83,7 @@ func Compile(file, text string) (*Program, error) {
 				"if it is a helper, name it _%[1]s", name, first))
 		}
 	}
+	p.warnOfCallbacks()
 	return p, nil
 }
 
@@ -92,7 +92,7 @@ func (p *Program) load(text string) (starlark.StringDict, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.literals, err = rewrite(parsed)
+	p.mentions, err = rewrite(parsed)
 	if err != nil {
 		return nil, err
 	}

@@ -1,7 +1,9 @@
 package script
 
 import (
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -89,11 +91,11 @@ func Accepts(now, before *appv1.ActorMethod) bool {
 func (p *Program) method(name string, args *pb.Node) (*function, error) {
 	fn := p.functions[name]
 	if fn == nil {
-		var names []string
-		for _, m := range p.Signatures() {
-			names = append(names, m.Name)
-		}
-		return nil, fmt.Errorf("%s", spelling.Unknown("method", name, names))
+		return nil, p.unknownMethod(name)
 	}
 	return fn, CheckArguments(fn.signature, args)
+}
+
+func (p *Program) unknownMethod(name string) error {
+	return errors.New(spelling.Unknown("method", name, slices.Sorted(maps.Keys(p.functions))))
 }

@@ -3,7 +3,9 @@ package warning
 import (
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/granary-dev/granary/internal/kinds/app/document"
 	"github.com/granary-dev/granary/internal/kinds/app/script"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -15,19 +17,46 @@ func OfActors(before, next *appv1.Spec) (warnings []string) {
 	for i, old := range before.GetActors() {
 		now := spec.Find(next.Actors, old.Name)
 		if now == nil {
-			warnings = append(warnings, fmt.Sprintf("the actor %s is removed; its states are kept, and its pending timers "+
-				"and calls fail", old.Name))
+			warnings = append(warnings, fmt.Sprintf("the actor %s is removed; its states are kept without a SQL table, "+
+				"and its pending timers and calls fail", old.Name))
 			continue
 		}
 		if now.TtlMicros != 0 && (old.TtlMicros == 0 || now.TtlMicros < old.TtlMicros) {
 			warnings = append(warnings, fmt.Sprintf("each %s that has been idle for %s is deleted, and a rollback does not "+
 				"restore it", now.Name, spec.FormatMicros(now.TtlMicros)))
 		}
+		warnings = append(warnings, ofMembers(old, now)...)
 		if programs[i] != nil && now.Script != old.Script {
 			warnings = append(warnings, ofMethods(now, programs[i], programs)...)
 		}
 	}
 	return warnings
+}
+
+func ofMembers(old, now *appv1.ActorSpec) (warnings []string) {
+	for _, member := range now.State {
+		was := spec.Find(old.State, member.Name)
+		switch {
+		case was == nil && strings.EqualFold(member.Name, "key"):
+			warnings = append(warnings, fmt.Sprintf("in the SQL table of %s, the column key becomes the member of that "+
+				"name, and the actor's key moves to key_2", now.Name))
+		case was != nil && was.Json != "null" && member.Json != "null" && typeOf(was.Json) != typeOf(member.Json):
+			warnings = append(warnings, fmt.Sprintf("%s.%s changes from %s to %s; stored actors keep their values until a "+
+				"script converts them, and may not fit the SQL column", now.Name, was.Name, typeOf(was.Json), typeOf(member.Json)))
+		}
+	}
+	return warnings
+}
+
+func typeOf(json string) string {
+	name, known := map[byte]string{'{': "dict", '[': "list", '"': "string", 't': "bool", 'f': "bool"}[json[0]]
+	switch {
+	case known:
+		return name
+	case document.IsFloat(json):
+		return "float"
+	}
+	return "int"
 }
 
 // compileScripts returns nil for a script that this release cannot compile.

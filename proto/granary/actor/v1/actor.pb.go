@@ -335,7 +335,9 @@ type Timer struct {
 	// Its arguments, as a JSON object.
 	Args string `protobuf:"bytes,5,opt,name=args,proto3" json:"args,omitempty"`
 	// The timer is due, and its event is on the way. A cancellation may still overtake that.
-	Fired         bool `protobuf:"varint,6,opt,name=fired,proto3" json:"fired,omitempty"`
+	Fired bool `protobuf:"varint,6,opt,name=fired,proto3" json:"fired,omitempty"`
+	// Its call has become a dead letter, whose retry a cancellation may still overtake. It keeps only its name and id.
+	Failed        bool `protobuf:"varint,7,opt,name=failed,proto3" json:"failed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -408,6 +410,13 @@ func (x *Timer) GetArgs() string {
 func (x *Timer) GetFired() bool {
 	if x != nil {
 		return x.Fired
+	}
+	return false
+}
+
+func (x *Timer) GetFailed() bool {
+	if x != nil {
+		return x.Failed
 	}
 	return false
 }
@@ -858,7 +867,9 @@ type Failed struct {
 	// Its arguments, as a JSON object.
 	Args string `protobuf:"bytes,2,opt,name=args,proto3" json:"args,omitempty"`
 	// Why it failed.
-	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	// If a timer made the call, its name and id.
+	Timer         *Timer `protobuf:"bytes,4,opt,name=timer,proto3" json:"timer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -912,6 +923,13 @@ func (x *Failed) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *Failed) GetTimer() *Timer {
+	if x != nil {
+		return x.Timer
+	}
+	return nil
 }
 
 // Wake is the reminder of an actor or of its deletion.
@@ -1562,14 +1580,15 @@ const file_granary_actor_v1_actor_proto_rawDesc = "" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04json\x18\x02 \x01(\tR\x04json\x122\n" +
-	"\bchildren\x18\x03 \x03(\v2\x16.granary.actor.v1.NodeR\bchildren\"\x7f\n" +
+	"\bchildren\x18\x03 \x03(\v2\x16.granary.actor.v1.NodeR\bchildren\"\x97\x01\n" +
 	"\x05Timer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x03R\x02id\x12\x10\n" +
 	"\x03due\x18\x03 \x01(\x03R\x03due\x12\x16\n" +
 	"\x06method\x18\x04 \x01(\tR\x06method\x12\x12\n" +
 	"\x04args\x18\x05 \x01(\tR\x04args\x12\x14\n" +
-	"\x05fired\x18\x06 \x01(\bR\x05fired\"}\n" +
+	"\x05fired\x18\x06 \x01(\bR\x05fired\x12\x16\n" +
+	"\x06failed\x18\a \x01(\bR\x06failed\"}\n" +
 	"\aRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x16\n" +
@@ -1600,11 +1619,12 @@ const file_granary_actor_v1_actor_proto_rawDesc = "" +
 	"\x02to\x18\x01 \x01(\tR\x02to\x12\x16\n" +
 	"\x06waiter\x18\x02 \x01(\x03R\x06waiter\x12\x12\n" +
 	"\x04json\x18\x03 \x01(\tR\x04json\x12-\n" +
-	"\x05chain\x18\x04 \x01(\v2\x17.granary.actor.v1.ChainR\x05chain\"L\n" +
+	"\x05chain\x18\x04 \x01(\v2\x17.granary.actor.v1.ChainR\x05chain\"{\n" +
 	"\x06Failed\x12\x16\n" +
 	"\x06method\x18\x01 \x01(\tR\x06method\x12\x12\n" +
 	"\x04args\x18\x02 \x01(\tR\x04args\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\x06\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\x12-\n" +
+	"\x05timer\x18\x04 \x01(\v2\x17.granary.actor.v1.TimerR\x05timer\"\x06\n" +
 	"\x04Wake\"&\n" +
 	"\x05Erase\x12\x1d\n" +
 	"\n" +
@@ -1708,23 +1728,24 @@ var file_granary_actor_v1_actor_proto_depIdxs = []int32{
 	0,  // 6: granary.actor.v1.Result.status:type_name -> granary.actor.v1.Status
 	8,  // 7: granary.actor.v1.Result.chain:type_name -> granary.actor.v1.Chain
 	8,  // 8: granary.actor.v1.Answer.chain:type_name -> granary.actor.v1.Chain
-	0,  // 9: granary.actor.v1.Outcome.status:type_name -> granary.actor.v1.Status
-	15, // 10: granary.actor.v1.Outcome.changes:type_name -> granary.actor.v1.Change
-	5,  // 11: granary.actor.v1.Outcome.requests:type_name -> granary.actor.v1.Request
-	4,  // 12: granary.actor.v1.Outcome.timers:type_name -> granary.actor.v1.Timer
-	10, // 13: granary.actor.v1.Outcome.answers:type_name -> granary.actor.v1.Answer
-	8,  // 14: granary.actor.v1.Outcome.chain:type_name -> granary.actor.v1.Chain
-	1,  // 15: granary.actor.v1.Change.operation:type_name -> granary.actor.v1.Operation
-	17, // 16: granary.actor.v1.Outlet.incidents:type_name -> granary.actor.v1.Incidents
-	18, // 17: granary.actor.v1.Incidents.last_failure:type_name -> granary.actor.v1.Incident
-	18, // 18: granary.actor.v1.Incidents.last_runaway:type_name -> granary.actor.v1.Incident
-	6,  // 19: granary.actor.v1.Abandon.waiters:type_name -> granary.actor.v1.Waiter
-	8,  // 20: granary.actor.v1.Abandon.chain:type_name -> granary.actor.v1.Chain
-	21, // [21:21] is the sub-list for method output_type
-	21, // [21:21] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	4,  // 9: granary.actor.v1.Failed.timer:type_name -> granary.actor.v1.Timer
+	0,  // 10: granary.actor.v1.Outcome.status:type_name -> granary.actor.v1.Status
+	15, // 11: granary.actor.v1.Outcome.changes:type_name -> granary.actor.v1.Change
+	5,  // 12: granary.actor.v1.Outcome.requests:type_name -> granary.actor.v1.Request
+	4,  // 13: granary.actor.v1.Outcome.timers:type_name -> granary.actor.v1.Timer
+	10, // 14: granary.actor.v1.Outcome.answers:type_name -> granary.actor.v1.Answer
+	8,  // 15: granary.actor.v1.Outcome.chain:type_name -> granary.actor.v1.Chain
+	1,  // 16: granary.actor.v1.Change.operation:type_name -> granary.actor.v1.Operation
+	17, // 17: granary.actor.v1.Outlet.incidents:type_name -> granary.actor.v1.Incidents
+	18, // 18: granary.actor.v1.Incidents.last_failure:type_name -> granary.actor.v1.Incident
+	18, // 19: granary.actor.v1.Incidents.last_runaway:type_name -> granary.actor.v1.Incident
+	6,  // 20: granary.actor.v1.Abandon.waiters:type_name -> granary.actor.v1.Waiter
+	8,  // 21: granary.actor.v1.Abandon.chain:type_name -> granary.actor.v1.Chain
+	22, // [22:22] is the sub-list for method output_type
+	22, // [22:22] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_granary_actor_v1_actor_proto_init() }
