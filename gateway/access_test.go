@@ -87,7 +87,8 @@ var permitted = map[string]string{
 
 func permittedFor(t *testing.T, route string) []string {
 	route = strings.NewReplacer("...}", "}", "DELETE ", " DELETE:",
-		"POST /apps/{app}/lists", " POST:/apps/{app}/lists").Replace(route)
+		"POST /apps/{app}/lists", " POST:/apps/{app}/lists",
+		"POST /apps/{app}/actors", " POST:/apps/{app}/actors").Replace(route)
 	name := route[strings.LastIndexAny(route, ". ")+1:]
 	if strings.HasSuffix(name, "Service/") { // unknown methods of a service
 		name = "/"

@@ -125,6 +125,9 @@ func (s *server) searchGrains(text string, countedBy []string) (found []string) 
 
 func TestErasingAPerson(t *testing.T) {
 	for _, name := range apps.Names() {
+		if name == "wallet" { // it has no entities
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { erasePerson(t, name) })
 		})

@@ -54,7 +54,8 @@ For an actor: app, actor, key, dryRun, existed.`,
   granary app delete store user ada --with-owners --dry-run
   granary app delete bank wallet/ada --yes`,
 		Args: func(cmd *cobra.Command, args []string) error {
-			return cli.ExactArgs(3, `an app, an entity or actor, and a key; "granary app rm" deletes an app`)(cmd, splitKey(args))
+			const want = `an app, an entity or actor, and a key; "granary app rm" deletes an app`
+			return cli.ExactArgs(3, want)(cmd, splitKey(args))
 		},
 		ValidArgsFunction: Complete(t, func(s *appv1.Spec) []string { return append(entityNames(s), actorNames(s)...) }),
 		RunE: func(cmd *cobra.Command, args []string) error {

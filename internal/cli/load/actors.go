@@ -80,8 +80,8 @@ retries, methods). A method has name, succeeded, rejected, errors, rejection_rea
 	f := cmd.Flags()
 	f.Lookup("rate").Usage = "`rate` of calls per second, or max"
 	f.Lookup("reads").Usage = "`fraction` of operations that read an actor, in addition to the calls of --rate"
-	f.StringArrayVar(&o.Calls, "call", nil, "`template` of a call; repeatable")
-	f.UintSliceVar(&o.Mix, "mix", nil, "comma-separated `weights`, one for each --call (default: equal)")
+	f.StringArrayVar(&o.Calls, "call", nil, "`text` of a call, which may have placeholders; repeatable")
+	f.UintSliceVar(&o.Mix, "mix", nil, "weight of each --call, as a `number`; comma-separated (default: equal)")
 	f.Lookup("mix").DefValue = "" // pflag would show "[]"
 	f.IntVar(&s.driver.Window, "callers", 64, "highest `number` of calls in flight")
 	f.DurationVar(&s.driver.For, "for", 10*time.Second, "how long to run")
