@@ -305,7 +305,7 @@ build/walletnode:
 .PHONY: bench-actors
 bench-actors: build/walletnode build/peers loadtest/peers/restate/node_modules ## Compare scripted actors with Go and Restate (needs npm, ip and Linux; ARGS=-help)
 	$(offline) build/peers -granary build/walletnode -workloads actors-cpu,actors-state,actors-http \
-	  -warm-up 5s -for 30s -rounds 2 $(ARGS)
+	  -warm-up 5s -for 15s -rounds 2 $(ARGS)
 
 .PHONY: test-peers
 test-peers: quick-build build/modules.work ## Test the benchmark's harness, also against the real servers (needs Redis, PostgreSQL and Linux)

@@ -84,8 +84,8 @@ func rollbackCommand(a *cli.App, t *cli.Target) *cobra.Command {
 		Short: "Apply an earlier version again",
 		Long: `Applies the file of an earlier version as a new version. The default is the version before the newest, which
 cancels a backfill that the newest has started. Features that had been removed are backfilled again.
-The cluster keeps the imported models and the scripts, so their files are not needed. A learnt model is not
-rolled back: see "granary app models".`,
+The cluster keeps the imported models and the scripts, so their files are not needed. Actors keep their states.
+A learnt model is not rolled back: see "granary app models".`,
 		Example: `  granary app rollback payments
   granary app rollback payments 3 --wait`,
 		Args:              argsBetween(1, 2, "an app name and optionally a version"),
