@@ -1,6 +1,7 @@
 package client
 
 import (
+	"errors"
 	"fmt"
 	"hash/fnv"
 	"math/rand/v2"
@@ -189,7 +190,8 @@ func serve(t testing.TB, f granaryv1.EventServiceServer) *grpc.ClientConn {
 	stopped := make(chan struct{})
 	go func() {
 		defer close(stopped)
-		if err := server.Serve(listener); err != nil {
+		err := server.Serve(listener)
+		if err != nil && !errors.Is(err, grpc.ErrServerStopped) { // a test without calls may end before Serve starts
 			t.Error(err)
 		}
 	}()
