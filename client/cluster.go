@@ -22,6 +22,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/internal/base/retry"
+	"github.com/granary-dev/granary/internal/base/rpcretry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -185,7 +186,7 @@ func (c *Cluster) Invoke(ctx context.Context, method string, args, reply any, op
 		}
 		err := l.watchdog.hedge(ctx, reply, via(l.conn), second)
 		c.leave(l)
-		if err == nil || ctx.Err() != nil || !c.mayAskHome(err, args) {
+		if err == nil || rpcretry.Ended(ctx) || !c.mayAskHome(err, args) {
 			return err
 		}
 		c.poke()

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/granary-dev/granary/internal/base/defaults"
+	"github.com/granary-dev/granary/internal/base/rpcretry"
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
@@ -69,7 +70,7 @@ func (c *Consumer) Receive(ctx context.Context, handle func(context.Context, *me
 		if err == nil {
 			err = batch.process(ctx, handle)
 		}
-		if ctx.Err() != nil {
+		if rpcretry.Ended(ctx) {
 			return nil
 		}
 		if err != nil && !IsLeaseLost(err) {

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/internal/base/retry"
+	"github.com/granary-dev/granary/internal/base/rpcretry"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -133,7 +134,7 @@ func (s *Subscription) receive() (*granaryv1.SubscribeResponse, error) {
 
 // retry waits before the next attempt; an error ends the subscription.
 func (s *Subscription) retry(err error) error {
-	if s.ctx.Err() != nil {
+	if rpcretry.Ended(s.ctx) {
 		return s.ctx.Err()
 	}
 	asked, again := pauseAsked(err)

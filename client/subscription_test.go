@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/granary-dev/granary/internal/testkit"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -185,5 +186,18 @@ func TestSubscribeEnds(t *testing.T) {
 	defer cancel()
 	if _, err := Subscribe(ctx, conn, req).Next(); !errors.Is(err, context.DeadlineExceeded) {
 		t.Error(err)
+	}
+}
+
+func TestSubscribeReturnsTheErrorOfItsDeadline(t *testing.T) {
+	c := &counting{random: rand.New(rand.NewPCG(1, 1))}
+	req := count(c)
+	req.UntilLive = false
+	var last error
+	for _, err := range Subscribe(testkit.LateTimeout(t, 50*time.Millisecond), serve(t, c), req).Items() {
+		last = err
+	}
+	if !errors.Is(last, context.DeadlineExceeded) {
+		t.Error(last)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.uber.org/goleak"
 
+	"github.com/granary-dev/granary/internal/testkit"
 	baselinev1 "github.com/granary-dev/granary/proto/granary/baseline/v1"
 )
 
@@ -68,8 +69,7 @@ func TestRunRefuses(t *testing.T) {
 			t.Errorf("%+v: got %+v", o, r)
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
+	ctx := testkit.LateTimeout(t, 50*time.Millisecond)
 	if _, err := Run(ctx, Options{}); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("ended early: %v", err)
 	}

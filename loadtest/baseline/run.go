@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/granary-dev/granary/internal/base/retry"
+	"github.com/granary-dev/granary/internal/base/rpcretry"
 	baselinev1 "github.com/granary-dev/granary/proto/granary/baseline/v1"
 )
 
@@ -155,7 +156,8 @@ func (l *load) run(ctx context.Context, s *Server) (*Report, error) {
 	send := func(sender func(context.Context, int) error, n int) {
 		for i := range n {
 			senders.Go(func() {
-				if err := sender(ctx, i); err != nil {
+				err := sender(ctx, i)
+				if err != nil && !rpcretry.Ended(ctx) {
 					cancel(err)
 				}
 			})

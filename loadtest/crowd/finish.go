@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/internal/base/retry"
+	"github.com/granary-dev/granary/internal/base/rpcretry"
 	"github.com/granary-dev/granary/loadtest/judge"
 	"github.com/granary-dev/granary/loadtest/workload"
 )
@@ -143,7 +144,7 @@ func (c *Crowd) each(ctx context.Context, keys []string, deadline time.Time, do 
 				switch {
 				case err == nil:
 					return nil
-				case ctx.Err() != nil:
+				case rpcretry.Ended(ctx):
 					return ctx.Err()
 				case time.Now().After(deadline) || !later(err):
 					return fmt.Errorf("%s/%s: %w", workload.Kind, key, err)

@@ -32,6 +32,15 @@ func Delay(st *spb.Status) time.Duration {
 	return 0
 }
 
+// Ended reports whether ctx has ended; if so, ctx.Err is set. Use it after a failed call: the server has a copy of the
+// deadline, and may end the call before the timer of ctx has fired.
+func Ended(ctx context.Context) bool {
+	if deadline, ok := ctx.Deadline(); ok && !time.Now().Before(deadline) {
+		<-ctx.Done()
+	}
+	return ctx.Err() != nil
+}
+
 // Call repeats an idempotent gRPC call after temporary errors, within a time limit. It returns the last error.
 func Call(ctx context.Context, within time.Duration, call func() error) error {
 	for backoff := (retry.Backoff{Within: within}); ; {

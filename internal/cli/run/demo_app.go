@@ -73,11 +73,7 @@ func runApp(ctx context.Context, a *cli.App, d *demo, gone <-chan string) error 
 	defer conn.Close()
 	r := &appRun{App: a, queries: d.app.Queries, conn: conn}
 	items := make(chan *granaryv1.SubscribeItem)
-	// The node must not see the deadline of --for, or it could fail a call just before ctx ends.
-	running, stop := context.WithCancel(context.WithoutCancel(ctx))
-	defer stop()
-	context.AfterFunc(ctx, stop)
-	group, running := errgroup.WithContext(running)
+	group, running := errgroup.WithContext(ctx)
 	for _, stream := range d.app.Streams {
 		group.Go(func() error { return apps.Follow(running, conn, stream, items) })
 	}

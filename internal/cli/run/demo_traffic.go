@@ -127,9 +127,11 @@ func (t *traffic) line() string {
 // runDemo shows how all is going until it is to end, and then what became of the traffic.
 func runDemo(ctx context.Context, a *cli.App, d *demo, gone <-chan string) error {
 	if d.run > 0 {
+		// A node must not see a deadline, or it could fail a call just before ctx ends.
 		var done context.CancelFunc
-		ctx, done = context.WithTimeout(ctx, d.run)
+		ctx, done = context.WithCancel(ctx)
 		defer done()
+		defer time.AfterFunc(d.run, done).Stop()
 	}
 	if d.app != nil {
 		return runApp(ctx, a, d, gone)
