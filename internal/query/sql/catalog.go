@@ -48,6 +48,8 @@ type Table struct {
 	unlisted bool
 	// names are the names that the table wants, in order of preference. The last is the qualified one.
 	names []string
+	// streams are those that the kind of a state table publishes to.
+	streams []string
 	// synced is nil if the table cannot be synced.
 	synced *Synced
 }

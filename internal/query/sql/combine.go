@@ -26,6 +26,9 @@ type combineFinder struct {
 	// common has the common table expressions in scope, and whether each reads the table.
 	common map[string]bool
 	found  string
+	// matched has the table's uses, and current is the first token of the SELECT that is being read.
+	matched []tableUse
+	current *token
 }
 
 func (f *combineFinder) note(construct string) { f.found = cmp.Or(f.found, construct) }
@@ -72,7 +75,10 @@ func (f *combineFinder) with(tokens []*token) []*token {
 
 // simpleSelect is like query, for one part of a compound query.
 func (f *combineFinder) simpleSelect(tokens []*token) bool {
+	outer := f.current
+	f.current = at(tokens, 0)
 	uses := f.uses(tokens, false)
+	f.current = outer
 	if uses > 0 {
 		f.note(groupingOf(tokens))
 	}
@@ -108,6 +114,9 @@ func (f *combineFinder) uses(tokens []*token, inFrom bool) (total int) {
 			}
 			if n > 0 && at(tokens, i-2).is("not") && previous.is("in", "exists") {
 				f.note("NOT " + strings.ToUpper(previous.text))
+			}
+			if n > 0 {
+				f.noteUse(tokens, i, wantsTable, optional)
 			}
 			total += n
 			wantsTable = false

@@ -212,6 +212,7 @@ func stateTable(k *grains.Definition) *Table {
 		Description: "State of each " + k.Name + " grain", Type: sqlv1.TableType_TABLE_TYPE_STATE,
 		Scan:    scan.Request{Source: scan.States, Name: k.Name},
 		columns: []column{keyColumn, seqColumn.hide(), timeColumn.hide()},
+		streams: k.Streams(),
 	}
 	t.addFields(k.NewState().ProtoReflect().Type())
 	return t

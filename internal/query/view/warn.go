@@ -9,10 +9,28 @@ import (
 	viewv1 "github.com/granary-dev/granary/proto/granary/view/v1"
 )
 
-// warningsOf takes a valid query with its source. It refuses nothing, because partial sums of batches have their uses.
+// warningsOf takes a valid query with its source. It refuses nothing, because partial sums of batches have their uses,
+// as do joins with rows that always come first.
 func warningsOf(q *sqlv1.ContinuousQuery, catalog *sql.Catalog) []string {
 	source := catalog.Table(q.Source)
-	if q.Window != nil || source == nil {
+	if source == nil {
+		return nil
+	}
+	return append(batchWarnings(q, catalog, source), joinWarnings(q, catalog, source)...)
+}
+
+func joinWarnings(q *sqlv1.ContinuousQuery, catalog *sql.Catalog, source *sql.Table) []string {
+	other := catalog.LateMatch(q.Sql, source)
+	if other == nil {
+		return nil
+	}
+	return []string{fmt.Sprintf("each row of %s is matched with %s only once, so the result misses the rows of %[2]s "+
+		"that arrive later; to join events that arrive in either order, use the recipe \"Join two events\" "+
+		"(docs/guides/cookbook.md)", q.Source, other.Name)}
+}
+
+func batchWarnings(q *sqlv1.ContinuousQuery, catalog *sql.Catalog, source *sql.Table) []string {
+	if q.Window != nil {
 		return nil
 	}
 	construct := sql.CombinesRows(q.Sql, func(name string) bool { return catalog.Table(name) == source })
@@ -27,7 +45,8 @@ func warningsOf(q *sqlv1.ContinuousQuery, catalog *sql.Catalog) []string {
 // storedWarnings returns those of a view, or none while its tables cannot be listed.
 func (s *Service) storedWarnings(ctx context.Context, d *viewv1.Definition) []string {
 	anyTable := func(string) bool { return true }
-	if d.Query.Window != nil || sql.CombinesRows(d.Query.Sql, anyTable) == "" { // most views need no catalog
+	combines := d.Query.Window == nil && sql.CombinesRows(d.Query.Sql, anyTable) != ""
+	if !combines && len(sql.TableNames(d.Query.Sql)) < 2 { // most views need no catalog
 		return nil
 	}
 	catalog, err := s.Catalog(ctx, d.Query.Sql)
