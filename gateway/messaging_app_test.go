@@ -38,3 +38,25 @@ entities: {user: {key: user, features: {orders: {count: order}}}}`)
 	}
 	owner.expect("", service+"DeleteSubscription", &pb.DeleteSubscriptionRequest{Subscription: "s"})
 }
+
+func TestFeaturesOfDecisionsNeedTheRoleOfTheApp(t *testing.T) {
+	t.Parallel()
+	const service = "/granary.messaging.v1.SubscriptionService/"
+	s := startSecured(t)
+	testapp.New(t, s.admin.conn).Apply(`
+app: shop
+events: {order: {fields: {user: string}}}
+entities: {user: {key: user, features: {orders: {count: order}}}}`)
+	as := func(roles ...string) caller { return s.admin.withCertificate("").withToken(s.key("k", roles...)) }
+	ofApp := as("read:app/shop")
+	ofStream := as("admin:stream/app.decisions", "admin:stream/fed.dead", "publish:app/shop")
+	for name, want := range map[string]string{"plain": "", "featured": denied} {
+		sub := &pb.Subscription{Name: name, Stream: "app.decisions/shop", Features: name == "featured"}
+		ofApp.expect("", service+"CreateSubscription", &pb.CreateSubscriptionRequest{Subscription: sub})
+		ofApp.expect("", service+"Pull", &pb.PullRequest{Subscription: name})
+		ofStream.expect(want, service+"Pull", &pb.PullRequest{Subscription: name})
+
+		sub.Name, sub.Push = "fed", &pb.Subscription_Kind{Kind: &pb.KindSink{App: "shop", Type: "order"}}
+		ofStream.expect(want, service+"CreateSubscription", &pb.CreateSubscriptionRequest{Subscription: sub})
+	}
+}

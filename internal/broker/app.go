@@ -19,6 +19,7 @@ import (
 	"github.com/granary-dev/granary/internal/apps/ordered"
 	"github.com/granary-dev/granary/internal/base/pbjson"
 	"github.com/granary-dev/granary/internal/kinds/app/actorjson"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
@@ -37,6 +38,10 @@ const (
 type Apps interface {
 	CheckApp(ctx context.Context, app string) error
 	CheckEvent(ctx context.Context, app, event string) error
+	// EventAt returns a type of event as a version declares it, or nil if the app does not exist.
+	EventAt(ctx context.Context, app, event string, version uint32) (*plan.Event, error)
+	// DecidedEvents returns the types of events that an app decides on.
+	DecidedEvents(ctx context.Context, app string) ([]*plan.Event, error)
 	// Redact returns what a dead letter may keep of an event, and whether the app restricts that.
 	Redact(ctx context.Context, app, event, json string) (kept string, restricted bool, _ error)
 }
@@ -66,6 +71,8 @@ func (b *Broker) checkAppSink(ctx context.Context, s *pb.Subscription) error {
 	switch sink := s.GetKind(); {
 	case sink.Kind != "" || sink.Key != "":
 		return answer.Invalid(invalid, "kind.app", "cannot be combined with a kind or a key")
+	case sink.AllowEmpty:
+		return answer.Invalid(invalid, "kind.allow_empty", "is only for delivery to a kind")
 	case sink.Type == "" && sink.Source == "":
 		return answer.Invalid(invalid, "kind.type", "is required; name an event of the app, or set kind.source")
 	case sink.Type != "" && sink.Source != "":

@@ -79,6 +79,9 @@ func dataOf(m *pb.Message) any {
 	switch payload := payload.(type) {
 	case *appv1.Decided:
 		data["fields"] = rule.ParseJSON([]byte(payload.Json))
+		if payload.Features != nil {
+			data["features"] = featureVariables(payload.Decision)
+		}
 	case *appv1.ActorMessage:
 		data["value"] = rule.ParseJSON([]byte(payload.Json))
 	}

@@ -5,12 +5,10 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"slices"
 	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
-	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -147,7 +145,7 @@ func (b *Broker) convert(r *reader, kind *grains.Definition, d delivery) (f forw
 			return f, fmt.Errorf("key expression: %w", err)
 		}
 	}
-	payload, err := payloadAs(typ, d.Message, kind.IgnoreUnknownJSON)
+	payload, err := payloadAs(typ, d, kind.IgnoreUnknownJSON, r.config.Settings.GetKind().AllowEmpty)
 	if err != nil {
 		return f, fmt.Errorf("the payload is not a %s: %w", typ.Name, err)
 	}
@@ -171,21 +169,4 @@ func (b *Broker) convert(r *reader, kind *grains.Definition, d delivery) (f forw
 	}
 	envelope := &brokerv1.Envelope{Grain: event.Grain, Type: typ.Name, Payload: payload}
 	return forward{&brokerv1.Forward{AckId: d.AckId, Envelope: envelope, RelayedHops: d.hops}, d.eventTime}, nil
-}
-
-// payloadAs converts JSON, or a message of another type by its field names.
-func payloadAs(typ *grains.EventType, m *pb.Message, ignoreUnknown bool) ([]byte, error) {
-	if slices.Contains(typ.Names(), m.Type) {
-		return m.Data, nil
-	}
-	text, err := jsonPayload(m)
-	if err != nil {
-		return nil, err
-	}
-	event := typ.New()
-	options := protojson.UnmarshalOptions{DiscardUnknown: ignoreUnknown || m.Type != "", RecursionLimit: intake.MaxNesting}
-	if err := options.Unmarshal(text, event); err != nil {
-		return nil, err
-	}
-	return typ.Append(nil, event)
 }

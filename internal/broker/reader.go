@@ -56,6 +56,7 @@ func (b *Broker) readerOf(c *brokerv1.Config) (*reader, error) {
 		if err != nil {
 			return nil, err
 		}
+		r.source.decisions = newDecisionReader(b.Apps, c.Settings)
 		if len(b.readers) >= maxReaders { // most belong to deleted subscriptions
 			clear(b.readers)
 		}
@@ -120,10 +121,8 @@ func (b *Broker) walk(ctx context.Context, w *walk) error {
 		}
 		for _, e := range p.entries {
 			*w.budget -= e.Size()
-			if more, err := w.readEntry(e); err != nil {
-				return subscription.Damaged(&routing.EntryError{Shard: w.shard, Index: e.Header.Index, Err: err})
-			} else if !more {
-				return nil
+			if more, err := w.readEntry(ctx, e); err != nil || !more {
+				return err
 			}
 		}
 		w.at = p.end
@@ -163,24 +162,34 @@ func unreadable(err error) error {
 	return answer.Routing(err)
 }
 
-func (w *walk) readEntry(e *entry.Reader) (more bool, _ error) {
+func (w *walk) readEntry(ctx context.Context, e *entry.Reader) (more bool, _ error) {
 	h := &e.Header
+	damaged := func(err error) error {
+		return subscription.Damaged(&routing.EntryError{Shard: w.shard, Index: h.Index, Err: err})
+	}
 	if h.Index == w.at.Index+1 {
 		if err := e.Skip(int(w.at.Ordinal)); err != nil {
-			return false, err
+			return false, damaged(err)
 		}
 	}
 	var r entry.Record
 	for {
-		if ok, err := e.Next(&r); !ok || err != nil {
-			return true, err
+		if ok, err := e.Next(&r); err != nil {
+			return false, damaged(err)
+		} else if !ok {
+			return true, nil
 		}
 		if !w.selects(h.Index, &r) {
 			continue
 		}
 		decoded, err := w.source.decode(h.Lineage, h.Index, &r)
 		if err != nil {
-			return false, err
+			return false, damaged(err)
+		}
+		if decoded != nil && w.source.decisions != nil {
+			if err := w.source.decisions.complete(ctx, &r, decoded); err != nil {
+				return false, err
+			}
 		}
 		if decoded == nil || w.visit(&brokerv1.Point{Index: h.Index - 1, Data: h.Previous, Ordinal: r.Ordinal}, decoded) {
 			continue

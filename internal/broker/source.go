@@ -29,6 +29,7 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/actorjson"
 	"github.com/granary-dev/granary/internal/kinds/app/decided"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/queue"
 	"github.com/granary-dev/granary/persistence/entry"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
@@ -44,6 +45,8 @@ type Source struct {
 	topic                *pb.Topic
 	// feedsApp adds its publication to each record.
 	feedsApp bool
+	// decisions, if set, completes the records that a walk finds.
+	decisions *decisionReader
 }
 
 // SplitStream takes a subscription's stream. For one app's part of a stream of apps, it returns that stream and the
@@ -111,6 +114,8 @@ type origin struct {
 	time, eventTime int64
 	hops            uint64
 	*publication    // only for an app
+	// declared is the type of a decided event, if a [decisionReader] has found it.
+	declared *plan.Event
 }
 
 // decode returns nil for a record without messages. The result aliases the entry.

@@ -104,7 +104,7 @@ class Decision:
     holdout: Holdout | None = None
     """Set if a model would have stopped the event. Act on `outcome` as usual."""
     features_unavailable: bool = False
-    """True in a consumed message, and in a retry whose features have expired or cannot be read."""
+    """True if consumed without --features, and in a retry whose features have expired or cannot be read."""
     points: int | None = None
     """The sum over the rules with points that matched, or None if the event has no such rules."""
     lookups: list[Lookup] = field(default_factory=list)

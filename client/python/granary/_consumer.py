@@ -91,7 +91,7 @@ class Delivery:
         return json.loads(self.data)
 
     def decision(self) -> Decision:
-        """Return the decision in a message of app.decisions, as `decide` did but without its features."""
+        """Return the decision in a message of app.decisions, as `decide` did. Its features need --features."""
         if self.type != _decided.TYPE:
             raise TypeError(f"the message {self.id} is not a decision; subscribe to app.decisions")
         return _decided.read_decision(self.json()["decision"])

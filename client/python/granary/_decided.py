@@ -10,15 +10,14 @@ TYPE = "granary.app.v1.Decided"
 
 
 def read_decision(fields: Mapping[str, Any]) -> Decision:
-    """Convert a granary.app.v1.Decision to what `decide` returned, less the features."""
-    features, holdout = Features(), fields.get("holdout")
-    features.version = fields["version"]
+    """Convert a granary.app.v1.Decision to what `decide` returned."""
+    holdout = fields.get("holdout")
     return Decision(
         id=fields.get("id", ""),
         outcome=fields["outcome"],
         rule=fields.get("rule", ""),
         scores={score["model"]: _number(score.get("value")) for score in fields.get("scores", [])},
-        features=features,
+        features=_features(fields),
         contributions=[
             Contribution(c["model"], c["feature"], _value(c.get("value", {})), c.get("effect", 0))
             for c in fields.get("contributions", [])
@@ -34,8 +33,18 @@ def read_decision(fields: Mapping[str, Any]) -> Decision:
         holdout=holdout and Holdout(holdout["outcome"], holdout["rule"], holdout["weight"]),
         points=fields.get("points"),
         lookups=[_lookup(lookup) for lookup in fields.get("lookups", [])],
-        features_unavailable=True,
+        features_unavailable="row" not in fields,
     )
+
+
+def _features(fields: Mapping[str, Any]) -> Features:
+    names, row = fields.get("features", []), fields.get("row", {})
+    features = Features(zip(names, map(_value, row.get("values", [])), strict=False))
+    features.version = fields["version"]
+    features.approximate = [names[i] for i in row.get("approximate", [])]
+    features.incomplete = [names[i] for i in row.get("incomplete", [])]
+    features.cut = [names[i] for i in row.get("cut", [])]
+    return features
 
 
 def _shadow(fields: Mapping[str, Any]) -> Shadow | None:

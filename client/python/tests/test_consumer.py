@@ -43,6 +43,18 @@ class Consumer(TestCase):
             self.assertEqual(decided.decision(), want)
             self.failure(TypeError, other.decision)
 
+    def test_a_consumed_decision_has_the_features_that_its_subscription_asked_for(self):
+        row = {"values": [{"intValue": "9007199254740993"}, {}], "approximate": [0], "incomplete": [1], "cut": [1]}
+        decision = {"outcome": "approve", "version": 1, "features": ["card.sum", "card.last"], "row": row}
+        pulled = batch("a")
+        pulled["messages"][0] |= {"type": "granary.app.v1.Decided", "json": {"decision": decision}}
+        (message,) = self.client(self.node(pulled, {})).consume("s", idle_timeout=0)
+        features = message.decision().features
+        self.assertEqual(features, {"card.sum": 9007199254740993, "card.last": None})
+        self.assertEqual(features.approximate, ["card.sum"])
+        self.assertEqual([features.incomplete, features.cut], [["card.last"], ["card.last"]])
+        self.assertFalse(message.decision().features_unavailable)
+
     def test_an_interrupt_releases_the_messages(self):
         def interrupt(_):
             time.sleep(0.2)  # until the client waits for the response

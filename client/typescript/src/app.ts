@@ -54,7 +54,7 @@ export interface Decision extends Features {
   points?: number;
   /** The keys that were looked up in lists, if any. `entry` is the key of the row that matched. */
   lookups?: { list: string; key: string; entry: string | null; values: JsonObject }[];
-  /** True in a consumed message, and in a retry whose features have expired or cannot be read. Otherwise absent. */
+  /** True if consumed without --features, and in a retry whose features have expired or cannot be read. Else absent. */
   featuresUnavailable?: boolean;
 }
 

@@ -45,7 +45,7 @@ export interface Message {
   text(): string;
   /** Parses the payload. */
   json(): Json;
-  /** Returns the decision in a message of app.decisions, as `decide` did but without its features. */
+  /** Returns the decision in a message of app.decisions, as `decide` did. Its features need --features. */
   decision(): Decision;
   /** Acknowledges durably. False means that the lease was lost, so the message is delivered again. */
   ack(options?: CallOptions): Promise<boolean>;

@@ -19,6 +19,8 @@ type Result = Pick<Decision, 'outcome'> & Partial<Pick<Decision, 'rule' | 'match
 interface ProtoDecision
   extends Result, Partial<Pick<Decision, 'id' | 'failed' | 'unavailable' | 'listed' | 'stopped' | 'holdout'>> {
   version: number;
+  features?: string[];
+  row?: { values?: Value[]; approximate?: number[]; incomplete?: number[]; cut?: number[] };
   scores?: { model: string; value?: number | string; shadow?: boolean }[];
   contributions?: { model: string; feature: string; value?: Value; effect?: number }[];
   shadow?: Result;
@@ -26,17 +28,17 @@ interface ProtoDecision
 }
 
 /**
- * Converts a granary.app.v1.Decided to what `decide` returned, less the features.
+ * Converts a granary.app.v1.Decided to what `decide` returned.
  * @internal
  */
 export function readDecision(decided: Json): Decision {
   const { decision } = decided as unknown as { decision: ProtoDecision };
   const { id = '', rule = '', matched = [], failed = [], unavailable = [], scores = [], ...rest } = decision;
-  const { contributions = [], lookups, ...same } = rest;
+  const { contributions = [], lookups, features = [], row, ...same } = rest;
   return {
     ...same,
     ...{ id, rule, matched, failed, unavailable, degraded: unavailable.length > 0 },
-    ...{ features: {}, approximate: [], incomplete: [], featuresUnavailable: true },
+    ...toFeatures(features, row),
     scores: toScores(scores),
     contributions: contributions.map(({ value, effect = 0, ...names }) => ({
       ...names,
@@ -45,6 +47,17 @@ export function readDecision(decided: Json): Decision {
     })),
     shadow: toShadow(decision),
     ...(lookups && { lookups: lookups.map(toLookup) }),
+  };
+}
+
+function toFeatures(names: string[], row: ProtoDecision['row']) {
+  const namesAt = (indexes: number[] = []) => indexes.map((i) => names[i]!);
+  return {
+    features: Object.fromEntries(names.map((name, i) => [name, toValue(row?.values?.[i])])),
+    approximate: namesAt(row?.approximate),
+    incomplete: namesAt(row?.incomplete),
+    ...(row?.cut && { cut: namesAt(row.cut) }),
+    ...(!row && { featuresUnavailable: true }),
   };
 }
 

@@ -55,6 +55,20 @@ test('the lease is extended during slow work', { timeout: 60_000 }, async (t) =>
   }
 });
 
+test('a consumed decision has the features that its subscription asked for', async (t) => {
+  const row = { values: [{ intValue: '9007199254740993' }, {}], approximate: [0], incomplete: [1], cut: [1] };
+  const decision = { outcome: 'approve', version: 1, features: ['card.sum', 'card.last'], row };
+  const pulled = batch('a');
+  Object.assign(pulled.messages[0], { type: 'granary.app.v1.Decided', json: { decision } });
+  const messages = [];
+  const client = clientOf(await startNode(t, pulled, {}));
+  for await (const message of client.consume('s', { idleTimeoutMs: 0 })) messages.push(message);
+  const { features, approximate, incomplete, cut, featuresUnavailable } = messages[0].decision();
+  assert.deepEqual(features, { 'card.sum': 9007199254740993n, 'card.last': null });
+  assert.deepEqual([approximate, incomplete, cut], [['card.sum'], ['card.last'], ['card.last']]);
+  assert.equal(featuresUnavailable, undefined);
+});
+
 test('a consumed decision is that of decide without its features', async (t) => {
   for (const { decide, stream } of parse(
     readFileSync(new URL('../../testdata/decisions.json', import.meta.url), 'utf8'),

@@ -41,6 +41,9 @@ func (s *Service) mayConsume(ctx context.Context, sub *pb.Subscription) error {
 		return err
 	}
 	err := s.Guard.Authorize(ctx, auth.Read, targetOf(sub.Stream))
+	if err == nil {
+		err = s.authorizeFeatures(ctx, sub)
+	}
 	if err != nil {
 		return err
 	}

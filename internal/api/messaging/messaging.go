@@ -132,6 +132,9 @@ func (s *Service) authorizeNamed(ctx context.Context, action auth.Action, name s
 // their URLs may be secret. One that delivers to an app does only what the app's publishers may do.
 func (s *Service) authorizeSubscription(ctx context.Context, action auth.Action, stream string, sub *pb.Subscription,
 ) error {
+	if err := s.authorizeFeatures(ctx, sub); err != nil {
+		return err
+	}
 	if app := broker.AppOf(sub); app != "" {
 		if err := s.Guard.Authorize(ctx, auth.Publish, api.Target{App: app}); err != nil {
 			return err
@@ -141,6 +144,14 @@ func (s *Service) authorizeSubscription(ctx context.Context, action auth.Action,
 		action, stream = auth.Admin, ""
 	}
 	return s.Guard.Authorize(ctx, action, targetOf(stream))
+}
+
+// authorizeFeatures keeps an app's features from those who may only read the stream of decisions.
+func (s *Service) authorizeFeatures(ctx context.Context, sub *pb.Subscription) error {
+	if app := broker.DecidingApp(sub); app != "" && sub.Features {
+		return s.Guard.Authorize(ctx, auth.Read, api.Target{App: app})
+	}
+	return nil
 }
 
 func (s *Service) createSubscription(

@@ -100,6 +100,9 @@ var (
 	ReviewAmounts     = Capability{app.CaseKind, 4, slower}       // leaders sort the review queue by major units
 )
 
+// SubscribedFeatures, of release 0.8.0, lets a subscription to decisions ask for their features.
+var SubscribedFeatures = Capability{app.RegistryKind, 4, refused}
+
 // Remedy says how to activate a capability.
 const Remedy = "finish the upgrade first, with granary upgrade finalize if it is held"
 

@@ -36,6 +36,24 @@ func (s *Service) CheckEvent(ctx context.Context, name, event string) error {
 	return err
 }
 
+// EventAt returns a type of event as a version declares it, or nil if the app does not exist.
+func (s *Service) EventAt(ctx context.Context, name, event string, version uint32) (*plan.Event, error) {
+	declared, err := s.Apps.EventAt(ctx, name, event, version)
+	if err != nil && answer.Of(err).Reason == registry.UnknownApp {
+		return nil, nil
+	}
+	return declared, err
+}
+
+// DecidedEvents returns the types of events that an app decides on.
+func (s *Service) DecidedEvents(ctx context.Context, name string) ([]*plan.Event, error) {
+	a, err := s.Apps.LoadFresh(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(slices.Clone(a.Active.Events), func(e *plan.Event) bool { return e.Decider == nil }), nil
+}
+
 func (s *Service) freshBatch(ctx context.Context, name, event string) (*Batch, error) {
 	if _, err := s.Apps.LoadFresh(ctx, name); err != nil {
 		return nil, err

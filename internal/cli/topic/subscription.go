@@ -156,6 +156,13 @@ JSON output: ` + subscriptionFields + ".",
 				return errors.New("the subscription exists, but the node's release ignores --allow-consumer: " +
 					"any reader can consume it until every node is upgraded")
 			}
+			if s.Features && !r.GetFeatures() {
+				return errors.New("the subscription exists, but the node's release ignores --features: " +
+					"delete it, and create it again once every node is upgraded")
+			}
+			for _, warning := range r.GetWarnings() {
+				fmt.Fprintln(a.Err, "warning:", cli.Plain(warning))
+			}
 			if r.GetExisted() && cmd.Flags().Changed("from") {
 				fmt.Fprintf(a.Err, "--from does not move an existing subscription; use: granary subscription seek %s --to %q\n",
 					args[0], from)
@@ -181,6 +188,7 @@ JSON output: ` + subscriptionFields + ".",
 	f.StringVar(&from, "from", "now", "where to start: beginning, now, a `time`, or an age such as 2h")
 	f.Var(cli.EnumFlag(&s.Mode, cli.SubscriptionModes), "mode", "`mode`: failover, shared or key-shared")
 	f.StringVar(&s.Filter, "filter", "", "`CEL` condition over key, headers, text, data and message_type")
+	f.BoolVar(&s.Features, "features", false, "give each decision of app.decisions/APP its features")
 	f.Var(cli.DurationFlag(&s.LeaseDuration), "lease", "time to acknowledge a message (default 30s)")
 	f.Var(cli.DurationFlag(&s.MinBackoff), "min-backoff", "delay after the first failed attempt (default 1s)")
 	f.Var(cli.DurationFlag(&s.MaxBackoff), "max-backoff", "longest delay between attempts (default 5m)")
@@ -191,6 +199,8 @@ JSON output: ` + subscriptionFields + ".",
 	f.StringVar(&push.kind.Kind, "kind", "", "deliver to the grains of this `kind`, exactly once")
 	f.StringVar(&push.kind.Type, "type", "", "event `type` for --kind; required for a topic")
 	f.StringVar(&push.kind.Key, "key", "", "`CEL` expression for the grain's key (default: the message's key)")
+	f.BoolVar(&push.kind.AllowEmpty, "allow-empty", false,
+		"deliver a message without any of the event's fields to --kind, and not to the dead-letter topic")
 	f.StringVar(&push.app.App, "app", "", "deliver to the app of this `name`, exactly once")
 	f.StringVar(&push.app.Type, "event", "", "`name` of the app's event that each message becomes")
 	f.StringVar(&push.app.Source, "source", "", "`name` of the app's source that unpacks and routes each message")
@@ -225,6 +235,8 @@ func (p *pushFlags) apply(cmd *cobra.Command, s *messagingv1.Subscription) error
 		return cli.Usage(cmd, "--paused needs --app")
 	case !kind && (given("type") || given("key")):
 		return cli.Usage(cmd, "--type and --key need --kind; to select messages, use --filter")
+	case !kind && given("allow-empty"):
+		return cli.Usage(cmd, "--allow-empty needs --kind")
 	case !webhook && given("webhook-secret-name"):
 		return cli.Usage(cmd, "--webhook-secret-name needs --webhook")
 	case kind:

@@ -13,7 +13,8 @@ import (
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
-const subscriptionFields = "name, stream, mode, filter, lease, maxAttempts, deadLetterTopic, push,\nallowedConsumers"
+const subscriptionFields = "name, stream, mode, filter, lease, maxAttempts, deadLetterTopic, push,\n" +
+	"allowedConsumers, features, allowEmpty"
 
 type subscriptionView struct {
 	Name            string `json:"name"`
@@ -26,6 +27,8 @@ type subscriptionView struct {
 	Push            string `json:"push,omitempty"`
 
 	AllowedConsumers []string `json:"allowedConsumers,omitempty"`
+	Features         bool     `json:"features,omitempty"`
+	AllowEmpty       bool     `json:"allowEmpty,omitempty"`
 }
 
 func viewOfSubscription(s *messagingv1.Subscription) subscriptionView {
@@ -42,7 +45,8 @@ func viewOfSubscription(s *messagingv1.Subscription) subscriptionView {
 	return subscriptionView{Name: s.GetName(), Stream: s.GetStream(),
 		Mode:   cli.EnumText(s.GetMode(), cli.SubscriptionModes),
 		Filter: s.GetFilter(), Lease: cli.OptionalDuration(s.GetLeaseDuration()), MaxAttempts: s.GetMaxAttempts(),
-		DeadLetterTopic: s.GetDeadLetterTopic(), Push: push, AllowedConsumers: s.GetAllowedConsumers()}
+		DeadLetterTopic: s.GetDeadLetterTopic(), Push: push, AllowedConsumers: s.GetAllowedConsumers(),
+		Features: s.GetFeatures(), AllowEmpty: s.GetKind().GetAllowEmpty()}
 }
 
 func allowedText(principals []string) string {
@@ -134,7 +138,14 @@ func (v subscriptionStatusView) figures() []cli.Figure {
 	if v.Push != "" {
 		delivery = cli.Figure{"push", cli.Plain(v.Push)}
 	}
-	all := []cli.Figure{{"name", v.Name}, {"stream", v.Stream}, {"mode", v.Mode}, {"filter", cli.Plain(v.Filter)},
+	if v.AllowEmpty {
+		delivery[1] += ", also empty events"
+	}
+	stream := v.Stream
+	if v.Features {
+		stream += ", with features"
+	}
+	all := []cli.Figure{{"name", v.Name}, {"stream", stream}, {"mode", v.Mode}, {"filter", cli.Plain(v.Filter)},
 		{"lease", v.Lease}, {"dead-letter topic", v.DeadLetterTopic}, delivery,
 		{"active consumers", cli.Plain(strings.Join(v.Consumers, ", "))}, {"lag", v.lagText()},
 		{"leased", cli.Count(v.Leased)}, {"acked", cli.Count(v.Acked)}, {"dead", cli.Count(v.DeadLettered)},

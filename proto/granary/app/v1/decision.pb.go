@@ -9,6 +9,7 @@ package appv1
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	structpb "google.golang.org/protobuf/types/known/structpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
@@ -516,8 +517,10 @@ type Decided struct {
 	Json string `protobuf:"bytes,3,opt,name=json,proto3" json:"json,omitempty"`
 	// The event time.
 	Time *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=time,proto3" json:"time,omitempty"`
-	// The decision, without its features.
-	Decision      *Decision `protobuf:"bytes,5,opt,name=decision,proto3" json:"decision,omitempty"`
+	// The decision. It has features only for a subscription that asks for them.
+	Decision *Decision `protobuf:"bytes,5,opt,name=decision,proto3" json:"decision,omitempty"`
+	// The decision's features by name, if it has them. An integer of 2^53 or more is a string.
+	Features      *structpb.Struct `protobuf:"bytes,6,opt,name=features,proto3" json:"features,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -583,6 +586,13 @@ func (x *Decided) GetTime() *timestamppb.Timestamp {
 func (x *Decided) GetDecision() *Decision {
 	if x != nil {
 		return x.Decision
+	}
+	return nil
+}
+
+func (x *Decided) GetFeatures() *structpb.Struct {
+	if x != nil {
+		return x.Features
 	}
 	return nil
 }
@@ -791,7 +801,7 @@ var File_granary_app_v1_decision_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_decision_proto_rawDesc = "" +
 	"\n" +
-	"\x1dgranary/app/v1/decision.proto\x12\x0egranary.app.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19granary/app/v1/spec.proto\"\x84\x05\n" +
+	"\x1dgranary/app/v1/decision.proto\x12\x0egranary.app.v1\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19granary/app/v1/spec.proto\"\x84\x05\n" +
 	"\bDecision\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aoutcome\x18\x02 \x01(\tR\aoutcome\x12\x12\n" +
@@ -833,13 +843,14 @@ const file_granary_app_v1_decision_proto_rawDesc = "" +
 	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x18\n" +
 	"\amatched\x18\x03 \x03(\tR\amatched\x12\x1b\n" +
 	"\x06points\x18\x04 \x01(\x11H\x00R\x06points\x88\x01\x01B\t\n" +
-	"\a_points\"\xab\x01\n" +
+	"\a_points\"\xe0\x01\n" +
 	"\aDecided\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x12\n" +
 	"\x04json\x18\x03 \x01(\tR\x04json\x12.\n" +
 	"\x04time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x124\n" +
-	"\bdecision\x18\x05 \x01(\v2\x18.granary.app.v1.DecisionR\bdecision\"\x91\x01\n" +
+	"\bdecision\x18\x05 \x01(\v2\x18.granary.app.v1.DecisionR\bdecision\x123\n" +
+	"\bfeatures\x18\x06 \x01(\v2\x17.google.protobuf.StructR\bfeatures\"\x91\x01\n" +
 	"\n" +
 	"ListLookup\x12\x12\n" +
 	"\x04list\x18\x01 \x01(\tR\x04list\x12\x10\n" +
@@ -884,6 +895,7 @@ var file_granary_app_v1_decision_proto_goTypes = []any{
 	(*FeatureRow)(nil),            // 8: granary.app.v1.FeatureRow
 	(*Value)(nil),                 // 9: granary.app.v1.Value
 	(*timestamppb.Timestamp)(nil), // 10: google.protobuf.Timestamp
+	(*structpb.Struct)(nil),       // 11: google.protobuf.Struct
 }
 var file_granary_app_v1_decision_proto_depIdxs = []int32{
 	2,  // 0: granary.app.v1.Decision.scores:type_name -> granary.app.v1.Score
@@ -895,13 +907,14 @@ var file_granary_app_v1_decision_proto_depIdxs = []int32{
 	9,  // 6: granary.app.v1.Contribution.value:type_name -> granary.app.v1.Value
 	10, // 7: granary.app.v1.Decided.time:type_name -> google.protobuf.Timestamp
 	0,  // 8: granary.app.v1.Decided.decision:type_name -> granary.app.v1.Decision
-	9,  // 9: granary.app.v1.ListLookup.values:type_name -> granary.app.v1.Value
-	10, // 10: granary.app.v1.Labelled.time:type_name -> google.protobuf.Timestamp
-	11, // [11:11] is the sub-list for method output_type
-	11, // [11:11] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	11, // 9: granary.app.v1.Decided.features:type_name -> google.protobuf.Struct
+	9,  // 10: granary.app.v1.ListLookup.values:type_name -> granary.app.v1.Value
+	10, // 11: granary.app.v1.Labelled.time:type_name -> google.protobuf.Timestamp
+	12, // [12:12] is the sub-list for method output_type
+	12, // [12:12] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_decision_proto_init() }

@@ -113,8 +113,10 @@ type Subscription struct {
 	// If set, only these principals and the unscoped admin role may consume. They still need to read the stream.
 	// At most 32, each as "key:NAME", "cert:CN" or "oidc:SUBJECT". It needs TLS, and cannot be combined with push.
 	AllowedConsumers []string `protobuf:"bytes,13,rep,name=allowed_consumers,json=allowedConsumers,proto3" json:"allowed_consumers,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Give each decision its features. Only for the stream app.decisions/APP. Callers need the role to read that app.
+	Features      bool `protobuf:"varint,14,opt,name=features,proto3" json:"features,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Subscription) Reset() {
@@ -251,6 +253,13 @@ func (x *Subscription) GetAllowedConsumers() []string {
 	return nil
 }
 
+func (x *Subscription) GetFeatures() bool {
+	if x != nil {
+		return x.Features
+	}
+	return false
+}
+
 type isSubscription_Push interface {
 	isSubscription_Push()
 }
@@ -288,7 +297,9 @@ type KindSink struct {
 	// App that receives the events. It requires source, or type with the name of one of its events, and takes no key.
 	App string `protobuf:"bytes,4,opt,name=app,proto3" json:"app,omitempty"`
 	// The app's source that unpacks and routes each message. It verifies no signature.
-	Source        string `protobuf:"bytes,5,opt,name=source,proto3" json:"source,omitempty"`
+	Source string `protobuf:"bytes,5,opt,name=source,proto3" json:"source,omitempty"`
+	// Deliver a message that has none of the event type's fields as an empty event, instead of a dead letter.
+	AllowEmpty    bool `protobuf:"varint,6,opt,name=allow_empty,json=allowEmpty,proto3" json:"allow_empty,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -356,6 +367,13 @@ func (x *KindSink) GetSource() string {
 		return x.Source
 	}
 	return ""
+}
+
+func (x *KindSink) GetAllowEmpty() bool {
+	if x != nil {
+		return x.AllowEmpty
+	}
+	return false
 }
 
 // Start is a starting point. The default is now.
@@ -714,7 +732,11 @@ type CreateSubscriptionResponse struct {
 	// True if allowed_consumers is enforced. A node of a release before 0.6.0 accepts that field and ignores it.
 	Restricted bool `protobuf:"varint,3,opt,name=restricted,proto3" json:"restricted,omitempty"`
 	// True if the subscription was created paused. A node of release 0.6.0 or earlier ignores that request.
-	Paused        bool `protobuf:"varint,4,opt,name=paused,proto3" json:"paused,omitempty"`
+	Paused bool `protobuf:"varint,4,opt,name=paused,proto3" json:"paused,omitempty"`
+	// True if decisions get their features. A node of release 0.7.0 or earlier accepts that field and ignores it.
+	Features bool `protobuf:"varint,5,opt,name=features,proto3" json:"features,omitempty"`
+	// Likely mistakes, such as an event type that has no field in common with the stream's messages.
+	Warnings      []string `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -775,6 +797,20 @@ func (x *CreateSubscriptionResponse) GetPaused() bool {
 		return x.Paused
 	}
 	return false
+}
+
+func (x *CreateSubscriptionResponse) GetFeatures() bool {
+	if x != nil {
+		return x.Features
+	}
+	return false
+}
+
+func (x *CreateSubscriptionResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 // GetSubscriptionRequest names a subscription.
@@ -2147,7 +2183,7 @@ var File_granary_messaging_v1_subscription_proto protoreflect.FileDescriptor
 
 const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	"\n" +
-	"'granary/messaging/v1/subscription.proto\x12\x14granary.messaging.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a$granary/messaging/v1/connector.proto\"\xea\x04\n" +
+	"'granary/messaging/v1/subscription.proto\x12\x14granary.messaging.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a$granary/messaging/v1/connector.proto\"\x86\x05\n" +
 	"\fSubscription\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06stream\x18\x02 \x01(\tR\x06stream\x12.\n" +
@@ -2164,14 +2200,17 @@ const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	" \x01(\v2\x1e.granary.messaging.v1.KindSinkH\x00R\x04kind\x129\n" +
 	"\awebhook\x18\v \x01(\v2\x1d.granary.messaging.v1.WebhookH\x00R\awebhook\x127\n" +
 	"\x05kafka\x18\f \x01(\v2\x1f.granary.messaging.v1.KafkaSinkH\x00R\x05kafka\x12+\n" +
-	"\x11allowed_consumers\x18\r \x03(\tR\x10allowedConsumersB\x06\n" +
-	"\x04push\"n\n" +
+	"\x11allowed_consumers\x18\r \x03(\tR\x10allowedConsumers\x12\x1a\n" +
+	"\bfeatures\x18\x0e \x01(\bR\bfeaturesB\x06\n" +
+	"\x04push\"\x8f\x01\n" +
 	"\bKindSink\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\tR\x03key\x12\x10\n" +
 	"\x03app\x18\x04 \x01(\tR\x03app\x12\x16\n" +
-	"\x06source\x18\x05 \x01(\tR\x06source\"U\n" +
+	"\x06source\x18\x05 \x01(\tR\x06source\x12\x1f\n" +
+	"\vallow_empty\x18\x06 \x01(\bR\n" +
+	"allowEmpty\"U\n" +
 	"\x05Start\x12\x1c\n" +
 	"\tbeginning\x18\x01 \x01(\bR\tbeginning\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xb0\x04\n" +
@@ -2200,14 +2239,16 @@ const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	"\x19CreateSubscriptionRequest\x12F\n" +
 	"\fsubscription\x18\x01 \x01(\v2\".granary.messaging.v1.SubscriptionR\fsubscription\x121\n" +
 	"\x05start\x18\x02 \x01(\v2\x1b.granary.messaging.v1.StartR\x05start\x12\x16\n" +
-	"\x06paused\x18\x03 \x01(\bR\x06paused\"\xb6\x01\n" +
+	"\x06paused\x18\x03 \x01(\bR\x06paused\"\xee\x01\n" +
 	"\x1aCreateSubscriptionResponse\x12F\n" +
 	"\fsubscription\x18\x01 \x01(\v2\".granary.messaging.v1.SubscriptionR\fsubscription\x12\x18\n" +
 	"\aexisted\x18\x02 \x01(\bR\aexisted\x12\x1e\n" +
 	"\n" +
 	"restricted\x18\x03 \x01(\bR\n" +
 	"restricted\x12\x16\n" +
-	"\x06paused\x18\x04 \x01(\bR\x06paused\"<\n" +
+	"\x06paused\x18\x04 \x01(\bR\x06paused\x12\x1a\n" +
+	"\bfeatures\x18\x05 \x01(\bR\bfeatures\x12\x1a\n" +
+	"\bwarnings\x18\x06 \x03(\tR\bwarnings\"<\n" +
 	"\x16GetSubscriptionRequest\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\"[\n" +
 	"\x17GetSubscriptionResponse\x12@\n" +
