@@ -7,8 +7,10 @@ import (
 	"github.com/granary-dev/granary/internal/apps/erase"
 	"github.com/granary-dev/granary/internal/apps/itemcheck"
 	"github.com/granary-dev/granary/internal/apps/monitor"
+	"github.com/granary-dev/granary/internal/apps/outbox"
 	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/broker/feed"
+	"github.com/granary-dev/granary/persistence/entry"
 )
 
 var appWorker = feed.Type{Condition: "app_failing", Describe: func(work string, _ error) (message, remedy string) {
@@ -41,6 +43,17 @@ func (b *backend) paced(list listWorkers) listWorkers {
 		}
 		return workers, err
 	}
+}
+
+// dispatchRequests sends the events and HTTP requests of actors until the gateway stops.
+func (g *Gateway) dispatchRequests(b *backend) {
+	source, ok := b.cluster.(interface{ SetObserver(func(*entry.Record)) })
+	if !ok {
+		return
+	}
+	dispatcher := &outbox.Dispatcher{Attempt: b.apps.Outbox.Attempt}
+	g.life.Run(dispatcher.Run)
+	source.SetObserver(dispatcher.Observe)
 }
 
 // monitorApps watches the faults of apps until the gateway stops.

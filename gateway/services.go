@@ -145,6 +145,7 @@ func (g *Gateway) startWorkers(b *backend, views *view.Service) {
 		g.opts.Metrics.MustRegister(g.opts.Connectors)
 	}
 	g.monitorApps(b)
+	g.dispatchRequests(b)
 	if _, ok := b.all.Kind(queue.RegistryKind); ok {
 		g.life.Run(workers.Run)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/outbox"
 	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/broker"
@@ -48,6 +49,10 @@ func (g *Gateway) Attach(all *grains.Catalog, router routing.Router, cluster Clu
 	b.apps.Registry.Now = g.opts.Now
 	b.apps.Registry.StartClock = b.broker.StartClock
 	b.apps.Registry.LastCopy = g.lastCopy
+	b.apps.Registry.CheckEndpoints = b.apps.Outbox.CheckEndpoints
+	if source, ok := g.opts.Connectors.(outbox.Connectors); ok {
+		b.apps.Outbox.Client = source.Endpoints()
+	}
 	b.intake = intake.New(b.catalog, router.Table)
 	b.scanner = &scan.Cluster{Catalog: all, Router: router, Now: g.opts.Now, ExpiredBefore: b.broker.ExpiredBefore}
 	pub := g.publisher

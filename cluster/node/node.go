@@ -34,6 +34,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/tuner"
 	"github.com/granary-dev/granary/internal/cluster/versions"
 	"github.com/granary-dev/granary/persistence"
+	"github.com/granary-dev/granary/persistence/entry"
 )
 
 // lastNodeDrain is how long Drain waits once no other node is left to commit or receive anything.
@@ -116,13 +117,20 @@ func newNode(o Options, store *persistence.Store) *Node {
 	return n
 }
 
+func (n *Node) observe(r *entry.Record) {
+	n.decisions.Observe(r)
+	if f := n.engine.Observer.Load(); f != nil {
+		(*f)(r)
+	}
+}
+
 // machineConfig configures one of the node's shards.
 func (n *Node) machineConfig(index *persistence.Index, shards int) actors.Config {
 	o := &n.opts
 	cfg := actors.Config{Catalog: o.Catalog, System: n.system, MaxStateBytes: o.MaxStateBytes, Tracer: o.Tracer,
 		Pool:              n.pool,
 		Guard:             n.versions,
-		Observe:           n.decisions.Observe,
+		Observe:           n.observe,
 		CheckpointRecords: cmp.Or(o.CheckpointRecords, min(max(128<<10/shards, 4<<10), 16<<10)),
 		ClusterVersion:    n.versions.Cluster}
 	n.versions.Observe(index)

@@ -19,6 +19,7 @@ import (
 	"github.com/granary-dev/granary/internal/apps/lists"
 	"github.com/granary-dev/granary/internal/apps/locate"
 	"github.com/granary-dev/granary/internal/apps/monitor"
+	"github.com/granary-dev/granary/internal/apps/outbox"
 	"github.com/granary-dev/granary/internal/apps/rank"
 	"github.com/granary-dev/granary/internal/apps/read"
 	"github.com/granary-dev/granary/internal/apps/registry"
@@ -37,11 +38,12 @@ type LastCopy func(grains.Ref) (proto.Message, actors.Revision)
 type Services struct {
 	Grains      *shardcall.Grains
 	Registry    *registry.Registry
-	Actors      *actorcall.Service
 	Barrier     *barrier.Waiter
 	Locate      *locate.Service
 	Lists       *lists.Service
 	Ingest      *ingest.Service
+	Outbox      *outbox.Service
+	Actors      *actorcall.Service
 	Sources     *source.Service
 	Timers      *timers.Service
 	Rankings    *rank.Service
@@ -60,11 +62,12 @@ func New(catalog *grains.Catalog, router routing.Router, clock shardcall.Clock) 
 	g := &shardcall.Grains{Caller: shardcall.Caller{Router: router, Clock: clock}, Catalog: catalog}
 	s := &Services{Grains: g}
 	s.Registry = &registry.Registry{Grains: g, Now: clock.Now}
-	s.Actors = &actorcall.Service{Grains: g, Apps: s.Registry}
 	s.Barrier = &barrier.Waiter{Grains: g, Apps: s.Registry}
 	s.Locate = locate.New(s.Registry, s.Barrier)
 	s.Lists = lists.New(s.Registry)
 	s.Ingest = &ingest.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Locate: s.Locate, Lists: s.Lists}
+	s.Outbox = &outbox.Service{Grains: g, Apps: s.Registry, Ingest: s.Ingest}
+	s.Actors = &actorcall.Service{Grains: g, Apps: s.Registry, Outbox: s.Outbox}
 	s.Sources = &source.Service{Grains: g, Apps: s.Registry, Ingest: s.Ingest}
 	s.Timers = &timers.Service{Grains: g, Apps: s.Registry, Barrier: s.Barrier, Ingest: s.Ingest, Started: clock.Now(),
 		Grace: timers.Grace, CallDelay: timers.CallDelay}

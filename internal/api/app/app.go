@@ -149,7 +149,7 @@ func (s *Service) getApp(ctx context.Context, req *appv1.GetAppRequest) (*appv1.
 	if status.ScriptsVersion != 0 && s.Guard.Visible(ctx, appTarget(req)) {
 		ctx, cancel := context.WithTimeout(ctx, progressTimeout)
 		defer cancel()
-		status.Actors, err = s.Apps.Actors.Status(ctx, req.App)
+		status.Actors, status.Requests, err = s.Apps.Actors.Status(ctx, req.App)
 		status.ActorsIncomplete = err != nil
 	}
 	return &appv1.GetAppResponse{App: status}, nil

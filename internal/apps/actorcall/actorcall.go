@@ -12,6 +12,7 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/apps/outbox"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/base/excerpt"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
@@ -39,6 +40,7 @@ const maxRequestID = 256
 type Service struct {
 	Grains *shardcall.Grains
 	Apps   *registry.Registry
+	Outbox *outbox.Service
 }
 
 // Call is ActorService.CallActor for arguments as text. It sets only the response's text.
@@ -97,7 +99,7 @@ func grainKey(app, name, key string) (string, error) {
 		return "", answer.InvalidCode(codes.NotFound, UnknownActor, "actor", "%q is not the name of an actor",
 			excerpt.Of(name))
 	}
-	err := actor.CheckKey(app, name, key)
+	err := plan.CheckActorKey(app, name, key)
 	if err != nil {
 		return "", answer.Invalid(registry.InvalidKey, "key", "%v", err)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/actor"
 	"github.com/granary-dev/granary/internal/kinds/app/document"
 	"github.com/granary-dev/granary/internal/kinds/app/script"
@@ -114,13 +115,13 @@ func describeEvent(r *entry.Record) (*appv1.ActorCall, error) {
 	switch {
 	case is(call):
 		err := call.UnmarshalVT(r.Payload)
+		if r.Sender.Kind == app.EntityKind {
+			sender = "event"
+		}
 		return &appv1.ActorCall{Caller: cmp.Or(sender, "client"), Method: call.Method, Json: call.Args}, err
 	case is(result):
 		err := result.UnmarshalVT(r.Payload)
-		if r.Sender.Kind != actor.Kind {
-			sender = "a deleted actor"
-		}
-		return &appv1.ActorCall{Caller: "result from " + sender, Json: script.ResultArguments(document.Object, result)}, err
+		return describeResult(result, r.Sender.Kind, sender), err
 	case is(timer):
 		err := timer.UnmarshalVT(r.Payload)
 		return &appv1.ActorCall{Caller: "timer " + timer.Name, Method: timer.Method, Json: timer.Args}, err
@@ -131,9 +132,30 @@ func describeEvent(r *entry.Record) (*appv1.ActorCall, error) {
 	return nil, nil
 }
 
+func describeResult(result *pb.Result, senderKind, sender string) *appv1.ActorCall {
+	call := &appv1.ActorCall{Json: script.ResultArguments(document.Object, result)}
+	switch q := result.Outbound; {
+	case q != nil && q.Then == "":
+		sender, call.Method = actor.Destination(q), actor.Operation(q)
+	case q != nil:
+		sender = actor.Destination(q)
+	case senderKind != actor.Kind:
+		sender = "a deleted actor"
+	}
+	call.Caller = "result from " + sender
+	return call
+}
+
 func describeEffects(o *pb.Outcome, now int64) (effects []string) {
 	for _, q := range o.Requests {
-		effects = append(effects, fmt.Sprintf("call %s %s %s", q.To, q.Method, q.Args))
+		switch {
+		case q.Event != "":
+			effects = append(effects, fmt.Sprintf("send %s %s", q.Event, q.Args))
+		case q.Endpoint != "":
+			effects = append(effects, fmt.Sprintf("http %s %s %s", q.Endpoint, q.IdempotencyKey, q.Args))
+		default:
+			effects = append(effects, fmt.Sprintf("call %s %s %s", q.To, q.Method, q.Args))
+		}
 	}
 	for _, t := range o.Timers {
 		if t.Due == 0 {

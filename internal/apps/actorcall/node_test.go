@@ -109,7 +109,8 @@ func (n *node) advance(d time.Duration) {
 }
 
 func (n *node) status() *appv1.ActorStatus {
-	return append(must(n.Actors.Status(n.t.Context(), "t")), &appv1.ActorStatus{})[0]
+	statuses, _, err := n.Actors.Status(n.t.Context(), "t")
+	return append(must(statuses, err), &appv1.ActorStatus{})[0]
 }
 
 func (n *node) deadLetters() []actors.DeadLetterAt {

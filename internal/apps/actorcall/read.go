@@ -1,7 +1,9 @@
 package actorcall
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -9,6 +11,8 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/apps/outbox"
+	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app/actor"
 	"github.com/granary-dev/granary/internal/kinds/app/document"
 	"github.com/granary-dev/granary/internal/kinds/app/script"
@@ -44,10 +48,40 @@ func (s *Service) Get(ctx context.Context, req *appv1.GetActorRequest) (*appv1.G
 			&appv1.ActorTimer{Name: t.Name, Due: timestamp(t.Due), Method: t.Method, Json: t.Args})
 	}
 	for _, q := range state.Requests {
-		res.Requests = append(res.Requests,
-			&appv1.ActorRequest{To: q.To, Method: q.Method, Then: q.Then, Time: timestamppb.New(script.IDTime(q.Id))})
+		res.Requests = append(res.Requests, describeRequest(q))
+	}
+	if req.AtSeq == 0 && req.At == nil {
+		s.addFailures(ctx, get.Key, state.Requests, res.Requests)
 	}
 	return res, nil
+}
+
+func describeRequest(q *pb.Request) *appv1.ActorRequest {
+	made := script.IDTime(q.Id)
+	described := &appv1.ActorRequest{To: q.To, Method: q.Method, Then: q.Then, Time: timestamppb.New(made),
+		Event: q.Event, Endpoint: q.Endpoint, Id: q.IdempotencyKey}
+	if q.Endpoint != "" {
+		described.Deadline = timestamp(made.UnixMicro() + q.Timeout)
+	}
+	return described
+}
+
+// addFailures asks the outboxes of an actor's oldest requests why they wait. It skips those that are unavailable.
+func (s *Service) addFailures(ctx context.Context, key string, requests []*pb.Request, to []*appv1.ActorRequest) {
+	const maxOutboxes, timeout = 20, 500 * time.Millisecond
+	ctx = shardcall.WithDeadline(ctx, s.Grains.Clock.Now().Add(timeout))
+	asked := map[string]bool{}
+	for i, q := range requests {
+		if q.To != "" || len(asked) == maxOutboxes || asked[actor.OutboxKey(key, q)] {
+			continue
+		}
+		asked[actor.OutboxKey(key, q)] = true
+		box, err := s.Outbox.Read(ctx, actor.OutboxKey(key, q))
+		if err != nil {
+			return
+		}
+		to[i].Failure = box.Failure
+	}
 }
 
 func (s *Service) fetch(ctx context.Context, req *appv1.GetActorRequest) (*actors.Get, error) {
@@ -69,13 +103,31 @@ func (s *Service) fetch(ctx context.Context, req *appv1.GetActorRequest) (*actor
 	return get, s.Grains.Fetch(ctx, s.Grains.Table().Shard("", actor.Kind, key), &actors.Read{Get: get})
 }
 
-// Status adds up an app's outlets. With an error, it returns the counts of those that it could read.
-func (s *Service) Status(ctx context.Context, app string) (statuses []*appv1.ActorStatus, failed error) {
+// Status returns the counts of an app's actors and of their requests. With an error, they may be too low.
+func (s *Service) Status(ctx context.Context, app string,
+) (statuses []*appv1.ActorStatus, requests []*appv1.RequestStatus, _ error) {
+	total, unread := s.addOutlets(ctx, app)
+	for _, i := range total.Incidents {
+		statuses = append(statuses, &appv1.ActorStatus{Name: i.Name, Failures: i.Failures, DroppedResults: i.Dropped,
+			LastFailure: failureOf(i.LastFailure), LastRunaway: failureOf(i.LastRunaway)})
+	}
+	lanes, err := s.Outbox.Waiting(ctx, app)
+	for _, i := range total.Lanes {
+		status := outbox.StatusOf(lanes, i.Name)
+		status.Failures, status.LastFailure = i.Failures, failureOf(i.LastFailure)
+	}
+	for _, lane := range slices.Sorted(maps.Keys(lanes)) {
+		requests = append(requests, lanes[lane])
+	}
+	return statuses, requests, cmp.Or(unread, err)
+}
+
+func (s *Service) addOutlets(ctx context.Context, app string) (total *pb.Outlet, failed error) {
 	var reads []func() (*actors.Get, error)
 	for n := range uint64(actor.Outlets) {
 		reads = append(reads, s.Grains.StartGet(ctx, actor.OutletGrain(app, n)))
 	}
-	total := &pb.Outlet{}
+	total = &pb.Outlet{}
 	for _, wait := range reads {
 		outlet := &pb.Outlet{}
 		get, err := wait()
@@ -85,15 +137,11 @@ func (s *Service) Status(ctx context.Context, app string) (statuses []*appv1.Act
 		if err != nil {
 			failed = err
 		}
-		for _, incidents := range outlet.Incidents {
+		for _, incidents := range slices.Concat(outlet.Incidents, outlet.Lanes) {
 			actor.AddIncidents(total, incidents)
 		}
 	}
-	for _, i := range total.Incidents {
-		statuses = append(statuses, &appv1.ActorStatus{Name: i.Name, Failures: i.Failures, DroppedResults: i.Dropped,
-			LastFailure: failureOf(i.LastFailure), LastRunaway: failureOf(i.LastRunaway)})
-	}
-	return statuses, failed
+	return total, failed
 }
 
 // HasDeadLetters reports whether any of an app's actors has an open dead letter.

@@ -17,7 +17,8 @@ var releases = []struct {
 	{"0.5.0", map[string]uint32{app.EntityKind: 3}},
 	{"0.6.0", map[string]uint32{app.EntityKind: 4, app.CaseKind: 3, app.RegistryKind: 2, app.SourcesKind: 1}},
 	{"0.7.0", map[string]uint32{app.EntityKind: 5, app.CaseKind: 4, app.RegistryKind: 3, app.TimerKind: 1}},
-	{"0.8.0", map[string]uint32{app.CaseKind: 5, app.RegistryKind: 4, actor.Kind: 1, actor.OutletKind: 1}},
+	{"0.8.0", map[string]uint32{app.EntityKind: 6, app.CaseKind: 5, app.RegistryKind: 4, actor.Kind: 1,
+		actor.OutletKind: 1, actor.OutboxKind: 1}},
 }
 
 // HasKeysOf reports whether app files may use the keys of a release, and of all earlier ones. Others are refused.

@@ -56,6 +56,8 @@ type Batch struct {
 	payloads []byte
 	// steps is the estimate for the costliest event.
 	steps int64
+	// chains is nil unless an actor has sent the events.
+	chains []uint64
 	// sender is as in [ordered.Event].
 	sender ordered.Sender
 	// skipsMarks says that no label of the running events is worth waiting for.
@@ -117,6 +119,7 @@ func (s *Service) newBatch(a *registry.App, event string) (_ *Batch, err error) 
 		return nil, answer.Invalid(registry.InvalidEvent, "event", "%s cannot be sent; ranking %s makes it", event, by)
 	}
 	b.header.Live = b.can(capability.LiveEvents) && b.decides()
+	b.header.ForActors = b.routed.Listeners != nil
 	if b.source = event; a.State.Deletions > 0 {
 		b.source += "@" + strconv.FormatUint(uint64(a.State.Deletions), 10)
 	}
@@ -230,7 +233,10 @@ func (b *Batch) newEvent(json string) actors.Event {
 	m := &b.messages[0]
 	m.Type, m.Json = b.routed.Name, json
 	m.History, m.Live, m.ImportId = b.header.History, b.header.Live, b.header.ImportId
-	m.LaggingFeeds = b.header.LaggingFeeds
+	m.LaggingFeeds, m.ForActors = b.header.LaggingFeeds, b.header.ForActors && !m.History
+	if b.chains != nil {
+		m.Chain = b.chains[len(b.events)]
+	}
 	size := m.SizeVT()
 	if len(b.payloads) < size {
 		b.payloads = make([]byte, max(size, min(size*expected, maxPayloadSlab)))

@@ -56,7 +56,13 @@ type Request interface {
 
 // Send is AppService.SendEvents.
 func (s *Service) Send(ctx context.Context, req *appv1.SendEventsRequest) (*appv1.SendEventsResponse, error) {
-	b, err := s.Prepare(ctx, req)
+	return s.SendInChains(ctx, req, nil)
+}
+
+// SendInChains is [Service.Send] for the events of an actor, each with the id of its chain of calls.
+func (s *Service) SendInChains(ctx context.Context, req *appv1.SendEventsRequest, chains []uint64,
+) (*appv1.SendEventsResponse, error) {
+	b, err := s.prepare(ctx, req, chains)
 	if err != nil {
 		return nil, err
 	}
@@ -66,6 +72,10 @@ func (s *Service) Send(ctx context.Context, req *appv1.SendEventsRequest) (*appv
 
 // Prepare checks a request. One invalid event refuses all.
 func (s *Service) Prepare(ctx context.Context, req *appv1.SendEventsRequest) (Request, error) {
+	return s.prepare(ctx, req, nil)
+}
+
+func (s *Service) prepare(ctx context.Context, req *appv1.SendEventsRequest, chains []uint64) (Request, error) {
 	if err := checkSize(req.GetEvents()); err != nil {
 		return nil, err
 	} else if !intake.Plain(req.GetBatchId(), MaxBatchIDBytes) {
@@ -81,6 +91,7 @@ func (s *Service) Prepare(ctx context.Context, req *appv1.SendEventsRequest) (Re
 	if err := b.configure(req); err != nil {
 		return nil, err
 	}
+	b.chains = chains
 	rows, err := b.addRequested(ctx)
 	if err == nil && len(req.FalseLabels) > 0 {
 		err = b.offerRowLabels()

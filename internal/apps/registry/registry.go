@@ -20,6 +20,7 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -33,6 +34,8 @@ type Registry struct {
 	Now func() time.Time
 	// StartClock, if set, is called before a time to live is stored, so that retention can detect gaps in time.
 	StartClock func(context.Context) error
+	// CheckEndpoints, if set, refuses a version with endpoints that the node cannot call.
+	CheckEndpoints func(before, next *appv1.Spec) error
 	// LastCopy, if set, supplies the apps that this registry has not read lately and cannot read now.
 	LastCopy func(grains.Ref) (proto.Message, actors.Revision)
 	// Kept, if set, spares a call the read of an app.

@@ -60,6 +60,11 @@ func (r *Registry) Apply(ctx context.Context, f *File, dryRun bool, author strin
 	if err := r.checkPins(ctx, a.State.Active, resolved.Version); err != nil {
 		return nil, err
 	}
+	if r.CheckEndpoints != nil {
+		if err := r.CheckEndpoints(app.Newest(a.State).GetSpec(), parsed); err != nil {
+			return nil, err
+		}
+	}
 	risks, err := r.checkListed(ctx, a, resolved.Version)
 	if err != nil {
 		return nil, err

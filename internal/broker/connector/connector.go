@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/internal/broker"
+	"github.com/granary-dev/granary/internal/broker/connector/endpoint"
 	"github.com/granary-dev/granary/internal/broker/connector/kafka"
 	"github.com/granary-dev/granary/internal/broker/connector/push"
 	"github.com/granary-dev/granary/internal/broker/connector/webhook"
@@ -34,6 +35,9 @@ func (s *Set) Check(sub *pb.Subscription) error {
 	}
 	return s.webhooks.Check(sub.GetWebhook())
 }
+
+// Endpoints returns the client for the HTTP requests of actors.
+func (s *Set) Endpoints() endpoint.Client { return s.webhooks }
 
 // RunSink delivers a subscription's messages.
 func (s *Set) RunSink(ctx context.Context, b *broker.Broker, sub *pb.Subscription) error {

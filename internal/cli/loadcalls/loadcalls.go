@@ -21,6 +21,7 @@ import (
 	"github.com/granary-dev/granary/internal/cli/loadtemplate"
 	"github.com/granary-dev/granary/internal/kinds/app/actor"
 	"github.com/granary-dev/granary/internal/kinds/app/document"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/script"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/loadtest/driver"
@@ -115,7 +116,7 @@ func check(s *appv1.Spec, call Call) error {
 	if declared == nil {
 		return errors.New(spelling.Unknown("actor", call.Actor, spec.Names(s.Actors)))
 	}
-	err := actor.CheckKey(s.App, call.Actor, call.Key)
+	err := plan.CheckActorKey(s.App, call.Actor, call.Key)
 	if err != nil {
 		return fmt.Errorf("invalid key %q: %w", excerpt.Of(call.Key), err)
 	}

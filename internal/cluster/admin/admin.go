@@ -25,6 +25,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/metrics"
 	"github.com/granary-dev/granary/internal/cluster/peer"
 	"github.com/granary-dev/granary/internal/cluster/versions"
+	"github.com/granary-dev/granary/persistence/entry"
 	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
 )
 
@@ -55,6 +56,9 @@ func (c *Cluster) Flow() *flow.Controller { return c.meter.Flow }
 
 // Lookups returns the node's copies of grains.
 func (c *Cluster) Lookups() *lookup.Reader { return c.engine.Lookups }
+
+// SetObserver passes f each record that the node commits as a leader from now on. It must not block.
+func (c *Cluster) SetObserver(f func(*entry.Record)) { c.engine.Observer.Store(&f) }
 
 // Budget returns the node's budget for background work.
 func (c *Cluster) Budget() pace.Budget { return c.engine.Admission }

@@ -50,6 +50,9 @@ func NewStandalone(e *engine.Engine, m *metrics.Meter, v *versions.Local, versio
 // Flow returns the flow control for the node's gateway.
 func (s *Standalone) Flow() *flow.Controller { return s.meter.Flow }
 
+// SetObserver is [Cluster.SetObserver].
+func (s *Standalone) SetObserver(f func(*entry.Record)) { s.engine.Observer.Store(&f) }
+
 // Budget returns the node's budget for background work.
 func (s *Standalone) Budget() pace.Budget { return s.engine.Admission }
 

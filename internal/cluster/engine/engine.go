@@ -85,6 +85,8 @@ type Engine struct {
 	CommitDelay atomic.Int64
 	// BatchSize is for [actors.Config.BatchSize]. It is 0 on a node without tuning.
 	BatchSize atomic.Int64
+	// Observer, if set, is [actors.Config.Observe] for the gateway, which starts after the shards.
+	Observer atomic.Pointer[func(*entry.Record)]
 	// Problems is shared by all parts of the node.
 	Problems problem.Board
 	// Slowness receives the delays of the Raft loop and its writes.

@@ -20,15 +20,16 @@ import (
 const firstRecheck, lastRecheck = 2 * MaxAge, 10 * time.Minute
 
 var entity = grains.Kind[*pb.Entity]{
-	Name: EntityKind, Version: uint32(dating), SmallUpdates: true, RarelyUsed: true,
+	Name: EntityKind, Version: uint32(notifying), SmallUpdates: true, RarelyUsed: true,
 	Doc:      "An entity of an app, with the key APP/ENTITY/KEY. See granary app.",
 	Streams:  []string{DecisionStream, LabelStream}, // the kinds that publish labels are hidden from clients
-	Handlers: dating.handlers(),
+	Handlers: notifying.handlers(),
 	Earlier: []grains.Logic[*pb.Entity]{
 		{Version: uint32(openLoop), Handlers: openLoop.handlers()},
 		{Version: uint32(closedLoop), Handlers: closedLoop.handlers()},
 		{Version: uint32(correctable), Handlers: correctable.handlers()},
 		{Version: uint32(reorderable), Handlers: reorderable.handlers()},
+		{Version: uint32(dating), Handlers: dating.handlers()},
 	},
 	Serve: serveFeatures, Fingerprint: fingerprint,
 }
@@ -53,6 +54,8 @@ const (
 	adjustable = reorderable
 	// dating takes the marks with which a stopped event counts only from its first label on.
 	dating ownerVersion = 5
+	// notifying passes events to actors.
+	notifying ownerVersion = 6
 )
 
 func (v ownerVersion) handlers() grains.Handlers[*pb.Entity] {
@@ -104,6 +107,8 @@ func (v ownerVersion) eventLookups(key string, e *pb.Event) []grains.Lookup {
 	switch {
 	case e.Mark != nil:
 		return appThenMarks(key)
+	case e.ForActors:
+		return requireApp(appThenCalls(key))
 	case v >= closedLoop:
 		return appThenCalls(key)
 	}
@@ -192,7 +197,7 @@ func (v ownerVersion) recheck(t *grains.Turn, s *pb.Entity, e *pb.Recheck, routi
 	}
 	s.Rechecks--
 	next := &pb.Recheck{Event: e.Event, Arrived: e.Arrived, Attempts: e.Attempts + 1, Decision: e.Decision,
-		Values: e.Values}
+		Values: e.Values, Notified: e.Notified}
 	v.deliver(t, s, next, routing)
 	return nil
 }
@@ -207,12 +212,14 @@ func (v ownerVersion) deliver(t *grains.Turn, s *pb.Entity, e *pb.Recheck, routi
 	v.deliverCase(t, e, routing)
 	sendLines(t, routing.Lines)
 	signalTimers(t, routing.Timers)
+	notify(t, e.Event, routing.Notice)
 	if progressOf(routing) == settled {
 		return
 	}
 	s.Rechecks++
 	next := &pb.Recheck{Event: e.Event, Arrived: e.Arrived, Attempts: e.Attempts, Decision: e.Decision,
-		Applied: routing.Applied, Id: routing.Id, Undecided: routing.Undecided}
+		Applied: routing.Applied, Id: routing.Id, Undecided: routing.Undecided,
+		Notified: e.Notified || routing.Notice != nil}
 	if d := DecisionOf(next, routing); v >= adjustable {
 		next.Decision, next.Values = plan.ForFeatures(d), ValuesOf(e, routing)
 	} else if d != nil && v >= closedLoop {

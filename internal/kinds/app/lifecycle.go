@@ -27,7 +27,7 @@ var OwnedKinds = sync.OnceValue(func() (names []string) {
 
 // BookkeepingKinds are those whose old history is not needed. It is large or copies keys, so it expires soon.
 var BookkeepingKinds = []string{CombinerKind, BackfillKind, TallyKind, LearnerKind, ModelKind, FaultsKind, OrderKind,
-	SourcesKind, TimerKind, TimerQueueKind, actor.OutletKind}
+	SourcesKind, TimerKind, TimerQueueKind, actor.OutletKind, actor.OutboxKind}
 
 // Expiring returns the entities that have a time to live. While a version is pending, the longer one applies.
 func Expiring(s *pb.App) (entities []*appv1.EntitySpec) {

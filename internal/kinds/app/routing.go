@@ -161,6 +161,7 @@ func (r *router) route() (_ *pb.Routing, err error) {
 	if r.postponed {
 		return nil, postpone.Err
 	}
+	r.routeNotice()
 	return r.routing, r.routeSamples()
 }
 

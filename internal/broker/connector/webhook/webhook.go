@@ -1,4 +1,5 @@
-// Package webhook posts messages as CloudEvents, signed as Standard Webhooks, to URLs that the operator allows.
+// Package webhook posts messages as CloudEvents, signed as Standard Webhooks, to URLs that the operator allows. It
+// also posts the requests of actors.
 package webhook
 
 import (
@@ -13,6 +14,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/granary-dev/granary/internal/broker/connector/endpoint"
 	"github.com/granary-dev/granary/internal/broker/connector/push"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
@@ -20,7 +22,7 @@ import (
 const (
 	batchSize      = 16
 	defaultTimeout = 15 * time.Second
-	maxResponse    = 64 << 10
+	maxHeaderBytes = 64 << 10
 )
 
 var errGone = errors.New("HTTP 410 Gone")
@@ -54,7 +56,7 @@ func New(c Config) (*Sender, error) {
 		return nil, err
 	}
 	s := &Sender{config: c, transport: &http.Transport{TLSClientConfig: tls, TLSHandshakeTimeout: c.Timeout,
-		MaxIdleConnsPerHost: 64, IdleConnTimeout: 30 * time.Second, MaxResponseHeaderBytes: maxResponse}}
+		MaxIdleConnsPerHost: 256, IdleConnTimeout: 30 * time.Second, MaxResponseHeaderBytes: maxHeaderBytes}}
 	for i, text := range c.Allow {
 		d, err := parseDestination(text)
 		if err != nil {
@@ -105,36 +107,46 @@ func (s *Sender) post(ctx context.Context, sub *pb.Subscription, m *pb.Message) 
 	if err != nil {
 		return 0, err
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, s.config.Timeout, fmt.Errorf("no response within %v", s.config.Timeout))
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, sub.GetWebhook().GetUrl(), bytes.NewReader(body))
-	if err != nil {
+	header := http.Header{"Content-Type": {"application/cloudevents+json"}}
+	header["Idempotency-Key"] = nil // not sent; lets net/http retry when an idle connection was closed
+	if err := sign(header, keys, m.GetId(), body); err != nil {
 		return 0, err
 	}
-	req.Header.Set("Content-Type", "application/cloudevents+json")
-	req.Header.Set("User-Agent", "granary")
-	req.Header["Idempotency-Key"] = nil // not sent; lets net/http retry when an idle connection was closed
-	if err := sign(req.Header, keys, m.GetId(), body); err != nil {
-		return 0, err
-	}
-	res, err := s.transport.RoundTrip(req)
-	if err != nil {
-		return 0, err
-	}
-	defer res.Body.Close()
-	if res.StatusCode != http.StatusSwitchingProtocols { // whose body ignores the timeout
-		_, _ = io.CopyN(io.Discard, res.Body, maxResponse) // so that the connection can be reused
-	}
+	res, err := s.roundTrip(ctx, sub.GetWebhook().GetUrl(), header, body)
 	switch {
-	case res.StatusCode/100 == 2:
+	case res.Status == 0:
+		return 0, err
+	case res.Status/100 == 2:
 		return 0, nil
-	case res.StatusCode/100 == 3:
-		return 0, fmt.Errorf("HTTP %d: redirects are not followed", res.StatusCode)
-	case res.StatusCode == http.StatusGone:
+	case res.Status/100 == 3:
+		return 0, fmt.Errorf("HTTP %d: redirects are not followed", res.Status)
+	case res.Status == http.StatusGone:
 		return 0, errGone
 	}
-	return retryAfter(res.Header.Get("Retry-After"), time.Now()),
-		fmt.Errorf("HTTP %d %s", res.StatusCode, http.StatusText(res.StatusCode))
+	return res.RetryAfter, fmt.Errorf("HTTP %d %s", res.Status, http.StatusText(res.Status))
+}
+
+// roundTrip also returns the status if it cannot read the body.
+func (s *Sender) roundTrip(ctx context.Context, url string, header http.Header, body []byte,
+) (response endpoint.Response, _ error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, s.config.Timeout, fmt.Errorf("no response within %v", s.config.Timeout))
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
+	if err != nil {
+		return response, err
+	}
+	req.Header = header
+	req.Header.Set("User-Agent", "granary")
+	res, err := s.transport.RoundTrip(req)
+	if err != nil {
+		return response, err
+	}
+	defer res.Body.Close()
+	response.Status, response.RetryAfter = res.StatusCode, retryAfter(res.Header.Get("Retry-After"), time.Now())
+	if res.StatusCode != http.StatusSwitchingProtocols { // whose body ignores the timeout
+		response.Body, err = io.ReadAll(io.LimitReader(res.Body, endpoint.MaxResponseBytes+1))
+	}
+	return response, err
 }
 
 // retryAfter returns 0 unless the header asks for a delay.

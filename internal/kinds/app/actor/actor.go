@@ -1,7 +1,8 @@
 // Package actor has the kinds that run the scripted actors of apps.
 //
 // A turn reads its app, runs the script, and journals the outcome as its value. The handler only applies that outcome.
-// What must outlast an actor, such as its messages and the counts of its failures, goes to one of the app's outlets.
+// What must outlast an actor goes to other grains: its messages and the counts of its failures to one of the app's
+// outlets, and its events and HTTP requests to outboxes.
 //
 // Invariant: an actor replays from its own records, without a script. A call that fails changes no state, and its
 // caller gets the error, or else it becomes a dead letter.
@@ -22,6 +23,8 @@ const (
 	Kind = rerun.ActorKind
 	// OutletKind has the keys APP/N.
 	OutletKind = "granary.outlet"
+	// OutboxKind has the keys APP/LANE/ID.
+	OutboxKind = "granary.outbox"
 	// Stream has the messages of all apps' actors. The outlets publish them.
 	Stream = "app.actors"
 )
@@ -62,7 +65,7 @@ func Kinds(cfg Config) []*grains.Definition {
 			grains.On(gotAnswer), grains.On(wake), grains.On(erase),
 		},
 	}
-	return []*grains.Definition{actors.MustDefine(), outlets.MustDefine()}
+	return []*grains.Definition{actors.MustDefine(), outlets.MustDefine(), outboxes.MustDefine()}
 }
 
 // Prefix starts the grain keys of one type of actor.

@@ -20,7 +20,18 @@ func findID[T interface{ GetId() int64 }](sorted []T, id int64) (index int, foun
 }
 
 func requestBytes(q *pb.Request) int64 {
-	return int64(document.NodeBytes + len(q.To) + len(q.Method) + len(q.Then) + len(q.Keep))
+	names := len(q.To) + len(q.Method) + len(q.Event) + len(q.Endpoint) + len(q.IdempotencyKey)
+	return int64(document.NodeBytes+names+len(q.Then)+len(q.Keep)) + q.EventBytes
+}
+
+// pending returns a request as its actor keeps it. The size of an event counts, which bounds the actor's outbox.
+func pending(q *pb.Request) *pb.Request {
+	kept := &pb.Request{Id: q.Id, To: q.To, Method: q.Method, Then: q.Then, Keep: q.Keep, Event: q.Event,
+		Endpoint: q.Endpoint, Timeout: q.Timeout, IdempotencyKey: q.IdempotencyKey}
+	if q.Event != "" {
+		kept.EventBytes = int64(len(q.Args))
+	}
+	return kept
 }
 
 func called(t *grains.Turn, s *pb.Actor, e *pb.Call, o *pb.Outcome) error {
@@ -45,19 +56,38 @@ func called(t *grains.Turn, s *pb.Actor, e *pb.Call, o *pb.Outcome) error {
 }
 
 func gotResult(t *grains.Turn, s *pb.Actor, e *pb.Result, o *pb.Outcome) error {
-	i, found := findID(s.Requests, e.Request)
-	if !found {
-		report(t, &pb.Incidents{Dropped: 1})
+	q := takeRequest(s, e.Request)
+	unawaited := e.Outbound != nil && e.Outbound.Then == ""
+	switch {
+	case o.Status == pb.Status_STATUS_DROPPED:
+		if !unawaited || e.Status != pb.Status_STATUS_UNSPECIFIED {
+			report(t, &pb.Incidents{Dropped: 1})
+		}
 		eraseIfNew(t)
+		return nil
+	case unawaited:
+		return applyUnawaited(t, s, &pb.Failed{Method: Operation(e.Outbound), Outbound: e.Outbound}, o)
+	}
+	return applyUnawaited(t, s, &pb.Failed{Method: q.Then, Args: script.ResultArguments(q.Keep, e)}, o)
+}
+
+// takeRequest returns nil unless the actor waits for a request.
+func takeRequest(s *pb.Actor, id int64) *pb.Request {
+	i, found := findID(s.Requests, id)
+	if !found {
 		return nil
 	}
 	q := s.Requests[i]
 	s.Requests = slices.Delete(s.Requests, i, i+1)
 	s.Bytes -= requestBytes(q)
-	return applyUnawaited(t, s, &pb.Failed{Method: q.Then, Args: script.ResultArguments(q.Keep, e)}, o)
+	return q
 }
 
 func retried(t *grains.Turn, s *pb.Actor, e *pb.Failed, o *pb.Outcome) error {
+	if e.Outbound != nil {
+		post(t, e.Outbound, nil)
+		return nil
+	}
 	if e.Timer != nil {
 		removeTimer(s, e.Timer.Name)
 	}
@@ -129,12 +159,16 @@ func apply(t *grains.Turn, s *pb.Actor, method string, o *pb.Outcome) error {
 }
 
 func request(t *grains.Turn, s *pb.Actor, q *pb.Request, chain *pb.Chain) {
-	t.Send(Grain(sibling(t.Key(), q.To)), &pb.Call{Method: q.Method, Args: q.Args, Request: q.Id, Chain: chain})
-	if q.Then != "" {
-		q.Args = ""
-		s.Requests = append(s.Requests, q)
-		s.Bytes += requestBytes(q)
+	if q.Id != 0 {
+		kept := pending(q)
+		s.Requests = append(s.Requests, kept)
+		s.Bytes += requestBytes(kept)
 	}
+	if q.To == "" {
+		post(t, q, chain)
+		return
+	}
+	t.Send(Grain(sibling(t.Key(), q.To)), &pb.Call{Method: q.Method, Args: q.Args, Request: q.Id, Chain: chain})
 }
 
 // addWaiter sometimes drops the clients that can no longer ask for their results, and always does so at the limit.

@@ -51,7 +51,7 @@ type chains struct {
 
 // spend returns a chain's new total. It leaves out the turn that starts a chain, so most calls take no lock.
 func (c *chains) spend(chain *pb.Chain, more spending) spending {
-	if chain == nil {
+	if chain.GetId() == 0 {
 		return spending{}
 	}
 	c.mu.Lock()

@@ -19,6 +19,7 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app/script"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	pb "github.com/granary-dev/granary/proto/granary/actor/v1"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	entityv1 "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -56,7 +57,10 @@ func (n *node) evaluateCall(r *grains.Reader, s *pb.Actor, e *pb.Call) (*pb.Outc
 
 func (n *node) evaluateResult(r *grains.Reader, s *pb.Actor, e *pb.Result) (*pb.Outcome, error) {
 	i, found := findID(s.Requests, e.Request)
-	if !found {
+	switch unawaited := e.Outbound != nil && e.Outbound.Then == ""; {
+	case unawaited && e.Status != pb.Status_STATUS_UNSPECIFIED && r.Seq() > 1: // also after ctx.delete
+		return script.Failure(Destination(e.Outbound) + ": " + e.Text), nil
+	case unawaited, !found:
 		return &pb.Outcome{Status: pb.Status_STATUS_DROPPED}, nil
 	}
 	q := s.Requests[i]
@@ -80,6 +84,9 @@ func (n *node) evaluateFailed(r *grains.Reader, s *pb.Actor, e *pb.Failed) (*pb.
 	if !r.Retried() {
 		return nil, errors.New(e.Reason)
 	}
+	if e.Outbound != nil {
+		return &pb.Outcome{}, nil
+	}
 	if e.Timer != nil && !hasTimer(s, e.Timer) {
 		return nil, grains.Reject("the timer has been canceled or replaced since")
 	}
@@ -96,7 +103,7 @@ func (n *node) evaluateFailed(r *grains.Reader, s *pb.Actor, e *pb.Failed) (*pb.
 // invocation is what an event asks a script to do.
 type invocation struct {
 	method, args string
-	// chain is nil if the turn starts one.
+	// chain has no id if the turn starts one.
 	chain  *pb.Chain
 	isThen bool
 }
@@ -110,11 +117,11 @@ func (n *node) run(r *grains.Reader, s *pb.Actor, in invocation) (*pb.Outcome, e
 	t := &turn{node: n, reader: r, state: s, invocation: in}
 	o := t.run(app)
 	o.Version, o.Runaway = cmp.Or(app.Active.ScriptsFrom, app.Active.Number), t.runaway
-	if in.chain == nil && len(o.Requests)+len(o.Answers) == 0 {
+	if in.chain.GetId() == 0 && len(o.Requests)+len(o.Answers) == 0 {
 		return o, nil
 	}
 	o.Chain = &pb.Chain{Id: in.chain.GetId(), NewVersion: r.Now().UnixMicro()-app.Changed < n.Fence.Microseconds()}
-	if in.chain == nil {
+	if o.Chain.Id == 0 {
 		o.Chain.Id = xxhash.Sum64(fmt.Append(nil, r.Key(), r.Seq(), r.Now().UnixMicro()))
 	}
 	return o, nil
@@ -189,15 +196,26 @@ func (t *turn) CheckActor(name string) error {
 	if spec.Find(t.version.Actors, actor) == nil {
 		return errors.New(spelling.Unknown("actor", actor, spec.Names(t.version.Actors)))
 	}
-	return CheckKey(t.version.Spec.App, actor, key)
+	return plan.CheckActorKey(t.version.Spec.App, actor, key)
 }
 
-// CheckKey refuses a key that an actor cannot have.
-func CheckKey(app, actor, key string) error {
-	if room := grains.MaxKeyBytes - len(Prefix(app, actor)); key == "" || len(key) > room {
-		return fmt.Errorf("a key of %s must have 1 to %d bytes, as in %s/ada; got %d", actor, room, actor, len(key))
+func (t *turn) CheckEvent(name string) error {
+	event := t.version.Event(name)
+	switch {
+	case event == nil:
+		return errors.New(spelling.Unknown("event", name, spec.Names(t.version.Events)))
+	case event.Parent != "":
+		return errors.New(spec.WhyNotSent(event.EventSpec))
 	}
-	return grains.CheckKey(key)
+	return nil
+}
+
+func (t *turn) Endpoint(name string) (*appv1.EndpointSpec, error) {
+	endpoint := spec.Find(t.version.Spec.Endpoints, name)
+	if endpoint == nil {
+		return nil, errors.New(spelling.Unknown("endpoint", name, spec.Names(t.version.Spec.Endpoints)))
+	}
+	return endpoint, nil
 }
 
 func (t *turn) AdmitCall() error {
@@ -232,8 +250,8 @@ func checkLimits(s *pb.Actor, r script.Result, now time.Time) error {
 		}
 	}
 	for _, q := range r.Requests {
-		if q.Then != "" {
-			growth, requests = growth+requestBytes(q), requests+1
+		if q.Id != 0 {
+			growth, requests = growth+requestBytes(pending(q)), requests+1
 		}
 	}
 	switch {

@@ -62,10 +62,14 @@ func count(_ *grains.Turn, s *pb.Outlet, e *pb.Incidents) error {
 
 // AddIncidents adds counts to a total, which takes ownership of them.
 func AddIncidents(total *pb.Outlet, more *pb.Incidents) {
-	sum := spec.Find(total.Incidents, more.Name)
+	list := &total.Incidents
+	if more.OfLane {
+		list = &total.Lanes
+	}
+	sum := spec.Find(*list, more.Name)
 	if sum == nil {
-		total.Incidents = append(total.Incidents, more)
-		slices.SortFunc(total.Incidents, func(a, b *pb.Incidents) int { return cmp.Compare(a.Name, b.Name) })
+		*list = append(*list, more)
+		slices.SortFunc(*list, func(a, b *pb.Incidents) int { return cmp.Compare(a.Name, b.Name) })
 		return
 	}
 	sum.Failures += more.Failures

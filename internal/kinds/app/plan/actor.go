@@ -1,8 +1,10 @@
 package plan
 
 import (
+	"fmt"
 	"sync"
 
+	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/app/document"
 	"github.com/granary-dev/granary/internal/kinds/app/script"
 	actorv1 "github.com/granary-dev/granary/proto/granary/actor/v1"
@@ -24,6 +26,14 @@ func (a *Actor) GetDefaults() *actorv1.Node {
 		return nil
 	}
 	return a.Defaults
+}
+
+// CheckActorKey refuses a key that an actor cannot have.
+func CheckActorKey(app, actor, key string) error {
+	if room := grains.MaxKeyBytes - len(app+"/"+actor+"/"); key == "" || len(key) > room {
+		return fmt.Errorf("a key of %s must have 1 to %d bytes, as in %s/ada; got %d", actor, room, actor, len(key))
+	}
+	return grains.CheckKey(key)
 }
 
 func compileActors(s *appv1.Spec) (actors []*Actor, _ error) {

@@ -112,6 +112,9 @@ func (e *Event) Check(text string, now time.Time) (Row, *FieldError) {
 	if fault := e.checkLines(row, now); fault != nil {
 		return nil, fault
 	}
+	if fault := e.checkListeners(row); fault != nil {
+		return nil, fault
+	}
 	return row, nil
 }
 

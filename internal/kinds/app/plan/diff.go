@@ -92,6 +92,9 @@ func items(s *appv1.Spec) (all []*appv1.Change) {
 	for _, a := range s.GetActors() {
 		add("actor", a.Name, spec.DescribeActor(a)...)
 	}
+	for _, e := range s.GetEndpoints() {
+		add("endpoint", e.Name, "url: "+e.Url, "timeout: "+length(e.TimeoutMicros))
+	}
 	for _, source := range s.GetSources() {
 		add("source", source.Name, spec.DescribeSource(source)...)
 	}

@@ -40,6 +40,8 @@ type Event struct {
 	AliasScheme uint32
 	// Aggregated has the series that take a derived value or a feature from its decisions.
 	Aggregated []*Aggregated
+	// Listeners are the types of actors that it calls.
+	Listeners []Listener
 	// ItemFields are those that name the items of a ranked catalogue.
 	ItemFields []ItemField
 

@@ -55,7 +55,7 @@ func (s *Stored) CheckedLineGroups(seq uint64) ([]*pb.Lines, *FieldError) {
 		return nil, nil
 	}
 	return s.app.lineGroups(e.Type, e.Json, &pb.Event{Time: s.Time, History: e.History, Live: e.Live,
-		ImportId: e.ImportId, PredatesFeed: e.PredatesFeed, LaggingFeeds: e.LaggingFeeds,
+		ImportId: e.ImportId, PredatesFeed: e.PredatesFeed, LaggingFeeds: e.LaggingFeeds, Chain: e.Chain,
 		Line: &pb.Line{Seq: seq, Arrived: s.arrived}})
 }
 

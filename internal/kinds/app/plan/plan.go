@@ -300,6 +300,7 @@ func (v *Version) compileEvent(declared *appv1.EventSpec, features []feature) (*
 		e.Columns = append(e.Columns, Column{Name: d.Name, Type: spec.TypeOf(expression)})
 	}
 	e.stamp = v.stampOf(e)
+	v.findListeners(e)
 	fault = cmp.Or(e.identifyColumns(v.Spec, features), v.compileLabels(e), v.compileDecider(e, variables),
 		v.compileRanker(e, variables), v.compileTriggers(e), v.compileClaims(e))
 	e.compileAggregated()

@@ -24,7 +24,8 @@ func file() node {
 		"rank":   named(ranking(), spec.MaxRanks).doc("The ranking for each type of event that asks for a list of items."),
 		"sources": named(appSource(), spec.MaxAppSources).
 			doc("The senders of webhooks, each served at POST /apps/APP/sources/NAME."),
-		"actors": named(actor(), spec.MaxActors).doc("The types of actors, whose methods are functions in Starlark."),
+		"actors":    named(actor(), spec.MaxActors).doc("The types of actors, whose methods are functions in Starlark."),
+		"endpoints": named(endpoint(), spec.MaxEndpoints).doc("The services that actors call with ctx.http."),
 		"tests": mapOf(listOf(step()).with("minItems", 1)).
 			doc("Named tests for granary app test. Each is a list of steps, and starts with an empty app."),
 	}, "app").with("anyOf", []node{{"required": []string{"events", "entities"}}, {"required": []string{"actors"}}})
@@ -36,7 +37,16 @@ func actor() node {
 		"state": named(node{}, spec.MaxStateMembers).
 			doc("The members of ctx.state with their defaults. Each is a column of the actor's SQL table."),
 		"ttl": duration().doc("Deletes an actor that has had no call for this long, and has no timer."),
+		"events": named(text(), spec.MaxEvents).
+			doc("The events that call on_EVENT(ctx, event, decision), each with its field that is the actor's key."),
 	}, "file")
+}
+
+func endpoint() node {
+	return object(keys{
+		"url":     text().doc("Where requests are posted. It must be on the nodes' allow list for webhooks."),
+		"timeout": duration().doc("How long a request is retried. The default is 10m."),
+	}, "url")
 }
 
 func anyEvent() node { return anyOf(event(), timer(), line()) }

@@ -12,7 +12,6 @@ import (
 
 	"go.starlark.net/starlark"
 
-	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/base/excerpt"
 	"github.com/granary-dev/granary/internal/kinds/app/document"
 	pb "github.com/granary-dev/granary/proto/granary/actor/v1"
@@ -31,7 +30,8 @@ func IDTime(id int64) time.Time { return time.UnixMicro(id / idsPerMicrosecond) 
 // context is the ctx of a method.
 type context struct{ run *run }
 
-var contextMembers = []string{"after", "answer", "call", "cancel", "defer", "delete", "key", "now", "publish", "state"}
+var contextMembers = []string{"after", "answer", "call", "cancel", "defer", "delete", "http", "key", "now", "publish",
+	"send", "state"}
 
 func isContextMember(name string) bool { return slices.Contains(contextMembers, name) }
 
@@ -39,6 +39,7 @@ var contextMethods = map[string]*starlark.Builtin{
 	"after": effect("after", (*run).after), "answer": effect("answer", (*run).answer),
 	"call": effect("call", (*run).request), "cancel": effect("cancel", (*run).cancel),
 	"delete": effect("delete", (*run).delete), "publish": effect("publish", (*run).publish),
+	"http": effect("http", (*run).post), "send": effect("send", (*run).send),
 	"defer": builtin((*run).deferResult).named("defer"),
 }
 
@@ -69,7 +70,7 @@ func effect(name string, add func(r *run, args starlark.Tuple, kwargs []starlark
 	return builtin(func(r *run, args starlark.Tuple, kwargs []starlark.Tuple) (starlark.Value, error) {
 		r.effects++
 		if r.effects > MaxEffects {
-			return nil, fmt.Errorf("the turn has more than %d calls, timers, answers and messages", MaxEffects)
+			return nil, fmt.Errorf("the turn has more than %d calls, requests, timers, answers and messages", MaxEffects)
 		}
 		err := add(r, args, kwargs)
 		if err != nil {
@@ -93,69 +94,6 @@ func (r *run) objectArgument(name string, v starlark.Value) (*pb.Node, error) {
 		return nil, fmt.Errorf("%s must be a dict, not %s", name, typeName(v))
 	}
 	return r.nodeOf(v, 0)
-}
-
-func (r *run) request(args starlark.Tuple, kwargs []starlark.Tuple) error {
-	q := &pb.Request{}
-	var given, keep starlark.Value
-	err := starlark.UnpackArgs("call", args, kwargs, "actor", &q.To, "method", &q.Method, "args??", &given,
-		"then??", &q.Then, "keep??", &keep)
-	if err == nil {
-		err = r.turn.Host.CheckActor(q.To)
-	}
-	if err != nil {
-		return err
-	}
-	if grains.CheckKey(q.Method) != nil {
-		return fmt.Errorf("%q cannot name a method", excerpt.Of(q.Method))
-	}
-	arguments, err := r.objectArgument("args", given)
-	if err == nil {
-		err = r.expectResult(q, keep)
-	}
-	if err != nil {
-		return err
-	}
-	q.Args = document.JSON(arguments)
-	r.outcome.Requests = append(r.outcome.Requests, q)
-	return r.turn.Host.AdmitCall()
-}
-
-// expectResult checks now that then can take the result, because the callee cannot be undone later.
-func (r *run) expectResult(q *pb.Request, keep starlark.Value) error {
-	if q.Then == "" && keep != nil {
-		return errors.New("keep needs then")
-	}
-	if q.Then == "" {
-		return nil
-	}
-	kept, err := r.objectArgument("keep", keep)
-	if err != nil {
-		return err
-	}
-	q.Id, q.Keep = r.newID(), document.JSON(kept)
-	args, err := document.Decode(ResultArguments(q.Keep, &pb.Result{Text: "null"}))
-	if err != nil {
-		return fmt.Errorf("keep cannot have result or error: %w", err)
-	}
-	_, err = r.program.method(q.Then, args)
-	return err
-}
-
-// ResultArguments returns the arguments of a then, as JSON.
-func ResultArguments(keep string, result *pb.Result) string {
-	members := `{"error":null,"result":` + result.Text
-	if result.Status != pb.Status_STATUS_UNSPECIFIED {
-		reason := result.Text
-		if reason == "" { // a script tests whether it is empty
-			reason = "rejected"
-		}
-		members = `{"error":` + document.Quote(reason) + `,"result":null`
-	}
-	if keep == document.Object {
-		return members + "}"
-	}
-	return members + "," + keep[1:]
 }
 
 func (r *run) after(args starlark.Tuple, kwargs []starlark.Tuple) error {

@@ -79,8 +79,10 @@ func (m *mentions) noteCallback(call *syntax.CallExpr) {
 	switch method.Name.Name {
 	case "after":
 		m.noteArgument(call.Args, 2, "method")
-	case "call":
+	case "call", "http":
 		m.noteArgument(call.Args, 3, "then")
+	case "send":
+		m.noteArgument(call.Args, 2, "then")
 	}
 }
 

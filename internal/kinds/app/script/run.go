@@ -10,6 +10,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/kinds/app/document"
 	pb "github.com/granary-dev/granary/proto/granary/actor/v1"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 // Turn is one call of a method.
@@ -33,7 +34,11 @@ type Turn struct {
 type Host interface {
 	// CheckActor refuses a name that is not ACTOR/KEY for an actor of the app.
 	CheckActor(name string) error
-	// AdmitCall refuses a call that would prolong an endless chain.
+	// CheckEvent refuses a type of event that the app does not take.
+	CheckEvent(name string) error
+	// Endpoint returns one of the app's endpoints.
+	Endpoint(name string) (*appv1.EndpointSpec, error)
+	// AdmitCall refuses a call, event or request that would prolong an endless chain.
 	AdmitCall() error
 	// Print takes the output of print.
 	Print(text string)

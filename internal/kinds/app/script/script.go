@@ -26,9 +26,12 @@ const (
 	MaxSteps = 1_000_000
 	// MaxValueBytes bounds a string or list that one operation builds. An element takes 16 bytes.
 	MaxValueBytes = 4 << 20
-	// MaxEffects counts the calls, timers, cancellations, answers and messages.
+	// MaxEffects counts the calls, events, requests, timers, cancellations, answers and messages.
 	MaxEffects = 1000
 )
+
+// ListenerPrefix, followed by a type of event, names the method that the event calls.
+const ListenerPrefix = "on_"
 
 // maxReason bounds the text of a rejection or an error.
 const maxReason = 1000
@@ -138,7 +141,7 @@ func (p *Program) explain(err error) *Error {
 
 // Public reports whether clients may call the function with a name.
 func Public(name string) bool {
-	return !strings.HasPrefix(name, "_") && !strings.HasPrefix(name, "on_")
+	return !strings.HasPrefix(name, "_") && !strings.HasPrefix(name, ListenerPrefix)
 }
 
 // Signatures returns the functions that can be called as methods, ordered by name.

@@ -10,12 +10,17 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app/document"
 	"github.com/granary-dev/granary/internal/kinds/app/script"
 	pb "github.com/granary-dev/granary/proto/granary/actor/v1"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 type host struct{}
 
 func (host) AdmitCall() error { return nil }
 func (host) Print(string)     {}
+
+func (host) CheckEvent(string) error { return nil }
+
+func (host) Endpoint(string) (*appv1.EndpointSpec, error) { return &appv1.EndpointSpec{}, nil }
 
 func (host) CheckActor(name string) error {
 	if !strings.HasPrefix(name, "a/") {

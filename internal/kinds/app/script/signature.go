@@ -99,3 +99,16 @@ func (p *Program) method(name string, args *pb.Node) (*function, error) {
 func (p *Program) unknownMethod(name string) error {
 	return errors.New(spelling.Unknown("method", name, slices.Sorted(maps.Keys(p.functions))))
 }
+
+// CheckListener refuses a script whose method for a type of event is missing or takes other arguments.
+func (p *Program) CheckListener(event string) error {
+	name := ListenerPrefix + event
+	fn := p.functions[name]
+	if fn == nil {
+		return fmt.Errorf("%s has no method for the event %s; add def %s(ctx, event, decision)", p.file, event, name)
+	}
+	if CheckArguments(fn.signature, &pb.Node{Children: []*pb.Node{{Name: "decision"}, {Name: "event"}}}) != nil {
+		return errorAt(fn.Position(), "an event passes its arguments by name; write def %s(ctx, event, decision)", name)
+	}
+	return nil
+}

@@ -36,10 +36,11 @@ func (p *parser) actors(n *yaml.Node) {
 		a := &appv1.ActorSpec{Name: p.name(def.key, "an actor", plainName, taken)}
 		p.spec.Actors = append(p.spec.Actors, a)
 		before := len(p.problems)
-		o := p.options(def.value, "an actor", "file", "state", "ttl")
+		o := p.options(def.value, "an actor", "file", "state", "ttl", "events")
 		a.TtlMicros = p.duration(o["ttl"], "ttl", MinTTL, MaxWindow)
 		a.File = p.text(o["file"], "file")
 		p.stateMembers(a, o["state"])
+		p.actorEvents(a, o["events"])
 		switch {
 		case len(p.problems) > before:
 		case a.File == "":
@@ -73,6 +74,22 @@ func (p *parser) stateMembers(a *appv1.ActorSpec, n *yaml.Node) {
 	}
 }
 
+func (p *parser) actorEvents(a *appv1.ActorSpec, n *yaml.Node) {
+	for _, def := range p.pairs(n, "events, with the field that is the actor's key for each,", MaxEvents) {
+		event := lookup(&p.reader, def.key, "event", def.key.Value, p.spec.Events)
+		switch {
+		case event == nil:
+		case event.ShownBy != "":
+			p.fail(def.key, "%s is not stored on its own, so it calls no actor; use %s", event.Name, event.ShownBy)
+		case isNull(resolve(def.value)):
+			p.fail(def.key, "name the field of %s that is the actor's key, as in %[1]s: user", event.Name)
+		default:
+			key := p.field(def.value, event, "an actor's key", appv1.Type_TYPE_STRING, appv1.Type_TYPE_INT)
+			a.Events = append(a.Events, &appv1.ActorEvent{Name: event.Name, KeyField: key.GetName()})
+		}
+	}
+}
+
 func (p *parser) script(a *appv1.ActorSpec, n *yaml.Node) {
 	err := errors.New("the file was not sent")
 	if p.scripts != nil {
@@ -99,12 +116,31 @@ func (p *parser) methods(a *appv1.ActorSpec, n *yaml.Node) {
 	for _, warning := range program.Warnings {
 		p.warn(n, "%v", warning)
 	}
+	for _, event := range a.Events {
+		err := program.CheckListener(event.Name)
+		if err != nil {
+			p.fail(n, "%v", err)
+		}
+	}
+	p.warnOfUnheard(a, program, n)
 	a.Methods = slices.DeleteFunc(program.Signatures(), func(m *appv1.ActorMethod) bool { return !script.Public(m.Name) })
+}
+
+func (p *parser) warnOfUnheard(a *appv1.ActorSpec, program *script.Program, n *yaml.Node) {
+	for _, m := range program.Signatures() {
+		event, isListener := strings.CutPrefix(m.Name, script.ListenerPrefix)
+		if isListener && Find(p.spec.Events, event) != nil && Find(a.Events, event) == nil {
+			p.warn(n, "no event calls %s; add %s to the events of %s, with the field that is its key", m.Name, event, a.Name)
+		}
+	}
 }
 
 // DescribeActor returns what a comparison of versions shows of an actor.
 func DescribeActor(a *appv1.ActorSpec) []string {
-	var members []string
+	var members, events []string
+	for _, e := range a.Events {
+		events = append(events, e.Name+" by "+e.KeyField)
+	}
 	for _, m := range a.State {
 		members = append(members, m.Name+": "+m.Json)
 	}
@@ -113,7 +149,7 @@ func DescribeActor(a *appv1.ActorSpec) []string {
 		ttl = FormatMicros(a.TtlMicros)
 	}
 	return []string{fmt.Sprintf("file: %s (%x)", a.File, digest[:4]), "ttl: " + ttl,
-		"state: {" + strings.Join(members, ", ") + "}"}
+		"events: " + strings.Join(events, " and "), "state: {" + strings.Join(members, ", ") + "}"}
 }
 
 // ScriptsOf returns the scripts of a spec by their paths, as an apply takes them.

@@ -73,7 +73,7 @@ type parser struct {
 func (p *parser) file(root *yaml.Node) {
 	sections := p.options(root, "the file",
 		"app", "edition", "events", "lists", "entities", "labels", "derive", "models", "decide", "rank", "sources",
-		"actors", "tests")
+		"actors", "endpoints", "tests")
 	p.sections = sections
 	p.checkSections(root)
 	if p.spec.App = p.text(sections["app"], "app"); sections["app"] != nil && !ValidApp(p.spec.App) {
@@ -81,6 +81,7 @@ func (p *parser) file(root *yaml.Node) {
 			excerpt.Of(p.spec.App))
 	}
 	p.spec.Edition = uint32(p.number(sections["edition"], "edition", 1, LatestEdition, true))
+	p.endpoints(sections["endpoints"])
 	var eventOptions []map[string]*yaml.Node
 	for _, e := range p.pairs(sections["events"], "events", MaxEvents) {
 		eventOptions = append(eventOptions, p.event(e))

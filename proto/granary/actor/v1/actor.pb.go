@@ -33,7 +33,7 @@ const (
 	Status_STATUS_FAILED Status = 2
 	// The callee was deleted before it answered.
 	Status_STATUS_DELETED Status = 3
-	// No method has run, because the timer was canceled or the request's actor was deleted.
+	// No method has run, because the timer was canceled, or the request has no then, or its actor was deleted.
 	Status_STATUS_DROPPED Status = 4
 )
 
@@ -148,7 +148,7 @@ type Actor struct {
 	Bytes int64 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	// Ordered by name.
 	Timers []*Timer `protobuf:"bytes,3,rep,name=timers,proto3" json:"timers,omitempty"`
-	// The calls whose results the actor waits for, ordered by id.
+	// The calls, events and HTTP requests whose results the actor waits for, ordered by id.
 	Requests []*Request `protobuf:"bytes,4,rep,name=requests,proto3" json:"requests,omitempty"`
 	// The callers that wait for a deferred result, ordered by id.
 	Waiters []*Waiter `protobuf:"bytes,5,rep,name=waiters,proto3" json:"waiters,omitempty"`
@@ -421,23 +421,35 @@ func (x *Timer) GetFailed() bool {
 	return false
 }
 
-// Request is a call that an actor makes.
+// Request is a call of an actor, an event or an HTTP request. It has one of to, event and endpoint.
 type Request struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Set with then.
+	// It is 0 for a call without then.
 	Id int64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	// The callee, as ACTOR/KEY.
 	To string `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
 	// Its method.
 	Method string `protobuf:"bytes,3,opt,name=method,proto3" json:"method,omitempty"`
-	// The arguments, as a JSON object. A state omits them.
+	// The arguments, the event's fields or the body, as JSON. An actor's state omits them.
 	Args string `protobuf:"bytes,4,opt,name=args,proto3" json:"args,omitempty"`
 	// The caller's method that gets the result, if any.
 	Then string `protobuf:"bytes,5,opt,name=then,proto3" json:"then,omitempty"`
 	// The further arguments of then, as a JSON object.
-	Keep          string `protobuf:"bytes,6,opt,name=keep,proto3" json:"keep,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Keep string `protobuf:"bytes,6,opt,name=keep,proto3" json:"keep,omitempty"`
+	// The type of event.
+	Event string `protobuf:"bytes,7,opt,name=event,proto3" json:"event,omitempty"`
+	// In an actor's state, the size of the event's fields.
+	EventBytes int64 `protobuf:"varint,8,opt,name=event_bytes,json=eventBytes,proto3" json:"event_bytes,omitempty"`
+	// The name of the endpoint.
+	Endpoint string `protobuf:"bytes,9,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
+	// Its URL, which is used if the app no longer declares it.
+	Url string `protobuf:"bytes,10,opt,name=url,proto3" json:"url,omitempty"`
+	// Its timeout.
+	Timeout int64 `protobuf:"varint,11,opt,name=timeout,proto3" json:"timeout,omitempty"`
+	// The id that the script has given the HTTP request.
+	IdempotencyKey string `protobuf:"bytes,12,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Request) Reset() {
@@ -508,6 +520,48 @@ func (x *Request) GetThen() string {
 func (x *Request) GetKeep() string {
 	if x != nil {
 		return x.Keep
+	}
+	return ""
+}
+
+func (x *Request) GetEvent() string {
+	if x != nil {
+		return x.Event
+	}
+	return ""
+}
+
+func (x *Request) GetEventBytes() int64 {
+	if x != nil {
+		return x.EventBytes
+	}
+	return 0
+}
+
+func (x *Request) GetEndpoint() string {
+	if x != nil {
+		return x.Endpoint
+	}
+	return ""
+}
+
+func (x *Request) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *Request) GetTimeout() int64 {
+	if x != nil {
+		return x.Timeout
+	}
+	return 0
+}
+
+func (x *Request) GetIdempotencyKey() string {
+	if x != nil {
+		return x.IdempotencyKey
 	}
 	return ""
 }
@@ -661,7 +715,7 @@ func (x *Call) GetChain() *Chain {
 // Chain is what a message passes on to the turn that it causes.
 type Chain struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Identifies the client's call or the timer from which the message descends.
+	// Identifies the call, event or timer from which the message descends. With 0, its turn starts a chain.
 	Id uint64 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`
 	// The sender ran a version that the receiver's node may not know yet.
 	NewVersion    bool `protobuf:"varint,2,opt,name=new_version,json=newVersion,proto3" json:"new_version,omitempty"`
@@ -723,7 +777,9 @@ type Result struct {
 	// The id of the request.
 	Request int64 `protobuf:"varint,3,opt,name=request,proto3" json:"request,omitempty"`
 	// As in Call.
-	Chain         *Chain `protobuf:"bytes,4,opt,name=chain,proto3" json:"chain,omitempty"`
+	Chain *Chain `protobuf:"bytes,4,opt,name=chain,proto3" json:"chain,omitempty"`
+	// From an outbox, the request. It has its args only if it has failed and has no then.
+	Outbound      *Request `protobuf:"bytes,5,opt,name=outbound,proto3" json:"outbound,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -782,6 +838,13 @@ func (x *Result) GetRequest() int64 {
 func (x *Result) GetChain() *Chain {
 	if x != nil {
 		return x.Chain
+	}
+	return nil
+}
+
+func (x *Result) GetOutbound() *Request {
+	if x != nil {
+		return x.Outbound
 	}
 	return nil
 }
@@ -869,7 +932,9 @@ type Failed struct {
 	// Why it failed.
 	Reason string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	// If a timer made the call, its name and id.
-	Timer         *Timer `protobuf:"bytes,4,opt,name=timer,proto3" json:"timer,omitempty"`
+	Timer *Timer `protobuf:"bytes,4,opt,name=timer,proto3" json:"timer,omitempty"`
+	// If set, this event or HTTP request has failed, and a retry sends it again.
+	Outbound      *Request `protobuf:"bytes,5,opt,name=outbound,proto3" json:"outbound,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -928,6 +993,13 @@ func (x *Failed) GetReason() string {
 func (x *Failed) GetTimer() *Timer {
 	if x != nil {
 		return x.Timer
+	}
+	return nil
+}
+
+func (x *Failed) GetOutbound() *Request {
+	if x != nil {
+		return x.Outbound
 	}
 	return nil
 }
@@ -1028,7 +1100,7 @@ type Outcome struct {
 	Version uint32 `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
 	// The changes of the state, in order.
 	Changes []*Change `protobuf:"bytes,5,rep,name=changes,proto3" json:"changes,omitempty"`
-	// The calls of other actors, in order.
+	// The calls, events and HTTP requests, in order.
 	Requests []*Request `protobuf:"bytes,6,rep,name=requests,proto3" json:"requests,omitempty"`
 	// The timers that were set or canceled, in order.
 	Timers []*Timer `protobuf:"bytes,7,rep,name=timers,proto3" json:"timers,omitempty"`
@@ -1246,7 +1318,9 @@ func (x *Change) GetJson() string {
 type Outlet struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// One for each type of actor that has had an incident.
-	Incidents     []*Incidents `protobuf:"bytes,1,rep,name=incidents,proto3" json:"incidents,omitempty"`
+	Incidents []*Incidents `protobuf:"bytes,1,rep,name=incidents,proto3" json:"incidents,omitempty"`
+	// One for each lane of outboxes in which a request has failed.
+	Lanes         []*Incidents `protobuf:"bytes,2,rep,name=lanes,proto3" json:"lanes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1288,10 +1362,17 @@ func (x *Outlet) GetIncidents() []*Incidents {
 	return nil
 }
 
+func (x *Outlet) GetLanes() []*Incidents {
+	if x != nil {
+		return x.Lanes
+	}
+	return nil
+}
+
 // Incidents counts what went wrong in one type of actor. It is also the event that adds to the counts.
 type Incidents struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The type of actor.
+	// The type of actor, or the lane.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// The calls that have failed.
 	Failures uint64 `protobuf:"varint,2,opt,name=failures,proto3" json:"failures,omitempty"`
@@ -1300,7 +1381,9 @@ type Incidents struct {
 	// The latest failure.
 	LastFailure *Incident `protobuf:"bytes,4,opt,name=last_failure,json=lastFailure,proto3" json:"last_failure,omitempty"`
 	// The latest failure that stopped a chain of calls.
-	LastRunaway   *Incident `protobuf:"bytes,5,opt,name=last_runaway,json=lastRunaway,proto3" json:"last_runaway,omitempty"`
+	LastRunaway *Incident `protobuf:"bytes,5,opt,name=last_runaway,json=lastRunaway,proto3" json:"last_runaway,omitempty"`
+	// The name is that of a lane.
+	OfLane        bool `protobuf:"varint,6,opt,name=of_lane,json=ofLane,proto3" json:"of_lane,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1368,6 +1451,13 @@ func (x *Incidents) GetLastRunaway() *Incident {
 		return x.LastRunaway
 	}
 	return nil
+}
+
+func (x *Incidents) GetOfLane() bool {
+	if x != nil {
+		return x.OfLane
+	}
+	return false
 }
 
 // Incident is one failed call.
@@ -1562,6 +1652,309 @@ func (x *Retry) GetKnown() bool {
 	return false
 }
 
+// Outbox is the state of granary.outbox/APP/LANE/ID. It has one HTTP request, or the events of one actor. The lane is
+// the endpoint's name, or "-" for events.
+type Outbox struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Oldest first.
+	Queue []*Outbound `protobuf:"bytes,1,rep,name=queue,proto3" json:"queue,omitempty"`
+	// The grain's only reminder, or 0.
+	Reminder uint64 `protobuf:"varint,2,opt,name=reminder,proto3" json:"reminder,omitempty"`
+	// Why the latest attempt has failed, if it has.
+	Failure       string `protobuf:"bytes,3,opt,name=failure,proto3" json:"failure,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Outbox) Reset() {
+	*x = Outbox{}
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Outbox) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Outbox) ProtoMessage() {}
+
+func (x *Outbox) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Outbox.ProtoReflect.Descriptor instead.
+func (*Outbox) Descriptor() ([]byte, []int) {
+	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *Outbox) GetQueue() []*Outbound {
+	if x != nil {
+		return x.Queue
+	}
+	return nil
+}
+
+func (x *Outbox) GetReminder() uint64 {
+	if x != nil {
+		return x.Reminder
+	}
+	return 0
+}
+
+func (x *Outbox) GetFailure() string {
+	if x != nil {
+		return x.Failure
+	}
+	return ""
+}
+
+// Outbound is a request in an outbox. As an event, it adds itself to the queue.
+type Outbound struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The request, without keep.
+	Request *Request `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
+	// The grain key of its actor.
+	Caller string `protobuf:"bytes,2,opt,name=caller,proto3" json:"caller,omitempty"`
+	// As in Call.
+	Chain *Chain `protobuf:"bytes,3,opt,name=chain,proto3" json:"chain,omitempty"`
+	// The journal time at which the actor sent it.
+	Time          int64 `protobuf:"varint,4,opt,name=time,proto3" json:"time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Outbound) Reset() {
+	*x = Outbound{}
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Outbound) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Outbound) ProtoMessage() {}
+
+func (x *Outbound) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Outbound.ProtoReflect.Descriptor instead.
+func (*Outbound) Descriptor() ([]byte, []int) {
+	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *Outbound) GetRequest() *Request {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+func (x *Outbound) GetCaller() string {
+	if x != nil {
+		return x.Caller
+	}
+	return ""
+}
+
+func (x *Outbound) GetChain() *Chain {
+	if x != nil {
+		return x.Chain
+	}
+	return nil
+}
+
+func (x *Outbound) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+// Due is the reminder of an outbox. Its record starts an attempt. Its fields serve the app's status.
+type Due struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The time of the oldest request.
+	Since int64 `protobuf:"varint,1,opt,name=since,proto3" json:"since,omitempty"`
+	// As in Outbox.
+	Failure       string `protobuf:"bytes,2,opt,name=failure,proto3" json:"failure,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Due) Reset() {
+	*x = Due{}
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Due) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Due) ProtoMessage() {}
+
+func (x *Due) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Due.ProtoReflect.Descriptor instead.
+func (*Due) Descriptor() ([]byte, []int) {
+	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *Due) GetSince() int64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+func (x *Due) GetFailure() string {
+	if x != nil {
+		return x.Failure
+	}
+	return ""
+}
+
+// Attempted reports an attempt to send the first requests of an outbox.
+type Attempted struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// For each request that has ended, its id, status and text.
+	Results []*Result `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	// Why the next request must be tried again, if it must.
+	Failure string `protobuf:"bytes,2,opt,name=failure,proto3" json:"failure,omitempty"`
+	// The delay that the endpoint has asked for, in microseconds.
+	RetryAfter    int64 `protobuf:"varint,3,opt,name=retry_after,json=retryAfter,proto3" json:"retry_after,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Attempted) Reset() {
+	*x = Attempted{}
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Attempted) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Attempted) ProtoMessage() {}
+
+func (x *Attempted) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Attempted.ProtoReflect.Descriptor instead.
+func (*Attempted) Descriptor() ([]byte, []int) {
+	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *Attempted) GetResults() []*Result {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
+func (x *Attempted) GetFailure() string {
+	if x != nil {
+		return x.Failure
+	}
+	return ""
+}
+
+func (x *Attempted) GetRetryAfter() int64 {
+	if x != nil {
+		return x.RetryAfter
+	}
+	return 0
+}
+
+// ReadOutbox asks a shard's leader for the first requests of an outbox.
+type ReadOutbox struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The grain key.
+	Key           string `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadOutbox) Reset() {
+	*x = ReadOutbox{}
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadOutbox) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadOutbox) ProtoMessage() {}
+
+func (x *ReadOutbox) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadOutbox.ProtoReflect.Descriptor instead.
+func (*ReadOutbox) Descriptor() ([]byte, []int) {
+	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *ReadOutbox) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
 var File_granary_actor_v1_actor_proto protoreflect.FileDescriptor
 
 const file_granary_actor_v1_actor_proto_rawDesc = "" +
@@ -1588,14 +1981,22 @@ const file_granary_actor_v1_actor_proto_rawDesc = "" +
 	"\x06method\x18\x04 \x01(\tR\x06method\x12\x12\n" +
 	"\x04args\x18\x05 \x01(\tR\x04args\x12\x14\n" +
 	"\x05fired\x18\x06 \x01(\bR\x05fired\x12\x16\n" +
-	"\x06failed\x18\a \x01(\bR\x06failed\"}\n" +
+	"\x06failed\x18\a \x01(\bR\x06failed\"\xa5\x02\n" +
 	"\aRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x16\n" +
 	"\x06method\x18\x03 \x01(\tR\x06method\x12\x12\n" +
 	"\x04args\x18\x04 \x01(\tR\x04args\x12\x12\n" +
 	"\x04then\x18\x05 \x01(\tR\x04then\x12\x12\n" +
-	"\x04keep\x18\x06 \x01(\tR\x04keep\"`\n" +
+	"\x04keep\x18\x06 \x01(\tR\x04keep\x12\x14\n" +
+	"\x05event\x18\a \x01(\tR\x05event\x12\x1f\n" +
+	"\vevent_bytes\x18\b \x01(\x03R\n" +
+	"eventBytes\x12\x1a\n" +
+	"\bendpoint\x18\t \x01(\tR\bendpoint\x12\x10\n" +
+	"\x03url\x18\n" +
+	" \x01(\tR\x03url\x12\x18\n" +
+	"\atimeout\x18\v \x01(\x03R\atimeout\x12'\n" +
+	"\x0fidempotency_key\x18\f \x01(\tR\x0eidempotencyKey\"`\n" +
 	"\x06Waiter\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\x12\x16\n" +
@@ -1609,22 +2010,24 @@ const file_granary_actor_v1_actor_proto_rawDesc = "" +
 	"\x05Chain\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x1f\n" +
 	"\vnew_version\x18\x02 \x01(\bR\n" +
-	"newVersion\"\x97\x01\n" +
+	"newVersion\"\xce\x01\n" +
 	"\x06Result\x120\n" +
 	"\x06status\x18\x01 \x01(\x0e2\x18.granary.actor.v1.StatusR\x06status\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x18\n" +
 	"\arequest\x18\x03 \x01(\x03R\arequest\x12-\n" +
-	"\x05chain\x18\x04 \x01(\v2\x17.granary.actor.v1.ChainR\x05chain\"s\n" +
+	"\x05chain\x18\x04 \x01(\v2\x17.granary.actor.v1.ChainR\x05chain\x125\n" +
+	"\boutbound\x18\x05 \x01(\v2\x19.granary.actor.v1.RequestR\boutbound\"s\n" +
 	"\x06Answer\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\tR\x02to\x12\x16\n" +
 	"\x06waiter\x18\x02 \x01(\x03R\x06waiter\x12\x12\n" +
 	"\x04json\x18\x03 \x01(\tR\x04json\x12-\n" +
-	"\x05chain\x18\x04 \x01(\v2\x17.granary.actor.v1.ChainR\x05chain\"{\n" +
+	"\x05chain\x18\x04 \x01(\v2\x17.granary.actor.v1.ChainR\x05chain\"\xb2\x01\n" +
 	"\x06Failed\x12\x16\n" +
 	"\x06method\x18\x01 \x01(\tR\x06method\x12\x12\n" +
 	"\x04args\x18\x02 \x01(\tR\x04args\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12-\n" +
-	"\x05timer\x18\x04 \x01(\v2\x17.granary.actor.v1.TimerR\x05timer\"\x06\n" +
+	"\x05timer\x18\x04 \x01(\v2\x17.granary.actor.v1.TimerR\x05timer\x125\n" +
+	"\boutbound\x18\x05 \x01(\v2\x19.granary.actor.v1.RequestR\boutbound\"\x06\n" +
 	"\x04Wake\"&\n" +
 	"\x05Erase\x12\x1d\n" +
 	"\n" +
@@ -1648,15 +2051,17 @@ const file_granary_actor_v1_actor_proto_rawDesc = "" +
 	"\x06Change\x129\n" +
 	"\toperation\x18\x01 \x01(\x0e2\x1b.granary.actor.v1.OperationR\toperation\x12\x12\n" +
 	"\x04path\x18\x02 \x03(\tR\x04path\x12\x12\n" +
-	"\x04json\x18\x03 \x01(\tR\x04json\"C\n" +
+	"\x04json\x18\x03 \x01(\tR\x04json\"v\n" +
 	"\x06Outlet\x129\n" +
-	"\tincidents\x18\x01 \x03(\v2\x1b.granary.actor.v1.IncidentsR\tincidents\"\xd3\x01\n" +
+	"\tincidents\x18\x01 \x03(\v2\x1b.granary.actor.v1.IncidentsR\tincidents\x121\n" +
+	"\x05lanes\x18\x02 \x03(\v2\x1b.granary.actor.v1.IncidentsR\x05lanes\"\xec\x01\n" +
 	"\tIncidents\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bfailures\x18\x02 \x01(\x04R\bfailures\x12\x18\n" +
 	"\adropped\x18\x03 \x01(\x04R\adropped\x12=\n" +
 	"\flast_failure\x18\x04 \x01(\v2\x1a.granary.actor.v1.IncidentR\vlastFailure\x12=\n" +
-	"\flast_runaway\x18\x05 \x01(\v2\x1a.granary.actor.v1.IncidentR\vlastRunaway\"`\n" +
+	"\flast_runaway\x18\x05 \x01(\v2\x1a.granary.actor.v1.IncidentR\vlastRunaway\x12\x17\n" +
+	"\aof_lane\x18\x06 \x01(\bR\x06ofLane\"`\n" +
 	"\bIncident\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x03R\x04time\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x16\n" +
@@ -1668,7 +2073,27 @@ const file_granary_actor_v1_actor_proto_rawDesc = "" +
 	"\x05Retry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x14\n" +
-	"\x05known\x18\x03 \x01(\bR\x05known*p\n" +
+	"\x05known\x18\x03 \x01(\bR\x05known\"p\n" +
+	"\x06Outbox\x120\n" +
+	"\x05queue\x18\x01 \x03(\v2\x1a.granary.actor.v1.OutboundR\x05queue\x12\x1a\n" +
+	"\breminder\x18\x02 \x01(\x04R\breminder\x12\x18\n" +
+	"\afailure\x18\x03 \x01(\tR\afailure\"\x9a\x01\n" +
+	"\bOutbound\x123\n" +
+	"\arequest\x18\x01 \x01(\v2\x19.granary.actor.v1.RequestR\arequest\x12\x16\n" +
+	"\x06caller\x18\x02 \x01(\tR\x06caller\x12-\n" +
+	"\x05chain\x18\x03 \x01(\v2\x17.granary.actor.v1.ChainR\x05chain\x12\x12\n" +
+	"\x04time\x18\x04 \x01(\x03R\x04time\"5\n" +
+	"\x03Due\x12\x14\n" +
+	"\x05since\x18\x01 \x01(\x03R\x05since\x12\x18\n" +
+	"\afailure\x18\x02 \x01(\tR\afailure\"z\n" +
+	"\tAttempted\x122\n" +
+	"\aresults\x18\x01 \x03(\v2\x18.granary.actor.v1.ResultR\aresults\x12\x18\n" +
+	"\afailure\x18\x02 \x01(\tR\afailure\x12\x1f\n" +
+	"\vretry_after\x18\x03 \x01(\x03R\n" +
+	"retryAfter\"\x1e\n" +
+	"\n" +
+	"ReadOutbox\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key*p\n" +
 	"\x06Status\x12\x16\n" +
 	"\x12STATUS_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fSTATUS_REJECTED\x10\x01\x12\x11\n" +
@@ -1694,29 +2119,34 @@ func file_granary_actor_v1_actor_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_actor_v1_actor_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_granary_actor_v1_actor_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_granary_actor_v1_actor_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_granary_actor_v1_actor_proto_goTypes = []any{
-	(Status)(0),       // 0: granary.actor.v1.Status
-	(Operation)(0),    // 1: granary.actor.v1.Operation
-	(*Actor)(nil),     // 2: granary.actor.v1.Actor
-	(*Node)(nil),      // 3: granary.actor.v1.Node
-	(*Timer)(nil),     // 4: granary.actor.v1.Timer
-	(*Request)(nil),   // 5: granary.actor.v1.Request
-	(*Waiter)(nil),    // 6: granary.actor.v1.Waiter
-	(*Call)(nil),      // 7: granary.actor.v1.Call
-	(*Chain)(nil),     // 8: granary.actor.v1.Chain
-	(*Result)(nil),    // 9: granary.actor.v1.Result
-	(*Answer)(nil),    // 10: granary.actor.v1.Answer
-	(*Failed)(nil),    // 11: granary.actor.v1.Failed
-	(*Wake)(nil),      // 12: granary.actor.v1.Wake
-	(*Erase)(nil),     // 13: granary.actor.v1.Erase
-	(*Outcome)(nil),   // 14: granary.actor.v1.Outcome
-	(*Change)(nil),    // 15: granary.actor.v1.Change
-	(*Outlet)(nil),    // 16: granary.actor.v1.Outlet
-	(*Incidents)(nil), // 17: granary.actor.v1.Incidents
-	(*Incident)(nil),  // 18: granary.actor.v1.Incident
-	(*Abandon)(nil),   // 19: granary.actor.v1.Abandon
-	(*Retry)(nil),     // 20: granary.actor.v1.Retry
+	(Status)(0),        // 0: granary.actor.v1.Status
+	(Operation)(0),     // 1: granary.actor.v1.Operation
+	(*Actor)(nil),      // 2: granary.actor.v1.Actor
+	(*Node)(nil),       // 3: granary.actor.v1.Node
+	(*Timer)(nil),      // 4: granary.actor.v1.Timer
+	(*Request)(nil),    // 5: granary.actor.v1.Request
+	(*Waiter)(nil),     // 6: granary.actor.v1.Waiter
+	(*Call)(nil),       // 7: granary.actor.v1.Call
+	(*Chain)(nil),      // 8: granary.actor.v1.Chain
+	(*Result)(nil),     // 9: granary.actor.v1.Result
+	(*Answer)(nil),     // 10: granary.actor.v1.Answer
+	(*Failed)(nil),     // 11: granary.actor.v1.Failed
+	(*Wake)(nil),       // 12: granary.actor.v1.Wake
+	(*Erase)(nil),      // 13: granary.actor.v1.Erase
+	(*Outcome)(nil),    // 14: granary.actor.v1.Outcome
+	(*Change)(nil),     // 15: granary.actor.v1.Change
+	(*Outlet)(nil),     // 16: granary.actor.v1.Outlet
+	(*Incidents)(nil),  // 17: granary.actor.v1.Incidents
+	(*Incident)(nil),   // 18: granary.actor.v1.Incident
+	(*Abandon)(nil),    // 19: granary.actor.v1.Abandon
+	(*Retry)(nil),      // 20: granary.actor.v1.Retry
+	(*Outbox)(nil),     // 21: granary.actor.v1.Outbox
+	(*Outbound)(nil),   // 22: granary.actor.v1.Outbound
+	(*Due)(nil),        // 23: granary.actor.v1.Due
+	(*Attempted)(nil),  // 24: granary.actor.v1.Attempted
+	(*ReadOutbox)(nil), // 25: granary.actor.v1.ReadOutbox
 }
 var file_granary_actor_v1_actor_proto_depIdxs = []int32{
 	3,  // 0: granary.actor.v1.Actor.state:type_name -> granary.actor.v1.Node
@@ -1727,25 +2157,32 @@ var file_granary_actor_v1_actor_proto_depIdxs = []int32{
 	8,  // 5: granary.actor.v1.Call.chain:type_name -> granary.actor.v1.Chain
 	0,  // 6: granary.actor.v1.Result.status:type_name -> granary.actor.v1.Status
 	8,  // 7: granary.actor.v1.Result.chain:type_name -> granary.actor.v1.Chain
-	8,  // 8: granary.actor.v1.Answer.chain:type_name -> granary.actor.v1.Chain
-	4,  // 9: granary.actor.v1.Failed.timer:type_name -> granary.actor.v1.Timer
-	0,  // 10: granary.actor.v1.Outcome.status:type_name -> granary.actor.v1.Status
-	15, // 11: granary.actor.v1.Outcome.changes:type_name -> granary.actor.v1.Change
-	5,  // 12: granary.actor.v1.Outcome.requests:type_name -> granary.actor.v1.Request
-	4,  // 13: granary.actor.v1.Outcome.timers:type_name -> granary.actor.v1.Timer
-	10, // 14: granary.actor.v1.Outcome.answers:type_name -> granary.actor.v1.Answer
-	8,  // 15: granary.actor.v1.Outcome.chain:type_name -> granary.actor.v1.Chain
-	1,  // 16: granary.actor.v1.Change.operation:type_name -> granary.actor.v1.Operation
-	17, // 17: granary.actor.v1.Outlet.incidents:type_name -> granary.actor.v1.Incidents
-	18, // 18: granary.actor.v1.Incidents.last_failure:type_name -> granary.actor.v1.Incident
-	18, // 19: granary.actor.v1.Incidents.last_runaway:type_name -> granary.actor.v1.Incident
-	6,  // 20: granary.actor.v1.Abandon.waiters:type_name -> granary.actor.v1.Waiter
-	8,  // 21: granary.actor.v1.Abandon.chain:type_name -> granary.actor.v1.Chain
-	22, // [22:22] is the sub-list for method output_type
-	22, // [22:22] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	5,  // 8: granary.actor.v1.Result.outbound:type_name -> granary.actor.v1.Request
+	8,  // 9: granary.actor.v1.Answer.chain:type_name -> granary.actor.v1.Chain
+	4,  // 10: granary.actor.v1.Failed.timer:type_name -> granary.actor.v1.Timer
+	5,  // 11: granary.actor.v1.Failed.outbound:type_name -> granary.actor.v1.Request
+	0,  // 12: granary.actor.v1.Outcome.status:type_name -> granary.actor.v1.Status
+	15, // 13: granary.actor.v1.Outcome.changes:type_name -> granary.actor.v1.Change
+	5,  // 14: granary.actor.v1.Outcome.requests:type_name -> granary.actor.v1.Request
+	4,  // 15: granary.actor.v1.Outcome.timers:type_name -> granary.actor.v1.Timer
+	10, // 16: granary.actor.v1.Outcome.answers:type_name -> granary.actor.v1.Answer
+	8,  // 17: granary.actor.v1.Outcome.chain:type_name -> granary.actor.v1.Chain
+	1,  // 18: granary.actor.v1.Change.operation:type_name -> granary.actor.v1.Operation
+	17, // 19: granary.actor.v1.Outlet.incidents:type_name -> granary.actor.v1.Incidents
+	17, // 20: granary.actor.v1.Outlet.lanes:type_name -> granary.actor.v1.Incidents
+	18, // 21: granary.actor.v1.Incidents.last_failure:type_name -> granary.actor.v1.Incident
+	18, // 22: granary.actor.v1.Incidents.last_runaway:type_name -> granary.actor.v1.Incident
+	6,  // 23: granary.actor.v1.Abandon.waiters:type_name -> granary.actor.v1.Waiter
+	8,  // 24: granary.actor.v1.Abandon.chain:type_name -> granary.actor.v1.Chain
+	22, // 25: granary.actor.v1.Outbox.queue:type_name -> granary.actor.v1.Outbound
+	5,  // 26: granary.actor.v1.Outbound.request:type_name -> granary.actor.v1.Request
+	8,  // 27: granary.actor.v1.Outbound.chain:type_name -> granary.actor.v1.Chain
+	9,  // 28: granary.actor.v1.Attempted.results:type_name -> granary.actor.v1.Result
+	29, // [29:29] is the sub-list for method output_type
+	29, // [29:29] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_granary_actor_v1_actor_proto_init() }
@@ -1759,7 +2196,7 @@ func file_granary_actor_v1_actor_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_actor_v1_actor_proto_rawDesc), len(file_granary_actor_v1_actor_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   19,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

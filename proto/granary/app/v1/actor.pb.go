@@ -280,7 +280,7 @@ type GetActorResponse struct {
 	Seq uint64 `protobuf:"varint,3,opt,name=seq,proto3" json:"seq,omitempty"`
 	// Its timers, ordered by name.
 	Timers []*ActorTimer `protobuf:"bytes,4,rep,name=timers,proto3" json:"timers,omitempty"`
-	// The calls whose results it waits for, oldest first.
+	// The calls, events and HTTP requests whose results it waits for, oldest first.
 	Requests []*ActorRequest `protobuf:"bytes,5,rep,name=requests,proto3" json:"requests,omitempty"`
 	// The number of callers that wait for a deferred result.
 	Waiters       uint32 `protobuf:"varint,6,opt,name=waiters,proto3" json:"waiters,omitempty"`
@@ -433,17 +433,27 @@ func (x *ActorTimer) GetJson() string {
 	return ""
 }
 
-// ActorRequest is a call whose result an actor waits for.
+// ActorRequest is a call, an event or an HTTP request whose result an actor waits for.
 type ActorRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The callee, as ACTOR/KEY.
+	// For a call, the callee, as ACTOR/KEY.
 	To string `protobuf:"bytes,1,opt,name=to,proto3" json:"to,omitempty"`
 	// Its method.
 	Method string `protobuf:"bytes,2,opt,name=method,proto3" json:"method,omitempty"`
-	// The method that gets the result.
+	// The method that gets the result, if any.
 	Then string `protobuf:"bytes,3,opt,name=then,proto3" json:"then,omitempty"`
-	// When the call was made.
-	Time          *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=time,proto3" json:"time,omitempty"`
+	// When it was made.
+	Time *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=time,proto3" json:"time,omitempty"`
+	// For ctx.send, the type of event.
+	Event string `protobuf:"bytes,5,opt,name=event,proto3" json:"event,omitempty"`
+	// For ctx.http, the endpoint.
+	Endpoint string `protobuf:"bytes,6,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
+	// For ctx.http, the id.
+	Id string `protobuf:"bytes,7,opt,name=id,proto3" json:"id,omitempty"`
+	// For ctx.http, when it stops being retried.
+	Deadline *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=deadline,proto3" json:"deadline,omitempty"`
+	// Why the latest attempt to send it has failed, if one has. A past state lacks it.
+	Failure       string `protobuf:"bytes,9,opt,name=failure,proto3" json:"failure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -504,6 +514,41 @@ func (x *ActorRequest) GetTime() *timestamppb.Timestamp {
 		return x.Time
 	}
 	return nil
+}
+
+func (x *ActorRequest) GetEvent() string {
+	if x != nil {
+		return x.Event
+	}
+	return ""
+}
+
+func (x *ActorRequest) GetEndpoint() string {
+	if x != nil {
+		return x.Endpoint
+	}
+	return ""
+}
+
+func (x *ActorRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *ActorRequest) GetDeadline() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Deadline
+	}
+	return nil
+}
+
+func (x *ActorRequest) GetFailure() string {
+	if x != nil {
+		return x.Failure
+	}
+	return ""
 }
 
 // ListActorCallsRequest is the request of ListActorCalls.
@@ -650,7 +695,8 @@ type ActorCall struct {
 	Seq uint64 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
 	// Its journal time.
 	Time *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=time,proto3" json:"time,omitempty"`
-	// "client", "timer NAME", "retry", "ACTOR/KEY", or "result from ACTOR/KEY".
+	// "client", "event", "timer NAME", "retry", "ACTOR/KEY", or "result from" and "ACTOR/KEY", "event NAME" or
+	// "endpoint NAME".
 	Caller string `protobuf:"bytes,3,opt,name=caller,proto3" json:"caller,omitempty"`
 	// The method.
 	Method string `protobuf:"bytes,4,opt,name=method,proto3" json:"method,omitempty"`
@@ -1190,6 +1236,115 @@ func (x *ActorFailure) GetReason() string {
 	return ""
 }
 
+// RequestStatus describes the requests to one endpoint, or the events of ctx.send.
+type RequestStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The endpoint's name. It is empty for the events.
+	Endpoint string `protobuf:"bytes,1,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
+	// The requests that have no result yet. For events, the actors that have some.
+	Waiting uint64 `protobuf:"varint,2,opt,name=waiting,proto3" json:"waiting,omitempty"`
+	// Those of them whose latest attempt has failed.
+	Retrying uint64 `protobuf:"varint,3,opt,name=retrying,proto3" json:"retrying,omitempty"`
+	// Not all were counted, so waiting and retrying are lower bounds.
+	More bool `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"`
+	// When the oldest of the counted ones was made.
+	Oldest *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=oldest,proto3" json:"oldest,omitempty"`
+	// Why the latest attempt of one of them has failed.
+	RetryReason string `protobuf:"bytes,6,opt,name=retry_reason,json=retryReason,proto3" json:"retry_reason,omitempty"`
+	// The requests that have ended with an error since the app was created.
+	Failures uint64 `protobuf:"varint,7,opt,name=failures,proto3" json:"failures,omitempty"`
+	// The latest of those. Its key is ACTOR/KEY, and its method is the request's id or the type of event.
+	LastFailure   *ActorFailure `protobuf:"bytes,8,opt,name=last_failure,json=lastFailure,proto3" json:"last_failure,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RequestStatus) Reset() {
+	*x = RequestStatus{}
+	mi := &file_granary_app_v1_actor_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RequestStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RequestStatus) ProtoMessage() {}
+
+func (x *RequestStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_actor_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RequestStatus.ProtoReflect.Descriptor instead.
+func (*RequestStatus) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_actor_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *RequestStatus) GetEndpoint() string {
+	if x != nil {
+		return x.Endpoint
+	}
+	return ""
+}
+
+func (x *RequestStatus) GetWaiting() uint64 {
+	if x != nil {
+		return x.Waiting
+	}
+	return 0
+}
+
+func (x *RequestStatus) GetRetrying() uint64 {
+	if x != nil {
+		return x.Retrying
+	}
+	return 0
+}
+
+func (x *RequestStatus) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
+func (x *RequestStatus) GetOldest() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Oldest
+	}
+	return nil
+}
+
+func (x *RequestStatus) GetRetryReason() string {
+	if x != nil {
+		return x.RetryReason
+	}
+	return ""
+}
+
+func (x *RequestStatus) GetFailures() uint64 {
+	if x != nil {
+		return x.Failures
+	}
+	return 0
+}
+
+func (x *RequestStatus) GetLastFailure() *ActorFailure {
+	if x != nil {
+		return x.LastFailure
+	}
+	return nil
+}
+
 var File_granary_app_v1_actor_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_actor_proto_rawDesc = "" +
@@ -1226,12 +1381,17 @@ const file_granary_app_v1_actor_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12,\n" +
 	"\x03due\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x03due\x12\x16\n" +
 	"\x06method\x18\x03 \x01(\tR\x06method\x12\x12\n" +
-	"\x04json\x18\x04 \x01(\tR\x04json\"z\n" +
+	"\x04json\x18\x04 \x01(\tR\x04json\"\x8e\x02\n" +
 	"\fActorRequest\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\tR\x02to\x12\x16\n" +
 	"\x06method\x18\x02 \x01(\tR\x06method\x12\x12\n" +
 	"\x04then\x18\x03 \x01(\tR\x04then\x12.\n" +
-	"\x04time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\x86\x01\n" +
+	"\x04time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x14\n" +
+	"\x05event\x18\x05 \x01(\tR\x05event\x12\x1a\n" +
+	"\bendpoint\x18\x06 \x01(\tR\bendpoint\x12\x0e\n" +
+	"\x02id\x18\a \x01(\tR\x02id\x126\n" +
+	"\bdeadline\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\bdeadline\x12\x18\n" +
+	"\afailure\x18\t \x01(\tR\afailure\"\x86\x01\n" +
 	"\x15ListActorCallsRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05actor\x18\x02 \x01(\tR\x05actor\x12\x10\n" +
@@ -1281,7 +1441,16 @@ const file_granary_app_v1_actor_proto_rawDesc = "" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x16\n" +
 	"\x06method\x18\x03 \x01(\tR\x06method\x12\x16\n" +
-	"\x06reason\x18\x04 \x01(\tR\x06reason2\xe8\x02\n" +
+	"\x06reason\x18\x04 \x01(\tR\x06reason\"\xa9\x02\n" +
+	"\rRequestStatus\x12\x1a\n" +
+	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x18\n" +
+	"\awaiting\x18\x02 \x01(\x04R\awaiting\x12\x1a\n" +
+	"\bretrying\x18\x03 \x01(\x04R\bretrying\x12\x12\n" +
+	"\x04more\x18\x04 \x01(\bR\x04more\x122\n" +
+	"\x06oldest\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x06oldest\x12!\n" +
+	"\fretry_reason\x18\x06 \x01(\tR\vretryReason\x12\x1a\n" +
+	"\bfailures\x18\a \x01(\x04R\bfailures\x12?\n" +
+	"\flast_failure\x18\b \x01(\v2\x1c.granary.app.v1.ActorFailureR\vlastFailure2\xe8\x02\n" +
 	"\fActorService\x12P\n" +
 	"\tCallActor\x12 .granary.app.v1.CallActorRequest\x1a!.granary.app.v1.CallActorResponse\x12M\n" +
 	"\bGetActor\x12\x1f.granary.app.v1.GetActorRequest\x1a .granary.app.v1.GetActorResponse\x12_\n" +
@@ -1300,7 +1469,7 @@ func file_granary_app_v1_actor_proto_rawDescGZIP() []byte {
 	return file_granary_app_v1_actor_proto_rawDescData
 }
 
-var file_granary_app_v1_actor_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_granary_app_v1_actor_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_granary_app_v1_actor_proto_goTypes = []any{
 	(*CallActorRequest)(nil),       // 0: granary.app.v1.CallActorRequest
 	(*CallActorResponse)(nil),      // 1: granary.app.v1.CallActorResponse
@@ -1317,38 +1486,42 @@ var file_granary_app_v1_actor_proto_goTypes = []any{
 	(*ActorMessage)(nil),           // 12: granary.app.v1.ActorMessage
 	(*ActorStatus)(nil),            // 13: granary.app.v1.ActorStatus
 	(*ActorFailure)(nil),           // 14: granary.app.v1.ActorFailure
-	(*structpb.Struct)(nil),        // 15: google.protobuf.Struct
-	(*structpb.Value)(nil),         // 16: google.protobuf.Value
-	(*timestamppb.Timestamp)(nil),  // 17: google.protobuf.Timestamp
+	(*RequestStatus)(nil),          // 15: granary.app.v1.RequestStatus
+	(*structpb.Struct)(nil),        // 16: google.protobuf.Struct
+	(*structpb.Value)(nil),         // 17: google.protobuf.Value
+	(*timestamppb.Timestamp)(nil),  // 18: google.protobuf.Timestamp
 }
 var file_granary_app_v1_actor_proto_depIdxs = []int32{
-	15, // 0: granary.app.v1.CallActorRequest.object:type_name -> google.protobuf.Struct
-	16, // 1: granary.app.v1.CallActorResponse.result:type_name -> google.protobuf.Value
-	17, // 2: granary.app.v1.GetActorRequest.at:type_name -> google.protobuf.Timestamp
+	16, // 0: granary.app.v1.CallActorRequest.object:type_name -> google.protobuf.Struct
+	17, // 1: granary.app.v1.CallActorResponse.result:type_name -> google.protobuf.Value
+	18, // 2: granary.app.v1.GetActorRequest.at:type_name -> google.protobuf.Timestamp
 	4,  // 3: granary.app.v1.GetActorResponse.timers:type_name -> granary.app.v1.ActorTimer
 	5,  // 4: granary.app.v1.GetActorResponse.requests:type_name -> granary.app.v1.ActorRequest
-	17, // 5: granary.app.v1.ActorTimer.due:type_name -> google.protobuf.Timestamp
-	17, // 6: granary.app.v1.ActorRequest.time:type_name -> google.protobuf.Timestamp
-	8,  // 7: granary.app.v1.ListActorCallsResponse.calls:type_name -> granary.app.v1.ActorCall
-	17, // 8: granary.app.v1.ActorCall.time:type_name -> google.protobuf.Timestamp
-	9,  // 9: granary.app.v1.ActorCall.changes:type_name -> granary.app.v1.ActorChange
-	17, // 10: granary.app.v1.ActorMessage.time:type_name -> google.protobuf.Timestamp
-	14, // 11: granary.app.v1.ActorStatus.last_failure:type_name -> granary.app.v1.ActorFailure
-	14, // 12: granary.app.v1.ActorStatus.last_runaway:type_name -> granary.app.v1.ActorFailure
-	17, // 13: granary.app.v1.ActorFailure.time:type_name -> google.protobuf.Timestamp
-	0,  // 14: granary.app.v1.ActorService.CallActor:input_type -> granary.app.v1.CallActorRequest
-	2,  // 15: granary.app.v1.ActorService.GetActor:input_type -> granary.app.v1.GetActorRequest
-	6,  // 16: granary.app.v1.ActorService.ListActorCalls:input_type -> granary.app.v1.ListActorCallsRequest
-	10, // 17: granary.app.v1.ActorService.DeleteActor:input_type -> granary.app.v1.DeleteActorRequest
-	1,  // 18: granary.app.v1.ActorService.CallActor:output_type -> granary.app.v1.CallActorResponse
-	3,  // 19: granary.app.v1.ActorService.GetActor:output_type -> granary.app.v1.GetActorResponse
-	7,  // 20: granary.app.v1.ActorService.ListActorCalls:output_type -> granary.app.v1.ListActorCallsResponse
-	11, // 21: granary.app.v1.ActorService.DeleteActor:output_type -> granary.app.v1.DeleteActorResponse
-	18, // [18:22] is the sub-list for method output_type
-	14, // [14:18] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	18, // 5: granary.app.v1.ActorTimer.due:type_name -> google.protobuf.Timestamp
+	18, // 6: granary.app.v1.ActorRequest.time:type_name -> google.protobuf.Timestamp
+	18, // 7: granary.app.v1.ActorRequest.deadline:type_name -> google.protobuf.Timestamp
+	8,  // 8: granary.app.v1.ListActorCallsResponse.calls:type_name -> granary.app.v1.ActorCall
+	18, // 9: granary.app.v1.ActorCall.time:type_name -> google.protobuf.Timestamp
+	9,  // 10: granary.app.v1.ActorCall.changes:type_name -> granary.app.v1.ActorChange
+	18, // 11: granary.app.v1.ActorMessage.time:type_name -> google.protobuf.Timestamp
+	14, // 12: granary.app.v1.ActorStatus.last_failure:type_name -> granary.app.v1.ActorFailure
+	14, // 13: granary.app.v1.ActorStatus.last_runaway:type_name -> granary.app.v1.ActorFailure
+	18, // 14: granary.app.v1.ActorFailure.time:type_name -> google.protobuf.Timestamp
+	18, // 15: granary.app.v1.RequestStatus.oldest:type_name -> google.protobuf.Timestamp
+	14, // 16: granary.app.v1.RequestStatus.last_failure:type_name -> granary.app.v1.ActorFailure
+	0,  // 17: granary.app.v1.ActorService.CallActor:input_type -> granary.app.v1.CallActorRequest
+	2,  // 18: granary.app.v1.ActorService.GetActor:input_type -> granary.app.v1.GetActorRequest
+	6,  // 19: granary.app.v1.ActorService.ListActorCalls:input_type -> granary.app.v1.ListActorCallsRequest
+	10, // 20: granary.app.v1.ActorService.DeleteActor:input_type -> granary.app.v1.DeleteActorRequest
+	1,  // 21: granary.app.v1.ActorService.CallActor:output_type -> granary.app.v1.CallActorResponse
+	3,  // 22: granary.app.v1.ActorService.GetActor:output_type -> granary.app.v1.GetActorResponse
+	7,  // 23: granary.app.v1.ActorService.ListActorCalls:output_type -> granary.app.v1.ListActorCallsResponse
+	11, // 24: granary.app.v1.ActorService.DeleteActor:output_type -> granary.app.v1.DeleteActorResponse
+	21, // [21:25] is the sub-list for method output_type
+	17, // [17:21] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_actor_proto_init() }
@@ -1362,7 +1535,7 @@ func file_granary_app_v1_actor_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_actor_proto_rawDesc), len(file_granary_app_v1_actor_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

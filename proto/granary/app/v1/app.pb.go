@@ -150,7 +150,9 @@ type App struct {
 	CatchingUp []string `protobuf:"bytes,15,rep,name=catching_up,json=catchingUp,proto3" json:"catching_up,omitempty"`
 	// The types of actors that have had failures. Only GetApp sets it, for a caller that may read the app.
 	Actors []*ActorStatus `protobuf:"bytes,16,rep,name=actors,proto3" json:"actors,omitempty"`
-	// The counts in actors may be too low, because a shard was unavailable.
+	// The endpoints, and the events of ctx.send, with requests that wait or have failed. It is set as actors is.
+	Requests []*RequestStatus `protobuf:"bytes,19,rep,name=requests,proto3" json:"requests,omitempty"`
+	// The counts in actors and requests may be too low, because a shard was unavailable.
 	ActorsIncomplete bool `protobuf:"varint,17,opt,name=actors_incomplete,json=actorsIncomplete,proto3" json:"actors_incomplete,omitempty"`
 	// The version whose scripts run. It is above the active one after a fix of only scripts during a backfill.
 	ScriptsVersion uint32 `protobuf:"varint,18,opt,name=scripts_version,json=scriptsVersion,proto3" json:"scripts_version,omitempty"`
@@ -268,6 +270,13 @@ func (x *App) GetCatchingUp() []string {
 func (x *App) GetActors() []*ActorStatus {
 	if x != nil {
 		return x.Actors
+	}
+	return nil
+}
+
+func (x *App) GetRequests() []*RequestStatus {
+	if x != nil {
+		return x.Requests
 	}
 	return nil
 }
@@ -2613,7 +2622,7 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\x04spec\x18\x05 \x01(\v2\x14.granary.app.v1.SpecR\x04spec\x12\x18\n" +
 	"\amessage\x18\x06 \x01(\tR\amessage\x12\x1f\n" +
 	"\vauthor_name\x18\a \x01(\tR\n" +
-	"authorName\"\xe8\x04\n" +
+	"authorName\"\xa3\x05\n" +
 	"\x03App\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x122\n" +
 	"\x06active\x18\x02 \x01(\v2\x1a.granary.app.v1.AppVersionR\x06active\x124\n" +
@@ -2632,7 +2641,8 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"notRebuilt\x12\x1f\n" +
 	"\vcatching_up\x18\x0f \x03(\tR\n" +
 	"catchingUp\x123\n" +
-	"\x06actors\x18\x10 \x03(\v2\x1b.granary.app.v1.ActorStatusR\x06actors\x12+\n" +
+	"\x06actors\x18\x10 \x03(\v2\x1b.granary.app.v1.ActorStatusR\x06actors\x129\n" +
+	"\brequests\x18\x13 \x03(\v2\x1d.granary.app.v1.RequestStatusR\brequests\x12+\n" +
 	"\x11actors_incomplete\x18\x11 \x01(\bR\x10actorsIncomplete\x12'\n" +
 	"\x0fscripts_version\x18\x12 \x01(\rR\x0escriptsVersion\"]\n" +
 	"\tOwnership\x12\x14\n" +
@@ -2900,29 +2910,30 @@ var file_granary_app_v1_app_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil),   // 36: google.protobuf.Timestamp
 	(*Spec)(nil),                    // 37: granary.app.v1.Spec
 	(*ActorStatus)(nil),             // 38: granary.app.v1.ActorStatus
-	(*structpb.Struct)(nil),         // 39: google.protobuf.Struct
-	(*Decision)(nil),                // 40: granary.app.v1.Decision
-	(*FeatureRow)(nil),              // 41: granary.app.v1.FeatureRow
-	(*Ranking)(nil),                 // 42: granary.app.v1.Ranking
-	(*MissingItem)(nil),             // 43: granary.app.v1.MissingItem
-	(*GetAppStatsRequest)(nil),      // 44: granary.app.v1.GetAppStatsRequest
-	(*AcceptTrainingRequest)(nil),   // 45: granary.app.v1.AcceptTrainingRequest
-	(*ExplainDecisionRequest)(nil),  // 46: granary.app.v1.ExplainDecisionRequest
-	(*ChangeListsRequest)(nil),      // 47: granary.app.v1.ChangeListsRequest
-	(*GetListsRequest)(nil),         // 48: granary.app.v1.GetListsRequest
-	(*EditListRequest)(nil),         // 49: granary.app.v1.EditListRequest
-	(*ReplaceListRequest)(nil),      // 50: granary.app.v1.ReplaceListRequest
-	(*GetListRowsRequest)(nil),      // 51: granary.app.v1.GetListRowsRequest
-	(*RankRequest)(nil),             // 52: granary.app.v1.RankRequest
-	(*GetAppStatsResponse)(nil),     // 53: granary.app.v1.GetAppStatsResponse
-	(*AcceptTrainingResponse)(nil),  // 54: granary.app.v1.AcceptTrainingResponse
-	(*ExplainDecisionResponse)(nil), // 55: granary.app.v1.ExplainDecisionResponse
-	(*ChangeListsResponse)(nil),     // 56: granary.app.v1.ChangeListsResponse
-	(*GetListsResponse)(nil),        // 57: granary.app.v1.GetListsResponse
-	(*EditListResponse)(nil),        // 58: granary.app.v1.EditListResponse
-	(*ReplaceListResponse)(nil),     // 59: granary.app.v1.ReplaceListResponse
-	(*GetListRowsResponse)(nil),     // 60: granary.app.v1.GetListRowsResponse
-	(*RankResponse)(nil),            // 61: granary.app.v1.RankResponse
+	(*RequestStatus)(nil),           // 39: granary.app.v1.RequestStatus
+	(*structpb.Struct)(nil),         // 40: google.protobuf.Struct
+	(*Decision)(nil),                // 41: granary.app.v1.Decision
+	(*FeatureRow)(nil),              // 42: granary.app.v1.FeatureRow
+	(*Ranking)(nil),                 // 43: granary.app.v1.Ranking
+	(*MissingItem)(nil),             // 44: granary.app.v1.MissingItem
+	(*GetAppStatsRequest)(nil),      // 45: granary.app.v1.GetAppStatsRequest
+	(*AcceptTrainingRequest)(nil),   // 46: granary.app.v1.AcceptTrainingRequest
+	(*ExplainDecisionRequest)(nil),  // 47: granary.app.v1.ExplainDecisionRequest
+	(*ChangeListsRequest)(nil),      // 48: granary.app.v1.ChangeListsRequest
+	(*GetListsRequest)(nil),         // 49: granary.app.v1.GetListsRequest
+	(*EditListRequest)(nil),         // 50: granary.app.v1.EditListRequest
+	(*ReplaceListRequest)(nil),      // 51: granary.app.v1.ReplaceListRequest
+	(*GetListRowsRequest)(nil),      // 52: granary.app.v1.GetListRowsRequest
+	(*RankRequest)(nil),             // 53: granary.app.v1.RankRequest
+	(*GetAppStatsResponse)(nil),     // 54: granary.app.v1.GetAppStatsResponse
+	(*AcceptTrainingResponse)(nil),  // 55: granary.app.v1.AcceptTrainingResponse
+	(*ExplainDecisionResponse)(nil), // 56: granary.app.v1.ExplainDecisionResponse
+	(*ChangeListsResponse)(nil),     // 57: granary.app.v1.ChangeListsResponse
+	(*GetListsResponse)(nil),        // 58: granary.app.v1.GetListsResponse
+	(*EditListResponse)(nil),        // 59: granary.app.v1.EditListResponse
+	(*ReplaceListResponse)(nil),     // 60: granary.app.v1.ReplaceListResponse
+	(*GetListRowsResponse)(nil),     // 61: granary.app.v1.GetListRowsResponse
+	(*RankResponse)(nil),            // 62: granary.app.v1.RankResponse
 }
 var file_granary_app_v1_app_proto_depIdxs = []int32{
 	36, // 0: granary.app.v1.AppVersion.apply_time:type_name -> google.protobuf.Timestamp
@@ -2934,78 +2945,79 @@ var file_granary_app_v1_app_proto_depIdxs = []int32{
 	2,  // 6: granary.app.v1.App.owners:type_name -> granary.app.v1.Ownership
 	36, // 7: granary.app.v1.App.create_time:type_name -> google.protobuf.Timestamp
 	38, // 8: granary.app.v1.App.actors:type_name -> granary.app.v1.ActorStatus
-	36, // 9: granary.app.v1.Backfill.start_time:type_name -> google.protobuf.Timestamp
-	6,  // 10: granary.app.v1.ApplyAppRequest.files:type_name -> granary.app.v1.ModelFile
-	33, // 11: granary.app.v1.ApplyAppRequest.scripts:type_name -> granary.app.v1.ApplyAppRequest.ScriptsEntry
-	4,  // 12: granary.app.v1.ApplyAppResponse.changes:type_name -> granary.app.v1.Change
-	1,  // 13: granary.app.v1.ListAppsResponse.apps:type_name -> granary.app.v1.App
-	1,  // 14: granary.app.v1.GetAppResponse.app:type_name -> granary.app.v1.App
-	0,  // 15: granary.app.v1.GetAppVersionResponse.version:type_name -> granary.app.v1.AppVersion
-	19, // 16: granary.app.v1.SendEventsRequest.false_labels:type_name -> granary.app.v1.FalseLabel
-	39, // 17: granary.app.v1.SendEventsRequest.objects:type_name -> google.protobuf.Struct
-	36, // 18: granary.app.v1.FalseLabel.time:type_name -> google.protobuf.Timestamp
-	40, // 19: granary.app.v1.SendEventsResponse.decisions:type_name -> granary.app.v1.Decision
-	18, // 20: granary.app.v1.StreamEventsRequest.batch:type_name -> granary.app.v1.SendEventsRequest
-	20, // 21: granary.app.v1.StreamEventsResponse.result:type_name -> granary.app.v1.SendEventsResponse
-	36, // 22: granary.app.v1.GetFeaturesRequest.at:type_name -> google.protobuf.Timestamp
-	41, // 23: granary.app.v1.GetFeaturesResponse.rows:type_name -> granary.app.v1.FeatureRow
-	39, // 24: granary.app.v1.PreviewEventRequest.object:type_name -> google.protobuf.Struct
-	41, // 25: granary.app.v1.PreviewEventResponse.row:type_name -> granary.app.v1.FeatureRow
-	40, // 26: granary.app.v1.PreviewEventResponse.decision:type_name -> granary.app.v1.Decision
-	42, // 27: granary.app.v1.PreviewEventResponse.ranking:type_name -> granary.app.v1.Ranking
-	43, // 28: granary.app.v1.PreviewEventResponse.missing:type_name -> granary.app.v1.MissingItem
-	32, // 29: granary.app.v1.DeleteEntityResponse.remaining:type_name -> granary.app.v1.RemainingEvents
-	34, // 30: granary.app.v1.DeleteEntityResponse.erased:type_name -> granary.app.v1.DeleteEntityResponse.ErasedEntry
-	29, // 31: granary.app.v1.DeleteEntityResponse.remaining_keys:type_name -> granary.app.v1.RemainingKey
-	28, // 32: granary.app.v1.PreviewDeletionResponse.deletion:type_name -> granary.app.v1.DeleteEntityResponse
-	35, // 33: granary.app.v1.RemainingEvents.others:type_name -> granary.app.v1.RemainingEvents.OthersEntry
-	5,  // 34: granary.app.v1.AppService.ApplyApp:input_type -> granary.app.v1.ApplyAppRequest
-	8,  // 35: granary.app.v1.AppService.ListApps:input_type -> granary.app.v1.ListAppsRequest
-	10, // 36: granary.app.v1.AppService.GetApp:input_type -> granary.app.v1.GetAppRequest
-	12, // 37: granary.app.v1.AppService.GetAppVersion:input_type -> granary.app.v1.GetAppVersionRequest
-	44, // 38: granary.app.v1.AppService.GetAppStats:input_type -> granary.app.v1.GetAppStatsRequest
-	45, // 39: granary.app.v1.AppService.AcceptTraining:input_type -> granary.app.v1.AcceptTrainingRequest
-	14, // 40: granary.app.v1.AppService.RebuildApp:input_type -> granary.app.v1.RebuildAppRequest
-	16, // 41: granary.app.v1.AppService.DeleteApp:input_type -> granary.app.v1.DeleteAppRequest
-	18, // 42: granary.app.v1.AppService.SendEvents:input_type -> granary.app.v1.SendEventsRequest
-	21, // 43: granary.app.v1.AppService.StreamEvents:input_type -> granary.app.v1.StreamEventsRequest
-	23, // 44: granary.app.v1.AppService.GetFeatures:input_type -> granary.app.v1.GetFeaturesRequest
-	25, // 45: granary.app.v1.AppService.PreviewEvent:input_type -> granary.app.v1.PreviewEventRequest
-	27, // 46: granary.app.v1.AppService.DeleteEntity:input_type -> granary.app.v1.DeleteEntityRequest
-	30, // 47: granary.app.v1.AppService.PreviewDeletion:input_type -> granary.app.v1.PreviewDeletionRequest
-	46, // 48: granary.app.v1.AppService.ExplainDecision:input_type -> granary.app.v1.ExplainDecisionRequest
-	47, // 49: granary.app.v1.AppService.ChangeLists:input_type -> granary.app.v1.ChangeListsRequest
-	48, // 50: granary.app.v1.AppService.GetLists:input_type -> granary.app.v1.GetListsRequest
-	49, // 51: granary.app.v1.AppService.EditList:input_type -> granary.app.v1.EditListRequest
-	50, // 52: granary.app.v1.AppService.ReplaceList:input_type -> granary.app.v1.ReplaceListRequest
-	51, // 53: granary.app.v1.AppService.GetListRows:input_type -> granary.app.v1.GetListRowsRequest
-	52, // 54: granary.app.v1.AppService.Rank:input_type -> granary.app.v1.RankRequest
-	7,  // 55: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
-	9,  // 56: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
-	11, // 57: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
-	13, // 58: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
-	53, // 59: granary.app.v1.AppService.GetAppStats:output_type -> granary.app.v1.GetAppStatsResponse
-	54, // 60: granary.app.v1.AppService.AcceptTraining:output_type -> granary.app.v1.AcceptTrainingResponse
-	15, // 61: granary.app.v1.AppService.RebuildApp:output_type -> granary.app.v1.RebuildAppResponse
-	17, // 62: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
-	20, // 63: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
-	22, // 64: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
-	24, // 65: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
-	26, // 66: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
-	28, // 67: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
-	31, // 68: granary.app.v1.AppService.PreviewDeletion:output_type -> granary.app.v1.PreviewDeletionResponse
-	55, // 69: granary.app.v1.AppService.ExplainDecision:output_type -> granary.app.v1.ExplainDecisionResponse
-	56, // 70: granary.app.v1.AppService.ChangeLists:output_type -> granary.app.v1.ChangeListsResponse
-	57, // 71: granary.app.v1.AppService.GetLists:output_type -> granary.app.v1.GetListsResponse
-	58, // 72: granary.app.v1.AppService.EditList:output_type -> granary.app.v1.EditListResponse
-	59, // 73: granary.app.v1.AppService.ReplaceList:output_type -> granary.app.v1.ReplaceListResponse
-	60, // 74: granary.app.v1.AppService.GetListRows:output_type -> granary.app.v1.GetListRowsResponse
-	61, // 75: granary.app.v1.AppService.Rank:output_type -> granary.app.v1.RankResponse
-	55, // [55:76] is the sub-list for method output_type
-	34, // [34:55] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	39, // 9: granary.app.v1.App.requests:type_name -> granary.app.v1.RequestStatus
+	36, // 10: granary.app.v1.Backfill.start_time:type_name -> google.protobuf.Timestamp
+	6,  // 11: granary.app.v1.ApplyAppRequest.files:type_name -> granary.app.v1.ModelFile
+	33, // 12: granary.app.v1.ApplyAppRequest.scripts:type_name -> granary.app.v1.ApplyAppRequest.ScriptsEntry
+	4,  // 13: granary.app.v1.ApplyAppResponse.changes:type_name -> granary.app.v1.Change
+	1,  // 14: granary.app.v1.ListAppsResponse.apps:type_name -> granary.app.v1.App
+	1,  // 15: granary.app.v1.GetAppResponse.app:type_name -> granary.app.v1.App
+	0,  // 16: granary.app.v1.GetAppVersionResponse.version:type_name -> granary.app.v1.AppVersion
+	19, // 17: granary.app.v1.SendEventsRequest.false_labels:type_name -> granary.app.v1.FalseLabel
+	40, // 18: granary.app.v1.SendEventsRequest.objects:type_name -> google.protobuf.Struct
+	36, // 19: granary.app.v1.FalseLabel.time:type_name -> google.protobuf.Timestamp
+	41, // 20: granary.app.v1.SendEventsResponse.decisions:type_name -> granary.app.v1.Decision
+	18, // 21: granary.app.v1.StreamEventsRequest.batch:type_name -> granary.app.v1.SendEventsRequest
+	20, // 22: granary.app.v1.StreamEventsResponse.result:type_name -> granary.app.v1.SendEventsResponse
+	36, // 23: granary.app.v1.GetFeaturesRequest.at:type_name -> google.protobuf.Timestamp
+	42, // 24: granary.app.v1.GetFeaturesResponse.rows:type_name -> granary.app.v1.FeatureRow
+	40, // 25: granary.app.v1.PreviewEventRequest.object:type_name -> google.protobuf.Struct
+	42, // 26: granary.app.v1.PreviewEventResponse.row:type_name -> granary.app.v1.FeatureRow
+	41, // 27: granary.app.v1.PreviewEventResponse.decision:type_name -> granary.app.v1.Decision
+	43, // 28: granary.app.v1.PreviewEventResponse.ranking:type_name -> granary.app.v1.Ranking
+	44, // 29: granary.app.v1.PreviewEventResponse.missing:type_name -> granary.app.v1.MissingItem
+	32, // 30: granary.app.v1.DeleteEntityResponse.remaining:type_name -> granary.app.v1.RemainingEvents
+	34, // 31: granary.app.v1.DeleteEntityResponse.erased:type_name -> granary.app.v1.DeleteEntityResponse.ErasedEntry
+	29, // 32: granary.app.v1.DeleteEntityResponse.remaining_keys:type_name -> granary.app.v1.RemainingKey
+	28, // 33: granary.app.v1.PreviewDeletionResponse.deletion:type_name -> granary.app.v1.DeleteEntityResponse
+	35, // 34: granary.app.v1.RemainingEvents.others:type_name -> granary.app.v1.RemainingEvents.OthersEntry
+	5,  // 35: granary.app.v1.AppService.ApplyApp:input_type -> granary.app.v1.ApplyAppRequest
+	8,  // 36: granary.app.v1.AppService.ListApps:input_type -> granary.app.v1.ListAppsRequest
+	10, // 37: granary.app.v1.AppService.GetApp:input_type -> granary.app.v1.GetAppRequest
+	12, // 38: granary.app.v1.AppService.GetAppVersion:input_type -> granary.app.v1.GetAppVersionRequest
+	45, // 39: granary.app.v1.AppService.GetAppStats:input_type -> granary.app.v1.GetAppStatsRequest
+	46, // 40: granary.app.v1.AppService.AcceptTraining:input_type -> granary.app.v1.AcceptTrainingRequest
+	14, // 41: granary.app.v1.AppService.RebuildApp:input_type -> granary.app.v1.RebuildAppRequest
+	16, // 42: granary.app.v1.AppService.DeleteApp:input_type -> granary.app.v1.DeleteAppRequest
+	18, // 43: granary.app.v1.AppService.SendEvents:input_type -> granary.app.v1.SendEventsRequest
+	21, // 44: granary.app.v1.AppService.StreamEvents:input_type -> granary.app.v1.StreamEventsRequest
+	23, // 45: granary.app.v1.AppService.GetFeatures:input_type -> granary.app.v1.GetFeaturesRequest
+	25, // 46: granary.app.v1.AppService.PreviewEvent:input_type -> granary.app.v1.PreviewEventRequest
+	27, // 47: granary.app.v1.AppService.DeleteEntity:input_type -> granary.app.v1.DeleteEntityRequest
+	30, // 48: granary.app.v1.AppService.PreviewDeletion:input_type -> granary.app.v1.PreviewDeletionRequest
+	47, // 49: granary.app.v1.AppService.ExplainDecision:input_type -> granary.app.v1.ExplainDecisionRequest
+	48, // 50: granary.app.v1.AppService.ChangeLists:input_type -> granary.app.v1.ChangeListsRequest
+	49, // 51: granary.app.v1.AppService.GetLists:input_type -> granary.app.v1.GetListsRequest
+	50, // 52: granary.app.v1.AppService.EditList:input_type -> granary.app.v1.EditListRequest
+	51, // 53: granary.app.v1.AppService.ReplaceList:input_type -> granary.app.v1.ReplaceListRequest
+	52, // 54: granary.app.v1.AppService.GetListRows:input_type -> granary.app.v1.GetListRowsRequest
+	53, // 55: granary.app.v1.AppService.Rank:input_type -> granary.app.v1.RankRequest
+	7,  // 56: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
+	9,  // 57: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
+	11, // 58: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
+	13, // 59: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
+	54, // 60: granary.app.v1.AppService.GetAppStats:output_type -> granary.app.v1.GetAppStatsResponse
+	55, // 61: granary.app.v1.AppService.AcceptTraining:output_type -> granary.app.v1.AcceptTrainingResponse
+	15, // 62: granary.app.v1.AppService.RebuildApp:output_type -> granary.app.v1.RebuildAppResponse
+	17, // 63: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
+	20, // 64: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
+	22, // 65: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
+	24, // 66: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
+	26, // 67: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
+	28, // 68: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
+	31, // 69: granary.app.v1.AppService.PreviewDeletion:output_type -> granary.app.v1.PreviewDeletionResponse
+	56, // 70: granary.app.v1.AppService.ExplainDecision:output_type -> granary.app.v1.ExplainDecisionResponse
+	57, // 71: granary.app.v1.AppService.ChangeLists:output_type -> granary.app.v1.ChangeListsResponse
+	58, // 72: granary.app.v1.AppService.GetLists:output_type -> granary.app.v1.GetListsResponse
+	59, // 73: granary.app.v1.AppService.EditList:output_type -> granary.app.v1.EditListResponse
+	60, // 74: granary.app.v1.AppService.ReplaceList:output_type -> granary.app.v1.ReplaceListResponse
+	61, // 75: granary.app.v1.AppService.GetListRows:output_type -> granary.app.v1.GetListRowsResponse
+	62, // 76: granary.app.v1.AppService.Rank:output_type -> granary.app.v1.RankResponse
+	56, // [56:77] is the sub-list for method output_type
+	35, // [35:56] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_app_proto_init() }

@@ -304,7 +304,9 @@ type Spec struct {
 	// The senders of webhooks.
 	Sources []*SourceSpec `protobuf:"bytes,12,rep,name=sources,proto3" json:"sources,omitempty"`
 	// The types of scripted actors.
-	Actors        []*ActorSpec `protobuf:"bytes,16,rep,name=actors,proto3" json:"actors,omitempty"`
+	Actors []*ActorSpec `protobuf:"bytes,16,rep,name=actors,proto3" json:"actors,omitempty"`
+	// The services that actors can call.
+	Endpoints     []*EndpointSpec `protobuf:"bytes,17,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -437,6 +439,77 @@ func (x *Spec) GetActors() []*ActorSpec {
 	return nil
 }
 
+func (x *Spec) GetEndpoints() []*EndpointSpec {
+	if x != nil {
+		return x.Endpoints
+	}
+	return nil
+}
+
+// EndpointSpec is a service that takes the requests of ctx.http.
+type EndpointSpec struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its name.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Where requests are posted.
+	Url string `protobuf:"bytes,2,opt,name=url,proto3" json:"url,omitempty"`
+	// How long a request is retried.
+	TimeoutMicros int64 `protobuf:"varint,3,opt,name=timeout_micros,json=timeoutMicros,proto3" json:"timeout_micros,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndpointSpec) Reset() {
+	*x = EndpointSpec{}
+	mi := &file_granary_app_v1_spec_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndpointSpec) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndpointSpec) ProtoMessage() {}
+
+func (x *EndpointSpec) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_spec_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndpointSpec.ProtoReflect.Descriptor instead.
+func (*EndpointSpec) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *EndpointSpec) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *EndpointSpec) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *EndpointSpec) GetTimeoutMicros() int64 {
+	if x != nil {
+		return x.TimeoutMicros
+	}
+	return 0
+}
+
 // ActorSpec is a type of actor with its script.
 type ActorSpec struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -451,14 +524,16 @@ type ActorSpec struct {
 	// How long an idle actor is kept, or 0.
 	TtlMicros int64 `protobuf:"varint,5,opt,name=ttl_micros,json=ttlMicros,proto3" json:"ttl_micros,omitempty"`
 	// The methods that clients can call, ordered by name.
-	Methods       []*ActorMethod `protobuf:"bytes,6,rep,name=methods,proto3" json:"methods,omitempty"`
+	Methods []*ActorMethod `protobuf:"bytes,6,rep,name=methods,proto3" json:"methods,omitempty"`
+	// The types of events that call it, in the order of the file.
+	Events        []*ActorEvent `protobuf:"bytes,7,rep,name=events,proto3" json:"events,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ActorSpec) Reset() {
 	*x = ActorSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[2]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -470,7 +545,7 @@ func (x *ActorSpec) String() string {
 func (*ActorSpec) ProtoMessage() {}
 
 func (x *ActorSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[2]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -483,7 +558,7 @@ func (x *ActorSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActorSpec.ProtoReflect.Descriptor instead.
 func (*ActorSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{2}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ActorSpec) GetName() string {
@@ -528,6 +603,68 @@ func (x *ActorSpec) GetMethods() []*ActorMethod {
 	return nil
 }
 
+func (x *ActorSpec) GetEvents() []*ActorEvent {
+	if x != nil {
+		return x.Events
+	}
+	return nil
+}
+
+// ActorEvent is a type of event that calls the method on_NAME of an actor.
+type ActorEvent struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The event's name.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Its field that has the actor's key.
+	KeyField      string `protobuf:"bytes,2,opt,name=key_field,json=keyField,proto3" json:"key_field,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ActorEvent) Reset() {
+	*x = ActorEvent{}
+	mi := &file_granary_app_v1_spec_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ActorEvent) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ActorEvent) ProtoMessage() {}
+
+func (x *ActorEvent) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_spec_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ActorEvent.ProtoReflect.Descriptor instead.
+func (*ActorEvent) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ActorEvent) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ActorEvent) GetKeyField() string {
+	if x != nil {
+		return x.KeyField
+	}
+	return ""
+}
+
 // StateMember is a declared member of an actor's state.
 type StateMember struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -541,7 +678,7 @@ type StateMember struct {
 
 func (x *StateMember) Reset() {
 	*x = StateMember{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[3]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -553,7 +690,7 @@ func (x *StateMember) String() string {
 func (*StateMember) ProtoMessage() {}
 
 func (x *StateMember) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[3]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -566,7 +703,7 @@ func (x *StateMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateMember.ProtoReflect.Descriptor instead.
 func (*StateMember) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{3}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *StateMember) GetName() string {
@@ -600,7 +737,7 @@ type ActorMethod struct {
 
 func (x *ActorMethod) Reset() {
 	*x = ActorMethod{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[4]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -612,7 +749,7 @@ func (x *ActorMethod) String() string {
 func (*ActorMethod) ProtoMessage() {}
 
 func (x *ActorMethod) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[4]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -625,7 +762,7 @@ func (x *ActorMethod) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActorMethod.ProtoReflect.Descriptor instead.
 func (*ActorMethod) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{4}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ActorMethod) GetName() string {
@@ -681,7 +818,7 @@ type SourceSpec struct {
 
 func (x *SourceSpec) Reset() {
 	*x = SourceSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[5]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -693,7 +830,7 @@ func (x *SourceSpec) String() string {
 func (*SourceSpec) ProtoMessage() {}
 
 func (x *SourceSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[5]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -706,7 +843,7 @@ func (x *SourceSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceSpec.ProtoReflect.Descriptor instead.
 func (*SourceSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{5}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *SourceSpec) GetName() string {
@@ -788,7 +925,7 @@ type HmacScheme struct {
 
 func (x *HmacScheme) Reset() {
 	*x = HmacScheme{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[6]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -800,7 +937,7 @@ func (x *HmacScheme) String() string {
 func (*HmacScheme) ProtoMessage() {}
 
 func (x *HmacScheme) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[6]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -813,7 +950,7 @@ func (x *HmacScheme) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HmacScheme.ProtoReflect.Descriptor instead.
 func (*HmacScheme) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{6}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *HmacScheme) GetHeader() string {
@@ -878,7 +1015,7 @@ type Locator struct {
 
 func (x *Locator) Reset() {
 	*x = Locator{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[7]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -890,7 +1027,7 @@ func (x *Locator) String() string {
 func (*Locator) ProtoMessage() {}
 
 func (x *Locator) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[7]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -903,7 +1040,7 @@ func (x *Locator) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Locator.ProtoReflect.Descriptor instead.
 func (*Locator) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{7}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Locator) GetPaths() []string {
@@ -933,7 +1070,7 @@ type SourceRoute struct {
 
 func (x *SourceRoute) Reset() {
 	*x = SourceRoute{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[8]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -945,7 +1082,7 @@ func (x *SourceRoute) String() string {
 func (*SourceRoute) ProtoMessage() {}
 
 func (x *SourceRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[8]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -958,7 +1095,7 @@ func (x *SourceRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceRoute.ProtoReflect.Descriptor instead.
 func (*SourceRoute) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{8}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SourceRoute) GetName() string {
@@ -1001,7 +1138,7 @@ type Field struct {
 
 func (x *Field) Reset() {
 	*x = Field{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[9]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1013,7 +1150,7 @@ func (x *Field) String() string {
 func (*Field) ProtoMessage() {}
 
 func (x *Field) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[9]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1026,7 +1163,7 @@ func (x *Field) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Field.ProtoReflect.Descriptor instead.
 func (*Field) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{9}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Field) GetName() string {
@@ -1120,7 +1257,7 @@ type EventSpec struct {
 
 func (x *EventSpec) Reset() {
 	*x = EventSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[10]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1132,7 +1269,7 @@ func (x *EventSpec) String() string {
 func (*EventSpec) ProtoMessage() {}
 
 func (x *EventSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[10]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1145,7 +1282,7 @@ func (x *EventSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventSpec.ProtoReflect.Descriptor instead.
 func (*EventSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{10}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *EventSpec) GetName() string {
@@ -1256,7 +1393,7 @@ type AliasSpec struct {
 
 func (x *AliasSpec) Reset() {
 	*x = AliasSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[11]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1268,7 +1405,7 @@ func (x *AliasSpec) String() string {
 func (*AliasSpec) ProtoMessage() {}
 
 func (x *AliasSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[11]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1281,7 +1418,7 @@ func (x *AliasSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AliasSpec.ProtoReflect.Descriptor instead.
 func (*AliasSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{11}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *AliasSpec) GetOf() string {
@@ -1329,7 +1466,7 @@ type TimerSpec struct {
 
 func (x *TimerSpec) Reset() {
 	*x = TimerSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[12]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1341,7 +1478,7 @@ func (x *TimerSpec) String() string {
 func (*TimerSpec) ProtoMessage() {}
 
 func (x *TimerSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[12]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1354,7 +1491,7 @@ func (x *TimerSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerSpec.ProtoReflect.Descriptor instead.
 func (*TimerSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{12}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *TimerSpec) GetWaitMicros() int64 {
@@ -1398,7 +1535,7 @@ type EventFilter struct {
 
 func (x *EventFilter) Reset() {
 	*x = EventFilter{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[13]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1410,7 +1547,7 @@ func (x *EventFilter) String() string {
 func (*EventFilter) ProtoMessage() {}
 
 func (x *EventFilter) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[13]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1423,7 +1560,7 @@ func (x *EventFilter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventFilter.ProtoReflect.Descriptor instead.
 func (*EventFilter) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{13}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *EventFilter) GetEvent() string {
@@ -1471,7 +1608,7 @@ type EntitySpec struct {
 
 func (x *EntitySpec) Reset() {
 	*x = EntitySpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[14]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1483,7 +1620,7 @@ func (x *EntitySpec) String() string {
 func (*EntitySpec) ProtoMessage() {}
 
 func (x *EntitySpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[14]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1496,7 +1633,7 @@ func (x *EntitySpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntitySpec.ProtoReflect.Descriptor instead.
 func (*EntitySpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{14}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *EntitySpec) GetName() string {
@@ -1630,7 +1767,7 @@ type Feature struct {
 
 func (x *Feature) Reset() {
 	*x = Feature{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[15]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1642,7 +1779,7 @@ func (x *Feature) String() string {
 func (*Feature) ProtoMessage() {}
 
 func (x *Feature) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[15]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1655,7 +1792,7 @@ func (x *Feature) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Feature.ProtoReflect.Descriptor instead.
 func (*Feature) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{15}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Feature) GetName() string {
@@ -1855,7 +1992,7 @@ type Derived struct {
 
 func (x *Derived) Reset() {
 	*x = Derived{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[16]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1867,7 +2004,7 @@ func (x *Derived) String() string {
 func (*Derived) ProtoMessage() {}
 
 func (x *Derived) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[16]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1880,7 +2017,7 @@ func (x *Derived) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Derived.ProtoReflect.Descriptor instead.
 func (*Derived) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{16}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Derived) GetName() string {
@@ -1931,7 +2068,7 @@ type LabelSpec struct {
 
 func (x *LabelSpec) Reset() {
 	*x = LabelSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[17]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1943,7 +2080,7 @@ func (x *LabelSpec) String() string {
 func (*LabelSpec) ProtoMessage() {}
 
 func (x *LabelSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[17]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1956,7 +2093,7 @@ func (x *LabelSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelSpec.ProtoReflect.Descriptor instead.
 func (*LabelSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{17}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *LabelSpec) GetName() string {
@@ -2043,7 +2180,7 @@ type LabelSource struct {
 
 func (x *LabelSource) Reset() {
 	*x = LabelSource{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[18]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2055,7 +2192,7 @@ func (x *LabelSource) String() string {
 func (*LabelSource) ProtoMessage() {}
 
 func (x *LabelSource) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[18]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2068,7 +2205,7 @@ func (x *LabelSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelSource.ProtoReflect.Descriptor instead.
 func (*LabelSource) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{18}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *LabelSource) GetEvent() string {
@@ -2140,7 +2277,7 @@ type ModelSpec struct {
 
 func (x *ModelSpec) Reset() {
 	*x = ModelSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[19]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2152,7 +2289,7 @@ func (x *ModelSpec) String() string {
 func (*ModelSpec) ProtoMessage() {}
 
 func (x *ModelSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[19]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2165,7 +2302,7 @@ func (x *ModelSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelSpec.ProtoReflect.Descriptor instead.
 func (*ModelSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{19}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ModelSpec) GetName() string {
@@ -2262,7 +2399,7 @@ type DecideSpec struct {
 
 func (x *DecideSpec) Reset() {
 	*x = DecideSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[20]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2274,7 +2411,7 @@ func (x *DecideSpec) String() string {
 func (*DecideSpec) ProtoMessage() {}
 
 func (x *DecideSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[20]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2287,7 +2424,7 @@ func (x *DecideSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DecideSpec.ProtoReflect.Descriptor instead.
 func (*DecideSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{20}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DecideSpec) GetName() string {
@@ -2382,7 +2519,7 @@ type Costs struct {
 
 func (x *Costs) Reset() {
 	*x = Costs{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[21]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2394,7 +2531,7 @@ func (x *Costs) String() string {
 func (*Costs) ProtoMessage() {}
 
 func (x *Costs) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[21]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2407,7 +2544,7 @@ func (x *Costs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Costs.ProtoReflect.Descriptor instead.
 func (*Costs) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{21}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Costs) GetFee() float64 {
@@ -2450,7 +2587,7 @@ type RuleSpec struct {
 
 func (x *RuleSpec) Reset() {
 	*x = RuleSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[22]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2462,7 +2599,7 @@ func (x *RuleSpec) String() string {
 func (*RuleSpec) ProtoMessage() {}
 
 func (x *RuleSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[22]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2475,7 +2612,7 @@ func (x *RuleSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleSpec.ProtoReflect.Descriptor instead.
 func (*RuleSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{22}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RuleSpec) GetName() string {
@@ -2533,7 +2670,7 @@ type Value struct {
 
 func (x *Value) Reset() {
 	*x = Value{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[23]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2545,7 +2682,7 @@ func (x *Value) String() string {
 func (*Value) ProtoMessage() {}
 
 func (x *Value) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[23]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2558,7 +2695,7 @@ func (x *Value) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Value.ProtoReflect.Descriptor instead.
 func (*Value) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{23}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Value) GetKind() isValue_Kind {
@@ -2679,7 +2816,7 @@ type ValueList struct {
 
 func (x *ValueList) Reset() {
 	*x = ValueList{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[24]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2691,7 +2828,7 @@ func (x *ValueList) String() string {
 func (*ValueList) ProtoMessage() {}
 
 func (x *ValueList) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[24]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2704,7 +2841,7 @@ func (x *ValueList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ValueList.ProtoReflect.Descriptor instead.
 func (*ValueList) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{24}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ValueList) GetValues() []*Value {
@@ -2731,7 +2868,7 @@ type FeatureRow struct {
 
 func (x *FeatureRow) Reset() {
 	*x = FeatureRow{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[25]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2743,7 +2880,7 @@ func (x *FeatureRow) String() string {
 func (*FeatureRow) ProtoMessage() {}
 
 func (x *FeatureRow) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[25]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2756,7 +2893,7 @@ func (x *FeatureRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FeatureRow.ProtoReflect.Descriptor instead.
 func (*FeatureRow) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{25}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *FeatureRow) GetValues() []*Value {
@@ -2800,7 +2937,7 @@ type Role struct {
 
 func (x *Role) Reset() {
 	*x = Role{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[26]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2812,7 +2949,7 @@ func (x *Role) String() string {
 func (*Role) ProtoMessage() {}
 
 func (x *Role) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[26]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2825,7 +2962,7 @@ func (x *Role) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Role.ProtoReflect.Descriptor instead.
 func (*Role) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{26}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Role) GetName() string {
@@ -2859,7 +2996,7 @@ type ListSpec struct {
 
 func (x *ListSpec) Reset() {
 	*x = ListSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[27]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2871,7 +3008,7 @@ func (x *ListSpec) String() string {
 func (*ListSpec) ProtoMessage() {}
 
 func (x *ListSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[27]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2884,7 +3021,7 @@ func (x *ListSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSpec.ProtoReflect.Descriptor instead.
 func (*ListSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{27}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListSpec) GetName() string {
@@ -2956,7 +3093,7 @@ type RankSpec struct {
 
 func (x *RankSpec) Reset() {
 	*x = RankSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[28]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2968,7 +3105,7 @@ func (x *RankSpec) String() string {
 func (*RankSpec) ProtoMessage() {}
 
 func (x *RankSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[28]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2981,7 +3118,7 @@ func (x *RankSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankSpec.ProtoReflect.Descriptor instead.
 func (*RankSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{28}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RankSpec) GetName() string {
@@ -3115,7 +3252,7 @@ type RevenueSpec struct {
 
 func (x *RevenueSpec) Reset() {
 	*x = RevenueSpec{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[29]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3127,7 +3264,7 @@ func (x *RevenueSpec) String() string {
 func (*RevenueSpec) ProtoMessage() {}
 
 func (x *RevenueSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[29]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3140,7 +3277,7 @@ func (x *RevenueSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevenueSpec.ProtoReflect.Descriptor instead.
 func (*RevenueSpec) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{29}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RevenueSpec) GetOrderEvent() string {
@@ -3193,7 +3330,7 @@ type Allocation struct {
 
 func (x *Allocation) Reset() {
 	*x = Allocation{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[30]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3205,7 +3342,7 @@ func (x *Allocation) String() string {
 func (*Allocation) ProtoMessage() {}
 
 func (x *Allocation) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[30]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3218,7 +3355,7 @@ func (x *Allocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Allocation.ProtoReflect.Descriptor instead.
 func (*Allocation) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{30}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Allocation) GetStrata() uint32 {
@@ -3255,7 +3392,7 @@ type RankQuota struct {
 
 func (x *RankQuota) Reset() {
 	*x = RankQuota{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[31]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3267,7 +3404,7 @@ func (x *RankQuota) String() string {
 func (*RankQuota) ProtoMessage() {}
 
 func (x *RankQuota) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[31]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3280,7 +3417,7 @@ func (x *RankQuota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankQuota.ProtoReflect.Descriptor instead.
 func (*RankQuota) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{31}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RankQuota) GetName() string {
@@ -3316,7 +3453,7 @@ type RankSource struct {
 
 func (x *RankSource) Reset() {
 	*x = RankSource{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[32]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3328,7 +3465,7 @@ func (x *RankSource) String() string {
 func (*RankSource) ProtoMessage() {}
 
 func (x *RankSource) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[32]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3341,7 +3478,7 @@ func (x *RankSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RankSource.ProtoReflect.Descriptor instead.
 func (*RankSource) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{32}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RankSource) GetName() string {
@@ -3394,7 +3531,7 @@ type Variant struct {
 
 func (x *Variant) Reset() {
 	*x = Variant{}
-	mi := &file_granary_app_v1_spec_proto_msgTypes[33]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3406,7 +3543,7 @@ func (x *Variant) String() string {
 func (*Variant) ProtoMessage() {}
 
 func (x *Variant) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_spec_proto_msgTypes[33]
+	mi := &file_granary_app_v1_spec_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3419,7 +3556,7 @@ func (x *Variant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Variant.ProtoReflect.Descriptor instead.
 func (*Variant) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{33}
+	return file_granary_app_v1_spec_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Variant) GetName() string {
@@ -3486,7 +3623,7 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\bAddition\x12\x18\n" +
 	"\arelease\x18\x01 \x01(\tR\arelease\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x1c\n" +
-	"\tignorable\x18\x03 \x01(\bR\tignorable\"\xc9\x06\n" +
+	"\tignorable\x18\x03 \x01(\bR\tignorable\"\x92\a\n" +
 	"\x04Spec\x12\x1d\n" +
 	"\x03app\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
 	"\x050.3.0R\x03app\x12>\n" +
@@ -3516,7 +3653,16 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"\asources\x18\f \x03(\v2\x1a.granary.app.v1.SourceSpecB\v\x9a\xa5&\a\n" +
 	"\x050.6.0R\asources\x12>\n" +
 	"\x06actors\x18\x10 \x03(\v2\x19.granary.app.v1.ActorSpecB\v\x9a\xa5&\a\n" +
-	"\x050.8.0R\x06actors\"\xa7\x02\n" +
+	"\x050.8.0R\x06actors\x12G\n" +
+	"\tendpoints\x18\x11 \x03(\v2\x1c.granary.app.v1.EndpointSpecB\v\x9a\xa5&\a\n" +
+	"\x050.8.0R\tendpoints\"\x8b\x01\n" +
+	"\fEndpointSpec\x12\x1f\n" +
+	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
+	"\x050.8.0R\x04name\x12\x1d\n" +
+	"\x03url\x18\x02 \x01(\tB\v\x9a\xa5&\a\n" +
+	"\x050.8.0R\x03url\x12;\n" +
+	"\x0etimeout_micros\x18\x03 \x01(\x03B\x14\x9a\xa5&\x10\n" +
+	"\x050.8.0\x12\atimeoutR\rtimeoutMicros\"\xe8\x02\n" +
 	"\tActorSpec\x12\x1f\n" +
 	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
 	"\x050.8.0R\x04name\x12\x1f\n" +
@@ -3530,7 +3676,15 @@ const file_granary_app_v1_spec_proto_rawDesc = "" +
 	"ttl_micros\x18\x05 \x01(\x03B\x10\x9a\xa5&\f\n" +
 	"\x050.8.0\x12\x03ttlR\tttlMicros\x12B\n" +
 	"\amethods\x18\x06 \x03(\v2\x1b.granary.app.v1.ActorMethodB\v\x9a\xa5&\a\n" +
-	"\x050.8.0R\amethods\"O\n" +
+	"\x050.8.0R\amethods\x12?\n" +
+	"\x06events\x18\a \x03(\v2\x1a.granary.app.v1.ActorEventB\v\x9a\xa5&\a\n" +
+	"\x050.8.0R\x06events\"W\n" +
+	"\n" +
+	"ActorEvent\x12\x1f\n" +
+	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
+	"\x050.8.0R\x04name\x12(\n" +
+	"\tkey_field\x18\x02 \x01(\tB\v\x9a\xa5&\a\n" +
+	"\x050.8.0R\bkeyField\"O\n" +
 	"\vStateMember\x12\x1f\n" +
 	"\x04name\x18\x01 \x01(\tB\v\x9a\xa5&\a\n" +
 	"\x050.8.0R\x04name\x12\x1f\n" +
@@ -4037,102 +4191,106 @@ func file_granary_app_v1_spec_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_app_v1_spec_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_granary_app_v1_spec_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_granary_app_v1_spec_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_granary_app_v1_spec_proto_goTypes = []any{
 	(Type)(0),                             // 0: granary.app.v1.Type
 	(Aggregate)(0),                        // 1: granary.app.v1.Aggregate
 	(*Addition)(nil),                      // 2: granary.app.v1.Addition
 	(*Spec)(nil),                          // 3: granary.app.v1.Spec
-	(*ActorSpec)(nil),                     // 4: granary.app.v1.ActorSpec
-	(*StateMember)(nil),                   // 5: granary.app.v1.StateMember
-	(*ActorMethod)(nil),                   // 6: granary.app.v1.ActorMethod
-	(*SourceSpec)(nil),                    // 7: granary.app.v1.SourceSpec
-	(*HmacScheme)(nil),                    // 8: granary.app.v1.HmacScheme
-	(*Locator)(nil),                       // 9: granary.app.v1.Locator
-	(*SourceRoute)(nil),                   // 10: granary.app.v1.SourceRoute
-	(*Field)(nil),                         // 11: granary.app.v1.Field
-	(*EventSpec)(nil),                     // 12: granary.app.v1.EventSpec
-	(*AliasSpec)(nil),                     // 13: granary.app.v1.AliasSpec
-	(*TimerSpec)(nil),                     // 14: granary.app.v1.TimerSpec
-	(*EventFilter)(nil),                   // 15: granary.app.v1.EventFilter
-	(*EntitySpec)(nil),                    // 16: granary.app.v1.EntitySpec
-	(*Feature)(nil),                       // 17: granary.app.v1.Feature
-	(*Derived)(nil),                       // 18: granary.app.v1.Derived
-	(*LabelSpec)(nil),                     // 19: granary.app.v1.LabelSpec
-	(*LabelSource)(nil),                   // 20: granary.app.v1.LabelSource
-	(*ModelSpec)(nil),                     // 21: granary.app.v1.ModelSpec
-	(*DecideSpec)(nil),                    // 22: granary.app.v1.DecideSpec
-	(*Costs)(nil),                         // 23: granary.app.v1.Costs
-	(*RuleSpec)(nil),                      // 24: granary.app.v1.RuleSpec
-	(*Value)(nil),                         // 25: granary.app.v1.Value
-	(*ValueList)(nil),                     // 26: granary.app.v1.ValueList
-	(*FeatureRow)(nil),                    // 27: granary.app.v1.FeatureRow
-	(*Role)(nil),                          // 28: granary.app.v1.Role
-	(*ListSpec)(nil),                      // 29: granary.app.v1.ListSpec
-	(*RankSpec)(nil),                      // 30: granary.app.v1.RankSpec
-	(*RevenueSpec)(nil),                   // 31: granary.app.v1.RevenueSpec
-	(*Allocation)(nil),                    // 32: granary.app.v1.Allocation
-	(*RankQuota)(nil),                     // 33: granary.app.v1.RankQuota
-	(*RankSource)(nil),                    // 34: granary.app.v1.RankSource
-	(*Variant)(nil),                       // 35: granary.app.v1.Variant
-	(*timestamppb.Timestamp)(nil),         // 36: google.protobuf.Timestamp
-	(*descriptorpb.FieldOptions)(nil),     // 37: google.protobuf.FieldOptions
-	(*descriptorpb.EnumValueOptions)(nil), // 38: google.protobuf.EnumValueOptions
+	(*EndpointSpec)(nil),                  // 4: granary.app.v1.EndpointSpec
+	(*ActorSpec)(nil),                     // 5: granary.app.v1.ActorSpec
+	(*ActorEvent)(nil),                    // 6: granary.app.v1.ActorEvent
+	(*StateMember)(nil),                   // 7: granary.app.v1.StateMember
+	(*ActorMethod)(nil),                   // 8: granary.app.v1.ActorMethod
+	(*SourceSpec)(nil),                    // 9: granary.app.v1.SourceSpec
+	(*HmacScheme)(nil),                    // 10: granary.app.v1.HmacScheme
+	(*Locator)(nil),                       // 11: granary.app.v1.Locator
+	(*SourceRoute)(nil),                   // 12: granary.app.v1.SourceRoute
+	(*Field)(nil),                         // 13: granary.app.v1.Field
+	(*EventSpec)(nil),                     // 14: granary.app.v1.EventSpec
+	(*AliasSpec)(nil),                     // 15: granary.app.v1.AliasSpec
+	(*TimerSpec)(nil),                     // 16: granary.app.v1.TimerSpec
+	(*EventFilter)(nil),                   // 17: granary.app.v1.EventFilter
+	(*EntitySpec)(nil),                    // 18: granary.app.v1.EntitySpec
+	(*Feature)(nil),                       // 19: granary.app.v1.Feature
+	(*Derived)(nil),                       // 20: granary.app.v1.Derived
+	(*LabelSpec)(nil),                     // 21: granary.app.v1.LabelSpec
+	(*LabelSource)(nil),                   // 22: granary.app.v1.LabelSource
+	(*ModelSpec)(nil),                     // 23: granary.app.v1.ModelSpec
+	(*DecideSpec)(nil),                    // 24: granary.app.v1.DecideSpec
+	(*Costs)(nil),                         // 25: granary.app.v1.Costs
+	(*RuleSpec)(nil),                      // 26: granary.app.v1.RuleSpec
+	(*Value)(nil),                         // 27: granary.app.v1.Value
+	(*ValueList)(nil),                     // 28: granary.app.v1.ValueList
+	(*FeatureRow)(nil),                    // 29: granary.app.v1.FeatureRow
+	(*Role)(nil),                          // 30: granary.app.v1.Role
+	(*ListSpec)(nil),                      // 31: granary.app.v1.ListSpec
+	(*RankSpec)(nil),                      // 32: granary.app.v1.RankSpec
+	(*RevenueSpec)(nil),                   // 33: granary.app.v1.RevenueSpec
+	(*Allocation)(nil),                    // 34: granary.app.v1.Allocation
+	(*RankQuota)(nil),                     // 35: granary.app.v1.RankQuota
+	(*RankSource)(nil),                    // 36: granary.app.v1.RankSource
+	(*Variant)(nil),                       // 37: granary.app.v1.Variant
+	(*timestamppb.Timestamp)(nil),         // 38: google.protobuf.Timestamp
+	(*descriptorpb.FieldOptions)(nil),     // 39: google.protobuf.FieldOptions
+	(*descriptorpb.EnumValueOptions)(nil), // 40: google.protobuf.EnumValueOptions
 }
 var file_granary_app_v1_spec_proto_depIdxs = []int32{
-	12, // 0: granary.app.v1.Spec.events:type_name -> granary.app.v1.EventSpec
-	16, // 1: granary.app.v1.Spec.entities:type_name -> granary.app.v1.EntitySpec
-	18, // 2: granary.app.v1.Spec.derived:type_name -> granary.app.v1.Derived
-	19, // 3: granary.app.v1.Spec.labels:type_name -> granary.app.v1.LabelSpec
-	21, // 4: granary.app.v1.Spec.models:type_name -> granary.app.v1.ModelSpec
-	22, // 5: granary.app.v1.Spec.decide:type_name -> granary.app.v1.DecideSpec
-	29, // 6: granary.app.v1.Spec.lists:type_name -> granary.app.v1.ListSpec
-	30, // 7: granary.app.v1.Spec.rank:type_name -> granary.app.v1.RankSpec
-	7,  // 8: granary.app.v1.Spec.sources:type_name -> granary.app.v1.SourceSpec
-	4,  // 9: granary.app.v1.Spec.actors:type_name -> granary.app.v1.ActorSpec
-	5,  // 10: granary.app.v1.ActorSpec.state:type_name -> granary.app.v1.StateMember
-	6,  // 11: granary.app.v1.ActorSpec.methods:type_name -> granary.app.v1.ActorMethod
-	9,  // 12: granary.app.v1.SourceSpec.by:type_name -> granary.app.v1.Locator
-	9,  // 13: granary.app.v1.SourceSpec.id:type_name -> granary.app.v1.Locator
-	10, // 14: granary.app.v1.SourceSpec.routes:type_name -> granary.app.v1.SourceRoute
-	8,  // 15: granary.app.v1.SourceSpec.hmac:type_name -> granary.app.v1.HmacScheme
-	0,  // 16: granary.app.v1.Field.type:type_name -> granary.app.v1.Type
-	0,  // 17: granary.app.v1.Field.element:type_name -> granary.app.v1.Type
-	11, // 18: granary.app.v1.Field.members:type_name -> granary.app.v1.Field
-	11, // 19: granary.app.v1.EventSpec.fields:type_name -> granary.app.v1.Field
-	14, // 20: granary.app.v1.EventSpec.timer:type_name -> granary.app.v1.TimerSpec
-	13, // 21: granary.app.v1.EventSpec.aliases:type_name -> granary.app.v1.AliasSpec
-	15, // 22: granary.app.v1.TimerSpec.unless:type_name -> granary.app.v1.EventFilter
-	11, // 23: granary.app.v1.EntitySpec.key:type_name -> granary.app.v1.Field
-	17, // 24: granary.app.v1.EntitySpec.features:type_name -> granary.app.v1.Feature
-	28, // 25: granary.app.v1.EntitySpec.roles:type_name -> granary.app.v1.Role
-	16, // 26: granary.app.v1.EntitySpec.former:type_name -> granary.app.v1.EntitySpec
-	1,  // 27: granary.app.v1.Feature.aggregate:type_name -> granary.app.v1.Aggregate
-	11, // 28: granary.app.v1.Feature.field:type_name -> granary.app.v1.Field
-	0,  // 29: granary.app.v1.Feature.type:type_name -> granary.app.v1.Type
-	20, // 30: granary.app.v1.LabelSpec.sources:type_name -> granary.app.v1.LabelSource
-	24, // 31: granary.app.v1.DecideSpec.rules:type_name -> granary.app.v1.RuleSpec
-	23, // 32: granary.app.v1.DecideSpec.costs:type_name -> granary.app.v1.Costs
-	36, // 33: granary.app.v1.Value.time_value:type_name -> google.protobuf.Timestamp
-	26, // 34: granary.app.v1.Value.list_value:type_name -> granary.app.v1.ValueList
-	25, // 35: granary.app.v1.ValueList.values:type_name -> granary.app.v1.Value
-	25, // 36: granary.app.v1.FeatureRow.values:type_name -> granary.app.v1.Value
-	11, // 37: granary.app.v1.Role.key:type_name -> granary.app.v1.Field
-	11, // 38: granary.app.v1.ListSpec.columns:type_name -> granary.app.v1.Field
-	34, // 39: granary.app.v1.RankSpec.sources:type_name -> granary.app.v1.RankSource
-	35, // 40: granary.app.v1.RankSpec.variants:type_name -> granary.app.v1.Variant
-	33, // 41: granary.app.v1.RankSpec.at_most:type_name -> granary.app.v1.RankQuota
-	32, // 42: granary.app.v1.RankSpec.allocation:type_name -> granary.app.v1.Allocation
-	31, // 43: granary.app.v1.RankSpec.revenue:type_name -> granary.app.v1.RevenueSpec
-	37, // 44: granary.app.v1.added:extendee -> google.protobuf.FieldOptions
-	38, // 45: granary.app.v1.value_added:extendee -> google.protobuf.EnumValueOptions
-	2,  // 46: granary.app.v1.added:type_name -> granary.app.v1.Addition
-	2,  // 47: granary.app.v1.value_added:type_name -> granary.app.v1.Addition
-	48, // [48:48] is the sub-list for method output_type
-	48, // [48:48] is the sub-list for method input_type
-	46, // [46:48] is the sub-list for extension type_name
-	44, // [44:46] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	14, // 0: granary.app.v1.Spec.events:type_name -> granary.app.v1.EventSpec
+	18, // 1: granary.app.v1.Spec.entities:type_name -> granary.app.v1.EntitySpec
+	20, // 2: granary.app.v1.Spec.derived:type_name -> granary.app.v1.Derived
+	21, // 3: granary.app.v1.Spec.labels:type_name -> granary.app.v1.LabelSpec
+	23, // 4: granary.app.v1.Spec.models:type_name -> granary.app.v1.ModelSpec
+	24, // 5: granary.app.v1.Spec.decide:type_name -> granary.app.v1.DecideSpec
+	31, // 6: granary.app.v1.Spec.lists:type_name -> granary.app.v1.ListSpec
+	32, // 7: granary.app.v1.Spec.rank:type_name -> granary.app.v1.RankSpec
+	9,  // 8: granary.app.v1.Spec.sources:type_name -> granary.app.v1.SourceSpec
+	5,  // 9: granary.app.v1.Spec.actors:type_name -> granary.app.v1.ActorSpec
+	4,  // 10: granary.app.v1.Spec.endpoints:type_name -> granary.app.v1.EndpointSpec
+	7,  // 11: granary.app.v1.ActorSpec.state:type_name -> granary.app.v1.StateMember
+	8,  // 12: granary.app.v1.ActorSpec.methods:type_name -> granary.app.v1.ActorMethod
+	6,  // 13: granary.app.v1.ActorSpec.events:type_name -> granary.app.v1.ActorEvent
+	11, // 14: granary.app.v1.SourceSpec.by:type_name -> granary.app.v1.Locator
+	11, // 15: granary.app.v1.SourceSpec.id:type_name -> granary.app.v1.Locator
+	12, // 16: granary.app.v1.SourceSpec.routes:type_name -> granary.app.v1.SourceRoute
+	10, // 17: granary.app.v1.SourceSpec.hmac:type_name -> granary.app.v1.HmacScheme
+	0,  // 18: granary.app.v1.Field.type:type_name -> granary.app.v1.Type
+	0,  // 19: granary.app.v1.Field.element:type_name -> granary.app.v1.Type
+	13, // 20: granary.app.v1.Field.members:type_name -> granary.app.v1.Field
+	13, // 21: granary.app.v1.EventSpec.fields:type_name -> granary.app.v1.Field
+	16, // 22: granary.app.v1.EventSpec.timer:type_name -> granary.app.v1.TimerSpec
+	15, // 23: granary.app.v1.EventSpec.aliases:type_name -> granary.app.v1.AliasSpec
+	17, // 24: granary.app.v1.TimerSpec.unless:type_name -> granary.app.v1.EventFilter
+	13, // 25: granary.app.v1.EntitySpec.key:type_name -> granary.app.v1.Field
+	19, // 26: granary.app.v1.EntitySpec.features:type_name -> granary.app.v1.Feature
+	30, // 27: granary.app.v1.EntitySpec.roles:type_name -> granary.app.v1.Role
+	18, // 28: granary.app.v1.EntitySpec.former:type_name -> granary.app.v1.EntitySpec
+	1,  // 29: granary.app.v1.Feature.aggregate:type_name -> granary.app.v1.Aggregate
+	13, // 30: granary.app.v1.Feature.field:type_name -> granary.app.v1.Field
+	0,  // 31: granary.app.v1.Feature.type:type_name -> granary.app.v1.Type
+	22, // 32: granary.app.v1.LabelSpec.sources:type_name -> granary.app.v1.LabelSource
+	26, // 33: granary.app.v1.DecideSpec.rules:type_name -> granary.app.v1.RuleSpec
+	25, // 34: granary.app.v1.DecideSpec.costs:type_name -> granary.app.v1.Costs
+	38, // 35: granary.app.v1.Value.time_value:type_name -> google.protobuf.Timestamp
+	28, // 36: granary.app.v1.Value.list_value:type_name -> granary.app.v1.ValueList
+	27, // 37: granary.app.v1.ValueList.values:type_name -> granary.app.v1.Value
+	27, // 38: granary.app.v1.FeatureRow.values:type_name -> granary.app.v1.Value
+	13, // 39: granary.app.v1.Role.key:type_name -> granary.app.v1.Field
+	13, // 40: granary.app.v1.ListSpec.columns:type_name -> granary.app.v1.Field
+	36, // 41: granary.app.v1.RankSpec.sources:type_name -> granary.app.v1.RankSource
+	37, // 42: granary.app.v1.RankSpec.variants:type_name -> granary.app.v1.Variant
+	35, // 43: granary.app.v1.RankSpec.at_most:type_name -> granary.app.v1.RankQuota
+	34, // 44: granary.app.v1.RankSpec.allocation:type_name -> granary.app.v1.Allocation
+	33, // 45: granary.app.v1.RankSpec.revenue:type_name -> granary.app.v1.RevenueSpec
+	39, // 46: granary.app.v1.added:extendee -> google.protobuf.FieldOptions
+	40, // 47: granary.app.v1.value_added:extendee -> google.protobuf.EnumValueOptions
+	2,  // 48: granary.app.v1.added:type_name -> granary.app.v1.Addition
+	2,  // 49: granary.app.v1.value_added:type_name -> granary.app.v1.Addition
+	50, // [50:50] is the sub-list for method output_type
+	50, // [50:50] is the sub-list for method input_type
+	48, // [48:50] is the sub-list for extension type_name
+	46, // [46:48] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_spec_proto_init() }
@@ -4140,8 +4298,8 @@ func file_granary_app_v1_spec_proto_init() {
 	if File_granary_app_v1_spec_proto != nil {
 		return
 	}
-	file_granary_app_v1_spec_proto_msgTypes[15].OneofWrappers = []any{}
-	file_granary_app_v1_spec_proto_msgTypes[23].OneofWrappers = []any{
+	file_granary_app_v1_spec_proto_msgTypes[17].OneofWrappers = []any{}
+	file_granary_app_v1_spec_proto_msgTypes[25].OneofWrappers = []any{
 		(*Value_StringValue)(nil),
 		(*Value_IntValue)(nil),
 		(*Value_DoubleValue)(nil),
@@ -4155,7 +4313,7 @@ func file_granary_app_v1_spec_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_spec_proto_rawDesc), len(file_granary_app_v1_spec_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   34,
+			NumMessages:   36,
 			NumExtensions: 2,
 			NumServices:   0,
 		},

@@ -932,7 +932,11 @@ type Event struct {
 	// Set for a line, which its owner has sent to itself.
 	Line *Line `protobuf:"bytes,17,opt,name=line,proto3" json:"line,omitempty"`
 	// Set if its decision may depend on concurrent ones. It is never journaled.
-	Attempt       *Attempt `protobuf:"bytes,18,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Attempt *Attempt `protobuf:"bytes,18,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	// Actors get it. Its owner then refuses it while it has no copy of the app, because a later turn would reorder it.
+	ForActors bool `protobuf:"varint,19,opt,name=for_actors,json=forActors,proto3" json:"for_actors,omitempty"`
+	// If an actor has sent it or its parent, the id of that chain of calls.
+	Chain         uint64 `protobuf:"fixed64,20,opt,name=chain,proto3" json:"chain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1084,6 +1088,20 @@ func (x *Event) GetAttempt() *Attempt {
 		return x.Attempt
 	}
 	return nil
+}
+
+func (x *Event) GetForActors() bool {
+	if x != nil {
+		return x.ForActors
+	}
+	return false
+}
+
+func (x *Event) GetChain() uint64 {
+	if x != nil {
+		return x.Chain
+	}
+	return 0
 }
 
 // Attempt is one try of a gateway to have an event decided.
@@ -2213,7 +2231,9 @@ type Routing struct {
 	// What the turn sends to timers.
 	Timers []*TimerSignal `protobuf:"bytes,23,rep,name=timers,proto3" json:"timers,omitempty"`
 	// The lines that the turn sends. Only the turn that settles an event has them.
-	Lines         []*Lines `protobuf:"bytes,24,rep,name=lines,proto3" json:"lines,omitempty"`
+	Lines []*Lines `protobuf:"bytes,24,rep,name=lines,proto3" json:"lines,omitempty"`
+	// Set if the turn passes the event to actors.
+	Notice        *Notice `protobuf:"bytes,25,opt,name=notice,proto3" json:"notice,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2416,6 +2436,77 @@ func (x *Routing) GetLines() []*Lines {
 	return nil
 }
 
+func (x *Routing) GetNotice() *Notice {
+	if x != nil {
+		return x.Notice
+	}
+	return nil
+}
+
+// Notice is the call that an event makes of some actors.
+type Notice struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Each is ACTOR/KEY.
+	Actors []string `protobuf:"bytes,1,rep,name=actors,proto3" json:"actors,omitempty"`
+	// The event's fields and its decision, as the JSON of the arguments.
+	Args string `protobuf:"bytes,2,opt,name=args,proto3" json:"args,omitempty"`
+	// The nodes of the actors may not know the turn's version of the app yet.
+	NewVersion    bool `protobuf:"varint,3,opt,name=new_version,json=newVersion,proto3" json:"new_version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Notice) Reset() {
+	*x = Notice{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Notice) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Notice) ProtoMessage() {}
+
+func (x *Notice) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Notice.ProtoReflect.Descriptor instead.
+func (*Notice) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *Notice) GetActors() []string {
+	if x != nil {
+		return x.Actors
+	}
+	return nil
+}
+
+func (x *Notice) GetArgs() string {
+	if x != nil {
+		return x.Args
+	}
+	return ""
+}
+
+func (x *Notice) GetNewVersion() bool {
+	if x != nil {
+		return x.NewVersion
+	}
+	return false
+}
+
 // Flag puts a decision into the review queue.
 type Flag struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2435,7 +2526,7 @@ type Flag struct {
 
 func (x *Flag) Reset() {
 	*x = Flag{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2447,7 +2538,7 @@ func (x *Flag) String() string {
 func (*Flag) ProtoMessage() {}
 
 func (x *Flag) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2460,7 +2551,7 @@ func (x *Flag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flag.ProtoReflect.Descriptor instead.
 func (*Flag) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{20}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Flag) GetReview() string {
@@ -2511,7 +2602,7 @@ type NewLayout struct {
 
 func (x *NewLayout) Reset() {
 	*x = NewLayout{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2523,7 +2614,7 @@ func (x *NewLayout) String() string {
 func (*NewLayout) ProtoMessage() {}
 
 func (x *NewLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2536,7 +2627,7 @@ func (x *NewLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NewLayout.ProtoReflect.Descriptor instead.
 func (*NewLayout) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{21}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *NewLayout) GetLayout() []byte {
@@ -2568,7 +2659,7 @@ type Stored struct {
 
 func (x *Stored) Reset() {
 	*x = Stored{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2580,7 +2671,7 @@ func (x *Stored) String() string {
 func (*Stored) ProtoMessage() {}
 
 func (x *Stored) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2593,7 +2684,7 @@ func (x *Stored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stored.ProtoReflect.Descriptor instead.
 func (*Stored) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{22}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Stored) GetJudgment() *Judgment {
@@ -2635,14 +2726,16 @@ type Recheck struct {
 	// What features take from the decision, if an earlier turn has made it.
 	Decision *v1.Decision `protobuf:"bytes,8,opt,name=decision,proto3" json:"decision,omitempty"`
 	// The values of that decision, as in Judgment.
-	Values        []byte `protobuf:"bytes,9,opt,name=values,proto3" json:"values,omitempty"`
+	Values []byte `protobuf:"bytes,9,opt,name=values,proto3" json:"values,omitempty"`
+	// An earlier turn has passed the event to its actors.
+	Notified      bool `protobuf:"varint,10,opt,name=notified,proto3" json:"notified,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Recheck) Reset() {
 	*x = Recheck{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2654,7 +2747,7 @@ func (x *Recheck) String() string {
 func (*Recheck) ProtoMessage() {}
 
 func (x *Recheck) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2667,7 +2760,7 @@ func (x *Recheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recheck.ProtoReflect.Descriptor instead.
 func (*Recheck) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{23}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Recheck) GetEvent() *Event {
@@ -2726,6 +2819,13 @@ func (x *Recheck) GetValues() []byte {
 	return nil
 }
 
+func (x *Recheck) GetNotified() bool {
+	if x != nil {
+		return x.Notified
+	}
+	return false
+}
+
 // RecheckDue is the reminder that sends a Recheck.
 type RecheckDue struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2737,7 +2837,7 @@ type RecheckDue struct {
 
 func (x *RecheckDue) Reset() {
 	*x = RecheckDue{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2749,7 +2849,7 @@ func (x *RecheckDue) String() string {
 func (*RecheckDue) ProtoMessage() {}
 
 func (x *RecheckDue) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2762,7 +2862,7 @@ func (x *RecheckDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecheckDue.ProtoReflect.Descriptor instead.
 func (*RecheckDue) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{24}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RecheckDue) GetRecheck() *Recheck {
@@ -2794,7 +2894,7 @@ type Update struct {
 
 func (x *Update) Reset() {
 	*x = Update{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2806,7 +2906,7 @@ func (x *Update) String() string {
 func (*Update) ProtoMessage() {}
 
 func (x *Update) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2819,7 +2919,7 @@ func (x *Update) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Update.ProtoReflect.Descriptor instead.
 func (*Update) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{25}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Update) GetSamples() []byte {
@@ -2881,7 +2981,7 @@ type Retract struct {
 
 func (x *Retract) Reset() {
 	*x = Retract{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2893,7 +2993,7 @@ func (x *Retract) String() string {
 func (*Retract) ProtoMessage() {}
 
 func (x *Retract) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2906,7 +3006,7 @@ func (x *Retract) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retract.ProtoReflect.Descriptor instead.
 func (*Retract) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{26}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Retract) GetBorn() int64 {
@@ -2948,7 +3048,7 @@ type Forget struct {
 
 func (x *Forget) Reset() {
 	*x = Forget{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2960,7 +3060,7 @@ func (x *Forget) String() string {
 func (*Forget) ProtoMessage() {}
 
 func (x *Forget) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2973,7 +3073,7 @@ func (x *Forget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forget.ProtoReflect.Descriptor instead.
 func (*Forget) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{27}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Forget) GetSamples() []byte {
@@ -3010,7 +3110,7 @@ type EvaluateRequest struct {
 
 func (x *EvaluateRequest) Reset() {
 	*x = EvaluateRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3022,7 +3122,7 @@ func (x *EvaluateRequest) String() string {
 func (*EvaluateRequest) ProtoMessage() {}
 
 func (x *EvaluateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3035,7 +3135,7 @@ func (x *EvaluateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvaluateRequest.ProtoReflect.Descriptor instead.
 func (*EvaluateRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{28}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *EvaluateRequest) GetQueries() []*Query {
@@ -3124,7 +3224,7 @@ type EvaluateResponse struct {
 
 func (x *EvaluateResponse) Reset() {
 	*x = EvaluateResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3136,7 +3236,7 @@ func (x *EvaluateResponse) String() string {
 func (*EvaluateResponse) ProtoMessage() {}
 
 func (x *EvaluateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3149,7 +3249,7 @@ func (x *EvaluateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvaluateResponse.ProtoReflect.Descriptor instead.
 func (*EvaluateResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{29}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *EvaluateResponse) GetValues() []byte {
@@ -3214,7 +3314,7 @@ type BypassRequest struct {
 
 func (x *BypassRequest) Reset() {
 	*x = BypassRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3226,7 +3326,7 @@ func (x *BypassRequest) String() string {
 func (*BypassRequest) ProtoMessage() {}
 
 func (x *BypassRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3239,7 +3339,7 @@ func (x *BypassRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BypassRequest.ProtoReflect.Descriptor instead.
 func (*BypassRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{30}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *BypassRequest) GetKeys() []string {
@@ -3267,7 +3367,7 @@ type BypassResponse struct {
 
 func (x *BypassResponse) Reset() {
 	*x = BypassResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3279,7 +3379,7 @@ func (x *BypassResponse) String() string {
 func (*BypassResponse) ProtoMessage() {}
 
 func (x *BypassResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3292,7 +3392,7 @@ func (x *BypassResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BypassResponse.ProtoReflect.Descriptor instead.
 func (*BypassResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{31}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *BypassResponse) GetHolding() bool {
@@ -3315,7 +3415,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3327,7 +3427,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3340,7 +3440,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{32}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Delivery) GetKey() string {
@@ -3374,7 +3474,7 @@ type Combined struct {
 
 func (x *Combined) Reset() {
 	*x = Combined{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3386,7 +3486,7 @@ func (x *Combined) String() string {
 func (*Combined) ProtoMessage() {}
 
 func (x *Combined) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3399,7 +3499,7 @@ func (x *Combined) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Combined.ProtoReflect.Descriptor instead.
 func (*Combined) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{33}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Combined) GetKey() string {
@@ -3443,7 +3543,7 @@ type Combiner struct {
 
 func (x *Combiner) Reset() {
 	*x = Combiner{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3455,7 +3555,7 @@ func (x *Combiner) String() string {
 func (*Combiner) ProtoMessage() {}
 
 func (x *Combiner) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3468,7 +3568,7 @@ func (x *Combiner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Combiner.ProtoReflect.Descriptor instead.
 func (*Combiner) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{34}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Combiner) GetPending() []*Combined {
@@ -3494,7 +3594,7 @@ type Flush struct {
 
 func (x *Flush) Reset() {
 	*x = Flush{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3506,7 +3606,7 @@ func (x *Flush) String() string {
 func (*Flush) ProtoMessage() {}
 
 func (x *Flush) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3519,7 +3619,7 @@ func (x *Flush) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flush.ProtoReflect.Descriptor instead.
 func (*Flush) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{35}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{36}
 }
 
 // Query is a feature with its series.
@@ -3565,7 +3665,7 @@ type Query struct {
 
 func (x *Query) Reset() {
 	*x = Query{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3577,7 +3677,7 @@ func (x *Query) String() string {
 func (*Query) ProtoMessage() {}
 
 func (x *Query) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3590,7 +3690,7 @@ func (x *Query) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Query.ProtoReflect.Descriptor instead.
 func (*Query) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{36}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Query) GetSeries() uint32 {
@@ -3731,7 +3831,7 @@ type ReadRequest struct {
 
 func (x *ReadRequest) Reset() {
 	*x = ReadRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3743,7 +3843,7 @@ func (x *ReadRequest) String() string {
 func (*ReadRequest) ProtoMessage() {}
 
 func (x *ReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3756,7 +3856,7 @@ func (x *ReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRequest.ProtoReflect.Descriptor instead.
 func (*ReadRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{37}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ReadRequest) GetKeys() []string {
@@ -3811,7 +3911,7 @@ type ReadResponse struct {
 
 func (x *ReadResponse) Reset() {
 	*x = ReadResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[38]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3823,7 +3923,7 @@ func (x *ReadResponse) String() string {
 func (*ReadResponse) ProtoMessage() {}
 
 func (x *ReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[38]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3836,7 +3936,7 @@ func (x *ReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadResponse.ProtoReflect.Descriptor instead.
 func (*ReadResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{38}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ReadResponse) GetRows() []*v1.FeatureRow {
@@ -3880,7 +3980,7 @@ type InspectRequest struct {
 
 func (x *InspectRequest) Reset() {
 	*x = InspectRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[39]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3892,7 +3992,7 @@ func (x *InspectRequest) String() string {
 func (*InspectRequest) ProtoMessage() {}
 
 func (x *InspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[39]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3905,7 +4005,7 @@ func (x *InspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectRequest.ProtoReflect.Descriptor instead.
 func (*InspectRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{39}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *InspectRequest) GetKeys() []string {
@@ -3937,7 +4037,7 @@ type InspectResponse struct {
 
 func (x *InspectResponse) Reset() {
 	*x = InspectResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[40]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3949,7 +4049,7 @@ func (x *InspectResponse) String() string {
 func (*InspectResponse) ProtoMessage() {}
 
 func (x *InspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[40]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3962,7 +4062,7 @@ func (x *InspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectResponse.ProtoReflect.Descriptor instead.
 func (*InspectResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{40}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *InspectResponse) GetEntities() []*Entity {
@@ -3997,7 +4097,7 @@ type SentRequest struct {
 
 func (x *SentRequest) Reset() {
 	*x = SentRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[41]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4009,7 +4109,7 @@ func (x *SentRequest) String() string {
 func (*SentRequest) ProtoMessage() {}
 
 func (x *SentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[41]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4022,7 +4122,7 @@ func (x *SentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SentRequest.ProtoReflect.Descriptor instead.
 func (*SentRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{41}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SentRequest) GetIgnored() []uint64 {
@@ -4045,7 +4145,7 @@ type SentResponse struct {
 
 func (x *SentResponse) Reset() {
 	*x = SentResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[42]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4057,7 +4157,7 @@ func (x *SentResponse) String() string {
 func (*SentResponse) ProtoMessage() {}
 
 func (x *SentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[42]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4070,7 +4170,7 @@ func (x *SentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SentResponse.ProtoReflect.Descriptor instead.
 func (*SentResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{42}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SentResponse) GetApplied() uint64 {
@@ -4106,7 +4206,7 @@ type Ranked struct {
 
 func (x *Ranked) Reset() {
 	*x = Ranked{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[43]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4118,7 +4218,7 @@ func (x *Ranked) String() string {
 func (*Ranked) ProtoMessage() {}
 
 func (x *Ranked) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[43]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4131,7 +4231,7 @@ func (x *Ranked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ranked.ProtoReflect.Descriptor instead.
 func (*Ranked) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{43}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Ranked) GetRanking() *v1.Ranking {
@@ -4188,7 +4288,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[44]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4200,7 +4300,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[44]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4213,7 +4313,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{44}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Assignment) GetExperiment() uint64 {
@@ -4270,7 +4370,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[45]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4282,7 +4382,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[45]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4295,7 +4395,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{45}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *CopyRequest) GetKeys() []string {
@@ -4344,7 +4444,7 @@ type CopyResponse struct {
 
 func (x *CopyResponse) Reset() {
 	*x = CopyResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[46]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4356,7 +4456,7 @@ func (x *CopyResponse) String() string {
 func (*CopyResponse) ProtoMessage() {}
 
 func (x *CopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[46]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4369,7 +4469,7 @@ func (x *CopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
 func (*CopyResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{46}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *CopyResponse) GetValues() []byte {
@@ -4468,7 +4568,7 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x05timed\x18\x05 \x01(\x03R\x05timed\x12\x18\n" +
 	"\auntimed\x18\x06 \x01(\x03R\auntimed\x12\x16\n" +
 	"\x06joined\x18\a \x01(\x04R\x06joined\x12\x12\n" +
-	"\x04left\x18\b \x01(\x04R\x04left\"\x81\x05\n" +
+	"\x04left\x18\b \x01(\x04R\x04left\"\xb6\x05\n" +
 	"\x05Event\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x12\n" +
 	"\x04json\x18\x02 \x01(\tR\x04json\x12\x18\n" +
@@ -4490,7 +4590,10 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\bdelivery\x18\r \x01(\aR\bdelivery\x123\n" +
 	"\x05cause\x18\x10 \x01(\v2\x1d.granary.entity.v1.TimerCauseR\x05cause\x12+\n" +
 	"\x04line\x18\x11 \x01(\v2\x17.granary.entity.v1.LineR\x04line\x124\n" +
-	"\aattempt\x18\x12 \x01(\v2\x1a.granary.entity.v1.AttemptR\aattempt\"\\\n" +
+	"\aattempt\x18\x12 \x01(\v2\x1a.granary.entity.v1.AttemptR\aattempt\x12\x1d\n" +
+	"\n" +
+	"for_actors\x18\x13 \x01(\bR\tforActors\x12\x14\n" +
+	"\x05chain\x18\x14 \x01(\x06R\x05chain\"\\\n" +
 	"\aAttempt\x12\x14\n" +
 	"\x05nonce\x18\x01 \x01(\x06R\x05nonce\x12!\n" +
 	"\fmay_postpone\x18\x02 \x01(\bR\vmayPostpone\x12\x18\n" +
@@ -4579,7 +4682,7 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	" \x03(\aR\ramountsUnless\"X\n" +
 	"\bJudgment\x124\n" +
 	"\bdecision\x18\x01 \x01(\v2\x18.granary.app.v1.DecisionR\bdecision\x12\x16\n" +
-	"\x06values\x18\x02 \x01(\fR\x06values\"\xeb\x06\n" +
+	"\x06values\x18\x02 \x01(\fR\x06values\"\x9e\a\n" +
 	"\aRouting\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x10R\aapplied\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x10R\x04time\x12 \n" +
@@ -4609,7 +4712,13 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"row_labels\x18\x15 \x03(\v2\x1b.granary.entity.v1.RowLabelR\trowLabels\x12\x18\n" +
 	"\alocated\x18\x16 \x01(\bR\alocated\x126\n" +
 	"\x06timers\x18\x17 \x03(\v2\x1e.granary.entity.v1.TimerSignalR\x06timers\x12.\n" +
-	"\x05lines\x18\x18 \x03(\v2\x18.granary.entity.v1.LinesR\x05lines\"\x89\x01\n" +
+	"\x05lines\x18\x18 \x03(\v2\x18.granary.entity.v1.LinesR\x05lines\x121\n" +
+	"\x06notice\x18\x19 \x01(\v2\x19.granary.entity.v1.NoticeR\x06notice\"U\n" +
+	"\x06Notice\x12\x16\n" +
+	"\x06actors\x18\x01 \x03(\tR\x06actors\x12\x12\n" +
+	"\x04args\x18\x02 \x01(\tR\x04args\x12\x1f\n" +
+	"\vnew_version\x18\x03 \x01(\bR\n" +
+	"newVersion\"\x89\x01\n" +
 	"\x04Flag\x12\x16\n" +
 	"\x06review\x18\x01 \x01(\tR\x06review\x12\x1a\n" +
 	"\bentities\x18\x02 \x03(\tR\bentities\x12\x14\n" +
@@ -4623,7 +4732,7 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x06Stored\x127\n" +
 	"\bjudgment\x18\x01 \x01(\v2\x1b.granary.entity.v1.JudgmentR\bjudgment\x12 \n" +
 	"\vprovisional\x18\x02 \x01(\bR\vprovisional\x12!\n" +
-	"\fundecided_id\x18\x03 \x01(\tR\vundecidedId\"\x85\x02\n" +
+	"\fundecided_id\x18\x03 \x01(\tR\vundecidedId\"\xa1\x02\n" +
 	"\aRecheck\x12.\n" +
 	"\x05event\x18\x01 \x01(\v2\x18.granary.entity.v1.EventR\x05event\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x03R\aapplied\x12\x18\n" +
@@ -4632,7 +4741,9 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x02id\x18\x05 \x01(\tR\x02id\x12\x1c\n" +
 	"\tundecided\x18\x06 \x01(\bR\tundecided\x124\n" +
 	"\bdecision\x18\b \x01(\v2\x18.granary.app.v1.DecisionR\bdecision\x12\x16\n" +
-	"\x06values\x18\t \x01(\fR\x06values\"B\n" +
+	"\x06values\x18\t \x01(\fR\x06values\x12\x1a\n" +
+	"\bnotified\x18\n" +
+	" \x01(\bR\bnotified\"B\n" +
 	"\n" +
 	"RecheckDue\x124\n" +
 	"\arecheck\x18\x01 \x01(\v2\x1a.granary.entity.v1.RecheckR\arecheck\"\xb4\x01\n" +
@@ -4775,7 +4886,7 @@ func file_granary_entity_v1_entity_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_entity_v1_entity_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_granary_entity_v1_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
+var file_granary_entity_v1_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
 var file_granary_entity_v1_entity_proto_goTypes = []any{
 	(Amounts)(0),             // 0: granary.entity.v1.Amounts
 	(*Entity)(nil),           // 1: granary.entity.v1.Entity
@@ -4798,40 +4909,41 @@ var file_granary_entity_v1_entity_proto_goTypes = []any{
 	(*Expected)(nil),         // 18: granary.entity.v1.Expected
 	(*Judgment)(nil),         // 19: granary.entity.v1.Judgment
 	(*Routing)(nil),          // 20: granary.entity.v1.Routing
-	(*Flag)(nil),             // 21: granary.entity.v1.Flag
-	(*NewLayout)(nil),        // 22: granary.entity.v1.NewLayout
-	(*Stored)(nil),           // 23: granary.entity.v1.Stored
-	(*Recheck)(nil),          // 24: granary.entity.v1.Recheck
-	(*RecheckDue)(nil),       // 25: granary.entity.v1.RecheckDue
-	(*Update)(nil),           // 26: granary.entity.v1.Update
-	(*Retract)(nil),          // 27: granary.entity.v1.Retract
-	(*Forget)(nil),           // 28: granary.entity.v1.Forget
-	(*EvaluateRequest)(nil),  // 29: granary.entity.v1.EvaluateRequest
-	(*EvaluateResponse)(nil), // 30: granary.entity.v1.EvaluateResponse
-	(*BypassRequest)(nil),    // 31: granary.entity.v1.BypassRequest
-	(*BypassResponse)(nil),   // 32: granary.entity.v1.BypassResponse
-	(*Delivery)(nil),         // 33: granary.entity.v1.Delivery
-	(*Combined)(nil),         // 34: granary.entity.v1.Combined
-	(*Combiner)(nil),         // 35: granary.entity.v1.Combiner
-	(*Flush)(nil),            // 36: granary.entity.v1.Flush
-	(*Query)(nil),            // 37: granary.entity.v1.Query
-	(*ReadRequest)(nil),      // 38: granary.entity.v1.ReadRequest
-	(*ReadResponse)(nil),     // 39: granary.entity.v1.ReadResponse
-	(*InspectRequest)(nil),   // 40: granary.entity.v1.InspectRequest
-	(*InspectResponse)(nil),  // 41: granary.entity.v1.InspectResponse
-	(*SentRequest)(nil),      // 42: granary.entity.v1.SentRequest
-	(*SentResponse)(nil),     // 43: granary.entity.v1.SentResponse
-	(*Ranked)(nil),           // 44: granary.entity.v1.Ranked
-	(*Assignment)(nil),       // 45: granary.entity.v1.Assignment
-	(*CopyRequest)(nil),      // 46: granary.entity.v1.CopyRequest
-	(*CopyResponse)(nil),     // 47: granary.entity.v1.CopyResponse
-	(*TimerCause)(nil),       // 48: granary.entity.v1.TimerCause
-	(*v1.Decision)(nil),      // 49: granary.app.v1.Decision
-	(*TimerSignal)(nil),      // 50: granary.entity.v1.TimerSignal
-	(v1.Aggregate)(0),        // 51: granary.app.v1.Aggregate
-	(v1.Type)(0),             // 52: granary.app.v1.Type
-	(*v1.FeatureRow)(nil),    // 53: granary.app.v1.FeatureRow
-	(*v1.Ranking)(nil),       // 54: granary.app.v1.Ranking
+	(*Notice)(nil),           // 21: granary.entity.v1.Notice
+	(*Flag)(nil),             // 22: granary.entity.v1.Flag
+	(*NewLayout)(nil),        // 23: granary.entity.v1.NewLayout
+	(*Stored)(nil),           // 24: granary.entity.v1.Stored
+	(*Recheck)(nil),          // 25: granary.entity.v1.Recheck
+	(*RecheckDue)(nil),       // 26: granary.entity.v1.RecheckDue
+	(*Update)(nil),           // 27: granary.entity.v1.Update
+	(*Retract)(nil),          // 28: granary.entity.v1.Retract
+	(*Forget)(nil),           // 29: granary.entity.v1.Forget
+	(*EvaluateRequest)(nil),  // 30: granary.entity.v1.EvaluateRequest
+	(*EvaluateResponse)(nil), // 31: granary.entity.v1.EvaluateResponse
+	(*BypassRequest)(nil),    // 32: granary.entity.v1.BypassRequest
+	(*BypassResponse)(nil),   // 33: granary.entity.v1.BypassResponse
+	(*Delivery)(nil),         // 34: granary.entity.v1.Delivery
+	(*Combined)(nil),         // 35: granary.entity.v1.Combined
+	(*Combiner)(nil),         // 36: granary.entity.v1.Combiner
+	(*Flush)(nil),            // 37: granary.entity.v1.Flush
+	(*Query)(nil),            // 38: granary.entity.v1.Query
+	(*ReadRequest)(nil),      // 39: granary.entity.v1.ReadRequest
+	(*ReadResponse)(nil),     // 40: granary.entity.v1.ReadResponse
+	(*InspectRequest)(nil),   // 41: granary.entity.v1.InspectRequest
+	(*InspectResponse)(nil),  // 42: granary.entity.v1.InspectResponse
+	(*SentRequest)(nil),      // 43: granary.entity.v1.SentRequest
+	(*SentResponse)(nil),     // 44: granary.entity.v1.SentResponse
+	(*Ranked)(nil),           // 45: granary.entity.v1.Ranked
+	(*Assignment)(nil),       // 46: granary.entity.v1.Assignment
+	(*CopyRequest)(nil),      // 47: granary.entity.v1.CopyRequest
+	(*CopyResponse)(nil),     // 48: granary.entity.v1.CopyResponse
+	(*TimerCause)(nil),       // 49: granary.entity.v1.TimerCause
+	(*v1.Decision)(nil),      // 50: granary.app.v1.Decision
+	(*TimerSignal)(nil),      // 51: granary.entity.v1.TimerSignal
+	(v1.Aggregate)(0),        // 52: granary.app.v1.Aggregate
+	(v1.Type)(0),             // 53: granary.app.v1.Type
+	(*v1.FeatureRow)(nil),    // 54: granary.app.v1.FeatureRow
+	(*v1.Ranking)(nil),       // 55: granary.app.v1.Ranking
 }
 var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	2,  // 0: granary.entity.v1.Entity.layout:type_name -> granary.entity.v1.Layout
@@ -4841,10 +4953,10 @@ var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	5,  // 4: granary.entity.v1.Series.rest:type_name -> granary.entity.v1.Tile
 	6,  // 5: granary.entity.v1.Tile.marks:type_name -> granary.entity.v1.Marks
 	16, // 6: granary.entity.v1.Event.mark:type_name -> granary.entity.v1.Mark
-	44, // 7: granary.entity.v1.Event.ranked:type_name -> granary.entity.v1.Ranked
+	45, // 7: granary.entity.v1.Event.ranked:type_name -> granary.entity.v1.Ranked
 	11, // 8: granary.entity.v1.Event.prefetched:type_name -> granary.entity.v1.Prefetched
 	15, // 9: granary.entity.v1.Event.row_labels:type_name -> granary.entity.v1.RowLabel
-	48, // 10: granary.entity.v1.Event.cause:type_name -> granary.entity.v1.TimerCause
+	49, // 10: granary.entity.v1.Event.cause:type_name -> granary.entity.v1.TimerCause
 	9,  // 11: granary.entity.v1.Event.line:type_name -> granary.entity.v1.Line
 	8,  // 12: granary.entity.v1.Event.attempt:type_name -> granary.entity.v1.Attempt
 	7,  // 13: granary.entity.v1.Lines.shared:type_name -> granary.entity.v1.Event
@@ -4854,39 +4966,40 @@ var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	14, // 17: granary.entity.v1.Mark.adjustments:type_name -> granary.entity.v1.Adjustments
 	19, // 18: granary.entity.v1.Mark.judgment:type_name -> granary.entity.v1.Judgment
 	12, // 19: granary.entity.v1.Labelling.label:type_name -> granary.entity.v1.Label
-	49, // 20: granary.entity.v1.Judgment.decision:type_name -> granary.app.v1.Decision
+	50, // 20: granary.entity.v1.Judgment.decision:type_name -> granary.app.v1.Decision
 	19, // 21: granary.entity.v1.Routing.judgment:type_name -> granary.entity.v1.Judgment
 	18, // 22: granary.entity.v1.Routing.expected:type_name -> granary.entity.v1.Expected
 	17, // 23: granary.entity.v1.Routing.labels:type_name -> granary.entity.v1.Labelling
-	21, // 24: granary.entity.v1.Routing.flag:type_name -> granary.entity.v1.Flag
+	22, // 24: granary.entity.v1.Routing.flag:type_name -> granary.entity.v1.Flag
 	18, // 25: granary.entity.v1.Routing.pending_expected:type_name -> granary.entity.v1.Expected
 	15, // 26: granary.entity.v1.Routing.row_labels:type_name -> granary.entity.v1.RowLabel
-	50, // 27: granary.entity.v1.Routing.timers:type_name -> granary.entity.v1.TimerSignal
+	51, // 27: granary.entity.v1.Routing.timers:type_name -> granary.entity.v1.TimerSignal
 	10, // 28: granary.entity.v1.Routing.lines:type_name -> granary.entity.v1.Lines
-	19, // 29: granary.entity.v1.Stored.judgment:type_name -> granary.entity.v1.Judgment
-	7,  // 30: granary.entity.v1.Recheck.event:type_name -> granary.entity.v1.Event
-	49, // 31: granary.entity.v1.Recheck.decision:type_name -> granary.app.v1.Decision
-	24, // 32: granary.entity.v1.RecheckDue.recheck:type_name -> granary.entity.v1.Recheck
-	33, // 33: granary.entity.v1.Retract.deliveries:type_name -> granary.entity.v1.Delivery
-	37, // 34: granary.entity.v1.EvaluateRequest.queries:type_name -> granary.entity.v1.Query
-	26, // 35: granary.entity.v1.Delivery.update:type_name -> granary.entity.v1.Update
-	4,  // 36: granary.entity.v1.Combined.series:type_name -> granary.entity.v1.Series
-	2,  // 37: granary.entity.v1.Combined.layout:type_name -> granary.entity.v1.Layout
-	34, // 38: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
-	51, // 39: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
-	52, // 40: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
-	52, // 41: granary.entity.v1.Query.amount:type_name -> granary.app.v1.Type
-	37, // 42: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
-	53, // 43: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
-	1,  // 44: granary.entity.v1.InspectResponse.entities:type_name -> granary.entity.v1.Entity
-	54, // 45: granary.entity.v1.Ranked.ranking:type_name -> granary.app.v1.Ranking
-	45, // 46: granary.entity.v1.Ranked.assignment:type_name -> granary.entity.v1.Assignment
-	37, // 47: granary.entity.v1.CopyRequest.queries:type_name -> granary.entity.v1.Query
-	48, // [48:48] is the sub-list for method output_type
-	48, // [48:48] is the sub-list for method input_type
-	48, // [48:48] is the sub-list for extension type_name
-	48, // [48:48] is the sub-list for extension extendee
-	0,  // [0:48] is the sub-list for field type_name
+	21, // 29: granary.entity.v1.Routing.notice:type_name -> granary.entity.v1.Notice
+	19, // 30: granary.entity.v1.Stored.judgment:type_name -> granary.entity.v1.Judgment
+	7,  // 31: granary.entity.v1.Recheck.event:type_name -> granary.entity.v1.Event
+	50, // 32: granary.entity.v1.Recheck.decision:type_name -> granary.app.v1.Decision
+	25, // 33: granary.entity.v1.RecheckDue.recheck:type_name -> granary.entity.v1.Recheck
+	34, // 34: granary.entity.v1.Retract.deliveries:type_name -> granary.entity.v1.Delivery
+	38, // 35: granary.entity.v1.EvaluateRequest.queries:type_name -> granary.entity.v1.Query
+	27, // 36: granary.entity.v1.Delivery.update:type_name -> granary.entity.v1.Update
+	4,  // 37: granary.entity.v1.Combined.series:type_name -> granary.entity.v1.Series
+	2,  // 38: granary.entity.v1.Combined.layout:type_name -> granary.entity.v1.Layout
+	35, // 39: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
+	52, // 40: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
+	53, // 41: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
+	53, // 42: granary.entity.v1.Query.amount:type_name -> granary.app.v1.Type
+	38, // 43: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
+	54, // 44: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
+	1,  // 45: granary.entity.v1.InspectResponse.entities:type_name -> granary.entity.v1.Entity
+	55, // 46: granary.entity.v1.Ranked.ranking:type_name -> granary.app.v1.Ranking
+	46, // 47: granary.entity.v1.Ranked.assignment:type_name -> granary.entity.v1.Assignment
+	38, // 48: granary.entity.v1.CopyRequest.queries:type_name -> granary.entity.v1.Query
+	49, // [49:49] is the sub-list for method output_type
+	49, // [49:49] is the sub-list for method input_type
+	49, // [49:49] is the sub-list for extension type_name
+	49, // [49:49] is the sub-list for extension extendee
+	0,  // [0:49] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_entity_proto_init() }
@@ -4901,7 +5014,7 @@ func file_granary_entity_v1_entity_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_entity_proto_rawDesc), len(file_granary_entity_v1_entity_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   47,
+			NumMessages:   48,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -118,7 +118,9 @@ sources:
     where: body.live
     events: payment
 actors:
-  counter: {file: a.star, state: {n: 0}, ttl: 1d}
+  counter: {file: a.star, state: {n: 0}, ttl: 1d, events: {payment: card}}
+endpoints:
+  bank: {url: "https://bank.example/payouts", timeout: 1m}
 tests:
   every step:
     - {list: names, entries: {ada: {weight: 1}, bob: null}}

@@ -1,0 +1,30 @@
+// Package endpoint has the types with which apps pass the HTTP requests of their actors to a node's connectors.
+package endpoint
+
+import (
+	"context"
+	"time"
+)
+
+// MaxResponseBytes bounds the body of a response.
+const MaxResponseBytes = 256 << 10
+
+// Client calls the URLs that the operator allows.
+type Client interface {
+	// CheckEndpoint returns an error if the node may not or cannot call an endpoint. It makes no connection.
+	CheckEndpoint(Endpoint) error
+	// Post makes one attempt. After an error, the endpoint may or may not have received the request.
+	Post(ctx context.Context, to Endpoint, id string, body []byte) (Response, error)
+}
+
+// Endpoint is one of an app's.
+type Endpoint struct{ App, Name, URL string }
+
+// Response may have any status.
+type Response struct {
+	Status int
+	// Body has one byte more than [MaxResponseBytes] if it is too large.
+	Body []byte
+	// RetryAfter is the delay that the endpoint asks for, or 0.
+	RetryAfter time.Duration
+}
