@@ -49,6 +49,7 @@ var ReasonHints = map[string]string{
 	"BACKFILL_RUNNING":    "granary app show APP has the progress of the backfill",
 	"MISTYPED_MEMBER":     "granary app actor APP ACTOR/KEY --calls shows which call has stored the value",
 	"UNKNOWN_SOURCE":      "granary app show APP lists the sources",
+	"ENDPOINT_REFUSED":    "correct the url, or restart the nodes with a --connectors file that allows it",
 	"AUTH_DISABLED":       "start the nodes with --certs-dir; see granary cert init --help",
 
 	DeadLettered: "find the cause with granary deadletter ls, fix the handler, " +
