@@ -110,18 +110,30 @@ func (n *node) do(ctx context.Context, step *spec.Step, repetition int) (respons
 	if err != nil {
 		return response{}, err
 	}
+	err = n.setScores(ctx, step.Scores, step.Scores)
+	if err != nil {
+		return response{}, err
+	}
+	r, err := n.act(ctx, step, repetition, json)
+	return r, cmp.Or(n.dispatch(ctx), n.setScores(ctx, step.Scores, nil), err)
+}
+
+// act runs a step whose time has come.
+func (n *node) act(ctx context.Context, step *spec.Step, repetition int, json string) (response, error) {
 	switch step.Action {
 	case spec.ActionSend:
-		return n.sendWithScores(ctx, n.app.Event(step.Name), json, step.Scores)
+		return n.send(ctx, n.app.Event(step.Name), json)
 	case spec.ActionRank:
 		return n.rank(ctx, n.app.Event(step.Name), json)
 	case spec.ActionCall:
 		return n.call(ctx, step, repetition, json)
+	case spec.ActionRespond:
+		return n.respond(ctx, step, repetition, json)
 	case spec.ActionWait:
 		return response{}, nil
 	}
 	// Only a read sees the timers of its own time, because an event may still cancel them.
-	err = n.fireTimers(ctx)
+	err := n.fireTimers(ctx)
 	if err != nil {
 		return response{}, err
 	}

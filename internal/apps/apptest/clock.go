@@ -22,7 +22,13 @@ func (n *node) advance(ctx context.Context, to time.Time) error {
 			err = n.scripts.check()
 		}
 		if err == nil {
+			err = n.dispatch(ctx)
+		}
+		if err == nil {
 			err = n.expireKeys(ctx)
+		}
+		if err == nil {
+			err = n.dispatch(ctx) // an actor that waited for an expired one has got an error
 		}
 		if err != nil {
 			return err
@@ -37,12 +43,17 @@ func (n *node) dropCopies() { n.shard.Clock.Sleep(spec.MaxStale) }
 
 // fireTimers runs the app's timer worker, which has new work only after a reminder.
 func (n *node) fireTimers(ctx context.Context) error {
-	reminders := n.shard.Stats().Reminders
-	if reminders == n.reminders {
-		return nil
+	for n.reminders != n.shard.Stats().Reminders {
+		n.reminders = n.shard.Stats().Reminders
+		err := n.Timers.Fire(ctx, n.name)
+		if err == nil {
+			err = n.dispatch(ctx) // an actor's event can start a timer that is due at once
+		}
+		if err != nil {
+			return err
+		}
 	}
-	n.reminders = reminders
-	return n.Timers.Fire(ctx, n.name)
+	return nil
 }
 
 // DeliverInOrder implements [timers.Ingest]. It passes the events of timers on one by one, and notes their responses.
@@ -78,9 +89,13 @@ func (n *node) deliver(ctx context.Context, e ordered.Event) (actors.Result, err
 		event.AddFeatures(stored.Judgment.Decision, stored.Judgment.Values)
 		r.setDecision(stored.Judgment.Decision)
 	}
-	r.count = n.fired[e.Type].count + 1
-	n.fired[e.Type] = r
+	n.noteFired(e.Type, r)
 	return result, err
+}
+
+func (n *node) noteFired(name string, r response) {
+	r.count = n.fired[name].count + 1
+	n.fired[name] = r
 }
 
 func (n *node) takeFired(name string) response {

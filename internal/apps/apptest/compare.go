@@ -15,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app/document"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	actorv1 "github.com/granary-dev/granary/proto/granary/actor/v1"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
@@ -36,17 +37,23 @@ type response struct {
 	pending bool
 	// result is that of a method, and state that of an actor.
 	result, state json.RawMessage
+	// request has got the step's response. If none was waiting, missing says so.
+	request *actorv1.Request
+	missing *Difference
 
 	decision *appv1.Decision
 	ranking  *appv1.Ranking
 	// columns names the values of row.
 	columns []plan.Column
 	row     plan.Row
-	// count is how often a timer has fired.
+	// count is the number of events from timers or actors.
 	count int64
 }
 
 func (r response) compare(step *spec.Step) (differences []Difference) {
+	if r.missing != nil {
+		return []Difference{*r.missing}
+	}
 	expected := step.Expect
 	if step.Action == spec.ActionFired && r.count == 0 {
 		expected = expected[:1]
@@ -102,6 +109,10 @@ func (r response) value(e spec.Expectation) any {
 		return sorted(slices.Concat(d.Matched, d.Shadow.GetMatched()))
 	case spec.ExpectResult:
 		return r.result
+	case spec.ExpectID:
+		return r.request.IdempotencyKey
+	case spec.ExpectBody:
+		return json.RawMessage(r.request.Args)
 	case spec.ExpectFailed:
 		if d == nil {
 			return reasonOf(r.failure)
@@ -132,8 +143,10 @@ func sorted(names []string) []any {
 // object returns the response in the form of expect, or nil for a refusal or a failure.
 func (r response) object() (o appjson.Object) {
 	switch {
-	case r.refusal != nil, r.failure != nil:
+	case r.refusal != nil, r.failure != nil, r.missing != nil:
 		return nil
+	case r.request != nil:
+		return o.With(spec.ExpectID, r.request.IdempotencyKey).With(spec.ExpectBody, json.RawMessage(r.request.Args))
 	case r.result != nil:
 		return o.With(spec.ExpectResult, r.result)
 	case r.state != nil:

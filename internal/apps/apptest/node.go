@@ -51,12 +51,13 @@ type node struct {
 	rows map[eventID]plan.Row
 	// labelled has the events that can get labels. Their number names a ranking that has no id.
 	labelled map[eventID]bool
-	// fired has the last event of each timer that no step has checked yet.
+	// fired has the last event of each type from timers or actors that no step has checked yet.
 	fired map[string]response
 	// reminders is how many had fired when the timer worker last ran.
 	reminders uint64
 	expiry    expiry
 	scripts   scriptLog
+	outboxes  outboxes
 	// calls has the calls that were not answered at once. answered has those whose responses have yet to be compared.
 	calls, answered []*call
 }
@@ -79,6 +80,7 @@ func start(ctx context.Context, file *appv1.Spec, models map[string]*treesv1.Ens
 	n.Services = apps.New(kinds, n.shard, &n.shard.Clock)
 	n.Registry.Now = n.shard.Now
 	n.Timers.Ingest, n.Timers.Grace, n.Timers.CallDelay = n, 0, 0
+	n.Outbox.Ingest = n
 	n.Rankings.NewID = func() string { return fmt.Sprint("generated-", len(n.labelled)) }
 	err = n.apply(ctx, proto.CloneOf(file), models)
 	if err != nil {
@@ -90,6 +92,7 @@ func start(ctx context.Context, file *appv1.Spec, models map[string]*treesv1.Ens
 func (n *node) observe(r *entry.Record) {
 	n.expiry.observe(r)
 	n.scripts.observe(r)
+	n.outboxes.observe(r)
 }
 
 func (n *node) apply(ctx context.Context, file *appv1.Spec, models map[string]*treesv1.Ensemble) error {

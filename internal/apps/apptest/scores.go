@@ -15,21 +15,12 @@ import (
 	treesv1 "github.com/granary-dev/granary/proto/granary/trees/v1"
 )
 
-// sendWithScores replaces some models for one event, by models without trees that give a constant score.
-func (n *node) sendWithScores(ctx context.Context, event *plan.Event, json string, scores map[string]float64,
-) (response, error) {
-	setAll := func(values map[string]float64) (failed error) {
-		for _, name := range slices.Sorted(maps.Keys(scores)) {
-			failed = cmp.Or(failed, n.setModels(ctx, spec.Find(n.app.Active.Spec.Models, name), values))
-		}
-		return failed
+// setScores replaces some models by ones without trees that give a constant score. Without scores, it restores them.
+func (n *node) setScores(ctx context.Context, models, scores map[string]float64) (failed error) {
+	for _, name := range slices.Sorted(maps.Keys(models)) {
+		failed = cmp.Or(failed, n.setModels(ctx, spec.Find(n.app.Active.Spec.Models, name), scores))
 	}
-	err := setAll(scores)
-	if err != nil {
-		return response{}, err
-	}
-	r, err := n.send(ctx, event, json)
-	return r, cmp.Or(setAll(nil), err)
+	return failed
 }
 
 // setModels fills the grain that holds a model. The learnt models of a label share one.

@@ -10,13 +10,13 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/apps/ingest"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/broker/connector/endpoint"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app/actor"
 	"github.com/granary-dev/granary/persistence/entry"
 	pb "github.com/granary-dev/granary/proto/granary/actor/v1"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 // The limits of the events in one attempt.
@@ -26,9 +26,14 @@ const maxEvents, maxEventBytes = 250, 1 << 20
 type Service struct {
 	Grains *shardcall.Grains
 	Apps   *registry.Registry
-	Ingest *ingest.Service
+	Ingest Ingest
 	// Client is nil if the binary has no connectors.
 	Client endpoint.Client
+}
+
+// Ingest commits the events of an actor, each with the id of its chain of calls.
+type Ingest interface {
+	SendInChains(ctx context.Context, req *appv1.SendEventsRequest, chains []uint64) (*appv1.SendEventsResponse, error)
 }
 
 // Connectors is the part of a node's connectors that has its client.

@@ -46,6 +46,10 @@ A test can also call actors, advance the clock and read states. It shows what th
       - {call: wallet.hold, key: ada, with: {id: h1, cents: 5}}
       - {get: wallet, key: ada, after: 10m, expect: {state: {balance: 5}}}
 
+A test uses no network. A step gives the response to an actor's HTTP request:
+
+      - {respond: bank, status: 200, with: {paid: true}, expect: {id: o1, body: {cents: 5}}}
+
 The exit code is 1 if a test fails, or if a file is invalid or has no tests.
 
 JSON output: passed, failed, and tests with file, name, line and passed. A failed test also has repetition, actual,

@@ -7,7 +7,7 @@ func step() node {
 	key := text().doc("The key. Join the parts of a composite key with '/'.")
 	send := sending(keys{
 		"send":   reference().doc("Sends an event of this type."),
-		"scores": mapOf(node{"type": "number"}).doc("Sets the scores of models, as in {risk: 0.9}."),
+		"scores": scores(),
 		"expect": expectedDecision("refused", expectedRefusal()),
 	})
 	rank := sending(keys{
@@ -27,8 +27,9 @@ func step() node {
 		}),
 	})
 	call := sending(keys{
-		"call": reference().doc("Calls a method of an actor, written as ACTOR.METHOD."),
-		"key":  text().doc("The actor's key."),
+		"call":   reference().doc("Calls a method of an actor, written as ACTOR.METHOD."),
+		"key":    text().doc("The actor's key."),
+		"scores": scores(),
 		"expect": expect(keys{
 			"result":  node{}.doc("The method's whole result. A deferred one is compared when it arrives."),
 			"refused": text().doc("Whether the call is rejected, or a part of the reason."),
@@ -37,10 +38,22 @@ func step() node {
 	})
 	call["with"].doc("The method's arguments, or their JSON in quotes.")
 	call["repeat"].doc("Makes the call several times. $n in its key and texts becomes 1, 2, ...")
+	respond := sending(keys{
+		"respond": reference().doc("Gives the response to the oldest waiting request to this endpoint."),
+		"id":      text().doc("Chooses the request with this id instead."),
+		"status":  integer(200, 599).doc("The HTTP status. The default is 200. After 408, 429 or 5xx, the request waits on."),
+		"scores":  scores(),
+		"expect": expect(keys{
+			"id":   text().doc("The request's id."),
+			"body": node{}.doc("The request's whole body."),
+		}),
+	})
+	respond["with"] = node{}.doc("The response's body, or its text in quotes. The default is an empty body.")
+	respond["repeat"].doc("Responds several times. $n in its id and texts becomes 1, 2, ...")
 	fired := timed(keys{
-		"fired": reference().doc("Checks the events of this timer since the last such step."),
+		"fired": reference().doc("Checks the events of this type from timers or actors since the last such step."),
 		"expect": expectedDecision("count",
-			integer(0, 100_000).doc("How often the timer has fired. The default is 1. The other keys check the last event.")),
+			integer(0, 100_000).doc("The number of events. The default is 1. The other keys check the last event.")),
 	})
 	fill := keys{
 		"list": reference().doc("Replaces the entries of this list."),
@@ -53,11 +66,16 @@ func step() node {
 		object(fired, "fired", "expect"),
 		object(get, "get", "key"),
 		object(call, "call", "key"),
+		object(respond, "respond"),
 		object(timed(keys{})).exactlyOneOf("at", "after"),
 		object(fill, "list", "entries"),
 		object(keys{"block": reference().doc("Blocks a key of this entity or field."), "key": key}, "block", "key"),
 		object(keys{"allow": reference().doc("Allows a key of this entity or field."), "key": key}, "allow", "key"),
 	)
+}
+
+func scores() node {
+	return mapOf(node{"type": "number"}).doc("Sets the scores of models during this step, as in {risk: 0.9}.")
 }
 
 func timed(known keys) keys {

@@ -41,11 +41,13 @@ const (
 	ActionBlock Action = "block"
 	ActionAllow Action = "allow"
 	ActionCall  Action = "call"
+	// ActionRespond gives the response to an actor's HTTP request.
+	ActionRespond Action = "respond"
 	// ActionWait only advances the clock. It has no key of its own.
 	ActionWait Action = "wait"
 )
 
-// stepKeys has the other keys of each action. The first one is required.
+// stepKeys has the other keys of each action. The first one is required, except by respond.
 var stepKeys = map[Action][]string{
 	ActionSend:  {"with", "at", "after", "repeat", "every", "scores", "expect"},
 	ActionRank:  {"with", "at", "after", "repeat", "every", "expect"},
@@ -54,7 +56,9 @@ var stepKeys = map[Action][]string{
 	ActionList:  {"entries"},
 	ActionBlock: {"key"},
 	ActionAllow: {"key"},
-	ActionCall:  {"key", "with", "at", "after", "repeat", "every", "expect"},
+	ActionCall:  {"key", "with", "at", "after", "repeat", "every", "scores", "expect"},
+
+	ActionRespond: {"id", "status", "with", "at", "after", "repeat", "every", "scores", "expect"},
 }
 
 // clockKeys set the time of a step.
@@ -71,8 +75,10 @@ type Example struct {
 type Step struct {
 	Line, Column int
 	Action       Action
-	// Name is that of the event, entity, actor, list or field.
+	// Name is that of the event, entity, actor, endpoint, list or field. The Key of respond is the request's id, if any.
 	Name, Key, Method string
+	// Status is the HTTP status of respond.
+	Status int
 	// At is the time on the test's clock. Further events follow at intervals of Every.
 	At    time.Time
 	Every time.Duration
@@ -149,7 +155,7 @@ func (p *exampleParser) step(n *yaml.Node) Step {
 	before := len(p.problems)
 	action, keys := string(s.Action), stepKeys[s.Action]
 	o := p.options(n, "a step", append([]string{action}, keys...)...)
-	if len(p.problems) == before && o[keys[0]] == nil {
+	if len(p.problems) == before && o[keys[0]] == nil && s.Action != ActionRespond {
 		p.fail(n, "%s needs %q", action, keys[0])
 	}
 	if len(p.problems) > before || len(p.problems) == maxProblems {
@@ -173,6 +179,9 @@ func (p *exampleParser) step(n *yaml.Node) Step {
 	case ActionCall:
 		p.schedule(&s, n, o)
 		p.call(&s, o)
+	case ActionRespond:
+		p.schedule(&s, n, o)
+		p.respond(&s, o)
 	case ActionList:
 		p.entries(&s, o)
 	}
@@ -279,11 +288,20 @@ func (p *exampleParser) send(s *Step, o map[string]*yaml.Node) {
 	s.json = p.payload(o["with"], event)
 	expected := p.expectOptions(o["expect"], ExpectRefused)
 	s.Expect = append(p.refusalExpectation(expected), p.eventExpectations(expected, event)...)
-	s.Scores = map[string]float64{}
-	for _, def := range p.pairs(o["scores"], "scores", MaxModels) {
-		p.among(def.key, "model of "+event.Name, variableNames(ModelVariables(p.spec, event.Name)))
-		s.Scores[def.key.Value] = p.number(def.value, "a score", -math.MaxFloat32, math.MaxFloat32, false)
+	if len(p.spec.Actors) > 0 { // they may send any other event
+		s.Scores = p.scores(o["scores"], "model", Names(p.spec.Models))
+	} else {
+		s.Scores = p.scores(o["scores"], "model of "+event.Name, variableNames(ModelVariables(p.spec, event.Name)))
 	}
+}
+
+func (p *exampleParser) scores(n *yaml.Node, what string, models []string) map[string]float64 {
+	scores := map[string]float64{}
+	for _, def := range p.pairs(n, "scores", MaxModels) {
+		p.among(def.key, what, models)
+		scores[def.key.Value] = p.number(def.value, "a score", -math.MaxFloat32, math.MaxFloat32, false)
+	}
+	return scores
 }
 
 func (p *exampleParser) get(s *Step, o map[string]*yaml.Node) {

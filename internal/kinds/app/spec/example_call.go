@@ -35,6 +35,7 @@ func (p *exampleParser) call(s *Step, o map[string]*yaml.Node) {
 	method := lookup(&p.reader, o["call"], "method of "+s.Name, s.Method, actor.Methods)
 	if method != nil {
 		s.json = p.arguments(o, method)
+		s.Scores = p.scores(o["scores"], "model", Names(p.spec.Models))
 		s.Expect = p.callExpectations(o["expect"])
 	}
 }

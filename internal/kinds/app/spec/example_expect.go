@@ -15,7 +15,8 @@ import (
 // ExpectRefused names the expectation that an event is refused. It wants true, false or a part of the reason.
 const ExpectRefused = "refused"
 
-// ExpectCount names the number of times that a timer has fired since the last step that asked.
+// ExpectCount names the number of times that a timer has fired, or actors have sent an event, since the last step that
+// asked.
 const ExpectCount = "count"
 
 // decisionKeys are the members of a decision that a test can expect.
@@ -52,7 +53,12 @@ func (p *exampleParser) expectOptions(n *yaml.Node, other string) map[string]*ya
 
 // fired puts the count first, because the other expectations need an event.
 func (p *exampleParser) fired(s *Step, step map[string]*yaml.Node) {
-	event := lookup(&p.reader, step["fired"], "timer", s.Name, Timers(p.spec))
+	what, events := "timer", Timers(p.spec)
+	if len(p.spec.Actors) > 0 {
+		isLine := func(e *appv1.EventSpec) bool { return e.Each != "" }
+		what, events = "timer or event", slices.DeleteFunc(slices.Clone(p.spec.Events), isLine)
+	}
+	event := lookup(&p.reader, step["fired"], what, s.Name, events)
 	if event == nil {
 		return
 	}

@@ -45,7 +45,12 @@ var badSteps = map[string]string{
 	"{get: card, key: c}\n  - {get: card, key: c, at: 2020-01-01T00:00:00Z}": "the clock is already at",
 }
 
-const testedActors = "app: bank\nactors: {wallet: {file: wallet.star}}\ntests:\n  one:\n"
+const testedActors = `app: bank
+actors: {wallet: {file: wallet.star}}
+endpoints: {bank: {url: "https://bank.example"}}
+tests:
+  one:
+`
 
 var badActorSteps = map[string]string{
 	"{call: wallet, key: a}":      "an actor and a method",
@@ -64,6 +69,13 @@ var badActorSteps = map[string]string{
 	"{call: wallet.pay, key: a, with: {cents: 1}, expect: {failed: ''}}":           "a part of the reason",
 	"{call: wallet.pay, key: a, with: {cents: 1}, expect: {result: 1, failed: x}}": "only one of",
 	"{get: wallet, key: a, expect: {features: {n: 1}}}":                            "expect its state",
+
+	"{respond: bnak}":                    `unknown endpoint "bnak"; did you mean "bank"?`,
+	"{respond: bank}":                    "expects nothing",
+	"{respond: bank, status: 100}":       "from 200 to 599",
+	"{respond: bank, expect: {boyd: 1}}": `did you mean "body"?`,
+	"{respond: bank, scores: {risk: 1}}": "unknown model",
+	"{fired: paid, expect: {count: 1}}":  `unknown timer or event "paid"`,
 }
 
 func TestExampleProblems(t *testing.T) { checkBadSteps(t, testedApp, badSteps) }

@@ -144,6 +144,10 @@ tests:
       expect: {outcome: approve, rule: "", points: 0, matched: [], failed: [], shadow: approve, features: {cents: null}}
     - {call: counter.add, key: ada, with: {n: 1}, at: 2026-03-05T12:00:00Z, repeat: 2, every: 1s, expect: {result: null}}
     - {call: counter.add, key: ada, with: '{}', after: 1m, expect: {refused: true, failed: false}}
+    - {call: counter.add, key: ada, with: {n: 1}, scores: {risk: 0.5}}
+    - {respond: bank, id: o$n, status: 503, with: {ok: false}, after: 1m, repeat: 2, every: 1s, scores: {risk: 0.5}}
+    - {respond: bank, with: [1], at: 2026-03-05T13:00:00Z, expect: {id: o1, body: {cents: 5}}}
+    - {respond: bank}
     - {after: 1m}
     - {at: 2026-03-06T12:00:00Z}
     - {get: counter, key: ada, expect: {state: {n: 0}}}
