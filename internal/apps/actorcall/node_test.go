@@ -10,6 +10,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/apps"
+	"github.com/granary-dev/granary/internal/apps/outbox"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/cluster/memshard"
 	"github.com/granary-dev/granary/internal/kinds/app"
@@ -27,6 +28,8 @@ type node struct {
 	shard     *memshard.Shard
 	published []string
 	erased    []string
+	// due has the outboxes that have asked for an attempt.
+	due []string
 }
 
 func must[T any](value T, err error) T {
@@ -36,19 +39,23 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-func start(t *testing.T, script string) *node {
-	t.Helper()
+func start(t *testing.T, script string) *node { return startWith(t, appFile, script) }
+
+func startWith(t *testing.T, file, script string) *node {
 	n, catalog := &node{t: t}, must(grains.NewCatalog(app.Kinds()...))
 	n.shard = must(memshard.Open(memshard.Config{Catalog: catalog, Start: time.Unix(1e9, 0), MaxBytes: 256 << 20,
 		Observe: n.observe}))
 	t.Cleanup(func() { _ = n.shard.Close() })
 	n.Services = apps.New(catalog, n.shard, &n.shard.Clock)
 	n.Registry.Now = n.shard.Now
-	n.apply(appFile, script)
+	n.apply(file, script)
 	return n
 }
 
 func (n *node) observe(r *entry.Record) {
+	if outbox.AsksForAttempt(r) {
+		n.due = append(n.due, string(r.Key))
+	}
 	if r.Type == entry.Tombstone {
 		n.erased = append(n.erased, string(r.Key))
 	}
@@ -105,7 +112,24 @@ func (n *node) wantLog(key, want string) {
 func (n *node) advance(d time.Duration) {
 	for end := n.shard.Now().Add(d); n.shard.Now().Before(end); {
 		must(0, n.shard.Advance(end))
+		n.dispatch()
 	}
+}
+
+// dispatch does the work of a node's dispatcher.
+func (n *node) dispatch() {
+	for len(n.due) > 0 {
+		key := n.due[0]
+		n.due = n.due[1:]
+		for must(n.Outbox.Attempt(n.t.Context(), key)) {
+			continue
+		}
+	}
+}
+
+func (n *node) requests() []*appv1.RequestStatus {
+	_, requests, err := n.Actors.Status(n.t.Context(), "t")
+	return must(requests, err)
 }
 
 func (n *node) status() *appv1.ActorStatus {

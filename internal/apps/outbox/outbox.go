@@ -69,7 +69,7 @@ func (s *Service) Read(ctx context.Context, key string) (*pb.Outbox, error) {
 	return readMethod.OnGrain(ctx, s.Grains.Caller, grains.Ref{Kind: actor.OutboxKind, Key: key}, &pb.ReadOutbox{Key: key})
 }
 
-// Attempt tries the first requests of the outbox with a key. It reports whether further ones are ready.
+// Attempt tries the first requests of the outbox with a key. It reports whether further ones may be ready.
 func (s *Service) Attempt(ctx context.Context, key string) (more bool, _ error) {
 	box, err := s.Read(ctx, key)
 	if err != nil || len(box.Queue) == 0 {
@@ -84,7 +84,7 @@ func (s *Service) Attempt(ctx context.Context, key string) (more bool, _ error) 
 	if report == nil || ctx.Err() != nil {
 		return false, ctx.Err()
 	}
-	more = report.Failure == "" && box.Queue[0].Request.Event != ""
+	more = report.Failure == "" && len(box.Queue) > 1 // a later request asks for its own attempt
 	return more, s.Report(ctx, key, report)
 }
 

@@ -19,6 +19,12 @@ func requireApp(lookups []grains.Lookup) []grains.Lookup {
 	return required
 }
 
+// missesListeners reports whether the turn's copy of the app may predate the actors that the gateway knows of.
+func (r *router) missesListeners() bool {
+	event := r.stored.Event
+	return r.first && r.event.Event.ForActors && r.app.Degraded && (event == nil || event.Listeners == nil)
+}
+
 // routeNotice follows the decision.
 func (r *router) routeNotice() {
 	e, event := r.event, r.stored.Event

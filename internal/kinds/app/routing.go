@@ -148,7 +148,7 @@ func (r *router) route() (_ *pb.Routing, err error) {
 		return r.routing, nil
 	}
 	r.stored = r.plan.ReadInto(&r.Buffers, e.Event, e.Arrived)
-	if progress == settled && !r.routeLines() {
+	if r.missesListeners() || progress == settled && !r.routeLines() {
 		return nil, postpone.Err
 	}
 	r.findHolders()

@@ -8,7 +8,7 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/actor/v1"
 )
 
-// The budget of all turns that descend from one client's call or one timer, on each node.
+// The budget of all turns that descend from one client's call or event, or one timer, on each node.
 const (
 	MaxChainCalls = 10_000
 	// MaxChainSteps leaves out short turns.

@@ -75,7 +75,11 @@ func (p *parser) stateMembers(a *appv1.ActorSpec, n *yaml.Node) {
 }
 
 func (p *parser) actorEvents(a *appv1.ActorSpec, n *yaml.Node) {
-	for _, def := range p.pairs(n, "events, with the field that is the actor's key for each,", MaxEvents) {
+	if !isNull(resolve(n)) && resolve(n).Kind != yaml.MappingNode {
+		p.fail(n, "give each event the field that is the actor's key, as in events: {order: user}")
+		return
+	}
+	for _, def := range p.pairs(n, "events", MaxEvents) {
 		event := lookup(&p.reader, def.key, "event", def.key.Value, p.spec.Events)
 		switch {
 		case event == nil:
