@@ -16,6 +16,15 @@ func TestTimersPage(t *testing.T) {
 	wantOutput(t, s.run(script), "1 test passed", "remind bob to pay for o2")
 }
 
+func TestWorkflowsPage(t *testing.T) {
+	t.Parallel()
+	s := newShell(t)
+	port := strings.TrimPrefix(s.remap("127.0.0.1:7980"), "127.0.0.1:")
+	script := strings.Replace(shellBlocks(t, "docs/guides/workflows.md"), ", 7980", ", "+port, 1)
+	wantOutput(t, s.run(script), `ada/p1 {"cents":500,"id":"ada/p1","seller":"ada"}`,
+		`{"state":{"balance":400,"payouts":{"p1":"paid","p2":"refused by one_a_day"}}}`)
+}
+
 func TestClientsPage(t *testing.T) {
 	t.Parallel()
 	client, err := filepath.Abs("../client/python")
