@@ -127,6 +127,7 @@ const (
 	ShardSplit        = "SHARD_SPLIT"        // retry; the grain went to another shard just now. Nothing was taken
 	ShardOverloaded   = "SHARD_OVERLOADED"   // retry; the shard has no room
 	GatewayOverloaded = "GATEWAY_OVERLOADED" // retry; this node has too much in flight
+	KeyOverloaded     = "KEY_OVERLOADED"     // no retry; a key of the "entity" or "actor" in the metadata floods this node
 	QueriesOverloaded = "QUERIES_OVERLOADED" // retry; this node runs too many queries
 	DiskFull          = "DISK_FULL"          // retry, once an operator made room
 	StoreDamaged      = "STORE_DAMAGED"      // retry, once an operator brought the file back; reads of what is whole go on
