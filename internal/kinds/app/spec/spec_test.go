@@ -57,7 +57,8 @@ func parse(source string) (*appv1.Spec, []spec.Problem, error) {
 
 func readScript(_, path string) (string, error) {
 	text, found := map[string]string{"a.star": "def add(ctx, n, by = 1):\n  pass\ndef _own(ctx):\n  pass\n",
-		"bad.star": "\nX = y\n", "latin.star": "# \xe9\n", "long.star": strings.Repeat("#", 129<<10)}[path]
+		"counter.star": "def add(ctx, n): pass\ndef on_payment(ctx, event, decision): pass\n",
+		"bad.star":     "\nX = y\n", "latin.star": "# \xe9\n", "long.star": strings.Repeat("#", 129<<10)}[path]
 	if !found {
 		return "", errors.New("no such file")
 	}

@@ -118,7 +118,7 @@ sources:
     where: body.live
     events: payment
 actors:
-  counter: {file: a.star, state: {n: 0}, ttl: 1d, events: {payment: card}}
+  counter: {file: counter.star, state: {n: 0}, ttl: 1d, events: {payment: card}}
 endpoints:
   bank: {url: "https://bank.example/payouts", timeout: 1m}
 tests:
