@@ -76,8 +76,7 @@ func Anyone(string) error { return nil }
 // Parse is [Registry.ParseRequest] for a file whose scripts do not matter, as in a backtest. They are left empty.
 func (r *Registry) Parse(ctx context.Context, source string, files []*appv1.ModelFile, authorize func(app string) error,
 ) (*File, error) {
-	empty := func(*File, string, string) (string, bool, error) { return "", true, nil }
-	return r.parse(ctx, source, files, authorize, empty)
+	return r.parse(ctx, source, files, authorize, nil)
 }
 
 // ParseRequest checks an app file. It calls authorize before it reads anything of the app, and before it returns a
@@ -100,7 +99,7 @@ func (r *Registry) ParseRequest(ctx context.Context, req *appv1.ApplyAppRequest,
 	})
 }
 
-// scriptSource finds the script that a file names by a path.
+// scriptSource finds the script that a file names by a path. With nil, scripts are skipped.
 type scriptSource func(f *File, app, path string) (text string, found bool, _ error)
 
 func (r *Registry) parse(ctx context.Context, source string, files []*appv1.ModelFile, authorize func(app string) error,
@@ -109,6 +108,9 @@ func (r *Registry) parse(ctx context.Context, source string, files []*appv1.Mode
 	f := &File{Source: source, Models: map[string]*treesv1.Ensemble{}, sent: map[string]bool{}}
 	var failed error // not a fault of the file
 	readScript := func(name, path string) (text string, _ error) {
+		if scripts == nil {
+			return "", spec.ErrSkipScript
+		}
 		found := false
 		if failed == nil {
 			failed = authorize(name)

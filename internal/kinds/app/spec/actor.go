@@ -29,6 +29,9 @@ const (
 // Scripts returns the text of the script that an app names by a path.
 type Scripts func(app, path string) (string, error)
 
+// ErrSkipScript is what [Scripts] returns to leave a script empty and unchecked.
+var ErrSkipScript = errors.New("the script is not needed")
+
 func (p *parser) actors(n *yaml.Node) {
 	total := 0
 	for _, def := range p.pairs(n, "actors", MaxActors) {
@@ -100,6 +103,7 @@ func (p *parser) script(a *appv1.ActorSpec, n *yaml.Node) {
 		a.Script, err = p.scripts(p.spec.App, a.File)
 	}
 	switch {
+	case errors.Is(err, ErrSkipScript):
 	case err != nil:
 		p.fail(n, "cannot use %q: %v", excerpt.Of(a.File), err)
 	case len(a.Script) > script.MaxScriptBytes:
