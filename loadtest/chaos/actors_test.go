@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -23,11 +24,11 @@ import (
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
-// scriptedApp is a fleet that runs an app with one type of actor.
+// scriptedApp is a fleet that runs an app with actors.
 type scriptedApp struct {
 	*fleet
 	t *testing.T
-	// name is that of the app, of its actor and of its script. state has the declared members.
+	// name is that of the app. For apply and request, it also names the only actor, whose declared members are state.
 	name, state string
 	attempts    atomic.Int64
 }
@@ -115,12 +116,12 @@ func (a *scriptedApp) apply(script string) {
 }
 
 // nextNode includes the nodes that are down, as a client's list of addresses would.
-func (a *scriptedApp) nextNode() appv1.ActorServiceClient {
-	return appv1.NewActorServiceClient(a.nodes[int(a.attempts.Add(1))%len(a.nodes)].conn)
+func (a *scriptedApp) nextNode() *grpc.ClientConn {
+	return a.nodes[int(a.attempts.Add(1))%len(a.nodes)].conn
 }
 
 // persist repeats a request at one node after another until it has an outcome.
-func (a *scriptedApp) persist(ctx context.Context, send func(context.Context, appv1.ActorServiceClient) error) error {
+func (a *scriptedApp) persist(ctx context.Context, send func(context.Context, *grpc.ClientConn) error) error {
 	ctx, cancel := context.WithTimeout(ctx, testkit.Timeout)
 	defer cancel()
 	for {
@@ -142,8 +143,8 @@ func (a *scriptedApp) request(key, method, id, args string) *appv1.CallActorRequ
 
 // call returns a method's result as JSON.
 func (a *scriptedApp) call(ctx context.Context, req *appv1.CallActorRequest) (result string, err error) {
-	err = a.persist(ctx, func(ctx context.Context, node appv1.ActorServiceClient) error {
-		res, err := node.CallActor(ctx, req)
+	err = a.persist(ctx, func(ctx context.Context, node *grpc.ClientConn) error {
+		res, err := appv1.NewActorServiceClient(node).CallActor(ctx, req)
 		result = res.GetJson()
 		return err
 	})
@@ -151,10 +152,11 @@ func (a *scriptedApp) call(ctx context.Context, req *appv1.CallActorRequest) (re
 }
 
 // get reads an actor, and decodes its state.
-func (a *scriptedApp) get(key string, state any) (res *appv1.GetActorResponse) {
+func (a *scriptedApp) get(actor, key string, state any) (res *appv1.GetActorResponse) {
 	a.t.Helper()
-	a.must(a.persist(a.t.Context(), func(ctx context.Context, node appv1.ActorServiceClient) (err error) {
-		res, err = node.GetActor(ctx, &appv1.GetActorRequest{App: a.name, Actor: a.name, Key: key})
+	req := &appv1.GetActorRequest{App: a.name, Actor: actor, Key: key}
+	a.must(a.persist(a.t.Context(), func(ctx context.Context, node *grpc.ClientConn) (err error) {
+		res, err = appv1.NewActorServiceClient(node).GetActor(ctx, req)
 		return err
 	}))
 	a.must(json.Unmarshal([]byte(res.Json), state))

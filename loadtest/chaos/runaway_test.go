@@ -101,7 +101,7 @@ func (r *rogue) failTurns(method, want string) {
 func (r *rogue) counts() (ran, sent int) {
 	for key := range rogueKeys {
 		var state struct{ Ran, Sent int }
-		r.get(strconv.Itoa(key), &state)
+		r.get(r.name, strconv.Itoa(key), &state)
 		ran, sent = ran+state.Ran, sent+state.Sent
 	}
 	return ran, sent

@@ -127,7 +127,7 @@ func (b *bank) perform(ctx context.Context, c walletCall, deadline time.Duration
 	before := b.fee.Load()
 	if deadline != 0 {
 		attempt, cancel := context.WithTimeout(ctx, deadline)
-		_, _ = b.nextNode().CallActor(attempt, b.requestOf(c)) // the retry has the outcome
+		_, _ = appv1.NewActorServiceClient(b.nextNode()).CallActor(attempt, b.requestOf(c)) // the retry has the outcome
 		cancel()
 	}
 	c.result, c.rejection, err = b.outcome(ctx, c)
@@ -225,7 +225,7 @@ func (b *bank) settle() map[string]wallet {
 }
 
 func (b *bank) read(key string) (w wallet) {
-	w.actor = b.get(key, &w)
+	w.actor = b.get(b.name, key, &w)
 	return w
 }
 
