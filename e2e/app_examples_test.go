@@ -42,6 +42,21 @@ func TestStoreExample(t *testing.T) {
 		`\nnet +\w+ +60.00 EUR `)
 }
 
+// The template's first comment has the commands that start it.
+func TestCheckoutExample(t *testing.T) {
+	t.Parallel()
+	s := newShell(t)
+	out := s.run(`
+granary app init --dir . --template checkout --name shop
+granary app test app.yaml
+sed -i.old 's|127.0.0.1:[0-9]*|127.0.0.1:7980|' app.yaml # the shell remaps this port
+eval "$(sed -n 's/^#   //p' app.yaml)"
+until [[ $(granary app actor shop order/1) == *completed* ]]; do sleep 0.1; done
+kill $(jobs -p); wait`)
+	wantNoWarning(t, out+s.stderr)
+	wantMatches(t, out, `order/1/charge: HTTP 200, balance 9000 cents`)
+}
+
 func needWebhookTools(t *testing.T) {
 	for _, program := range []string{"curl", "openssl"} {
 		if _, err := exec.LookPath(program); err != nil { // CI installs them

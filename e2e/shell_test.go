@@ -28,6 +28,7 @@ case $1 in
 dev) set -- dev --listen 127.0.0.1:7080 "${@:2}" ;;
 start) set -- start --listen 127.0.0.1:7080 --listen-peer 127.0.0.1:7081 --listen-gossip 127.0.0.1:7082 "${@:2}" ;;
 backup) [[ $2 != create ]] || set -- "$@" --target 127.0.0.1:7080 ;;
+mock-bank) set -- "$@" --listen 127.0.0.1:7980 ;;
 load) [[ $2 == compare || $* == *--target* ]] || set -- "$@" --target 127.0.0.1:7080 ;;
 replay) [[ $* =~ --(target|archive|from-backup) ]] || set -- "$@" --target 127.0.0.1:7080 ;;
 cert | eval | key | proto | recover | restore | salvage | verify | version) ;;

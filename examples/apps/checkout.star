@@ -1,6 +1,6 @@
 def checkout(ctx, item, units, card, cents):
-    if type(units) != "int" or type(cents) != "int" or units < 1 or cents < 1:
-        reject("units and cents must be positive integers")
+    if not item or type(units) != "int" or type(cents) != "int" or units < 1 or cents < 1:
+        reject("an item is required, and units and cents must be positive integers")
     if ctx.state["status"] == "new":  # a repeat does nothing
         payment = {"id": "order/%s/charge" % ctx.key, "card": card, "cents": cents}
         ctx.state.update(status = "pending", stock = "stock/%s" % item, units = units, payment = payment)

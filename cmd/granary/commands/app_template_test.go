@@ -25,6 +25,7 @@ func TestPrintedTemplateSaysWhatElseItNeeds(t *testing.T) {
 	s := &session{t: t, target: "127.0.0.1:1", dir: t.TempDir()}
 	s.expect("app init --template store", "", "next: save the app as app.yaml")
 	s.expect("app init --template wallet", "", "next: the app also needs wallet.star; to write all its files, add --dir")
+	s.expect("app init --template checkout --dir DIR", "", "run the commands at the top of app.yaml")
 	s.expect("app init --template wallet -o json", "", `"wallet.star": "# The methods of a wallet`)
 }
 

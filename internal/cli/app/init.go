@@ -52,9 +52,9 @@ func initCommand(a *cli.App) *cobra.Command {
 		Short: "Start an app from a template or a data file",
 		Long: `--template prints an example app with tests: card-fraud decides on payments, takeover decides on logins,
 store recommends products, stripe follows charges, refunds and disputes from Stripe's webhooks, stripe-checkout
-decides before Stripe charges a card, and wallet is an actor that holds and transfers money. --dir writes the app to a
-directory instead, with the schema for editors and any script, sample data and walkthrough. If one of those files
-exists, it writes none.
+decides before Stripe charges a card, wallet is an actor that holds and transfers money, and checkout reserves stock,
+charges a bank and undoes a failed order. --dir writes the app to a directory instead, with the schema for editors and
+any script, sample data and walkthrough. If one of those files exists, it writes none.
 
 --from finds the id, time, entity and numeric columns of a file, and prints a commented app with standard features
 and starter rules. With --label, the app also learns a model. Card numbers, security codes and columns that would

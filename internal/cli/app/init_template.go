@@ -66,7 +66,7 @@ func (in *initializer) runTemplate(cmd *cobra.Command) error {
 func templateFiles(template, name string) (string, map[string]string) {
 	original := appLine.FindStringSubmatch(examples.Source(template))[1]
 	name = cmp.Or(name, original)
-	mention := regexp.MustCompile(`(?m)(^app: |^granary import app |^granary app \w+ |/apps/)` + original + `\b`)
+	mention := regexp.MustCompile(`(?m)(^app: |^granary import app |^(?:#   )?granary app \w+ |/apps/)` + original + `\b`)
 	files := examples.Template(template)
 	for file, text := range files {
 		files[file] = mention.ReplaceAllString(text, "${1}"+name)
@@ -119,6 +119,11 @@ func (in *initializer) printTemplate(v templateView) error {
 	if len(v.Scripts) > 0 && in.dir == "" {
 		fmt.Fprintf(a.Err, "next: the app also needs %s; to write all its files, add --dir %s\n",
 			strings.Join(slices.Sorted(maps.Keys(v.Scripts)), ", "), v.App)
+		return nil
+	}
+	if strings.Contains(v.Source, "\nendpoints:") { // a node without --connectors would refuse the app
+		fmt.Fprintf(a.Err, "next: %s\n  granary app test app.yaml\n"+
+			"To try it on a node with a mock of its endpoints, run the commands at the top of app.yaml.\n", first)
 		return nil
 	}
 	fmt.Fprintf(a.Err, `next: %s

@@ -1,4 +1,4 @@
-// Package run holds the commands that start nodes and create their keys: dev, start, demo, cert and key.
+// Package run holds the commands that start nodes and create their keys: dev, start, demo, mock-bank, cert and key.
 package run
 
 import (
@@ -12,7 +12,8 @@ import (
 
 // Commands returns the top-level commands of this group.
 func Commands(a *cli.App, h *Host) []*cobra.Command {
-	return []*cobra.Command{devCommand(a, h), startCommand(a, h), demoCommand(a, h), certCommand(a), keyCommand(a)}
+	return []*cobra.Command{devCommand(a, h), startCommand(a, h), demoCommand(a, h), mockBankCommand(a),
+		certCommand(a), keyCommand(a)}
 }
 
 // startCommand is `granary start`.
