@@ -64,7 +64,7 @@ install: ## Put a quick build on PATH with go install
 	go install ./cmd/granary
 
 .PHONY: demo
-demo: quick-build ## Show a declined payment, a chargeback, a changed app, a recommendation and crash recovery
+demo: quick-build ## Show a declined payment, a chargeback, a changed app, a recommendation, a checkout and crash recovery
 	scripts/demo.sh
 
 .PHONY: demo-cluster

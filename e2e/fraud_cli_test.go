@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// The script fails by itself unless it sees a decline, a chargeback, a recommendation and an exact recount.
+// The script fails by itself unless it sees a decline, a chargeback, a recommendation, a voided charge and an
+// exact recount.
 func TestDemoScript(t *testing.T) {
 	t.Parallel()
 	script, err := filepath.Abs("../scripts/demo.sh")

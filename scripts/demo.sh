@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A tour of one node: a declined payment, a chargeback, a changed app, a recommendation and a crash.
+# A tour of one node: a declined payment, a chargeback, a changed app, a recommendation, a checkout and a crash.
 # It fails if one is missing.
 # Usage: scripts/demo.sh [duration of the load during the crash] [binary]. `make demo` builds bin/granary first.
 set -euo pipefail
@@ -28,7 +28,7 @@ step() { printf '\n%s== %s%s\n' "$bold" "$1" "$normal"; }
 show() {
 	printf '\n$'
 	for word; do
-		if [[ $word == [{/]* ]]; then printf " '%s'" "$word"; else printf ' %s' "$word"; fi
+		if [[ $word == [{/]* || $word == *' '* ]]; then printf " '%s'" "$word"; else printf ' %s' "$word"; fi
 	done
 	echo
 	"$@"
@@ -46,16 +46,29 @@ await() {
 
 start_node() {
 	: >node.log
-	"$binary" dev -o json --supervise=false --listen "$target" --data-dir data >>node.log 2>&1 </dev/null &
+	"$binary" dev -o json --supervise=false --listen "$target" --data-dir data --connectors connectors.yaml \
+		>>node.log 2>&1 </dev/null &
 	node=$!
 	await '"listen":"([^"]*)"' cat node.log
 	target=${BASH_REMATCH[1]}
+}
+
+# start_bank starts the mock bank, and writes the file that lets the node call it.
+start_bank() {
+	: >bank.log
+	"$binary" mock-bank --listen 127.0.0.1:0 >>bank.log 2>&1 </dev/null &
+	node=$! await 'listening on ([0-9.:]+)' cat bank.log
+	bank=${BASH_REMATCH[1]}
+	mkdir -m 700 secrets
+	echo "whsec_$(head -c 32 /dev/urandom | base64)" >secrets/default
+	echo "webhooks: {allow: ['http://$bank'], secrets_dir: secrets}" >connectors.yaml
 }
 
 # quietly shows a command's output only if it fails.
 quietly() { "$@" >quiet.log 2>&1 || { cat quiet.log; exit 1; }; }
 
 step "An app is one file of features, models and rules. This one decides on card payments"
+start_bank
 start_node
 quietly "$binary" app init --template card-fraud --dir cards
 show sed -n '/^entities:/,/otherwise: approve/p' cards/app.yaml
@@ -123,6 +136,30 @@ step "The stove sells out, and leaves the list"
 show granary app send store catalog '{"item":"stove","category":"camping","price":60,"stock":0}' --wait
 rank | tee list.txt
 [[ $(<list.txt) == *lantern* && $(<list.txt) != *stove* ]] || exit 1
+
+step "A checkout is a script: it reserves stock, asks for a decision and charges a mock bank, or undoes its steps"
+quietly "$binary" app init --template checkout --dir checkout
+sed -i.old "s|http://127.0.0.1:[0-9]*|http://$bank|" checkout/app.yaml
+show cat checkout/checkout.star
+show granary app apply checkout/app.yaml
+show granary app send checkout delivery '{"item":"tent","units":5}' --wait
+await_stock() { await '"units": *'$1 granary app actor checkout stock/tent -o json; }
+await_stock 5
+# order takes a key, a card, an amount and the expected end.
+order() {
+	show granary app call checkout order/$1 checkout '{"item":"tent","units":1,"card":"'$2'","cents":'$3'}'
+	await "$4" granary app actor checkout order/$1
+}
+order 1 ada 9000 completed
+order 2 bob 900000 'declined by the rule too_large'
+order 3 unclear 9000 'voided after an unknown outcome'
+
+step "The bank took the money of order 3 but responded with an error, so the script voided that charge"
+await_stock 4
+show grep ^bank: bank.log
+[[ $(tail -n 1 bank.log) == *void*'balance 9000 cents' ]] || exit 1
+show granary sql 'SELECT key, status, reason FROM checkout_order ORDER BY key'
+show granary sql 'SELECT key, units FROM checkout_stock'
 
 step "A crash: kill the node under load, restart it, and count every acknowledged event"
 before=$(granary app explain cards tv)
