@@ -19,7 +19,7 @@ const newKeyTest = "a new key"
 var (
 	headingOrBlock = regexp.MustCompile("(?ms)^#+ ([^\n]+)|^ *```([^\n]*)\n(.*?)^ *```$")
 	yamlHeredoc    = regexp.MustCompile(`(?ms)^cat (>>?) ?\S+\.ya?ml <<[^\n]+\n(.*?)^[A-Z]+$`)
-	scriptFence    = regexp.MustCompile(`^python (\w+\.star)$`)
+	scriptFence    = regexp.MustCompile(`^python ([\w.]+\.star)$`)
 	yamlFence      = regexp.MustCompile(`^ya?ml\b`)
 	yamlDiffFence  = regexp.MustCompile(`^diff .*\.ya?ml$`)
 	// notAnApp matches the configuration files of nodes, connectors and Feast by their first key.

@@ -26,7 +26,7 @@ func joinWarnings(q *sqlv1.ContinuousQuery, catalog *sql.Catalog, source *sql.Ta
 	}
 	return []string{fmt.Sprintf("each row of %s is matched with %s only once, so the result misses the rows of %[2]s "+
 		"that arrive later; to join events that arrive in either order, use the recipe \"Join two events\" "+
-		"(docs/guides/cookbook.md)", q.Source, other.Name)}
+		"(docs/guides/cookbook.md#join-two-events)", q.Source, other.Name)}
 }
 
 func batchWarnings(q *sqlv1.ContinuousQuery, catalog *sql.Catalog, source *sql.Table) []string {

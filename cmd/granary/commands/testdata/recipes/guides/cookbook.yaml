@@ -148,3 +148,110 @@ Impossible travel:
       - {send: login, with: {user: ada, ip: 192.0.2.7}}
       - {send: login, with: {user: ada, ip: 198.51.100.1}, expect: {outcome: approve, failed: []}}
       - {send: login, with: {user: ada, ip: 203.0.113.9}, expect: {rule: travel}}
+Guest cart:
+  tests:
+    a new key:
+      - {call: cart.login, key: guest/g1, with: {user: ada}, expect: {result: {}}}
+    a second guest adds to the same user:
+      - {call: cart.add, key: guest/g$n, with: {item: tent, units: 2}, repeat: 2}
+      - {call: cart.login, key: guest/g1, with: {user: ada}, expect: {result: {tent: 2}}}
+      - {call: cart.login, key: guest/g2, with: {user: ada}, expect: {result: {tent: 4}}}
+    a late removal reaches the user:
+      - {call: cart.add, key: guest/g1, with: {item: tent, units: 2}}
+      - {call: cart.login, key: guest/g1, with: {user: ada}}
+      - {call: cart.add, key: guest/g1, with: {item: tent, units: -3}}
+      - {get: cart, key: user/ada, expect: {state: {items: {}}}}
+    bad calls are refused:
+      - {call: cart.add, key: guest/g1, with: {item: tent, units: 1.5}, expect: {refused: an integer}}
+      - {call: cart.login, key: user/ada, with: {user: ada}, expect: {refused: a guest's cart}}
+      - {call: cart.login, key: guest/g1, with: {user: ""}, expect: {refused: a user's id}}
+      - {call: cart.login, key: guest/g1, with: {user: ada}}
+      - {call: cart.login, key: guest/g1, with: {user: bob}, expect: {refused: another user}}
+Checkout:
+  tests:
+    a new key:
+      - {call: order.checkout, key: o1, with: {item: tent, units: 1, card: ada, cents: 1}}
+      - {get: order, key: o1, expect: {state: {status: undone, reason: out of stock}}}
+      - {get: stock, key: tent, expect: {state: {units: 0}}}
+    bad arguments are refused:
+      - {call: order.checkout, key: o1, with: {item: "", units: 1, card: ada, cents: 1}, expect: {refused: an item}}
+      - {call: order.checkout, key: o1, with: {item: tent, units: 0, card: ada, cents: 1}, expect: {refused: positive}}
+      - {call: order.checkout, key: o1, with: {item: tent, units: 1.5, card: ada, cents: 1}, expect: {refused: positive}}
+      - {call: order.checkout, key: o1, with: {item: tent, units: 1, card: ada, cents: -1}, expect: {refused: positive}}
+      - {call: order.checkout, key: o1, with: {item: tent, units: 1, card: ada, cents: "1"}, expect: {refused: positive}}
+      - {get: order, key: o1, expect: {state: {status: new}}}
+    a repeat after the end does nothing:
+      - {send: delivery, with: {item: tent, units: 5}}
+      - {call: order.checkout, key: o$n, with: {item: tent, units: 2, card: ada, cents: 1}, repeat: 2}
+      - {respond: charge, status: 201, expect: {id: order/o1/charge}}
+      - {respond: charge, status: 402, expect: {id: order/o2/charge}}
+      - {call: order.checkout, key: o$n, with: {item: tent, units: 2, card: ada, cents: 1}, repeat: 2}
+      - {get: order, key: o1, expect: {state: {status: completed}}}
+      - {get: order, key: o2, expect: {state: {status: undone}}}
+      - {get: stock, key: tent, expect: {state: {units: 3}}}
+    a 409 is voided, and so again after a void without a response:
+      - {send: delivery, with: {item: tent, units: 5}}
+      - {call: order.checkout, key: o1, with: {item: tent, units: 2, card: ada, cents: 1}}
+      - {respond: charge, status: 409}
+      - {get: order, key: o1, after: 15m, expect: {state: {status: pending}}}
+      - {get: stock, key: tent, expect: {state: {units: 3}}}
+      - {respond: void, status: 204, expect: {id: order/o1/void, body: {charge: order/o1/charge}}}
+      - {get: order, key: o1, after: 1h, expect: {state: {status: undone}}}
+      - {get: stock, key: tent, expect: {state: {units: 5}}}
+    an order that the bank could not be asked about is undone:
+      - {send: delivery, with: {item: tent, units: 5}}
+      - {call: order.checkout, key: größe, with: {item: tent, units: 1, card: ada, cents: 1}}
+      - {get: order, key: größe, expect: {state: {status: undone, reason: declined by the rule bad_id}}}
+      - {call: order.checkout, key: o1, with: {item: tent, units: 1, card: null, cents: 1}}
+      - {get: order, key: o1, expect: {state: {status: undone}}}
+      - {get: stock, key: tent, expect: {state: {units: 5}}}
+Auction:
+  tests:
+    a new key:
+      - {send: listing, with: {lot: vase, closes: 2026-03-04T12:00:00Z}, at: 2026-03-04T11:00:00Z}
+      - {send: bid, with: {lot: vase, bidder: ada, cents: 0}}
+      - {get: auction, key: vase, after: 1h, expect: {state: {status: closed, bids: [], winner: null}}}
+    it keeps the ten best, and a repeated bid once:
+      - {send: listing, with: {lot: vase, closes: 2026-03-04T12:00:00Z}, at: 2026-03-04T11:00:00Z}
+      - {send: bid, with: {id: b$n, lot: vase, bidder: u$n, cents: $n}, repeat: 12}
+      - {send: bid, with: {id: b12, lot: vase, bidder: u12, cents: 12}}
+      - {send: bid, with: {lot: vase, bidder: equal, cents: 3}}
+      - get: auction
+        key: vase
+        expect:
+          state:
+            bids:
+              - {bidder: u12, cents: 12, at: 1772622012}
+              - {bidder: u11, cents: 11, at: 1772622011}
+              - {bidder: u10, cents: 10, at: 1772622010}
+              - {bidder: u9, cents: 9, at: 1772622009}
+              - {bidder: u8, cents: 8, at: 1772622008}
+              - {bidder: u7, cents: 7, at: 1772622007}
+              - {bidder: u6, cents: 6, at: 1772622006}
+              - {bidder: u5, cents: 5, at: 1772622005}
+              - {bidder: u4, cents: 4, at: 1772622004}
+              - {bidder: u3, cents: 3, at: 1772622003}
+    late bids evict none while the listing is missing:
+      - {send: bid, with: {lot: vase, bidder: ada, cents: 1}, at: 2026-03-04T11:00:00Z}
+      - {send: bid, with: {lot: vase, bidder: eve, cents: 900}, at: 2026-03-04T12:00:00Z, repeat: 10}
+      - {send: listing, with: {lot: vase, closes: 2026-03-04T12:00:00Z}, after: 1h}
+      - {get: auction, key: vase, after: 2s, expect: {state: {status: closed, winner: ada}}}
+    a second listing does not reopen it:
+      - {send: listing, with: {lot: vase, closes: 2026-03-04T12:00:00Z}, at: 2026-03-04T11:00:00Z}
+      - {send: listing, with: {lot: vase, closes: 2026-03-05T12:00:00Z}, after: 2h}
+      - {get: auction, key: vase, expect: {state: {status: closed}}}
+Join two events:
+  tests:
+    a new key:
+      - {get: driver, key: ada, expect: {features: {earned: 0}}}
+    a joined pair is deleted without a report, and a later duplicate starts none:
+      - {send: fare, with: {ride: r1, cents: 900}}
+      - {send: ride, with: {ride: r1, driver: ada, km: 1}}
+      - {get: pair, key: r1, expect: {state: {ride: null, fare: null}}}
+      - {send: fare, with: {ride: r1, cents: 900}}
+      - {get: booking, key: r1, after: 25h, expect: {features: {unmatched: 0}}}
+    a partner that is too late is reported too:
+      - {send: fare, with: {ride: r1, cents: 900}}
+      - {send: ride, with: {ride: r1, driver: ada, km: 1}, after: 3d}
+      - {get: driver, key: ada, expect: {features: {earned: 0}}}
+      - {get: booking, key: r1, after: 25h, expect: {features: {unmatched: 2}}}
