@@ -1,8 +1,9 @@
 // Runs the binary under test.
 import { request, type APIRequestContext } from '@playwright/test';
 import { execFile, spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { resolve } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -34,13 +35,22 @@ export async function start<Ready>(...args: string[]) {
   return { ...(ready as Ready), stop: () => (stopped.add(ready.listen), terminate(), exited) };
 }
 
+/** Returns the path of a connectors file with which a node accepts the template checkout. */
+async function allowMockBank(dir: string) {
+  await writeFile(`${dir}/default`, `whsec_${randomBytes(32).toString('base64')}`, { mode: 0o600 });
+  const webhooks = { allow: ['http://127.0.0.1:7990'], secrets_dir: dir };
+  await writeFile(`${dir}/connectors.yaml`, JSON.stringify({ webhooks }));
+  return `${dir}/connectors.yaml`;
+}
+
 /** Starts a node with access control, which a demo lacks. Its client and CLI have the admin role. */
 export async function startSecured(...flags: string[]) {
   const dir = await mkdtemp(`${tmpdir()}/granary-console-`);
   const certs = ['--certs-dir', `${dir}/certs`];
   await granary('cert', 'init', certs[1]);
   const listen = ['--listen', '--listen-peer', '--listen-gossip'].flatMap((flag) => [flag, '127.0.0.1:0']);
-  const options = ['--data-dir', `${dir}/data`, ...listen, '--shards', '1', ...certs, ...flags];
+  const connectors = ['--connectors', await allowMockBank(dir)];
+  const options = ['--data-dir', `${dir}/data`, ...listen, '--shards', '1', ...certs, ...connectors, ...flags];
   const node = await start<{ listen: string }>('start', ...options);
   const cli = (...args: string[]) => granary(...args, '--target', node.listen, ...certs);
   const createKey = async (name: string, ...roles: string[]) =>

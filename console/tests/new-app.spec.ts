@@ -5,12 +5,13 @@ import { markup } from './seed';
 import { seedApp } from './seed-app';
 
 const examples = new URL('../../examples/apps/', import.meta.url);
+const scripted = ['wallet', 'checkout'];
 const source = (name: string) =>
-  readFileSync(new URL(name === 'wallet' ? 'wallet.yaml' : `${name}/app.yaml`, examples), 'utf8');
+  readFileSync(new URL(scripted.includes(name) ? `${name}.yaml` : `${name}/app.yaml`, examples), 'utf8');
 const templates = readdirSync(examples, { recursive: true, encoding: 'utf8' })
   .filter((path) => path.endsWith('/README.md'))
   .map((path) => path.split('/')[0])
-  .concat('wallet');
+  .concat(scripted);
 const editor = (page: Page) => page.getByRole('textbox', { name: 'File in YAML' });
 const choose = (page: Page, name: string) => page.getByLabel('Template').selectOption(name);
 

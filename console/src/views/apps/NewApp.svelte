@@ -1,5 +1,8 @@
 <script lang="ts">
   import cardFraud from '../../../../examples/apps/card-fraud/app.yaml?raw';
+  import orderScript from '../../../../examples/apps/checkout.star?raw';
+  import stockScript from '../../../../examples/apps/checkout.stock.star?raw';
+  import checkout from '../../../../examples/apps/checkout.yaml?raw';
   import store from '../../../../examples/apps/store/app.yaml?raw';
   import stripe from '../../../../examples/apps/stripe/app.yaml?raw';
   import stripeCheckout from '../../../../examples/apps/stripe-checkout/app.yaml?raw';
@@ -20,6 +23,12 @@
     { name: 'stripe-checkout', source: stripeCheckout, draft: 'new stripe-checkout app' },
     { name: 'store', source: store, draft: 'new store app' },
     { name: 'wallet', source: wallet, scripts: { 'wallet.star': walletScript }, draft: 'new wallet app' },
+    {
+      name: 'checkout',
+      source: checkout,
+      scripts: { 'checkout.star': orderScript, 'checkout.stock.star': stockScript },
+      draft: 'new checkout app',
+    },
   ];
   const chosen = $derived(templates.find(({ name }) => name === param('template')) ?? templates[0]);
 </script>
