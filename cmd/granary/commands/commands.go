@@ -92,8 +92,7 @@ func execute(ctx context.Context, a *cli.App, env Environment) int {
 	root, running := newRoot(a, env), false
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
 		running = true
-		defer cli.ExpandPathFlags(cmd.Flags())
-		return a.ApplyEnv(cmd)
+		return resolveFlags(a, cmd)
 	}
 	root.SetArgs(a.Args)
 	root.SetIn(a.In)
@@ -113,6 +112,31 @@ func execute(ctx context.Context, a *cli.App, env Environment) int {
 	f.Shorten(a.Args)
 	a.Report(f)
 	return f.Exit
+}
+
+// resolveFlags adds the environment to a command's parsed flags, and expands their paths.
+func resolveFlags(a *cli.App, cmd *cobra.Command) error {
+	defer cli.ExpandPathFlags(cmd.Flags())
+	return a.ApplyEnv(cmd)
+}
+
+// resolveBeforeCompletion gives completions the target and the credentials that their commands would use. Cobra runs
+// no hook of the command that it completes.
+func resolveBeforeCompletion(a *cli.App, cmd *cobra.Command) {
+	for _, c := range cmd.Commands() {
+		resolveBeforeCompletion(a, c)
+	}
+	complete := cmd.ValidArgsFunction
+	if complete == nil {
+		return
+	}
+	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, typed string,
+	) ([]cobra.Completion, cobra.ShellCompDirective) {
+		if resolveFlags(a, cmd) != nil {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		return complete(cmd, args, typed)
+	}
 }
 
 // Titles of sections in the help of several commands.
@@ -177,6 +201,7 @@ recommendations and other jobs; see docs/reference/built-in-kinds.md.`,
 	addSection(root, "BACK UP AND RECOVER", backup.Commands(a, env.Verify))
 	root.AddCommand(load.Command(a), grain.ProtoCommand(a), versionCommand(a))
 	addCompletion(root)
+	resolveBeforeCompletion(a, root)
 	addAliases(root)
 	return root
 }
