@@ -21,14 +21,40 @@ const (
 	runawayShown = time.Hour
 )
 
-// actorProblems reports open dead letters, requests that wait or fail, and the chains of calls that were lately stopped
-// in the present version.
-func (s *Service) actorProblems(ctx context.Context, name string, a *registry.App,
-) (problems []problem.Problem, _ error) {
+// actorHealth is what the monitor has read of an app's actors.
+type actorHealth struct {
+	problems []problem.Problem
+	requests []*appv1.RequestStatus
+}
+
+// readActors keeps the last counts if a shard is unavailable, because a counter that falls looks like a reset.
+func (s *Service) readActors(ctx context.Context, name string, a *registry.App, last actorHealth) actorHealth {
 	if len(a.Active.Actors) == 0 {
-		return nil, nil
+		return actorHealth{}
 	}
-	statuses, requests, err := s.Actors.Status(ctx, name)
+	statuses, requests, unread := s.Actors.Status(ctx, name)
+	problems := s.actorProblems(name, a, statuses, requests)
+	if unread == nil {
+		last.requests = withIdleLanes(requests, a.Active.Spec)
+	}
+	if unread == nil && len(statuses) > 0 { // each dead letter is counted as a failure
+		var found bool
+		found, unread = s.Actors.HasDeadLetters(ctx, name)
+		if found {
+			problems = append(problems, deadLetterProblem(name))
+		}
+	}
+	if unread == nil || len(problems) > 0 {
+		last.problems = problems
+	}
+	return last
+}
+
+// actorProblems reports requests that wait or fail, and the chains of calls that were lately stopped in the present
+// version.
+func (s *Service) actorProblems(name string, a *registry.App, statuses []*appv1.ActorStatus,
+	requests []*appv1.RequestStatus,
+) (problems []problem.Problem) {
 	for _, status := range requests {
 		if trouble := requestTrouble(status, s.Apps.Now()); trouble != "" {
 			problems = append(problems, requestProblem(name, status, trouble))
@@ -40,16 +66,13 @@ func (s *Service) actorProblems(ctx context.Context, name string, a *registry.Ap
 			problems = append(problems, runawayProblem(name, status))
 		}
 	}
-	if err != nil || len(statuses) == 0 { // each dead letter is counted as a failure
-		return problems, err
-	}
-	found, err := s.Actors.HasDeadLetters(ctx, name)
-	if found {
-		problems = append(problems, problem.Problem{Condition: actorDeadLetters, Subject: name,
-			Message: "app " + name + ": timers or calls between actors have failed, and wait as dead letters",
-			Remedy:  "see granary deadletter ls " + actor.Grain(name) + "/; fix the script, then retry or drop them"})
-	}
-	return problems, err
+	return problems
+}
+
+func deadLetterProblem(name string) problem.Problem {
+	return problem.Problem{Condition: actorDeadLetters, Subject: name,
+		Message: "app " + name + ": timers, calls or requests of actors have failed, and wait as dead letters",
+		Remedy:  "see granary deadletter ls " + actor.Grain(name) + "/; fix the cause, then retry or drop them"}
 }
 
 func runawayProblem(name string, status *appv1.ActorStatus) problem.Problem {

@@ -78,7 +78,7 @@ type appHealth struct {
 	pending retrain.Status
 	// unrepaired has the features that the rebuild after a recovery has left as they were.
 	unrepaired []string
-	actors     []problem.Problem
+	actors     actorHealth
 }
 
 // Run returns when ctx has ended.
@@ -137,10 +137,7 @@ func (m *FaultMonitor) read(ctx context.Context, name string) (appHealth, error)
 	if a.State.Recovered {
 		health.unrepaired = app.NotRebuilt(a.State)
 	}
-	ofActors, err := m.Service.actorProblems(ctx, name, a)
-	if err == nil || len(ofActors) > 0 {
-		health.actors = ofActors
-	}
+	health.actors = m.Service.readActors(ctx, name, a, health.actors)
 	state := &pb.Faults{}
 	err = m.Service.startFaults(name, state)(ctx)
 	if err != nil {
@@ -167,7 +164,7 @@ type problemKey struct{ condition, subject string }
 func problemsOf(byApp map[string]appHealth) map[problemKey]problem.Problem {
 	problems := map[problemKey]problem.Problem{}
 	for name, health := range byApp {
-		for _, p := range health.actors {
+		for _, p := range health.actors.problems {
 			problems[problemKey{p.Condition, p.Subject}] = p
 		}
 		for _, h := range health.models {
@@ -205,6 +202,10 @@ func problemsOf(byApp map[string]appHealth) map[problemKey]problem.Problem {
 func (m *FaultMonitor) Describe(out chan<- *prometheus.Desc) {
 	out <- faultRatioDesc
 	out <- faultRaisedDesc
+	out <- waitingDesc
+	out <- retryingDesc
+	out <- oldestDesc
+	out <- failedDesc
 }
 
 // Collect implements [prometheus.Collector].
@@ -212,6 +213,9 @@ func (m *FaultMonitor) Collect(out chan<- prometheus.Metric) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for name, health := range m.latest {
+		for _, r := range health.actors.requests {
+			collectRequests(out, name, r, m.Service.Apps.Now())
+		}
 		for _, f := range health.faults {
 			labels, raised := []string{name, f.Event, faultTexts[f.Fault].label, f.Name}, 0.0
 			if f.Fault == appv1.Fault_FAULT_REFUSED { // its field may change with each report, which would restart an alert
