@@ -33,20 +33,24 @@ func (f flakyActors) CallActor(_ context.Context, req *appv1.CallActorRequest) (
 }
 
 func serveFlakyActors(t *testing.T, failures ...codes.Code) (*session, chan string) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
 	f := flakyActors{failures: make(chan codes.Code, len(failures)), ids: make(chan string, 100)}
 	for _, code := range failures {
 		f.failures <- code
 	}
 	close(f.failures)
+	return serveActorService(t, f), f.ids
+}
+
+func serveActorService(t *testing.T, service appv1.ActorServiceServer) *session {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
 	server := grpc.NewServer()
-	appv1.RegisterActorServiceServer(server, f)
+	appv1.RegisterActorServiceServer(server, service)
 	go func() { _ = server.Serve(l) }()
 	t.Cleanup(server.Stop)
-	return &session{t: t, dir: "none", target: l.Addr().String()}, f.ids
+	return &session{t: t, dir: "none", target: l.Addr().String()}
 }
 
 func TestCallRetriesWithOneID(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/cluster/node"
+	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/base/certs"
 	"github.com/granary-dev/granary/internal/kinds/importlog"
@@ -117,7 +118,9 @@ func (fakeApps) AcceptTraining(_ context.Context, req *appv1.AcceptTrainingReque
 
 func TestAppCommandsFollowTheNode(t *testing.T) {
 	const apply = "app apply - --wait"
-	shown := []*appv1.App{{Name: "a", Active: &appv1.AppVersion{Number: 1, Spec: &appv1.Spec{}}}}
+	shown := []*appv1.App{{Name: "a", Active: &appv1.AppVersion{Number: 1, Spec: &appv1.Spec{}},
+		Requests: []*appv1.RequestStatus{{Waiting: 1000, Retrying: 1, More: true, RetryReason: "\x1b[0m",
+			LastFailure: &appv1.ActorFailure{Method: "e", Key: "a/1", Reason: "\x1b[1m"}}}}}
 	for name, c := range map[string]struct {
 		command string
 		states  []*appv1.App
@@ -131,6 +134,8 @@ func TestAppCommandsFollowTheNode(t *testing.T) {
 		"progress": {"app ls", nil, "backfilling version 2: 25%, 1,200 events"},
 		"held":     {"app models a", nil, "2  held"},
 		"lag":      {"app show a", shown, "behind  1m30s"},
+		"requests": {"app show a", shown, "sent events  at least 1,000 actors  at least 1 actor"},
+		"reasons":  {"app show a", shown, "sent events: \\u001b[0m\nfailed event  - e from a/1: \\u001b[1m\n"},
 		"timers":   {"app show a", shown, "waiting for the feed orders"},
 		"remedy":   {"app models a", nil, "granary app accept a risk 2"},
 		"accepted": {"app accept a risk 2", nil, "training 2 is live"},
@@ -163,6 +168,10 @@ func TestAppCommandsFollowTheNode(t *testing.T) {
 
 // startWithRoles starts a node with TLS. It returns the flags of its admin, and a function for those of a new key.
 func startWithRoles(t *testing.T) (s *session, flags string, as func(role string) string) {
+	return startWithRolesAnd(t, nil)
+}
+
+func startWithRolesAnd(t *testing.T, c gateway.Connectors) (s *session, flags string, as func(role string) string) {
 	dir := t.TempDir()
 	if err := certs.Init(dir, []string{"127.0.0.1"}, time.Hour); err != nil {
 		t.Fatal(err)
@@ -171,7 +180,7 @@ func startWithRoles(t *testing.T) (s *session, flags string, as func(role string
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := testnode.Serve(t, node.ProcessOptions{Cluster: node.ClusterOptions{TLS: store},
+	server := testnode.Serve(t, node.ProcessOptions{Cluster: node.ClusterOptions{TLS: store}, Connectors: c,
 		Options: node.Options{Catalog: testapp.Catalog(importlog.Kind.MustDefine(), auth.Kind.MustDefine())}})
 	s, flags = &session{t: t, dir: "none", target: server.Addr()}, " --timeout 1m --certs-dir "+dir
 	return s, flags, func(role string) string {

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/codes"
 
+	"github.com/granary-dev/granary/internal/apps/appjson"
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -19,27 +20,12 @@ import (
 const maxValueCell = 200
 
 type stateView struct {
-	Actor   string          `json:"actor"`
-	Exists  bool            `json:"exists"`
-	Seq     uint64          `json:"seq"`
-	State   json.RawMessage `json:"state"`
-	Timers  []timerView     `json:"timers"`
-	Calls   []requestView   `json:"calls"`
-	Waiters uint32          `json:"waiters"`
-}
-
-type timerView struct {
-	Name   string          `json:"name"`
-	Due    string          `json:"due"`
-	Method string          `json:"method"`
-	Args   json.RawMessage `json:"args"`
-}
-
-type requestView struct {
-	Actor  string `json:"actor"`
-	Method string `json:"method"`
-	Then   string `json:"then"`
-	Time   string `json:"time"`
+	Actor  string          `json:"actor"`
+	Exists bool            `json:"exists"`
+	Seq    uint64          `json:"seq"`
+	State  json.RawMessage `json:"state"`
+	appjson.Waits
+	Waiters uint32 `json:"waiters"`
 }
 
 // actorReader holds the flags of app actor.
@@ -57,13 +43,15 @@ func actorCommand(a *cli.App, t *cli.Target) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "actor APP ACTOR/KEY",
 		Short: "Show an actor's state or its calls",
-		Long: `Shows an actor's state, its timers, and the calls whose results it waits for. An actor that has never been
-called has the declared defaults. --calls lists the methods that have run, newest first, with their results, changes
-and effects. --at-seq takes a SEQ from that list.
+		Long: `Shows an actor's state, its timers, and the calls, events and HTTP requests whose results it waits for. An
+HTTP request is retried until the time under UNTIL. An actor that has never been called has the declared defaults.
+--calls lists the methods that have run, newest first, with their results, changes and effects. --at-seq takes a SEQ
+from that list.
 
 To delete an actor, use "granary app delete".
 
-JSON output: actor, exists, seq, state, timers (name, due, method, args), calls (actor, method, then, time) and waiters.
+JSON output: actor, exists, seq, state, timers (name, due, method, args), calls (actor, method, then, time), events
+(event, then, time, failure), requests (endpoint, id, then, time, deadline, failure) and waiters.
 With --calls, one object per line: seq, time, caller, method, args, outcome (ok, deferred, rejected or failed), result
 or reason, version, changes (operation, path, value) and effects.`,
 		Example: `  granary app actor bank wallet/ada
@@ -116,7 +104,7 @@ func (r *actorReader) printState(ctx context.Context, client appv1.ActorServiceC
 		return f
 	}
 	if a.JSON() {
-		return a.PrintJSON(viewOfState(name, res))
+		return a.PrintJSON(stateView{name, res.Exists, res.Seq, json.RawMessage(res.Json), appjson.WaitsOf(res), res.Waiters})
 	}
 	state, err := cli.JSONText(json.RawMessage(res.Json), "  ")
 	if err != nil {
@@ -133,26 +121,29 @@ func (r *actorReader) printState(ctx context.Context, client appv1.ActorServiceC
 	if err != nil {
 		return err
 	}
+	return printWaits(a, res)
+}
+
+func printWaits(a *cli.App, res *appv1.GetActorResponse) error {
 	timers := [][]string{{"TIMER", "DUE", "METHOD", "ARGUMENTS"}}
 	for _, t := range res.Timers {
 		timers = append(timers, []string{t.Name, cli.TimeText(t.Due), t.Method, cli.Clip(t.Json, maxValueCell)})
 	}
-	requests := [][]string{{"WAITS FOR", "METHOD", "SINCE", "THEN"}}
+	calls := [][]string{{"WAITS FOR", "METHOD", "SINCE", "THEN"}}
+	events := [][]string{{"SENDS EVENT", "SINCE", "THEN", "LAST FAILURE"}}
+	requests := [][]string{{"ENDPOINT", "ID", "SINCE", "UNTIL", "THEN", "LAST FAILURE"}}
 	for _, q := range res.Requests {
-		requests = append(requests, []string{q.To, q.Method, cli.TimeText(q.Time), q.Then})
+		since, then, failure := cli.TimeText(q.Time), cli.Dash(q.Then), cli.Dash(q.Failure)
+		switch {
+		case q.Event != "":
+			events = append(events, []string{q.Event, since, then, failure})
+		case q.Endpoint != "":
+			requests = append(requests, []string{q.Endpoint, q.Id, since, cli.TimeText(q.Deadline), then, failure})
+		default:
+			calls = append(calls, []string{q.To, q.Method, since, then})
+		}
 	}
-	return printTables(a, timers, requests)
-}
-
-func viewOfState(name string, res *appv1.GetActorResponse) stateView {
-	v := stateView{name, res.Exists, res.Seq, json.RawMessage(res.Json), []timerView{}, []requestView{}, res.Waiters}
-	for _, t := range res.Timers {
-		v.Timers = append(v.Timers, timerView{t.Name, cli.JSONTime(t.Due), t.Method, json.RawMessage(t.Json)})
-	}
-	for _, q := range res.Requests {
-		v.Calls = append(v.Calls, requestView{q.To, q.Method, q.Then, cli.JSONTime(q.Time)})
-	}
-	return v
+	return printTables(a, timers, calls, events, requests)
 }
 
 // splitActor reads ACTOR/KEY. The key may have further slashes.

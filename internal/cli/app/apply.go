@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/granary-dev/granary/internal/apps/outbox"
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -165,12 +166,12 @@ func (p *applier) apply(cmd *cobra.Command, source string, models []*appv1.Model
 	}
 	if p.atTerminal() && !p.yes && !p.dryRun {
 		if err := p.confirm(cmd, req); err != nil {
-			return err
+			return withEndpointHint(err, checked)
 		}
 	}
 	r, err := appv1.NewAppServiceClient(p.target.For(cmd)).ApplyApp(cmd.Context(), req)
 	if err != nil {
-		return err
+		return withEndpointHint(err, checked)
 	}
 	v := &applyView{App: r.App, Version: r.Version, DryRun: p.dryRun, Unchanged: r.Unchanged, Backfill: r.Backfill,
 		Active: !r.Backfill && (r.Unchanged || !p.dryRun), Warnings: orEmpty(r.Warnings), Changes: []changeView{},
@@ -240,6 +241,9 @@ func (p *applier) print(v *applyView) error {
 	case v.Backfill && count["actor"] > 0:
 		text += "\nits scripts are live already"
 	}
+	if v.Backfill && count["endpoint"] > 0 {
+		text += "\nits changes to endpoints wait until it is active"
+	}
 	if err := table.Flush(); err != nil {
 		return err
 	}
@@ -259,24 +263,44 @@ func (p *applier) print(v *applyView) error {
 
 // contentsText describes a first version, given the number of its items of each type.
 func contentsText(count map[string]int, changes []changeView) string {
-	var names []string
-	for _, c := range changes {
-		if c.Item == "actor" {
-			names = append(names, c.Name)
+	var parts []string
+	if count["event"] > 0 || count["actor"] == 0 {
+		parts = []string{cli.Plural(count["event"], "event type"), cli.Plural(count["feature"], "feature")}
+	}
+	for _, item := range []string{"actor", "endpoint"} {
+		var names []string
+		for _, c := range changes {
+			if c.Item == item {
+				names = append(names, c.Name)
+			}
+		}
+		switch {
+		case len(names) == 1:
+			parts = append(parts, "the "+item+" "+names[0])
+		case len(names) > 1:
+			parts = append(parts, "the "+item+"s "+strings.Join(names, ", "))
 		}
 	}
-	actors := "the actors " + strings.Join(names, ", ")
-	if len(names) == 1 {
-		actors = "the actor " + names[0]
+	last := len(parts) - 1
+	if last == 0 {
+		return parts[0]
 	}
-	events, features := cli.Plural(count["event"], "event type"), cli.Plural(count["feature"], "feature")
-	switch {
-	case len(names) == 0:
-		return events + " and " + features
-	case count["event"] == 0:
-		return actors
+	return strings.Join(parts[:last], ", ") + " and " + parts[last]
+}
+
+// withEndpointHint describes a connectors file that allows all of an app's endpoints, if one was refused.
+func withEndpointHint(err error, s *appv1.Spec) error {
+	f := cli.AsFailure(err)
+	if f.Reason != outbox.EndpointRefused {
+		return err
 	}
-	return events + ", " + features + " and " + actors
+	var urls []string
+	for _, e := range s.Endpoints {
+		urls = append(urls, strconv.Quote(e.Url))
+	}
+	f.Next += ", such as 'webhooks: {allow: [" + cli.Plain(strings.Join(urls, ", ")) + "], secrets_dir: secrets}', " +
+		`where secrets/default has the output of: echo "whsec_$(head -c 32 /dev/urandom | base64)"`
+	return f
 }
 
 func (p *applier) awaitActive(ctx context.Context, v *applyView) error {

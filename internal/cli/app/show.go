@@ -17,14 +17,16 @@ import (
 
 type showView struct {
 	statusView
-	Shown    versionView  `json:"shown"`
-	Events   []eventView  `json:"events"`
-	Entities []entityView `json:"entities"`
-	Derived  []itemView   `json:"derived"`
-	Rank     []rankView   `json:"rank,omitempty"`
-	Source   string       `json:"source"`
-	Actors   []actorView  `json:"actors,omitempty"`
-	// Incidents cover all versions, and also the actors that have been removed.
+	Shown     versionView    `json:"shown"`
+	Events    []eventView    `json:"events"`
+	Entities  []entityView   `json:"entities"`
+	Derived   []itemView     `json:"derived"`
+	Rank      []rankView     `json:"rank,omitempty"`
+	Source    string         `json:"source"`
+	Actors    []actorView    `json:"actors,omitempty"`
+	Endpoints []endpointView `json:"endpoints,omitempty"`
+	// Incidents and Requests cover all versions, and also the actors and endpoints that have been removed.
+	Requests            []requestsView  `json:"requests,omitempty"`
 	Incidents           []incidentsView `json:"incidents,omitempty"`
 	IncidentsIncomplete bool            `json:"incidentsIncomplete,omitempty"`
 	// One of these is set.
@@ -76,8 +78,12 @@ func showCommand(a *cli.App, t *cli.Target) *cobra.Command {
 		Long: `Shows the active version of an app, and the progress of a backfill. An event is stored with the first of its
 owners whose key it has. A feature is incomplete while its window reaches history that expired before its backfill.
 
-It lists the actors with their methods. For each one, it counts the failed calls and the results that were dropped
-after a deletion, and shows the last failure and the last endless chain of calls that was stopped.
+It lists the actors with their methods and the events that call them. For each one, it counts the failed calls and
+the results that were dropped after a deletion, and shows the last failure and the last endless chain of calls that
+was stopped.
+
+It lists the endpoints. For each one, and for the events that actors send, it counts the requests that wait, those of
+them that are being retried, and those that have ended with an error, and gives the reasons.
 
 For each subscription that feeds the app, it gives the state, the lag in event time and the number of dead letters.
 The timers that are due follow, with what holds them back.
@@ -96,9 +102,10 @@ revenue per visitor. Without --revenue, it gives that up after 3 seconds.
 
 It also lists the shares of recent events that were refused, lacked a field or failed a rule, beside the usual ones.
 
-JSON output: ` + statusFields + `; of the version in shown: events, entities, derived, rank, source, and
-actors (name, file, ttl, state, methods, script); incidents (actor, failures, droppedResults, lastFailure, lastRunaway)
-and incidentsIncomplete; stats, which is
+JSON output: ` + statusFields + `; of the version in shown: events, entities, derived, rank, source,
+actors (name, file, ttl, state, methods, events, script) and endpoints (name, url, timeout); incidents (actor, failures,
+droppedResults, lastFailure, lastRunaway), requests (endpoint, waiting, retrying, more, oldest, retryReason, failures,
+lastFailure) and incidentsIncomplete; stats, which is
 the message granary.app.v1.GetAppStatsResponse, or else statsError; revenue, which is
 granary.app.v1.RevenueReport, or else revenueError.`,
 		Example: `  granary app show payments
@@ -190,6 +197,7 @@ func describe(app *appv1.App, version *appv1.AppVersion) showView {
 		Derived: []itemView{}, Source: version.Source}
 	v.statusView, _ = statusOf(app)
 	v.Actors, v.Incidents, v.IncidentsIncomplete = viewOfActors(version.Spec), viewOfIncidents(app), app.ActorsIncomplete
+	v.Endpoints, v.Requests = viewOfEndpoints(version.Spec), viewOfRequests(app)
 	for _, e := range version.Spec.Events {
 		if e.Implicit || e.ShownBy != "" {
 			continue

@@ -20,6 +20,7 @@ type actorView struct {
 	TTL     string                     `json:"ttl,omitempty"`
 	State   map[string]json.RawMessage `json:"state"`
 	Methods []methodView               `json:"methods"`
+	Events  map[string]string          `json:"events,omitempty"`
 	Script  string                     `json:"script"`
 }
 
@@ -54,12 +55,15 @@ func viewOfActors(s *appv1.Spec) (views []actorView) {
 
 func viewOfActor(a *appv1.ActorSpec) actorView {
 	v := actorView{Name: a.Name, File: a.File, State: map[string]json.RawMessage{}, Methods: []methodView{},
-		Script: a.Script}
+		Events: map[string]string{}, Script: a.Script}
 	if a.TtlMicros > 0 {
 		v.TTL = spec.FormatMicros(a.TtlMicros)
 	}
 	for _, member := range a.State {
 		v.State[member.Name] = json.RawMessage(member.Json)
+	}
+	for _, e := range a.Events {
+		v.Events[e.Name] = e.KeyField
 	}
 	for _, m := range a.Methods {
 		v.Methods = append(v.Methods, methodView{m.Name, orEmpty(m.Required), orEmpty(m.Optional), m.Open})
@@ -92,6 +96,7 @@ func scriptsText(app *appv1.App) string {
 
 func printActors(a *cli.App, app *appv1.App, s *appv1.Spec) error {
 	actors, methods := [][]string{{"ACTOR", "FILE", "TTL", "STATE"}}, [][]string{{"METHOD"}}
+	events := [][]string{{"EVENT", "CALLS", "KEY FIELD"}}
 	for _, declared := range s.Actors {
 		var members []string
 		for _, member := range declared.State {
@@ -103,12 +108,15 @@ func printActors(a *cli.App, app *appv1.App, s *appv1.Spec) error {
 		for _, m := range declared.Methods {
 			methods = append(methods, []string{declared.Name + "." + script.Describe(m)})
 		}
+		for _, e := range declared.Events {
+			events = append(events, []string{e.Name, declared.Name + ".on_" + e.Name, e.KeyField})
+		}
 	}
 	counts := [][]string{{"ACTOR", ">FAILURES", ">DROPPED RESULTS"}}
 	for _, status := range app.Actors {
 		counts = append(counts, []string{status.Name, cli.Count(status.Failures), cli.Count(status.DroppedResults)})
 	}
-	err := printTables(a, actors, methods, counts)
+	err := printTables(a, actors, methods, events, endpointRows(s), counts, requestRows(app))
 	if err != nil {
 		return err
 	}
@@ -129,9 +137,10 @@ func incidentFigures(app *appv1.App) (figures []cli.Figure) {
 	if figures != nil {
 		figures = append(figures, cli.Figure{"dead letters", "granary deadletter ls " + actor.Grain(app.Name) + "/"})
 	}
+	figures = append(figures, requestFigures(app)...)
 	if app.ActorsIncomplete {
 		figures = append(figures,
-			cli.Figure{"incomplete", "some failures are not counted; granary status shows the unavailable shards"})
+			cli.Figure{"incomplete", "the counts may be too low; granary status shows the unavailable shards"})
 	}
 	if figures == nil {
 		return nil
