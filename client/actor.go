@@ -90,8 +90,8 @@ func classifyCall(err error) error {
 	return err
 }
 
-// GetActor decodes an actor's state into state, as [CallActor] does a result. The response also has its timers.
-// A change can ask for a past state.
+// GetActor decodes an actor's state into state, as [CallActor] does a result. The response also has its timers,
+// and the calls, events and HTTP requests that it waits for. A change can ask for a past state.
 func GetActor(ctx context.Context, conn grpc.ClientConnInterface, actor Actor, state any,
 	changes ...func(*appv1.GetActorRequest),
 ) (*appv1.GetActorResponse, error) {

@@ -1,6 +1,6 @@
 """Python client for Granary. Start with `granary.Client`."""
 
-from ._actor import Actor
+from ._actor import Actor, Pending
 from ._app import (
     App,
     Contribution,
@@ -62,6 +62,7 @@ __all__ = [
     "Message",
     "NotFound",
     "OutOfRange",
+    "Pending",
     "PermissionDenied",
     "RankedItem",
     "Ranking",

@@ -2,6 +2,7 @@
 
 import contextlib
 from collections.abc import Mapping
+from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 from urllib.parse import urlencode
@@ -9,11 +10,31 @@ from urllib.parse import urlencode
 from ._batch import key_or_new
 from ._blocking import blocking
 from ._errors import DeadlineExceeded, GranaryError
-from ._json import dumps, format_time
+from ._json import dumps, format_time, parse_time
 from ._transport import Request, Send, Transport, join_path
 
 # Seconds for which a node waits for a deferred result.
 _NODE_WAIT = 10
+
+
+@dataclass(frozen=True)
+class Pending:
+    """What an actor waits for. "due", "time" and "deadline" are datetimes. "then" and "failure" may be absent."""
+
+    timers: list[dict[str, Any]]
+    """Each has "name", "due", "method" and "args"."""
+    calls: list[dict[str, Any]]
+    """Each has "actor", "method", "then" and "time"."""
+    events: list[dict[str, Any]]
+    """Those of ctx.send. Each has "event", "then", "time" and "failure"."""
+    requests: list[dict[str, Any]]
+    """Those of ctx.http. Each has "endpoint", "id", "then", "time", "deadline" and "failure"."""
+    waiters: int
+    """The number of callers that wait for a deferred result."""
+
+
+def _with_times(item: dict[str, Any]) -> dict[str, Any]:
+    return {name: parse_time(value) if name in ("due", "time", "deadline") else value for name, value in item.items()}
 
 
 class AsyncActor:
@@ -58,6 +79,15 @@ class AsyncActor:
         state: dict[str, Any] = response["state"]
         return state
 
+    async def pending(self, *, timeout: float | None = None) -> Pending:
+        """Return the timers, and the calls, events and HTTP requests that have no result yet."""
+        response = await self._transport.call(Request(self._path), self._transport.deadline(timeout))
+
+        def items(name: str) -> list[dict[str, Any]]:
+            return [_with_times(item) for item in response.get(name, [])]
+
+        return Pending(items("timers"), items("calls"), items("events"), items("requests"), response.get("waiters", 0))
+
 
 class Actor:
     """One scripted actor. Get one from `App.actor`."""
@@ -67,3 +97,4 @@ class Actor:
 
     call = blocking(AsyncActor.call)
     state = blocking(AsyncActor.state)
+    pending = blocking(AsyncActor.pending)

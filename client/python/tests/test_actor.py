@@ -1,3 +1,5 @@
+from datetime import datetime, timezone
+
 from mock_node import TestCase, refusal
 
 import granary
@@ -21,6 +23,14 @@ class Actors(TestCase):
             node = self.node(refusal(cls.code, reason))
             error = self.failure(cls, self.client(node).app("a").actor("t", "k").call, "m")
             self.assertEqual((error.reason, len(node.calls)), (reason, 1))
+
+    def test_pending_has_datetimes(self):
+        text, time = "2026-03-01T12:00:00Z", datetime(2026, 3, 1, 12, tzinfo=timezone.utc)
+        timer = {"name": "t", "method": "m", "args": {"time": text}}
+        request = {"endpoint": "bank", "id": "o1", "failure": "HTTP 503"}
+        node = self.node({"timers": [timer | {"due": text}], "requests": [request | {"time": text, "deadline": text}]})
+        expected = granary.Pending([timer | {"due": time}], [], [], [request | {"time": time, "deadline": time}], 0)
+        self.assertEqual(self.client(node).app("a").actor("t", "k").pending(), expected)
 
     def test_a_key_that_would_name_another_actor(self):
         app = self.client(self.node({})).app("a")

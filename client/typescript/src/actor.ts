@@ -10,6 +10,18 @@ const nodeWaitMs = 10_000;
 /** A script's integers are not limited to 64 bits, and its floats have a point or an exponent. */
 const maxDigits = 1000;
 
+/** What an actor waits for. `then` is the method that gets a result, and `failure` is that of the latest attempt. */
+export interface Pending {
+  timers: { name: string; due: Date; method: string; args: JsonObject }[];
+  calls: { actor: string; method: string; then: string; time: Date }[];
+  /** Those of ctx.send. */
+  events: { event: string; then?: string; time: Date; failure?: string }[];
+  /** Those of ctx.http. */
+  requests: { endpoint: string; id: string; then?: string; time: Date; deadline: Date; failure?: string }[];
+  /** The number of callers that wait for a deferred result. */
+  waiters: number;
+}
+
 /** One scripted actor. Get one from `App.actor`. */
 export class Actor {
   readonly #transport: Transport;
@@ -42,6 +54,16 @@ export class Actor {
   async state(options: CallOptions & { at?: Date } = {}): Promise<JsonObject> {
     const path = options.at ? `${this.#path}?at=${encodeURIComponent(options.at.toISOString())}` : this.#path;
     return (await this.#transport.start(options).send<{ state: JsonObject }>({ path, maxDigits })).state;
+  }
+
+  /** Returns the timers, and the calls, events and HTTP requests that have no result yet. */
+  async pending(options: CallOptions = {}): Promise<Pending> {
+    const response = await this.#transport.start(options).send<Partial<Pending>>({ path: this.#path, maxDigits });
+    const { timers = [], calls = [], events = [], requests = [], waiters = 0 } = response;
+    for (const timer of timers) timer.due = new Date(timer.due);
+    for (const item of [...calls, ...events, ...requests]) item.time = new Date(item.time);
+    for (const request of requests) request.deadline = new Date(request.deadline);
+    return { timers, calls, events, requests, waiters };
   }
 }
 

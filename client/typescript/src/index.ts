@@ -1,4 +1,4 @@
-export type { Actor } from './actor.js';
+export type { Actor, Pending } from './actor.js';
 export type {
   App,
   Decision,

@@ -27,6 +27,17 @@ test('a rejection or failure is not retried', async (t) => {
   }
 });
 
+test('pending has dates', async (t) => {
+  const lists = (time) => ({
+    timers: [{ name: 't', due: time, method: 'm', args: {} }],
+    events: [{ event: 'placed', time }],
+    requests: [{ endpoint: 'bank', id: 'o1', time, deadline: time, failure: 'HTTP 503' }],
+  });
+  const text = '2026-03-01T12:00:00Z';
+  const node = await startNode(t, { state: {}, ...lists(text) });
+  assert.deepEqual(await actorOf(clientOf(node)).pending(), { ...lists(new Date(text)), calls: [], waiters: 0 });
+});
+
 test('a key that would name another actor', async (t) => {
   const app = clientOf(await startNode(t, {})).app('a');
   for (const key of ['', undefined, 2 ** 60]) assert.throws(() => app.actor('t', key), TypeError);
