@@ -870,7 +870,121 @@ def _withdraw(ctx, cents):
 def _require_positive(cents):
     if type(cents) != "int" or cents < 1:
         reject("the amount must be a positive integer")
-`},draft:`new wallet app`}],r=F(()=>n.find(({name:e})=>e===X(`template`))??n[0]);var i=v5(),a=V(z(i),2),o=e=>{var t=g5(),i=z(t),a=R(i);{let e=F(()=>n.map(({name:e})=>e));Su(a,{label:`Template`,name:`template`,get value(){return U(r).name},get options(){return U(e)}})}M(2),j(i),Mo(V(i,2),()=>U(r),e=>{{let t=F(A2);C4(e,{get name(){return U(r).draft},get template(){return U(r)},get check(){return U(t)},onapplied:({app:e})=>Ac(Oc(`app`,{name:e}))})}}),G(e,t)},s=F(()=>lu(`admin`)),c=e=>{G(e,_5())};q(a,e=>{U(s)?e(o):e(c,-1)}),G(e,i),P()}var b5=(e,t)=>e.type===`COLUMN_TYPE_${t}`;function x5(e,{integer:t,real:n,text:r,blob:i}){return t===void 0?typeof n==`number`?{kind:`number`,text:String(n).replace(/^-?\d+$/,`$&.0`)}:n===void 0?r===void 0?i===void 0?{kind:`null`,text:`NULL`}:{kind:`blob`,text:`x'${Array.from(atob(i),e=>e.charCodeAt(0).toString(16).padStart(2,`0`)).join(``)}'`}:{kind:b5(e,`UNSIGNED`)&&/^[1-9]\d*$/.test(r)?`number`:`text`,text:r}:{kind:`text`,text:n}:b5(e,`BOOLEAN`)&&(t===`0`||t===`1`)?{kind:`boolean`,text:String(t===`1`)}:{kind:`number`,text:t}}var S5=e=>/^\d{4}-\d\d-\d\d([ T]\d\d:\d\d(:\d\d(\.\d+)?)?)?$/.test(e)?(e.length>10?e.replace(` `,`T`):e+`T00:00:00`)+`Z`:void 0;function C5(e){let t=e.map(e=>e.name||`column`),n=t.map(e=>e.toLowerCase());return t.map((e,t)=>{let r=e;for(let i=2;![t,-1].includes(n.indexOf(r.toLowerCase()));i++)r=`${e}_${i}`;return n[t]=r.toLowerCase(),r})}var w5=/^(?:[\t\r\n]|[\s\p{Z}]*[-=+@＝＋－＠]|(?:0\d+|\d{16,}|\d+[eE]\d+)$)/u;function T5({columns:e=[],rows:t=[]}){let n=e=>`"${w5.test(e)?`'`:``}${e.replaceAll(`"`,`""`)}"`,r=({kind:e,text:t})=>e===`text`?n(t):e===`null`?``:t,i=t.map(({values:t})=>t.map((t,n)=>r(x5(e[n],t))));return[C5(e).map(n),...i].map(e=>e.join(`,`)+`
+`},draft:`new wallet app`},{name:`checkout`,source:`# A checkout that reserves stock, asks for a decision and charges a bank. If a step fails, it undoes the earlier ones.
+# A node calls only the URLs on its allow list, and signs each request. To try the app with a mock bank, run:
+#
+#   mkdir -m 700 secrets
+#   echo "whsec_$(head -c 32 /dev/urandom | base64)" >secrets/default
+#   echo 'webhooks: {allow: ["http://127.0.0.1:7990"], secrets_dir: secrets}' >connectors.yaml
+#   granary mock-bank &
+#   granary dev --connectors connectors.yaml &
+#   until granary status >/dev/null 2>&1; do sleep 1; done
+#   granary app apply app.yaml
+#   granary app send checkout delivery '{"item": "tent", "units": 5}' --wait
+#   granary app call checkout order/1 checkout '{"item": "tent", "units": 2, "card": "ada", "cents": 9000}'
+#   granary app actor checkout order/1
+#
+# The mock refuses the card "empty". For the card "unclear", it takes the money but responds with an error.
+app: checkout
+edition: 2
+
+actors:
+  order:  # its status goes from new to pending, and then to completed or undone
+    file: checkout.star
+    state: {status: new, reason: "", stock: "", units: 0, payment: {}}
+  stock:
+    file: checkout.stock.star
+    state: {units: 0}
+    events: {delivery: item}
+
+endpoints:
+  charge: {url: "http://127.0.0.1:7990/charges", timeout: 10m}
+  void: {url: "http://127.0.0.1:7990/voids", timeout: 10m}
+
+events:
+  delivery:  # negative units correct an earlier one
+    fields: {id: string, item: {type: string, required: true}, units: {type: int, required: true}}
+    id: id
+  payment:
+    fields: {id: string, card: {type: string, required: true}, cents: int}
+    id: id
+entities:
+  item: {key: item, features: {delivered: {sum: delivery.units}}}
+  card: {key: card, features: {tries: {count: payment, over: 10m}}}
+decide:
+  payment:
+    rules:
+      - {name: bad_id, when: "!id.matches('^[ -~]{1,255}$')", then: decline}  # ctx.http puts the id into a header
+      - {name: too_large, when: cents > 100000, then: decline}
+      - {name: burst, when: card.tries >= 5, then: decline}
+
+# granary app test runs these without a node or a bank. A respond step answers the request that waits for an endpoint.
+tests:
+  an order is charged once:
+    - {send: delivery, with: {item: tent, units: 5}}
+    - {call: order.checkout, key: o1, with: {item: tent, units: 2, card: ada, cents: 9000}, repeat: 2}
+    - {respond: charge, status: 200, expect: {id: order/o1/charge, body: {id: order/o1/charge, card: ada, cents: 9000}}}
+    - {get: order, key: o1, expect: {state: {status: completed}}}
+    - {get: stock, key: tent, expect: {state: {units: 3}}}
+
+  a declined or refused order releases its stock:
+    - {send: delivery, with: {item: tent, units: 5}}
+    - {call: order.checkout, key: o1, with: {item: tent, units: 2, card: ada, cents: 200000}}
+    - {get: order, key: o1, expect: {state: {status: undone, reason: declined by the rule too_large}}}
+    - {call: order.checkout, key: o2, with: {item: tent, units: 2, card: ada, cents: 9000}}
+    - {respond: charge, status: 402, expect: {id: order/o2/charge}}
+    - {get: order, key: o2, expect: {state: {status: undone, reason: refused by the bank}}}
+    - {get: stock, key: tent, expect: {state: {units: 5}}}
+
+  the stock is held until the bank confirms the void:
+    - {send: delivery, with: {item: tent, units: 5}}
+    - {call: order.checkout, key: o1, with: {item: tent, units: 2, card: ada, cents: 9000}}
+    - {respond: void, after: 11m, status: 409, expect: {body: {charge: order/o1/charge}}}  # the charge has timed out
+    - {get: stock, key: tent, expect: {state: {units: 3}}}
+    - {respond: void, after: 1m, status: 200, expect: {id: order/o1/void}}
+    - {get: order, key: o1, expect: {state: {status: undone, reason: voided after an unknown outcome}}}
+    - {get: stock, key: tent, expect: {state: {units: 5}}}
+`,scripts:{"checkout.star":`def checkout(ctx, item, units, card, cents):
+    if not item or type(units) != "int" or type(cents) != "int" or units < 1 or cents < 1:
+        reject("an item is required, and units and cents must be positive integers")
+    if ctx.state["status"] == "new":  # a repeat does nothing
+        payment = {"id": "order/%s/charge" % ctx.key, "card": card, "cents": cents}
+        ctx.state.update(status = "pending", stock = "stock/%s" % item, units = units, payment = payment)
+        ctx.call(ctx.state["stock"], "_change", {"units": -units}, then = "_reserved")
+
+def _reserved(ctx, result, error):
+    if error:  # there is nothing to release
+        return ctx.state.update(status = "undone", reason = error)
+    ctx.send("payment", ctx.state["payment"], then = "_decided")
+
+def _decided(ctx, result, error):
+    if error or result["outcome"] != "approve":
+        return _undo(ctx, error or "declined by the rule " + result["rule"])
+    ctx.http("charge", ctx.state["payment"]["id"], ctx.state["payment"], then = "_charged")
+
+def _charged(ctx, result, error):
+    if result and result["status"] == 402:  # only this says that the bank has not charged
+        return _undo(ctx, "refused by the bank")
+    if error or result["status"] // 100 != 2:
+        return ctx.http("void", "order/%s/void" % ctx.key, {"charge": ctx.state["payment"]["id"]}, then = "_voided")
+    ctx.state["status"] = "completed"
+
+def _voided(ctx, result, error):
+    if error or result["status"] // 100 != 2:  # the charge may still stand, so void it again in a minute
+        return ctx.after("void", 60, "_charged", {"result": None, "error": "the outcome is still unknown"})
+    _undo(ctx, "voided after an unknown outcome")
+
+def _undo(ctx, reason):
+    ctx.state.update(status = "undone", reason = reason)
+    ctx.call(ctx.state["stock"], "_change", {"units": ctx.state["units"]})
+`,"checkout.stock.star":`def on_delivery(ctx, event, decision):
+    _change(ctx, event["units"])
+
+def _change(ctx, units):
+    ctx.state["units"] += units
+    if ctx.state["units"] < 0:
+        reject("out of stock")
+`},draft:`new checkout app`}],r=F(()=>n.find(({name:e})=>e===X(`template`))??n[0]);var i=v5(),a=V(z(i),2),o=e=>{var t=g5(),i=z(t),a=R(i);{let e=F(()=>n.map(({name:e})=>e));Su(a,{label:`Template`,name:`template`,get value(){return U(r).name},get options(){return U(e)}})}M(2),j(i),Mo(V(i,2),()=>U(r),e=>{{let t=F(A2);C4(e,{get name(){return U(r).draft},get template(){return U(r)},get check(){return U(t)},onapplied:({app:e})=>Ac(Oc(`app`,{name:e}))})}}),G(e,t)},s=F(()=>lu(`admin`)),c=e=>{G(e,_5())};q(a,e=>{U(s)?e(o):e(c,-1)}),G(e,i),P()}var b5=(e,t)=>e.type===`COLUMN_TYPE_${t}`;function x5(e,{integer:t,real:n,text:r,blob:i}){return t===void 0?typeof n==`number`?{kind:`number`,text:String(n).replace(/^-?\d+$/,`$&.0`)}:n===void 0?r===void 0?i===void 0?{kind:`null`,text:`NULL`}:{kind:`blob`,text:`x'${Array.from(atob(i),e=>e.charCodeAt(0).toString(16).padStart(2,`0`)).join(``)}'`}:{kind:b5(e,`UNSIGNED`)&&/^[1-9]\d*$/.test(r)?`number`:`text`,text:r}:{kind:`text`,text:n}:b5(e,`BOOLEAN`)&&(t===`0`||t===`1`)?{kind:`boolean`,text:String(t===`1`)}:{kind:`number`,text:t}}var S5=e=>/^\d{4}-\d\d-\d\d([ T]\d\d:\d\d(:\d\d(\.\d+)?)?)?$/.test(e)?(e.length>10?e.replace(` `,`T`):e+`T00:00:00`)+`Z`:void 0;function C5(e){let t=e.map(e=>e.name||`column`),n=t.map(e=>e.toLowerCase());return t.map((e,t)=>{let r=e;for(let i=2;![t,-1].includes(n.indexOf(r.toLowerCase()));i++)r=`${e}_${i}`;return n[t]=r.toLowerCase(),r})}var w5=/^(?:[\t\r\n]|[\s\p{Z}]*[-=+@＝＋－＠]|(?:0\d+|\d{16,}|\d+[eE]\d+)$)/u;function T5({columns:e=[],rows:t=[]}){let n=e=>`"${w5.test(e)?`'`:``}${e.replaceAll(`"`,`""`)}"`,r=({kind:e,text:t})=>e===`text`?n(t):e===`null`?``:t,i=t.map(({values:t})=>t.map((t,n)=>r(x5(e[n],t))));return[C5(e).map(n),...i].map(e=>e.join(`,`)+`
 `).join(``)}function E5({columns:e=[],rows:t=[]}){let n=C5(e).map(e=>JSON.stringify(e)),r=(t,r)=>`${n[r]}:${function(e,t){let{kind:n,text:r}=x5(e,t);return n===`blob`?JSON.stringify(t.blob):n===`text`?b5(e,`JSON`)&&function(e){try{return JSON.parse(e),!0}catch{return!1}}(r)?r.replace(/[\r\n]/g,``):JSON.stringify(b5(e,`TIMESTAMP`)&&S5(r)||r):n===`null`?`null`:r}(e[r],t)}`;return t.map(({values:e})=>`{${e.map(r).join(`,`)}}
 `).join(``)}function D5(e,t){return Fl(`sql.v1.SQLService/Query`,e,t,600).catch(e=>Promise.reject(Ol(e)?Error(e.message):e))}var O5={every:60,pausePerLoad:100};async function k5(e,t,n){let{columns:r=[],rows:i=[],truncated:a}=await D5({sql:e,maxRows:n},t);return{groups:i.map(({values:[e,...t]})=>({...Object.fromEntries(t.map((e,t)=>[r[t+1].name,e])),key:x5(r[0],e)})),truncated:a}}var A5=e=>Number(e?.integer??e?.real??0),j5=(e,t)=>e.reduce((e,n)=>e+A5(n[t]),0),M5=(e,t)=>t>0?md(e/t):`–`;function N5(e,t){let[n,r]=e[`mature_${t}`]?[`mature_fraud`,`mature`]:[`fraud`,`passed`];return M5(A5(e[`${n}_${t}`]),A5(e[`${r}_${t}`]))}var P5=({label:e})=>e?.otherwiseFalse?`Mature rate`:`Rate so far`;function F5({amount:e,wholeAmounts:t},n,r){return vd(e.name)?yd(n?.integer??A5(n),r):`${bd(n?.integer?BigInt(n.integer):A5(n),r,t)} ${r}`.trim()}var I5=(e=``)=>`"${e.replaceAll(`"`,`""`)}"`,L5=({columns:e})=>I5(e?.find(({name:e=``})=>/^event_time(_\d+)?$/.test(e))?.name),R5=[`STATE`,`EVENT`,`STREAM`,`TOPIC`,`SYSTEM`].map(e=>`TABLE_TYPE_${e}`),z5=e=>e.source?.match(/^\w+:([^/]+)\//)?.[1],e7=e=>R5.indexOf(e.type)<2&&!z5(e)?e.source:void 0;async function t7(e,t){let n=[...new Set(e.flatMap(e=>e7(e)??[]))],r=await Promise.all(n.map(e=>e.startsWith(`granary.`)||(e=>Fl(`GrainService/List`,{kind:e,pageSize:1},t,10).then(({grains:e})=>!e?.length,()=>!1))(e)));return new Set(n.filter((e,t)=>r[t]))}async function n7(e){let[{tables:t=[]},{streams:n=[]}]=await Promise.all([Fl(`sql.v1.SQLService/ListTables`,{},e),Fl(`StreamService/List`,{},e)]),r=await t7(t,e),i=e=>z5(e)?-1:R5.indexOf(e.type);return t.toSorted((e,t)=>i(e)-i(t)).map(e=>({...e,group:z5(e)?`App ${z5(e)}`:`${Td(wd(e.type,`TABLE_TYPE_`))} tables`,hidden:(e=>e.type===`TABLE_TYPE_STREAM`?n.find(({name:t})=>t===e.source)?.kinds:[e7(e)??``])(e)?.every(e=>r.has(e))??!1}))}var r7=`
 AED AFN AMD ANG AOA ARS AUD AWG AZN BBD BDT BGN BHD BIF BMD BND BOV BRL BSD BTN BWP BYN BZD CAD CDF CHF CHW CLF CLP
