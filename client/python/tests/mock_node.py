@@ -26,7 +26,7 @@ class Handler(BaseHTTPRequestHandler):
     disable_nagle_algorithm = True
 
     def do_POST(self):
-        body = self.rfile.read(int(self.headers["Content-Length"]))
+        body = self.rfile.read(int(self.headers["Content-Length"] or 0)) or "null"
         call = SimpleNamespace(path=self.path, headers=self.headers, body=json.loads(body), peer=self.client_address)
         call.method = self.path.rsplit("/", 1)[1]
         self.server.calls.append(call)
@@ -44,6 +44,9 @@ class Handler(BaseHTTPRequestHandler):
         with contextlib.suppress(ConnectionError):  # the client may have given up
             self.end_headers()
             self.wfile.write(data)
+
+    def do_GET(self):
+        self.do_POST()
 
     def log_message(self, *_):
         pass

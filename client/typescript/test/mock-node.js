@@ -18,7 +18,7 @@ export async function startNode(t, ...replies) {
   const server = createServer(async (request, response) => {
     const raw = await text(request);
     const { url, headers, socket } = request;
-    const call = { method: url.split('/').pop(), headers, raw, body: JSON.parse(raw), peer: socket.remotePort };
+    const call = { method: url.split('/').pop(), headers, raw, body: raw && JSON.parse(raw), peer: socket.remotePort };
     calls.push(call);
     let reply = replies.length > 1 ? replies.shift() : replies[0];
     if (typeof reply === 'function') reply = await reply(call);
