@@ -55,7 +55,7 @@ test('an actor is called, and shows its state, calls and failures', async ({
   await add(page, huge, '"7"');
   await expect(form).toContainText(new RegExp(`Result\\s+${huge}`));
   await expect(state).toContainText(new RegExp(`note: "7"\\s+total: ${huge}`));
-  await expect(state.getByRole('list', { name: 'Timers' })).toContainText('Timer reset');
+  await expect(panel(page, 'Waits for').getByRole('list', { name: 'Timers' })).toContainText('Timer reset');
   await add(page, `-${huge}0`, markup);
   await expect(form).toContainText(`Rejected: ${markup}`);
   await add(page, 'text', '');
@@ -98,7 +98,7 @@ test('repeating a call whose result is late runs it once', async ({ page, secure
   await signIn(`admin:app/${app}`);
   await page.goto(url('actor', { app, actor: 'counter', key: 'ada', method: 'wait' }));
   await button(page, 'Call').click();
-  await expect(panel(page, 'State')).toContainText('1 deferred result');
+  await expect(panel(page, 'Waits for')).toContainText('a deferred result to 1 caller');
   await expect(button(page, 'Repeat call')).toBeVisible();
   await call(secured.client, app, 'wake');
   await button(page, 'Repeat call').click();

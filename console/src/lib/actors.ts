@@ -19,6 +19,27 @@ export interface ActorSpec {
   state?: { name: string; json: string }[];
   ttlMicros?: Int64;
   methods?: Method[];
+  events?: { name: string; keyField: string }[];
+}
+
+export interface EndpointSpec {
+  name: string;
+  url: string;
+  timeoutMicros: Int64;
+}
+
+/** Without an endpoint, it describes the events that actors send, and counts the actors that wait. */
+export interface RequestStatus {
+  endpoint?: string;
+  waiting?: Int64;
+  retrying?: Int64;
+  /** Not all were counted. */
+  more?: boolean;
+  oldest?: string;
+  retryReason?: string;
+  failures?: Int64;
+  /** Its key is ACTOR/KEY, and its method is the request's id or the type of event. */
+  lastFailure?: Failure;
 }
 
 export interface ActorStatus {
@@ -44,8 +65,21 @@ export interface ActorState {
   exists?: boolean;
   seq?: Int64;
   timers?: { name: string; due: string; method: string; json: string }[];
-  requests?: { to: string; method: string; then: string; time: string }[];
+  requests?: ActorRequest[];
   waiters?: number;
+}
+
+/** A call has `to` and `method`, an event has `event`, and an HTTP request has `endpoint`, `id` and `deadline`. */
+export interface ActorRequest {
+  to?: string;
+  method?: string;
+  event?: string;
+  endpoint?: string;
+  id?: string;
+  then?: string;
+  time: string;
+  deadline?: string;
+  failure?: string;
 }
 
 export const actorKind = 'granary.actor';

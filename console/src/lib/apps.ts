@@ -1,5 +1,5 @@
 // The messages and calls of AppService that several views share.
-import { actorKind, type ActorSpec, type ActorStatus } from './actors';
+import { actorKind, type ActorSpec, type ActorStatus, type EndpointSpec, type RequestStatus } from './actors';
 import { call } from './api';
 import type { Int64 } from './messages';
 import { link } from './router';
@@ -97,6 +97,7 @@ export interface Spec {
   derived?: { name: string; expression: string }[];
   lists?: ListSpec[];
   actors?: ActorSpec[];
+  endpoints?: EndpointSpec[];
   rank?: RankSpec[];
   models?: { file?: string; digest?: string }[];
   decide?: {
@@ -138,6 +139,8 @@ export interface App {
   incomplete?: string[];
   /** The types of actors that have had failures. */
   actors?: ActorStatus[];
+  /** Only the endpoints with requests that wait or have failed. */
+  requests?: RequestStatus[];
   actorsIncomplete?: boolean;
   /** It is above the active version after a fix of only scripts during a backfill. */
   scriptsVersion?: number;

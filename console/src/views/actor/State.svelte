@@ -3,12 +3,11 @@
   import Json from '../../components/Json.svelte';
   import Load from '../../components/Load.svelte';
   import Panel from '../../components/Panel.svelte';
-  import Time from '../../components/Time.svelte';
-  import { actorLink, type ActorName, type ActorState, callActors, splitActor } from '../../lib/actors';
-  import { count } from '../../lib/format';
+  import { type ActorName, type ActorState, callActors } from '../../lib/actors';
   import { Resource } from '../../lib/resource.svelte';
   import { amend, param } from '../../lib/router';
   import { parseVerbatim } from './values';
+  import Waits from './Waits.svelte';
 
   const { name, called }: { name: ActorName; called: number } = $props();
   const atSeq = $derived(param('seq') || undefined);
@@ -24,37 +23,19 @@
   const value = $derived(parseVerbatim(json));
 </script>
 
-<Panel title={actor.value?.atSeq ? `State after record ${actor.value.atSeq}` : 'State'}>
-  {#snippet tools()}
-    {#if atSeq}<a href={amend({ seq: '' })}>Show the present state</a>{/if}
-  {/snippet}
-  <Load from={actor}>
-    {#snippet children({ exists, timers, requests, waiters })}
-      <div class="pad stack tight">
-        {#if !exists}<p class="muted">The actor does not exist, so these are its defaults.</p>{/if}
-        <Json verbatim {value} />
-      </div>
-      {#if timers}
-        <ul class="pad rule stack tight" aria-label="Timers">
-          {#each timers as timer (timer.name)}
-            <li class="wrap">
-              Timer <strong><bdi>{timer.name}</bdi></strong> at <Time at={timer.due} />
-              <Json verbatim name={timer.method} value={timer.json} />
-            </li>
-          {/each}
-        </ul>
-      {/if}
-      {#if requests}
-        <ul class="pad rule stack tight" aria-label="Awaited results">
-          {#each requests as { to, method, then, time }, i (i)}
-            <li class="wrap prose">
-              <code>{then}</code> has awaited <code>{method}</code> of
-              <a href={actorLink(splitActor(`${name.app}/${to}`))}><bdi>{to}</bdi></a> since <Time at={time} />
-            </li>
-          {/each}
-        </ul>
-      {/if}
-      {#if waiters}<p class="pad rule">{count(waiters, 'deferred result')} to be answered.</p>{/if}
+<div class="stack">
+  <Panel title={actor.value?.atSeq ? `State after record ${actor.value.atSeq}` : 'State'}>
+    {#snippet tools()}
+      {#if atSeq}<a href={amend({ seq: '' })}>Show the present state</a>{/if}
     {/snippet}
-  </Load>
-</Panel>
+    <Load from={actor}>
+      {#snippet children({ exists })}
+        <div class="pad stack tight">
+          {#if !exists}<p class="muted">The actor does not exist, so these are its defaults.</p>{/if}
+          <Json verbatim {value} />
+        </div>
+      {/snippet}
+    </Load>
+  </Panel>
+  {#if actor.value}<Waits app={name.app} actor={actor.value} past={!!actor.value.atSeq} />{/if}
+</div>

@@ -30,7 +30,7 @@
   {/snippet}
   <Table stacked rows={actors} key={(actor) => actor.name}>
     {#snippet head()}<th>Actor</th><th>Methods</th><th>Default state</th><th>Failures</th>{/snippet}
-    {#snippet row({ name, methods = [], state = [], ttlMicros })}
+    {#snippet row({ name, methods = [], events = [], state = [], ttlMicros })}
       {const status = $derived(app.actors?.find((actor) => actor.name === name))}
       <tr>
         <td class="wrap">
@@ -38,7 +38,11 @@
           {#if ttlMicros}<p class="muted">deleted after {elapsed(Number(ttlMicros) / 1e6)} idle</p>{/if}
         </td>
         <td class="wrap mono" data-label="Methods">
-          {#each methods as method (method.name)}<p>{signature(method)}</p>{:else}–{/each}
+          {#each methods as method (method.name)}<p>{signature(method)}</p>{/each}
+          {#each events as event (event.name)}
+            <p>on_{event.name} <span class="muted">by {event.keyField}</span></p>
+          {/each}
+          {#if !methods.length && !events.length}–{/if}
         </td>
         <td class="wrap mono" data-label="Default state">
           {#each state as member (member.name)}<p>{member.name}: {shorten(member.json, 80)}</p>{:else}–{/each}

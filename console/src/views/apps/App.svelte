@@ -10,6 +10,7 @@
   import { may } from '../../lib/roles';
   import { link, param } from '../../lib/router';
   import Actors from '../actor/Actors.svelte';
+  import Requests from '../actor/Requests.svelte';
   import Summary from '../actor/Summary.svelte';
   import Lookup from '../entity/Lookup.svelte';
   import Backtest from './Backtest.svelte';
@@ -126,6 +127,7 @@
         <Lookup app={name} {spec} />
       {:else}
         {#if actors}<Summary app={status} {actors} />{/if}
+        <Requests app={status} />
         {#if !onlyActors}<Overview {name} {active} />{/if}
       {/if}
     {/if}

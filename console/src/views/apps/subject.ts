@@ -78,21 +78,22 @@ export const checkApp =
     try {
       const dryRun = { ...request, dryRun: true, expectedVersion: name ? undefined : 0 };
       const { app, changes = [], warnings } = await callApps<Response>('ApplyApp', dryRun, signal);
-      if (name && app !== name) return { errors: [atAppName(file, `this is the file of ${name}, not of ${app}`)] };
+      if (name && app !== name) return { errors: [atKey(file, 'app', `this is the file of ${name}, not of ${app}`)] };
       const apply = (expectedVersion: number, message: string) =>
         callApps<Response>('ApplyApp', { ...request, expectedVersion, message });
       return { errors: [], warnings: warnings?.map(note), changes, apply, storesMessage: true };
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
-      if (error.details.reason === 'VERSION_CONFLICT') return { errors: [atAppName(file, error.message)] };
+      if (error.details.reason === 'VERSION_CONFLICT') return { errors: [atKey(file, 'app', error.message)] };
+      if (error.details.reason === 'ENDPOINT_REFUSED') return { errors: [atKey(file, 'endpoints', error.message)] };
       if (error.details.reason !== 'INVALID_APP') throw error;
       const errors = error.details.fieldViolations?.map((v) => note(`${v.field}: ${v.description}`));
       return { errors: errors ?? [{ message: error.message }] };
     }
   };
 
-const atAppName = ({ source }: File, message: string): Note => ({
-  line: source.split('\n').findIndex((line) => line.startsWith('app:')) + 1 || undefined,
+const atKey = ({ source }: File, key: string, message: string): Note => ({
+  line: source.split('\n').findIndex((line) => line.startsWith(`${key}:`)) + 1 || undefined,
   message,
 });
 
