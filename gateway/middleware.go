@@ -31,7 +31,7 @@ func (e *endpoint) serve(ctx context.Context, unreadable error, next func() erro
 			code, retryAfter, err = r.Code, r.RetryAfter, r
 		}
 		if e.Stream == nil { // streams have their own metrics, and clients resume them without a retry policy
-			pushBack(ctx, retryAfter)
+			pushBack(ctx, code, retryAfter)
 			e.metrics.observe(code, time.Since(start))
 		}
 	}()

@@ -18,21 +18,28 @@ const (
 	attemptsHeader = "grpc-previous-rpc-attempts"
 )
 
-// longestPushback bounds the pause that a client is asked to make.
-const longestPushback = 5 * time.Second
+const (
+	// longestPushback bounds the pause that a client is asked to make.
+	longestPushback = 5 * time.Second
+	// shortestAttempt is the time that must be left after the pause.
+	shortestAttempt = 20 * time.Millisecond
+	// noRetry is the pause that stops a retry policy.
+	noRetry = -time.Millisecond
+)
 
-// pushBack tells gRPC's retry policies in the trailer what RetryInfo tells people's code: when to try again. A policy has
-// five attempts and no more, and one that is told always the same would have used them up within an election; so the pause is
-// four times as long after each attempt.
-func pushBack(ctx context.Context, after time.Duration) {
-	if after <= 0 {
+// pushBack tells gRPC's retry policies in the trailer what RetryInfo tells other callers: whether and when to retry.
+// A policy has five attempts, which a constant pause would use up within an election, so the pause quadruples.
+func pushBack(ctx context.Context, code codes.Code, after time.Duration) {
+	if after <= 0 && code != codes.ResourceExhausted || grpc.ServerTransportStreamFromContext(ctx) == nil {
 		return
 	}
 	pause := pushback(after, previousAttempts(ctx))
-	if end, ok := ctx.Deadline(); ok && pause > longestPushback && time.Until(end) <= pause {
-		pause = -time.Millisecond // no retry, or the client would report its deadline instead of a lasting cause
+	deadline, limited := ctx.Deadline()
+	// A policy would sleep beyond the deadline, and then report that instead of the refusal.
+	if after <= 0 || limited && time.Until(deadline) < pause+shortestAttempt {
+		pause = noRetry
 	}
-	// It fails for calls that did not come by gRPC, which read RetryInfo.
+	// It fails only if the call has ended.
 	_ = grpc.SetTrailer(ctx, metadata.Pairs(pushbackHeader, strconv.FormatInt(pause.Milliseconds(), 10)))
 }
 

@@ -2,13 +2,17 @@ package gateway_test
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/gateway/answer"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
@@ -40,6 +44,29 @@ func TestPushbackDoesNotHideFullDisk(t *testing.T) {
 		cancel()
 		if got := trailer.Get("grpc-retry-pushback-ms"); len(got) != 1 || got[0] != want {
 			t.Errorf("with a timeout of %v: pushback %v, want %s; %v", timeout, got, want, err)
+		}
+	}
+}
+
+func TestRefusalsThatNoRetryCuresInTimeStopRetryPolicies(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		refusal answer.Refusal
+		want    []string
+	}{
+		{"a busy key", answer.Refusal{Code: codes.ResourceExhausted, Reason: answer.KeyOverloaded}, []string{"-1"}},
+		{"a pause that ends too late", answer.Refusal{Code: codes.ResourceExhausted, RetryAfter: 5 * time.Second},
+			[]string{"-1"}},
+		{"a code that no policy retries", answer.Refusal{Code: codes.NotFound}, nil},
+	} {
+		n := start(t, inspecting(func(context.Context, string, any) error { return &c.refusal }))
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		var trailer metadata.MD
+		_, err := n.grains.Get(ctx, &granaryv1.GetRequest{Grain: "box/1"}, grpc.Trailer(&trailer))
+		cancel()
+		got := trailer.Get("grpc-retry-pushback-ms")
+		if status.Code(err) != c.refusal.Code || !slices.Equal(got, c.want) {
+			t.Errorf("%s: pushback %v, want %v; %v", c.name, got, c.want, err)
 		}
 	}
 }

@@ -22,6 +22,16 @@ func Allowed(c codes.Code) bool {
 	return false
 }
 
+// Incurable reports whether a node has refused a call in a way that a retry would meet again: it names a limit, such
+// as that of a query or of a key's share, and no delay.
+func Incurable(err error) bool {
+	st := status.Convert(err)
+	return st.Code() == codes.ResourceExhausted && len(st.Details()) > 0 && Delay(st.Proto()) == 0
+}
+
+// Temporary reports whether a call that has failed with err may succeed if it is repeated.
+func Temporary(err error) bool { return Allowed(status.Code(err)) && !Incurable(err) }
+
 // Delay returns the pause that a node asked for, or 0.
 func Delay(st *spb.Status) time.Duration {
 	for _, detail := range status.FromProto(st).Details() {
@@ -45,7 +55,7 @@ func Ended(ctx context.Context) bool {
 func Call(ctx context.Context, within time.Duration, call func() error) error {
 	for backoff := (retry.Backoff{Within: within}); ; {
 		err := call()
-		if st := status.Convert(err); !Allowed(st.Code()) || !backoff.Wait(ctx, Delay(st.Proto())) {
+		if !Temporary(err) || !backoff.Wait(ctx, Delay(status.Convert(err).Proto())) {
 			return err
 		}
 	}

@@ -16,6 +16,7 @@ func TestCall(t *testing.T) {
 	const ms = time.Millisecond
 	busy, _ := status.New(codes.ResourceExhausted, "").WithDetails(
 		&errdetails.RetryInfo{RetryDelay: durationpb.New(400 * ms)})
+	limit, _ := status.New(codes.ResourceExhausted, "").WithDetails(&errdetails.ErrorInfo{Reason: "KEY_OVERLOADED"})
 	for _, c := range []struct {
 		err           error
 		timeout, want time.Duration
@@ -23,6 +24,7 @@ func TestCall(t *testing.T) {
 		{nil, time.Hour, 0},
 		{status.Error(codes.NotFound, ""), time.Hour, 0},
 		{status.Error(codes.Unavailable, ""), time.Hour, (20 + 40 + 80 + 160 + 320) * ms},
+		{limit.Err(), time.Hour, 0},
 		{busy.Err(), time.Hour, 800 * ms},
 		{busy.Err(), 50 * ms, 50 * ms},
 	} {

@@ -128,7 +128,7 @@ func callActor(ctx context.Context, t *cli.Target, req *appv1.CallActorRequest) 
 			return nil, conn.Failure("app call", err)
 		}
 		st := status.Convert(err)
-		if !rpcretry.Allowed(st.Code()) || !backoff.Wait(ctx, rpcretry.Delay(st.Proto())) {
+		if !rpcretry.Temporary(err) || !backoff.Wait(ctx, rpcretry.Delay(st.Proto())) {
 			return nil, explainCall(conn.Failure("app call", err), st.Code(), req)
 		}
 	}
