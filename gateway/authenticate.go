@@ -200,6 +200,12 @@ func (rs *routes) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		refuse(w, refusal)
 		return
 	}
+	r, cancel, refusal := withDeadline(r)
+	if refusal != nil {
+		refuse(w, refusal)
+		return
+	}
+	defer cancel()
 	if rs.g.guard == nil || a.Signed {
 		rs.mux.ServeHTTP(w, r)
 		return
