@@ -36,7 +36,8 @@ const (
 // code DEADLINE_EXCEEDED or CANCELED, and whoever asks again with the same id gets the reply. Changes are made to the
 // request before it is sent: an id, a source, a time, headers.
 //
-// A grain that rejects the event fails the call with FAILED_PRECONDITION, and a turn that fails with INTERNAL.
+// A grain that rejects the event fails the call with FAILED_PRECONDITION, and a turn that fails with INTERNAL. An
+// overloaded node fails it with RESOURCE_EXHAUSTED once the retry budget is spent, or no time is left for a retry.
 func Ask(ctx context.Context, conn grpc.ClientConnInterface, grain string, event, reply proto.Message, changes ...func(*granaryv1.AskRequest)) (*granaryv1.Result, error) {
 	payload, err := proto.Marshal(event)
 	if err != nil {
@@ -117,8 +118,11 @@ func persist(ctx context.Context, call func() error) error {
 		if err == nil {
 			return nil
 		}
+		if !rpcretry.Allowed(status.Code(err)) || isFinal(err) {
+			return err
+		}
 		asked, _ := pauseAsked(err)
-		if !rpcretry.Allowed(status.Code(err)) || !retry.Sleep(ctx, max(asked, pause/2)+mathrand.N(pause/2+1)) {
+		if !retry.Sleep(ctx, max(asked, pause/2)+mathrand.N(pause/2+1)) {
 			return err
 		}
 	}

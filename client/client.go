@@ -48,7 +48,10 @@ const (
 //
 // Calls that fail for a while are repeated, see [RetryConfig]; Publish and Ask only if every event has an id,
 // SendEvents only with a batch id or fallback ids, and Rank and CallActor only with a request id. Frequent calls share
-// a stream; see [Multiplex].
+// a stream; see [Multiplex]. Retries after RESOURCE_EXHAUSTED have a budget; see also [Overloaded].
+//
+// When the connection leaves a node, a StreamEvents stream ends: Send returns io.EOF, and Recv does after the responses
+// to what was sent. Open another stream for the rest.
 //
 // A node that answers neither a call nor a health check for a quarter of the call's timeout, or 1 s at most, is left.
 // Waiting reads of grains and writes with ids are then also sent to the next node, and the earlier answer counts.
@@ -83,10 +86,13 @@ func dialOne(a *addresses, options []grpc.DialOption) (*grpc.ClientConn, error) 
 
 // dial makes a connection. The generation changes whenever the connection moves to another node.
 func dial(target string, generation *atomic.Int64, options []grpc.DialOption) (*grpc.ClientConn, error) {
+	t := throttleOf(options)
+	options = append(slices.Clip(withMultiplexer(options, generation, t)), grpc.WithChainUnaryInterceptor(stopRetries))
 	return grpc.NewClient(target, append([]grpc.DialOption{
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithDefaultServiceConfig(ownConfig),
-		grpc.WithChainUnaryInterceptor(onceWithoutID),
+		grpc.WithChainUnaryInterceptor(t.countCall, onceWithoutID),
+		grpc.WithStatsHandler(t),
 		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(Codec()), grpc.MaxCallRecvMsgSize(maxAnswer)),
 		grpc.WithInitialWindowSize(streamWindow),
 		grpc.WithInitialConnWindowSize(connWindow),
@@ -96,7 +102,7 @@ func dial(target string, generation *atomic.Int64, options []grpc.DialOption) (*
 			Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 2 * time.Second},
 			MinConnectTimeout: 5 * time.Second,
 		}),
-	}, withMultiplexer(options, generation)...)...)
+	}, options...)...)
 }
 
 // onceWithoutID sends a call once if repeating it might publish an event twice.

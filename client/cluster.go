@@ -111,6 +111,7 @@ func DialCluster(targets []string, options ...grpc.DialOption) (*Cluster, error)
 	if err != nil {
 		return nil, err
 	}
+	options = append(slices.Clip(options), new(throttle))
 	c := &Cluster{options: options, given: given, seed: maphash.MakeSeed(), homes: &addresses{list: given}, poked: make(chan struct{}, 1), links: map[string]*link{}}
 	if c.home, err = dialOne(c.homes, options); err != nil {
 		return nil, err
@@ -186,11 +187,11 @@ func (c *Cluster) Invoke(ctx context.Context, method string, args, reply any, op
 		}
 		err := l.watchdog.hedge(ctx, reply, via(l.conn), second)
 		c.leave(l)
-		if err == nil || rpcretry.Ended(ctx) || !c.mayAskHome(err, args) {
+		if err == nil || rpcretry.Ended(ctx) || isFinal(err) || !c.mayAskHome(err, args) {
 			return err
 		}
 		c.poke()
-		if waitAsAsked(ctx, err) != nil {
+		if !waitAsAsked(ctx, err) {
 			return err
 		}
 	}
@@ -214,13 +215,13 @@ func (c *Cluster) mayAskHome(err error, args any) bool {
 	return false
 }
 
-// waitAsAsked waits as long as a node asked to.
-func waitAsAsked(ctx context.Context, err error) error {
+// waitAsAsked waits as long as a node asked to. It returns false if there is no time for that.
+func waitAsAsked(ctx context.Context, err error) bool {
 	pause, _ := pauseAsked(err)
-	if pause <= 0 || lostLeader(reasonOf(err)) || retry.Sleep(ctx, pause+rand.N(pause/4+1)) {
-		return nil
+	if pause <= 0 || lostLeader(reasonOf(err)) {
+		return true
 	}
-	return ctx.Err()
+	return endsInTime(ctx, pause) && retry.Sleep(ctx, pause+rand.N(pause/4+1))
 }
 
 // lostLeader tells whether a call failed because a shard is led elsewhere, or nowhere. Then nothing was taken.

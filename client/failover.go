@@ -91,16 +91,20 @@ func (f *failover) check(ctx context.Context, generation int64) (moved bool) {
 	return f.addresses.generation.Load() != generation
 }
 
-// interceptStream makes producers follow a failover. Subscriptions are ended by the node.
+// interceptStream makes the streams of producers and apps follow a failover. Subscriptions are ended by the node.
 func (f *failover) interceptStream(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string,
 	open grpc.Streamer, options ...grpc.CallOption,
 ) (grpc.ClientStream, error) {
 	generation := f.addresses.generation.Load()
 	stream, err := open(ctx, desc, conn, method, options...)
-	if err != nil || method != granaryv1.EventService_PublishStream_FullMethodName {
-		return stream, err
+	if err != nil {
+		return nil, err
 	}
-	return &producerStream{stream, &f.addresses.generation, generation}, nil
+	switch method {
+	case granaryv1.EventService_PublishStream_FullMethodName, appv1.AppService_StreamEvents_FullMethodName:
+		return &producerStream{stream, &f.addresses.generation, generation}, nil
+	}
+	return stream, nil
 }
 
 // intercept repeats a call on the next address after a failover, if it had no effect or is idempotent.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -18,6 +19,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 
+	"github.com/granary-dev/granary/internal/appstream"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -36,6 +38,8 @@ func (n *cannedNode) handle(_ any, s grpc.ServerStream) error {
 	switch {
 	case method == granaryv1.EventService_PublishStream_FullMethodName:
 		return n.publishStream(s)
+	case method == appv1.AppService_StreamEvents_FullMethodName:
+		return n.streamEvents(s)
 	case n.reason != "":
 		st, _ := status.New(codes.Unavailable, "canned").WithDetails(&errdetails.ErrorInfo{Reason: n.reason})
 		return st.Err()
@@ -54,6 +58,17 @@ func (n *cannedNode) publishStream(s grpc.ServerStream) error {
 			result.Exceptions = []*granaryv1.BatchException{{Result: failed}}
 		}
 		if err := s.SendMsg(&granaryv1.PublishStreamResponse{Batches: []*granaryv1.BatchResult{result}}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// streamEvents answers every request, also if the node is not ready, as a slow node does.
+func (n *cannedNode) streamEvents(s grpc.ServerStream) error {
+	for req := new(appv1.StreamEventsRequest); s.RecvMsg(req) == nil; {
+		result := &appv1.SendEventsResponse{Warnings: []string{req.GetBatch().GetBatchId()}}
+		if err := s.SendMsg(&appv1.StreamEventsResponse{Result: result}); err != nil {
 			return err
 		}
 	}
@@ -161,6 +176,23 @@ func TestFailoverOfProducers(t *testing.T) {
 	})
 	if err := errors.Join(err, p.Flush(ctx)); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestFailoverOfAnAppStream(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	ready := &cannedNode{}
+	conn := dialCanned(t, &cannedNode{notReady: true}, ready)
+	stream := &appstream.Client{Service: appv1.NewAppServiceClient(conn), RetryFor: time.Minute}
+	defer stream.Close()
+	stream.Send(&appv1.SendEventsRequest{BatchId: "0"})
+	for i := 0; ready.calls.Load() == 0; i++ {
+		stream.Send(&appv1.SendEventsRequest{BatchId: strconv.Itoa(i + 1)})
+		res, err := stream.Receive(ctx)
+		if err != nil || res.GetWarnings()[0] != strconv.Itoa(i) {
+			t.Fatalf("request %d got %v, %v", i, res, err)
+		}
 	}
 }
 

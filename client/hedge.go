@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/granary-dev/granary/internal/base/retry"
+	"github.com/granary-dev/granary/internal/base/rpcretry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	messagingv1 "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -117,8 +118,10 @@ func hedgeDelay(ctx context.Context) time.Duration {
 // isAnswer is false for an error that another attempt might not get.
 func isAnswer(err error) bool {
 	switch status.Code(err) {
-	case codes.Unavailable, codes.ResourceExhausted, codes.DeadlineExceeded, codes.Canceled:
+	case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled:
 		return false
+	case codes.ResourceExhausted:
+		return rpcretry.Incurable(err)
 	}
 	return true
 }

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -55,15 +56,15 @@ func own(options ...grpc.DialOption) []grpc.DialOption {
 }
 
 // withMultiplexer adds a multiplexer as the innermost interceptor, if the options allow it.
-func withMultiplexer(options []grpc.DialOption, generation *atomic.Int64) []grpc.DialOption {
-	m, enabled, explicit := &multiplexer{generation: generation}, true, false
+func withMultiplexer(options []grpc.DialOption, generation *atomic.Int64, t *throttle) []grpc.DialOption {
+	m, enabled, explicit := &multiplexer{generation: generation, throttle: t}, true, false
 	for _, o := range options {
 		switch o := o.(type) {
 		case multiplexOption:
 			enabled, explicit = o.enabled, true
 		case noRetries:
 			m.noRetries = true
-		case ownOption:
+		case ownOption, *throttle:
 		default:
 			enabled = enabled && explicit
 		}
@@ -79,6 +80,7 @@ func withMultiplexer(options []grpc.DialOption, generation *atomic.Int64) []grpc
 type multiplexer struct {
 	noRetries  bool
 	generation *atomic.Int64
+	throttle   *throttle
 	current    atomic.Pointer[callStream]
 	missed     atomic.Int64 // calls that found no stream
 }
@@ -102,6 +104,7 @@ func (m *multiplexer) intercept(ctx context.Context, method string, req, reply a
 		return invoke(ctx, method, req, reply, conn, options...)
 	}
 	response, sent, err := s.call(ctx, call)
+	err = m.throttle.judge(ctx, err)
 	switch code := status.Code(err); {
 	case !sent:
 	case err == nil:
@@ -110,10 +113,13 @@ func (m *multiplexer) intercept(ctx context.Context, method string, req, reply a
 			return status.Errorf(codes.Internal, "decode response: %v", err)
 		}
 		return nil
-	case code != codes.Unavailable && code != codes.ResourceExhausted, m.noRetries, !repeatable(req):
+	case code != codes.Unavailable && code != codes.ResourceExhausted, m.noRetries, !repeatable(req), isFinal(err):
 		return err
-	case waitAsAsked(ctx, err) != nil:
-		return status.FromContextError(ctx.Err()).Err()
+	case !waitAsAsked(ctx, err):
+		if errors.Is(ctx.Err(), context.Canceled) {
+			return status.FromContextError(ctx.Err()).Err()
+		}
+		return err
 	}
 	return invoke(ctx, method, req, reply, conn, options...) // under the retry policy
 }

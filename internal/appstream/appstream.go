@@ -17,7 +17,8 @@ import (
 )
 
 // Client sends requests in order over one stream. After a temporary failure it opens another and sends the unanswered
-// requests again, so their events need ids or a batch id. One goroutine may send while another receives.
+// requests again, so their events need ids or a batch id. That includes the end of a stream whose connection has left a
+// node that is not ready. One goroutine may send while another receives.
 type Client struct {
 	Service appv1.AppServiceClient
 	// RetryFor limits the retries for one response, and Timeout each attempt. Zero means no retries and no timeout.
@@ -49,7 +50,7 @@ func (c *Client) Send(request *appv1.SendEventsRequest) {
 func (c *Client) Receive(ctx context.Context) (result *appv1.SendEventsResponse, err error) {
 	err = rpcretry.Call(ctx, c.RetryFor, func() error {
 		result, err = c.attempt(ctx)
-		if c.OnBreak != nil && rpcretry.Allowed(status.Code(err)) {
+		if c.OnBreak != nil && rpcretry.Temporary(err) {
 			c.OnBreak()
 		}
 		return err
