@@ -24,6 +24,11 @@ class GranaryError(Exception):
         self.idempotency_key: str | None = None
         """For a write: repeat the same call with this key, and its items still count once."""
 
+    @property
+    def overloaded(self) -> str | None:
+        """For "KEY_OVERLOADED": the entity, or the type of actor, whose key takes more than its share of a node."""
+        return self.metadata.get("entity", self.metadata.get("actor")) if self.reason == "KEY_OVERLOADED" else None
+
     def __str__(self) -> str:
         count = f"; {len(self.failures)} items failed or were not sent" if len(self.failures) > 1 else ""
         return f"{self.message} ({self.reason or self.code}){count}"
@@ -60,7 +65,7 @@ class PermissionDenied(GranaryError):
 
 
 class ResourceExhausted(GranaryError):
-    """The cluster is overloaded, or a limit was exceeded."""
+    """The cluster is overloaded, or a limit was exceeded. An earlier attempt of a write may still take effect."""
 
     code = "RESOURCE_EXHAUSTED"
 

@@ -10,8 +10,17 @@ from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 from urllib.parse import quote
 
+from ._budget import RetryBudget
 from ._credentials import Credentials, Token, load_tls
-from ._errors import DeadlineExceeded, GranaryError, Unauthenticated, Unavailable, from_response, is_retryable
+from ._errors import (
+    DeadlineExceeded,
+    GranaryError,
+    ResourceExhausted,
+    Unauthenticated,
+    Unavailable,
+    from_response,
+    is_retryable,
+)
 from ._hedge import HedgeBudget, hedge_delay
 from ._node import Limits, Node, StaleConnection
 from ._runtime import Runtime
@@ -26,6 +35,10 @@ BACKOFF_MULTIPLIER = 3.0
 
 # Seconds for which a node that did not answer ranks after those that answered with an error.
 _QUARANTINE = 5.0
+# Seconds of silence after which a connection may be lost. Until then, a second request to the same node only adds load.
+_LONG_SILENCE = 10.0
+# The largest value of the header Connect-Timeout-Ms.
+_MAX_TIMEOUT_MS = 10**10 - 1
 
 
 @dataclass(frozen=True)
@@ -50,6 +63,7 @@ class _Work(Generic[T]):
     """An attempt to repeat. A hedge shares the count of failures."""
 
     attempt: Callable[[Send], Awaitable[T]]
+    deadline: float
     failures: int = 0
     hedge_error: GranaryError | None = None
     """It counts only if the first attempt times out, because the hedge's node may lack a token or a release."""
@@ -74,7 +88,8 @@ class Transport:
             )
         self.timeout = _check_timeout(timeout)
         self._max_attempts = max_attempts
-        self._budget = HedgeBudget()
+        self._hedges = HedgeBudget()
+        self._retries = RetryBudget()
 
     def deadlines(self, timeout: float | None) -> Callable[[], float]:
         """Return the deadline of each request of a call: the call's own, or else the default for each request."""
@@ -99,9 +114,11 @@ class Transport:
         `hedge` is False if it must not run on two nodes at once: it is costly, or a late copy would undo later calls.
         """
         # A silent node gets only a part of a long timeout. That part doubles, so a slow call still completes.
-        silence = min(max(1.0, (deadline - time.monotonic()) / 3), 10.0)
-        limits = Limits(deadline, silence + wait)
-        return await self._repeat(_Work(attempt), self._nodes, limits, hedge and len(self._nodes) > 1)
+        silence = min(max(1.0, (deadline - time.monotonic()) / 3), _LONG_SILENCE)
+        if len(self._nodes) == 1:
+            silence = _LONG_SILENCE
+        self._retries.count_call()
+        return await self._repeat(_Work(attempt, deadline), self._nodes, Limits(deadline, silence + wait), hedge)
 
     def close(self) -> None:
         """Close the idle connections."""
@@ -109,14 +126,17 @@ class Transport:
             node.close()
 
     async def _repeat(self, work: _Work[T], nodes: Sequence[Node], limits: Limits, hedge: bool) -> T:
+        untried = set(nodes)
         unreachable: set[Node] = set()
         while True:
             node = _best(nodes)
             if time.monotonic() >= limits.deadline:
                 raise DeadlineExceeded("the timeout passed before the call completed", "DEADLINE_EXCEEDED")
+            untried.discard(node)
             try:
                 if not hedge:
-                    return await self._attempt(work, node, limits)
+                    silence = limits.silence if untried else max(limits.silence, _LONG_SILENCE)
+                    return await self._attempt(work, node, Limits(limits.deadline, silence))
                 # The first attempt lasts until the deadline, because its node may only be slow.
                 first = self._attempt(work, node, Limits(limits.deadline, math.inf))
                 return await self.runtime.race(first, self._hedge(work, node, limits))
@@ -140,11 +160,13 @@ class Transport:
             pause = backoff(work.failures, error.retry_after)
             if work.failures >= self._max_attempts or time.monotonic() + pause >= limits.deadline:
                 raise error
+            if isinstance(error, ResourceExhausted) and not self._retries.spend(time.monotonic()):
+                raise error
             await self.runtime.sleep(pause)
             unreachable.clear()
 
     async def _attempt(self, work: _Work[T], node: Node, limits: Limits) -> T:
-        result = await work.attempt(self._sender(node, limits))
+        result = await work.attempt(self._sender(node, limits, work.deadline))
         node.rank = 0
         return result
 
@@ -152,6 +174,9 @@ class Transport:
         """Get a result from the other nodes once this one is silent. If they fail, wait for ever."""
         await self._await_silence(node, limits)
         others = [other for other in self._nodes if other is not node]
+        if not others:  # a new connection may reach the node, or another one behind a load balancer
+            node.close()
+            others = [node]
         try:
             # The first attempt reports the deadline, so that its node gets the blame.
             result = await self._repeat(work, others, Limits(limits.deadline + 1, limits.silence), hedge=False)
@@ -170,18 +195,24 @@ class Transport:
             await self.runtime.sleep(pause)
             now = time.monotonic()
             silent = now - max(started, node.answered_at)  # a node that answers other calls is not paused
-            if now - started >= limits.silence or (silent >= delay and self._budget.allows(now)):
+            if silent >= delay and len(self._nodes) > 1 and self._hedges.allows(now):
+                return
+            if now - started >= limits.silence and self._retries.spend(now):
                 return
             pause = delay - silent if silent < delay else delay
 
-    def _sender(self, node: Node, limits: Limits) -> Send:
+    def _sender(self, node: Node, limits: Limits, deadline: float) -> Send:
         async def send(request: Request) -> Any:
             headers = {"Content-Type": "application/json", "User-Agent": "granary-python"}
+            left_ms = math.ceil(1000 * (deadline - time.monotonic()))
+            headers["Connect-Timeout-Ms"] = str(min(max(left_ms, 1), _MAX_TIMEOUT_MS))
             if token := self._token.get():
                 headers["Authorization"] = f"Bearer {token}"
             if request.idempotency_key:
                 headers["Idempotency-Key"] = request.idempotency_key
             status, retry_after, body, _ = await node.request(request.path, request.body, headers, limits)
+            if status == 504 and time.monotonic() >= deadline:
+                raise TimeoutError("timed out")  # the node's copy of the deadline has fired first
             if status == 200 and request.parse:
                 return request.parse(body)
             try:

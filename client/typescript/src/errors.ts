@@ -18,6 +18,11 @@ export class GranaryError extends Error {
     this.reason = reason;
     Object.defineProperty(this, 'failures', { enumerable: false }); // too long for a log
   }
+
+  /** For "KEY_OVERLOADED": the entity, or the type of actor, whose key takes more than its share of a node. */
+  get overloaded(): string | undefined {
+    return this.reason === 'KEY_OVERLOADED' ? (this.metadata.entity ?? this.metadata.actor) : undefined;
+  }
 }
 
 /** The request is invalid. */
@@ -45,7 +50,7 @@ export class PermissionDenied extends GranaryError {
   override code = 'PERMISSION_DENIED';
 }
 
-/** The cluster is overloaded, or a limit was exceeded. */
+/** The cluster is overloaded, or a limit was exceeded. An earlier attempt of a write may still take effect. */
 export class ResourceExhausted extends GranaryError {
   override code = 'RESOURCE_EXHAUSTED';
 }

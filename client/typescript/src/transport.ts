@@ -1,7 +1,8 @@
 // Deadlines, retries and failover.
 import { setTimeout as sleep } from 'node:timers/promises';
+import { RetryBudget } from './budget.js';
 import { loadTls, tokenSource, type Credentials } from './credentials.js';
-import { DeadlineExceeded, GranaryError, Unauthenticated, Unavailable } from './errors.js';
+import { DeadlineExceeded, GranaryError, ResourceExhausted, Unauthenticated, Unavailable } from './errors.js';
 import { HedgeBudget, hedgeDelayMs } from './hedge.js';
 import { parseObject } from './json.js';
 import { ConnectionError, Node, type Limits } from './node.js';
@@ -13,6 +14,10 @@ export const policy = { maxAttempts: 5, initialBackoffMs: 100, maxBackoffMs: 500
 
 /** How long a node that did not answer ranks after those that answered with an error. */
 const quarantineMs = 5000;
+/** The silence after which a connection may be lost. Until then, a second request to the same node only adds load. */
+const longSilenceMs = 10_000;
+/** The largest value of the header Connect-Timeout-Ms. */
+const maxTimeoutMs = 1e10 - 1;
 
 export interface Request {
   path: string;
@@ -41,6 +46,7 @@ interface RetryOptions {
 /** An attempt to repeat. A hedge shares the count of failures. */
 interface Work<T> {
   attempt: (send: Send) => Promise<T>;
+  deadline: number;
   failures: number;
   /** It counts only if the first attempt times out, because the hedge's node may lack a token or a release. */
   hedgeError?: GranaryError;
@@ -60,7 +66,8 @@ export class Transport {
   readonly #nodes: Node[];
   readonly #token: () => string;
   readonly #maxAttempts: number;
-  readonly #budget = new HedgeBudget();
+  readonly #hedges = new HedgeBudget();
+  readonly #retries = new RetryBudget();
   #answered = false;
 
   constructor(targets: readonly string[], credentials: Credentials, timeoutMs: number, maxAttempts: number) {
@@ -82,9 +89,10 @@ export class Transport {
     const retry: Call['retry'] = (attempt, { waitMs = 0, hedge = true } = {}) => {
       const deadline = callDeadline ?? performance.now() + this.timeoutMs + waitMs;
       // A silent node gets only a part of a long timeout. That part doubles, so a slow call still completes.
-      const silenceMs = Math.min(Math.max(1000, (deadline - performance.now()) / 3), 10_000) + waitMs;
-      const hedged = hedge && this.#nodes.length > 1;
-      return this.#retry({ attempt, failures: 0 }, this.#nodes, { deadline, silenceMs, signal }, hedged);
+      const partMs = Math.min(Math.max(1000, (deadline - performance.now()) / 3), longSilenceMs);
+      const silenceMs = (this.#nodes.length > 1 ? partMs : longSilenceMs) + waitMs;
+      this.#retries.countCall();
+      return this.#retry({ attempt, deadline, failures: 0 }, this.#nodes, { deadline, silenceMs, signal }, hedge);
     };
     return { retry, send: (request, options) => retry((send) => send(request), options) };
   }
@@ -96,6 +104,7 @@ export class Transport {
 
   async #retry<T>(work: Work<T>, nodes: Node[], limits: Limits, hedged: boolean): Promise<T> {
     const { deadline, signal } = limits;
+    const untried = new Set(nodes);
     const unreachable = new Set<Node>();
     for (;;) {
       const node = bestOf(nodes);
@@ -103,8 +112,11 @@ export class Transport {
         throw new DeadlineExceeded('the timeout passed before the call completed', 'DEADLINE_EXCEEDED');
       }
       let error: GranaryError;
+      untried.delete(node);
       try {
-        return await (hedged ? this.#race(work, node, limits) : this.#attempt(work, node, limits));
+        if (hedged) return await this.#race(work, node, limits);
+        const silenceMs = untried.size ? limits.silenceMs : Math.max(limits.silenceMs, longSilenceMs);
+        return await this.#attempt(work, node, { ...limits, silenceMs });
       } catch (cause) {
         if (cause instanceof ConnectionError) {
           if (cause.code === 'STALE') continue;
@@ -121,13 +133,14 @@ export class Transport {
       }
       const pause = backoff(++work.failures, error.retryAfterMs);
       if (work.failures >= this.#maxAttempts || performance.now() + pause >= deadline) throw error;
+      if (error instanceof ResourceExhausted && !this.#retries.spend(performance.now())) throw error;
       await sleep(pause, undefined, { signal }).catch(() => signal?.throwIfAborted());
       unreachable.clear();
     }
   }
 
   async #attempt<T>(work: Work<T>, node: Node, limits: Limits): Promise<T> {
-    const result = await work.attempt(this.#sender(node, limits));
+    const result = await work.attempt(this.#sender(node, limits, work.deadline));
     node.rank = 0;
     return result;
   }
@@ -148,7 +161,8 @@ export class Transport {
           const now = performance.now();
           // A node that answers other calls is not paused.
           const silentMs = now - Math.max(started, node.answeredAt);
-          if (now - started >= limits.silenceMs || (silentMs >= delayMs && this.#budget.allows(now))) {
+          const paused = silentMs >= delayMs && this.#nodes.length > 1 && this.#hedges.allows(now);
+          if (paused || (now - started >= limits.silenceMs && this.#retries.spend(now))) {
             this.#hedge(work, node, { ...limits, signal }).then(resolve, reject);
           } else timer = setTimeout(check, silentMs < delayMs ? delayMs - silentMs : delayMs);
         };
@@ -165,6 +179,11 @@ export class Transport {
   /** Gets a result from the other nodes. If they fail, it never settles, and the first attempt decides. */
   async #hedge<T>(work: Work<T>, silent: Node, limits: Limits): Promise<T> {
     const others = this.#nodes.filter((node) => node !== silent);
+    if (!others.length) {
+      // A new connection may reach the node, or another one behind a load balancer.
+      silent.close();
+      others.push(silent);
+    }
     try {
       // The first attempt reports the deadline, so that its node gets the blame.
       const result = await this.#retry(work, others, { ...limits, deadline: limits.deadline + 1000 }, false);
@@ -178,10 +197,12 @@ export class Transport {
     }
   }
 
-  #sender(node: Node, limits: Limits): Send {
+  #sender(node: Node, limits: Limits, deadline: number): Send {
     return async <T>(request: Request) => {
       const token = this.#token();
+      const leftMs = Math.ceil(deadline - performance.now());
       const headers = {
+        'connect-timeout-ms': Math.min(Math.max(leftMs, 1), maxTimeoutMs),
         'content-type': 'application/json',
         'user-agent': 'granary-typescript',
         ...(token && { authorization: `Bearer ${token}` }),
@@ -189,6 +210,8 @@ export class Transport {
       };
       const { status, retryAfter, body } = await node.request(request.path, request.body, headers, limits);
       this.#answered = true;
+      // The node's copy of the deadline may fire first.
+      if (status === 504 && performance.now() >= deadline) throw new ConnectionError('timed out', 'ETIMEDOUT');
       if (status === 200 && request.parse) return request.parse(body) as T;
       const result = parseObject(body.toString(), request.maxDigits);
       if (result && (status === 200 || (status === 409 && 'conflicts' in result))) return result as T;
