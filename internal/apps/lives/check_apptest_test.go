@@ -10,7 +10,10 @@ import (
 // checkAppTest runs the life's events as the tests of its newest file.
 func (r *run) checkAppTest() {
 	tests := r.model.Tests(r.app(), r.carts, keyCounts)
-	file := must(spec.Parse(r.app().File()))
+	file, _, err := spec.CheckWith(r.app().File(), nil, func(_, path string) (string, error) {
+		return r.app().Scripts()[path], nil
+	})
+	succeed(err)
 	for _, e := range must(spec.Examples(tests, file)) {
 		for _, d := range must(apptest.Run(r.ctx, file, nil, e)).Differences {
 			steps := strings.Split(tests, "\n")[e.Line:d.Line]

@@ -39,6 +39,9 @@ func (g *generator) checkAll() {
 	if g.uses["time/timers"] && !g.uses["ttl"] {
 		g.check("query the fired timers", (*run).checkTimers)
 	}
+	if g.uses["actors/events"] {
+		g.check("read the actors", (*run).checkCounters)
+	}
 }
 
 func (g *generator) backtestEdit() {

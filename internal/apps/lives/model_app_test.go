@@ -54,6 +54,9 @@ type App struct {
 	Timers bool
 	// Charges adds the event charge, and Aliases makes it claim an alias of its payment.
 	Charges, Aliases bool
+	// Counts adds the actor counter, with the event and the entity of its receipts. IgnoresPayments leaves those out of
+	// its events.
+	Counts, IgnoresPayments bool
 	// Roles gives a card the roles payer and payee.
 	Roles bool
 	// Source adds a source of news, with a condition.

@@ -30,8 +30,14 @@ func (a *App) File(rules ...string) string {
 	if a.Timers {
 		f.line("  basket: {key: cart, features: {abandoned: {count: abandoned}, fills: {count: fill}, buys: {count: buy}}}")
 	}
+	if a.Counts {
+		f.line("  ledger: {key: book, features: {receipts: {count: receipt}}}")
+	}
 	for _, entity := range Entities {
 		a.writeEntity(f, entity)
+	}
+	if a.Counts {
+		a.writeCounter(f)
 	}
 	if a.Source {
 		f.line("sources: {hook: {each: all, by: {header: type}, where: body.live,")
@@ -65,6 +71,9 @@ func (a *App) writeEvents(f *file) {
 		event("fill", "cart: int", "")
 		event("buy", "cart: int", "")
 		f.line("  abandoned: {after: fill, wait: %v, per: basket, unless: buy}", CartWait)
+	}
+	if a.Counts {
+		f.line("  receipt: {fields: {book: string, about: string}}")
 	}
 	if a.Aliases {
 		event("charge", "pay: string, ref: string", ", alias: {of: pay, id: pay, as: ref}")

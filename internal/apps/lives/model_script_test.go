@@ -32,6 +32,7 @@ func (m *Model) Tests(a *App, carts Carts, keys map[string]int) string {
 			s.get(entity, key)
 		}
 	}
+	s.getCounters(s.Calls(Carts{}))
 	if a.Timers {
 		s.line("  timers:")
 		s.replayCarts(carts)
@@ -153,8 +154,18 @@ func (s *script) replayCarts(life Carts) {
 		now = e.Arrived.Truncate(time.Microsecond)
 		expectFired()
 		s.step("send: %s, after: 0s, with: {id: %s, at: %s, cart: %d}", e.Type(), e.ID, timeText(e.At), e.Cart)
-		carts.Events = append(carts.Events, &CartEvent{ID: e.ID, Cart: e.Cart, Buys: e.Buys, At: e.At, Arrived: now})
+		carts.Store(&CartEvent{ID: e.ID, Cart: e.Cart, Buys: e.Buys, At: e.At, Arrived: now})
 	}
 	now += time.Hour
 	expectFired()
+	s.getCounters(New().Calls(carts))
+}
+
+func (s *script) getCounters(all Calls) {
+	if !s.app.Counts {
+		return
+	}
+	for _, key := range slices.Sorted(maps.Keys(all)) {
+		s.step("get: counter, key: %s, expect: {state: {count: %d}}", key, len(all[key]))
+	}
 }

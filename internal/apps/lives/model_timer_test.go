@@ -31,6 +31,14 @@ func (e *CartEvent) Type() string {
 type Carts struct {
 	// Events is in order of arrival, and Fired has those whose timer has fired.
 	Events, Fired []*CartEvent
+	// Sent and EverFired also have those that were retracted or erased.
+	Sent, EverFired []*CartEvent
+}
+
+// Store adds an event.
+func (c *Carts) Store(e *CartEvent) {
+	c.Events = append(c.Events, e)
+	c.Sent = append(c.Sent, e)
 }
 
 // Advance fires the timers up to a time, and returns when the next one may fire.
@@ -45,6 +53,7 @@ func (c *Carts) Advance(now time.Duration) (next time.Duration) {
 			e.judged = true
 			if !slices.ContainsFunc(c.Events, e.isStoppedBy) {
 				c.Fired = append(c.Fired, e)
+				c.EverFired = append(c.EverFired, e)
 			}
 		}
 	}

@@ -38,6 +38,7 @@ func (g *generator) createApp() {
 	}
 	g.includeLines()
 	g.includeAliases()
+	g.includeCounters()
 	if g.include("stops", 0.5) {
 		g.draft("a decline is a stop", func(a *model.App) { a.Stops = true })
 	}

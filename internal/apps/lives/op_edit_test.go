@@ -26,7 +26,7 @@ func (g *generator) maybeSettle() {
 
 func (r *run) apply() {
 	hadList := r.newest > 0 && r.app().HasList()
-	res := must(r.apps().ApplyApp(r.ctx, &appv1.ApplyAppRequest{Source: r.draft.File()}))
+	res := must(r.apps().ApplyApp(r.ctx, &appv1.ApplyAppRequest{Source: r.draft.File(), Scripts: r.draft.Scripts()}))
 	r.newest = res.Version
 	r.versions[r.newest] = new(r.draft.Clone())
 	r.model.Apply(r.app())

@@ -40,7 +40,7 @@ func (r *run) sendToCart(e *model.CartEvent, age time.Duration) {
 	json := fmt.Sprintf(`{"id":%q,"at":%q,"cart":%d}`, e.ID, sqlTime(e.At), e.Cart)
 	req := &appv1.SendEventsRequest{App: "a", Event: e.Type(), Events: []string{json}, History: e.History, WaitAll: true}
 	must(r.apps().SendEvents(r.ctx, req))
-	r.carts.Events = append(r.carts.Events, e)
+	r.carts.Store(e)
 }
 
 func (r *run) retractFromCart(cart int) {
@@ -58,6 +58,9 @@ func (r *run) retractFromCart(cart int) {
 }
 
 func (r *run) eraseCart(cart int) {
+	if r.app().Timers && r.app().Counts { // the actor remembers whether a timer has fired before the erasure
+		r.awaitTimers()
+	}
 	if r.app().Timers {
 		must(r.apps().DeleteEntity(r.ctx, &appv1.DeleteEntityRequest{App: "a", Entity: "basket", Key: fmt.Sprint(cart)}))
 		r.carts.Erase(cart)

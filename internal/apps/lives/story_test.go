@@ -39,6 +39,7 @@ var traffic = []operation{
 	{"retry", 0.5, 2, (*generator).retry},
 	{"time/timers", 0.25, 7, (*generator).timers},
 	{"checkout/alias", 0.3, 6, (*generator).charge},
+	{"actors/conflict", 0.25, 1, (*generator).conflict},
 }
 
 var changes = []operation{
@@ -59,6 +60,7 @@ var changes = []operation{
 	{"checkout/switch-unless", 0.15, 2, (*generator).switchUnless},
 	{"path", 0.15, 2, (*generator).correctPath},
 	{"checkout/switch-alias", 0.3, 3, (*generator).switchAlias},
+	{"actors/switch", 0.3, 2, (*generator).switchListener},
 	{"formula", 0.15, 2, (*generator).changeFormula},
 	{"owner", 0.1, 2, (*generator).changeOwner},
 	{"rollback", 0.25, 2, (*generator).rollback},
