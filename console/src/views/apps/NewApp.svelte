@@ -13,10 +13,10 @@
   import { mayOnSomeApp } from '../../lib/roles';
   import { go, link, param } from '../../lib/router';
   import Editor from './Editor.svelte';
-  import { checkApp } from './subject';
+  import { checkApp, type File } from './subject';
 
   // Each template keeps its own draft. The first also opens the drafts of earlier releases.
-  const templates = [
+  const templates: (File & { name: string; draft: string })[] = [
     { name: 'card-fraud', source: cardFraud, draft: 'new app' },
     { name: 'takeover', source: takeover, draft: 'new takeover app' },
     { name: 'stripe', source: stripe, draft: 'new stripe app' },
