@@ -4,6 +4,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/persistence/entry"
 )
 
 // Call runs a registered method on the leader of a shard, as part of a [Read] or a [Settle]. Request and Response are
@@ -48,6 +49,15 @@ func (p Peeker) State(kind, key string) (state proto.Message, seq uint64, time i
 		return nil, 0, 0, err
 	}
 	return a.state, a.seq, a.time, nil
+}
+
+// LastEntry returns the position of the entry with a grain's last record. Its index is 0 if the grain has none.
+func (p Peeker) LastEntry(kind, key string) (entry.Position, error) {
+	a, err := p.activate(kind, key)
+	if err != nil {
+		return entry.Position{}, err
+	}
+	return entry.Position{Lineage: p.shard.index.LineageOf(a.last), Index: a.last}, nil
 }
 
 func (p Peeker) activate(kind, key string) (*activation, error) {

@@ -5,9 +5,13 @@ import (
 	"math"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/actor"
 	"github.com/granary-dev/granary/persistence/entry"
+	actorv1 "github.com/granary-dev/granary/proto/granary/actor/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
@@ -68,6 +72,27 @@ func TestCutHasThePartsOfAList(t *testing.T) {
 		must(t, err)
 		if got.has(entry.Position{Lineage: 1, Index: 1}) != restored {
 			t.Errorf("with the part at index %d, the cut is %v", stored, got)
+		}
+	}
+}
+
+func TestCutHasTheStepsOfASentEvent(t *testing.T) {
+	for index, restored := range map[uint64]bool{1: true, 2: false} {
+		result := &actorv1.Result{Stored: &actorv1.Entry{Shard: 2, Index: index}}
+		for kind, message := range map[string]proto.Message{
+			app.EntityKind:   &pb.Event{Sender: &pb.Sender{Shard: 2, Index: index}},
+			actor.OutboxKind: &actorv1.Attempted{Results: []*actorv1.Result{{}, result}},
+			actor.Kind:       result,
+		} {
+			payload, _ := proto.Marshal(message)
+			rec := entry.Record{Type: entry.Input, Kind: kind, Key: []byte("pay/a/b"), Payload: payload,
+				Event: string(proto.MessageName(message))}
+			shards := []*Shard{{ID: 1, End: Place{Index: 1}}, {ID: 2, End: Place{Index: 1}}}
+			got, err := findCut(shards, math.MaxInt64, entriesOf(t, map[uint64][]entry.Record{1: {rec}}))
+			must(t, err)
+			if got.has(entry.Position{Lineage: 1, Index: 1}) != restored {
+				t.Errorf("if a record of %s follows index %d, the cut is %v", kind, index, got)
+			}
 		}
 	}
 }

@@ -35,6 +35,7 @@ type cluster struct {
 	app      *testapp.Client
 	services *apps.Services
 	backups  *backup.Repository
+	bank     bank
 }
 
 func newCluster(t *testing.T) *cluster {
@@ -52,7 +53,8 @@ func (c *cluster) open(r *backup.Restored, at time.Time) *cluster {
 }
 
 func (c *cluster) start() {
-	c.Server = testnode.Serve(c.t, node.ProcessOptions{Options: node.Options{DataDir: c.dir, Catalog: kinds, Now: c.now}})
+	c.Server = testnode.Serve(c.t, node.ProcessOptions{Options: node.Options{DataDir: c.dir, Catalog: kinds, Now: c.now},
+		Connectors: &c.bank})
 	c.app = testapp.New(c.t, c.Conn)
 	c.app.App = "shop"
 	c.services = apps.New(kinds, c.Node().Router(), shardcall.SystemClock{})

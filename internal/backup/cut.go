@@ -93,8 +93,9 @@ func causesOf(rec *entry.Record, apps *revisions) ([]entry.Position, error) {
 	observed, errObserved := queue.Observed(rec)
 	ofApp, errApp := app.Observed(rec)
 	version, errVersion := apps.observed(rec)
+	sent, errSent := sentEventCauses(rec)
 	causes := slices.DeleteFunc(append(ofApp, version, rec.Cause), entry.Position.IsZero)
-	return append(causes, observed...), cmp.Or(errObserved, errApp, errVersion)
+	return slices.Concat(causes, observed, sent), cmp.Or(errObserved, errApp, errVersion, errSent)
 }
 
 // dropUnsplit removes the shards whose split is cut off. Shard ids have no gaps, so all later splits go too.

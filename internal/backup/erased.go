@@ -57,7 +57,7 @@ func (w *restoration) completeErasures(ctx context.Context) error {
 			return err
 		}
 	}
-	return nil
+	return w.refillOutboxes(ctx)
 }
 
 // checkHoles fails if more than single grains is missing from the replay.
@@ -122,8 +122,7 @@ func (w *restoration) addParts(parts map[grains.Ref]bool, l *laterState, owner g
 	if err != nil || f == erased {
 		return err
 	}
-	kinds := app.Kinds()
-	kind := kinds[slices.IndexFunc(kinds, func(k *grains.Definition) bool { return k.Name == owner.Kind })]
+	kind := appKind(owner.Kind)
 	if owner.Kind == app.ListsKind {
 		state := &pb.Lists{}
 		err = w.readState(kind, owner.Key, state)
@@ -185,20 +184,32 @@ func (w *restoration) skipErasedDeliveries(ctx context.Context, l *laterState) e
 func (w *restoration) eachSend(ctx context.Context, x persistence.Rebuild,
 	fn func(s send, from *entry.Record, to grains.Ref),
 ) error {
+	return w.eachLogged(ctx, x, func(index uint64, rec *entry.Record) error {
+		for i, f := range rec.Effects {
+			if f.Type == entry.Send {
+				mark := persistence.Mark{Index: index, Ordinal: rec.Ordinal, Effect: uint32(i)}
+				fn(send{x.Lineage(), mark}, rec, grains.Ref{Kind: f.Kind, Key: string(f.Key)})
+			}
+		}
+		return nil
+	})
+}
+
+// eachLogged calls fn with a shard's own records above its log floor.
+func (w *restoration) eachLogged(ctx context.Context, x persistence.Rebuild,
+	fn func(index uint64, rec *entry.Record) error,
+) error {
 	chain := journal.Chain{Data: x.Floor().Data, LineageOf: x.LineageOf}
 	for e, err := range w.store.LogEntries(x.Lineage(), x.Floor().Index) {
 		if err != nil {
 			return err
 		}
 		for rec, err := range chain.Records(e) {
+			if err == nil && x.LineageOf(e.GetIndex()) == x.Lineage() {
+				err = fn(e.GetIndex(), rec)
+			}
 			if err != nil {
 				return err
-			}
-			for i, f := range rec.Effects {
-				if f.Type == entry.Send && x.LineageOf(e.GetIndex()) == x.Lineage() {
-					mark := persistence.Mark{Index: e.GetIndex(), Ordinal: rec.Ordinal, Effect: uint32(i)}
-					fn(send{x.Lineage(), mark}, rec, grains.Ref{Kind: f.Kind, Key: string(f.Key)})
-				}
 			}
 		}
 	}

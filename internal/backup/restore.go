@@ -232,6 +232,8 @@ type restoration struct {
 	result    Restored
 	// redelivered has the targets of the erased deliveries that the new cluster will repeat.
 	redelivered map[grains.Ref]bool
+	// requests is nil for the state of a later backup.
+	requests requests
 }
 
 func (p *replay) newRestoration(dir string, ends cut) (*restoration, error) {
@@ -247,6 +249,7 @@ func (p *replay) newRestoration(dir string, ends cut) (*restoration, error) {
 }
 
 func (w *restoration) run(ctx context.Context) error {
+	w.requests = requests{}
 	err := w.rebuild(ctx, w.ends)
 	if err != nil {
 		return err
@@ -302,6 +305,10 @@ func (w *restoration) rebuild(ctx context.Context, ends []entry.Position) error 
 			return err
 		}
 		w.shards[end.Lineage-1] = x
+		err = w.readOutboxes(ctx, x)
+		if err != nil {
+			return err
+		}
 		err = w.apply(ctx, x, end)
 		if err != nil {
 			return err

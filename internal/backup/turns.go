@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
@@ -11,6 +12,8 @@ import (
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/base/actorsystem"
+	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/persistence"
 )
 
 // leader runs the grains of one kind on a shard of a store that no node has open. It writes nothing itself.
@@ -20,9 +23,8 @@ type leader struct {
 	fx  actors.Effects
 }
 
-// lead calls fn with a leader of the shard that owns a grain. It journals the turns that fn has run.
-func (w *restoration) lead(kind *grains.Definition, key string, fn func(*leader) error) error {
-	x := w.shardOf(grains.Ref{Kind: kind.Name, Key: key})
+// lead calls fn with a leader of a shard.
+func (w *restoration) lead(x persistence.Rebuild, kind *grains.Definition, fn func(*leader) error) error {
 	catalog, err := grains.NewCatalog(kind)
 	if err != nil {
 		return err
@@ -46,12 +48,14 @@ func (w *restoration) lead(kind *grains.Definition, key string, fn func(*leader)
 	defer l.Abandon(&actors.Effects{})
 	first := &raftpb.Entry{Index: new(applied + 1), Term: &term}
 	err = errors.Join(l.step(actors.Lead{Term: term}), l.step(&actors.Committed{Entries: []*raftpb.Entry{first}}))
-	if err == nil {
-		err = fn(l)
-	}
-	if err != nil || len(l.fx.Proposals) == 0 {
+	if err != nil {
 		return err
 	}
+	return fn(l)
+}
+
+// journal appends the turns that the leader has run to its shard.
+func (l *leader) journal(x persistence.Rebuild) error {
 	for _, p := range l.fx.Proposals {
 		err := x.Append(&raftpb.Entry{Index: &p.Index, Term: &p.Term, Data: p.Data})
 		if err != nil {
@@ -65,17 +69,26 @@ func (l *leader) step(input any) error { return l.Step(l.now, input, &l.fx) }
 
 // readState decodes a grain's state into a message, which stays empty if the grain does not exist.
 func (w *restoration) readState(kind *grains.Definition, key string, state proto.Message) error {
-	return w.lead(kind, key, func(l *leader) error {
-		read := &actors.Read{Stale: true, Get: &actors.Get{Kind: kind, Key: key}}
-		err := l.step(read)
-		switch {
-		case err != nil || read.Failed == actors.NotFound:
-			return err
-		case read.Failed != actors.Folded:
-			return fmt.Errorf("cannot read %s/%s: %s", kind.Name, key, read.Why)
-		}
-		return proto.Unmarshal(read.Get.State, state)
-	})
+	x := w.shardOf(grains.Ref{Kind: kind.Name, Key: key})
+	return w.lead(x, kind, func(l *leader) error { return l.read(kind, key, state) })
+}
+
+func (l *leader) read(kind *grains.Definition, key string, state proto.Message) error {
+	read := &actors.Read{Stale: true, Get: &actors.Get{Kind: kind, Key: key}}
+	err := l.step(read)
+	switch {
+	case err != nil || read.Failed == actors.NotFound:
+		return err
+	case read.Failed != actors.Folded:
+		return fmt.Errorf("cannot read %s/%s: %s", kind.Name, key, read.Why)
+	}
+	return proto.Unmarshal(read.Get.State, state)
+}
+
+// appKind returns one of the kinds that run apps.
+func appKind(name string) *grains.Definition {
+	kinds := app.Kinds()
+	return kinds[slices.IndexFunc(kinds, func(k *grains.Definition) bool { return k.Name == name })]
 }
 
 // runTurns journals some events of a grain, which must accept them all.
@@ -92,7 +105,8 @@ func (w *restoration) runTurns(kind *grains.Definition, key string, events []pro
 		typ, _ := kind.Event(string(proto.MessageName(event)))
 		batch.Events = append(batch.Events, actors.Event{Kind: kind, Key: key, Type: typ, Message: event, Payload: payload})
 	}
-	return w.lead(kind, key, func(l *leader) error {
+	x := w.shardOf(grains.Ref{Kind: kind.Name, Key: key})
+	return w.lead(x, kind, func(l *leader) error {
 		err := errors.Join(l.step(batch), l.step(actors.Idle{Hold: true}))
 		if err != nil {
 			return err
@@ -105,6 +119,6 @@ func (w *restoration) runTurns(kind *grains.Definition, key string, events []pro
 				return fmt.Errorf("%s/%s did not accept an event: %s", kind.Name, key, result.Reason)
 			}
 		}
-		return nil
+		return l.journal(x)
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/granary-dev/granary/internal/apps/ingest"
 	"github.com/granary-dev/granary/internal/apps/outbox"
 	"github.com/granary-dev/granary/persistence/entry"
 	pb "github.com/granary-dev/granary/proto/granary/actor/v1"
@@ -69,11 +70,11 @@ func (n *node) hold(ctx context.Context, r request) error {
 }
 
 // SendInChains implements [outbox.Ingest]. It passes the events of an actor on one by one, and notes their responses.
-func (n *node) SendInChains(ctx context.Context, req *appv1.SendEventsRequest, chains []uint64,
+func (n *node) SendInChains(ctx context.Context, req *appv1.SendEventsRequest, sent []ingest.Sent,
 ) (*appv1.SendEventsResponse, error) {
 	all := &appv1.SendEventsResponse{}
 	for i := range req.Events {
-		res, err := n.sendForActor(ctx, req.Event, req.Events[i], req.FallbackIds[i], chains[i])
+		res, err := n.sendForActor(ctx, req.Event, req.Events[i], req.FallbackIds[i], sent[i:i+1])
 		if err != nil {
 			return nil, err
 		}
@@ -85,7 +86,7 @@ func (n *node) SendInChains(ctx context.Context, req *appv1.SendEventsRequest, c
 	return all, nil
 }
 
-func (n *node) sendForActor(ctx context.Context, name, json, id string, chain uint64,
+func (n *node) sendForActor(ctx context.Context, name, json, id string, sent []ingest.Sent,
 ) (*appv1.SendEventsResponse, error) {
 	n.outboxes.sent++
 	if n.outboxes.sent > maxSent {
@@ -96,7 +97,7 @@ func (n *node) sendForActor(ctx context.Context, name, json, id string, chain ui
 	r, previewErr := n.preview(ctx, event, json)
 	req := &appv1.SendEventsRequest{App: n.name, Event: name, Events: []string{json}, FallbackIds: []string{id},
 		WaitAll: true}
-	res, err := n.Ingest.SendInChains(ctx, req, []uint64{chain})
+	res, err := n.Ingest.SendInChains(ctx, req, sent)
 	err = cmp.Or(err, previewErr) // the script gets the refusal that a node would give it
 	if err != nil || len(res.Conflicts)+len(res.Duplicates) > 0 {
 		return res, err

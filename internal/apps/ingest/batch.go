@@ -56,8 +56,8 @@ type Batch struct {
 	payloads []byte
 	// steps is the estimate for the costliest event.
 	steps int64
-	// chains is nil unless an actor has sent the events.
-	chains []uint64
+	// sent is nil unless an actor has sent the events.
+	sent []Sent
 	// sender is as in [ordered.Event].
 	sender ordered.Sender
 	// skipsMarks says that no label of the running events is worth waiting for.
@@ -234,8 +234,8 @@ func (b *Batch) newEvent(json string) actors.Event {
 	m.Type, m.Json = b.routed.Name, json
 	m.History, m.Live, m.ImportId = b.header.History, b.header.Live, b.header.ImportId
 	m.LaggingFeeds, m.ForActors = b.header.LaggingFeeds, b.header.ForActors && !m.History
-	if b.chains != nil {
-		m.Chain = b.chains[len(b.events)]
+	if b.sent != nil {
+		m.Sender, m.Chain = b.sent[len(b.events)].Sender, b.sent[len(b.events)].Chain
 	}
 	size := m.SizeVT()
 	if len(b.payloads) < size {

@@ -97,6 +97,9 @@ func (b *Batch) outcome(ctx context.Context) (*appv1.SendEventsResponse, error) 
 	if b.err != nil {
 		return nil, b.err
 	}
+	for i := range b.sent {
+		b.sent[i].Stored = b.results[i].Position
+	}
 	res := &appv1.SendEventsResponse{Undoable: b.header.ImportId != "", Warnings: b.warnings}
 	for i, r := range b.results {
 		switch {

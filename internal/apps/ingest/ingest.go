@@ -20,7 +20,9 @@ import (
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/persistence/entry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 // Service takes events from requests and subscriptions.
@@ -59,10 +61,19 @@ func (s *Service) Send(ctx context.Context, req *appv1.SendEventsRequest) (*appv
 	return s.SendInChains(ctx, req, nil)
 }
 
-// SendInChains is [Service.Send] for the events of an actor, each with the id of its chain of calls.
-func (s *Service) SendInChains(ctx context.Context, req *appv1.SendEventsRequest, chains []uint64,
+// Sent is an event of an actor.
+type Sent struct {
+	Sender *pb.Sender
+	// Chain is the id of its chain of calls.
+	Chain uint64
+	// Stored is set to the position of its record.
+	Stored entry.Position
+}
+
+// SendInChains is [Service.Send] for the events of an actor, with an element of sent for each.
+func (s *Service) SendInChains(ctx context.Context, req *appv1.SendEventsRequest, sent []Sent,
 ) (*appv1.SendEventsResponse, error) {
-	b, err := s.prepare(ctx, req, chains)
+	b, err := s.prepare(ctx, req, sent)
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +86,7 @@ func (s *Service) Prepare(ctx context.Context, req *appv1.SendEventsRequest) (Re
 	return s.prepare(ctx, req, nil)
 }
 
-func (s *Service) prepare(ctx context.Context, req *appv1.SendEventsRequest, chains []uint64) (Request, error) {
+func (s *Service) prepare(ctx context.Context, req *appv1.SendEventsRequest, sent []Sent) (Request, error) {
 	if err := checkSize(req.GetEvents()); err != nil {
 		return nil, err
 	} else if !intake.Plain(req.GetBatchId(), MaxBatchIDBytes) {
@@ -91,7 +102,7 @@ func (s *Service) prepare(ctx context.Context, req *appv1.SendEventsRequest, cha
 	if err := b.configure(req); err != nil {
 		return nil, err
 	}
-	b.chains = chains
+	b.sent = sent
 	rows, err := b.addRequested(ctx)
 	if err == nil && len(req.FalseLabels) > 0 {
 		err = b.offerRowLabels()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/apps/ingest"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/broker/connector/endpoint"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
@@ -31,9 +32,9 @@ type Service struct {
 	Client endpoint.Client
 }
 
-// Ingest commits the events of an actor, each with the id of its chain of calls.
+// Ingest commits the events of an actor.
 type Ingest interface {
-	SendInChains(ctx context.Context, req *appv1.SendEventsRequest, chains []uint64) (*appv1.SendEventsResponse, error)
+	SendInChains(ctx context.Context, req *appv1.SendEventsRequest, sent []ingest.Sent) (*appv1.SendEventsResponse, error)
 }
 
 // Connectors is the part of a node's connectors that has its client.
@@ -52,8 +53,12 @@ var readMethod = shardcall.NewPeek("granary.actor.v1/ReadOutbox",
 		if err != nil {
 			return nil, err
 		}
+		last, err := p.LastEntry(actor.OutboxKind, req.Key)
+		if err != nil {
+			return nil, err
+		}
 		all := state.(*pb.Outbox)
-		first, size := &pb.Outbox{Failure: all.Failure}, 0
+		first, size := &pb.Outbox{Failure: all.Failure, Last: entryAt(last)}, 0
 		for _, o := range all.Queue {
 			if len(first.Queue) == maxEvents || size > maxEventBytes {
 				break
@@ -77,7 +82,7 @@ func (s *Service) Attempt(ctx context.Context, key string) (more bool, _ error) 
 	}
 	var report *pb.Attempted
 	if box.Queue[0].Request.Event != "" {
-		report = s.sendEvents(ctx, box.Queue)
+		report = s.sendEvents(ctx, box)
 	} else {
 		report = s.post(ctx, box.Queue[0])
 	}
@@ -104,6 +109,8 @@ func (s *Service) loadApp(ctx context.Context, o *pb.Outbound) (*registry.App, e
 	}
 	return s.Apps.Load(ctx, name)
 }
+
+func entryAt(p entry.Position) *pb.Entry { return &pb.Entry{Shard: p.Lineage, Index: p.Index} }
 
 func failure(o *pb.Outbound, reason string) *pb.Result {
 	return &pb.Result{Request: o.Request.Id, Status: pb.Status_STATUS_FAILED, Text: reason}

@@ -9,18 +9,22 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/apps/ingest"
 	"github.com/granary-dev/granary/internal/kinds/app/actor"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	pb "github.com/granary-dev/granary/proto/granary/actor/v1"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	entityv1 "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 // sendEvents sends some events of one actor in order, and stops at one that must be tried again.
-func (s *Service) sendEvents(ctx context.Context, queue []*pb.Outbound) *pb.Attempted {
-	report := &pb.Attempted{}
+func (s *Service) sendEvents(ctx context.Context, box *pb.Outbox) *pb.Attempted {
+	report, queue := &pb.Attempted{}, box.Queue
+	_, name, _ := strings.Cut(queue[0].Caller, "/")
+	sender := &entityv1.Sender{Actor: name, Shard: box.Last.Shard, Index: box.Last.Index}
 	for longest := len(queue); len(queue) > 0; {
 		run := queue[:min(longest, sameType(queue))]
-		results, err := s.sendRun(ctx, run)
+		results, err := s.sendRun(ctx, sender, run)
 		switch {
 		case err != nil && !isFinal(err):
 			report.Failure = answer.Of(err).Message
@@ -46,25 +50,26 @@ func sameType(queue []*pb.Outbound) int {
 	return n
 }
 
-func (s *Service) sendRun(ctx context.Context, run []*pb.Outbound) (results []*pb.Result, _ error) {
+func (s *Service) sendRun(ctx context.Context, sender *entityv1.Sender, run []*pb.Outbound,
+) (results []*pb.Result, _ error) {
 	_, err := s.loadApp(ctx, run[len(run)-1])
 	if err != nil {
 		return nil, err
 	}
 	name, _, outbox := actor.SplitKey(actor.OutboxKey(run[0].Caller, run[0].Request))
 	req := &appv1.SendEventsRequest{App: name, Event: run[0].Request.Event}
-	var chains []uint64
+	var sent []ingest.Sent
 	for _, o := range run {
 		req.Events = append(req.Events, o.Request.Args)
 		req.FallbackIds = append(req.FallbackIds, fmt.Sprintf("actor/%s-%x", outbox, o.Request.Id))
-		chains = append(chains, o.Chain.GetId())
+		sent = append(sent, ingest.Sent{Sender: sender, Chain: o.Chain.GetId()})
 	}
-	res, err := s.Ingest.SendInChains(ctx, req, chains)
+	res, err := s.Ingest.SendInChains(ctx, req, sent)
 	if err != nil {
 		return nil, err
 	}
 	for i, o := range run {
-		result := &pb.Result{Request: o.Request.Id, Text: plan.ScriptDecision(nil)}
+		result := &pb.Result{Request: o.Request.Id, Text: plan.ScriptDecision(nil), Stored: entryAt(sent[i].Stored)}
 		switch {
 		case slices.Contains(res.Conflicts, uint32(i)):
 			result = failure(o, "another event with this id has been stored")

@@ -779,7 +779,9 @@ type Result struct {
 	// As in Call.
 	Chain *Chain `protobuf:"bytes,4,opt,name=chain,proto3" json:"chain,omitempty"`
 	// From an outbox, the request. It has its args only if it has failed and has no then.
-	Outbound      *Request `protobuf:"bytes,5,opt,name=outbound,proto3" json:"outbound,omitempty"`
+	Outbound *Request `protobuf:"bytes,5,opt,name=outbound,proto3" json:"outbound,omitempty"`
+	// The entry that has stored an event. A restore without it must not have this result.
+	Stored        *Entry `protobuf:"bytes,6,opt,name=stored,proto3" json:"stored,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -849,6 +851,68 @@ func (x *Result) GetOutbound() *Request {
 	return nil
 }
 
+func (x *Result) GetStored() *Entry {
+	if x != nil {
+		return x.Stored
+	}
+	return nil
+}
+
+// Entry is an entry in a shard's journal.
+type Entry struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The shard.
+	Shard uint64 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	// The index.
+	Index         uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Entry) Reset() {
+	*x = Entry{}
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Entry) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Entry) ProtoMessage() {}
+
+func (x *Entry) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Entry.ProtoReflect.Descriptor instead.
+func (*Entry) Descriptor() ([]byte, []int) {
+	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Entry) GetShard() uint64 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *Entry) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
 // Answer is the value for a waiter. As an event, it comes from another actor that has the token.
 type Answer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -866,7 +930,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[8]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -878,7 +942,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[8]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -891,7 +955,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{8}
+	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Answer) GetTo() string {
@@ -941,7 +1005,7 @@ type Failed struct {
 
 func (x *Failed) Reset() {
 	*x = Failed{}
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[9]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -953,7 +1017,7 @@ func (x *Failed) String() string {
 func (*Failed) ProtoMessage() {}
 
 func (x *Failed) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[9]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -966,7 +1030,7 @@ func (x *Failed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failed.ProtoReflect.Descriptor instead.
 func (*Failed) Descriptor() ([]byte, []int) {
-	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{9}
+	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Failed) GetMethod() string {
@@ -1013,7 +1077,7 @@ type Wake struct {
 
 func (x *Wake) Reset() {
 	*x = Wake{}
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[10]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1025,7 +1089,7 @@ func (x *Wake) String() string {
 func (*Wake) ProtoMessage() {}
 
 func (x *Wake) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[10]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1038,7 +1102,7 @@ func (x *Wake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Wake.ProtoReflect.Descriptor instead.
 func (*Wake) Descriptor() ([]byte, []int) {
-	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{10}
+	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{11}
 }
 
 // Erase deletes an actor with its history.
@@ -1052,7 +1116,7 @@ type Erase struct {
 
 func (x *Erase) Reset() {
 	*x = Erase{}
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[11]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1064,7 +1128,7 @@ func (x *Erase) String() string {
 func (*Erase) ProtoMessage() {}
 
 func (x *Erase) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[11]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1077,7 +1141,7 @@ func (x *Erase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erase.ProtoReflect.Descriptor instead.
 func (*Erase) Descriptor() ([]byte, []int) {
-	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{11}
+	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Erase) GetIdleSince() uint64 {
@@ -1124,7 +1188,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[12]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1136,7 +1200,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[12]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1149,7 +1213,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{12}
+	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Outcome) GetStatus() Status {
@@ -1265,7 +1329,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[13]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1277,7 +1341,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[13]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1290,7 +1354,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{13}
+	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Change) GetOperation() Operation {
@@ -1327,7 +1391,7 @@ type Outlet struct {
 
 func (x *Outlet) Reset() {
 	*x = Outlet{}
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[14]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1339,7 +1403,7 @@ func (x *Outlet) String() string {
 func (*Outlet) ProtoMessage() {}
 
 func (x *Outlet) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[14]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1352,7 +1416,7 @@ func (x *Outlet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outlet.ProtoReflect.Descriptor instead.
 func (*Outlet) Descriptor() ([]byte, []int) {
-	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{14}
+	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Outlet) GetIncidents() []*Incidents {
@@ -1390,7 +1454,7 @@ type Incidents struct {
 
 func (x *Incidents) Reset() {
 	*x = Incidents{}
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[15]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1402,7 +1466,7 @@ func (x *Incidents) String() string {
 func (*Incidents) ProtoMessage() {}
 
 func (x *Incidents) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[15]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1415,7 +1479,7 @@ func (x *Incidents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Incidents.ProtoReflect.Descriptor instead.
 func (*Incidents) Descriptor() ([]byte, []int) {
-	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{15}
+	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Incidents) GetName() string {
@@ -1477,7 +1541,7 @@ type Incident struct {
 
 func (x *Incident) Reset() {
 	*x = Incident{}
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[16]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1489,7 +1553,7 @@ func (x *Incident) String() string {
 func (*Incident) ProtoMessage() {}
 
 func (x *Incident) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[16]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1502,7 +1566,7 @@ func (x *Incident) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Incident.ProtoReflect.Descriptor instead.
 func (*Incident) Descriptor() ([]byte, []int) {
-	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{16}
+	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Incident) GetTime() int64 {
@@ -1546,7 +1610,7 @@ type Abandon struct {
 
 func (x *Abandon) Reset() {
 	*x = Abandon{}
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[17]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1558,7 +1622,7 @@ func (x *Abandon) String() string {
 func (*Abandon) ProtoMessage() {}
 
 func (x *Abandon) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[17]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1571,7 +1635,7 @@ func (x *Abandon) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Abandon.ProtoReflect.Descriptor instead.
 func (*Abandon) Descriptor() ([]byte, []int) {
-	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{17}
+	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Abandon) GetWaiters() []*Waiter {
@@ -1603,7 +1667,7 @@ type Retry struct {
 
 func (x *Retry) Reset() {
 	*x = Retry{}
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[18]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1615,7 +1679,7 @@ func (x *Retry) String() string {
 func (*Retry) ProtoMessage() {}
 
 func (x *Retry) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[18]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1628,7 +1692,7 @@ func (x *Retry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retry.ProtoReflect.Descriptor instead.
 func (*Retry) Descriptor() ([]byte, []int) {
-	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{18}
+	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Retry) GetKey() string {
@@ -1661,14 +1725,16 @@ type Outbox struct {
 	// The grain's only reminder, or 0.
 	Reminder uint64 `protobuf:"varint,2,opt,name=reminder,proto3" json:"reminder,omitempty"`
 	// Why the latest attempt has failed, if it has.
-	Failure       string `protobuf:"bytes,3,opt,name=failure,proto3" json:"failure,omitempty"`
+	Failure string `protobuf:"bytes,3,opt,name=failure,proto3" json:"failure,omitempty"`
+	// Only in the response to ReadOutbox: the entry with the grain's last record.
+	Last          *Entry `protobuf:"bytes,4,opt,name=last,proto3" json:"last,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Outbox) Reset() {
 	*x = Outbox{}
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[19]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1680,7 +1746,7 @@ func (x *Outbox) String() string {
 func (*Outbox) ProtoMessage() {}
 
 func (x *Outbox) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[19]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1693,7 +1759,7 @@ func (x *Outbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outbox.ProtoReflect.Descriptor instead.
 func (*Outbox) Descriptor() ([]byte, []int) {
-	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{19}
+	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Outbox) GetQueue() []*Outbound {
@@ -1717,6 +1783,13 @@ func (x *Outbox) GetFailure() string {
 	return ""
 }
 
+func (x *Outbox) GetLast() *Entry {
+	if x != nil {
+		return x.Last
+	}
+	return nil
+}
+
 // Outbound is a request in an outbox. As an event, it adds itself to the queue.
 type Outbound struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1734,7 +1807,7 @@ type Outbound struct {
 
 func (x *Outbound) Reset() {
 	*x = Outbound{}
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[20]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1746,7 +1819,7 @@ func (x *Outbound) String() string {
 func (*Outbound) ProtoMessage() {}
 
 func (x *Outbound) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[20]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1759,7 +1832,7 @@ func (x *Outbound) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outbound.ProtoReflect.Descriptor instead.
 func (*Outbound) Descriptor() ([]byte, []int) {
-	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{20}
+	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Outbound) GetRequest() *Request {
@@ -1803,7 +1876,7 @@ type Due struct {
 
 func (x *Due) Reset() {
 	*x = Due{}
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[21]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1815,7 +1888,7 @@ func (x *Due) String() string {
 func (*Due) ProtoMessage() {}
 
 func (x *Due) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[21]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1828,7 +1901,7 @@ func (x *Due) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Due.ProtoReflect.Descriptor instead.
 func (*Due) Descriptor() ([]byte, []int) {
-	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{21}
+	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Due) GetSince() int64 {
@@ -1860,7 +1933,7 @@ type Attempted struct {
 
 func (x *Attempted) Reset() {
 	*x = Attempted{}
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[22]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1872,7 +1945,7 @@ func (x *Attempted) String() string {
 func (*Attempted) ProtoMessage() {}
 
 func (x *Attempted) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[22]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1885,7 +1958,7 @@ func (x *Attempted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempted.ProtoReflect.Descriptor instead.
 func (*Attempted) Descriptor() ([]byte, []int) {
-	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{22}
+	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Attempted) GetResults() []*Result {
@@ -1920,7 +1993,7 @@ type ReadOutbox struct {
 
 func (x *ReadOutbox) Reset() {
 	*x = ReadOutbox{}
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[23]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1932,7 +2005,7 @@ func (x *ReadOutbox) String() string {
 func (*ReadOutbox) ProtoMessage() {}
 
 func (x *ReadOutbox) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_actor_v1_actor_proto_msgTypes[23]
+	mi := &file_granary_actor_v1_actor_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1945,7 +2018,7 @@ func (x *ReadOutbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutbox.ProtoReflect.Descriptor instead.
 func (*ReadOutbox) Descriptor() ([]byte, []int) {
-	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{23}
+	return file_granary_actor_v1_actor_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ReadOutbox) GetKey() string {
@@ -2010,13 +2083,17 @@ const file_granary_actor_v1_actor_proto_rawDesc = "" +
 	"\x05Chain\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x1f\n" +
 	"\vnew_version\x18\x02 \x01(\bR\n" +
-	"newVersion\"\xce\x01\n" +
+	"newVersion\"\xff\x01\n" +
 	"\x06Result\x120\n" +
 	"\x06status\x18\x01 \x01(\x0e2\x18.granary.actor.v1.StatusR\x06status\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x18\n" +
 	"\arequest\x18\x03 \x01(\x03R\arequest\x12-\n" +
 	"\x05chain\x18\x04 \x01(\v2\x17.granary.actor.v1.ChainR\x05chain\x125\n" +
-	"\boutbound\x18\x05 \x01(\v2\x19.granary.actor.v1.RequestR\boutbound\"s\n" +
+	"\boutbound\x18\x05 \x01(\v2\x19.granary.actor.v1.RequestR\boutbound\x12/\n" +
+	"\x06stored\x18\x06 \x01(\v2\x17.granary.actor.v1.EntryR\x06stored\"3\n" +
+	"\x05Entry\x12\x14\n" +
+	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"s\n" +
 	"\x06Answer\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\tR\x02to\x12\x16\n" +
 	"\x06waiter\x18\x02 \x01(\x03R\x06waiter\x12\x12\n" +
@@ -2073,11 +2150,12 @@ const file_granary_actor_v1_actor_proto_rawDesc = "" +
 	"\x05Retry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x14\n" +
-	"\x05known\x18\x03 \x01(\bR\x05known\"p\n" +
+	"\x05known\x18\x03 \x01(\bR\x05known\"\x9d\x01\n" +
 	"\x06Outbox\x120\n" +
 	"\x05queue\x18\x01 \x03(\v2\x1a.granary.actor.v1.OutboundR\x05queue\x12\x1a\n" +
 	"\breminder\x18\x02 \x01(\x04R\breminder\x12\x18\n" +
-	"\afailure\x18\x03 \x01(\tR\afailure\"\x9a\x01\n" +
+	"\afailure\x18\x03 \x01(\tR\afailure\x12+\n" +
+	"\x04last\x18\x04 \x01(\v2\x17.granary.actor.v1.EntryR\x04last\"\x9a\x01\n" +
 	"\bOutbound\x123\n" +
 	"\arequest\x18\x01 \x01(\v2\x19.granary.actor.v1.RequestR\arequest\x12\x16\n" +
 	"\x06caller\x18\x02 \x01(\tR\x06caller\x12-\n" +
@@ -2119,7 +2197,7 @@ func file_granary_actor_v1_actor_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_actor_v1_actor_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_granary_actor_v1_actor_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_granary_actor_v1_actor_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_granary_actor_v1_actor_proto_goTypes = []any{
 	(Status)(0),        // 0: granary.actor.v1.Status
 	(Operation)(0),     // 1: granary.actor.v1.Operation
@@ -2131,22 +2209,23 @@ var file_granary_actor_v1_actor_proto_goTypes = []any{
 	(*Call)(nil),       // 7: granary.actor.v1.Call
 	(*Chain)(nil),      // 8: granary.actor.v1.Chain
 	(*Result)(nil),     // 9: granary.actor.v1.Result
-	(*Answer)(nil),     // 10: granary.actor.v1.Answer
-	(*Failed)(nil),     // 11: granary.actor.v1.Failed
-	(*Wake)(nil),       // 12: granary.actor.v1.Wake
-	(*Erase)(nil),      // 13: granary.actor.v1.Erase
-	(*Outcome)(nil),    // 14: granary.actor.v1.Outcome
-	(*Change)(nil),     // 15: granary.actor.v1.Change
-	(*Outlet)(nil),     // 16: granary.actor.v1.Outlet
-	(*Incidents)(nil),  // 17: granary.actor.v1.Incidents
-	(*Incident)(nil),   // 18: granary.actor.v1.Incident
-	(*Abandon)(nil),    // 19: granary.actor.v1.Abandon
-	(*Retry)(nil),      // 20: granary.actor.v1.Retry
-	(*Outbox)(nil),     // 21: granary.actor.v1.Outbox
-	(*Outbound)(nil),   // 22: granary.actor.v1.Outbound
-	(*Due)(nil),        // 23: granary.actor.v1.Due
-	(*Attempted)(nil),  // 24: granary.actor.v1.Attempted
-	(*ReadOutbox)(nil), // 25: granary.actor.v1.ReadOutbox
+	(*Entry)(nil),      // 10: granary.actor.v1.Entry
+	(*Answer)(nil),     // 11: granary.actor.v1.Answer
+	(*Failed)(nil),     // 12: granary.actor.v1.Failed
+	(*Wake)(nil),       // 13: granary.actor.v1.Wake
+	(*Erase)(nil),      // 14: granary.actor.v1.Erase
+	(*Outcome)(nil),    // 15: granary.actor.v1.Outcome
+	(*Change)(nil),     // 16: granary.actor.v1.Change
+	(*Outlet)(nil),     // 17: granary.actor.v1.Outlet
+	(*Incidents)(nil),  // 18: granary.actor.v1.Incidents
+	(*Incident)(nil),   // 19: granary.actor.v1.Incident
+	(*Abandon)(nil),    // 20: granary.actor.v1.Abandon
+	(*Retry)(nil),      // 21: granary.actor.v1.Retry
+	(*Outbox)(nil),     // 22: granary.actor.v1.Outbox
+	(*Outbound)(nil),   // 23: granary.actor.v1.Outbound
+	(*Due)(nil),        // 24: granary.actor.v1.Due
+	(*Attempted)(nil),  // 25: granary.actor.v1.Attempted
+	(*ReadOutbox)(nil), // 26: granary.actor.v1.ReadOutbox
 }
 var file_granary_actor_v1_actor_proto_depIdxs = []int32{
 	3,  // 0: granary.actor.v1.Actor.state:type_name -> granary.actor.v1.Node
@@ -2158,31 +2237,33 @@ var file_granary_actor_v1_actor_proto_depIdxs = []int32{
 	0,  // 6: granary.actor.v1.Result.status:type_name -> granary.actor.v1.Status
 	8,  // 7: granary.actor.v1.Result.chain:type_name -> granary.actor.v1.Chain
 	5,  // 8: granary.actor.v1.Result.outbound:type_name -> granary.actor.v1.Request
-	8,  // 9: granary.actor.v1.Answer.chain:type_name -> granary.actor.v1.Chain
-	4,  // 10: granary.actor.v1.Failed.timer:type_name -> granary.actor.v1.Timer
-	5,  // 11: granary.actor.v1.Failed.outbound:type_name -> granary.actor.v1.Request
-	0,  // 12: granary.actor.v1.Outcome.status:type_name -> granary.actor.v1.Status
-	15, // 13: granary.actor.v1.Outcome.changes:type_name -> granary.actor.v1.Change
-	5,  // 14: granary.actor.v1.Outcome.requests:type_name -> granary.actor.v1.Request
-	4,  // 15: granary.actor.v1.Outcome.timers:type_name -> granary.actor.v1.Timer
-	10, // 16: granary.actor.v1.Outcome.answers:type_name -> granary.actor.v1.Answer
-	8,  // 17: granary.actor.v1.Outcome.chain:type_name -> granary.actor.v1.Chain
-	1,  // 18: granary.actor.v1.Change.operation:type_name -> granary.actor.v1.Operation
-	17, // 19: granary.actor.v1.Outlet.incidents:type_name -> granary.actor.v1.Incidents
-	17, // 20: granary.actor.v1.Outlet.lanes:type_name -> granary.actor.v1.Incidents
-	18, // 21: granary.actor.v1.Incidents.last_failure:type_name -> granary.actor.v1.Incident
-	18, // 22: granary.actor.v1.Incidents.last_runaway:type_name -> granary.actor.v1.Incident
-	6,  // 23: granary.actor.v1.Abandon.waiters:type_name -> granary.actor.v1.Waiter
-	8,  // 24: granary.actor.v1.Abandon.chain:type_name -> granary.actor.v1.Chain
-	22, // 25: granary.actor.v1.Outbox.queue:type_name -> granary.actor.v1.Outbound
-	5,  // 26: granary.actor.v1.Outbound.request:type_name -> granary.actor.v1.Request
-	8,  // 27: granary.actor.v1.Outbound.chain:type_name -> granary.actor.v1.Chain
-	9,  // 28: granary.actor.v1.Attempted.results:type_name -> granary.actor.v1.Result
-	29, // [29:29] is the sub-list for method output_type
-	29, // [29:29] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	10, // 9: granary.actor.v1.Result.stored:type_name -> granary.actor.v1.Entry
+	8,  // 10: granary.actor.v1.Answer.chain:type_name -> granary.actor.v1.Chain
+	4,  // 11: granary.actor.v1.Failed.timer:type_name -> granary.actor.v1.Timer
+	5,  // 12: granary.actor.v1.Failed.outbound:type_name -> granary.actor.v1.Request
+	0,  // 13: granary.actor.v1.Outcome.status:type_name -> granary.actor.v1.Status
+	16, // 14: granary.actor.v1.Outcome.changes:type_name -> granary.actor.v1.Change
+	5,  // 15: granary.actor.v1.Outcome.requests:type_name -> granary.actor.v1.Request
+	4,  // 16: granary.actor.v1.Outcome.timers:type_name -> granary.actor.v1.Timer
+	11, // 17: granary.actor.v1.Outcome.answers:type_name -> granary.actor.v1.Answer
+	8,  // 18: granary.actor.v1.Outcome.chain:type_name -> granary.actor.v1.Chain
+	1,  // 19: granary.actor.v1.Change.operation:type_name -> granary.actor.v1.Operation
+	18, // 20: granary.actor.v1.Outlet.incidents:type_name -> granary.actor.v1.Incidents
+	18, // 21: granary.actor.v1.Outlet.lanes:type_name -> granary.actor.v1.Incidents
+	19, // 22: granary.actor.v1.Incidents.last_failure:type_name -> granary.actor.v1.Incident
+	19, // 23: granary.actor.v1.Incidents.last_runaway:type_name -> granary.actor.v1.Incident
+	6,  // 24: granary.actor.v1.Abandon.waiters:type_name -> granary.actor.v1.Waiter
+	8,  // 25: granary.actor.v1.Abandon.chain:type_name -> granary.actor.v1.Chain
+	23, // 26: granary.actor.v1.Outbox.queue:type_name -> granary.actor.v1.Outbound
+	10, // 27: granary.actor.v1.Outbox.last:type_name -> granary.actor.v1.Entry
+	5,  // 28: granary.actor.v1.Outbound.request:type_name -> granary.actor.v1.Request
+	8,  // 29: granary.actor.v1.Outbound.chain:type_name -> granary.actor.v1.Chain
+	9,  // 30: granary.actor.v1.Attempted.results:type_name -> granary.actor.v1.Result
+	31, // [31:31] is the sub-list for method output_type
+	31, // [31:31] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_granary_actor_v1_actor_proto_init() }
@@ -2196,7 +2277,7 @@ func file_granary_actor_v1_actor_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_actor_v1_actor_proto_rawDesc), len(file_granary_actor_v1_actor_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   24,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -936,7 +936,9 @@ type Event struct {
 	// Actors get it. Its owner then refuses it while it has no copy of the app, because a later turn would reorder it.
 	ForActors bool `protobuf:"varint,19,opt,name=for_actors,json=forActors,proto3" json:"for_actors,omitempty"`
 	// If an actor has sent it or its parent, the id of that chain of calls.
-	Chain         uint64 `protobuf:"fixed64,20,opt,name=chain,proto3" json:"chain,omitempty"`
+	Chain uint64 `protobuf:"fixed64,20,opt,name=chain,proto3" json:"chain,omitempty"`
+	// Set if an actor has sent it.
+	Sender        *Sender `protobuf:"bytes,21,opt,name=sender,proto3" json:"sender,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1104,6 +1106,77 @@ func (x *Event) GetChain() uint64 {
 	return 0
 }
 
+func (x *Event) GetSender() *Sender {
+	if x != nil {
+		return x.Sender
+	}
+	return nil
+}
+
+// Sender is the actor that has sent an event.
+type Sender struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As ACTOR/KEY.
+	Actor string `protobuf:"bytes,1,opt,name=actor,proto3" json:"actor,omitempty"`
+	// The shard of its outbox.
+	Shard uint64 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
+	// An entry of that shard at which the outbox had the event. A restore needs it, or the actor would send it again.
+	Index         uint64 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Sender) Reset() {
+	*x = Sender{}
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Sender) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Sender) ProtoMessage() {}
+
+func (x *Sender) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Sender.ProtoReflect.Descriptor instead.
+func (*Sender) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Sender) GetActor() string {
+	if x != nil {
+		return x.Actor
+	}
+	return ""
+}
+
+func (x *Sender) GetShard() uint64 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *Sender) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
 // Attempt is one try of a gateway to have an event decided.
 type Attempt struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1119,7 +1192,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1131,7 +1204,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1144,7 +1217,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{7}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Attempt) GetNonce() uint64 {
@@ -1183,7 +1256,7 @@ type Line struct {
 
 func (x *Line) Reset() {
 	*x = Line{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1195,7 +1268,7 @@ func (x *Line) String() string {
 func (*Line) ProtoMessage() {}
 
 func (x *Line) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1208,7 +1281,7 @@ func (x *Line) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Line.ProtoReflect.Descriptor instead.
 func (*Line) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{8}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Line) GetSeq() uint64 {
@@ -1247,7 +1320,7 @@ type Lines struct {
 
 func (x *Lines) Reset() {
 	*x = Lines{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1259,7 +1332,7 @@ func (x *Lines) String() string {
 func (*Lines) ProtoMessage() {}
 
 func (x *Lines) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1272,7 +1345,7 @@ func (x *Lines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lines.ProtoReflect.Descriptor instead.
 func (*Lines) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{9}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Lines) GetShared() *Event {
@@ -1311,7 +1384,7 @@ type Prefetched struct {
 
 func (x *Prefetched) Reset() {
 	*x = Prefetched{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1323,7 +1396,7 @@ func (x *Prefetched) String() string {
 func (*Prefetched) ProtoMessage() {}
 
 func (x *Prefetched) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1336,7 +1409,7 @@ func (x *Prefetched) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prefetched.ProtoReflect.Descriptor instead.
 func (*Prefetched) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{10}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Prefetched) GetStamp() uint64 {
@@ -1409,7 +1482,7 @@ type Label struct {
 
 func (x *Label) Reset() {
 	*x = Label{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1421,7 +1494,7 @@ func (x *Label) String() string {
 func (*Label) ProtoMessage() {}
 
 func (x *Label) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1434,7 +1507,7 @@ func (x *Label) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Label.ProtoReflect.Descriptor instead.
 func (*Label) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{11}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Label) GetId() uint32 {
@@ -1594,7 +1667,7 @@ type Adjustment struct {
 
 func (x *Adjustment) Reset() {
 	*x = Adjustment{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1606,7 +1679,7 @@ func (x *Adjustment) String() string {
 func (*Adjustment) ProtoMessage() {}
 
 func (x *Adjustment) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1619,7 +1692,7 @@ func (x *Adjustment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Adjustment.ProtoReflect.Descriptor instead.
 func (*Adjustment) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{12}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Adjustment) GetTime() int64 {
@@ -1673,7 +1746,7 @@ type Adjustments struct {
 
 func (x *Adjustments) Reset() {
 	*x = Adjustments{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1685,7 +1758,7 @@ func (x *Adjustments) String() string {
 func (*Adjustments) ProtoMessage() {}
 
 func (x *Adjustments) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1698,7 +1771,7 @@ func (x *Adjustments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Adjustments.ProtoReflect.Descriptor instead.
 func (*Adjustments) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{13}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Adjustments) GetLabel() uint32 {
@@ -1765,7 +1838,7 @@ type RowLabel struct {
 
 func (x *RowLabel) Reset() {
 	*x = RowLabel{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1777,7 +1850,7 @@ func (x *RowLabel) String() string {
 func (*RowLabel) ProtoMessage() {}
 
 func (x *RowLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1790,7 +1863,7 @@ func (x *RowLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RowLabel.ProtoReflect.Descriptor instead.
 func (*RowLabel) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{14}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RowLabel) GetId() uint32 {
@@ -1844,7 +1917,7 @@ type Mark struct {
 
 func (x *Mark) Reset() {
 	*x = Mark{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1856,7 +1929,7 @@ func (x *Mark) String() string {
 func (*Mark) ProtoMessage() {}
 
 func (x *Mark) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1869,7 +1942,7 @@ func (x *Mark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mark.ProtoReflect.Descriptor instead.
 func (*Mark) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{15}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Mark) GetLabel() *Label {
@@ -1955,7 +2028,7 @@ type Labelling struct {
 
 func (x *Labelling) Reset() {
 	*x = Labelling{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1967,7 +2040,7 @@ func (x *Labelling) String() string {
 func (*Labelling) ProtoMessage() {}
 
 func (x *Labelling) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1980,7 +2053,7 @@ func (x *Labelling) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Labelling.ProtoReflect.Descriptor instead.
 func (*Labelling) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{16}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Labelling) GetKey() string {
@@ -2026,7 +2099,7 @@ type Expected struct {
 
 func (x *Expected) Reset() {
 	*x = Expected{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2038,7 +2111,7 @@ func (x *Expected) String() string {
 func (*Expected) ProtoMessage() {}
 
 func (x *Expected) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2051,7 +2124,7 @@ func (x *Expected) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expected.ProtoReflect.Descriptor instead.
 func (*Expected) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{17}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Expected) GetLabel() uint32 {
@@ -2137,7 +2210,7 @@ type Judgment struct {
 
 func (x *Judgment) Reset() {
 	*x = Judgment{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[18]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2149,7 +2222,7 @@ func (x *Judgment) String() string {
 func (*Judgment) ProtoMessage() {}
 
 func (x *Judgment) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[18]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2162,7 +2235,7 @@ func (x *Judgment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Judgment.ProtoReflect.Descriptor instead.
 func (*Judgment) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{18}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Judgment) GetDecision() *v1.Decision {
@@ -2240,7 +2313,7 @@ type Routing struct {
 
 func (x *Routing) Reset() {
 	*x = Routing{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2252,7 +2325,7 @@ func (x *Routing) String() string {
 func (*Routing) ProtoMessage() {}
 
 func (x *Routing) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2265,7 +2338,7 @@ func (x *Routing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Routing.ProtoReflect.Descriptor instead.
 func (*Routing) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{19}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Routing) GetApplied() int64 {
@@ -2458,7 +2531,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2470,7 +2543,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2483,7 +2556,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{20}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Notice) GetActors() []string {
@@ -2526,7 +2599,7 @@ type Flag struct {
 
 func (x *Flag) Reset() {
 	*x = Flag{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2538,7 +2611,7 @@ func (x *Flag) String() string {
 func (*Flag) ProtoMessage() {}
 
 func (x *Flag) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2551,7 +2624,7 @@ func (x *Flag) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flag.ProtoReflect.Descriptor instead.
 func (*Flag) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{21}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Flag) GetReview() string {
@@ -2602,7 +2675,7 @@ type NewLayout struct {
 
 func (x *NewLayout) Reset() {
 	*x = NewLayout{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2614,7 +2687,7 @@ func (x *NewLayout) String() string {
 func (*NewLayout) ProtoMessage() {}
 
 func (x *NewLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2627,7 +2700,7 @@ func (x *NewLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NewLayout.ProtoReflect.Descriptor instead.
 func (*NewLayout) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{22}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *NewLayout) GetLayout() []byte {
@@ -2659,7 +2732,7 @@ type Stored struct {
 
 func (x *Stored) Reset() {
 	*x = Stored{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2671,7 +2744,7 @@ func (x *Stored) String() string {
 func (*Stored) ProtoMessage() {}
 
 func (x *Stored) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[23]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2684,7 +2757,7 @@ func (x *Stored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stored.ProtoReflect.Descriptor instead.
 func (*Stored) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{23}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Stored) GetJudgment() *Judgment {
@@ -2735,7 +2808,7 @@ type Recheck struct {
 
 func (x *Recheck) Reset() {
 	*x = Recheck{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2747,7 +2820,7 @@ func (x *Recheck) String() string {
 func (*Recheck) ProtoMessage() {}
 
 func (x *Recheck) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[24]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2760,7 +2833,7 @@ func (x *Recheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recheck.ProtoReflect.Descriptor instead.
 func (*Recheck) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{24}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Recheck) GetEvent() *Event {
@@ -2837,7 +2910,7 @@ type RecheckDue struct {
 
 func (x *RecheckDue) Reset() {
 	*x = RecheckDue{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2849,7 +2922,7 @@ func (x *RecheckDue) String() string {
 func (*RecheckDue) ProtoMessage() {}
 
 func (x *RecheckDue) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[25]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2862,7 +2935,7 @@ func (x *RecheckDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecheckDue.ProtoReflect.Descriptor instead.
 func (*RecheckDue) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{25}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RecheckDue) GetRecheck() *Recheck {
@@ -2894,7 +2967,7 @@ type Update struct {
 
 func (x *Update) Reset() {
 	*x = Update{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2906,7 +2979,7 @@ func (x *Update) String() string {
 func (*Update) ProtoMessage() {}
 
 func (x *Update) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[26]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2919,7 +2992,7 @@ func (x *Update) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Update.ProtoReflect.Descriptor instead.
 func (*Update) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{26}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Update) GetSamples() []byte {
@@ -2981,7 +3054,7 @@ type Retract struct {
 
 func (x *Retract) Reset() {
 	*x = Retract{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2993,7 +3066,7 @@ func (x *Retract) String() string {
 func (*Retract) ProtoMessage() {}
 
 func (x *Retract) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[27]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3006,7 +3079,7 @@ func (x *Retract) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retract.ProtoReflect.Descriptor instead.
 func (*Retract) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{27}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Retract) GetBorn() int64 {
@@ -3048,7 +3121,7 @@ type Forget struct {
 
 func (x *Forget) Reset() {
 	*x = Forget{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3060,7 +3133,7 @@ func (x *Forget) String() string {
 func (*Forget) ProtoMessage() {}
 
 func (x *Forget) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[28]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3073,7 +3146,7 @@ func (x *Forget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forget.ProtoReflect.Descriptor instead.
 func (*Forget) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{28}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Forget) GetSamples() []byte {
@@ -3110,7 +3183,7 @@ type EvaluateRequest struct {
 
 func (x *EvaluateRequest) Reset() {
 	*x = EvaluateRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3122,7 +3195,7 @@ func (x *EvaluateRequest) String() string {
 func (*EvaluateRequest) ProtoMessage() {}
 
 func (x *EvaluateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[29]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3135,7 +3208,7 @@ func (x *EvaluateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvaluateRequest.ProtoReflect.Descriptor instead.
 func (*EvaluateRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{29}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *EvaluateRequest) GetQueries() []*Query {
@@ -3224,7 +3297,7 @@ type EvaluateResponse struct {
 
 func (x *EvaluateResponse) Reset() {
 	*x = EvaluateResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3236,7 +3309,7 @@ func (x *EvaluateResponse) String() string {
 func (*EvaluateResponse) ProtoMessage() {}
 
 func (x *EvaluateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[30]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3249,7 +3322,7 @@ func (x *EvaluateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvaluateResponse.ProtoReflect.Descriptor instead.
 func (*EvaluateResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{30}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *EvaluateResponse) GetValues() []byte {
@@ -3314,7 +3387,7 @@ type BypassRequest struct {
 
 func (x *BypassRequest) Reset() {
 	*x = BypassRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3326,7 +3399,7 @@ func (x *BypassRequest) String() string {
 func (*BypassRequest) ProtoMessage() {}
 
 func (x *BypassRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[31]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3339,7 +3412,7 @@ func (x *BypassRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BypassRequest.ProtoReflect.Descriptor instead.
 func (*BypassRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{31}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *BypassRequest) GetKeys() []string {
@@ -3367,7 +3440,7 @@ type BypassResponse struct {
 
 func (x *BypassResponse) Reset() {
 	*x = BypassResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3379,7 +3452,7 @@ func (x *BypassResponse) String() string {
 func (*BypassResponse) ProtoMessage() {}
 
 func (x *BypassResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[32]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3392,7 +3465,7 @@ func (x *BypassResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BypassResponse.ProtoReflect.Descriptor instead.
 func (*BypassResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{32}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *BypassResponse) GetHolding() bool {
@@ -3415,7 +3488,7 @@ type Delivery struct {
 
 func (x *Delivery) Reset() {
 	*x = Delivery{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3427,7 +3500,7 @@ func (x *Delivery) String() string {
 func (*Delivery) ProtoMessage() {}
 
 func (x *Delivery) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[33]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3440,7 +3513,7 @@ func (x *Delivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Delivery.ProtoReflect.Descriptor instead.
 func (*Delivery) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{33}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Delivery) GetKey() string {
@@ -3474,7 +3547,7 @@ type Combined struct {
 
 func (x *Combined) Reset() {
 	*x = Combined{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3486,7 +3559,7 @@ func (x *Combined) String() string {
 func (*Combined) ProtoMessage() {}
 
 func (x *Combined) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[34]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3499,7 +3572,7 @@ func (x *Combined) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Combined.ProtoReflect.Descriptor instead.
 func (*Combined) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{34}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Combined) GetKey() string {
@@ -3543,7 +3616,7 @@ type Combiner struct {
 
 func (x *Combiner) Reset() {
 	*x = Combiner{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3555,7 +3628,7 @@ func (x *Combiner) String() string {
 func (*Combiner) ProtoMessage() {}
 
 func (x *Combiner) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[35]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3568,7 +3641,7 @@ func (x *Combiner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Combiner.ProtoReflect.Descriptor instead.
 func (*Combiner) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{35}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Combiner) GetPending() []*Combined {
@@ -3594,7 +3667,7 @@ type Flush struct {
 
 func (x *Flush) Reset() {
 	*x = Flush{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3606,7 +3679,7 @@ func (x *Flush) String() string {
 func (*Flush) ProtoMessage() {}
 
 func (x *Flush) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[36]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3619,7 +3692,7 @@ func (x *Flush) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flush.ProtoReflect.Descriptor instead.
 func (*Flush) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{36}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{37}
 }
 
 // Query is a feature with its series.
@@ -3665,7 +3738,7 @@ type Query struct {
 
 func (x *Query) Reset() {
 	*x = Query{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3677,7 +3750,7 @@ func (x *Query) String() string {
 func (*Query) ProtoMessage() {}
 
 func (x *Query) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[37]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3690,7 +3763,7 @@ func (x *Query) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Query.ProtoReflect.Descriptor instead.
 func (*Query) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{37}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Query) GetSeries() uint32 {
@@ -3831,7 +3904,7 @@ type ReadRequest struct {
 
 func (x *ReadRequest) Reset() {
 	*x = ReadRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[38]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3843,7 +3916,7 @@ func (x *ReadRequest) String() string {
 func (*ReadRequest) ProtoMessage() {}
 
 func (x *ReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[38]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3856,7 +3929,7 @@ func (x *ReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRequest.ProtoReflect.Descriptor instead.
 func (*ReadRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{38}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ReadRequest) GetKeys() []string {
@@ -3911,7 +3984,7 @@ type ReadResponse struct {
 
 func (x *ReadResponse) Reset() {
 	*x = ReadResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[39]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3923,7 +3996,7 @@ func (x *ReadResponse) String() string {
 func (*ReadResponse) ProtoMessage() {}
 
 func (x *ReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[39]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3936,7 +4009,7 @@ func (x *ReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadResponse.ProtoReflect.Descriptor instead.
 func (*ReadResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{39}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ReadResponse) GetRows() []*v1.FeatureRow {
@@ -3980,7 +4053,7 @@ type InspectRequest struct {
 
 func (x *InspectRequest) Reset() {
 	*x = InspectRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[40]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3992,7 +4065,7 @@ func (x *InspectRequest) String() string {
 func (*InspectRequest) ProtoMessage() {}
 
 func (x *InspectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[40]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4005,7 +4078,7 @@ func (x *InspectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectRequest.ProtoReflect.Descriptor instead.
 func (*InspectRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{40}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *InspectRequest) GetKeys() []string {
@@ -4037,7 +4110,7 @@ type InspectResponse struct {
 
 func (x *InspectResponse) Reset() {
 	*x = InspectResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[41]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4049,7 +4122,7 @@ func (x *InspectResponse) String() string {
 func (*InspectResponse) ProtoMessage() {}
 
 func (x *InspectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[41]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4062,7 +4135,7 @@ func (x *InspectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectResponse.ProtoReflect.Descriptor instead.
 func (*InspectResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{41}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *InspectResponse) GetEntities() []*Entity {
@@ -4097,7 +4170,7 @@ type SentRequest struct {
 
 func (x *SentRequest) Reset() {
 	*x = SentRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[42]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4109,7 +4182,7 @@ func (x *SentRequest) String() string {
 func (*SentRequest) ProtoMessage() {}
 
 func (x *SentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[42]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4122,7 +4195,7 @@ func (x *SentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SentRequest.ProtoReflect.Descriptor instead.
 func (*SentRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{42}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SentRequest) GetIgnored() []uint64 {
@@ -4145,7 +4218,7 @@ type SentResponse struct {
 
 func (x *SentResponse) Reset() {
 	*x = SentResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[43]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4157,7 +4230,7 @@ func (x *SentResponse) String() string {
 func (*SentResponse) ProtoMessage() {}
 
 func (x *SentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[43]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4170,7 +4243,7 @@ func (x *SentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SentResponse.ProtoReflect.Descriptor instead.
 func (*SentResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{43}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SentResponse) GetApplied() uint64 {
@@ -4206,7 +4279,7 @@ type Ranked struct {
 
 func (x *Ranked) Reset() {
 	*x = Ranked{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[44]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4218,7 +4291,7 @@ func (x *Ranked) String() string {
 func (*Ranked) ProtoMessage() {}
 
 func (x *Ranked) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[44]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4231,7 +4304,7 @@ func (x *Ranked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ranked.ProtoReflect.Descriptor instead.
 func (*Ranked) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{44}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Ranked) GetRanking() *v1.Ranking {
@@ -4288,7 +4361,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[45]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4300,7 +4373,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[45]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4313,7 +4386,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{45}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Assignment) GetExperiment() uint64 {
@@ -4370,7 +4443,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[46]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4382,7 +4455,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[46]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4395,7 +4468,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{46}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *CopyRequest) GetKeys() []string {
@@ -4444,7 +4517,7 @@ type CopyResponse struct {
 
 func (x *CopyResponse) Reset() {
 	*x = CopyResponse{}
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[47]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4456,7 +4529,7 @@ func (x *CopyResponse) String() string {
 func (*CopyResponse) ProtoMessage() {}
 
 func (x *CopyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_entity_proto_msgTypes[47]
+	mi := &file_granary_entity_v1_entity_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4469,7 +4542,7 @@ func (x *CopyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyResponse.ProtoReflect.Descriptor instead.
 func (*CopyResponse) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{47}
+	return file_granary_entity_v1_entity_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *CopyResponse) GetValues() []byte {
@@ -4568,7 +4641,7 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x05timed\x18\x05 \x01(\x03R\x05timed\x12\x18\n" +
 	"\auntimed\x18\x06 \x01(\x03R\auntimed\x12\x16\n" +
 	"\x06joined\x18\a \x01(\x04R\x06joined\x12\x12\n" +
-	"\x04left\x18\b \x01(\x04R\x04left\"\xb6\x05\n" +
+	"\x04left\x18\b \x01(\x04R\x04left\"\xe9\x05\n" +
 	"\x05Event\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x12\n" +
 	"\x04json\x18\x02 \x01(\tR\x04json\x12\x18\n" +
@@ -4593,7 +4666,12 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\aattempt\x18\x12 \x01(\v2\x1a.granary.entity.v1.AttemptR\aattempt\x12\x1d\n" +
 	"\n" +
 	"for_actors\x18\x13 \x01(\bR\tforActors\x12\x14\n" +
-	"\x05chain\x18\x14 \x01(\x06R\x05chain\"\\\n" +
+	"\x05chain\x18\x14 \x01(\x06R\x05chain\x121\n" +
+	"\x06sender\x18\x15 \x01(\v2\x19.granary.entity.v1.SenderR\x06sender\"J\n" +
+	"\x06Sender\x12\x14\n" +
+	"\x05actor\x18\x01 \x01(\tR\x05actor\x12\x14\n" +
+	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12\x14\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\"\\\n" +
 	"\aAttempt\x12\x14\n" +
 	"\x05nonce\x18\x01 \x01(\x06R\x05nonce\x12!\n" +
 	"\fmay_postpone\x18\x02 \x01(\bR\vmayPostpone\x12\x18\n" +
@@ -4886,7 +4964,7 @@ func file_granary_entity_v1_entity_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_entity_v1_entity_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_granary_entity_v1_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
+var file_granary_entity_v1_entity_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
 var file_granary_entity_v1_entity_proto_goTypes = []any{
 	(Amounts)(0),             // 0: granary.entity.v1.Amounts
 	(*Entity)(nil),           // 1: granary.entity.v1.Entity
@@ -4896,54 +4974,55 @@ var file_granary_entity_v1_entity_proto_goTypes = []any{
 	(*Tile)(nil),             // 5: granary.entity.v1.Tile
 	(*Marks)(nil),            // 6: granary.entity.v1.Marks
 	(*Event)(nil),            // 7: granary.entity.v1.Event
-	(*Attempt)(nil),          // 8: granary.entity.v1.Attempt
-	(*Line)(nil),             // 9: granary.entity.v1.Line
-	(*Lines)(nil),            // 10: granary.entity.v1.Lines
-	(*Prefetched)(nil),       // 11: granary.entity.v1.Prefetched
-	(*Label)(nil),            // 12: granary.entity.v1.Label
-	(*Adjustment)(nil),       // 13: granary.entity.v1.Adjustment
-	(*Adjustments)(nil),      // 14: granary.entity.v1.Adjustments
-	(*RowLabel)(nil),         // 15: granary.entity.v1.RowLabel
-	(*Mark)(nil),             // 16: granary.entity.v1.Mark
-	(*Labelling)(nil),        // 17: granary.entity.v1.Labelling
-	(*Expected)(nil),         // 18: granary.entity.v1.Expected
-	(*Judgment)(nil),         // 19: granary.entity.v1.Judgment
-	(*Routing)(nil),          // 20: granary.entity.v1.Routing
-	(*Notice)(nil),           // 21: granary.entity.v1.Notice
-	(*Flag)(nil),             // 22: granary.entity.v1.Flag
-	(*NewLayout)(nil),        // 23: granary.entity.v1.NewLayout
-	(*Stored)(nil),           // 24: granary.entity.v1.Stored
-	(*Recheck)(nil),          // 25: granary.entity.v1.Recheck
-	(*RecheckDue)(nil),       // 26: granary.entity.v1.RecheckDue
-	(*Update)(nil),           // 27: granary.entity.v1.Update
-	(*Retract)(nil),          // 28: granary.entity.v1.Retract
-	(*Forget)(nil),           // 29: granary.entity.v1.Forget
-	(*EvaluateRequest)(nil),  // 30: granary.entity.v1.EvaluateRequest
-	(*EvaluateResponse)(nil), // 31: granary.entity.v1.EvaluateResponse
-	(*BypassRequest)(nil),    // 32: granary.entity.v1.BypassRequest
-	(*BypassResponse)(nil),   // 33: granary.entity.v1.BypassResponse
-	(*Delivery)(nil),         // 34: granary.entity.v1.Delivery
-	(*Combined)(nil),         // 35: granary.entity.v1.Combined
-	(*Combiner)(nil),         // 36: granary.entity.v1.Combiner
-	(*Flush)(nil),            // 37: granary.entity.v1.Flush
-	(*Query)(nil),            // 38: granary.entity.v1.Query
-	(*ReadRequest)(nil),      // 39: granary.entity.v1.ReadRequest
-	(*ReadResponse)(nil),     // 40: granary.entity.v1.ReadResponse
-	(*InspectRequest)(nil),   // 41: granary.entity.v1.InspectRequest
-	(*InspectResponse)(nil),  // 42: granary.entity.v1.InspectResponse
-	(*SentRequest)(nil),      // 43: granary.entity.v1.SentRequest
-	(*SentResponse)(nil),     // 44: granary.entity.v1.SentResponse
-	(*Ranked)(nil),           // 45: granary.entity.v1.Ranked
-	(*Assignment)(nil),       // 46: granary.entity.v1.Assignment
-	(*CopyRequest)(nil),      // 47: granary.entity.v1.CopyRequest
-	(*CopyResponse)(nil),     // 48: granary.entity.v1.CopyResponse
-	(*TimerCause)(nil),       // 49: granary.entity.v1.TimerCause
-	(*v1.Decision)(nil),      // 50: granary.app.v1.Decision
-	(*TimerSignal)(nil),      // 51: granary.entity.v1.TimerSignal
-	(v1.Aggregate)(0),        // 52: granary.app.v1.Aggregate
-	(v1.Type)(0),             // 53: granary.app.v1.Type
-	(*v1.FeatureRow)(nil),    // 54: granary.app.v1.FeatureRow
-	(*v1.Ranking)(nil),       // 55: granary.app.v1.Ranking
+	(*Sender)(nil),           // 8: granary.entity.v1.Sender
+	(*Attempt)(nil),          // 9: granary.entity.v1.Attempt
+	(*Line)(nil),             // 10: granary.entity.v1.Line
+	(*Lines)(nil),            // 11: granary.entity.v1.Lines
+	(*Prefetched)(nil),       // 12: granary.entity.v1.Prefetched
+	(*Label)(nil),            // 13: granary.entity.v1.Label
+	(*Adjustment)(nil),       // 14: granary.entity.v1.Adjustment
+	(*Adjustments)(nil),      // 15: granary.entity.v1.Adjustments
+	(*RowLabel)(nil),         // 16: granary.entity.v1.RowLabel
+	(*Mark)(nil),             // 17: granary.entity.v1.Mark
+	(*Labelling)(nil),        // 18: granary.entity.v1.Labelling
+	(*Expected)(nil),         // 19: granary.entity.v1.Expected
+	(*Judgment)(nil),         // 20: granary.entity.v1.Judgment
+	(*Routing)(nil),          // 21: granary.entity.v1.Routing
+	(*Notice)(nil),           // 22: granary.entity.v1.Notice
+	(*Flag)(nil),             // 23: granary.entity.v1.Flag
+	(*NewLayout)(nil),        // 24: granary.entity.v1.NewLayout
+	(*Stored)(nil),           // 25: granary.entity.v1.Stored
+	(*Recheck)(nil),          // 26: granary.entity.v1.Recheck
+	(*RecheckDue)(nil),       // 27: granary.entity.v1.RecheckDue
+	(*Update)(nil),           // 28: granary.entity.v1.Update
+	(*Retract)(nil),          // 29: granary.entity.v1.Retract
+	(*Forget)(nil),           // 30: granary.entity.v1.Forget
+	(*EvaluateRequest)(nil),  // 31: granary.entity.v1.EvaluateRequest
+	(*EvaluateResponse)(nil), // 32: granary.entity.v1.EvaluateResponse
+	(*BypassRequest)(nil),    // 33: granary.entity.v1.BypassRequest
+	(*BypassResponse)(nil),   // 34: granary.entity.v1.BypassResponse
+	(*Delivery)(nil),         // 35: granary.entity.v1.Delivery
+	(*Combined)(nil),         // 36: granary.entity.v1.Combined
+	(*Combiner)(nil),         // 37: granary.entity.v1.Combiner
+	(*Flush)(nil),            // 38: granary.entity.v1.Flush
+	(*Query)(nil),            // 39: granary.entity.v1.Query
+	(*ReadRequest)(nil),      // 40: granary.entity.v1.ReadRequest
+	(*ReadResponse)(nil),     // 41: granary.entity.v1.ReadResponse
+	(*InspectRequest)(nil),   // 42: granary.entity.v1.InspectRequest
+	(*InspectResponse)(nil),  // 43: granary.entity.v1.InspectResponse
+	(*SentRequest)(nil),      // 44: granary.entity.v1.SentRequest
+	(*SentResponse)(nil),     // 45: granary.entity.v1.SentResponse
+	(*Ranked)(nil),           // 46: granary.entity.v1.Ranked
+	(*Assignment)(nil),       // 47: granary.entity.v1.Assignment
+	(*CopyRequest)(nil),      // 48: granary.entity.v1.CopyRequest
+	(*CopyResponse)(nil),     // 49: granary.entity.v1.CopyResponse
+	(*TimerCause)(nil),       // 50: granary.entity.v1.TimerCause
+	(*v1.Decision)(nil),      // 51: granary.app.v1.Decision
+	(*TimerSignal)(nil),      // 52: granary.entity.v1.TimerSignal
+	(v1.Aggregate)(0),        // 53: granary.app.v1.Aggregate
+	(v1.Type)(0),             // 54: granary.app.v1.Type
+	(*v1.FeatureRow)(nil),    // 55: granary.app.v1.FeatureRow
+	(*v1.Ranking)(nil),       // 56: granary.app.v1.Ranking
 }
 var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	2,  // 0: granary.entity.v1.Entity.layout:type_name -> granary.entity.v1.Layout
@@ -4952,54 +5031,55 @@ var file_granary_entity_v1_entity_proto_depIdxs = []int32{
 	5,  // 3: granary.entity.v1.Series.tiles:type_name -> granary.entity.v1.Tile
 	5,  // 4: granary.entity.v1.Series.rest:type_name -> granary.entity.v1.Tile
 	6,  // 5: granary.entity.v1.Tile.marks:type_name -> granary.entity.v1.Marks
-	16, // 6: granary.entity.v1.Event.mark:type_name -> granary.entity.v1.Mark
-	45, // 7: granary.entity.v1.Event.ranked:type_name -> granary.entity.v1.Ranked
-	11, // 8: granary.entity.v1.Event.prefetched:type_name -> granary.entity.v1.Prefetched
-	15, // 9: granary.entity.v1.Event.row_labels:type_name -> granary.entity.v1.RowLabel
-	49, // 10: granary.entity.v1.Event.cause:type_name -> granary.entity.v1.TimerCause
-	9,  // 11: granary.entity.v1.Event.line:type_name -> granary.entity.v1.Line
-	8,  // 12: granary.entity.v1.Event.attempt:type_name -> granary.entity.v1.Attempt
-	7,  // 13: granary.entity.v1.Lines.shared:type_name -> granary.entity.v1.Event
-	0,  // 14: granary.entity.v1.Label.amounts:type_name -> granary.entity.v1.Amounts
-	13, // 15: granary.entity.v1.Adjustments.changes:type_name -> granary.entity.v1.Adjustment
-	12, // 16: granary.entity.v1.Mark.label:type_name -> granary.entity.v1.Label
-	14, // 17: granary.entity.v1.Mark.adjustments:type_name -> granary.entity.v1.Adjustments
-	19, // 18: granary.entity.v1.Mark.judgment:type_name -> granary.entity.v1.Judgment
-	12, // 19: granary.entity.v1.Labelling.label:type_name -> granary.entity.v1.Label
-	50, // 20: granary.entity.v1.Judgment.decision:type_name -> granary.app.v1.Decision
-	19, // 21: granary.entity.v1.Routing.judgment:type_name -> granary.entity.v1.Judgment
-	18, // 22: granary.entity.v1.Routing.expected:type_name -> granary.entity.v1.Expected
-	17, // 23: granary.entity.v1.Routing.labels:type_name -> granary.entity.v1.Labelling
-	22, // 24: granary.entity.v1.Routing.flag:type_name -> granary.entity.v1.Flag
-	18, // 25: granary.entity.v1.Routing.pending_expected:type_name -> granary.entity.v1.Expected
-	15, // 26: granary.entity.v1.Routing.row_labels:type_name -> granary.entity.v1.RowLabel
-	51, // 27: granary.entity.v1.Routing.timers:type_name -> granary.entity.v1.TimerSignal
-	10, // 28: granary.entity.v1.Routing.lines:type_name -> granary.entity.v1.Lines
-	21, // 29: granary.entity.v1.Routing.notice:type_name -> granary.entity.v1.Notice
-	19, // 30: granary.entity.v1.Stored.judgment:type_name -> granary.entity.v1.Judgment
-	7,  // 31: granary.entity.v1.Recheck.event:type_name -> granary.entity.v1.Event
-	50, // 32: granary.entity.v1.Recheck.decision:type_name -> granary.app.v1.Decision
-	25, // 33: granary.entity.v1.RecheckDue.recheck:type_name -> granary.entity.v1.Recheck
-	34, // 34: granary.entity.v1.Retract.deliveries:type_name -> granary.entity.v1.Delivery
-	38, // 35: granary.entity.v1.EvaluateRequest.queries:type_name -> granary.entity.v1.Query
-	27, // 36: granary.entity.v1.Delivery.update:type_name -> granary.entity.v1.Update
-	4,  // 37: granary.entity.v1.Combined.series:type_name -> granary.entity.v1.Series
-	2,  // 38: granary.entity.v1.Combined.layout:type_name -> granary.entity.v1.Layout
-	35, // 39: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
-	52, // 40: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
-	53, // 41: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
-	53, // 42: granary.entity.v1.Query.amount:type_name -> granary.app.v1.Type
-	38, // 43: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
-	54, // 44: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
-	1,  // 45: granary.entity.v1.InspectResponse.entities:type_name -> granary.entity.v1.Entity
-	55, // 46: granary.entity.v1.Ranked.ranking:type_name -> granary.app.v1.Ranking
-	46, // 47: granary.entity.v1.Ranked.assignment:type_name -> granary.entity.v1.Assignment
-	38, // 48: granary.entity.v1.CopyRequest.queries:type_name -> granary.entity.v1.Query
-	49, // [49:49] is the sub-list for method output_type
-	49, // [49:49] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	17, // 6: granary.entity.v1.Event.mark:type_name -> granary.entity.v1.Mark
+	46, // 7: granary.entity.v1.Event.ranked:type_name -> granary.entity.v1.Ranked
+	12, // 8: granary.entity.v1.Event.prefetched:type_name -> granary.entity.v1.Prefetched
+	16, // 9: granary.entity.v1.Event.row_labels:type_name -> granary.entity.v1.RowLabel
+	50, // 10: granary.entity.v1.Event.cause:type_name -> granary.entity.v1.TimerCause
+	10, // 11: granary.entity.v1.Event.line:type_name -> granary.entity.v1.Line
+	9,  // 12: granary.entity.v1.Event.attempt:type_name -> granary.entity.v1.Attempt
+	8,  // 13: granary.entity.v1.Event.sender:type_name -> granary.entity.v1.Sender
+	7,  // 14: granary.entity.v1.Lines.shared:type_name -> granary.entity.v1.Event
+	0,  // 15: granary.entity.v1.Label.amounts:type_name -> granary.entity.v1.Amounts
+	14, // 16: granary.entity.v1.Adjustments.changes:type_name -> granary.entity.v1.Adjustment
+	13, // 17: granary.entity.v1.Mark.label:type_name -> granary.entity.v1.Label
+	15, // 18: granary.entity.v1.Mark.adjustments:type_name -> granary.entity.v1.Adjustments
+	20, // 19: granary.entity.v1.Mark.judgment:type_name -> granary.entity.v1.Judgment
+	13, // 20: granary.entity.v1.Labelling.label:type_name -> granary.entity.v1.Label
+	51, // 21: granary.entity.v1.Judgment.decision:type_name -> granary.app.v1.Decision
+	20, // 22: granary.entity.v1.Routing.judgment:type_name -> granary.entity.v1.Judgment
+	19, // 23: granary.entity.v1.Routing.expected:type_name -> granary.entity.v1.Expected
+	18, // 24: granary.entity.v1.Routing.labels:type_name -> granary.entity.v1.Labelling
+	23, // 25: granary.entity.v1.Routing.flag:type_name -> granary.entity.v1.Flag
+	19, // 26: granary.entity.v1.Routing.pending_expected:type_name -> granary.entity.v1.Expected
+	16, // 27: granary.entity.v1.Routing.row_labels:type_name -> granary.entity.v1.RowLabel
+	52, // 28: granary.entity.v1.Routing.timers:type_name -> granary.entity.v1.TimerSignal
+	11, // 29: granary.entity.v1.Routing.lines:type_name -> granary.entity.v1.Lines
+	22, // 30: granary.entity.v1.Routing.notice:type_name -> granary.entity.v1.Notice
+	20, // 31: granary.entity.v1.Stored.judgment:type_name -> granary.entity.v1.Judgment
+	7,  // 32: granary.entity.v1.Recheck.event:type_name -> granary.entity.v1.Event
+	51, // 33: granary.entity.v1.Recheck.decision:type_name -> granary.app.v1.Decision
+	26, // 34: granary.entity.v1.RecheckDue.recheck:type_name -> granary.entity.v1.Recheck
+	35, // 35: granary.entity.v1.Retract.deliveries:type_name -> granary.entity.v1.Delivery
+	39, // 36: granary.entity.v1.EvaluateRequest.queries:type_name -> granary.entity.v1.Query
+	28, // 37: granary.entity.v1.Delivery.update:type_name -> granary.entity.v1.Update
+	4,  // 38: granary.entity.v1.Combined.series:type_name -> granary.entity.v1.Series
+	2,  // 39: granary.entity.v1.Combined.layout:type_name -> granary.entity.v1.Layout
+	36, // 40: granary.entity.v1.Combiner.pending:type_name -> granary.entity.v1.Combined
+	53, // 41: granary.entity.v1.Query.aggregate:type_name -> granary.app.v1.Aggregate
+	54, // 42: granary.entity.v1.Query.input:type_name -> granary.app.v1.Type
+	54, // 43: granary.entity.v1.Query.amount:type_name -> granary.app.v1.Type
+	39, // 44: granary.entity.v1.ReadRequest.queries:type_name -> granary.entity.v1.Query
+	55, // 45: granary.entity.v1.ReadResponse.rows:type_name -> granary.app.v1.FeatureRow
+	1,  // 46: granary.entity.v1.InspectResponse.entities:type_name -> granary.entity.v1.Entity
+	56, // 47: granary.entity.v1.Ranked.ranking:type_name -> granary.app.v1.Ranking
+	47, // 48: granary.entity.v1.Ranked.assignment:type_name -> granary.entity.v1.Assignment
+	39, // 49: granary.entity.v1.CopyRequest.queries:type_name -> granary.entity.v1.Query
+	50, // [50:50] is the sub-list for method output_type
+	50, // [50:50] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_entity_proto_init() }
@@ -5014,7 +5094,7 @@ func file_granary_entity_v1_entity_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_entity_proto_rawDesc), len(file_granary_entity_v1_entity_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   48,
+			NumMessages:   49,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
