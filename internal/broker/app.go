@@ -71,8 +71,6 @@ func (b *Broker) checkAppSink(ctx context.Context, s *pb.Subscription) error {
 	switch sink := s.GetKind(); {
 	case sink.Kind != "" || sink.Key != "":
 		return answer.Invalid(invalid, "kind.app", "cannot be combined with a kind or a key")
-	case sink.AllowEmpty:
-		return answer.Invalid(invalid, "kind.allow_empty", "is only for delivery to a kind")
 	case sink.Type == "" && sink.Source == "":
 		return answer.Invalid(invalid, "kind.type", "is required; name an event of the app, or set kind.source")
 	case sink.Type != "" && sink.Source != "":

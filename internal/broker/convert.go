@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -13,10 +12,8 @@ import (
 
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
-	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
 // members are those of a JSON object.
@@ -60,94 +57,106 @@ func (m members) addNames(fields protoreflect.FieldDescriptors) {
 	}
 }
 
-// fill adds a member for each field that has none, from the first source that does.
-func (m members) fill(fields protoreflect.FieldDescriptors, sources ...members) error {
+// fill adds a member for each field of an event that has none, from the first source that does. It leaves out the
+// values that do not fit their fields, and names one of those fields.
+func (m members) fill(typ *grains.EventType, sources ...members) (unfit protoreflect.Name) {
+	fields := typ.Descriptor().Fields()
 	for i := range fields.Len() {
 		f := fields.Get(i)
-		for _, source := range sources {
-			_, filled := m.find(f)
-			value, ok := source.find(f)
-			if filled || !ok {
-				continue
-			}
-			value, err := valueFor(f, value)
-			if err != nil {
-				return err
-			}
-			m[f.JSONName()] = value
+		value, ok := firstOf(sources, f)
+		_, filled := m.find(f)
+		if filled || !ok || string(value) == "null" {
+			continue
+		}
+		value, ok = valueFor(typ, f, value)
+		if !ok || f.ContainingOneof() != nil && m.matchesAny(f.ContainingOneof().Fields()) {
+			unfit = f.Name()
+			continue
+		}
+		m[f.JSONName()] = value
+	}
+	return unfit
+}
+
+func firstOf(sources []members, f protoreflect.FieldDescriptor) (json.RawMessage, bool) {
+	for _, source := range sources {
+		if value, ok := source.find(f); ok {
+			return value, true
 		}
 	}
-	return nil
+	return nil, false
 }
 
-// valueFor lets a number, such as an id, fill a string. It refuses an unknown name of an enum, which the decoder would
-// discard.
-func valueFor(f protoreflect.FieldDescriptor, value json.RawMessage) (json.RawMessage, error) {
-	var name *protoreflect.Name
-	switch {
-	case len(value) == 0:
-	case f.Kind() == protoreflect.StringKind && strings.Contains("-0123456789", string(value[:1])):
-		return json.Marshal(string(value))
-	case f.Enum() != nil && json.Unmarshal(value, &name) == nil && name != nil && f.Enum().Values().ByName(*name) == nil:
-		return nil, fmt.Errorf("%s: the enum %s has no value %s", f.Name(), f.Enum().Name(), value)
+// valueFor reports whether a value fits a field. It lets a number, such as an id, fill a string.
+func valueFor(typ *grains.EventType, f protoreflect.FieldDescriptor, value json.RawMessage) (json.RawMessage, bool) {
+	if len(value) == 0 {
+		return nil, false
 	}
-	return value, nil
+	if f.Kind() == protoreflect.StringKind && strings.Contains("-0123456789", string(value[:1])) {
+		value, _ = json.Marshal(string(value))
+	}
+	// The decoder would discard an unknown name of an enum together with the unknown members.
+	options := protojson.UnmarshalOptions{DiscardUnknown: f.Enum() == nil, RecursionLimit: intake.MaxNesting}
+	return value, options.Unmarshal(fmt.Appendf(nil, "{%q:%s}", f.Name(), value), typ.New()) == nil
 }
 
-// payloadAs converts JSON, or a message of another type by its field names.
-func payloadAs(typ *grains.EventType, d delivery, ignoreUnknown, allowEmpty bool) ([]byte, error) {
+// payloadAs converts JSON, or a message of another type by its field names. A mismatch is no error, because a kind may
+// need only a signal. It quotes no value, because the subscription keeps it.
+func payloadAs(typ *grains.EventType, d delivery, ignoreUnknown bool) (payload []byte, mismatch string, _ error) {
 	if slices.Contains(typ.Names(), d.Type) {
-		return d.Data, nil
+		return d.Data, "", nil
 	}
 	fields, offered := typ.Descriptor().Fields(), members{}
-	text, err := eventJSON(fields, d, offered)
+	text, unfit, err := eventJSON(typ, d, offered)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	event := typ.New()
 	options := protojson.UnmarshalOptions{DiscardUnknown: ignoreUnknown || d.Type != "", RecursionLimit: intake.MaxNesting}
 	if err := options.Unmarshal(text, event); err != nil {
-		return nil, err
+		return nil, "", err
 	}
-	payload, err := typ.Append(nil, event)
-	if err != nil || len(payload) > 0 || allowEmpty || fields.Len() == 0 {
-		return payload, err
+	payload, err = typ.Append(nil, event)
+	switch {
+	case unfit != "":
+		return payload, fmt.Sprintf("the field %s was left empty, because the message's value does not fit it", unfit), err
+	case len(payload) > 0 || fields.Len() == 0:
+		return payload, "", err
 	}
 	maps.Copy(offered, parseMembers(text))
 	if len(offered) > 0 && !offered.matchesAny(fields) {
-		return nil, fmt.Errorf("it has none of the fields %s; --allow-empty would deliver it", fieldNames(fields))
+		mismatch = "the event was empty, because the message has none of the fields " + fieldNames(fields)
 	}
-	return payload, nil
+	return payload, mismatch, err
 }
 
-// eventJSON returns the JSON from which a message fills some fields. It adds to omitted the members that this JSON
-// leaves out when they are zero.
-func eventJSON(fields protoreflect.FieldDescriptors, d delivery, omitted members) ([]byte, error) {
+// eventJSON returns the JSON from which a message fills an event, and any field that [members.fill] has left out.
+// It adds to offered the members that this JSON lacks if they are zero or null.
+func eventJSON(typ *grains.EventType, d delivery, offered members) (text []byte, unfit protoreflect.Name, _ error) {
 	text, err := jsonPayload(d.Message)
 	if err != nil || d.Type == "" {
-		return text, err
+		return text, "", err
 	}
 	payload, err := typedPayload(d.Message)
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
-	var object members
+	object, sources := members{}, []members(nil)
 	switch payload := payload.(type) {
 	case *appv1.Decided:
-		object = parseMembers(text)
-		err = object.fill(fields, decidedMembers(payload, d.declared)...)
+		object, sources = parseMembers(text), decidedMembers(payload, d.declared)
 	case *appv1.ActorMessage:
-		object = members{}
-		err = object.fill(fields, parseMembers([]byte(payload.Json)), parseMembers(text))
-		omitted["value"] = nil
+		sources = []members{parseMembers([]byte(payload.Json)), parseMembers(text)}
 	default:
-		omitted.addNames(payload.ProtoReflect().Descriptor().Fields())
-		return text, nil
+		offered.addNames(payload.ProtoReflect().Descriptor().Fields())
+		return text, "", nil
 	}
-	if err != nil {
-		return nil, err
+	for _, source := range sources {
+		maps.Copy(offered, source)
 	}
-	return json.Marshal(object)
+	unfit = object.fill(typ, sources...)
+	text, err = json.Marshal(object)
+	return text, unfit, err
 }
 
 // decidedMembers returns what a decision offers besides the fields of its message, in order of precedence. What the app
@@ -178,53 +187,4 @@ func fieldNames(fields protoreflect.FieldDescriptors) string {
 		names[i] = string(fields.Get(i).Name())
 	}
 	return strings.Join(names, ", ")
-}
-
-// sinkWarnings takes valid settings. It refuses nothing, because an app can change, and its events can have undeclared
-// members.
-func (b *Broker) sinkWarnings(ctx context.Context, s *pb.Subscription) []string {
-	sink := s.GetKind()
-	kind, ok := b.catalog.Kind(sink.GetKind())
-	if !ok || sink.AllowEmpty {
-		return nil
-	}
-	typ, ok := kind.Event(sink.Type)
-	if !ok {
-		return nil
-	}
-	fields, known := typ.Descriptor().Fields(), b.knownMembers(ctx, s)
-	if known == nil || fields.Len() == 0 || known.matchesAny(fields) {
-		return nil
-	}
-	return []string{fmt.Sprintf("%s declares none of the fields of %s (%s), and a message without them goes to %s; "+
-		"rename a field, or deliver empty events with --allow-empty", s.Stream, typ.Name, fieldNames(fields),
-		s.DeadLetterTopic)}
-}
-
-// knownMembers returns the names that a subscription's messages offer, or nil if they cannot be known in advance.
-func (b *Broker) knownMembers(ctx context.Context, s *pb.Subscription) members {
-	if stream, _ := SplitStream(s.Stream); stream == app.LabelStream {
-		known := members{}
-		known.addNames((&appv1.Labelled{}).ProtoReflect().Descriptor().Fields())
-		return known
-	} else if DecidingApp(s) == "" {
-		return nil
-	}
-	events, err := b.Apps.DecidedEvents(ctx, DecidingApp(s))
-	if err != nil {
-		return nil
-	}
-	known := members{}
-	known.addNames((&appv1.Decided{}).ProtoReflect().Descriptor().Fields())
-	for _, source := range decidedMembers(&appv1.Decided{}, nil) {
-		maps.Copy(known, source)
-	}
-	for _, event := range events {
-		for i, column := range event.Columns {
-			if s.Features || i < len(event.Fields) {
-				known[fieldNameOf(column.Name)] = nil
-			}
-		}
-	}
-	return known
 }

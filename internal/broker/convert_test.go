@@ -17,7 +17,7 @@ import (
 )
 
 // convertTo returns what becomes of a message, or of the text of a topic message, for a kind that takes an E.
-func convertTo[E proto.Message](t *testing.T, from any) (proto.Message, error) {
+func convertTo[E proto.Message](t *testing.T, from any) (_ proto.Message, mismatch string) {
 	kind := grains.Kind[grains.NoState]{Name: "sink", Version: 1, Handlers: grains.Handlers[grains.NoState]{
 		grains.On(func(*grains.Turn, grains.NoState, E) error { return nil }),
 	}}.MustDefine()
@@ -27,12 +27,15 @@ func convertTo[E proto.Message](t *testing.T, from any) (proto.Message, error) {
 		m.Data, _ = proto.Marshal(typed)
 	}
 	typ := kind.Events()[0]
-	payload, err := payloadAs(typ, delivery{Message: m}, true, false)
+	payload, mismatch, err := payloadAs(typ, delivery{Message: m}, true)
+	if err != nil {
+		t.Fatal(err)
+	}
 	event := typ.New()
 	if bad := proto.Unmarshal(payload, event); bad != nil {
 		t.Fatal(bad)
 	}
-	return event, err
+	return event, mismatch
 }
 
 func decidedOn(json string) *appv1.Decided {
@@ -49,20 +52,21 @@ func TestConversionByFieldNames(t *testing.T) {
 	const none = "none of the fields amount, padding"
 	measured := convertTo[*probev1.Measured]
 	for name, c := range map[string]struct {
-		convert func(*testing.T, any) (proto.Message, error)
+		convert func(*testing.T, any) (proto.Message, string)
 		from    any
-		want    any // an event, or a part of the error
+		want    any // an event, or a part of the mismatch of an empty one
 	}{
 		"member of the event": {measured, decidedOn(`{"amount":70}`), &probev1.Measured{Amount: 70}},
 		"zero in the event":   {measured, decidedOn(`{"amount":0}`), &probev1.Measured{}},
-		"wrong type":          {measured, decidedOn(`{"amount":"much"}`), "much"},
+		"wrong type":          {measured, decidedOn(`{"amount":"much"}`), "the field amount was left empty"},
+		"null in the event":   {measured, decidedOn(`{"amount":null}`), &probev1.Measured{}},
 		"other event":         {measured, decidedOn(`{"cents":70}`), none},
 		"outcome is the app's": {convertTo[*appv1.Decision], decidedOn(`{"outcome":"approve","rule":"x","points":3}`),
 			&appv1.Decision{Id: "generated", Outcome: "decline", Rule: "large", Points: proto.Int32(3)}},
 		"message comes first": {convertTo[*appv1.Labelled], decidedOn(`{"app":"other","id":7}`),
 			&appv1.Labelled{App: "shop", Event: "order", Id: "7"}},
 		"feature comes first": {convertTo[*pb.ExtendRequest], featured, zeroLease},
-		"unknown enum":        {convertTo[*pb.Subscription], decidedOn(`{"mode":"fast"}`), `no value "fast"`},
+		"unknown enum":        {convertTo[*pb.Subscription], decidedOn(`{"mode":"fast"}`), "the field mode"},
 		"value of an actor": {measured, &appv1.ActorMessage{Json: `{"amount":9007199254740993}`},
 			&probev1.Measured{Amount: 1<<53 + 1}},
 		"scalar of an actor": {convertTo[*probev1.Append], &appv1.ActorMessage{Json: `5`}, &probev1.Append{Value: 5}},
@@ -77,11 +81,18 @@ func TestConversionByFieldNames(t *testing.T) {
 		"empty JSON":          {measured, `{}`, &probev1.Measured{}},
 		"event without field": {convertTo[*emptypb.Empty], decidedOn(`{"cents":70}`), &emptypb.Empty{}},
 	} {
-		got, err := c.convert(t, c.from)
-		if want, ok := c.want.(proto.Message); ok && (err != nil || !proto.Equal(got, want)) ||
-			!ok && !strings.Contains(fmt.Sprint(err), c.want.(string)) {
-			t.Errorf("%s: got %v, %v; want %v", name, got, err, c.want)
+		got, mismatch := c.convert(t, c.from)
+		if want, ok := c.want.(proto.Message); ok && (mismatch != "" || !proto.Equal(got, want)) ||
+			!ok && (proto.Size(got) > 0 || !strings.Contains(mismatch, c.want.(string))) {
+			t.Errorf("%s: got %v, %v; want %v", name, got, mismatch, c.want)
 		}
+	}
+}
+
+func TestAValueThatDoesNotFitSparesTheOtherFields(t *testing.T) {
+	got, mismatch := convertTo[*probev1.Append](t, decidedOn(`{"amount":0.5,"value":7}`))
+	if !proto.Equal(got, &probev1.Append{Value: 7}) || !strings.Contains(mismatch, "amount") {
+		t.Errorf("got %v, %q", got, mismatch)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/kinds/queue"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -145,7 +146,7 @@ func (b *Broker) convert(r *reader, kind *grains.Definition, d delivery) (f forw
 			return f, fmt.Errorf("key expression: %w", err)
 		}
 	}
-	payload, err := payloadAs(typ, d, kind.IgnoreUnknownJSON, r.config.Settings.GetKind().AllowEmpty)
+	payload, mismatch, err := payloadAs(typ, d, kind.IgnoreUnknownJSON)
 	if err != nil {
 		return f, fmt.Errorf("the payload is not a %s: %w", typ.Name, err)
 	}
@@ -168,5 +169,9 @@ func (b *Broker) convert(r *reader, kind *grains.Definition, d delivery) (f forw
 		return f, group.Refused[0].Refusal
 	}
 	envelope := &brokerv1.Envelope{Grain: event.Grain, Type: typ.Name, Payload: payload}
-	return forward{&brokerv1.Forward{AckId: d.AckId, Envelope: envelope, RelayedHops: d.hops}, d.eventTime}, nil
+	f = forward{&brokerv1.Forward{AckId: d.AckId, Envelope: envelope, RelayedHops: d.hops}, d.eventTime}
+	if mismatch != "" && b.needVersion(queue.SubscriptionKind, queue.MismatchVersion) == nil {
+		f.Mismatch = answer.Text(mismatch, maxReasonBytes)
+	}
+	return f, nil
 }

@@ -70,32 +70,28 @@ func TestDecisionsFillTheFieldsOfAKind(t *testing.T) {
 	if !slices.Equal(amounts, []int64{70, 1<<60 + 1}) {
 		t.Errorf("got the amounts %v", amounts)
 	}
+	if s := f.status(); s.Mismatches != 0 {
+		t.Errorf("got the status %v", s)
+	}
 }
 
-func TestDecisionsWithoutTheFieldsOfAKind(t *testing.T) {
+// Release 0.7.0 delivered these messages as empty events, which a kind may use as signals.
+func TestDecisionsThatDoNotFitAKindAreDeliveredAndCounted(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, strings.ReplaceAll(decidingShop, "amount", "total"), node.ProcessOptions{})
-	f.decide("1", 70)
-	for _, stream := range []string{"app.labels/shop", "app.decisions/shop"} {
-		_, _ = f.DeleteSubscription(t.Context(), &pb.DeleteSubscriptionRequest{Subscription: "s"})
-		warnings := must(f.create(toEcho(stream))).Warnings
-		if warned := strings.Contains(fmt.Sprint(warnings), "(value, to, amount)"); warned != (stream != "app.labels/shop") {
-			t.Errorf("%s: got the warnings %q", stream, warnings)
+	for want, source := range map[string]string{
+		"none of the fields": strings.ReplaceAll(decidingShop, "amount", "total"),
+		"the field value":    strings.Replace(decidingShop, "amount:", "value: {type: string, from: user}, amount:", 1),
+	} {
+		f := newFixture(t, source, node.ProcessOptions{})
+		if warnings := must(f.create(toEcho("app.decisions/shop"))).Warnings; !strings.Contains(fmt.Sprint(warnings), want) {
+			t.Errorf("got the warnings %q, want %q", warnings, want)
+		}
+		f.decide("1", 70)
+		f.await(1, 0)
+		if s := f.status(); s.Mismatches != 1 || !strings.Contains(s.LastError, want) {
+			t.Errorf("got the status %v, want a mismatch with %q", s, want)
 		}
 	}
-	f.await(0, 1)
-	must(f.create(&pb.Subscription{Name: "dead", Stream: "s.dead"}))
-	if reason := f.pull("dead", 1, false)[0].Headers["dead-letter-reason"]; !strings.Contains(reason, "--allow-empty") {
-		t.Errorf("got the reason %q", reason)
-	}
-
-	must(f.DeleteSubscription(t.Context(), &pb.DeleteSubscriptionRequest{Subscription: "s"}))
-	allowing := toEcho("app.decisions/shop")
-	allowing.GetKind().AllowEmpty = true
-	if warnings := must(f.create(allowing)).Warnings; len(warnings) > 0 {
-		t.Errorf("got the warnings %q", warnings)
-	}
-	f.await(1, 0)
 }
 
 func TestDecisionsWithFeatures(t *testing.T) {

@@ -199,8 +199,6 @@ JSON output: ` + subscriptionFields + ".",
 	f.StringVar(&push.kind.Kind, "kind", "", "deliver to the grains of this `kind`, exactly once")
 	f.StringVar(&push.kind.Type, "type", "", "event `type` for --kind; required for a topic")
 	f.StringVar(&push.kind.Key, "key", "", "`CEL` expression for the grain's key (default: the message's key)")
-	f.BoolVar(&push.kind.AllowEmpty, "allow-empty", false,
-		"deliver a message without any of the event's fields to --kind, and not to the dead-letter topic")
 	f.StringVar(&push.app.App, "app", "", "deliver to the app of this `name`, exactly once")
 	f.StringVar(&push.app.Type, "event", "", "`name` of the app's event that each message becomes")
 	f.StringVar(&push.app.Source, "source", "", "`name` of the app's source that unpacks and routes each message")
@@ -235,8 +233,6 @@ func (p *pushFlags) apply(cmd *cobra.Command, s *messagingv1.Subscription) error
 		return cli.Usage(cmd, "--paused needs --app")
 	case !kind && (given("type") || given("key")):
 		return cli.Usage(cmd, "--type and --key need --kind; to select messages, use --filter")
-	case !kind && given("allow-empty"):
-		return cli.Usage(cmd, "--allow-empty needs --kind")
 	case !webhook && given("webhook-secret-name"):
 		return cli.Usage(cmd, "--webhook-secret-name needs --webhook")
 	case kind:

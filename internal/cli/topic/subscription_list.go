@@ -14,7 +14,7 @@ import (
 )
 
 const subscriptionFields = "name, stream, mode, filter, lease, maxAttempts, deadLetterTopic, push,\n" +
-	"allowedConsumers, features, allowEmpty"
+	"allowedConsumers, features"
 
 type subscriptionView struct {
 	Name            string `json:"name"`
@@ -28,7 +28,6 @@ type subscriptionView struct {
 
 	AllowedConsumers []string `json:"allowedConsumers,omitempty"`
 	Features         bool     `json:"features,omitempty"`
-	AllowEmpty       bool     `json:"allowEmpty,omitempty"`
 }
 
 func viewOfSubscription(s *messagingv1.Subscription) subscriptionView {
@@ -46,7 +45,7 @@ func viewOfSubscription(s *messagingv1.Subscription) subscriptionView {
 		Mode:   cli.EnumText(s.GetMode(), cli.SubscriptionModes),
 		Filter: s.GetFilter(), Lease: cli.OptionalDuration(s.GetLeaseDuration()), MaxAttempts: s.GetMaxAttempts(),
 		DeadLetterTopic: s.GetDeadLetterTopic(), Push: push, AllowedConsumers: s.GetAllowedConsumers(),
-		Features: s.GetFeatures(), AllowEmpty: s.GetKind().GetAllowEmpty()}
+		Features: s.GetFeatures()}
 }
 
 func allowedText(principals []string) string {
@@ -64,6 +63,8 @@ type subscriptionStatusView struct {
 	Expired        uint64   `json:"expired"`
 	FilterFailures uint64   `json:"filterFailures,omitempty"`
 	FilterError    string   `json:"filterError,omitempty"`
+	Mismatches     uint64   `json:"mismatches,omitempty"`
+	Mismatch       string   `json:"mismatch,omitempty"`
 	Consumers      []string `json:"consumers,omitempty"`
 	LastError      string   `json:"lastError,omitempty"`
 	Paused         string   `json:"paused,omitempty"`
@@ -86,15 +87,16 @@ func subscriptionListCommand(a *cli.App, t *cli.Target) *cobra.Command {
 DEAD counts those that were moved to the dead-letter topic.
 EXPIRED counts those that a maximum age removed before they were acknowledged.
 FILTER ERRORS counts those that were skipped because the filter failed on them.
+MISMATCHES counts those that a kind got as an empty event, or without a value that did not fit its field.
 
 JSON output, one object per line: ` + subscriptionFields + `,
 lag, lagTruncated, oldest, leased, acked, deadLettered, expired, consumers, lastError, paused, gaps,
-stalled (shard, reason), filterFailures, filterError.`,
+stalled (shard, reason), filterFailures, filterError, mismatches, mismatch.`,
 		Example: "  granary subscription ls --stream orders",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			table := a.NewTable("NAME", "STREAM", "MODE", ">LAG", ">OLDEST", ">LEASED", ">ACKED", ">DEAD",
-				">?EXPIRED", ">?FILTER ERRORS", "?LAST ERROR", "?PUSH")
+				">?EXPIRED", ">?FILTER ERRORS", ">?MISMATCHES", "?LAST ERROR", "?PUSH")
 			r, err := messagingv1.NewSubscriptionServiceClient(t.For(cmd)).ListSubscriptions(cmd.Context(), &req)
 			if err != nil {
 				return err
@@ -138,18 +140,19 @@ func (v subscriptionStatusView) figures() []cli.Figure {
 	if v.Push != "" {
 		delivery = cli.Figure{"push", cli.Plain(v.Push)}
 	}
-	if v.AllowEmpty {
-		delivery[1] += ", also empty events"
-	}
 	stream := v.Stream
 	if v.Features {
 		stream += ", with features"
+	}
+	var mismatches string
+	if v.Mismatches > 0 {
+		mismatches = cli.Count(v.Mismatches)
 	}
 	all := []cli.Figure{{"name", v.Name}, {"stream", stream}, {"mode", v.Mode}, {"filter", cli.Plain(v.Filter)},
 		{"lease", v.Lease}, {"dead-letter topic", v.DeadLetterTopic}, delivery,
 		{"active consumers", cli.Plain(strings.Join(v.Consumers, ", "))}, {"lag", v.lagText()},
 		{"leased", cli.Count(v.Leased)}, {"acked", cli.Count(v.Acked)}, {"dead", cli.Count(v.DeadLettered)},
-		{"expired", cli.Count(v.Expired)}, {"last error", cli.Plain(v.errorText())}}
+		{"expired", cli.Count(v.Expired)}, {"mismatches", mismatches}, {"last error", cli.Plain(v.errorText())}}
 	return slices.DeleteFunc(all, func(f cli.Figure) bool { return f[1] == "" })
 }
 
@@ -158,7 +161,7 @@ func viewOfStatus(s *messagingv1.SubscriptionStatus) subscriptionStatusView {
 		Lag: s.GetLag(), LagTruncated: s.GetLagTruncated(), Oldest: cli.JSONTime(s.GetOldestTime()), Leased: s.GetLeased(),
 		Acked: s.GetAcked(), DeadLettered: s.GetDeadLettered(), Consumers: s.GetConsumers(), LastError: s.GetLastError(),
 		Paused: s.GetPaused(), Expired: s.GetExpired(), FilterFailures: s.GetFilterFailures(),
-		FilterError: s.GetFilterError(), Gaps: s.GetGaps()}
+		FilterError: s.GetFilterError(), Gaps: s.GetGaps(), Mismatches: s.GetMismatches(), Mismatch: s.GetMismatch()}
 	for _, shard := range s.GetStalled() {
 		v.Stalled = append(v.Stalled, stalledShardView{shard.GetShard(), shard.GetReason()})
 	}
@@ -199,6 +202,6 @@ func printSubscription(a *cli.App, t *cli.Table, s *messagingv1.SubscriptionStat
 		oldest = max(time.Since(s.GetOldestTime().AsTime()), 0).Round(time.Second).String()
 	}
 	return t.Row(v.Name, v.Stream, v.Mode, v.lagText(), oldest, cli.Count(v.Leased), cli.Count(v.Acked),
-		cli.Count(v.DeadLettered), cli.Count(v.Expired), cli.CountOrDash(v.FilterFailures),
+		cli.Count(v.DeadLettered), cli.Count(v.Expired), cli.CountOrDash(v.FilterFailures), cli.CountOrDash(v.Mismatches),
 		cli.Clip(cli.Dash(v.errorText()), 40), cli.Dash(v.Push))
 }

@@ -14,17 +14,24 @@ import (
 // RestrictVersion is the version of [SubscriptionKind] from which every node enforces the allowed consumers.
 const RestrictVersion = 3
 
+// MismatchVersion is the version of [SubscriptionKind] that counts the messages which do not fit a kind's event.
+const MismatchVersion = 5
+
 var subscriptionKind = grains.Kind[*brokerv1.Subscription]{
-	Name: SubscriptionKind, Version: AlignVersion, Doc: "the cursors and leases of a durable subscription",
+	Name: SubscriptionKind, Version: MismatchVersion, Doc: "the cursors and leases of a durable subscription",
 	SnapshotEvery: 256,
-	Handlers:      append(subscriptionV3(configureV4), on(state.leaseChosen)),
+	Handlers:      subscriptionV4(),
 	Earlier: []grains.Logic[*brokerv1.Subscription]{
 		{Version: 1, Handlers: subscriptionV1(configure)}, {Version: 2, Handlers: subscriptionV2(configure)},
-		{Version: 3, Handlers: subscriptionV3(configure)},
+		{Version: 3, Handlers: subscriptionV3(configure)}, {Version: AlignVersion, Handlers: subscriptionV4()},
 	},
 }
 
 type configurer = func(*grains.Turn, *brokerv1.Subscription, *brokerv1.Configure) error
+
+func subscriptionV4() grains.Handlers[*brokerv1.Subscription] {
+	return append(subscriptionV3(configureV4), on(state.leaseChosen))
+}
 
 func subscriptionV3(c configurer) grains.Handlers[*brokerv1.Subscription] {
 	return append(subscriptionV2(c), on(state.restrict))
@@ -164,6 +171,9 @@ func (s state) forward(t *grains.Turn, e *brokerv1.Forward) *brokerv1.Result {
 	ids := Ranges{e.AckId, e.AckId + 1}
 	if s.checkHeld(e.Lease, ids) != nil || s.remove(ids) == 0 {
 		return nil
+	}
+	if e.Mismatch != "" {
+		s.Mismatches, s.Mismatch = s.Mismatches+1, e.Mismatch
 	}
 	if send(t, e.Envelope); e.DeadLetter {
 		s.DeadLettered++

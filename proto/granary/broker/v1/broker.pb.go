@@ -936,7 +936,11 @@ type Subscription struct {
 	// The latest such failure.
 	FilterError string `protobuf:"bytes,17,opt,name=filter_error,json=filterError,proto3" json:"filter_error,omitempty"`
 	// Time of creation, or 0 if that was before kind version 4.
-	Created       int64 `protobuf:"varint,18,opt,name=created,proto3" json:"created,omitempty"`
+	Created int64 `protobuf:"varint,18,opt,name=created,proto3" json:"created,omitempty"`
+	// Forwards with a mismatch, since creation.
+	Mismatches uint64 `protobuf:"varint,19,opt,name=mismatches,proto3" json:"mismatches,omitempty"`
+	// The latest.
+	Mismatch      string `protobuf:"bytes,20,opt,name=mismatch,proto3" json:"mismatch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1095,6 +1099,20 @@ func (x *Subscription) GetCreated() int64 {
 		return x.Created
 	}
 	return 0
+}
+
+func (x *Subscription) GetMismatches() uint64 {
+	if x != nil {
+		return x.Mismatches
+	}
+	return 0
+}
+
+func (x *Subscription) GetMismatch() string {
+	if x != nil {
+		return x.Mismatch
+	}
+	return ""
 }
 
 // Seek resets the cursors.
@@ -2488,7 +2506,9 @@ type Forward struct {
 	// True if the event goes to the dead-letter topic.
 	DeadLetter bool `protobuf:"varint,4,opt,name=dead_letter,json=deadLetter,proto3" json:"dead_letter,omitempty"`
 	// Hops of the record that published the message.
-	RelayedHops   uint64 `protobuf:"varint,5,opt,name=relayed_hops,json=relayedHops,proto3" json:"relayed_hops,omitempty"`
+	RelayedHops uint64 `protobuf:"varint,5,opt,name=relayed_hops,json=relayedHops,proto3" json:"relayed_hops,omitempty"`
+	// Why the event lacks values of the message, if it does. Needs kind version 5.
+	Mismatch      string `protobuf:"bytes,6,opt,name=mismatch,proto3" json:"mismatch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2556,6 +2576,13 @@ func (x *Forward) GetRelayedHops() uint64 {
 		return x.RelayedHops
 	}
 	return 0
+}
+
+func (x *Forward) GetMismatch() string {
+	if x != nil {
+		return x.Mismatch
+	}
+	return ""
 }
 
 var File_granary_broker_v1_broker_proto protoreflect.FileDescriptor
@@ -2629,7 +2656,7 @@ const file_granary_broker_v1_broker_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1a\n" +
 	"\bconsumer\x18\x02 \x01(\tR\bconsumer\x12\x18\n" +
 	"\aexpires\x18\x03 \x01(\x03R\aexpires\x12\x1a\n" +
-	"\bmessages\x18\x04 \x01(\rR\bmessages\"\xeb\x05\n" +
+	"\bmessages\x18\x04 \x01(\rR\bmessages\"\xa7\x06\n" +
 	"\fSubscription\x121\n" +
 	"\x06config\x18\x01 \x01(\v2\x19.granary.broker.v1.ConfigR\x06config\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1d\n" +
@@ -2651,7 +2678,11 @@ const file_granary_broker_v1_broker_proto_rawDesc = "" +
 	"\blast_gap\x18\x0f \x03(\v2,.granary.broker.v1.Subscription.LastGapEntryR\alastGap\x12'\n" +
 	"\x0ffilter_failures\x18\x10 \x01(\x04R\x0efilterFailures\x12!\n" +
 	"\ffilter_error\x18\x11 \x01(\tR\vfilterError\x12\x18\n" +
-	"\acreated\x18\x12 \x01(\x03R\acreated\x1a:\n" +
+	"\acreated\x18\x12 \x01(\x03R\acreated\x12\x1e\n" +
+	"\n" +
+	"mismatches\x18\x13 \x01(\x04R\n" +
+	"mismatches\x12\x1a\n" +
+	"\bmismatch\x18\x14 \x01(\tR\bmismatch\x1a:\n" +
 	"\fLastGapEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"o\n" +
@@ -2753,14 +2784,15 @@ const file_granary_broker_v1_broker_proto_rawDesc = "" +
 	"checkpoint\"b\n" +
 	"\aProduce\x129\n" +
 	"\tenvelopes\x18\x01 \x03(\v2\x1b.granary.broker.v1.EnvelopeR\tenvelopes\x12\x1c\n" +
-	"\tsequences\x18\x02 \x03(\x04R\tsequences\"\xb3\x01\n" +
+	"\tsequences\x18\x02 \x03(\x04R\tsequences\"\xcf\x01\n" +
 	"\aForward\x12\x14\n" +
 	"\x05lease\x18\x01 \x01(\x04R\x05lease\x12\x15\n" +
 	"\x06ack_id\x18\x02 \x01(\x04R\x05ackId\x127\n" +
 	"\benvelope\x18\x03 \x01(\v2\x1b.granary.broker.v1.EnvelopeR\benvelope\x12\x1f\n" +
 	"\vdead_letter\x18\x04 \x01(\bR\n" +
 	"deadLetter\x12!\n" +
-	"\frelayed_hops\x18\x05 \x01(\x04R\vrelayedHopsBAZ?github.com/granary-dev/granary/proto/granary/broker/v1;brokerv1b\x06proto3"
+	"\frelayed_hops\x18\x05 \x01(\x04R\vrelayedHops\x12\x1a\n" +
+	"\bmismatch\x18\x06 \x01(\tR\bmismatchBAZ?github.com/granary-dev/granary/proto/granary/broker/v1;brokerv1b\x06proto3"
 
 var (
 	file_granary_broker_v1_broker_proto_rawDescOnce sync.Once

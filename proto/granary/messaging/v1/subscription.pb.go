@@ -297,9 +297,7 @@ type KindSink struct {
 	// App that receives the events. It requires source, or type with the name of one of its events, and takes no key.
 	App string `protobuf:"bytes,4,opt,name=app,proto3" json:"app,omitempty"`
 	// The app's source that unpacks and routes each message. It verifies no signature.
-	Source string `protobuf:"bytes,5,opt,name=source,proto3" json:"source,omitempty"`
-	// Deliver a message that has none of the event type's fields as an empty event, instead of a dead letter.
-	AllowEmpty    bool `protobuf:"varint,6,opt,name=allow_empty,json=allowEmpty,proto3" json:"allow_empty,omitempty"`
+	Source        string `protobuf:"bytes,5,opt,name=source,proto3" json:"source,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -367,13 +365,6 @@ func (x *KindSink) GetSource() string {
 		return x.Source
 	}
 	return ""
-}
-
-func (x *KindSink) GetAllowEmpty() bool {
-	if x != nil {
-		return x.AllowEmpty
-	}
-	return false
 }
 
 // Start is a starting point. The default is now.
@@ -463,7 +454,12 @@ type SubscriptionStatus struct {
 	// Messages that were skipped since creation because the filter failed on them, such as on a missing field.
 	FilterFailures uint64 `protobuf:"varint,14,opt,name=filter_failures,json=filterFailures,proto3" json:"filter_failures,omitempty"`
 	// The latest such error. It is also the last_error if no attempt has failed.
-	FilterError   string `protobuf:"bytes,15,opt,name=filter_error,json=filterError,proto3" json:"filter_error,omitempty"`
+	FilterError string `protobuf:"bytes,15,opt,name=filter_error,json=filterError,proto3" json:"filter_error,omitempty"`
+	// Messages that a kind got as an empty event because no field matched, or without a value that did not fit its field.
+	// They are part of acked.
+	Mismatches uint64 `protobuf:"varint,16,opt,name=mismatches,proto3" json:"mismatches,omitempty"`
+	// The cause of the latest. It is also the last_error if there is no other.
+	Mismatch      string `protobuf:"bytes,17,opt,name=mismatch,proto3" json:"mismatch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -599,6 +595,20 @@ func (x *SubscriptionStatus) GetFilterFailures() uint64 {
 func (x *SubscriptionStatus) GetFilterError() string {
 	if x != nil {
 		return x.FilterError
+	}
+	return ""
+}
+
+func (x *SubscriptionStatus) GetMismatches() uint64 {
+	if x != nil {
+		return x.Mismatches
+	}
+	return 0
+}
+
+func (x *SubscriptionStatus) GetMismatch() string {
+	if x != nil {
+		return x.Mismatch
 	}
 	return ""
 }
@@ -2202,18 +2212,16 @@ const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	"\x05kafka\x18\f \x01(\v2\x1f.granary.messaging.v1.KafkaSinkH\x00R\x05kafka\x12+\n" +
 	"\x11allowed_consumers\x18\r \x03(\tR\x10allowedConsumers\x12\x1a\n" +
 	"\bfeatures\x18\x0e \x01(\bR\bfeaturesB\x06\n" +
-	"\x04push\"\x8f\x01\n" +
+	"\x04push\"n\n" +
 	"\bKindSink\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\tR\x03key\x12\x10\n" +
 	"\x03app\x18\x04 \x01(\tR\x03app\x12\x16\n" +
-	"\x06source\x18\x05 \x01(\tR\x06source\x12\x1f\n" +
-	"\vallow_empty\x18\x06 \x01(\bR\n" +
-	"allowEmpty\"U\n" +
+	"\x06source\x18\x05 \x01(\tR\x06source\"U\n" +
 	"\x05Start\x12\x1c\n" +
 	"\tbeginning\x18\x01 \x01(\bR\tbeginning\x12.\n" +
-	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xb0\x04\n" +
+	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"\xec\x04\n" +
 	"\x12SubscriptionStatus\x12F\n" +
 	"\fsubscription\x18\x01 \x01(\v2\".granary.messaging.v1.SubscriptionR\fsubscription\x12\x10\n" +
 	"\x03lag\x18\x02 \x01(\x04R\x03lag\x12#\n" +
@@ -2232,7 +2240,11 @@ const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	"\astalled\x18\f \x03(\v2\".granary.messaging.v1.StalledShardR\astalled\x12\x12\n" +
 	"\x04gaps\x18\r \x01(\x04R\x04gaps\x12'\n" +
 	"\x0ffilter_failures\x18\x0e \x01(\x04R\x0efilterFailures\x12!\n" +
-	"\ffilter_error\x18\x0f \x01(\tR\vfilterError\"<\n" +
+	"\ffilter_error\x18\x0f \x01(\tR\vfilterError\x12\x1e\n" +
+	"\n" +
+	"mismatches\x18\x10 \x01(\x04R\n" +
+	"mismatches\x12\x1a\n" +
+	"\bmismatch\x18\x11 \x01(\tR\bmismatch\"<\n" +
 	"\fStalledShard\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xae\x01\n" +
