@@ -132,6 +132,7 @@ func (r *appImport) run(ctx context.Context) (err error) {
 		r.warnBefore(f, inputsOf(files))
 		r.warnOfTimers(f, appcli.TimersAfter(appcli.Newest(app).GetSpec(), f.event))
 	}
+	r.warnOfActors(appcli.Newest(app).GetSpec())
 	r.options.Warn = func(text string) { fmt.Fprintln(r.app.Err, "warning:", cli.Plain(text)) }
 	err = r.send(ctx, files...)
 	for _, f := range r.files {

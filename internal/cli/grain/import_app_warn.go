@@ -9,6 +9,8 @@ import (
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/dataset"
 	"github.com/granary-dev/granary/internal/dataset/importer"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 func (r *appImport) warnBefore(f *appFile, all []importer.File) {
@@ -45,6 +47,31 @@ func (r *appImport) warnOfTimers(f *appFile, timers []string) {
 	case !f.set.Last.IsZero() && mostlyOld(f.set, func(e dataset.AppEvent) time.Time { return e.Time }):
 		f.Schema.Warn("most rows are more than a day old, and their overdue timers (" + names + ") will fire at once; " +
 			"pass --history to start none")
+	}
+}
+
+// warnOfActors says once what the import means for the actors that list its events or their lines.
+func (r *appImport) warnOfActors(s *appv1.Spec) {
+	var names []string
+	var last *appFile
+	for _, f := range r.files {
+		isListed := func(listed *appv1.ActorEvent) bool {
+			event := spec.Find(s.Events, listed.Name)
+			return listed.Name == f.event || event.GetEach() != "" && event.Parent == f.event
+		}
+		for _, a := range s.Actors {
+			if slices.ContainsFunc(a.Events, isListed) && !slices.Contains(names, a.Name) {
+				names, last = append(names, a.Name), f
+			}
+		}
+	}
+	switch list := strings.Join(names, ", "); {
+	case last == nil:
+	case r.options.History:
+		last.Schema.Warn("history calls no actor (" + list + "); import the rows that they need without --history")
+	case !last.set.Last.IsZero() && mostlyOld(last.set, func(e dataset.AppEvent) time.Time { return e.Time }):
+		last.Schema.Warn("most rows are more than a day old, and they will call actors (" + list + "); " +
+			"pass --history to call none")
 	}
 }
 

@@ -26,8 +26,48 @@ func OfActors(before, next *appv1.Spec) (warnings []string) {
 				"restore it", now.Name, spec.FormatMicros(now.TtlMicros)))
 		}
 		warnings = append(warnings, ofMembers(old, now)...)
+		warnings = append(warnings, ofKeyFields(old, now)...)
 		if programs[i] != nil && now.Script != old.Script {
 			warnings = append(warnings, ofMethods(now, programs[i], programs)...)
+		}
+	}
+	return slices.Concat(warnings, ofNewListeners(before, next), ofEndpoints(before, next))
+}
+
+func ofKeyFields(old, now *appv1.ActorSpec) (warnings []string) {
+	for _, event := range now.Events {
+		if was := spec.Find(old.Events, event.Name); was != nil && was.KeyField != event.KeyField {
+			warnings = append(warnings, fmt.Sprintf("%s events now call the %s of their %s instead of their %s; the stored "+
+				"actors keep their keys and states", event.Name, now.Name, event.KeyField, was.KeyField))
+		}
+	}
+	return warnings
+}
+
+// ofNewListeners leaves out the new types of events, of which none are stored.
+func ofNewListeners(before, next *appv1.Spec) (warnings []string) {
+	for _, a := range next.Actors {
+		listed := spec.Find(before.GetActors(), a.Name).GetEvents()
+		added := slices.DeleteFunc(spec.Names(a.Events), func(event string) bool {
+			return spec.Find(listed, event) != nil || spec.Find(before.GetEvents(), event) == nil
+		})
+		if len(added) > 0 {
+			warnings = append(warnings, fmt.Sprintf("the stored %s events call no %s; only new ones do",
+				strings.Join(added, " and "), a.Name))
+		}
+	}
+	return warnings
+}
+
+func ofEndpoints(before, next *appv1.Spec) (warnings []string) {
+	for _, old := range before.GetEndpoints() {
+		switch now := spec.Find(next.Endpoints, old.Name); {
+		case now == nil:
+			warnings = append(warnings, fmt.Sprintf("the endpoint %s is removed; its waiting requests go to their original "+
+				"URL until their timeout, and a new request fails its call", old.Name))
+		case now.Url != old.Url:
+			warnings = append(warnings, fmt.Sprintf("the url of the endpoint %s changes; its waiting requests go to the new one "+
+				"with their ids, although the old one may have received them", old.Name))
 		}
 	}
 	return warnings

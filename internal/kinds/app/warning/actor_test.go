@@ -1,0 +1,44 @@
+package warning
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+)
+
+func TestEditsOfListedEventsAndEndpoints(t *testing.T) {
+	shop := func() *appv1.Spec {
+		return &appv1.Spec{Events: []*appv1.EventSpec{{Name: "add"}, {Name: "pay"}},
+			Actors:    []*appv1.ActorSpec{{Name: "cart", Events: []*appv1.ActorEvent{{Name: "add", KeyField: "user"}}}},
+			Endpoints: []*appv1.EndpointSpec{{Name: "bank", Url: "https://bank.example/a"}}}
+	}
+	listen := func(s *appv1.Spec, event string) {
+		s.Actors[0].Events = append(s.Actors[0].Events, &appv1.ActorEvent{Name: event, KeyField: "user"})
+	}
+	for want, edit := range map[string]func(*appv1.Spec){
+		"": func(s *appv1.Spec) {
+			s.Events = append(s.Events, &appv1.EventSpec{Name: "refund"})
+			listen(s, "refund")
+			s.Endpoints[0].TimeoutMicros++
+		},
+		"the stored pay events call no cart": func(s *appv1.Spec) { listen(s, "pay") },
+		"the stored add events call no basket": func(s *appv1.Spec) {
+			s.Actors = append(s.Actors, &appv1.ActorSpec{Name: "basket", Events: s.Actors[0].Events})
+		},
+		"of their guest instead of their user": func(s *appv1.Spec) { s.Actors[0].Events[0].KeyField = "guest" },
+		"the endpoint bank is removed":         func(s *appv1.Spec) { s.Endpoints = nil },
+		"the url of the endpoint bank changes": func(s *appv1.Spec) { s.Endpoints[0].Url += "b" },
+	} {
+		next := shop()
+		edit(next)
+		got := OfActors(shop(), next)
+		if len(got) != min(len(want), 1) || !strings.Contains(fmt.Sprint(got), want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	if got := OfActors(nil, shop()); len(got) > 0 {
+		t.Errorf("got %q for a new app", got)
+	}
+}
