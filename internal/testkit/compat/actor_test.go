@@ -4,11 +4,18 @@ package compat
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/granary-dev/granary/cmd/granary/fleet"
+	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/testkit"
 )
 
@@ -29,6 +36,65 @@ def _done(ctx, result, error, caller):
     ctx.answer(caller, result)
 `}}
 
+const clerkScript = `
+def on_sale(ctx, event, decision):
+    ctx.http("bank", event["id"], {}, then = "_charged", keep = {"id": event["id"]})
+
+def _charged(ctx, result, error, id):
+    ctx.send("receipt", {"id": id, "user": ctx.key})
+
+def on_receipt(ctx, event, decision):
+    ctx.state["receipts"] += 1
+`
+
+// clerks is an app with events and endpoints, and the bank that it calls.
+type clerks struct {
+	// config is a line for each node's configuration, which release 0.7.0 accepts too.
+	config string
+	url    string
+	file   object
+}
+
+const tillApp = `app: till
+edition: 2
+events:
+  sale: {fields: {id: string, user: string}, id: id}
+  receipt: {fields: {id: string, user: string}, id: id}
+entities: {user: {key: user, features: {sales: {count: sale}, receipts: {count: receipt}}}}
+`
+
+func newClerks(t *testing.T) clerks {
+	bank := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	t.Cleanup(bank.Close)
+	secrets, connectors := t.TempDir(), filepath.Join(t.TempDir(), "connectors.yaml")
+	must(t, os.WriteFile(filepath.Join(secrets, "default"), []byte("whsec_c2VjcmV0c2VjcmV0c2VjcmV0c2VjcmV0"), 0o600))
+	allowed := fmt.Appendf(nil, "webhooks: {allow: [%q], secrets_dir: %q}", bank.URL, secrets)
+	must(t, os.WriteFile(connectors, allowed, 0o600))
+	return clerks{fmt.Sprintf("connectors_file: %q", connectors), strconv.Quote(bank.URL), object{
+		"scripts": object{"clerk.star": clerkScript},
+		"source": tillApp +
+			"actors: {clerk: {file: clerk.star, state: {receipts: 0}, events: {sale: user, receipt: user}}}\n" +
+			fmt.Sprintf("endpoints: {bank: {url: %q}}", bank.URL)}}
+}
+
+func (c *cluster) sell(n *fleet.Node, id string) {
+	c.t.Helper()
+	c.retry(n, appService+"SendEvents", object{"app": "till", "event": "sale",
+		"events": []string{fmt.Sprintf(`{"id":%q,"user":"ada"}`, id)}})
+}
+
+// expectClerks adds actors to an app whose owner has records of the old release.
+func (c *cluster) expectClerks(k clerks) {
+	c.t.Helper()
+	c.retry(c.nodes[0], appService+"ApplyApp", k.file)
+	time.Sleep(app.Fence) // from then on, no turn uses the earlier version
+	for i, n := range c.nodes {
+		c.sell(n, "after "+n.Name)
+		c.awaitResponse(n, actorService+"GetActor", object{"app": "till", "actor": "clerk", "key": "ada"},
+			object{"json": fmt.Sprintf(`{"receipts":%d}`, i+1)})
+	}
+}
+
 // TestActorsWaitForTheUpgrade also checks that the work for existing apps does not depend on the kinds of actors.
 func TestActorsWaitForTheUpgrade(t *testing.T) {
 	eachUpgrade(t, func(t *testing.T, old *release) {
@@ -36,21 +102,25 @@ func TestActorsWaitForTheUpgrade(t *testing.T) {
 			t.Skip("only this release lacks actors and can hold an upgrade to them")
 		}
 		old.skipUnlessMixes(t)
-		c := startCluster(t, old, 3, "archive: {retention_interval: 1s}")
+		k := newClerks(t)
+		c := startCluster(t, old, 3, "archive: {retention_interval: 1s}\n"+k.config)
 		first := c.nodes[0]
 		c.expectApps(first)
 		run(t, "", old.binary, "upgrade", "hold", "--target", first.API)
 		c.replace(first, current)
 		c.replace(c.nodes[1], current)
-		c.expectNoActors(first)
+		c.expectNoActors(first, k)
 		c.expectAppLifecycle(first)
 
 		c.replace(c.nodes[2], current)
-		c.expectNoActors(c.nodes[2])
+		c.expectNoActors(c.nodes[2], k)
+		c.retry(first, appService+"ApplyApp", object{"source": tillApp})
+		c.sell(first, "held")
 		for _, n := range c.nodes {
 			c.replace(n, old)
 		}
 		c.expectApps(first)
+		c.sell(first, "rolled back")
 		c.awaitConsistencyChecks()
 
 		for _, n := range c.nodes {
@@ -62,13 +132,36 @@ func TestActorsWaitForTheUpgrade(t *testing.T) {
 			c.awaitResponse(n, actorService+"CallActor", object{"app": "bank", "actor": "wallet", "key": n.Name,
 				"method": "forward", "json": `{"to":"ada","cents":5}`, "requestId": "1"}, object{"json": fmt.Sprint(5 * (i + 1))})
 		}
+		c.expectClerks(k)
 		c.expectApps(first)
 		c.stopAndVerify()
 	})
 }
 
+func TestEventsAndEndpointsFollowARollingUpgrade(t *testing.T) {
+	eachUpgrade(t, func(t *testing.T, old *release) {
+		if old.version != "0.7.0" {
+			t.Skip("only this release lacks actors and can run beside them")
+		}
+		old.skipUnlessMixes(t)
+		k := newClerks(t)
+		c := startCluster(t, old, 3, k.config)
+		first := c.nodes[0]
+		c.expectApps(first)
+		c.retry(first, appService+"ApplyApp", object{"source": tillApp})
+		for _, n := range c.nodes[:2] {
+			c.sell(n, n.Name)
+			c.replace(n, current)
+			c.expectNoActors(n, k)
+		}
+		c.replace(c.nodes[2], current)
+		c.expectClerks(k)
+		c.stopAndVerify()
+	})
+}
+
 // expectNoActors checks that nothing can write a record of an actor.
-func (c *cluster) expectNoActors(n *fleet.Node) {
+func (c *cluster) expectNoActors(n *fleet.Node, k clerks) {
 	c.t.Helper()
 	wallet := object{"app": "shop", "actor": "wallet", "key": "ada"}
 	for _, refused := range []struct {
@@ -77,6 +170,8 @@ func (c *cluster) expectNoActors(n *fleet.Node) {
 		reason  string
 	}{
 		{appService + "ApplyApp", walletFile, "UPGRADE_PENDING"},
+		{appService + "ApplyApp", k.file, "UPGRADE_PENDING"},
+		{appService + "ApplyApp", object{"source": tillApp + "endpoints: {bank: {url: " + k.url + "}}"}, "UPGRADE_PENDING"},
 		{actorService + "CallActor", object{"app": "shop", "actor": "wallet", "key": "ada", "method": "deposit",
 			"requestId": "1"}, "UNKNOWN_ACTOR"},
 		{actorService + "GetActor", wallet, "UNKNOWN_ACTOR"},
