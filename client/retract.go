@@ -33,6 +33,8 @@ func RetractOwned(ctx context.Context, conn grpc.ClientConnInterface, app, event
 		all.AlreadyRetracted = append(all.AlreadyRetracted, res.AlreadyRetracted...)
 		all.Unknown = append(all.Unknown, res.Unknown...)
 		all.IncompleteKeys += res.IncompleteKeys
+		all.Actors = slices.Compact(slices.Sorted(slices.Values(append(all.Actors, res.Actors...))))
+		all.MoreActors = all.MoreActors || res.MoreActors
 	}
 	return all, nil
 }

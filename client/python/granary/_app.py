@@ -133,6 +133,10 @@ class RetractResult:
     """No stored event has these ids. One that arrives later counts."""
     incomplete_keys: int
     """The number of keys that could not be recomputed, whose affected features are now incomplete."""
+    actors: list[str] = field(default_factory=list)
+    """The actors that have had the events, as ACTOR/KEY. A retraction does not change their states."""
+    more_actors: bool = False
+    """There are more such actors."""
 
 
 @dataclass(frozen=True)
@@ -370,6 +374,8 @@ class AsyncApp:
             already_retracted=[id for r in responses for id in r["alreadyRetracted"]],
             unknown=[id for r in responses for id in r["unknown"]],
             incomplete_keys=sum(r["incompleteKeys"] for r in responses),
+            actors=sorted({name for r in responses for name in r.get("actors", ())}),
+            more_actors=any(r.get("moreActors") for r in responses),
         )
 
     async def features(

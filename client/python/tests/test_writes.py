@@ -48,6 +48,15 @@ class Writes(TestCase):
         self.assertEqual(app.retract("e", "p17").already_retracted, ["p17"])
         self.failure(TypeError, app.retract, "e", b"p17")
 
+    def test_retract_merges_the_actors(self):
+        def reply(call):
+            ids = call.body["ids"]
+            lists = {"retracted": ids, "alreadyRetracted": [], "unknown": [], "actors": ["a/" + ids[0], "b/1"]}
+            return {**lists, "incompleteKeys": 0, "moreActors": len(ids) > 2}
+
+        result = self.client(self.node(reply)).app("a").retract("e", range(502))
+        self.assertEqual((result.actors, result.more_actors), (["a/0", "a/500", "b/1"], True))
+
     def test_retract_names_an_owner(self):
         node = self.node(lambda _: {"retracted": ["p"], "alreadyRetracted": [], "unknown": [], "incompleteKeys": 0})
         self.client(node).app("a").retract("e", "p", owner="card/ada")

@@ -155,6 +155,10 @@ export interface RetractResult {
   unknown: string[];
   /** The number of keys that could not be recomputed, whose affected features are now incomplete. */
   incompleteKeys: number;
+  /** The actors, if any, that have had the events, as ACTOR/KEY. A retraction does not change their states. */
+  actors?: string[];
+  /** There are more such actors. */
+  moreActors?: boolean;
 }
 
 export interface ReadOptions extends CallOptions {
@@ -280,6 +284,8 @@ export class App {
       result.alreadyRetracted.push(...response.alreadyRetracted);
       result.unknown.push(...response.unknown);
       result.incompleteKeys += response.incompleteKeys;
+      if (response.actors) result.actors = [...new Set([...(result.actors ?? []), ...response.actors])];
+      if (response.moreActors) result.moreActors = true;
     }
     return result;
   }

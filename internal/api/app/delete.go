@@ -56,6 +56,8 @@ func renderDelete(_ *appv1.DeleteEntityRequest, res *appv1.DeleteEntityResponse)
 	}
 	add("remaining", res.Remaining, len(res.Remaining) > 0)
 	add("remainingKeys", res.RemainingKeys, len(res.RemainingKeys) > 0)
+	add("actors", res.Actors, len(res.Actors) > 0)
+	add("moreActors", true, res.MoreActors)
 	add("incomplete", res.Incomplete, len(res.Incomplete) > 0)
 	add("truncated", true, res.Truncated)
 	add("mentions", res.Mentions, res.Mentions > 0)

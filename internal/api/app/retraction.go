@@ -79,5 +79,9 @@ func parseRetraction(r *http.Request, body []byte, req *appv1.RetractEventsReque
 func renderRetraction(_ *appv1.RetractEventsRequest, res *appv1.RetractEventsResponse) (int, []byte) {
 	list := func(ids []string) []string { return append([]string{}, ids...) } // nil would be null
 	out := appjson.Object{}.With("retracted", list(res.Retracted)).With("alreadyRetracted", list(res.AlreadyRetracted))
-	return http.StatusOK, out.With("unknown", list(res.Unknown)).With("incompleteKeys", res.IncompleteKeys).Close()
+	out = out.With("unknown", list(res.Unknown)).With("incompleteKeys", res.IncompleteKeys)
+	if len(res.Actors) > 0 {
+		out = out.With("actors", res.Actors).With("moreActors", res.MoreActors)
+	}
+	return http.StatusOK, out.Close()
 }

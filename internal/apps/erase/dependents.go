@@ -31,7 +31,7 @@ func (s *survey) dependentsOf(ctx context.Context, entity *plan.Entity, key stri
 // findDependents returns the matching grain keys that store no events. It reports the events of the other matches,
 // because those also belong to the rest of their key.
 func (s *survey) findDependents(ctx context.Context, d plan.KeyPattern) (keys []string, _ error) {
-	matches, err := s.listKeys(ctx, d.Prefix(), d.Matches)
+	matches, err := s.listKeys(ctx, app.EntityKind, d.Prefix(), d.Matches)
 	if err != nil {
 		return nil, err
 	}
@@ -47,9 +47,10 @@ func (s *survey) findDependents(ctx context.Context, d plan.KeyPattern) (keys []
 	return keys, nil
 }
 
-// listKeys returns the matching grain keys with a prefix.
-func (s *survey) listKeys(ctx context.Context, prefix string, matches func(string) bool) (keys []string, _ error) {
-	req := scan.Request{Source: scan.States, Name: app.EntityKind, Keys: scan.Prefix(prefix), Project: true}
+// listKeys returns the matching keys of a kind with a prefix.
+func (s *survey) listKeys(ctx context.Context, kind, prefix string, matches func(string) bool,
+) (keys []string, _ error) {
+	req := scan.Request{Source: scan.States, Name: kind, Keys: scan.Prefix(prefix), Project: true}
 	for page, err := range scan.Serial(s.Grains.Caller).Pages(ctx, req) {
 		if err != nil {
 			return nil, err

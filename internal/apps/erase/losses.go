@@ -48,7 +48,7 @@ func (s *survey) existing(ctx context.Context, keys ...string) ([]string, error)
 	return slices.Sorted(maps.Keys(states)), err
 }
 
-// countErased counts the events that the deletion erases, and notes their keys.
+// countErased counts the events that the deletion erases, and notes their keys and actors.
 func (s *survey) countErased(ctx context.Context) error {
 	stores, err := s.existing(ctx, s.labelStores...)
 	if err != nil {
@@ -59,6 +59,9 @@ func (s *survey) countErased(ctx context.Context) error {
 	s.response.Erased = map[string]uint32{}
 	for _, key := range slices.Compact(keys) {
 		for r, err := range s.records(ctx, key) {
+			if err == nil {
+				err = s.noteActors(r, func(*eventlog.Event) bool { return true })
+			}
 			if err != nil {
 				return err
 			}
@@ -90,7 +93,11 @@ func (s *survey) inspect(ctx context.Context, key string, limit int) (contents, 
 	if err != nil && answer.Of(err).Reason != answer.LogicMissing {
 		return c, err
 	}
+	isOfKey := s.selectFound(key)
 	for r, err := range s.records(ctx, key) {
+		if err == nil {
+			err = s.noteActors(r, isOfKey)
+		}
 		if err != nil || limit == 0 {
 			c.partial = true
 			return c, err

@@ -11,6 +11,7 @@ import (
 	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/kinds/app/actor"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/persistence/entry"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
@@ -49,8 +50,8 @@ func recordHash(e *eventlog.Event) uint64 {
 // keptKey returns the key of the grain of [app.DeletionsKind] whose history has the [pb.KeptEvents].
 func (s *survey) keptKey() string { return app.DeletionRef(s.key).Key + "/kept" }
 
-// remember journals the hashes of the indirect events and personal keys, for [survey.recall]. The type of a key is its
-// entity's prefix.
+// remember journals the hashes of the indirect events, personal keys and actors, for [survey.recall]. The type of a key
+// is its entity's prefix.
 func (s *survey) remember(ctx context.Context) error {
 	if !capability.KeptEvents.ActiveIn(s.Grains.Catalog) {
 		return nil
@@ -69,6 +70,11 @@ func (s *survey) remember(ctx context.Context) error {
 			byType[prefix] = append(byType[prefix], hash)
 		}
 	}
+	for key := range s.actors {
+		if name, hash := actorType(key), actorHash(key); !s.remembered[hash] {
+			byType[name] = append(byType[name], hash)
+		}
+	}
 	for _, name := range slices.Sorted(maps.Keys(byType)) {
 		slices.Sort(byType[name])
 		for hashes := range slices.Chunk(byType[name], hashesPerRecord) {
@@ -81,7 +87,7 @@ func (s *survey) remember(ctx context.Context) error {
 	return nil
 }
 
-// recall notes the indirect events and personal keys of earlier deletions that are still stored.
+// recall notes the indirect events, personal keys and actors of earlier deletions that are still stored.
 func (s *survey) recall(ctx context.Context) error {
 	types := map[string][]*plan.Reference{}
 	err := s.Grains.FoldInputs(ctx, app.DeletionsKind, s.keptKey(), new(uint64), func(r *entry.Record) error {
@@ -101,7 +107,11 @@ func (s *survey) recall(ctx context.Context) error {
 			continue
 		}
 		delete(types, name)
-		err := s.recallKeys(ctx, name)
+		if prefix, isActor := strings.CutPrefix(name, actor.Grain("")); isActor {
+			err = s.recallActors(ctx, prefix)
+		} else {
+			err = s.recallKeys(ctx, name)
+		}
 		if err != nil {
 			return err
 		}

@@ -25,7 +25,7 @@ func (s *survey) noteKeys(event *eventlog.Event) {
 
 // recallKeys notes the keys with a prefix that an earlier deletion has reported.
 func (s *survey) recallKeys(ctx context.Context, prefix string) error {
-	keys, err := s.listKeys(ctx, prefix, func(key string) bool { return s.remembered[app.KeyHash(key)] })
+	keys, err := s.listKeys(ctx, app.EntityKind, prefix, func(key string) bool { return s.remembered[app.KeyHash(key)] })
 	for _, key := range keys {
 		s.named[key] = true
 	}
@@ -51,7 +51,7 @@ func (s *survey) findKeptDependents(ctx context.Context) error {
 		if slices.Contains(s.cleared, d.Entity.Name) {
 			continue
 		}
-		keys, err := s.listKeys(ctx, d.Prefix(), d.Matches)
+		keys, err := s.listKeys(ctx, app.EntityKind, d.Prefix(), d.Matches)
 		if err != nil {
 			return err
 		}

@@ -55,6 +55,8 @@ type survey struct {
 	// named has other grain keys of the key's events, and personal those that nobody else is known to have used.
 	named    map[string]bool
 	personal []string
+	// actors has the grain keys of the actors that have had the key's events.
+	actors map[string]bool
 
 	response *appv1.DeleteEntityResponse
 }
@@ -67,7 +69,7 @@ func (s *Service) survey(ctx context.Context, req *appv1.DeleteEntityRequest) (*
 	}
 	v := &survey{Service: s, name: req.App, app: a, erased: map[string]bool{}, exclusive: map[string]bool{},
 		found: map[string]map[uint64]foundEvent{}, remembered: map[uint64]bool{},
-		kept: map[string]contents{}, named: map[string]bool{},
+		kept: map[string]contents{}, named: map[string]bool{}, actors: map[string]bool{},
 		response: &appv1.DeleteEntityResponse{Searched: true}}
 	err = v.resolveKey(req)
 	if err != nil {
@@ -79,7 +81,7 @@ func (s *Service) survey(ctx context.Context, req *appv1.DeleteEntityRequest) (*
 		steps = append(steps, v.addOwners, v.findKeptLabels)
 	}
 	steps = append(steps, v.countErased, v.inspectKept, v.findKeptDependents, v.findPersonalKeys)
-	for _, step := range append(steps, v.checkExistence, v.findTraces) {
+	for _, step := range append(steps, v.reportActors, v.checkExistence, v.findTraces) {
 		err := step(ctx)
 		if err != nil {
 			return nil, err

@@ -42,6 +42,9 @@ type Event struct {
 	// CaseIDs has the ids under which any turn has opened a case. Some may be empty.
 	CaseIDs []string
 
+	// notified has the actors that its turns have called.
+	notified []string
+
 	// Judgment is nil unless one of the records has decided. Time and Review belong to that decision.
 	Judgment *pb.Judgment
 	Time     int64
@@ -145,6 +148,7 @@ func (e *Event) addTurn(value []byte) error {
 	e.Applied, e.Provisional, e.Undecided, e.CaseID = r.Applied, r.Provisional, r.Undecided, r.Id
 	e.CaseIDs = append(e.CaseIDs, r.Id, r.PendingId)
 	e.Labels = append(e.Labels, r.Labels...)
+	e.notified = append(e.notified, r.Notice.GetActors()...)
 	e.LineCount = plan.CountLines(r.Lines)
 	e.RowLabels = append(e.RowLabels, r.RowLabels...)
 	if r.Judgment != nil {
@@ -152,6 +156,14 @@ func (e *Event) addTurn(value []byte) error {
 		e.Decision, e.Values = r.Judgment.Decision, r.Judgment.Values
 	}
 	return err
+}
+
+// Actors returns those that have received or sent it, as ACTOR/KEY. A [ColumnRequest] does not read them.
+func (e *Event) Actors() []string {
+	if e.Sender == nil {
+		return e.notified
+	}
+	return append(slices.Clip(e.notified), e.Sender.Actor)
 }
 
 // IsRecheck reports whether it was decoded from a Recheck alone.

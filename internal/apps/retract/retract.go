@@ -78,6 +78,10 @@ func (s *Service) RetractEvents(ctx context.Context, req *appv1.RetractEventsReq
 			res.Events++
 		}
 	}
+	res.Actors, res.MoreActors, err = s.actorsOf(ctx, a, events)
+	if err != nil {
+		return nil, err
+	}
 	inexact, err := s.rebuildKeysOf(ctx, a, withLines(events), entities.MaxReplayed, nil)
 	res.IncompleteKeys = uint32(len(inexact))
 	if err == nil && search.expired && len(res.Unknown) > 0 {

@@ -59,6 +59,9 @@ func (s *Service) UndoImport(ctx context.Context, req *appv1.UndoImportRequest) 
 		if err == nil {
 			err = s.freeKeptIDs(ctx, events)
 		}
+		if err == nil {
+			res.Actors, res.MoreActors, err = s.actorsOf(ctx, a, events)
+		}
 		all, retracted := count(events)
 		res.Retracted, res.AlreadyRetracted = retracted, all-retracted
 	}

@@ -43,12 +43,14 @@ that name an item of a ranking are only counted.
 Use --with-owners only for a person's key. It also deletes a user's cookies with their events from before the login,
 unless another user has logged in with them or some of their history has expired.
 
+The actors that have received or sent the key's events stay. The command lists them with the commands that delete them.
 An actor is deleted with its timers, history and dead letters. The callers that wait for it get an error.
 
 JSON output: app, entity, key, dryRun, existed, erased (events by type), owners and dependents (also deleted), remaining
 (grain, event, count, exclusive, command, its loss, and a retract command), remainingKeys (entity, key, dependent,
-command), incomplete (features), truncated, mentions, spared (the generations that keep an equal key), and the other
-places that may keep its values: copiedBy (features), countedBy (entities), timers, lists and feeds.
+command), actors (actor, key, command), moreActors, incomplete (features), truncated, mentions, spared (the generations
+that keep an equal key), and the other places that may keep its values: copiedBy (features), countedBy (entities),
+timers, lists and feeds.
 For an actor: app, actor, key, dryRun, existed.`,
 		Example: `  granary app delete payments card c1 --yes
   granary app delete store user ada --with-owners --dry-run
@@ -147,6 +149,10 @@ func (d *deletion) keyRemoval(left *appv1.RemainingKey) string {
 	return commandLine("app delete --yes", d.App, left.Entity, left.Key)
 }
 
+func (d *deletion) actorRemoval(left *appv1.RemainingActor) string {
+	return commandLine("app delete --yes", d.App, left.Actor, left.Key)
+}
+
 func eventCounts(byType map[string]uint32) (texts []string) {
 	for _, name := range slices.Sorted(maps.Keys(byType)) {
 		texts = append(texts, cli.Plural(byType[name], name+" event"))
@@ -186,11 +192,16 @@ func (d *deletion) view(r *appv1.DeleteEntityResponse) map[string]any {
 		keys = append(keys, map[string]any{"entity": left.Entity, "key": left.Key, "dependent": left.Dependent,
 			"command": d.keyRemoval(left)})
 	}
+	actors := []map[string]any{}
+	for _, left := range r.Actors {
+		actors = append(actors, map[string]any{"actor": left.Actor, "key": left.Key, "command": d.actorRemoval(left)})
+	}
 	erased := map[string]uint32{}
 	maps.Copy(erased, r.Erased)
 	return map[string]any{"app": d.App, "entity": d.Entity, "key": d.Key, "dryRun": d.dryRun, "existed": r.Existed,
 		"owners": orEmpty(r.Owners), "dependents": orEmpty(r.Dependents), "remaining": remaining, "truncated": r.Truncated,
 		"erased": erased, "remainingKeys": keys, "incomplete": orEmpty(r.Incomplete),
+		"actors": actors, "moreActors": r.MoreActors,
 		"mentions": r.Mentions, "spared": orEmpty(r.Spared), "copiedBy": orEmpty(r.CopiedBy),
 		"countedBy": orEmpty(r.CountedBy), "timers": orEmpty(r.Timers), "lists": orEmpty(r.Lists), "feeds": orEmpty(r.Feeds)}
 }
@@ -261,6 +272,13 @@ func (d *deletion) describeKept(r *appv1.DeleteEntityResponse) (text deletionTex
 		}
 		text.addf("%s %s %s, %s; to delete it with its features, run: %s", kept, left.Entity, left.Key, why,
 			d.keyRemoval(left))
+	}
+	for _, left := range r.Actors {
+		text.addf("%s the actor %s/%s, which has had its events; to delete it with all its state, run: %s", kept, left.Actor,
+			left.Key, d.actorRemoval(left))
+	}
+	if r.MoreActors {
+		text.addf("more actors have had its events than are shown; delete these, and repeat the command")
 	}
 	text = append(text, d.describeRemaining(r.Remaining)...)
 	if r.Truncated {

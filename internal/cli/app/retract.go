@@ -3,6 +3,7 @@ package app
 import (
 	"fmt"
 	"math"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -33,9 +34,10 @@ func retractCommand(a *cli.App, t *cli.Target) *cobra.Command {
 does not bring them back. For labels, EVENT is LABEL_label and ID is that of the labelled event; if another event gave
 the label (by:), retract that event. The command can be repeated. It fails if an id is unknown, after retracting the
 others. If several owners have an id, it retracts nothing and lists them; choose one with --owner. For a file, use
-"granary import undo".
+"granary import undo". A retraction does not change the state of an actor, so it names those that have had the events.
 
-JSON output: the lists of ids retracted, alreadyRetracted and unknown, and incompleteKeys.`,
+JSON output: the lists of ids retracted, alreadyRetracted and unknown, and incompleteKeys. If there are such actors,
+also actors and moreActors.`,
 		Example: `  granary app retract payments payment p17 p18 --yes
   granary app retract payments fraud_label p17 --yes`,
 		Args:              argsBetween(3, math.MaxInt, "an app, a type of event and one or more ids"),
@@ -64,10 +66,14 @@ JSON output: the lists of ids retracted, alreadyRetracted and unknown, and incom
 
 func printRetraction(a *cli.App, event string, r *appv1.RetractEventsResponse) error {
 	WarnOfIncompleteKeys(a, int(r.IncompleteKeys))
+	WarnOfActors(a, r.Actors, r.MoreActors)
 	view := map[string]any{"retracted": orEmpty(r.Retracted), "alreadyRetracted": orEmpty(r.AlreadyRetracted),
 		"unknown": orEmpty(r.Unknown), "incompleteKeys": r.IncompleteKeys}
 	events := max(int(r.Events), len(r.Retracted)) // an older node does not count them
 	view["events"] = events
+	if len(r.Actors) > 0 {
+		view["actors"], view["moreActors"] = r.Actors, r.MoreActors
+	}
 	err := a.Result(view, RetractedText(events, len(r.AlreadyRetracted)))
 	if err != nil || len(r.Unknown) == 0 {
 		return err
@@ -91,4 +97,21 @@ func WarnOfIncompleteKeys(a *cli.App, keys int) {
 		fmt.Fprintf(a.Err, "warning: up to %s could not be recomputed from history; the affected features read as "+
 			"incomplete\n", cli.Plural(keys, "key"))
 	}
+}
+
+// WarnOfActors reports the actors, if any, that have received or sent retracted events.
+func WarnOfActors(a *cli.App, names []string, more bool) {
+	if len(names) == 0 {
+		return
+	}
+	quoted := make([]string, len(names))
+	for i, name := range names {
+		quoted[i] = cli.Plain(cli.ShellQuote(name))
+	}
+	list := strings.Join(quoted, ", ")
+	if more {
+		list += ", and more"
+	}
+	fmt.Fprintln(a.Err, "warning: a retraction does not change the state of an actor; correct those that have had the "+
+		"events with granary app call:", list)
 }

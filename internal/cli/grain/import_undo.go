@@ -33,7 +33,8 @@ func importUndoCommand(a *cli.App) *cobra.Command {
 then be imported. Rows that another import or a live event had stored first still count. The undo runs until this
 command ends, and can be repeated. Imports into kinds cannot be undone.
 
-JSON output: id, retracted, alreadyRetracted, incompleteKeys.`,
+JSON output: id, retracted, alreadyRetracted, incompleteKeys. If actors have had the events, also actors and
+moreActors.`,
 		Example: `  # With an id from "granary import ls":
   granary import undo 5f2c9a01b7e4 --yes`,
 		Args: cli.ExactArgs(1, `one id from "granary import ls"`),
@@ -73,6 +74,7 @@ func (u *importUndo) run(cmd *cobra.Command, id string) error {
 	}
 	report, err := u.options.Undo(cmd.Context(), i)
 	progress.Line.Clear()
+	appcli.WarnOfActors(u.app, report.Actors, report.MoreActors)
 	if errors.Is(err, importer.ErrHistoryExpired) {
 		return cli.Fail("repeat the command with --rebuild; the features then lose all expired events, also those of "+
 			"other imports", "import undo: %s of %s, but %w",

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -29,6 +30,18 @@ type UndoReport struct {
 	AlreadyRetracted int `json:"alreadyRetracted"`
 	// IncompleteKeys is an upper bound on the keys that could not be recomputed.
 	IncompleteKeys int `json:"incompleteKeys"`
+	// Actors and MoreActors are as in [appv1.RetractEventsResponse].
+	Actors     []string `json:"actors,omitempty"`
+	MoreActors bool     `json:"moreActors,omitempty"`
+}
+
+// maxActors bounds those in a report.
+const maxActors = 100
+
+func (r *UndoReport) addActors(page *appv1.UndoImportResponse) {
+	all := slices.Compact(slices.Sorted(slices.Values(append(r.Actors, page.Actors...))))
+	r.Actors = all[:min(len(all), maxActors)]
+	r.MoreActors = r.MoreActors || page.MoreActors || len(all) > maxActors
 }
 
 // Found returns the number of the import's stored events.
@@ -66,6 +79,7 @@ func (o Options) Undo(ctx context.Context, i Import) (report UndoReport, _ error
 		report.Retracted += int(page.Retracted)
 		report.AlreadyRetracted += int(page.AlreadyRetracted)
 		report.IncompleteKeys += int(page.IncompleteKeys)
+		report.addActors(page)
 		recomputed += int(page.Recomputed)
 		expired = expired || page.HistoryExpired
 		req.PageToken = page.NextPageToken

@@ -2141,7 +2141,11 @@ type DeleteEntityResponse struct {
 	// The keys of other entities that stay and may identify the same person.
 	RemainingKeys []*RemainingKey `protobuf:"bytes,15,rep,name=remaining_keys,json=remainingKeys,proto3" json:"remaining_keys,omitempty"`
 	// Each ENTITY.FEATURE with first that becomes null and incomplete where it came from an erased event.
-	Incomplete    []string `protobuf:"bytes,16,rep,name=incomplete,proto3" json:"incomplete,omitempty"`
+	Incomplete []string `protobuf:"bytes,16,rep,name=incomplete,proto3" json:"incomplete,omitempty"`
+	// The actors that have received or sent the key's events, and still exist. At most 1,000.
+	Actors []*RemainingActor `protobuf:"bytes,17,rep,name=actors,proto3" json:"actors,omitempty"`
+	// There are more such actors. A repeated deletion lists them once the others are deleted.
+	MoreActors    bool `protobuf:"varint,18,opt,name=more_actors,json=moreActors,proto3" json:"more_actors,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2288,6 +2292,75 @@ func (x *DeleteEntityResponse) GetIncomplete() []string {
 	return nil
 }
 
+func (x *DeleteEntityResponse) GetActors() []*RemainingActor {
+	if x != nil {
+		return x.Actors
+	}
+	return nil
+}
+
+func (x *DeleteEntityResponse) GetMoreActors() bool {
+	if x != nil {
+		return x.MoreActors
+	}
+	return false
+}
+
+// RemainingActor keeps the fields of a deleted key's events in its history, and maybe in its state.
+type RemainingActor struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The type of actor.
+	Actor string `protobuf:"bytes,1,opt,name=actor,proto3" json:"actor,omitempty"`
+	// Its key.
+	Key           string `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemainingActor) Reset() {
+	*x = RemainingActor{}
+	mi := &file_granary_app_v1_app_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemainingActor) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemainingActor) ProtoMessage() {}
+
+func (x *RemainingActor) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_app_v1_app_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemainingActor.ProtoReflect.Descriptor instead.
+func (*RemainingActor) Descriptor() ([]byte, []int) {
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *RemainingActor) GetActor() string {
+	if x != nil {
+		return x.Actor
+	}
+	return ""
+}
+
+func (x *RemainingActor) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
 // RemainingKey is a key of a deleted key's events.
 type RemainingKey struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2303,7 +2376,7 @@ type RemainingKey struct {
 
 func (x *RemainingKey) Reset() {
 	*x = RemainingKey{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[29]
+	mi := &file_granary_app_v1_app_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2315,7 +2388,7 @@ func (x *RemainingKey) String() string {
 func (*RemainingKey) ProtoMessage() {}
 
 func (x *RemainingKey) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[29]
+	mi := &file_granary_app_v1_app_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2328,7 +2401,7 @@ func (x *RemainingKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemainingKey.ProtoReflect.Descriptor instead.
 func (*RemainingKey) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{29}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RemainingKey) GetEntity() string {
@@ -2369,7 +2442,7 @@ type PreviewDeletionRequest struct {
 
 func (x *PreviewDeletionRequest) Reset() {
 	*x = PreviewDeletionRequest{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[30]
+	mi := &file_granary_app_v1_app_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2381,7 +2454,7 @@ func (x *PreviewDeletionRequest) String() string {
 func (*PreviewDeletionRequest) ProtoMessage() {}
 
 func (x *PreviewDeletionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[30]
+	mi := &file_granary_app_v1_app_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2394,7 +2467,7 @@ func (x *PreviewDeletionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewDeletionRequest.ProtoReflect.Descriptor instead.
 func (*PreviewDeletionRequest) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{30}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PreviewDeletionRequest) GetApp() string {
@@ -2436,7 +2509,7 @@ type PreviewDeletionResponse struct {
 
 func (x *PreviewDeletionResponse) Reset() {
 	*x = PreviewDeletionResponse{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[31]
+	mi := &file_granary_app_v1_app_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2448,7 +2521,7 @@ func (x *PreviewDeletionResponse) String() string {
 func (*PreviewDeletionResponse) ProtoMessage() {}
 
 func (x *PreviewDeletionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[31]
+	mi := &file_granary_app_v1_app_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2461,7 +2534,7 @@ func (x *PreviewDeletionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewDeletionResponse.ProtoReflect.Descriptor instead.
 func (*PreviewDeletionResponse) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{31}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PreviewDeletionResponse) GetDeletion() *DeleteEntityResponse {
@@ -2502,7 +2575,7 @@ type RemainingEvents struct {
 
 func (x *RemainingEvents) Reset() {
 	*x = RemainingEvents{}
-	mi := &file_granary_app_v1_app_proto_msgTypes[32]
+	mi := &file_granary_app_v1_app_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2514,7 +2587,7 @@ func (x *RemainingEvents) String() string {
 func (*RemainingEvents) ProtoMessage() {}
 
 func (x *RemainingEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_app_v1_app_proto_msgTypes[32]
+	mi := &file_granary_app_v1_app_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2527,7 +2600,7 @@ func (x *RemainingEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemainingEvents.ProtoReflect.Descriptor instead.
 func (*RemainingEvents) Descriptor() ([]byte, []int) {
-	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{32}
+	return file_granary_app_v1_app_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RemainingEvents) GetGrain() string {
@@ -2776,7 +2849,7 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\x06entity\x18\x02 \x01(\tR\x06entity\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\tR\x03key\x12\x1f\n" +
 	"\vwith_owners\x18\x04 \x01(\bR\n" +
-	"withOwners\"\xff\x04\n" +
+	"withOwners\"\xd8\x05\n" +
 	"\x14DeleteEntityResponse\x12\x18\n" +
 	"\aexisted\x18\x01 \x01(\bR\aexisted\x12\x16\n" +
 	"\x06spared\x18\x02 \x03(\tR\x06spared\x12=\n" +
@@ -2799,10 +2872,16 @@ const file_granary_app_v1_app_proto_rawDesc = "" +
 	"\x0eremaining_keys\x18\x0f \x03(\v2\x1c.granary.app.v1.RemainingKeyR\rremainingKeys\x12\x1e\n" +
 	"\n" +
 	"incomplete\x18\x10 \x03(\tR\n" +
-	"incomplete\x1a9\n" +
+	"incomplete\x126\n" +
+	"\x06actors\x18\x11 \x03(\v2\x1e.granary.app.v1.RemainingActorR\x06actors\x12\x1f\n" +
+	"\vmore_actors\x18\x12 \x01(\bR\n" +
+	"moreActors\x1a9\n" +
 	"\vErasedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"V\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"8\n" +
+	"\x0eRemainingActor\x12\x14\n" +
+	"\x05actor\x18\x01 \x01(\tR\x05actor\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\tR\x03key\"V\n" +
 	"\fRemainingKey\x12\x16\n" +
 	"\x06entity\x18\x01 \x01(\tR\x06entity\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x1c\n" +
@@ -2869,7 +2948,7 @@ func file_granary_app_v1_app_proto_rawDescGZIP() []byte {
 	return file_granary_app_v1_app_proto_rawDescData
 }
 
-var file_granary_app_v1_app_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_granary_app_v1_app_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_granary_app_v1_app_proto_goTypes = []any{
 	(*AppVersion)(nil),              // 0: granary.app.v1.AppVersion
 	(*App)(nil),                     // 1: granary.app.v1.App
@@ -2900,124 +2979,126 @@ var file_granary_app_v1_app_proto_goTypes = []any{
 	(*PreviewEventResponse)(nil),    // 26: granary.app.v1.PreviewEventResponse
 	(*DeleteEntityRequest)(nil),     // 27: granary.app.v1.DeleteEntityRequest
 	(*DeleteEntityResponse)(nil),    // 28: granary.app.v1.DeleteEntityResponse
-	(*RemainingKey)(nil),            // 29: granary.app.v1.RemainingKey
-	(*PreviewDeletionRequest)(nil),  // 30: granary.app.v1.PreviewDeletionRequest
-	(*PreviewDeletionResponse)(nil), // 31: granary.app.v1.PreviewDeletionResponse
-	(*RemainingEvents)(nil),         // 32: granary.app.v1.RemainingEvents
-	nil,                             // 33: granary.app.v1.ApplyAppRequest.ScriptsEntry
-	nil,                             // 34: granary.app.v1.DeleteEntityResponse.ErasedEntry
-	nil,                             // 35: granary.app.v1.RemainingEvents.OthersEntry
-	(*timestamppb.Timestamp)(nil),   // 36: google.protobuf.Timestamp
-	(*Spec)(nil),                    // 37: granary.app.v1.Spec
-	(*ActorStatus)(nil),             // 38: granary.app.v1.ActorStatus
-	(*RequestStatus)(nil),           // 39: granary.app.v1.RequestStatus
-	(*structpb.Struct)(nil),         // 40: google.protobuf.Struct
-	(*Decision)(nil),                // 41: granary.app.v1.Decision
-	(*FeatureRow)(nil),              // 42: granary.app.v1.FeatureRow
-	(*Ranking)(nil),                 // 43: granary.app.v1.Ranking
-	(*MissingItem)(nil),             // 44: granary.app.v1.MissingItem
-	(*GetAppStatsRequest)(nil),      // 45: granary.app.v1.GetAppStatsRequest
-	(*AcceptTrainingRequest)(nil),   // 46: granary.app.v1.AcceptTrainingRequest
-	(*ExplainDecisionRequest)(nil),  // 47: granary.app.v1.ExplainDecisionRequest
-	(*ChangeListsRequest)(nil),      // 48: granary.app.v1.ChangeListsRequest
-	(*GetListsRequest)(nil),         // 49: granary.app.v1.GetListsRequest
-	(*EditListRequest)(nil),         // 50: granary.app.v1.EditListRequest
-	(*ReplaceListRequest)(nil),      // 51: granary.app.v1.ReplaceListRequest
-	(*GetListRowsRequest)(nil),      // 52: granary.app.v1.GetListRowsRequest
-	(*RankRequest)(nil),             // 53: granary.app.v1.RankRequest
-	(*GetAppStatsResponse)(nil),     // 54: granary.app.v1.GetAppStatsResponse
-	(*AcceptTrainingResponse)(nil),  // 55: granary.app.v1.AcceptTrainingResponse
-	(*ExplainDecisionResponse)(nil), // 56: granary.app.v1.ExplainDecisionResponse
-	(*ChangeListsResponse)(nil),     // 57: granary.app.v1.ChangeListsResponse
-	(*GetListsResponse)(nil),        // 58: granary.app.v1.GetListsResponse
-	(*EditListResponse)(nil),        // 59: granary.app.v1.EditListResponse
-	(*ReplaceListResponse)(nil),     // 60: granary.app.v1.ReplaceListResponse
-	(*GetListRowsResponse)(nil),     // 61: granary.app.v1.GetListRowsResponse
-	(*RankResponse)(nil),            // 62: granary.app.v1.RankResponse
+	(*RemainingActor)(nil),          // 29: granary.app.v1.RemainingActor
+	(*RemainingKey)(nil),            // 30: granary.app.v1.RemainingKey
+	(*PreviewDeletionRequest)(nil),  // 31: granary.app.v1.PreviewDeletionRequest
+	(*PreviewDeletionResponse)(nil), // 32: granary.app.v1.PreviewDeletionResponse
+	(*RemainingEvents)(nil),         // 33: granary.app.v1.RemainingEvents
+	nil,                             // 34: granary.app.v1.ApplyAppRequest.ScriptsEntry
+	nil,                             // 35: granary.app.v1.DeleteEntityResponse.ErasedEntry
+	nil,                             // 36: granary.app.v1.RemainingEvents.OthersEntry
+	(*timestamppb.Timestamp)(nil),   // 37: google.protobuf.Timestamp
+	(*Spec)(nil),                    // 38: granary.app.v1.Spec
+	(*ActorStatus)(nil),             // 39: granary.app.v1.ActorStatus
+	(*RequestStatus)(nil),           // 40: granary.app.v1.RequestStatus
+	(*structpb.Struct)(nil),         // 41: google.protobuf.Struct
+	(*Decision)(nil),                // 42: granary.app.v1.Decision
+	(*FeatureRow)(nil),              // 43: granary.app.v1.FeatureRow
+	(*Ranking)(nil),                 // 44: granary.app.v1.Ranking
+	(*MissingItem)(nil),             // 45: granary.app.v1.MissingItem
+	(*GetAppStatsRequest)(nil),      // 46: granary.app.v1.GetAppStatsRequest
+	(*AcceptTrainingRequest)(nil),   // 47: granary.app.v1.AcceptTrainingRequest
+	(*ExplainDecisionRequest)(nil),  // 48: granary.app.v1.ExplainDecisionRequest
+	(*ChangeListsRequest)(nil),      // 49: granary.app.v1.ChangeListsRequest
+	(*GetListsRequest)(nil),         // 50: granary.app.v1.GetListsRequest
+	(*EditListRequest)(nil),         // 51: granary.app.v1.EditListRequest
+	(*ReplaceListRequest)(nil),      // 52: granary.app.v1.ReplaceListRequest
+	(*GetListRowsRequest)(nil),      // 53: granary.app.v1.GetListRowsRequest
+	(*RankRequest)(nil),             // 54: granary.app.v1.RankRequest
+	(*GetAppStatsResponse)(nil),     // 55: granary.app.v1.GetAppStatsResponse
+	(*AcceptTrainingResponse)(nil),  // 56: granary.app.v1.AcceptTrainingResponse
+	(*ExplainDecisionResponse)(nil), // 57: granary.app.v1.ExplainDecisionResponse
+	(*ChangeListsResponse)(nil),     // 58: granary.app.v1.ChangeListsResponse
+	(*GetListsResponse)(nil),        // 59: granary.app.v1.GetListsResponse
+	(*EditListResponse)(nil),        // 60: granary.app.v1.EditListResponse
+	(*ReplaceListResponse)(nil),     // 61: granary.app.v1.ReplaceListResponse
+	(*GetListRowsResponse)(nil),     // 62: granary.app.v1.GetListRowsResponse
+	(*RankResponse)(nil),            // 63: granary.app.v1.RankResponse
 }
 var file_granary_app_v1_app_proto_depIdxs = []int32{
-	36, // 0: granary.app.v1.AppVersion.apply_time:type_name -> google.protobuf.Timestamp
-	37, // 1: granary.app.v1.AppVersion.spec:type_name -> granary.app.v1.Spec
+	37, // 0: granary.app.v1.AppVersion.apply_time:type_name -> google.protobuf.Timestamp
+	38, // 1: granary.app.v1.AppVersion.spec:type_name -> granary.app.v1.Spec
 	0,  // 2: granary.app.v1.App.active:type_name -> granary.app.v1.AppVersion
 	0,  // 3: granary.app.v1.App.pending:type_name -> granary.app.v1.AppVersion
 	3,  // 4: granary.app.v1.App.backfill:type_name -> granary.app.v1.Backfill
 	0,  // 5: granary.app.v1.App.history:type_name -> granary.app.v1.AppVersion
 	2,  // 6: granary.app.v1.App.owners:type_name -> granary.app.v1.Ownership
-	36, // 7: granary.app.v1.App.create_time:type_name -> google.protobuf.Timestamp
-	38, // 8: granary.app.v1.App.actors:type_name -> granary.app.v1.ActorStatus
-	39, // 9: granary.app.v1.App.requests:type_name -> granary.app.v1.RequestStatus
-	36, // 10: granary.app.v1.Backfill.start_time:type_name -> google.protobuf.Timestamp
+	37, // 7: granary.app.v1.App.create_time:type_name -> google.protobuf.Timestamp
+	39, // 8: granary.app.v1.App.actors:type_name -> granary.app.v1.ActorStatus
+	40, // 9: granary.app.v1.App.requests:type_name -> granary.app.v1.RequestStatus
+	37, // 10: granary.app.v1.Backfill.start_time:type_name -> google.protobuf.Timestamp
 	6,  // 11: granary.app.v1.ApplyAppRequest.files:type_name -> granary.app.v1.ModelFile
-	33, // 12: granary.app.v1.ApplyAppRequest.scripts:type_name -> granary.app.v1.ApplyAppRequest.ScriptsEntry
+	34, // 12: granary.app.v1.ApplyAppRequest.scripts:type_name -> granary.app.v1.ApplyAppRequest.ScriptsEntry
 	4,  // 13: granary.app.v1.ApplyAppResponse.changes:type_name -> granary.app.v1.Change
 	1,  // 14: granary.app.v1.ListAppsResponse.apps:type_name -> granary.app.v1.App
 	1,  // 15: granary.app.v1.GetAppResponse.app:type_name -> granary.app.v1.App
 	0,  // 16: granary.app.v1.GetAppVersionResponse.version:type_name -> granary.app.v1.AppVersion
 	19, // 17: granary.app.v1.SendEventsRequest.false_labels:type_name -> granary.app.v1.FalseLabel
-	40, // 18: granary.app.v1.SendEventsRequest.objects:type_name -> google.protobuf.Struct
-	36, // 19: granary.app.v1.FalseLabel.time:type_name -> google.protobuf.Timestamp
-	41, // 20: granary.app.v1.SendEventsResponse.decisions:type_name -> granary.app.v1.Decision
+	41, // 18: granary.app.v1.SendEventsRequest.objects:type_name -> google.protobuf.Struct
+	37, // 19: granary.app.v1.FalseLabel.time:type_name -> google.protobuf.Timestamp
+	42, // 20: granary.app.v1.SendEventsResponse.decisions:type_name -> granary.app.v1.Decision
 	18, // 21: granary.app.v1.StreamEventsRequest.batch:type_name -> granary.app.v1.SendEventsRequest
 	20, // 22: granary.app.v1.StreamEventsResponse.result:type_name -> granary.app.v1.SendEventsResponse
-	36, // 23: granary.app.v1.GetFeaturesRequest.at:type_name -> google.protobuf.Timestamp
-	42, // 24: granary.app.v1.GetFeaturesResponse.rows:type_name -> granary.app.v1.FeatureRow
-	40, // 25: granary.app.v1.PreviewEventRequest.object:type_name -> google.protobuf.Struct
-	42, // 26: granary.app.v1.PreviewEventResponse.row:type_name -> granary.app.v1.FeatureRow
-	41, // 27: granary.app.v1.PreviewEventResponse.decision:type_name -> granary.app.v1.Decision
-	43, // 28: granary.app.v1.PreviewEventResponse.ranking:type_name -> granary.app.v1.Ranking
-	44, // 29: granary.app.v1.PreviewEventResponse.missing:type_name -> granary.app.v1.MissingItem
-	32, // 30: granary.app.v1.DeleteEntityResponse.remaining:type_name -> granary.app.v1.RemainingEvents
-	34, // 31: granary.app.v1.DeleteEntityResponse.erased:type_name -> granary.app.v1.DeleteEntityResponse.ErasedEntry
-	29, // 32: granary.app.v1.DeleteEntityResponse.remaining_keys:type_name -> granary.app.v1.RemainingKey
-	28, // 33: granary.app.v1.PreviewDeletionResponse.deletion:type_name -> granary.app.v1.DeleteEntityResponse
-	35, // 34: granary.app.v1.RemainingEvents.others:type_name -> granary.app.v1.RemainingEvents.OthersEntry
-	5,  // 35: granary.app.v1.AppService.ApplyApp:input_type -> granary.app.v1.ApplyAppRequest
-	8,  // 36: granary.app.v1.AppService.ListApps:input_type -> granary.app.v1.ListAppsRequest
-	10, // 37: granary.app.v1.AppService.GetApp:input_type -> granary.app.v1.GetAppRequest
-	12, // 38: granary.app.v1.AppService.GetAppVersion:input_type -> granary.app.v1.GetAppVersionRequest
-	45, // 39: granary.app.v1.AppService.GetAppStats:input_type -> granary.app.v1.GetAppStatsRequest
-	46, // 40: granary.app.v1.AppService.AcceptTraining:input_type -> granary.app.v1.AcceptTrainingRequest
-	14, // 41: granary.app.v1.AppService.RebuildApp:input_type -> granary.app.v1.RebuildAppRequest
-	16, // 42: granary.app.v1.AppService.DeleteApp:input_type -> granary.app.v1.DeleteAppRequest
-	18, // 43: granary.app.v1.AppService.SendEvents:input_type -> granary.app.v1.SendEventsRequest
-	21, // 44: granary.app.v1.AppService.StreamEvents:input_type -> granary.app.v1.StreamEventsRequest
-	23, // 45: granary.app.v1.AppService.GetFeatures:input_type -> granary.app.v1.GetFeaturesRequest
-	25, // 46: granary.app.v1.AppService.PreviewEvent:input_type -> granary.app.v1.PreviewEventRequest
-	27, // 47: granary.app.v1.AppService.DeleteEntity:input_type -> granary.app.v1.DeleteEntityRequest
-	30, // 48: granary.app.v1.AppService.PreviewDeletion:input_type -> granary.app.v1.PreviewDeletionRequest
-	47, // 49: granary.app.v1.AppService.ExplainDecision:input_type -> granary.app.v1.ExplainDecisionRequest
-	48, // 50: granary.app.v1.AppService.ChangeLists:input_type -> granary.app.v1.ChangeListsRequest
-	49, // 51: granary.app.v1.AppService.GetLists:input_type -> granary.app.v1.GetListsRequest
-	50, // 52: granary.app.v1.AppService.EditList:input_type -> granary.app.v1.EditListRequest
-	51, // 53: granary.app.v1.AppService.ReplaceList:input_type -> granary.app.v1.ReplaceListRequest
-	52, // 54: granary.app.v1.AppService.GetListRows:input_type -> granary.app.v1.GetListRowsRequest
-	53, // 55: granary.app.v1.AppService.Rank:input_type -> granary.app.v1.RankRequest
-	7,  // 56: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
-	9,  // 57: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
-	11, // 58: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
-	13, // 59: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
-	54, // 60: granary.app.v1.AppService.GetAppStats:output_type -> granary.app.v1.GetAppStatsResponse
-	55, // 61: granary.app.v1.AppService.AcceptTraining:output_type -> granary.app.v1.AcceptTrainingResponse
-	15, // 62: granary.app.v1.AppService.RebuildApp:output_type -> granary.app.v1.RebuildAppResponse
-	17, // 63: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
-	20, // 64: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
-	22, // 65: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
-	24, // 66: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
-	26, // 67: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
-	28, // 68: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
-	31, // 69: granary.app.v1.AppService.PreviewDeletion:output_type -> granary.app.v1.PreviewDeletionResponse
-	56, // 70: granary.app.v1.AppService.ExplainDecision:output_type -> granary.app.v1.ExplainDecisionResponse
-	57, // 71: granary.app.v1.AppService.ChangeLists:output_type -> granary.app.v1.ChangeListsResponse
-	58, // 72: granary.app.v1.AppService.GetLists:output_type -> granary.app.v1.GetListsResponse
-	59, // 73: granary.app.v1.AppService.EditList:output_type -> granary.app.v1.EditListResponse
-	60, // 74: granary.app.v1.AppService.ReplaceList:output_type -> granary.app.v1.ReplaceListResponse
-	61, // 75: granary.app.v1.AppService.GetListRows:output_type -> granary.app.v1.GetListRowsResponse
-	62, // 76: granary.app.v1.AppService.Rank:output_type -> granary.app.v1.RankResponse
-	56, // [56:77] is the sub-list for method output_type
-	35, // [35:56] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	37, // 23: granary.app.v1.GetFeaturesRequest.at:type_name -> google.protobuf.Timestamp
+	43, // 24: granary.app.v1.GetFeaturesResponse.rows:type_name -> granary.app.v1.FeatureRow
+	41, // 25: granary.app.v1.PreviewEventRequest.object:type_name -> google.protobuf.Struct
+	43, // 26: granary.app.v1.PreviewEventResponse.row:type_name -> granary.app.v1.FeatureRow
+	42, // 27: granary.app.v1.PreviewEventResponse.decision:type_name -> granary.app.v1.Decision
+	44, // 28: granary.app.v1.PreviewEventResponse.ranking:type_name -> granary.app.v1.Ranking
+	45, // 29: granary.app.v1.PreviewEventResponse.missing:type_name -> granary.app.v1.MissingItem
+	33, // 30: granary.app.v1.DeleteEntityResponse.remaining:type_name -> granary.app.v1.RemainingEvents
+	35, // 31: granary.app.v1.DeleteEntityResponse.erased:type_name -> granary.app.v1.DeleteEntityResponse.ErasedEntry
+	30, // 32: granary.app.v1.DeleteEntityResponse.remaining_keys:type_name -> granary.app.v1.RemainingKey
+	29, // 33: granary.app.v1.DeleteEntityResponse.actors:type_name -> granary.app.v1.RemainingActor
+	28, // 34: granary.app.v1.PreviewDeletionResponse.deletion:type_name -> granary.app.v1.DeleteEntityResponse
+	36, // 35: granary.app.v1.RemainingEvents.others:type_name -> granary.app.v1.RemainingEvents.OthersEntry
+	5,  // 36: granary.app.v1.AppService.ApplyApp:input_type -> granary.app.v1.ApplyAppRequest
+	8,  // 37: granary.app.v1.AppService.ListApps:input_type -> granary.app.v1.ListAppsRequest
+	10, // 38: granary.app.v1.AppService.GetApp:input_type -> granary.app.v1.GetAppRequest
+	12, // 39: granary.app.v1.AppService.GetAppVersion:input_type -> granary.app.v1.GetAppVersionRequest
+	46, // 40: granary.app.v1.AppService.GetAppStats:input_type -> granary.app.v1.GetAppStatsRequest
+	47, // 41: granary.app.v1.AppService.AcceptTraining:input_type -> granary.app.v1.AcceptTrainingRequest
+	14, // 42: granary.app.v1.AppService.RebuildApp:input_type -> granary.app.v1.RebuildAppRequest
+	16, // 43: granary.app.v1.AppService.DeleteApp:input_type -> granary.app.v1.DeleteAppRequest
+	18, // 44: granary.app.v1.AppService.SendEvents:input_type -> granary.app.v1.SendEventsRequest
+	21, // 45: granary.app.v1.AppService.StreamEvents:input_type -> granary.app.v1.StreamEventsRequest
+	23, // 46: granary.app.v1.AppService.GetFeatures:input_type -> granary.app.v1.GetFeaturesRequest
+	25, // 47: granary.app.v1.AppService.PreviewEvent:input_type -> granary.app.v1.PreviewEventRequest
+	27, // 48: granary.app.v1.AppService.DeleteEntity:input_type -> granary.app.v1.DeleteEntityRequest
+	31, // 49: granary.app.v1.AppService.PreviewDeletion:input_type -> granary.app.v1.PreviewDeletionRequest
+	48, // 50: granary.app.v1.AppService.ExplainDecision:input_type -> granary.app.v1.ExplainDecisionRequest
+	49, // 51: granary.app.v1.AppService.ChangeLists:input_type -> granary.app.v1.ChangeListsRequest
+	50, // 52: granary.app.v1.AppService.GetLists:input_type -> granary.app.v1.GetListsRequest
+	51, // 53: granary.app.v1.AppService.EditList:input_type -> granary.app.v1.EditListRequest
+	52, // 54: granary.app.v1.AppService.ReplaceList:input_type -> granary.app.v1.ReplaceListRequest
+	53, // 55: granary.app.v1.AppService.GetListRows:input_type -> granary.app.v1.GetListRowsRequest
+	54, // 56: granary.app.v1.AppService.Rank:input_type -> granary.app.v1.RankRequest
+	7,  // 57: granary.app.v1.AppService.ApplyApp:output_type -> granary.app.v1.ApplyAppResponse
+	9,  // 58: granary.app.v1.AppService.ListApps:output_type -> granary.app.v1.ListAppsResponse
+	11, // 59: granary.app.v1.AppService.GetApp:output_type -> granary.app.v1.GetAppResponse
+	13, // 60: granary.app.v1.AppService.GetAppVersion:output_type -> granary.app.v1.GetAppVersionResponse
+	55, // 61: granary.app.v1.AppService.GetAppStats:output_type -> granary.app.v1.GetAppStatsResponse
+	56, // 62: granary.app.v1.AppService.AcceptTraining:output_type -> granary.app.v1.AcceptTrainingResponse
+	15, // 63: granary.app.v1.AppService.RebuildApp:output_type -> granary.app.v1.RebuildAppResponse
+	17, // 64: granary.app.v1.AppService.DeleteApp:output_type -> granary.app.v1.DeleteAppResponse
+	20, // 65: granary.app.v1.AppService.SendEvents:output_type -> granary.app.v1.SendEventsResponse
+	22, // 66: granary.app.v1.AppService.StreamEvents:output_type -> granary.app.v1.StreamEventsResponse
+	24, // 67: granary.app.v1.AppService.GetFeatures:output_type -> granary.app.v1.GetFeaturesResponse
+	26, // 68: granary.app.v1.AppService.PreviewEvent:output_type -> granary.app.v1.PreviewEventResponse
+	28, // 69: granary.app.v1.AppService.DeleteEntity:output_type -> granary.app.v1.DeleteEntityResponse
+	32, // 70: granary.app.v1.AppService.PreviewDeletion:output_type -> granary.app.v1.PreviewDeletionResponse
+	57, // 71: granary.app.v1.AppService.ExplainDecision:output_type -> granary.app.v1.ExplainDecisionResponse
+	58, // 72: granary.app.v1.AppService.ChangeLists:output_type -> granary.app.v1.ChangeListsResponse
+	59, // 73: granary.app.v1.AppService.GetLists:output_type -> granary.app.v1.GetListsResponse
+	60, // 74: granary.app.v1.AppService.EditList:output_type -> granary.app.v1.EditListResponse
+	61, // 75: granary.app.v1.AppService.ReplaceList:output_type -> granary.app.v1.ReplaceListResponse
+	62, // 76: granary.app.v1.AppService.GetListRows:output_type -> granary.app.v1.GetListRowsResponse
+	63, // 77: granary.app.v1.AppService.Rank:output_type -> granary.app.v1.RankResponse
+	57, // [57:78] is the sub-list for method output_type
+	36, // [36:57] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_app_proto_init() }
@@ -3040,7 +3121,7 @@ func file_granary_app_v1_app_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_app_v1_app_proto_rawDesc), len(file_granary_app_v1_app_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   36,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

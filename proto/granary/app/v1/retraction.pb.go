@@ -108,7 +108,12 @@ type RetractEventsResponse struct {
 	// The number of keys that could not be recomputed from their history. Their affected features read as incomplete.
 	IncompleteKeys uint32 `protobuf:"varint,4,opt,name=incomplete_keys,json=incompleteKeys,proto3" json:"incomplete_keys,omitempty"`
 	// The number of events that this call has retracted. An id stands for all the labels that its event has been given.
-	Events        uint32 `protobuf:"varint,5,opt,name=events,proto3" json:"events,omitempty"`
+	Events uint32 `protobuf:"varint,5,opt,name=events,proto3" json:"events,omitempty"`
+	// Up to 100 actors, as ACTOR/KEY, that have received or sent the events, their lines or their timers' events.
+	// A retraction does not change their states. A repeated call names them again.
+	Actors []string `protobuf:"bytes,6,rep,name=actors,proto3" json:"actors,omitempty"`
+	// There are more such actors.
+	MoreActors    bool `protobuf:"varint,7,opt,name=more_actors,json=moreActors,proto3" json:"more_actors,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -176,6 +181,20 @@ func (x *RetractEventsResponse) GetEvents() uint32 {
 		return x.Events
 	}
 	return 0
+}
+
+func (x *RetractEventsResponse) GetActors() []string {
+	if x != nil {
+		return x.Actors
+	}
+	return nil
+}
+
+func (x *RetractEventsResponse) GetMoreActors() bool {
+	if x != nil {
+		return x.MoreActors
+	}
+	return false
 }
 
 // UndoImportRequest is the request of UndoImport.
@@ -265,7 +284,11 @@ type UndoImportResponse struct {
 	// History after start_time has expired, so some events of the import may still count.
 	HistoryExpired bool `protobuf:"varint,5,opt,name=history_expired,json=historyExpired,proto3" json:"history_expired,omitempty"`
 	// The number of events whose keys this call has recomputed. That starts once all events are retracted.
-	Recomputed    uint32 `protobuf:"varint,6,opt,name=recomputed,proto3" json:"recomputed,omitempty"`
+	Recomputed uint32 `protobuf:"varint,6,opt,name=recomputed,proto3" json:"recomputed,omitempty"`
+	// As in RetractEventsResponse. Several pages may name the same actor.
+	Actors []string `protobuf:"bytes,7,rep,name=actors,proto3" json:"actors,omitempty"`
+	// As in RetractEventsResponse.
+	MoreActors    bool `protobuf:"varint,8,opt,name=more_actors,json=moreActors,proto3" json:"more_actors,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -342,6 +365,20 @@ func (x *UndoImportResponse) GetRecomputed() uint32 {
 	return 0
 }
 
+func (x *UndoImportResponse) GetActors() []string {
+	if x != nil {
+		return x.Actors
+	}
+	return nil
+}
+
+func (x *UndoImportResponse) GetMoreActors() bool {
+	if x != nil {
+		return x.MoreActors
+	}
+	return false
+}
+
 var File_granary_app_v1_retraction_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_retraction_proto_rawDesc = "" +
@@ -351,20 +388,23 @@ const file_granary_app_v1_retraction_proto_rawDesc = "" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x10\n" +
 	"\x03ids\x18\x03 \x03(\tR\x03ids\x12\x14\n" +
-	"\x05owner\x18\x04 \x01(\tR\x05owner\"\xbd\x01\n" +
+	"\x05owner\x18\x04 \x01(\tR\x05owner\"\xf6\x01\n" +
 	"\x15RetractEventsResponse\x12\x1c\n" +
 	"\tretracted\x18\x01 \x03(\tR\tretracted\x12+\n" +
 	"\x11already_retracted\x18\x02 \x03(\tR\x10alreadyRetracted\x12\x18\n" +
 	"\aunknown\x18\x03 \x03(\tR\aunknown\x12'\n" +
 	"\x0fincomplete_keys\x18\x04 \x01(\rR\x0eincompleteKeys\x12\x16\n" +
-	"\x06events\x18\x05 \x01(\rR\x06events\"\x9c\x01\n" +
+	"\x06events\x18\x05 \x01(\rR\x06events\x12\x16\n" +
+	"\x06actors\x18\x06 \x03(\tR\x06actors\x12\x1f\n" +
+	"\vmore_actors\x18\a \x01(\bR\n" +
+	"moreActors\"\x9c\x01\n" +
 	"\x11UndoImportRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x1b\n" +
 	"\timport_id\x18\x02 \x01(\tR\bimportId\x129\n" +
 	"\n" +
 	"start_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x04 \x01(\tR\tpageToken\"\xf9\x01\n" +
+	"page_token\x18\x04 \x01(\tR\tpageToken\"\xb2\x02\n" +
 	"\x12UndoImportResponse\x12\x1c\n" +
 	"\tretracted\x18\x01 \x01(\rR\tretracted\x12+\n" +
 	"\x11already_retracted\x18\x02 \x01(\rR\x10alreadyRetracted\x12'\n" +
@@ -373,7 +413,10 @@ const file_granary_app_v1_retraction_proto_rawDesc = "" +
 	"\x0fhistory_expired\x18\x05 \x01(\bR\x0ehistoryExpired\x12\x1e\n" +
 	"\n" +
 	"recomputed\x18\x06 \x01(\rR\n" +
-	"recomputed2\xc6\x01\n" +
+	"recomputed\x12\x16\n" +
+	"\x06actors\x18\a \x03(\tR\x06actors\x12\x1f\n" +
+	"\vmore_actors\x18\b \x01(\bR\n" +
+	"moreActors2\xc6\x01\n" +
 	"\x11RetractionService\x12\\\n" +
 	"\rRetractEvents\x12$.granary.app.v1.RetractEventsRequest\x1a%.granary.app.v1.RetractEventsResponse\x12S\n" +
 	"\n" +
