@@ -66,8 +66,8 @@ func ofEndpoints(before, next *appv1.Spec) (warnings []string) {
 			warnings = append(warnings, fmt.Sprintf("the endpoint %s is removed; its waiting requests go to their original "+
 				"URL until their timeout, and a new request fails its call", old.Name))
 		case now.Url != old.Url:
-			warnings = append(warnings, fmt.Sprintf("the url of the endpoint %s changes; its waiting requests go to the new one "+
-				"with their ids, although the old one may have received them", old.Name))
+			warnings = append(warnings, fmt.Sprintf("the url of the endpoint %s changes; its waiting requests go to the new "+
+				"one with their ids, although the old one may have received them", old.Name))
 		}
 	}
 	return warnings
