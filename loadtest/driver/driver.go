@@ -25,6 +25,9 @@ import (
 // MaxReads is the highest fraction of reads.
 const MaxReads = 0.999
 
+// overtime is how long a paced run goes on after its end to send the events that were due before.
+const overtime = 5 * time.Second
+
 // Options of a run.
 type Options struct {
 	// Conns to the cluster, at least one. Stream i uses connection i modulo their number.
@@ -50,6 +53,7 @@ type Options struct {
 	// Source of the events. Default: "loadtest/" and something random, so that runs can be told apart.
 	Source string
 	// Drain is how long to wait for answers when all is sent; default 30 s. What is unanswered then counts as unknown.
+	// It also limits the overtime of a paced run.
 	Drain time.Duration
 	// GiveUp ends the run with an error when the oldest unanswered event has waited this long; default 1 min.
 	GiveUp time.Duration
@@ -99,6 +103,8 @@ type Report struct {
 	Acknowledged uint64 `json:"acknowledged"`
 	Refused      uint64 `json:"refused"`
 	Unknown      uint64 `json:"unknown"`
+	// Unsent counts the events that were due and never sent, because the run had fallen too far behind its schedule.
+	Unsent uint64 `json:"unsent"`
 	// Duplicates is how many had been journaled before the client asked again, because an answer was lost.
 	Duplicates uint64 `json:"duplicates"`
 	// Reconnects is how often a stream was opened again.
@@ -113,6 +119,8 @@ type Report struct {
 	// Late is the longest time by which a batch was handed to the client later than intended, in milliseconds. Large
 	// values mean that the rate was more than the client or the cluster could take. 0 without a rate.
 	Late float64 `json:"late_ms"`
+	// Generator says whether the run measured the generator instead of the cluster.
+	Generator GeneratorReport `json:"generator,omitzero"`
 	// Refusals counts the refused events by what they were told, "CODE REASON".
 	Refusals map[string]uint64 `json:"refusals,omitempty"`
 	// FirstRefusal is the message of the first refused event.
@@ -170,7 +178,7 @@ type Interval struct {
 	Latency     Latency  `json:"latency"`
 	ReadRate    float64  `json:"reads_per_second,omitempty"`
 	ReadLatency Latency  `json:"read_latency,omitzero"`
-	// Errors counts failed reads and events that were refused or abandoned.
+	// Errors counts failed reads and events that were refused, abandoned or never sent.
 	Errors uint64 `json:"errors,omitempty"`
 }
 
@@ -222,12 +230,4 @@ func (o Options) check(fed bool) (Options, error) {
 		return o, errors.New("durations must not be negative")
 	}
 	return o, nil
-}
-
-// ends is when a run that began then is over; zero if its feed ends it.
-func (o Options) ends(begin time.Time) time.Time {
-	if o.For == 0 {
-		return time.Time{}
-	}
-	return begin.Add(o.WarmUp + o.For)
 }

@@ -80,6 +80,9 @@ func (r *run[T]) startReaders(ctx context.Context) (finish func()) {
 // queueRead passes a read to the workers. An unpaced read waits for one, which keeps the mix at full speed.
 func (r *run[T]) queueRead(ctx context.Context, next read[T]) {
 	if next.due.IsZero() {
+		if len(r.readWindow) == cap(r.readWindow) {
+			defer r.tally.pressure.hold()()
+		}
 		select {
 		case r.readWindow <- struct{}{}:
 			r.reads <- next

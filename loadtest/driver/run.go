@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -47,7 +48,8 @@ type lane[T any] struct {
 	mix      mix[T]
 	// window holds a token for each unanswered unpaced batch, so that its latency excludes the wait in the client's
 	// queue. For a paced batch, that wait counts.
-	window chan struct{}
+	window     chan struct{}
+	unanswered atomic.Int64 // batches
 }
 
 func newRun[T any](w Workload[T], o Options) (*run[T], error) {
@@ -94,6 +96,7 @@ func (r *run[T]) run(ctx context.Context, progress func(Progress)) error {
 		group.Go(func() error { return l.send(work) })
 	}
 	err := group.Wait()
+	r.tally.stop(s.dueBy(time.Now()))
 	// A paced batch stands for the time until the next one, so the run does not end with the last send.
 	if err == nil && retry.Sleep(ctx, time.Until(s.end())) {
 		r.tally.cover(s.end())
@@ -120,10 +123,14 @@ func (r *run[T]) run(ctx context.Context, progress func(Progress)) error {
 func (r *run[T]) start(ctx context.Context) (context.Context, context.CancelFunc) {
 	r.begin = time.Now()
 	r.tally.begin, r.tally.from = r.begin, r.begin.Add(r.o.WarmUp)
-	if ends := r.o.ends(r.begin); !ends.IsZero() {
-		return context.WithDeadlineCause(ctx, ends, errTimeUp)
+	if r.o.For == 0 {
+		return context.WithCancel(ctx)
 	}
-	return context.WithCancel(ctx)
+	length := r.o.WarmUp + r.o.For
+	if !r.tally.plan[len(r.tally.plan)-1].unpaced {
+		length += min(overtime, r.o.Drain)
+	}
+	return context.WithDeadlineCause(ctx, r.begin.Add(length), errTimeUp)
 }
 
 // deal reads the feed and gives each lane its owners' events, in batches.
@@ -153,6 +160,7 @@ func (r *run[T]) deal(ctx context.Context, s *schedule) error {
 	for {
 		h, err := r.w.Feed.Next()
 		if errors.Is(err, io.EOF) {
+			s.feedEnded = true
 			break
 		}
 		if err != nil {
@@ -195,7 +203,12 @@ func (l *lane[T]) publish(ctx context.Context, b batch[T]) error {
 	if !b.unpaced {
 		t.late(time.Since(b.due))
 		t.cover(b.next)
-	} else {
+		t.pressure.handOver(b.due, len(b.happenings))
+	}
+	if l.unanswered.Add(1) > int64(l.run.o.Window) {
+		defer t.pressure.hold()()
+	}
+	if b.unpaced {
 		select {
 		case l.window <- struct{}{}:
 		case <-ctx.Done():
@@ -214,6 +227,7 @@ func (l *lane[T]) publish(ctx context.Context, b batch[T]) error {
 	t.sent.Add(uint64(len(b.happenings)))
 	reads := l.mix.reads(b.happenings, b.slot)
 	err := l.producer.Send(ctx, b.happenings, func(result client.BatchResult) {
+		l.unanswered.Add(-1)
 		if b.unpaced {
 			<-l.window
 		}
@@ -228,6 +242,9 @@ func (l *lane[T]) publish(ctx context.Context, b batch[T]) error {
 			note.Withdraw()
 		}
 		return err
+	}
+	if !b.unpaced {
+		t.sentPaced.Add(uint64(len(b.happenings)))
 	}
 	for _, next := range reads {
 		l.run.queueRead(ctx, next)
@@ -293,5 +310,10 @@ func (r *run[T]) reconnects() uint64 {
 func (r *run[T]) report() *Report {
 	report := r.tally.report()
 	report.Source, report.Ledger, report.Reconnects = r.o.Source, r.sent, r.reconnects()
+	report.Generator = r.tally.pressure.report(report.Latency)
+	// At full speed, a cluster that is the limit keeps the windows full. A short run cannot fill them.
+	if r.tally.sentPaced.Load() == 0 && len(r.lanes) > 0 && report.Sent > uint64(2*r.o.Streams*r.o.Window*r.o.Batch) {
+		report.Generator.Bottleneck = r.tally.pressure.held < r.tally.stopped.Sub(r.begin)/10
+	}
 	return report
 }

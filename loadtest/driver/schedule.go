@@ -97,6 +97,9 @@ type schedule struct {
 	begin time.Time
 	index int     // of the current span
 	dealt float64 // events scheduled in it
+
+	paced     uint64 // events scheduled in all paced spans
+	feedEnded bool
 }
 
 // slot is a batch's place in the schedule.
@@ -131,6 +134,7 @@ func (s *schedule) take(n int) slot {
 	}
 	due := s.at(c.timeOf(s.dealt))
 	s.dealt += float64(n)
+	s.paced += uint64(n)
 	return slot{span: s.index, due: due, next: s.at(c.timeOf(s.dealt))}
 }
 
@@ -143,6 +147,17 @@ func (s *schedule) end() time.Time {
 		return s.at(c.timeOf(s.dealt))
 	}
 	return s.begin
+}
+
+// dueBy counts the paced events that were due by a time, including those that the feed was never asked for.
+func (s *schedule) dueBy(t time.Time) (due uint64) {
+	for _, c := range s.plan {
+		due += uint64(max(0, math.Ceil(c.events(t.Sub(s.begin).Seconds()-c.start)-roundingError)))
+	}
+	if s.feedEnded {
+		return min(due, s.paced)
+	}
+	return due
 }
 
 func (s *schedule) at(t float64) time.Time {

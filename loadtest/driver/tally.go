@@ -17,9 +17,12 @@ import (
 
 // tally collects the outcomes of a run: in total, per interval and per phase.
 type tally struct {
-	sent        atomic.Uint64
-	plan        plan
-	begin, from time.Time // of the run and of the measurement
+	sent          atomic.Uint64
+	sentPaced     atomic.Uint64
+	pressure      pressure
+	readsPerEvent float64
+	plan          plan
+	begin, from   time.Time // of the run and of the measurement
 
 	mu            sync.Mutex
 	events, reads series
@@ -34,6 +37,8 @@ type tally struct {
 	timeline      []Interval
 	flushed       float64 // the end of the last interval, in seconds
 	recentErrors  uint64
+	stopped       time.Time // when sending ended
+	unsent        uint64
 }
 
 // spanTally counts events by when they were acknowledged, and their latency by when they were due. A backlog therefore
@@ -45,7 +50,9 @@ type spanTally struct {
 
 func newTally(o Options) *tally {
 	t := &tally{plan: newPlan(o), events: newSeries(), refusals: map[string]uint64{}}
+	t.pressure.delays = newHistogram()
 	if o.Reads > 0 {
+		t.readsPerEvent = newMix[any](o).perEvent
 		t.reads, t.failedReads = newSeries(), map[string]uint64{}
 	}
 	if len(o.Profile.phases) > 0 {
@@ -60,6 +67,19 @@ func (t *tally) late(by time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mostLate = max(t.mostLate, by)
+}
+
+// stop ends the sending, when a number of paced events have been due. Unsent events take their reads with them.
+func (t *tally) stop(due uint64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.stopped = time.Now()
+	t.unsent = due - min(due, t.sentPaced.Load())
+	t.recentErrors += t.unsent
+	if reads := uint64(float64(t.unsent) * t.readsPerEvent); reads > 0 {
+		t.failedReads["unsent"] += reads
+		t.recentErrors += reads
+	}
 }
 
 // cover extends the measurement to a time of the schedule.
@@ -195,10 +215,10 @@ func (t *tally) report() *Report {
 	r := &Report{
 		Sent: t.sent.Load(), Acknowledged: t.events.completed, Refused: t.refused, Duplicates: t.duplicates,
 		Refusals: t.refusals, FirstRefusal: t.firstRefusal, Late: millis(t.mostLate.Microseconds()),
-		Started: t.begin.UTC(), Timeline: t.timeline,
+		Unsent: t.unsent, Started: t.begin.UTC(), Timeline: t.timeline,
 	}
 	r.Unknown = r.Sent - r.Acknowledged - r.Refused
-	r.Seconds, r.Rate, r.Latency, r.Percentiles = t.events.summary(t.from, t.until(r.Acknowledged < r.Sent))
+	r.Seconds, r.Rate, r.Latency, r.Percentiles = t.events.summary(t.from, t.until(r.Acknowledged < r.Sent+r.Unsent))
 	if t.failedReads != nil {
 		r.Reads = &ReadReport{Answered: t.reads.completed, Failed: t.failedReads}
 		_, r.Reads.Rate, r.Reads.Latency, r.Reads.Percentiles = t.reads.summary(t.from, t.until(len(t.failedReads) > 0))

@@ -2,11 +2,8 @@ package loadcalls
 
 import (
 	"context"
-	"errors"
-	"sync"
 	"time"
 
-	"golang.org/x/sync/semaphore"
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -15,51 +12,18 @@ import (
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/base/rpcretry"
-	"github.com/granary-dev/granary/loadtest/driver"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
-// callers is a [driver.Producer] that makes concurrent unary calls, over all connections in turn.
-type callers struct {
-	tally   *tally
-	conns   []grpc.ClientConnInterface
-	giveUp  time.Duration
-	count   int64
-	idle    *semaphore.Weighted
-	sent    int
-	ctx     context.Context
-	stop    context.CancelFunc
-	running sync.WaitGroup
-}
-
-func newCallers(t *tally, o driver.Options) *callers {
-	c := &callers{tally: t, conns: o.Conns, giveUp: o.GiveUp, count: int64(o.Window)}
-	c.idle = semaphore.NewWeighted(c.count)
-	c.ctx, c.stop = context.WithCancel(context.Background())
-	return c
-}
-
-// Send implements [driver.Producer].
-func (c *callers) Send(ctx context.Context, batch []Call, done func(client.BatchResult)) error {
-	if len(batch) != 1 {
-		return errors.New("calls of actors cannot be batched")
-	}
-	err := c.idle.Acquire(ctx, 1)
-	if err != nil {
-		return err
-	}
-	conn := c.conns[c.sent%len(c.conns)]
-	c.sent++
-	c.running.Go(func() {
-		defer c.idle.Release(1)
-		done(c.call(conn, batch[0]))
-	})
-	return nil
+// caller makes the calls of a run.
+type caller struct {
+	tally  *tally
+	giveUp time.Duration
 }
 
 // call repeats a call after temporary errors, and counts its outcome.
-func (c *callers) call(conn grpc.ClientConnInterface, call Call) client.BatchResult {
-	ctx, cancel := context.WithTimeout(c.ctx, c.giveUp)
+func (c caller) call(ctx context.Context, conn grpc.ClientConnInterface, call Call) client.BatchResult {
+	ctx, cancel := context.WithTimeout(ctx, c.giveUp)
 	defer cancel()
 	var response *appv1.CallActorResponse
 	attempts := uint64(0)
@@ -100,22 +64,3 @@ func isRejection(st *status.Status) bool {
 	}
 	return false
 }
-
-// Flush implements [driver.Producer].
-func (c *callers) Flush(ctx context.Context) error {
-	err := c.idle.Acquire(ctx, c.count)
-	if err == nil {
-		c.idle.Release(c.count)
-	}
-	return err
-}
-
-// Close implements [driver.Producer].
-func (c *callers) Close() error {
-	c.stop()
-	c.running.Wait()
-	return nil
-}
-
-// Stats implements [driver.Producer]. Unary calls have no stream that could reconnect.
-func (c *callers) Stats() client.Stats { return client.Stats{} }

@@ -181,8 +181,8 @@ func (f *Feed) Workload() driver.Workload[Call] {
 	return driver.Workload[Call]{
 		Feed:  f,
 		Owner: func(Call) uint32 { return 0 },
-		Connect: func(_ grpc.ClientConnInterface, o driver.Options) driver.Producer[Call] {
-			return newCallers(&f.tally, o)
+		Connect: func(conn grpc.ClientConnInterface, o driver.Options) driver.Producer[Call] {
+			return driver.Callers(caller{&f.tally, o.GiveUp}.call)(conn, o)
 		},
 		Read: read,
 	}
