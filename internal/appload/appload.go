@@ -1,6 +1,6 @@
 // Package appload generates events for any app, sends them, and verifies the features that result.
 //
-// Invariant: the keys of a run are its own, so other runs and real data do not affect its ledger.
+// Invariant: the keys of generated events are the run's own, so other runs and real data do not affect its ledger.
 package appload
 
 import (
@@ -28,7 +28,7 @@ const resendable = 1024
 
 // Options shape the events of a run.
 type Options struct {
-	// Run makes keys and ids unique. Seed decides everything else but the event times and the clicked items.
+	// Run makes keys and ids unique. Seed decides everything else but the event times and the references.
 	Run  uint32
 	Seed uint64
 	// Keys is the number of values of a key field. Cardinality overrides it, or that of another field, by name.
@@ -42,15 +42,23 @@ type Options struct {
 	Absent, Duplicates, Late float64
 	// Verify is the most keys of each entity that the ledger keeps.
 	Verify int
+	// Mix has the weight of each type of event that is sent. If it is empty, all types are sent.
+	Mix map[string]int
+	// Replay has the rows of some files, which are sent instead of generated events.
+	Replay [][]Row
 }
 
-// Event is a generated event. A duplicate is the same *Event again.
+// Event is an event of a run. A duplicate is the same *Event again. [Feed.prepare] completes it when it is sent.
 type Event struct {
 	kind *eventType
 	row  []any // a value or nil for each field
 	seq  uint32
 	// items are the candidates of a ranked event.
 	items []any
+	// text is the JSON of a replayed event.
+	text       string
+	lateMicros int64
+	prepared   bool
 
 	mu sync.Mutex
 	// sent and acknowledged are the times of the first attempt and the first success, in Unix microseconds, or 0.
@@ -63,10 +71,16 @@ type eventType struct {
 	fields   []*field
 	members  []*member
 	targets  []target
-	// reader is nil unless the event has computed fields, or is that of a shown item.
-	reader *plan.Event
-	ranker *ranker // or nil
-	clicks []click
+	reader   *plan.Event
+	// rereads says that some fields are computed, or take their values from others.
+	rereads bool
+	ranker  *ranker // or nil
+	weight  int
+
+	references []*reference
+	claims     []claim
+	// names and aliases are those of the recent events of this type.
+	names, aliases history
 }
 
 // target is an entity that a type of event reaches.
@@ -89,13 +103,24 @@ type Feed struct {
 	seq      int64
 	clock    int64 // the latest event time
 
-	// mu guards the ledger and the rankers during the run, because producers add the lists that they receive.
+	weights int
+	replay  *replay // or nil
+	// picks chooses what references name. It is apart from random, because responses affect its draws.
+	picks      *rand.Rand
+	traffic    Traffic
+	catalogued uint64 // records
+
+	// mu guards the feed during the run, because producers prepare events and add the responses.
 	mu sync.Mutex
 }
 
-// NewFeed fails if the options name a field that the app lacks, or if two fields read one member.
+// NewFeed fails if the options name something that the app lacks, or if its events cannot be generated.
 func NewFeed(s *appv1.Spec, o Options) (*Feed, error) {
 	f := &Feed{o: o, spec: s, random: rand.New(rand.NewPCG(o.Seed, 0)), started: time.Now()}
+	f.picks, f.traffic = rand.New(rand.NewPCG(o.Seed, 1)), newTraffic()
+	if len(s.Events) == 0 {
+		return nil, fmt.Errorf("the app %s has no events; call its actors with: granary load run actors %[1]s", s.App)
+	}
 	for _, e := range s.Entities {
 		f.entities = append(f.entities, newEntity(e, o.Verify, ledgerValues/len(s.Entities)))
 		for _, feature := range e.Features {
@@ -118,11 +143,9 @@ func NewFeed(s *appv1.Spec, o Options) (*Feed, error) {
 			continue
 		}
 		t := f.newType(e)
-		if slices.ContainsFunc(e.Fields, func(f *appv1.Field) bool { return f.Value != "" }) {
-			t.reader = readers.Event(e.Name)
-		}
+		t.reader = readers.Event(e.Name)
 		err := t.addMembers()
-		if err != nil {
+		if err != nil && o.Replay == nil {
 			return nil, err
 		}
 		f.types, names = append(f.types, t), append(names, spec.Names(e.Fields)...)
@@ -135,7 +158,12 @@ func NewFeed(s *appv1.Spec, o Options) (*Feed, error) {
 			return nil, errors.New(spelling.Unknown("field", name, names))
 		}
 	}
-	return f, nil
+	f.addReferences()
+	if o.Replay != nil {
+		f.replay, err = f.newReplay()
+		return f, err
+	}
+	return f, f.setWeights()
 }
 
 func (f *Feed) newType(e *appv1.EventSpec) *eventType {
@@ -155,10 +183,20 @@ func (f *Feed) newType(e *appv1.EventSpec) *eventType {
 			t.targets = append(t.targets, reached)
 		}
 		for _, feature := range entity.Features {
-			if feature.Event == e.Name && feature.Where != "" {
-				t.addLiterals(feature.Where)
+			if feature.Event == e.Name && feature.Aggregate == appv1.Aggregate_AGGREGATE_TOGETHER {
+				t.markItems(feature)
 			}
 		}
+	}
+	for _, actor := range f.spec.Actors {
+		for _, listened := range actor.Events {
+			if spec.Root(f.spec, listened.Name).Name == e.Name {
+				t.markKey(spec.Find(f.spec.Events, listened.Name).Each, []*appv1.Field{{Name: listened.KeyField}})
+			}
+		}
+	}
+	for _, condition := range f.conditionsOn(e) {
+		t.addLiterals(condition)
 	}
 	f.markLineKeys(t)
 	for _, field := range t.fields {
@@ -175,16 +213,31 @@ func (f *Feed) Next() (*Event, error) {
 		return f.recent[f.random.IntN(len(f.recent))], nil
 	}
 	f.seq++
-	t := f.types[f.random.IntN(len(f.types))]
+	if f.replay != nil {
+		return &Event{seq: uint32(f.seq)}, nil
+	}
+	t := f.drawType()
+	e := f.generate(t, f.o.Absent)
+	if t.id >= 0 && len(f.recent) < resendable {
+		f.recent = append(f.recent, e)
+	} else if t.id >= 0 {
+		f.recent[f.seq%resendable] = e
+	}
+	return e, nil
+}
+
+func (f *Feed) generate(t *eventType, absent float64) *Event {
 	e := &Event{kind: t, row: make([]any, len(t.fields)), seq: uint32(f.seq)}
 	for i, field := range t.fields {
 		switch {
 		case field.Value != "" || t.Replaces && field.Name == spec.Delisted:
-		case i == t.id:
+		case i == t.id || field.isAlias:
 			e.row[i] = f.unique(field.Type, f.seq)
 		case i == t.time:
-			e.row[i] = f.eventTime()
-		case !f.chance(f.o.Absent) || field.Required || t.Implicit:
+			e.row[i], e.lateMicros = firstTime, f.lateness()
+		case t.Implicit && field.Name == spec.LabelValueField:
+			e.row[i] = f.chance(trueShare)
+		case !f.chance(absent) || field.Required || t.Implicit:
 			e.row[i] = f.value(field)
 		}
 	}
@@ -195,33 +248,52 @@ func (f *Feed) Next() (*Event, error) {
 	if t.ranker != nil {
 		f.completeRequest(e)
 	}
-	for _, c := range t.clicks {
-		f.addClick(e, c)
+	return e
+}
+
+// prepare gives an event its time and its references, once. The driver reads far ahead at a low rate, so Next would
+// make every event late and know no recent response.
+func (f *Feed) prepare(e *Event) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if e.prepared {
+		return
 	}
-	if t.reader != nil {
+	e.prepared = true
+	f.clock = max(f.clock+1, time.Now().UnixMicro())
+	if f.replay != nil {
+		f.completeReplayed(e)
+	} else {
+		f.completeGenerated(e)
+	}
+	f.traffic.Events[e.kind.Name]++
+}
+
+func (f *Feed) completeGenerated(e *Event) {
+	t := e.kind
+	if t.time >= 0 && e.row[t.time] != nil {
+		e.row[t.time] = time.UnixMicro(f.clock - e.lateMicros).UTC()
+	}
+	for _, r := range t.references {
+		f.resolve(e, r)
+	}
+	if t.rereads {
 		e.row = t.reader.Read(e.json())
 	}
+	f.noteNames(e)
 	for _, target := range t.targets {
 		target.note(target.keyOf(e), e)
 	}
-	if t.id >= 0 && len(f.recent) < resendable {
-		f.recent = append(f.recent, e)
-	} else if t.id >= 0 {
-		f.recent[f.seq%resendable] = e
-	}
-	return e, nil
 }
 
 func (f *Feed) chance(p float64) bool { return f.random.Float64() < p }
 
-// eventTime puts late events on both sides of the start of a window.
-func (f *Feed) eventTime() time.Time {
-	f.clock = max(f.clock+1, time.Now().UnixMicro())
-	at := f.clock
-	if f.chance(f.o.Late) {
-		at -= f.random.Int64N(2 * f.windows[f.random.IntN(len(f.windows))])
+// lateness puts late events on both sides of the start of a window.
+func (f *Feed) lateness() (micros int64) {
+	if !f.chance(f.o.Late) {
+		return 0
 	}
-	return time.UnixMicro(at).UTC()
+	return f.random.Int64N(2 * f.windows[f.random.IntN(len(f.windows))])
 }
 
 // keyOf returns "" if a part of the key is absent. Generated parts need no escaping.
@@ -256,6 +328,7 @@ func (f *Feed) read(ctx context.Context, conn grpc.ClientConnInterface, e *Event
 	if len(f.entities) == 0 {
 		return errors.New("the app has no entity")
 	}
+	f.prepare(e)
 	// An event without any key reads one that has no events.
 	request := &appv1.GetFeaturesRequest{App: f.spec.App, Entity: f.entities[0].Name}
 	request.Keys = []string{strings.Repeat("/0", len(f.entities[0].Key))[1:]}

@@ -23,17 +23,21 @@ type member struct {
 func (t *eventType) addMembers() error {
 	for i, f := range t.Fields {
 		if f.Value != "" {
+			t.rereads = true
 			continue
 		}
 		path := spec.Paths(f)[0]
-		overlaps := func(other []string) bool {
-			n := min(len(path), len(other))
-			return slices.Equal(path[:n], other[:n])
-		}
 		for _, other := range t.Fields {
-			if other != f && slices.ContainsFunc(spec.Paths(other), overlaps) {
-				return fmt.Errorf("cannot generate %s events, because the fields %s and %s read the same member",
-					t.Name, f.Name, other.Name)
+			for _, read := range spec.Paths(other) {
+				n := min(len(path), len(read))
+				if other == f || !slices.Equal(path[:n], read[:n]) {
+					continue
+				}
+				if len(path) != len(read) || f.Type != other.Type || f.Type == appv1.Type_TYPE_LIST {
+					return fmt.Errorf("cannot generate %s events, because the fields %s and %s read the same member "+
+						"differently; replay a file with --from", t.Name, f.Name, other.Name)
+				}
+				t.rereads = true
 			}
 		}
 		t.members = addMember(t.members, path, i)
@@ -56,6 +60,9 @@ func addMember(members []*member, path []string, field int) []*member {
 }
 
 func (e *Event) json() string {
+	if e.text != "" {
+		return e.text
+	}
 	return string(e.appendObject(make([]byte, 0, 32*len(e.row)+2), e.kind.members))
 }
 

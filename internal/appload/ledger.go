@@ -243,11 +243,7 @@ func (c *check) compare(ctx context.Context, n *entity, features []feature, keys
 		return err
 	}
 	for i, key := range keys {
-		events := slices.DeleteFunc(slices.Clone(n.events[key]), func(e *Event) bool { return e.sent == 0 })
-		if len(events) == 0 { // the feed runs ahead of the streams
-			continue
-		}
-		row := response.Rows[i]
+		events, row := n.events[key], response.Rows[i]
 		c.Keys, c.Events, c.Values = c.Keys+1, c.Events+len(events), c.Values+len(features)
 		c.Approximate += len(row.Approximate)
 		for j, f := range features {

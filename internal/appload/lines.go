@@ -19,6 +19,15 @@ func (f *Feed) markLineKeys(t *eventType) {
 	}
 }
 
+// markItems makes the values that a together feature pairs keys of the run.
+func (t *eventType) markItems(feature *appv1.Feature) {
+	if feature.Member != "" {
+		t.markKey(feature.Field.GetName(), []*appv1.Field{{Name: feature.Member}})
+	} else if feature.Field != nil {
+		t.markKey("", []*appv1.Field{feature.Field})
+	}
+}
+
 // markKey takes a key whose parts are fields of the event, or members of one of its lists.
 func (t *eventType) markKey(list string, key []*appv1.Field) {
 	for _, field := range t.fields {

@@ -80,6 +80,7 @@ func (p *producer) Send(ctx context.Context, events []*Event, done func(client.B
 	var ranked []int
 	byType, now := map[*eventType]*request{}, time.Now().UnixMicro()
 	for i, e := range events {
+		p.feed.prepare(e)
 		if e.kind.ranker != nil {
 			ranked = append(ranked, i)
 			continue
@@ -88,9 +89,7 @@ func (p *producer) Send(ctx context.Context, events []*Event, done func(client.B
 		if r == nil {
 			p.requests++
 			r = &request{batch: b, message: &appv1.SendEventsRequest{App: p.feed.spec.App, Event: e.kind.Name}}
-			if e.kind.id < 0 {
-				r.message.BatchId = p.id + "-" + strconv.Itoa(p.requests)
-			}
+			r.message.BatchId = p.id + "-" + strconv.Itoa(p.requests)
 			byType[e.kind], requests = r, append(requests, r)
 		}
 		r.indexes, r.message.Events = append(r.indexes, i), append(r.message.Events, e.json())
@@ -113,9 +112,7 @@ func (p *producer) rank(b *batch, index int) {
 	p.ranks <- struct{}{}
 	defer func() { <-p.ranks }()
 	e := b.events[index]
-	req := &appv1.RankRequest{App: p.feed.spec.App, Event: e.kind.Name, Json: e.rankJSON(),
-		RequestId: fmt.Sprint(p.id, "-rank-", e.seq)}
-	p.feed.noteRequest(e)
+	req := p.feed.rankRequest(e)
 	var res *appv1.RankResponse
 	err := rpcretry.Call(p.ctx, p.giveUp, func() (err error) {
 		res, err = p.service.Rank(p.ctx, req)
@@ -205,6 +202,7 @@ func (p *producer) finish(r *request, response *appv1.SendEventsResponse, err er
 			r.result.Exceptions = append(r.result.Exceptions, client.Exception{Index: i, Err: cmp.Or(err, errConflict)})
 		} else {
 			r.events[i].stamp(&r.events[i].acknowledged, now)
+			p.feed.noteDecision(r.events[i], response, n)
 		}
 	}
 	r.result.Duplicates += len(response.GetDuplicates())

@@ -18,8 +18,8 @@ import (
 const (
 	// A request has requestItems candidates of its own if the ranking takes any, and asks for listLength items.
 	requestItems, listLength = 20, 10
-	// clickShare of the events that can label a list name one of the last recentLists.
-	clickShare, recentLists = 0.25, 256
+	// categories is their default number. With that of other fields, most would have no item.
+	categories = 10
 )
 
 // ranker is what a run knows of the lists of one type of event. [Feed.mu] guards its state.
@@ -29,17 +29,10 @@ type ranker struct {
 	item       *field
 	takesItems bool
 
-	recent []*appv1.Ranking
 	// unanswered counts the requests that were sent and have no list.
 	unanswered int
 	// foreign says that a list had an item that is not the run's own.
 	foreign bool
-}
-
-// click is the fields by which a type of event labels a list, or one of its items.
-type click struct {
-	*ranker
-	list, item int // indexes; item may be -1
 }
 
 func (f *Feed) addRanker(r *appv1.RankSpec, readers *plan.App) {
@@ -51,19 +44,31 @@ func (f *Feed) addRanker(r *appv1.RankSpec, readers *plan.App) {
 			request.ranker.takesItems = request.fieldAt("items") < 0
 		}
 		for _, field := range request.fields {
-			if field.Name == source.Name || field.Name == source.Seeds {
+			if field.Name == source.Name || field.Name == source.Seeds && !source.Current {
 				field.key = true
 				f.setDistribution(field)
 			}
 		}
-	}
-	for _, label := range f.spec.Labels {
-		if label.Event != request.Name && label.Event != shown.Name {
-			continue
+		if source.Match != "" {
+			f.markCategories(request, source)
 		}
-		for _, s := range label.Sources {
-			t := spec.Find(f.types, s.Event)
-			t.clicks = append(t.clicks, click{request.ranker, spec.Index(t.Fields, s.Field), spec.Index(t.Fields, s.Item)})
+	}
+}
+
+// markCategories gives the requests and the catalogue the same few categories.
+func (f *Feed) markCategories(request *eventType, source *appv1.RankSource) {
+	fields := []*field{spec.Find(request.fields, source.Seeds)}
+	_, name, _ := strings.Cut(source.Match, ".")
+	for _, target := range request.ranker.shown.targets {
+		feature := spec.Find(target.Features, name)
+		if catalogue := spec.Find(f.types, feature.GetEvent()); catalogue != nil {
+			fields = append(fields, spec.Find(catalogue.fields, feature.Field.GetName()))
+		}
+	}
+	for _, field := range fields {
+		if field != nil {
+			field.isCategory = true
+			f.setDistribution(field)
 		}
 	}
 }
@@ -96,28 +101,18 @@ func (e *Event) rankJSON() string {
 	return `{"items":` + string(items) + "," + object[1:]
 }
 
-// addClick prefers the first positions. It always draws the same numbers, so responses do not affect other values.
-func (f *Feed) addClick(e *Event, c click) {
-	clicks, list, position := f.chance(clickShare), f.random.Float64(), f.random.Float64()
-	if !clicks || len(c.recent) == 0 || c.list == e.kind.id {
-		return
-	}
-	ranking := c.recent[int(list*float64(len(c.recent)))]
-	e.setKey(c.list, ranking.Id)
-	if c.item >= 0 {
-		e.setKey(c.item, ranking.Items[int(position*position*float64(len(ranking.Items)))].Key)
-	}
-}
-
 // setKey leaves a field as it is if the text does not fit its type.
-func (e *Event) setKey(field int, text string) {
+func (e *Event) setKey(field int, text string) (fits bool) {
 	n, err := strconv.ParseInt(text, 10, 64)
 	switch t := e.kind.Fields[field].Type; {
 	case t == appv1.Type_TYPE_STRING:
 		e.row[field] = text
 	case t == appv1.Type_TYPE_INT && err == nil:
 		e.row[field] = n
+	default:
+		return false
 	}
+	return true
 }
 
 // isForeign reports whether an item's key is not from [Feed.unique].
@@ -129,14 +124,19 @@ func (f *Feed) isForeign(item *appv1.RankedItem) bool {
 	return !strings.HasPrefix(item.Key, strings.TrimSuffix(fmt.Sprint(f.unique(appv1.Type_TYPE_STRING, 0)), "0"))
 }
 
-// noteRequest records that a list may be stored.
-func (f *Feed) noteRequest(e *Event) {
+// requestID identifies an event without an id.
+func (f *Feed) requestID(e *Event) string { return fmt.Sprint("load-", f.o.Run, "-", e.seq) }
+
+// rankRequest also records that a list may be stored.
+func (f *Feed) rankRequest(e *Event) *appv1.RankRequest {
+	request := &appv1.RankRequest{App: f.spec.App, Event: e.kind.Name, Json: e.rankJSON(), RequestId: f.requestID(e)}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	first := e.stamp(&e.sent, time.Now().UnixMicro())
 	if first {
 		e.kind.ranker.unanswered++
 	}
+	return request
 }
 
 // noteList adds the items of an event's first response to the ledger.
@@ -148,20 +148,22 @@ func (f *Feed) noteList(e *Event, ranking *appv1.Ranking) {
 		return
 	}
 	r.unanswered--
-	stored, own := &pb.Event{Json: e.json(), Ranked: &pb.Ranked{Ranking: ranking}}, &appv1.Ranking{Id: ranking.Id}
+	f.traffic.addList(ranking)
+	if f.replay != nil {
+		return
+	}
+	e.kind.names.add(name{id: ranking.Id})
+	stored := &pb.Event{Json: e.json(), Ranked: &pb.Ranked{Ranking: ranking}}
 	for i, item := range ranking.Items {
 		if f.isForeign(item) {
 			r.foreign = true
 			continue
 		}
-		own.Items = append(own.Items, item)
+		r.shown.names.add(name{ranking.Id, item.Key})
 		row := r.shown.reader.Read(plan.Shown(stored, i).Json)
 		shown := &Event{kind: r.shown, row: row, sent: e.sent, acknowledged: e.acknowledged}
 		for _, target := range r.shown.targets {
 			target.note(target.keyOf(shown), shown)
 		}
-	}
-	if len(own.Items) > 0 {
-		r.recent = append(r.recent[max(0, len(r.recent)+1-recentLists):], own)
 	}
 }

@@ -37,9 +37,10 @@ var (
 // field draws the values of one field.
 type field struct {
 	*appv1.Field
-	key  bool
-	hot  float64
-	draw func() int64
+	key, isAlias, isCategory bool
+	hot                      float64
+	cardinality              int
+	draw                     func() int64
 	// literals are at and next to the constants that conditions compare the field with.
 	literals []any
 	// keyMembers are the members of a list that are keys of its lines.
@@ -50,8 +51,11 @@ func (f *Feed) setDistribution(field *field) {
 	n, skew := defaultCardinality, valueSkew
 	if field.key || len(field.keyMembers) > 0 {
 		n, skew = f.o.Keys, f.o.Skew
+	} else if field.isCategory {
+		n = categories
 	}
 	n = cmp.Or(f.o.Cardinality[field.Name], n)
+	field.cardinality = n
 	field.hot, field.draw = f.o.Hot[field.Name], func() int64 { return f.random.Int64N(int64(n)) }
 	if skew > 1 {
 		zipf := rand.NewZipf(f.random, skew, 1, uint64(n-1))
@@ -115,6 +119,36 @@ func (f *Feed) unique(t appv1.Type, n int64) any {
 }
 
 var logical = []string{operators.LogicalAnd, operators.LogicalOr, operators.LogicalNot}
+
+// conditionsOn returns the expressions that select events of a type by their fields.
+func (f *Feed) conditionsOn(e *appv1.EventSpec) (conditions []string) {
+	add := func(event string, some ...string) {
+		if event == e.Name {
+			conditions = append(conditions, some...)
+		}
+	}
+	for _, entity := range f.spec.Entities {
+		for _, feature := range entity.Features {
+			add(feature.Event, feature.Where)
+			add(feature.Since, feature.SinceWhere)
+		}
+	}
+	for _, label := range f.spec.Labels {
+		for _, source := range label.Sources {
+			add(source.Event, source.Where, source.Value)
+		}
+	}
+	for _, other := range f.spec.Events {
+		add(other.Parent, other.Timer.GetWhere())
+		for _, filter := range other.Timer.GetUnless() {
+			add(filter.Event, filter.Where)
+		}
+	}
+	for _, alias := range e.Aliases {
+		add(e.Name, alias.Where)
+	}
+	return slices.DeleteFunc(conditions, func(condition string) bool { return condition == "" })
+}
 
 // addLiterals gives each field the constants of the comparisons in which it occurs.
 func (t *eventType) addLiterals(condition string) {

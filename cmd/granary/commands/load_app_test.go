@@ -3,6 +3,7 @@ package commands
 import (
 	"bytes"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -19,6 +20,12 @@ func TestLoadRunApp(t *testing.T) {
 	c.Apply(string(source))
 	// The run is long enough for a slow machine to send something.
 	const run = "payments --rate 100 --batch 5 --streams 1 --for 2s --keys 10 --late 0.3 --duplicates 0.1 --reads 0.2"
+	const file = "../../../examples/apps/payments/payments.csv"
+	bad := filepath.Join(t.TempDir(), "bad.csv")
+	err = os.WriteFile(bad, []byte("id,at,card,cents\np1,2024-01-01T00:00:00Z,ada,many\n"), 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, test := range []struct {
 		args string
 		exit int
@@ -26,6 +33,17 @@ func TestLoadRunApp(t *testing.T) {
 	}{
 		{run, 0, "verified: the features match"},
 		{run + " --hot merchant=1 -o json", 0, `"approximate"`},
+		{"payments --single --deadline 1m --rate 50 --for 1s --keys 10", 0, "verified: the features match"},
+		{"payments --http --deadline 1m --rate 50 --for 1s --from " + file, 0, "left out      new keys"},
+		{"payments --find-capacity --rate 2 --for 1s --warm-up 0 --fail-if max>0s -o json", 4, `"offered_per_second"`},
+		{"payments --find-capacity --fail-if throughput<5", 2, "needs upper limits"},
+		{"payments --from " + bad, 1, "line 2"},
+		{"payments --from pament=" + file, 1, `did you mean "payment"`},
+		{"payments --keys 5 --from " + file, 2, "cannot be combined with --from"},
+		{"payments --map card=pan", 2, "--map requires --from"},
+		{"payments --mix pament=1", 2, `did you mean "payment"`},
+		{"payments --mix payment=0", 2, "a weight above 0"},
+		{"payments --single --batch 5", 2, "no batch size"},
 		{"payment", 1, `unknown app "payment"`},
 		{"payments --hot merchnat=1", 2, `did you mean "merchant"`},
 		{"payments --hot merchant", 2, "want FIELD=FRACTION"},

@@ -59,10 +59,11 @@ retries, methods). A method has name, succeeded, rejected, errors, rejection_rea
 			case s.driver.Profile.HasBatchSize():
 				return cli.Usage(cmd, "--profile cannot set a batch size, because calls are sent one by one")
 			}
-			version, err := activeVersion(cmd.Context(), t, loadActors, args[0])
+			app, err := activeApp(cmd.Context(), t, loadActors, args[0])
 			if err != nil {
 				return err
 			}
+			version := app.Active
 			o.Run = strings.ToLower(rand.Text()[:12])
 			feed, err := loadcalls.New(version.Spec, o)
 			if err != nil {

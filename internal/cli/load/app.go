@@ -1,17 +1,16 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
-	"math"
 	"math/rand/v2"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"google.golang.org/grpc"
 
 	"github.com/granary-dev/granary/internal/appload"
@@ -23,31 +22,36 @@ const (
 	loadApp = "load run app"
 	// settleFeatures is how long entities may take to receive the last events.
 	settleFeatures = 30 * time.Second
+	// unpacedCallers take turns at full speed. With a rate, up to maxCallers are in flight.
+	unpacedCallers = 64
+	maxWeight      = 1_000_000
 )
 
 // verifiedKeys is the number of keys per entity in the ledger.
 var verifiedKeys = map[ledgerMode]int{ledgerFull: 10_000, ledgerSample: 100}
 
-// appFlags are the flags that shape an app's events.
-type appFlags struct {
-	appload.Options
-	cardinality, hot []string
-}
-
 func loadAppCommand(a *cli.App) *cobra.Command {
 	t, s, o := &cli.Target{}, loadShape{}, appFlags{}
 	cmd := &cobra.Command{
 		Use:   "app APP",
-		Short: "Send generated events to an app and verify its features",
+		Short: "Send events to an app, verify its features, or find its capacity",
 		Long: `Sends events of every type that APP declares, with keys and ids that are unique to the run. They stay in
-the app. Ranked events get their lists, and some labels name the returned items. --reads reads features.
+the app. Labels name earlier events, and ranked events get their lists. The result counts degraded decisions, and lists
+the work of real traffic that the run left out. --reads reads features.
 
 Afterwards it recomputes the features of a sample of keys by brute force, and exits 1 if a value is wrong.
 
-JSON output: load, settings and cluster as for "granary load run transactions", and features (keys, values,
-events, approximate, wrong, seconds, findings, skipped).`,
+--from replays your own files instead, with new ids and times, and reads them as "granary import app" does.
+--find-capacity repeats the run at several rates, and reports the highest that meets --fail-if. Its default conditions
+are ` + strings.Join(defaultGate, ", ") + `. It exits 4 if no rate passes. Neither verifies features.
+
+JSON output: load, settings and cluster as for "granary load run transactions", features (keys, values, events,
+approximate, wrong, seconds, findings, skipped), traffic (events, catalogue, decisions, degraded, incomplete, untrained,
+unavailable, lists, empty_lists, references, unmatched, left_out) and capacity (events_per_second, limit, trials).`,
 		Example: `  granary load run app payments --rate 2000 --reads 0.5
-  granary load run app payments --cardinality shop=100 --hot shop=0.5 --late 0.1 --duplicates 0.01`,
+  granary load run app payments --cardinality shop=100 --hot shop=0.5 --late 0.1 --duplicates 0.01
+  granary load run app cards --single --rate 500 --mix payment=99,chargeback=1 --fail-if 'degraded>0'
+  granary load run app cards --single --from payment=march.csv --find-capacity --report capacity.html`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 {
 				return cli.Usage(cmd, "%s requires the name of one app", cmd.CommandPath())
@@ -57,29 +61,11 @@ events, approximate, wrong, seconds, findings, skipped).`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if s.driver.For <= 0 || s.driver.WarmUp < 0 {
 				return cli.Usage(cmd, "--for must be positive, and --warm-up must not be negative")
-			} else if err := o.check(); err != nil {
+			}
+			if err := cmp.Or(o.check(), o.checkReplay(cmd, &s), o.checkSingle(cmd, t, &s)); err != nil {
 				return cli.Usage(cmd, "%w", err)
 			}
-			version, err := activeVersion(cmd.Context(), t, loadApp, args[0])
-			if err != nil {
-				return err
-			}
-			o.Run, o.Verify = rand.Uint32(), verifiedKeys[s.ledger]
-			feed, err := appload.NewFeed(version.Spec, o.Options)
-			if err != nil {
-				return cli.Usage(cmd, "%s: %w", loadApp, err)
-			}
-			s.settings["app"] = fmt.Sprintf("%s sha256:%.6x", args[0], sha256.Sum256([]byte(version.Source)))
-			return prove(cmd.Context(), a, t, s, proof[*appload.Event]{
-				what: loadApp, workload: feed.Workload(), stopIfRefused: true,
-				features: func(ctx context.Context, conn grpc.ClientConnInterface) (*appload.Report, error) {
-					live := a.NewLiveLine()
-					defer live.Clear()
-					return feed.Verify(ctx, conn, settleFeatures, func(keys int) {
-						live.Show("verifying: " + cli.Plural(keys, "key") + " read")
-					})
-				},
-			})
+			return runApp(cmd, a, t, s, o, args[0])
 		},
 	}
 	t.AddTo(cmd)
@@ -97,39 +83,60 @@ events, approximate, wrong, seconds, findings, skipped).`,
 	f.Float64Var(&o.Absent, "absent", 0.02, "`fraction` of fields that are left out")
 	f.Float64Var(&o.Duplicates, "duplicates", 0, "`fraction` of events that repeat an earlier one with an id")
 	f.Float64Var(&o.Late, "late", 0, "`fraction` of events that are late by up to twice a window")
+	f.StringSliceVar(&o.mix, "mix", nil, "send only these types of event, with weights as `NAME=VALUE`; comma-separated")
+	f.BoolVar(&o.single, "single", false, "send each event in a call of its own instead of streams")
+	f.BoolVar(&o.overHTTP, "http", false, "make single calls with JSON over HTTP instead of gRPC")
+	f.IntVar(&o.callers, "callers", 0, "highest `number` of single calls in flight (default 10000, or 64 at --rate max)")
+	f.DurationVar(&o.deadline, "deadline", 5*time.Second, "how long a single call waits for its answer")
+	f.BoolVar(&s.search, "find-capacity", false, "search for the highest rate that meets --fail-if, starting at --rate")
+	f.StringArrayVar(&o.replay.from, "from", nil, "replay this `file`, given as FILE or EVENT=FILE; repeatable")
+	files := &cobra.Command{}
+	o.replay.file.AddTo(a, files, &o.replay.input)
+	files.Flags().VisitAll(func(flag *pflag.Flag) { o.replay.names = append(o.replay.names, flag.Name) })
+	f.AddFlagSet(files.Flags())
 	return cmd
 }
 
-func (o *appFlags) check() error {
-	isCount := func(n int) bool { return n >= 1 && n <= appload.MaxCardinality }
-	isFraction := func(x float64) bool { return x >= 0 && x <= 1 }
+func runApp(cmd *cobra.Command, a *cli.App, t *cli.Target, s loadShape, o appFlags, name string) error {
+	ctx := cmd.Context()
+	app, err := activeApp(ctx, t, loadApp, name)
+	if err != nil {
+		return err
+	}
+	o.Replay, err = o.replay.read(ctx, a, app)
+	if err != nil {
+		return err
+	}
+	o.Run, o.Verify = rand.Uint32(), verifiedKeys[s.ledger]
+	feed, err := appload.NewFeed(app.Active.Spec, o.Options)
+	if err != nil {
+		return cli.Usage(cmd, "%s: %w", loadApp, err)
+	}
+	s.settings["app"] = fmt.Sprintf("%s sha256:%.6x", name, sha256.Sum256([]byte(app.Active.Source)))
+	p := proof[*appload.Event]{
+		what: loadApp, workload: feed.Workload(), ready: feed.LoadCatalogues, traffic: feed.TakeTraffic,
+		stopIfRefused: true,
+		features: func(ctx context.Context, conn grpc.ClientConnInterface) (*appload.Report, error) {
+			live := a.NewLiveLine()
+			defer live.Clear()
+			return feed.Verify(ctx, conn, settleFeatures, func(keys int) {
+				live.Show("verifying: " + cli.Plural(keys, "key") + " read")
+			})
+		},
+	}
 	switch {
-	case !isCount(o.Keys):
-		return fmt.Errorf("--keys must be from 1 to %d", appload.MaxCardinality)
-	case o.Skew != 0 && !(o.Skew > 1) || math.IsInf(o.Skew, 0):
-		return errors.New("--skew must be above 1, such as 1.1")
-	case !isFraction(o.Absent) || !isFraction(o.Duplicates) || !isFraction(o.Late):
-		return errors.New("--absent, --duplicates and --late must be fractions from 0 to 1")
+	case o.overHTTP:
+		overHTTP := appload.NewHTTP(t.Addresses, s.driver.Window)
+		defer overHTTP.Close()
+		p.workload = feed.SingleCalls(o.deadline, overHTTP)
+	case o.single:
+		t.Multiplex = true // as the Go client does
+		p.workload, p.connections = feed.SingleCalls(o.deadline, nil), max(4, s.driver.Window/callersPerConnection)
 	}
-	o.Cardinality, o.Hot = map[string]int{}, map[string]float64{}
-	for _, text := range o.cardinality {
-		name, value, _ := strings.Cut(text, "=")
-		n, err := strconv.Atoi(value)
-		if o.Cardinality[name] = n; err != nil || !isCount(n) {
-			return fmt.Errorf("--cardinality %q: want FIELD=N, with N from 1 to %d", text, appload.MaxCardinality)
-		}
-	}
-	for _, text := range o.hot {
-		name, value, _ := strings.Cut(text, "=")
-		x, err := strconv.ParseFloat(value, 64)
-		if o.Hot[name] = x; err != nil || !isFraction(x) {
-			return fmt.Errorf("--hot %q: want FIELD=FRACTION, with a fraction from 0 to 1", text)
-		}
-	}
-	return nil
+	return prove(ctx, a, t, s, p)
 }
 
-func activeVersion(ctx context.Context, t *cli.Target, what, name string) (*appv1.AppVersion, error) {
+func activeApp(ctx context.Context, t *cli.Target, what, name string) (*appv1.App, error) {
 	conns, err := t.DialSeveral(ctx, what, 1, (*cli.Target).DialCluster)
 	if err != nil {
 		return nil, err
@@ -143,7 +150,30 @@ func activeVersion(ctx context.Context, t *cli.Target, what, name string) (*appv
 	} else if res.GetApp().GetActive() == nil {
 		return nil, cli.Fail("granary app ls", "%s: the app %s is being deleted", what, name)
 	}
-	return res.App.Active, nil
+	return res.App, nil
+}
+
+func trafficFigures(t *appload.Traffic) []cli.Figure {
+	var sent uint64
+	for _, n := range t.Events {
+		sent += n
+	}
+	figures := []cli.Figure{{"events", cli.Count(sent) + cli.Listed(t.Events)}}
+	if t.Catalogue > 0 {
+		figures = append(figures, cli.Figure{"catalogue", cli.Plural(t.Catalogue, "record") + " before the run"})
+	}
+	if t.Decisions > 0 {
+		figures = append(figures, cli.Figure{"decisions", fmt.Sprintf("%s, with %s incomplete and %s degraded%s",
+			cli.Count(t.Decisions), cli.Count(t.Incomplete), cli.Count(t.Degraded), cli.Plain(cli.Listed(t.Unavailable)))})
+	}
+	if t.References > 0 {
+		figures = append(figures, cli.Figure{"labels", fmt.Sprintf("%s of %s named an event of the run",
+			cli.Count(t.References-t.Unmatched), cli.Count(t.References))})
+	}
+	for _, text := range t.LeftOut {
+		figures = append(figures, cli.Figure{"left out", cli.Plain(text)})
+	}
+	return figures
 }
 
 func featureFigures(r *appload.Report) []cli.Figure {

@@ -46,6 +46,9 @@ func PrintResult(a *cli.App, report *loadreport.Result) error {
 		figures = append(figures, cli.Figure{"fail if",
 			fmt.Sprintf("%s: %s, %s", cli.Plain(c.Condition), outcome, c.Measured())})
 	}
+	if report.Capacity != nil {
+		figures = append(figures, cli.Figure{"capacity", report.Capacity.String()})
+	}
 	if err := a.PrintFigures(slices.Concat(figures, verificationFigures(report))...); err != nil {
 		return err
 	}
@@ -62,8 +65,15 @@ func loadFigures(report *loadreport.Result) []cli.Figure {
 	if report.Calls != nil {
 		figures = callFigures(r, report.Calls)
 	}
+	if r.Unsent > 0 {
+		figures = append(figures, cli.Figure{"unsent", fmt.Sprintf("%s of the %s that were due; they count as errors",
+			cli.Count(r.Unsent), cli.Count(r.Sent+r.Unsent))})
+	}
 	if r.Late > 0 {
 		figures = append(figures, cli.Figure{"late", cli.Millis(r.Late) + " max behind schedule"})
+	}
+	if r.Generator.Bottleneck {
+		figures = append(figures, cli.Figure{"generator", bottleneckText(r.Generator)})
 	}
 	if r.Reconnects > 0 {
 		figures = append(figures, cli.Figure{"reconnects",
@@ -87,7 +97,18 @@ func loadFigures(report *loadreport.Result) []cli.Figure {
 				degraded+cli.Listed(x.Failed), cli.Millis(x.Latency.P50), cli.Millis(x.Latency.P90),
 				cli.Millis(x.Latency.P99), cli.Millis(x.Latency.Max))})
 	}
+	if report.Traffic != nil {
+		figures = append(figures, trafficFigures(report.Traffic)...)
+	}
 	return figures
+}
+
+func bottleneckText(g driver.GeneratorReport) string {
+	cause := "it did not keep the cluster busy"
+	if g.Delay > 0 {
+		cause = "it delayed events by " + cli.Millis(g.Delay) + " (p99)"
+	}
+	return "was the bottleneck: " + cause + "; give it more CPU, apart from the nodes"
 }
 
 func eventFigures(r *driver.Report) []cli.Figure {
@@ -218,13 +239,10 @@ func writeReport(file string, r *loadreport.Result) error {
 
 // checkThresholds records the outcome of each threshold in the result, and returns a failure if any was crossed.
 func checkThresholds(what string, thresholds []loadreport.Threshold, r *loadreport.Result) error {
-	var crossed []string
 	for _, t := range thresholds {
-		c := t.Check(r)
-		if r.Checks = append(r.Checks, c); c.Failed {
-			crossed = append(crossed, c.Condition+" ("+c.Measured()+")")
-		}
+		r.Checks = append(r.Checks, t.Check(r))
 	}
+	crossed := loadreport.Crossed(r.Checks)
 	if len(crossed) == 0 && len(thresholds) > 0 && r.Interrupted {
 		return cli.Fail("repeat the run", "%s: interrupted, so the thresholds cover only part of the run", what)
 	}

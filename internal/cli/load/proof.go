@@ -35,6 +35,8 @@ type proof[T any] struct {
 	recount func(context.Context, grpc.ClientConnInterface, *driver.Report) (*measurements.Recount, error)
 	// features is the ledger of an app. May be nil.
 	features func(context.Context, grpc.ClientConnInterface) (*appload.Report, error)
+	// traffic returns the work that the last run gave an app. May be nil.
+	traffic func() *appload.Traffic
 	// calls returns the outcomes of calls to actors. May be nil.
 	calls func() *loadcalls.Report
 	// connections is their number, if it exceeds that of the streams.
@@ -52,7 +54,7 @@ func prove[T any](ctx context.Context, a *cli.App, t *cli.Target, s loadShape, p
 		return err
 	}
 	defer cli.CloseAll(conns)
-	s.driver.Rate, s.driver.Forget = float64(s.rate), s.ledger == ledgerOff
+	s.driver.Forget = s.ledger == ledgerOff
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	for _, c := range conns {
@@ -63,20 +65,18 @@ func prove[T any](ctx context.Context, a *cli.App, t *cli.Target, s loadShape, p
 			return conns[0].Failure(p.what, err)
 		}
 	}
-	report := &loadreport.Result{Settings: s.settings}
-	stopWatching := loadreport.WatchNodes(ctx, granaryv1.NewClusterServiceClient(conns[0]))
-	stopAsking := p.ask(ctx, s.driver.Conns, report)
-	report.Load, err = p.run(ctx, a, s)
-	stopAsking()
-	report.Cluster, report.Interrupted = stopWatching(), ctx.Err() != nil
+	measure := func(s loadShape) (*loadreport.Result, error) { return p.measure(ctx, a, s, conns[0]) }
+	var report *loadreport.Result
+	if s.search {
+		report, err = findCapacity(ctx, a, s, measure)
+	} else {
+		report, err = measure(s)
+	}
 	if cause := context.Cause(ctx); cli.AccessDenied(cause) {
 		return conns[0].Failure(p.what, cause)
 	}
-	if report.Load == nil {
+	if report == nil {
 		return conns[0].Failure(p.what, err)
-	}
-	if p.calls != nil {
-		report.Calls = p.calls()
 	}
 	// The ledger is drawn up even if the load was interrupted or given up: then it is most wanted.
 	late := context.WithoutCancel(ctx)
@@ -100,16 +100,43 @@ func prove[T any](ctx context.Context, a *cli.App, t *cli.Target, s loadShape, p
 		err = conns[0].Failure(p.what+": evaluating recommendations", judgeErr)
 	case err != nil && !errors.Is(err, context.Canceled):
 		err = conns[0].Failure(p.what, err)
+	case s.search:
+		err = cmp.Or(Verdict(p.what, p.kinds, report), capacityVerdict(p.what, report))
 	default:
 		err = Verdict(p.what, p.kinds, report)
 	}
 	return finishLoad(a, p.what, s, report, err)
 }
 
+// measure runs the load once. The result is nil if the run could not be made.
+func (p *proof[T]) measure(ctx context.Context, a *cli.App, s loadShape, conn grpc.ClientConnInterface,
+) (report *loadreport.Result, err error) {
+	report = &loadreport.Result{Settings: s.settings}
+	s.driver.Rate = float64(s.rate)
+	stopWatching := loadreport.WatchNodes(ctx, granaryv1.NewClusterServiceClient(conn))
+	stopAsking := p.ask(ctx, s.driver.Conns, report)
+	report.Load, err = p.run(ctx, a, s)
+	stopAsking()
+	report.Cluster, report.Interrupted = stopWatching(), ctx.Err() != nil
+	if report.Load == nil {
+		return nil, err
+	}
+	if p.calls != nil {
+		report.Calls = p.calls()
+	}
+	if p.traffic != nil {
+		report.Traffic = p.traffic()
+	}
+	return report, err
+}
+
 // finishLoad checks the thresholds and writes the result and the report, even for a run that failed. The run's own
 // failure takes precedence over a threshold, so that lost events never pass for a slow run.
 func finishLoad(a *cli.App, what string, s loadShape, report *loadreport.Result, err error) error {
-	if err = cmp.Or(err, checkThresholds(what, s.thresholds, report)); err != nil {
+	if !s.search { // a search has checked each trial
+		err = cmp.Or(err, checkThresholds(what, s.thresholds, report))
+	}
+	if err != nil {
 		report.Failure = strings.TrimPrefix(err.Error(), what+": ")
 	}
 	shown := PrintResult(a, report)
@@ -147,7 +174,7 @@ func (p *proof[T]) run(ctx context.Context, a *cli.App, s loadShape) (*driver.Re
 	const hopeless = 100 // refusals before the first acknowledgement
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	w, stopIfRefused := p.workload, p.stopIfRefused
+	w, stopIfRefused := p.workload, p.stopIfRefused && !s.search
 	live := a.NewLiveLine()
 	defer live.Clear()
 	show := func(p driver.Progress) {

@@ -27,6 +27,8 @@ type loadShape struct {
 	unary  int
 	failIf []string
 	report string
+	// search says that the command looks for the capacity.
+	search bool
 
 	// check derives these from the flags.
 	thresholds []loadreport.Threshold
@@ -70,6 +72,11 @@ func (s *loadShape) check(cmd *cobra.Command) error {
 	case s.driver.Every < 10*time.Millisecond:
 		return cli.Usage(cmd, "--interval must be at least 10ms")
 	}
+	if s.search {
+		if err := s.checkSearch(cmd); err != nil {
+			return err
+		}
+	}
 	s.settings = loadSettings(cmd)
 	for _, text := range s.failIf {
 		t, err := loadreport.ParseThreshold(text)
@@ -83,6 +90,10 @@ func (s *loadShape) check(cmd *cobra.Command) error {
 		}
 		if t.Metric == "rejections" && cmd.Flags().Lookup("call") == nil {
 			return cli.Usage(cmd, "--fail-if %q applies only to granary %s", text, loadActors)
+		}
+		ofApp, asks := cmd.Name() == "app", s.settings["asks"] != "" && s.settings["asks"] != "0"
+		if !ofApp && (t.Metric == "incomplete" || t.Metric == "degraded" && !asks) {
+			return cli.Usage(cmd, "--fail-if %q needs decisions, as in granary %s", text, loadApp)
 		}
 		s.thresholds = append(s.thresholds, t)
 	}

@@ -38,7 +38,7 @@ Afterwards it compares each affected grain's history with its ledger of sent and
 if an event is missing, duplicated, reordered or altered, or if a count or sum is wrong. Ctrl-C skips to this
 check; a second one exits.
 
-JSON output: load (source, sent, acknowledged, refused, unknown, duplicates, reconnects, seconds,
+JSON output: load (source, sent, acknowledged, refused, unknown, unsent, duplicates, reconnects, seconds, generator,
 events_per_second, latency, late_ms, refusals) and ledger (sent, acknowledged, refused, unknown, checked, folded,
 missing, twice, out_of_order, altered, uninvited, passed, passed_missing, passed_twice, accounts, merchants,
 wrong_states, broken_histories, foreign, seconds, findings; null with --ledger off). --asks adds asks (asked,

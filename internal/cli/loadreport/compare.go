@@ -83,6 +83,9 @@ func warnings(a, b *Result) []string {
 		if r.Interrupted {
 			warn("%s was interrupted", name)
 		}
+		if r.Load.Generator.Bottleneck {
+			warn("the generator was the bottleneck in %s", name)
+		}
 		if r.Failure != "" || r.Ledger != nil && !r.Ledger.OK() {
 			warn("%s failed: %s", name, cmp.Or(r.Failure, "verification failed"))
 		}

@@ -30,6 +30,10 @@ type Result struct {
 	Recount *measurements.Recount `json:"recount,omitempty"`
 	// Features is the ledger of an app.
 	Features *appload.Report `json:"features,omitempty"`
+	// Traffic is the work that the run gave an app.
+	Traffic *appload.Traffic `json:"traffic,omitempty"`
+	// Capacity is the outcome of a search. The rest then describes its best run, or else its last.
+	Capacity *Capacity `json:"capacity,omitempty"`
 	// Calls has the outcomes of calls to actors.
 	Calls *loadcalls.Report `json:"calls,omitempty"`
 	// Settings holds the workload's name and the flags that shape the load.

@@ -1,6 +1,11 @@
 package loadreport
 
-import "github.com/granary-dev/granary/loadtest/driver"
+import (
+	"slices"
+
+	"github.com/granary-dev/granary/internal/appload"
+	"github.com/granary-dev/granary/loadtest/driver"
+)
 
 // Unit is the unit of a metric.
 type Unit string
@@ -40,25 +45,39 @@ func (r *Result) metrics() []metric {
 	if r.Asks != nil {
 		asks = *r.Asks
 	}
-	failed, operations := r.Load.Refused+r.Load.Unknown+asks.Asked-asks.Answered, r.Load.Sent+reads.Answered+asks.Asked
+	var traffic appload.Traffic
+	if r.Traffic != nil {
+		traffic = *r.Traffic
+	}
+	due := r.Load.Sent + r.Load.Unsent
+	failed := r.Load.Refused + r.Load.Unknown + r.Load.Unsent + asks.Asked - asks.Answered
+	operations := due + reads.Answered + asks.Asked
 	for _, n := range reads.Failed {
 		failed, operations = failed+n, operations+n
 	}
-	var rejected float64
+	var rejected uint64
 	if r.Calls != nil {
-		rejected = float64(r.Calls.Rejected)
+		rejected = r.Calls.Rejected
 	}
-	called := r.Calls != nil && r.Load.Sent > 0
-	all := []metric{{"throughput", perSecond, r.Load.Rate, true}}
-	all = append(all, latencyMetrics("", r.Load.Latency)...)
-	all = append(all,
-		metric{"errors", total, float64(failed), operations > 0},
-		metric{"errors", percent, 100 * float64(failed) / float64(max(operations, 1)), operations > 0},
-		metric{"rejections", total, rejected, called},
-		metric{"rejections", percent, 100 * rejected / float64(max(r.Load.Sent, 1)), called},
-		metric{"read.throughput", perSecond, reads.Rate, r.Load.Reads != nil})
+	answered := r.Traffic != nil && r.Load.Acknowledged > 0
+	all := slices.Concat([]metric{{"throughput", perSecond, r.Load.Rate, true}},
+		latencyMetrics("", r.Load.Latency),
+		countMetrics("errors", failed, operations, operations > 0),
+		countMetrics("unsent", r.Load.Unsent, due, due > 0),
+		countMetrics("rejections", rejected, r.Load.Sent, r.Calls != nil && r.Load.Sent > 0),
+		countMetrics("degraded", traffic.Degraded+asks.Degraded, traffic.Decisions+asks.Answered,
+			answered || asks.Answered > 0),
+		countMetrics("incomplete", traffic.Incomplete, traffic.Decisions, answered),
+		[]metric{{"read.throughput", perSecond, reads.Rate, r.Load.Reads != nil}})
 	all = append(all, latencyMetrics("read.", reads.Latency)...)
 	return append(all, latencyMetrics("ask.", asks.Latency)...)
+}
+
+// countMetrics returns a count, followed by its percentage of a whole.
+func countMetrics(name string, n, whole uint64, measured bool) []metric {
+	return []metric{
+		{name, total, float64(n), measured}, {name, percent, 100 * float64(n) / float64(max(whole, 1)), measured},
+	}
 }
 
 func latencyMetrics(prefix string, l driver.Latency) []metric {

@@ -44,11 +44,15 @@ func (p Page) Write(w io.Writer) error {
 			headline[m.name] = m.unit.Format(m.value)
 		}
 	}
+	charts := append(p.timeCharts(), p.percentileChart())
+	if p.Capacity != nil {
+		charts = append(p.Capacity.charts(), charts...)
+	}
 	return t.Execute(w, struct {
 		Page
 		Headline map[string]string
 		Charts   []chart
-	}{p, headline, append(p.timeCharts(), p.percentileChart())})
+	}{p, headline, charts})
 }
 
 // targetText groups the digits in a phase's target.

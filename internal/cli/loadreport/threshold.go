@@ -47,8 +47,8 @@ func ParseThreshold(text string) (Threshold, error) {
 	metrics := (&Result{Load: &driver.Report{}}).metrics()
 	t.index = slices.IndexFunc(metrics, func(m metric) bool { return m.name == t.Metric })
 	if t.index < 0 {
-		return t, fmt.Errorf("unknown metric %q; want throughput, read.throughput, errors, rejections, "+
-			"or p50, p90, p99, p99.9, max or mean with an optional read. or ask. prefix", parts[1])
+		return t, fmt.Errorf("unknown metric %q; want throughput, read.throughput, errors, unsent, degraded, "+
+			"incomplete, rejections, or p50, p90, p99, p99.9, max or mean with an optional read. or ask. prefix", parts[1])
 	}
 	var suffix string
 	err := strconv.ErrSyntax
@@ -87,6 +87,16 @@ func (t Threshold) Check(r *Result) Check {
 	failed := t.operator[0] == '>' && m.value > t.limit || t.operator[0] == '<' && m.value < t.limit ||
 		len(t.operator) == 2 && m.value == t.limit
 	return Check{Condition: t.text, Value: &m.value, Unit: m.unit, Failed: failed}
+}
+
+// Crossed describes the checks that failed.
+func Crossed(checks []Check) (crossed []string) {
+	for _, c := range checks {
+		if c.Failed {
+			crossed = append(crossed, c.Condition+" ("+c.Measured()+")")
+		}
+	}
+	return crossed
 }
 
 // Measured describes the value that was checked.
