@@ -37,6 +37,8 @@ func TestLoadRunApp(t *testing.T) {
 		{"payments --http --deadline 1m --rate 50 --for 1s --from " + file, 0, "left out      new keys"},
 		{"payments --find-capacity --rate 2 --for 1s --warm-up 0 --fail-if max>0s -o json", 4, `"offered_per_second"`},
 		{"payments --find-capacity --fail-if throughput<5", 2, "needs upper limits"},
+		{"payments --find-capacity --single --callers 1", 2, "--callers would limit"},
+		{"payments --where card=nobody --from " + file, 1, "no row"},
 		{"payments --from " + bad, 1, "line 2"},
 		{"payments --from pament=" + file, 1, `did you mean "payment"`},
 		{"payments --keys 5 --from " + file, 2, "cannot be combined with --from"},

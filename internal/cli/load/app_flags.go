@@ -50,6 +50,8 @@ func (o *appFlags) checkSingle(cmd *cobra.Command, t *cli.Target, s *loadShape) 
 		return errors.New("single calls have no --streams and no batch size")
 	case cmd.Flags().Changed("callers") && (o.callers < 1 || o.callers > maxCallers):
 		return fmt.Errorf("--callers must be from 1 to %d", maxCallers)
+	case cmd.Flags().Changed("callers") && s.search:
+		return errors.New("--callers would limit what --find-capacity can offer; leave it out")
 	case o.deadline <= 0:
 		return errors.New("--deadline must be positive")
 	case o.overHTTP && t.Credentials != client.Credentials{}:

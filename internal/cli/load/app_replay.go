@@ -94,6 +94,9 @@ func readRows(ctx context.Context, a *cli.App, app *appv1.App, event, path strin
 		return nil, err
 	}
 	defer set.Close()
+	if set.Len == 0 {
+		return nil, cli.Fail("pass a file with events to --from", "%s: %s has no row to replay", loadApp, path)
+	}
 	for e, err := range set.All() {
 		if err != nil {
 			return nil, err

@@ -75,13 +75,13 @@ func TestFindCapacity(t *testing.T) {
 		limit     Limit
 		says      string
 	}{
-		"queues":           {&fakeServer{cost: 4 * ms}, "p99>100ms", 238, 255, LimitCluster, "Capacity: 250 events/s"},
-		"below the start":  {&fakeServer{cost: 25 * ms}, "p99>100ms", 38, 41, LimitCluster, "Capacity: 40 events/s"},
-		"refuses":          {&fakeServer{cost: 4 * ms, maxQueue: 20 * ms}, "errors>0", 238, 252, LimitCluster, "errors&"},
-		"refuses, ungated": {&fakeServer{cost: 4 * ms, maxQueue: 20 * ms}, "p99>100ms", 250, 280, LimitCluster, "throughput"},
-		"queues, ungated":  {&fakeServer{cost: 4 * ms}, "errors>0", 250, 280, LimitCluster, "throughput"},
-		"slow generator":   {&fakeServer{cost: ms, generating: 4 * ms}, "p99>100ms", 238, 255, LimitGenerator, "at least 250"},
-		"too slow":         {&fakeServer{cost: 200 * ms}, "p99>100ms", 0, 0, LimitCluster, "no rate passed"},
+		"queues":         {&fakeServer{cost: 4 * ms}, "p99>100ms", 238, 255, LimitCluster, "Capacity: 250 events/s"},
+		"below start":    {&fakeServer{cost: 25 * ms}, "p99>100ms", 38, 41, LimitCluster, "Capacity: 40 events/s"},
+		"refuses":        {&fakeServer{cost: 4 * ms, maxQueue: 20 * ms}, "errors>0", 238, 252, LimitCluster, "errors&"},
+		"refuses freely": {&fakeServer{cost: 4 * ms, maxQueue: 20 * ms}, "p99>100ms", 250, 280, LimitCluster, "throughput"},
+		"queues freely":  {&fakeServer{cost: 4 * ms}, "errors>0", 250, 280, LimitCluster, "throughput"},
+		"slow generator": {&fakeServer{cost: ms, generating: 4 * ms}, "p99>100ms", 238, 255, LimitGenerator, "at least 250"},
+		"too slow":       {&fakeServer{cost: 200 * ms}, "p99>100ms", 0, 0, LimitCluster, "no rate passed"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
