@@ -2,6 +2,10 @@ package gateway_test
 
 import (
 	"context"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -12,6 +16,8 @@ import (
 	clusternode "github.com/granary-dev/granary/cluster/node"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway"
+	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/cluster/flow"
 	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/internal/testkit/testapp"
@@ -37,62 +43,133 @@ func (r *stallingRouter) Publish(ctx context.Context, shard uint64, b *actors.Ba
 type limitedCluster struct {
 	budgetCluster
 	controller *flow.Controller
+	problems   *problem.Board
 }
 
-func (c limitedCluster) Flow() *flow.Controller { return c.controller }
+func (c limitedCluster) Flow() *flow.Controller   { return c.controller }
+func (c limitedCluster) Problems() *problem.Board { return c.problems }
 
-// leaveOnePlace overloads a controller. Its interval starts in the future, so that the limit stays.
-func leaveOnePlace(c *flow.Controller) {
-	now := time.Now()
-	for range 10 {
-		late := c.AdmitWrite(now)
-		now = now.Add(time.Hour)
-		c.Done(now, late)
+// overload fills a controller with calls of a key, or of none. Its clock is ahead, so that they never stall.
+func overload(c *flow.Controller, keys ...flow.Key) (all []*flow.Ticket) {
+	var running []*flow.Ticket
+	for now := time.Now().Add(time.Hour); c.Refused.Load() < 1000; now = now.Add(2 * time.Millisecond) {
+		if len(running) > 0 {
+			first := running[0]
+			running = running[1:]
+			c.Done(now, first)
+		}
+		for range 2 {
+			t := &flow.Ticket{Keys: keys}
+			t.Grant = func() {
+				if t.Refusal == nil {
+					running = append(running, t)
+				}
+			}
+			if !c.Admit(now, t) {
+				t.Grant()
+			}
+			all = append(all, t)
+		}
 	}
-	first := c.AdmitWrite(now)
-	for range 1000 {
-		c.AdmitWrite(now)
+	return slices.DeleteFunc(all, func(t *flow.Ticket) bool { return t.Refusal != nil })
+}
+
+// limitedShop is a gateway whose app decides on sales.
+type limitedShop struct {
+	*node
+	limitedCluster
+	router *stallingRouter
+	apps   appv1.AppServiceClient
+}
+
+func startLimitedShop(t *testing.T) *limitedShop {
+	catalog := testapp.Catalog()
+	s := &limitedShop{limitedCluster: limitedCluster{budgetCluster{budget: &testkit.Budget{}},
+		flow.New(func(time.Duration) {}), &problem.Board{}}}
+	s.router = &stallingRouter{held: make(chan *actors.Batch, 1),
+		Router: testnode.Start(t, clusternode.Options{Catalog: catalog, Shards: 1})}
+	s.node = start(t, func(o *gateway.Options) {
+		o.Catalog, o.Router, o.Now, o.Cluster = catalog, s.router, time.Now, s.limitedCluster
+	})
+	s.apps = appv1.NewAppServiceClient(s.conn)
+	_, err := s.apps.ApplyApp(t.Context(), &appv1.ApplyAppRequest{Source: `
+app: a
+events: {sale: {fields: {id: string, card: string, device: string, shop: string}, id: id}}
+decide: {sale: {otherwise: pay}}
+entities:
+  card: {key: card, features: {n: {count: sale}}}
+  device: {key: device, features: {n: {count: sale}}}
+  shop: {key: shop, stale: 1s, features: {n: {count: sale}}}
+actors: {till: {file: till.star}}
+`, Scripts: map[string]string{"till.star": "def ring(ctx): pass"}})
+	if err != nil {
+		t.Fatal(err)
 	}
-	c.Done(now, first)
+	return s
+}
+
+func (s *limitedShop) sell(ctx context.Context, json string) error {
+	_, err := s.apps.SendEvents(ctx, &appv1.SendEventsRequest{App: "a", Event: "sale", Events: []string{json}})
+	return err
 }
 
 func TestAbandonedDecisionKeepsItsPlace(t *testing.T) {
 	t.Parallel()
-	catalog, limits := testapp.Catalog(), flow.New(func(time.Duration) {})
-	router := &stallingRouter{held: make(chan *actors.Batch, 1),
-		Router: testnode.Start(t, clusternode.Options{Catalog: catalog, Shards: 1})}
-	n := start(t, func(o *gateway.Options) {
-		o.Catalog, o.Router, o.Now = catalog, router, time.Now
-		o.Cluster = limitedCluster{budgetCluster{budget: &testkit.Budget{}}, limits}
-	})
-	c := testapp.New(t, n.conn)
-	c.Apply(`
-app: a
-events: {sale: {fields: {id: string, card: string}, id: id}}
-decide: {sale: {otherwise: pay}}
-entities: {card: {key: card, features: {n: {count: sale}}}}
-`)
-	send := func(ctx context.Context) error {
-		_, err := c.SendEvents(ctx,
-			&appv1.SendEventsRequest{App: "a", Event: "sale", Events: []string{`{"id":"late","card":"1"}`}})
-		return err
+	s := startLimitedShop(t)
+	tickets := overload(s.controller)
+	if err := s.sell(t.Context(), "{"); grpcFailure(err).code != codes.ResourceExhausted {
+		t.Errorf("an event without a place was parsed: %v", err)
 	}
-	leaveOnePlace(limits)
-	router.stalls.Store(true)
-	ctx, giveUp := context.WithCancel(t.Context())
-	go func() { _ = send(ctx) }()
-	held := <-router.held
-	giveUp()
-	for range 50 {
-		if err := send(t.Context()); err == nil || grpcFailure(err).code != codes.ResourceExhausted {
-			t.Fatalf("a retry while the shard still has the event: %v", err)
+	for _, ticket := range slices.Backward(tickets) { // the waiting calls, and then one that runs
+		s.controller.Cancel(time.Now(), ticket)
+		next := &flow.Ticket{Grant: func() {}}
+		waits := s.controller.Admit(time.Now(), next)
+		s.controller.Cancel(time.Now(), next)
+		if !waits {
+			break
 		}
 	}
-	_, err := c.SendEvents(t.Context(), &appv1.SendEventsRequest{App: "a", Event: "sale", Events: []string{"{"}})
-	if err == nil || grpcFailure(err).code != codes.ResourceExhausted {
-		t.Errorf("an event without a place was parsed: %v", err)
+	s.router.stalls.Store(true)
+	ctx, giveUp := context.WithCancel(t.Context())
+	go func() { _ = s.sell(ctx, `{"id":"late","card":"1"}`) }()
+	held := <-s.router.held
+	giveUp()
+	free := make(chan struct{})
+	s.controller.Admit(time.Now(), &flow.Ticket{Grant: func() { close(free) }})
+	select {
+	case <-free:
+		t.Fatal("the place is free while the shard still has the event")
+	case <-time.After(200 * time.Millisecond):
 	}
 	held.Refused = actors.Unavailable
 	held.Done(held)
-	testkit.Eventually(t, "the place is free", func() bool { return send(t.Context()) == nil })
+	<-free
+}
+
+func TestOnlyTheCallsOfAnAttackedKeyAreRefused(t *testing.T) {
+	t.Parallel()
+	s := startLimitedShop(t)
+	overload(s.controller, flow.Key{Grain: "a/device/bot", Name: "device"}, flow.Key{Grain: "a/shop/big", Name: "shop"},
+		flow.Key{Grain: "a/till/bot", Name: "till", Actor: true})
+	for _, c := range []struct{ path, body, refused string }{
+		{"events/sale", `{"card":"1","device":"bot"}`, `"entity":"device"`},
+		{"events/sale", `{"card":"2","device":"bot"}`, `"entity":"device"`},
+		{"actors/till/bot/ring", `{}`, `"actor":"till"`},
+		{"events/sale", `{"card":"bot","device":"phone","shop":"big"}`, ""},
+		{"actors/till/other/ring", `{}`, ""},
+	} {
+		res := orPanic(http.Post("http://"+s.addr+"/apps/a/"+c.path, "", strings.NewReader(c.body)))
+		body := strings.ReplaceAll(string(orPanic(io.ReadAll(res.Body))), " ", "")
+		res.Body.Close()
+		refused := res.StatusCode == http.StatusTooManyRequests && res.Header.Get("Retry-After") == "" &&
+			strings.Contains(body, answer.KeyOverloaded) && strings.Contains(body, c.refused)
+		if c.refused == "" && res.StatusCode != http.StatusOK || c.refused != "" && !refused {
+			t.Errorf("%s %s: %s %s", c.path, c.body, res.Status, body)
+		}
+	}
+	testkit.Eventually(t, "a problem names the device", func() bool {
+		return slices.ContainsFunc(s.problems.List(), func(p problem.Problem) bool {
+			return p.Condition == problem.KeyOverloaded && strings.Contains(p.Message, `the device "bot"`)
+		})
+	})
 }

@@ -13,11 +13,13 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/api/app"
+	"github.com/granary-dev/granary/internal/apps/actorcall"
 	"github.com/granary-dev/granary/internal/apps/ingest"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/auth"
 	"github.com/granary-dev/granary/internal/base/excerpt"
 	"github.com/granary-dev/granary/internal/cluster/flow"
+	"github.com/granary-dev/granary/internal/kinds/app/actor"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
@@ -105,12 +107,12 @@ func (pub *publisher) sendEvents(ctx context.Context, req *appv1.SendEventsReque
 		batch.Start(ctx, pacedRouter{pub.router, pub, source}, true)
 		return batch.Wait(ctx)
 	}
-	ticket, refusal := pub.admitCall(ctx, source, n, cost)
+	ticket, refusal := pub.admitCall(ctx, source, n, cost, batch.Keys()...)
 	if refusal != nil {
 		return nil, refusal
 	}
 	batch.Start(ctx, holdingRouter{pub.router, pub, ticket}, n >= bulkEvents)
-	batch.AwaitCommit(ctx)
+	batch.AwaitOwners(ctx)
 	pub.finishCall(ctx, ticket) // flow control measures commits, not the wait for the other entities
 	return batch.Wait(ctx)
 }
@@ -131,10 +133,17 @@ func (pub *publisher) rank(ctx context.Context, req *appv1.RankRequest) (*appv1.
 	}
 	defer pub.budget.Release(cost)
 	pub.metrics.events.Inc()
-	return pub.apps.Rankings.Rank(ctx, req)
+	ticket, refusal := pub.admitCall(ctx, nil, 1, cost)
+	if refusal != nil {
+		return nil, refusal
+	}
+	defer pub.finishCall(ctx, ticket)
+	res, err := pub.apps.Rankings.Rank(ctx, req)
+	skipLatencyIf(ticket, err != nil)
+	return res, err
 }
 
-// callActor is ActorService.CallActor. Like an ask, it takes no ticket, because its result may be deferred.
+// callActor is ActorService.CallActor.
 func (pub *publisher) callActor(ctx context.Context, req *appv1.CallActorRequest) (*appv1.CallActorResponse, error) {
 	err := pub.shedCall(ctx, 1)
 	if err != nil {
@@ -149,7 +158,16 @@ func (pub *publisher) callActor(ctx context.Context, req *appv1.CallActorRequest
 	api.AllowTime(ctx, defaultWait)
 	ctx, cancel := context.WithTimeout(ctx, defaultWait)
 	defer cancel()
-	return app.CallActor(ctx, pub.apps.Actors, req)
+	key := flow.Key{Grain: actor.Prefix(req.App, req.Actor) + req.Key, Name: req.Actor, Actor: true}
+	ticket, refusal := pub.admitCall(ctx, nil, 1, cost, key)
+	if refusal != nil {
+		return nil, refusal
+	}
+	defer pub.finish(ticket)
+	res, err := app.CallActor(ctx, pub.apps.Actors, req)
+	ran := err == nil || answer.Of(err).Reason == answer.Rejected || answer.Of(err).Reason == actorcall.ScriptFailed
+	skipLatencyIf(ticket, !ran || res.GetDeferred())
+	return res, err
 }
 
 type appStreamRequest = api.Request[appv1.StreamEventsRequest]

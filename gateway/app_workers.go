@@ -63,6 +63,7 @@ func (g *Gateway) monitorApps(b *backend) {
 		g.opts.Metrics.MustRegister(faults)
 	}
 	g.life.Run(faults.Run)
+	g.life.Run(g.publisher.reportRefusedKeys)
 	g.life.Run(b.apps.Sources.Run)
 	g.life.Run(func(ctx context.Context) {
 		for ctx.Err() == nil {

@@ -115,15 +115,8 @@ func TestCallsAreMeasured(t *testing.T) {
 }
 
 func TestOverloadedGatewayRefusesWithoutEffect(t *testing.T) {
-	c, now := flow.New(nil), time.Now()
-	for range 10 {
-		late := c.AdmitWrite(now)
-		now = now.Add(time.Second)
-		c.Done(now, late)
-	}
-	for range 1000 {
-		c.AdmitWrite(now)
-	}
+	c := flow.New(func(time.Duration) {})
+	overload(c)
 	n := start(t, func(o *gateway.Options) { o.Cluster = flowCluster{controller: c} })
 	_, err := n.events.Publish(t.Context(), &granaryv1.PublishRequest{Events: []*granaryv1.Event{charged("box/a", "", 1)}})
 	if f := grpcFailure(err); f.code != codes.ResourceExhausted || f.retry == 0 || n.records("box/a") > 0 {

@@ -94,48 +94,6 @@ func connectionOf(ctx context.Context) flow.Source {
 	return new(flow.Source)
 }
 
-// admitCall admits a unary publish. The caller passes the ticket to finishCall.
-func (pub *publisher) admitCall(ctx context.Context, source flow.Source, events int, cost int64,
-) (*flow.Ticket, *answer.Refusal) {
-	switch {
-	case pub.flow == nil:
-		return nil, nil
-	case events >= bulkEvents:
-		return pub.awaitTicket(ctx, source, int(cost), 1, time.After(maxBulkWait))
-	}
-	ticket := pub.flow.AdmitWrite(time.Now())
-	if ticket == nil {
-		return nil, pub.overloaded()
-	}
-	return ticket, nil
-}
-
-// shedCall refuses a call before its events are parsed, if its caller has left or admitCall would refuse it.
-func (pub *publisher) shedCall(ctx context.Context, events int) error {
-	if ctx.Err() != nil {
-		return answer.Routing(context.Cause(ctx))
-	}
-	deadline, _ := ctx.Deadline()
-	if pub.flow != nil && events < bulkEvents && pub.flow.Shed(time.Now(), deadline) {
-		return pub.overloaded()
-	}
-	return nil
-}
-
-func (pub *publisher) overloaded() *answer.Refusal {
-	refusal := answer.Overloaded()
-	refusal.RetryAfter = pub.flow.RetryDelay()
-	return refusal
-}
-
-// finishCall is finish for the ticket of a unary publish.
-func (pub *publisher) finishCall(ctx context.Context, t *flow.Ticket) {
-	if t != nil && ctx.Err() != nil {
-		t.Abandon()
-	}
-	pub.finish(t)
-}
-
 // holdingRouter keeps a call's ticket until the shards have answered. They go on working for a caller that has timed
 // out, so its retry must not get the same place.
 type holdingRouter struct {
@@ -156,11 +114,13 @@ func (r holdingRouter) Publish(ctx context.Context, shard uint64, b *actors.Batc
 func (pub *publisher) publishPart(ctx context.Context, t *flow.Ticket, shard uint64, b *actors.Batch, wait bool) error {
 	done := b.Done
 	b.Done = func(b *actors.Batch) {
+		skipLatencyIf(t, b.Refused == actors.Unavailable)
 		pub.finish(t)
 		done(b)
 	}
 	err := pub.router.Publish(ctx, shard, b, wait)
 	if err != nil {
+		skipLatencyIf(t, true)
 		pub.finish(t)
 	}
 	return err

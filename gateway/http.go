@@ -101,7 +101,13 @@ func respond(w http.ResponseWriter, m proto.Message) {
 }
 
 // refuse answers an HTTP request by Connect's rules where Connect itself has no say.
-func refuse(w http.ResponseWriter, r *answer.Refusal) { refuseStatus(w, r.Proto()) }
+func refuse(w http.ResponseWriter, r *answer.Refusal) {
+	if r.Reason == answer.GatewayOverloaded || r.Reason == answer.KeyOverloaded {
+		refuseOverloaded(w, r)
+		return
+	}
+	refuseStatus(w, r.Proto())
+}
 
 func refuseStatus(w http.ResponseWriter, s *spb.Status) {
 	// The one writer of the form is asked, so that there is one form.

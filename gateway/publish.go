@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -13,6 +14,7 @@ import (
 	spb "google.golang.org/genproto/googleapis/rpc/status"
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
@@ -68,7 +70,7 @@ func (pub *publisher) Methods() []api.Method {
 		api.Unary(appv1.SourceService_SendToSource_FullMethodName, "SendToSource", pub.sendToSource).
 			Needs(app.Publish).HoldsShutdown().WithoutRetries(),
 		api.Unary(appv1.AppService_Rank_FullMethodName, "Rank", pub.rank).
-			Needs(app.Publish).HoldsShutdown().LatencySensitive().AlsoAt(app.RankRoute),
+			Needs(app.Publish).HoldsShutdown().AlsoAt(app.RankRoute),
 		api.Unary(appv1.ActorService_CallActor_FullMethodName, "CallActor", pub.callActor).
 			Needs(app.Publish).HoldsShutdown().AlsoAt(app.CallRoute),
 		api.BidiStream[appv1.StreamEventsRequest, appStreamRequest](
@@ -164,6 +166,7 @@ func (pub *publisher) publish(ctx context.Context, in *publishRequest) (*granary
 	c.leave(1)
 	select {
 	case <-c.done:
+		skipLatencyIf(ticket, refused != nil || slices.ContainsFunc(parts, wasUnavailable))
 		pub.finish(ticket)
 	case <-ctx.Done():
 		pub.life.Go(func() { pub.finishAbandoned(ctx, c, ticket) })
@@ -174,6 +177,8 @@ func (pub *publisher) publish(ctx context.Context, in *publishRequest) (*granary
 	group.Release()
 	return out, err
 }
+
+func wasUnavailable(p *intake.Part) bool { return p.Batch.Refused == actors.Unavailable }
 
 // malformedEvents is the refusal of a call because of some of its events.
 func malformedEvents(refused []intake.Refused) *answer.Refusal {
@@ -270,5 +275,7 @@ func (pub *publisher) publishMessages(ctx context.Context, in *messagesRequest) 
 		return nil, r
 	}
 	defer pub.finishCall(ctx, ticket)
-	return pub.broker.Publish(ctx, in.Msg)
+	res, err := pub.broker.Publish(ctx, in.Msg)
+	skipLatencyIf(ticket, err != nil && ctx.Err() == nil)
+	return res, err
 }

@@ -206,7 +206,7 @@ func Respond(r *actors.Result, req *appv1.CallActorRequest) (*appv1.CallActorRes
 	}
 	switch result.Status {
 	case pb.Status_STATUS_UNSPECIFIED:
-		return &appv1.CallActorResponse{Json: result.Text, Duplicate: r.Duplicate}, nil
+		return &appv1.CallActorResponse{Json: result.Text, Duplicate: r.Duplicate, Deferred: result.Deferred}, nil
 	case pb.Status_STATUS_REJECTED:
 		return nil, &answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.Rejected, Message: result.Text}
 	case pb.Status_STATUS_DELETED:

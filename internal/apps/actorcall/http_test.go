@@ -109,7 +109,8 @@ func TestNoAttemptFollowsTheUnknownOutcome(t *testing.T) {
 	must(n.Outbox.Attempt(t.Context(), key))
 	n.Registry.Now = n.shard.Now
 	n.advance(time.Hour)
-	n.wantLog("k", `["the outcome is unknown: no result within 10m; the last failure was: HTTP 500 Internal Server Error"]`)
+	n.wantLog("k", `["the outcome is unknown: no result within 10m; the last failure was: `+
+		`HTTP 500 Internal Server Error"]`)
 	if len(b.got) != attempts || attempts < 10 || attempts > 40 || n.requests()[0].LastFailure.Method != "o1" {
 		t.Errorf("%d attempts before the deadline and %d in all; %v", attempts, len(b.got), n.requests())
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/granary-dev/granary/internal/apps/ordered"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/auth"
+	"github.com/granary-dev/granary/internal/cluster/flow"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -58,6 +59,7 @@ type Batch struct {
 	steps int64
 	// sent is nil unless an actor has sent the events.
 	sent []Sent
+	keys []flow.Key
 	// sender is as in [ordered.Event].
 	sender ordered.Sender
 	// skipsMarks says that no label of the running events is worth waiting for.

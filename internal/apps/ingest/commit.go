@@ -47,7 +47,7 @@ func (b *Batch) startCommits(ctx context.Context, all []actors.Event) {
 	size := b.commitSize()
 	for events := range slices.Chunk(all, size) {
 		if size < registry.MaxEvents && len(b.commits) > 0 {
-			b.AwaitCommit(ctx)
+			b.awaitCommit(ctx)
 			b.options.Started = true
 		}
 		if b.err != nil {
@@ -61,8 +61,14 @@ func (b *Batch) commitSize() int {
 	return int(min(registry.MaxEvents, max(1, maxCommitSteps/(1+b.steps))))
 }
 
-// AwaitCommit implements [Request].
-func (b *Batch) AwaitCommit(ctx context.Context) {
+// AwaitOwners implements [Request].
+func (b *Batch) AwaitOwners(ctx context.Context) {
+	b.awaitCommit(ctx)
+	b.finishAttempts(ctx)
+	b.attempts = nil
+}
+
+func (b *Batch) awaitCommit(ctx context.Context) {
 	for ; len(b.commits) > 0 && b.err == nil; b.commits = b.commits[1:] {
 		var results []actors.Result
 		results, b.err = b.commits[0].Wait(ctx)
@@ -86,8 +92,7 @@ func (b *Batch) record(results []actors.Result) {
 
 // outcome waits for the last commits, and counts the results.
 func (b *Batch) outcome(ctx context.Context) (*appv1.SendEventsResponse, error) {
-	b.AwaitCommit(ctx)
-	b.finishAttempts(ctx)
+	b.AwaitOwners(ctx)
 	if b.err == nil {
 		b.err = b.resolveRetries(ctx)
 	}

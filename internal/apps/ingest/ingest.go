@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"strings"
 	"sync"
 
 	"github.com/granary-dev/granary/actors"
@@ -18,6 +19,7 @@ import (
 	"github.com/granary-dev/granary/internal/apps/locate"
 	"github.com/granary-dev/granary/internal/apps/ordered"
 	"github.com/granary-dev/granary/internal/apps/registry"
+	"github.com/granary-dev/granary/internal/cluster/flow"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/persistence/entry"
@@ -45,13 +47,16 @@ type Service struct {
 
 // Request is a checked SendEventsRequest: a [Batch] or an orderedBatch.
 type Request interface {
+	// Keys returns the entities and actors that a single event needs, except for those that are busy by design.
+	Keys() []flow.Key
 	// Pipeline precedes Start if the next request may start before this one ends. Its events are never postponed, because
 	// they would lose their order.
 	Pipeline()
 	// Start passes the first events to their owners. With bulk, it waits for room instead of being refused.
 	Start(ctx context.Context, router routing.Router, bulk bool)
-	// AwaitCommit returns when the owners have committed the events that have started, or have failed to.
-	AwaitCommit(ctx context.Context)
+	// AwaitOwners returns when the owners have committed the events that have started, or have failed to. That includes
+	// the repeats of postponed ones.
+	AwaitOwners(ctx context.Context)
 	// Wait commits the other events, and returns the outcome of all. Call it once.
 	Wait(ctx context.Context) (*appv1.SendEventsResponse, error)
 }
@@ -156,6 +161,9 @@ func (b *Batch) addRequested(ctx context.Context) (rows []plan.Row, _ error) {
 		if b.needsOrder() {
 			rows = append(rows, row)
 		}
+		if fault == nil && len(b.request.Events) == 1 {
+			b.findKeys(row)
+		}
 		if fault == nil {
 			return
 		}
@@ -170,6 +178,22 @@ func (b *Batch) addRequested(ctx context.Context) (rows []plan.Row, _ error) {
 		return nil, refusal
 	}
 	return rows, err
+}
+
+// Keys implements [Request].
+func (b *Batch) Keys() []flow.Key { return b.keys }
+
+func (b *Batch) findKeys(row plan.Row) {
+	b.keys = make([]flow.Key, 0, len(b.routed.Targets))
+	for i, key := range b.routed.AppendGrainKeys(make([]string, 0, 8), row) {
+		if t := b.routed.Targets[i]; key != "" && t.StaleMicros == 0 && !t.Repeats(row) {
+			b.keys = append(b.keys, flow.Key{Grain: key, Name: t.Name})
+		}
+	}
+	for _, name := range b.routed.Actors(row) {
+		typ, _, _ := strings.Cut(name, "/")
+		b.keys = append(b.keys, flow.Key{Grain: b.app + "/" + name, Name: typ, Actor: true})
+	}
 }
 
 func fallbackID(req *appv1.SendEventsRequest, index int) string {

@@ -59,7 +59,7 @@ func (b *orderedBatch) startWave(ctx context.Context) {
 
 // finishWave returns once the next wave may start.
 func (b *orderedBatch) finishWave(ctx context.Context) error {
-	b.AwaitCommit(ctx)
+	b.awaitCommit(ctx)
 	if b.err != nil {
 		return b.err
 	}

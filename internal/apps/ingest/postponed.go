@@ -123,6 +123,6 @@ func (b *Batch) finishAttempts(ctx context.Context) {
 			b.err = answer.Routing(ctx.Err())
 		}
 		b.startAttempt(ctx)
-		b.AwaitCommit(ctx)
+		b.awaitCommit(ctx)
 	}
 }

@@ -18,6 +18,9 @@ const (
 	CertificateUnusable = "certificate_unusable"
 )
 
+// KeyOverloaded is the condition for a key whose calls are refused.
+const KeyOverloaded = "key_overloaded"
+
 // Problem is shown to every caller with the monitor role, so it must not quote payloads or credentials.
 type Problem struct {
 	// Condition is a fixed name in snake case, such as "view_failing". It is part of the API.

@@ -77,6 +77,14 @@ func TestTopFits(t *testing.T) {
 	}
 }
 
+func TestTopNamesARefusedKeyOnce(t *testing.T) {
+	f, refused := busyFrame(), &granaryv1.Warning{Condition: "key_overloaded", Message: `calls for the device "bot"`}
+	f.status.Warnings = []*granaryv1.Warning{refused, refused}
+	if text := f.view(topScreen{width: 120, height: 50}); strings.Count(text, refused.Message) != 1 {
+		t.Error(text)
+	}
+}
+
 // TestTopSorts: each order puts the right shard first, and backwards last.
 func TestTopSorts(t *testing.T) {
 	f := busyFrame()

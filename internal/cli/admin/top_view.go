@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/cli"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -63,12 +64,26 @@ type topScreen struct {
 	paint         cli.Paint
 }
 
+// refusedKeys names a few keys under attack. The hot grains may lack them, because refused calls run no turns.
+func refusedKeys(status *granaryv1.StatusResponse) (messages []string) {
+	const maxLines = 3
+	for _, w := range status.GetWarnings() {
+		if w.Condition == problem.KeyOverloaded && len(messages) < maxLines && !slices.Contains(messages, w.Message) {
+			messages = append(messages, w.Message)
+		}
+	}
+	return messages
+}
+
 // view is a frame as text, in lines that fit the screen.
 func (f *topFrame) view(s topScreen) string {
 	var head, foot []string
 	paint := healthColor(s.paint, f.status)
 	head = append(head, paint(s.cut(cli.Plain(f.status.GetSentence()))))
 	head = append(head, s.cut(f.summary()))
+	for _, message := range refusedKeys(f.status) {
+		head = append(head, s.paint.Red(s.cut(cli.Plain(message))))
+	}
 	if s.trouble != "" {
 		head = append(head, s.paint.Red(s.cut(cli.Plain(s.trouble))))
 	}

@@ -43,7 +43,8 @@ func (c *Controller) CheckHealth() {
 func (c *Controller) ProbeLinks() {
 	busy := metrics.CPUTime() / time.Duration(runtime.GOMAXPROCS(0))
 	delays := c.Engine.Slowness.Tick(time.Now(), busy, c.peers())
-	c.Network.ProbeLinks(linkhealth.Self{Unfit: c.unfit.Load() || c.stopping.Load(), DelayMillis: delays})
+	c.Network.ProbeLinks(linkhealth.Self{Unfit: c.unfit.Load() || c.stopping.Load(), DelayMillis: delays,
+		Overloaded: c.Meter.Flow.Overloaded(time.Now())})
 }
 
 // CheckSpeed returns an error if this node is slow and another can take its calls.

@@ -1,185 +1,170 @@
 package flow
 
 import (
-	"math"
+	"maps"
+	"slices"
 	"time"
-
-	"github.com/granary-dev/granary/internal/base/retry"
 )
 
 const (
-	// Latencies are summarized every callInterval, and forgotten after callSilence without calls.
-	callInterval = 250 * time.Millisecond
-	callSilence  = time.Second
-
-	// A gateway is overloaded if three quarters of its writes took lateCall in lateIntervals in a row. The backlog of
-	// one stall drains sooner, and an unavailable shard delays fewer.
-	lateCall      = 500 * time.Millisecond
-	lateIntervals = 4
-	// A surge must be found sooner, because its backlog would outlast the callers. In each of surgeIntervals in a row,
-	// the wait rises by surgeRise and the backlog by half of the answers. After a stall, both fall.
-	surgeRise      = 20 * time.Millisecond
-	surgeIntervals = 2
-	// It then keeps as many in flight as it answers in overloadWait, until it has refused none for overloadTime.
-	overloadWait = 200 * time.Millisecond
-	overloadTime = 2 * time.Second
-	// minWrites always fit, so that a few callers of a slow handler are never refused.
-	minWrites = 256
-	// If callers give up sooner than that, these replace overloadWait and minWrites.
-	shortWait   = 50 * time.Millisecond
-	shortWrites = 64
-	// A refusal costs CPU time too. While most calls are refused, their retry delay doubles in each interval.
-	minRetryDelay, maxRetryDelay = 50 * time.Millisecond, time.Second
-
-	bucketsPerOctave = 4
+	// The delays of the two pools. The heavy keys get less, because the other calls wait behind theirs.
+	usualDelay, heavyDelay = 100 * time.Millisecond, 50 * time.Millisecond
+	// A key is heavy if it has this many calls, and a quarter of what the usual pool runs at once.
+	minHeavyCalls = 16
+	// A refused key is reported for keyShown. At most maxShownKeys are.
+	keyShown     = time.Minute
+	maxShownKeys = 64
 )
 
-// latencies is a histogram from 1 µs to 16 s.
-type latencies struct {
-	count   int
-	buckets [24 * bucketsPerOctave]int
+// Key is a grain that a call needs, such as the card or the device of a payment.
+type Key struct {
+	// Grain identifies it.
+	Grain string
+	// Name is that of its entity, or of its type of actor.
+	Name  string
+	Actor bool
 }
 
-func (l *latencies) add(d time.Duration) {
-	bucket := int(bucketsPerOctave * math.Log2(float64(max(1, d.Microseconds()))))
-	l.buckets[min(bucket, len(l.buckets)-1)]++
-	l.count++
+// Refusal says why a call was not admitted.
+type Refusal struct {
+	// Key is set if that key takes more than its share. Otherwise the caller may retry after RetryDelay.
+	Key        *Key
+	RetryDelay time.Duration
 }
-
-// longest returns a lower bound of the longest latency after skipping some, or 0 if none is left.
-func (l *latencies) longest(skip int) time.Duration {
-	for i := len(l.buckets) - 1; i >= 0; i-- {
-		skip -= l.buckets[i]
-		if skip < 0 {
-			return time.Duration(math.Exp2(float64(i)/bucketsPerOctave)) * time.Microsecond
-		}
-	}
-	return 0
-}
-
-// tail returns the 99th percentile. It skips one outlier even among few calls.
-func (l *latencies) tail() time.Duration { return l.longest(min(1+l.count/100, l.count/2)) }
 
 // calls measures the latency-sensitive calls of a gateway, and limits the writes among them.
 type calls struct {
-	since       time.Time // start of the interval
-	all, writes latencies
-	arrived     time.Time // of the last call
-	inFlight    int       // writes
-	late        int       // intervals in a row
-	limit       int       // 0 without overload
-	pressed     time.Time // last refusal or late interval
-	// Of the interval's writes, refused got no ticket, and abandoned had lost their caller when they ended.
-	refused, abandoned int
-	timingOut          bool // callers have given up before lateCall during this overload
-	retryDelay         time.Duration
-	// wait and backlog are from the end of the last interval.
-	wait    time.Duration
-	backlog int
-	rising  int // intervals in a row
+	since, arrived time.Time // the start of the interval, and the last call
+	all            latencies
+	// The calls of heavy keys have their own pool, so that they fill only that.
+	usual, heavy pool
+	// keys counts the unfinished calls by grain.
+	keys map[string]int
+	// refusedKeys has the time of each one's last refusal.
+	refusedKeys map[Key]time.Time
 }
 
-// timeToAnswer estimates how long some writes take at the interval's rate.
-func (s *calls) timeToAnswer(now time.Time, writes int) time.Duration {
-	return now.Sub(s.since) / time.Duration(max(s.writes.count, 1)) * time.Duration(writes)
+func newCalls() calls {
+	return calls{keys: map[string]int{}, refusedKeys: map[Key]time.Time{},
+		usual: pool{delay: usualDelay, minLimit: MinCallers, limit: MinCallers},
+		heavy: pool{delay: heavyDelay, minLimit: minHeavyCalls, limit: minHeavyCalls}}
 }
 
-// detectSurge ends an interval, and reports whether writes keep arriving much faster than they are answered.
-func (s *calls) detectSurge(now time.Time, wait time.Duration) bool {
-	s.rising++
-	if wait < s.wait+surgeRise || s.inFlight <= s.backlog+s.writes.count/2 {
-		s.rising = 0
-	}
-	s.wait, s.backlog = max(wait, 0), s.inFlight
-	return s.rising >= surgeIntervals && s.inFlight > minWrites && s.timeToAnswer(now, s.inFlight) >= lateCall
-}
-
-// adjustRetryDelay keeps refused callers away at least until the backlog fits the limit.
-func (s *calls) adjustRetryDelay(now time.Time) {
-	if s.refused > s.writes.count {
-		s.retryDelay = retry.Next(s.retryDelay, 2*minRetryDelay, maxRetryDelay)
-	} else {
-		s.retryDelay /= 2
-	}
-	if s.limit > 0 {
-		s.retryDelay = min(max(s.retryDelay, s.timeToAnswer(now, s.inFlight-s.limit)), maxRetryDelay)
-	}
-}
-
-// adjustLimit ends an interval, given what a commit takes without queues.
-func (s *calls) adjustLimit(now time.Time, commit time.Duration) {
-	wait := s.writes.longest(s.writes.count*3/4) - commit
-	wasted := wait >= shortWait && s.abandoned > s.writes.count/2
-	switch {
-	case wasted: // their retries add to the load, so the backlog grows quickly
-		s.late += lateIntervals / 2
-	case wait >= lateCall:
-		s.late++
-	default:
-		s.late = 0
-	}
-	s.timingOut = s.timingOut || wasted && wait < lateCall
-	target, least := overloadWait, minWrites
-	if s.timingOut {
-		target, least = shortWait, shortWrites
-	}
-	surge := s.detectSurge(now, wait)
-	if surge || s.late >= lateIntervals {
-		s.pressed = now
-	}
-	switch {
-	case now.Sub(s.pressed) > overloadTime:
-		s.limit, s.timingOut = 0, false
-	case wait < target/2 && !surge: // if the limit is reached, its writes wait for a stalled shard
-		s.limit += s.limit / 2
-	default:
-		perSecond := float64(s.writes.count) / now.Sub(s.since).Seconds()
-		s.limit = max(least, int(perSecond*(target+commit).Seconds()))
-	}
-}
-
-// AdmitWrite is [Controller.Call] for a small publish. It returns a ticket for [Controller.Done], or nil if the gateway
-// is overloaded. Unlike a replica's queue, this covers waits for lookups and for the CPU.
-func (c *Controller) AdmitWrite(now time.Time) *Ticket {
+// Admit is [Controller.Call] for a write of a few events. It reports whether the call must wait for its ticket's Grant.
+// Either way the ticket then has a Refusal, or must be passed to [Controller.Done] or [Controller.Cancel].
+func (c *Controller) Admit(now time.Time, t *Ticket) (wait bool) {
 	c.Call(now)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := &c.calls
-	if c.shed(now) {
-		return nil
+	c.dispatchCalls(now)
+	p := &s.usual
+	t.since, t.Parts, t.heavy = now, 1, s.heaviest(t.Keys)
+	if t.heavy != nil {
+		p = &s.heavy
 	}
-	s.inFlight++
-	return &Ticket{Parts: 1, state: calling, since: now}
-}
-
-// Shed refuses a write for which [Controller.AdmitWrite] has no place now, and reports whether it did. During an
-// overload, it also refuses one that would miss its deadline, which may be zero.
-func (c *Controller) Shed(now, deadline time.Time) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.calls.limit > 0 && !deadline.IsZero() && deadline.Sub(now) < 2*min(c.calls.wait, overloadWait) {
-		c.Refused.Add(1)
-		return true
-	}
-	return c.shed(now)
-}
-
-func (c *Controller) shed(now time.Time) bool {
-	s := &c.calls
-	if s.limit == 0 || s.inFlight < s.limit {
+	if p.full(now) || t.heavy != nil && s.usual.overloaded(now) && s.keys[t.heavy.Grain] >= MinCallers {
+		t.Refusal = c.refuse(now, p, t.heavy)
 		return false
 	}
-	s.pressed = now
-	s.refused++
-	c.Refused.Add(1)
+	for _, key := range t.Keys {
+		s.keys[key.Grain]++
+	}
+	p.add(t)
+	if p.queued == 1 && p.active < p.limit {
+		p.start(now, t)
+		return false
+	}
+	c.wakeIn(now, p.expire(now, c.commit))
 	return true
 }
 
-// RetryDelay returns how long a caller that [Controller.AdmitWrite] has refused should wait.
-func (c *Controller) RetryDelay() time.Duration {
+// heaviest returns nil unless one of some keys is heavy.
+func (s *calls) heaviest(keys []Key) (heaviest *Key) {
+	most := max(minHeavyCalls, s.usual.limit/4) - 1
+	for i := range keys {
+		if n := s.keys[keys[i].Grain]; n > most {
+			heaviest, most = &keys[i], n
+		}
+	}
+	return heaviest
+}
+
+// Shed refuses a write before its keys are known, if [Controller.Admit] would have no room for it.
+func (c *Controller) Shed(now time.Time) *Refusal {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return max(minRetryDelay, c.calls.retryDelay)
+	usual := &c.calls.usual
+	if !usual.overloaded(now) {
+		return nil
+	}
+	c.dispatchCalls(now)
+	if !usual.full(now) {
+		return nil
+	}
+	return c.refuse(now, usual, nil)
+}
+
+func (c *Controller) refuse(now time.Time, p *pool, heavy *Key) *Refusal {
+	c.Refused.Add(1)
+	if p.overloaded(now) {
+		p.noteRefusal(now)
+	}
+	if heavy == nil || !p.overloaded(now) && !c.calls.usual.overloaded(now) {
+		return &Refusal{RetryDelay: max(minRetryDelay, p.retryDelay)}
+	}
+	shown := c.calls.refusedKeys
+	if _, known := shown[*heavy]; !known && len(shown) == maxShownKeys {
+		clear(shown) // the keys that are still refused return at once
+	}
+	shown[*heavy] = now
+	return &Refusal{Key: heavy}
+}
+
+// dispatchCalls starts or refuses the waiting calls that it can.
+func (c *Controller) dispatchCalls(now time.Time) {
+	for _, p := range [...]*pool{&c.calls.usual, &c.calls.heavy} {
+		p.expire(now, c.commit)
+		p.adjust(now, c.commit)
+		for t := oldest(&p.waiting, queued); t != nil; t = oldest(&p.waiting, queued) {
+			switch late := p.missesDeadline(now, t); {
+			case late, p.overloaded(now) && p.active+p.queued > p.room(): // the oldest callers have the least time left
+				t.abandoned.Store(late)
+				c.calls.remove(t)
+				t.Refusal = c.refuse(now, p, t.heavy)
+			case p.active < p.limit:
+				p.start(now, t)
+			default:
+				c.wakeIn(now, min(p.expire(now, c.commit), callInterval))
+			}
+			if t.state == queued {
+				break
+			}
+			t.Grant()
+		}
+	}
+}
+
+func (s *calls) remove(t *Ticket) {
+	t.pool.remove(t)
+	for _, key := range t.Keys {
+		s.keys[key.Grain]--
+		if s.keys[key.Grain] == 0 {
+			delete(s.keys, key.Grain)
+		}
+	}
+}
+
+// finishCall takes a ticket of [Controller.Admit] in any state.
+func (c *Controller) finishCall(now time.Time, t *Ticket) {
+	if t.state == finished {
+		return
+	}
+	if t.state != queued && !t.unmeasured.Load() {
+		t.pool.measure(now.Sub(t.started))
+	}
+	c.calls.remove(t)
+	c.dispatchCalls(now)
 }
 
 // Hold makes an unfinished ticket wait for one more [Controller.Done].
@@ -188,43 +173,21 @@ func (t *Ticket) Hold() { t.done.Add(-1) }
 // Abandon records that the caller of a write has given up.
 func (t *Ticket) Abandon() { t.abandoned.Store(true) }
 
-func (s *calls) finish(now time.Time, t *Ticket) {
-	t.state = finished
-	s.inFlight--
-	s.writes.add(now.Sub(t.since))
-	if t.abandoned.Load() {
-		s.abandoned++
-	}
-}
+// SkipLatency records that the latency of a write says nothing about the load, as for a deferred answer.
+func (t *Ticket) SkipLatency() { t.unmeasured.Store(true) }
 
-// Answered records the latency of a [Controller.Call].
-func (c *Controller) Answered(now time.Time, latency time.Duration) {
+// Overloaded reports whether the gateway has lately refused calls for lack of capacity.
+func (c *Controller) Overloaded(now time.Time) bool {
 	c.mu.Lock()
-	c.answerAndUnlock(now, latency)
+	defer c.mu.Unlock()
+	return c.calls.usual.overloaded(now) || c.calls.heavy.overloaded(now)
 }
 
-func (c *Controller) answerAndUnlock(now time.Time, latency time.Duration) {
-	c.calls.all.add(latency)
-	if now.Sub(c.calls.since) < callInterval {
-		c.mu.Unlock()
-		return
-	}
-	c.endInterval(now)
-	c.announceAndUnlock(now)
+// RefusedKeys returns some of the keys whose calls were lately refused, the latest first.
+func (c *Controller) RefusedKeys(now time.Time) []Key {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	shown := c.calls.refusedKeys
+	maps.DeleteFunc(shown, func(_ Key, last time.Time) bool { return now.Sub(last) > keyShown })
+	return slices.SortedFunc(maps.Keys(shown), func(a, b Key) int { return shown[b].Compare(shown[a]) })
 }
-
-func (c *Controller) endInterval(now time.Time) {
-	s, report := &c.calls, &c.conditions.local
-	switch {
-	case s.inFlight == 0 && now.Sub(s.arrived) >= callSilence:
-		report.CallLatency = 0
-	case s.all.count > 0:
-		report.CallLatency = s.all.tail()
-	}
-	s.adjustLimit(now, c.commit)
-	s.adjustRetryDelay(now)
-	s.since, s.all, s.writes, s.refused, s.abandoned = now, latencies{}, latencies{}, 0, 0
-}
-
-// CallLatency returns the recent tail latency of calls at the slowest gateway, or 0 if none serves calls.
-func (c *Controller) CallLatency() time.Duration { return time.Duration(c.callLatency.Load()) }

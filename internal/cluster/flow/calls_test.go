@@ -1,143 +1,345 @@
 package flow
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
 )
 
-func TestCallLatencyReachesOtherNodes(t *testing.T) {
-	now, gateway, other := time.Unix(1e9, 0), New(nil), New(nil)
-	gateway.Announce = func(r Report) {
-		decoded, _ := DecodeReport(r.Encode())
-		other.Observe(now, 1, decoded)
-	}
-	for _, test := range []struct {
-		gap       time.Duration
-		slowEvery int
-		want      time.Duration
-	}{
-		{time.Second, 1, 0}, // a poll
-		{5 * time.Millisecond, 100, time.Millisecond},
-		{5 * time.Millisecond, 10, time.Second},
-	} {
-		for i := range 200 {
-			now = now.Add(test.gap)
-			gateway.Call(now)
-			latency := time.Millisecond
-			if i%test.slowEvery == 0 {
-				latency = time.Second
-			}
-			gateway.Answered(now, latency)
-		}
-		if got := other.CallLatency(); got > test.want || got < test.want*4/5 {
-			t.Errorf("%+v: got %v", test, got)
-		}
-	}
-	gateway.Sample(now.Add(callSilence), 0, 0, 0)
-	if got := other.CallLatency(); got != 0 {
-		t.Errorf("got %v after the last call", got)
-	}
+// A gateway has workPerMilli units of CPU time in each millisecond, and so serves capacity calls.
+const workPerMilli, callWork, refusalWork, capacity = 40, 20, 1, workPerMilli / callWork
+
+// caller is one kind of client, with its results.
+type caller struct {
+	// perSecond calls start whatever the replies. With 0, each result starts the next call.
+	perSecond int
+	key       string
+	timeout   time.Duration
+	// retries repeats a refusal or a timeout for up to two seconds.
+	retries bool
+	// stall is how long its calls wait outside the queue for the CPU, as for a shard without a leader.
+	stall time.Duration
+	// work replaces callWork.
+	work int
+
+	offered, answered, refused, refusedKey, late int
+	longest                                      time.Duration
 }
 
-func TestReportOfOlderRelease(t *testing.T) {
-	got, ok := DecodeReport([]byte{1, 0, 0, 0, 7, 0, 0, 0, 250})
-	if !ok || got != (Report{Calls: true, Latency: 7 * time.Microsecond, Debt: 0.25}) {
-		t.Errorf("got %+v, %t", got, ok)
-	}
+type attempt struct {
+	*Ticket
+	caller      *caller
+	began, sent time.Time
+	ended       bool
 }
 
-// writeQueue is a cluster that answers writes in order.
-type writeQueue struct {
+// gateway serves admitted calls in order. It uses only the controller's own timer.
+type gateway struct {
 	*Controller
-	now   time.Time
-	queue []*Ticket
+	now     time.Time
+	due     map[time.Time][]func()
+	wakeAt  time.Time
+	granted []*attempt
+	queue   []*attempt
+	work    int
+	// paused stops the service. deepest is the longest queue for the CPU.
+	paused  bool
+	deepest int
 }
 
-// run offers and serves some writes in each millisecond.
-func (q *writeQueue) run(d time.Duration, offered, served int) (refused int, longest time.Duration) {
-	for range d.Milliseconds() {
-		q.now = q.now.Add(time.Millisecond)
-		if q.now.Nanosecond() == 0 {
-			q.Sample(q.now, 0, 0, 0)
+func newGateway() *gateway {
+	g := &gateway{now: time.Unix(1e9, 0), due: map[time.Time][]func(){}}
+	g.Controller = New(func(after time.Duration) { g.wakeAt = g.now.Add(after) })
+	return g
+}
+
+func (g *gateway) after(d time.Duration, f func()) {
+	at := g.now.Add(max(d, time.Millisecond).Truncate(time.Millisecond))
+	g.due[at] = append(g.due[at], f)
+}
+
+func (g *gateway) call(c *caller) {
+	c.offered++
+	g.send(c, g.now)
+}
+
+func (g *gateway) send(c *caller, began time.Time) {
+	a := &attempt{caller: c, began: began, sent: g.now, Ticket: &Ticket{Keys: []Key{{Grain: c.key, Name: "device"}}}}
+	if c.key == "" {
+		a.Keys = nil
+	}
+	a.Grant = func() { g.granted = append(g.granted, a) }
+	if a.Refusal = g.Shed(g.now); a.Refusal != nil || !g.Admit(g.now, a.Ticket) {
+		a.Grant()
+	}
+	if c.timeout > 0 {
+		g.after(c.timeout, func() { g.giveUp(a) })
+	}
+}
+
+func (g *gateway) giveUp(a *attempt) {
+	if a.ended {
+		return
+	}
+	a.ended = true
+	a.caller.late++
+	a.Abandon()
+	if a.state == queued {
+		g.Cancel(g.now, a.Ticket)
+	}
+	g.retry(a, 0)
+}
+
+func (g *gateway) retry(a *attempt, delay time.Duration) {
+	switch {
+	case a.caller.retries && g.now.Add(delay).Sub(a.began) < 2*time.Second:
+		g.after(delay, func() { g.send(a.caller, a.began) })
+	case a.caller.perSecond == 0:
+		g.after(delay, func() { g.call(a.caller) })
+	}
+}
+
+func (g *gateway) start(a *attempt) {
+	switch c := a.caller; {
+	case a.Refusal != nil:
+		g.work -= refusalWork
+		a.ended = true
+		c.refused++
+		if a.Refusal.Key != nil {
+			c.refusedKey++
 		}
-		for range offered {
-			if ticket := q.AdmitWrite(q.now); ticket != nil {
-				q.queue = append(q.queue, ticket)
-			} else {
-				refused++
+		g.retry(a, a.Refusal.RetryDelay)
+	case c.stall > 0:
+		a.SkipLatency()
+		g.after(c.stall, func() { g.answer(a) })
+	default:
+		g.queue = append(g.queue, a)
+	}
+}
+
+func (g *gateway) answer(a *attempt) {
+	g.Done(g.now, a.Ticket)
+	if c := a.caller; !a.ended {
+		a.ended = true
+		c.answered++
+		c.longest = max(c.longest, g.now.Sub(a.sent))
+		if c.perSecond == 0 {
+			g.after(0, func() { g.call(c) })
+		}
+	}
+}
+
+// run resets the callers' results first.
+func (g *gateway) run(d time.Duration, callers ...*caller) {
+	g.deepest = 0
+	for _, c := range callers {
+		c.offered, c.answered, c.refused, c.refusedKey, c.late, c.longest = 0, 0, 0, 0, 0, 0
+	}
+	for ms := range int(d.Milliseconds()) {
+		g.now = g.now.Add(time.Millisecond)
+		if !g.wakeAt.IsZero() && !g.now.Before(g.wakeAt) {
+			g.wakeAt = time.Time{}
+			g.Tick(g.now)
+		}
+		for _, f := range g.due[g.now] {
+			f()
+		}
+		delete(g.due, g.now)
+		for _, c := range callers {
+			for range (ms+1)*c.perSecond/1000 - ms*c.perSecond/1000 {
+				g.call(c)
 			}
 		}
-		n := min(served, len(q.queue))
-		for _, ticket := range q.queue[:n] {
-			longest = max(longest, q.now.Sub(ticket.since))
-			q.Done(q.now, ticket)
+		g.serve()
+	}
+}
+
+func (g *gateway) serve() {
+	for _, a := range g.granted {
+		g.start(a)
+	}
+	g.granted, g.deepest = nil, max(g.deepest, len(g.queue))
+	g.work += workPerMilli
+	for ; len(g.queue) > 0 && g.work > 0 && !g.paused; g.queue = g.queue[1:] {
+		g.work -= max(callWork, g.queue[0].caller.work)
+		g.answer(g.queue[0])
+	}
+	g.work = min(g.work, 0)
+}
+
+func times(load float64) int { return int(load * capacity * 1000) }
+
+// share returns the part of the capacity that has reached a waiting caller.
+func (c *caller) share(d time.Duration) float64 {
+	return float64(c.answered) / float64(capacity*d.Milliseconds())
+}
+
+func TestOverloadHasAPlateau(t *testing.T) {
+	for _, c := range []*caller{
+		{perSecond: times(1.05), timeout: 500 * time.Millisecond},
+		{perSecond: times(1.05)},
+		{perSecond: times(2), timeout: 500 * time.Millisecond},
+		{perSecond: times(4), timeout: 500 * time.Millisecond},
+		{perSecond: times(3), timeout: 150 * time.Millisecond, retries: true},
+		{perSecond: times(3), timeout: 400 * time.Millisecond, retries: true},
+		{perSecond: times(3), timeout: 2 * time.Second, retries: true},
+	} {
+		g, calm, name := newGateway(), &caller{perSecond: times(0.5)}, fmt.Sprintf("%+v", *c)
+		g.run(2*time.Second, calm)
+		first := 10 * time.Second
+		if c.perSecond < times(2) { // its backlog grows slowly
+			first = 25 * time.Second
 		}
-		q.queue = slices.Delete(q.queue, 0, n)
-	}
-	return refused, longest
-}
-
-func overloadedQueue() *writeQueue {
-	q := &writeQueue{Controller: New(nil), now: time.Unix(1e9, 0)}
-	q.run(5*time.Second, 4, 2)
-	return q
-}
-
-func TestWritesBeyondCapacityAreRefused(t *testing.T) {
-	q := overloadedQueue()
-	refused, longest := q.run(5*time.Second, 4, 2)
-	if refused < 9900 || refused > 10_100 || longest > overloadWait*3/2 {
-		t.Errorf("%d of 20,000 were refused, and the others took up to %v", refused, longest)
-	}
-	q.run(3*time.Second, 1, 2)
-	refused, _ = q.run(time.Millisecond, 50_000, 2)
-	if refused > 0 {
-		t.Errorf("%d writes of a burst after the overload were refused", refused)
+		g.run(first, c)
+		onset, deepest := c.share(first), g.deepest
+		g.run(2*time.Second, c)
+		if lasting := c.share(2 * time.Second); onset < 0.45 || lasting < 0.6 || deepest > 500 ||
+			c.longest > 2*usualDelay || c.refusedKey > 0 {
+			t.Errorf("%s: %.2f of the capacity at first, with up to %d calls running; then %.2f, in up to %v", name, onset,
+				deepest, lasting, c.longest)
+		}
+		g.run(2*time.Second, calm) // the last retries
+		g.run(time.Second, calm)
+		if calm.refused > 0 || calm.longest > 5*time.Millisecond {
+			t.Errorf("%s: afterwards %+v", name, calm)
+		}
 	}
 }
 
-func TestStalledWritesDoNotHoldTheLimit(t *testing.T) {
-	q := overloadedQueue()
-	q.queue = nil // never answered
-	q.run(3*time.Second, 1, 2)
-	refused, _ := q.run(time.Second, 50, 50)
-	if refused > 0 {
-		t.Errorf("%d writes were refused", refused)
+func TestAttackOnOneKeyHarmsNoOtherCaller(t *testing.T) {
+	for _, bot := range []*caller{
+		{perSecond: times(1.5), key: "bot", timeout: time.Second},
+		{perSecond: times(8), key: "bot", timeout: time.Second},
+		{perSecond: times(0.5), key: "bot", work: 5 * callWork},
+	} {
+		g, customers := newGateway(), &caller{perSecond: times(0.25), timeout: time.Second}
+		g.run(time.Second, customers)
+		for _, longest := range []time.Duration{500 * time.Millisecond, 2 * usualDelay} { // the onset, and then
+			g.run(5*time.Second, customers, bot)
+			if customers.refused+customers.late > 0 || customers.longest > longest {
+				t.Errorf("beside %+v, the customers have got %+v", bot, customers)
+			}
+		}
+		if bot.refusedKey == 0 || bot.refusedKey < bot.refused || bot.late > bot.offered/100 {
+			t.Errorf("the bot has got %+v", bot)
+		}
+		if keys := g.RefusedKeys(g.now); !slices.Equal(keys, []Key{{Grain: "bot", Name: "device"}}) {
+			t.Errorf("the refused keys are %v", keys)
+		}
+		g.run(keyShown+5*time.Second, customers)
+		if len(g.RefusedKeys(g.now)) > 0 || len(g.calls.keys) > 0 {
+			t.Errorf("afterwards, %v are shown and %d counted", g.RefusedKeys(g.now), len(g.calls.keys))
+		}
+	}
+}
+
+func TestCallersThatTakeTurnsAreNeverRefused(t *testing.T) {
+	for _, key := range []string{"", "one"} {
+		for _, work := range []int{callWork, 50 * callWork} {
+			for _, callers := range []int{MinCallers, burstCalls} {
+				g, c := newGateway(), &caller{key: key, work: work}
+				for range callers {
+					g.call(c)
+				}
+				g.run(20*time.Second, c)
+				if c.refused > 0 || c.share(20*time.Second) < 0.95*callWork/float64(work) {
+					t.Errorf("%d callers have got %+v", callers, c)
+				}
+			}
+		}
+	}
+	g, c := newGateway(), &caller{}
+	for range 1500 {
+		g.call(c)
+	}
+	g.run(20*time.Second, c)
+	if c.refused > 0 {
+		t.Errorf("1,500 callers have got %+v", c)
+	}
+}
+
+func TestOverloadEndsForCallersThatTakeTurns(t *testing.T) {
+	for _, key := range []string{"", "one"} {
+		g, c := newGateway(), &caller{key: key}
+		for range MinCallers {
+			g.call(c)
+		}
+		g.run(5*time.Second, c, &caller{perSecond: times(4), key: key})
+		g.run(2*time.Second, c)
+		g.run(2*time.Second, c)
+		if c.refused > 0 || g.Overloaded(g.now) {
+			t.Errorf("after a flood, %+v", c)
+		}
+	}
+}
+
+func TestBurstIsNotRefused(t *testing.T) {
+	g := newGateway()
+	burst := &caller{perSecond: 20_000_000}
+	g.run(time.Millisecond, burst)
+	g.run(15*time.Second, &caller{perSecond: times(0.1)})
+	if burst.answered != 20_000 || g.Refused.Load() > 0 {
+		t.Errorf("%d calls were refused, and the burst has got %+v", g.Refused.Load(), burst)
 	}
 }
 
 func TestOneStallRefusesNoWrite(t *testing.T) {
-	q := &writeQueue{Controller: New(nil), now: time.Unix(1e9, 0)}
-	for range 5 {
-		q.run(2*time.Second, 1, 5)
-		q.run(3*time.Second, 1, 0)
-		if q.Refused.Load() > 0 || q.CallLatency() == 0 {
-			t.Fatalf("%d refused; latency %v", q.Refused.Load(), q.CallLatency())
+	for _, key := range []string{"", "one"} {
+		g, c := newGateway(), &caller{perSecond: times(0.2), key: key}
+		for i := range 5 {
+			g.paused = false
+			g.run(2*time.Second, c)
+			g.paused = true
+			g.run(3*time.Second+time.Duration(i)*57*time.Millisecond, c)
+			if g.Refused.Load() > 0 || g.CallLatency() == 0 {
+				t.Fatalf("%d refused; latency %v", g.Refused.Load(), g.CallLatency())
+			}
 		}
 	}
 }
 
 func TestUnavailableShardsAreNoSurge(t *testing.T) {
-	q := &writeQueue{Controller: New(nil), now: time.Unix(1e9, 0)}
-	q.run(100*time.Millisecond, 1, 0)
-	for range 5000 {
-		q.AdmitWrite(q.now) // never answered
-		q.run(time.Millisecond, 1, 1)
-	}
-	if refused := q.Refused.Load(); refused > 0 {
-		t.Errorf("%d writes were refused", refused)
+	for _, key := range []string{"", "one"} {
+		g, others := newGateway(), &caller{perSecond: times(0.5)}
+		stalled := &caller{perSecond: times(5), stall: 3 * time.Second, key: key}
+		g.run(time.Second, others, stalled)
+		g.run(10*time.Second, others, stalled)
+		if g.Refused.Load() > 0 || others.longest > 10*time.Millisecond {
+			t.Errorf("%d calls were refused, and the others have got %+v", g.Refused.Load(), others)
+		}
 	}
 }
 
-func TestOnlyOverloadShedsByDeadline(t *testing.T) {
-	q := overloadedQueue()
-	if !q.Shed(q.now, q.now.Add(shortWait)) || q.Shed(q.now, q.now.Add(time.Second)) || q.Shed(q.now, time.Time{}) {
-		t.Error("want only the write with the short deadline refused")
+func TestStalledWritesDoNotHoldTheLimit(t *testing.T) {
+	g := newGateway()
+	g.run(5*time.Second, &caller{perSecond: times(2)})
+	g.queue = nil // never answered
+	calm := &caller{perSecond: times(0.5)}
+	g.run(2*time.Second, calm)
+	g.run(time.Second, calm)
+	if calm.refused > 0 || calm.longest > 10*time.Millisecond {
+		t.Errorf("got %+v", calm)
 	}
-	q.run(120*time.Millisecond, 0, 2)
-	q.run(5*time.Second, 1, 1)
-	if q.Shed(q.now, q.now.Add(shortWait)) {
-		t.Error("a write was refused after the overload")
+}
+
+func TestOnlyACallThatHasWaitedIsRefusedForItsDeadline(t *testing.T) {
+	g, loop := newGateway(), &caller{}
+	hurried := &Ticket{Deadline: g.now.Add(time.Microsecond)}
+	if g.Admit(g.now, hurried) || hurried.Refusal != nil {
+		t.Fatal("an idle gateway has not started the call")
+	}
+	g.Done(g.now, hurried)
+	for range burstCalls {
+		g.call(loop)
+	}
+	g.run(2*time.Second, loop)
+	hurried = &Ticket{Deadline: g.now.Add(usualDelay), Grant: func() {}}
+	patient := &Ticket{Deadline: g.now.Add(time.Second), Grant: func() {}}
+	g.Admit(g.now, hurried)
+	g.Admit(g.now, patient)
+	g.run(usualDelay, loop)
+	if hurried.Refusal == nil || patient.Refusal != nil || patient.state == queued || loop.refused > 0 {
+		t.Errorf("the calls have got %v and %v, and the others %+v", hurried.Refusal, patient.Refusal, loop)
 	}
 }

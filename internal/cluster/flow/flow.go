@@ -1,6 +1,6 @@
 // Package flow bounds the bulk work that a gateway has in flight by the time that it takes to commit. Calls share every
 // queue with that work, so short queues are what keeps them fast. It also measures the latency of calls, to which
-// background work yields, and refuses calls beyond capacity. See docs/adr/0025-admission-control.md.
+// background work yields, and limits the writes among them. See docs/adr/0025-admission-control.md.
 //
 // The package takes the time as input. Production and the simulator both drive it.
 //
@@ -40,7 +40,7 @@ const (
 // Source is a comparable value that identifies work which stalls together, such as that of one stream.
 type Source any
 
-// Ticket is a request to dispatch bulk work.
+// Ticket is a request to dispatch bulk work, or a call.
 type Ticket struct {
 	Source Source
 	Cost   int
@@ -49,11 +49,21 @@ type Ticket struct {
 	// Grant is called once the work may start, under the controller's lock.
 	Grant func()
 
-	done      atomic.Int32
-	abandoned atomic.Bool
-	state     state
-	since     time.Time // of the current state
-	limited   bool      // the window was in use when it was granted
+	// Keys, Deadline and Refusal are for [Controller.Admit]. The first two may be empty.
+	Keys     []Key
+	Deadline time.Time
+	Refusal  *Refusal
+
+	done    atomic.Int32
+	state   state
+	since   time.Time // of the current state, or the arrival of a call
+	limited bool      // the window was in use when it was granted
+
+	// The rest is for a call. heavy is the key that has put it into the pool of the heavy keys.
+	pool                  *pool
+	heavy                 *Key
+	started               time.Time
+	abandoned, unmeasured atomic.Bool
 }
 
 // Slice returns how many of a batch's next parts share a ticket, and their cost. A large batch takes several tickets,
@@ -73,7 +83,10 @@ const (
 	flying
 	overdue
 	finished
-	calling // a small publish, which takes no part of the window
+	// The states of a call, which takes no part of the window.
+	queued
+	calling
+	stalled
 )
 
 // Controller admits a gateway's bulk work. It is safe for concurrent use.
@@ -99,11 +112,12 @@ type Controller struct {
 	timely          time.Time // latest grant of a ticket that finished before it was overdue
 	paceAt          time.Time // earliest next grant
 	waited          time.Duration
+	wakeAt          time.Time // the next Tick, if one is scheduled
 }
 
 // New returns a controller. wake must schedule a call of [Controller.Tick], and may cancel earlier ones.
 func New(wake func(after time.Duration)) *Controller {
-	return &Controller{wake: wake, target: bulkDelay, rate: math.Inf(1), window: initialWindow,
+	return &Controller{wake: wake, target: bulkDelay, rate: math.Inf(1), window: initialWindow, calls: newCalls(),
 		overdue: map[Source]int{}, conditions: conditions{peers: map[uint64]peerReport{}}}
 }
 
@@ -120,6 +134,11 @@ func (c *Controller) Request(now time.Time, t *Ticket) {
 func (c *Controller) Cancel(now time.Time, t *Ticket) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if t.pool != nil {
+		t.SkipLatency()
+		c.finishCall(now, t)
+		return
+	}
 	c.waiting = slices.DeleteFunc(c.waiting, func(w *Ticket) bool { return w == t })
 	c.finish(now, t)
 }
@@ -130,8 +149,8 @@ func (c *Controller) Done(now time.Time, t *Ticket) {
 		return
 	}
 	c.mu.Lock()
-	if t.state == calling {
-		c.calls.finish(now, t)
+	if t.pool != nil {
+		c.finishCall(now, t)
 		c.answerAndUnlock(now, now.Sub(t.since))
 		return
 	}
@@ -153,7 +172,18 @@ func (c *Controller) Done(now time.Time, t *Ticket) {
 func (c *Controller) Tick(now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.wakeAt = time.Time{}
 	c.dispatch(now)
+	c.dispatchCalls(now)
+}
+
+// wakeIn keeps an earlier Tick, which asks for the later one again.
+func (c *Controller) wakeIn(now time.Time, after time.Duration) {
+	at := now.Add(after)
+	if c.wakeAt.IsZero() || at.Before(c.wakeAt) {
+		c.wakeAt = at
+		c.wake(after)
+	}
 }
 
 // adapt moves the window toward the size at which work takes the target latency. Each ticket counts by its share of
@@ -189,10 +219,10 @@ func (c *Controller) dispatch(now time.Time) {
 		case c.overdue[t.Source] > 0:
 			i++
 		case float64(c.inFlight) >= c.window:
-			c.wake(c.flying[0].since.Add(timeout).Sub(now))
+			c.wakeIn(now, c.flying[0].since.Add(timeout).Sub(now))
 			return
 		case now.Before(c.paceAt) && !math.IsInf(c.rate, 1):
-			c.wake(c.paceAt.Sub(now))
+			c.wakeIn(now, c.paceAt.Sub(now))
 			return
 		default:
 			c.waiting = slices.Delete(c.waiting, i, i+1)

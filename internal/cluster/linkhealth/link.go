@@ -12,7 +12,7 @@ import (
 const (
 	// The lower scores apply while either node is short of CPU time.
 	failedScore, busyFailedScore = 1.0, 0.25
-	// A probe is delayed if it was late while the kernel retransmitted lost packets.
+	// A probe is delayed if it was late while the kernel retransmitted lost packets. An overload causes both.
 	delayedScore, busyDelayedScore = 4.0, 2.0
 
 	passedScore = -0.25
@@ -50,10 +50,10 @@ type link struct {
 	report          *peerv1.LinkReport
 	heard, returned time.Time
 
-	// busy says that either node is short of CPU time.
-	busy      bool
-	wasLinked bool
-	waiting   []sentProbe
+	// busy says that either node is short of CPU time, and overloaded that either refuses calls.
+	busy, overloaded bool
+	wasLinked        bool
+	waiting          []sentProbe
 	// Large probes were last echoed at largePassed, and received at largeHeard. The evidence starts at began.
 	began, largePassed, largeHeard time.Time
 	largeSeqs                      []uint64
@@ -91,6 +91,7 @@ func (l *link) tick(now time.Time, p Peer, own *peerv1.LinkReport) *peerv1.LinkP
 		l.retransmitted = now
 	}
 	l.busy = own.Busy || l.report.GetBusy()
+	l.overloaded = own.Overloaded || l.report.GetOverloaded()
 	for len(l.waiting) > 0 && now.Sub(l.waiting[0].at) >= probeTimeout {
 		l.waiting = l.waiting[1:]
 		l.fail(now)
@@ -155,7 +156,7 @@ func (l *link) noteMessage(now time.Time, p *peerv1.LinkProbe) {
 	roundTrip := now.Sub(sent.at)
 	l.fastest = min(roundTrip, cmp.Or(l.fastest, roundTrip)+time.Millisecond) // it follows a longer route slowly
 	lostPackets := l.retransmitted.After(l.delayed) && now.Sub(l.retransmitted) < retransmitTime
-	if lostPackets && roundTrip > 2*l.fastest+minDelay {
+	if lostPackets && !l.overloaded && roundTrip > 2*l.fastest+minDelay {
 		l.delayed = now
 		l.add(now, l.pick(delayedScore, busyDelayedScore))
 		return
@@ -164,7 +165,7 @@ func (l *link) noteMessage(now time.Time, p *peerv1.LinkProbe) {
 }
 
 func (l *link) pick(usual, busy float64) float64 {
-	if l.busy {
+	if l.busy || l.overloaded {
 		return busy
 	}
 	return usual

@@ -37,6 +37,8 @@ type Peer struct {
 type Self struct {
 	// Unfit says that it cannot lead, for a reason other than its links.
 	Unfit bool
+	// Overloaded says that it refuses calls for lack of capacity.
+	Overloaded bool
 	// DelayMillis becomes its entry in [View.DelayMillis].
 	DelayMillis []uint32
 }
@@ -69,7 +71,7 @@ func (m *Monitor) Tick(now time.Time, peers []Peer, self Self) (probes []Message
 	}
 	m.lastTick = now
 	m.own = &peerv1.LinkReport{Node: m.own.Node, Epoch: m.own.Epoch, Seq: m.own.Seq + 1, Unfit: self.Unfit,
-		Busy: now.Sub(m.lateAt) < busyFor, DelayMillis: self.DelayMillis}
+		Busy: now.Sub(m.lateAt) < busyFor, Overloaded: self.Overloaded, DelayMillis: self.DelayMillis}
 	members := make(map[uint64]*link, len(peers))
 	for _, p := range peers {
 		l := cmp.Or(m.links[p.Node], &link{began: now})

@@ -15,10 +15,11 @@ const step = 10 * time.Millisecond
 
 // network runs monitors on a simulated clock. Its hooks may be nil.
 type network struct {
-	now      time.Time
-	monitors map[uint64]*Monitor
-	down     map[uint64]bool
-	unfit    uint64
+	overloaded uint64
+	now        time.Time
+	monitors   map[uint64]*Monitor
+	down       map[uint64]bool
+	unfit      uint64
 	// cut says that two nodes have no link, and lost that a message on it never arrives.
 	cut  func(a, b uint64) bool
 	lost func(m delivery) bool
@@ -71,7 +72,7 @@ func (n *network) tick(node uint64) {
 			peers = append(peers, Peer{other, linked, n.retransmits[[2]uint64{node, other}]})
 		}
 	}
-	for _, m := range n.monitors[node].Tick(n.now, peers, Self{Unfit: node == n.unfit}) {
+	for _, m := range n.monitors[node].Tick(n.now, peers, Self{Unfit: node == n.unfit, Overloaded: node == n.overloaded}) {
 		n.send(delivery{from: node, to: m.To, probe: m.Probe})
 	}
 }
@@ -225,6 +226,19 @@ func TestOtherFaultsExcludeNoNode(t *testing.T) {
 				return time.Duration(random.IntN(1100)) * time.Millisecond, false
 			}
 			n.run(5*time.Minute, check)
+		},
+		"an overloaded node": func(n *network, check func()) {
+			n.overloaded = 1
+			n.run(time.Second, check)
+			n.delay = func(m delivery) (time.Duration, bool) {
+				if m.from != 1 && m.to != 1 {
+					return 0, false
+				}
+				return time.Duration(random.IntN(500)) * time.Millisecond, true
+			}
+			n.run(time.Minute, check)
+			n.delay = nil
+			n.run(5*time.Second, check)
 		},
 		"long queues with rare losses": func(n *network, check func()) {
 			n.delay = func(delivery) (time.Duration, bool) { return 300 * time.Millisecond, false }

@@ -204,6 +204,7 @@ func gotAnswer(t *grains.Turn, s *pb.Actor, e *pb.Answer) error {
 
 func resolve(t *grains.Turn, w *pb.Waiter, result *pb.Result, chain *pb.Chain) {
 	if w.Token != "" {
+		result.Deferred = true
 		t.Answer(w.Token, result)
 		return
 	}

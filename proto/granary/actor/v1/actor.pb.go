@@ -864,7 +864,9 @@ type Entry struct {
 	// The shard.
 	Shard uint64 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
 	// The index.
-	Index         uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	Index uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	// For a client, a later turn has given the result.
+	Deferred      bool `protobuf:"varint,7,opt,name=deferred,proto3" json:"deferred,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -911,6 +913,13 @@ func (x *Entry) GetIndex() uint64 {
 		return x.Index
 	}
 	return 0
+}
+
+func (x *Entry) GetDeferred() bool {
+	if x != nil {
+		return x.Deferred
+	}
+	return false
 }
 
 // Answer is the value for a waiter. As an event, it comes from another actor that has the token.
@@ -2090,10 +2099,11 @@ const file_granary_actor_v1_actor_proto_rawDesc = "" +
 	"\arequest\x18\x03 \x01(\x03R\arequest\x12-\n" +
 	"\x05chain\x18\x04 \x01(\v2\x17.granary.actor.v1.ChainR\x05chain\x125\n" +
 	"\boutbound\x18\x05 \x01(\v2\x19.granary.actor.v1.RequestR\boutbound\x12/\n" +
-	"\x06stored\x18\x06 \x01(\v2\x17.granary.actor.v1.EntryR\x06stored\"3\n" +
+	"\x06stored\x18\x06 \x01(\v2\x17.granary.actor.v1.EntryR\x06stored\"O\n" +
 	"\x05Entry\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"s\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x1a\n" +
+	"\bdeferred\x18\a \x01(\bR\bdeferred\"s\n" +
 	"\x06Answer\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\tR\x02to\x12\x16\n" +
 	"\x06waiter\x18\x02 \x01(\x03R\x06waiter\x12\x12\n" +

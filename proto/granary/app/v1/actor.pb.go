@@ -131,7 +131,9 @@ type CallActorResponse struct {
 	// The result again, unless the request used json. An integer of 2^53 or more is a string here.
 	Result *structpb.Value `protobuf:"bytes,2,opt,name=result,proto3" json:"result,omitempty"`
 	// An earlier call had the request_id, and this is its result.
-	Duplicate     bool `protobuf:"varint,3,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
+	Duplicate bool `protobuf:"varint,3,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
+	// The method has left the result to a later turn.
+	Deferred      bool `protobuf:"varint,4,opt,name=deferred,proto3" json:"deferred,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -183,6 +185,13 @@ func (x *CallActorResponse) GetResult() *structpb.Value {
 func (x *CallActorResponse) GetDuplicate() bool {
 	if x != nil {
 		return x.Duplicate
+	}
+	return false
+}
+
+func (x *CallActorResponse) GetDeferred() bool {
+	if x != nil {
+		return x.Deferred
 	}
 	return false
 }
@@ -1358,11 +1367,12 @@ const file_granary_app_v1_actor_proto_rawDesc = "" +
 	"\x04json\x18\x05 \x01(\tR\x04json\x12/\n" +
 	"\x06object\x18\x06 \x01(\v2\x17.google.protobuf.StructR\x06object\x12\x1d\n" +
 	"\n" +
-	"request_id\x18\a \x01(\tR\trequestId\"u\n" +
+	"request_id\x18\a \x01(\tR\trequestId\"\x91\x01\n" +
 	"\x11CallActorResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\tR\x04json\x12.\n" +
 	"\x06result\x18\x02 \x01(\v2\x16.google.protobuf.ValueR\x06result\x12\x1c\n" +
-	"\tduplicate\x18\x03 \x01(\bR\tduplicate\"\x8e\x01\n" +
+	"\tduplicate\x18\x03 \x01(\bR\tduplicate\x12\x1a\n" +
+	"\bdeferred\x18\x04 \x01(\bR\bdeferred\"\x8e\x01\n" +
 	"\x0fGetActorRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05actor\x18\x02 \x01(\tR\x05actor\x12\x10\n" +

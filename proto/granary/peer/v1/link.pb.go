@@ -119,7 +119,9 @@ type LinkReport struct {
 	// It cannot lead, for a reason other than its links.
 	Unfit bool `protobuf:"varint,6,opt,name=unfit,proto3" json:"unfit,omitempty"`
 	// Its recurring delay from writes and pauses, in milliseconds, over the last minute and the last six. Empty if unknown.
-	DelayMillis   []uint32 `protobuf:"varint,7,rep,packed,name=delay_millis,json=delayMillis,proto3" json:"delay_millis,omitempty"`
+	DelayMillis []uint32 `protobuf:"varint,7,rep,packed,name=delay_millis,json=delayMillis,proto3" json:"delay_millis,omitempty"`
+	// Its gateway refuses calls for lack of capacity, so its late answers say nothing about its links.
+	Overloaded    bool `protobuf:"varint,8,opt,name=overloaded,proto3" json:"overloaded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -203,6 +205,13 @@ func (x *LinkReport) GetDelayMillis() []uint32 {
 	return nil
 }
 
+func (x *LinkReport) GetOverloaded() bool {
+	if x != nil {
+		return x.Overloaded
+	}
+	return false
+}
+
 // BadLink is a link to a node that is alive.
 type BadLink struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -268,7 +277,7 @@ const file_granary_peer_v1_link_proto_rawDesc = "" +
 	"\x04echo\x18\x02 \x01(\bR\x04echo\x12&\n" +
 	"\x0eretransmitting\x18\x03 \x01(\bR\x0eretransmitting\x125\n" +
 	"\areports\x18\x04 \x03(\v2\x1b.granary.peer.v1.LinkReportR\areports\x12\x18\n" +
-	"\apadding\x18\x05 \x01(\fR\apadding\"\xc1\x01\n" +
+	"\apadding\x18\x05 \x01(\fR\apadding\"\xe1\x01\n" +
 	"\n" +
 	"LinkReport\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x04R\x04node\x12\x14\n" +
@@ -277,7 +286,10 @@ const file_granary_peer_v1_link_proto_rawDesc = "" +
 	"\x03bad\x18\x04 \x03(\v2\x18.granary.peer.v1.BadLinkR\x03bad\x12\x12\n" +
 	"\x04busy\x18\x05 \x01(\bR\x04busy\x12\x14\n" +
 	"\x05unfit\x18\x06 \x01(\bR\x05unfit\x12!\n" +
-	"\fdelay_millis\x18\a \x03(\rR\vdelayMillis\"3\n" +
+	"\fdelay_millis\x18\a \x03(\rR\vdelayMillis\x12\x1e\n" +
+	"\n" +
+	"overloaded\x18\b \x01(\bR\n" +
+	"overloaded\"3\n" +
 	"\aBadLink\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x04R\x04node\x12\x14\n" +
 	"\x05lossy\x18\x02 \x01(\bR\x05lossyB=Z;github.com/granary-dev/granary/proto/granary/peer/v1;peerv1b\x06proto3"
