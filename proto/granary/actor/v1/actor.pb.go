@@ -781,7 +781,9 @@ type Result struct {
 	// From an outbox, the request. It has its args only if it has failed and has no then.
 	Outbound *Request `protobuf:"bytes,5,opt,name=outbound,proto3" json:"outbound,omitempty"`
 	// The entry that has stored an event. A restore without it must not have this result.
-	Stored        *Entry `protobuf:"bytes,6,opt,name=stored,proto3" json:"stored,omitempty"`
+	Stored *Entry `protobuf:"bytes,6,opt,name=stored,proto3" json:"stored,omitempty"`
+	// For a client, a later turn has given the result.
+	Deferred      bool `protobuf:"varint,7,opt,name=deferred,proto3" json:"deferred,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -858,15 +860,20 @@ func (x *Result) GetStored() *Entry {
 	return nil
 }
 
+func (x *Result) GetDeferred() bool {
+	if x != nil {
+		return x.Deferred
+	}
+	return false
+}
+
 // Entry is an entry in a shard's journal.
 type Entry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The shard.
 	Shard uint64 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
 	// The index.
-	Index uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
-	// For a client, a later turn has given the result.
-	Deferred      bool `protobuf:"varint,7,opt,name=deferred,proto3" json:"deferred,omitempty"`
+	Index         uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -913,13 +920,6 @@ func (x *Entry) GetIndex() uint64 {
 		return x.Index
 	}
 	return 0
-}
-
-func (x *Entry) GetDeferred() bool {
-	if x != nil {
-		return x.Deferred
-	}
-	return false
 }
 
 // Answer is the value for a waiter. As an event, it comes from another actor that has the token.
@@ -2092,18 +2092,18 @@ const file_granary_actor_v1_actor_proto_rawDesc = "" +
 	"\x05Chain\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x1f\n" +
 	"\vnew_version\x18\x02 \x01(\bR\n" +
-	"newVersion\"\xff\x01\n" +
+	"newVersion\"\x9b\x02\n" +
 	"\x06Result\x120\n" +
 	"\x06status\x18\x01 \x01(\x0e2\x18.granary.actor.v1.StatusR\x06status\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x18\n" +
 	"\arequest\x18\x03 \x01(\x03R\arequest\x12-\n" +
 	"\x05chain\x18\x04 \x01(\v2\x17.granary.actor.v1.ChainR\x05chain\x125\n" +
 	"\boutbound\x18\x05 \x01(\v2\x19.granary.actor.v1.RequestR\boutbound\x12/\n" +
-	"\x06stored\x18\x06 \x01(\v2\x17.granary.actor.v1.EntryR\x06stored\"O\n" +
+	"\x06stored\x18\x06 \x01(\v2\x17.granary.actor.v1.EntryR\x06stored\x12\x1a\n" +
+	"\bdeferred\x18\a \x01(\bR\bdeferred\"3\n" +
 	"\x05Entry\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\x04R\x05shard\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x1a\n" +
-	"\bdeferred\x18\a \x01(\bR\bdeferred\"s\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"s\n" +
 	"\x06Answer\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\tR\x02to\x12\x16\n" +
 	"\x06waiter\x18\x02 \x01(\x03R\x06waiter\x12\x12\n" +
