@@ -231,11 +231,9 @@ func (b *mockBank) void(id string) (status int) {
 	return http.StatusOK
 }
 
-// rawResponse has no body. It forbids reuse of the connection, since HTTP/1.1 cannot tell a second response from that
-// to the next request.
+// rawResponse has no body.
 func rawResponse(status, length int) string {
-	return fmt.Sprintf("HTTP/1.1 %d %s\r\nConnection: close\r\nContent-Length: %d\r\n\r\n", status,
-		http.StatusText(status), length)
+	return fmt.Sprintf("HTTP/1.1 %d %s\r\nContent-Length: %d\r\n\r\n", status, http.StatusText(status), length)
 }
 
 func writeAndClose(w http.ResponseWriter, text string) {

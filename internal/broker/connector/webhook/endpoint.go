@@ -26,7 +26,7 @@ func (s *Sender) Post(ctx context.Context, to endpoint.Endpoint, id string, body
 	if err != nil {
 		return endpoint.Response{}, err
 	}
-	return s.roundTrip(ctx, to.URL, header, body)
+	return s.roundTrip(ctx, s.oneShot, to.URL, header, body)
 }
 
 // webhookOf selects the secret APP.ENDPOINT if that exists, so that two services need not share the default one.

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -41,6 +42,8 @@ type Sender struct {
 	allowed []destination
 	// A bare transport follows no redirects, and this one uses no proxy.
 	transport *http.Transport
+	// oneShot uses a connection for one request, so a stray second response cannot become the result of another.
+	oneShot *http.Transport
 }
 
 // New validates a configuration.
@@ -51,12 +54,15 @@ func New(c Config) (*Sender, error) {
 	if len(c.Allow) > 0 && c.SecretsDir == "" {
 		return nil, errors.New("secrets_dir is required")
 	}
-	tls, err := c.TLS.Config()
+	secure, err := c.TLS.Config()
 	if err != nil {
 		return nil, err
 	}
-	s := &Sender{config: c, transport: &http.Transport{TLSClientConfig: tls, TLSHandshakeTimeout: c.Timeout,
+	s := &Sender{config: c, transport: &http.Transport{TLSClientConfig: secure, TLSHandshakeTimeout: c.Timeout,
 		MaxIdleConnsPerHost: 256, IdleConnTimeout: 30 * time.Second, MaxResponseHeaderBytes: maxHeaderBytes}}
+	s.oneShot = s.transport.Clone()
+	s.oneShot.DisableKeepAlives = true
+	s.oneShot.TLSClientConfig.ClientSessionCache = tls.NewLRUClientSessionCache(0)
 	for i, text := range c.Allow {
 		d, err := parseDestination(text)
 		if err != nil {
@@ -112,7 +118,7 @@ func (s *Sender) post(ctx context.Context, sub *pb.Subscription, m *pb.Message) 
 	if err := sign(header, keys, m.GetId(), body); err != nil {
 		return 0, err
 	}
-	res, err := s.roundTrip(ctx, sub.GetWebhook().GetUrl(), header, body)
+	res, err := s.roundTrip(ctx, s.transport, sub.GetWebhook().GetUrl(), header, body)
 	switch {
 	case res.Status == 0:
 		return 0, err
@@ -127,7 +133,7 @@ func (s *Sender) post(ctx context.Context, sub *pb.Subscription, m *pb.Message) 
 }
 
 // roundTrip also returns the status if it cannot read the body.
-func (s *Sender) roundTrip(ctx context.Context, url string, header http.Header, body []byte,
+func (s *Sender) roundTrip(ctx context.Context, via *http.Transport, url string, header http.Header, body []byte,
 ) (response endpoint.Response, _ error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, s.config.Timeout, fmt.Errorf("no response within %v", s.config.Timeout))
 	defer cancel()
@@ -137,7 +143,7 @@ func (s *Sender) roundTrip(ctx context.Context, url string, header http.Header, 
 	}
 	req.Header = header
 	req.Header.Set("User-Agent", "granary")
-	res, err := s.transport.RoundTrip(req)
+	res, err := via.RoundTrip(req)
 	if err != nil {
 		return response, err
 	}
