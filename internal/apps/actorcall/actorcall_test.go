@@ -377,6 +377,27 @@ func TestFixOfAScriptNeedNotWaitForABackfill(t *testing.T) {
 	n.wantCall("k version", "3")
 }
 
+func TestScriptThatNamesAPendingEndpointWaits(t *testing.T) {
+	const features = appFile + "events: {e: {fields: {k: int}}}\nentities: {k: {key: k, features: {n: {count: e}}}}\n"
+	const pending = features + "endpoints: {bank: {url: 'https://bank.example'}}\n"
+	n := startWith(t, strings.Replace(features, "count: e", "max: e.k", 1), "def f(ctx): pass")
+	n.apply(pending, "def f(ctx): pass")
+	if res := n.apply(pending, "def f(ctx): ctx.http('bank', '1', None)"); !res.ScriptsWait {
+		t.Errorf("got %v", res)
+	}
+	n.wantCall("k f", "null")
+}
+
+func TestDeferredResultSaysSo(t *testing.T) {
+	n := start(t, "def now(ctx): pass\ndef later(ctx): ctx.answer(ctx.defer(), 1)")
+	for method, want := range map[string]bool{"now": false, "later": true} {
+		res := must(n.Actors.Call(t.Context(), &appv1.CallActorRequest{App: "t", Actor: "a", Key: "k", Method: method}))
+		if res.Deferred != want {
+			t.Errorf("%s: got %v", method, res)
+		}
+	}
+}
+
 func TestCallsAreListedWithTheirResults(t *testing.T) {
 	n := start(t, basics)
 	for _, call := range []string{`k note {"x":1}`, "k refuse", `k ask {"to":"b","method":"refuse"}`,
