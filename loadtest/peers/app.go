@@ -147,7 +147,10 @@ func (s *appCluster) connect(ctx context.Context, lane int) (sender, error) {
 	send := func(b batch) error {
 		payments := &appv1.SendEventsRequest{App: s.app, Event: "payment", Events: b.payments}
 		if len(b.payments) == 1 && s.v.overHTTP {
-			return rpcretry.Call(ctx, stallTimeout, func() error { return s.postPayment(ctx, caller, b.payments[0]) })
+			return rpcretry.Call(ctx, stallTimeout, func() error {
+				_, err := s.postPayment(ctx, caller, b.payments[0])
+				return err
+			})
 		}
 		if len(b.payments) == 1 {
 			return rpcretry.Call(ctx, stallTimeout, func() error {

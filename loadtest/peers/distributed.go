@@ -37,7 +37,10 @@ func clusterWorkloads(o *options, calls, limited variant) []workload {
 		six = append(six, three[i].with(func(v *variant) { v.name, v.nodes, v.lanes = v.name+"-six", 6, 2*v.lanes }))
 		doubling = append(doubling, goal{six[i].name, three[i].name, 1.8})
 	}
-	overloaded := client.with(func(v *variant) { v.overload, v.limits = true, overloadLimits })
+	overloaded := func(v *variant) {
+		withQuota(v)
+		v.overload, v.limits = true, overloadLimits
+	}
 	return []workload{
 		{"cluster-callers", "64 callers on three nodes, and on PostgreSQL with two standbys", rate,
 			slices.Concat(overHTTP, withClient, postgres),
@@ -47,9 +50,9 @@ func clusterWorkloads(o *options, calls, limited variant) []workload {
 			sharded, against(sharded[0], sharded[1:], 1.3)},
 		{"cluster-scale-out", "Streamed decisions on three and six nodes with equal CPU quotas", rate,
 			slices.Concat(three, six), doubling},
-		{"cluster-overload", "Retrying callers at three times the capacity of three nodes", goodput,
-			slices.Concat(overloaded.with(withQuota).byShards("granary", o.shards),
-				overloaded.byShards("granary-unlimited", o.shards)), nil},
+		{"cluster-overload", "Callers that wait 0.5 s, at twice and four times the capacity of three nodes", goodput4x,
+			slices.Concat(json.with(overloaded).byShards("granary-http", o.shards),
+				client.with(overloaded).byShards("granary-client", o.shards)), nil},
 	}
 }
 

@@ -55,7 +55,7 @@ func (r *report) format(layout func([][]string) string) string {
 	}
 	text := fmt.Sprintf("Medians; rounds: %d; %s. CPU time (µs) and allocations are per event.\n\n%s\n",
 		rounds, r.Machine, layout(figures))
-	for _, rows := range [][][]string{ratios, r.costs(), r.intervals(), r.phases()} {
+	for _, rows := range [][][]string{ratios, r.costs(), r.intervals(), r.phases(), r.overloadRuns()} {
 		if len(rows) > 1 {
 			text += layout(rows) + "\n"
 		}
@@ -98,6 +98,26 @@ func (r *report) phases() [][]string {
 		for _, row := range t.Rows {
 			for _, p := range phases {
 				rows = append(rows, row.phase(p.name))
+			}
+		}
+	}
+	return rows
+}
+
+func (r *report) overloadRuns() [][]string {
+	rows := [][]string{{"System", "Run", "Capacity/s", "Complete at 2×", "Complete at 4×", "Late calls at 2×",
+		"Late calls at 4×", "Bottleneck"}}
+	for _, t := range r.Tables {
+		if t.Figure != goodput4x {
+			continue
+		}
+		for _, row := range t.Rows {
+			for i, run := range row.Runs {
+				cells := []string{row.Name, strconv.Itoa(i + 1)}
+				for _, f := range []figure{capacity, goodput2x, goodput4x, lateCalls2x, lateCalls4x} {
+					cells = append(cells, number(run[f]))
+				}
+				rows = append(rows, append(cells, run.bottleneck()))
 			}
 		}
 	}
@@ -149,6 +169,9 @@ func (r ratio) verdict() string {
 	}
 	if *r.Met {
 		verdict = "met"
+	}
+	if r.Figure.inEachRun() {
+		bound = "each run " + bound
 	}
 	return fmt.Sprintf("%s %v, %s", bound, r.Target, verdict)
 }

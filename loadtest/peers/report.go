@@ -66,7 +66,10 @@ const (
 	peerFrames      figure = "peer_frames_per_event"
 	peerMessages    figure = "peer_messages_per_event"
 	capacity        figure = "capacity_per_second"
-	goodput         figure = "overload_goodput_to_capacity"
+	goodput2x       figure = "goodput_to_capacity_at_2x"
+	goodput4x       figure = "goodput_to_capacity_at_4x"
+	lateCalls2x     figure = "late_call_share_at_2x"
+	lateCalls4x     figure = "late_call_share_at_4x"
 	recoverySeconds figure = "overload_recovery_seconds"
 
 	readP50  figure = "read_p50_ms"
@@ -98,13 +101,17 @@ func (f figure) unit() string {
 		worstToMedian: "× median interval's p99", slowdown: "× quiet p99", workSeconds: "s of work", cutOff: "cut off",
 		sealed: "segments sealed", snapshots: "snapshots/1,000 events",
 		peerFrames: "frames/event", peerMessages: "peer messages/event",
-		capacity: "decisions/s of capacity", goodput: "× capacity during overload", recoverySeconds: "s to recover",
+		capacity: "decisions/s of capacity", recoverySeconds: "s to recover",
+		goodput2x: "of the capacity at 2×", goodput4x: "of the capacity at 4×",
 	}[f]
 }
 
 func (f figure) higherIsBetter() bool {
-	return slices.Contains([]figure{rate, callerRate, readRate, busyRate, capacity, goodput, sealed}, f)
+	return slices.Contains([]figure{rate, callerRate, readRate, busyRate, capacity, goodput2x, goodput4x, sealed}, f)
 }
+
+// inEachRun reports whether the lowest run must meet a target, and not only the median.
+func (f figure) inEachRun() bool { return f == goodput2x || f == goodput4x }
 
 // result holds the figures of one run. Those that do not apply are absent.
 type result map[figure]float64
@@ -190,7 +197,11 @@ func newTable(w workload, runs map[rowID][]result) table {
 		}
 		r := ratio{Subject: subject, Reference: reference, Figure: f, summary: summarize(ratios)}
 		if target != nil {
-			r.Target, r.Met = *target, new(r.Median == *target || r.Median > *target == f.higherIsBetter())
+			judged := r.Median
+			if f.inEachRun() {
+				judged = r.Min
+			}
+			r.Target, r.Met = *target, new(judged == *target || judged > *target == f.higherIsBetter())
 		}
 		t.Ratios = append(t.Ratios, r)
 	}
