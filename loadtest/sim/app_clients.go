@@ -43,13 +43,17 @@ func (a *appClients) call(what string, f func(*appHost) error) bool {
 	if !n.serves() {
 		return false
 	}
+	return a.succeeded(n, what, f(a.host(n))) && (a.world.healed || !a.world.chance(0.02))
+}
+
+func (a *appClients) host(n *node) *appHost {
 	if a.hosts[n] == nil {
 		h := &appHost{brokerHost: brokerHost{n.requests, n, &a.coroutines}, working: map[backfill.Part]bool{}}
 		h.ctx, h.cancel = context.WithCancel(context.Background())
 		h.service = apps.New(a.world.catalog, h, h)
 		h.service.Registry.Now, a.hosts[n] = h.brokerHost.Now, h
 	}
-	return a.succeeded(n, what, f(a.hosts[n])) && (a.world.healed || !a.world.chance(0.02))
+	return a.hosts[n]
 }
 
 // succeeded fails the run for an error that neither a fault nor a change of version explains.

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,8 @@ type coroutines struct {
 	yield func(func() bool) bool // of the one that runs
 	stops []func()
 	alive int
+	// longestPause, if set, makes a waiting coroutine notice sooner that it can continue.
+	longestPause time.Duration
 }
 
 // coroutineStopped unwinds a coroutine at the end of a failed run.
@@ -43,7 +46,7 @@ func (c *coroutines) spawn(f func()) {
 	poll = func(ready func() bool, pause time.Duration) {
 		c.world.after(c.world.between(pause/2, pause), func() {
 			if !ready() {
-				poll(ready, retry.Next(pause, time.Millisecond, 50*time.Millisecond))
+				poll(ready, retry.Next(pause, time.Millisecond, cmp.Or(c.longestPause, 50*time.Millisecond)))
 			} else if ready, ok := next(); ok {
 				poll(ready, time.Millisecond)
 			}

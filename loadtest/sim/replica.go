@@ -26,12 +26,28 @@ type task struct {
 
 func (t *task) wake() {
 	if !t.due {
-		t.due = true
-		t.node.after(t.node.world.between(2*time.Microsecond, 200*time.Microsecond), func() {
-			t.due = false
-			t.run()
-		})
+		t.wakeIn(t.node.world.between(2*time.Microsecond, 200*time.Microsecond))
 	}
+}
+
+func (t *task) wakeIn(d time.Duration) {
+	t.due = true
+	t.node.after(d, func() {
+		t.due = false
+		t.run()
+	})
+}
+
+// cpu is shared by the shards of all nodes, which take their steps in order. Only turns use it, so it is never busy
+// unless perTurn is set.
+type cpu struct {
+	perTurn, busyUntil time.Duration
+	turns              int
+}
+
+func (c *cpu) charge(now time.Duration, turns int) {
+	c.turns += turns
+	c.busyUntil = now + time.Duration(turns)*c.perTurn
 }
 
 // shard drives a replica.
@@ -74,9 +90,22 @@ func (n *node) driver(shard uint64) *shard {
 	return n.shards[shard-1]
 }
 
+func (s *shard) turns() int {
+	if s.Machine() == nil {
+		return 0
+	}
+	return int(s.Machine().Stats.Turns)
+}
+
 func (s *shard) step() {
 	n, w := s.node, s.node.world
+	if w.now < w.cpu.busyUntil {
+		s.wakeIn(w.cpu.busyUntil - w.now)
+		return
+	}
+	before := s.turns()
 	fx := s.Run(n.clock())
+	w.cpu.charge(w.now, max(0, s.turns()-before)) // a new machine counts from 0
 	w.storage.observe(s.Replica)
 	for _, c := range fx.Checks {
 		s.Verify(c)

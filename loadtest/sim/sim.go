@@ -62,6 +62,9 @@ type Options struct {
 	Timeline int
 	// Verify reads a data folder at the end, as an independent reader.
 	Verify func(disk *Disk, dir string) error
+
+	// script, if set, replaces the workloads, the faults and their checks. It runs once the nodes have started.
+	script func(*world)
 }
 
 // usual fills in what is not set. What several nodes do in their time costs more than what one does, and changes of leaders come
@@ -224,6 +227,10 @@ func (w *world) run() {
 	}()
 	for i := range w.nodes {
 		w.start(i)
+	}
+	if w.o.script != nil {
+		w.o.script(w)
+		return
 	}
 	for i := range w.workload.Clients() {
 		if w.workload.IsProducer(i) {

@@ -64,6 +64,7 @@ type world struct {
 	// stalled has the time until which the sends from one shard to another are lost.
 	stalled map[[2]uint64]time.Duration
 
+	cpu     cpu
 	storage *storage
 	notes   *notes
 	journal journal
