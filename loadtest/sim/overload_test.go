@@ -40,8 +40,6 @@ func TestAttackHarmsNoCustomer(t *testing.T) {
 	runCheckout(t, func(c *checkout) {
 		customers, bot := &callers{load: 0.25}, &callers{load: 1.5, device: "bot"}
 		c.offer(time.Second, customers, bot)
-		// Until a pool is overloaded, a call that would miss its deadline is refused without a key.
-		bot.refused, bot.refusedDevice = 0, 0
 		c.offer(3*time.Second, customers, bot)
 		t.Logf("customers: %+v; bot: %+v", *customers, *bot)
 		if customers.complete != customers.offered || customers.approved != customers.offered {

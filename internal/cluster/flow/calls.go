@@ -11,6 +11,8 @@ const (
 	usualDelay, heavyDelay = 100 * time.Millisecond, 50 * time.Millisecond
 	// A key is heavy if it has this many calls, and a quarter of what the usual pool runs at once.
 	minHeavyCalls = 16
+	// minHeavyLimit calls of heavy keys may always run.
+	minHeavyLimit = 8
 	// A refused key is reported for keyShown. At most maxShownKeys are.
 	keyShown     = time.Minute
 	maxShownKeys = 64
@@ -47,7 +49,7 @@ type calls struct {
 func newCalls() calls {
 	return calls{keys: map[string]int{}, refusedKeys: map[Key]time.Time{},
 		usual: pool{delay: usualDelay, minLimit: MinCallers, limit: MinCallers},
-		heavy: pool{delay: heavyDelay, minLimit: minHeavyCalls, limit: minHeavyCalls}}
+		heavy: pool{delay: heavyDelay, minLimit: minHeavyLimit, limit: minHeavyLimit}}
 }
 
 // Admit is [Controller.Call] for a write of a few events. It reports whether the call must wait for its ticket's Grant.
@@ -63,7 +65,7 @@ func (c *Controller) Admit(now time.Time, t *Ticket) (wait bool) {
 	if t.heavy != nil {
 		p = &s.heavy
 	}
-	if p.full(now) || t.heavy != nil && s.usual.overloaded(now) && s.keys[t.heavy.Grain] >= MinCallers {
+	if s.refusesAtOnce(now, t.heavy) {
 		t.Refusal = c.refuse(now, p, t.heavy)
 		return false
 	}
@@ -75,8 +77,17 @@ func (c *Controller) Admit(now time.Time, t *Ticket) (wait bool) {
 		p.start(now, t)
 		return false
 	}
-	c.wakeIn(now, p.expire(now, c.commit))
+	c.dispatchCalls(now)
 	return true
+}
+
+// refusesAtOnce is false for a full pool of heavy keys. That drops its oldest call instead, because its queue is long
+// for its rate.
+func (s *calls) refusesAtOnce(now time.Time, heavy *Key) bool {
+	if heavy == nil {
+		return s.usual.full(now)
+	}
+	return s.usual.overloaded(now) && s.keys[heavy.Grain] >= MinCallers
 }
 
 // heaviest returns nil unless one of some keys is heavy.
@@ -110,7 +121,7 @@ func (c *Controller) refuse(now time.Time, p *pool, heavy *Key) *Refusal {
 	if p.overloaded(now) {
 		p.noteRefusal(now)
 	}
-	if heavy == nil || !p.overloaded(now) && !c.calls.usual.overloaded(now) {
+	if heavy == nil || !p.overloaded(now) && c.calls.keys[heavy.Grain] < MinCallers {
 		return &Refusal{RetryDelay: max(minRetryDelay, p.retryDelay)}
 	}
 	shown := c.calls.refusedKeys
@@ -135,7 +146,7 @@ func (c *Controller) dispatchCalls(now time.Time) {
 			case p.active < p.limit:
 				p.start(now, t)
 			default:
-				c.wakeIn(now, min(p.expire(now, c.commit), callInterval))
+				c.wakeIn(now, min(p.expire(now, c.commit), poolInterval))
 			}
 			if t.state == queued {
 				break

@@ -11,6 +11,8 @@ const (
 	MinCallers = 64
 	// A backlog of up to burstCalls is refused only if its callers give up.
 	burstCalls = 256
+	// poolInterval is short, because each call that waits makes an HTTP/1.1 client open another connection.
+	poolInterval = 100 * time.Millisecond
 	// maxWait ends a backlog that grows too slowly to be noticed otherwise.
 	maxWait = time.Second
 	// refuseFor is how long a pool stays overloaded after its last refusal.
@@ -150,7 +152,7 @@ func (p *pool) missesDeadline(now time.Time, t *Ticket) bool {
 // adjust ends an interval that is over.
 func (p *pool) adjust(now time.Time, commit time.Duration) {
 	elapsed := now.Sub(p.since)
-	if elapsed < callInterval {
+	if elapsed < poolInterval {
 		return
 	}
 	if p.queueStands(now, commit) {
@@ -161,7 +163,7 @@ func (p *pool) adjust(now time.Time, commit time.Duration) {
 	if p.impatient {
 		delay /= 4
 	}
-	p.limit = max(p.minLimit, p.limit*3/4, int(float64(p.released)*float64(commit+delay)/float64(elapsed)))
+	p.limit = max(p.minLimit, p.limit*7/8, int(float64(p.released)*float64(commit+delay)/float64(elapsed)))
 	if p.refused > p.served {
 		p.retryDelay = retry.Next(p.retryDelay, 2*minRetryDelay, maxRetryDelay)
 	} else {
