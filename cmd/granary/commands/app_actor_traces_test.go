@@ -73,7 +73,7 @@ func TestRetractionNamesActors(t *testing.T) {
 	s := startListeningSite(t)
 	s.placeOrder()
 	s.run("app retract site order o1 --yes", "", "does not change the state of an actor; correct those that have had the "+
-		"events with granary app call: 'cart/-$(my) cart', clerk/eve, dunning/ada, stock/tea exit 0")
+		"events with granary app call: 'cart/-$(my) cart', clerk/eve, dunning/ada, stock/tea warning: the events")
 	s.run("app retract site order o1 --yes -o json", "", `"clerk/eve"`)
 	s.run("app actor site dunning/ada", "", "seen")
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -147,12 +149,27 @@ func TestWaitingRequestOutlivesEditsAndItsActor(t *testing.T) {
 func TestRequestsAreChecked(t *testing.T) {
 	n, _ := startBank(t)
 	n.wantCall(`k stray`, `SCRIPT_FAILED: a.star:9: ctx.http: unknown endpoint "bnak"`)
-	for _, id := range []string{"", " a", `a\r\nb`, "ü", strings.Repeat("x", 256)} {
-		n.wantCall(`k pay {"id":"`+id+`"}`, "SCRIPT_FAILED: a.star:3: ctx.http: the id goes into a header")
+	for _, id := range []string{"", strings.Repeat("x", 1025)} {
+		n.wantCall(`k pay {"id":"`+id+`"}`, "SCRIPT_FAILED: a.star:3: ctx.http: the id must have 1 to 1024 bytes")
 	}
 	n.wantCall(`k pay {"id":"1","then":"stray"}`, "SCRIPT_FAILED: a.star:3: ctx.http: stray()")
 	if len(n.due) > 0 {
 		t.Errorf("failed turns have made the requests %v", n.due)
+	}
+}
+
+func TestEveryIDFitsInAHeader(t *testing.T) {
+	n, _ := startBank(t)
+	long, sent := strings.Repeat("ü", 400), map[string]bool{}
+	for _, id := range []string{"order/o-1", `ü \r\n`, "%C3%BC%20%0D%0A", long + "1", long + "2"} {
+		n.wantCall(`k pay {"id":"`+id+`"}`, "null")
+	}
+	for _, q := range n.get("k").Requests {
+		sent[q.Id] = len(q.Id) <= 255 && !strings.ContainsFunc(q.Id, func(r rune) bool { return r <= ' ' || r > '~' })
+	}
+	if len(sent) != 5 || slices.Contains(slices.Collect(maps.Values(sent)), false) || !sent["order/o-1"] ||
+		!sent["%C3%BC%20%0D%0A"] {
+		t.Errorf("the ids are %v", sent)
 	}
 }
 

@@ -277,6 +277,9 @@ func (d *deletion) describeKept(r *appv1.DeleteEntityResponse) (text deletionTex
 		text.addf("%s the actor %s/%s, which has had its events; to delete it with all its state, run: %s", kept, left.Actor,
 			left.Key, d.actorRemoval(left))
 	}
+	if len(r.Actors) > 0 {
+		text.addf("other actors may have its values from calls; search their SQL tables")
+	}
 	if r.MoreActors {
 		text.addf("more actors have had its events than are shown; delete these, and repeat the command")
 	}

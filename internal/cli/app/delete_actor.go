@@ -31,9 +31,17 @@ func (d *deletion) getActor(ctx context.Context, conn grpc.ClientConnInterface) 
 }
 
 func (d *deletion) deleteActor(ctx context.Context, a *cli.App, conn grpc.ClientConnInterface) error {
-	existed, err := d.eraseActor(ctx, conn)
+	before, err := d.getActor(ctx, conn) // a suspended actor cannot be read, but can be deleted
+	existed := before.GetSeq() > 0
+	if !d.dryRun {
+		existed, err = d.eraseActor(ctx, conn)
+	}
 	if err != nil {
 		return err
+	}
+	if waiting := len(before.GetRequests()); waiting > 0 {
+		fmt.Fprintf(a.Err, "warning: it waits for %s; its calls, events and requests are still delivered, but it will not "+
+			"finish or undo its steps\n", cli.Plural(waiting, "result"))
 	}
 	text := d.subject() + " does not exist"
 	if existed {
@@ -44,12 +52,7 @@ func (d *deletion) deleteActor(ctx context.Context, a *cli.App, conn grpc.Client
 	return a.Result(view, text)
 }
 
-// eraseActor only reads in a dry run.
 func (d *deletion) eraseActor(ctx context.Context, conn grpc.ClientConnInterface) (existed bool, _ error) {
-	if d.dryRun {
-		res, err := d.getActor(ctx, conn)
-		return res.GetSeq() > 0, err
-	}
 	req := &appv1.DeleteActorRequest{App: d.App, Actor: d.Entity, Key: d.Key}
 	res, err := appv1.NewActorServiceClient(conn).DeleteActor(ctx, req)
 	return res.GetExisted(), err

@@ -114,4 +114,6 @@ func WarnOfActors(a *cli.App, names []string, more bool) {
 	}
 	fmt.Fprintln(a.Err, "warning: a retraction does not change the state of an actor; correct those that have had the "+
 		"events with granary app call:", list)
+	fmt.Fprintln(a.Err, "warning: the events they have sent stay; a retry of a retracted event's dead letter, or a new "+
+		"import of it, would call them again")
 }

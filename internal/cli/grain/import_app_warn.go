@@ -68,7 +68,8 @@ func (r *appImport) warnOfActors(s *appv1.Spec) {
 	switch list := strings.Join(names, ", "); {
 	case last == nil:
 	case r.options.History:
-		last.Schema.Warn("history calls no actor (" + list + "); import the rows that they need without --history")
+		last.Schema.Warn("history calls no actor (" + list + "); import the rows that they need without --history, " +
+			"after granary import undo if they are stored already")
 	case !last.set.Last.IsZero() && mostlyOld(last.set, func(e dataset.AppEvent) time.Time { return e.Time }):
 		last.Schema.Warn("most rows are more than a day old, and they will call actors (" + list + "); " +
 			"pass --history to call none")

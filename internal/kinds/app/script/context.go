@@ -105,9 +105,11 @@ func (r *run) after(args starlark.Tuple, kwargs []starlark.Tuple) error {
 		return err
 	}
 	seconds, isNumber := starlark.AsFloat(delay)
-	if !isNumber || math.IsNaN(seconds) || seconds > maxTimerSeconds {
-		return fmt.Errorf("seconds must be a number of at most %d, which is 10 years; got %s", maxTimerSeconds,
-			typeName(delay))
+	if !isNumber {
+		return fmt.Errorf("seconds must be a number, not %s", typeName(delay))
+	}
+	if math.IsNaN(seconds) || seconds > maxTimerSeconds {
+		return fmt.Errorf("seconds must be a number of at most %d, which is 10 years; got %.10g", maxTimerSeconds, seconds)
 	}
 	arguments, err := r.objectArgument("args", given)
 	if err == nil {

@@ -1,9 +1,9 @@
 package script
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
-	"regexp"
 
 	"go.starlark.net/starlark"
 
@@ -13,8 +13,29 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/actor/v1"
 )
 
-// validRequestID accepts what every server reads from a header as it was sent.
-var validRequestID = regexp.MustCompile(`^[!-~]([ -~]{0,253}[!-~])?$`)
+const (
+	maxIDBytes = 1024
+	// maxHeaderID is what payment services commonly take.
+	maxHeaderID = 255
+)
+
+// headerID returns an id as printable ASCII without spaces, which every server reads from a header as it was sent.
+// Different ids stay different.
+func headerID(id string) string {
+	var encoded []byte
+	for _, b := range []byte(id) {
+		if b <= ' ' || b > '~' || b == '%' {
+			encoded = fmt.Appendf(encoded, "%%%02X", b)
+		} else {
+			encoded = append(encoded, b)
+		}
+	}
+	if len(encoded) <= maxHeaderID {
+		return string(encoded)
+	}
+	digest := fmt.Sprintf("%%%%%x", sha256.Sum256([]byte(id)))
+	return string(encoded[:maxHeaderID-len(digest)]) + digest
+}
 
 // request is ctx.call.
 func (r *run) request(args starlark.Tuple, kwargs []starlark.Tuple) error {
@@ -71,10 +92,10 @@ func (r *run) post(args starlark.Tuple, kwargs []starlark.Tuple) error {
 		return err
 	}
 	q.Url, q.Timeout = endpoint.Url, endpoint.TimeoutMicros
-	if !validRequestID.MatchString(q.IdempotencyKey) {
-		return fmt.Errorf("the id goes into a header, so it must be 1 to 255 printable ASCII characters, without a "+
-			"space at either end; got %q", excerpt.Of(q.IdempotencyKey))
+	if q.IdempotencyKey == "" || len(q.IdempotencyKey) > maxIDBytes {
+		return fmt.Errorf("the id must have 1 to %d bytes; got %d", maxIDBytes, len(q.IdempotencyKey))
 	}
+	q.IdempotencyKey = headerID(q.IdempotencyKey)
 	body, err := r.nodeOf(given, 0)
 	if err != nil {
 		return err

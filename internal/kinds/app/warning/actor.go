@@ -52,8 +52,8 @@ func ofNewListeners(before, next *appv1.Spec) (warnings []string) {
 			return spec.Find(listed, event) != nil || spec.Find(before.GetEvents(), event) == nil
 		})
 		if len(added) > 0 {
-			warnings = append(warnings, fmt.Sprintf("the stored %s events call no %s; only new ones do",
-				strings.Join(added, " and "), a.Name))
+			warnings = append(warnings, fmt.Sprintf("%s events call no %s if they are stored before this version is "+
+				"active", strings.Join(added, " and "), a.Name))
 		}
 	}
 	return warnings
