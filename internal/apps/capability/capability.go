@@ -100,7 +100,7 @@ var (
 	ReviewAmounts     = Capability{app.CaseKind, 4, slower}       // leaders sort the review queue by major units
 )
 
-// SubscribedFeatures, of release 0.8.0, lets a subscription to decisions ask for their features.
+// SubscribedFeatures lets a subscription to decisions ask for their features. It is of release 0.8.0.
 var SubscribedFeatures = Capability{app.RegistryKind, 4, refused}
 
 // Remedy says how to activate a capability.

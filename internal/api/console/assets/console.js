@@ -914,7 +914,7 @@ entities:
 decide:
   payment:
     rules:
-      - {name: bad_id, when: "!id.matches('^[ -~]{1,255}$')", then: decline}  # ctx.http puts the id into a header
+      - {name: bad_id, when: "!id.matches('^[!-$&-~]{1,255}$')", then: decline}  # the header would encode it
       - {name: too_large, when: cents > 100000, then: decline}
       - {name: burst, when: card.tries >= 5, then: decline}
 

@@ -30,7 +30,7 @@ const (
 	MaxEffects = 1000
 )
 
-// ListenerPrefix, followed by a type of event, names the method that the event calls.
+// ListenerPrefix precedes a type of event in the name of the method that the event calls.
 const ListenerPrefix = "on_"
 
 // maxReason bounds the text of a rejection or an error.

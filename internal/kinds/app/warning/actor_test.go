@@ -23,8 +23,8 @@ func TestEditsOfListedEventsAndEndpoints(t *testing.T) {
 			listen(s, "refund")
 			s.Endpoints[0].TimeoutMicros++
 		},
-		"the stored pay events call no cart": func(s *appv1.Spec) { listen(s, "pay") },
-		"the stored add events call no basket": func(s *appv1.Spec) {
+		"pay events call no cart": func(s *appv1.Spec) { listen(s, "pay") },
+		"add events call no basket": func(s *appv1.Spec) {
 			s.Actors = append(s.Actors, &appv1.ActorSpec{Name: "basket", Events: s.Actors[0].Events})
 		},
 		"of their guest instead of their user": func(s *appv1.Spec) { s.Actors[0].Events[0].KeyField = "guest" },
