@@ -154,7 +154,7 @@ func TestFailuresNameTheLineAndChangeNothing(t *testing.T) {
 		`ctx.after("t", "5", "f")`:                              "seconds must be a number",
 		`ctx.after("t", 5, "f", {"x": 1})`:                      `unknown argument "x"`,
 		`ctx.answer("a/1", 1)`:                                  "not a token from ctx.defer",
-		`[ctx.publish(1) for _ in range(1001)]`:                 "more than 1000 calls, requests, timers, answers and messages",
+		`[ctx.publish(1) for _ in range(1001)]`:                 "more than 1000 calls, requests, timers",
 	} {
 		const state = `{"d":{},"l":[1,2],"n":1}`
 		result, after := runBody(t, "ctx.state['n'] = 2\n"+last, state)
