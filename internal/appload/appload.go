@@ -16,6 +16,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/granary-dev/granary/internal/base/defaults"
 	"github.com/granary-dev/granary/internal/base/spelling"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -42,6 +43,8 @@ type Options struct {
 	Absent, Duplicates, Late float64
 	// Verify is the most keys of each entity that the ledger keeps.
 	Verify int
+	// Timeout limits each request before and after the run, including its retries. The default is a minute.
+	Timeout time.Duration
 	// Mix has the weight of each type of event that is sent. If it is empty, all types are sent.
 	Mix map[string]int
 	// Replay has the rows of some files, which are sent instead of generated events.
@@ -116,6 +119,7 @@ type Feed struct {
 
 // NewFeed fails if the options name something that the app lacks, or if its events cannot be generated.
 func NewFeed(s *appv1.Spec, o Options) (*Feed, error) {
+	defaults.Set(&o.Timeout, time.Minute)
 	f := &Feed{o: o, spec: s, random: rand.New(rand.NewPCG(o.Seed, 0)), started: time.Now()}
 	f.picks, f.traffic = rand.New(rand.NewPCG(o.Seed, 1)), newTraffic()
 	if len(s.Events) == 0 {

@@ -27,8 +27,8 @@ const (
 	maxSkew     = time.Second
 	keysPerRead = 100
 	maxFindings = 20
-	// readTimeout covers a failover.
-	readTimeout = time.Minute
+	// ttlMargin is how long a key must still live to be verified.
+	ttlMargin = time.Minute
 )
 
 // entity has all events of the keys that came first, which include the frequent ones.
@@ -105,10 +105,14 @@ func (f *Feed) Verify(ctx context.Context, conn grpc.ClientConnInterface, settle
 		if err := c.run(ctx); err != nil {
 			return nil, err
 		}
-		if c.Wrong == 0 || !backoff.Wait(ctx, 0) {
-			c.Seconds = time.Since(begin).Seconds()
-			return &c.Report, nil
+		if c.Wrong > 0 && backoff.Wait(ctx, 0) {
+			continue
 		}
+		if c.Wrong > 0 && ctx.Err() != nil { // the values might still have settled
+			return nil, ctx.Err()
+		}
+		c.Seconds = time.Since(begin).Seconds()
+		return &c.Report, nil
 	}
 }
 
@@ -120,12 +124,12 @@ type check struct {
 	progress func(keys int)
 }
 
-func call[Request, Response any](ctx context.Context,
+func call[Request, Response any](ctx context.Context, timeout time.Duration,
 	method func(context.Context, Request, ...grpc.CallOption) (Response, error), request Request,
 ) (response Response, err error) {
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	err = rpcretry.Call(ctx, readTimeout, func() error {
+	err = rpcretry.Call(ctx, timeout, func() error {
 		response, err = method(ctx, request)
 		return err
 	})
@@ -133,7 +137,7 @@ func call[Request, Response any](ctx context.Context,
 }
 
 func (c *check) run(ctx context.Context) error {
-	app, err := call(ctx, c.service.GetApp, &appv1.GetAppRequest{App: c.spec.App})
+	app, err := call(ctx, c.o.Timeout, c.service.GetApp, &appv1.GetAppRequest{App: c.spec.App})
 	if err != nil {
 		return err
 	}
@@ -181,7 +185,7 @@ func (c *check) verifiable(n *entity, now *appv1.Spec) (features []feature, _ er
 		return nil, nil
 	}
 	for _, ttl := range []int64{n.TtlMicros, current.TtlMicros} {
-		if ttl > 0 && ttl < (time.Since(c.started)+readTimeout).Microseconds() {
+		if ttl > 0 && ttl < (time.Since(c.started)+ttlMargin).Microseconds() {
 			c.skip("%s: its TTL may have deleted keys", n.Name)
 			return nil, nil
 		}
@@ -237,8 +241,9 @@ func (c *check) unverifiable(f *appv1.Feature) string {
 
 func (c *check) compare(ctx context.Context, n *entity, features []feature, keys []string) error {
 	at := max(c.clock, time.Now().Add(2*maxSkew).UnixMicro())
-	response, err := call(ctx, c.service.GetFeatures, &appv1.GetFeaturesRequest{App: c.spec.App, Entity: n.Name,
-		Keys: keys, Features: spec.Names(features), At: timestamppb.New(time.UnixMicro(at))})
+	request := &appv1.GetFeaturesRequest{App: c.spec.App, Entity: n.Name, Keys: keys, Features: spec.Names(features),
+		At: timestamppb.New(time.UnixMicro(at))}
+	response, err := call(ctx, c.o.Timeout, c.service.GetFeatures, request)
 	if err != nil {
 		return err
 	}

@@ -196,13 +196,11 @@ func (p *producer) run() {
 func (p *producer) finish(r *request, response *appv1.SendEventsResponse, err error) {
 	p.finishing.Lock()
 	defer p.finishing.Unlock()
-	now := time.Now().UnixMicro()
 	for n, i := range r.indexes {
 		if err != nil || slices.Contains(response.GetConflicts(), uint32(n)) {
 			r.result.Exceptions = append(r.result.Exceptions, client.Exception{Index: i, Err: cmp.Or(err, errConflict)})
 		} else {
-			r.events[i].stamp(&r.events[i].acknowledged, now)
-			p.feed.noteDecision(r.events[i], response, n)
+			p.feed.acknowledge(r.events[i], response, n)
 		}
 	}
 	r.result.Duplicates += len(response.GetDuplicates())

@@ -178,8 +178,14 @@ func (r *replay) order() {
 	slices.SortStableFunc(r.rows, func(a, b *replayed) int { return cmp.Compare(a.position, b.position) })
 }
 
-// passes counts the times that the files have been started.
-func (r *replay) passes() int { return (r.sent + len(r.rows) - 1) / len(r.rows) }
+// passes counts the times that one run went through the files, rounded up.
+func (r *replay) passes(t *Traffic) int {
+	sent := 0
+	for _, n := range t.Events {
+		sent += int(n)
+	}
+	return (sent + len(r.rows) - 1) / len(r.rows)
+}
 
 func (f *Feed) completeReplayed(e *Event) {
 	r := f.replay

@@ -74,7 +74,7 @@ entities:
 		t.Errorf("the ids are not all new: %v", ids)
 	}
 	if got := f.TakeTraffic(); got.References != 6 || got.Unmatched != 2 ||
-		!strings.Contains(strings.Join(got.LeftOut, ""), "started 2 times") {
+		!strings.Contains(strings.Join(got.LeftOut, ""), "through the files 2 times") {
 		t.Errorf("got %+v", got)
 	}
 }

@@ -63,7 +63,6 @@ func (f *Feed) call(ctx context.Context, s service, e *Event) (duplicate bool, _
 	if len(response.Conflicts) > 0 {
 		return false, errConflict
 	}
-	e.stamp(&e.acknowledged, time.Now().UnixMicro())
-	f.noteDecision(e, response, 0)
+	f.acknowledge(e, response, 0)
 	return len(response.Duplicates) > 0, nil
 }

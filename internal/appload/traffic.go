@@ -59,9 +59,10 @@ func (t *Traffic) addList(r *appv1.Ranking) {
 	}
 }
 
-// noteDecision counts the decision of the event with an index in a response, if it has one.
-func (f *Feed) noteDecision(e *Event, response *appv1.SendEventsResponse, index int) {
-	if index >= len(response.GetDecisions()) || response.Decisions[index].Outcome == "" {
+// acknowledge records the success of the event with an index in a response, and counts its decision once.
+func (f *Feed) acknowledge(e *Event, response *appv1.SendEventsResponse, index int) {
+	first := e.stamp(&e.acknowledged, time.Now().UnixMicro())
+	if !first || index >= len(response.GetDecisions()) || response.Decisions[index].Outcome == "" {
 		return
 	}
 	d := response.Decisions[index]
@@ -109,11 +110,12 @@ func (f *Feed) describeEvents(t *Traffic) {
 		t.leaveOut("rankings: %d of %d lists were empty", t.EmptyLists, t.Lists)
 	}
 	if t.Untrained > t.Decisions/10 {
-		t.leaveOut("scoring: a model was untrained in %d of %d decisions; a longer run with labels trains it",
-			t.Untrained, t.Decisions)
+		t.leaveOut("scoring: a model was untrained in %d of %d decisions, so the figures leave out its cost; "+
+			"see what it waits for with: granary app show %s", t.Untrained, t.Decisions, f.spec.App)
 	}
-	if f.replay != nil && f.replay.passes() > 1 {
-		t.leaveOut("new keys: the files were started %d times, so their keys are busier than real ones", f.replay.passes())
+	if f.replay != nil && f.replay.passes(t) > 1 {
+		t.leaveOut("new keys: the run went through the files %d times, so their keys are busier than real ones",
+			f.replay.passes(t))
 	}
 }
 

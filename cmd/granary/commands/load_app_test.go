@@ -26,6 +26,17 @@ func TestLoadRunApp(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	dir := t.TempDir()
+	mixed, report := filepath.Join(dir, "rows.2.csv"), filepath.Join(dir, "old.html")
+	const row = "p2,2024-01-01T00:00:00Z,ada,5\n"
+	for name, text := range map[string]string{
+		mixed: "id,at,card,cents\np1,2024-01-01T00:00:00Z,ada,many\n" + row + row, report: "Passed",
+	} {
+		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	two := "payments --single --deadline 1m --rate 20 --for 100ms --from " + file + " --from " + mixed + " --rejects "
 	for _, test := range []struct {
 		args string
 		exit int
@@ -40,6 +51,10 @@ func TestLoadRunApp(t *testing.T) {
 		{"payments --find-capacity --single --callers 1", 2, "--callers would limit"},
 		{"payments --where card=nobody --from " + file, 1, "no row"},
 		{"payments --from " + bad, 1, "line 2"},
+		{two + filepath.Join(dir, "bad.csv"), 0, "skipped 1 bad row; see " + filepath.Join(dir, "bad.2.csv")},
+		{two + filepath.Join(dir, "bad.csv"), 0, "left out 1 repeated row"},
+		{two + filepath.Join(dir, "rows.csv"), 1, "would overwrite the input"},
+		{"payment --report " + report, 1, "unknown app"},
 		{"payments --from pament=" + file, 1, `did you mean "payment"`},
 		{"payments --keys 5 --from " + file, 2, "cannot be combined with --from"},
 		{"payments --map card=pan", 2, "--map requires --from"},
@@ -60,5 +75,8 @@ func TestLoadRunApp(t *testing.T) {
 		if exit != test.exit || !strings.Contains(out.String(), test.want) {
 			t.Errorf("%s: exit %d, want %d and %s in:\n%s", test.args, exit, test.exit, test.want, out.String())
 		}
+	}
+	if page, err := os.ReadFile(report); err != nil || !bytes.Contains(page, []byte("No result")) {
+		t.Errorf("the report of a run that did not start: %s, %v", page, err)
 	}
 }

@@ -107,7 +107,7 @@ func runApp(cmd *cobra.Command, a *cli.App, t *cli.Target, s loadShape, o appFla
 	if err != nil {
 		return err
 	}
-	o.Run, o.Verify = rand.Uint32(), verifiedKeys[s.ledger]
+	o.Run, o.Verify, o.Timeout = rand.Uint32(), verifiedKeys[s.ledger], t.Timeout
 	feed, err := appload.NewFeed(app.Active.Spec, o.Options)
 	if err != nil {
 		return cli.Usage(cmd, "%s: %w", loadApp, err)

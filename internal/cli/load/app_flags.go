@@ -80,8 +80,6 @@ func (o *appFlags) checkReplay(cmd *cobra.Command, s *loadShape) error {
 		return fmt.Errorf("%s shapes generated events, so it cannot be combined with --from", flag)
 	case cmd.Flags().Changed("ledger") && s.ledger != ledgerOff:
 		return errors.New("--from keeps the keys of the file, so their features cannot be verified; leave out --ledger")
-	case len(o.replay.from) > 1 && o.replay.input.Rejects != "":
-		return errors.New("--rejects takes the bad rows of only one --from")
 	}
 	s.ledger = ledgerOff
 	for _, name := range append(generated, "ledger") {

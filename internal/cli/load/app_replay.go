@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -37,12 +38,16 @@ func (r *replayFlags) read(ctx context.Context, a *cli.App, app *appv1.App) (fil
 	for _, e := range app.Active.Spec.Events {
 		ownMap[e.Name], ownSet[e.Name] = datafile.TakeScoped(r.input.Map, e.Name), datafile.TakeScoped(r.input.Set, e.Name)
 	}
-	for _, from := range r.from {
+	for i, from := range r.from {
 		event, path, err := splitFrom(app.Active.Spec, from)
 		if err != nil {
 			return nil, err
 		}
 		input := r.input
+		input.Rejects, err = r.rejectsFile(app.Active.Spec, i)
+		if err != nil {
+			return nil, err
+		}
 		input.Map, input.Set = maps.Clone(input.Map), maps.Clone(input.Set)
 		maps.Copy(input.Map, ownMap[event])
 		maps.Copy(input.Set, ownSet[event])
@@ -53,6 +58,25 @@ func (r *replayFlags) read(ctx context.Context, a *cli.App, app *appv1.App) (fil
 		files = append(files, rows)
 	}
 	return files, nil
+}
+
+// rejectsFile names the file for the bad rows of the input with an index. Several inputs get numbered files, because
+// their columns differ.
+func (r *replayFlags) rejectsFile(s *appv1.Spec, index int) (string, error) {
+	name := r.input.Rejects
+	if name == "" || len(r.from) == 1 {
+		return name, nil
+	}
+	extension := filepath.Ext(name)
+	name = fmt.Sprintf("%s.%d%s", strings.TrimSuffix(name, extension), index+1, extension)
+	existing, _ := os.Stat(name)
+	for _, from := range r.from {
+		_, path, _ := splitFrom(s, from) // read reports the error
+		if input, err := os.Stat(path); err == nil && os.SameFile(input, existing) {
+			return "", cli.Fail("pass another file to --rejects", "--rejects would overwrite the input %s", path)
+		}
+	}
+	return name, nil
 }
 
 // splitFrom parses EVENT=FILE. Without an event, the file's name or the app must leave no doubt.
@@ -96,6 +120,9 @@ func readRows(ctx context.Context, a *cli.App, app *appv1.App, event, path strin
 	defer set.Close()
 	if set.Len == 0 {
 		return nil, cli.Fail("pass a file with events to --from", "%s: %s has no row to replay", loadApp, path)
+	}
+	if set.Duplicates > 0 {
+		file.Schema.Warn(fmt.Sprintf("left out %s of %s", cli.Plural(set.Duplicates, "repeated row"), path))
 	}
 	for e, err := range set.All() {
 		if err != nil {

@@ -201,20 +201,22 @@ func showFindings(a *cli.App, l *ledger.Report) error {
 	return nil
 }
 
-// checkReportFile finds out before a run whether its report can be written. It leaves an earlier report intact.
-func checkReportFile(file string) error {
+// noResultPage is the report until the run has a result.
+const noResultPage = `<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<title>Load test: no result</title>
+<h1>No result</h1>
+<p>The load test failed before it measured anything, was killed, or is still running. See the command's output.</p>
+</html>
+`
+
+// resetReport replaces an earlier report before a run, so that it cannot pass for the report of a run that fails.
+func resetReport(file string) error {
 	if extension := strings.ToLower(filepath.Ext(file)); extension != ".html" && extension != ".htm" {
 		return errors.New("want a file name that ends in .html")
 	}
-	_, missing := os.Lstat(file)
-	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE, 0o666)
-	if err != nil {
-		return err
-	}
-	if err := f.Close(); err != nil || missing == nil {
-		return err
-	}
-	return os.Remove(file)
+	return os.WriteFile(file, []byte(noResultPage), 0o666)
 }
 
 func writeReport(file string, r *loadreport.Result) error {

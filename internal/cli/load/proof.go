@@ -78,8 +78,11 @@ func prove[T any](ctx context.Context, a *cli.App, t *cli.Target, s loadShape, p
 	if report == nil {
 		return conns[0].Failure(p.what, err)
 	}
-	// The ledger is drawn up even if the load was interrupted or given up: then it is most wanted.
-	late := context.WithoutCancel(ctx)
+	// A signal ends the phase that it interrupts. An interrupted load is still verified.
+	late := ctx
+	if ctx.Err() != nil {
+		late = context.WithoutCancel(ctx)
+	}
 	var checkErr, judgeErr error
 	verify := s.ledger != ledgerOff && (!p.stopIfRefused || report.Load.Refused < report.Load.Sent)
 	if verify && p.features != nil {

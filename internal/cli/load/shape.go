@@ -60,6 +60,11 @@ func (s *loadShape) addUnbatched(cmd *cobra.Command) {
 
 // check validates the shared flags before any input is read.
 func (s *loadShape) check(cmd *cobra.Command) error {
+	if cmd.Flags().Changed("report") {
+		if err := resetReport(s.report); err != nil {
+			return cli.Usage(cmd, "--report: %w", err)
+		}
+	}
 	profile := cmd.Flags().Changed("profile")
 	switch {
 	case profile && (cmd.Flags().Changed("rate") || s.unary > 0):
@@ -96,11 +101,6 @@ func (s *loadShape) check(cmd *cobra.Command) error {
 			return cli.Usage(cmd, "--fail-if %q needs decisions, as in granary %s", text, loadApp)
 		}
 		s.thresholds = append(s.thresholds, t)
-	}
-	if cmd.Flags().Changed("report") {
-		if err := checkReportFile(s.report); err != nil {
-			return cli.Usage(cmd, "--report: %w", err)
-		}
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ func sample() *Result {
 func TestThresholds(t *testing.T) {
 	for text, failed := range map[string]bool{
 		"p99>50ms": false, "p99>=50ms": true, " P99 > 49.9 ms ": true, "p99>1s": false, "p999>79000us": true,
-		"p50<=2ms": true, "read.p99>8ms": false, "read.p99>6ms": true, "ask.p99>1h": true,
+		"p50<=2ms": true, "read.p90>8ms": false, "read.p99>8ms": true, "ask.p99>1h": true,
 		"throughput<300": false, "throughput<301/s": true,
 		"errors>9": true, "errors>10": false, "errors>0.9%": true, "errors>1%": false,
 	} {

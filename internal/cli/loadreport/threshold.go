@@ -29,6 +29,8 @@ type Check struct {
 	Value  *float64 `json:"value"`
 	Unit   Unit     `json:"unit"`
 	Failed bool     `json:"failed"`
+	// Unanswered counts the operations without an answer, if they alone fail a condition on latency.
+	Unanswered uint64 `json:"unanswered,omitempty"`
 }
 
 var (
@@ -84,6 +86,13 @@ func (t Threshold) Check(r *Result) Check {
 	if !m.measured {
 		return Check{Condition: t.text, Unit: m.unit, Failed: true}
 	}
+	if m.unit == millis {
+		least, unanswered := r.leastLatency(m)
+		if unanswered > 0 {
+			return Check{Condition: t.text, Value: &m.value, Unit: m.unit, Failed: true, Unanswered: unanswered}
+		}
+		m.value = least
+	}
 	failed := t.operator[0] == '>' && m.value > t.limit || t.operator[0] == '<' && m.value < t.limit ||
 		len(t.operator) == 2 && m.value == t.limit
 	return Check{Condition: t.text, Value: &m.value, Unit: m.unit, Failed: failed}
@@ -103,6 +112,9 @@ func Crossed(checks []Check) (crossed []string) {
 func (c Check) Measured() string {
 	if c.Value == nil {
 		return "nothing measured"
+	}
+	if c.Unanswered > 0 {
+		return number(float64(c.Unanswered)) + " got no answer; the others measured " + c.Unit.Format(*c.Value)
 	}
 	return "measured " + c.Unit.Format(*c.Value)
 }
