@@ -109,7 +109,7 @@ check-clients: client/typescript/node_modules ## Lint all Python files, and lint
 test-clients: check-clients e2e/testdata/senders/node_modules build/e2e.test ## Check and test those clients, the tutorial, and webhooks from the senders' own libraries (needs the same)
 	cd client/python && PYTHONPATH=. python3 -B -m unittest discover --quiet -s tests
 	cd client/typescript && npm run --silent test
-	$(e2e) '^Test(Clients|ClientsPage|TimersPage|Tutorial|CheckoutPage|DecisionsPage|Senders)$$'
+	$(e2e) '^Test(Clients|ClientsPage|TimersPage|WorkflowsPage|Tutorial|CheckoutPage|DecisionsPage|Senders)$$'
 
 test-readme test-deploy: export PATH := $(CURDIR)/build/deploy-tools/bin:$(PATH)
 

@@ -18,6 +18,7 @@ import (
 	"github.com/granary-dev/granary/gateway"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/base/problem"
+	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cluster/flow"
 	"github.com/granary-dev/granary/internal/testkit"
 	"github.com/granary-dev/granary/internal/testkit/testapp"
@@ -116,6 +117,20 @@ func (s *limitedShop) sell(ctx context.Context, json string) error {
 func TestAbandonedDecisionKeepsItsPlace(t *testing.T) {
 	t.Parallel()
 	s := startLimitedShop(t)
+	s.abandon(t, func(ctx context.Context) { _ = s.sell(ctx, `{"id":"late","card":"1"}`) })
+}
+
+func TestAbandonedActorCallKeepsItsPlace(t *testing.T) {
+	t.Parallel()
+	s := startLimitedShop(t)
+	s.abandon(t, func(ctx context.Context) {
+		_, _ = appv1.NewActorServiceClient(s.conn).CallActor(ctx,
+			&appv1.CallActorRequest{App: "a", Actor: "till", Key: "1", Method: "ring", RequestId: "late"})
+	})
+}
+
+// abandon gives the last place to a call, and gives that up while its shard still has it.
+func (s *limitedShop) abandon(t *testing.T, call func(context.Context)) {
 	tickets := overload(s.controller)
 	if err := s.sell(t.Context(), "{"); grpcFailure(err).code != codes.ResourceExhausted {
 		t.Errorf("an event without a place was parsed: %v", err)
@@ -131,7 +146,7 @@ func TestAbandonedDecisionKeepsItsPlace(t *testing.T) {
 	}
 	s.router.stalls.Store(true)
 	ctx, giveUp := context.WithCancel(t.Context())
-	go func() { _ = s.sell(ctx, `{"id":"late","card":"1"}`) }()
+	go call(ctx)
 	held := <-s.router.held
 	giveUp()
 	free := make(chan struct{})
@@ -149,8 +164,14 @@ func TestAbandonedDecisionKeepsItsPlace(t *testing.T) {
 func TestOnlyTheCallsOfAnAttackedKeyAreRefused(t *testing.T) {
 	t.Parallel()
 	s := startLimitedShop(t)
-	overload(s.controller, flow.Key{Grain: "a/device/bot", Name: "device"}, flow.Key{Grain: "a/shop/big", Name: "shop"},
-		flow.Key{Grain: "a/till/bot", Name: "till", Actor: true})
+	keys := []flow.Key{{Grain: "a/device/bot", Name: "device"}, {Grain: "a/shop/big", Name: "shop"},
+		{Grain: "a/till/bot", Name: "till", Actor: true}}
+	overload(s.controller, keys...)
+	go func() { // newer calls displace those that wait
+		for retry.Sleep(t.Context(), time.Millisecond) {
+			s.controller.Admit(time.Now(), &flow.Ticket{Keys: keys, Grant: func() {}})
+		}
+	}()
 	for _, c := range []struct{ path, body, refused string }{
 		{"events/sale", `{"card":"1","device":"bot"}`, `"entity":"device"`},
 		{"events/sale", `{"card":"2","device":"bot"}`, `"entity":"device"`},

@@ -163,11 +163,16 @@ func (pub *publisher) callActor(ctx context.Context, req *appv1.CallActorRequest
 	if refusal != nil {
 		return nil, refusal
 	}
-	defer pub.finish(ticket)
-	res, err := app.CallActor(ctx, pub.apps.Actors, req)
-	ran := err == nil || answer.Of(err).Reason == answer.Rejected || answer.Of(err).Reason == actorcall.ScriptFailed
-	skipLatencyIf(ticket, !ran || res.GetDeferred())
+	defer pub.finishCall(ctx, ticket)
+	res, err := app.CallActor(ctx, pub.apps.Actors, holdingRouter{pub.router, pub, ticket}, req)
+	skipLatencyIf(ticket, res.GetDeferred() || err != nil && !reachedScript(ctx, err))
 	return res, err
+}
+
+// reachedScript reports whether a call has ended in its own turn, or its caller has left.
+func reachedScript(ctx context.Context, err error) bool {
+	reason := answer.Of(err).Reason
+	return reason == answer.Rejected || reason == actorcall.ScriptFailed || ctx.Err() != nil
 }
 
 type appStreamRequest = api.Request[appv1.StreamEventsRequest]

@@ -114,7 +114,7 @@ func (r holdingRouter) Publish(ctx context.Context, shard uint64, b *actors.Batc
 func (pub *publisher) publishPart(ctx context.Context, t *flow.Ticket, shard uint64, b *actors.Batch, wait bool) error {
 	done := b.Done
 	b.Done = func(b *actors.Batch) {
-		skipLatencyIf(t, b.Refused == actors.Unavailable)
+		skipLatencyIf(t, b.Refused == actors.Unavailable || b.Ask && len(b.Results) > 0 && b.Results[0].Deferred)
 		pub.finish(t)
 		done(b)
 	}

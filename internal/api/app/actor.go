@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/apps/actorcall"
@@ -53,7 +54,7 @@ func (s *Actors) deleteActor(ctx context.Context, req *appv1.DeleteActorRequest)
 }
 
 // CallActor is ActorService.CallActor, after the gateway's admission.
-func CallActor(ctx context.Context, s *actorcall.Service, req *appv1.CallActorRequest,
+func CallActor(ctx context.Context, s *actorcall.Service, router routing.Router, req *appv1.CallActorRequest,
 ) (*appv1.CallActorResponse, error) {
 	wantsValue := req.Json == ""
 	text, err := EventText(req.Json, req.Object)
@@ -63,7 +64,7 @@ func CallActor(ctx context.Context, s *actorcall.Service, req *appv1.CallActorRe
 		return nil, &refusal
 	}
 	req.Json, req.Object = text, nil
-	res, err := s.Call(ctx, req)
+	res, err := s.Call(ctx, router, req)
 	if err != nil || !wantsValue {
 		return res, err
 	}

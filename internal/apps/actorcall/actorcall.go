@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/actors"
+	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/apps/outbox"
@@ -43,13 +44,15 @@ type Service struct {
 	Outbox *outbox.Service
 }
 
-// Call is ActorService.CallActor for arguments as text. It sets only the response's text.
-func (s *Service) Call(ctx context.Context, req *appv1.CallActorRequest) (*appv1.CallActorResponse, error) {
+// Call is ActorService.CallActor for arguments as text, through a router. It sets only the response's text.
+func (s *Service) Call(ctx context.Context, router routing.Router, req *appv1.CallActorRequest,
+) (*appv1.CallActorResponse, error) {
 	event, err := s.Prepare(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	results, err := s.Grains.StartCommit(ctx, []actors.Event{event}, shardcall.CommitOptions{Ask: true}).Wait(ctx)
+	caller := shardcall.Caller{Router: router, Clock: s.Grains.Clock}
+	results, err := caller.StartCommit(ctx, []actors.Event{event}, shardcall.CommitOptions{Ask: true}).Wait(ctx)
 	if err != nil {
 		return nil, explainWait(err)
 	}

@@ -391,7 +391,8 @@ func TestScriptThatNamesAPendingEndpointWaits(t *testing.T) {
 func TestDeferredResultSaysSo(t *testing.T) {
 	n := start(t, "def now(ctx): pass\ndef later(ctx): ctx.answer(ctx.defer(), 1)")
 	for method, want := range map[string]bool{"now": false, "later": true} {
-		res := must(n.Actors.Call(t.Context(), &appv1.CallActorRequest{App: "t", Actor: "a", Key: "k", Method: method}))
+		res := must(n.Actors.Call(t.Context(), n.Grains.Router,
+			&appv1.CallActorRequest{App: "t", Actor: "a", Key: "k", Method: method}))
 		if res.Deferred != want {
 			t.Errorf("%s: got %v", method, res)
 		}

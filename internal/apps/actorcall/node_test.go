@@ -80,7 +80,7 @@ func (n *node) call(text, id string) string {
 	if args != "{}" {
 		args = strings.TrimSuffix(args, " {}")
 	}
-	res, err := n.Actors.Call(n.t.Context(),
+	res, err := n.Actors.Call(n.t.Context(), n.Grains.Router,
 		&appv1.CallActorRequest{App: "t", Actor: "a", Key: parts[0], Method: parts[1], Json: args, RequestId: id})
 	if err != nil {
 		return answer.Of(err).Reason + ": " + answer.Of(err).Message

@@ -121,7 +121,7 @@ func (c *Controller) refuse(now time.Time, p *pool, heavy *Key) *Refusal {
 	if p.overloaded(now) {
 		p.noteRefusal(now)
 	}
-	if heavy == nil || !p.overloaded(now) && c.calls.keys[heavy.Grain] < MinCallers {
+	if heavy == nil {
 		return &Refusal{RetryDelay: max(minRetryDelay, p.retryDelay)}
 	}
 	shown := c.calls.refusedKeys

@@ -88,11 +88,11 @@ func (p *pool) remove(t *Ticket) {
 		p.active--
 		p.released++
 	}
-	p.backlog--
-	t.state = finished
-	if t.abandoned.Load() {
+	if t.abandoned.Load() && (t.state == queued || !t.unmeasured.Load()) {
 		p.abandoned++
 	}
+	p.backlog--
+	t.state = finished
 }
 
 // measure lets one slow call change little, and one fast call much.
