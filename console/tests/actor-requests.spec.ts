@@ -64,7 +64,7 @@ def _done(ctx, result, error):
     pass
 `,
 };
-const id = '<img src=x>';
+const id = '<img/src=x>';
 
 test('an actor and its app show the requests that wait or fail', async ({ page, secured, bank, signIn }) => {
   const app = 'shop';
@@ -74,7 +74,7 @@ test('an actor and its app show the requests that wait or fail', async ({ page, 
   await signIn(`read:app/${app}`);
   await page.goto(url('actor', order));
   await expect(panel(page, 'Waits for').getByRole('listitem')).toHaveText([
-    /Request <img src=x> to the endpoint bank\s+then\s+_done\s+Since .+, until .+\s+retrying\s+HTTP 503/,
+    /Request <img\/src=x> to the endpoint bank\s+then\s+_done\s+Since .+, until .+\s+retrying\s+HTTP 503/,
     /Call hold of order\/stock\s+then\s+_done\s+Since/,
     /Timer expire/,
   ]);
@@ -94,7 +94,7 @@ test('an actor and its app show the requests that wait or fail', async ({ page, 
     `${bank}/pay`,
     /^1\s+since/,
     /^1\s+HTTP 503/,
-    /^1\s+The latest was <img src=x>2 of\s+order\/.*HTTP 404/s,
+    /^1\s+The latest was <img\/src=x>2 of\s+order\/.*HTTP 404/s,
     `${bank}/idle`,
     '0',
     '0',
