@@ -1,7 +1,6 @@
 package apps_test
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -10,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/granary-dev/granary/cluster/routing"
+	"github.com/granary-dev/granary/internal/apps/ordered"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/apps/timers"
 	"github.com/granary-dev/granary/internal/kinds/app"
@@ -228,7 +228,7 @@ func TestBurstOfTimersWaitsForAFeedAndFiresInPages(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newTimerRig(t)
 		watermark := r.Now().UnixMicro()
-		r.Timers.Watermark = func(context.Context, string) (int64, string, error) { return watermark, "payments", nil }
+		r.feedAt(ordered.Feed{Name: "payments", Type: "payment"}, &watermark)
 		pages := 0
 		r.Ingest.Paced = func(string) routing.Router {
 			pages++
@@ -258,7 +258,7 @@ func TestChainOfTimersInABacklog(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		r := newTimerRig(t, unpaidTimer, unpaidTimer+"\n  escalated: {after: unpaid, wait: 1m, per: user}")
 		watermark := r.Now().Add(-170 * time.Second).UnixMicro()
-		r.Timers.Watermark = func(context.Context, string) (int64, string, error) { return watermark, "orders", nil }
+		r.feedAt(ordered.Feed{Name: "orders", Type: "order"}, &watermark)
 		for _, age := range []int64{200, 170} {
 			r.sendAs("order", true, fmt.Sprintf(`{"id":"%d","by":{"name":"x"},"at":%d}`, age, r.Now().Unix()-age))
 			r.work(14 * time.Second)

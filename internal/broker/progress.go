@@ -137,17 +137,18 @@ func (b *Broker) Feeds(ctx context.Context, app string) ([]FeedProgress, error) 
 	return all, nil
 }
 
-// AppWatermark returns the event time up to which all feeds of an app have stored their events, and the feed that
+// AppWatermark returns the event time up to which some feeds of an app have stored their events, and the feed that
 // limits it. It is math.MaxInt64 without feeds, and 0 while it is unknown. When a backlog of older events arrives, it
 // falls back before the first of them is stored.
-func (b *Broker) AppWatermark(ctx context.Context, app string) (through int64, slowest string, err error) {
+func (b *Broker) AppWatermark(ctx context.Context, app string, of func(ordered.Feed) bool,
+) (through int64, slowest string, _ error) {
 	feeds, err := b.Feeds(ctx, app)
 	if err != nil {
 		return 0, "", err
 	}
 	through = math.MaxInt64
 	for _, f := range feeds {
-		if f.Through < through {
+		if f.Through < through && of(f.Feed) {
 			through, slowest = f.Through, f.Name
 		}
 	}

@@ -62,7 +62,7 @@ func (r *round) findThrough(ctx context.Context) (slowest string, _ error) {
 	if r.Watermark == nil {
 		return "", nil
 	}
-	watermark, slowest, err := r.Watermark(ctx, r.name)
+	watermark, slowest, err := r.Watermark(ctx, r.name, concerning(r.app.Active, ""))
 	if err != nil || watermark >= r.through {
 		return "", err
 	}

@@ -45,8 +45,8 @@ type Service struct {
 	Grace, CallDelay time.Duration
 	// Started is when this node started.
 	Started time.Time
-	// Watermark returns the event time up to which an app's feeds have delivered, and the slowest feed. It may be nil.
-	Watermark func(ctx context.Context, app string) (through int64, slowest string, err error)
+	// Watermark returns the event time up to which some feeds have delivered, and the slowest one. It may be nil.
+	Watermark func(ctx context.Context, app string, of func(ordered.Feed) bool) (through int64, slowest string, _ error)
 
 	withTimers registry.Selection
 }

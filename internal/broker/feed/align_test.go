@@ -167,7 +167,7 @@ func (r *recorder) wantOrder(count int) {
 }
 
 func (r *recorder) watermark() int64 {
-	through, _, err := r.broker.AppWatermark(r.Context(), "a")
+	through, _, err := r.broker.AppWatermark(r.Context(), "a", func(ordered.Feed) bool { return true })
 	return must(through, err)
 }
 

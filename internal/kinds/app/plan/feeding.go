@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 // Feeds reports whether the events of a type, their labels, their lines or their timers count in the features of an
@@ -38,10 +39,31 @@ func (t *Target) countsLabelOf(from *Event) bool {
 
 // SourceFeeds is [Version.Feeds] for all the events of a source.
 func (v *Version) SourceFeeds(name string, reader *Event) bool {
+	return slices.ContainsFunc(v.SourceEvents(name), func(event string) bool { return v.Feeds(event, reader) })
+}
+
+// SourceEvents returns the types of events that a source routes to.
+func (v *Version) SourceEvents(name string) (events []string) {
 	for _, route := range spec.Find(v.Spec.Sources, name).GetRoutes() {
-		if slices.ContainsFunc(route.Events, func(event string) bool { return v.Feeds(event, reader) }) {
+		events = append(events, route.Events...)
+	}
+	return events
+}
+
+// Causes reports whether an event type is another, or has it among its lines and timers, at any depth.
+func (v *Version) Causes(name, other string) bool {
+	for e := v.Event(other); e != nil; e = v.Event(e.Parent) {
+		if e.Name == name {
 			return true
 		}
 	}
 	return false
+}
+
+// Concerns reports whether the events of a type can start or cancel a timer, or count in the features of its decision.
+func (v *Version) Concerns(name, timer string) bool {
+	e := v.Event(timer)
+	cancels := func(unless *appv1.EventFilter) bool { return v.Causes(name, unless.Event) }
+	return v.Causes(name, timer) || slices.ContainsFunc(e.EventSpec.Timer.Unless, cancels) ||
+		e.Decider != nil && v.Feeds(name, e)
 }

@@ -1,0 +1,30 @@
+package timers
+
+import (
+	"slices"
+
+	"github.com/granary-dev/granary/internal/apps/ordered"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+)
+
+// concerning selects the feeds that a chain of timers waits for. first is its first timer, or "" for all chains.
+func concerning(v *plan.Version, first string) func(ordered.Feed) bool {
+	return func(f ordered.Feed) bool {
+		for _, t := range spec.Timers(v.Spec) {
+			concerns := func(event string) bool { return v.Concerns(event, t.Name) }
+			if (first == "" || v.Causes(first, t.Name)) && slices.ContainsFunc(eventsOf(v, f), concerns) {
+				return true
+			}
+		}
+		return false
+	}
+}
+
+// eventsOf returns the types of events that a feed delivers.
+func eventsOf(v *plan.Version, f ordered.Feed) []string {
+	if f.Source != "" {
+		return v.SourceEvents(f.Source)
+	}
+	return []string{f.Type}
+}
