@@ -299,6 +299,43 @@ func TestOneStallRefusesNoWrite(t *testing.T) {
 	}
 }
 
+func TestShortStallsUnderHighLoadRefuseNoWrite(t *testing.T) {
+	g, c := newGateway(), &caller{perSecond: times(0.7)}
+	for stall := 50 * time.Millisecond; stall < 400*time.Millisecond; stall += 7 * time.Millisecond {
+		g.paused = false
+		g.run(2*time.Second, c)
+		g.paused = true
+		g.run(stall, c)
+	}
+	if refused := g.Refused.Load(); refused > 0 {
+		t.Errorf("%d calls were refused", refused)
+	}
+}
+
+// Each call that waits costs an HTTP/1.1 client a connection, and opening those deepens the overload.
+func TestSteepFloodIsRefusedEarly(t *testing.T) {
+	for start := range 10 {
+		g, c := newGateway(), &caller{perSecond: times(1), work: 3 * callWork}
+		g.run(time.Second+time.Duration(start)*10*time.Millisecond, &caller{perSecond: times(0.1)})
+		for g.Refused.Load() == 0 {
+			g.run(time.Millisecond, c)
+			if backlog := g.calls.usual.backlog; backlog > burstCalls {
+				t.Fatalf("%d calls are unanswered, and none was refused", backlog)
+			}
+		}
+	}
+}
+
+func TestVerySlowAppHasAPlateau(t *testing.T) {
+	const slowdown = 50 // 64 calls take 1.6 s
+	g, c := newGateway(), &caller{perSecond: times(3.0 / slowdown), work: slowdown * callWork, timeout: time.Second}
+	g.run(10*time.Second, c)
+	g.run(20*time.Second, c)
+	if share := slowdown * c.share(20*time.Second); share < 0.8 {
+		t.Errorf("%.2f of the capacity: %+v", share, c)
+	}
+}
+
 func TestUnavailableShardsAreNoSurge(t *testing.T) {
 	for _, key := range []string{"", "one"} {
 		g, others := newGateway(), &caller{perSecond: times(0.5)}

@@ -9,8 +9,10 @@ import (
 const (
 	// MinCallers that wait for their answers are never refused.
 	MinCallers = 64
-	// A backlog of up to burstCalls is refused only if its callers give up.
-	burstCalls = 256
+	// A backlog of up to burstCalls is refused only if its callers give up, or if it passes floodCalls in a flood.
+	burstCalls, floodCalls = 256, 2 * MinCallers
+	// If callers give up, the minimum of a limit is at most what the pool answers in slowDelay.
+	slowDelay = 250 * time.Millisecond
 	// poolInterval is short, because each call that waits makes an HTTP/1.1 client open another connection.
 	poolInterval = 100 * time.Millisecond
 	// maxWait ends a backlog that grows too slowly to be noticed otherwise.
@@ -55,6 +57,8 @@ type pool struct {
 type interval struct {
 	since                     time.Time
 	startBacklog, peakBacklog int
+	// outrunBefore says that the pool was outrun in the previous interval.
+	outrunBefore bool
 	// released counts the places that became free, also by a stall.
 	released, served, abandoned, refused int
 }
@@ -62,7 +66,13 @@ type interval struct {
 func (p *pool) overloaded(now time.Time) bool { return now.Before(p.refuseUntil) }
 
 // room is how many calls run or wait during an overload. A short queue fills the places that a group commit frees.
-func (p *pool) room() int { return max(MinCallers, p.limit+p.limit/4) }
+func (p *pool) room() int {
+	room := p.limit + p.limit/4
+	if p.impatient {
+		return room
+	}
+	return max(MinCallers, room)
+}
 
 func (p *pool) full(now time.Time) bool { return p.overloaded(now) && p.active+p.queued >= p.room() }
 
@@ -149,27 +159,41 @@ func (p *pool) missesDeadline(now time.Time, t *Ticket) bool {
 	return !t.Deadline.IsZero() && now.After(t.since) && t.Deadline.Sub(now) < 2*p.latency
 }
 
-// adjust ends an interval that is over.
+// adjust detects an overload, and ends an interval that is over.
 func (p *pool) adjust(now time.Time, commit time.Duration) {
 	elapsed := now.Sub(p.since)
-	if elapsed < poolInterval {
-		return
-	}
-	if p.queueStands(now, commit) {
+	over := elapsed >= poolInterval
+	if p.flooded(commit) || over && p.queueStands(now, commit) {
 		p.refuseUntil = now.Add(refuseFor)
 	}
-	p.impatient = p.overloaded(now) && (p.impatient || p.abandoned > p.served/2)
-	delay := p.delay
-	if p.impatient {
-		delay /= 4
+	if !over {
+		return
 	}
-	p.limit = max(p.minLimit, p.limit*7/8, int(float64(p.released)*float64(commit+delay)/float64(elapsed)))
+	p.impatient = p.overloaded(now) && (p.impatient || p.abandoned > p.served/2)
+	releasedIn := func(delay time.Duration) int {
+		return int(float64(p.released) * float64(commit+delay) / float64(elapsed))
+	}
+	least, delay := p.minLimit, p.delay
+	if p.impatient {
+		least, delay = min(least, max(minHeavyLimit, releasedIn(slowDelay))), delay/4
+	}
+	p.limit = max(least, p.limit*7/8, releasedIn(delay))
 	if p.refused > p.served {
 		p.retryDelay = retry.Next(p.retryDelay, 2*minRetryDelay, maxRetryDelay)
 	} else {
 		p.retryDelay /= 2
 	}
-	p.interval = interval{since: now, startBacklog: p.backlog, peakBacklog: p.backlog}
+	p.interval = interval{since: now, startBacklog: p.backlog, peakBacklog: p.backlog, outrunBefore: p.outrun()}
+}
+
+// outrun reports whether most calls are answered without a stall, but calls arrive at least twice as fast.
+func (p *pool) outrun() bool {
+	return p.served > p.released/2 && !p.draining() && p.backlog-p.startBacklog > max(p.served, MinCallers/4)
+}
+
+// flooded detects a steep overload before its queue has stood for an interval.
+func (p *pool) flooded(commit time.Duration) bool {
+	return p.outrunBefore && p.outrun() && p.backlog > floodCalls && p.slow(commit)
 }
 
 // queueStands is false for a burst and after a stall, whose backlogs shrink, and for callers that take turns, whose
@@ -182,8 +206,12 @@ func (p *pool) queueStands(now time.Time, commit time.Duration) bool {
 	if p.abandoned > p.served/4 {
 		return true
 	}
-	noise := p.served / 8
-	draining, growing := p.backlog < p.peakBacklog-noise, p.backlog > p.startBacklog+noise
+	growing := p.backlog > p.startBacklog+p.noise()
 	stood := first.since.Before(p.since)
-	return stood && p.backlog > burstCalls && !draining && (growing || now.Sub(first.since) > maxWait)
+	return stood && p.backlog > burstCalls && !p.draining() && (growing || now.Sub(first.since) > maxWait)
 }
+
+// noise is how much a backlog varies under a constant load.
+func (p *pool) noise() int { return p.served / 8 }
+
+func (p *pool) draining() bool { return p.backlog < p.peakBacklog-p.noise() }
