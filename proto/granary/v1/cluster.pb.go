@@ -298,7 +298,8 @@ type StatusResponse struct {
 	Version string `protobuf:"bytes,7,opt,name=version,proto3" json:"version,omitempty"`
 	// Desired number of replicas per shard, given enough nodes.
 	ReplicationFactor uint32 `protobuf:"varint,8,opt,name=replication_factor,json=replicationFactor,proto3" json:"replication_factor,omitempty"`
-	// Fault tolerance: the number of arbitrary nodes that can fail without any shard losing its quorum.
+	// Fault tolerance: the number of arbitrary nodes that can fail without any shard losing its quorum. A node
+	// that is slow or has a bad link counts as failed.
 	FailuresSurvived uint32 `protobuf:"varint,9,opt,name=failures_survived,json=failuresSurvived,proto3" json:"failures_survived,omitempty"`
 	// Number of nodes, excluding removed ones.
 	Nodes uint32 `protobuf:"varint,10,opt,name=nodes,proto3" json:"nodes,omitempty"`
@@ -873,7 +874,7 @@ func (x *Node) GetCordoned() bool {
 // DrainNodeRequest starts or cancels a drain.
 type DrainNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Node id or name.
+	// Node id or name. One that is the id of one node and the name of another needs the prefix "id:" or "name:".
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// Drain even if fewer nodes than the replication factor would remain. The last node cannot be drained.
 	Force bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
@@ -1039,9 +1040,9 @@ type MoveShardRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Shard id.
 	Shard uint64 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
-	// Id or name of the source node.
+	// Id or name of the source node, as in DrainNodeRequest.
 	From string `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`
-	// Id or name of the destination node.
+	// Id or name of the destination node, as in DrainNodeRequest.
 	To            string `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1225,7 +1226,9 @@ type PlanResponse struct {
 	// Human-readable explanations of changes that are deferred or skipped.
 	Waits []string `protobuf:"bytes,2,rep,name=waits,proto3" json:"waits,omitempty"`
 	// The last 100 changes at most, including manual ones, newest first.
-	Recent        []*PlannedChange `protobuf:"bytes,3,rep,name=recent,proto3" json:"recent,omitempty"`
+	Recent []*PlannedChange `protobuf:"bytes,3,rep,name=recent,proto3" json:"recent,omitempty"`
+	// Unfinished drains, cordons, moves and splits. Each also has a sentence in waits.
+	Pending       []*PendingOperation `protobuf:"bytes,4,rep,name=pending,proto3" json:"pending,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1281,6 +1284,77 @@ func (x *PlanResponse) GetRecent() []*PlannedChange {
 	return nil
 }
 
+func (x *PlanResponse) GetPending() []*PendingOperation {
+	if x != nil {
+		return x.Pending
+	}
+	return nil
+}
+
+// PendingOperation is the unfinished drain or cordon of a node, or the unfinished move or split of a shard.
+type PendingOperation struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Id of the node; 0 for a move or split.
+	Node uint64 `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
+	// Id of the shard; 0 for a drain or cordon.
+	Shard uint64 `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
+	// Human-readable reason why the operation has not finished.
+	Why           string `protobuf:"bytes,3,opt,name=why,proto3" json:"why,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PendingOperation) Reset() {
+	*x = PendingOperation{}
+	mi := &file_granary_v1_cluster_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PendingOperation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PendingOperation) ProtoMessage() {}
+
+func (x *PendingOperation) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_v1_cluster_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PendingOperation.ProtoReflect.Descriptor instead.
+func (*PendingOperation) Descriptor() ([]byte, []int) {
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *PendingOperation) GetNode() uint64 {
+	if x != nil {
+		return x.Node
+	}
+	return 0
+}
+
+func (x *PendingOperation) GetShard() uint64 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *PendingOperation) GetWhy() string {
+	if x != nil {
+		return x.Why
+	}
+	return ""
+}
+
 // PlannedChange is a change to replica placement, leader placement or membership.
 type PlannedChange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1296,7 +1370,7 @@ type PlannedChange struct {
 
 func (x *PlannedChange) Reset() {
 	*x = PlannedChange{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[12]
+	mi := &file_granary_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1308,7 +1382,7 @@ func (x *PlannedChange) String() string {
 func (*PlannedChange) ProtoMessage() {}
 
 func (x *PlannedChange) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[12]
+	mi := &file_granary_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1321,7 +1395,7 @@ func (x *PlannedChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlannedChange.ProtoReflect.Descriptor instead.
 func (*PlannedChange) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PlannedChange) GetWhy() string {
@@ -1356,7 +1430,7 @@ type SplitShardRequest struct {
 
 func (x *SplitShardRequest) Reset() {
 	*x = SplitShardRequest{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[13]
+	mi := &file_granary_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1368,7 +1442,7 @@ func (x *SplitShardRequest) String() string {
 func (*SplitShardRequest) ProtoMessage() {}
 
 func (x *SplitShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[13]
+	mi := &file_granary_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1381,7 +1455,7 @@ func (x *SplitShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitShardRequest.ProtoReflect.Descriptor instead.
 func (*SplitShardRequest) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SplitShardRequest) GetShard() uint64 {
@@ -1404,7 +1478,7 @@ type SplitShardResponse struct {
 
 func (x *SplitShardResponse) Reset() {
 	*x = SplitShardResponse{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[14]
+	mi := &file_granary_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1416,7 +1490,7 @@ func (x *SplitShardResponse) String() string {
 func (*SplitShardResponse) ProtoMessage() {}
 
 func (x *SplitShardResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[14]
+	mi := &file_granary_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1429,7 +1503,7 @@ func (x *SplitShardResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitShardResponse.ProtoReflect.Descriptor instead.
 func (*SplitShardResponse) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SplitShardResponse) GetShard() uint64 {
@@ -1497,7 +1571,7 @@ type NodeLoad struct {
 
 func (x *NodeLoad) Reset() {
 	*x = NodeLoad{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[15]
+	mi := &file_granary_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1509,7 +1583,7 @@ func (x *NodeLoad) String() string {
 func (*NodeLoad) ProtoMessage() {}
 
 func (x *NodeLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[15]
+	mi := &file_granary_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1522,7 +1596,7 @@ func (x *NodeLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLoad.ProtoReflect.Descriptor instead.
 func (*NodeLoad) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *NodeLoad) GetTurns() uint64 {
@@ -1695,7 +1769,7 @@ type ShardLoad struct {
 
 func (x *ShardLoad) Reset() {
 	*x = ShardLoad{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[16]
+	mi := &file_granary_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1707,7 +1781,7 @@ func (x *ShardLoad) String() string {
 func (*ShardLoad) ProtoMessage() {}
 
 func (x *ShardLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[16]
+	mi := &file_granary_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1720,7 +1794,7 @@ func (x *ShardLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardLoad.ProtoReflect.Descriptor instead.
 func (*ShardLoad) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ShardLoad) GetEventsPerSecond() float64 {
@@ -1790,7 +1864,7 @@ type ListShardsRequest struct {
 
 func (x *ListShardsRequest) Reset() {
 	*x = ListShardsRequest{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[17]
+	mi := &file_granary_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1802,7 +1876,7 @@ func (x *ListShardsRequest) String() string {
 func (*ListShardsRequest) ProtoMessage() {}
 
 func (x *ListShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[17]
+	mi := &file_granary_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1815,7 +1889,7 @@ func (x *ListShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListShardsRequest.ProtoReflect.Descriptor instead.
 func (*ListShardsRequest) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListShardsRequest) GetNode() uint64 {
@@ -1859,7 +1933,7 @@ type ListShardsResponse struct {
 
 func (x *ListShardsResponse) Reset() {
 	*x = ListShardsResponse{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[18]
+	mi := &file_granary_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1871,7 +1945,7 @@ func (x *ListShardsResponse) String() string {
 func (*ListShardsResponse) ProtoMessage() {}
 
 func (x *ListShardsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[18]
+	mi := &file_granary_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1884,7 +1958,7 @@ func (x *ListShardsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListShardsResponse.ProtoReflect.Descriptor instead.
 func (*ListShardsResponse) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListShardsResponse) GetShards() []*Shard {
@@ -1938,7 +2012,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[19]
+	mi := &file_granary_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1950,7 +2024,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[19]
+	mi := &file_granary_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1963,7 +2037,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Shard) GetId() uint64 {
@@ -2085,7 +2159,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[20]
+	mi := &file_granary_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2097,7 +2171,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[20]
+	mi := &file_granary_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2110,7 +2184,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Replica) GetNode() uint64 {
@@ -2168,7 +2242,7 @@ type WishedReplica struct {
 
 func (x *WishedReplica) Reset() {
 	*x = WishedReplica{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[21]
+	mi := &file_granary_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2180,7 +2254,7 @@ func (x *WishedReplica) String() string {
 func (*WishedReplica) ProtoMessage() {}
 
 func (x *WishedReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[21]
+	mi := &file_granary_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2193,7 +2267,7 @@ func (x *WishedReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WishedReplica.ProtoReflect.Descriptor instead.
 func (*WishedReplica) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *WishedReplica) GetNode() uint64 {
@@ -2227,7 +2301,7 @@ type Move struct {
 
 func (x *Move) Reset() {
 	*x = Move{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[22]
+	mi := &file_granary_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2239,7 +2313,7 @@ func (x *Move) String() string {
 func (*Move) ProtoMessage() {}
 
 func (x *Move) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[22]
+	mi := &file_granary_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2252,7 +2326,7 @@ func (x *Move) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Move.ProtoReflect.Descriptor instead.
 func (*Move) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Move) GetNode() uint64 {
@@ -2294,7 +2368,7 @@ type TableRequest struct {
 
 func (x *TableRequest) Reset() {
 	*x = TableRequest{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[23]
+	mi := &file_granary_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2306,7 +2380,7 @@ func (x *TableRequest) String() string {
 func (*TableRequest) ProtoMessage() {}
 
 func (x *TableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[23]
+	mi := &file_granary_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2319,7 +2393,7 @@ func (x *TableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableRequest.ProtoReflect.Descriptor instead.
 func (*TableRequest) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *TableRequest) GetKnown() string {
@@ -2345,7 +2419,7 @@ type TableResponse struct {
 
 func (x *TableResponse) Reset() {
 	*x = TableResponse{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[24]
+	mi := &file_granary_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2357,7 +2431,7 @@ func (x *TableResponse) String() string {
 func (*TableResponse) ProtoMessage() {}
 
 func (x *TableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[24]
+	mi := &file_granary_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2370,7 +2444,7 @@ func (x *TableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableResponse.ProtoReflect.Descriptor instead.
 func (*TableResponse) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *TableResponse) GetVersion() string {
@@ -2415,7 +2489,7 @@ type TableShard struct {
 
 func (x *TableShard) Reset() {
 	*x = TableShard{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[25]
+	mi := &file_granary_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2427,7 +2501,7 @@ func (x *TableShard) String() string {
 func (*TableShard) ProtoMessage() {}
 
 func (x *TableShard) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[25]
+	mi := &file_granary_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2440,7 +2514,7 @@ func (x *TableShard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableShard.ProtoReflect.Descriptor instead.
 func (*TableShard) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *TableShard) GetId() uint64 {
@@ -2496,7 +2570,7 @@ type ListHotGrainsRequest struct {
 
 func (x *ListHotGrainsRequest) Reset() {
 	*x = ListHotGrainsRequest{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[26]
+	mi := &file_granary_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2508,7 +2582,7 @@ func (x *ListHotGrainsRequest) String() string {
 func (*ListHotGrainsRequest) ProtoMessage() {}
 
 func (x *ListHotGrainsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[26]
+	mi := &file_granary_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2521,7 +2595,7 @@ func (x *ListHotGrainsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHotGrainsRequest.ProtoReflect.Descriptor instead.
 func (*ListHotGrainsRequest) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListHotGrainsRequest) GetLimit() uint32 {
@@ -2544,7 +2618,7 @@ type ListHotGrainsResponse struct {
 
 func (x *ListHotGrainsResponse) Reset() {
 	*x = ListHotGrainsResponse{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[27]
+	mi := &file_granary_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2556,7 +2630,7 @@ func (x *ListHotGrainsResponse) String() string {
 func (*ListHotGrainsResponse) ProtoMessage() {}
 
 func (x *ListHotGrainsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[27]
+	mi := &file_granary_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2569,7 +2643,7 @@ func (x *ListHotGrainsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHotGrainsResponse.ProtoReflect.Descriptor instead.
 func (*ListHotGrainsResponse) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListHotGrainsResponse) GetGrains() []*HotGrain {
@@ -2608,7 +2682,7 @@ type HotGrain struct {
 
 func (x *HotGrain) Reset() {
 	*x = HotGrain{}
-	mi := &file_granary_v1_cluster_proto_msgTypes[28]
+	mi := &file_granary_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2620,7 +2694,7 @@ func (x *HotGrain) String() string {
 func (*HotGrain) ProtoMessage() {}
 
 func (x *HotGrain) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_v1_cluster_proto_msgTypes[28]
+	mi := &file_granary_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2633,7 +2707,7 @@ func (x *HotGrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HotGrain.ProtoReflect.Descriptor instead.
 func (*HotGrain) Descriptor() ([]byte, []int) {
-	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_granary_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *HotGrain) GetGrain() string {
@@ -2767,11 +2841,16 @@ const file_granary_v1_cluster_proto_rawDesc = "" +
 	"\aversion\x18\x04 \x01(\x04R\aversion\x129\n" +
 	"\n" +
 	"held_until\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\theldUntil\"\r\n" +
-	"\vPlanRequest\"\x86\x01\n" +
+	"\vPlanRequest\"\xbe\x01\n" +
 	"\fPlanResponse\x12-\n" +
 	"\x04next\x18\x01 \x03(\v2\x19.granary.v1.PlannedChangeR\x04next\x12\x14\n" +
 	"\x05waits\x18\x02 \x03(\tR\x05waits\x121\n" +
-	"\x06recent\x18\x03 \x03(\v2\x19.granary.v1.PlannedChangeR\x06recent\"g\n" +
+	"\x06recent\x18\x03 \x03(\v2\x19.granary.v1.PlannedChangeR\x06recent\x126\n" +
+	"\apending\x18\x04 \x03(\v2\x1c.granary.v1.PendingOperationR\apending\"N\n" +
+	"\x10PendingOperation\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\x04R\x04node\x12\x14\n" +
+	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12\x10\n" +
+	"\x03why\x18\x03 \x01(\tR\x03why\"g\n" +
 	"\rPlannedChange\x12\x10\n" +
 	"\x03why\x18\x01 \x01(\tR\x03why\x12\x14\n" +
 	"\x05shard\x18\x02 \x01(\x04R\x05shard\x12.\n" +
@@ -2930,7 +3009,7 @@ func file_granary_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_granary_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_granary_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_granary_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_granary_v1_cluster_proto_goTypes = []any{
 	(ClusterHealth)(0),            // 0: granary.v1.ClusterHealth
 	(NodeStatus)(0),               // 1: granary.v1.NodeStatus
@@ -2948,75 +3027,77 @@ var file_granary_v1_cluster_proto_goTypes = []any{
 	(*MoveShardResponse)(nil),     // 13: granary.v1.MoveShardResponse
 	(*PlanRequest)(nil),           // 14: granary.v1.PlanRequest
 	(*PlanResponse)(nil),          // 15: granary.v1.PlanResponse
-	(*PlannedChange)(nil),         // 16: granary.v1.PlannedChange
-	(*SplitShardRequest)(nil),     // 17: granary.v1.SplitShardRequest
-	(*SplitShardResponse)(nil),    // 18: granary.v1.SplitShardResponse
-	(*NodeLoad)(nil),              // 19: granary.v1.NodeLoad
-	(*ShardLoad)(nil),             // 20: granary.v1.ShardLoad
-	(*ListShardsRequest)(nil),     // 21: granary.v1.ListShardsRequest
-	(*ListShardsResponse)(nil),    // 22: granary.v1.ListShardsResponse
-	(*Shard)(nil),                 // 23: granary.v1.Shard
-	(*Replica)(nil),               // 24: granary.v1.Replica
-	(*WishedReplica)(nil),         // 25: granary.v1.WishedReplica
-	(*Move)(nil),                  // 26: granary.v1.Move
-	(*TableRequest)(nil),          // 27: granary.v1.TableRequest
-	(*TableResponse)(nil),         // 28: granary.v1.TableResponse
-	(*TableShard)(nil),            // 29: granary.v1.TableShard
-	(*ListHotGrainsRequest)(nil),  // 30: granary.v1.ListHotGrainsRequest
-	(*ListHotGrainsResponse)(nil), // 31: granary.v1.ListHotGrainsResponse
-	(*HotGrain)(nil),              // 32: granary.v1.HotGrain
-	(*timestamppb.Timestamp)(nil), // 33: google.protobuf.Timestamp
+	(*PendingOperation)(nil),      // 16: granary.v1.PendingOperation
+	(*PlannedChange)(nil),         // 17: granary.v1.PlannedChange
+	(*SplitShardRequest)(nil),     // 18: granary.v1.SplitShardRequest
+	(*SplitShardResponse)(nil),    // 19: granary.v1.SplitShardResponse
+	(*NodeLoad)(nil),              // 20: granary.v1.NodeLoad
+	(*ShardLoad)(nil),             // 21: granary.v1.ShardLoad
+	(*ListShardsRequest)(nil),     // 22: granary.v1.ListShardsRequest
+	(*ListShardsResponse)(nil),    // 23: granary.v1.ListShardsResponse
+	(*Shard)(nil),                 // 24: granary.v1.Shard
+	(*Replica)(nil),               // 25: granary.v1.Replica
+	(*WishedReplica)(nil),         // 26: granary.v1.WishedReplica
+	(*Move)(nil),                  // 27: granary.v1.Move
+	(*TableRequest)(nil),          // 28: granary.v1.TableRequest
+	(*TableResponse)(nil),         // 29: granary.v1.TableResponse
+	(*TableShard)(nil),            // 30: granary.v1.TableShard
+	(*ListHotGrainsRequest)(nil),  // 31: granary.v1.ListHotGrainsRequest
+	(*ListHotGrainsResponse)(nil), // 32: granary.v1.ListHotGrainsResponse
+	(*HotGrain)(nil),              // 33: granary.v1.HotGrain
+	(*timestamppb.Timestamp)(nil), // 34: google.protobuf.Timestamp
 }
 var file_granary_v1_cluster_proto_depIdxs = []int32{
 	0,  // 0: granary.v1.StatusResponse.health:type_name -> granary.v1.ClusterHealth
 	6,  // 1: granary.v1.StatusResponse.warnings:type_name -> granary.v1.Warning
-	33, // 2: granary.v1.StatusResponse.last_backup:type_name -> google.protobuf.Timestamp
+	34, // 2: granary.v1.StatusResponse.last_backup:type_name -> google.protobuf.Timestamp
 	9,  // 3: granary.v1.ListNodesResponse.nodes:type_name -> granary.v1.Node
 	1,  // 4: granary.v1.Node.status:type_name -> granary.v1.NodeStatus
-	33, // 5: granary.v1.Node.since:type_name -> google.protobuf.Timestamp
-	19, // 6: granary.v1.Node.load:type_name -> granary.v1.NodeLoad
+	34, // 5: granary.v1.Node.since:type_name -> google.protobuf.Timestamp
+	20, // 6: granary.v1.Node.load:type_name -> granary.v1.NodeLoad
 	2,  // 7: granary.v1.Node.drain:type_name -> granary.v1.DrainState
 	2,  // 8: granary.v1.DrainNodeResponse.state:type_name -> granary.v1.DrainState
 	6,  // 9: granary.v1.DrainNodeResponse.warnings:type_name -> granary.v1.Warning
-	33, // 10: granary.v1.MoveShardResponse.held_until:type_name -> google.protobuf.Timestamp
-	16, // 11: granary.v1.PlanResponse.next:type_name -> granary.v1.PlannedChange
-	16, // 12: granary.v1.PlanResponse.recent:type_name -> granary.v1.PlannedChange
-	33, // 13: granary.v1.PlannedChange.time:type_name -> google.protobuf.Timestamp
-	20, // 14: granary.v1.NodeLoad.work:type_name -> granary.v1.ShardLoad
-	6,  // 15: granary.v1.NodeLoad.problems:type_name -> granary.v1.Warning
-	23, // 16: granary.v1.ListShardsResponse.shards:type_name -> granary.v1.Shard
-	24, // 17: granary.v1.Shard.replicas:type_name -> granary.v1.Replica
-	25, // 18: granary.v1.Shard.wish:type_name -> granary.v1.WishedReplica
-	26, // 19: granary.v1.Shard.moves:type_name -> granary.v1.Move
-	20, // 20: granary.v1.Shard.load:type_name -> granary.v1.ShardLoad
-	3,  // 21: granary.v1.Replica.role:type_name -> granary.v1.ReplicaRole
-	33, // 22: granary.v1.Replica.last_heard:type_name -> google.protobuf.Timestamp
-	3,  // 23: granary.v1.WishedReplica.role:type_name -> granary.v1.ReplicaRole
-	29, // 24: granary.v1.TableResponse.shards:type_name -> granary.v1.TableShard
-	32, // 25: granary.v1.ListHotGrainsResponse.grains:type_name -> granary.v1.HotGrain
-	4,  // 26: granary.v1.ClusterService.Status:input_type -> granary.v1.StatusRequest
-	7,  // 27: granary.v1.ClusterService.ListNodes:input_type -> granary.v1.ListNodesRequest
-	21, // 28: granary.v1.ClusterService.ListShards:input_type -> granary.v1.ListShardsRequest
-	27, // 29: granary.v1.ClusterService.Table:input_type -> granary.v1.TableRequest
-	30, // 30: granary.v1.ClusterService.ListHotGrains:input_type -> granary.v1.ListHotGrainsRequest
-	10, // 31: granary.v1.ClusterService.DrainNode:input_type -> granary.v1.DrainNodeRequest
-	17, // 32: granary.v1.ClusterService.SplitShard:input_type -> granary.v1.SplitShardRequest
-	12, // 33: granary.v1.ClusterService.MoveShard:input_type -> granary.v1.MoveShardRequest
-	14, // 34: granary.v1.ClusterService.Plan:input_type -> granary.v1.PlanRequest
-	5,  // 35: granary.v1.ClusterService.Status:output_type -> granary.v1.StatusResponse
-	8,  // 36: granary.v1.ClusterService.ListNodes:output_type -> granary.v1.ListNodesResponse
-	22, // 37: granary.v1.ClusterService.ListShards:output_type -> granary.v1.ListShardsResponse
-	28, // 38: granary.v1.ClusterService.Table:output_type -> granary.v1.TableResponse
-	31, // 39: granary.v1.ClusterService.ListHotGrains:output_type -> granary.v1.ListHotGrainsResponse
-	11, // 40: granary.v1.ClusterService.DrainNode:output_type -> granary.v1.DrainNodeResponse
-	18, // 41: granary.v1.ClusterService.SplitShard:output_type -> granary.v1.SplitShardResponse
-	13, // 42: granary.v1.ClusterService.MoveShard:output_type -> granary.v1.MoveShardResponse
-	15, // 43: granary.v1.ClusterService.Plan:output_type -> granary.v1.PlanResponse
-	35, // [35:44] is the sub-list for method output_type
-	26, // [26:35] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	34, // 10: granary.v1.MoveShardResponse.held_until:type_name -> google.protobuf.Timestamp
+	17, // 11: granary.v1.PlanResponse.next:type_name -> granary.v1.PlannedChange
+	17, // 12: granary.v1.PlanResponse.recent:type_name -> granary.v1.PlannedChange
+	16, // 13: granary.v1.PlanResponse.pending:type_name -> granary.v1.PendingOperation
+	34, // 14: granary.v1.PlannedChange.time:type_name -> google.protobuf.Timestamp
+	21, // 15: granary.v1.NodeLoad.work:type_name -> granary.v1.ShardLoad
+	6,  // 16: granary.v1.NodeLoad.problems:type_name -> granary.v1.Warning
+	24, // 17: granary.v1.ListShardsResponse.shards:type_name -> granary.v1.Shard
+	25, // 18: granary.v1.Shard.replicas:type_name -> granary.v1.Replica
+	26, // 19: granary.v1.Shard.wish:type_name -> granary.v1.WishedReplica
+	27, // 20: granary.v1.Shard.moves:type_name -> granary.v1.Move
+	21, // 21: granary.v1.Shard.load:type_name -> granary.v1.ShardLoad
+	3,  // 22: granary.v1.Replica.role:type_name -> granary.v1.ReplicaRole
+	34, // 23: granary.v1.Replica.last_heard:type_name -> google.protobuf.Timestamp
+	3,  // 24: granary.v1.WishedReplica.role:type_name -> granary.v1.ReplicaRole
+	30, // 25: granary.v1.TableResponse.shards:type_name -> granary.v1.TableShard
+	33, // 26: granary.v1.ListHotGrainsResponse.grains:type_name -> granary.v1.HotGrain
+	4,  // 27: granary.v1.ClusterService.Status:input_type -> granary.v1.StatusRequest
+	7,  // 28: granary.v1.ClusterService.ListNodes:input_type -> granary.v1.ListNodesRequest
+	22, // 29: granary.v1.ClusterService.ListShards:input_type -> granary.v1.ListShardsRequest
+	28, // 30: granary.v1.ClusterService.Table:input_type -> granary.v1.TableRequest
+	31, // 31: granary.v1.ClusterService.ListHotGrains:input_type -> granary.v1.ListHotGrainsRequest
+	10, // 32: granary.v1.ClusterService.DrainNode:input_type -> granary.v1.DrainNodeRequest
+	18, // 33: granary.v1.ClusterService.SplitShard:input_type -> granary.v1.SplitShardRequest
+	12, // 34: granary.v1.ClusterService.MoveShard:input_type -> granary.v1.MoveShardRequest
+	14, // 35: granary.v1.ClusterService.Plan:input_type -> granary.v1.PlanRequest
+	5,  // 36: granary.v1.ClusterService.Status:output_type -> granary.v1.StatusResponse
+	8,  // 37: granary.v1.ClusterService.ListNodes:output_type -> granary.v1.ListNodesResponse
+	23, // 38: granary.v1.ClusterService.ListShards:output_type -> granary.v1.ListShardsResponse
+	29, // 39: granary.v1.ClusterService.Table:output_type -> granary.v1.TableResponse
+	32, // 40: granary.v1.ClusterService.ListHotGrains:output_type -> granary.v1.ListHotGrainsResponse
+	11, // 41: granary.v1.ClusterService.DrainNode:output_type -> granary.v1.DrainNodeResponse
+	19, // 42: granary.v1.ClusterService.SplitShard:output_type -> granary.v1.SplitShardResponse
+	13, // 43: granary.v1.ClusterService.MoveShard:output_type -> granary.v1.MoveShardResponse
+	15, // 44: granary.v1.ClusterService.Plan:output_type -> granary.v1.PlanResponse
+	36, // [36:45] is the sub-list for method output_type
+	27, // [27:36] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_granary_v1_cluster_proto_init() }
@@ -3030,7 +3111,7 @@ func file_granary_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_v1_cluster_proto_rawDesc), len(file_granary_v1_cluster_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   29,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -696,7 +696,9 @@ type BacktestReport struct {
 	// With costs, one for each of the first live rules that only compare a probability with a threshold.
 	Curves []*CostCurve `protobuf:"bytes,25,rep,name=curves,proto3" json:"curves,omitempty"`
 	// Gains and curves are scaled to 30 days. Those of less than a day of events are not.
-	Monthly       bool `protobuf:"varint,26,opt,name=monthly,proto3" json:"monthly,omitempty"`
+	Monthly bool `protobuf:"varint,26,opt,name=monthly,proto3" json:"monthly,omitempty"`
+	// What the summary assumes or leaves out, the most important first. Show them directly below it.
+	Doubts        []string `protobuf:"bytes,27,rep,name=doubts,proto3" json:"doubts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -913,6 +915,13 @@ func (x *BacktestReport) GetMonthly() bool {
 	return false
 }
 
+func (x *BacktestReport) GetDoubts() []string {
+	if x != nil {
+		return x.Doubts
+	}
+	return nil
+}
+
 // BacktestGain is the active version's cost minus the file's, in the unit of the amount. A loss is negative.
 type BacktestGain struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -928,7 +937,7 @@ type BacktestGain struct {
 	Events uint64 `protobuf:"varint,5,opt,name=events,proto3" json:"events,omitempty"`
 	// Those of them whose labels are estimated.
 	Estimated uint64 `protobuf:"varint,6,opt,name=estimated,proto3" json:"estimated,omitempty"`
-	// Those whose labels cannot be estimated, usually because they were stopped at the time.
+	// Those whose labels cannot be estimated, because they were stopped at the time or the delays of labels are unknown.
 	Unknown       uint64 `protobuf:"varint,7,opt,name=unknown,proto3" json:"unknown,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1866,7 +1875,7 @@ const file_granary_app_v1_backtest_proto_rawDesc = "" +
 	"\x05Cause\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xa5\t\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xbd\t\n" +
 	"\x0eBacktestReport\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x14\n" +
@@ -1895,7 +1904,8 @@ const file_granary_app_v1_backtest_proto_rawDesc = "" +
 	"\x0festimated_money\x18\x17 \x03(\v2\x1d.granary.app.v1.BacktestMoneyR\x0eestimatedMoney\x122\n" +
 	"\x05gains\x18\x18 \x03(\v2\x1c.granary.app.v1.BacktestGainR\x05gains\x121\n" +
 	"\x06curves\x18\x19 \x03(\v2\x19.granary.app.v1.CostCurveR\x06curves\x12\x18\n" +
-	"\amonthly\x18\x1a \x01(\bR\amonthly\"\xb4\x01\n" +
+	"\amonthly\x18\x1a \x01(\bR\amonthly\x12\x16\n" +
+	"\x06doubts\x18\x1b \x03(\tR\x06doubts\"\xb4\x01\n" +
 	"\fBacktestGain\x12\x1a\n" +
 	"\bcurrency\x18\x01 \x01(\tR\bcurrency\x12\x12\n" +
 	"\x04gain\x18\x02 \x01(\x01R\x04gain\x12\x10\n" +

@@ -582,6 +582,17 @@ func (m *BacktestReport) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.Doubts) > 0 {
+		for iNdEx := len(m.Doubts) - 1; iNdEx >= 0; iNdEx-- {
+			i -= len(m.Doubts[iNdEx])
+			copy(dAtA[i:], m.Doubts[iNdEx])
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Doubts[iNdEx])))
+			i--
+			dAtA[i] = 0x1
+			i--
+			dAtA[i] = 0xda
+		}
+	}
 	if m.Monthly {
 		i--
 		if m.Monthly {
@@ -1962,6 +1973,12 @@ func (m *BacktestReport) SizeVT() (n int) {
 	}
 	if m.Monthly {
 		n += 3
+	}
+	if len(m.Doubts) > 0 {
+		for _, s := range m.Doubts {
+			l = len(s)
+			n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
 	}
 	n += len(m.unknownFields)
 	return n
@@ -4615,6 +4632,38 @@ func (m *BacktestReport) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Monthly = bool(v != 0)
+		case 27:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Doubts", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Doubts = append(m.Doubts, string(dAtA[iNdEx:postIndex]))
+			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -45,7 +45,7 @@ type Decision struct {
 	// The rules, live or shadow, whose condition failed, usually on a null.
 	Failed []string `protobuf:"bytes,9,rep,name=failed,proto3" json:"failed,omitempty"`
 	// The entities and models that could not be read in time, and "app" or "lists". Their last copies were used.
-	// "feed:NAME" is a subscription that is stuck or far behind.
+	// "feed:NAME" is a subscription whose earlier events may be missing, and "timer:NAME" a timer that had yet to fire.
 	Unavailable []string `protobuf:"bytes,10,rep,name=unavailable,proto3" json:"unavailable,omitempty"`
 	// With the rule of a list, the entity or field that is listed.
 	Listed string `protobuf:"bytes,11,opt,name=listed,proto3" json:"listed,omitempty"`
@@ -690,7 +690,7 @@ type Labelled struct {
 	Id string `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
 	// The label's name. Empty for a verdict that sends no label.
 	Label string `protobuf:"bytes,4,opt,name=label,proto3" json:"label,omitempty"`
-	// The label's value. For a verdict, true is fraud and false is genuine. It is always set.
+	// The label's value. For a verdict, true is fraud and false is genuine. Only a dismissal has none.
 	Value *bool `protobuf:"varint,5,opt,name=value,proto3,oneof" json:"value,omitempty"`
 	// The event time of the label or verdict. The latest one counts.
 	Time *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=time,proto3" json:"time,omitempty"`
@@ -699,7 +699,9 @@ type Labelled struct {
 	// The reviewer's note, if any.
 	Note string `protobuf:"bytes,8,opt,name=note,proto3" json:"note,omitempty"`
 	// For a verdict, the name of its case in ReviewService.
-	Case          string `protobuf:"bytes,9,opt,name=case,proto3" json:"case,omitempty"`
+	Case string `protobuf:"bytes,9,opt,name=case,proto3" json:"case,omitempty"`
+	// The reviewer has closed the case without a label.
+	Dismissed     bool `protobuf:"varint,10,opt,name=dismissed,proto3" json:"dismissed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -797,6 +799,13 @@ func (x *Labelled) GetCase() string {
 	return ""
 }
 
+func (x *Labelled) GetDismissed() bool {
+	if x != nil {
+		return x.Dismissed
+	}
+	return false
+}
+
 var File_granary_app_v1_decision_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_decision_proto_rawDesc = "" +
@@ -857,7 +866,7 @@ const file_granary_app_v1_decision_proto_rawDesc = "" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x14\n" +
 	"\x05entry\x18\x03 \x01(\tR\x05entry\x12-\n" +
 	"\x06values\x18\x04 \x03(\v2\x15.granary.app.v1.ValueR\x06values\x12\x18\n" +
-	"\acolumns\x18\x05 \x03(\tR\acolumns\"\xf1\x01\n" +
+	"\acolumns\x18\x05 \x03(\tR\acolumns\"\x8f\x02\n" +
 	"\bLabelled\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x0e\n" +
@@ -867,7 +876,9 @@ const file_granary_app_v1_decision_proto_rawDesc = "" +
 	"\x04time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x1a\n" +
 	"\breviewer\x18\a \x01(\tR\breviewer\x12\x12\n" +
 	"\x04note\x18\b \x01(\tR\x04note\x12\x12\n" +
-	"\x04case\x18\t \x01(\tR\x04caseB\b\n" +
+	"\x04case\x18\t \x01(\tR\x04case\x12\x1c\n" +
+	"\tdismissed\x18\n" +
+	" \x01(\bR\tdismissedB\b\n" +
 	"\x06_valueB;Z9github.com/granary-dev/granary/proto/granary/app/v1;appv1b\x06proto3"
 
 var (

@@ -110,7 +110,9 @@ type ExplainDecisionResponse struct {
 	// The list with its features, if the event was ranked.
 	Ranking *Ranking `protobuf:"bytes,10,opt,name=ranking,proto3" json:"ranking,omitempty"`
 	// When the event was retracted, if it was. It then counts in no feature, training set or backtest.
-	RetractTime   *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=retract_time,json=retractTime,proto3" json:"retract_time,omitempty"`
+	RetractTime *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=retract_time,json=retractTime,proto3" json:"retract_time,omitempty"`
+	// Each change of a label's value or amount, oldest first. It has up to 32 for a label, or 256 with amounts.
+	Timeline      []*GivenLabel `protobuf:"bytes,12,rep,name=timeline,proto3" json:"timeline,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -222,6 +224,13 @@ func (x *ExplainDecisionResponse) GetRetractTime() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *ExplainDecisionResponse) GetTimeline() []*GivenLabel {
+	if x != nil {
+		return x.Timeline
+	}
+	return nil
+}
+
 // GivenLabel is the value of a label for one event.
 type GivenLabel struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -232,7 +241,9 @@ type GivenLabel struct {
 	// The event time of the event that gave it.
 	Time *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=time,proto3" json:"time,omitempty"`
 	// For a label of a shown item, its key.
-	Item          string `protobuf:"bytes,4,opt,name=item,proto3" json:"item,omitempty"`
+	Item string `protobuf:"bytes,4,opt,name=item,proto3" json:"item,omitempty"`
+	// In a timeline, what it has added to the label's total, in the unit of the amount's field. Unset if nothing.
+	Amount        *float64 `protobuf:"fixed64,5,opt,name=amount,proto3,oneof" json:"amount,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -295,6 +306,13 @@ func (x *GivenLabel) GetItem() string {
 	return ""
 }
 
+func (x *GivenLabel) GetAmount() float64 {
+	if x != nil && x.Amount != nil {
+		return *x.Amount
+	}
+	return 0
+}
+
 var File_granary_app_v1_explain_proto protoreflect.FileDescriptor
 
 const file_granary_app_v1_explain_proto_rawDesc = "" +
@@ -303,7 +321,7 @@ const file_granary_app_v1_explain_proto_rawDesc = "" +
 	"\x16ExplainDecisionRequest\x12\x10\n" +
 	"\x03app\x18\x01 \x01(\tR\x03app\x12\x14\n" +
 	"\x05event\x18\x02 \x01(\tR\x05event\x12\x0e\n" +
-	"\x02id\x18\x03 \x01(\tR\x02id\"\xec\x03\n" +
+	"\x02id\x18\x03 \x01(\tR\x02id\"\xa4\x04\n" +
 	"\x17ExplainDecisionResponse\x12\x14\n" +
 	"\x05event\x18\x01 \x01(\tR\x05event\x12\x12\n" +
 	"\x04json\x18\x02 \x01(\tR\x04json\x12.\n" +
@@ -317,13 +335,16 @@ const file_granary_app_v1_explain_proto_rawDesc = "" +
 	"\arepeats\x18\t \x01(\rR\arepeats\x121\n" +
 	"\aranking\x18\n" +
 	" \x01(\v2\x17.granary.app.v1.RankingR\aranking\x12=\n" +
-	"\fretract_time\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\vretractTime\"z\n" +
+	"\fretract_time\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\vretractTime\x126\n" +
+	"\btimeline\x18\f \x03(\v2\x1a.granary.app.v1.GivenLabelR\btimeline\"\xa2\x01\n" +
 	"\n" +
 	"GivenLabel\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\bR\x05value\x12.\n" +
 	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
-	"\x04item\x18\x04 \x01(\tR\x04itemB;Z9github.com/granary-dev/granary/proto/granary/app/v1;appv1b\x06proto3"
+	"\x04item\x18\x04 \x01(\tR\x04item\x12\x1b\n" +
+	"\x06amount\x18\x05 \x01(\x01H\x00R\x06amount\x88\x01\x01B\t\n" +
+	"\a_amountB;Z9github.com/granary-dev/granary/proto/granary/app/v1;appv1b\x06proto3"
 
 var (
 	file_granary_app_v1_explain_proto_rawDescOnce sync.Once
@@ -355,12 +376,13 @@ var file_granary_app_v1_explain_proto_depIdxs = []int32{
 	2, // 4: granary.app.v1.ExplainDecisionResponse.labels:type_name -> granary.app.v1.GivenLabel
 	6, // 5: granary.app.v1.ExplainDecisionResponse.ranking:type_name -> granary.app.v1.Ranking
 	3, // 6: granary.app.v1.ExplainDecisionResponse.retract_time:type_name -> google.protobuf.Timestamp
-	3, // 7: granary.app.v1.GivenLabel.time:type_name -> google.protobuf.Timestamp
-	8, // [8:8] is the sub-list for method output_type
-	8, // [8:8] is the sub-list for method input_type
-	8, // [8:8] is the sub-list for extension type_name
-	8, // [8:8] is the sub-list for extension extendee
-	0, // [0:8] is the sub-list for field type_name
+	2, // 7: granary.app.v1.ExplainDecisionResponse.timeline:type_name -> granary.app.v1.GivenLabel
+	3, // 8: granary.app.v1.GivenLabel.time:type_name -> google.protobuf.Timestamp
+	9, // [9:9] is the sub-list for method output_type
+	9, // [9:9] is the sub-list for method input_type
+	9, // [9:9] is the sub-list for extension type_name
+	9, // [9:9] is the sub-list for extension extendee
+	0, // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_explain_proto_init() }
@@ -371,6 +393,7 @@ func file_granary_app_v1_explain_proto_init() {
 	file_granary_app_v1_decision_proto_init()
 	file_granary_app_v1_rank_proto_init()
 	file_granary_app_v1_spec_proto_init()
+	file_granary_app_v1_explain_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

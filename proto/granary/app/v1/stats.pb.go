@@ -1694,7 +1694,8 @@ type Period struct {
 	AveragePrecision *float64 `protobuf:"fixed64,8,opt,name=average_precision,json=averagePrecision,proto3,oneof" json:"average_precision,omitempty"`
 	// The area under the ROC curve. Unset without both positives and negatives.
 	Auc *float64 `protobuf:"fixed64,9,opt,name=auc,proto3,oneof" json:"auc,omitempty"`
-	// The label's period has not passed, so positives may be missing.
+	// The label's period has not passed, so positives may be missing. The observed rate, average precision and AUC are
+	// then unset.
 	Immature bool `protobuf:"varint,10,opt,name=immature,proto3" json:"immature,omitempty"`
 	// The scores against those of the 30 days with scores before. Unset if either side has fewer than 100.
 	Drift *Drift `protobuf:"bytes,11,opt,name=drift,proto3" json:"drift,omitempty"`
@@ -2092,7 +2093,15 @@ type TimerStatus struct {
 	// The timers that could not fire, because the event that started them was erased, had expired or is no longer valid.
 	Dropped uint64 `protobuf:"varint,3,opt,name=dropped,proto3" json:"dropped,omitempty"`
 	// The cause of the latest of those.
-	DropReason    string `protobuf:"bytes,4,opt,name=drop_reason,json=dropReason,proto3" json:"drop_reason,omitempty"`
+	DropReason string `protobuf:"bytes,4,opt,name=drop_reason,json=dropReason,proto3" json:"drop_reason,omitempty"`
+	// How long the timer that has been due for longest has waited, or 0.
+	OverdueSeconds float64 `protobuf:"fixed64,5,opt,name=overdue_seconds,json=overdueSeconds,proto3" json:"overdue_seconds,omitempty"`
+	// The events that should have started a timer, but were too late or older than their subscription.
+	Unstarted uint64 `protobuf:"varint,6,opt,name=unstarted,proto3" json:"unstarted,omitempty"`
+	// The cause of the latest of those.
+	UnstartedReason string `protobuf:"bytes,7,opt,name=unstarted_reason,json=unstartedReason,proto3" json:"unstarted_reason,omitempty"`
+	// When that was counted. Unset without one.
+	UnstartedTime *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=unstarted_time,json=unstartedTime,proto3" json:"unstarted_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2153,6 +2162,34 @@ func (x *TimerStatus) GetDropReason() string {
 		return x.DropReason
 	}
 	return ""
+}
+
+func (x *TimerStatus) GetOverdueSeconds() float64 {
+	if x != nil {
+		return x.OverdueSeconds
+	}
+	return 0
+}
+
+func (x *TimerStatus) GetUnstarted() uint64 {
+	if x != nil {
+		return x.Unstarted
+	}
+	return 0
+}
+
+func (x *TimerStatus) GetUnstartedReason() string {
+	if x != nil {
+		return x.UnstartedReason
+	}
+	return ""
+}
+
+func (x *TimerStatus) GetUnstartedTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.UnstartedTime
+	}
+	return nil
 }
 
 var File_granary_app_v1_stats_proto protoreflect.FileDescriptor
@@ -2336,13 +2373,17 @@ const file_granary_app_v1_stats_proto_rawDesc = "" +
 	"\n" +
 	"importance\x18\x02 \x01(\x01R\n" +
 	"importance\x12+\n" +
-	"\x05drift\x18\x03 \x01(\v2\x15.granary.app.v1.DriftR\x05drift\"n\n" +
+	"\x05drift\x18\x03 \x01(\v2\x15.granary.app.v1.DriftR\x05drift\"\xa3\x02\n" +
 	"\vTimerStatus\x12\x10\n" +
 	"\x03due\x18\x01 \x01(\x04R\x03due\x12\x12\n" +
 	"\x04held\x18\x02 \x01(\tR\x04held\x12\x18\n" +
 	"\adropped\x18\x03 \x01(\x04R\adropped\x12\x1f\n" +
 	"\vdrop_reason\x18\x04 \x01(\tR\n" +
-	"dropReason*a\n" +
+	"dropReason\x12'\n" +
+	"\x0foverdue_seconds\x18\x05 \x01(\x01R\x0eoverdueSeconds\x12\x1c\n" +
+	"\tunstarted\x18\x06 \x01(\x04R\tunstarted\x12)\n" +
+	"\x10unstarted_reason\x18\a \x01(\tR\x0funstartedReason\x12A\n" +
+	"\x0eunstarted_time\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\runstartedTime*a\n" +
 	"\x05Fault\x12\x15\n" +
 	"\x11FAULT_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rFAULT_REFUSED\x10\x01\x12\x17\n" +
@@ -2440,11 +2481,12 @@ var file_granary_app_v1_stats_proto_depIdxs = []int32{
 	25, // 44: granary.app.v1.TrainerStats.train_time:type_name -> google.protobuf.Timestamp
 	25, // 45: granary.app.v1.TrainerStats.recent_time:type_name -> google.protobuf.Timestamp
 	20, // 46: granary.app.v1.InputStats.drift:type_name -> granary.app.v1.Drift
-	47, // [47:47] is the sub-list for method output_type
-	47, // [47:47] is the sub-list for method input_type
-	47, // [47:47] is the sub-list for extension type_name
-	47, // [47:47] is the sub-list for extension extendee
-	0,  // [0:47] is the sub-list for field type_name
+	25, // 47: granary.app.v1.TimerStatus.unstarted_time:type_name -> google.protobuf.Timestamp
+	48, // [48:48] is the sub-list for method output_type
+	48, // [48:48] is the sub-list for method input_type
+	48, // [48:48] is the sub-list for extension type_name
+	48, // [48:48] is the sub-list for extension extendee
+	0,  // [0:48] is the sub-list for field type_name
 }
 
 func init() { file_granary_app_v1_stats_proto_init() }

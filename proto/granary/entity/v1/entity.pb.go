@@ -1249,7 +1249,9 @@ type Line struct {
 	// The journal time of the parent's Event.
 	Arrived int64 `protobuf:"varint,2,opt,name=arrived,proto3" json:"arrived,omitempty"`
 	// Its position in the list, from 1.
-	Position      uint32 `protobuf:"varint,3,opt,name=position,proto3" json:"position,omitempty"`
+	Position uint32 `protobuf:"varint,3,opt,name=position,proto3" json:"position,omitempty"`
+	// The message_id of the parent's TimerCause, if it has one.
+	MessageId     uint64 `protobuf:"fixed64,4,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1301,6 +1303,13 @@ func (x *Line) GetArrived() int64 {
 func (x *Line) GetPosition() uint32 {
 	if x != nil {
 		return x.Position
+	}
+	return 0
+}
+
+func (x *Line) GetMessageId() uint64 {
+	if x != nil {
+		return x.MessageId
 	}
 	return 0
 }
@@ -2592,7 +2601,13 @@ type Flag struct {
 	// The name of that label, which a redefinition keeps.
 	LabelName string `protobuf:"bytes,4,opt,name=label_name,json=labelName,proto3" json:"label_name,omitempty"`
 	// Every node has the stream app.labels, so the case publishes an earlier label that resolves the review.
-	Publish       bool `protobuf:"varint,5,opt,name=publish,proto3" json:"publish,omitempty"`
+	Publish bool `protobuf:"varint,5,opt,name=publish,proto3" json:"publish,omitempty"`
+	// The id of the label that the resolving one names in unless, or 0. The review is closed while that is true.
+	Unless uint32 `protobuf:"fixed32,6,opt,name=unless,proto3" json:"unless,omitempty"`
+	// The name of that label, which a redefinition keeps.
+	UnlessName string `protobuf:"bytes,7,opt,name=unless_name,json=unlessName,proto3" json:"unless_name,omitempty"`
+	// In a case, it has told the review of that failure.
+	Failed        bool `protobuf:"varint,8,opt,name=failed,proto3" json:"failed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2658,6 +2673,27 @@ func (x *Flag) GetLabelName() string {
 func (x *Flag) GetPublish() bool {
 	if x != nil {
 		return x.Publish
+	}
+	return false
+}
+
+func (x *Flag) GetUnless() uint32 {
+	if x != nil {
+		return x.Unless
+	}
+	return 0
+}
+
+func (x *Flag) GetUnlessName() string {
+	if x != nil {
+		return x.UnlessName
+	}
+	return ""
+}
+
+func (x *Flag) GetFailed() bool {
+	if x != nil {
+		return x.Failed
 	}
 	return false
 }
@@ -4675,11 +4711,13 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\aAttempt\x12\x14\n" +
 	"\x05nonce\x18\x01 \x01(\x06R\x05nonce\x12!\n" +
 	"\fmay_postpone\x18\x02 \x01(\bR\vmayPostpone\x12\x18\n" +
-	"\arequeue\x18\x03 \x01(\bR\arequeue\"N\n" +
+	"\arequeue\x18\x03 \x01(\bR\arequeue\"m\n" +
 	"\x04Line\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x18\n" +
 	"\aarrived\x18\x02 \x01(\x03R\aarrived\x12\x1a\n" +
-	"\bposition\x18\x03 \x01(\rR\bposition\"e\n" +
+	"\bposition\x18\x03 \x01(\rR\bposition\x12\x1d\n" +
+	"\n" +
+	"message_id\x18\x04 \x01(\x06R\tmessageId\"e\n" +
 	"\x05Lines\x120\n" +
 	"\x06shared\x18\x01 \x01(\v2\x18.granary.entity.v1.EventR\x06shared\x12\x1a\n" +
 	"\belements\x18\x02 \x03(\tR\belements\x12\x0e\n" +
@@ -4796,14 +4834,18 @@ const file_granary_entity_v1_entity_proto_rawDesc = "" +
 	"\x06actors\x18\x01 \x03(\tR\x06actors\x12\x12\n" +
 	"\x04args\x18\x02 \x01(\tR\x04args\x12\x1f\n" +
 	"\vnew_version\x18\x03 \x01(\bR\n" +
-	"newVersion\"\x89\x01\n" +
+	"newVersion\"\xda\x01\n" +
 	"\x04Flag\x12\x16\n" +
 	"\x06review\x18\x01 \x01(\tR\x06review\x12\x1a\n" +
 	"\bentities\x18\x02 \x03(\tR\bentities\x12\x14\n" +
 	"\x05label\x18\x03 \x01(\aR\x05label\x12\x1d\n" +
 	"\n" +
 	"label_name\x18\x04 \x01(\tR\tlabelName\x12\x18\n" +
-	"\apublish\x18\x05 \x01(\bR\apublish\"=\n" +
+	"\apublish\x18\x05 \x01(\bR\apublish\x12\x16\n" +
+	"\x06unless\x18\x06 \x01(\aR\x06unless\x12\x1f\n" +
+	"\vunless_name\x18\a \x01(\tR\n" +
+	"unlessName\x12\x16\n" +
+	"\x06failed\x18\b \x01(\bR\x06failed\"=\n" +
 	"\tNewLayout\x12\x16\n" +
 	"\x06layout\x18\x01 \x01(\fR\x06layout\x12\x18\n" +
 	"\arevised\x18\x02 \x01(\x10R\arevised\"\x86\x01\n" +

@@ -69,7 +69,11 @@ type App struct {
 	// That rebuild followed a recovery.
 	Recovered bool `protobuf:"varint,21,opt,name=recovered,proto3" json:"recovered,omitempty"`
 	// Some version has declared an alias.
-	HasAliases    bool `protobuf:"varint,22,opt,name=has_aliases,json=hasAliases,proto3" json:"has_aliases,omitempty"`
+	HasAliases bool `protobuf:"varint,22,opt,name=has_aliases,json=hasAliases,proto3" json:"has_aliases,omitempty"`
+	// Set from the first Apply with keep_timers on.
+	KeepsTimers bool `protobuf:"varint,23,opt,name=keeps_timers,json=keepsTimers,proto3" json:"keeps_timers,omitempty"`
+	// The timers that were edited or removed while keeps_timers was set, and may still be pending. Oldest first.
+	FormerTimers  []*FormerTimer `protobuf:"bytes,24,rep,name=former_timers,json=formerTimers,proto3" json:"former_timers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -258,6 +262,84 @@ func (x *App) GetHasAliases() bool {
 	return false
 }
 
+func (x *App) GetKeepsTimers() bool {
+	if x != nil {
+		return x.KeepsTimers
+	}
+	return false
+}
+
+func (x *App) GetFormerTimers() []*FormerTimer {
+	if x != nil {
+		return x.FormerTimers
+	}
+	return nil
+}
+
+// FormerTimer is an earlier definition of a timer. Its cancellations are still recorded, in case of a rollback.
+type FormerTimer struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// It has only the timer, the events that start or cancel it, and the key of its entity.
+	Spec *v1.Spec `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
+	// The timer as that version had it.
+	Timer *TimerVersion `protobuf:"bytes,2,opt,name=timer,proto3" json:"timer,omitempty"`
+	// The journal time at which it was replaced.
+	Replaced      int64 `protobuf:"varint,3,opt,name=replaced,proto3" json:"replaced,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FormerTimer) Reset() {
+	*x = FormerTimer{}
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FormerTimer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FormerTimer) ProtoMessage() {}
+
+func (x *FormerTimer) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FormerTimer.ProtoReflect.Descriptor instead.
+func (*FormerTimer) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *FormerTimer) GetSpec() *v1.Spec {
+	if x != nil {
+		return x.Spec
+	}
+	return nil
+}
+
+func (x *FormerTimer) GetTimer() *TimerVersion {
+	if x != nil {
+		return x.Timer
+	}
+	return nil
+}
+
+func (x *FormerTimer) GetReplaced() int64 {
+	if x != nil {
+		return x.Replaced
+	}
+	return 0
+}
+
 // FormerOwners says where an earlier version stored one type of event.
 type FormerOwners struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -271,7 +353,7 @@ type FormerOwners struct {
 
 func (x *FormerOwners) Reset() {
 	*x = FormerOwners{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[1]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -283,7 +365,7 @@ func (x *FormerOwners) String() string {
 func (*FormerOwners) ProtoMessage() {}
 
 func (x *FormerOwners) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[1]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -296,7 +378,7 @@ func (x *FormerOwners) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerOwners.ProtoReflect.Descriptor instead.
 func (*FormerOwners) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{1}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *FormerOwners) GetVersion() *Version {
@@ -326,7 +408,7 @@ type TableDates struct {
 
 func (x *TableDates) Reset() {
 	*x = TableDates{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[2]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -338,7 +420,7 @@ func (x *TableDates) String() string {
 func (*TableDates) ProtoMessage() {}
 
 func (x *TableDates) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[2]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -351,7 +433,7 @@ func (x *TableDates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableDates.ProtoReflect.Descriptor instead.
 func (*TableDates) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{2}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *TableDates) GetEntities() []*TableDate {
@@ -381,7 +463,7 @@ type TableDate struct {
 
 func (x *TableDate) Reset() {
 	*x = TableDate{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[3]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -393,7 +475,7 @@ func (x *TableDate) String() string {
 func (*TableDate) ProtoMessage() {}
 
 func (x *TableDate) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[3]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -406,7 +488,7 @@ func (x *TableDate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TableDate.ProtoReflect.Descriptor instead.
 func (*TableDate) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{3}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *TableDate) GetName() string {
@@ -436,7 +518,7 @@ type Salt struct {
 
 func (x *Salt) Reset() {
 	*x = Salt{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[4]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -448,7 +530,7 @@ func (x *Salt) String() string {
 func (*Salt) ProtoMessage() {}
 
 func (x *Salt) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[4]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -461,7 +543,7 @@ func (x *Salt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Salt.ProtoReflect.Descriptor instead.
 func (*Salt) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{4}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Salt) GetSecret() []byte {
@@ -511,7 +593,7 @@ type Version struct {
 
 func (x *Version) Reset() {
 	*x = Version{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[5]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -523,7 +605,7 @@ func (x *Version) String() string {
 func (*Version) ProtoMessage() {}
 
 func (x *Version) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[5]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -536,7 +618,7 @@ func (x *Version) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Version.ProtoReflect.Descriptor instead.
 func (*Version) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{5}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Version) GetNumber() uint32 {
@@ -638,7 +720,7 @@ type LineGap struct {
 
 func (x *LineGap) Reset() {
 	*x = LineGap{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[6]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -650,7 +732,7 @@ func (x *LineGap) String() string {
 func (*LineGap) ProtoMessage() {}
 
 func (x *LineGap) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[6]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -663,7 +745,7 @@ func (x *LineGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LineGap.ProtoReflect.Descriptor instead.
 func (*LineGap) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{6}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *LineGap) GetEvent() string {
@@ -702,7 +784,7 @@ type LabelVersion struct {
 
 func (x *LabelVersion) Reset() {
 	*x = LabelVersion{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -714,7 +796,7 @@ func (x *LabelVersion) String() string {
 func (*LabelVersion) ProtoMessage() {}
 
 func (x *LabelVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -727,7 +809,7 @@ func (x *LabelVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelVersion.ProtoReflect.Descriptor instead.
 func (*LabelVersion) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{7}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *LabelVersion) GetId() uint32 {
@@ -774,7 +856,7 @@ type SeriesSpec struct {
 
 func (x *SeriesSpec) Reset() {
 	*x = SeriesSpec{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -786,7 +868,7 @@ func (x *SeriesSpec) String() string {
 func (*SeriesSpec) ProtoMessage() {}
 
 func (x *SeriesSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -799,7 +881,7 @@ func (x *SeriesSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeriesSpec.ProtoReflect.Descriptor instead.
 func (*SeriesSpec) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{8}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SeriesSpec) GetShape() *Shape {
@@ -864,7 +946,7 @@ type Supplied struct {
 
 func (x *Supplied) Reset() {
 	*x = Supplied{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -876,7 +958,7 @@ func (x *Supplied) String() string {
 func (*Supplied) ProtoMessage() {}
 
 func (x *Supplied) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -889,7 +971,7 @@ func (x *Supplied) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Supplied.ProtoReflect.Descriptor instead.
 func (*Supplied) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{9}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Supplied) GetSince() int64 {
@@ -927,7 +1009,7 @@ type Applied struct {
 
 func (x *Applied) Reset() {
 	*x = Applied{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -939,7 +1021,7 @@ func (x *Applied) String() string {
 func (*Applied) ProtoMessage() {}
 
 func (x *Applied) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -952,7 +1034,7 @@ func (x *Applied) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Applied.ProtoReflect.Descriptor instead.
 func (*Applied) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{10}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Applied) GetNumber() uint32 {
@@ -1020,7 +1102,7 @@ type Backfill struct {
 
 func (x *Backfill) Reset() {
 	*x = Backfill{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1032,7 +1114,7 @@ func (x *Backfill) String() string {
 func (*Backfill) ProtoMessage() {}
 
 func (x *Backfill) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[11]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1045,7 +1127,7 @@ func (x *Backfill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backfill.ProtoReflect.Descriptor instead.
 func (*Backfill) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{11}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Backfill) GetSince() int64 {
@@ -1112,7 +1194,7 @@ type StartStage struct {
 
 func (x *StartStage) Reset() {
 	*x = StartStage{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1124,7 +1206,7 @@ func (x *StartStage) String() string {
 func (*StartStage) ProtoMessage() {}
 
 func (x *StartStage) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[12]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1137,7 +1219,7 @@ func (x *StartStage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartStage.ProtoReflect.Descriptor instead.
 func (*StartStage) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{12}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *StartStage) GetSince() int64 {
@@ -1172,7 +1254,7 @@ type ListCleared struct {
 
 func (x *ListCleared) Reset() {
 	*x = ListCleared{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1184,7 +1266,7 @@ func (x *ListCleared) String() string {
 func (*ListCleared) ProtoMessage() {}
 
 func (x *ListCleared) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[13]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1197,7 +1279,7 @@ func (x *ListCleared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListCleared.ProtoReflect.Descriptor instead.
 func (*ListCleared) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{13}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListCleared) GetList() string {
@@ -1220,7 +1302,7 @@ type HotKey struct {
 
 func (x *HotKey) Reset() {
 	*x = HotKey{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1232,7 +1314,7 @@ func (x *HotKey) String() string {
 func (*HotKey) ProtoMessage() {}
 
 func (x *HotKey) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[14]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1245,7 +1327,7 @@ func (x *HotKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HotKey.ProtoReflect.Descriptor instead.
 func (*HotKey) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{14}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *HotKey) GetHash() uint64 {
@@ -1294,14 +1376,16 @@ type Apply struct {
 	// The author's display name, if the credential had one.
 	AuthorName string `protobuf:"bytes,14,opt,name=author_name,json=authorName,proto3" json:"author_name,omitempty"`
 	// If it changes only the scripts of a pending version, the active version gets them too.
-	FixScripts    bool `protobuf:"varint,15,opt,name=fix_scripts,json=fixScripts,proto3" json:"fix_scripts,omitempty"`
+	FixScripts bool `protobuf:"varint,15,opt,name=fix_scripts,json=fixScripts,proto3" json:"fix_scripts,omitempty"`
+	// From now on, the app keeps its former timers. Earlier releases did not.
+	KeepTimers    bool `protobuf:"varint,16,opt,name=keep_timers,json=keepTimers,proto3" json:"keep_timers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Apply) Reset() {
 	*x = Apply{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1313,7 +1397,7 @@ func (x *Apply) String() string {
 func (*Apply) ProtoMessage() {}
 
 func (x *Apply) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[15]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1326,7 +1410,7 @@ func (x *Apply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Apply.ProtoReflect.Descriptor instead.
 func (*Apply) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{15}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Apply) GetSource() string {
@@ -1434,6 +1518,13 @@ func (x *Apply) GetFixScripts() bool {
 	return false
 }
 
+func (x *Apply) GetKeepTimers() bool {
+	if x != nil {
+		return x.KeepTimers
+	}
+	return false
+}
+
 // AppRebuild has the options of a rebuild.
 type AppRebuild struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1447,7 +1538,7 @@ type AppRebuild struct {
 
 func (x *AppRebuild) Reset() {
 	*x = AppRebuild{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1459,7 +1550,7 @@ func (x *AppRebuild) String() string {
 func (*AppRebuild) ProtoMessage() {}
 
 func (x *AppRebuild) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[16]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1472,7 +1563,7 @@ func (x *AppRebuild) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppRebuild.ProtoReflect.Descriptor instead.
 func (*AppRebuild) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{16}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *AppRebuild) GetDropExpired() bool {
@@ -1502,7 +1593,7 @@ type EntryRef struct {
 
 func (x *EntryRef) Reset() {
 	*x = EntryRef{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1514,7 +1605,7 @@ func (x *EntryRef) String() string {
 func (*EntryRef) ProtoMessage() {}
 
 func (x *EntryRef) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[17]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1527,7 +1618,7 @@ func (x *EntryRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EntryRef.ProtoReflect.Descriptor instead.
 func (*EntryRef) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{17}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *EntryRef) GetShard() uint64 {
@@ -1561,7 +1652,7 @@ type PartFilled struct {
 
 func (x *PartFilled) Reset() {
 	*x = PartFilled{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[18]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1573,7 +1664,7 @@ func (x *PartFilled) String() string {
 func (*PartFilled) ProtoMessage() {}
 
 func (x *PartFilled) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[18]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1586,7 +1677,7 @@ func (x *PartFilled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartFilled.ProtoReflect.Descriptor instead.
 func (*PartFilled) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{18}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PartFilled) GetSince() int64 {
@@ -1630,7 +1721,7 @@ type Cutoff struct {
 
 func (x *Cutoff) Reset() {
 	*x = Cutoff{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1642,7 +1733,7 @@ func (x *Cutoff) String() string {
 func (*Cutoff) ProtoMessage() {}
 
 func (x *Cutoff) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[19]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1655,7 +1746,7 @@ func (x *Cutoff) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cutoff.ProtoReflect.Descriptor instead.
 func (*Cutoff) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{19}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Cutoff) GetEvent() string {
@@ -1683,7 +1774,7 @@ type ReportHot struct {
 
 func (x *ReportHot) Reset() {
 	*x = ReportHot{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1695,7 +1786,7 @@ func (x *ReportHot) String() string {
 func (*ReportHot) ProtoMessage() {}
 
 func (x *ReportHot) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[20]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1708,7 +1799,7 @@ func (x *ReportHot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportHot.ProtoReflect.Descriptor instead.
 func (*ReportHot) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{20}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ReportHot) GetHash() uint64 {
@@ -1727,7 +1818,7 @@ type Remove struct {
 
 func (x *Remove) Reset() {
 	*x = Remove{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1739,7 +1830,7 @@ func (x *Remove) String() string {
 func (*Remove) ProtoMessage() {}
 
 func (x *Remove) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[21]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1752,7 +1843,7 @@ func (x *Remove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Remove.ProtoReflect.Descriptor instead.
 func (*Remove) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{21}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{22}
 }
 
 // Removed reports that a deleted app has no entities left.
@@ -1766,7 +1857,7 @@ type Removed struct {
 
 func (x *Removed) Reset() {
 	*x = Removed{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1778,7 +1869,7 @@ func (x *Removed) String() string {
 func (*Removed) ProtoMessage() {}
 
 func (x *Removed) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[22]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1791,7 +1882,7 @@ func (x *Removed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Removed.ProtoReflect.Descriptor instead.
 func (*Removed) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{22}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Removed) GetRevision() uint64 {
@@ -1812,7 +1903,7 @@ type Index struct {
 
 func (x *Index) Reset() {
 	*x = Index{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[23]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1824,7 +1915,7 @@ func (x *Index) String() string {
 func (*Index) ProtoMessage() {}
 
 func (x *Index) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[23]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1837,7 +1928,7 @@ func (x *Index) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Index.ProtoReflect.Descriptor instead.
 func (*Index) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{23}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Index) GetApps() []*Listing {
@@ -1868,7 +1959,7 @@ type Listing struct {
 
 func (x *Listing) Reset() {
 	*x = Listing{}
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[24]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1880,7 +1971,7 @@ func (x *Listing) String() string {
 func (*Listing) ProtoMessage() {}
 
 func (x *Listing) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_registry_proto_msgTypes[24]
+	mi := &file_granary_entity_v1_registry_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1893,7 +1984,7 @@ func (x *Listing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Listing.ProtoReflect.Descriptor instead.
 func (*Listing) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{24}
+	return file_granary_entity_v1_registry_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Listing) GetName() string {
@@ -1942,7 +2033,7 @@ var File_granary_entity_v1_registry_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\n" +
-	" granary/entity/v1/registry.proto\x12\x11granary.entity.v1\x1a\x18granary/app/v1/app.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1egranary/entity/v1/entity.proto\x1a\x1dgranary/entity/v1/timer.proto\"\xe4\x06\n" +
+	" granary/entity/v1/registry.proto\x12\x11granary.entity.v1\x1a\x18granary/app/v1/app.proto\x1a\x19granary/app/v1/spec.proto\x1a\x1egranary/entity/v1/entity.proto\x1a\x1dgranary/entity/v1/timer.proto\"\xcc\a\n" +
 	"\x03App\x122\n" +
 	"\x06active\x18\x01 \x01(\v2\x1a.granary.entity.v1.VersionR\x06active\x124\n" +
 	"\apending\x18\x02 \x01(\v2\x1a.granary.entity.v1.VersionR\apending\x127\n" +
@@ -1970,7 +2061,13 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\arebuilt\x18\x14 \x01(\x03R\arebuilt\x12\x1c\n" +
 	"\trecovered\x18\x15 \x01(\bR\trecovered\x12\x1f\n" +
 	"\vhas_aliases\x18\x16 \x01(\bR\n" +
-	"hasAliases\"Z\n" +
+	"hasAliases\x12!\n" +
+	"\fkeeps_timers\x18\x17 \x01(\bR\vkeepsTimers\x12C\n" +
+	"\rformer_timers\x18\x18 \x03(\v2\x1e.granary.entity.v1.FormerTimerR\fformerTimers\"\x8a\x01\n" +
+	"\vFormerTimer\x12(\n" +
+	"\x04spec\x18\x01 \x01(\v2\x14.granary.app.v1.SpecR\x04spec\x125\n" +
+	"\x05timer\x18\x02 \x01(\v2\x1f.granary.entity.v1.TimerVersionR\x05timer\x12\x1a\n" +
+	"\breplaced\x18\x03 \x01(\x03R\breplaced\"Z\n" +
 	"\fFormerOwners\x124\n" +
 	"\aversion\x18\x01 \x01(\v2\x1a.granary.entity.v1.VersionR\aversion\x12\x14\n" +
 	"\x05until\x18\x02 \x01(\x03R\x05until\"|\n" +
@@ -2043,7 +2140,7 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\x04list\x18\x01 \x01(\tR\x04list\"8\n" +
 	"\x06HotKey\x12\x12\n" +
 	"\x04hash\x18\x01 \x01(\x06R\x04hash\x12\x1a\n" +
-	"\breported\x18\x02 \x01(\x03R\breported\"\xb1\x04\n" +
+	"\breported\x18\x02 \x01(\x03R\breported\"\xd2\x04\n" +
 	"\x05Apply\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12(\n" +
 	"\x04spec\x18\x02 \x01(\v2\x14.granary.app.v1.SpecR\x04spec\x12\x16\n" +
@@ -2063,7 +2160,9 @@ const file_granary_entity_v1_registry_proto_rawDesc = "" +
 	"\vauthor_name\x18\x0e \x01(\tR\n" +
 	"authorName\x12\x1f\n" +
 	"\vfix_scripts\x18\x0f \x01(\bR\n" +
-	"fixScriptsB\x13\n" +
+	"fixScripts\x12\x1f\n" +
+	"\vkeep_timers\x18\x10 \x01(\bR\n" +
+	"keepTimersB\x13\n" +
 	"\x11_expected_version\"M\n" +
 	"\n" +
 	"AppRebuild\x12!\n" +
@@ -2108,71 +2207,75 @@ func file_granary_entity_v1_registry_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_registry_proto_rawDescData
 }
 
-var file_granary_entity_v1_registry_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_granary_entity_v1_registry_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_granary_entity_v1_registry_proto_goTypes = []any{
 	(*App)(nil),          // 0: granary.entity.v1.App
-	(*FormerOwners)(nil), // 1: granary.entity.v1.FormerOwners
-	(*TableDates)(nil),   // 2: granary.entity.v1.TableDates
-	(*TableDate)(nil),    // 3: granary.entity.v1.TableDate
-	(*Salt)(nil),         // 4: granary.entity.v1.Salt
-	(*Version)(nil),      // 5: granary.entity.v1.Version
-	(*LineGap)(nil),      // 6: granary.entity.v1.LineGap
-	(*LabelVersion)(nil), // 7: granary.entity.v1.LabelVersion
-	(*SeriesSpec)(nil),   // 8: granary.entity.v1.SeriesSpec
-	(*Supplied)(nil),     // 9: granary.entity.v1.Supplied
-	(*Applied)(nil),      // 10: granary.entity.v1.Applied
-	(*Backfill)(nil),     // 11: granary.entity.v1.Backfill
-	(*StartStage)(nil),   // 12: granary.entity.v1.StartStage
-	(*ListCleared)(nil),  // 13: granary.entity.v1.ListCleared
-	(*HotKey)(nil),       // 14: granary.entity.v1.HotKey
-	(*Apply)(nil),        // 15: granary.entity.v1.Apply
-	(*AppRebuild)(nil),   // 16: granary.entity.v1.AppRebuild
-	(*EntryRef)(nil),     // 17: granary.entity.v1.EntryRef
-	(*PartFilled)(nil),   // 18: granary.entity.v1.PartFilled
-	(*Cutoff)(nil),       // 19: granary.entity.v1.Cutoff
-	(*ReportHot)(nil),    // 20: granary.entity.v1.ReportHot
-	(*Remove)(nil),       // 21: granary.entity.v1.Remove
-	(*Removed)(nil),      // 22: granary.entity.v1.Removed
-	(*Index)(nil),        // 23: granary.entity.v1.Index
-	(*Listing)(nil),      // 24: granary.entity.v1.Listing
-	(*v1.Spec)(nil),      // 25: granary.app.v1.Spec
-	(*v1.Ownership)(nil), // 26: granary.app.v1.Ownership
+	(*FormerTimer)(nil),  // 1: granary.entity.v1.FormerTimer
+	(*FormerOwners)(nil), // 2: granary.entity.v1.FormerOwners
+	(*TableDates)(nil),   // 3: granary.entity.v1.TableDates
+	(*TableDate)(nil),    // 4: granary.entity.v1.TableDate
+	(*Salt)(nil),         // 5: granary.entity.v1.Salt
+	(*Version)(nil),      // 6: granary.entity.v1.Version
+	(*LineGap)(nil),      // 7: granary.entity.v1.LineGap
+	(*LabelVersion)(nil), // 8: granary.entity.v1.LabelVersion
+	(*SeriesSpec)(nil),   // 9: granary.entity.v1.SeriesSpec
+	(*Supplied)(nil),     // 10: granary.entity.v1.Supplied
+	(*Applied)(nil),      // 11: granary.entity.v1.Applied
+	(*Backfill)(nil),     // 12: granary.entity.v1.Backfill
+	(*StartStage)(nil),   // 13: granary.entity.v1.StartStage
+	(*ListCleared)(nil),  // 14: granary.entity.v1.ListCleared
+	(*HotKey)(nil),       // 15: granary.entity.v1.HotKey
+	(*Apply)(nil),        // 16: granary.entity.v1.Apply
+	(*AppRebuild)(nil),   // 17: granary.entity.v1.AppRebuild
+	(*EntryRef)(nil),     // 18: granary.entity.v1.EntryRef
+	(*PartFilled)(nil),   // 19: granary.entity.v1.PartFilled
+	(*Cutoff)(nil),       // 20: granary.entity.v1.Cutoff
+	(*ReportHot)(nil),    // 21: granary.entity.v1.ReportHot
+	(*Remove)(nil),       // 22: granary.entity.v1.Remove
+	(*Removed)(nil),      // 23: granary.entity.v1.Removed
+	(*Index)(nil),        // 24: granary.entity.v1.Index
+	(*Listing)(nil),      // 25: granary.entity.v1.Listing
+	(*v1.Spec)(nil),      // 26: granary.app.v1.Spec
 	(*TimerVersion)(nil), // 27: granary.entity.v1.TimerVersion
-	(*Shape)(nil),        // 28: granary.entity.v1.Shape
+	(*v1.Ownership)(nil), // 28: granary.app.v1.Ownership
+	(*Shape)(nil),        // 29: granary.entity.v1.Shape
 }
 var file_granary_entity_v1_registry_proto_depIdxs = []int32{
-	5,  // 0: granary.entity.v1.App.active:type_name -> granary.entity.v1.Version
-	5,  // 1: granary.entity.v1.App.pending:type_name -> granary.entity.v1.Version
-	11, // 2: granary.entity.v1.App.backfill:type_name -> granary.entity.v1.Backfill
-	10, // 3: granary.entity.v1.App.history:type_name -> granary.entity.v1.Applied
-	14, // 4: granary.entity.v1.App.hot:type_name -> granary.entity.v1.HotKey
-	25, // 5: granary.entity.v1.App.generations:type_name -> granary.app.v1.Spec
-	2,  // 6: granary.entity.v1.App.table_dates:type_name -> granary.entity.v1.TableDates
-	1,  // 7: granary.entity.v1.App.former_owners:type_name -> granary.entity.v1.FormerOwners
-	5,  // 8: granary.entity.v1.FormerOwners.version:type_name -> granary.entity.v1.Version
-	3,  // 9: granary.entity.v1.TableDates.entities:type_name -> granary.entity.v1.TableDate
-	3,  // 10: granary.entity.v1.TableDates.events:type_name -> granary.entity.v1.TableDate
-	25, // 11: granary.entity.v1.Version.spec:type_name -> granary.app.v1.Spec
-	8,  // 12: granary.entity.v1.Version.series:type_name -> granary.entity.v1.SeriesSpec
-	26, // 13: granary.entity.v1.Version.owners:type_name -> granary.app.v1.Ownership
-	7,  // 14: granary.entity.v1.Version.labels:type_name -> granary.entity.v1.LabelVersion
-	4,  // 15: granary.entity.v1.Version.salt:type_name -> granary.entity.v1.Salt
-	27, // 16: granary.entity.v1.Version.timers:type_name -> granary.entity.v1.TimerVersion
-	6,  // 17: granary.entity.v1.Version.line_gaps:type_name -> granary.entity.v1.LineGap
-	7,  // 18: granary.entity.v1.Version.alias_schemes:type_name -> granary.entity.v1.LabelVersion
-	28, // 19: granary.entity.v1.SeriesSpec.shape:type_name -> granary.entity.v1.Shape
-	16, // 20: granary.entity.v1.Backfill.rebuild:type_name -> granary.entity.v1.AppRebuild
-	25, // 21: granary.entity.v1.Apply.spec:type_name -> granary.app.v1.Spec
-	17, // 22: granary.entity.v1.Apply.models:type_name -> granary.entity.v1.EntryRef
-	26, // 23: granary.entity.v1.Apply.owners:type_name -> granary.app.v1.Ownership
-	16, // 24: granary.entity.v1.Apply.rebuild:type_name -> granary.entity.v1.AppRebuild
-	19, // 25: granary.entity.v1.PartFilled.cutoffs:type_name -> granary.entity.v1.Cutoff
-	24, // 26: granary.entity.v1.Index.apps:type_name -> granary.entity.v1.Listing
-	27, // [27:27] is the sub-list for method output_type
-	27, // [27:27] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	6,  // 0: granary.entity.v1.App.active:type_name -> granary.entity.v1.Version
+	6,  // 1: granary.entity.v1.App.pending:type_name -> granary.entity.v1.Version
+	12, // 2: granary.entity.v1.App.backfill:type_name -> granary.entity.v1.Backfill
+	11, // 3: granary.entity.v1.App.history:type_name -> granary.entity.v1.Applied
+	15, // 4: granary.entity.v1.App.hot:type_name -> granary.entity.v1.HotKey
+	26, // 5: granary.entity.v1.App.generations:type_name -> granary.app.v1.Spec
+	3,  // 6: granary.entity.v1.App.table_dates:type_name -> granary.entity.v1.TableDates
+	2,  // 7: granary.entity.v1.App.former_owners:type_name -> granary.entity.v1.FormerOwners
+	1,  // 8: granary.entity.v1.App.former_timers:type_name -> granary.entity.v1.FormerTimer
+	26, // 9: granary.entity.v1.FormerTimer.spec:type_name -> granary.app.v1.Spec
+	27, // 10: granary.entity.v1.FormerTimer.timer:type_name -> granary.entity.v1.TimerVersion
+	6,  // 11: granary.entity.v1.FormerOwners.version:type_name -> granary.entity.v1.Version
+	4,  // 12: granary.entity.v1.TableDates.entities:type_name -> granary.entity.v1.TableDate
+	4,  // 13: granary.entity.v1.TableDates.events:type_name -> granary.entity.v1.TableDate
+	26, // 14: granary.entity.v1.Version.spec:type_name -> granary.app.v1.Spec
+	9,  // 15: granary.entity.v1.Version.series:type_name -> granary.entity.v1.SeriesSpec
+	28, // 16: granary.entity.v1.Version.owners:type_name -> granary.app.v1.Ownership
+	8,  // 17: granary.entity.v1.Version.labels:type_name -> granary.entity.v1.LabelVersion
+	5,  // 18: granary.entity.v1.Version.salt:type_name -> granary.entity.v1.Salt
+	27, // 19: granary.entity.v1.Version.timers:type_name -> granary.entity.v1.TimerVersion
+	7,  // 20: granary.entity.v1.Version.line_gaps:type_name -> granary.entity.v1.LineGap
+	8,  // 21: granary.entity.v1.Version.alias_schemes:type_name -> granary.entity.v1.LabelVersion
+	29, // 22: granary.entity.v1.SeriesSpec.shape:type_name -> granary.entity.v1.Shape
+	17, // 23: granary.entity.v1.Backfill.rebuild:type_name -> granary.entity.v1.AppRebuild
+	26, // 24: granary.entity.v1.Apply.spec:type_name -> granary.app.v1.Spec
+	18, // 25: granary.entity.v1.Apply.models:type_name -> granary.entity.v1.EntryRef
+	28, // 26: granary.entity.v1.Apply.owners:type_name -> granary.app.v1.Ownership
+	17, // 27: granary.entity.v1.Apply.rebuild:type_name -> granary.entity.v1.AppRebuild
+	20, // 28: granary.entity.v1.PartFilled.cutoffs:type_name -> granary.entity.v1.Cutoff
+	25, // 29: granary.entity.v1.Index.apps:type_name -> granary.entity.v1.Listing
+	30, // [30:30] is the sub-list for method output_type
+	30, // [30:30] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_registry_proto_init() }
@@ -2182,14 +2285,14 @@ func file_granary_entity_v1_registry_proto_init() {
 	}
 	file_granary_entity_v1_entity_proto_init()
 	file_granary_entity_v1_timer_proto_init()
-	file_granary_entity_v1_registry_proto_msgTypes[15].OneofWrappers = []any{}
+	file_granary_entity_v1_registry_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_registry_proto_rawDesc), len(file_granary_entity_v1_registry_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   25,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -182,7 +182,11 @@ type MarkReview struct {
 	// If set, the time of a retracted label. A mark with that time is replaced even if it is later.
 	Replaces int64 `protobuf:"varint,5,opt,name=replaces,proto3" json:"replaces,omitempty"`
 	// The reviewer's display name, if the credential had one.
-	ReviewerName  string `protobuf:"bytes,6,opt,name=reviewer_name,json=reviewerName,proto3" json:"reviewer_name,omitempty"`
+	ReviewerName string `protobuf:"bytes,6,opt,name=reviewer_name,json=reviewerName,proto3" json:"reviewer_name,omitempty"`
+	// A reviewer closes the review without a label. Any label replaces this mark.
+	Dismissed bool `protobuf:"varint,7,opt,name=dismissed,proto3" json:"dismissed,omitempty"`
+	// The payment has failed. This mark has no time, and closes only an open review. Any other mark replaces it.
+	Failed        bool `protobuf:"varint,8,opt,name=failed,proto3" json:"failed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -257,6 +261,20 @@ func (x *MarkReview) GetReviewerName() string {
 		return x.ReviewerName
 	}
 	return ""
+}
+
+func (x *MarkReview) GetDismissed() bool {
+	if x != nil {
+		return x.Dismissed
+	}
+	return false
+}
+
+func (x *MarkReview) GetFailed() bool {
+	if x != nil {
+		return x.Failed
+	}
+	return false
 }
 
 // ResolveReview is a reviewer's verdict on an app's event. One turn stores it, publishes it and sends its label.
@@ -334,7 +352,9 @@ func (x *ResolveReview) GetOwner() string {
 
 // RemoveReview deletes a review.
 type RemoveReview struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The failure was corrected, and an OpenReview follows. A review with any other mark stays.
+	Reopen        bool `protobuf:"varint,1,opt,name=reopen,proto3" json:"reopen,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -369,6 +389,13 @@ func (*RemoveReview) Descriptor() ([]byte, []int) {
 	return file_granary_entity_v1_review_proto_rawDescGZIP(), []int{4}
 }
 
+func (x *RemoveReview) GetReopen() bool {
+	if x != nil {
+		return x.Reopen
+	}
+	return false
+}
+
 var File_granary_entity_v1_review_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_review_proto_rawDesc = "" +
@@ -384,7 +411,7 @@ const file_granary_entity_v1_review_proto_rawDesc = "" +
 	"\acharged\x18\x02 \x01(\bR\acharged\x12\x1a\n" +
 	"\bfeatures\x18\x03 \x03(\x02R\bfeatures\x12-\n" +
 	"\x05event\x18\x04 \x01(\v2\x17.granary.entity.v1.OpenR\x05event\x12\x16\n" +
-	"\x06repeat\x18\x05 \x01(\bR\x06repeat\"\xa7\x01\n" +
+	"\x06repeat\x18\x05 \x01(\bR\x06repeat\"\xdd\x01\n" +
 	"\n" +
 	"MarkReview\x12\x14\n" +
 	"\x05fraud\x18\x01 \x01(\bR\x05fraud\x12\x12\n" +
@@ -392,13 +419,16 @@ const file_granary_entity_v1_review_proto_rawDesc = "" +
 	"\breviewer\x18\x03 \x01(\tR\breviewer\x12\x12\n" +
 	"\x04note\x18\x04 \x01(\tR\x04note\x12\x1a\n" +
 	"\breplaces\x18\x05 \x01(\x03R\breplaces\x12#\n" +
-	"\rreviewer_name\x18\x06 \x01(\tR\freviewerName\"\x9e\x01\n" +
+	"\rreviewer_name\x18\x06 \x01(\tR\freviewerName\x12\x1c\n" +
+	"\tdismissed\x18\a \x01(\bR\tdismissed\x12\x16\n" +
+	"\x06failed\x18\b \x01(\bR\x06failed\"\x9e\x01\n" +
 	"\rResolveReview\x121\n" +
 	"\x04mark\x18\x01 \x01(\v2\x1d.granary.entity.v1.MarkReviewR\x04mark\x12\x14\n" +
 	"\x05label\x18\x02 \x01(\tR\x05label\x12.\n" +
 	"\x05event\x18\x03 \x01(\v2\x18.granary.entity.v1.EventR\x05event\x12\x14\n" +
-	"\x05owner\x18\x04 \x01(\tR\x05owner\"\x0e\n" +
-	"\fRemoveReviewBAZ?github.com/granary-dev/granary/proto/granary/entity/v1;entityv1b\x06proto3"
+	"\x05owner\x18\x04 \x01(\tR\x05owner\"&\n" +
+	"\fRemoveReview\x12\x16\n" +
+	"\x06reopen\x18\x01 \x01(\bR\x06reopenBAZ?github.com/granary-dev/granary/proto/granary/entity/v1;entityv1b\x06proto3"
 
 var (
 	file_granary_entity_v1_review_proto_rawDescOnce sync.Once

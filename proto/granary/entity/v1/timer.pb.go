@@ -30,8 +30,10 @@ type Timers struct {
 	Reminder uint64 `protobuf:"varint,2,opt,name=reminder,proto3" json:"reminder,omitempty"`
 	// When that is due.
 	Wake int64 `protobuf:"varint,3,opt,name=wake,proto3" json:"wake,omitempty"`
-	// When it joined the app's queue, or 0 if the worker has checked it since.
-	Queued        int64 `protobuf:"varint,4,opt,name=queued,proto3" json:"queued,omitempty"`
+	// When it joined the app's shared queue, or 0 if the worker has checked it since.
+	Queued int64 `protobuf:"varint,4,opt,name=queued,proto3" json:"queued,omitempty"`
+	// The same for the named queues that it is in.
+	QueuedIn      []*TimerQueued `protobuf:"bytes,5,rep,name=queued_in,json=queuedIn,proto3" json:"queued_in,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -94,6 +96,68 @@ func (x *Timers) GetQueued() int64 {
 	return 0
 }
 
+func (x *Timers) GetQueuedIn() []*TimerQueued {
+	if x != nil {
+		return x.QueuedIn
+	}
+	return nil
+}
+
+// TimerQueued says when a Timers grain joined a named queue.
+type TimerQueued struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in TimerInput.
+	Queue string `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
+	// The journal time.
+	Time          int64 `protobuf:"varint,2,opt,name=time,proto3" json:"time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TimerQueued) Reset() {
+	*x = TimerQueued{}
+	mi := &file_granary_entity_v1_timer_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TimerQueued) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TimerQueued) ProtoMessage() {}
+
+func (x *TimerQueued) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_timer_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TimerQueued.ProtoReflect.Descriptor instead.
+func (*TimerQueued) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_timer_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *TimerQueued) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *TimerQueued) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
 // Timer has the recent events that start or cancel one timer of one key.
 type Timer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -109,7 +173,7 @@ type Timer struct {
 
 func (x *Timer) Reset() {
 	*x = Timer{}
-	mi := &file_granary_entity_v1_timer_proto_msgTypes[1]
+	mi := &file_granary_entity_v1_timer_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -121,7 +185,7 @@ func (x *Timer) String() string {
 func (*Timer) ProtoMessage() {}
 
 func (x *Timer) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_timer_proto_msgTypes[1]
+	mi := &file_granary_entity_v1_timer_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -134,7 +198,7 @@ func (x *Timer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Timer.ProtoReflect.Descriptor instead.
 func (*Timer) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_timer_proto_rawDescGZIP(), []int{1}
+	return file_granary_entity_v1_timer_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Timer) GetName() string {
@@ -168,14 +232,18 @@ type TimerInput struct {
 	// The time of the timer's event, or 0 if it only cancels.
 	Deadline int64 `protobuf:"varint,3,opt,name=deadline,proto3" json:"deadline,omitempty"`
 	// Where the event is stored. It is unset once the input can no longer fire.
-	Record        *RecordRef `protobuf:"bytes,4,opt,name=record,proto3" json:"record,omitempty"`
+	Record *RecordRef `protobuf:"bytes,4,opt,name=record,proto3" json:"record,omitempty"`
+	// The queue in which it waits once it is due: the name of a timer. Empty for the app's shared queue.
+	Queue string `protobuf:"bytes,5,opt,name=queue,proto3" json:"queue,omitempty"`
+	// If not 0, the replaced of the FormerTimer that has made the input. It cancels only if that timer is restored.
+	Former        int64 `protobuf:"varint,6,opt,name=former,proto3" json:"former,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TimerInput) Reset() {
 	*x = TimerInput{}
-	mi := &file_granary_entity_v1_timer_proto_msgTypes[2]
+	mi := &file_granary_entity_v1_timer_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -187,7 +255,7 @@ func (x *TimerInput) String() string {
 func (*TimerInput) ProtoMessage() {}
 
 func (x *TimerInput) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_timer_proto_msgTypes[2]
+	mi := &file_granary_entity_v1_timer_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -200,7 +268,7 @@ func (x *TimerInput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerInput.ProtoReflect.Descriptor instead.
 func (*TimerInput) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_timer_proto_rawDescGZIP(), []int{2}
+	return file_granary_entity_v1_timer_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *TimerInput) GetId() uint64 {
@@ -231,6 +299,20 @@ func (x *TimerInput) GetRecord() *RecordRef {
 	return nil
 }
 
+func (x *TimerInput) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *TimerInput) GetFormer() int64 {
+	if x != nil {
+		return x.Former
+	}
+	return 0
+}
+
 // RecordRef names an Event or Recheck in its owner's history.
 type RecordRef struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -246,7 +328,7 @@ type RecordRef struct {
 
 func (x *RecordRef) Reset() {
 	*x = RecordRef{}
-	mi := &file_granary_entity_v1_timer_proto_msgTypes[3]
+	mi := &file_granary_entity_v1_timer_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -258,7 +340,7 @@ func (x *RecordRef) String() string {
 func (*RecordRef) ProtoMessage() {}
 
 func (x *RecordRef) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_timer_proto_msgTypes[3]
+	mi := &file_granary_entity_v1_timer_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -271,7 +353,7 @@ func (x *RecordRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordRef.ProtoReflect.Descriptor instead.
 func (*RecordRef) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_timer_proto_rawDescGZIP(), []int{3}
+	return file_granary_entity_v1_timer_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *RecordRef) GetOwner() string {
@@ -314,7 +396,7 @@ type TimerSignal struct {
 
 func (x *TimerSignal) Reset() {
 	*x = TimerSignal{}
-	mi := &file_granary_entity_v1_timer_proto_msgTypes[4]
+	mi := &file_granary_entity_v1_timer_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -326,7 +408,7 @@ func (x *TimerSignal) String() string {
 func (*TimerSignal) ProtoMessage() {}
 
 func (x *TimerSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_timer_proto_msgTypes[4]
+	mi := &file_granary_entity_v1_timer_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -339,7 +421,7 @@ func (x *TimerSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerSignal.ProtoReflect.Descriptor instead.
 func (*TimerSignal) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_timer_proto_rawDescGZIP(), []int{4}
+	return file_granary_entity_v1_timer_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *TimerSignal) GetKey() string {
@@ -385,14 +467,18 @@ type TimerCause struct {
 	// The id of its input.
 	Id uint64 `protobuf:"fixed64,2,opt,name=id,proto3" json:"id,omitempty"`
 	// The parent's record without its owner, if the event goes to the same owner.
-	Parent        *RecordRef `protobuf:"bytes,3,opt,name=parent,proto3" json:"parent,omitempty"`
+	Parent *RecordRef `protobuf:"bytes,3,opt,name=parent,proto3" json:"parent,omitempty"`
+	// If not 0, a hash that names the message of the event's decision. It is the same after a restore.
+	MessageId uint64 `protobuf:"fixed64,4,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
+	// An import has started the first timer of its chain.
+	Imported      bool `protobuf:"varint,5,opt,name=imported,proto3" json:"imported,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TimerCause) Reset() {
 	*x = TimerCause{}
-	mi := &file_granary_entity_v1_timer_proto_msgTypes[5]
+	mi := &file_granary_entity_v1_timer_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -404,7 +490,7 @@ func (x *TimerCause) String() string {
 func (*TimerCause) ProtoMessage() {}
 
 func (x *TimerCause) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_timer_proto_msgTypes[5]
+	mi := &file_granary_entity_v1_timer_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -417,7 +503,7 @@ func (x *TimerCause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerCause.ProtoReflect.Descriptor instead.
 func (*TimerCause) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_timer_proto_rawDescGZIP(), []int{5}
+	return file_granary_entity_v1_timer_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *TimerCause) GetKey() string {
@@ -441,6 +527,20 @@ func (x *TimerCause) GetParent() *RecordRef {
 	return nil
 }
 
+func (x *TimerCause) GetMessageId() uint64 {
+	if x != nil {
+		return x.MessageId
+	}
+	return 0
+}
+
+func (x *TimerCause) GetImported() bool {
+	if x != nil {
+		return x.Imported
+	}
+	return false
+}
+
 // TimerWake is the reminder of a Timers grain.
 type TimerWake struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -450,7 +550,7 @@ type TimerWake struct {
 
 func (x *TimerWake) Reset() {
 	*x = TimerWake{}
-	mi := &file_granary_entity_v1_timer_proto_msgTypes[6]
+	mi := &file_granary_entity_v1_timer_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -462,7 +562,7 @@ func (x *TimerWake) String() string {
 func (*TimerWake) ProtoMessage() {}
 
 func (x *TimerWake) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_timer_proto_msgTypes[6]
+	mi := &file_granary_entity_v1_timer_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -475,21 +575,23 @@ func (x *TimerWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerWake.ProtoReflect.Descriptor instead.
 func (*TimerWake) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_timer_proto_rawDescGZIP(), []int{6}
+	return file_granary_entity_v1_timer_proto_rawDescGZIP(), []int{7}
 }
 
 // TimersChecked says that the worker has taken a Timers grain from the queue.
 type TimersChecked struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Signals for the inputs that are done without a new event.
-	Ended         []*TimerSignal `protobuf:"bytes,1,rep,name=ended,proto3" json:"ended,omitempty"`
+	Ended []*TimerSignal `protobuf:"bytes,1,rep,name=ended,proto3" json:"ended,omitempty"`
+	// As in TimerInput.
+	Queue         string `protobuf:"bytes,2,opt,name=queue,proto3" json:"queue,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TimersChecked) Reset() {
 	*x = TimersChecked{}
-	mi := &file_granary_entity_v1_timer_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_timer_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -501,7 +603,7 @@ func (x *TimersChecked) String() string {
 func (*TimersChecked) ProtoMessage() {}
 
 func (x *TimersChecked) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_timer_proto_msgTypes[7]
+	mi := &file_granary_entity_v1_timer_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -514,7 +616,7 @@ func (x *TimersChecked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimersChecked.ProtoReflect.Descriptor instead.
 func (*TimersChecked) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_timer_proto_rawDescGZIP(), []int{7}
+	return file_granary_entity_v1_timer_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TimersChecked) GetEnded() []*TimerSignal {
@@ -522,6 +624,13 @@ func (x *TimersChecked) GetEnded() []*TimerSignal {
 		return x.Ended
 	}
 	return nil
+}
+
+func (x *TimersChecked) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
 }
 
 // TimerDue is a record of an app's queue of due timers.
@@ -537,7 +646,7 @@ type TimerDue struct {
 
 func (x *TimerDue) Reset() {
 	*x = TimerDue{}
-	mi := &file_granary_entity_v1_timer_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_timer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -549,7 +658,7 @@ func (x *TimerDue) String() string {
 func (*TimerDue) ProtoMessage() {}
 
 func (x *TimerDue) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_timer_proto_msgTypes[8]
+	mi := &file_granary_entity_v1_timer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -562,7 +671,7 @@ func (x *TimerDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerDue.ProtoReflect.Descriptor instead.
 func (*TimerDue) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_timer_proto_rawDescGZIP(), []int{8}
+	return file_granary_entity_v1_timer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TimerDue) GetKey() string {
@@ -579,30 +688,45 @@ func (x *TimerDue) GetDeadline() int64 {
 	return 0
 }
 
-// TimerProgress is the state of an app's timer worker, and the event that replaces it.
+// TimerProgress is the state of a grain of an app's timer worker, and the event that replaces it. One such grain has
+// the positions in the queues, one has the outages, and one sums the TimerNotes.
 type TimerProgress struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The seq of the queue's last handled record.
+	// The seq of the shared queue's last handled record.
 	Done uint64 `protobuf:"varint,1,opt,name=done,proto3" json:"done,omitempty"`
 	// When all shards were last seen to be available.
 	Checked int64 `protobuf:"varint,2,opt,name=checked,proto3" json:"checked,omitempty"`
 	// The end of the grace period after an outage.
 	GraceUntil int64 `protobuf:"varint,3,opt,name=grace_until,json=graceUntil,proto3" json:"grace_until,omitempty"`
-	// The feed that holds the next timer back, if any.
+	// The feed that holds the next timer of the shared queue back, if any.
 	Feed string `protobuf:"bytes,4,opt,name=feed,proto3" json:"feed,omitempty"`
 	// The timers whose parent could no longer be read, or was refused.
 	Dropped uint64 `protobuf:"varint,5,opt,name=dropped,proto3" json:"dropped,omitempty"`
 	// The cause of the latest of those.
 	DropReason string `protobuf:"bytes,6,opt,name=drop_reason,json=dropReason,proto3" json:"drop_reason,omitempty"`
 	// The last check before the outage. Earlier deadlines need no grace period.
-	Outage        int64 `protobuf:"varint,7,opt,name=outage,proto3" json:"outage,omitempty"`
+	Outage int64 `protobuf:"varint,7,opt,name=outage,proto3" json:"outage,omitempty"`
+	// The events that should have started a timer, and did not.
+	Unstarted uint64 `protobuf:"varint,8,opt,name=unstarted,proto3" json:"unstarted,omitempty"`
+	// The cause of the latest of those.
+	UnstartedReason string `protobuf:"bytes,9,opt,name=unstarted_reason,json=unstartedReason,proto3" json:"unstarted_reason,omitempty"`
+	// Its journal time.
+	UnstartedAt int64 `protobuf:"varint,10,opt,name=unstarted_at,json=unstartedAt,proto3" json:"unstarted_at,omitempty"`
+	// The import that was last at work.
+	ImportId string `protobuf:"bytes,11,opt,name=import_id,json=importId,proto3" json:"import_id,omitempty"`
+	// The journal time of its first note.
+	ImportBegan int64 `protobuf:"varint,12,opt,name=import_began,json=importBegan,proto3" json:"import_began,omitempty"`
+	// The journal time of its last note.
+	Imported int64 `protobuf:"varint,13,opt,name=imported,proto3" json:"imported,omitempty"`
+	// The positions in the named queues.
+	Cursors       []*TimerCursor `protobuf:"bytes,14,rep,name=cursors,proto3" json:"cursors,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TimerProgress) Reset() {
 	*x = TimerProgress{}
-	mi := &file_granary_entity_v1_timer_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_timer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -614,7 +738,7 @@ func (x *TimerProgress) String() string {
 func (*TimerProgress) ProtoMessage() {}
 
 func (x *TimerProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_timer_proto_msgTypes[9]
+	mi := &file_granary_entity_v1_timer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -627,7 +751,7 @@ func (x *TimerProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerProgress.ProtoReflect.Descriptor instead.
 func (*TimerProgress) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_timer_proto_rawDescGZIP(), []int{9}
+	return file_granary_entity_v1_timer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TimerProgress) GetDone() uint64 {
@@ -679,20 +803,199 @@ func (x *TimerProgress) GetOutage() int64 {
 	return 0
 }
 
+func (x *TimerProgress) GetUnstarted() uint64 {
+	if x != nil {
+		return x.Unstarted
+	}
+	return 0
+}
+
+func (x *TimerProgress) GetUnstartedReason() string {
+	if x != nil {
+		return x.UnstartedReason
+	}
+	return ""
+}
+
+func (x *TimerProgress) GetUnstartedAt() int64 {
+	if x != nil {
+		return x.UnstartedAt
+	}
+	return 0
+}
+
+func (x *TimerProgress) GetImportId() string {
+	if x != nil {
+		return x.ImportId
+	}
+	return ""
+}
+
+func (x *TimerProgress) GetImportBegan() int64 {
+	if x != nil {
+		return x.ImportBegan
+	}
+	return 0
+}
+
+func (x *TimerProgress) GetImported() int64 {
+	if x != nil {
+		return x.Imported
+	}
+	return 0
+}
+
+func (x *TimerProgress) GetCursors() []*TimerCursor {
+	if x != nil {
+		return x.Cursors
+	}
+	return nil
+}
+
+// TimerCursor is the worker's position in a queue.
+type TimerCursor struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As the queue of TimerInput.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// As in TimerProgress.
+	Done uint64 `protobuf:"varint,2,opt,name=done,proto3" json:"done,omitempty"`
+	// As in TimerProgress.
+	Feed          string `protobuf:"bytes,3,opt,name=feed,proto3" json:"feed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TimerCursor) Reset() {
+	*x = TimerCursor{}
+	mi := &file_granary_entity_v1_timer_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TimerCursor) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TimerCursor) ProtoMessage() {}
+
+func (x *TimerCursor) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_timer_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TimerCursor.ProtoReflect.Descriptor instead.
+func (*TimerCursor) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_timer_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *TimerCursor) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *TimerCursor) GetDone() uint64 {
+	if x != nil {
+		return x.Done
+	}
+	return 0
+}
+
+func (x *TimerCursor) GetFeed() string {
+	if x != nil {
+		return x.Feed
+	}
+	return ""
+}
+
+// TimerNote reports what has happened to the events of an app's timers.
+type TimerNote struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in TimerProgress.
+	Unstarted uint64 `protobuf:"varint,1,opt,name=unstarted,proto3" json:"unstarted,omitempty"`
+	// As in TimerProgress.
+	UnstartedReason string `protobuf:"bytes,2,opt,name=unstarted_reason,json=unstartedReason,proto3" json:"unstarted_reason,omitempty"`
+	// If set, this import is storing events.
+	ImportId      string `protobuf:"bytes,3,opt,name=import_id,json=importId,proto3" json:"import_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TimerNote) Reset() {
+	*x = TimerNote{}
+	mi := &file_granary_entity_v1_timer_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TimerNote) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TimerNote) ProtoMessage() {}
+
+func (x *TimerNote) ProtoReflect() protoreflect.Message {
+	mi := &file_granary_entity_v1_timer_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TimerNote.ProtoReflect.Descriptor instead.
+func (*TimerNote) Descriptor() ([]byte, []int) {
+	return file_granary_entity_v1_timer_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *TimerNote) GetUnstarted() uint64 {
+	if x != nil {
+		return x.Unstarted
+	}
+	return 0
+}
+
+func (x *TimerNote) GetUnstartedReason() string {
+	if x != nil {
+		return x.UnstartedReason
+	}
+	return ""
+}
+
+func (x *TimerNote) GetImportId() string {
+	if x != nil {
+		return x.ImportId
+	}
+	return ""
+}
+
 // TimerVersion says since when an app has a timer.
 type TimerVersion struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As in Timer.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// The apply time of the version that added it, or 0 for the first version.
-	Since         int64 `protobuf:"varint,2,opt,name=since,proto3" json:"since,omitempty"`
+	Since int64 `protobuf:"varint,2,opt,name=since,proto3" json:"since,omitempty"`
+	// The replaced of each FormerTimer that it has restored.
+	Restored      []int64 `protobuf:"varint,3,rep,packed,name=restored,proto3" json:"restored,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TimerVersion) Reset() {
 	*x = TimerVersion{}
-	mi := &file_granary_entity_v1_timer_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_timer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -704,7 +1007,7 @@ func (x *TimerVersion) String() string {
 func (*TimerVersion) ProtoMessage() {}
 
 func (x *TimerVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_granary_entity_v1_timer_proto_msgTypes[10]
+	mi := &file_granary_entity_v1_timer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -717,7 +1020,7 @@ func (x *TimerVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimerVersion.ProtoReflect.Descriptor instead.
 func (*TimerVersion) Descriptor() ([]byte, []int) {
-	return file_granary_entity_v1_timer_proto_rawDescGZIP(), []int{10}
+	return file_granary_entity_v1_timer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *TimerVersion) GetName() string {
@@ -734,26 +1037,39 @@ func (x *TimerVersion) GetSince() int64 {
 	return 0
 }
 
+func (x *TimerVersion) GetRestored() []int64 {
+	if x != nil {
+		return x.Restored
+	}
+	return nil
+}
+
 var File_granary_entity_v1_timer_proto protoreflect.FileDescriptor
 
 const file_granary_entity_v1_timer_proto_rawDesc = "" +
 	"\n" +
-	"\x1dgranary/entity/v1/timer.proto\x12\x11granary.entity.v1\"\x82\x01\n" +
+	"\x1dgranary/entity/v1/timer.proto\x12\x11granary.entity.v1\"\xbf\x01\n" +
 	"\x06Timers\x120\n" +
 	"\x06timers\x18\x01 \x03(\v2\x18.granary.entity.v1.TimerR\x06timers\x12\x1a\n" +
 	"\breminder\x18\x02 \x01(\x04R\breminder\x12\x12\n" +
 	"\x04wake\x18\x03 \x01(\x03R\x04wake\x12\x16\n" +
-	"\x06queued\x18\x04 \x01(\x03R\x06queued\"h\n" +
+	"\x06queued\x18\x04 \x01(\x03R\x06queued\x12;\n" +
+	"\tqueued_in\x18\x05 \x03(\v2\x1e.granary.entity.v1.TimerQueuedR\bqueuedIn\"7\n" +
+	"\vTimerQueued\x12\x14\n" +
+	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x12\n" +
+	"\x04time\x18\x02 \x01(\x03R\x04time\"h\n" +
 	"\x05Timer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x125\n" +
 	"\x06inputs\x18\x02 \x03(\v2\x1d.granary.entity.v1.TimerInputR\x06inputs\x12\x14\n" +
-	"\x05floor\x18\x03 \x01(\x03R\x05floor\"\x82\x01\n" +
+	"\x05floor\x18\x03 \x01(\x03R\x05floor\"\xb0\x01\n" +
 	"\n" +
 	"TimerInput\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x12\n" +
 	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x1a\n" +
 	"\bdeadline\x18\x03 \x01(\x03R\bdeadline\x124\n" +
-	"\x06record\x18\x04 \x01(\v2\x1c.granary.entity.v1.RecordRefR\x06record\"M\n" +
+	"\x06record\x18\x04 \x01(\v2\x1c.granary.entity.v1.RecordRefR\x06record\x12\x14\n" +
+	"\x05queue\x18\x05 \x01(\tR\x05queue\x12\x16\n" +
+	"\x06former\x18\x06 \x01(\x03R\x06former\"M\n" +
 	"\tRecordRef\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x18\n" +
@@ -763,18 +1079,22 @@ const file_granary_entity_v1_timer_proto_rawDesc = "" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x123\n" +
 	"\x05input\x18\x03 \x01(\v2\x1d.granary.entity.v1.TimerInputR\x05input\x12\x1c\n" +
 	"\tretracted\x18\x04 \x01(\x06R\tretracted\x12\x14\n" +
-	"\x05fired\x18\x05 \x01(\x06R\x05fired\"d\n" +
+	"\x05fired\x18\x05 \x01(\x06R\x05fired\"\x9f\x01\n" +
 	"\n" +
 	"TimerCause\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x06R\x02id\x124\n" +
-	"\x06parent\x18\x03 \x01(\v2\x1c.granary.entity.v1.RecordRefR\x06parent\"\v\n" +
-	"\tTimerWake\"E\n" +
+	"\x06parent\x18\x03 \x01(\v2\x1c.granary.entity.v1.RecordRefR\x06parent\x12\x1d\n" +
+	"\n" +
+	"message_id\x18\x04 \x01(\x06R\tmessageId\x12\x1a\n" +
+	"\bimported\x18\x05 \x01(\bR\bimported\"\v\n" +
+	"\tTimerWake\"[\n" +
 	"\rTimersChecked\x124\n" +
-	"\x05ended\x18\x01 \x03(\v2\x1e.granary.entity.v1.TimerSignalR\x05ended\"8\n" +
+	"\x05ended\x18\x01 \x03(\v2\x1e.granary.entity.v1.TimerSignalR\x05ended\x12\x14\n" +
+	"\x05queue\x18\x02 \x01(\tR\x05queue\"8\n" +
 	"\bTimerDue\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1a\n" +
-	"\bdeadline\x18\x02 \x01(\x03R\bdeadline\"\xc5\x01\n" +
+	"\bdeadline\x18\x02 \x01(\x03R\bdeadline\"\xc7\x03\n" +
 	"\rTimerProgress\x12\x12\n" +
 	"\x04done\x18\x01 \x01(\x04R\x04done\x12\x18\n" +
 	"\achecked\x18\x02 \x01(\x03R\achecked\x12\x1f\n" +
@@ -784,10 +1104,27 @@ const file_granary_entity_v1_timer_proto_rawDesc = "" +
 	"\adropped\x18\x05 \x01(\x04R\adropped\x12\x1f\n" +
 	"\vdrop_reason\x18\x06 \x01(\tR\n" +
 	"dropReason\x12\x16\n" +
-	"\x06outage\x18\a \x01(\x03R\x06outage\"8\n" +
+	"\x06outage\x18\a \x01(\x03R\x06outage\x12\x1c\n" +
+	"\tunstarted\x18\b \x01(\x04R\tunstarted\x12)\n" +
+	"\x10unstarted_reason\x18\t \x01(\tR\x0funstartedReason\x12!\n" +
+	"\funstarted_at\x18\n" +
+	" \x01(\x03R\vunstartedAt\x12\x1b\n" +
+	"\timport_id\x18\v \x01(\tR\bimportId\x12!\n" +
+	"\fimport_began\x18\f \x01(\x03R\vimportBegan\x12\x1a\n" +
+	"\bimported\x18\r \x01(\x03R\bimported\x128\n" +
+	"\acursors\x18\x0e \x03(\v2\x1e.granary.entity.v1.TimerCursorR\acursors\"I\n" +
+	"\vTimerCursor\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04done\x18\x02 \x01(\x04R\x04done\x12\x12\n" +
+	"\x04feed\x18\x03 \x01(\tR\x04feed\"q\n" +
+	"\tTimerNote\x12\x1c\n" +
+	"\tunstarted\x18\x01 \x01(\x04R\tunstarted\x12)\n" +
+	"\x10unstarted_reason\x18\x02 \x01(\tR\x0funstartedReason\x12\x1b\n" +
+	"\timport_id\x18\x03 \x01(\tR\bimportId\"T\n" +
 	"\fTimerVersion\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05since\x18\x02 \x01(\x03R\x05sinceBAZ?github.com/granary-dev/granary/proto/granary/entity/v1;entityv1b\x06proto3"
+	"\x05since\x18\x02 \x01(\x03R\x05since\x12\x1a\n" +
+	"\brestored\x18\x03 \x03(\x03R\brestoredBAZ?github.com/granary-dev/granary/proto/granary/entity/v1;entityv1b\x06proto3"
 
 var (
 	file_granary_entity_v1_timer_proto_rawDescOnce sync.Once
@@ -801,32 +1138,37 @@ func file_granary_entity_v1_timer_proto_rawDescGZIP() []byte {
 	return file_granary_entity_v1_timer_proto_rawDescData
 }
 
-var file_granary_entity_v1_timer_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_granary_entity_v1_timer_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_granary_entity_v1_timer_proto_goTypes = []any{
 	(*Timers)(nil),        // 0: granary.entity.v1.Timers
-	(*Timer)(nil),         // 1: granary.entity.v1.Timer
-	(*TimerInput)(nil),    // 2: granary.entity.v1.TimerInput
-	(*RecordRef)(nil),     // 3: granary.entity.v1.RecordRef
-	(*TimerSignal)(nil),   // 4: granary.entity.v1.TimerSignal
-	(*TimerCause)(nil),    // 5: granary.entity.v1.TimerCause
-	(*TimerWake)(nil),     // 6: granary.entity.v1.TimerWake
-	(*TimersChecked)(nil), // 7: granary.entity.v1.TimersChecked
-	(*TimerDue)(nil),      // 8: granary.entity.v1.TimerDue
-	(*TimerProgress)(nil), // 9: granary.entity.v1.TimerProgress
-	(*TimerVersion)(nil),  // 10: granary.entity.v1.TimerVersion
+	(*TimerQueued)(nil),   // 1: granary.entity.v1.TimerQueued
+	(*Timer)(nil),         // 2: granary.entity.v1.Timer
+	(*TimerInput)(nil),    // 3: granary.entity.v1.TimerInput
+	(*RecordRef)(nil),     // 4: granary.entity.v1.RecordRef
+	(*TimerSignal)(nil),   // 5: granary.entity.v1.TimerSignal
+	(*TimerCause)(nil),    // 6: granary.entity.v1.TimerCause
+	(*TimerWake)(nil),     // 7: granary.entity.v1.TimerWake
+	(*TimersChecked)(nil), // 8: granary.entity.v1.TimersChecked
+	(*TimerDue)(nil),      // 9: granary.entity.v1.TimerDue
+	(*TimerProgress)(nil), // 10: granary.entity.v1.TimerProgress
+	(*TimerCursor)(nil),   // 11: granary.entity.v1.TimerCursor
+	(*TimerNote)(nil),     // 12: granary.entity.v1.TimerNote
+	(*TimerVersion)(nil),  // 13: granary.entity.v1.TimerVersion
 }
 var file_granary_entity_v1_timer_proto_depIdxs = []int32{
-	1, // 0: granary.entity.v1.Timers.timers:type_name -> granary.entity.v1.Timer
-	2, // 1: granary.entity.v1.Timer.inputs:type_name -> granary.entity.v1.TimerInput
-	3, // 2: granary.entity.v1.TimerInput.record:type_name -> granary.entity.v1.RecordRef
-	2, // 3: granary.entity.v1.TimerSignal.input:type_name -> granary.entity.v1.TimerInput
-	3, // 4: granary.entity.v1.TimerCause.parent:type_name -> granary.entity.v1.RecordRef
-	4, // 5: granary.entity.v1.TimersChecked.ended:type_name -> granary.entity.v1.TimerSignal
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	2,  // 0: granary.entity.v1.Timers.timers:type_name -> granary.entity.v1.Timer
+	1,  // 1: granary.entity.v1.Timers.queued_in:type_name -> granary.entity.v1.TimerQueued
+	3,  // 2: granary.entity.v1.Timer.inputs:type_name -> granary.entity.v1.TimerInput
+	4,  // 3: granary.entity.v1.TimerInput.record:type_name -> granary.entity.v1.RecordRef
+	3,  // 4: granary.entity.v1.TimerSignal.input:type_name -> granary.entity.v1.TimerInput
+	4,  // 5: granary.entity.v1.TimerCause.parent:type_name -> granary.entity.v1.RecordRef
+	5,  // 6: granary.entity.v1.TimersChecked.ended:type_name -> granary.entity.v1.TimerSignal
+	11, // 7: granary.entity.v1.TimerProgress.cursors:type_name -> granary.entity.v1.TimerCursor
+	8,  // [8:8] is the sub-list for method output_type
+	8,  // [8:8] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_granary_entity_v1_timer_proto_init() }
@@ -840,7 +1182,7 @@ func file_granary_entity_v1_timer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_granary_entity_v1_timer_proto_rawDesc), len(file_granary_entity_v1_timer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -114,7 +114,10 @@ type Subscription struct {
 	// At most 32, each as "key:NAME", "cert:CN" or "oidc:SUBJECT". It needs TLS, and cannot be combined with push.
 	AllowedConsumers []string `protobuf:"bytes,13,rep,name=allowed_consumers,json=allowedConsumers,proto3" json:"allowed_consumers,omitempty"`
 	// Give each decision its features. Only for the stream app.decisions/APP. Callers need the role to read that app.
-	Features      bool `protobuf:"varint,14,opt,name=features,proto3" json:"features,omitempty"`
+	Features bool `protobuf:"varint,14,opt,name=features,proto3" json:"features,omitempty"`
+	// The longest pause of the publishers, such as their polling interval, up to 7 days. Only for delivery to an app.
+	// The app's timers and other feeds wait that long for earlier events. If unset, only timers wait, for 15 seconds.
+	MaxSilence    *durationpb.Duration `protobuf:"bytes,15,opt,name=max_silence,json=maxSilence,proto3" json:"max_silence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -258,6 +261,13 @@ func (x *Subscription) GetFeatures() bool {
 		return x.Features
 	}
 	return false
+}
+
+func (x *Subscription) GetMaxSilence() *durationpb.Duration {
+	if x != nil {
+		return x.MaxSilence
+	}
+	return nil
 }
 
 type isSubscription_Push interface {
@@ -746,9 +756,11 @@ type CreateSubscriptionResponse struct {
 	// True if decisions get their features. A node of release 0.7.0 or earlier accepts that field and ignores it.
 	Features bool `protobuf:"varint,5,opt,name=features,proto3" json:"features,omitempty"`
 	// Likely mistakes, such as an event type that has no field in common with the stream's messages.
-	Warnings      []string `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Warnings []string `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// True if max_silence is set and applies. A node of release 0.7.0 or earlier accepts that field and ignores it.
+	MaxSilenceApplies bool `protobuf:"varint,7,opt,name=max_silence_applies,json=maxSilenceApplies,proto3" json:"max_silence_applies,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *CreateSubscriptionResponse) Reset() {
@@ -821,6 +833,13 @@ func (x *CreateSubscriptionResponse) GetWarnings() []string {
 		return x.Warnings
 	}
 	return nil
+}
+
+func (x *CreateSubscriptionResponse) GetMaxSilenceApplies() bool {
+	if x != nil {
+		return x.MaxSilenceApplies
+	}
+	return false
 }
 
 // GetSubscriptionRequest names a subscription.
@@ -2193,7 +2212,7 @@ var File_granary_messaging_v1_subscription_proto protoreflect.FileDescriptor
 
 const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	"\n" +
-	"'granary/messaging/v1/subscription.proto\x12\x14granary.messaging.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a$granary/messaging/v1/connector.proto\"\x86\x05\n" +
+	"'granary/messaging/v1/subscription.proto\x12\x14granary.messaging.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1cgoogle/protobuf/struct.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a$granary/messaging/v1/connector.proto\"\xc2\x05\n" +
 	"\fSubscription\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06stream\x18\x02 \x01(\tR\x06stream\x12.\n" +
@@ -2211,7 +2230,9 @@ const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	"\awebhook\x18\v \x01(\v2\x1d.granary.messaging.v1.WebhookH\x00R\awebhook\x127\n" +
 	"\x05kafka\x18\f \x01(\v2\x1f.granary.messaging.v1.KafkaSinkH\x00R\x05kafka\x12+\n" +
 	"\x11allowed_consumers\x18\r \x03(\tR\x10allowedConsumers\x12\x1a\n" +
-	"\bfeatures\x18\x0e \x01(\bR\bfeaturesB\x06\n" +
+	"\bfeatures\x18\x0e \x01(\bR\bfeatures\x12:\n" +
+	"\vmax_silence\x18\x0f \x01(\v2\x19.google.protobuf.DurationR\n" +
+	"maxSilenceB\x06\n" +
 	"\x04push\"n\n" +
 	"\bKindSink\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
@@ -2251,7 +2272,7 @@ const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	"\x19CreateSubscriptionRequest\x12F\n" +
 	"\fsubscription\x18\x01 \x01(\v2\".granary.messaging.v1.SubscriptionR\fsubscription\x121\n" +
 	"\x05start\x18\x02 \x01(\v2\x1b.granary.messaging.v1.StartR\x05start\x12\x16\n" +
-	"\x06paused\x18\x03 \x01(\bR\x06paused\"\xee\x01\n" +
+	"\x06paused\x18\x03 \x01(\bR\x06paused\"\x9e\x02\n" +
 	"\x1aCreateSubscriptionResponse\x12F\n" +
 	"\fsubscription\x18\x01 \x01(\v2\".granary.messaging.v1.SubscriptionR\fsubscription\x12\x18\n" +
 	"\aexisted\x18\x02 \x01(\bR\aexisted\x12\x1e\n" +
@@ -2260,7 +2281,8 @@ const file_granary_messaging_v1_subscription_proto_rawDesc = "" +
 	"restricted\x12\x16\n" +
 	"\x06paused\x18\x04 \x01(\bR\x06paused\x12\x1a\n" +
 	"\bfeatures\x18\x05 \x01(\bR\bfeatures\x12\x1a\n" +
-	"\bwarnings\x18\x06 \x03(\tR\bwarnings\"<\n" +
+	"\bwarnings\x18\x06 \x03(\tR\bwarnings\x12.\n" +
+	"\x13max_silence_applies\x18\a \x01(\bR\x11maxSilenceApplies\"<\n" +
 	"\x16GetSubscriptionRequest\x12\"\n" +
 	"\fsubscription\x18\x01 \x01(\tR\fsubscription\"[\n" +
 	"\x17GetSubscriptionResponse\x12@\n" +
@@ -2427,55 +2449,56 @@ var file_granary_messaging_v1_subscription_proto_depIdxs = []int32{
 	2,  // 4: granary.messaging.v1.Subscription.kind:type_name -> granary.messaging.v1.KindSink
 	35, // 5: granary.messaging.v1.Subscription.webhook:type_name -> granary.messaging.v1.Webhook
 	36, // 6: granary.messaging.v1.Subscription.kafka:type_name -> granary.messaging.v1.KafkaSink
-	37, // 7: granary.messaging.v1.Start.time:type_name -> google.protobuf.Timestamp
-	1,  // 8: granary.messaging.v1.SubscriptionStatus.subscription:type_name -> granary.messaging.v1.Subscription
-	37, // 9: granary.messaging.v1.SubscriptionStatus.oldest_time:type_name -> google.protobuf.Timestamp
-	5,  // 10: granary.messaging.v1.SubscriptionStatus.stalled:type_name -> granary.messaging.v1.StalledShard
-	1,  // 11: granary.messaging.v1.CreateSubscriptionRequest.subscription:type_name -> granary.messaging.v1.Subscription
-	3,  // 12: granary.messaging.v1.CreateSubscriptionRequest.start:type_name -> granary.messaging.v1.Start
-	1,  // 13: granary.messaging.v1.CreateSubscriptionResponse.subscription:type_name -> granary.messaging.v1.Subscription
-	4,  // 14: granary.messaging.v1.GetSubscriptionResponse.status:type_name -> granary.messaging.v1.SubscriptionStatus
-	4,  // 15: granary.messaging.v1.ListSubscriptionsResponse.subscriptions:type_name -> granary.messaging.v1.SubscriptionStatus
-	3,  // 16: granary.messaging.v1.SeekRequest.start:type_name -> granary.messaging.v1.Start
-	34, // 17: granary.messaging.v1.PullRequest.wait:type_name -> google.protobuf.Duration
-	22, // 18: granary.messaging.v1.PullResponse.messages:type_name -> granary.messaging.v1.Message
-	34, // 19: granary.messaging.v1.PullResponse.lease_duration:type_name -> google.protobuf.Duration
-	33, // 20: granary.messaging.v1.Message.headers:type_name -> granary.messaging.v1.Message.HeadersEntry
-	37, // 21: granary.messaging.v1.Message.time:type_name -> google.protobuf.Timestamp
-	38, // 22: granary.messaging.v1.Message.json:type_name -> google.protobuf.Value
-	34, // 23: granary.messaging.v1.NackRequest.delay:type_name -> google.protobuf.Duration
-	34, // 24: granary.messaging.v1.ExtendRequest.lease_duration:type_name -> google.protobuf.Duration
-	6,  // 25: granary.messaging.v1.SubscriptionService.CreateSubscription:input_type -> granary.messaging.v1.CreateSubscriptionRequest
-	8,  // 26: granary.messaging.v1.SubscriptionService.GetSubscription:input_type -> granary.messaging.v1.GetSubscriptionRequest
-	10, // 27: granary.messaging.v1.SubscriptionService.ListSubscriptions:input_type -> granary.messaging.v1.ListSubscriptionsRequest
-	12, // 28: granary.messaging.v1.SubscriptionService.DeleteSubscription:input_type -> granary.messaging.v1.DeleteSubscriptionRequest
-	14, // 29: granary.messaging.v1.SubscriptionService.Seek:input_type -> granary.messaging.v1.SeekRequest
-	16, // 30: granary.messaging.v1.SubscriptionService.Resume:input_type -> granary.messaging.v1.ResumeRequest
-	18, // 31: granary.messaging.v1.SubscriptionService.RestrictSubscription:input_type -> granary.messaging.v1.RestrictSubscriptionRequest
-	20, // 32: granary.messaging.v1.SubscriptionService.Pull:input_type -> granary.messaging.v1.PullRequest
-	23, // 33: granary.messaging.v1.SubscriptionService.Ack:input_type -> granary.messaging.v1.AckRequest
-	25, // 34: granary.messaging.v1.SubscriptionService.Nack:input_type -> granary.messaging.v1.NackRequest
-	27, // 35: granary.messaging.v1.SubscriptionService.Extend:input_type -> granary.messaging.v1.ExtendRequest
-	29, // 36: granary.messaging.v1.SubscriptionService.Release:input_type -> granary.messaging.v1.ReleaseRequest
-	31, // 37: granary.messaging.v1.SubscriptionService.Attach:input_type -> granary.messaging.v1.AttachRequest
-	7,  // 38: granary.messaging.v1.SubscriptionService.CreateSubscription:output_type -> granary.messaging.v1.CreateSubscriptionResponse
-	9,  // 39: granary.messaging.v1.SubscriptionService.GetSubscription:output_type -> granary.messaging.v1.GetSubscriptionResponse
-	11, // 40: granary.messaging.v1.SubscriptionService.ListSubscriptions:output_type -> granary.messaging.v1.ListSubscriptionsResponse
-	13, // 41: granary.messaging.v1.SubscriptionService.DeleteSubscription:output_type -> granary.messaging.v1.DeleteSubscriptionResponse
-	15, // 42: granary.messaging.v1.SubscriptionService.Seek:output_type -> granary.messaging.v1.SeekResponse
-	17, // 43: granary.messaging.v1.SubscriptionService.Resume:output_type -> granary.messaging.v1.ResumeResponse
-	19, // 44: granary.messaging.v1.SubscriptionService.RestrictSubscription:output_type -> granary.messaging.v1.RestrictSubscriptionResponse
-	21, // 45: granary.messaging.v1.SubscriptionService.Pull:output_type -> granary.messaging.v1.PullResponse
-	24, // 46: granary.messaging.v1.SubscriptionService.Ack:output_type -> granary.messaging.v1.AckResponse
-	26, // 47: granary.messaging.v1.SubscriptionService.Nack:output_type -> granary.messaging.v1.NackResponse
-	28, // 48: granary.messaging.v1.SubscriptionService.Extend:output_type -> granary.messaging.v1.ExtendResponse
-	30, // 49: granary.messaging.v1.SubscriptionService.Release:output_type -> granary.messaging.v1.ReleaseResponse
-	32, // 50: granary.messaging.v1.SubscriptionService.Attach:output_type -> granary.messaging.v1.AttachResponse
-	38, // [38:51] is the sub-list for method output_type
-	25, // [25:38] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	34, // 7: granary.messaging.v1.Subscription.max_silence:type_name -> google.protobuf.Duration
+	37, // 8: granary.messaging.v1.Start.time:type_name -> google.protobuf.Timestamp
+	1,  // 9: granary.messaging.v1.SubscriptionStatus.subscription:type_name -> granary.messaging.v1.Subscription
+	37, // 10: granary.messaging.v1.SubscriptionStatus.oldest_time:type_name -> google.protobuf.Timestamp
+	5,  // 11: granary.messaging.v1.SubscriptionStatus.stalled:type_name -> granary.messaging.v1.StalledShard
+	1,  // 12: granary.messaging.v1.CreateSubscriptionRequest.subscription:type_name -> granary.messaging.v1.Subscription
+	3,  // 13: granary.messaging.v1.CreateSubscriptionRequest.start:type_name -> granary.messaging.v1.Start
+	1,  // 14: granary.messaging.v1.CreateSubscriptionResponse.subscription:type_name -> granary.messaging.v1.Subscription
+	4,  // 15: granary.messaging.v1.GetSubscriptionResponse.status:type_name -> granary.messaging.v1.SubscriptionStatus
+	4,  // 16: granary.messaging.v1.ListSubscriptionsResponse.subscriptions:type_name -> granary.messaging.v1.SubscriptionStatus
+	3,  // 17: granary.messaging.v1.SeekRequest.start:type_name -> granary.messaging.v1.Start
+	34, // 18: granary.messaging.v1.PullRequest.wait:type_name -> google.protobuf.Duration
+	22, // 19: granary.messaging.v1.PullResponse.messages:type_name -> granary.messaging.v1.Message
+	34, // 20: granary.messaging.v1.PullResponse.lease_duration:type_name -> google.protobuf.Duration
+	33, // 21: granary.messaging.v1.Message.headers:type_name -> granary.messaging.v1.Message.HeadersEntry
+	37, // 22: granary.messaging.v1.Message.time:type_name -> google.protobuf.Timestamp
+	38, // 23: granary.messaging.v1.Message.json:type_name -> google.protobuf.Value
+	34, // 24: granary.messaging.v1.NackRequest.delay:type_name -> google.protobuf.Duration
+	34, // 25: granary.messaging.v1.ExtendRequest.lease_duration:type_name -> google.protobuf.Duration
+	6,  // 26: granary.messaging.v1.SubscriptionService.CreateSubscription:input_type -> granary.messaging.v1.CreateSubscriptionRequest
+	8,  // 27: granary.messaging.v1.SubscriptionService.GetSubscription:input_type -> granary.messaging.v1.GetSubscriptionRequest
+	10, // 28: granary.messaging.v1.SubscriptionService.ListSubscriptions:input_type -> granary.messaging.v1.ListSubscriptionsRequest
+	12, // 29: granary.messaging.v1.SubscriptionService.DeleteSubscription:input_type -> granary.messaging.v1.DeleteSubscriptionRequest
+	14, // 30: granary.messaging.v1.SubscriptionService.Seek:input_type -> granary.messaging.v1.SeekRequest
+	16, // 31: granary.messaging.v1.SubscriptionService.Resume:input_type -> granary.messaging.v1.ResumeRequest
+	18, // 32: granary.messaging.v1.SubscriptionService.RestrictSubscription:input_type -> granary.messaging.v1.RestrictSubscriptionRequest
+	20, // 33: granary.messaging.v1.SubscriptionService.Pull:input_type -> granary.messaging.v1.PullRequest
+	23, // 34: granary.messaging.v1.SubscriptionService.Ack:input_type -> granary.messaging.v1.AckRequest
+	25, // 35: granary.messaging.v1.SubscriptionService.Nack:input_type -> granary.messaging.v1.NackRequest
+	27, // 36: granary.messaging.v1.SubscriptionService.Extend:input_type -> granary.messaging.v1.ExtendRequest
+	29, // 37: granary.messaging.v1.SubscriptionService.Release:input_type -> granary.messaging.v1.ReleaseRequest
+	31, // 38: granary.messaging.v1.SubscriptionService.Attach:input_type -> granary.messaging.v1.AttachRequest
+	7,  // 39: granary.messaging.v1.SubscriptionService.CreateSubscription:output_type -> granary.messaging.v1.CreateSubscriptionResponse
+	9,  // 40: granary.messaging.v1.SubscriptionService.GetSubscription:output_type -> granary.messaging.v1.GetSubscriptionResponse
+	11, // 41: granary.messaging.v1.SubscriptionService.ListSubscriptions:output_type -> granary.messaging.v1.ListSubscriptionsResponse
+	13, // 42: granary.messaging.v1.SubscriptionService.DeleteSubscription:output_type -> granary.messaging.v1.DeleteSubscriptionResponse
+	15, // 43: granary.messaging.v1.SubscriptionService.Seek:output_type -> granary.messaging.v1.SeekResponse
+	17, // 44: granary.messaging.v1.SubscriptionService.Resume:output_type -> granary.messaging.v1.ResumeResponse
+	19, // 45: granary.messaging.v1.SubscriptionService.RestrictSubscription:output_type -> granary.messaging.v1.RestrictSubscriptionResponse
+	21, // 46: granary.messaging.v1.SubscriptionService.Pull:output_type -> granary.messaging.v1.PullResponse
+	24, // 47: granary.messaging.v1.SubscriptionService.Ack:output_type -> granary.messaging.v1.AckResponse
+	26, // 48: granary.messaging.v1.SubscriptionService.Nack:output_type -> granary.messaging.v1.NackResponse
+	28, // 49: granary.messaging.v1.SubscriptionService.Extend:output_type -> granary.messaging.v1.ExtendResponse
+	30, // 50: granary.messaging.v1.SubscriptionService.Release:output_type -> granary.messaging.v1.ReleaseResponse
+	32, // 51: granary.messaging.v1.SubscriptionService.Attach:output_type -> granary.messaging.v1.AttachResponse
+	39, // [39:52] is the sub-list for method output_type
+	26, // [26:39] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_granary_messaging_v1_subscription_proto_init() }

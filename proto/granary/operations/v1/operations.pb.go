@@ -25,7 +25,7 @@ const (
 // CordonNodeRequest sets or clears a cordon.
 type CordonNodeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Node id or name.
+	// Node id or name. One that is the id of one node and the name of another needs the prefix "id:" or "name:".
 	Node string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// Clear the cordon.
 	Uncordon      bool `protobuf:"varint,2,opt,name=uncordon,proto3" json:"uncordon,omitempty"`

@@ -37,6 +37,10 @@ const (
 	State_STATE_FRAUD State = 2
 	// The label is false.
 	State_STATE_GENUINE State = 3
+	// It has no label, and its payment has failed: the label that unless names is true. Correcting that reopens it.
+	State_STATE_FAILED State = 4
+	// A reviewer has closed it without a label.
+	State_STATE_DISMISSED State = 5
 )
 
 // Enum value maps for State.
@@ -46,12 +50,16 @@ var (
 		1: "STATE_OPEN",
 		2: "STATE_FRAUD",
 		3: "STATE_GENUINE",
+		4: "STATE_FAILED",
+		5: "STATE_DISMISSED",
 	}
 	State_value = map[string]int32{
 		"STATE_UNSPECIFIED": 0,
 		"STATE_OPEN":        1,
 		"STATE_FRAUD":       2,
 		"STATE_GENUINE":     3,
+		"STATE_FAILED":      4,
+		"STATE_DISMISSED":   5,
 	}
 )
 
@@ -845,7 +853,9 @@ type GetCaseResponse struct {
 	// The label that a mark sends: "fraud" for an account. Empty if there is none.
 	Label string `protobuf:"bytes,5,opt,name=label,proto3" json:"label,omitempty"`
 	// For an app, the event's keys as the active version reads them. ChangeLists takes them.
-	Keys          []*Key `protobuf:"bytes,6,rep,name=keys,proto3" json:"keys,omitempty"`
+	Keys []*Key `protobuf:"bytes,6,rep,name=keys,proto3" json:"keys,omitempty"`
+	// For an app, as in ExplainDecisionResponse: what has happened since the event, such as a failure or a refund.
+	Timeline      []*v1.GivenLabel `protobuf:"bytes,7,rep,name=timeline,proto3" json:"timeline,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -922,6 +932,13 @@ func (x *GetCaseResponse) GetKeys() []*Key {
 	return nil
 }
 
+func (x *GetCaseResponse) GetTimeline() []*v1.GivenLabel {
+	if x != nil {
+		return x.Timeline
+	}
+	return nil
+}
+
 // Key is an entity as an event names it.
 type Key struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -991,7 +1008,7 @@ type MarkCaseRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The case's name.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// STATE_FRAUD or STATE_GENUINE.
+	// STATE_FRAUD, STATE_GENUINE, or STATE_DISMISSED. The last sends no label, and needs a case that has none.
 	State State `protobuf:"varint,2,opt,name=state,proto3,enum=granary.review.v1.State" json:"state,omitempty"`
 	// An optional text of up to 2,000 characters. It replaces the note of an earlier mark.
 	Note string `protobuf:"bytes,3,opt,name=note,proto3" json:"note,omitempty"`
@@ -1165,14 +1182,15 @@ const file_granary_review_v1_review_proto_rawDesc = "" +
 	"\x06totals\x18\x04 \x03(\v2\x18.granary.review.v1.TotalR\x06totals\"h\n" +
 	"\x0eGetCaseRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12B\n" +
-	"\bdecision\x18\x02 \x01(\v2&.granary.app.v1.ExplainDecisionRequestR\bdecision\"\xe4\x01\n" +
+	"\bdecision\x18\x02 \x01(\v2&.granary.app.v1.ExplainDecisionRequestR\bdecision\"\x9c\x02\n" +
 	"\x0fGetCaseResponse\x12+\n" +
 	"\x04case\x18\x01 \x01(\v2\x17.granary.review.v1.CaseR\x04case\x12\x12\n" +
 	"\x04json\x18\x02 \x01(\tR\x04json\x124\n" +
 	"\bdecision\x18\x03 \x01(\v2\x18.granary.app.v1.DecisionR\bdecision\x12\x18\n" +
 	"\areasons\x18\x04 \x03(\tR\areasons\x12\x14\n" +
 	"\x05label\x18\x05 \x01(\tR\x05label\x12*\n" +
-	"\x04keys\x18\x06 \x03(\v2\x16.granary.review.v1.KeyR\x04keys\"C\n" +
+	"\x04keys\x18\x06 \x03(\v2\x16.granary.review.v1.KeyR\x04keys\x126\n" +
+	"\btimeline\x18\a \x03(\v2\x1a.granary.app.v1.GivenLabelR\btimeline\"C\n" +
 	"\x03Key\x12\x16\n" +
 	"\x06entity\x18\x01 \x01(\tR\x06entity\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x10\n" +
@@ -1182,13 +1200,15 @@ const file_granary_review_v1_review_proto_rawDesc = "" +
 	"\x05state\x18\x02 \x01(\x0e2\x18.granary.review.v1.StateR\x05state\x12\x12\n" +
 	"\x04note\x18\x03 \x01(\tR\x04note\x12B\n" +
 	"\bdecision\x18\x04 \x01(\v2&.granary.app.v1.ExplainDecisionRequestR\bdecision\"\x12\n" +
-	"\x10MarkCaseResponse*R\n" +
+	"\x10MarkCaseResponse*y\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
 	"STATE_OPEN\x10\x01\x12\x0f\n" +
 	"\vSTATE_FRAUD\x10\x02\x12\x11\n" +
-	"\rSTATE_GENUINE\x10\x03*S\n" +
+	"\rSTATE_GENUINE\x10\x03\x12\x10\n" +
+	"\fSTATE_FAILED\x10\x04\x12\x13\n" +
+	"\x0fSTATE_DISMISSED\x10\x05*S\n" +
 	"\x05Order\x12\x15\n" +
 	"\x11ORDER_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fORDER_AMOUNT\x10\x01\x12\x0f\n" +
@@ -1231,6 +1251,7 @@ var file_granary_review_v1_review_proto_goTypes = []any{
 	(*v1.Value)(nil),                  // 14: granary.app.v1.Value
 	(*v1.ExplainDecisionRequest)(nil), // 15: granary.app.v1.ExplainDecisionRequest
 	(*v1.Decision)(nil),               // 16: granary.app.v1.Decision
+	(*v1.GivenLabel)(nil),             // 17: granary.app.v1.GivenLabel
 }
 var file_granary_review_v1_review_proto_depIdxs = []int32{
 	13, // 0: granary.review.v1.Case.time:type_name -> google.protobuf.Timestamp
@@ -1247,19 +1268,20 @@ var file_granary_review_v1_review_proto_depIdxs = []int32{
 	2,  // 11: granary.review.v1.GetCaseResponse.case:type_name -> granary.review.v1.Case
 	16, // 12: granary.review.v1.GetCaseResponse.decision:type_name -> granary.app.v1.Decision
 	10, // 13: granary.review.v1.GetCaseResponse.keys:type_name -> granary.review.v1.Key
-	0,  // 14: granary.review.v1.MarkCaseRequest.state:type_name -> granary.review.v1.State
-	15, // 15: granary.review.v1.MarkCaseRequest.decision:type_name -> granary.app.v1.ExplainDecisionRequest
-	6,  // 16: granary.review.v1.ReviewService.ListCases:input_type -> granary.review.v1.ListCasesRequest
-	8,  // 17: granary.review.v1.ReviewService.GetCase:input_type -> granary.review.v1.GetCaseRequest
-	11, // 18: granary.review.v1.ReviewService.MarkCase:input_type -> granary.review.v1.MarkCaseRequest
-	7,  // 19: granary.review.v1.ReviewService.ListCases:output_type -> granary.review.v1.ListCasesResponse
-	9,  // 20: granary.review.v1.ReviewService.GetCase:output_type -> granary.review.v1.GetCaseResponse
-	12, // 21: granary.review.v1.ReviewService.MarkCase:output_type -> granary.review.v1.MarkCaseResponse
-	19, // [19:22] is the sub-list for method output_type
-	16, // [16:19] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	17, // 14: granary.review.v1.GetCaseResponse.timeline:type_name -> granary.app.v1.GivenLabel
+	0,  // 15: granary.review.v1.MarkCaseRequest.state:type_name -> granary.review.v1.State
+	15, // 16: granary.review.v1.MarkCaseRequest.decision:type_name -> granary.app.v1.ExplainDecisionRequest
+	6,  // 17: granary.review.v1.ReviewService.ListCases:input_type -> granary.review.v1.ListCasesRequest
+	8,  // 18: granary.review.v1.ReviewService.GetCase:input_type -> granary.review.v1.GetCaseRequest
+	11, // 19: granary.review.v1.ReviewService.MarkCase:input_type -> granary.review.v1.MarkCaseRequest
+	7,  // 20: granary.review.v1.ReviewService.ListCases:output_type -> granary.review.v1.ListCasesResponse
+	9,  // 21: granary.review.v1.ReviewService.GetCase:output_type -> granary.review.v1.GetCaseResponse
+	12, // 22: granary.review.v1.ReviewService.MarkCase:output_type -> granary.review.v1.MarkCaseResponse
+	20, // [20:23] is the sub-list for method output_type
+	17, // [17:20] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_granary_review_v1_review_proto_init() }
