@@ -55,6 +55,7 @@ func TestTutorial(t *testing.T) {
 const checkoutOutage = `python3 - <<'EOF'
 import atexit, os, subprocess
 from datetime import timedelta
+from unittest import mock
 from checkout import *
 
 def now():
@@ -76,6 +77,10 @@ expect(decide(payment("b1", "bob", 95000)), "review")
 expect(decide(payment("b2", "bob", 10000)), "approve")
 expect(decide(payment("b3", "bob", 9000)), "approve")
 expect(decide(payment("b4", "bob", 8000)), "approve")
+refusal = granary.ResourceExhausted("", "KEY_OVERLOADED", {"entity": "card"})
+with mock.patch.object(type(app), "decide", side_effect=refusal):
+    expect(decide(payment("m1", "bot", 1)), "decline")
+expect(decide(payment("m2", "bot", 1)), "decline")  # its error names no entity
 node = subprocess.Popen(["granary", "dev", "--data-dir", "data"], stdout=subprocess.DEVNULL)
 atexit.register(node.wait)
 atexit.register(node.terminate)
