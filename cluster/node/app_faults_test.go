@@ -110,7 +110,7 @@ func TestRenamedFieldsAreSeenOnEveryNode(t *testing.T) {
 			strings.Count(all, "granary_app_fault_raised"+series) == 1
 	})
 	c.awaitFaults(
-		"app_events_refused: app pay: "+share+"login events are refused because of field card (usually 0.5%)",
+		"app_events_refused: app pay: "+share+"login events are refused, most recently because of field card (usually 0.5%)",
 		"app_field_missing: app pay: field cents is missing in "+share+"payment events (usually 0.0%)",
 		"app_rule_failing: app pay: rule large fails in "+share+"payment events (usually 0.0%)")
 	c.settled(3)

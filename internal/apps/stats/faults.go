@@ -65,7 +65,7 @@ func FaultText(f *appv1.FaultStats) string {
 	case f.Fault == appv1.Fault_FAULT_FAILED_RULE:
 		return "rule " + f.Name + " fails"
 	case f.Name != "":
-		return "refused because of field " + f.Name
+		return "refused, most recently because of field " + f.Name
 	}
 	return "refused as invalid"
 }
