@@ -258,6 +258,20 @@ groups:
         annotations:
           summary: "Subscription {{ $labels.subject }} is stuck, so its app decides without its events."
           description: Run granary status and granary app show.
+      - alert: GranaryTimersOverdue
+        expr: max by (job, subject) (max_over_time(granary_problem{condition="timers_overdue"}[2m]))
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "Timers of app {{ $labels.subject }} are overdue."
+          description: Run granary app show for what they wait for.
+      - alert: GranaryTimersNotStarted
+        expr: max by (job, subject) (max_over_time(granary_problem{condition="timers_not_started"}[2m]))
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "Events of app {{ $labels.subject }} came too late to start their timers."
+          description: Run granary app show, and check the times of the events and of their messages.
       - alert: GranaryDeliveriesFailing
         expr: |
           max by (job, subject) (max_over_time(

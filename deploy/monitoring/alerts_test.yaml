@@ -33,6 +33,8 @@ tests:
       - {series: 'granary_problem{job="granary",condition="kafka_source_gap",subject="x"}', values: _x21 1+0x20}
       - {series: 'granary_problem{job="granary",condition="subscription_dead_letters",subject="x"}', values: _x21 1+0x20}
       - {series: 'granary_problem{job="granary",condition="feed_stuck",subject="x"}', values: _x21 1+0x20}
+      - {series: 'granary_problem{job="granary",condition="timers_overdue",subject="x"}', values: _x21 1+0x20}
+      - {series: 'granary_problem{job="granary",condition="timers_not_started",subject="x"}', values: _x21 1+0x20}
       - {series: 'granary_view_skipped_messages_total{job="granary",view="v"}', values: 3+0x20 4+1x20}
       - {series: 'granary_view_gaps_total{job="granary",view="w"}', values: 0+0x20 1+1x20}
       - {series: 'granary_subscription_lag_seconds{job="granary",subscription="s"}', values: 500+0x20 700+0x20}
@@ -75,6 +77,8 @@ tests:
           - {labels: '{alertname="GranarySubscriptionLag"}', value: 1}
           - {labels: '{alertname="GranarySubscriptionDeadLetters"}', value: 1}
           - {labels: '{alertname="GranaryFeedStuck"}', value: 1}
+          - {labels: '{alertname="GranaryTimersOverdue"}', value: 1}
+          - {labels: '{alertname="GranaryTimersNotStarted"}', value: 1}
           - {labels: '{alertname="GranaryDeliveriesFailing"}', value: 1}
           - {labels: '{alertname="GranarySourceStalled"}', value: 1}
           - {labels: '{alertname="GranarySourceSkipping"}', value: 1}

@@ -2,10 +2,14 @@ package apps_test
 
 import (
 	"fmt"
+	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/internal/apps/ordered"
+	"github.com/granary-dev/granary/internal/kinds/app"
 )
 
 const (
@@ -45,6 +49,31 @@ func TestCurrentFeedSharesALimitWithCalls(t *testing.T) {
 			r.want("approved", 10, "x")
 		})
 	}
+}
+
+func TestFeedWaitsForACallThatWillBeDeclined(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		file := fmt.Sprintf(oncePerShop, "outcome: approve", "shop.total + cents > 1000")
+		r := newLabelRig(t, 4, strings.Replace(file, "pay.cents,", "pay.cents, outcome: approve,", 1))
+		r.sleeps = true
+		time.Sleep(app.Fence)
+		var thieves sync.WaitGroup
+		var run []ordered.Event
+		for i := range 40 {
+			run = append(run, ordered.Event{Type: "pay", FallbackID: fmt.Sprint(i), Time: r.Now().UnixMicro(),
+				JSON: fmt.Sprintf(`{"card":"%d","shop":"s","cents":1}`, i)})
+		}
+		stealing := hookRouter{r.Grains.Router, func() error {
+			thieves.Go(func() { r.sendAs("pay", false, `{"card":"x","shop":"s","cents":5000}`) })
+			return nil
+		}}
+		r.Ingest.Paced = func(string) routing.Router { return stealing }
+		approved := r.countExact(r.feed("a", run...), "approve")
+		thieves.Wait()
+		if approved != len(run) {
+			t.Errorf("%d of %d small payments are approved", approved, len(run))
+		}
+	})
 }
 
 func TestCallsBesideABusyFeedAreMarked(t *testing.T) {

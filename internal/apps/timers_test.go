@@ -115,7 +115,49 @@ func TestTimerOfAnOrder(t *testing.T) {
 			edit(unpaidTimer, "")(r)
 			edit()(r)
 			r.order("y", 0)
+		}, "x y"},
+		"paid while removed": {func(r timerRig) {
+			r.order("y", 0)
+			edit(unpaidTimer, "", "  sale: {key: id, features: {paid: {count: payment}}}", "")(r)
+			r.pay("x", 0)
+			r.order("z", 0)
+			edit()(r)
 		}, "y"},
+		"paid while removed, and retracted": {func(r timerRig) {
+			edit(unpaidTimer, "")(r)
+			r.pay("x", 0)
+			edit()(r)
+			r.takeBack("payment", "x")
+		}, "x"},
+		"due while removed": {func(r timerRig) {
+			edit(unpaidTimer, "")(r)
+			r.work(30 * time.Second)
+			edit()(r)
+		}, "x"},
+		"added much later": {func(r timerRig) {
+			edit(unpaidTimer, "")(r)
+			r.ahead.Add(int64(2 * time.Hour))
+			edit()(r)
+			r.work(timers.Grace)
+		}, ""},
+		"added with another definition": {func(r timerRig) {
+			edit(unpaidTimer, "")(r)
+			edit(", unless: payment", "")(r)
+		}, ""},
+		"paid without unless": {func(r timerRig) {
+			edit(", unless: payment", "")(r)
+			r.pay("x", 0)
+		}, "x"},
+		"paid without unless, and rolled back": {func(r timerRig) {
+			edit(", unless: payment", "")(r)
+			r.pay("x", 0)
+			edit()(r)
+		}, ""},
+		"paid at other key, and rolled back": {func(r timerRig) {
+			edit("per: sale", "per: user")(r)
+			r.pay("x", 0)
+			edit()(r)
+		}, ""},
 		"payment retracted": {func(r timerRig) {
 			r.pay("x", 0)
 			r.takeBack("payment", "x")
@@ -153,6 +195,35 @@ func TestTimerOfAnOrder(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRemovedTimerEndsWithinAnHour(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newTimerRig(t)
+		r.order("x", 0)
+		r.change(timed(unpaidTimer, ""))
+		for _, skipped := range []time.Duration{time.Minute, time.Hour, 33 * 24 * time.Hour} {
+			r.ahead.Add(int64(skipped))
+			r.work(timers.Grace + 4*time.Second)
+		}
+		if r.exists(app.TimerGrain(plan.TimerKey("a/sale/x"))) {
+			t.Error("the grain of the removed timer remains")
+		}
+	})
+}
+
+// An event at exactly the gap both restarts the timer and continues the session.
+func TestTimerSeesTheSessionThatItEnds(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newTimerRig(t, "per: sale", "per: user", "{count: order}}}", "{count: order, over: 1d, session: 20s}}}",
+			"entities:", "decide: {unpaid: {rules: [{name: all, when: user.orders == 3, then: whole}]}}\nentities:")
+		now := r.Now().Unix()
+		for id, age := range []int64{25, 20, 0} {
+			r.sendAs("order", true, fmt.Sprintf(`{"id":"%d","by":{"name":"x"},"at":%d}`, id, now-age))
+		}
+		r.work(30 * time.Second)
+		r.wantRows("SELECT outcome FROM a_unpaid_decisions", "('whole')")
+	})
 }
 
 func TestTimerDoesNotRestoreAnErasedOwner(t *testing.T) {
@@ -286,6 +357,8 @@ func TestApplyingTimers(t *testing.T) {
 			{"unpaid:", "late:", "the stored order events start no late timers"},
 			{"unpaid:", "late:", "the pending unpaid timers of order events will not fire"},
 			{"20s", "1m", "keep their deadlines"},
+			{"paid: {count: payment}}}", "n: {count: order, session: 10s}}}\ndecide: {unpaid: {otherwise: remind}}",
+				"sale.n is empty in the decisions on unpaid"},
 			{"key: user", "key: user, ttl: 10s", "make the ttl of user longer than wait"},
 		} {
 			_, err := r.Registry.Parse(t.Context(), timed(c[0], c[1]), nil, registry.Anyone)

@@ -41,6 +41,7 @@ func (m *appMessage) convert(sink *pb.KindSink, created int64) {
 	}
 	if created != 0 {
 		m.input.Time, m.input.PredatesFeed = m.sent, m.sent < created
+		m.input.FeedCreated = created
 	}
 }
 

@@ -106,6 +106,8 @@ func (s Source) shards(table routing.Table) (shards []uint64) {
 type record struct {
 	items    []*pb.Message // by Point.Item; nil for a turn's other effects
 	position entry.Position
+	// id, if set, is that of its only message.
+	id string
 	origin
 }
 
@@ -144,7 +146,11 @@ func (s Source) decode(lineage, index uint64, r *entry.Record) (_ *record, err e
 	if s.feedsApp {
 		from.publication = publicationOf(index, r)
 	}
-	return &record{items, position, from}, nil
+	decoded := &record{items: items, position: position, origin: from}
+	if s.Stream == decided.Stream {
+		decoded.id = decided.MessageID(r)
+	}
+	return decoded, nil
 }
 
 // streamKey returns the key of a message that a grain published.
@@ -186,7 +192,8 @@ func (r *record) messages(from, to int) iter.Seq2[int, *pb.Message] {
 		}
 		for i := from; i < min(to, len(r.items)); i++ {
 			if m := r.items[i]; m != nil {
-				if m.Id, m.Time = string(strconv.AppendUint(id, uint64(i), 36)), at; !yield(i, m) {
+				m.Id, m.Time = cmp.Or(r.id, string(strconv.AppendUint(id, uint64(i), 36))), at
+				if !yield(i, m) {
 					return
 				}
 			}

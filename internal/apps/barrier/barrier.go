@@ -53,6 +53,14 @@ func (w *Waiter) Sent(ctx context.Context, shard uint64) (*pb.SentResponse, erro
 	return sentMethod.OnShard(ctx, w.Grains.Caller, shard, &pb.SentRequest{})
 }
 
+// Probe returns once every shard has answered. Unlike [Waiter.AwaitAll], it does not wait for their sends.
+func (w *Waiter) Probe(ctx context.Context) error {
+	return w.Poll(ctx, func() (bool, error) {
+		_, err := w.checkDelivery(ctx, barrierOf(w.Grains.AllShards()), nil)
+		return err == nil, err
+	})
+}
+
 // Barrier has, for some shards, the index of an entry. The index 0 stands for all that the shard has committed.
 type Barrier map[uint64]uint64
 
@@ -73,11 +81,15 @@ func (w *Waiter) AwaitDelivery(ctx context.Context, b Barrier) error {
 
 // AwaitShards returns once the targets have committed all that some shards have sent so far.
 func (w *Waiter) AwaitShards(ctx context.Context, shards ...uint64) error {
+	return w.AwaitDelivery(ctx, barrierOf(shards))
+}
+
+func barrierOf(shards []uint64) Barrier {
 	b := Barrier{}
 	for _, shard := range shards {
 		b[shard] = 0
 	}
-	return w.AwaitDelivery(ctx, b)
+	return b
 }
 
 // AwaitAll is [Waiter.AwaitShards] for all shards.

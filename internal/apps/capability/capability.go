@@ -103,6 +103,13 @@ var (
 // SubscribedFeatures lets a subscription to decisions ask for their features. It is of release 0.8.0.
 var SubscribedFeatures = Capability{app.RegistryKind, 4, refused}
 
+// Capabilities of timers in release 0.8.0.
+var (
+	FormerTimers = Capability{app.RegistryKind, 4, omitted}   // a rollback restores the pending timers
+	TimerIDs     = Capability{app.TimerKind, 2, omitted}      // a restore keeps the message ids of timers' decisions
+	TimerNotes   = Capability{app.TimerQueueKind, 2, omitted} // timers wait for imports, and unstarted ones are counted
+)
+
 // Remedy says how to activate a capability.
 const Remedy = "finish the upgrade first, with granary upgrade finalize if it is held"
 

@@ -31,6 +31,9 @@ func (b *Batch) connect(ctx context.Context, router routing.Router, bulk bool) {
 		Started: bulk || len(b.events) > registry.MaxEvents}
 	b.started = b.service.Apps.Now().UnixMicro()
 	b.err = b.routeRetries(ctx)
+	if b.err == nil {
+		b.err = b.noteImport(ctx)
+	}
 }
 
 func (b *Batch) indexes() []int {
@@ -99,9 +102,13 @@ func (b *Batch) outcome(ctx context.Context) (*appv1.SendEventsResponse, error) 
 	if b.err == nil {
 		b.err = b.notePastEvents(ctx)
 	}
+	if b.err == nil {
+		b.err = b.noteImport(ctx)
+	}
 	if b.err != nil {
 		return nil, b.err
 	}
+	b.noteUnstarted(ctx)
 	for i := range b.sent {
 		b.sent[i].Stored = b.results[i].Position
 	}

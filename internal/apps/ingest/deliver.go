@@ -161,12 +161,13 @@ func (d *delivery) addBatch(ctx context.Context, positions []int, how Delivering
 func (b *Batch) completeLast(from *ordered.Event, alone bool) {
 	e := b.Last()
 	m := e.Message.(*pb.Event)
+	hasLaterTime := from.FeedCreated != 0 && e.Time/1000 >= from.FeedCreated // so the message's time is wrong
 	if e.Time == 0 {
 		m.Time = b.service.ValidTime(from.Time)
 		e.Time = m.Time * 1000
 	}
 	m.Live = m.Live && (alone || e.Time == 0) // waves do not arrive in the order of their decisions
-	m.PredatesFeed = from.PredatesFeed
+	m.PredatesFeed = from.PredatesFeed && !hasLaterTime
 	m.Delivery = max(1, uint32(xxhash.Sum64String(from.FallbackID)))
 	if b.decides() {
 		m.LaggingFeeds = from.Lagging

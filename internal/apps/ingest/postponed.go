@@ -76,8 +76,7 @@ func (b *Batch) startAttempt(ctx context.Context) {
 	events = events[:b.replayForLateEvents(ctx, events)]
 	b.running, b.finished = a.waiting[:len(events)], 0
 	for n, i := range b.running {
-		attempt := &pb.Attempt{Nonce: b.nonceOf(i), MayPostpone: a.fruitless < maxFruitless,
-			Requeue: a.fruitless > 0 && a.fruitless%requeueEvery == 0}
+		attempt := a.of(b.nonceOf(i, a))
 		data, _ := (&pb.Event{Attempt: attempt}).MarshalVT() // it cannot fail
 		events[n].Message.(*pb.Event).Attempt = attempt
 		events[n].Transient = slices.Concat(events[n].Transient, data)
@@ -86,11 +85,27 @@ func (b *Batch) startAttempt(ctx context.Context) {
 	b.options.Started = true
 }
 
+// of returns the next attempt of an event.
+func (a *attempts) of(nonce uint64) *pb.Attempt {
+	return &pb.Attempt{Nonce: nonce, MayPostpone: a.fruitless < maxFruitless,
+		Requeue: a.fruitless > 0 && a.fruitless%requeueEvery == 0}
+}
+
+// count follows an attempt in which some of the sent events were postponed.
+func (a *attempts) count(postponed, sent int) {
+	a.fruitless++
+	if postponed < sent {
+		a.fruitless = 0
+	}
+}
+
+func isPostponed(r *actors.Result) bool { return r.Reason == postpone.Err.Error() }
+
 // nonceOf returns 0 for an event with an id of its own.
-func (b *Batch) nonceOf(index int) uint64 {
+func (b *Batch) nonceOf(index int, a *attempts) uint64 {
 	switch e := &b.events[index]; {
 	case e.ID == "":
-		return b.attempts.nonce + uint64(index)
+		return a.nonce + uint64(index)
 	case e.Source != b.source:
 		return xxhash.Sum64String(e.ID)
 	}
@@ -99,7 +114,7 @@ func (b *Batch) nonceOf(index int) uint64 {
 
 // finishAttempts follows the first commit, and returns once every event has its result.
 func (b *Batch) finishAttempts(ctx context.Context) {
-	isDone := func(i int) bool { return b.results[i].Reason != postpone.Err.Error() }
+	isDone := func(i int) bool { return !isPostponed(&b.results[i]) }
 	for a := b.attempts; a != nil && b.err == nil; {
 		sent := len(b.running)
 		postponed := slices.DeleteFunc(b.running, isDone)
@@ -108,10 +123,7 @@ func (b *Batch) finishAttempts(ctx context.Context) {
 			b.running = b.indexes()
 			return
 		}
-		a.fruitless++
-		if len(postponed) < sent {
-			a.fruitless = 0
-		}
+		a.count(len(postponed), sent)
 		if a.fruitless > maxFruitless { // the owners wait for no decision, so the event must be checked again
 			b.err = answer.Outcome(actors.Unavailable, "the event's owner has another version of the app; send it again")
 			return
@@ -124,5 +136,32 @@ func (b *Batch) finishAttempts(ctx context.Context) {
 		}
 		b.startAttempt(ctx)
 		b.awaitCommit(ctx)
+	}
+}
+
+// commitSteps commits a part of a wave, and repeats its postponed events. A shard that postpones an event also returns
+// the later ones of its owner, so they keep their order.
+func (d *delivery) commitSteps(ctx context.Context, steps []*step) error {
+	contested := func(s *step) bool { return s.batch.routed.MayBeContested() }
+	for a := (&attempts{nonce: rand.Uint64()}); ; {
+		for _, s := range steps {
+			if contested(s) {
+				s.message().Attempt = a.of(s.batch.nonceOf(s.index, a))
+				setTransient(s.event())
+			}
+		}
+		results, err := d.commitThroughFailover(ctx, steps)
+		if err != nil {
+			return err
+		}
+		for i, s := range steps {
+			*s.result() = results[i]
+		}
+		steps = slices.DeleteFunc(slices.Clone(steps), func(s *step) bool { return !isPostponed(s.result()) })
+		a.count(len(steps), len(results))
+		if a.fruitless > maxFruitless || !slices.ContainsFunc(steps, contested) {
+			return nil
+		}
+		d.service.Grains.Clock.Wait(ctx, nil, retry.Nth(a.fruitless, firstPause, lastPause))
 	}
 }

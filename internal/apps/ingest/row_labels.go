@@ -41,7 +41,8 @@ func (b *Batch) offerRowLabels() error {
 // setTransient leaves the payload as it is, so that a retry is still a duplicate.
 func setTransient(e *actors.Event) {
 	m := e.Message.(*pb.Event)
-	e.Transient, _ = (&pb.Event{Prefetched: m.Prefetched, RowLabels: m.RowLabels}).MarshalVT() // it cannot fail
+	transient := &pb.Event{Prefetched: m.Prefetched, RowLabels: m.RowLabels, Attempt: m.Attempt}
+	e.Transient, _ = transient.MarshalVT() // it cannot fail
 }
 
 // storedLabels returns the indexes of the request's false labels that the records of their events hold.

@@ -59,12 +59,9 @@ func (d *delivery) commitWave(ctx context.Context, steps []*step) error {
 		size = min(size, b.commitSize())
 	}
 	for part := range slices.Chunk(steps, size) {
-		results, err := d.commitThroughFailover(ctx, part)
+		err := d.commitSteps(ctx, part)
 		if err != nil {
 			return err
-		}
-		for i, s := range part {
-			*s.result() = results[i]
 		}
 	}
 	return nil

@@ -52,7 +52,10 @@ func (a *App) writeCounter(f *file) {
 		events += ", charge: pay"
 	}
 	if a.Timers {
-		events += ", fill: cart, buy: cart, abandoned: cart"
+		events += ", fill: cart, buy: cart"
+	}
+	if a.HasTimer() {
+		events += ", abandoned: cart"
 	}
 	f.line("actors: {counter: {file: counter.star, state: {count: 0, heard: []}, events: {%s}}}", events)
 }

@@ -52,6 +52,8 @@ type App struct {
 	Stops bool
 	// Timers adds the events and the entity of [Carts].
 	Timers bool
+	// TimerEdit changes their timer.
+	TimerEdit TimerEdit
 	// Charges adds the event charge, and Aliases makes it claim an alias of its payment.
 	Charges, Aliases bool
 	// Counts adds the actor counter, with the event and the entity of its receipts. IgnoresPayments leaves those out of

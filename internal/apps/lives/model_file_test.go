@@ -27,8 +27,10 @@ func (a *App) File(rules ...string) string {
 	}
 	a.writeDerived(f)
 	f.line("entities:")
-	if a.Timers {
+	if a.HasTimer() {
 		f.line("  basket: {key: cart, features: {abandoned: {count: abandoned}, fills: {count: fill}, buys: {count: buy}}}")
+	} else if a.Timers {
+		f.line("  basket: {key: cart, features: {fills: {count: fill}, buys: {count: buy}}}")
 	}
 	if a.Counts {
 		f.line("  ledger: {key: book, features: {receipts: {count: receipt}}}")
@@ -70,7 +72,9 @@ func (a *App) writeEvents(f *file) {
 	if a.Timers {
 		event("fill", "cart: int", "")
 		event("buy", "cart: int", "")
-		f.line("  abandoned: {after: fill, wait: %v, per: basket, unless: buy}", CartWait)
+	}
+	if a.HasTimer() {
+		f.line("  abandoned: {%s}", a.TimerEdit.keys())
 	}
 	if a.Counts {
 		f.line("  receipt: {fields: {book: string, about: string}}")

@@ -33,7 +33,7 @@ func (m *Model) Tests(a *App, carts Carts, keys map[string]int) string {
 		}
 	}
 	s.getCounters(s.Calls(Carts{}))
-	if a.Timers {
+	if a.HasTimer() {
 		s.line("  timers:")
 		s.replayCarts(carts)
 	}
@@ -139,14 +139,14 @@ func featuresText(features map[string]any) string {
 }
 
 func (s *script) replayCarts(life Carts) {
-	var carts Carts
+	carts := Carts{Edit: s.app.TimerEdit}
 	var now time.Duration
 	expectFired := func() {
 		before := len(carts.Fired)
 		carts.Advance(now)
 		expect := fmt.Sprint("count: ", len(carts.Fired)-before)
 		if fired := carts.Fired[before:]; len(fired) == 1 {
-			expect += fmt.Sprintf(", features: {id: %s, at: %s}", fired[0].ID, timeText(fired[0].At+CartWait))
+			expect += fmt.Sprintf(", features: {id: %s, at: %s}", fired[0].ID, timeText(fired[0].Deadline))
 		}
 		s.step("fired: abandoned, at: %s, expect: {%s}", timeText(now), expect)
 	}

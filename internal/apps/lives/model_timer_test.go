@@ -1,13 +1,40 @@
 package lives
 
 import (
+	"fmt"
 	"math"
 	"slices"
 	"time"
 )
 
-// CartWait is the time after which a filled cart is abandoned.
-const CartWait = 40 * time.Second
+// TimerEdit is how a version differs from the first in the timer that abandons a filled cart.
+type TimerEdit string
+
+// The edits. Each is followed by the original, or by none.
+const (
+	OriginalTimer TimerEdit = ""
+	RemovedTimer  TimerEdit = "remove the timer"
+	LongerWait    TimerEdit = "let the timer wait longer"
+	IgnoredBuys   TimerEdit = "remove the timer's unless"
+)
+
+// HasTimer reports whether the version declares the timer.
+func (a *App) HasTimer() bool { return a.Timers && a.TimerEdit != RemovedTimer }
+
+func (edit TimerEdit) wait() time.Duration {
+	if edit == LongerWait {
+		return 50 * time.Second
+	}
+	return 40 * time.Second
+}
+
+func (edit TimerEdit) keys() string {
+	keys := fmt.Sprintf("after: fill, wait: %v, per: basket", edit.wait())
+	if edit == IgnoredBuys {
+		return keys
+	}
+	return keys + ", unless: buy"
+}
 
 // CartEvent fills or buys a cart.
 type CartEvent struct {
@@ -15,8 +42,12 @@ type CartEvent struct {
 	Cart          int
 	Buys, History bool
 	At, Arrived   time.Duration
+	// Deadline is set by [Carts.Store].
+	Deadline time.Duration
 
-	judged bool
+	starts, judged bool
+	// dormant says that it stops a timer only after a rollback.
+	dormant bool
 }
 
 // Type returns the type of event.
@@ -33,10 +64,24 @@ type Carts struct {
 	Events, Fired []*CartEvent
 	// Sent and EverFired also have those that were retracted or erased.
 	Sent, EverFired []*CartEvent
+	// Edit is that of the active version. Edited says that there has been one.
+	Edit   TimerEdit
+	Edited bool
+}
+
+// Apply activates another version of the timer.
+func (c *Carts) Apply(edit TimerEdit) {
+	c.Edit, c.Edited = edit, true
+	for _, e := range c.Events {
+		e.dormant = false
+	}
 }
 
 // Store adds an event.
 func (c *Carts) Store(e *CartEvent) {
+	e.Deadline = e.At + c.Edit.wait()
+	e.starts = !e.Buys && !e.History && c.Edit != RemovedTimer
+	e.dormant = c.Edit == RemovedTimer || c.Edit == IgnoredBuys && e.Buys
 	c.Events = append(c.Events, e)
 	c.Sent = append(c.Sent, e)
 }
@@ -45,30 +90,31 @@ func (c *Carts) Store(e *CartEvent) {
 func (c *Carts) Advance(now time.Duration) (next time.Duration) {
 	next = math.MaxInt64
 	for _, e := range c.Events {
-		switch due := max(e.At+CartWait, e.Arrived+10*time.Second); {
-		case e.Buys, e.History, e.judged:
-		case due > now:
-			next = min(next, due)
-		default:
+		switch {
+		case !e.starts, e.judged:
+		case e.due() > now:
+			next = min(next, e.due())
+		case slices.ContainsFunc(c.Events, e.isStoppedBy):
 			e.judged = true
-			if !slices.ContainsFunc(c.Events, e.isStoppedBy) {
-				c.Fired = append(c.Fired, e)
-				c.EverFired = append(c.EverFired, e)
-			}
+		case c.Edit != RemovedTimer: // else it waits for the rollback, which no life delays by an hour
+			e.judged = true
+			c.Fired = append(c.Fired, e)
+			c.EverFired = append(c.EverFired, e)
 		}
 	}
 	return next
 }
 
+func (e *CartEvent) due() time.Duration { return max(e.Deadline, e.Arrived+10*time.Second) }
+
 func (e *CartEvent) isStoppedBy(other *CartEvent) bool {
-	if other == e || other.Cart != e.Cart {
+	if other == e || other.Cart != e.Cart || other.dormant {
 		return false
 	}
 	if other.At == e.At { // one time fires at most once, with its last event
-		wasDue := max(other.At+CartWait, other.Arrived+10*time.Second) < e.Arrived
-		return other.Buys || other.History || other.Arrived > e.Arrived || wasDue
+		return !other.starts || other.Arrived > e.Arrived || other.due() < e.Arrived
 	}
-	return other.At > e.At && other.At <= e.At+CartWait
+	return other.At > e.At && other.At <= e.Deadline
 }
 
 // Erase removes a cart with its events.

@@ -67,7 +67,7 @@ func inSession(events []*Record, gap, at time.Duration) []*Record {
 	for grown := true; grown; {
 		length := last - first
 		for _, r := range events {
-			if r.At > first-gap && r.At < last+gap {
+			if r.At >= first-gap && r.At <= last+gap {
 				first, last = min(first, r.At), max(last, r.At)
 			}
 		}

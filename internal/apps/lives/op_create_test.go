@@ -62,6 +62,7 @@ func (g *generator) createApp() {
 	}
 	if g.uses["time/timers"] {
 		g.draft("a filled cart has a timer", func(a *model.App) { a.Timers = true })
+		g.include("time/edit-timer", 0.6)
 	}
 	if g.uses["checkout/where"] {
 		g.draft("news may come from a source", func(a *model.App) { a.Source = true })

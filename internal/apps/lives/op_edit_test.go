@@ -25,6 +25,14 @@ func (g *generator) maybeSettle() {
 }
 
 func (r *run) apply() {
+	if r.newest > 0 && r.draft.TimerEdit != r.app().TimerEdit {
+		r.applyTimerEdit()
+	} else {
+		r.applyDraft()
+	}
+}
+
+func (r *run) applyDraft() {
 	hadList := r.newest > 0 && r.app().HasList()
 	res := must(r.apps().ApplyApp(r.ctx, &appv1.ApplyAppRequest{Source: r.draft.File(), Scripts: r.draft.Scripts()}))
 	r.newest = res.Version

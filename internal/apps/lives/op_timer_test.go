@@ -14,6 +14,13 @@ func (g *generator) timers() {
 	if g.uses["ttl"] { // the waits would expire shops
 		return
 	}
+	g.useCarts()
+	if g.uses["time/edit-timer"] && g.chance(0.4) {
+		g.editTimer()
+	}
+}
+
+func (g *generator) useCarts() {
 	for range 1 + g.IntN(3) {
 		cart, id := 1+g.IntN(2), g.name("t")
 		age := pick(g, 0, time.Duration(g.IntN(9))*10*time.Second)
@@ -28,6 +35,36 @@ func (g *generator) timers() {
 			})
 		}
 	}
+}
+
+// editTimer changes the timer, or rolls that back. Carts are used in between.
+func (g *generator) editTimer() {
+	edit := pick(g, model.RemovedTimer, model.RemovedTimer, model.LongerWait, model.IgnoredBuys)
+	toggle := func(r *run) {
+		if r.draft.TimerEdit == model.OriginalTimer {
+			r.draft.TimerEdit = edit
+		} else {
+			r.draft.TimerEdit = model.OriginalTimer
+		}
+		r.apply()
+	}
+	g.add("apply: "+string(edit)+", or undo an edit of it", toggle)
+	g.useCarts()
+	if g.chance(0.3) {
+		g.add("wait 30 s", func(*run) { time.Sleep(30 * time.Second) })
+	}
+	if g.chance(0.7) {
+		g.add("apply: undo an edit of the timer, or "+string(edit), toggle)
+	}
+}
+
+// applyTimerEdit lets no timer become due between two versions.
+func (r *run) applyTimerEdit() {
+	r.settle()
+	r.awaitTimers()
+	r.applyDraft()
+	r.carts.Apply(r.app().TimerEdit)
+	r.settle()
 }
 
 func (r *run) sendToCart(e *model.CartEvent, age time.Duration) {
@@ -73,6 +110,12 @@ func (r *run) awaitTimers() {
 		if r.carts.Advance(r.clock()) < r.clock()+5*time.Second {
 			return false
 		}
+		if !r.app().HasTimer() {
+			return true
+		}
+		if r.carts.Edited && must(r.apps().GetAppStats(r.ctx, &appv1.GetAppStatsRequest{App: "a"})).Timers.GetDue() > 0 {
+			return false // the worker has yet to end those that a rollback has cancelled
+		}
 		res := must(r.apps().GetFeatures(r.ctx, &appv1.GetFeaturesRequest{App: "a", Entity: "basket",
 			Keys: []string{"1", "2"}}))
 		return int(res.Rows[0].Values[0].GetIntValue()+res.Rows[1].Values[0].GetIntValue()) >= len(r.carts.Fired)
@@ -83,6 +126,10 @@ func (r *run) checkTimers() {
 	if !r.app().Timers {
 		return
 	}
+	if !r.app().HasTimer() {
+		r.draft.TimerEdit = model.OriginalTimer
+		r.apply()
+	}
 	time.Sleep(time.Minute + 5*time.Second) // longer than the wait, and than the grace period after a restart
 	r.awaitTimers()
 	var got, want []string
@@ -90,7 +137,7 @@ func (r *run) checkTimers() {
 		got = append(got, fmt.Sprint(row.get("fired").Value))
 	}
 	for _, e := range r.carts.Fired {
-		want = append(want, fmt.Sprint(e.ID, " ", model.Epoch.Add(e.At+model.CartWait).Unix()))
+		want = append(want, fmt.Sprint(e.ID, " ", model.Epoch.Add(e.Deadline).Unix()))
 	}
 	slices.Sort(got)
 	slices.Sort(want)

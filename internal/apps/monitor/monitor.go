@@ -3,6 +3,7 @@ package monitor
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -79,6 +80,9 @@ type appHealth struct {
 	// unrepaired has the features that the rebuild after a recovery has left as they were.
 	unrepaired []string
 	actors     actorHealth
+	// timers is nil for an app without any.
+	timers        *appv1.TimerStatus
+	timerProblems []problem.Problem
 }
 
 // Run returns when ctx has ended.
@@ -138,6 +142,10 @@ func (m *FaultMonitor) read(ctx context.Context, name string) (appHealth, error)
 		health.unrepaired = app.NotRebuilt(a.State)
 	}
 	health.actors = m.Service.readActors(ctx, name, a, health.actors)
+	timers, err := m.Service.Timers.Status(ctx, name, a)
+	if err == nil {
+		health.timers, health.timerProblems = timers, timerProblems(name, timers, m.Service.Apps.Now())
+	}
 	state := &pb.Faults{}
 	err = m.Service.startFaults(name, state)(ctx)
 	if err != nil {
@@ -164,7 +172,7 @@ type problemKey struct{ condition, subject string }
 func problemsOf(byApp map[string]appHealth) map[problemKey]problem.Problem {
 	problems := map[problemKey]problem.Problem{}
 	for name, health := range byApp {
-		for _, p := range health.actors.problems {
+		for _, p := range slices.Concat(health.actors.problems, health.timerProblems) {
 			problems[problemKey{p.Condition, p.Subject}] = p
 		}
 		for _, h := range health.models {
@@ -206,6 +214,10 @@ func (m *FaultMonitor) Describe(out chan<- *prometheus.Desc) {
 	out <- retryingDesc
 	out <- oldestDesc
 	out <- failedDesc
+	out <- timersDueDesc
+	out <- timersOverdueDesc
+	out <- timersUnstartedDesc
+	out <- timersDroppedDesc
 }
 
 // Collect implements [prometheus.Collector].
@@ -213,6 +225,7 @@ func (m *FaultMonitor) Collect(out chan<- prometheus.Metric) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for name, health := range m.latest {
+		collectTimers(out, name, health.timers)
 		for _, r := range health.actors.requests {
 			collectRequests(out, name, r, m.Service.Apps.Now())
 		}

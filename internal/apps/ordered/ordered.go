@@ -13,8 +13,9 @@ type Event struct {
 	Type, JSON, FallbackID string
 	// Time is the event time in Unix microseconds, unless the JSON has one. 0 stands for the arrival.
 	Time int64
-	// PredatesFeed says that its message is older than its subscription.
+	// PredatesFeed says that its message is older than its subscription, which was created at FeedCreated.
 	PredatesFeed bool
+	FeedCreated  int64
 	// Lagging names the subscriptions whose earlier events its decision may miss.
 	Lagging []string
 	// Unless StoredSince is 0, the event is skipped if it was stored from that journal time on. The shards may have

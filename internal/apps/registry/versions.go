@@ -133,6 +133,7 @@ func applyEvent(catalog *grains.Catalog, state *pb.App, f *File) (*pb.Apply, err
 	}
 	e := &pb.Apply{Source: f.Source, Spec: f.Spec, Message: f.Message, ExpectedVersion: f.Replaces,
 		SeparateKeys: capability.KeyGenerations.ActiveIn(catalog), DateTables: capability.TableDates.ActiveIn(catalog)}
+	e.KeepTimers = capability.FormerTimers.ActiveIn(catalog) && len(app.Newest(state).GetTimers()) > 0
 	e.FixScripts = app.FixesScripts(state, f.Source, f.Spec)
 	if capability.Lineage.ActiveIn(catalog) {
 		e.Spec = plan.WithLineage(state, f.Spec)

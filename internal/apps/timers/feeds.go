@@ -8,12 +8,12 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 )
 
-// concerning selects the feeds that a chain of timers waits for. first is its first timer, or "" for all chains.
-func concerning(v *plan.Version, first string) func(ordered.Feed) bool {
+// concerning selects the feeds that a queue waits for. The shared one may have any timer.
+func concerning(v *plan.Version, queue string) func(ordered.Feed) bool {
 	return func(f ordered.Feed) bool {
 		for _, t := range spec.Timers(v.Spec) {
 			concerns := func(event string) bool { return v.Concerns(event, t.Name) }
-			if (first == "" || v.Causes(first, t.Name)) && slices.ContainsFunc(eventsOf(v, f), concerns) {
+			if (queue == "" || v.QueueOf(t.Name) == queue) && slices.ContainsFunc(eventsOf(v, f), concerns) {
 				return true
 			}
 		}

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/apps/entities"
 	"github.com/granary-dev/granary/internal/apps/eventlog"
 	"github.com/granary-dev/granary/internal/apps/ordered"
@@ -34,17 +36,22 @@ func byDeadlineAndStart(a, b dueTimer) int {
 		cmp.Compare(a.index, b.index))
 }
 
-// firing is the work on some keys of the queue.
+// firing is the work on the keys that a round has taken from the queues.
 type firing struct {
 	*round
 	keys []string
-	// ended has, by key, the inputs that no new event ends.
+	// ended has, by key, the signals for the inputs that no new event ends.
 	ended map[string][]*pb.TimerSignal
 }
 
 // fireKeys fires the first timers of a chain before it reads the later ones, which their events may restart.
-func (r *round) fireKeys(ctx context.Context, keys []string) error {
-	f := &firing{round: r, keys: keys, ended: map[string][]*pb.TimerSignal{}}
+func (r *round) fireKeys(ctx context.Context) error {
+	f := &firing{round: r, ended: map[string][]*pb.TimerSignal{}}
+	for _, q := range r.queues {
+		f.keys = append(f.keys, q.keys...)
+	}
+	slices.Sort(f.keys)
+	f.keys = slices.Compact(f.keys)
 	deepest := 1
 	for _, t := range r.app.Active.Timers {
 		deepest = max(deepest, f.depth(t.Name))
@@ -62,10 +69,15 @@ func (r *round) fireKeys(ctx context.Context, keys []string) error {
 		}
 	}
 	err := r.Barrier.AwaitAll(ctx) // a key would join the queue again until it knows of its events
-	if err != nil {
-		return err
+	for _, q := range r.queues {
+		if err != nil {
+			break
+		}
+		err = f.commit(ctx, q.keys, func(i int) proto.Message {
+			return &pb.TimersChecked{Ended: f.ended[q.keys[i]], Queue: q.Name}
+		})
 	}
-	return f.commit(ctx, keys, func(i int) proto.Message { return &pb.TimersChecked{Ended: f.ended[keys[i]]} })
+	return err
 }
 
 // depth takes a removed timer for the first of a chain.
@@ -83,8 +95,15 @@ func (f *firing) readDue(ctx context.Context, depth int) (due []dueTimer, _ erro
 	states, err := entities.States[pb.Timers](ctx, f.Grains, app.TimerKind, f.keys)
 	for i, state := range states {
 		for name, in := range timer.Pending(state) {
-			if f.depth(name) == depth && timer.Due(in) <= f.now && in.Deadline <= f.through {
-				due = append(due, dueTimer{TimerInput: in, key: f.keys[i], name: name})
+			d := dueTimer{TimerInput: in, key: f.keys[i], name: name}
+			switch {
+			case f.depth(name) != depth || !f.queueOf(in).admits(d.key, in):
+			case in.Queue != "" && in.Queue != f.app.Active.QueueOf(name):
+				f.requeue(d)
+			case timer.WasCancelled(state, name, in, spec.Find(f.app.Active.Timers, name).GetRestored()):
+				f.end(d)
+			default:
+				due = append(due, d)
 			}
 		}
 	}
@@ -110,7 +129,7 @@ func (f *firing) fire(ctx context.Context, due []dueTimer) error {
 		switch json, key := stored.TimerEvent(d.name, d.Deadline); key {
 		case d.key:
 			fired = append(fired, d)
-			events = append(events, d.event(json))
+			events = append(events, f.event(d, json, stored.IsImported()))
 		case "": // an edit has removed the timer, or narrowed its condition
 			f.end(d)
 		default: // an edit has changed its key, where later events may have cancelled it
@@ -150,9 +169,15 @@ func (f *firing) readParents(ctx context.Context, due []dueTimer) error {
 	return err
 }
 
-func (d dueTimer) event(json string) ordered.Event {
+// event returns that of a timer. Its message id depends on nothing that a restore changes: one deadline of a key fires
+// only once, but the input's id has the arrival of its parent, which may itself fire again.
+func (f *firing) event(d dueTimer, json string, imported bool) ordered.Event {
 	setCause := func(e *actors.Event) {
 		cause := &pb.TimerCause{Key: d.key, Id: d.Id}
+		if capability.TimerIDs.ActiveIn(f.Grains.Catalog) {
+			cause.MessageId = max(1, xxhash.Sum64(fmt.Append(nil, d.key, " ", d.name, " ", d.Deadline, " ", json)))
+			cause.Imported = imported
+		}
 		if e.Key == d.Record.Owner {
 			cause.Parent = &pb.RecordRef{Seq: d.Record.Seq, Arrived: d.Record.Arrived}
 		}
@@ -180,6 +205,12 @@ func (f *firing) deliver(ctx context.Context, due []dueTimer, events []ordered.E
 
 func (f *firing) end(d dueTimer) {
 	f.ended[d.key] = append(f.ended[d.key], &pb.TimerSignal{Name: d.name, Fired: d.Id})
+}
+
+// requeue moves a timer to the queue that an edit has given it, which may wait for other feeds.
+func (f *firing) requeue(d dueTimer) {
+	in := &pb.TimerInput{Id: d.Id, Queue: f.app.Active.QueueOf(d.name)}
+	f.ended[d.key] = append(f.ended[d.key], &pb.TimerSignal{Name: d.name, Input: in})
 }
 
 func (f *firing) drop(d dueTimer, reason string) {

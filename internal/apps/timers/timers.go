@@ -5,10 +5,11 @@
 package timers
 
 import (
-	"cmp"
 	"context"
-	"math"
+	"slices"
 	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/internal/apps/barrier"
@@ -16,16 +17,13 @@ import (
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
-	"github.com/granary-dev/granary/internal/kinds/app/spec"
-	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 const (
-	// Grace is the time that callers get after an outage to send what they have kept.
+	// Grace is the time that callers get after an outage to send what they have kept, and an operator after an import to
+	// start the next one.
 	Grace = time.Minute
-	// minOutage is the shortest time between two checks of the shards that counts as an outage.
-	minOutage = 5 * time.Second
 	// CallDelay lets a call arrive that was made just before a deadline.
 	CallDelay = 500 * time.Millisecond
 )
@@ -51,12 +49,13 @@ type Service struct {
 	withTimers registry.Selection
 }
 
-// Workers returns a worker for each app with timers. It must run every second.
+// Workers returns two workers for each app with timers. They must run every second.
 func (s *Service) Workers(ctx context.Context) (map[string]func(context.Context) error, error) {
 	names, err := s.withTimers.Update(ctx, s.Apps, hasTimers)
 	workers := map[string]func(context.Context) error{}
 	for _, name := range names {
 		workers["timer worker of "+name] = func(ctx context.Context) error { return s.Fire(ctx, name) }
+		workers["timer heartbeat of "+name] = func(ctx context.Context) error { return s.Heartbeat(ctx, name) }
 	}
 	return workers, err
 }
@@ -71,7 +70,7 @@ func (s *Service) Fire(ctx context.Context, name string) error {
 		if err != nil || !hasTimers(a) {
 			return err
 		}
-		r := &round{Service: s, name: name, app: a, progress: &pb.TimerProgress{}}
+		r := &round{Service: s, name: name, app: a}
 		more, err := r.run(ctx)
 		if err != nil || !more {
 			return err
@@ -79,76 +78,41 @@ func (s *Service) Fire(ctx context.Context, name string) error {
 	}
 }
 
-// round handles one page of an app's queue.
+// round handles one page of each of an app's queues.
 type round struct {
 	*Service
 	name     string
 	app      *registry.App
 	progress *pb.TimerProgress
-	// now and through are the journal time and the event time up to which timers may fire.
-	now, through int64
+	queues   []*queue
 }
 
 func (r *round) run(ctx context.Context) (more bool, _ error) {
-	grain := app.TimerProgressGrain(r.name, r.app.State)
-	err := r.Grains.Get(ctx, grain, r.progress)
+	err := r.load(ctx)
+	if err == nil {
+		err = r.Barrier.AwaitAll(ctx)
+	}
 	if err != nil {
 		return false, err
 	}
-	err = r.checkAvailability(ctx)
+	now, err := r.checkAvailability(ctx, r.name, r.app)
 	if err != nil {
 		return false, err
 	}
-	done := r.progress.Done
-	r.progress.Feed = ""
-	err = r.handlePage(ctx)
-	if err != nil {
-		return false, err
-	}
-	_, err = r.Grains.CommitToAll(ctx, r.progress, grain)
-	return r.progress.Done > done, err
-}
-
-// checkAvailability starts a grace period if callers may have been unable to send since the last round.
-func (r *round) checkAvailability(ctx context.Context) error {
-	err := r.Barrier.AwaitAll(ctx)
-	p, now := r.progress, r.Apps.Now().UnixMicro()
-	last := cmp.Or(p.Checked, r.app.State.Revised)
-	if last < r.Started.UnixMicro() || now-last > minOutage.Microseconds() {
-		if last >= p.GraceUntil {
-			p.Outage = last
+	before := proto.CloneOf(r.progress)
+	for _, q := range r.queues {
+		err := r.takePage(ctx, q, now)
+		if err != nil {
+			return false, err
 		}
-		p.GraceUntil = math.MaxInt64
 	}
-	p.GraceUntil = min(p.GraceUntil, now+r.Grace.Microseconds()) // also after the clock went back
-	p.Checked, r.now = now, now
-	if now < p.GraceUntil {
-		r.now = min(now, p.Outage)
+	more = slices.ContainsFunc(r.queues, func(q *queue) bool { return len(q.keys) > 0 })
+	if more {
+		err = r.fireKeys(ctx)
 	}
-	return err
-}
-
-// Status returns nil for an app without timers.
-func (s *Service) Status(ctx context.Context, name string, a *registry.App) (*appv1.TimerStatus, error) {
-	if len(spec.Timers(a.Active.Spec)) == 0 {
-		return nil, nil
+	r.progress.Done, r.progress.Feed = r.shared().Done, r.shared().Feed
+	if err == nil && !proto.Equal(before, r.progress) {
+		_, err = r.Grains.CommitToAll(ctx, r.progress, app.TimerProgressGrain(r.name, r.app.State))
 	}
-	progress := &pb.TimerProgress{}
-	err := s.Grains.Get(ctx, app.TimerProgressGrain(name, a.State), progress)
-	if err != nil {
-		return nil, err
-	}
-	last, err := s.lastQueued(ctx, name)
-	status := &appv1.TimerStatus{Due: last - min(last, progress.Done), Dropped: progress.Dropped,
-		DropReason: progress.DropReason}
-	switch now := s.Apps.Now().UnixMicro(); {
-	case now-cmp.Or(progress.Checked, a.State.Revised) > 2*minOutage.Microseconds():
-		status.Held = "waiting for an unavailable or busy shard; see granary status"
-	case now < progress.GraceUntil:
-		left := time.Duration(progress.GraceUntil-now) * time.Microsecond
-		status.Held = "callers have " + left.Round(time.Second).String() + " left to catch up after an outage"
-	case progress.Feed != "":
-		status.Held = "waiting for the feed " + progress.Feed
-	}
-	return status, err
+	return more, err
 }

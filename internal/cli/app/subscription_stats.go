@@ -25,11 +25,18 @@ func printProgress(a *cli.App, s *appv1.GetAppStatsResponse) error {
 
 func timerFigures(t *appv1.TimerStatus) []cli.Figure {
 	figures := []cli.Figure{{}, {"timers", cli.Count(t.Due) + " due"}}
+	if overdue := time.Duration(t.OverdueSeconds) * time.Second; overdue > 0 {
+		figures = append(figures, cli.Figure{"overdue", "by up to " + overdue.String()})
+	}
 	if t.Held != "" {
 		figures = append(figures, cli.Figure{"held", cli.Plain(t.Held)})
 	}
 	if t.Dropped > 0 {
 		figures = append(figures, cli.Figure{"dropped", cli.Count(t.Dropped) + "; the latest: " + cli.Plain(t.DropReason)})
+	}
+	if t.Unstarted > 0 {
+		figures = append(figures,
+			cli.Figure{"not started", cli.Count(t.Unstarted) + "; the latest: " + cli.Plain(t.UnstartedReason)})
 	}
 	return figures
 }

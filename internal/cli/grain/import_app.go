@@ -130,7 +130,7 @@ func (r *appImport) run(ctx context.Context) (err error) {
 	}
 	for _, f := range r.files {
 		r.warnBefore(f, inputsOf(files))
-		r.warnOfTimers(f, appcli.TimersAfter(appcli.Newest(app).GetSpec(), f.event))
+		r.warnOfTimers(f, appcli.Newest(app).GetSpec())
 	}
 	r.warnOfActors(appcli.Newest(app).GetSpec())
 	r.options.Warn = func(text string) { fmt.Fprintln(r.app.Err, "warning:", cli.Plain(text)) }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/internal/cli"
+	appcli "github.com/granary-dev/granary/internal/cli/app"
 	"github.com/granary-dev/granary/internal/dataset"
 	"github.com/granary-dev/granary/internal/dataset/importer"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -37,16 +38,38 @@ func (r *appImport) warnBefore(f *appFile, all []importer.File) {
 		f.event, strings.Join(lacking, " and "), r.mergedCommand(pairs...)))
 }
 
-// warnOfTimers takes the timers that the file's type of event starts.
-func (r *appImport) warnOfTimers(f *appFile, timers []string) {
+// warnOfTimers says what the import means for the timers that the file's type of event starts.
+func (r *appImport) warnOfTimers(f *appFile, s *appv1.Spec) {
+	timers := appcli.TimersAfter(s, f.event)
 	switch names := strings.Join(timers, ", "); {
 	case names == "":
 	case r.options.History:
 		f.Schema.Warn("history starts no timers (" + names + "), even if their deadlines are still to come; " +
 			"import the rows that need them without --history")
 	case !f.set.Last.IsZero() && mostlyOld(f.set, func(e dataset.AppEvent) time.Time { return e.Time }):
-		f.Schema.Warn("most rows are more than a day old, and their overdue timers (" + names + ") will fire at once; " +
-			"pass --history to start none")
+		f.Schema.Warn("most rows are more than a day old, and their overdue timers (" + names + ") will fire a minute " +
+			"after the import; pass --history to start none")
+	default:
+		for _, name := range timers {
+			r.warnOfCancellations(f, s, spec.Find(s.Events, name))
+		}
+	}
+}
+
+// warnOfCancellations names the events that could cancel the file's overdue timers, and that the import lacks.
+func (r *appImport) warnOfCancellations(f *appFile, s *appv1.Spec, timer *appv1.EventSpec) {
+	var lacking []string
+	for _, unless := range timer.Timer.Unless {
+		event := spec.Root(s, unless.Event).Name
+		isImported := slices.ContainsFunc(r.files, func(other *appFile) bool { return other.event == event })
+		if !isImported && !slices.Contains(lacking, event) {
+			lacking = append(lacking, event)
+		}
+	}
+	if lacking != nil && !f.set.First.IsZero() && time.Since(f.set.First).Microseconds() > timer.Timer.WaitMicros {
+		f.Schema.Warn(fmt.Sprintf("overdue %s timers will fire a minute after the import, which lacks the %s events "+
+			"that cancel them; unless those are stored, import them first or in the same command",
+			timer.Name, strings.Join(lacking, " and ")))
 	}
 }
 

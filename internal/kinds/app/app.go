@@ -49,7 +49,7 @@ const (
 	OrderKind = "granary.order"
 	// SourcesKind has the keys APP/N.
 	SourcesKind = "granary.sources"
-	// TimerKind has the keys APP/HASH, and TimerQueueKind the keys APP and APP/N.
+	// TimerKind has the keys APP/HASH, and TimerQueueKind the keys APP and APP/NAME.
 	TimerKind      = "granary.timer"
 	TimerQueueKind = "granary.timerqueue"
 

@@ -78,5 +78,8 @@ func activate(s *pb.App, v *pb.Version, now int64) {
 		s.TableDates = plan.DateTables(s, v.Spec, now)
 		s.FormerOwners = plan.FormerOwnersAfter(s, v, now)
 	}
+	if s.KeepsTimers {
+		s.FormerTimers = plan.FormerTimersAfter(s, v, now)
+	}
 	s.Active, s.Pending = v, nil
 }

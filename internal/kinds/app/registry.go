@@ -20,7 +20,8 @@ const MaxHistory = 256
 
 // Version 2 differs only for an Apply with owners, retrains, a rebuild or renamed entities. Gateways send those once it
 // is active. The same holds for version 3 and the hashes of labels' paths.
-// It also takes the stages and the cleared lists of a backfill. Version 4 differs only for an app with actors.
+// It also takes the stages and the cleared lists of a backfill. Version 4 differs only for an app with actors,
+// and for an Apply that keeps timers.
 var registry = grains.Kind[*pb.App]{
 	Name: RegistryKind, Version: 4, Doc: "The versions of an app.",
 	Handlers: stagedHandlers(),
@@ -100,6 +101,7 @@ func apply(t *grains.Turn, s *pb.App, e *pb.Apply) error {
 	if e.DateTables && s.TableDates == nil {
 		s.TableDates = &pb.TableDates{}
 	}
+	s.KeepsTimers = s.KeepsTimers || e.KeepTimers
 	v := r.Version
 	v.Number, v.Source, v.Salt = res.Version, e.Source, proto.CloneOf(Newest(s).GetSalt())
 	if v.Salt == nil && len(e.Salt) > 0 {

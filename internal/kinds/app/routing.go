@@ -152,7 +152,7 @@ func (r *router) route() (_ *pb.Routing, err error) {
 		return nil, postpone.Err
 	}
 	r.findHolders()
-	r.routing.Timers = r.stored.TimerSignals(r.Key(), r.Seq(), e.Applied)
+	r.routeTimers()
 	if progress != undecided {
 		r.routeCase()
 		r.routePendingCase()

@@ -2,51 +2,38 @@ package app
 
 import (
 	"math"
-	"strconv"
+	"slices"
 	"time"
-
-	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/app/timer"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// requeueAfter repeats a TimerDue, whose record may have expired or been skipped after a restore.
-const requeueAfter = time.Hour
-
-// A key's timers share one reminder. When one is due, the grain joins its app's queue, and package timers fires it.
+// A key's timers share one reminder. When one is due, the grain joins that timer's queue, and package timers fires it.
+// Version 2 also reports the events that come too late to start a timer. Only it gets inputs with a queue or a former.
 var timers = grains.Kind[*pb.Timers]{
-	Name: TimerKind, Version: 1, RarelyUsed: true, Doc: "The timers of one key of an app.",
-	Handlers: grains.Handlers[*pb.Timers]{grains.On(signalTimer), grains.On(wakeTimers), grains.On(timersChecked)},
+	Name: TimerKind, Version: 2, RarelyUsed: true, Doc: "The timers of one key of an app.",
+	Handlers: timerHandlers(signalTimer),
+	Earlier:  []grains.Logic[*pb.Timers]{{Version: 1, Handlers: timerHandlers(applyTimerSignal)}},
 }
 
-// The queue is the history of a grain, so it stays on disk. A second grain has the worker's progress.
-var timerQueues = grains.Kind[*pb.TimerProgress]{
-	Name: TimerQueueKind, Version: 1, Doc: "The due timers of an app, or how far they have fired.",
-	Handlers: grains.Handlers[*pb.TimerProgress]{grains.On(queueTimer), grains.On(noteTimerProgress)},
+func timerHandlers(signal func(*grains.Turn, *pb.Timers, *pb.TimerSignal) error) grains.Handlers[*pb.Timers] {
+	return grains.Handlers[*pb.Timers]{grains.On(signal), grains.On(wakeTimers), grains.On(timersChecked)}
 }
 
 // TimerGrain returns the grain with a key of [TimerKind].
 func TimerGrain(key string) string { return TimerKind + "/" + key }
 
-// TimerQueueGrain returns the grain whose history has the due timers of an app.
-func TimerQueueGrain(app string) string { return TimerQueueKind + "/" + app }
-
-// TimerProgressGrain returns the grain of an app's timer worker. A deleted app of the same name had another.
-func TimerProgressGrain(name string, s *pb.App) string {
-	return TimerQueueGrain(name) + "/" + strconv.FormatUint(uint64(s.Deletions), 10)
-}
-
-func queueTimer(*grains.Turn, *pb.TimerProgress, *pb.TimerDue) error { return nil }
-
-func noteTimerProgress(_ *grains.Turn, s, e *pb.TimerProgress) error {
-	s.Reset()
-	proto.Merge(s, e)
-	return nil
-}
-
 func signalTimer(t *grains.Turn, s *pb.Timers, e *pb.TimerSignal) error {
+	if timer.IsTooLate(s, e) {
+		note := &pb.TimerNote{Unstarted: 1, UnstartedReason: e.Name + ": too many later events of its key came first"}
+		t.Send(TimerNotesGrain(appRef(t.Key()).Key), note)
+	}
+	return applyTimerSignal(t, s, e)
+}
+
+func applyTimerSignal(t *grains.Turn, s *pb.Timers, e *pb.TimerSignal) error {
 	timer.Settle(s, t.Now().UnixMicro())
 	timer.Apply(s, e)
 	scheduleTimers(t, s)
@@ -63,26 +50,31 @@ func timersChecked(t *grains.Turn, s *pb.Timers, e *pb.TimersChecked) error {
 	for _, signal := range e.Ended {
 		timer.Apply(s, signal)
 	}
-	s.Queued = 0
+	if e.Queue == "" {
+		s.Queued = 0
+	}
+	s.QueuedIn = slices.DeleteFunc(s.QueuedIn, func(q *pb.TimerQueued) bool { return q.Queue == e.Queue })
 	scheduleTimers(t, s)
 	return nil
 }
 
-// scheduleTimers ends each turn. It joins the queue if a timer is due, and deletes a grain that is no longer needed.
+// scheduleTimers ends each turn. It joins the queues of the due timers, and deletes a grain that is no longer needed.
 func scheduleTimers(t *grains.Turn, s *pb.Timers) {
 	now := t.Now().UnixMicro()
 	timer.Settle(s, now)
-	due, deadline := int64(math.MaxInt64), int64(0)
-	for _, in := range timer.Pending(s) {
-		if timer.Due(in) < due {
-			due, deadline = timer.Due(in), in.Deadline
+	next := int64(math.MaxInt64)
+	for _, in := range timer.FirstOfEachQueue(s) {
+		wake := timer.Due(in)
+		if wake <= now {
+			wake = joinQueue(t, s, in)
 		}
+		next = min(next, wake)
 	}
 	switch settled, forgotten := timer.Horizons(s); {
-	case due <= now:
-		joinQueue(t, s, deadline)
+	case next != math.MaxInt64:
+		wakeBy(t, s, next)
 	case settled != 0:
-		wakeBy(t, s, min(due, settled))
+		wakeBy(t, s, settled)
 	case forgotten > now:
 		wakeBy(t, s, forgotten)
 	default:
@@ -90,13 +82,34 @@ func scheduleTimers(t *grains.Turn, s *pb.Timers) {
 	}
 }
 
-func joinQueue(t *grains.Turn, s *pb.Timers, deadline int64) {
-	now := t.Now().UnixMicro()
-	if now >= s.Queued+requeueAfter.Microseconds() {
-		s.Queued = now
-		t.Send(TimerQueueGrain(appRef(t.Key()).Key), &pb.TimerDue{Key: t.Key(), Deadline: deadline})
+// joinQueue returns when to join again. A repetition also goes to the shared queue, because no worker reads the queue
+// of a removed timer.
+func joinQueue(t *grains.Turn, s *pb.Timers, in *pb.TimerInput) (again int64) {
+	now, queued := t.Now().UnixMicro(), queuedAt(s, in.Queue)
+	if now >= *queued+timer.RequeueAfter.Microseconds() {
+		app, due := appRef(t.Key()).Key, &pb.TimerDue{Key: t.Key(), Deadline: in.Deadline}
+		t.Send(TimerQueueGrain(app, in.Queue), due)
+		if in.Queue != "" && *queued != 0 {
+			t.Send(TimerQueueGrain(app, ""), due)
+		}
+		*queued = now
 	}
-	wakeBy(t, s, s.Queued+requeueAfter.Microseconds())
+	return *queued + timer.RequeueAfter.Microseconds()
+}
+
+// queuedAt returns the field that says when the grain joined a queue.
+func queuedAt(s *pb.Timers, queue string) *int64 {
+	if queue == "" {
+		return &s.Queued
+	}
+	for _, q := range s.QueuedIn {
+		if q.Queue == queue {
+			return &q.Time
+		}
+	}
+	q := &pb.TimerQueued{Queue: queue}
+	s.QueuedIn = append(s.QueuedIn, q)
+	return &q.Time
 }
 
 // wakeBy keeps an earlier reminder, so most restarts of a timer write none.
@@ -109,6 +122,17 @@ func wakeBy(t *grains.Turn, s *pb.Timers, at int64) {
 	}
 	s.Wake = at
 	s.Reminder = t.At(time.UnixMicro(at), &pb.TimerWake{})
+}
+
+// routeTimers uses only the shared queue while some node may not read the others.
+func (r *router) routeTimers() {
+	r.routing.Timers = r.stored.TimerSignals(r.Key(), r.Seq(), r.event.Applied)
+	if r.version >= notifying {
+		return
+	}
+	for _, signal := range r.routing.Timers {
+		signal.Input.Queue = ""
+	}
 }
 
 func signalTimers(t *grains.Turn, signals []*pb.TimerSignal) {

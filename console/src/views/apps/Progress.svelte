@@ -40,6 +40,8 @@
       {#if timers.held}<span class="warn">Held: {timers.held}.</span>{/if}
       {#if timers.dropped}{count(timers.dropped, 'timer')} could not fire. The latest:
         <bdi>{timers.dropReason}</bdi>.{/if}
+      {#if timers.unstarted}{count(timers.unstarted, 'event')} started no timer. The latest:
+        <bdi>{timers.unstartedReason}</bdi>.{/if}
     </p>
   </Panel>
 {/if}

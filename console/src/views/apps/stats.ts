@@ -164,7 +164,14 @@ export interface SubscriptionFeed {
 
 export interface Stats {
   subscriptions?: SubscriptionFeed[];
-  timers?: { due?: Int64; held?: string; dropped?: Int64; dropReason?: string };
+  timers?: {
+    due?: Int64;
+    held?: string;
+    dropped?: Int64;
+    dropReason?: string;
+    unstarted?: Int64;
+    unstartedReason?: string;
+  };
   feeds?: FeedStats[];
   sources?: SourceStats[];
   days?: DayStats[];

@@ -57,12 +57,13 @@ func WithPeriod(e *pb.Entity, q *pb.Query, p Period, at int64) *pb.Entity {
 	return &pb.Entity{Layout: e.Layout, Series: slices.Insert(slices.Clone(e.Series), i, resets)}
 }
 
-// session is the times from first to last, between which no two events are a gap apart.
+// session is the times from first to last, between which no two events are more than a gap apart. An event
+// at exactly the gap continues it, just as it restarts a timer with that wait.
 type session struct{ first, last, gap int64 }
 
 // touches reports whether the events from one time to another continue the session.
 func (s *session) touches(first, last int64) bool {
-	return s.first-last < s.gap && first-s.last < s.gap
+	return s.first-last <= s.gap && first-s.last <= s.gap
 }
 
 func (s *session) add(first, last int64) { s.first, s.last = min(s.first, first), max(s.last, last) }
@@ -80,7 +81,7 @@ func (w *window) narrowToSession() (precision Precision) {
 			}
 		}
 	}
-	w.start, w.end = max(w.start, s.first-s.gap), min(w.end, s.last+s.gap-1)
+	w.start, w.end = max(w.start, s.first-s.gap-1), min(w.end, s.last+s.gap)
 	return precision
 }
 
@@ -102,7 +103,7 @@ func (w *window) joinSamples(s *session) {
 
 func (w *window) sessionPrecision(t *pb.Tile) Precision {
 	switch {
-	case t.Last-t.First < w.query.Session && !isStale(t):
+	case t.Last-t.First <= w.query.Session && !isStale(t):
 		return Exact
 	case t == w.series.Rest:
 		return Incomplete

@@ -14,7 +14,7 @@ func countInPeriod(times, resets []int64, q *pb.Query, at int64) (n int64) {
 	next := at
 	for _, t := range slices.Backward(times[:after(times, at)]) {
 		isReset := q.SinceSeries != 0 && slices.ContainsFunc(resets, func(r int64) bool { return r >= t && r <= at })
-		if isReset || q.Window > 0 && t <= at-q.Window || q.Session > 0 && next-t >= q.Session {
+		if isReset || q.Window > 0 && t <= at-q.Window || q.Session > 0 && next-t > q.Session {
 			break
 		}
 		n, next = n+1, t

@@ -4,6 +4,7 @@ package decided
 
 import (
 	"bytes"
+	"fmt"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -37,6 +38,23 @@ func Payload(r *entry.Record, e *entry.Effect) []byte {
 	data, _ := (&appv1.Decided{App: string(app), Event: event.Type, Json: event.Json,
 		Time: timestamppb.New(time.UnixMicro(routing.Time)), Decision: routing.Judgment.GetDecision()}).MarshalVT()
 	return data
+}
+
+// MessageID returns the id of the decision in a record, if that is on a timer's event or one of its lines, or else "".
+// Other ids come from the record's position, but a restored cluster fires its pending timers again at new positions.
+func MessageID(r *entry.Record) string {
+	if r.Kind != wire.OwnerKind || !wire.HoldsEvent(r.Event) {
+		return ""
+	}
+	var event pb.Event
+	_ = event.UnmarshalVTUnsafe(wire.EventOf(r.Event, r.Payload)) // as in Payload
+	switch {
+	case event.Cause.GetMessageId() != 0:
+		return fmt.Sprintf("timer-%016x", event.Cause.MessageId)
+	case event.Line.GetMessageId() != 0:
+		return fmt.Sprintf("timer-%016x-%s-%d", event.Line.MessageId, event.Type, event.Line.Position)
+	}
+	return ""
 }
 
 // Reply returns the reply of any record as clients see it, in an Any. That of a decision is only in its turn's value.

@@ -56,7 +56,7 @@ func (s *Stored) CheckedLineGroups(seq uint64) ([]*pb.Lines, *FieldError) {
 	}
 	return s.app.lineGroups(e.Type, e.Json, &pb.Event{Time: s.Time, History: e.History, Live: e.Live,
 		ImportId: e.ImportId, PredatesFeed: e.PredatesFeed, LaggingFeeds: e.LaggingFeeds, Chain: e.Chain,
-		Line: &pb.Line{Seq: seq, Arrived: s.arrived}})
+		Line: &pb.Line{Seq: seq, Arrived: s.arrived, MessageId: e.Cause.GetMessageId()}})
 }
 
 // lineGroups returns the types of lines that fit in the limits, with those of the active version first.

@@ -40,6 +40,8 @@ type App struct {
 	layouts map[string]*pb.Layout
 	encoded map[string][]byte
 	former  []formerOwners
+	// formerTriggers has them by type of event.
+	formerTriggers map[string][]formerTrigger
 	// lines has the types of lines by their parent.
 	lines map[string][]*Event
 	// generations compute the keys that the app's entities have, or once had.
@@ -56,6 +58,9 @@ type Version struct {
 	Actors   []*Actor
 	// SourceFilters has one element for each source.
 	SourceFilters []spec.SourceFilter
+
+	// queues has that of each timer.
+	queues map[string]string
 }
 
 // Entity is a type of entity.
@@ -148,7 +153,7 @@ func compileApp(state *pb.App) (*App, error) {
 		a.Pending, err = Compile(state.Pending)
 	}
 	if err == nil {
-		err = cmp.Or(a.compileGenerations(state), a.compileFormerOwners(state))
+		err = cmp.Or(a.compileGenerations(state), a.compileFormerOwners(state), a.compileFormerTimers(state))
 	}
 	if err != nil {
 		return nil, err
@@ -259,6 +264,7 @@ func Compile(version *pb.Version) (*Version, error) {
 		v.Events = append(v.Events, event)
 	}
 	v.linkChildren()
+	v.assignQueues()
 	v.findItemFields()
 	return v, nil
 }

@@ -41,9 +41,14 @@ func TimerKey(grainKey string) string {
 func resolveTimers(app *pb.App, v *pb.Version) {
 	for _, e := range spec.Timers(v.Spec) {
 		t := &pb.TimerVersion{Name: e.Name}
-		if earlier := spec.Find(app.Active.GetTimers(), e.Name); earlier != nil {
-			t.Since = earlier.Since
-		} else if app.Active != nil {
+		switch earlier, former := spec.Find(app.Active.GetTimers(), e.Name), RestoredTimer(app, v, e.Name); {
+		case former != nil:
+			restored := slices.Concat(former.Timer.Restored, earlier.GetRestored(), []int64{former.Replaced})
+			restored = slices.Compact(slices.Sorted(slices.Values(restored)))
+			t.Since, t.Restored = former.Timer.Since, restored[max(0, len(restored)-maxFormerTimers):]
+		case earlier != nil:
+			t.Since, t.Restored = earlier.Since, earlier.Restored
+		case app.Active != nil:
 			t.Since = v.Applied
 		}
 		v.Timers = append(v.Timers, t)
@@ -87,10 +92,10 @@ func (t *trigger) key(row Row) string {
 	return TimerKey(key)
 }
 
-// hasTriggers reports whether the event starts or cancels a timer in either version.
+// hasTriggers reports whether the event starts or cancels a timer in either version, or a former one.
 func (s *Stored) hasTriggers() bool {
 	has := func(e *Event) bool { return e != nil && len(e.triggers) > 0 }
-	return s.event.Mark == nil && (has(s.Event) || has(s.pending))
+	return s.event.Mark == nil && (has(s.Event) || has(s.pending) || s.app.formerTriggers[s.event.Type] != nil)
 }
 
 // TimerSignals returns the inputs that the event with a record gives to the timers of the versions after an apply time.
@@ -100,7 +105,7 @@ func (s *Stored) TimerSignals(owner string, seq uint64, after int64) (signals []
 		return nil
 	}
 	id := max(1, xxhash.Sum64(fmt.Append(nil, owner, " ", s.arrived, " ", s.event.Time, " ", s.event.Type, s.event.Json)))
-	live := !s.event.History && !s.event.PredatesFeed
+	live := !s.event.History && WhyTooLateForTimers(s.event, s.Time, s.arrived) == ""
 	for r := range s.readings(after) {
 		for _, t := range r.triggers {
 			in, age := &pb.TimerInput{Id: id, Time: s.Time}, s.arrived-s.Time
@@ -109,14 +114,62 @@ func (s *Stored) TimerSignals(owner string, seq uint64, after int64) (signals []
 				continue
 			}
 			running := r.Event == s.Event && s.arrived >= t.since+timerRollout.Microseconds()
-			if t.starts && live && running && age < timer.Memory.Microseconds() {
-				in.Deadline = in.Time + wait
+			if t.starts && live && running {
+				in.Deadline, in.Queue = in.Time+wait, s.queueOf(t.event.Name)
 				in.Record = &pb.RecordRef{Owner: owner, Seq: seq, Arrived: s.arrived}
 			}
 			signals = append(signals, &pb.TimerSignal{Key: key, Name: t.event.Name, Input: in})
 		}
 	}
+	if s.app.Active.Applied > after {
+		signals = s.withFormerSignals(signals, id)
+	}
 	return signals
+}
+
+// IsImported reports whether an import has stored the event, or the one from which it descends.
+func (s *Stored) IsImported() bool { return s.event.ImportId != "" || s.event.Cause.GetImported() }
+
+// queueOf returns the shared queue for the timers of an import, which wait for its end.
+func (s *Stored) queueOf(timer string) string {
+	if s.IsImported() {
+		return ""
+	}
+	return s.app.Active.QueueOf(timer)
+}
+
+// WhyTooLateForTimers says why a live event can start no timer, or returns "". An event time of 0 is its arrival.
+func WhyTooLateForTimers(e *pb.Event, at, arrived int64) string {
+	switch {
+	case e.History:
+		return ""
+	case at != 0 && arrived-at >= timer.Memory.Microseconds():
+		return "the event's time is over 32 days ago"
+	case e.PredatesFeed:
+		return "the event and its message are older than their subscription"
+	}
+	return ""
+}
+
+// SelectingTimer returns the name of a timer whose after and where select the event or one of its lines, or "".
+func (s *Stored) SelectingTimer() string {
+	if s.Event == nil {
+		return ""
+	}
+	for _, t := range s.Event.triggers {
+		if t.starts && t.key(s.Row) != "" {
+			return t.event.Name
+		}
+	}
+	if !slices.ContainsFunc(s.Event.children, func(child *Event) bool { return len(child.triggers) > 0 }) {
+		return ""
+	}
+	for _, line := range s.Lines() {
+		if name := line.SelectingTimer(); name != "" {
+			return name
+		}
+	}
+	return ""
 }
 
 // TimerEvent returns the event that a timer makes of this one at a deadline, and the timer's [TimerKey]. The key is

@@ -50,6 +50,22 @@ func TestOrderOfArrivalDoesNotMatter(t *testing.T) {
 	}
 }
 
+func TestBusyKeyKeepsTheCancellationOfAFormerTimer(t *testing.T) {
+	const former = 7
+	s := &pb.Timers{}
+	add(s, 1, 1, true)
+	for at := int64(2); at <= 1000; at++ {
+		timer.Apply(s, &pb.TimerSignal{Input: &pb.TimerInput{Id: uint64(at), Time: at, Former: former}})
+	}
+	inputs := s.Timers[0].Inputs
+	if got := pending(s); !slices.Equal(got, []int64{1}) || len(inputs) != 66 {
+		t.Errorf("got %v pending of %d inputs", got, len(inputs))
+	}
+	if !timer.WasCancelled(s, "", inputs[0], []int64{former}) || timer.WasCancelled(s, "", inputs[0], []int64{8}) {
+		t.Error("the cancellation does not depend on the restored timer")
+	}
+}
+
 func TestBusyKeyKeepsOnlyWhatMayFire(t *testing.T) {
 	s := &pb.Timers{}
 	add(s, 1, 1, true)
