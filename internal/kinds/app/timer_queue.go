@@ -30,7 +30,9 @@ func TimerQueueKey(app, queue string) string {
 }
 
 // TimerQueueGrain returns the grain with a [TimerQueueKey].
-func TimerQueueGrain(app, queue string) string { return TimerQueueKind + "/" + TimerQueueKey(app, queue) }
+func TimerQueueGrain(app, queue string) string {
+	return TimerQueueKind + "/" + TimerQueueKey(app, queue)
+}
 
 // TimerProgressGrain returns the grain with the positions in an app's queues. A deleted app of that name had another.
 func TimerProgressGrain(name string, s *pb.App) string {
@@ -38,7 +40,9 @@ func TimerProgressGrain(name string, s *pb.App) string {
 }
 
 // TimerOutagesGrain returns the grain with the heartbeat of an app's timers.
-func TimerOutagesGrain(name string, s *pb.App) string { return TimerProgressGrain(name, s) + "/outages" }
+func TimerOutagesGrain(name string, s *pb.App) string {
+	return TimerProgressGrain(name, s) + "/outages"
+}
 
 // TimerNotesGrain returns the grain that sums an app's [pb.TimerNote] events. No timer can have its name.
 func TimerNotesGrain(app string) string { return TimerQueueGrain(app, "-notes") }

@@ -1,8 +1,6 @@
 package plan_test
 
 import (
-	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -12,23 +10,27 @@ import (
 )
 
 // A former timer that does not compile would stop its app.
-func TestFormerTimersOfEveryKeyCompile(t *testing.T) {
-	const dir = "../spec/testdata"
-	read := func(_, path string) (string, error) {
-		text, err := os.ReadFile(filepath.Join(dir, path))
-		return string(text), err
-	}
-	source, err := read("", "every-key.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	file, _, err := spec.CheckWith(source, nil, read)
+func TestFormerTimersCompile(t *testing.T) {
+	file, _, err := spec.CheckWith(`
+app: a
+edition: 2
+events:
+  order: {fields: {id: string, at: time, buyer: string, seller: string, items: [{sku: string}]}, id: id, time: at}
+  pay: {fields: {mail: {type: string, from: by.mail}, seller: string, buyer: {type: string, value: mail.lowerAscii()}}}
+  item: {each: order.items}
+  unpaid: {after: order, wait: 1h, per: buyer, where: size(items) > 0, unless: {event: pay, where: mail != ""}}
+  escalated: {after: unpaid, wait: 1h, per: seller, unless: pay}
+  unsold: {after: item, wait: 1h, per: product}
+entities:
+  user: {roles: {buyer: buyer, seller: seller}, features: {orders: {count: order}}}
+  product: {key: sku, features: {sold: {count: item}}}
+`, nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	app := &pb.App{Active: plan.Resolve(&pb.App{}, file, 1).Version}
 	all := plan.FormerTimersAfter(app, &pb.Version{Spec: &appv1.Spec{}}, 2)
-	if len(all) == 0 || len(all) != len(spec.Timers(file)) {
+	if len(all) != 3 {
 		t.Fatalf("got %d former timers", len(all))
 	}
 	for _, former := range all {

@@ -70,7 +70,9 @@ func FirstOfEachQueue(s *pb.Timers) (first []*pb.TimerInput) {
 // WasCancelled reports whether one of the former timers that a timer has restored has cancelled its pending input.
 func WasCancelled(s *pb.Timers, name string, in *pb.TimerInput, restored []int64) bool {
 	inputs := find(s, name).Inputs
-	cancels := func(next *pb.TimerInput) bool { return next.Time <= in.Deadline && slices.Contains(restored, next.Former) }
+	cancels := func(next *pb.TimerInput) bool {
+		return next.Time <= in.Deadline && slices.Contains(restored, next.Former)
+	}
 	return slices.ContainsFunc(inputs[slices.Index(inputs, in)+1:], cancels)
 }
 
