@@ -13,7 +13,7 @@ export default defineConfig(({ command }) => ({
     emptyOutDir: true,
     target: ['chrome123', 'firefox124', 'safari17.5'],
     modulePreload: false,
-    chunkSizeWarningLimit: 600, // the console is one file on purpose
+    chunkSizeWarningLimit: 700, // the console is one file on purpose
     license: { fileName: 'licenses.txt' },
     // Fixed names exist on every node during a rolling upgrade. Browsers revalidate them by ETag.
     rolldownOptions: { output: { entryFileNames: 'console.js', assetFileNames: 'console[extname]' } },

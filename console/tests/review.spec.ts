@@ -204,6 +204,52 @@ test('a reviewer sorts the whole queue and marks several cases with a note', asy
   }).toPass({ timeout: 60_000 });
 });
 
+test('a failed payment leaves the queue, and a reviewer dismisses another by its timeline', async ({ page, demo }) => {
+  await demo.client.call('app.v1.AppService/ApplyApp', {
+    source: source
+      .replace('desk', 'bank')
+      .replace('cents: int}', 'cents: int, currency: string}')
+      .replace('entities:', '  refund: {fields: {id: string, payment: string, cents: int}, id: id}\nentities:')
+      .replace(
+        '{fraud: {of: payment}}',
+        `{failed: {of: payment}, refunded: {of: payment, by: refund.payment, amount: refund.cents},
+  fraud: {of: payment, otherwise: false, unless: failed}}`,
+      ),
+  });
+  const send = (event: string, ...events: object[]) =>
+    demo.client.call('app.v1.AppService/SendEvents', {
+      app: 'bank',
+      event,
+      events: events.map((e) => JSON.stringify(e)),
+      waitAll: true,
+    });
+  await send('payment', ...['a', 'b'].map((id) => ({ id, card: `card-${id}`, cents: 9000, currency: 'eur' })));
+  await page.goto(url('review', { source: 'app/bank' }));
+  await expect(rows(page)).toHaveCount(2);
+  await send('failed_label', { id: 'a' }, { id: 'b', value: false });
+  await send('refund', { id: 'r', payment: 'b', cents: 2550 });
+  await expect(rows(page)).toHaveText([/card-b/]);
+
+  await page.keyboard.press('j');
+  const timeline = panel(page, 'Timeline').locator('tbody tr');
+  await expect(timeline).toHaveText([/payment: review\s*90.00 EUR/, /not failed/, /refunded\s*25.50 EUR/]);
+  await expectPresentable(page, 'queue-timeline');
+  await page.keyboard.press('d');
+  await expect(decision(page)).toContainText(/dismissed\s*by anonymous/);
+  await expect(timeline).toHaveCount(3);
+
+  await page.getByLabel('State').selectOption('failed');
+  await rows(page).getByRole('link', { name: 'card-a' }).click();
+  await expect(decision(page)).toContainText('The payment has failed');
+  await expect(timeline).toHaveText([/payment: review/, /\d\s*failed/]);
+  await screenshot(page, 'queue-failed');
+
+  await page.goto(url('decision', { app: 'bank', event: 'payment', id: 'a' }));
+  await button(page, 'Dismiss').click();
+  await expect(decision(page)).toContainText(/dismissed\s*by anonymous/);
+  await screenshot(page, 'decision-dismissed');
+});
+
 test('a selection overturns no verdict, whether the list is stale or a case has left it', async ({ page, demo }) => {
   await demo.client.call('app.v1.AppService/ApplyApp', { source: source.replace('desk', 'busy') });
   const send = (event: string, ...events: object[]) =>

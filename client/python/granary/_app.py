@@ -159,6 +159,17 @@ class Label:
 
 
 @dataclass(frozen=True)
+class LabelChange:
+    """One entry of an event's timeline, such as a failure or a refund."""
+
+    time: datetime
+    label: str
+    value: bool
+    amount: float | None = None
+    """What it has added to the label's total."""
+
+
+@dataclass(frozen=True)
 class RankedItem:
     """One position of a list. Only an explanation has its features and labels."""
 
@@ -216,6 +227,8 @@ class Explanation:
     ranking: Ranking | None = None
     retract_time: datetime | None = None
     """Set if the event is retracted."""
+    timeline: list[LabelChange] = field(default_factory=list)
+    """The changes of its labels, oldest first."""
 
 
 class AsyncApp:
@@ -430,6 +443,10 @@ class AsyncApp:
             repeats=fields["repeats"],
             ranking=_ranking(fields) if "items" in fields else None,
             retract_time=parse_time(fields["retractTime"]) if "retractTime" in fields else None,
+            timeline=[
+                LabelChange(parse_time(c["time"]), c["label"], c["value"], c.get("amount"))
+                for c in fields.get("timeline", [])
+            ],
         )
 
     async def replace_list(

@@ -65,6 +65,17 @@ class Reads(TestCase):
                 self.failure(TypeError, method, "e", value)
         self.assertEqual(len(node.calls), 1)
 
+    def test_an_explanation_has_its_timeline(self):
+        time, parsed = "2026-03-01T12:00:00Z", datetime(2026, 3, 1, 12, tzinfo=timezone.utc)
+        timeline = [{"time": time, "label": "failed", "value": False}]
+        timeline.append({"time": time, "label": "refund", "value": True, "amount": 300})
+        event = {"id": "a", "event": "e", "data": {}, "time": time, "arriveTime": time, "owner": ""}
+        app = self.client(self.node({**event, "rules": [], "repeats": 0, "timeline": timeline})).app("a")
+        self.assertEqual(
+            app.explain("e", "a").timeline,
+            [granary.LabelChange(parsed, "failed", False), granary.LabelChange(parsed, "refund", True, 300)],
+        )
+
     def test_decisions_have_stops_holdouts_and_cut_values(self):
         plain = {"outcome": "a", "rule": "", "scores": {}, "features": {}, "contributions": [], "shadow": None}
         holdout = {"outcome": "decline", "rule": "model", "weight": 50}

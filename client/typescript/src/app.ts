@@ -116,6 +116,8 @@ export interface Explanation {
   ranking?: Ranking;
   rules: { name: string; when: string; then: string; shadow: boolean; points?: number }[];
   labels: Record<string, { value: boolean; time: Date }>;
+  /** The changes of its labels, oldest first, with what each has added to the label's total. Absent without any. */
+  timeline?: { time: Date; label: string; value: boolean; amount?: number }[];
   repeats: number;
   /** Absent unless the event is retracted. */
   retractTime?: Date;
@@ -315,14 +317,17 @@ export class App {
   async explain(event: string, id: Id, options: CallOptions = {}): Promise<Explanation> {
     const path = this.#path('events', event, keyText(id));
     const response = await this.#transport.start(options).send<Explanation & Partial<Decision & Ranking>>({ path });
-    const { event: name, data, time, arriveTime, owner, rules, labels, repeats, retractTime, ...decision } = response;
+    const { event: name, data, time, arriveTime, owner, rules, labels, repeats, retractTime, ...rest } = response;
+    const { timeline, ...decision } = rest;
+    for (const change of timeline ?? []) change.time = new Date(change.time);
     for (const labelled of [response, ...(response.items ?? [])]) {
       for (const label of Object.values(labelled.labels ?? {})) label.time = new Date(label.time);
     }
     const retraction = retractTime && { retractTime: new Date(retractTime) };
     const times = { time: new Date(time), arriveTime: new Date(arriveTime), ...retraction };
     const result = { decision: toDecision(decision), ...(decision.items && { ranking: toRanking(decision) }) };
-    return { id: decision.id, event: name, data, ...times, owner, ...result, rules, labels, repeats };
+    const news = { labels, ...(timeline && { timeline }) };
+    return { id: decision.id, event: name, data, ...times, owner, ...result, rules, ...news, repeats };
   }
 
   /** Replaces a named list atomically, and returns its size. */

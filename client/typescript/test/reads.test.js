@@ -25,6 +25,15 @@ test('SQL values are exact', async (t) => {
   assert.equal(table.toObjects()[0].BOOLEAN, true);
 });
 
+test('an explanation has its timeline, which is no part of its decision', async (t) => {
+  const time = '2026-03-01T12:00:00Z';
+  const change = { time, label: 'refund', value: true, amount: 300 };
+  const node = await startNode(t, { id: 'a', outcome: 'review', time, arriveTime: time, timeline: [change] });
+  const { timeline, decision } = await clientOf(node).app('a').explain('e', 'a');
+  assert.deepEqual(timeline, [{ ...change, time: new Date(time) }]);
+  assert.equal('timeline' in decision, false);
+});
+
 test('SQL warnings are returned each time and emitted once', async (t) => {
   const emit = t.mock.method(process, 'emitWarning', () => {});
   const warned = `data: {"warnings":["a time is text"]}\n\n${end}`;

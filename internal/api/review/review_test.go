@@ -37,6 +37,7 @@ import (
 
 const (
 	open, fraudulent, genuine = pb.State_STATE_OPEN, pb.State_STATE_FRAUD, pb.State_STATE_GENUINE
+	failed, dismissed         = pb.State_STATE_FAILED, pb.State_STATE_DISMISSED
 
 	unlabelled = `
 app: pay
@@ -104,7 +105,7 @@ func (d desk) await(want string) (all []*pb.Case) {
 			got = append(got, strings.TrimSuffix(c.Id+":"+strings.ToLower(c.State.String()[6:])+":"+c.Reviewer, ":"))
 		}
 		filtered := 0
-		for _, state := range []pb.State{open, fraudulent, genuine} {
+		for _, state := range []pb.State{open, fraudulent, genuine, failed, dismissed} {
 			filtered += len(d.list(&pb.ListCasesRequest{State: state}))
 		}
 		if strings.Join(got, " ") != want || filtered != len(all) {

@@ -215,7 +215,11 @@ func TestMarksDuringAnUpgrade(t *testing.T) {
 	if err := s.Mark(ctx, req, ada); err == nil || answer.Of(err).Reason != answer.UpgradePending {
 		t.Errorf("a note gets %v", err)
 	}
-	req.Note = ""
+	req.Note, req.State = "", dismissed
+	if err := s.Mark(ctx, req, ada); err == nil || answer.Of(err).Reason != answer.UpgradePending {
+		t.Errorf("a dismissal gets %v", err)
+	}
+	req.State = fraudulent
 	d.must(nil, s.Mark(ctx, req, ada))
 	res, err := s.Get(ctx, req.Name)
 	d.must(res, err)

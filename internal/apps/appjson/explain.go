@@ -24,9 +24,23 @@ func Explanation(id string, res *appv1.ExplainDecisionResponse) Object {
 	if res.RetractTime != nil {
 		o = o.With("retracted", true).With("retractTime", res.RetractTime.AsTime())
 	}
+	if len(res.Timeline) > 0 {
+		o = o.With("timeline", timelineOf(res.Timeline))
+	}
 	return o.With("event", res.Event).With("data", json.RawMessage(res.Json)).With("time", res.Time.AsTime()).
 		With("arriveTime", res.ArriveTime.AsTime()).With("owner", res.Owner).With("rules", rules).With("labels", labels).
 		With("repeats", res.Repeats)
+}
+
+func timelineOf(changes []*appv1.GivenLabel) []Object {
+	timeline := make([]Object, len(changes))
+	for i, l := range changes {
+		timeline[i] = Object{}.With("time", l.Time.AsTime()).With("label", l.Name).With("value", l.Value)
+		if l.Amount != nil {
+			timeline[i] = timeline[i].With("amount", *l.Amount)
+		}
+	}
+	return timeline
 }
 
 // labelsOf returns the labels of a shown item, or for "" those of the event itself.

@@ -110,6 +110,9 @@ var (
 	TimerNotes   = Capability{app.TimerQueueKind, 2, omitted} // timers wait for imports, and unstarted ones are counted
 )
 
+// Dismissals close a review case without a label. They are of release 0.8.0.
+var Dismissals = Capability{app.EntityKind, 6, refused}
+
 // Remedy says how to activate a capability.
 const Remedy = "finish the upgrade first, with granary upgrade finalize if it is held"
 

@@ -169,7 +169,7 @@ func (s *Service) ExplainCase(ctx context.Context, a *registry.App, c *pb.Case,
 	o := c.Opened
 	res := &appv1.ExplainDecisionResponse{Event: o.Event.Type, Json: o.Event.Json, Decision: o.Judgment.GetDecision(),
 		Time: timestamppb.New(time.UnixMicro(o.Time)), ArriveTime: timestamppb.New(time.UnixMicro(o.Arrived)),
-		Labels: labelsOf(a, c), Repeats: c.Repeats}
+		Labels: labelsOf(a, c), Timeline: Timeline(a, c), Repeats: c.Repeats}
 	if c.Retracted != 0 {
 		res.RetractTime = timestamppb.New(time.UnixMicro(c.Retracted))
 	}

@@ -8,7 +8,9 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/granary-dev/granary/internal/apps/read"
 	"github.com/granary-dev/granary/internal/apps/registry"
+	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/kinds/review"
@@ -26,14 +28,25 @@ const (
 
 func timestamp(micros int64) *timestamppb.Timestamp { return timestamppb.New(time.UnixMicro(micros)) }
 
+func stateOf(m *pb.MarkReview) reviewv1.State {
+	switch {
+	case m == nil:
+		return reviewv1.State_STATE_OPEN
+	case m.Failed:
+		return reviewv1.State_STATE_FAILED
+	case m.Dismissed:
+		return reviewv1.State_STATE_DISMISSED
+	case m.Fraud:
+		return reviewv1.State_STATE_FRAUD
+	}
+	return reviewv1.State_STATE_GENUINE
+}
+
 func summarize(name string, r *pb.Review) *reviewv1.Case {
-	c := &reviewv1.Case{Name: name, Source: SourceOf(name), State: reviewv1.State_STATE_OPEN}
+	c := &reviewv1.Case{Name: name, Source: SourceOf(name), State: stateOf(r.Mark)}
 	if r.Mark != nil {
-		c.State, c.Reviewer, c.MarkTime = reviewv1.State_STATE_GENUINE, r.Mark.Reviewer, timestamp(r.Marked)
+		c.Reviewer, c.MarkTime = r.Mark.Reviewer, timestamp(r.Marked)
 		c.ReviewerName, c.Note = r.Mark.ReviewerName, r.Mark.Note
-		if r.Mark.Fraud {
-			c.State = reviewv1.State_STATE_FRAUD
-		}
 	}
 	if p := r.Opened.Payment; p != nil {
 		if c.Event = "Authorize"; r.Opened.Charged {
@@ -76,7 +89,22 @@ func (s Service) Get(ctx context.Context, name string) (*reviewv1.GetCaseRespons
 		return nil, err
 	}
 	addEntities(res.Case, a.App, r.Opened.Event)
-	return s.explainEvent(ctx, a, res.Case, r.Opened)
+	res, err = s.explainEvent(ctx, a, res.Case, r.Opened)
+	if err != nil {
+		return nil, err
+	}
+	res.Timeline, err = s.readTimeline(ctx, a, res.Case)
+	return res, err
+}
+
+// readTimeline returns none for an event that has repeated an id, because the labels are those of the first.
+func (s Service) readTimeline(ctx context.Context, a *registry.App, c *reviewv1.Case) ([]*appv1.GivenLabel, error) {
+	labelled := &pb.Case{}
+	err := s.Apps.Grains.Get(ctx, app.CaseGrain(plan.CaseKey(a.Active.Spec.App, c.Event, c.Id)), labelled)
+	if err != nil || labelled.Flag.GetReview() != c.Name {
+		return nil, err
+	}
+	return read.Timeline(a, labelled), nil
 }
 
 func (s Service) explainEvent(ctx context.Context, a *registry.App, c *reviewv1.Case, o *pb.OpenReview,

@@ -80,6 +80,7 @@ func (s Service) GetDecision(ctx context.Context, id *appv1.ExplainDecisionReque
 		return nil, err
 	}
 	c.Entities = d.entities(res.Keys)
+	res.Timeline = read.Timeline(d.app, d.Case)
 	if d.Retracted != 0 {
 		res.Label = ""
 	}
@@ -110,6 +111,9 @@ func (s Service) markDecision(ctx context.Context, req *reviewv1.MarkCaseRequest
 	switch {
 	case d.queued != "":
 		return s.markQueued(ctx, d.queued, req, reviewer)
+	case dismisses(req):
+		return answer.InvalidCode(codes.FailedPrecondition, NotMarkable, "decision",
+			"is not in the review queue, so it has no case to dismiss")
 	case d.Retracted != 0: // the label would apply to the next event with the id
 		return answer.InvalidCode(codes.FailedPrecondition, NotMarkable, "decision", "its event was retracted")
 	case label == "":

@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/cespare/xxhash/v2"
+	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps/capability"
@@ -33,8 +34,10 @@ type Reviewer struct{ Principal, Name string }
 // Mark is ReviewService.MarkCase.
 func (s Service) Mark(ctx context.Context, req *reviewv1.MarkCaseRequest, reviewer Reviewer) error {
 	switch length := utf8.RuneCountInString(req.Note); {
-	case req.State != reviewv1.State_STATE_FRAUD && req.State != reviewv1.State_STATE_GENUINE:
-		return answer.Invalid(InvalidState, "state", "must be STATE_FRAUD or STATE_GENUINE")
+	case req.State != reviewv1.State_STATE_FRAUD && req.State != reviewv1.State_STATE_GENUINE && !dismisses(req):
+		return answer.Invalid(InvalidState, "state", "must be STATE_FRAUD, STATE_GENUINE or STATE_DISMISSED")
+	case dismisses(req) && !capability.Dismissals.ActiveIn(s.Apps.Grains.Catalog):
+		return capability.Refusal("dismissing a case")
 	case length > MaxNote:
 		return answer.Invalid(InvalidNote, "note", "has %d characters; at most %d are allowed", length, MaxNote)
 	case length > 0 && !capability.Verdicts.ActiveIn(s.Apps.Grains.Catalog):
@@ -47,6 +50,10 @@ func (s Service) Mark(ctx context.Context, req *reviewv1.MarkCaseRequest, review
 		return s.markDecision(ctx, req, reviewer)
 	}
 	return s.markQueued(ctx, req.Name, req, reviewer)
+}
+
+func dismisses(req *reviewv1.MarkCaseRequest) bool {
+	return req.State == reviewv1.State_STATE_DISMISSED
 }
 
 func (s Service) markQueued(ctx context.Context, name string, req *reviewv1.MarkCaseRequest, reviewer Reviewer,
@@ -62,7 +69,7 @@ func (s Service) markQueued(ctx context.Context, name string, req *reviewv1.Mark
 
 // newMark returns a mark that follows the event and its last label, whose times may be ahead of the clock.
 func (s Service) newMark(r *pb.Review, req *reviewv1.MarkCaseRequest, reviewer Reviewer) *pb.MarkReview {
-	return &pb.MarkReview{Fraud: req.State == reviewv1.State_STATE_FRAUD, Note: req.Note,
+	return &pb.MarkReview{Fraud: req.State == reviewv1.State_STATE_FRAUD, Dismissed: dismisses(req), Note: req.Note,
 		Reviewer: reviewer.Principal, ReviewerName: reviewer.Name,
 		Time: max(s.Apps.Now().UnixMicro(), r.Opened.Payment.GetAtMicros(), r.Mark.GetTime()+1)}
 }
@@ -72,13 +79,19 @@ func (s Service) markOnce(ctx context.Context, name string, req *reviewv1.MarkCa
 	if err != nil {
 		return err
 	}
+	if dismisses(req) && review.HasVerdict(r.Mark) {
+		return answer.InvalidCode(codes.FailedPrecondition, NotMarkable, "state",
+			"the case is already marked as fraud or genuine, which a dismissal cannot take back")
+	}
 	m := s.newMark(r, req, reviewer)
 	if r.Opened.Payment == nil {
 		return s.markEvent(ctx, name, r.Opened, m)
 	}
 	// The label goes first and also resolves the case, so a failure loses only the reviewer's name and note. Both carry
 	// one time, so the case agrees with the labels even if two reviewers mark it at once.
-	err = s.labelPayment(ctx, r.Opened, m)
+	if !m.Dismissed {
+		err = s.labelPayment(ctx, r.Opened, m)
+	}
 	if err != nil {
 		return err
 	}
@@ -115,7 +128,10 @@ func (s Service) markEvent(ctx context.Context, name string, o *pb.OpenReview, m
 	if err != nil {
 		return err
 	}
-	verdict := &pb.ResolveReview{Mark: m, Label: labelOf(a, o)}
+	verdict := &pb.ResolveReview{Mark: m}
+	if !m.Dismissed {
+		verdict.Label = labelOf(a, o)
+	}
 	if verdict.Label != "" {
 		event := a.Active.Event(spec.LabelEvent(verdict.Label))
 		json := labelJSON(o, m)

@@ -3,6 +3,7 @@ package app
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -18,12 +19,13 @@ func explainCommand(a *cli.App, t *cli.Target) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "explain APP ID",
 		Short: "Show a past decision or list with its features and labels",
-		Long: `Shows the decision on an event as it was made, with the rules and features of its version, and the labels that
-have arrived since. ID is the event's id, or for an event without one, the id of its decision or list.
+		Long: `Shows the decision on an event as it was made, with the rules and features of its version, and a timeline of
+the labels that have arrived since. ID is the event's id, or for an event without one, the id of its decision or list.
 
 JSON output: the members of a decision, as in "granary app send", and event, data, time, arriveTime, owner, rules,
-labels and repeats. A list has the members of "granary app rank", candidates and filtered, and each of its items also
-position, sourceScore, features and labels. A retracted event also has retracted and retractTime.`,
+labels and repeats. A labelled event also has timeline, with the time, label, value and any amount of each change. A
+list has the members of "granary app rank", candidates and filtered, and each of its items also position, sourceScore,
+features and labels. A retracted event also has retracted and retractTime.`,
 		Example:           "  granary app explain payments p17",
 		Args:              cli.ExactArgs(2, "an app and the id of an event"),
 		ValidArgsFunction: Complete(t, nil),
@@ -59,8 +61,15 @@ func printExplanation(a *cli.App, id string, r *appv1.ExplainDecisionResponse) e
 	}
 	d := r.Decision
 	if d == nil {
-		return printDecision(a, &appv1.Decision{Outcome: "none: the event was stored without a decision"}, figures...)
-	} else if err := printDecision(a, d, append(figures, cli.Figure{"version", fmt.Sprint(d.Version)})...); err != nil {
+		d = &appv1.Decision{Outcome: "none: the event was stored without a decision"}
+	} else {
+		figures = append(figures, cli.Figure{"version", fmt.Sprint(d.Version)})
+	}
+	err := printDecision(a, d, figures...)
+	if err == nil {
+		err = printTables(a, timelineRows(r.Timeline))
+	}
+	if err != nil || r.Decision == nil {
 		return err
 	}
 	rules := [][]string{{"RULE", "MATCHED", "THEN", "WHEN"}}
@@ -83,6 +92,18 @@ func printExplanation(a *cli.App, id string, r *appv1.ExplainDecisionResponse) e
 	}
 	fmt.Fprintln(a.Out)
 	return printFeatures(a, d.Features, d.Row)
+}
+
+func timelineRows(timeline []*appv1.GivenLabel) [][]string {
+	rows := [][]string{{"TIME", "LABEL", "VALUE", ">AMOUNT"}}
+	for _, l := range timeline {
+		amount := "-"
+		if l.Amount != nil {
+			amount = strconv.FormatFloat(*l.Amount, 'f', -1, 64)
+		}
+		rows = append(rows, []string{cli.TimeText(l.Time), l.Name, strconv.FormatBool(l.Value), amount})
+	}
+	return rows
 }
 
 // labelsText describes the labels of a shown item, or for "" those of the event itself.

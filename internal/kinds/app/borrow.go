@@ -70,6 +70,7 @@ func finishTurn(t *grains.Turn, s *pb.Case) error {
 			return err
 		}
 	}
+	followFailure(t, s)
 	labels := labelsOf(t, s)
 	labels.Finish()
 	// A label restarts the idle time of its case, which may then outlive the owner's record.

@@ -56,6 +56,8 @@ const (
 	dating ownerVersion = 5
 	// notifying passes events to actors.
 	notifying ownerVersion = 6
+	// closing tells a case which label closes its review as failed.
+	closing = notifying
 )
 
 func (v ownerVersion) handlers() grains.Handlers[*pb.Entity] {

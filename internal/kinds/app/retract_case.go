@@ -3,8 +3,6 @@ package app
 import (
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/review"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -109,10 +107,7 @@ func announceRestored(t *grains.Turn, s *pb.Case, v *pb.Verdict, retracted *pb.L
 			resolved = true
 		}
 	}
-	if !resolved { // only a new grain is an open review
-		event := proto.CloneOf(s.Opened)
-		event.Flag = s.Flag
-		t.Send(grain, &pb.RemoveReview{})
-		t.Send(grain, &pb.OpenReview{Event: event})
+	if !resolved {
+		reopenReview(t, s, &pb.RemoveReview{})
 	}
 }

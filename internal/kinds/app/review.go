@@ -3,6 +3,8 @@ package app
 import (
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -50,8 +52,12 @@ func flag(r *grains.Reader, stored *plan.Stored, d *appv1.Decision, v ownerVersi
 		terms.Keys = append(terms.Keys, key)
 	}
 	f.Review = review.NewKey(r, appRef(r.Key()).Key, stored.Time, terms)
-	if label := ReviewLabel(stored.Event); label != nil {
+	label := ReviewLabel(stored.Event)
+	if label != nil {
 		f.Label, f.LabelName = label.Id, label.Name
+	}
+	if label != nil && v >= closing {
+		f.Unless, f.UnlessName = label.UnlessID, label.Unless
 	}
 	return f
 }
@@ -91,6 +97,44 @@ func resolves(f *pb.Flag, l *pb.Label) bool {
 
 func markReview(t *grains.Turn, f *pb.Flag, l *pb.Label) {
 	t.Send(review.Grain(f.Review), &pb.MarkReview{Fraud: l.Value, Time: l.Time})
+}
+
+// followFailure closes the review of a payment that has failed, and opens it again if that is corrected.
+func followFailure(t *grains.Turn, s *pb.Case) {
+	f := s.Flag
+	if f.GetUnless() == 0 || f.Failed == hasFailed(s) {
+		return
+	}
+	if slices.ContainsFunc(s.Verdicts, func(v *pb.Verdict) bool { return resolves(f, v.Latest) }) {
+		return
+	}
+	if f.Failed {
+		reopenReview(t, s, &pb.RemoveReview{Reopen: true})
+		return
+	}
+	f.Failed = true
+	t.Send(review.Grain(f.Review), &pb.MarkReview{Failed: true})
+}
+
+// hasFailed takes the latest value of all definitions of the label.
+func hasFailed(s *pb.Case) bool {
+	var latest *pb.Label
+	for _, v := range s.Verdicts {
+		l := v.Latest
+		if l != nil && (l.Id == s.Flag.Unless || l.Name == s.Flag.UnlessName) && plan.Replaces(l, latest) {
+			latest = l
+		}
+	}
+	return latest.GetValue()
+}
+
+// reopenReview replaces the review, because only a new grain is an open one.
+func reopenReview(t *grains.Turn, s *pb.Case, remove *pb.RemoveReview) {
+	s.Flag.Failed = false
+	event := proto.CloneOf(s.Opened)
+	event.Flag = s.Flag
+	t.Send(review.Grain(s.Flag.Review), remove)
+	t.Send(review.Grain(s.Flag.Review), &pb.OpenReview{Event: event})
 }
 
 func removeReview(t *grains.Turn, key string) {

@@ -3,7 +3,7 @@
 // A key is SOURCE/TIME/ID/TAGS. It sorts by newest event time, and its tags are hashes of the values that filters
 // compare, so a search reads only the states that it is likely to return.
 //
-// Invariant: a grain gets one OpenReview, as its first event, and every later event resolves or deletes it. A listing
+// Invariant: an open grain has had only its OpenReview, because every later event closes or deletes it. A listing
 // therefore tells an open case by its seq. Moving cases between keys instead would cost a deletion for each label.
 package review
 
@@ -82,15 +82,26 @@ func open(_ *grains.Turn, s *pb.Review, e *pb.OpenReview) error {
 	return nil
 }
 
+// HasVerdict reports whether a mark, which may be nil, says fraud or genuine.
+func HasVerdict(m *pb.MarkReview) bool { return m != nil && !m.Dismissed && !m.Failed }
+
+// overturns reports whether a mark is a dismissal that would hide a verdict.
+func overturns(m, last *pb.MarkReview) bool { return m.Dismissed && HasVerdict(last) }
+
 // mark keeps the reviewer when a label agrees, because the reviewer's own label may arrive after the mark. At equal
 // times only a label changes the value, because marks may arrive in another order than their labels.
 func mark(t *grains.Turn, s *pb.Review, e *pb.MarkReview) error {
 	switch {
 	case s.Opened == nil: // the case has expired
 		t.Delete()
-	case s.Mark != nil && e.Time < s.Mark.Time && (e.Replaces == 0 || e.Replaces != s.Mark.Time):
-	case s.Mark != nil && e.Time == s.Mark.Time && e.Fraud != s.Mark.Fraud && e.Reviewer != "":
-	case s.Mark != nil && e.Fraud == s.Mark.Fraud && e.Reviewer == "":
+	case overturns(e, s.Mark):
+		return grains.Reject("the case has a label")
+	case s.Mark != nil && e.Failed:
+	case !HasVerdict(s.Mark):
+		s.Mark, s.Marked = e, t.Now().UnixMicro()
+	case e.Time < s.Mark.Time && (e.Replaces == 0 || e.Replaces != s.Mark.Time):
+	case e.Time == s.Mark.Time && e.Fraud != s.Mark.Fraud && e.Reviewer != "":
+	case e.Fraud == s.Mark.Fraud && e.Reviewer == "":
 		s.Mark.Time = e.Time
 	default:
 		s.Mark, s.Marked = e, t.Now().UnixMicro()
@@ -98,7 +109,9 @@ func mark(t *grains.Turn, s *pb.Review, e *pb.MarkReview) error {
 	return nil
 }
 
-func remove(t *grains.Turn, _ *pb.Review, _ *pb.RemoveReview) error {
-	t.Delete()
+func remove(t *grains.Turn, s *pb.Review, e *pb.RemoveReview) error {
+	if !e.Reopen || s.Mark == nil || s.Mark.Failed {
+		t.Delete()
+	}
 	return nil
 }

@@ -32,3 +32,22 @@ func TestConcurrentMarksAgreeWithTheLastLabel(t *testing.T) {
 		}
 	}
 }
+
+// A case sends its messages without knowing what a reviewer has done meanwhile.
+func TestReopeningKeepsWhatAReviewerHasDone(t *testing.T) {
+	for _, m := range []*pb.MarkReview{{Time: 5, Reviewer: "ada"}, {Time: 5, Reviewer: "ada", Dismissed: true}} {
+		for i := range 2 {
+			events := []proto.Message{&pb.OpenReview{}, &pb.MarkReview{Failed: true}, &pb.RemoveReview{Reopen: true},
+				&pb.OpenReview{}}
+			c, grain := grainstest.NewCluster(t, review.Kind.MustDefine()), review.Grain("a")
+			for _, e := range slices.Insert(events, 1+i, proto.Message(m)) {
+				if _, err := c.Publish(grain, grainstest.Event{Message: e}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if got := c.State(grain).(*pb.Review).Mark; !proto.Equal(got, m) {
+				t.Errorf("%v at %d ends with %v", m, 1+i, got)
+			}
+		}
+	}
+}

@@ -25,21 +25,30 @@ func resolve(t *grains.Turn, s *pb.Review, e *pb.ResolveReview) error {
 		return nil
 	}
 	m, last := e.Mark, s.Mark
-	if last != nil && m.Time <= last.Time {
+	if last != nil && m.Time <= last.Time || overturns(m, last) {
 		return grains.Reject("the case was marked or labelled at the same time; mark it again")
 	}
 	s.Mark = m
 	if e.Event != nil {
 		t.Send(e.Owner, e.Event)
 	}
-	if last != nil && m.Fraud == last.Fraud && m.Reviewer == last.Reviewer && m.Note == last.Note { // a retry
+	if isRetry(m, last) {
 		return nil
 	}
 	s.Marked = t.Now().UnixMicro()
 	app, _, _ := strings.Cut(t.Key(), "/")
 	opened := s.Opened.Event
-	t.Publish(LabelStream, &appv1.Labelled{App: app, Event: opened.Event.Type, Id: opened.Judgment.Decision.Id,
-		Label: e.Label, Value: &m.Fraud, Time: timestamppb.New(time.UnixMicro(m.Time)), Reviewer: m.Reviewer,
-		Note: m.Note, Case: t.Key()})
+	message := &appv1.Labelled{App: app, Event: opened.Event.Type, Id: opened.Judgment.Decision.Id, Label: e.Label,
+		Time: timestamppb.New(time.UnixMicro(m.Time)), Reviewer: m.Reviewer, Note: m.Note, Case: t.Key(),
+		Dismissed: m.Dismissed}
+	if !m.Dismissed {
+		message.Value = &m.Fraud
+	}
+	t.Publish(LabelStream, message)
 	return nil
+}
+
+func isRetry(m, last *pb.MarkReview) bool {
+	return last != nil && m.Fraud == last.Fraud && m.Dismissed == last.Dismissed && m.Reviewer == last.Reviewer &&
+		m.Note == last.Note
 }

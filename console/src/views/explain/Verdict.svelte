@@ -1,9 +1,9 @@
-<!-- @component Marks a decision as fraud or genuine. -->
+<!-- @component Marks a decision as fraud or genuine, or dismisses its case. -->
 <script lang="ts">
   import Problem from '../../components/Problem.svelte';
   import { Action } from '../../lib/resource.svelte';
   import { may } from '../../lib/roles';
-  import { appOf, type Details, type Mark, markCase } from '../review/cases';
+  import { appOf, type Details, hasVerdict, type Mark, markCase } from '../review/cases';
   import MarkAndBlock from '../review/MarkAndBlock.svelte';
   import { Note } from '../review/note.svelte';
 
@@ -31,6 +31,9 @@
       <button class="bad" onclick={() => (blocking = true)}>Fraud and block…</button>
     {/if}
     <button class="good" aria-disabled={marking.busy} onclick={() => mark('genuine')}>Mark as genuine</button>
+    {#if name && !hasVerdict(details.case)}
+      <button aria-disabled={marking.busy} onclick={() => mark('dismissed')}>Dismiss</button>
+    {/if}
     {#if name}
       <input class="grow" aria-label="Note" placeholder="Note (optional)" maxlength="2000" bind:value={note.text} />
     {/if}

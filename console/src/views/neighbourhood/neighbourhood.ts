@@ -2,7 +2,7 @@
 import { ApiError } from '../../lib/api';
 import { getApp } from '../../lib/apps';
 import { mapPooled } from '../../lib/pool';
-import { appOf, type Case, type Entity, isOpen, listCases, type Page, toState } from '../review/cases';
+import { appOf, type Case, type Entity, hasVerdict, listCases, type Page, toState } from '../review/cases';
 import { entityOf, explore, type KnownEvent, maxSteps, type Node, type Surroundings } from './graph';
 import { eventId, isCombination, readRecords } from './records';
 
@@ -28,7 +28,8 @@ const keyOf = ({ name, key }: Entity) => `${name}/${key}`;
 
 function eventOf(c: Case): KnownEvent {
   const keys = c.entities?.map(keyOf) ?? [];
-  return { id: eventId(keys[0], c.event, c.id), keys, fraud: isOpen(c) ? undefined : c.state === toState('fraud') };
+  const fraud = hasVerdict(c) ? c.state === toState('fraud') : undefined;
+  return { id: eventId(keys[0], c.event, c.id), keys, fraud };
 }
 
 type Reader = Pick<Surroundings, 'read' | 'isDrawable'>;

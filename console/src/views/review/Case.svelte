@@ -10,7 +10,7 @@
   import { link } from '../../lib/router';
   import { readingsOf } from '../entity/features';
   import Neighbourhood from '../neighbourhood/Neighbourhood.svelte';
-  import { amountText, appOf, type Details, fieldsOf, getDefinitions, valueText } from './cases';
+  import { amountText, appOf, type Details, fieldsOf, getDefinitions, toState, valueText } from './cases';
   import Fact from './Fact.svelte';
   import { eventCurrency, factOf, groupsOf } from './facts';
   import Features from './Features.svelte';
@@ -18,6 +18,7 @@
   import Outcome from './Outcome.svelte';
   import Payments from './Payments.svelte';
   import State from './State.svelte';
+  import Timeline from './Timeline.svelte';
   import { memberText } from './units';
 
   const { details }: { details: Details } = $props();
@@ -128,6 +129,10 @@
         <dt>Degraded</dt>
         <dd><bdi>{degradedText(unavailable)}</bdi></dd>
       {/if}
+      {#if c.state === toState('failed')}
+        <dt>Closed</dt>
+        <dd>The payment has failed, so it needs no verdict</dd>
+      {/if}
       {#if c.note}
         <dt>Note</dt>
         <dd><bdi>{c.note}</bdi></dd>
@@ -166,6 +171,8 @@
     </div>
   {/if}
 </Panel>
+
+{#if app}<Timeline {details} spec={definitions.value?.active} {currency} />{/if}
 
 {#if decision.lookups}
   <Panel title="Lookups in lists">

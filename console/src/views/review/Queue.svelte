@@ -28,6 +28,7 @@
   const [source, rule, outcome, key, entity, page, name] = $derived(
     ['source', 'rule', 'outcome', 'key', 'entity', 'page', 'case'].map(param),
   );
+  const states = ['open', 'fraud', 'genuine', 'failed', 'dismissed', 'any'];
   const wanted = $derived(param('state') || 'open');
   const filter = $derived({ source, rule, outcome, key, entity, state: wanted === 'any' ? 0 : api.toState(wanted) });
 
@@ -175,6 +176,7 @@
     else if (event.key === 'x' && name) checked[checked.has(name) ? 'delete' : 'add'](name);
     else if (event.key === 'f' && !event.repeat) void mark('fraud');
     else if (event.key === 'g' && !event.repeat) void mark('genuine');
+    else if (event.key === 'd' && !event.repeat) void mark('dismissed');
     else if (event.key === 'b') block();
   }
 
@@ -196,7 +198,7 @@
     options={['', ...(sources.value ?? [])]}
     text={(s) => s || 'All'}
   />
-  <Choice label="State" name="state" value={wanted} options={['open', 'fraud', 'genuine', 'any']} text={sentence} />
+  <Choice label="State" name="state" value={wanted} options={states} text={sentence} />
   <Filter label="Outcome" name="outcome" list="outcomes" size={9} />
   <Filter label="Rule" name="rule" list="rules" size={11} />
   <Filter label={entity ? `Key of ${entity}` : 'Key or id'} name="key" size={12} />
@@ -250,12 +252,16 @@
     {/if}
     <div class="row actions">
       {#if mayMark}
-        <input
-          aria-label="Note"
-          placeholder="Note for the verdict (optional)"
-          maxlength="2000"
-          bind:value={note.text}
-        />
+        <button
+          class="dismiss"
+          title="Closes the case without a label"
+          aria-disabled={!chosen.length && (!current || api.hasVerdict(current))}
+          aria-keyshortcuts="d"
+          onclick={() => mark('dismissed')}
+        >
+          Dismiss{subject} <kbd aria-hidden="true">D</kbd>
+        </button>
+        <input aria-label="Note" placeholder="Note (optional)" maxlength="2000" bind:value={note.text} />
       {/if}
       <span class="row steps">
         <button aria-keyshortcuts="k" onclick={previous}>Previous case <kbd aria-hidden="true">K</kbd></button>
@@ -294,6 +300,12 @@
   .actions > input {
     flex: 1 1 150px;
     min-width: 0;
+  }
+  .actions > input {
+    flex-basis: 120px;
+  }
+  .actions > .dismiss {
+    flex: none;
   }
   kbd {
     margin-left: 2px;

@@ -68,16 +68,18 @@ export interface Details {
   reasons?: string[];
   label?: string;
   keys?: { entity: string; role: string; key: string }[];
+  timeline?: { name: string; value?: boolean; time: string; amount?: number }[];
 }
 
 export type Page = Paged & { cases?: Case[]; sources?: string[]; totals?: Total[] };
-export type Mark = 'fraud' | 'genuine';
+export type Mark = 'fraud' | 'genuine' | 'dismissed';
 
 const callReviews = <T>(method: string, message: object, signal?: AbortSignal) =>
   call<T>(`review.v1.ReviewService/${method}`, message, signal);
 
 export const toState = (word: string) => `STATE_${word.toUpperCase()}`;
 export const isOpen = (c: Case) => c.state === toState('open');
+export const hasVerdict = (c: Case) => c.state === toState('fraud') || c.state === toState('genuine');
 
 export const listCases = (filter: object, signal: AbortSignal) => callReviews<Page>('ListCases', filter, signal);
 

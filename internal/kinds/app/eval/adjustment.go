@@ -2,6 +2,7 @@ package eval
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -22,6 +23,25 @@ func Adjustments(labels []*pb.Label) (changes []*pb.Adjustment) {
 			Amount: state.total - total})
 	}
 	return Difference(nil, changes)
+}
+
+// Changes yields the values that change the truth or the total of one label, by time, with what each adds to the total.
+// The first value is a change even if it is false.
+func Changes(labels []*pb.Label) iter.Seq2[*pb.Label, int64] {
+	return func(yield func(*pb.Label, int64) bool) {
+		var state labelState
+		for _, l := range inOrderOfTime(labels) {
+			if !plan.Replaces(l, state.latest) {
+				continue
+			}
+			before := state
+			state.take(l)
+			changed := before.latest == nil || before.latest.Value != l.Value || before.total != state.total
+			if changed && !yield(l, state.total-before.total) {
+				return
+			}
+		}
+	}
 }
 
 // labelState is a label after some of its values.
