@@ -97,7 +97,7 @@ func (c *checkout) send(m message) {
 	switch {
 	case m.webhook == nil:
 		payment := object{"id": m.id, "at": opening.Add(m.at), "customer": m.customer, "card": m.card, "device": m.device,
-			"cents": m.cents, "card_country": m.country, "shipping_country": "DE"}
+			"cents": m.cents, "currency": "eur", "card_country": m.country, "shipping_country": "DE"}
 		d := c.app.Decide("payment", string(must(json.Marshal(payment))))
 		m.declined, m.reviewed = d.Stopped, d.Outcome == "review"
 	case !m.declined:
@@ -148,12 +148,12 @@ func (c *checkout) checkCards() {
 	}
 }
 
-// checkModel requires that the app flags the ring of thieves in the last month, and declines few others.
-func (c *checkout) checkModel() {
-	var ring, missed, others, declined int
+// checkRing requires that the app flags the ring of thieves during some days, and few others.
+func (c *checkout) checkRing(from, until time.Duration) {
+	var ring, missed, others, declined, reviewed int
 	for _, a := range c.attempts {
 		switch {
-		case a.at < (shopDays-30)*day:
+		case a.at < from || a.at >= until:
 		case strings.HasPrefix(a.device, "ring"):
 			ring++
 			if !a.declined && !a.reviewed {
@@ -164,11 +164,15 @@ func (c *checkout) checkModel() {
 			if a.declined {
 				declined++
 			}
+			if a.reviewed {
+				reviewed++
+			}
 		}
 	}
-	c.Logf("approved %d of the ring's %d attempts, and declined %d of the %d others", missed, ring, declined, others)
-	if missed > ring/5 || declined > others/50 {
-		c.Error("the model has not learnt the ring")
+	c.Logf("approved %d of the ring's %d attempts; of the %d others, declined %d and reviewed %d",
+		missed, ring, others, declined, reviewed)
+	if missed > ring/5 || declined > others/50 || reviewed > others/20 {
+		c.Errorf("from day %d on, the app does not single out the ring", from/day)
 	}
 }
 
@@ -192,7 +196,8 @@ func TestCheckoutForNinetyDays(t *testing.T) {
 		late := c.backtest()
 
 		c.checkCards()
-		c.checkModel()
+		c.checkRing(0, 7*day) // without a model
+		c.checkRing((shopDays-30)*day, shopDays*day)
 		c.wantWithin("the refused money by the later labels", refusedByDraft(late.Money), c.refused(), 0)
 		// The tolerances allow for chance: the rule hits only about 15 frauds, and each outweighs four genuine payments.
 		c.wantWithin("the estimate of the refused money", refusedByDraft(early.EstimatedMoney), c.refused(), 0.05)

@@ -257,7 +257,7 @@ func TestLabelEventsMeetTheirConditions(t *testing.T) {
 			}
 		}
 	}
-	if len(met) != 5 {
+	if len(met) != 6 {
 		t.Errorf("the conditions were met %v times", met)
 	}
 	traffic := f.TakeTraffic()

@@ -7,12 +7,17 @@ sources:
     verify: stripe
     where: body.livemode  # remove this line in a copy of the app for test mode
     events:
-      charge.succeeded: charge
-      charge.failed: failure
-      payment_intent.payment_failed: failure  # also without a charge, as after a failed authentication
-      payment_intent.canceled: failure
+      charge.succeeded: result
+      charge.failed: result
+      charge.expired: result
+      payment_intent.payment_failed: result  # also without a charge, as after a failed authentication
+      payment_intent.canceled: [result, report]
+      charge.refunded: report
+      charge.updated: report  # you have marked the charge as fraudulent or safe
+      refund.created: report
       radar.early_fraud_warning.created: report
       charge.dispute.created: report
+      charge.dispute.updated: report  # the reason may change
       charge.dispute.closed: report
 
 events:
@@ -20,78 +25,98 @@ events:
     fields:
       id: {type: string, required: true}
       at: time
-      customer: {type: string, required: true}
+      customer: {type: string, required: true}  # for a guest, the id of the session
       card: string  # Stripe's fingerprint
       device: string
-      cents: {type: int, required: true}  # in one currency; convert the others before you send them
+      cents: {type: int, required: true}  # in the currency's minor unit
+      currency: string
       card_country: string
       shipping_country: string
+      unit: {type: string, value: "has(currency) ? currency.lowerAscii() : 'default'"}
     id: id
     time: at
     store: declared
-  charge:
-    fields:
-      id: {type: string, from: data.object.id, required: true}
-      at: {type: time, from: created}
-      attempt: {type: string, from: data.object.metadata.attempt}
-    id: id
-    time: at
-    alias: {of: payment, id: attempt, as: id}  # a dispute names only the charge
-    store: declared  # names and addresses are not stored
-  failure:
+  result:
     fields:
       id: string
       at: {type: time, from: created}
+      kind: {type: string, from: type}
       attempt: {type: string, from: data.object.metadata.attempt}
+      charge: {type: string, from: data.object.id}
+      code: {type: string, from: [data.object.outcome.reason, data.object.last_payment_error.decline_code]}
     id: id
     time: at
-    store: declared
+    alias: {of: payment, id: attempt, as: charge, where: kind == 'charge.succeeded'}  # a dispute names only the charge
+    store: declared  # names and addresses are not stored
   report:
     fields:
       id: string
       at: {type: time, from: created}
       kind: {type: string, from: type}
-      charge: {type: string, from: data.object.charge, required: true}
-      reason: {type: string, from: data.object.reason}
+      about: {type: string, from: [data.object.charge, data.object.metadata.attempt, data.object.id], required: true}
+      reason: {type: string, from: [data.object.reason, data.object.cancellation_reason, data.object.fraud_details.user_report]}
+      earlier: {type: string, from: data.previous_attributes.fraud_details.user_report}
       status: {type: string, from: data.object.status}
+      captured: {type: bool, from: data.object.captured}
+      currency: {type: string, from: data.object.currency}
+      stripe_amount: {type: int, from: [data.object.amount_refunded, data.object.amount]}
+      # ISK and UGX have no minor unit, but Stripe sends them with two extra zeros.
+      cents: {type: int, value: "int(stripe_amount / (has(currency) && currency in ['isk', 'ugx'] ? 100 : 1))"}
     id: id
     time: at
     store: declared
 
 labels:
-  failed: {of: payment, by: failure.attempt}
-  fraud:  # a warning or a dispute sets it, and winning that dispute clears it
+  failed: {of: payment, by: result.attempt, value: kind != 'charge.succeeded'}  # a later success undoes it
+  stolen:  # the bank or Radar has refused the card as stolen or fraudulent
     of: payment
-    by: report.charge
+    by: result.attempt
+    where: kind != 'charge.succeeded' && has(code) &&
+      code in ['stolen_card', 'lost_card', 'pickup_card', 'fraudulent', 'merchant_blacklist', 'highest_risk_level']
+  refund: {of: payment, by: report.about, where: kind == 'charge.refunded' && captured, amount: report.cents, running: true}
+  disputed: {of: payment, by: report.about, where: kind.startsWith('charge.dispute.'), amount: report.cents, running: true,
+    value: "!(has(status) && status in ['won', 'warning_closed'])"}
+  fraud:  # the README has a table of what sets and clears it
+    of: payment
+    by: report.about
     where: kind.startsWith('radar.') ||
-      has(reason) && reason == 'fraudulent' && (kind == 'charge.dispute.created' || has(status) && status == 'won')
-    value: kind != 'charge.dispute.closed'
+      reason == 'fraudulent' && !(has(status) && status == 'warning_closed') ||
+      reason in ['unrecognized', 'debit_not_authorized'] && status in ['lost', 'won'] ||
+      reason == 'safe' && has(earlier) && earlier == 'fraudulent'
+    value: "!(has(status) && status == 'won' || has(reason) && reason == 'safe')"
     otherwise: false
     after: 60d
-    unless: failed  # a failed payment cannot be disputed, so it does not count as genuine
+    unless: failed  # a failed payment cannot be disputed, so it does not count as genuine, and its case closes
 
 entities:
   customer:
     key: customer
     features:
       orders: {count: payment, over: 30d, outcome: [approve, review], unless: failed}
-      usual: {avg: payment.cents, over: 90d, outcome: [approve, review], unless: failed}
       cards: {distinct: payment.card, over: 1d}
       device: {last: payment.device, ahead: 0s}
+      failures: {count: failed, over: 1d}
+      stolen: {count: stolen, over: 7d}
   card:
     key: card
     features:
       customers: {distinct: payment.customer, over: 30d}
+      failures: {count: failed, over: 1d}
       frauds: {count: fraud}  # a window would miss the dispute of an older payment
   device:
     key: device
     features:
       cards: {distinct: payment.card, over: [1h, 7d], ahead: 1h}
       failures: {count: failed, over: 1h}
+      stolen: {count: stolen, over: 7d}
       risk: {rate: fraud, over: 90d}
+  account:  # amounts compare only within a currency
+    key: [customer, unit]
+    features:
+      usual: {avg: payment.cents, over: 90d, outcome: [approve, review], unless: failed}
 
 derive:
-  ratio: cents / customer.usual
+  ratio: cents / account.usual
   new_device: device != customer.device
   abroad: card_country != shipping_country
 
@@ -107,15 +132,24 @@ decide:
     rules:
       - {name: known_fraud, when: has(card.frauds) && card.frauds > 0, then: decline}
       - {name: card_testing, when: has(device.failures) && device.failures >= 3 && device.cards_1h >= 3, then: decline}
+      - {name: many_failures, when: customer.failures >= 5 || has(card.failures) && card.failures >= 5, then: decline}
       - {name: high_risk, when: risk >= 0.8, then: decline}
       - {name: medium_risk, when: risk >= 0.3, then: review}
+      - {name: tried_stolen_card, when: customer.stolen > 0 || has(device.stolen) && device.stolen > 0, then: review}
+      # The model replaces these rules once it is trained.
+      - name: many_cards
+        when: "!has(risk) && (customer.cards >= 3 || has(device.cards_7d) && device.cards_7d >= 4)"
+        then: review
+      - {name: shared_card, when: "!has(risk) && has(card.customers) && card.customers >= 3", then: review}
+      - {name: new_and_abroad, when: "!has(risk) && customer.orders == 0 && has(abroad) && abroad", then: review}
+      - {name: unusual, when: "!has(risk) && has(ratio) && ratio >= 5 && has(new_device) && new_device", then: review}
     otherwise: approve
 
 tests:  # granary app test app.yaml
   a dispute reaches the card that paid, and not the one that failed:
     - {send: payment, with: {id: try$n, customer: eve, card: c$n, cents: 900}, repeat: 2}
-    - {send: failure, with: {data: {object: {metadata: {attempt: try1}}}}}
-    - {send: charge, with: {data: {object: {id: ch_2, metadata: {attempt: try2}}}}}
+    - {send: result, with: {type: charge.failed, data: {object: {id: ch_1, metadata: {attempt: try1}}}}}
+    - {send: result, with: {type: charge.succeeded, data: {object: {id: ch_2, metadata: {attempt: try2}}}}}
     - {send: report, with: {type: charge.dispute.created, data: {object: {charge: ch_2, reason: fraudulent}}}}
     - {get: customer, key: eve, expect: {features: {orders: 1}}}
     - {send: payment, with: {id: try3, customer: ada, card: c1, cents: 900}, expect: {outcome: approve}}
@@ -124,29 +158,53 @@ tests:  # granary app test app.yaml
   an early notice of fraud may overtake its charge:
     - {send: payment, with: {id: try1, customer: eve, card: c1, cents: 900}}
     - {send: report, with: {type: radar.early_fraud_warning.created, data: {object: {charge: ch_1}}}}
-    - {send: charge, with: {data: {object: {id: ch_1, metadata: {attempt: try1}}}}}
+    - {send: result, with: {type: charge.succeeded, data: {object: {id: ch_1, metadata: {attempt: try1}}}}}
     - {get: card, key: c1, expect: {features: {frauds: 1}}}
-  only a won dispute clears the card:
-    - {send: payment, with: {id: try$n, customer: ada, card: c$n, cents: 900}, repeat: 2}
-    - {send: charge, with: {data: {object: {id: ch_$n, metadata: {attempt: try$n}}}}, repeat: 2}
-    - {send: report, with: {type: charge.dispute.created, data: {object: {charge: ch_$n, reason: fraudulent}}}, repeat: 2}
-    - {send: report, with: {type: charge.dispute.closed, data: {object: {charge: ch_1, reason: fraudulent, status: won}}}}
-    - {send: report, with: {type: charge.dispute.closed, data: {object: {charge: ch_2, reason: fraudulent, status: lost}}}}
-    - {get: card, key: c1, expect: {features: {frauds: 0}}}
-    - {get: card, key: c2, expect: {features: {frauds: 1}}}
   a dispute counts however old its payment is:
     - {send: payment, with: {id: ch_1, customer: eve, card: c1, cents: 900}}
     - {send: report, with: {type: charge.dispute.created, data: {object: {charge: ch_1, reason: fraudulent}}}, after: 400d}
     - {send: payment, with: {id: try2, customer: bob, card: c1, cents: 900}, expect: {rule: known_fraud}}
-  a lost parcel is no fraud:
+  a success undoes a failed authentication:
     - {send: payment, with: {id: try1, customer: ada, card: c1, cents: 900}}
-    - {send: charge, with: {data: {object: {id: ch_1, metadata: {attempt: try1}}}}}
-    - {send: report, with: {type: charge.dispute.created, data: {object: {charge: ch_1, reason: product_not_received}}}}
-    - {get: card, key: c1, expect: {features: {frauds: 0}}}
+    - {send: result, with: {type: payment_intent.payment_failed, data: {object: {id: pi_1, metadata: {attempt: try1}}}}}
+    - {get: customer, key: ada, expect: {features: {orders: 0, failures: 1}}}
+    - {send: result, with: {type: charge.succeeded, data: {object: {id: ch_1, metadata: {attempt: try1}}}}}
+    - {get: customer, key: ada, expect: {features: {orders: 1, failures: 0}}}
   a device is declined after three failed cards:
     - {send: payment, with: {id: try$n, customer: u$n, card: c$n, device: d1, cents: 100}, repeat: 3}
-    - {send: failure, with: {data: {object: {metadata: {attempt: try$n}}}}, repeat: 3}
+    - {send: result, with: {type: charge.failed, data: {object: {metadata: {attempt: try$n}}}}, repeat: 3}
     - {send: payment, with: {id: try4, customer: u4, card: c4, device: d1, cents: 100}, expect: {rule: card_testing}}
+  a card and a customer are declined after five failures, for a day:
+    - {send: payment, with: {id: try$n, customer: eve, card: c1, cents: 100}, repeat: 4}
+    - {send: result, with: {type: charge.failed, data: {object: {metadata: {attempt: try$n}}}}, repeat: 4}
+    - {send: payment, with: {id: try5, customer: eve, card: c1, cents: 100}, expect: {outcome: approve}}
+    - {send: result, with: {type: charge.failed, data: {object: {metadata: {attempt: try5}}}}}
+    - {send: payment, with: {id: try6, customer: eve, card: c2, cents: 100}, expect: {rule: many_failures}}
+    - {send: payment, with: {id: try7, customer: bob, card: c1, cents: 100}, expect: {rule: many_failures}}
+    - {send: payment, with: {id: try8, customer: eve, card: c1, cents: 100}, after: 1d, expect: {outcome: approve}}
+  the next card after a stolen one is reviewed:
+    - {send: payment, with: {id: try1, customer: eve, card: c1, device: d1, cents: 900}}
+    - {send: result, with: {type: charge.failed, data: {object: {outcome: {reason: stolen_card}, metadata: {attempt: try1}}}}}
+    - {send: payment, with: {id: try2, customer: eve, card: c2, cents: 900}, expect: {rule: tried_stolen_card}}
+    - {send: payment, with: {id: try3, customer: bob, card: c3, device: d1, cents: 900}, expect: {rule: tried_stolen_card}}
+  many cards or many customers are reviewed:
+    - {send: payment, with: {id: a$n, customer: eve, card: a$n, device: d1, cents: 900}, repeat: 3, expect: {outcome: approve}}
+    - {send: payment, with: {id: a4, customer: eve, card: a4, device: d1, cents: 900}, expect: {rule: many_cards}}
+    - {send: payment, with: {id: a5, customer: bob, card: a5, device: d1, cents: 900}, expect: {rule: many_cards}}
+    - {send: payment, with: {id: b$n, customer: u$n, card: b, cents: 900}, repeat: 3, expect: {outcome: approve}}
+    - {send: payment, with: {id: b4, customer: u4, card: b, cents: 900}, expect: {rule: shared_card}}
+  a first order with a foreign card is reviewed until there is a model:
+    - send: payment
+      with: {id: try1, customer: ada, cents: 900, card_country: US, shipping_country: DE}
+      expect: {rule: new_and_abroad}
+    - send: payment
+      with: {id: try2, customer: bob, cents: 900, card_country: US, shipping_country: DE}
+      scores: {risk: 0.1}
+      expect: {outcome: approve}
+  an amount is unusual only within its currency:
+    - {send: payment, with: {id: try1, customer: ada, device: d1, cents: 900, currency: eur}}
+    - {send: payment, with: {id: try2, customer: ada, device: d2, cents: 15000, currency: krw}, expect: {outcome: approve}}
+    - {send: payment, with: {id: try3, customer: ada, device: d3, cents: 4500, currency: EUR}, expect: {rule: unusual}}
   the score decides the rest:
     - {send: payment, with: {id: try1, customer: ada, cents: 900}, scores: {risk: 0.1}, expect: {outcome: approve}}
     - {send: payment, with: {id: try2, customer: ada, cents: 900}, scores: {risk: 0.5}, expect: {outcome: review}}

@@ -3,7 +3,7 @@
 function random(n) { seed = seed * 16807 % 2147483647; return seed % n }
 BEGIN {
 	seed = 1
-	print "id,at,customer,card,device,cents,card_country,shipping_country,failed,fraud"
+	print "id,at,customer,card,device,cents,currency,card_country,shipping_country,failed,stolen,fraud"
 	for (i = 0; i < 3000; i++) {
 		age = (3000 - i) * 3456
 		thief = random(14) == 0
@@ -13,7 +13,9 @@ BEGIN {
 		cents = (20 + who % 60) * (50 + random(100)) * (thief ? 1 + random(6) : 1)
 		country = random(thief ? 2 : 15) ? "DE" : "US"
 		failed = random(thief ? 3 : 20) ? "" : 1
+		stolen = thief && failed && i % 4 == 0 ? 1 : ""
 		fraud = thief && !failed && age > 864000 ? 1 : ""
-		printf "p%d,%d,u%d,c%d,%s,%d,%s,DE,%s,%s\n", i, now - age, who, card, device, cents, country, failed, fraud
+		printf "p%d,%d,u%d,c%d,%s,%d,eur,%s,DE,%s,%s,%s\n", i, now - age, who, card, device, cents, country,
+			failed, stolen, fraud
 	}
 }

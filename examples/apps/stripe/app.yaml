@@ -11,10 +11,13 @@ sources:
       charge.failed: [charge, update]
       charge.captured: update
       charge.expired: update
-      charge.refunded: update
-      payment_intent.canceled: update  # a released authorization
+      charge.refunded: [update, report]
+      payment_intent.canceled: [update, report]  # a released authorization
+      charge.updated: report  # you have marked the charge as fraudulent or safe
+      refund.created: report
       radar.early_fraud_warning.created: report
       charge.dispute.created: report
+      charge.dispute.updated: report  # the reason may change
       charge.dispute.closed: report
       charge.dispute.funds_withdrawn: withdrawal  # an inquiry moves no money
       charge.dispute.funds_reinstated: reinstatement
@@ -25,6 +28,8 @@ events:
       id: {type: string, from: data.object.id, required: true}
       at: {type: time, from: data.object.created}
       customer: {type: string, from: data.object.customer}
+      guest: {type: bool, value: "!has(customer)"}  # as with Payment Links
+      intent: {type: string, from: data.object.payment_intent}
       card: {type: string, from: data.object.payment_method_details.card.fingerprint}
       currency: {type: string, from: data.object.currency}
       stripe_amount: {type: int, from: data.object.amount}
@@ -40,6 +45,7 @@ events:
       kind: {type: string, from: type}
       charge: {type: string, from: [data.object.latest_charge, data.object.id], required: true}
       captured: {type: bool, from: data.object.captured}
+      code: {type: string, from: data.object.outcome.reason}
       currency: {type: string, from: data.object.currency}
       api_version: string
       authorized: {type: int, from: data.object.amount}
@@ -58,8 +64,9 @@ events:
       id: string
       at: {type: time, from: created}
       kind: {type: string, from: type}
-      charge: {type: string, from: data.object.charge, required: true}
-      reason: {type: string, from: data.object.reason}
+      charge: {type: string, from: [data.object.charge, data.object.latest_charge, data.object.id], required: true}
+      reason: {type: string, from: [data.object.reason, data.object.cancellation_reason, data.object.fraud_details.user_report]}
+      earlier: {type: string, from: data.previous_attributes.fraud_details.user_report}
       status: {type: string, from: data.object.status}
     id: id
     time: at
@@ -91,6 +98,11 @@ events:
 
 labels:
   failed: {of: charge, by: update.charge, where: kind == 'charge.failed'}
+  stolen:  # the bank or Radar has refused the card as stolen or fraudulent
+    of: charge
+    by: update.charge
+    where: kind == 'charge.failed' && has(code) &&
+      code in ['stolen_card', 'lost_card', 'pickup_card', 'fraudulent', 'merchant_blacklist', 'highest_risk_level']
   unpaid: {of: charge, by: update.charge,
     where: "kind == 'charge.refunded' ? !captured : !(kind in ['charge.succeeded', 'charge.captured'])"}
   capture: {of: charge, by: update.charge, where: "kind in ['charge.succeeded', 'charge.captured'] && captured",
@@ -98,14 +110,16 @@ labels:
   refund: {of: charge, by: update.charge, where: kind == 'charge.refunded' && captured && refunded_cents > 0,
     amount: update.refunded_cents, running: true}
   chargeback: {of: charge, by: [withdrawal.charge, reinstatement.charge], amount: [withdrawal.cents, reinstatement.cents]}
-  fraud:  # a warning or a dispute sets it, and winning that dispute clears it
+  fraud:  # the README has a table of what sets and clears it
     of: charge
     by: report.charge
     where: kind.startsWith('radar.') ||
-      has(reason) && reason == 'fraudulent' && (kind == 'charge.dispute.created' || has(status) && status == 'won')
-    value: kind != 'charge.dispute.closed'
+      reason == 'fraudulent' && !(has(status) && status == 'warning_closed') ||
+      reason in ['unrecognized', 'debit_not_authorized'] && status in ['lost', 'won'] ||
+      reason == 'safe' && has(earlier) && earlier == 'fraudulent'
+    value: "!(has(status) && status == 'won' || has(reason) && reason == 'safe')"
     otherwise: false
-    unless: unpaid  # such a charge cannot be disputed, so it does not count as genuine
+    unless: unpaid  # such a charge cannot be disputed, so it does not count as genuine, and its case closes
 
 entities:
   customer:
@@ -113,9 +127,11 @@ entities:
     features:
       cards: {distinct: charge.card, over: 1d}
       failures: {count: failed, over: 1h}
+      stolen: {count: stolen, over: 7d}
   card:
     key: card
     features:
+      failures: {count: failed, over: 1d}
       frauds: {count: fraud}  # a window would miss the dispute of an older payment
   account:  # amounts add up only within a currency
     key: [customer, currency]
@@ -124,6 +140,19 @@ entities:
       paid: {sum: capture.amount, over: 90d}
       refunded: {sum: refund.amount, over: 90d}
       disputed: {sum: chargeback.amount, over: 90d}
+  intent:  # one payment page, which is all that links the cards of a guest
+    key: intent
+    ttl: 2d
+    features:
+      cards: {distinct: charge.card, over: 1d}
+      failures: {count: failed, over: 1d}
+      stolen: {count: stolen, over: 1d}
+  crowd:  # all guests together, for a bot that opens a new page for each card
+    key: guest
+    stale: 1s
+    features:
+      charges: {count: charge, over: 10m}
+      failures: {count: failed, over: 10m}
 
 decide:
   charge:  # Stripe reports a charge after the fact, so no rule declines
@@ -131,6 +160,12 @@ decide:
     rules:
       - {name: known_fraud, when: has(card.frauds) && card.frauds > 0, then: review}
       - {name: card_testing, when: has(customer.cards) && customer.cards >= 3 && customer.failures >= 3, then: review}
+      - {name: page_testing, when: has(intent.cards) && intent.cards >= 3 && intent.failures >= 3, then: review}
+      - {name: guest_testing, when: guest && crowd.failures >= 10 && crowd.failures > crowd.charges / 2, then: review}
+      - {name: many_failures, when: has(card.failures) && card.failures >= 5, then: review}
+      - name: tried_stolen_card
+        when: has(customer.stolen) && customer.stolen > 0 || has(intent.stolen) && intent.stolen > 0
+        then: review
       - name: refund_abuse
         when: has(account.orders) && account.orders >= 3 && account.refunded > account.paid / 2
         then: review
@@ -210,3 +245,27 @@ tests:  # granary app test app.yaml
       repeat: 3
     - {send: update, with: {type: charge.failed, data: {object: {id: ch_$n}}}, repeat: 3}
     - {send: charge, with: {data: {object: {id: ch_4, customer: eve}}}, expect: {rule: card_testing}}
+  a guest who has tried three cards on one page is reviewed:
+    - send: charge
+      with: {data: {object: {id: ch_$n, payment_intent: pi_1, payment_method_details: {card: {fingerprint: f$n}}}}}
+      repeat: 3
+    - {send: update, with: {type: charge.failed, data: {object: {id: ch_$n}}}, repeat: 3}
+    - {send: charge, with: {data: {object: {id: ch_4, payment_intent: pi_1}}}, expect: {rule: page_testing}}
+    - {send: charge, with: {data: {object: {id: ch_5, payment_intent: pi_2}}}, expect: {outcome: approve, failed: []}}
+  guests are reviewed while most of their charges fail:
+    - {send: charge, with: {data: {object: {id: ch_$n, payment_intent: pi_$n}}}, repeat: 10}
+    - {send: update, with: {type: charge.failed, data: {object: {id: ch_$n}}}, repeat: 10}
+    - {send: charge, with: {data: {object: {id: ch_11}}}, after: 5s, expect: {rule: guest_testing}}
+    - {send: charge, with: {data: {object: {id: ch_12, customer: ada}}}, expect: {outcome: approve}}
+    - {send: charge, with: {data: {object: {id: ch_13}}}, after: 10m, expect: {outcome: approve}}
+  a card that works after five failures is reviewed:
+    - {send: charge, with: {data: {object: {id: ch_$n, payment_method_details: {card: {fingerprint: f}}}}}, repeat: 5}
+    - {send: update, with: {type: charge.failed, data: {object: {id: ch_$n}}}, repeat: 5}
+    - send: charge
+      with: {data: {object: {id: ch_6, payment_method_details: {card: {fingerprint: f}}}}}
+      expect: {rule: many_failures}
+  the next card after a stolen one is reviewed:
+    - {send: charge, with: {data: {object: {id: ch_1, customer: eve, payment_intent: pi_1}}}}
+    - {send: update, with: {type: charge.failed, data: {object: {id: ch_1, outcome: {reason: stolen_card}}}}}
+    - {send: charge, with: {data: {object: {id: ch_2, customer: eve}}}, expect: {rule: tried_stolen_card}}
+    - {send: charge, with: {data: {object: {id: ch_3, payment_intent: pi_1}}}, expect: {rule: tried_stolen_card}}

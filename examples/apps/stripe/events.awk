@@ -6,8 +6,8 @@ function event(type, object) {
 }
 function charge(id, customer, card, cents, captured) {
 	return sprintf("\"id\":\"%s\",\"created\":%d,\"customer\":\"%s\",\"amount\":%d,\"currency\":\"eur\",\"captured\":%s," \
-		"\"payment_method_details\":{\"card\":{\"fingerprint\":\"%s\"}},\"amount_refunded\":",
-		id, at, customer, cents, captured, card)
+		"\"payment_intent\":\"pi_%s\",\"payment_method_details\":{\"card\":{\"fingerprint\":\"%s\"}},\"amount_refunded\":",
+		id, at, customer, cents, captured, id, card)
 }
 function dispute(id, of, reason, cents) {
 	event("charge.dispute.created", sprintf("\"id\":\"%s\",\"created\":%d,\"charge\":\"%s\",\"reason\":\"%s\",\"amount\":%d," \
