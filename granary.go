@@ -93,7 +93,7 @@ func limits() (all []commands.Limit) {
 
 // startNode starts a node with its gateway in this process.
 func startNode(ctx context.Context, o commands.NodeOptions) (commands.Node, error) {
-	machine := resources.Current()
+	machine := resources.Current().WithCPUs(o.CPUs)
 	o.Config = o.ForMachine(machine.Cores(), machine.Memory)
 	memory := o.MemoryLimit()
 	if node.OutsideHeap != 0 { // with cgo, the cache is outside the Go heap
@@ -126,7 +126,7 @@ func startNode(ctx context.Context, o commands.NodeOptions) (commands.Node, erro
 		Auth:       o.Auth,
 		Connectors: connectors,
 		Options: node.Options{
-			DataDir: o.DataDir, Catalog: o.Catalog, Shards: o.Shards, MemoryBudget: o.MemoryBudget,
+			DataDir: o.DataDir, Catalog: o.Catalog, Shards: o.Shards, CPUs: o.CPUs, MemoryBudget: o.MemoryBudget,
 			MaxStateBytes: o.MaxStateSize, TurnLimit: o.TurnLimit, Logger: o.Logger, Version: o.Version,
 			CacheBytes: o.Storage.CacheSize, MaxCompactions: o.Storage.MaxCompactions,
 			Archive: archive, Tuning: o.Tuning, HoldUpgrade: o.HoldUpgrade,
@@ -138,8 +138,10 @@ func startNode(ctx context.Context, o commands.NodeOptions) (commands.Node, erro
 		Metrics:  o.Metrics,
 		Profiles: o.Profiles,
 
-		TrustedOrigins: o.TrustedOrigins,
-		ShutdownDelay:  o.ShutdownDelay,
+		TrustedOrigins:   o.TrustedOrigins,
+		ShutdownDelay:    o.ShutdownDelay,
+		MaxConnectionAge: o.MaxConnectionAge,
+		KubernetesDir:    o.KubernetesDir,
 	})
 }
 

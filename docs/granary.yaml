@@ -114,6 +114,11 @@ shards: 0
 # The process uses up to about twice this, plus storage.cache_size and 192 MiB.
 memory_budget: auto
 
+# CPUs that the node can count on, such as a pod's request: 2, 0.5 or 500m. The load metrics and
+# automatic sizes follow it, but the node may use more. auto is the machine's CPUs or the cgroup
+# quota.
+cpus: auto
+
 # Number of nodes that share the machine's or container's memory. Automatic sizes use an equal part.
 nodes_per_host: 1
 
@@ -189,6 +194,14 @@ turn_limit: 10s
 # How long a node keeps serving after SIGTERM while it reports that it is not ready, so that load
 # balancers stop using it first. A drained node waits at least 10s.
 shutdown_delay: 0s
+
+# Time after which a client is asked to reconnect, so that a load balancer can spread connections to
+# new nodes. Open calls and streams continue. 0 means never.
+max_connection_age: 0s
+
+# Directory with the token, ca.crt and namespace of a Kubernetes service account. The node, which must
+# have its pod's name, then drains when its StatefulSet shrinks, and stops only when it can be spared.
+kubernetes_dir: ""
 
 # Keep the versions that this binary adds inactive until granary upgrade finalize, so that nodes can
 # be rolled back. Without effect if it adds none.

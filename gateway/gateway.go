@@ -96,6 +96,9 @@ type Options struct {
 	Connectors Connectors
 	// TurnLimit is how long a handler may run during the rebuild of a kind. Default: 10 s.
 	TurnLimit time.Duration
+	// MaxConnectionAge is how long a connection takes new calls. Its client then reconnects, so a load balancer can
+	// choose another node. Open calls and streams continue. Default: no limit.
+	MaxConnectionAge time.Duration
 	// Limits; the zero value of each means its default.
 	Limits Limits
 }
@@ -270,6 +273,7 @@ func newGateway(opts Options) *Gateway {
 	g.health = registerHealth(g.grpc, g.ready)
 	reflection.Register(g.grpc)
 	g.port.useTLS(opts.TLS, opts.AllowPlaintext, g.http)
+	limitConnectionAge(g.http, opts.MaxConnectionAge)
 	return g
 }
 
@@ -284,7 +288,8 @@ func (g *Gateway) newGRPC() *grpc.Server {
 		grpc.InitialWindowSize(streamWindow),
 		grpc.InitialConnWindowSize(connectionWindow),
 		grpc.ConnectionTimeout(l.HeaderTimeout),
-		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: l.IdleTimeout, Time: l.PingAfter, Timeout: l.PingTimeout}),
+		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: l.IdleTimeout,
+			MaxConnectionAge: g.opts.MaxConnectionAge, Time: l.PingAfter, Timeout: l.PingTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: l.PingEvery, PermitWithoutStream: true}),
 		grpc.WaitForHandlers(true),
 		grpc.UnknownServiceHandler(unknownMethod),

@@ -109,6 +109,7 @@ func newNode(o Options, store *persistence.Store) *Node {
 	n.engine = engine.New(cfg)
 	n.meter = metrics.NewMeter(n.engine)
 	n.meter.Pool = n.pool
+	n.meter.Limits = n.meter.Limits.WithCPUs(o.CPUs)
 	cfg.Admission.CallLatency, cfg.Admission.ProcessTime = n.meter.Flow.CallLatency, metrics.CPUTime
 	if o.Tuning != (TuningOptions{}) {
 		n.tuner = tuner.New(o.Tuning, n.engine, metrics.CPUTime)

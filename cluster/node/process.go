@@ -23,6 +23,7 @@ import (
 	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cluster/admin"
 	"github.com/granary-dev/granary/internal/cluster/exporter"
+	"github.com/granary-dev/granary/internal/cluster/statefulset"
 )
 
 // For this long after the port opens, API calls wait for the node instead of failing, so that they survive a restart by
@@ -66,6 +67,10 @@ type ProcessOptions struct {
 	Connectors gateway.Connectors
 	// ShutdownDelay is how long a stopping node reports that it is not ready, but still serves.
 	ShutdownDelay time.Duration
+	// MaxConnectionAge of the gateway.
+	MaxConnectionAge time.Duration
+	// KubernetesDir holds the credentials with which the node follows the size of its StatefulSet; may be empty.
+	KubernetesDir string
 }
 
 // Process is a node with its gateway on one port.
@@ -76,6 +81,10 @@ type Process struct {
 	served   chan error
 	done     chan error
 	closed   chan struct{}
+
+	follower  *statefulset.Follower // nil without KubernetesDir
+	failed    context.Context       // done once the node has failed
+	setFailed context.CancelFunc
 
 	shutdownDelay time.Duration
 	stopping      atomic.Bool // Shutdown was called
@@ -100,12 +109,17 @@ func Serve(ctx context.Context, o ProcessOptions) (*Process, error) {
 	if err := fdlimit.Current().Check(); err != nil {
 		return nil, errors.Join(err, listener.Close())
 	}
+	set, err := o.openStatefulSet()
+	if err != nil {
+		return nil, errors.Join(err, listener.Close())
+	}
 	o.Cluster.AdvertiseAPI = o.Cluster.advertised(o.Cluster.AdvertiseAPI, listener.Addr().String())
 	if o.Cluster.company() {
 		o.Options.Cluster, o.APIAddress = &o.Cluster, o.Cluster.AdvertiseAPI
 	}
 	p := &Process{listener: listener, served: make(chan error, 1), done: make(chan error, 1)}
 	p.closed = make(chan struct{})
+	p.failed, p.setFailed = context.WithCancel(context.WithoutCancel(ctx))
 	p.shutdownDelay = o.ShutdownDelay
 	p.setWaiting("opening the store and replaying the journal")
 	notify := o.Waiting
@@ -141,6 +155,9 @@ func Serve(ctx context.Context, o ProcessOptions) (*Process, error) {
 		router = o.WrapRouter(router)
 	}
 	p.gate.Attach(n.opts.Catalog, router, n.admin)
+	if set != nil {
+		p.follower = n.follow(set)
+	}
 	go p.watch()
 	return p, nil
 }
@@ -154,6 +171,7 @@ func (p *Process) newGateway(o *ProcessOptions, registry *prometheus.Registry) *
 	}
 	g.UnaryInterceptors, g.Connectors = o.UnaryInterceptors, o.Connectors
 	g.TrustedOrigins, g.TurnLimit = o.TrustedOrigins, o.TurnLimit
+	g.MaxConnectionAge = o.MaxConnectionAge
 	if o.Metrics {
 		build := prometheus.NewGauge(prometheus.GaugeOpts{Name: "granary_build_info",
 			Help: "Always 1, with the release of this node.", ConstLabels: prometheus.Labels{"version": o.Version}})
@@ -211,6 +229,7 @@ func (p *Process) watch() {
 
 func (p *Process) fail(err error) {
 	p.ended.Store(true)
+	p.setFailed()
 	p.done <- err
 }
 

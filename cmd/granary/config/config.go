@@ -41,7 +41,8 @@ type Config struct {
 	Insecure          bool
 	ReplicationFactor int
 	Shards            int
-	MemoryBudget      int64 // 0 follows the machine
+	MemoryBudget      int64   // 0 follows the machine
+	CPUs              float64 // 0 follows the machine
 	NodesPerHost      int
 	MaxStateSize      int64
 	Storage           Storage
@@ -50,6 +51,8 @@ type Config struct {
 	Limits            map[string]string
 	TurnLimit         time.Duration
 	ShutdownDelay     time.Duration
+	MaxConnectionAge  time.Duration
+	KubernetesDir     string
 	HoldUpgrade       bool
 	RetiredKinds      []string
 	RedefinedKinds    []string

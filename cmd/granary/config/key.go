@@ -166,6 +166,10 @@ func Keys() []Key {
 			Doc: "Memory for active grains, shared by the node's shards. auto is up to a quarter of the node's " +
 				"memory. The process uses up to about twice this, plus storage.cache_size and 192 MiB.",
 			value: func(c *Config) Value { return automatic[int64]{Size{&c.MemoryBudget}, &c.MemoryBudget} }},
+		{Name: "cpus", Flag: "cpus", Usage: "`number` of CPUs that this node can count on",
+			Doc: "CPUs that the node can count on, such as a pod's request: 2, 0.5 or 500m. The load metrics and " +
+				"automatic sizes follow it, but the node may use more. auto is the machine's CPUs or the cgroup quota.",
+			value: func(c *Config) Value { return cpus{&c.CPUs} }},
 		{Name: keyNodesPerHost, Flag: "nodes-per-host", Usage: "`number` of nodes that share this machine's memory",
 			Doc:   "Number of nodes that share the machine's or container's memory. Automatic sizes use an equal part.",
 			Alone: true, value: func(c *Config) Value { return number{&c.NodesPerHost} }},
@@ -227,6 +231,14 @@ func Keys() []Key {
 			Doc: "How long a node keeps serving after SIGTERM while it reports that it is not ready, so that load " +
 				"balancers stop using it first. A drained node waits at least 10s.",
 			value: func(c *Config) Value { return delay{period{&c.ShutdownDelay}} }},
+		{Name: "max_connection_age", Flag: "max-connection-age", Usage: "time after which clients are asked to reconnect",
+			Doc: "Time after which a client is asked to reconnect, so that a load balancer can spread connections to " +
+				"new nodes. Open calls and streams continue. 0 means never.",
+			value: func(c *Config) Value { return delay{period{&c.MaxConnectionAge}} }},
+		{Name: "kubernetes_dir", Flag: "kubernetes-dir", Usage: "service account `directory`; enables drains on scale-in",
+			Doc: "Directory with the token, ca.crt and namespace of a Kubernetes service account. The node, which must " +
+				"have its pod's name, then drains when its StatefulSet shrinks, and stops only when it can be spared.",
+			value: func(c *Config) Value { return localPath{text{&c.KubernetesDir}} }},
 		{Name: "hold_upgrade", Flag: "hold-upgrade", Alone: true,
 			Usage: "keep new versions inactive until granary upgrade finalize",
 			Doc: "Keep the versions that this binary adds inactive until granary upgrade finalize, so that nodes can " +

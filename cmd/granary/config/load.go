@@ -64,7 +64,8 @@ func Load(s Sources) (*Effective, error) {
 		e.set(key, k.Get(key.Name), &problems)
 	}
 	if e.origins[keyShards] == "" && e.BootstrapExpect >= manyNodes {
-		e.Shards = clusterShards(cmp.Or(s.Cores, resources.Current().Cores()), e.BootstrapExpect)
+		machine := resources.Limits{CPUs: cmp.Or(float64(s.Cores), resources.Current().CPUs)}
+		e.Shards = clusterShards(machine.WithCPUs(e.CPUs).Cores(), e.BootstrapExpect)
 	}
 	if len(problems) > 0 {
 		return nil, problems

@@ -24,6 +24,14 @@ type Limits struct {
 // Cores is CPUs rounded up.
 func (l Limits) Cores() int { return int(math.Ceil(l.CPUs)) }
 
+// WithCPUs lowers CPUs to a share that no cgroup enforces, such as a pod's request. Zero changes nothing.
+func (l Limits) WithCPUs(share float64) Limits {
+	if share > 0 {
+		l.CPUs = min(l.CPUs, share)
+	}
+	return l
+}
+
 // Current reads the limits of this process. They change when its container is resized.
 func Current() Limits { return read("/", runtime.NumCPU()) }
 

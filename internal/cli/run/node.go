@@ -151,6 +151,10 @@ func limitTable(h *Host) string {
 
 // stopNode shuts the node down. Nothing acknowledged is lost however it ends.
 func stopNode(ctx context.Context, a *cli.App, n *nodeRun, node Node) error {
+	// A drain has no time limit here: Kubernetes kills the process when the grace period ends.
+	if p, ok := node.(interface{ PrepareStop(context.Context) }); ok {
+		p.PrepareStop(context.WithoutCancel(ctx))
+	}
 	if !a.JSON() {
 		if n.ShutdownDelay > 0 {
 			fmt.Fprintf(a.Err, "stopping: no longer ready; serving for up to %v (shutdown_delay)\n", n.ShutdownDelay)

@@ -32,11 +32,11 @@ type Meter struct {
 	Flow *flow.Controller
 	// Pool is the memory for grains. The owner sets it before the node starts.
 	Pool *actors.Pool
+	// Limits are what the load is measured against. The owner may lower them before the node starts.
+	Limits resources.Limits
 
-	engine      *engine.Engine
-	memoryLimit uint64 // 0 if unknown
-	cpus        float64
-	latest      atomic.Pointer[sample]
+	engine *engine.Engine
+	latest atomic.Pointer[sample]
 
 	// Owned by the caller of Sample.
 	sampled time.Time
@@ -68,8 +68,7 @@ type shardMeter struct {
 
 // NewMeter returns a meter for an engine that need not be open yet.
 func NewMeter(e *engine.Engine) *Meter {
-	limits := resources.Current()
-	m := &Meter{engine: e, memoryLimit: limits.Memory, cpus: limits.CPUs, sampled: time.Now(), cpuTime: cpuTime(),
+	m := &Meter{engine: e, Limits: resources.Current(), sampled: time.Now(), cpuTime: cpuTime(),
 		sizes: map[uint64]diskSize{}, hot: map[uint64]<-chan []heat.Grain{}}
 	m.Tuning = func() *granaryv1.NodeTuning { return nil }
 	m.Flow = newFlow()
@@ -102,7 +101,7 @@ func (m *Meter) sample(replicas []*replica.Replica, refused uint64) {
 	elapsed, cpu := interval(time.Since(m.sampled).Seconds()), cpuTime()
 	last, next := m.latest.Load(), &sample{memory: residentMemory()}
 	// GOMAXPROCS alone is not enough: Go rounds the quota up, and to at least 2.
-	cpus := min(m.cpus, float64(runtime.GOMAXPROCS(0)))
+	cpus := min(m.Limits.CPUs, float64(runtime.GOMAXPROCS(0)))
 	next.cpu = elapsed.average(last.cpu, min(1, float64(cpu-m.cpuTime)/1e6/float64(elapsed)/cpus))
 	m.sampled, m.cpuTime = time.Now(), cpu
 	m.shards = append(m.shards, make([]shardMeter, len(replicas)-len(m.shards))...)
@@ -159,7 +158,7 @@ func (m *Meter) Load() *overview.Load {
 	disk := m.engine.Archiver.NodeStorage()
 	l := &overview.Load{Turns: stats.Turns, ResidentGrains: uint64(stats.Resident), ResidentBytes: uint64(stats.Bytes),
 		SuspendedGrains: uint64(stats.Suspended), DiskBytes: disk.StoreBytes + disk.SegmentBytes,
-		CPU: s.cpu, Queue: s.queue, Work: s.total, MemoryBytes: s.memory, MemoryLimit: m.memoryLimit,
+		CPU: s.cpu, Queue: s.queue, Work: s.total, MemoryBytes: s.memory, MemoryLimit: m.Limits.Memory,
 		StorageProblem: disk.Problem, RefusedCalls: s.refused, Thrashing: s.thrashing,
 		SealingDebt: m.engine.SealingDebt(), Problems: summarize(m.Problems().List())}
 	for _, st := range m.engine.Statuses() {
