@@ -119,7 +119,7 @@ test-readme: build/e2e.test ## Scale a cluster with the README's app, as docs/gu
 
 .PHONY: test-deploy
 test-deploy: build/e2e.test ## Test the Helm chart, the alert rules, and the pages on nginx and grpcurl (needs Linux: see scripts/deploy-tools.sh)
-	$(e2e) '^TestDeploy'
+	$(e2e) '^TestDeploy' -test.timeout=20m
 
 .PHONY: test-s3
 test-s3: export PATH := $(PATH):$(CURDIR)/build/s3-tools/bin

@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -73,11 +72,17 @@ func renderChart(t *testing.T, values string) map[string]manifest {
 type localPods struct {
 	*shell
 	objects map[string]manifest
-	ips     [4]string // by ordinal
-	running [4]*exec.Cmd
+	environ []string        // overrides the variables of each container
+	ips     [maxPods]string // by ordinal
+	running [maxPods]*exec.Cmd
 }
 
-// chartSecrets are the secrets that docs/operations/deployment.md creates.
+const (
+	maxPods = 6
+	spareIP = "127.0.0.8"
+)
+
+// chartSecrets are the secrets that docs/operations/deployment.md creates. Only the chart of 0.7.0 uses the second.
 var chartSecrets = map[string][]string{
 	"granary-tls":   {"ca.crt", "node.crt", "node.key", "gossip.key"},
 	"granary-admin": {"ca.crt", "client.crt", "client.key"},
@@ -85,9 +90,12 @@ var chartSecrets = map[string][]string{
 
 func newLocalPods(t *testing.T, values string) *localPods {
 	k := &localPods{shell: newShell(t), objects: renderChart(t, values)}
-	k.ips = [4]string{"127.0.0.2", "127.0.0.3", "127.0.0.4", "127.0.0.5"}
+	k.environ = []string{"GRANARY_KUBERNETES_DIR="} // there is no API server
+	for i := range k.ips {
+		k.ips[i] = fmt.Sprint("127.0.0.", i+2)
+	}
 	k.install("granary", `exec "$TEST_BINARY" "$@"`)
-	k.run("granary cert init certs --hosts 127.0.0.6," + strings.Join(k.ips[:], ","))
+	k.run("granary cert init certs --hosts 127.0.0.1," + spareIP + "," + strings.Join(k.ips[:], ","))
 	return k
 }
 
@@ -130,9 +138,10 @@ func (k *localPods) mount(volume manifest, dir, pod, ip string) {
 func (k *localPods) command(args ...string) *exec.Cmd {
 	binary, err := os.Executable()
 	must(k.t, err)
-	ctx, cancel := context.WithTimeout(k.t.Context(), 4*time.Minute)
-	k.t.Cleanup(cancel)
-	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
+	if args[0] == "granary" {
+		args[0] = binary
+	}
+	cmd := exec.CommandContext(k.t.Context(), args[0], args[1:]...)
 	cmd.Env = []string{asNode + "=demo", "TEST_BINARY=" + binary, "PATH=" + k.bin + ":" + os.Getenv("PATH")}
 	cmd.SysProcAttr, cmd.WaitDelay = &syscall.SysProcAttr{Setpgid: true}, 5*time.Second
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
@@ -152,22 +161,19 @@ func (k *localPods) container(spec, container manifest, pod, ip string) *exec.Cm
 	for _, env := range container.list("env") {
 		value, ok := fields[env.text("valueFrom.fieldRef.fieldPath")]
 		if !ok {
-			value = strings.NewReplacer(references...).Replace(env.at("value").value.(string))
+			value, _ = env.at("value").value.(string)
+			value = strings.NewReplacer(references...).Replace(value)
 		}
 		references = append(references, "$("+env.text("name")+")", value)
 		cmd.Env = append(cmd.Env, env.text("name")+"="+k.localize(value, pod, ip))
 	}
+	cmd.Env = append(cmd.Env, k.environ...)
 	return cmd
 }
 
 func (k *localPods) start(ordinals ...int) {
 	for _, i := range ordinals {
 		spec, pod, log := k.nodeSpec(), "granary-"+strconv.Itoa(i), &output{}
-		for _, c := range spec.list("initContainers") {
-			if out, err := k.container(spec, c, pod, k.ips[i]).CombinedOutput(); err != nil {
-				k.t.Fatalf("init container of %s: %v\n%s", pod, err, out)
-			}
-		}
 		cmd := k.container(spec, spec.list("containers")[0], pod, k.ips[i])
 		cmd.Stderr, k.running[i] = log, cmd
 		must(k.t, cmd.Start())
@@ -207,9 +213,9 @@ func (k *localPods) drainHook() (string, error) {
 	return string(out), err
 }
 
-// admin runs a CLI command against pod 0.
+// admin runs a CLI command against pod 1.
 func (k *localPods) admin(args string) (string, error) {
 	out, err := k.command("sh", "-c", fmt.Sprintf("granary %s --certs-dir %s/certs --target %s",
-		args, k.dir, k.localize(k.ips[0]+":7080", "", ""))).CombinedOutput()
+		args, k.dir, k.localize(k.ips[1]+":7080", "", ""))).CombinedOutput()
 	return string(out), err
 }

@@ -17,11 +17,16 @@ import (
 
 const chartDir = "../deploy/helm/granary"
 
-func runTool(t *testing.T, name string, args ...string) string {
+func needTool(t *testing.T, name string) {
 	t.Helper()
 	if _, err := exec.LookPath(name); err != nil {
 		t.Fatalf("%s is not on PATH; install it, or run scripts/deploy-tools.sh and then make test-deploy", name)
 	}
+}
+
+func runTool(t *testing.T, name string, args ...string) string {
+	t.Helper()
+	needTool(t, name)
 	cmd, stderr := exec.CommandContext(t.Context(), name, args...), &output{}
 	cmd.Stderr = stderr
 	out, err := cmd.Output()
@@ -31,9 +36,10 @@ func runTool(t *testing.T, name string, args ...string) string {
 	return string(out)
 }
 
+// TestDeployLifecycle changes the pods' IPs, which TestDeployKubernetes keeps.
 func TestDeployLifecycle(t *testing.T) {
 	t.Parallel()
-	k := newLocalPods(t, "config.shards=2")
+	k := newLocalPods(t, "config.shards=2,config.shutdown_delay=0s")
 	succeed := func(out string, err error) string {
 		t.Helper()
 		if err != nil {
@@ -72,7 +78,7 @@ func TestDeployLifecycle(t *testing.T) {
 
 	t.Log("rolling restart, in which each pod takes the IP of the one before")
 	succeed(k.drainHook())
-	for i, free := 2, "127.0.0.6"; i >= 0; i-- {
+	for i, free := 2, spareIP; i >= 0; i-- {
 		k.stop(i)
 		k.ips[i], free = free, k.ips[i]
 		k.start(i)
@@ -80,46 +86,21 @@ func TestDeployLifecycle(t *testing.T) {
 		members(1, 2, 3)
 	}
 
-	t.Log("scale out")
-	three, four := k.objects, renderChart(t, "config.shards=2,replicas=4")
-	if three["StatefulSet/granary"].text("spec.template") != four["StatefulSet/granary"].text("spec.template") {
-		t.Error("scaling changes the pod template, which restarts every pod")
-	}
-	k.objects = four
-	k.start(3)
-	k.await("readinessProbe", 3)
-	succeed(k.drainHook())
-	members(1, 2, 3, 4)
-
-	t.Log("scale in")
-	k.objects = three
-	if out := succeed(k.drainHook()); !strings.Contains(out, "has left the cluster") {
-		t.Fatalf("the hook did not wait for the drain:\n%s", out)
-	}
-	k.stop(3)
-	members(1, 2, 3)
-
-	t.Log("scale out on the retained volume")
-	k.objects = four
-	k.start(3)
-	k.await("readinessProbe", 3)
-	members(1, 2, 3, 5)
-
 	t.Log("all pods fail, and return with each other's IPs")
-	for _, pod := range k.running {
+	for _, pod := range k.running[:3] {
 		must(t, pod.Process.Kill())
 		_ = pod.Wait()
 	}
-	k.ips = [4]string{k.ips[1], k.ips[2], k.ips[3], k.ips[0]}
-	k.start(0, 1, 2, 3)
-	k.await("readinessProbe", 0, 1, 2, 3)
-	members(1, 2, 3, 5)
+	k.ips[0], k.ips[1], k.ips[2] = k.ips[1], k.ips[2], k.ips[0]
+	k.start(0, 1, 2)
+	k.await("readinessProbe", 0, 1, 2)
+	members(1, 2, 3)
 	testkit.Eventually(t, "the first event", func() bool {
 		out, _ := k.admin("grain get probe/a -o json")
 		return strings.Contains(out, "424242")
 	})
-	if aside := glob(k.dir + "/*/var/lib/granary/removed-*"); len(aside) != 1 {
-		t.Errorf("want only the drained directory moved aside, got %v", aside)
+	if aside := glob(k.dir + "/*/var/lib/granary/removed-*"); len(aside) != 0 {
+		t.Errorf("the directories of members were moved aside: %v", aside)
 	}
 }
 
@@ -223,7 +204,7 @@ func TestDeployPodValues(t *testing.T) {
 		want(o[name], pod+"securityContext.runAsUser", "<nil>")
 		want(o[name], pod+"securityContext.fsGroup", "7")
 		want(o[name], pod+"securityContext.runAsNonRoot", "true")
-		for _, c := range append(o[name].list(pod+"initContainers"), o[name].list(pod+"containers")...) {
+		for _, c := range o[name].list(pod + "containers") {
 			want(c, "securityContext.readOnlyRootFilesystem", "false")
 			want(c, "securityContext.capabilities.drop", "[ALL]")
 		}
@@ -234,13 +215,33 @@ func TestDeployPodValues(t *testing.T) {
 	want(o[nodes], pod+"serviceAccountName", "existing")
 	want(o[job], pod+"serviceAccountName", "existing")
 	want(o[nodes], pod+"automountServiceAccountToken", "true")
+	want(o["RoleBinding/granary-scale"].list("subjects")[0], "name", "existing")
+	want(renderChart(t, "rbac.create=false")["Role/granary-scale"], "kind", "<nil>")
 
 	// helm upgrade --reuse-values renders the chart without the values that the installed one did not have.
 	defaults := renderChart(t, "replicas=3")
-	o = renderChart(t, "serviceAccount=null,podSecurityContext=null,securityContext=null,podLabels=null,"+
+	o = renderChart(t, "rbac=null,serviceAccount=null,podSecurityContext=null,securityContext=null,podLabels=null,"+
 		"podZones=null,extraVolumes=null,extraVolumeMounts=null,drain.podLabels=null,drain.podAnnotations=null")
 	for _, name := range []string{nodes, job} {
 		want(o[name], "spec.template", defaults[name].text("spec.template"))
+	}
+}
+
+func TestDeployNodeDefaults(t *testing.T) {
+	t.Parallel()
+	defaults := renderChart(t, "")
+	wantOutput(t, fmt.Sprint(defaults["ConfigMap/granary"].value), "shutdown_delay: 5s")
+	const template = "spec.template"
+	scaled := renderChart(t, "replicas=4")
+	if scaled["StatefulSet/granary"].text(template) != defaults["StatefulSet/granary"].text(template) {
+		t.Error("scaling changes the pod template, which restarts every pod")
+	}
+	for values, want := range map[string]string{"": "1", "resources.requests.cpu=250m": "250m", "resources=null": "<nil>",
+		"resources.limits.cpu=2": "<nil>", "config.cpus=3": "<nil>"} {
+		node := renderChart(t, values)["StatefulSet/granary"].named(template+".spec.containers", "granary")
+		if got := node.named("env", "GRANARY_CPUS").text("value"); got != want {
+			t.Errorf("--set %s: GRANARY_CPUS is %s, want %s", values, got, want)
+		}
 	}
 }
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Puts helm, grpcurl, nginx and promtool in build/deploy-tools/bin for `make test-deploy`. Needs no root.
+# Puts helm, Kubernetes, etcd, grpcurl, nginx and promtool in build/deploy-tools/bin for `make test-deploy`. Needs no root.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 tools=$PWD/build/deploy-tools
@@ -20,6 +20,13 @@ from_conda() {
 }
 
 command -v helm >/dev/null || from_conda kubernetes-helm bin/helm
+command -v etcd >/dev/null || from_conda etcd bin/etcd
+if ! command -v kube-apiserver >/dev/null || ! command -v kube-controller-manager >/dev/null; then
+	from_conda kubernetes-server bin/kube-apiserver
+	ln -sf ../kube-apiserver/bin/kube-controller-manager "$tools/bin"
+	from_conda kubernetes-client bin/kubectl # of the server's version, whichever one is on PATH
+fi
+command -v kubectl >/dev/null || from_conda kubernetes-client bin/kubectl
 command -v grpcurl >/dev/null || from_conda grpcurl bin/grpcurl
 # docs/operations/proxy.md needs nginx 1.25.1, which is newer than Debian 12's, so an nginx on PATH does not count.
 [ -x "$tools/bin/nginx" ] || from_conda 'nginx>=1.25.1' sbin/nginx

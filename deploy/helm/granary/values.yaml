@@ -3,7 +3,7 @@ image: granary:dev
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# At least replicationFactor. Change it with helm upgrade: kubectl scale does not drain.
+# At least replicationFactor. An upgrade that leaves this unchanged keeps the count of kubectl scale or an autoscaler.
 replicas: 3
 # 3 or 5. Fixed at installation.
 replicationFactor: 3
@@ -15,14 +15,13 @@ tls:
   secret: ""
   # Holds gossip.key if the secret above does not, as with cert-manager.
   gossipSecret: ""
-  # Holds ca.crt, client.crt and client.key (or tls.crt, tls.key) with the admin role. Only the drain job mounts it.
-  # Default: NAME-admin.
+  # Deprecated, and without effect: the chart needs no admin certificate.
   adminSecret: ""
 
 drain:
-  # Drain surplus pods before each upgrade or rollback.
+  # Before each upgrade or rollback, a job waits until the cluster can spare a pod.
   enabled: true
-  # Give helm a --timeout at least this long.
+  # How long that job may wait, and how long a stopping pod may drain or wait until it can be spared.
   timeoutSeconds: 3600
   # The job's pod has its own, because an injected sidecar would keep it from finishing.
   podLabels: {}
@@ -46,7 +45,8 @@ storage:
   # Empty selects the default class.
   className: ""
 
-# A node sizes its grain memory and its cache from the memory limit.
+# A node sizes its grain memory and its cache from the memory limit. Its load metrics and the default number of shards
+# follow the CPU limit, or else the request.
 resources:
   requests:
     cpu: "1"
@@ -63,8 +63,12 @@ serviceAccount:
   name: ""
   # For a created account, such as eks.amazonaws.com/role-arn.
   annotations: {}
-  # Granary does not call the Kubernetes API, but an injected sidecar may.
+  # For an injected sidecar. The node has its own mount of the token.
   automountToken: false
+
+rbac:
+  # Lets the pods' account get the scale of this StatefulSet. With false, grant that yourself.
+  create: true
 
 # Further volumes of the node's pod and their mounts, such as a connectors file, a CA bundle or a shared archive.
 extraVolumes: []

@@ -1,13 +1,16 @@
-# Drains the members whose pods the new replica count removes. A failure stops the upgrade.
-if ! members=$(granary node ls --target "$SEEDS" -o json); then
-  echo "cannot list the members; if this upgrade removes no pods, repeat it with --no-hooks" >&2
-  exit 1
-fi
-surplus=
-for ordinal in $(echo "$members" | sed -n "s/.*\"name\":\"$STATEFULSET-\([0-9][0-9]*\)\".*/\1/p"); do
-  [ "$ordinal" -lt "$REPLICAS" ] || surplus="$surplus $STATEFULSET-$ordinal"
+# Holds back an upgrade until the cluster can lose a node, because Kubernetes restarts the highest pod regardless.
+reported=
+while :; do
+  status=$(granary status --target "$SEEDS" -o json "$@") || true
+  case $(echo "$status" | sed -n 's/.*"failuresSurvived": *//p') in
+    [1-9]*) exit 0 ;;
+    '')
+      echo "cannot read the cluster's status; to upgrade anyway, repeat it with --no-hooks" >&2
+      exit 1
+      ;;
+  esac
+  sentence=$(echo "$status" | sed -n 's/.*"sentence": *"\(.*\)",$/\1/p')
+  [ "$sentence" = "$reported" ] || echo "waiting until the cluster can spare a pod: $sentence"
+  reported=$sentence
+  sleep 2
 done
-echo "nodes to drain:${surplus:- none}"
-# Start all drains first, so that no replica moves to a node that is about to leave.
-for node in $surplus; do granary node drain "$node" --target "$SEEDS"; done
-for node in $surplus; do granary node drain "$node" --target "$SEEDS" --wait; done

@@ -1,11 +1,6 @@
 # A volume outlives a scale-in, but a drained node's directory cannot rejoin, so move it aside.
-# This is an init container because a container restart must not undo a drain.
 data=/var/lib/granary/data
 [ -d $data ] || exit 0
-certs=/etc/granary/certs
-for pair in tls node; do
-  [ ! -f $certs/$pair.crt ] || set -- --ca-file $certs/ca.crt --cert-file $certs/$pair.crt --key-file $certs/$pair.key
-done
 # A lagging seed may not know a recent member, so a majority must answer, and none may list this pod.
 seeds=0 answers=0
 for seed in $(echo "$SEEDS" | sed 's/,/ /g'); do
@@ -19,6 +14,8 @@ done
 if [ $((2 * answers)) -le $seeds ]; then
   echo "$answers of $seeds seeds listed the members; keeping $data"
 else
+  # Keep only the latest, or an autoscaler would fill the volume.
+  rm -rf /var/lib/granary/removed-*
   aside=$(mktemp -d /var/lib/granary/removed-XXXXXX)
   mv $data "$aside"
   echo "$POD_NAME is not a member; moved $data to $aside"

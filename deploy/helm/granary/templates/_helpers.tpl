@@ -41,7 +41,43 @@ replication_factor: {{ .Values.replicationFactor }}
 {{ ternary "certs_dir: /etc/granary/certs" "insecure: true" .Values.tls.enabled }}
 {{- /* Another release may inherit a pod's IP, so each needs its own cluster name. */}}
 {{- $cluster := printf "%s.%s" .Release.Name .Release.Namespace | trunc 64 }}
-{{ merge (deepCopy .Values.config) (dict "cluster" (dict "name" $cluster)) | toYaml }}
+{{- $config := merge (deepCopy .Values.config) (dict "cluster" (dict "name" $cluster)) }}
+{{- /* Kubernetes sends SIGTERM while it is still removing the pod from the service. */}}
+{{- if not (hasKey $config "shutdown_delay") }}{{ $_ := set $config "shutdown_delay" "5s" }}{{ end }}
+{{ toYaml $config }}
+{{- end }}
+
+{{/*
+Defaults for keys that 0.7.0 lacks. They are variables, because a pod that still runs it rereads the ConfigMap when its
+container restarts. A variable overrides the file, so each is left out if config has the key.
+*/}}
+{{- define "granary.defaults" -}}
+{{- $defaults := dict "kubernetes_dir" "/etc/granary/kubernetes" "max_connection_age" "2m" }}
+{{- if and ((.Values.resources).requests).cpu (not ((.Values.resources).limits).cpu) }}
+{{- $_ := set $defaults "cpus" (toString .Values.resources.requests.cpu) }}
+{{- end }}
+{{- range $key, $value := $defaults }}
+{{- if not (hasKey $.Values.config $key) }}
+- {name: GRANARY_{{ upper $key }}, value: {{ quote $value }}}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/*
+The number of pods. An upgrade keeps the current one unless it changes the value replicas, which an annotation records.
+The chart of 0.7.0 left no such record, and its pods cannot drain themselves, so that upgrade never removes any.
+*/}}
+{{- define "granary.replicas" -}}
+{{- $replicas := int .Values.replicas }}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "granary.name" .) }}
+{{- $recorded := get (.metadata.annotations | default dict) "granary.dev/replicas" }}
+{{- if not $recorded }}
+{{- $replicas = max $replicas .spec.replicas }}
+{{- else if eq (int $recorded) $replicas }}
+{{- $replicas = .spec.replicas }}
+{{- end }}
+{{- end }}
+{{- $replicas }}
 {{- end }}
 
 {{- define "granary.serviceAccount" -}}
@@ -76,7 +112,7 @@ nodeSelector: {{ toJson .Values.nodeSelector }}
 tolerations: {{ toJson .Values.tolerations }}
 {{- end }}
 
-{{/* A container that runs one of the chart's scripts. Takes the root context and the script's name. */}}
+{{/* A container that runs the chart's scripts in order. Takes the root context and their names. */}}
 {{- define "granary.container" -}}
 {{- $root := first . -}}
 image: {{ $root.Values.image | quote }}
@@ -92,12 +128,20 @@ command:
   - sh
   - -euc
   - |
+    trap 'exit 143' TERM # process 1 would ignore it
+    {{- $root.Files.Get "scripts/credentials.sh" | trim | nindent 4 }}
+    {{- range rest . | initial }}
+    (
+      {{- $root.Files.Get (printf "scripts/%s.sh" .) | trim | nindent 6 }}
+    )
+    {{- end }}
     {{- $root.Files.Get (printf "scripts/%s.sh" (last .)) | trim | nindent 4 }}
 {{- end }}
 
 {{- define "granary.mounts" -}}
 - {name: data, mountPath: /var/lib/granary}
 - {name: config, mountPath: /etc/granary/config, readOnly: true}
+- {name: kubernetes, mountPath: /etc/granary/kubernetes, readOnly: true}
 - {name: tmp, mountPath: /tmp}
 {{- if .Values.tls.enabled }}
 - {name: certs, mountPath: /etc/granary/certs, readOnly: true}

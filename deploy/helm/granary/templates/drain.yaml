@@ -1,6 +1,6 @@
 {{- if .Values.drain.enabled }}
 {{- $name := include "granary.name" . }}
-# A preStop hook could neither tell a scale-in from a restart, nor keep the pod when the drain fails.
+# A stopping node waits for the same condition, but only this job can keep an upgrade from starting.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -33,11 +33,8 @@ spec:
             requests: {cpu: 50m, memory: 128Mi}
             limits: {memory: 128Mi}
           env:
-            - {name: STATEFULSET, value: {{ quote $name }}}
-            - {name: REPLICAS, value: {{ quote .Values.replicas }}}
             - {name: SEEDS, value: {{ include "granary.seeds" (list . 7080) | quote }}}
       {{- if .Values.tls.enabled }}
-            - {name: GRANARY_CERTS_DIR, value: /etc/granary/certs}
           volumeMounts:
             - {name: certs, mountPath: /etc/granary/certs, readOnly: true}
       volumes:
@@ -45,6 +42,6 @@ spec:
           projected:
             defaultMode: 288 # 0440
             sources:
-              - secret: {name: {{ .Values.tls.adminSecret | default (print $name "-admin") | quote }}}
+              - secret: {name: {{ .Values.tls.secret | default (print $name "-tls") | quote }}}
       {{- end }}
 {{- end }}

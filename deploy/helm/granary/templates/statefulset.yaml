@@ -8,9 +8,11 @@ kind: StatefulSet
 metadata:
   name: {{ quote $name }}
   labels: {{- include "granary.labels" . | nindent 4 }}
+  annotations:
+    granary.dev/replicas: {{ quote .Values.replicas }}
 spec:
   serviceName: {{ $name }}-nodes
-  replicas: {{ .Values.replicas }}
+  replicas: {{ include "granary.replicas" . }}
   # No pod is ready without a quorum, so they must start together. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
   minReadySeconds: {{ .Values.minReadySeconds }}
@@ -28,8 +30,8 @@ spec:
       {{- with include "granary.serviceAccount" . }}
       serviceAccountName: {{ quote . }}
       {{- end }}
-      # A node takes up to 30 s to answer its clients and transfer its leaderships.
-      terminationGracePeriodSeconds: 45
+      # A node takes up to 45 s to stop, after it has drained or the cluster can spare it.
+      terminationGracePeriodSeconds: {{ add .Values.drain.timeoutSeconds 45 }}
       topologySpreadConstraints:
         {{- with .Values.topologySpreadConstraints }}{{ toYaml . | nindent 8 }}{{ else }}
         - topologyKey: topology.kubernetes.io/zone
@@ -49,24 +51,18 @@ spec:
                 labelSelector:
                   matchLabels: {{- include "granary.nodeLabels" . | nindent 20 }}
         {{- end }}
-      initContainers:
-        - name: rejoin
-          {{- include "granary.container" (list . "rejoin") | nindent 10 }}
-          env:
-            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-            - {name: SEEDS, value: {{ include "granary.seeds" (list . 7080) | quote }}}
-          resources: {{ toJson .Values.resources }}
-          volumeMounts: {{- include "granary.mounts" . | nindent 12 }}
       containers:
         - name: granary
-          {{- include "granary.container" (list . "start") | nindent 10 }}
+          {{- include "granary.container" (list . "rejoin" "start") | nindent 10 }}
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
             - {name: POD_ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}
             - {name: POD_ZONES, value: "{{ range $pod, $zone := .Values.podZones }}{{ $pod }}={{ $zone }} {{ end }}"}
+            - {name: SEEDS, value: {{ include "granary.seeds" (list . 7080) | quote }}}
             - {name: SEED_COUNT, value: {{ quote .Values.replicationFactor }}}
             - {name: GRANARY_ADVERTISE_API, value: "$(POD_NAME).{{ include "granary.domain" . }}:7080"}
+            {{- include "granary.defaults" . | indent 12 }}
             {{- with .Values.env }}{{ toYaml . | nindent 12 }}{{ end }}
           ports:
             - {name: api, containerPort: 7080}
@@ -79,6 +75,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+            terminationGracePeriodSeconds: 45
           readinessProbe:
             httpGet: {path: /readyz, port: api, scheme: {{ $scheme }}}
             periodSeconds: 3
@@ -89,6 +86,13 @@ spec:
       volumes:
         - {name: config, configMap: {name: {{ quote $name }}}}
         - {name: tmp, emptyDir: {}}
+        - name: kubernetes
+          projected:
+            sources:
+              - serviceAccountToken: {path: token}
+              - configMap: {name: kube-root-ca.crt}
+              - downwardAPI:
+                  items: [{path: namespace, fieldRef: {fieldPath: metadata.namespace}}]
         {{- if .Values.tls.enabled }}
         - name: certs
           projected:
@@ -100,7 +104,7 @@ spec:
               {{- end }}
         {{- end }}
         {{- range .Values.extraVolumes }}
-        {{- if has .name (list "data" "config" "tmp" "certs") }}
+        {{- if has .name (list "data" "config" "tmp" "certs" "kubernetes") }}
         {{- fail (printf "the volume %s is set by the chart; choose another name in extraVolumes" .name) }}
         {{- end }}
         - {{ toJson . }}
