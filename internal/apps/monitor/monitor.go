@@ -80,9 +80,7 @@ type appHealth struct {
 	// unrepaired has the features that the rebuild after a recovery has left as they were.
 	unrepaired []string
 	actors     actorHealth
-	// timers is nil for an app without any.
-	timers        *appv1.TimerStatus
-	timerProblems []problem.Problem
+	timers     timerHealth
 }
 
 // Run returns when ctx has ended.
@@ -110,6 +108,7 @@ func (m *FaultMonitor) Check(ctx context.Context) {
 		}
 		found, err := m.read(ctx, listing.Name)
 		if err == nil || answer.Of(err).Reason != registry.UnknownApp {
+			found.timers = m.Service.readTimers(ctx, listing.Name, found.timers)
 			next[listing.Name] = found
 		}
 	}
@@ -142,10 +141,6 @@ func (m *FaultMonitor) read(ctx context.Context, name string) (appHealth, error)
 		health.unrepaired = app.NotRebuilt(a.State)
 	}
 	health.actors = m.Service.readActors(ctx, name, a, health.actors)
-	timers, err := m.Service.Timers.Status(ctx, name, a)
-	if err == nil {
-		health.timers, health.timerProblems = timers, timerProblems(name, timers, m.Service.Apps.Now())
-	}
 	state := &pb.Faults{}
 	err = m.Service.startFaults(name, state)(ctx)
 	if err != nil {
@@ -172,7 +167,7 @@ type problemKey struct{ condition, subject string }
 func problemsOf(byApp map[string]appHealth) map[problemKey]problem.Problem {
 	problems := map[problemKey]problem.Problem{}
 	for name, health := range byApp {
-		for _, p := range slices.Concat(health.actors.problems, health.timerProblems) {
+		for _, p := range slices.Concat(health.actors.problems, health.timers.problems) {
 			problems[problemKey{p.Condition, p.Subject}] = p
 		}
 		for _, h := range health.models {
@@ -225,7 +220,7 @@ func (m *FaultMonitor) Collect(out chan<- prometheus.Metric) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for name, health := range m.latest {
-		collectTimers(out, name, health.timers)
+		collectTimers(out, name, health.timers.status)
 		for _, r := range health.actors.requests {
 			collectRequests(out, name, r, m.Service.Apps.Now())
 		}

@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"time"
 
@@ -31,6 +32,27 @@ var (
 	timersDroppedDesc = prometheus.NewDesc("granary_app_timers_dropped_total",
 		"Timers of an app that could not fire, because their parents were gone or refused.", []string{"app"}, nil)
 )
+
+type timerHealth struct {
+	// status is nil for an app without timers.
+	status   *appv1.TimerStatus
+	problems []problem.Problem
+}
+
+// readTimers returns the last result if it cannot read. It has a long timeout, because a burst makes shards slow.
+func (s *Service) readTimers(ctx context.Context, name string, last timerHealth) timerHealth {
+	ctx, cancel := context.WithTimeout(ctx, statsTimeout)
+	defer cancel()
+	a, err := s.Apps.Load(ctx, name)
+	if err != nil {
+		return last
+	}
+	status, err := s.Timers.Status(ctx, name, a)
+	if err != nil {
+		return last
+	}
+	return timerHealth{status, timerProblems(name, status, s.Apps.Now())}
+}
 
 // timerProblems accepts a nil status.
 func timerProblems(name string, t *appv1.TimerStatus, now time.Time) (problems []problem.Problem) {

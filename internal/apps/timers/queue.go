@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/granary-dev/granary/actors"
@@ -25,25 +26,56 @@ const (
 // started, and those whose own queue is gone.
 type queue struct {
 	*pb.TimerCursor
+	// last is the seq of its last record.
+	last uint64
 	// keys are those of the round's page, in order.
 	keys []string
 	// now and through are the journal time and the event time up to which their timers may fire.
 	now, through int64
 }
 
-// load reads the positions in the queues.
+// load reads the queues' positions and lengths, the notes and the outages. A busy shard makes each read slow, so all
+// start at once.
 func (r *round) load(ctx context.Context) error {
-	p := &pb.TimerProgress{}
-	err := r.Grains.Get(ctx, app.TimerProgressGrain(r.name, r.app.State), p)
-	r.progress = p
-	r.queues = []*queue{{TimerCursor: &pb.TimerCursor{Done: p.Done, Feed: p.Feed}}}
-	for _, name := range spec.Names(spec.Timers(r.app.Active.Spec)) {
-		if spec.Find(p.Cursors, name) == nil {
-			p.Cursors = append(p.Cursors, &pb.TimerCursor{Name: name})
-		}
-		r.queues = append(r.queues, &queue{TimerCursor: spec.Find(p.Cursors, name)})
+	names := append([]string{""}, spec.Names(spec.Timers(r.app.Active.Spec))...)
+	var lengths []func() (*actors.Get, error)
+	for _, name := range names {
+		lengths = append(lengths, r.Grains.StartGet(ctx, app.TimerQueueGrain(r.name, name)))
 	}
-	return err
+	states, err := r.readStates(ctx, app.TimerProgressGrain(r.name, r.app.State), app.TimerNotesGrain(r.name),
+		app.TimerOutagesGrain(r.name, r.app.State))
+	if err != nil {
+		return err
+	}
+	r.progress, r.notes, r.outages = states[0], states[1], states[2]
+	for i, name := range names {
+		get, err := lengths[i]()
+		if err != nil {
+			return err
+		}
+		r.queues = append(r.queues, &queue{TimerCursor: r.cursor(name), last: get.Seq})
+	}
+	return nil
+}
+
+func (r *round) readStates(ctx context.Context, grains ...string) ([]*pb.TimerProgress, error) {
+	keys := make([]string, len(grains))
+	for i, grain := range grains {
+		keys[i] = strings.TrimPrefix(grain, app.TimerQueueKind+"/")
+	}
+	return entities.States[pb.TimerProgress](ctx, r.Grains, app.TimerQueueKind, keys)
+}
+
+// cursor returns the position in a queue. That of the shared one is a copy.
+func (r *round) cursor(name string) *pb.TimerCursor {
+	p := r.progress
+	if name == "" {
+		return &pb.TimerCursor{Done: p.Done, Feed: p.Feed}
+	}
+	if spec.Find(p.Cursors, name) == nil {
+		p.Cursors = append(p.Cursors, &pb.TimerCursor{Name: name})
+	}
+	return spec.Find(p.Cursors, name)
 }
 
 func (r *round) shared() *queue { return r.queues[0] }
@@ -62,15 +94,11 @@ func (q *queue) admits(key string, in *pb.TimerInput) bool {
 // takePage takes the next keys of a queue, as far as the feeds and imports have come.
 func (r *round) takePage(ctx context.Context, q *queue, now int64) error {
 	q.Feed = ""
-	records, _, err := r.readQueue(ctx, q)
+	records, err := r.readRecords(ctx, q, pageSize)
 	if err != nil || len(records) == 0 {
 		return err
 	}
-	imported, err := r.importsThrough(ctx, q)
-	if err != nil {
-		return err
-	}
-	q.now = min(now, imported)
+	q.now = min(now, r.importsThrough(q))
 	q.through = now - r.CallDelay.Microseconds()
 	slowest, err := r.findThrough(ctx, q)
 	if err != nil {
@@ -99,16 +127,11 @@ func (r *round) takePage(ctx context.Context, q *queue, now int64) error {
 
 // importsThrough returns the journal time from which timers wait for an import, which may still have the events that
 // cancel them. It returns MaxInt64 if none do.
-func (r *round) importsThrough(ctx context.Context, q *queue) (int64, error) {
-	if q != r.shared() {
-		return math.MaxInt64, nil
+func (r *round) importsThrough(q *queue) int64 {
+	if q != r.shared() || r.Apps.Now().UnixMicro() >= r.notes.Imported+r.Grace.Microseconds() {
+		return math.MaxInt64
 	}
-	notes := &pb.TimerProgress{}
-	err := r.Grains.Get(ctx, app.TimerNotesGrain(r.name), notes)
-	if err != nil || r.Apps.Now().UnixMicro() >= notes.Imported+r.Grace.Microseconds() {
-		return math.MaxInt64, err
-	}
-	return notes.ImportBegan - maxImportWait.Microseconds(), nil
+	return r.notes.ImportBegan - maxImportWait.Microseconds()
 }
 
 // findThrough returns the feed that lowers the queue's limit, if one does.
@@ -124,25 +147,26 @@ func (r *round) findThrough(ctx context.Context, q *queue) (slowest string, _ er
 	return slowest, nil
 }
 
-// readQueue returns the next page, and the number of records that wait. It skips expired records, whose keys have
-// joined the queue again.
+// readQueue returns the first waiting record, if any, and the number of those that wait.
 func (r *round) readQueue(ctx context.Context, q *queue) (_ []actors.HistoryRecord, waiting uint64, _ error) {
-	get, err := r.Grains.StartGet(ctx, app.TimerQueueGrain(r.name, q.Name))()
-	if err != nil {
-		return nil, 0, err
+	records, err := r.readRecords(ctx, q, 1)
+	return records, q.last - q.Done, err
+}
+
+// readRecords skips expired records. Their keys have joined the queue again.
+func (r *round) readRecords(ctx context.Context, q *queue, limit int) ([]actors.HistoryRecord, error) {
+	if q.Done >= q.last {
+		q.Done = q.last // a restored queue may be shorter
+		return nil, nil
 	}
-	key, last := app.TimerQueueKey(r.name, q.Name), get.Seq
-	if q.Done >= last {
-		q.Done = last // a restored queue may be shorter
-		return nil, 0, nil
-	}
-	records, err := r.Grains.History(ctx, app.TimerQueueKind, key, q.Done+1, last)
+	key := app.TimerQueueKey(r.name, q.Name)
+	records, err := r.Grains.History(ctx, app.TimerQueueKind, key, q.Done+1, min(q.last, q.Done+uint64(limit)))
 	if entities.IsExpired(err) {
-		records, err = r.Grains.History(ctx, app.TimerQueueKind, key, 0, last)
+		records, err = r.Grains.History(ctx, app.TimerQueueKind, key, 0, q.last)
 	}
 	if entities.IsExpired(err) {
-		q.Done = last
-		return nil, 0, nil
+		q.Done = q.last
+		return nil, nil
 	}
-	return records[:min(len(records), pageSize)], last - q.Done, err
+	return records[:min(len(records), limit)], err
 }

@@ -8,10 +8,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/granary-dev/granary/internal/apps/registry"
-	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
-	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 // Status returns nil for an app without timers.
@@ -19,14 +17,12 @@ func (s *Service) Status(ctx context.Context, name string, a *registry.App) (*ap
 	if len(spec.Timers(a.Active.Spec)) == 0 {
 		return nil, nil
 	}
-	r, notes := &round{Service: s, name: name, app: a}, &pb.TimerProgress{}
+	r := &round{Service: s, name: name, app: a}
 	err := r.load(ctx)
-	if err == nil {
-		err = s.Grains.Get(ctx, app.TimerNotesGrain(name), notes)
-	}
 	if err != nil {
 		return nil, err
 	}
+	notes := r.notes
 	status := &appv1.TimerStatus{Dropped: r.progress.Dropped, DropReason: r.progress.DropReason,
 		Unstarted: notes.Unstarted, UnstartedReason: notes.UnstartedReason}
 	if notes.Unstarted > 0 {
@@ -38,9 +34,8 @@ func (s *Service) Status(ctx context.Context, name string, a *registry.App) (*ap
 			return nil, err
 		}
 	}
-	outage, err := r.describeOutage(ctx)
-	status.Held = cmp.Or(outage, status.Held)
-	return status, err
+	status.Held = cmp.Or(r.describeOutage(), status.Held)
+	return status, nil
 }
 
 // addQueue counts the due timers of a queue. The held queue that has waited for longest gives the cause.
@@ -49,9 +44,8 @@ func (r *round) addQueue(ctx context.Context, status *appv1.TimerStatus, q *queu
 	if err != nil || len(records) == 0 {
 		return err
 	}
-	imported, err := r.importsThrough(ctx, q)
 	var held string
-	if records[0].Time > imported {
+	if records[0].Time > r.importsThrough(q) {
 		held = "imported events wait until one minute after the last import"
 	} else if q.Feed != "" {
 		held = "waiting for the feed " + q.Feed
@@ -62,19 +56,18 @@ func (r *round) addQueue(ctx context.Context, status *appv1.TimerStatus, q *queu
 	}
 	status.Due += waiting
 	status.OverdueSeconds = max(status.OverdueSeconds, overdue)
-	return err
+	return nil
 }
 
 // describeOutage returns "" unless an outage holds the timers.
-func (r *round) describeOutage(ctx context.Context) (string, error) {
-	p := &pb.TimerProgress{}
-	err := r.Grains.Get(ctx, app.TimerOutagesGrain(r.name, r.app.State), p)
+func (r *round) describeOutage() string {
+	p := r.outages
 	switch now := r.Apps.Now().UnixMicro(); {
 	case now-cmp.Or(p.Checked, r.app.State.Revised) > 2*minOutage.Microseconds():
-		return "waiting for an unavailable or busy shard; see granary status", err
+		return "waiting for an unavailable or busy shard; see granary status"
 	case now < p.GraceUntil:
 		left := time.Duration(p.GraceUntil-now) * time.Microsecond
-		return "callers have " + left.Round(time.Second).String() + " left to catch up after an outage", err
+		return "callers have " + left.Round(time.Second).String() + " left to catch up after an outage"
 	}
-	return "", err
+	return ""
 }

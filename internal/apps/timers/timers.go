@@ -81,21 +81,22 @@ func (s *Service) Fire(ctx context.Context, name string) error {
 // round handles one page of each of an app's queues.
 type round struct {
 	*Service
-	name     string
-	app      *registry.App
-	progress *pb.TimerProgress
-	queues   []*queue
+	name   string
+	app    *registry.App
+	queues []*queue
+	// These are the states of the grains with the same names.
+	progress, notes, outages *pb.TimerProgress
 }
 
 func (r *round) run(ctx context.Context) (more bool, _ error) {
-	err := r.load(ctx)
-	if err == nil {
-		err = r.Barrier.AwaitAll(ctx)
-	}
+	err := r.Barrier.AwaitAll(ctx)
 	if err != nil {
 		return false, err
 	}
 	now, err := r.checkAvailability(ctx, r.name, r.app)
+	if err == nil {
+		err = r.load(ctx)
+	}
 	if err != nil {
 		return false, err
 	}
