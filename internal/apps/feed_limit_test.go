@@ -2,6 +2,7 @@ package apps_test
 
 import (
 	"fmt"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -59,12 +60,15 @@ func TestFeedWaitsForACallThatWillBeDeclined(t *testing.T) {
 		time.Sleep(app.Fence)
 		var thieves sync.WaitGroup
 		var run []ordered.Event
-		for i := range 40 {
+		for i := range 100 {
 			run = append(run, ordered.Event{Type: "pay", FallbackID: fmt.Sprint(i), Time: r.Now().UnixMicro(),
 				JSON: fmt.Sprintf(`{"card":"%d","shop":"s","cents":1}`, i)})
 		}
 		stealing := hookRouter{r.Grains.Router, func() error {
-			thieves.Go(func() { r.sendAs("pay", false, `{"card":"x","shop":"s","cents":5000}`) })
+			for card := range 4 {
+				thieves.Go(func() { r.sendAs("pay", false, fmt.Sprintf(`{"card":"x%d","shop":"s","cents":5000}`, card)) })
+				runtime.Gosched() // lets the call reach the shop first
+			}
 			return nil
 		}}
 		r.Ingest.Paced = func(string) routing.Router { return stealing }

@@ -46,13 +46,13 @@ func (r *appImport) warnOfTimers(f *appFile, s *appv1.Spec) {
 	case r.options.History:
 		f.Schema.Warn("history starts no timers (" + names + "), even if their deadlines are still to come; " +
 			"import the rows that need them without --history")
+		return
 	case !f.set.Last.IsZero() && mostlyOld(f.set, func(e dataset.AppEvent) time.Time { return e.Time }):
 		f.Schema.Warn("most rows are more than a day old, and their overdue timers (" + names + ") will fire a minute " +
 			"after the import; pass --history to start none")
-	default:
-		for _, name := range timers {
-			r.warnOfCancellations(f, s, spec.Find(s.Events, name))
-		}
+	}
+	for _, name := range timers {
+		r.warnOfCancellations(f, s, spec.Find(s.Events, name))
 	}
 }
 
@@ -67,9 +67,8 @@ func (r *appImport) warnOfCancellations(f *appFile, s *appv1.Spec, timer *appv1.
 		}
 	}
 	if lacking != nil && !f.set.First.IsZero() && time.Since(f.set.First).Microseconds() > timer.Timer.WaitMicros {
-		f.Schema.Warn(fmt.Sprintf("overdue %s timers will fire a minute after the import, which lacks the %s events "+
-			"that cancel them; unless those are stored, import them first or in the same command",
-			timer.Name, strings.Join(lacking, " and ")))
+		f.Schema.Warn(fmt.Sprintf("this import lacks the %s events that cancel its overdue %s timers; unless those are "+
+			"stored, import them in the same command, or within a minute after it", strings.Join(lacking, " and "), timer.Name))
 	}
 }
 
