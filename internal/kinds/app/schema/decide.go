@@ -54,7 +54,7 @@ func decision() node {
 func costs() node {
 	return object(keys{
 		"fee":    number(0, spec.MaxFee).doc("What a missed fraud costs in addition to its amount."),
-		"margin": number(0, spec.MaxMargin).doc("The share of its amount that refusing a genuine event costs."),
+		"margin": number(0, spec.MaxMargin).doc("The share of its amount that refusing a genuine event costs: 0.3 is 30%."),
 		"review": number(0, spec.MaxFee).doc("What one review costs."),
 	}, "margin")
 }

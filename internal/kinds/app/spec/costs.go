@@ -46,6 +46,8 @@ func (p *parser) costs(n *yaml.Node, d *appv1.DecideSpec, event *appv1.EventSpec
 	case len(p.problems) > 0:
 	case o["margin"] == nil:
 		p.fail(n, "costs needs margin, the share of a genuine amount that refusing it loses; for example margin: 0.3")
+	case strings.HasSuffix(o["margin"].Value, "%"):
+		p.fail(o["margin"], "margin is a share of the amount, not a percentage; for 30%%, write margin: 0.3")
 	case d.Amount == "" && AmountField(nil, event) == "":
 		p.fail(n, "costs needs the amount of %s; name its field with amount", event.Name)
 	case !slices.ContainsFunc(p.spec.Labels, func(l *appv1.LabelSpec) bool { return l.Event == event.Name }):

@@ -26,7 +26,7 @@ func TestCosts(t *testing.T) {
 		"pay: {costs: {margin: 0.3}}":                     "needs the amount",
 		"refund: {costs: {margin: 0.3}}":                  "needs a label",
 		"pay: {amount: eur, costs: {fee: 1}}":             "needs margin",
-		"pay: {amount: eur, costs: {margin: 30%}}":        "margin must be a number",
+		"pay: {amount: eur, costs: {margin: 30%}}":        "for 30%, write margin: 0.3",
 		"pay: {amount: eur, costs: {margin: 1, fee: -1}}": "fee must be a number",
 		"pay: {amount: eur, costs: {margin: 1, fees: 1}}": `did you mean "fee"`,
 	} {

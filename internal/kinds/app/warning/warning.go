@@ -78,6 +78,7 @@ func OfVersion(app *pb.App, r plan.Resolution) (warnings []string) {
 	warnings = append(warnings, outcomeWarnings(app.Active.GetSpec(), r)...)
 	warnings = append(warnings, labelWarnings(app.Active, r.Version)...)
 	warnings = append(warnings, amountWarnings(app.Active.GetSpec(), r.Version.Spec)...)
+	warnings = append(warnings, marginWarnings(app.Active.GetSpec(), r.Version.Spec)...)
 	warnings = append(warnings, currencyWarnings(r.Version.Spec)...)
 	warnings = append(warnings, filledFromListWarnings(app.Active.GetSpec(), r)...)
 	warnings = append(warnings, ruleWarnings(r.Version)...)
