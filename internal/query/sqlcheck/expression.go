@@ -18,9 +18,9 @@ func (c *checker) value(s *scope, expr ast.Expr) value {
 	case *ast.BindParam:
 		return c.parameter(e)
 	case *ast.Ident:
-		return c.resolve(s, "", nameOf(e))
+		return c.reference(s, "", nameOf(e))
 	case *ast.QualifiedRef:
-		return c.resolve(s, nameOf(e.Parts[len(e.Parts)-2]), nameOf(e.Parts[len(e.Parts)-1]))
+		return c.reference(s, nameOf(e.Parts[len(e.Parts)-2]), nameOf(e.Parts[len(e.Parts)-1]))
 	case *ast.ParenExpr:
 		return c.value(s, e.X)
 	case *ast.UnaryExpr:
@@ -41,6 +41,14 @@ func (c *checker) value(s *scope, expr ast.Expr) value {
 	}
 	c.condition(s, expr)
 	return value{class: boolean}
+}
+
+func (c *checker) reference(s *scope, table, name string) value {
+	v := c.resolve(s, table, name)
+	if v.mature != "" {
+		c.matureColumns = append(c.matureColumns, v.mature)
+	}
+	return v
 }
 
 func (c *checker) values(s *scope, list []ast.Expr) (values []value) {
@@ -127,7 +135,12 @@ func (c *checker) binary(s *scope, e *ast.BinaryExpr) value {
 	}
 	switch e.Op {
 	case ast.OpAdd, ast.OpSub, ast.OpMul, ast.OpDiv, ast.OpMod:
-		return c.arithmetic(e, c.operand(s, e.X), c.operand(s, e.Y))
+		labels := len(c.matureColumns)
+		x, y := c.operand(s, e.X), c.operand(s, e.Y)
+		if e.Op == ast.OpDiv && y.total {
+			c.youngRate(e, labels)
+		}
+		return c.arithmetic(e, x, y)
 	case ast.OpEq, ast.OpNe:
 		c.compare(e, equality, c.value(s, e.X), c.value(s, e.Y))
 	case ast.OpLt, ast.OpLe, ast.OpGt, ast.OpGe:

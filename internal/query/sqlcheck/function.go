@@ -11,7 +11,11 @@ func (c *checker) call(s *scope, e *ast.FuncCall) value {
 	if len(e.Args) > 0 && slices.Contains([]string{"floor", "trunc", "round", "ceil", "ceiling", "sum", "avg"}, name) {
 		c.wantFraction(e.Args[0], name != "floor" && name != "trunc")
 	}
+	labels := len(c.matureColumns)
 	args := c.values(s, e.Args)
+	if name == "avg" {
+		c.youngRate(e, labels)
+	}
 	c.operand(s, e.Filter)
 	if e.Over != nil {
 		c.window(s, e.Over)

@@ -17,7 +17,6 @@ func (c *checker) ungrouped(s *scope, q *ast.SelectQuery) {
 	if len(q.GroupBy) == 0 && q.Having == nil {
 		return
 	}
-	const bytesPerWork = 16
 	text := c.statement[q.Pos():q.End()]
 	affordable := c.spend(len(text) / bytesPerWork)
 	if !affordable {

@@ -13,6 +13,9 @@ import (
 // maxWork bounds the columns that a check visits, because nested stars multiply them. Later names are unknown.
 const maxWork = 1 << 18
 
+// bytesPerWork of the statement take as long to search as a column takes to visit.
+const bytesPerWork = 16
+
 type column struct {
 	value
 	name   string
@@ -146,7 +149,8 @@ func (c *checker) table(s *scope, name string) (columns []column) {
 	}
 	schema := c.schema(name)
 	for _, declared := range schema {
-		v := value{class: columnClasses[declared.Type], affinity: true, choices: declared.Choices}
+		v := value{class: columnClasses[declared.Type], affinity: true, choices: declared.Choices,
+			mature: matureColumn(schema, declared)}
 		if declared.Type == sqlv1.ColumnType_COLUMN_TYPE_JSON {
 			v.json, v.label = true, labelColumn(schema, declared.Name)
 		}

@@ -70,6 +70,8 @@ type checker struct {
 	parameters map[string]value
 	// wantsFraction has the expressions whose context shows whether a division is meant to truncate.
 	wantsFraction map[ast.Expr]bool
+	// matureColumns has a [value.mature] for each reference to a label so far.
+	matureColumns []string
 	work          int
 }
 

@@ -23,6 +23,8 @@ func payments(table string) []Column {
 		{Name: "data", Type: sqlv1.ColumnType_COLUMN_TYPE_JSON},
 		{Name: "failed", Type: sqlv1.ColumnType_COLUMN_TYPE_JSON},
 		{Name: "_failed", Type: sqlv1.ColumnType_COLUMN_TYPE_BOOLEAN, Hidden: true},
+		{Name: "_bad", Type: sqlv1.ColumnType_COLUMN_TYPE_INTEGER, Hidden: true},
+		{Name: "_bad_mature", Type: sqlv1.ColumnType_COLUMN_TYPE_BOOLEAN, Hidden: true},
 	}
 }
 
@@ -46,6 +48,11 @@ var mistakes = [][2]string{
 	{"time(at) - '09:00'", "only its hour"},
 	{"card + ' x'", "||"},
 	{"-at", "DESC"},
+	{"avg(_bad)", "avg(_bad): young rows have only some of their labels, so their rate is wrong; add WHERE _bad_mature"},
+	{"avg(coalesce(pay._bad, 0))", "WHERE _bad_mature"},
+	{"100.0 * sum(_bad) / nullif(count(*), 0)", "WHERE _bad_mature"},
+	{"1.0 * sum(cents) FILTER (WHERE _bad) / sum(cents)", "WHERE _bad_mature"},
+	{"SELECT avg(b) FROM (SELECT _bad AS b FROM pay)", "WHERE _bad_mature"},
 	{"avg(at)", "unixepoch(at)"},
 	{"CAST(at AS DATE)", "write date(at)"},
 	{"CAST(data ->> 'at' AS timestamp with time zone)", "write datetime(data ->> 'at')"},
@@ -150,6 +157,8 @@ func TestCorrectStatementsGetNoWarning(t *testing.T) {
 		"at > date_trunc('day', now(), 'Asia/Tokyo'), date(timezone('Asia/Tokyo', date_trunc('day', at, 'Asia/Tokyo')))",
 		"date_trunc('day', at, 'UTC') = '2024-03-01', date(date_trunc('day', at, 'America/Lima'))",
 		"SELECT at - 1 FROM (SELECT unixepoch(at) AS at FROM pay)",
+		"SELECT avg(_bad), 1.0 * sum(_bad) / count(*) FROM pay WHERE _BAD_MATURE",
+		"sum(_bad), sum(_bad * cents) / 100.0, avg(cents) FILTER (WHERE _bad), avg(_failed), avg(cents)",
 		"state = 'STATE_OPEN', timezone(card, at) >= '2024-03-01', timezone(card, at) < timezone(card, now())",
 		"SELECT p.card, state s, cents, true, count(*) FROM pay p GROUP BY CARD COLLATE nocase, s, 3",
 		"SELECT card, cents, max(at) FROM pay GROUP BY card",

@@ -47,6 +47,8 @@ type value struct {
 	// json is set for a JSON column, and label names the hidden column of a label with the same name.
 	json  bool
 	label string
+	// mature is set for the column of a label, and names the one that marks its mature rows.
+	mature string
 	// local is set for the result of timezone.
 	local bool
 	// current is set for the date or time at which the statement runs.
