@@ -292,6 +292,9 @@ func (s *series) period(from, to int) *appv1.Period {
 	if known > 0 {
 		p.MeanScore = e.sum / known
 	}
+	if p.Immature { // the true labels that are still to come would count as false
+		return p
+	}
 	if known > 0 && s.probability {
 		p.ObservedRate = new(float64(ranking.Positives) / known)
 	}

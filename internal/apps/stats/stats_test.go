@@ -326,6 +326,12 @@ func (w *world) checkPeriod(p *appv1.Period, onlyLabelled bool) {
 	negatives, positives := weights[0], weights[1]
 	precision, auc := rank(examples, func(score float64) float64 { return score })
 	bucketPrecision, bucketAUC := rank(examples, func(score float64) float64 { return float64(tally.Bucket(score)) })
+	if p.Immature {
+		if p.ObservedRate != nil || p.AveragePrecision != nil || p.Auc != nil || p.Positives != int64(len(examples[1])) {
+			w.t.Errorf("got %v, want %d positives and no figures from young labels", p, len(examples[1]))
+		}
+		return
+	}
 	for name, c := range map[string][3]float64{ // got, want, tolerance
 		"decisions":  {float64(p.Decisions), decisions},
 		"left out":   {float64(p.LeftOut), leftOut},

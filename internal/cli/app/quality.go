@@ -70,10 +70,14 @@ func modelTable(models []*appv1.ModelStats) [][]string {
 	return rows
 }
 
-// coverageFigures says which events the rows of [modelTable] leave out or weight.
+// coverageFigures says which events the rows of [modelTable] leave out or weight, and why a row has no figures.
 func coverageFigures(models []*appv1.ModelStats) (figures []cli.Figure) {
 	for _, m := range models {
 		p := m.Overall
+		if p.GetImmature() {
+			figures = append(figures, cli.Figure{"immature", fmt.Sprintf("%s on %s: too early to measure, because every day "+
+				"may still get labels", m.Model, m.Label)})
+		}
 		if p.GetLeftOut()+p.GetHeldOut() == 0 || m.Label == "" {
 			continue
 		}

@@ -19,6 +19,11 @@
   {#if d}<span class={['badge', tones[d.level] ?? 'good']}>{d.level}</span> {(d.psi ?? 0).toFixed(2)}{:else}–{/if}
 {/snippet}
 
+{#snippet figure(all?: number, latest?: number)}
+  {optional(all)}
+  {#if latest !== undefined}<small>recently {decimal(latest)}</small>{/if}
+{/snippet}
+
 <Panel title="Model {model.model} on {model.event}">
   {#snippet tools()}
     {#if model.shadow}<span class="badge muted">shadow</span>{/if}
@@ -42,11 +47,11 @@
     <dl class="stats pad">
       <div>
         <dt>Average precision</dt>
-        <dd>{optional(overall.averagePrecision)} <small>recently {optional(recent?.averagePrecision)}</small></dd>
+        <dd>{@render figure(overall.averagePrecision, recent?.averagePrecision)}</dd>
       </div>
       <div>
         <dt>AUC</dt>
-        <dd>{optional(overall.auc)} <small>recently {optional(recent?.auc)}</small></dd>
+        <dd>{@render figure(overall.auc, recent?.auc)}</dd>
       </div>
       <div>
         <dt>Scored</dt>
@@ -60,6 +65,13 @@
         <dd>{@render drift(recent?.drift)}</dd>
       </div>
     </dl>
+    {#if overall.immature}
+      <p class="pad rule muted">It is too early to measure the model, because every day may still get labels.</p>
+    {:else if recent?.immature}
+      <p class="pad rule muted">
+        The days after {overall.lastDay} are not measured, because they may still get labels.
+      </p>
+    {/if}
     {#if model.label && (overall.leftOut || overall.heldOut)}
       <p class="pad rule muted">
         Left out as stopped or failed, and unlabelled: {integer(overall.leftOut)}.
@@ -77,11 +89,7 @@
         { label: 'AUC', values: measured.map((p) => p.auc ?? null) },
       ]}
       exact={(column, i) =>
-        [
-          measured[i].firstDay + (measured[i].immature ? ' (immature)' : ''),
-          optional(measured[i].averagePrecision),
-          optional(measured[i].auc),
-        ][column]}
+        [measured[i].firstDay, optional(measured[i].averagePrecision), optional(measured[i].auc)][column]}
       format={decimal}
       axis="utc"
       top={1}
