@@ -164,6 +164,7 @@ test('a backtest separates the edit from other causes, and shows money', async (
   const priced = `${active}    costs: {fee: 15, margin: 0.3, review: 2}\n`.replace('after: 1h', 'after: 2d');
   await backtest(priced.replace('value > 940', 'value > 840').replace('then: review', 'then: decline'));
   await expect(panel(page, 'Backtest')).toContainText(/The edit (gains|loses) about [\d,.]+ EUR per month/);
+  await expect(page.getByRole('list', { name: 'Doubts' })).toContainText('the truth is estimated');
   await expect(page.getByRole('img', { name: 'Net cost per month by the threshold of likely' })).toBeVisible();
   await expect(panel(page, 'Backtest')).toContainText('~ marks an estimate');
   await expect(row(page, /This file.*EUR/)).toContainText(/~[\d,.]+\sEUR/);

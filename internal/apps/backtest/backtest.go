@@ -30,7 +30,7 @@ type Query struct {
 	EditTime int64
 	// Models has the imported models by digest.
 	Models map[string]*treesv1.Ensemble
-	// Lists may be nil. They apply to all events.
+	// Lists may be nil. An event sees them as its stored decision did, as far as that shows.
 	Lists *plan.Lists
 	// Journaled names the learnt models that take the score that a decision has journaled, where there is one.
 	Journaled map[string]bool
@@ -240,7 +240,7 @@ func (r *run) test(row *training.Row) (*appv1.Decision, error) {
 	if r.pass != full && r.needsHistory(row) {
 		return nil, errNeedsHistory
 	}
-	lists, decision := r.Lists.Fresh(), actual
+	lists, decision := r.Lists.AsOf(actual, row.History), actual
 	stored := r.outcomes.correct(row, lists)
 	if r.pass == full || row.Time >= r.start {
 		decision = r.decide(row, lists, row.History || r.ClosedLoop)

@@ -26,7 +26,7 @@ func cause(kind, name, reason string) *appv1.Cause {
 }
 
 func listsCause() *appv1.Cause {
-	return cause("lists", "", "a list matches differently; a backtest uses today's entries")
+	return cause("lists", "", "a list matches differently, as when it decided on imported history")
 }
 
 // causeOf explains why two outcomes differ. Of several causes, it prefers a changed rule to a changed input.

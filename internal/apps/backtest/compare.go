@@ -180,7 +180,7 @@ const referenceEvents = 200_000
 // testReference tests the latest mature events before a young range, for the delays and the rates of their labels.
 func (c *comparison) testReference(ctx context.Context, r *reporter) error {
 	v := r.evidence
-	if len(v.young) == 0 {
+	if !v.awaits(false) && !v.awaits(true) {
 		return nil
 	}
 	perEvent := float64(r.last-c.From+1) / float64(r.report.Tested.Events)
@@ -209,6 +209,7 @@ type tester struct {
 func (c *comparison) newTester(ctx context.Context, p pass) *tester {
 	t := &tester{comparison: c, fileRun: newRun(c.Query, p), reporter: newReporter(ctx, c.Query, p, c.out)}
 	t.rows = t.fileRun.rows()
+	t.rows.WithAges = t.reporter.evidence.maturity > 0
 	t.reporter.columns = t.rows.Columns
 	if c.alongside != nil {
 		t.activeRun = newRun(*c.alongside, p)

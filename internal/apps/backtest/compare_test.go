@@ -145,8 +145,7 @@ func TestCausesOfChangedFiles(t *testing.T) {
 
 func TestCausesOutsideTheFile(t *testing.T) {
 	a := draft(t, compared)
-	watched, blocked := plan.NewLists(), plan.ListsAt(&pb.Lists{Lists: []*pb.ListedKeys{{Name: "card",
-		Keys: []string{"b"}, Blocked: []bool{true}, Until: []int64{0}}}}, 0)
+	watched := plan.NewLists()
 	if err := watched.Set(a.Active.Spec.Lists[0], []*appv1.ListRow{{Key: "b"}}); err != nil {
 		t.Fatal(err)
 	}
@@ -155,13 +154,18 @@ func TestCausesOutsideTheFile(t *testing.T) {
 		change func(events []training.Event, q *Query)
 		want   string
 	}{
-		"named list": {lists: watched, want: "approve>decline lists: [p2]"},
-		"block list": {lists: blocked, want: "approve>decline lists: [p2]"},
-		"unread lists": {blocked, func(events []training.Event, _ *Query) {
+		"later row":   {lists: watched},
+		"later block": {lists: blockedCards("b")},
+		"unjournaled lookup": {watched, func(events []training.Event, _ *Query) {
+			events[2].Judgment.Decision.Lookups = nil
+		}, "approve>decline lists: [p2]"},
+		"unread lists": {watched, func(events []training.Event, _ *Query) {
+			events[2].Judgment.Decision.Lookups = nil
 			events[2].Judgment.Decision.Unavailable = []string{"lists"}
 		}, "approve>decline degraded:lists [p2]"},
 		"no decision": {nil, func(events []training.Event, _ *Query) { events[3].Judgment = nil }, ">decline undecided: []"},
-		"lost version": {watched, func(_ []training.Event, q *Query) {
+		"lost version": {watched, func(events []training.Event, q *Query) {
+			events[2].Judgment.Decision.Lookups = nil
 			q.SpecOf = func(uint32) (*appv1.Spec, error) { return nil, nil }
 		}, "approve>decline version: [p2]"},
 		// The rule reads no feature that counts decisions, although the app has one.

@@ -53,9 +53,12 @@ func (s *shop) pay(at, cents int, currency string, score float64) *appv1.Decisio
 }
 
 // label makes one true for the last payment.
-func (s *shop) label(name string, at int) {
+func (s *shop) label(name string, at int) { s.give(name, at, `"value":true`) }
+
+// give adds a label with one more member to the last payment.
+func (s *shop) give(name string, at int, member string) {
 	s.events = append(s.events, training.Event{Type: name + "_label", Arrived: minute(at), Seq: uint64(len(s.events)),
-		JSON: fmt.Sprintf(`{"id":%q,"at":%d}`, s.lastID, minute(at)/1e6)})
+		JSON: fmt.Sprintf(`{"id":%q,"at":%d,%s}`, s.lastID, minute(at)/1e6, member)})
 }
 
 // backtest tests an edit on the days from one up to another, with what has arrived by a third.
@@ -108,10 +111,10 @@ func TestEstimateOfTheLastWeekAgreesWithLaterLabels(t *testing.T) {
 				t.Errorf("%s: estimated %s as %.0f, want about %.0f", name, what, pair[0], pair[1])
 			}
 		}
-		if g, later := early.Gains[0], late.Gains[0].Gain; later < g.Low || later > g.High || g.Low < 0 {
+		if g, later := early.Gains[0], late.Gains[0].Gain; later < g.Low || later > g.High || g.High-g.Low > 2.5*g.Gain {
 			t.Errorf("%s: estimated %v, and later got %.0f", name, g, later)
 		}
-		if got.Negative != 0 || !strings.Contains(early.Summary, "estimated") || late.Estimate != "" {
+		if got.Negative != 0 || !strings.Contains(fmt.Sprint(early.Doubts), "estimated") || late.Estimate != "" {
 			t.Errorf("%s: got %v and %q, and later %q", name, got, early.Summary, late.Estimate)
 		}
 	}
@@ -133,13 +136,12 @@ func smallShop() *shop {
 
 func TestSummaryOfCosts(t *testing.T) {
 	for want, edit := range map[string][]string{
-		"The edit neither gains nor loses money.":               {"likely", "renamed"},
-		"gains about 109.00 EUR per month, which may be chance": {"0.9", "0.5"},
-		"gains about 2.00 EUR":                                  {"90000", "900000"},
-		", and loses about 1,500 JPY per month":                 {"0.9", "0.2"},
-		"loses about 219.00 EUR":                                {"0.9", "0.2", "costs", "amount: eur_cents\n    costs"},
-		"The edit may lose up to 55.00 EUR or gain up to 12.00 EUR per month; it changes 1 of the events, and the truth " +
-			"is unknown for 1 stopped at the time.": {"0.9", "0.99"},
+		"The edit neither gains nor loses money.":                              {"likely", "renamed"},
+		"gains about 109.00 EUR per month, which may be chance":                {"0.9", "0.5"},
+		"gains about 2.00 EUR":                                                 {"90000", "900000"},
+		", and loses about 1,500 JPY per month":                                {"0.9", "0.2"},
+		"loses about 219.00 EUR":                                               {"0.9", "0.2", "costs", "amount: eur_cents\n    costs"},
+		"The edit may lose up to 55.00 EUR or gain up to 12.00 EUR per month.": {"0.9", "0.99"},
 	} {
 		if got := smallShop().backtest(t, 0, 31, 60, edit...).Summary; !strings.Contains(got, want) {
 			t.Errorf("%q: got %q, want %q", edit, got, want)
@@ -150,7 +152,7 @@ func TestSummaryOfCosts(t *testing.T) {
 func TestNothingIsEstimatedWithoutMatureEvents(t *testing.T) {
 	r := smallShop().backtest(t, 0, 2, 2, "0.9", "0.5")
 	if r.Tested.Young != 0 || !strings.Contains(fmt.Sprint(r.Warnings), "too young") ||
-		!strings.Contains(r.Summary, "on the tested events") || r.Gains[0].Unknown != 1 {
+		!strings.Contains(r.Doubts[0], "on the tested events") || r.Gains[0].Unknown != 1 {
 		t.Errorf("got %v", r)
 	}
 }
@@ -207,7 +209,5 @@ func TestGainLeavesOutTheTimeBeforeTheFirstTraining(t *testing.T) {
 	if len(r.Gains) != 1 || r.Gains[0].Gain != 11500 {
 		t.Errorf("got %v, want one fraud and its fee per month", r.Gains)
 	}
-	if !strings.HasSuffix(r.Summary, "since the first training counts, 30 of the 60 days.") {
-		t.Errorf("got %q", r.Summary)
-	}
+	wantDoubt(t, r, "since the first training counts, 30 of the 60 days")
 }

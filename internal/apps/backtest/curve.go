@@ -71,29 +71,29 @@ func (c curve) treatment(d *plan.Decider, decision *appv1.Decision, matches bool
 	return treatmentOf(d, d.Otherwise)
 }
 
-func (r *reporter) plot(c curve, e *estimator, scale float64) *appv1.CostCurve {
+func (r *reporter) plot(c curve, pricing *pricing) *appv1.CostCurve {
 	out := &appv1.CostCurve{Rule: c.rule.Name, Model: r.report.Models[c.model].Name, Outcome: c.rule.Then,
 		Currency: r.report.Tested.Money[0].Currency, Current: c.current}
 	for _, threshold := range c.thresholds {
 		out.Points = append(out.Points, &appv1.CostPoint{Threshold: threshold})
 	}
-	for s, sum := range e.Stakes.sorted() {
-		if s.Rule != out.Rule || s.Cohort.Currency != out.Currency {
+	for s, sum := range pricing.stakes {
+		if s.Rule != out.Rule || s.Cohort.Currency != out.Currency || !s.Phase.within(pricing.phase) {
 			continue
 		}
-		o, known := e.oddsOf(s.Cohort)
+		o, known := pricing.oddsOf(s.Cohort)
 		for i, p := range out.Points {
-			t := tariffOf(r.costs, s.From)
+			t := pricing.tariff(s, s.From)
 			if i < s.Level {
-				t = tariffOf(r.costs, s.To)
+				t = pricing.tariff(s, s.To)
 			}
-			low, high := t.minus(tariffOf(r.costs, s.Actual)).bounds(sum)
+			low, high := t.minus(pricing.tariff(s, s.Actual)).bounds(sum)
 			if known {
 				low = t.expected(sum, o)
 				high = low
 			}
-			p.Low += scale * low
-			p.Cost += scale * high
+			p.Low += pricing.scale() * low
+			p.Cost += pricing.scale() * high
 		}
 	}
 	distance := func(p *appv1.CostPoint) float64 { return math.Abs(p.Threshold - c.current) }

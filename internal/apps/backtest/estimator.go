@@ -1,15 +1,35 @@
 package backtest
 
+import "math"
+
 const (
-	// With fewer than minDelays, young events say nothing about a rate.
-	minDelays = 5
-	// Neither do those that have less than minReported of their true labels: one early label would count too much.
+	// Young events with less than minReported of their true labels say nothing about a rate: one early label would count
+	// too much.
 	minReported = 0.05
 	// minHeldOut mature events must stand for the stopped ones of their stratum.
 	minHeldOut = 5
+	// Labels are missing if they fall short by a share of minShortfall, and by zShortfall standard errors.
+	minShortfall, zShortfall = 0.25, 2.5
 )
 
 // estimator predicts the labels of young events, and of stopped ones for which a holdout stands.
+//
+// The model is a mixture cure model. An event of a stratum is true with probability p, independently of the others. A
+// true label arrives after a delay with the distribution F, which depends only on whether the event was reviewed, and
+// not on its time. By Bayes' rule, an event of age a that has no true label yet gets one with probability
+//
+//	p(1-F(a)) / (1-pF(a)).
+//
+// F is the empirical distribution of the observed delays of the latest mature events. The estimate of p is the number
+// of true labels divided by the exposure, to which a mature event adds 1 and a young one F(a). It may change once,
+// as [rates.fit] finds. The amounts of a stratum's true events are a constant multiple of the others'.
+//
+// Two tests check that F still holds: [delays.drift] for its shape, and [estimator.lacksLabels] for labels that fail
+// to arrive. If either rejects it, or too few delays were observed, nothing is estimated from it.
+//
+// A gain is a compound Poisson sum over the changed events. Its 95% interval is the normal one, with the variance of
+// that sum, plus the errors of p, of F, of that multiple and of the reviewers' miss rate by the delta method. Events
+// without an estimate add their worst and their best case instead.
 type estimator struct {
 	*evidence
 	all         rates
@@ -17,45 +37,67 @@ type estimator struct {
 	strata      map[stratum]*rates
 	// sizes has the amounts of each stratum's true labels, and those of its other events as negative.
 	sizes table[cohort]
-	// within has the number of delays up to each step, by [stratum.Reviewed].
-	within map[bool][]float64
+	// delays is by [stratum.Reviewed].
+	delays map[bool]*delays
 }
 
 func newEstimator(v *evidence) *estimator {
 	e := &estimator{evidence: v, transitions: map[transition]*rates{}, strata: map[stratum]*rates{},
-		sizes: table[cohort]{}, within: map[bool][]float64{}}
-	for _, wasReviewed := range []bool{false, true} {
-		sum := 0.0
-		for step := range int64(delaySteps + 1) {
-			sum += v.Delays.get(delay{wasReviewed, step}).Events
-			e.within[wasReviewed] = append(e.within[wasReviewed], sum)
-		}
-	}
+		sizes: table[cohort]{}, delays: map[bool]*delays{false: newDelays(v, false), true: newDelays(v, true)}}
 	ages := table[agedCohort]{}
 	for key, sum := range v.Ages {
+		key.Cohort.Fate = undecided
 		ages.add(agedCohort{key.Cohort, v.orMature(key.Period)}, *sum)
 	}
 	for key, sum := range ages.sorted() {
 		e.add(key.Cohort, key.Period, sum)
 	}
+	for wasReviewed, d := range e.delays {
+		if e.lacksLabels(wasReviewed) {
+			d.problem = "fewer labels have arrived than usual, so either their delay has grown or their rate has fallen"
+		}
+	}
+	if passed := e.delays[false]; passed.count() >= minDelays && passed.problem != "" {
+		e.delays[true].problem = passed.problem // quick verdicts hide the change, but their chargebacks share it
+	}
 	return e
 }
 
-// delays counts the true labels of mature events that arrived up to a step.
-func (e *estimator) delays(step int) float64 { return e.within[false][step] + e.within[true][step] }
+// lacksLabels reports whether young events have clearly fewer true labels than the mature rates and delays predict.
+func (e *estimator) lacksLabels(wasReviewed bool) bool {
+	for _, window := range recentWindows {
+		var arrived, expected, variance float64
+		for s, r := range e.strata {
+			if s.Reviewed != wasReviewed || r.mature.positives == 0 {
+				continue
+			}
+			var recent sample
+			for period, more := range r.recent {
+				if e.isAmongLatest(period, window) {
+					recent = recent.plus(1, more)
+				}
+			}
+			due := recent.exposure * r.mature.positives / r.mature.exposure
+			arrived += recent.positives
+			expected += due
+			variance += due + due*due/r.mature.positives
+		}
+		variance += expected * expected / max(1, e.delays[wasReviewed].count())
+		// The square root of a Poisson count has a standard deviation of 1/2.
+		z := 2 * (math.Sqrt(expected) - math.Sqrt(arrived+0.5)) / math.Sqrt(variance/expected)
+		if arrived < (1-minShortfall)*expected && z > zShortfall {
+			return true
+		}
+	}
+	return false
+}
 
 // reported returns the share of its true labels that a period has by now.
 func (e *estimator) reported(s stratum, period int64) float64 {
-	within := e.within[s.Reviewed]
-	switch {
-	case period == maturePeriod:
+	if period == maturePeriod {
 		return 1
-	case within[delaySteps] < minDelays:
-		return 0
 	}
-	oldest := e.Now - period*e.periodLength()
-	age := (oldest + max(0, oldest-e.periodLength())) / 2
-	return within[min(e.stepOf(age), delaySteps-1)] / within[delaySteps]
+	return e.delays[s.Reviewed].reported(e.ageOf(period))
 }
 
 func ratesIn[K comparable](groups map[K]*rates, key K) *rates {
@@ -102,6 +144,14 @@ type odds struct {
 	deviation float64
 }
 
+// size returns how many times larger than the mean a true event is, but at least 1.
+func (o odds) size() float64 {
+	if o.money <= o.events {
+		return 1
+	}
+	return o.money / o.events
+}
+
 // oddsOf reports false if the labels cannot be estimated.
 func (e *estimator) oddsOf(c cohort) (odds, bool) {
 	own := ratesIn(e.strata, c.Stratum)
@@ -117,10 +167,9 @@ func (e *estimator) oddsOf(c cohort) (odds, bool) {
 	case c.Truth == censored && own.mature.exposure+own.voids >= minHeldOut:
 		o = odds{void: own.voids / (own.mature.exposure + own.voids), events: s.rate(wider.rate(0.5)),
 			deviation: s.deviation()}
-	case c.Truth == young && e.all.mature.exposure > 0:
+	case c.Truth == young && e.all.mature.exposure > 0 && e.delays[c.Stratum.Reviewed].problem == "":
 		prior := wider.rate(e.all.fit().after.rate(0))
-		o.events = own.unreported(prior, 0)
-		o.deviation = max(own.unreported(prior, 1)-o.events, o.events-own.unreported(prior, -1))
+		o.events, o.deviation = own.unreported(prior, e.delays[c.Stratum.Reviewed].count())
 	default:
 		return o, false
 	}
@@ -131,8 +180,8 @@ func (e *estimator) oddsOf(c cohort) (odds, bool) {
 
 // relativeSize returns how many times larger the amounts with true labels are than the others.
 func (e *estimator) relativeSize(c cohort) float64 {
-	positives := e.sizes.get(cohort{c.Stratum, positive, c.Currency})
-	others := e.sizes.get(cohort{c.Stratum, negative, c.Currency})
+	positives := e.sizes.get(cohort{Stratum: c.Stratum, Truth: positive, Currency: c.Currency})
+	others := e.sizes.get(cohort{Stratum: c.Stratum, Truth: negative, Currency: c.Currency})
 	if others.Scaled == 0 {
 		return 1
 	}

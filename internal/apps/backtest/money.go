@@ -50,13 +50,16 @@ func moneyOf(t *appv1.Tally, currency string, events uint64) *appv1.TallyMoney {
 	return m
 }
 
+// hasLabelledMoney is false for a failed payment with a verdict, because no money moved.
+func (e item) hasLabelledMoney() bool { return e.label != nil && e.truth != void }
+
 func (l *ledger) tally(e item, t *appv1.Tally) {
 	if !e.priced {
 		return
 	}
 	m := moneyOf(t, e.currency, 1)
 	switch {
-	case e.label == nil:
+	case !e.hasLabelledMoney():
 		l.sum(&m.Unlabelled, e.amount)
 	case *e.label:
 		l.sum(&m.Positive, e.amount)
@@ -141,10 +144,10 @@ func treatmentOf(d *plan.Decider, outcome string) treatment {
 func (l *ledger) book(decisions string, e item, d *plan.Decider, outcome string) {
 	t := treatmentOf(d, outcome)
 	switch m := l.sumOf(decisions, e.currency); {
-	case t == passed && e.truth == positive:
+	case e.truth == positive && (t == passed || t == reviewed && e.fate == released):
 		l.sum(&m.Missed, e.amount)
 	case t == passed:
-	case e.label == nil:
+	case !e.hasLabelledMoney():
 		l.sum(&m.Unlabelled, e.amount)
 	case e.truth == positive:
 		l.sum(&m.Caught, e.amount)

@@ -27,7 +27,7 @@ func appendFloat(r extsort.Record, f float64) extsort.Record {
 func nextFloat(r *extsort.Record) float64 { return math.Float64frombits(uint64(r.NextInt())) }
 
 func (s scored) appendTo(r extsort.Record) extsort.Record {
-	r = r.Int(int64(s.model)).Bool(*s.label).Bool(s.priced).Text(s.currency)
+	r = r.Int(int64(s.model)).Bool(*s.label).Bool(s.priced).Text(s.currency).Int(int64(s.truth))
 	for _, f := range []float64{s.score, s.weight, s.amount} {
 		r = appendFloat(r, f)
 	}
@@ -36,6 +36,7 @@ func (s scored) appendTo(r extsort.Record) extsort.Record {
 
 func nextScored(r *extsort.Record) (s scored) {
 	s.model, s.label, s.priced, s.currency = int(r.NextInt()), new(r.NextBool()), r.NextBool(), r.NextText()
+	s.truth = truth(r.NextInt())
 	s.score, s.weight, s.amount = nextFloat(r), nextFloat(r), nextFloat(r)
 	return s
 }

@@ -92,19 +92,35 @@ func (r *rates) fit() *shift {
 	return r.fitted
 }
 
-// unreported returns the share of the waiting events that are true by Bayes' rule, if the rate is some standard
-// deviations above its estimate.
-func (r *rates) unreported(prior, deviations float64) float64 {
+// unreported returns the share of the waiting events that are true, and its standard error. That has three parts: the
+// errors of the rate and of a distribution of some delays, and the chance that a lower rate only reflects later labels.
+func (r *rates) unreported(prior, delays float64) (share, deviation float64) {
 	fitted := r.fit()
-	var positives, events float64
+	var events, positives, byRate, byDelay, byShortfall float64
 	for _, w := range r.waiting {
 		s := fitted.after
 		if w.period < fitted.period {
 			s = fitted.before
 		}
-		rate := min(max(s.rate(prior)+deviations*s.deviation(), 0), 0.999)
-		positives += w.events * rate * (1 - w.reported) / (1 - rate*w.reported)
+		rate := s.rate(prior)
+		expected := w.positives(rate, w.reported)
 		events += w.events
+		positives += expected
+		byRate += w.positives(rate+s.deviation(), w.reported) - expected
+		byDelay += w.positives(rate, max(0, w.reported-shareDeviation(w.reported, delays))) - expected
+		byShortfall += w.positives(max(rate, r.mature.rate(rate)), w.reported) - expected
 	}
-	return positives / events
+	return positives / events, math.Sqrt(byRate*byRate+byDelay*byDelay+byShortfall*byShortfall) / events
+}
+
+// positives applies Bayes' rule.
+func (w waiting) positives(rate, reported float64) float64 {
+	rate = min(rate, 0.999)
+	return w.events * rate * (1 - reported) / (1 - rate*reported)
+}
+
+// shareDeviation is Agresti and Coull's standard error of a share of n.
+func shareDeviation(share, n float64) float64 {
+	p := (share*n + 2) / (n + 4)
+	return math.Sqrt(p * (1 - p) / (n + 4))
 }

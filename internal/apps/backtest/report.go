@@ -148,6 +148,7 @@ func (r *reporter) rule(name string) *appv1.BacktestRule {
 type item struct {
 	label   *bool
 	truth   truth
+	fate    fate
 	stratum stratum
 	price
 }
@@ -227,10 +228,8 @@ func (r *reporter) sendChanged(record extsort.Record) error {
 
 // addEvent counts what does not depend on the tested decision.
 func (r *reporter) addEvent(result Result) item {
-	e := item{price: r.money.priceOf(result.Values), truth: r.truthOf(result)}
-	if e.truth == positive || e.truth == negative {
-		e.label = new(e.truth == positive)
-	}
+	e := item{price: r.money.priceOf(result.Values), fate: r.fateOf(result)}
+	e.truth, e.label = r.truthOf(result)
 	if e.truth == young {
 		r.immature.note(result)
 	}
@@ -469,8 +468,8 @@ func (r *reporter) summarize() *appv1.BacktestReport {
 	if len(r.query.App.Active.Spec.Rank) > 0 {
 		warn("rank is not tested; features of shown items count the items that were returned at the time")
 	}
-	if !r.query.Lists.Empty() {
-		warn("the lists are today's, so they may know of what happened after an event")
+	if r.query.Lists.HasNamed() {
+		warn("a key that was not looked up at the time gets today's row of a named list, which may be newer than the event")
 	}
 	return out
 }

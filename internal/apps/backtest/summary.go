@@ -13,58 +13,63 @@ import (
 
 const maxSummaryCurrencies = 3
 
-// summaryOf takes the number of unknown events that were stopped, and that of the events without an amount.
-func summaryOf(r *appv1.BacktestReport, stops, unpriced uint64, pricedRange string) string {
+// headline says in one sentence what the edit gains. With several currencies, their intervals are among the doubts.
+func (r *reporter) headline(p *pricing) string {
+	out := r.report
+	switch {
+	case len(out.Gains) == 0:
+		return "The edit neither gains nor loses money."
+	case p.isTooEarly():
+		return "It is too early to tell whether the edit gains or loses money."
+	case len(out.Gains) == 1:
+		return "The edit " + effectOf(out, out.Gains[0]) + intervalOf(out, out.Gains[0]) + "."
+	}
 	var effects []string
-	var events, estimated, unknown uint64
-	for _, g := range r.Gains {
-		effects = append(effects, effectOf(r, g))
-		events += g.Events
-		estimated += g.Estimated
-		unknown += g.Unknown
+	for _, g := range out.Gains[:min(len(out.Gains), maxSummaryCurrencies)] {
+		effects = append(effects, effectOf(out, g))
 	}
-	if len(effects) > maxSummaryCurrencies {
-		effects = append(effects[:maxSummaryCurrencies], "affects further currencies")
+	if len(out.Gains) > maxSummaryCurrencies {
+		effects = append(effects, "affects further currencies")
 	}
-	text := "The edit " + cmp.Or(strings.Join(effects, ", and "), "neither gains nor loses money")
-	var doubts []string
-	note := func(n uint64, format string) {
-		if n > 0 {
-			doubts = append(doubts, fmt.Sprintf(format, monetary.Format(float64(n), 0)))
-		}
-	}
-	note(estimated, "estimated for %s")
-	note(stops, "unknown for %s stopped at the time")
-	note(unknown-stops, "unknown for %s without a label")
-	if doubts != nil {
-		text += fmt.Sprintf("; it changes %s of the events, and the truth is %s", monetary.Format(float64(events), 0),
-			strings.Join(doubts, " and "))
-	}
-	if unpriced > 0 {
-		text += "; events without a usable amount are left out"
-	}
-	if pricedRange != "" {
-		text += "; " + pricedRange
-	}
-	return text + "."
+	return "The edit " + strings.Join(effects, ", and ") + "."
+}
+
+func isUnclear(g *appv1.BacktestGain) bool { return g.Low < 0 && g.High > 0 }
+
+// boundsOf returns the ends of an interval that excludes 0, the smaller sum first.
+func boundsOf(r *appv1.BacktestReport, g *appv1.BacktestGain) (least, most string) {
+	low, high := math.Abs(g.Low), math.Abs(g.High)
+	return MoneyText(r, min(low, high), g.Currency), MoneyText(r, max(low, high), g.Currency)
 }
 
 func effectOf(r *appv1.BacktestReport, g *appv1.BacktestGain) string {
 	text := func(sum float64) string { return MoneyText(r, math.Abs(sum), g.Currency) }
-	verb, least, most := "gains", g.Low, g.High
+	verb := "gains"
 	if g.Low+g.High < 0 {
-		verb, least, most = "loses", g.High, g.Low
+		verb = "loses"
 	}
-	switch unclear := g.Low < 0 && g.High > 0; {
-	case g.Unknown > 0 && unclear:
+	switch least, most := boundsOf(r, g); {
+	case g.Unknown > 0 && isUnclear(g):
 		return fmt.Sprintf("may lose up to %s or gain up to %s %s", text(g.Low), text(g.High), Period(r))
 	case g.Unknown > 0:
-		return fmt.Sprintf("%s between %s and %s %s", verb, text(least), text(most), Period(r))
-	case unclear:
-		return fmt.Sprintf("%s about %s %s, which may be chance (95%% interval: a loss of %s to a gain of %s)", verb,
-			text(g.Gain), Period(r), text(g.Low), text(g.High))
+		return fmt.Sprintf("%s between %s and %s %s", verb, least, most, Period(r))
+	case isUnclear(g):
+		return fmt.Sprintf("%s about %s %s, which may be chance", verb, text(g.Gain), Period(r))
 	}
-	return fmt.Sprintf("%s about %s %s (95%% interval: %s to %s)", verb, text(g.Gain), Period(r), text(least), text(most))
+	return fmt.Sprintf("%s about %s %s", verb, text(g.Gain), Period(r))
+}
+
+// intervalOf follows [effectOf]. It is empty if that has given bounds.
+func intervalOf(r *appv1.BacktestReport, g *appv1.BacktestGain) string {
+	switch least, most := boundsOf(r, g); {
+	case g.Unknown > 0:
+		return ""
+	case isUnclear(g):
+		return fmt.Sprintf(" (95%% interval: a loss of %s to a gain of %s)", MoneyText(r, -g.Low, g.Currency),
+			MoneyText(r, g.High, g.Currency))
+	default:
+		return fmt.Sprintf(" (95%% interval: %s to %s)", least, most)
+	}
 }
 
 // Period says what the gains and curves of a report cover.

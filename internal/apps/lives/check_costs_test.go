@@ -24,7 +24,7 @@ func (r *run) checkCosts(limit int) {
 		return
 	}
 	rows, b := r.trainingSet(), r.backtest(edited.File()+costs, nil)
-	changed, unlabelled, gain := 0, 0, 0
+	changed, unlabelled, gain, failed := 0, 0, 0, false
 	for _, p := range r.model.Stored("pay") {
 		if b.active[p.ID] == b.tested[p.ID] {
 			continue
@@ -35,12 +35,16 @@ func (r *run) checkCosts(limit int) {
 			unlabelled++
 			continue
 		}
+		failed = failed || edited.FraudUnlessFailed && rows[p.ID].get("failed").Value == true
 		gain += costOf(p, b.active[p.ID], fraud, edited.Stops) - costOf(p, b.tested[p.ID], fraud, edited.Stops)
 	}
 	got := append(b.Gains, &appv1.BacktestGain{})[0]
+	if strings.Contains(fmt.Sprint(b.Doubts), " days") { // a part of the time is left out
+		return
+	}
 	r.compare(reader, "the number of changes", int(got.Events), model.Exactly(changed))
-	r.compare(reader, "whether there is a summary", strings.HasPrefix(b.Summary, "The edit"), model.Exactly(len(rows) > 0))
-	if int(got.Unknown) != unlabelled { // the gain includes estimates or failed payments
+	r.compare(reader, "whether there is a summary", b.Summary != "", model.Exactly(len(rows) > 0))
+	if int(got.Unknown) != unlabelled || failed { // the gain includes estimates or failed payments
 		return
 	}
 	if b.Monthly {

@@ -228,7 +228,8 @@ func (s *selection) noteKeys(row *parsed) {
 
 // finalRow returns nil if the row needs the sorts.
 func (s *selection) finalRow(e *parsed) *Row {
-	if !s.Unordered || s.mayHaveLabel(e) || s.now < s.matureAt(e.time) && !s.holdsAllLabels(e) {
+	awaitsAge := s.now < s.matureAt(e.time) && (s.WithAges || !s.holdsAllLabels(e))
+	if !s.Unordered || s.mayHaveLabel(e) || awaitsAge {
 		return nil
 	}
 	row := s.rowOf(e)

@@ -111,6 +111,8 @@ type Query struct {
 	ByArrival bool
 	// Unordered lets [Query.RowsOf] yield a journaled row as soon as it is read.
 	Unordered bool
+	// WithAges keeps it from doing so before it knows whether the row is [Row.Mature], even if the row has its labels.
+	WithAges bool
 	// Workers, if set, reads the rows for [Query.RowsOf]. Partial says that it leaves out some owners.
 	Workers Workers
 	Partial bool

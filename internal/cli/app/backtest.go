@@ -37,9 +37,9 @@ Features that did not exist then are computed from the events before each one.
 
 The report separates the outcomes that the edit changes from those in which the active version already differs from
 the decisions at the time, and gives the cause of each. An unchanged learnt model keeps its journaled scores. A new or
-changed one is trained as the labels arrived. The lists are today's. Counts and money are split by a label: true, false
-(or mature), and unlabelled. The labels of events that have yet to mature are estimated, and marked with ~.
-If the file has costs, the report starts with what the edit gains or loses per month.
+changed one is trained as the labels arrived. A block counts from its own time. Counts and money are split by a label:
+true, false (or mature), and unlabelled. Young labels are estimated if their delays are known, and marked with ~.
+If the file has costs, the report starts with what the edit gains or loses per month, and with its doubts.
 
 Features of earlier decisions count the file's own decisions, so a range needs all events before it. --edit-time
 assumes instead that the file was applied at that time, which reads less history.
@@ -47,7 +47,7 @@ assumes instead that the file was applied at that time, which reads less history
 JSON output: the message granary.app.v1.BacktestReport, with counts as numbers. It has app, event, label, otherwise,
 firstTime, lastTime, activeVersion, tested, editChanges and otherChanges (fromOutcome, toOutcome, cause, events,
 examples), changes (from the decisions at the time to the file's), money, outcomes, rules, models and warnings.
-Estimates are in estimate, estimatedMoney, young and youngPositive, and costs in summary, gains and curves.`,
+Estimates are in estimate, estimatedMoney, young and youngPositive, and costs in summary, doubts, gains and curves.`,
 		Example: `  granary app backtest app.yaml
   granary app backtest app.yaml --from 30d --to changed.csv`,
 		Args: cli.ExactArgs(1, "one app file, or - for standard input"),

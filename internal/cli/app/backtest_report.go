@@ -17,7 +17,11 @@ func printBacktest(a *cli.App, r *appv1.BacktestReport) error {
 		return a.PrintJSON(backtestView(r))
 	}
 	if r.Summary != "" {
-		fmt.Fprintf(a.Out, "%s\n\n", cli.Plain(r.Summary))
+		fmt.Fprintln(a.Out, cli.Plain(r.Summary))
+		for _, doubt := range r.Doubts {
+			fmt.Fprintln(a.Out, "-", cli.Plain(doubt))
+		}
+		fmt.Fprintln(a.Out)
 	}
 	fmt.Fprintf(a.Out, "tested %s of %s", cli.Plural(r.Tested.GetEvents(), r.Event+" event"), r.App)
 	if r.Tested.GetEvents() == 0 {
@@ -26,7 +30,9 @@ func printBacktest(a *cli.App, r *appv1.BacktestReport) error {
 		return err
 	}
 	for _, warning := range r.Warnings {
-		fmt.Fprintln(a.Err, "warning:", cli.Plain(warning))
+		if !slices.Contains(r.Doubts, warning) {
+			fmt.Fprintln(a.Err, "warning:", cli.Plain(warning))
+		}
 	}
 	return nil
 }
@@ -333,7 +339,7 @@ func backtestView(r *appv1.BacktestReport) object {
 		"activeVersion": r.ActiveVersion, "amountField": r.AmountField, "currencyField": r.CurrencyField,
 		"editChanges": viewsOf(r.EditChanges, differenceView), "otherChanges": viewsOf(r.OtherChanges, differenceView),
 		"money": viewsOf(r.Money, moneyView), "estimatedMoney": viewsOf(r.EstimatedMoney, moneyView),
-		"summary": r.Summary, "estimate": r.Estimate, "monthly": r.Monthly,
+		"summary": r.Summary, "doubts": orEmpty(r.Doubts), "estimate": r.Estimate, "monthly": r.Monthly,
 		"gains": viewsOf(r.Gains, gainView), "curves": viewsOf(r.Curves, curveView),
 		"outcomes": viewsOf(r.Outcomes, func(o *appv1.BacktestOutcome) object {
 			return object{"name": o.Name, "tested": tallyView(o.Tested), "actual": tallyView(o.Actual),

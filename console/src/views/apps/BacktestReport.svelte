@@ -10,7 +10,8 @@
   import Thresholds from './Thresholds.svelte';
 
   const { report }: { report: Report } = $props();
-  const { label, tested, outcomes = [], rules = [], models = [], warnings = [] } = $derived(report);
+  const { label, tested, outcomes = [], rules = [], models = [], doubts = [] } = $derived(report);
+  const warnings = $derived(report.warnings?.filter((w) => !doubts.includes(w)) ?? []);
   const hasShadow = $derived(outcomes.some((o) => o.shadow));
   const sources: Record<string, string> = { file: 'imported', journal: 'as journaled', trained: 'trained again' };
 </script>
@@ -24,7 +25,16 @@
   {#each [actual, active, tested] as tally, i (i)}<Tally {report} {tally} />{/each}
 {/snippet}
 
-{#if report.summary}<p class="pad summary">{report.summary}</p>{/if}
+{#if report.summary}
+  <div class="pad stack tight">
+    <p class="summary">{report.summary}</p>
+    {#if doubts.length}
+      <ul aria-label="Doubts">
+        {#each doubts as doubt, i (i)}<li>{doubt}.</li>{/each}
+      </ul>
+    {/if}
+  </div>
+{/if}
 {#each report.curves ?? [] as curve (curve.rule)}<CostCurve {report} {curve} />{/each}
 <div class={['pad stack tight', { rule: report.summary }]}>
   <p>
@@ -101,5 +111,14 @@
   .summary {
     font-size: 15px;
     font-weight: 600;
+  }
+  ul {
+    margin: 0;
+    padding-left: 18px;
+    list-style: disc;
+    overflow-wrap: anywhere;
+  }
+  li::first-letter {
+    text-transform: uppercase;
   }
 </style>

@@ -54,6 +54,7 @@ export interface Report {
   money?: Money[];
   estimatedMoney?: Money[];
   summary?: string;
+  doubts?: string[];
   estimate?: string;
   monthly?: boolean;
   curves?: Curve[];

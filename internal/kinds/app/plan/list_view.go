@@ -2,8 +2,11 @@ package plan
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/kinds/app/table"
@@ -22,6 +25,8 @@ type Lists struct {
 	tables map[string]*table.Table
 	// served has the lookups of an earlier decision, which override the tables.
 	served []*appv1.ListLookup
+	// decided is an earlier decision that stands for the block and allow lists, or nil.
+	decided *appv1.Decision
 
 	lookups []*appv1.ListLookup
 	bytes   int
@@ -74,10 +79,19 @@ func (l *Lists) AsServed(d *appv1.Decision) *Lists {
 	return lists
 }
 
-// Empty reports whether nothing is listed.
-func (l *Lists) Empty() bool {
-	return l == nil || l.builtIn.Block.List == nil && l.builtIn.Allow.List == nil && len(l.tables) == 0
+// AsOf returns the lists at the time of a stored event, whose decision may be nil. The block and allow lists decide
+// only as they did then. They do not apply to history, which is older than the entries that its import saw.
+func (l *Lists) AsOf(d *appv1.Decision, history bool) *Lists {
+	lists := l.AsServed(d)
+	lists.builtIn = table.BuiltIn{}
+	if !history {
+		lists.decided = d
+	}
+	return lists
 }
+
+// HasNamed reports whether a named list has rows.
+func (l *Lists) HasNamed() bool { return l != nil && len(l.tables) > 0 }
 
 // Blocks reports whether the block list has a key of a ranked entity.
 func (l *Lists) Blocks(r *Ranker, key string) bool {
@@ -150,7 +164,8 @@ var _ rule.Table = (*namedList)(nil)
 func (n *namedList) Lookup(key string) (columns map[string]any, found bool) {
 	for _, served := range n.view.served {
 		if served.List == n.declared.Name && served.Key == key {
-			return columnsIn(served), served.Entry != ""
+			n.view.record(proto.CloneOf(served))
+			return n.columnsIn(served), served.Entry != ""
 		}
 	}
 	lookup := &appv1.ListLookup{List: n.declared.Name, Key: key}
@@ -168,9 +183,17 @@ func (n *namedList) Lookup(key string) (columns map[string]any, found bool) {
 	return columns, found
 }
 
-func columnsIn(lookup *appv1.ListLookup) map[string]any {
+// columnsIn takes the columns that were added after a lookup from the current row.
+func (n *namedList) columnsIn(lookup *appv1.ListLookup) map[string]any {
 	columns := map[string]any{}
+	isNew := func(c *appv1.Field) bool { return !slices.Contains(lookup.Columns, c.Name) }
+	if lookup.Entry != "" && slices.ContainsFunc(n.declared.Columns, isNew) {
+		if row, found := n.rows.Find(lookup.Key); found {
+			maps.Copy(columns, ListFormat{n.declared, n.rows.List.Spec}.Values(row))
+		}
+	}
 	for i, name := range lookup.Columns {
+		delete(columns, name)
 		if value := FromProto(lookup.Values[i]); value != nil {
 			columns[name] = value
 		}

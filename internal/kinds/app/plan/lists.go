@@ -2,6 +2,7 @@ package plan
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
@@ -28,6 +29,10 @@ func (d *Decider) applyLists(out *appv1.Decision, row Row, lists *Lists) {
 	if lists == nil {
 		return
 	}
+	if lists.decided != nil {
+		d.repeatLists(out, lists.decided)
+		return
+	}
 	var unreadable bool
 	out.Listed, unreadable = lists.firstListed(lists.builtIn.Block, d.event, row)
 	if out.Listed != "" {
@@ -43,6 +48,19 @@ func (d *Decider) applyLists(out *appv1.Decision, row Row, lists *Lists) {
 	}
 	if out.Listed != "" {
 		out.Outcome, out.Rule = d.Allowed, spec.AllowList
+	}
+}
+
+// repeatLists decides as the lists did in an earlier decision, unless the event has lost the listed entity or field.
+func (d *Decider) repeatLists(out, earlier *appv1.Decision) {
+	isListed := func(n *listName) bool { return n.name == earlier.Listed || n.scope == earlier.Listed }
+	i := slices.IndexFunc(d.event.listNames, isListed)
+	if i < 0 {
+		return
+	}
+	out.Listed, out.Rule, out.Outcome = d.event.listNames[i].name, earlier.Rule, d.Allowed
+	if earlier.Rule == spec.BlockList {
+		out.Outcome = d.Blocked
 	}
 }
 
