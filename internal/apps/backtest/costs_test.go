@@ -136,11 +136,12 @@ func smallShop() *shop {
 
 func TestSummaryOfCosts(t *testing.T) {
 	for want, edit := range map[string][]string{
-		"The edit neither gains nor loses money.":                              {"likely", "renamed"},
-		"gains about 109.00 EUR per month, which may be chance":                {"0.9", "0.5"},
-		"gains about 2.00 EUR":                                                 {"90000", "900000"},
-		", and loses about 1,500 JPY per month":                                {"0.9", "0.2"},
-		"loses about 219.00 EUR":                                               {"0.9", "0.2", "costs", "amount: eur_cents\n    costs"},
+		"The edit neither gains nor loses money.":               {"likely", "renamed"},
+		"gains about 109.00 EUR per month, which may be chance": {"0.9", "0.5"},
+		"gains about 2.00 EUR":                                  {"90000", "900000"},
+		", and loses about 1,500 JPY per month":                 {"0.9", "0.2"},
+		"loses about 219.00 EUR":                                {"0.9", "0.2", "costs", "amount: eur_cents\n    costs"},
+
 		"The edit may lose up to 55.00 EUR or gain up to 12.00 EUR per month.": {"0.9", "0.99"},
 	} {
 		if got := smallShop().backtest(t, 0, 31, 60, edit...).Summary; !strings.Contains(got, want) {

@@ -13,8 +13,8 @@ func OfMargin(event string, c *appv1.Costs) []string {
 	if c.GetMargin() <= 1 {
 		return nil
 	}
-	return []string{fmt.Sprintf("the margin in the costs of %s is %g, which means %s%% of the amount; for %[2]g%%, write %.6[4]g",
-		event, c.Margin, monetary.Format(100*c.Margin, 0), c.Margin/100)}
+	const text = "the margin in the costs of %s is %g, which means %s%% of the amount; for %[2]g%%, write %.6[4]g"
+	return []string{fmt.Sprintf(text, event, c.Margin, monetary.Format(100*c.Margin, 0), c.Margin/100)}
 }
 
 // marginWarnings takes the active spec, which may be nil, and the new one. It warns of each margin once.
