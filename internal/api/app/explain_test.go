@@ -45,7 +45,8 @@ func TestExplainOverHTTP(t *testing.T) {
 	w.expect(explain+id, "", 200, "{"+decidedSale(id, true)+`,"event":"sale","data":`+saleOf(id, 500)+
 		`,"time":"2023-11-14T22:13:20Z","arriveTime":`+string(arrived)+`,"owner":"user/a/../b",`+
 		`"rules":[{"name":"large","when":"cents \u003e 100","then":"decline","shadow":false}],`+
-		`"labels":{"fraud":{"value":true,"time":"2023-11-14T22:14:20Z"}},"repeats":1}`)
+		`"labels":{"fraud":{"value":true,"time":"2023-11-14T22:14:20Z"}},"repeats":1,`+
+		`"timeline":[{"time":"2023-11-14T22:14:20Z","label":"fraud","value":true}]}`)
 
 	c.Send("visit", `{"id":"x"}`)
 	_, err = c.ExplainDecision(t.Context(), &appv1.ExplainDecisionRequest{App: "shop", Id: "x"})

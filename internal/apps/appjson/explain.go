@@ -24,12 +24,13 @@ func Explanation(id string, res *appv1.ExplainDecisionResponse) Object {
 	if res.RetractTime != nil {
 		o = o.With("retracted", true).With("retractTime", res.RetractTime.AsTime())
 	}
+	o = o.With("event", res.Event).With("data", json.RawMessage(res.Json)).With("time", res.Time.AsTime()).
+		With("arriveTime", res.ArriveTime.AsTime()).With("owner", res.Owner).With("rules", rules).With("labels", labels).
+		With("repeats", res.Repeats)
 	if len(res.Timeline) > 0 {
 		o = o.With("timeline", timelineOf(res.Timeline))
 	}
-	return o.With("event", res.Event).With("data", json.RawMessage(res.Json)).With("time", res.Time.AsTime()).
-		With("arriveTime", res.ArriveTime.AsTime()).With("owner", res.Owner).With("rules", rules).With("labels", labels).
-		With("repeats", res.Repeats)
+	return o
 }
 
 func timelineOf(changes []*appv1.GivenLabel) []Object {
