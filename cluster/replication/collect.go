@@ -108,6 +108,7 @@ func (h *Host) ready(g *group, b *pebble.Batch) (sync bool, err error) {
 			if err := h.write(g, b, m); err != nil {
 				return false, err
 			}
+			m.Responses = h.answerPreVotes(g, m.GetResponses())
 			g.responses = append(g.responses, m.GetResponses()...)
 			sync = sync || len(m.GetResponses()) > 0
 		case raft.LocalApplyThread:
@@ -304,6 +305,7 @@ func (h *Host) persisted(g *group, w write) error {
 	for _, r := range w.responses {
 		if r.GetTo() != g.replica {
 			h.post(g, r)
+			g.candidacy.sent(r)
 		} else if err := step(g, r); err != nil {
 			return err
 		}

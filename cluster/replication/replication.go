@@ -128,8 +128,9 @@ type group struct {
 	unconfirmed  uint64 // the token of the last Confirm until it is answered, or 0
 	beats        bool   // it leads, and its heartbeats leave together with those of the others
 	// answered is the tick in which a replica answered this leader last.
-	answered map[uint64]int
-	early    earlyElection
+	answered  map[uint64]int
+	early     earlyElection
+	candidacy candidacy
 }
 
 // Host runs the Raft groups of one node.
@@ -271,8 +272,11 @@ func (h *Host) Tick() error {
 	h.ticks++
 	h.reads.Debt = max(0, h.reads.Debt-maxRereads)
 	return h.each(func(g *group) error {
+		if g.paused || h.awaitVotes(g) {
+			return nil
+		}
 		// An election must not time out on the replica's own write, or a slow disk would never finish one.
-		if g.paused || g.leader == 0 && (g.collected || g.appending) {
+		if g.leader == 0 && (g.collected || g.appending) {
 			return nil
 		}
 		if h.held[NodeOf(g.leader)] {
@@ -329,7 +333,12 @@ func (h *Host) Step(shard uint64, m *raftpb.Message) error {
 	case raftpb.MsgHeartbeatResp, raftpb.MsgAppResp, raftpb.MsgVoteResp: // a vote too: who was just elected may have to hand over at once
 		g.beatAnswered = g.beatAnswered || m.GetType() == raftpb.MsgHeartbeatResp
 		g.answered[m.GetFrom()] = h.ticks
-	case raftpb.MsgVote, raftpb.MsgPreVote, raftpb.MsgPreVoteResp, raftpb.MsgHeartbeat, raftpb.MsgTimeoutNow:
+		g.candidacy.received(m)
+	case raftpb.MsgPreVote:
+		if g.candidate() { // the sender may be writing its vote for this replica, and would then depose it
+			return nil
+		}
+	case raftpb.MsgVote, raftpb.MsgPreVoteResp, raftpb.MsgHeartbeat, raftpb.MsgTimeoutNow:
 	default:
 		return nil
 	}

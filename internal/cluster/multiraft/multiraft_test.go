@@ -25,6 +25,8 @@ type testNode struct {
 	lead      actors.Lead
 	committed uint64
 	closed    bool
+	// writeTicks is how long each append takes.
+	writeTicks int
 }
 
 // testCluster has three voters on a perfect network. The first one leads.
@@ -105,7 +107,8 @@ func (c *testCluster) flush(n *testNode) {
 			n.closed = true
 		}
 	}
-	if n.pending = cmp.Or(n.pending, fx.Append); n.pending != nil && !n.stalled {
+	n.pending = cmp.Or(n.pending, fx.Append)
+	if n.pending != nil && !n.stalled && n.appendTicks >= n.writeTicks {
 		c.must(n.pending.Commit())
 		c.must(n.Step(Appended{}))
 		n.pending = nil
