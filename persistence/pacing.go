@@ -40,7 +40,7 @@ type tablePacer struct {
 // there is such work.
 func (s *Store) PaceTables() {
 	if !s.Full() {
-		s.pacer.update(s.db.Metrics())
+		s.pacer.update(s.RecentMetrics())
 	}
 }
 

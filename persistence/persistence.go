@@ -109,6 +109,7 @@ type Store struct {
 	excising    sync.Mutex // see excise
 	compactions *compactionScheduler
 	pacer       *tablePacer
+	metrics     metricsReader
 
 	manifest *atomic.Uint64 // file number of Pebble's current MANIFEST
 	filling  sync.Mutex     // see replaceManifest
@@ -240,6 +241,7 @@ func Open(o Options) (*Store, error) {
 		opened:      &room{limit: o.OpenedBytes, of: map[uint64]int{}},
 		compactions: throttle.compactions, pacer: throttle.pacer, spans: spans, manifest: manifest,
 	}
+	s.metrics.last = db.Metrics()
 	s.tables, s.reads = p.MakeWriterOptions(len(p.Levels)-1, db.TableFormat()), p.MakeReaderOptions()
 	s.tables.Compression = snapshotCompression()
 	if err = tracker.Start(); err == nil {
@@ -368,9 +370,6 @@ func damage(err error) error {
 // NewBatch returns an empty batch of writes.
 func (s *Store) NewBatch() *pebble.Batch { return s.db.NewBatch() }
 
-// Metrics of the store.
-func (s *Store) Metrics() *pebble.Metrics { return s.db.Metrics() }
-
 // Damaged is the damage in a table that the store met while it rewrote its tables, nil if it met none. From then on it
 // rewrites none, and new events must be refused before it has no room for them; reads of what is whole go on. It stays so
 // until the file is brought back and the store is opened anew.
@@ -378,6 +377,7 @@ func (s *Store) Damaged() error { return s.found.get() }
 
 // Close flushes nothing and closes the store; what was synced is durable.
 func (s *Store) Close() error {
+	s.metrics.close()
 	err := s.db.Close()
 	s.cache.Unref()
 	return errors.Join(err, s.tracker.Close(), s.lock.Close())

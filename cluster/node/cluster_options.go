@@ -35,7 +35,8 @@ type ClusterOptions struct {
 	TLS *nodetls.Store
 	// Insecure allows gossip without a key.
 	Insecure bool
-	// ReplicationFactor of a cluster that is formed: 1, 3 or 5; 3 by default. A cluster keeps the one it has.
+	// ReplicationFactor of a cluster that is formed: 1, 3 or 5; 3 by default. A cluster keeps the one it has,
+	// and warns if another is set.
 	ReplicationFactor int
 	// AgreeEvery is the pause between two comparisons of a shard's replicas while it takes entries; 5 s by default, and twelve
 	// times that while it takes none.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -72,10 +73,18 @@ func (n *Node) reachesLeader(r *replica.Replica) bool {
 	return known && n.cluster.net.Linked(leader) && !n.cluster.net.LinkStalled(leader)
 }
 
+// checkProgress runs every second. Unlike checkHealth it never touches the disk, so it also reports one that hangs.
+func (n *Node) checkProgress() {
+	n.engine.CheckStalls()
+	if c := n.cluster; c != nil {
+		c.net.CompareClocks()
+		c.control.CheckHealth()
+	}
+}
+
 // checkHealth runs every second.
 func (n *Node) checkHealth() {
 	n.meter.Sample()
-	n.engine.CheckStalls()
 	n.checkSpace()
 	n.engine.CheckDisks()
 	n.checkCorruption()
@@ -83,9 +92,8 @@ func (n *Node) checkHealth() {
 	n.decisions.CheckDegraded(&n.engine.Problems)
 	var roundTrip time.Duration
 	if c := n.cluster; c != nil {
-		c.net.CompareClocks()
-		c.control.CheckHealth()
 		n.checkJoin()
+		n.checkReplicationFactor()
 		roundTrip = c.net.RoundTrip()
 	}
 	n.meter.SampleFlow(roundTrip)
@@ -101,6 +109,24 @@ func (n *Node) checkJoin() {
 	n.engine.Problems.Set(problem.Problem{Condition: condition,
 		Message: "node " + n.cluster.net.NodeName + " has no join setting, so a disk loss would start a second cluster",
 		Remedy:  "set join to the gossip addresses of the members, and restart the node"})
+}
+
+// checkReplicationFactor warns once of a setting that has no effect. Neither value changes while the node runs.
+func (n *Node) checkReplicationFactor() {
+	table, set := n.dir.Placement(), n.opts.Cluster.ReplicationFactor
+	if set == 0 || table == nil || table.Cluster.ID == 0 || set == table.Cluster.ReplicationFactor {
+		return
+	}
+	n.factorReported.Do(func() {
+		factor := table.Cluster.ReplicationFactor
+		p := problem.Problem{Condition: "replication_factor_ignored",
+			Message: fmt.Sprintf("node %s ignores its replication_factor of %d: the cluster's was fixed at %d at bootstrap",
+				n.cluster.net.NodeName, set, factor),
+			Remedy: fmt.Sprintf("set it to %d and restart the node; for a factor of %d, restore a backup as a new cluster",
+				factor, set)}
+		n.opts.Logger.Warn(p.Message, "next", p.Remedy)
+		n.engine.Problems.Set(p)
+	})
 }
 
 func (n *Node) checkSpace() {

@@ -61,7 +61,7 @@ type Node struct {
 	// loadingRules is why a starting node is not ready yet, or nil.
 	loadingRules atomic.Pointer[error]
 
-	closed, corruptionLogged sync.Once
+	closed, corruptionLogged, factorReported sync.Once
 }
 
 // Start opens the store, replays what the last run left behind, and returns when every shard leads, lacks the logic to
@@ -100,7 +100,7 @@ func newNode(o Options, store *persistence.Store) *Node {
 	}
 	n.system = actorsystem.New()
 	cfg := engine.Config{Store: store, Directory: n.dir, Tasks: n.tasks, Logger: o.Logger, DataDir: o.DataDir,
-		Admission: admission.New(admission.Sampler(store.Metrics)), RecordTurns: o.FS == nil, TurnLimit: o.TurnLimit,
+		Admission: admission.New(admission.Sampler(store.RecentMetrics)), RecordTurns: o.FS == nil, TurnLimit: o.TurnLimit,
 		Machine: n.machineConfig, Router: n.Router, MinLookupTimeout: o.MinLookupTimeout,
 		ArchiveInterval: archiveInterval}
 	if o.Cluster != nil {
@@ -177,6 +177,7 @@ func (n *Node) run() {
 	if n.tuner != nil {
 		n.tasks.Go(n.tuner.Run)
 	}
+	n.tasks.Every(time.Second, n.checkProgress)
 	n.tasks.Every(time.Second, n.checkHealth)
 	n.tasks.Go(n.reclaimSpace)
 	if n.cluster != nil {

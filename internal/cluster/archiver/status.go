@@ -28,7 +28,7 @@ func (a *Archiver) Storage(ctx context.Context) *granaryv1.GetStorageResponse {
 
 // NodeStorage describes this node.
 func (a *Archiver) NodeStorage() *granaryv1.NodeStorage {
-	out := &granaryv1.NodeStorage{Node: a.cfg.Node, StoreBytes: a.cfg.Store.Metrics().DiskSpaceUsage(),
+	out := &granaryv1.NodeStorage{Node: a.cfg.Node, StoreBytes: a.cfg.Store.RecentMetrics().DiskSpaceUsage(),
 		Problem: a.Problem(), PendingColumns: uint64(len(a.pendingColumns()))}
 	if a.cfg.Shared != nil {
 		out.Archive = a.cfg.Shared.String()

@@ -21,7 +21,7 @@ type fsyncs struct {
 func (e *Engine) SampleFsync() time.Duration {
 	f := &e.fsyncs
 	if f.sample == nil {
-		f.sample = admission.Sampler(e.Store.Metrics)
+		f.sample = admission.Sampler(e.Store.RecentMetrics)
 	}
 	f.median = cmp.Or(f.sample().FsyncMedian, f.median)
 	return f.median

@@ -177,7 +177,7 @@ func (m *Meter) Describe(ch chan<- *prometheus.Desc) {
 // Collect implements [prometheus.Collector].
 func (m *Meter) Collect(ch chan<- prometheus.Metric) {
 	e := m.engine
-	store := e.Store.Metrics()
+	store := e.Store.RecentMetrics()
 	waiting, pauses := e.Scheduler.Backlog.Stats()
 	r := &reading{stats: e.Stats(), load: m.Load(), waiting: float64(waiting), held: float64(pauses),
 		layers: float64(store.ReadAmp()), diskBytes: float64(store.DiskSpaceUsage()),
