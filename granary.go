@@ -110,6 +110,9 @@ func startNode(ctx context.Context, o commands.NodeOptions) (commands.Node, erro
 	if err != nil {
 		return nil, err
 	}
+	if o.DefaultReplicationFactor {
+		cluster.ReplicationFactor = 0
+	}
 	archive, err := archiveOptions(o.Archive)
 	if err != nil {
 		return nil, err

@@ -239,6 +239,8 @@ type NodeOptions struct {
 	Catalog *grains.Catalog
 	// Logger takes what the node has to say.
 	Logger *slog.Logger
+	// DefaultReplicationFactor is set if no source names a replication factor, so that any cluster's is expected.
+	DefaultReplicationFactor bool
 }
 
 // Limit is something that a node lets clients have only so much of.

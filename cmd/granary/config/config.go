@@ -133,6 +133,9 @@ func (e *Effective) Origin(key string) Origin {
 	return byDefault
 }
 
+// SetsReplicationFactor reports whether the replication factor is more than a default.
+func (e *Effective) SetsReplicationFactor() bool { return e.Origin(keyFactor) != byDefault }
+
 // Limit is one of the limits that "limits.NAME" sets.
 type Limit struct {
 	// Name, Default value as it is written, and what it is.

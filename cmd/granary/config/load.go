@@ -63,9 +63,10 @@ func Load(s Sources) (*Effective, error) {
 		}
 		e.set(key, k.Get(key.Name), &problems)
 	}
-	if e.origins[keyShards] == "" && e.BootstrapExpect >= manyNodes {
+	if e.Shards == 0 && e.BootstrapExpect >= manyNodes {
 		machine := resources.Limits{CPUs: cmp.Or(float64(s.Cores), resources.Current().CPUs)}
 		e.Shards = clusterShards(machine.WithCPUs(e.CPUs).Cores(), e.BootstrapExpect)
+		delete(e.origins, keyShards)
 	}
 	if len(problems) > 0 {
 		return nil, problems

@@ -50,6 +50,8 @@ type NodeOptions struct {
 	Version  string
 	Catalog  *grains.Catalog
 	Logger   *slog.Logger
+
+	DefaultReplicationFactor bool
 }
 
 // Node has the methods of commands.Node.
@@ -97,6 +99,7 @@ func configuration(cmd *cobra.Command, h *Host, s config.Sources) (*config.Effec
 func runNode(ctx context.Context, a *cli.App, h *Host, command string, c *config.Effective) error {
 	signal.Ignore(syscall.SIGPIPE) // a node goes on when whoever reads its log is gone
 	n := &nodeRun{NodeOptions: NodeOptions{Config: c.Config, Version: h.Version, Catalog: a.Catalog}, command: command}
+	n.DefaultReplicationFactor = !c.SetsReplicationFactor()
 	if n.Supervise && a.Executable != "" && h.Supervised == nil {
 		return superviseNode(ctx, a, h, n)
 	}
