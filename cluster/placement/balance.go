@@ -3,7 +3,9 @@ package placement
 import "slices"
 
 // free tells whether a shard may be moved without need.
-func (s *plannedShard) free() bool { return s.reported && !s.pending && !s.moved && !s.held }
+func (s *plannedShard) free() bool {
+	return s.reported && !s.pending && !s.moved && !s.held && !s.deferred
+}
 
 // balance moves replicas from the nodes that hold most to those that hold least.
 func (p *planner) balance() {

@@ -137,6 +137,7 @@ type plannedShard struct {
 	reported  bool
 	pending   bool // not yet where it is wished
 	held      bool // placed by hand: moved only in need
+	deferred  bool // its repair waits for a node that has just joined
 	moved     bool // its replicas were changed by this plan
 	why       []string
 }
@@ -162,7 +163,8 @@ type planner struct {
 	nodes   []*plannedNode // by id-1
 	zones   []int          // of the nodes
 	targets []*plannedNode
-	members int // that stay
+	joining *plannedNode // a new member that is about to become a target, or nil
+	members int          // that stay
 	usable  int
 	shards  []*plannedShard
 	meta    *plannedShard
@@ -229,6 +231,9 @@ func (p *planner) look() {
 			pn.steady = pn.learns
 			// A degraded node can still vote, and the bootstrap cannot end without its replicas.
 			pn.target = pn.steady && (seen.Ails == "" || p.v.Table.BootstrapVoters > 0)
+			if !pn.steady && p.justJoined(n) {
+				p.joining = pn
+			}
 		}
 		zone := "in " + n.Zone
 		if n.Zone == "" {
@@ -276,6 +281,16 @@ func (p *planner) look() {
 			}
 		}
 	}
+}
+
+// joinTime is how long a new member may take to appear in gossip and settle.
+const joinTime = 20 * time.Second
+
+// justJoined reports whether a node is new and has not died since. One that gossip has never seen counts as dead from
+// before it joined.
+func (p *planner) justJoined(n *Node) bool {
+	seen, age := p.v.node(n.ID), time.Duration(p.v.Now-n.Joined)*time.Microsecond
+	return age.Abs() < joinTime && (seen.Liveness != Dead || seen.Since < n.Joined)
 }
 
 func (p *planner) node(id uint64) *plannedNode { return p.nodes[id-1] }
@@ -333,7 +348,9 @@ func (p *planner) repair() {
 	done := map[int]bool{}
 	for _, n := range urgent {
 		done[n.i] = true
-		if s := p.shards[n.i]; s.reported && (s.pending || p.may(s)) {
+		s := p.shards[n.i]
+		s.deferred = p.joining != nil // a replica that went elsewhere now would be copied again to that node
+		if !s.deferred && s.reported && (s.pending || p.may(s)) {
 			p.complete(n.i)
 		}
 	}

@@ -34,16 +34,21 @@ func (t *Table) inLeaderZone(n *Node) bool {
 }
 
 // Yield returns a voter of a better rank that should take over from the leader, or 0. It is for the leaders that the
-// planner has not chosen: that of the meta group, and one that was elected while the preferred leader is away.
+// planner has not chosen: that of the meta group, one that was elected while the preferred leader is away, and one
+// whose shard is moving, which can take minutes. The next leader continues the move.
 func Yield(t *Table, desired *Shard, g Group, healthy func(node uint64) bool) uint64 {
 	self := NodeOf(g.Self)
-	if self == desired.Preferred || g.Pending || !Agrees(desired, g.Conf) {
+	if g.Pending || len(g.Conf.GetVotersOutgoing()) > 0 || self == desired.Preferred && Agrees(desired, g.Conf) {
 		return 0
 	}
 	for rank := range t.LeaderRank(self) {
-		candidates := slices.DeleteFunc(ids(desired, true), func(id uint64) bool {
-			return t.LeaderRank(NodeOf(id)) != rank || !g.caughtUp(id) || !healthy(NodeOf(id))
+		candidates := slices.DeleteFunc(slices.Sorted(slices.Values(g.Conf.GetVoters())), func(id uint64) bool {
+			node := NodeOf(id)
+			return t.LeaderRank(node) != rank || t.Node(node).Draining() || !g.caughtUp(id) || !healthy(node)
 		})
+		if i := slices.IndexFunc(candidates, func(id uint64) bool { return NodeOf(id) == desired.Preferred }); i >= 0 {
+			return candidates[i]
+		}
 		if len(candidates) > 0 {
 			return candidates[desired.ID%uint64(len(candidates))]
 		}

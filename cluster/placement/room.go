@@ -29,6 +29,9 @@ func (p *planner) waiting() []string {
 	if s := p.v.Table.Parting(); s != nil {
 		p.wait("%s is being split: half of its grains go to shard %d", s.Name(), s.Gives)
 	}
+	if p.joining != nil {
+		p.wait("%s", p.joiningWait())
+	}
 	if silent > 0 {
 		p.wait("skipping %s with no recent leader report", counted(silent, "shard"))
 	}
@@ -54,6 +57,10 @@ func (p *planner) waiting() []string {
 		}
 	}
 	return p.waits
+}
+
+func (p *planner) joiningWait() string {
+	return p.joining.Label() + " has just joined, and receives replicas in a few seconds"
 }
 
 func (p *planner) wait(format string, args ...any) {

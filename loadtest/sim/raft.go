@@ -53,7 +53,8 @@ func (n *node) runRaft() {
 	}
 	n.replicas.Deliver(fx.Events)
 	if fx.Append != nil {
-		n.after(w.between(100*time.Microsecond, w.slowestSync()), func() { n.runAppend(fx.Append) })
+		delay := w.syncDelays[n.id] + w.between(100*time.Microsecond, w.slowestSync())
+		n.after(delay, func() { n.runAppend(fx.Append) })
 	}
 	if n.raft.Busy() {
 		n.raftTask.wake()

@@ -51,6 +51,8 @@ type world struct {
 	checkpoint int
 	flights    int
 	cutGrains  int
+	// syncDelays prolong every append of a machine.
+	syncDelays map[int]time.Duration
 	// planned is the crash that comes at one of the next syncs of the log.
 	planned *plannedCrash
 	// rounds tells that a commit loop writes.
