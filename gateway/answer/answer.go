@@ -102,6 +102,8 @@ const (
 	CannotSplit  = "CANNOT_SPLIT"   // the shard cannot be split now; the message says why
 	MetaNoAnswer = "META_NO_ANSWER" // retry; the group that knows of nodes has no leader at the moment
 
+	AmbiguousNode = "AMBIGUOUS_NODE" // the argument is the id of one node and the name of another
+
 	CredentialMissing  = "CREDENTIAL_MISSING"  // no bearer token and no client certificate
 	CredentialInvalid  = "CREDENTIAL_INVALID"  // malformed, unknown or not trusted
 	CredentialExpired  = "CREDENTIAL_EXPIRED"  // get a new one

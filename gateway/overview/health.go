@@ -101,6 +101,9 @@ func (v *View) Health() Health {
 		if n.cannotReconnect() || n.BadLinks != "" { // it may not reach the other survivors
 			up[n.ID] = false
 		}
+		if n.Slow { // every commit would wait for it
+			up[n.ID] = false
+		}
 	}
 	for i := range v.Shards {
 		s := &v.Shards[i]

@@ -73,3 +73,38 @@ func (v *View) cordonNotice() string {
 	}
 	return "; " + counted(count, "node") + " cordoned"
 }
+
+// idleNodes returns how many of the nodes that should lead cannot get a shard, because there are too few.
+func (v *View) idleNodes() int {
+	if len(v.Shards) == 0 || v.staying() == 2 && v.ReplicationFactor > 1 { // the second node is only a learner
+		return 0
+	}
+	leaders := 0
+	for _, n := range v.Nodes {
+		preferred := len(v.LeaderZones) == 0 || slices.Contains(v.LeaderZones, n.Zone)
+		leaders += int(one(preferred && n.Status != Down && n.Drain == Stays && !n.Cordoned))
+	}
+	return max(0, leaders-len(v.Shards))
+}
+
+func idleText(idle int) string {
+	return counted(idle, "node") + " " + which(idle, "have", "has") + " no shard to lead"
+}
+
+func (v *View) idleWarnings() []*granaryv1.Warning {
+	idle := v.idleNodes()
+	if idle == 0 {
+		return nil
+	}
+	return []*granaryv1.Warning{{Condition: "too_few_shards", NodeId: v.Self,
+		Message: idleText(idle) + ", because the cluster has only " + shards(len(v.Shards)),
+		Remedy:  fmt.Sprintf("run granary shard split --to %d", len(v.Shards)+idle)}}
+}
+
+func (v *View) idleNotice() string {
+	idle := v.idleNodes()
+	if idle == 0 {
+		return ""
+	}
+	return "; " + idleText(idle)
+}

@@ -30,7 +30,7 @@ func (v *View) JournalAhead() (ahead time.Duration) {
 
 // notices describes conditions that do not degrade the cluster, each after a semicolon.
 func (v *View) notices() (text string) {
-	text = v.zoneNotice() + v.cordonNotice() + v.warningNotices() + v.problemNotice()
+	text = v.zoneNotice() + v.cordonNotice() + v.idleNotice() + v.warningNotices() + v.problemNotice()
 	if ahead := v.JournalAhead(); ahead > 0 {
 		text += fmt.Sprintf("; journal time is %v ahead of the clock and is slowed until the clock catches up",
 			ahead.Round(time.Second))

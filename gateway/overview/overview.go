@@ -75,6 +75,8 @@ type Node struct {
 	Ails string
 	// BadLinks names the links that keep the node from leading, if there are any.
 	BadLinks string
+	// Slow is set if the node is much slower than its peers, or its disk has stalled.
+	Slow bool
 	// Load; nil where it is not known.
 	Load *Load
 	// Tuning is nil where it is off or Load is not known. It must not be modified.
@@ -121,6 +123,15 @@ type Plan struct {
 	Next, Recent []PlannedChange
 	// Waits is what is not done for now, or left as it is, each in a sentence.
 	Waits []string
+	// Pending are the unfinished operations.
+	Pending []Operation
+}
+
+// Operation is the unfinished drain or cordon of a node, or the unfinished move or split of a shard.
+type Operation struct {
+	Node, Shard uint64
+	// Why says what it waits for.
+	Why string
 }
 
 // PlannedChange is one change of where replicas or leaders should be, or of the members.

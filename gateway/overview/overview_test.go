@@ -15,7 +15,7 @@ import (
 // TestHealth runs a script. A view is drawn in lines:
 //
 //	factor 3
-//	node 2 down NAME             (up, suspect, down, full: up, and takes no events, ails: up, and should not lead, or draining
+//	node 2 down NAME             (up, suspect, down, slow, full: up, and takes no events, ails: up, and should not lead, or draining
 //	                              or drained: up, and on its way out)
 //	shards 1-64 leader 1 voters 1 2 3 learners 4 lag 3 waits 4 moving 4 unreported unavailable damaged
 //	shards 1-64 leader 1 voters 1 2 3 before 1   (they take the place of voter 1)
@@ -49,13 +49,16 @@ func draw(t *testing.T, text string) *View {
 		case "factor":
 			v.ReplicationFactor = int(numberOf(t, words[1]))
 		case "node":
-			n := Node{ID: numberOf(t, words[1]), Status: map[string]NodeStatus{"up": Up, "full": Up, "ails": Up, "draining": Up, "drained": Up, "suspect": Suspect, "down": Down}[words[2]], Load: &Load{}}
+			n := Node{ID: numberOf(t, words[1]), Status: map[string]NodeStatus{"up": Up, "full": Up, "ails": Up, "slow": Up, "draining": Up, "drained": Up, "suspect": Suspect, "down": Down}[words[2]], Load: &Load{}}
 			n.Drain = map[string]DrainState{"draining": Draining, "drained": Drained}[words[2]]
 			if words[2] == "full" {
 				n.Load.Refuses = "the disk is full up to its reserve"
 			}
 			if words[2] == "ails" {
 				n.Ails = "the disk is full up to its reserve"
+			}
+			if words[2] == "slow" {
+				n.Ails, n.Slow = "it is slow", true
 			}
 			n.Name = strings.Join(words[3:], " ")
 			v.Nodes = append(v.Nodes, n)

@@ -46,7 +46,7 @@ func (v *View) Warnings() (all []*granaryv1.Warning) {
 	if v.UpgradeHeld {
 		all = append(all, v.holdWarning())
 	}
-	return slices.Concat(all, v.quorumWarnings(), v.leaderWarnings(), v.problems())
+	return slices.Concat(all, v.quorumWarnings(), v.leaderWarnings(), v.idleWarnings(), v.problems())
 }
 
 func (v *View) holdWarning() *granaryv1.Warning {

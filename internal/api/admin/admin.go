@@ -272,7 +272,11 @@ func (s *Service) moveShard(ctx context.Context, req *v1.MoveShardRequest) (*v1.
 // plan is ClusterService.Plan.
 func (s *Service) plan(context.Context, *v1.PlanRequest) (*v1.PlanResponse, error) {
 	p := s.Cluster.Plan()
-	return &v1.PlanResponse{Next: plannedChanges(p.Next), Waits: p.Waits, Recent: plannedChanges(p.Recent)}, nil
+	out := &v1.PlanResponse{Next: plannedChanges(p.Next), Waits: p.Waits, Recent: plannedChanges(p.Recent)}
+	for _, op := range p.Pending {
+		out.Pending = append(out.Pending, &v1.PendingOperation{Node: op.Node, Shard: op.Shard, Why: op.Why})
+	}
+	return out, nil
 }
 
 func plannedChanges(all []overview.PlannedChange) (out []*v1.PlannedChange) {

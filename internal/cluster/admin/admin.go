@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -77,20 +78,36 @@ func (c *Cluster) record(ctx context.Context, what string, cmd *metav1.Command) 
 	return result, nil
 }
 
-// findNode looks a node up by id or name. A member takes precedence over former members with its name.
-func findNode(t *placement.Table, name string) (*placement.Node, error) {
-	id, _ := strconv.ParseUint(name, 10, 64)
-	var former *placement.Node
+// findNode looks a node up by id or name, either of which may have the prefix "id:" or "name:". It refuses an argument
+// with two meanings, even if one is a former member: a repeated drain must not take out another node.
+func findNode(t *placement.Table, arg string) (*placement.Node, error) {
+	id, _ := strconv.ParseUint(strings.TrimPrefix(arg, "id:"), 10, 64)
+	byID, byName := t.Node(id), nodeNamed(t, arg)
+	if name, ok := strings.CutPrefix(arg, "name:"); ok {
+		byName = cmp.Or(nodeNamed(t, name), byName)
+	}
+	arg = answer.Text(arg, 64)
+	switch {
+	case byID == nil && byName == nil:
+		return nil, refuse(codes.NotFound, answer.UnknownNode, "the cluster has no node %q", arg).With("node", arg)
+	case byID != nil && byName != nil && byID.Name != byName.Name:
+		return nil, refuse(codes.InvalidArgument, answer.AmbiguousNode,
+			"%q is the id of the node named %q, and the name of node %d: write id:%d or name:%s",
+			arg, byID.Name, byName.ID, byID.ID, byName.Name).With("node", arg)
+	case strings.HasPrefix(arg, "id:"):
+		return cmp.Or(byID, byName), nil
+	}
+	return cmp.Or(byName, byID), nil
+}
+
+// nodeNamed returns the member with a name, or else the last former one, or nil.
+func nodeNamed(t *placement.Table, name string) (former *placement.Node) {
 	for n := range t.Nodes() {
 		if n.Name == name {
 			former = n
 		}
 	}
-	if n := cmp.Or(t.Node(id), t.Named(name), former); n != nil {
-		return n, nil
-	}
-	name = answer.Text(name, 64)
-	return nil, refuse(codes.NotFound, answer.UnknownNode, "the cluster has no node %q", name).With("node", name)
+	return cmp.Or(t.Named(name), former)
 }
 
 func checkShard(routes routing.Table, shard uint64) error {

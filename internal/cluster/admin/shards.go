@@ -113,6 +113,10 @@ func (c *Cluster) Plan() overview.Plan {
 	view := c.net.PlannerInput()
 	decisions, waits := placement.Explain(view, placement.Config{})
 	p := overview.Plan{Waits: waits}
+	for _, op := range placement.Pending(view, placement.Config{}) {
+		p.Waits = append(p.Waits, op.String())
+		p.Pending = append(p.Pending, overview.Operation{Node: op.Node, Shard: op.Shard, Why: op.Why})
+	}
 	for _, d := range decisions {
 		p.Next = append(p.Next, plannedChange(max(d.Set.GetShard(), d.Split.GetShard()), d.Why, time.Time{}))
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/granary-dev/granary/gateway/overview"
 	"github.com/granary-dev/granary/internal/base/version"
 	"github.com/granary-dev/granary/internal/cluster/directory"
+	"github.com/granary-dev/granary/internal/cluster/leadership"
 	"github.com/granary-dev/granary/internal/cluster/multiraft"
 )
 
@@ -53,7 +54,7 @@ func (c *Cluster) nodes(t *placement.Table) (all []overview.Node) {
 		} else if l, ok := c.dir.NodeLoad(m.ID); ok {
 			n.Load, n.Tuning = overview.LoadOf(l), c.dir.NodeTuning(m.ID)
 		}
-		n.BadLinks = c.net.LinkProblem(links, m.ID)
+		n.BadLinks, n.Slow = c.net.LinkProblem(links, m.ID), leadership.IsSlow(n.Ails)
 		all = append(all, n)
 	}
 	return all

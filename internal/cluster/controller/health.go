@@ -74,7 +74,7 @@ func (c *Controller) problem() string {
 		return err.Error()
 	}
 	if c.Engine.Scheduler.Stalled.Load() {
-		return "its disk has stalled"
+		return leadership.DiskStalled
 	}
 	return cmp.Or(peer.ClockProblem(c.Network.ClockOffset()), c.Versions.Missing(), c.Engine.Slowness.Problem())
 }

@@ -3,6 +3,7 @@ package leadership
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -228,5 +229,17 @@ func describe(x sample, usual time.Duration) string {
 	case x.longest < minDelay+multiraft.TickInterval: // the timer can miss a pause this short
 		symptom = "a slow disk or a throttled CPU makes its writes take"
 	}
-	return fmt.Sprintf("it is slow (%s %v, against %v on its peers)", symptom, x.longest.Round(10*time.Millisecond), usual)
+	return fmt.Sprintf(slowPrefix+" (%s %v, against %v on its peers)", symptom, x.longest.Round(10*time.Millisecond),
+		usual)
+}
+
+// Reasons for which a node is degraded. Peers interpret them with [IsSlow], so they are part of the protocol.
+const (
+	DiskStalled = "its disk has stalled"
+	slowPrefix  = "it is slow"
+)
+
+// IsSlow reports whether a node that is degraded for this reason delays every quorum that needs it.
+func IsSlow(reason string) bool {
+	return reason == DiskStalled || strings.HasPrefix(reason, slowPrefix)
 }

@@ -1,0 +1,59 @@
+package node
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	operationsv1 "github.com/granary-dev/granary/proto/granary/operations/v1"
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
+)
+
+func TestChangedReplicationFactorIsReported(t *testing.T) {
+	t.Parallel()
+	c := newThree(t, 1, 1)
+	factor := 5
+	c.change = func(_ int, o *ProcessOptions) { o.Cluster.Seeds, o.Cluster.ReplicationFactor = nil, factor }
+	for _, factor = range []int{5, 0, 3} {
+		c.start(0)
+		n := c.procs[0].node
+		n.checkReplicationFactor()
+		warnings := fmt.Sprint(n.admin.View().Warnings())
+		if strings.Contains(warnings, "ignores its replication_factor") != (factor == 3) {
+			t.Errorf("set to %d in a cluster with 5: %s", factor, warnings)
+		}
+		c.kill(0)
+	}
+}
+
+func TestAmbiguousNodeArgumentIsRefused(t *testing.T) {
+	t.Parallel()
+	c := newThree(t, 3, 1)
+	names := []string{"2", "1", "3"}
+	c.change = func(i int, o *ProcessOptions) {
+		o.Cluster.NodeName, o.Cluster.Expect = names[i], 0
+		if i == 0 {
+			o.Cluster.Seeds = nil
+		}
+	}
+	for i := range names { // in the order of their ids
+		c.start(i)
+	}
+	c.settled(3)
+	for _, cancel := range []bool{false, true} {
+		_, err := c.cluster(0).DrainNode(t.Context(), &granaryv1.DrainNodeRequest{Node: "2", Force: !cancel, Cancel: cancel})
+		if status.Code(err) != codes.InvalidArgument {
+			t.Fatalf("got %v", err)
+		}
+		says(t, err.Error(), `is the id of the node named "1", and the name of node 1: write id:2 or name:2`)
+	}
+	for arg, want := range map[string]uint64{"id:2": 2, "name:2": 1, "3": 3, "id:3": 3, "1": 0, "name:4": 0, "id:x": 0} {
+		r, err := c.operations(0).CordonNode(t.Context(), &operationsv1.CordonNodeRequest{Node: arg, Uncordon: true})
+		if r.GetNode() != want {
+			t.Errorf("%s is node %d, want %d; error %v", arg, r.GetNode(), want, err)
+		}
+	}
+}
