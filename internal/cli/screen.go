@@ -1,12 +1,16 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"os"
+	"sync"
 	"time"
 	"unicode"
 
 	"golang.org/x/term"
+
+	"github.com/granary-dev/granary/internal/base/retry"
 )
 
 // Screen is what is known of the terminals behind the standard streams.
@@ -100,6 +104,27 @@ func (l *LiveLine) Show(text string) {
 		l.shown = time.Now()
 		fmt.Fprintln(l.app.Err, text)
 	}
+}
+
+// Follow shows text every half second during a blocking call. stop cancels the context of text, and clears the line.
+func (l *LiveLine) Follow(ctx context.Context, text func(context.Context) string) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var following sync.WaitGroup
+	following.Go(func() {
+		for retry.Sleep(ctx, 500*time.Millisecond) {
+			l.Show(text(ctx))
+		}
+	})
+	return func() {
+		cancel()
+		following.Wait()
+		l.Clear()
+	}
+}
+
+// Waiting shows what a blocking call waits for, until stop is called.
+func (a *App) Waiting(ctx context.Context, text string) (stop func()) {
+	return a.NewLiveLine().Follow(ctx, func(context.Context) string { return text })
 }
 
 // Clear takes the line away.

@@ -61,6 +61,7 @@ var ReasonHints = map[string]string{
 	"TLS_REQUIRED":          "add --certs-dir DIR, or --ca-file FILE with GRANARY_TOKEN",
 	"TLS_HANDSHAKE_FAILED":  "check that --certs-dir or --ca-file (or its variable) and --target match this cluster",
 	"UNKNOWN_NODE":          "list the nodes with: granary node ls",
+	"AMBIGUOUS_NODE":        "list the nodes with: granary node ls",
 	"NODE_NEEDED":           "add a node first, or use --force to accept lower fault tolerance",
 	"LAST_NODE":             "add a node first",
 	"UNKNOWN_SHARD":         "list the shards with: granary shard ls",

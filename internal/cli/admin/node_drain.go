@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -11,9 +10,6 @@ import (
 	"github.com/granary-dev/granary/internal/cli"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
-
-// drainEvery is the pause between two looks at a drain that is waited for.
-const drainEvery = 500 * time.Millisecond
 
 // drain holds the flags of `granary node drain`.
 type drain struct {
@@ -164,8 +160,8 @@ func awaitDrain(ctx context.Context, a *cli.App, t *cli.Target, conn *cli.Conn, 
 		default:
 			return err
 		}
-		live.Show(cli.Plain(drainText(r)))
-		if !retry.Sleep(ctx, drainEvery) {
+		live.Show(withReason(ctx, asked.Call("node drain"), drainText(r), r.GetNode(), 0))
+		if !retry.Sleep(ctx, waitPoll) {
 			return cli.Fail("granary node drain "+fmt.Sprint(r.GetNode())+" --cancel stops the drain",
 				"node drain: interrupted; the drain continues in the background")
 		}

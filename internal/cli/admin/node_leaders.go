@@ -99,8 +99,8 @@ func awaitCordon(ctx context.Context, a *cli.App, t *cli.Target, c *cordonJSON) 
 	live := a.NewLiveLine()
 	defer live.Clear()
 	for c.Leaders > 0 {
-		live.Show(c.String())
-		if !retry.Sleep(ctx, drainEvery) {
+		live.Show(withReason(ctx, t.Call("node cordon"), c.String(), c.Node, 0))
+		if !retry.Sleep(ctx, waitPoll) {
 			return cli.Fail("granary node ls", "node cordon: interrupted; the node stays cordoned")
 		}
 		nodes, err := cli.FetchNodes(ctx, t.Call("node cordon"))

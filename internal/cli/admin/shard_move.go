@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc/codes"
 
 	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cli"
@@ -116,55 +115,10 @@ func awaitMove(ctx context.Context, a *cli.App, conn *cli.Conn, r *granaryv1.Mov
 		case s.GetVersion() >= r.GetVersion() && len(s.GetWish()) == 0 && on(r.GetTo()) && !on(r.GetFrom()):
 			return nil
 		}
-		live.Show(cli.Plain(fmt.Sprintf("shard %d: %s", s.GetId(), shardNote(s))))
-		if !retry.Sleep(ctx, drainEvery) {
+		text := fmt.Sprintf("shard %d: %s", s.GetId(), shardNote(s))
+		live.Show(withReason(ctx, conn.Call("shard move"), text, 0, s.GetId()))
+		if !retry.Sleep(ctx, waitPoll) {
 			return cli.Fail("granary top", "shard move: interrupted; the move continues in the background")
 		}
 	}
-}
-
-func shardSplitCommand(a *cli.App, t *cli.Target) *cobra.Command {
-	var id uint64
-	return &cobra.Command{
-		Use:   "split SHARD",
-		Short: "Split a shard in two",
-		Long: `Moves the upper half of a shard's hash range to a new shard, online, and returns when the new shard
-accepts events. A shard uses one CPU at a time, so splitting a busy one adds throughput. Clusters also split hot
-shards automatically; see "granary plan".
-
-Grains keep their state, history, reminders and deduplication data. Every replica copies the shard's state and
-log; the halves share sealed history. A split cannot be undone.
-
-JSON output: shard, newShard.`,
-		Example: `  granary shard split 3`,
-		Args: func(cmd *cobra.Command, args []string) (err error) {
-			id, err = parseShard(cmd, args)
-			return err
-		},
-		RunE: func(cmd *cobra.Command, _ []string) error { return splitShard(cmd.Context(), a, t, id) },
-	}
-}
-
-func splitShard(ctx context.Context, a *cli.App, t *cli.Target, shard uint64) error {
-	r, err := granaryv1.NewClusterServiceClient(t.Call("shard split")).
-		SplitShard(ctx, &granaryv1.SplitShardRequest{Shard: shard})
-	if err != nil {
-		f := cli.AsFailure(err)
-		switch {
-		case f.HasCode(codes.NotFound):
-			f.Next = "granary shard ls"
-		case f.HasCode(codes.DeadlineExceeded): // the copies take their time, and are not given up
-			f.Next = "the split may still be running: check granary plan, and use a longer --timeout next time"
-		}
-		return f
-	}
-	if a.JSON() {
-		return a.PrintJSON(struct {
-			Shard    uint64 `json:"shard"`
-			NewShard uint64 `json:"newShard"`
-		}{r.GetShard(), r.GetNewShard()})
-	}
-	_, err = fmt.Fprintf(a.Out, "split shard %d: the upper half of its hash range is now shard %d\n", r.GetShard(),
-		r.GetNewShard())
-	return err
 }

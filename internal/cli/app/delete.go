@@ -73,10 +73,9 @@ For an actor: app, actor, key, dryRun, existed.`,
 				return d.deleteActor(cmd.Context(), a, t.For(cmd))
 			}
 			allowScan(cmd, t)
-			line := a.NewLiveLine()
-			line.Show("searching the history for " + d.subject())
+			stop := a.Waiting(cmd.Context(), "searching the history for "+d.subject())
 			r, err := d.call(cmd.Context(), appv1.NewAppServiceClient(t.For(cmd)))
-			line.Clear()
+			stop()
 			if err != nil {
 				return err
 			}

@@ -48,7 +48,9 @@ also actors and moreActors.`,
 				return cli.Usage(cmd, "retracting %s cannot be undone; add --yes to confirm", cli.Plural(len(ids), "event"))
 			}
 			allowScan(cmd, t)
+			stop := a.Waiting(cmd.Context(), "finding the events, and waiting until every entity has removed them")
 			r, err := client.RetractOwned(cmd.Context(), t.For(cmd), args[0], args[1], owner, ids...)
+			stop()
 			if err != nil {
 				f := cli.AsFailure(err)
 				if f.Reason == registry.AmbiguousID {

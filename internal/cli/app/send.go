@@ -39,7 +39,12 @@ decisions with ` + decisionFields + ".",
 				return err
 			}
 			req := &appv1.SendEventsRequest{App: args[0], Event: args[1], Events: events, WaitAll: wait}
+			stop := func() {}
+			if wait {
+				stop = a.Waiting(cmd.Context(), "waiting until every entity has the events")
+			}
 			r, err := appv1.NewAppServiceClient(t.For(cmd)).SendEvents(cmd.Context(), req)
+			stop()
 			if err != nil {
 				return err
 			}
