@@ -101,8 +101,8 @@ oidc:
 # can reach a port can read and write all data.
 insecure: false
 
-# Replicas per shard: 1, 3 or 5. Fixed at bootstrap. A cluster with fewer nodes keeps one replica on
-# each.
+# Replicas per shard: 1, 3 or 5. Fixed at bootstrap; granary status warns of another value. A cluster
+# with fewer nodes keeps one replica on each.
 replication_factor: 3
 
 # Number of shards at bootstrap, a power of two up to 65536; only splits change it later. The default

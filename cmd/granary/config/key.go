@@ -153,7 +153,7 @@ func Keys() []Key {
 			value: func(c *Config) Value { return flag{&c.Insecure} }},
 		{Name: keyFactor, Flag: "replication-factor",
 			Usage: "`number` of replicas per shard, set at bootstrap: 1, 3 or 5",
-			Doc: "Replicas per shard: 1, 3 or 5. Fixed at bootstrap; `granary status` warns of another value. " +
+			Doc: "Replicas per shard: 1, 3 or 5. Fixed at bootstrap; granary status warns of another value. " +
 				"A cluster with fewer nodes keeps one replica on each.",
 			value: func(c *Config) Value { return number{&c.ReplicationFactor} }},
 		{Name: keyShards, Flag: "shards",
