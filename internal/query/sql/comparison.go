@@ -35,6 +35,9 @@ func collateTimes(statement string, catalog *Catalog, tables []*Table) (string, 
 	}
 	c.findAliases(tokens)
 	c.group(tokens, true)
+	for _, offset := range catalog.mixedTimes(statement) {
+		c.added[offset] = timeCollation
+	}
 	for offset, collation := range c.added {
 		c.added[offset] = " COLLATE " + collation + " "
 	}
@@ -56,7 +59,9 @@ func (c *collator) keepNames(statement string, tokens []*token) {
 	for _, t := range tokens {
 		c.keepNames(statement, t.inner)
 		for _, result := range t.results() {
-			if start, end := result[0].start, last(result).end; !hasAlias(result) && c.changes(start, end) {
+			start, end := result[0].start, last(result).end
+			isColumn := len(result) == 3 && result[1].is(".") // it keeps its name, without the table's
+			if !hasAlias(result) && !isColumn && c.changes(start, end) {
 				c.added[end] += ` AS "` + strings.ReplaceAll(statement[start:end], `"`, `""`) + `" `
 			}
 		}

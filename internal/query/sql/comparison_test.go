@@ -65,6 +65,28 @@ func TestExpressionsCompareAsTimes(t *testing.T) {
 	}
 }
 
+func TestDaysMatchInAnyForm(t *testing.T) {
+	in := Input{Scanner: charges(3, func(int) string { return "2024-03-01" })}
+	const days = `WITH a AS (SELECT date_trunc('day', time) AS day, count(*) AS n FROM account_charged GROUP BY 1),
+		b AS (SELECT date(time) day FROM account_charged GROUP BY day),
+		j AS (SELECT '{"at": "2024-03-01T01:00:00+01:00"}' ->> 'at' AS day),
+		k AS (SELECT key AS day FROM account_charged LIMIT 1) `
+	for query, want := range map[string]string{
+		"a JOIN b USING (day)":                                                     "1",
+		"b LEFT JOIN a USING (day) WHERE n = 3":                                    "1",
+		"b FULL JOIN a USING (day) FULL JOIN j USING (day)":                        "1",
+		"(SELECT * FROM b) NATURAL JOIN a":                                         "1",
+		"(SELECT b.day FROM b UNION SELECT day FROM a ORDER BY day) WHERE day":     "1",
+		"(SELECT * FROM b EXCEPT SELECT a.day FROM a)":                             "0",
+		"(SELECT day FROM a INTERSECT SELECT date(time) FROM account_charged)":     "1",
+		"(SELECT DISTINCT day FROM (SELECT * FROM b UNION ALL SELECT day FROM a))": "1",
+		"(SELECT day COLLATE binary FROM b UNION SELECT day FROM a)":               "2",
+		"k JOIN a USING (day)":                                                     "0", // as with ON
+	} {
+		expect(t, builtin, in, days+"SELECT count(*) FROM "+query, want)
+	}
+}
+
 func TestOtherComparisonsKeepTheirCollation(t *testing.T) {
 	keys := []string{"2024-03-01", "2024-03-01T00:00:00Z", "a"}
 	m := charges(3, func(i int) string { return keys[i%3] })
@@ -121,6 +143,7 @@ func TestCollatedStatementsCompile(t *testing.T) {
 		CAST(# AS TEXT)|# ISNULL|# NOT NULL|# LIKE #|# COLLATE nocase|- #|# ->> #|EXISTS (SELECT # x)|(SELECT DISTINCT #)|
 		(SELECT max(#) OVER (PARTITION BY # ORDER BY # DESC ROWS BETWEEN 1 PRECEDING AND CURRENT ROW))|iif(#, #, #)|
 		(SELECT count(*) FILTER (WHERE #) FROM (SELECT #, # UNION ALL SELECT ALL #, # y))|
+		(SELECT date(#) UNION SELECT # EXCEPT SELECT a.time)|
 		(SELECT # AS key FROM account ORDER BY # DESC LIMIT 1)|(WITH q(key) AS (VALUES (#)) SELECT # FROM q)`, "|")
 	leaves, r := strings.Fields("key a.time :p 1 '2024-03-01T01:00Z' 'x' NULL"), rand.New(rand.NewPCG(1, 2))
 	var expression func(depth int) string

@@ -29,6 +29,16 @@ func (c *Catalog) schema(table string) (columns []sqlcheck.Column) {
 	return columns
 }
 
+var mayMatchColumns = regexp.MustCompile(`(?i)\b(using|natural|union|except|intersect)\b`)
+
+// mixedTimes returns [sqlcheck.Report.MixedTimes].
+func (c *Catalog) mixedTimes(statement string) []int {
+	if !mayMatchColumns.MatchString(statement) {
+		return nil
+	}
+	return sqlcheck.Check(statement, c.schema, nil).MixedTimes
+}
+
 var mayUseCalendar = regexp.MustCompile(`(?i)date_|timezone|now`)
 
 // checkCalendar refuses a bad unit or zone even if no row reaches it, and declares computed times as timestamps.

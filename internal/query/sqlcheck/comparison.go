@@ -2,6 +2,7 @@ package sqlcheck
 
 import (
 	"cmp"
+	"encoding/json"
 	"regexp"
 	"slices"
 	"strings"
@@ -36,7 +37,12 @@ func (c *checker) condition(s *scope, expr ast.Expr) {
 	case *ast.InExpr:
 		x := c.value(s, e.X)
 		for _, item := range e.List {
-			c.compare(e, equality, x, c.value(s, item))
+			y := c.value(s, item)
+			if y.array && len(e.List) == 1 && x.class != unknown {
+				c.warn(e, "the list counts as one text; write IN (SELECT value FROM json_each(%v))", item)
+			} else {
+				c.compare(e, equality, x, y)
+			}
 		}
 		if e.Select != nil {
 			c.compare(e, equality, x, c.scalar(s, e.Select))
@@ -66,6 +72,9 @@ func mismatch(how comparison, x, y value) string {
 	switch {
 	case x.json && (y.isNumber() || truthValue.MatchString(y.literal)):
 		return jsonAsNumber(x)
+	case x.json && how == equality && y.isWord() && !json.Valid([]byte(y.literal)):
+		return "the column is JSON, and never equals plain text; for an element of a list, write " +
+			"TEXT IN (SELECT value FROM json_each(COLUMN)), or take a member with ->>"
 	case x.isTime() && y.isNumber():
 		return "this compares a time, which is text, with a number; quote a date, as in '2024-03-01', " +
 			"or convert with unixepoch(TIME) or datetime(SECONDS, 'unixepoch')"

@@ -123,7 +123,7 @@ func (c *checker) unary(e *ast.UnaryExpr, x value) value {
 	case e.Op == ast.OpMinus && x.isTime():
 		return c.warn(e, yearOnly+"write -unixepoch(%v), or sort with DESC", e.X)
 	case e.Op == ast.OpPlus, x.isNumber():
-		return value{class: x.class, constant: x.constant}
+		return value{class: x.class, constant: x.constant, fractional: x.fractional}
 	}
 	return value{}
 }
@@ -174,8 +174,11 @@ func (c *checker) arithmetic(e *ast.BinaryExpr, x, y value) value {
 		return c.warn(e, "the text is read as a number; join texts with ||, and move a time with datetime(TIME, '-7 days')")
 	case e.Op == ast.OpDiv && x.isInteger() && y.isInteger() && c.losesFraction(e, x, y):
 		return c.warn(e, "dividing integers drops the fraction; write 1.0 * %v, or CAST(%[1]v AS INTEGER) to drop it", e)
+	case e.Op == ast.OpMod && (x.fractional || y.fractional):
+		return c.warn(e, "%% drops the fractions of both numbers first; write mod(%v, %v), or CAST them AS INTEGER", e.X, e.Y)
 	}
 	result := value{class: float, constant: x.constant && y.constant}
+	result.fractional = x.fractional || y.fractional
 	isInstant := func(v value) bool { return v.class == unixTime || v.class == julianDay }
 	switch {
 	case x.isInteger() && y.isInteger():
@@ -280,6 +283,8 @@ func (c *checker) cast(s *scope, e *ast.CastExpr) value {
 		result.class = x.class
 	case integerType.MatchString(name), x.isInteger() && !floatType.MatchString(name): // NUMERIC keeps an integer
 		result.class, result.decimal = integer, !integerType.MatchString(name)
+	default:
+		result.fractional = x.fractional
 	}
 	return result
 }

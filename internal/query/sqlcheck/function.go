@@ -2,6 +2,7 @@ package sqlcheck
 
 import (
 	"slices"
+	"strconv"
 
 	"github.com/sqlc-dev/meyer/ast"
 )
@@ -31,6 +32,8 @@ func (c *checker) call(s *scope, e *ast.FuncCall) value {
 		return c.strftime(e, args)
 	case "now", "date_trunc", "date_part", "date_diff", "timezone":
 		return c.calendarCall(name, args)
+	case "percentile":
+		return c.percentile(e, argument(args, 1))
 	case "timediff":
 		return value{class: text}
 	case "count", "count_if":
@@ -74,8 +77,21 @@ func (c *checker) numericCall(e *ast.FuncCall, name string, args []value) value 
 		return value{class: integer, total: name == "sum"}
 	case first.class == unixTime || first.class == julianDay:
 		return value{class: first.class}
+	case name == "avg", name == "round" && argument(args, 1).literal > "0":
+		return value{class: float, fractional: true}
+	case name == "sum", name == "total", name == "abs":
+		return value{class: float, fractional: first.fractional}
 	}
 	return value{class: float}
+}
+
+func (c *checker) percentile(e *ast.FuncCall, percent value) value {
+	n, _ := strconv.ParseFloat(percent.literal, 64)
+	if 0 < n && n < 1 {
+		return c.warn(e, "percentile takes a percentage from 0 to 100; for a fraction, write percentile_cont(%v, %v)",
+			e.Args[0], e.Args[1])
+	}
+	return value{}
 }
 
 func isNegative(expr ast.Expr) bool {

@@ -20,6 +20,8 @@ type column struct {
 	value
 	name   string
 	hidden bool
+	// origin is the result from which it takes its collation. It is nil for a table's column.
+	origin ast.Expr
 }
 
 // relation is an item of a FROM clause. Its columns are nil if they are unknown.
@@ -69,7 +71,11 @@ func (c *checker) query(outer *scope, q *ast.SelectStmt, defines *ast.CTE) (resu
 		if defines != nil { // it may be recursive
 			outer.common[nameOf(defines.Name)] = renamed(union(results, results), defines.Columns)
 		}
-		results = union(results, c.core(s, core))
+		next := c.core(s, core)
+		for i := range min(len(results), len(next)) {
+			c.match(results[i], next[i])
+		}
+		results = union(results, next)
 	}
 	return results
 }
@@ -83,7 +89,7 @@ func renamed(columns []column, names []*ast.Ident) []column {
 
 func union(a, b []column) (out []column) {
 	for i := range min(len(a), len(b)) {
-		out = append(out, column{name: a[i].name, value: either(a[i].value, b[i].value)})
+		out = append(out, column{name: a[i].name, origin: a[i].origin, value: either(a[i].value, b[i].value)})
 	}
 	return out
 }
@@ -132,6 +138,7 @@ func (c *checker) join(s *scope, tables []*ast.TableRef) (expressions []ast.Expr
 		} else {
 			expressions = append(expressions, t.Args...)
 		}
+		c.matchShared(s.from, r)
 		s.from = append(s.from, r)
 		expressions = append(expressions, t.On)
 	}
@@ -151,10 +158,11 @@ func (c *checker) table(s *scope, name string) (columns []column) {
 	for _, declared := range schema {
 		v := value{class: columnClasses[declared.Type], affinity: true, choices: declared.Choices,
 			mature: matureColumn(schema, declared)}
+		v.fractional = v.class == float
 		if declared.Type == sqlv1.ColumnType_COLUMN_TYPE_JSON {
 			v.json, v.label = true, labelColumn(schema, declared.Name)
 		}
-		columns = append(columns, column{v, strings.ToLower(declared.Name), declared.Hidden})
+		columns = append(columns, column{value: v, name: strings.ToLower(declared.Name), hidden: declared.Hidden})
 	}
 	c.spend(len(columns))
 	return columns
@@ -183,7 +191,7 @@ func (c *checker) results(s *scope, list []*ast.ResultColumn) (results []column)
 		case *ast.QualifiedRef:
 			name = cmp.Or(name, e.Parts[len(e.Parts)-1])
 		}
-		results = append(results, column{name: nameOf(name), value: c.value(s, result.Expr)})
+		results = append(results, column{name: nameOf(name), origin: result.Expr, value: c.value(s, result.Expr)})
 	}
 	if !known {
 		return nil
@@ -218,16 +226,16 @@ func (c *checker) resolve(s *scope, table, name string) value {
 			if table != "" && table != r.name {
 				continue
 			}
-			if v, found := c.find(r.columns, name); found {
-				return v
+			if match, found := c.find(r.columns, name); found {
+				return match.value
 			}
 			uncertain = uncertain || r.columns == nil
 		}
 		if uncertain {
 			return value{}
 		}
-		if v, found := c.find(s.results, name); found && table == "" {
-			return v
+		if match, found := c.find(s.results, name); found && table == "" {
+			return match.value
 		}
 	}
 	if name == "true" || name == "false" {
@@ -236,12 +244,12 @@ func (c *checker) resolve(s *scope, table, name string) value {
 	return value{}
 }
 
-func (c *checker) find(columns []column, name string) (_ value, found bool) {
+func (c *checker) find(columns []column, name string) (_ column, found bool) {
 	c.spend(len(columns))
 	for _, candidate := range columns {
 		if candidate.name == name {
-			return candidate.value, true
+			return candidate, true
 		}
 	}
-	return value{}, false
+	return column{}, false
 }

@@ -36,6 +36,8 @@ type Report struct {
 	Err error
 	// Timestamps has the indexes of the result columns that come from date_trunc or now.
 	Timestamps []int
+	// MixedTimes has the offsets at which results end that USING or a compound may compare with times of another form.
+	MixedTimes []int
 }
 
 // Check takes a statement that SQLite has accepted. Parameters may be missing.

@@ -87,6 +87,14 @@ var mistakes = [][2]string{
 	{"avg(failed)", "_failed"},
 	{"CAST(failed AS INT)", "_failed"},
 	{"data + 1", "->>"},
+	{"failed = 'large'", "json_each(COLUMN)"},
+	{"failed NOT IN ('large')", "json_each(COLUMN)"},
+	{`card IN ('["a", "b"]')`, `json_each('["a", "b"]')`},
+	{"amount % 100 = 0", "mod(amount, 100)"},
+	{"-sum(amount * 100) % 1", "mod("},
+	{"cents % 2.5", "mod(cents, 2.5)"},
+	{"coalesce(round(amount, 2), 0) % 5", "mod("},
+	{"percentile(amount, 0.95)", "percentile_cont(amount, 0.95)"},
 	{"date(at, -7)", "'-7 days'"},
 	{"date(at, 'start of week')", "date_trunc('week', at)"},
 	{"strftime('%H', at, 'America/Sao_Paulo')", "timezone('America/Sao_Paulo', at)"},
@@ -179,6 +187,14 @@ func TestCorrectStatementsGetNoWarning(t *testing.T) {
 		if len(got.Warnings) != 1 || got.Err != nil {
 			t.Errorf("%s: got %q, %v", correct, got.Warnings, got.Err)
 		}
+	}
+}
+
+func TestWholeNumbersAndJSONTextsGetNoWarning(t *testing.T) {
+	got := Check(statementOf(`cents % 100, round(amount * 100) % 100, CAST(amount AS INT) % 2, date_part('hour', at) % 12,
+		cents % 2.0, percentile(amount, 95), percentile(amount, 1), failed = '[]', failed IN ('["a"]')`), payments, nil)
+	if got.Warnings != nil {
+		t.Errorf("got %q", got.Warnings)
 	}
 }
 

@@ -1,8 +1,11 @@
 package sqlcheck
 
 import (
+	"encoding/json"
+	"math"
 	"regexp"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/sqlc-dev/meyer/ast"
@@ -42,6 +45,8 @@ type value struct {
 	timestamp bool
 	// decimal is set for an integer that was cast to NUMERIC or DECIMAL.
 	decimal bool
+	// fractional is set for a number that may not be whole.
+	fractional bool
 	// choices has the values of an enum column.
 	choices []string
 	// json is set for a JSON column, and label names the hidden column of a label with the same name.
@@ -49,6 +54,8 @@ type value struct {
 	label string
 	// mature is set for the column of a label, and names the one that marks its mature rows.
 	mature string
+	// array is set for a constant text that is a JSON array.
+	array bool
 	// local is set for the result of timezone.
 	local bool
 	// current is set for the date or time at which the statement runs.
@@ -74,10 +81,12 @@ func either(values ...value) value {
 		switch {
 		case v.class == null:
 		case out.class == null:
-			out = value{class: v.class, affinity: v.affinity, timestamp: v.timestamp, total: v.total}
+			out = value{class: v.class, affinity: v.affinity, timestamp: v.timestamp, total: v.total,
+				fractional: v.fractional}
 		default:
 			out.class = commonClass(out, v)
 			out.affinity = out.affinity || v.affinity
+			out.fractional = out.fractional || v.fractional
 			out.timestamp = out.timestamp && v.timestamp
 		}
 	}
@@ -112,9 +121,14 @@ func literalValue(l *ast.Literal) value {
 	v := value{class: literalClasses[l.Kind]}
 	v.current = v.isTime()
 	if v.isNumber() {
-		v.constant, v.literal = true, l.Value
+		return numberValue(v.class, l.Value)
 	}
 	return v
+}
+
+func numberValue(of class, literal string) value {
+	n, _ := strconv.ParseFloat(literal, 64)
+	return value{class: of, constant: true, literal: literal, fractional: n != math.Trunc(n)}
 }
 
 var startsWithDate = regexp.MustCompile(`^(\d{4}-\d\d-\d\d|\d{8}[Tt]\d)`)
@@ -122,6 +136,7 @@ var startsWithDate = regexp.MustCompile(`^(\d{4}-\d\d-\d\d|\d{8}[Tt]\d)`)
 func textValue(s string) value {
 	const maxLiteralBytes = 128
 	v := value{class: text, literal: s, constant: true}
+	v.array = strings.HasPrefix(s, "[") && json.Valid([]byte(s))
 	switch {
 	case len(s) > maxLiteralBytes:
 		v.literal = ""
@@ -147,9 +162,9 @@ func parameterValues(parameters []*sqlv1.Parameter) map[string]value {
 		case *sqlv1.Value_Text:
 			values[name] = textValue(v.Text)
 		case *sqlv1.Value_Integer:
-			values[name] = value{class: integer, constant: true, literal: strconv.FormatInt(v.Integer, 10)}
+			values[name] = numberValue(integer, strconv.FormatInt(v.Integer, 10))
 		case *sqlv1.Value_Real:
-			values[name] = value{class: float, constant: true, literal: strconv.FormatFloat(v.Real, 'g', -1, 64)}
+			values[name] = numberValue(float, strconv.FormatFloat(v.Real, 'g', -1, 64))
 		}
 	}
 	if position == len(parameters) {
