@@ -9,7 +9,7 @@ import re
 import warnings
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import date, datetime
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
@@ -24,6 +24,13 @@ Parameters = Sequence[object] | Mapping[str, object]
 
 _SERVICE = "/granary.sql.v1.SQLService"
 _DTYPES = {"REAL": "float64", "INTEGER": "int64", "UNSIGNED": "uint64", "BOOLEAN": "bool"}
+_COLLECTIONS = (list, tuple, set, frozenset)
+# Quoted text and comments are matched only to skip them.
+_PLACEHOLDER = re.compile(
+    r"""'[^']*'|"[^"]*"|`[^`]*`|\[[^]]*]|--[^\n]*|/\*.*?\*/"""
+    r"|\bIN\s*\(\s*(?P<only>\?\d*|[:@$]\w+)\s*\)|\bIN\s*(?P<bare>\?\d*|[:@$]\w+)|(?P<other>\?\d*)",
+    re.IGNORECASE | re.DOTALL,
+)
 
 
 class SqlWarning(UserWarning):
@@ -77,9 +84,10 @@ async def query(transport: Transport, sql: str, parameters: Parameters, at: date
     """Run a statement."""
     if isinstance(parameters, (str, bytes)):
         raise TypeError("parameters must be a list or a mapping")
-    named = parameters.items() if isinstance(parameters, Mapping) else [("", value) for value in parameters]
+    values = parameters if isinstance(parameters, Mapping) else list(parameters)
+    named = values.items() if isinstance(values, Mapping) else [("", value) for value in values]
     bound = [{"name": name, "value": _encode(value)} for name, value in named]
-    fields, deadline = {"sql": sql, "parameters": bound, "at": at}, transport.deadline(timeout)
+    fields, deadline = {"sql": _expand_lists(sql, values), "parameters": bound, "at": at}, transport.deadline(timeout)
     try:
         stream = Request(f"{_SERVICE}/StreamQuery", dumps(fields), parse=_parse_events)
         table: Table = await transport.call(stream, deadline, hedge=False)
@@ -95,6 +103,26 @@ async def query(transport: Transport, sql: str, parameters: Parameters, at: date
         message = "this node returns at most 100,000 rows and 3 MiB; narrow the query, or upgrade the node"
         raise ResourceExhausted(message, "RESULT_TOO_LARGE")
     return _extend(Table([], []), response)
+
+
+def _expand_lists(sql: str, parameters: Parameters) -> str:
+    """Let `IN (?)` match the elements of a list, which is bound as JSON."""
+    names = parameters if isinstance(parameters, Mapping) else {str(i + 1): v for i, v in enumerate(parameters)}
+    highest = 0
+
+    def expand(match: re.Match[str]) -> str:
+        nonlocal highest
+        placeholder = match["only"] or match["bare"] or match["other"]
+        if not placeholder:
+            return match[0]
+        name = placeholder[1:] or str(highest + 1)
+        if placeholder[0] == "?":
+            highest = max(highest, int(name))
+        if match["other"] or not isinstance(names.get(name), _COLLECTIONS):
+            return match[0]
+        return f"IN (SELECT +value FROM json_each({placeholder}))"  # with +, SQLite converts them as it does literals
+
+    return _PLACEHOLDER.sub(expand, sql)
 
 
 def _warn(messages: Sequence[str]) -> None:
@@ -137,9 +165,16 @@ def _encode(value: object) -> dict[str, object] | None:
         return {"real": json.dumps(float(value))}  # as text, which can also be Infinity
     if isinstance(value, (bytes, bytearray)):
         return {"blob": value}
-    if isinstance(value, (Mapping, list, tuple)):
+    if isinstance(value, _COLLECTIONS):
+        return {"text": dumps([_day_as_text(element) for element in value], protobuf=False).decode()}
+    if isinstance(value, Mapping):
         return {"text": dumps(value, protobuf=False).decode()}
-    return {"text": value}
+    return {"text": _day_as_text(value)}
+
+
+def _day_as_text(value: object) -> object:
+    """Write a date without a time, so that it also equals the same day in a text column."""
+    return value.isoformat() if isinstance(value, date) and not isinstance(value, datetime) else value
 
 
 def _decode(column: Column, value: Mapping[str, Any]) -> Any:

@@ -1,3 +1,4 @@
+import sqlite3
 import warnings
 
 import pandas
@@ -23,6 +24,24 @@ class DbApi(TestCase):
         self.assertEqual(frame["timestamp"][0], ROW[3])
         self.assertEqual(node.calls[0].body["parameters"], [{"name": "a", "value": {"integer": "7"}}])
         self.assertEqual([len(part) for part in pandas.read_sql("", self.connect(node), chunksize=1)], [1, 1])
+
+    def test_parameters_match_as_literals_do(self) -> None:
+        day, engine = dbapi.Date(2025, 3, 2), sqlite3.connect(":memory:")
+        self.addCleanup(engine.close)
+        engine.executescript("CREATE TABLE t (k TEXT); INSERT INTO t VALUES ('a'), ('7'), ('2025-03-02')")
+        for where, parameters, want in [
+            ("k = ?", [day], 1),
+            ("k IN (?)", [("a", 7, day)], 3),
+            ("k != '?' /* ? */ AND k != ? AND k not in ( ? )", ["7", {"a"}], 1),
+            ("k IN :keys OR k IN (:key)", {"keys": ["a"], "key": "7"}, 2),
+            ("k IN (SELECT value FROM json_each(?)) OR k IN (?)", [["a"], []], 1),
+        ]:
+            node = self.node(EVENTS + END)
+            self.connect(node).execute("SELECT count(*) FROM t WHERE " + where, parameters)
+            body = node.calls[0].body
+            texts = [p["value"]["text"] for p in body["parameters"]]
+            bound = dict(zip(parameters, texts, strict=True)) if isinstance(parameters, dict) else texts
+            self.assertEqual(engine.execute(body["sql"], bound).fetchone(), (want,), where)
 
     def test_cursor(self) -> None:
         with self.connect(self.node(EVENTS + END)) as connection:
