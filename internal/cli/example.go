@@ -3,6 +3,8 @@ package cli
 import (
 	"encoding/json"
 	"strings"
+
+	"github.com/granary-dev/granary/internal/base/shell"
 )
 
 // ExampleLine returns a command that publishes an example of an event type to a grain.
@@ -33,12 +35,4 @@ func TargetFlag(address string) string {
 }
 
 // ShellQuote quotes text for a POSIX shell, if it needs that.
-func ShellQuote(s string) string {
-	safe := func(r rune) bool {
-		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("-_./:@%+,", r)
-	}
-	if s != "" && strings.IndexFunc(s, func(r rune) bool { return !safe(r) }) < 0 {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
-}
+func ShellQuote(s string) string { return shell.Quote(s) }

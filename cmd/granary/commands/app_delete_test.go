@@ -32,6 +32,18 @@ entities:
 	run("app delete site user bob --with-owners --yes", "", "also deleted granary.entity/site/visitor/laptop")
 }
 
+func TestDeletionPrintsInvisibleCharactersOfAKeyForTheShell(t *testing.T) {
+	run := startLimitApp(t)
+	run("app apply - --wait", `app: site
+events: {login: {fields: {visitor: string, user: string}}}
+entities:
+  visitor: {key: visitor, features: {n: {count: login}}}
+  user: {key: user, features: {n: {count: login}}}
+`, "applied version 1")
+	run("app send site login -", `{"visitor":"my\u00a0phone","user":"ada"}`, "exit 0")
+	run("app delete site user ada --yes", "", `run: granary app delete --yes site visitor "$(printf 'my\302\240phone')"`)
+}
+
 // printedCommands returns the commands of a report that start with a prefix, and wants a number of them.
 func printedCommands(t *testing.T, report, prefix string, want int) (commands []string) {
 	t.Helper()

@@ -103,11 +103,11 @@ func readPayload(a *cli.App, cmd *cobra.Command, args []string) (*structpb.Struc
 	}
 	out := &structpb.Struct{}
 	if err := out.UnmarshalJSON(text); err != nil {
+		shown := cli.ShellQuote(cli.Plain(clipText(string(text))))
 		if !json.Valid(text) {
-			return nil,
-				cli.Usage(cmd, "%s: %s is not valid JSON", cmd.CommandPath(), cli.ShellQuote(clipText(string(text))))
+			return nil, cli.Usage(cmd, "%s: %s is not valid JSON", cmd.CommandPath(), shown)
 		}
-		return nil, cli.Usage(cmd, "%s: %s is not a JSON object", cmd.CommandPath(), cli.ShellQuote(clipText(string(text))))
+		return nil, cli.Usage(cmd, "%s: %s is not a JSON object", cmd.CommandPath(), shown)
 	}
 	return out, nil
 }

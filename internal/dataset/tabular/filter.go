@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/granary-dev/granary/internal/base/excerpt"
+	"github.com/granary-dev/granary/internal/base/shell"
 )
 
 const maxConditionBytes = 4096
@@ -250,5 +251,5 @@ func Quote(argument string) string {
 	if argument = excerpt.Message(argument, 200); shellSafe.MatchString(argument) {
 		return argument
 	}
-	return "'" + strings.ReplaceAll(argument, "'", `'\''`) + "'"
+	return shell.Quote(argument)
 }
