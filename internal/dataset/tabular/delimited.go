@@ -167,6 +167,9 @@ func (t *Table) delimitedRows(text source, yield func(*Row) bool) error {
 			return cmp.Or(l.err, fmt.Errorf("line %d: %w", r.Line, errOpenQuote))
 		case err != nil:
 			r.Err = &RowError{Line: r.Line, Problem: err.Error()}
+		case l.line > r.Line && t.joinsRows(r.Cells, text):
+			return fmt.Errorf("line %d: a quote is closed only in line %d, and the lines between look like rows; "+
+				`remove it, or put its cell in quotes and write it as ""`, r.Line, l.line)
 		case t.isFiller(text, r.Cells):
 			continue
 		default:
@@ -181,6 +184,46 @@ func (t *Table) delimitedRows(text source, yield func(*Row) bool) error {
 		}
 	}
 	return l.err
+}
+
+// joinsRows reports whether a cell of several lines is more likely whole rows between two stray quotes.
+func (t *Table) joinsRows(cells []string, firstLine string) bool {
+	isSpaced := func(text string) bool {
+		return strings.Count(text, t.delimiter) == strings.Count(text, t.delimiter+" ")
+	}
+	for i, cell := range cells {
+		lines := strings.FieldsFunc(cell, func(r rune) bool { return r == '\r' || r == '\n' })
+		isProse := isSpaced(cell) && !isSpaced(firstLine)
+		if len(lines) < 2 || isProse {
+			continue
+		}
+		rows := make([][]string, len(lines))
+		for n, line := range lines {
+			rows[n] = strings.Split(line, t.delimiter)
+		}
+		last := len(rows) - 1
+		rows[0], rows[last] = slices.Concat(cells[:i], rows[0]), slices.Concat(rows[last], cells[i+1:])
+		if t.areRows(rows) {
+			return true
+		}
+	}
+	return false
+}
+
+// areRows reports whether lines have the header's width. Few cells may do so by chance, and also need a numeric column.
+func (t *Table) areRows(rows [][]string) bool {
+	const enoughDelimiters = 3
+	width := len(trimEmpty(t.Header))
+	if slices.ContainsFunc(rows, func(row []string) bool { return len(row) < width || len(trimEmpty(row)) > width }) {
+		return false
+	}
+	for i := range width {
+		isText := func(row []string) bool { return strings.IndexAny(strings.TrimSpace(row[i]), "0123456789") != 0 }
+		if width > 1 && !slices.ContainsFunc(rows, isText) {
+			return true
+		}
+	}
+	return (len(rows)-1)*(width-1) >= enoughDelimiters
 }
 
 // isFiller reports whether a line is empty, a repeated header, a comment or a decoration.

@@ -88,6 +88,18 @@ func TestLineBreaksInCells(t *testing.T) {
 	check(t, "k,v\r\n1,\"a\r\nb\"\r\n2,\"c\nd\re\"\r\n", Options{}, (*Row).Text, "a\r\nb|c\nd\re")
 }
 
+func TestStrayQuotesDoNotJoinRows(t *testing.T) {
+	for _, file := range []string{
+		"k,v\n1,\"nail\n2,pipe 5\"\n", "k, v\n1, \"nail\n2, pipe 5\"\n", "k;v;w\r\na;\"x;b\r\n\r\nc;y;d\r\ne;z\";f\r\n",
+		"k,v,w\n\"1,5\",\"x,b\n2,y,c\"\n", "k,v,w,x\na,\",b,c\nd,\",e,f\n",
+	} {
+		check(t, file, Options{}, (*Row).Text, "!line 2: a quote is closed only in line")
+	}
+	for _, cell := range []string{"Main St\nSpringfield,IL", "Buy\n1, 2\n3, 4\n5, 6", "1,2\n3,4", "a\nb\nc\nd"} {
+		check(t, "k,v\n1,\""+cell+"\"\n", Options{}, (*Row).Text, cell)
+	}
+}
+
 func TestColumnLimit(t *testing.T) {
 	header := "k,v" + strings.Repeat(",c", maxColumns-2)
 	check(t, header+"\n1,x"+strings.Repeat(",", maxColumns-2), Options{}, asID, "x")

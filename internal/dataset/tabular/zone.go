@@ -80,17 +80,22 @@ func (t *Table) zoneOf(c *Column) *zoneSource {
 		return c.zone
 	}
 	title, longest := Normalize(t.title(c)), -1
-	for _, spare := range t.Spare() {
-		name := Normalize(spare.Name)
-		if words := Words(spare.Name); len(words) > 0 && words[len(words)-1] == "tz" {
+	for i, header := range t.usable {
+		if len(header) > maxNameBytes || slices.Contains(c.indexes, i) {
+			continue
+		}
+		name := Normalize(header)
+		if words := Words(header); len(words) > 0 && words[len(words)-1] == "tz" {
 			name = strings.TrimSuffix(name, "tz") + "timezone"
 		}
 		switch m := zoneColumn.FindStringSubmatch(name); {
 		case m == nil:
 		case !strings.HasPrefix(title, m[1]) && m[1] != "transaction" && m[1] != "tx":
-			c.zone.unrelated = spare
+			if !t.isBound(i) { // otherwise the app says what it is
+				c.zone.unrelated = t.column(i)
+			}
 		case len(m[1]) > longest:
-			c.zone.column, longest = spare, len(m[1])
+			c.zone.column, longest = t.column(i), len(m[1])
 		}
 	}
 	return c.zone

@@ -1,6 +1,8 @@
 package tabular
 
 import (
+	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -37,6 +39,23 @@ func TestZoneColumns(t *testing.T) {
 	check(t, file, Options{Ignore: []string{"timezone"}}, asDayAndMinute, "07-01 12:00")
 	check(t, file, Options{Map: map[string]string{"v": "v+TimeZone"}}, asDayAndMinute, "07-01 03:00")
 	check(t, file, Options{Ignore: []string{"zone"}}, asDayAndMinute, `!no column "zone" for --ignore`)
+}
+
+func TestZoneColumnThatIsAlsoAField(t *testing.T) {
+	for zone, want := range map[string]string{"TimeZone": "07-01 19:00", "user_timezone": "07-01 12:00"} {
+		file := strings.NewReader("Date,Time," + zone + "\n2023-07-01,12:00:00,PDT")
+		table, err := Open(t.Context(), file, []Field{{Name: "at", Time: true}, {Name: zone}}, Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var got []string
+		for r := range table.Rows() {
+			got = append(got, asDayAndMinute(r, table.Columns[0]), r.Text(table.Columns[1]))
+		}
+		if !slices.Equal(got, []string{want, "PDT"}) {
+			t.Errorf("%s: got %q, want %s", zone, got, want)
+		}
+	}
 }
 
 func asDayAndMinute(r *Row, c *Column) string { return r.Time(c).Format("01-02 15:04") }
