@@ -13,6 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/granary-dev/granary/cmd/granary/nearest"
+	"github.com/granary-dev/granary/internal/base/spelling"
 	"github.com/granary-dev/granary/internal/base/yamlsize"
 )
 
@@ -99,13 +100,10 @@ func readFile(path string) ([]byte, error) {
 	return b, err
 }
 
-var falseSpace = regexp.MustCompile(`(?m)^ *[\t\x{a0}]+[^\s#]|^[ \w.-]+:\x{a0}`)
-
 // invisible points to white space that looks right in an editor and may explain why a file was refused.
 func (r *reader) invisible(file []byte) {
-	if at := falseSpace.FindIndex(file); at != nil {
-		line := 1 + bytes.Count(file[:at[0]], []byte("\n"))
-		r.wrong(&yaml.Node{Line: line}, "", "the line has a tab or a no-break space where YAML needs ordinary spaces")
+	if c, found := spelling.FindInvisible(string(file), 0); found {
+		r.wrong(&yaml.Node{Line: c.Line}, "", "the line has %v", c)
 	}
 }
 

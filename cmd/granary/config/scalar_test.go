@@ -47,8 +47,9 @@ func TestYAMLSpellings(t *testing.T) {
 
 func TestInvisibleWhiteSpaceIsNamed(t *testing.T) {
 	w := &world{t: t, dir: t.TempDir()}
-	for _, file := range []string{"node:\n\tname: a", "node:\n  name:\u00a0a", "node:\n\u00a0\u00a0name: a"} {
-		if _, err := w.load(file); err == nil || !strings.Contains(err.Error(), ":2: the line has a tab or") {
+	for _, file := range []string{"node:\n\tname: a", "node:\n  name:\u00a0a", "node:\n\u00a0\u00a0name: a",
+		"node:\n  na\u200bme: a"} {
+		if _, err := w.load(file); err == nil || !strings.Contains(err.Error(), ":2: the line has a ") {
 			t.Errorf("%q: %v", file, err)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/granary-dev/granary/internal/base/spelling"
 	"github.com/granary-dev/granary/internal/base/userpath"
 	"github.com/granary-dev/granary/internal/base/yamlsize"
 	"github.com/granary-dev/granary/internal/broker/connector/kafka"
@@ -66,6 +67,10 @@ func (c *config) read(path string) error {
 	if len(text) > maxConfigBytes {
 		return fmt.Errorf("larger than %d MiB", maxConfigBytes>>20)
 	}
+	return spelling.WithInvisible(c.parse(text), string(text))
+}
+
+func (c *config) parse(text []byte) error {
 	var document yaml.Node
 	if err := cmp.Or(yaml.Unmarshal(text, &document), yamlsize.Check(&document)); err != nil {
 		return err

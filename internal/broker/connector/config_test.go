@@ -29,3 +29,10 @@ func TestOversizedConfig(t *testing.T) {
 		}
 	}
 }
+
+func TestInvisibleCharacterIsNamed(t *testing.T) {
+	_, err := load(t, "webhooks:\n\u00a0\u00a0secrets_dir: s")
+	if err == nil || !strings.Contains(err.Error(), "line 2 has a no-break space") {
+		t.Errorf("got %v", err)
+	}
+}

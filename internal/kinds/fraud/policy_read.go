@@ -11,6 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/granary-dev/granary/internal/base/spelling"
 	"github.com/granary-dev/granary/internal/base/yamlsize"
 	"github.com/granary-dev/granary/internal/kinds/rule"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
@@ -20,7 +21,16 @@ import (
 // ReadPolicy parses and validates a policy in YAML or JSON. It walks the syntax tree itself, so that errors have
 // positions and an unquoted key such as 007 keeps its spelling. The warnings name entries that probably never match.
 func ReadPolicy(r io.Reader) (_ *fraudv1.Policy, warnings []string, _ error) {
-	document, err := parsePolicy(r)
+	text, err := readPolicyText(r)
+	if err != nil {
+		return nil, nil, err
+	}
+	policy, warnings, err := readPolicy(text)
+	return policy, warnings, spelling.WithInvisible(err, text)
+}
+
+func readPolicy(text string) (_ *fraudv1.Policy, warnings []string, _ error) {
+	document, err := parsePolicy(text)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -46,11 +56,7 @@ func conditionsOf(document *yaml.Node) (conditions []string) {
 	return conditions
 }
 
-func parsePolicy(r io.Reader) (*yaml.Node, error) {
-	text, err := readPolicyText(r)
-	if err != nil {
-		return nil, err
-	}
+func parsePolicy(text string) (*yaml.Node, error) {
 	var document, second yaml.Node
 	decoder := yaml.NewDecoder(strings.NewReader(text))
 	switch err := decoder.Decode(&document); {

@@ -77,8 +77,8 @@ func TestBadPolicy(t *testing.T) {
 	for _, c := range [][2]string{
 		{"# nothing", "empty"},
 		{"{}\n---\n{}", "one document"},
-		{"rules:\n\t- name: a", "line 2 is indented with a tab"},
-		{"maturity_days:\u00a01\nrules: []", "line 1 has a non-breaking space"},
+		{"rules:\n\t- name: a", "line 2 has a tab"},
+		{"maturity_days:\u00a01\nrules: []", "line 1 has a no-break space"},
 		{"// note\n{\n\"rules\": []}", "comment on line 1"},
 		{"[]", "want a mapping"},
 		{"rules:\n- when: '" + strings.Repeat("{1:", 33) + "'", "line 2, column 9: brackets are nested more than 32"},

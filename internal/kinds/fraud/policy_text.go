@@ -55,13 +55,8 @@ func yamlEscape(escape string) string {
 // withSyntaxHint names a likely cause that the parser's message leaves out.
 func withSyntaxHint(err error, text string) error {
 	for i, line := range strings.Split(text, "\n") {
-		switch line = strings.TrimLeft(line, " "); {
-		case strings.HasPrefix(line, "//"):
+		if strings.HasPrefix(strings.TrimLeft(line, " "), "//") {
 			return fmt.Errorf("%w; start the comment on line %d with #", err, i+1)
-		case strings.HasPrefix(line, "\t") && text[0] != '{':
-			return fmt.Errorf("%w; line %d is indented with a tab", err, i+1)
-		case strings.Contains(line, "\u00a0"):
-			return fmt.Errorf("%w; line %d has a non-breaking space", err, i+1)
 		}
 	}
 	return err

@@ -31,7 +31,7 @@ func Check(source string, files Files) (_ *appv1.Spec, warnings []Problem, _ err
 func CheckWith(source string, files Files, scripts Scripts) (_ *appv1.Spec, warnings []Problem, _ error) {
 	root, problem := decode(source)
 	if problem != nil {
-		return nil, nil, Problems{*problem}
+		return nil, nil, Problems{*problem}.withInvisible(source)
 	}
 	p := &parser{reader: reader{lines: strings.Split(source, "\n")}, spec: &appv1.Spec{}, files: files,
 		scripts: scripts, variables: map[string][]rule.Variable{}, derived: map[string][]expression{},
@@ -39,7 +39,7 @@ func CheckWith(source string, files Files, scripts Scripts) (_ *appv1.Spec, warn
 	p.file(root)
 	if len(p.problems) > 0 {
 		slices.SortStableFunc(p.problems, byPlace)
-		return nil, nil, p.problems
+		return nil, nil, p.problems.withInvisible(source)
 	}
 	return p.spec, summarize(p.warnings), nil
 }

@@ -13,6 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/granary-dev/granary/internal/base/excerpt"
+	"github.com/granary-dev/granary/internal/base/spelling"
 	"github.com/granary-dev/granary/internal/base/yamlsize"
 )
 
@@ -66,4 +67,17 @@ func syntaxProblem(source string, err error) *Problem {
 	return &Problem{i + 1, 1 + len(lines[i]) - len(strings.TrimLeft(lines[i], " ")),
 		"invalid YAML: " + excerpt.Message(yamlError.FindStringSubmatch(err.Error())[2], 100) +
 			"; indent with spaces, and put an expression in quotes if it has one of : , [ ] { } ? # ! ' \""}
+}
+
+// withInvisible adds a character that may have caused the first problem, unless another line has it in quotes.
+func (problems Problems) withInvisible(source string) Problems {
+	c, found := spelling.FindInvisible(source, problems[0].Line)
+	if !found {
+		return problems
+	}
+	before := []rune(strings.Split(source, "\n")[c.Line-1])[:c.Column-1]
+	if c.Line != problems[0].Line && strings.ContainsAny(string(before), `"'`) {
+		return problems
+	}
+	return append(Problems{{c.Line, c.Column, "this is " + c.String()}}, problems...)
 }
