@@ -82,3 +82,14 @@ func TestAppSchemaNeedsNoNode(t *testing.T) {
 	s := &session{t: t, target: "127.0.0.1:1", dir: "none"}
 	s.expect("app schema", "", `"$schema": "http://json-schema.org/draft-07/schema#"`)
 }
+
+func TestNullThatClearsNothingGetsAWarning(t *testing.T) {
+	run := startLimitApp(t)
+	run("app apply ../../../examples/apps/store/app.yaml --wait", "", "exit 0")
+	const send = "app send store catalog - --wait"
+	run(send, `{"item":"tee","price":null,"stock":5}`, "price is null, but the feature price keeps its value")
+	whole := run(send, `{"item":"tee","category":"tops","price":null,"stock":5}`, "exit 0")
+	if strings.Contains(whole, "warning") {
+		t.Errorf("a whole record gets %s", whole)
+	}
+}

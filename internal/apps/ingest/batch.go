@@ -3,7 +3,9 @@ package ingest
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -68,6 +70,8 @@ type Batch struct {
 	faults *faultcount.Event
 	// warnings are for the response.
 	warnings []string
+	// attributes are those of a replacing event. They are compiled when first needed.
+	attributes []plan.Attribute
 
 	caller  shardcall.Caller
 	options shardcall.CommitOptions
@@ -153,6 +157,7 @@ func (b *Batch) Add(ctx context.Context, events []string, fallbackID func(int) s
 			return err
 		case fault == nil:
 			b.faults.Checked(declared, nil)
+			b.warnOfNulls(json, declared)
 			b.service.Items.Add(b.app, b.header.ImportId, b.routed, row)
 		case stored[i]:
 			row, fault = b.routed.Read(json), nil
@@ -178,6 +183,22 @@ func (b *Batch) withLabelTime(json string) string {
 		b.warnings = []string{warning}
 	}
 	return json
+}
+
+// warnOfNulls finds an update of a record that seems to clear a value, and does not.
+func (b *Batch) warnOfNulls(json string, row plan.Row) {
+	if !b.declared.Replaces || b.warnings != nil || !strings.Contains(json, "null") {
+		return
+	}
+	if b.attributes == nil {
+		_, b.attributes = plan.AttributesOf(b.declared)
+	}
+	for _, a := range b.attributes {
+		if a.IgnoresNull(json, row) {
+			b.warnings = append(b.warnings, fmt.Sprintf("%s is null, but the feature %s keeps its value, because the event "+
+				"does not meet its where (%s); to clear it, send the whole record", a.Field.Name, a.Name, a.Where))
+		}
+	}
 }
 
 // check returns an event's fields in the declaring and in the routing version.

@@ -26,6 +26,7 @@ var (
 		{Name: "parent", Computed: tabular.FeedGroup, Aliases: strings.Fields("parentid parentsku parentproduct " +
 			"parentproductid parentasin itemgroupid styleid stylecode")},
 	}
+	saleWords     = strings.Fields("sale saleprice discount discounted promo special compare")
 	categoryWords = strings.Fields("category brand genre genres type department")
 )
 
@@ -51,13 +52,30 @@ func (p *catalogPage) Options(feature string) string {
 		return ", n: 1" // no row clears it, so a blocked product keeps its sizes
 	case p.Updated == nil, feature == "stock" && len(p.Updated) == 1:
 		return ""
-	case slices.Contains(p.Updated, feature):
-		return `, where: "has(` + feature + `) || !partial"`
+	case !slices.Contains(p.Updated, feature):
+		return `, where: "!partial"`
+	case isSale(feature) && p.RegularPrice() != "":
+		return `, where: "has(` + feature + `) || has(` + p.RegularPrice() + `) || !partial"`
 	}
-	return `, where: "!partial"`
+	return `, where: "has(` + feature + `) || !partial"`
 }
 
-func isPrice(field string) bool { return slices.Contains(tabular.Words(field), "price") }
+// RegularPrice returns the price whose update without a sale price ends the sale, or "".
+func (p *catalogPage) RegularPrice() string {
+	i := slices.IndexFunc(p.Updated, func(field string) bool { return isPrice(field) && !isSale(field) })
+	if i < 0 || !slices.ContainsFunc(p.Updated, isSale) {
+		return ""
+	}
+	return p.Updated[i]
+}
+
+func isSale(field string) bool {
+	return slices.ContainsFunc(tabular.Words(field), func(word string) bool { return slices.Contains(saleWords, word) })
+}
+
+func isPrice(field string) bool {
+	return isSale(field) || slices.Contains(tabular.Words(field), "price")
+}
 
 // computedFields also sets Updated. Prices can be updated only if every row has another value that marks it as whole.
 func (p *catalogPage) computedFields(d *Draft) (fields []string) {

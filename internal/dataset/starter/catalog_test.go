@@ -56,3 +56,12 @@ func TestFeedsAreKeyedAsTheViewsAre(t *testing.T) {
 		}
 	}
 }
+
+func TestUpdatesCanEndASale(t *testing.T) {
+	views := "time,user,product\n" + visits("u", 2, "ab", 1)
+	wantText(t, recommend(t, views, "id,price,sale,stock\na,5,4,1\nb,6,3,1\n"),
+		"has(stock) && !has(price) && !has(sale)")
+	wantText(t, recommend(t, views, "id,price,sale_price,stock,category\na,5,4,1,hats\nb,6,,1,hats\n"),
+		`sale_price: {last: catalog.sale_price, where: "has(sale_price) || has(price) || !partial"}`,
+		`price: {last: catalog.price, where: "has(price) || !partial"}`)
+}

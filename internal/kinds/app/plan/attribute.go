@@ -1,7 +1,10 @@
 package plan
 
 import (
+	"slices"
 	"strings"
+
+	"github.com/tidwall/gjson"
 
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	"github.com/granary-dev/granary/internal/kinds/rule"
@@ -48,4 +51,17 @@ func (a Attribute) Replaces(row Row) bool { return a.Takes(row) && !a.event.Deli
 // ItemKey returns the key of a row's item, or "".
 func ItemKey(items *Target, row Row) string {
 	return strings.TrimPrefix(items.GrainKey(row), items.Prefix)
+}
+
+// IgnoresNull reports whether an event sets the attribute's field to null, and its where keeps the old value.
+func (a Attribute) IgnoresNull(json string, row Row) bool {
+	isNull := func(path []string) bool {
+		value := gjson.Parse(json)
+		for _, name := range path {
+			value = value.Get(gjson.Escape(name))
+		}
+		return value.Raw == "null"
+	}
+	return !a.Delisting && a.Index >= 0 && row[a.Index] == nil && !a.Takes(row) &&
+		slices.ContainsFunc(spec.Paths(a.event.Fields[a.Index]), isNull)
 }
