@@ -196,6 +196,30 @@ func TestSQLEqualsDuckDBOnASyncedCopy(t *testing.T) {
 	}
 }
 
+func TestSQLEqualsDuckDBOnASyncedCopyWithoutAnErasedPerson(t *testing.T) {
+	f := startSyncFixture(t)
+	f.edit("amount: int}", "amount: int, user: int}",
+		"decide:", "  user: {key: user, features: {n: {count: pay}}}\ndecide:")
+	pay := func(id string, day, user int) {
+		f.app.Decide("pay", fmt.Sprintf(`{"id":%q,"at":"2025-03-0%dT12:00:00Z","card":%[1]q,"user":%[3]d}`, id, day, user))
+	}
+	pay("a1", 1, 7)
+	pay("b1", 1, 8)
+	pay("c1", 2, 9)
+	cutoff := time.Now().UTC().Format(time.RFC3339Nano)
+	f.run("storage", "compact", "--wait")
+	pay("d1", 3, 9)
+	f.expect("01 02 03", "")
+	f.expire(cutoff, "d1")
+	f.expect("", "a1 b1 c1")
+
+	t.Log("without --with-owners, the key may be a shop's")
+	f.run("app", "delete", "shop", "user", "7", "--yes")
+	f.expect("", "a1 b1 c1")
+	f.run("app", "delete", "shop", "user", "7", "--with-owners", "--yes")
+	f.expect("01", "b1 c1")
+}
+
 func TestSQLEqualsDuckDBOnASyncedCopyAfterSplitAndRestore(t *testing.T) {
 	f := startSyncFixture(t)
 	f.edit("labels:", "  chargeback: {fields: {payment: string}}\nlabels:", "of: pay", "of: pay, by: chargeback.payment")

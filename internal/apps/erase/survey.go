@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 
 	"google.golang.org/grpc/codes"
@@ -16,6 +17,7 @@ import (
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
 // survey is what the deletion of a key erases and leaves. It is complete before anything is deleted, because only the
@@ -213,5 +215,16 @@ func (s *survey) execute(ctx context.Context) error {
 			return err
 		}
 	}
-	return nil
+	return s.markPerson(ctx)
+}
+
+// markPerson lets synced copies remove the expired events that name a person, whoever owned them.
+func (s *survey) markPerson(ctx context.Context) error {
+	if !s.isPerson {
+		return nil
+	}
+	const finished = math.MaxUint64 // a marker without a seq would start a deletion
+	marker := &pb.Deletion{Hash: app.KeyHash(app.PersonKey(s.key)), Seq: finished}
+	_, err := s.Grains.CommitToAll(ctx, marker, app.DeletionsKind+"/"+s.name)
+	return err
 }

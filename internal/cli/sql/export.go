@@ -58,7 +58,7 @@ features, with their labels. Erased and retracted rows are removed; expired rows
 missing for another reason, as after a restore, it fails unless --force lets it remove them.
 
 JSON output: file, rows, bytes, columns (name, type), and for a directory or URL days, keptDays and any losses (day,
-rows, columns). --sync adds deletedDays, expiredRows, removedRows and renamedColumns.`,
+rows, columns). --sync adds deletedDays, expiredRows, removedRows, renamedColumns and any missed (from, to).`,
 		Example: `  granary export account --to accounts.parquet
   granary export 'SELECT key, max(time) AS t FROM account_charged GROUP BY key' --type t=timestamp --to last.parquet
   granary export payments_payment_features --to training.parquet

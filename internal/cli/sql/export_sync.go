@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/granary-dev/granary/internal/archive/location"
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/dataset/export"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
@@ -36,7 +38,7 @@ func (c *sqlClient) syncTable(ctx context.Context, table string, e *exportFlags)
 		return err
 	}
 	line := c.NewLiveLine()
-	s := export.Sync{Store: store, Table: table, Force: e.force, Query: c.queryForSync,
+	s := export.Sync{Store: store, Table: table, Force: e.force, Query: c.queryForSync, ActiveSpec: c.activeSpec,
 		Client:   sqlv1.NewSyncServiceClient(c.conn.Call("export")),
 		Progress: func(phase string, done int64) { line.Show(phase + " " + cli.Count(done)) }}
 	report, err := s.Run(ctx)
@@ -47,6 +49,11 @@ func (c *sqlClient) syncTable(ctx context.Context, table string, e *exportFlags)
 		return err
 	}
 	return c.reportSync(store.String(), report)
+}
+
+func (c *sqlClient) activeSpec(ctx context.Context, app string) (*appv1.Spec, error) {
+	r, err := appv1.NewAppServiceClient(c.conn.Call("export")).GetApp(ctx, &appv1.GetAppRequest{App: app})
+	return r.GetApp().GetActive().GetSpec(), err
 }
 
 func (c *sqlClient) queryForSync(ctx context.Context, statement string, add func(*sqlv1.Row) error) error {
@@ -75,7 +82,17 @@ func (c *sqlClient) reportSync(target string, r export.SyncReport) error {
 		fmt.Fprintf(c.Err, "warning: wrote %s with incomplete values, which the column _incomplete lists\n",
 			cli.Plural(r.IncompleteRows, "row"))
 	}
+	for _, entity := range r.KeptKeysOf {
+		fmt.Fprintf(c.Err, "warning: expired rows of other owners still name a deleted %s; if that is a person, "+
+			"repeat the deletion with --with-owners and sync again\n", entity)
+	}
 	result := exportResult(target, r.Bytes, r.Rows, r.Columns)
+	if r.Missed != nil {
+		result["missed"] = r.Missed
+		fmt.Fprintf(c.Err, "warning: rows that arrived from %s to %s may have expired before this run, and no run can "+
+			"copy those; sync more often than rows expire\n", r.Missed.From.Format(time.RFC3339),
+			r.Missed.To.Format(time.RFC3339))
+	}
 	result["days"], result["keptDays"], result["deletedDays"] = r.Written, r.Kept, r.Deleted
 	result["expiredRows"], result["removedRows"], result["renamedColumns"] = r.ExpiredRows, r.RemovedRows, r.Renamed
 	details := ""

@@ -7,9 +7,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/granary-dev/granary/internal/archive"
 	"github.com/granary-dev/granary/internal/base/extsort"
+	"github.com/granary-dev/granary/internal/base/sqlvalue"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
@@ -26,6 +30,8 @@ type Sync struct {
 	Client sqlv1.SyncServiceClient
 	// Query passes all rows of a statement to add.
 	Query func(ctx context.Context, statement string, add func(*sqlv1.Row) error) error
+	// ActiveSpec returns the active version of an app.
+	ActiveSpec func(ctx context.Context, app string) (*appv1.Spec, error)
 	// Force allows the run to remove the rows of a [MissingRowsError].
 	Force bool
 	// Progress is called from time to time with the number of rows or files that a phase has handled.
@@ -44,6 +50,16 @@ type SyncReport struct {
 	Renamed map[string]string
 	// IncompleteRows counts the written rows with incomplete values.
 	IncompleteRows int64
+	// KeptKeysOf names the entities whose newly deleted keys are still in expired rows, because they may be no people.
+	KeptKeysOf []string
+	// Missed is set if rows may have expired before any run could copy them.
+	Missed *Period
+}
+
+// Period is a range of journal times.
+type Period struct {
+	From time.Time `json:"from"`
+	To   time.Time `json:"to"`
 }
 
 // MissingRowsError means that the table has lost rows for an unknown reason. The run has changed nothing.
@@ -70,7 +86,10 @@ type syncRun struct {
 	days      map[string]*syncDay // by the name of the file
 	moved     movedRows
 	retracted retractedLabels
-	report    SyncReport
+	people    people
+	// schemaFile is that of an empty copy, or nil.
+	schemaFile *syncedFile
+	report     SyncReport
 }
 
 // syncDay is a day that the table or the copy has.
@@ -117,10 +136,15 @@ func (r *syncRun) run(ctx context.Context, table *sqlv1.DescribeSyncResponse) er
 		return err
 	}
 	defer r.spool.Close()
-	watermark, err := r.retractionWatermark(ctx)
+	started, err := r.clusterTime(ctx)
 	if err != nil {
 		return err
 	}
+	err = r.loadPeople(ctx, table)
+	if err != nil {
+		return err
+	}
+	watermark := r.retractionWatermark(started)
 	r.manifest.RetractionsFrom = cmp.Or(r.manifest.RetractionsFrom, watermark)
 	err = r.scan(ctx, table)
 	if err != nil {
@@ -146,11 +170,34 @@ func (r *syncRun) run(ctx context.Context, table *sqlv1.DescribeSyncResponse) er
 		return err
 	}
 	r.manifest.LastErasure, r.manifest.RetractionsFrom = table.LastErasure, watermark // from before the scan
-	return r.finish(ctx)
+	return r.finish(ctx, started)
+}
+
+func (r *syncRun) clusterTime(ctx context.Context) (now time.Time, _ error) {
+	err := r.Query(ctx, "SELECT datetime('now', 'subsec')", func(row *sqlv1.Row) error {
+		now, _ = sqlvalue.Timestamp(row.Values[0])
+		return nil
+	})
+	return now, err
+}
+
+// noteMissed takes the times up to which rows may have expired, and the entities that own the table's rows.
+func (r *syncRun) noteMissed(expiredThrough map[string]int64, owners map[string]bool) {
+	last := r.manifest.Scanned
+	for prefix, through := range expiredThrough {
+		entity, _, _ := strings.Cut(prefix, "/")
+		if prefix == "" || owners[entity] || len(owners) == 0 {
+			last = max(last, through)
+		}
+	}
+	if r.manifest.Scanned != 0 && last > r.manifest.Scanned {
+		r.report.Missed = &Period{time.UnixMicro(r.manifest.Scanned).UTC(), time.UnixMicro(last).UTC()}
+	}
 }
 
 // scan spools and hashes the table, and then notes what may have expired and which labels were retracted.
 func (r *syncRun) scan(ctx context.Context, table *sqlv1.DescribeSyncResponse) error {
+	owners := map[string]bool{}
 	err := r.Query(ctx, r.layout.statement(table), func(row *sqlv1.Row) error {
 		name, err := r.layout.fileOf(row)
 		if err != nil {
@@ -161,6 +208,8 @@ func (r *syncRun) scan(ctx context.Context, table *sqlv1.DescribeSyncResponse) e
 			return err
 		}
 		r.day(name).table.add(data)
+		entity, _, _ := strings.Cut(ownerOf(row.Values[r.layout.id].GetText()), "/")
+		owners[entity] = true
 		return r.spool.Add(row)
 	})
 	if err != nil {
@@ -173,9 +222,10 @@ func (r *syncRun) scan(ctx context.Context, table *sqlv1.DescribeSyncResponse) e
 	if after.Created != table.Created || after.Version != table.Version {
 		return errAppChanged
 	}
-	for owners, time := range after.ExpiredThrough {
-		r.manifest.ExpiredThrough[owners] = max(r.manifest.ExpiredThrough[owners], time)
+	for prefix, through := range after.ExpiredThrough {
+		r.manifest.ExpiredThrough[prefix] = max(r.manifest.ExpiredThrough[prefix], through)
 	}
+	r.noteMissed(r.manifest.ExpiredThrough, owners)
 	r.report.Rows, r.report.Columns = r.spool.Rows(), r.spool.Columns()
 	for i, c := range r.report.Columns {
 		r.manifest.Columns[i].Stored = c.Type
@@ -197,13 +247,7 @@ func (r *syncRun) selectDays(ctx context.Context, newErasures bool) error {
 		}
 		checked++
 		r.Progress("looking for erasures in expired day", checked)
-		mark := func(erased bool) error {
-			if erased {
-				d.merged = &mergedDay{}
-			}
-			return nil
-		}
-		err := r.eachText(ctx, d.file, r.layout.id, func(id string) error { return checker.add(ctx, id, 0, mark) })
+		err := r.selectErased(ctx, d, checker)
 		if err != nil {
 			return err
 		}
@@ -260,7 +304,7 @@ func (r *syncRun) write(ctx context.Context, rows *extsort.Sorter) error {
 }
 
 // finish deletes the days without rows, and records the hashes of the others.
-func (r *syncRun) finish(ctx context.Context) error {
+func (r *syncRun) finish(ctx context.Context, started time.Time) error {
 	r.manifest.Days = map[string]dayHashes{}
 	for _, name := range slices.Sorted(maps.Keys(r.days)) {
 		d := r.days[name]
@@ -285,6 +329,35 @@ func (r *syncRun) finish(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	err = r.updateSchemaFile(ctx)
+	if err != nil {
+		return err
+	}
 	r.report.Kept = len(r.manifest.Days) - r.report.Written
+	r.manifest.Scanned = started.UnixMicro()
 	return r.manifest.save(ctx, r.store)
+}
+
+// updateSchemaFile gives a copy a file without rows while it has no other, so that queries find its columns.
+func (r *syncRun) updateSchemaFile(ctx context.Context) error {
+	name := r.layout.days.fileOf(nullDay)
+	switch _, hasRows := r.manifest.Days[name]; {
+	case len(r.manifest.Days) > 0 && r.schemaFile != nil && !hasRows:
+		return r.store.Delete(ctx, name)
+	case len(r.manifest.Days) > 0, r.hasColumns(r.schemaFile):
+		return nil
+	}
+	r.manifest.Generation++
+	err := r.manifest.save(ctx, r.store)
+	if err != nil {
+		return err
+	}
+	w, err := newDayWriter(r.store, r.layout.columns)
+	if err != nil {
+		return err
+	}
+	defer w.temp.Close()
+	w.open, w.name = newWriter(w.temp, w.columns), name
+	w.footer = func(string) string { return r.manifest.footer(digest{}) }
+	return w.finishDay(ctx)
 }

@@ -26,15 +26,11 @@ type retractedLabel struct {
 
 // retractionWatermark returns the time from which the next run must read retractions. It allows for clock skew, and for
 // retractions that are under way.
-func (r *syncRun) retractionWatermark(ctx context.Context) (watermark string, _ error) {
+func (r *syncRun) retractionWatermark(now time.Time) string {
 	if len(r.layout.labelTimes) == 0 {
-		return "", nil
+		return ""
 	}
-	err := r.Query(ctx, "SELECT datetime('now', '-5 minutes')", func(row *sqlv1.Row) error {
-		watermark = row.Values[0].GetText()
-		return nil
-	})
-	return watermark, err
+	return now.Add(-5 * time.Minute).UTC().Format(time.DateTime)
 }
 
 func (r *syncRun) loadRetractedLabels(ctx context.Context) error {

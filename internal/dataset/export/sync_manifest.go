@@ -45,8 +45,10 @@ type syncState struct {
 type manifest struct {
 	syncState
 	// Days only saves work: a file whose entry is missing or outdated is merged again.
-	Days  map[string]dayHashes `json:"days"`
-	saved []byte
+	Days map[string]dayHashes `json:"days"`
+	// Scanned is when the last complete run began, or 0 if that is unknown.
+	Scanned int64 `json:"scanned,omitempty"`
+	saved   []byte
 }
 
 // dayHashes says that a merge with some rows of the table gave some rows in the file.
@@ -89,13 +91,17 @@ func (m *manifest) save(ctx context.Context, store archive.Store) error {
 
 // mayHaveExpired takes a row id, which is TIME/SEQ/OWNER.
 func (s *syncState) mayHaveExpired(id string) bool {
-	parts := strings.SplitN(id, "/", 3)
 	for owners, through := range s.ExpiredThrough {
-		if strings.HasPrefix(parts[len(parts)-1], owners) && journalTime(id) <= through {
+		if strings.HasPrefix(ownerOf(id), owners) && journalTime(id) <= through {
 			return true
 		}
 	}
 	return false
+}
+
+func ownerOf(id string) string {
+	parts := strings.SplitN(id, "/", 3)
+	return parts[len(parts)-1]
 }
 
 func journalTime(id string) int64 {
@@ -123,7 +129,11 @@ func (r *syncRun) load(ctx context.Context, table *sqlv1.DescribeSyncResponse) e
 		if err != nil {
 			return err
 		}
-		r.day(o.Name).file = f
+		if f.Content.Rows == 0 {
+			r.schemaFile = f
+		} else {
+			r.day(o.Name).file = f
+		}
 	}
 	err = r.loadMoved(ctx, table)
 	if err != nil {

@@ -36,16 +36,18 @@ type copiedRow struct {
 type merger struct {
 	*syncRun
 	// byID has records of a row id, an origin, and the row unless its day needs no merge.
-	byID    extsort.Sorter
-	out     *extsort.Sorter
-	checker *removalChecker
-	missing MissingRowsError
-	buffer  extsort.Record
+	byID extsort.Sorter
+	out  *extsort.Sorter
+	// keyChecker asks about the keys that expired rows name.
+	checker, keyChecker *removalChecker
+	missing             MissingRowsError
+	buffer              extsort.Record
 }
 
 // merge adds the rows of the selected days to out, as a [dayWriter] takes them.
 func (r *syncRun) merge(ctx context.Context, out *extsort.Sorter) error {
-	m := &merger{syncRun: r, out: out, checker: r.newChecker(false)}
+	m := &merger{syncRun: r, out: out, checker: r.newChecker(false), keyChecker: r.newChecker(true)}
+	m.keyChecker.request.ErasedFrom = 0 // a row may expire long after the erasure
 	defer m.byID.Close()
 	var days, files int64
 	if r.moved.file != nil {
@@ -147,7 +149,11 @@ func (m *merger) join(ctx context.Context) error {
 			return err
 		}
 	}
-	return m.checker.flush(ctx)
+	err := m.checker.flush(ctx)
+	if err != nil {
+		return err
+	}
+	return m.keyChecker.flush(ctx)
 }
 
 func (m *merger) joinNext(ctx context.Context, old *copiedRow, record extsort.Record) (unmatched *copiedRow, _ error) {
@@ -172,13 +178,12 @@ func (m *merger) joinNext(ctx context.Context, old *copiedRow, record extsort.Re
 
 // addUnmatched decides whether to keep a row that the table no longer has.
 func (m *merger) addUnmatched(ctx context.Context, old *copiedRow) error {
-	const valueBytes = 80 // the memory of a decoded value
 	row := old.Row
-	return m.checker.add(ctx, m.idOf(row), row.SizeVT()+valueBytes*len(row.Values), func(removed bool) error {
-		if !removed && m.manifest.mayHaveExpired(m.idOf(row)) {
-			return m.emit(row, old.moved)
+	return m.checker.add(ctx, []string{m.idOf(row)}, rowBytes(row), func(removed []bool) error {
+		if !removed[0] && m.manifest.mayHaveExpired(m.idOf(row)) {
+			return m.addExpired(ctx, old)
 		}
-		if removed || m.Force {
+		if removed[0] || m.Force {
 			m.report.RemovedRows++
 			return nil
 		}
@@ -187,6 +192,11 @@ func (m *merger) addUnmatched(ctx context.Context, old *copiedRow) error {
 		m.missing.Day = min(day, cmp.Or(m.missing.Day, day))
 		return err
 	})
+}
+
+func rowBytes(row *sqlv1.Row) int {
+	const valueBytes = 80 // the memory of a decoded value
+	return row.SizeVT() + valueBytes*len(row.Values)
 }
 
 func (m *merger) emit(row *sqlv1.Row, moved bool) error {
@@ -231,7 +241,7 @@ const (
 type removalChecker struct {
 	client            sqlv1.SyncServiceClient
 	request           *sqlv1.FindRemovedRowsRequest
-	callbacks         []func(removed bool) error
+	callbacks         []func(isRemoved map[string]bool) error
 	idBytes, rowBytes int
 }
 
@@ -240,11 +250,22 @@ func (r *syncRun) newChecker(onlyErased bool) *removalChecker {
 		ErasedFrom: r.manifest.LastErasure, OnlyErased: onlyErased}}
 }
 
-// add calls done by the next flush. size is the memory that done holds.
-func (c *removalChecker) add(ctx context.Context, id string, size int, done func(removed bool) error) error {
-	c.request.Rows = append(c.request.Rows, id)
-	c.callbacks = append(c.callbacks, done)
-	c.idBytes += len(id)
+// add calls done by the next flush, with a result for each id. size is the memory that done holds.
+func (c *removalChecker) add(ctx context.Context, ids []string, size int, done func(removed []bool) error) error {
+	if len(ids) == 0 {
+		return done(nil)
+	}
+	c.request.Rows = append(c.request.Rows, ids...)
+	c.callbacks = append(c.callbacks, func(isRemoved map[string]bool) error {
+		removed := make([]bool, len(ids))
+		for i, id := range ids {
+			removed[i] = isRemoved[id]
+		}
+		return done(removed)
+	})
+	for _, id := range ids {
+		c.idBytes += len(id)
+	}
 	c.rowBytes += size
 	if c.idBytes < checkedIDBytes && c.rowBytes < checkedRowBytes {
 		return nil
@@ -262,7 +283,7 @@ func (c *removalChecker) flush(ctx context.Context) error {
 		removed[id] = true
 	}
 	for i := 0; err == nil && i < len(c.callbacks); i++ {
-		err = c.callbacks[i](removed[c.request.Rows[i]])
+		err = c.callbacks[i](removed)
 	}
 	c.request.Rows, c.callbacks, c.idBytes, c.rowBytes = nil, nil, 0, 0
 	return err

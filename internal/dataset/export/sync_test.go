@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"google.golang.org/grpc"
@@ -19,6 +20,10 @@ import (
 
 	"github.com/granary-dev/granary/internal/archive"
 	"github.com/granary-dev/granary/internal/base/sqlvalue"
+	"github.com/granary-dev/granary/internal/kinds/app/plan"
+	"github.com/granary-dev/granary/internal/kinds/app/spec"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	entityv1 "github.com/granary-dev/granary/proto/granary/entity/v1"
 	sqlv1 "github.com/granary-dev/granary/proto/granary/sql/v1"
 )
 
@@ -76,6 +81,11 @@ func newFakeTable(t *testing.T) *fakeTable {
 	}}
 	f.Sync = Sync{Store: &bucket{archive.NewDir(vfs.NewMem(), "lake"), -1}, Client: f, Query: f.query,
 		Progress: func(string, int64) {}}
+	f.ActiveSpec = func(context.Context, string) (*appv1.Spec, error) {
+		declared, _, err := spec.CheckWith("{app: a, events: {e: {fields: {card: string}}}, "+
+			"entities: {card: {key: card, features: {n: {count: e}}}}}", nil, nil)
+		return declared, err
+	}
 	return f
 }
 
@@ -86,7 +96,9 @@ func (f *fakeTable) DescribeSync(context.Context, *sqlv1.DescribeSyncRequest, ..
 
 func (f *fakeTable) FindRemovedRows(_ context.Context, req *sqlv1.FindRemovedRowsRequest, _ ...grpc.CallOption,
 ) (*sqlv1.FindRemovedRowsResponse, error) {
-	remains := func(id string) bool { return f.erased[id] < max(1, req.ErasedFrom) }
+	remains := func(id string) bool {
+		return max(f.erased[id], f.erased[ownerOf(id)]) < max(1, req.ErasedFrom, journalTime(id))
+	}
 	return &sqlv1.FindRemovedRowsResponse{Rows: slices.DeleteFunc(slices.Clone(req.Rows), remains)}, nil
 }
 
@@ -206,6 +218,79 @@ func TestSyncTellsExpiredRowsFromErasedOnes(t *testing.T) {
 	f.refuses("lacks 1 of the exported rows, from 2024-03-02 on")
 	f.Force = true
 	f.expect(1, "n", "n=2, n=4")
+}
+
+func TestSyncRemovesTheExpiredRowsOfAnErasedPerson(t *testing.T) {
+	f := newFakeTable(t)
+	declared, _, err := spec.CheckWith("{app: a, events: {e: {fields: {user: string}}}, "+
+		"entities: {user: {key: user, features: {n: {count: e}}}}}", nil, nil)
+	must(t, err)
+	f.ActiveSpec = func(context.Context, string) (*appv1.Spec, error) { return declared, nil }
+	version, err := plan.Compile(plan.Resolve(&entityv1.App{}, declared, 1).Version)
+	must(t, err)
+	f.described.Columns = append(f.described.Columns, &sqlv1.SyncColumn{Name: "user",
+		Type: sqlv1.ColumnType_COLUMN_TYPE_TEXT, Definition: version.Event("e").Columns[0].ID})
+	add := func(n int64, user string) string {
+		id := f.add(int(n), n)
+		f.rows[id]["user"] = text(user)
+		return id
+	}
+	expired, other, kept := add(1, "ada é"), add(2, "bob"), add(3, "ada é")
+	f.sync()
+	f.expire(expired)
+	f.expire(other)
+	f.sync()
+	f.erase("user/ada%20%C3%A9")
+	if got := f.sync().KeptKeysOf; !slices.Equal(got, []string{"user"}) || f.sync().KeptKeysOf != nil {
+		t.Errorf("got %q, want one report of a deleted user", got)
+	}
+	f.erase("user/ada%20%C3%A9%00person")
+	f.expect(0, "n", "n=2, n=3")
+	later := add(4, "ada é")
+	f.sync()
+	f.expire(kept)
+	f.expire(later)
+	f.expect(0, "n", "n=2, n=4")
+}
+
+func TestSyncReportsThatRowsExpiredBetweenTwoRuns(t *testing.T) {
+	f, hour := newFakeTable(t), func(n int) time.Time { return time.Date(2024, time.April, 1, n, 0, 0, 0, time.UTC) }
+	f.add(1, 1)
+	for i, run := range []struct {
+		owners        string
+		through, want int
+	}{{"", 1, 0}, {"", 2, 0}, {"device/", 5, 0}, {"card/", 7, 7}, {"", 7, 0}, {"", 11, 11}} {
+		f.clock = hour(2*i + 2).Format(time.DateTime)
+		f.described.ExpiredThrough = map[string]int64{run.owners: hour(run.through).UnixMicro()}
+		got := f.sync().Missed
+		if (got != nil) != (run.want != 0) || got != nil && *got != (Period{hour(2 * i), hour(run.want)}) {
+			t.Errorf("run %d: got %v, want the hour %d", i, got, run.want)
+		}
+	}
+}
+
+func TestEmptyCopyHasOneFileWithItsColumns(t *testing.T) {
+	f := newFakeTable(t)
+	expectOnly := func(day, column string) {
+		t.Helper()
+		f.sync()
+		objects, err := listDays(t.Context(), f.Store)
+		if err != nil || len(objects) != 1 || dayOfFile(objects[0].Name) != day {
+			t.Fatalf("got %v, %v; want a file for %s", objects, err, day)
+		}
+		file, err := openStored(t.Context(), f.Store, objects[0])
+		must(t, err)
+		if !slices.Contains(file.columnNames(), column) {
+			t.Fatalf("got the columns %v, want %s", file.columnNames(), column)
+		}
+	}
+	expectOnly(nullDay, "n")
+	f.edit(2)
+	expectOnly(nullDay, "n_v1")
+	id := f.add(1, 1)
+	expectOnly("2024-03-01", "n")
+	f.erase(id)
+	expectOnly(nullDay, "n")
 }
 
 func TestSyncKeepsValuesWhoseHistoryHasExpired(t *testing.T) {

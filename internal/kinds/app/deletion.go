@@ -45,6 +45,9 @@ func DeletionMarker(g grains.Ref) grains.Ref {
 	return DeletionRef(g.Key + "\x00" + g.Kind) // another version may have an entity with the actor's name
 }
 
+// PersonKey returns the key under which an app's deletions note that a grain key was erased as a person's.
+func PersonKey(key string) string { return key + "\x00person" }
+
 // markLookups names the deletions of the keys that a mark reaches.
 func markLookups(key string, message, app proto.Message) (lookups []grains.Lookup) {
 	p, _ := plan.Of(app.(*pb.App)) // the turn reports an error
