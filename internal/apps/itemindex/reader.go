@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/granary-dev/granary/internal/base/lru"
@@ -16,7 +17,7 @@ import (
 )
 
 const (
-	cacheBytes, headOverhead, keyOverhead = 32 << 20, 256, 24
+	cacheBytes, headOverhead, keyOverhead = 32 << 20, 256, 48
 
 	// A list waits this long for an index that is being built.
 	buildTimeout, freshBuildTimeout = 250 * time.Millisecond, 10 * time.Second
@@ -90,7 +91,9 @@ func (h *head) first(limit int) ranking.Items {
 	if len(h.Keys) <= limit {
 		return h.Items
 	}
-	return ranking.Items{Keys: h.Keys[:limit], More: true, Degraded: h.Degraded}
+	items := h.Items
+	items.Keys, items.Values, items.More = h.Keys[:limit], h.Values[:limit], true
+	return items
 }
 
 func (h *head) size() int {
@@ -155,12 +158,13 @@ func (c Call) scatter(req *pb.ItemsRequest) *head {
 		h.Degraded = h.Degraded || h.behind || res.Unreadable
 		responses = append(responses, res)
 	}
-	h.Keys, h.More = merge(responses)
+	h.Keys, h.Values, h.More = merge(responses)
+	h.ByProduct = &atomic.Pointer[[]string]{}
 	return h
 }
 
 // merge ends with the last item of a shard that has more, because that shard's next item may precede all the others.
-func merge(responses []*pb.ItemsResponse) (keys []string, more bool) {
+func merge(responses []*pb.ItemsResponse) (keys []string, values []float64, more bool) {
 	type row struct {
 		key   string
 		value float64
@@ -175,9 +179,10 @@ func merge(responses []*pb.ItemsResponse) (keys []string, more bool) {
 	slices.SortFunc(rows, func(a, b row) int { return cmp.Or(cmp.Compare(a.value, b.value), cmp.Compare(a.key, b.key)) })
 	for _, r := range rows {
 		keys = append(keys, strings.Clone(r.key)) // it would keep the whole response in memory
+		values = append(values, r.value)
 		if r.last {
-			return keys, true
+			return keys, values, true
 		}
 	}
-	return keys, false
+	return keys, values, false
 }

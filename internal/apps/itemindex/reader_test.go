@@ -85,7 +85,7 @@ func TestReaderReportsMissingItems(t *testing.T) {
 }
 
 func TestMergeStopsWhereAShardHasMore(t *testing.T) {
-	keys, more := merge([]*pb.ItemsResponse{
+	keys, _, more := merge([]*pb.ItemsResponse{
 		{Keys: []string{"b", "d"}, Values: []float64{1, 9}},
 		{Keys: []string{"a", "c"}, Values: []float64{1, 2}, More: true},
 	})

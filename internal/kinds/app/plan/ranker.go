@@ -32,6 +32,8 @@ type Ranker struct {
 	ContextViews, ItemViews []*View
 	// ProductView reads only the feature that Product names. It is nil without one.
 	ProductView *View
+	// SizesView reads the items of a product. It is nil unless a source [spec.ListsSizes].
+	SizesView *View
 
 	// These are the compiled Sources, Exclude, Where, Variants and AtMost. Condition may be nil, and Quotas has columns.
 	From, Exclusions []RankSource
@@ -73,6 +75,8 @@ type RankSource struct {
 	keyColumn
 	View  *View      // or nil
 	Index *ItemIndex // or nil
+	// ByProduct says that the sizes of a product share the source's popularity or pairs.
+	ByProduct bool
 }
 
 // compileRanker takes any event. That of shown items gives its request, which precedes it, a ranker.
@@ -105,6 +109,7 @@ func (v *Version) compileRanker(e *Event, variables []rule.Variable) (fault *rul
 	for _, s := range r.Sources {
 		r.From = append(r.From, r.compileSource(v, s, variables))
 	}
+	r.compileSizes()
 	r.compileProduct()
 	r.compileFilters()
 	r.compileViews()
@@ -151,6 +156,36 @@ func (r *Ranker) compileProduct() {
 	if r.ProductColumn >= 0 {
 		r.ProductView = &View{Entity: r.Item.Entity, Features: []*pb.Query{r.itemQuery(r.ProductColumn)}, MaxAge: r.itemAge()}
 	}
+}
+
+// compileSizes replaces the source of sizes by its effect on the other sources.
+func (r *Ranker) compileSizes() {
+	all := r.From
+	r.From = nil
+	for i, s := range r.Sources {
+		if spec.ListsSizes(r.RankSpec, s) {
+			r.SizesView = all[i].View
+			r.SizesView.Features[0].Scores = false
+		}
+	}
+	for i, s := range r.Sources {
+		source := all[i]
+		switch {
+		case spec.ListsSizes(r.RankSpec, s):
+			continue
+		case r.SizesView == nil:
+		case s.Current:
+			source.ByProduct = !s.Ascending && addsUp(r.itemQuery(spec.Index(r.Shown.Columns, s.Name)))
+		case source.View != nil:
+			source.ByProduct = source.View.Entity == r.Item.Entity && source.View.Features[0].Scores
+		}
+		r.From = append(r.From, source)
+	}
+}
+
+func addsUp(q *pb.Query) bool {
+	return q.Aggregate == appv1.Aggregate_AGGREGATE_COUNT || q.Aggregate == appv1.Aggregate_AGGREGATE_SUM ||
+		q.Aggregate == appv1.Aggregate_AGGREGATE_DISTINCT
 }
 
 // compileFilters leaves out a list that only seeds a source, such as a cart, because it may change between pages.

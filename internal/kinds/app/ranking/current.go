@@ -3,6 +3,7 @@ package ranking
 import (
 	"math"
 	"slices"
+	"sync/atomic"
 
 	"github.com/granary-dev/granary/internal/kinds/app/aggregate"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -28,6 +29,10 @@ type ItemQuery struct {
 // Items answers an [ItemQuery]. The keys are shared, and must not be modified.
 type Items struct {
 	Keys []string
+	// Values has the [IndexEntry.Value] of each key.
+	Values []float64
+	// ByProduct, if set, caches another order of the keys for as long as they are current.
+	ByProduct *atomic.Pointer[[]string]
 	// More says that the category has further items, and Degraded that some may be missing.
 	More, Degraded bool
 }
@@ -38,6 +43,8 @@ type cursor struct {
 	source string
 	weight float64
 	more   bool
+	// byProduct is as in [plan.RankSource].
+	byProduct bool
 }
 
 // categories returns those that the request names for a source, or "" for the whole catalogue.
@@ -68,7 +75,8 @@ func (w *ranking) categories(s plan.RankSource) (names []string) {
 func (w *ranking) addCurrent(s plan.RankSource) {
 	for i, category := range w.categories(s) {
 		q := ItemQuery{Index: s.Index, Category: category}
-		w.cursors = append(w.cursors, cursor{ItemQuery: q, source: s.Name, weight: listWeight / float64(1+i)})
+		w.cursors = append(w.cursors, cursor{ItemQuery: q, source: s.Name, weight: listWeight / float64(1+i),
+			byProduct: s.ByProduct})
 		w.advance(len(w.cursors)-1, max(int(w.Candidates), w.request.Limit))
 	}
 }
@@ -85,7 +93,12 @@ func (w *ranking) readCurrent(source string, q ItemQuery) Items {
 func (w *ranking) advance(i, depth int) {
 	from := &w.cursors[i]
 	from.Limit = depth
-	items := w.readCurrent(from.source, from.ItemQuery)
+	var items Items
+	if from.byProduct {
+		items = w.readByProduct(from.source, from.ItemQuery)
+	} else {
+		items = w.readCurrent(from.source, from.ItemQuery)
+	}
 	from.more = items.More
 	for rank, key := range items.Keys {
 		c := w.find(key)

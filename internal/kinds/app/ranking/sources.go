@@ -24,6 +24,8 @@ type candidate struct {
 	// sourceScore is the sum over the sources, of which source has added the most, best.
 	sourceScore, best float64
 	source            string
+	// paired is the part of sourceScore that it shares with the other sizes of its product.
+	paired float64
 	// requested ones are the caller's, and listed ones are in a list of the request's entities.
 	requested, listed, excluded bool
 	// list is the number of the last list that has named it.
@@ -72,12 +74,15 @@ func (w *ranking) gather() {
 			w.addRequested()
 		case w.isUnread(s.Column):
 			note(&w.out.Failed, "from")
+		case s.ByProduct:
+			w.addProductPairs(s)
 		case s.View != nil:
 			w.addSeeded(s)
 		default:
 			w.addList(s, wholeKeys(s.ValueIn(w.row), w.precisions[s.Column]), 1)
 		}
 	}
+	w.poolPairs()
 }
 
 // addList counts a key once. A repeat, such as an update of an item, adds nothing and takes no place.
@@ -129,20 +134,29 @@ func (w *ranking) seeds(s plan.RankSource, limit int) (seeds []string) {
 
 func (w *ranking) addSeeded(s plan.RankSource) {
 	for i, c := range w.store.Read(s.View, w.seeds(s, maxSeeds))() {
-		weight := 1 / float64(1+i)
+		weight, values := 1/float64(1+i), w.seededValues(s, c)
 		switch {
-		case c == nil:
-			note(&w.out.Unavailable, s.View.Name)
-		case c.Values[0] == nil && c.Precisions[0] == aggregate.Cut:
-			note(&w.out.Failed, "from")
+		case len(values) == 0:
 		case s.View.Features[0].Scores:
-			for pair := range slices.Chunk(plan.ElementsOf(c.Values[0]), 2) {
+			for pair := range slices.Chunk(values, 2) {
 				w.find(plan.KeyText(pair[0])).add(s.Name, float64(weight*pair[1].(float64)))
 			}
 		default:
 			w.addList(s, wholeKeys(c.Values[0], c.Precisions[0]), weight)
 		}
 	}
+}
+
+// seededValues returns the elements of a seed's feature, and reports a seed that could not be read.
+func (w *ranking) seededValues(s plan.RankSource, c *Copy) []any {
+	switch {
+	case c == nil:
+		note(&w.out.Unavailable, s.View.Name)
+		return nil
+	case c.Values[0] == nil && c.Precisions[0] == aggregate.Cut:
+		note(&w.out.Failed, "from")
+	}
+	return plan.ElementsOf(c.Values[0])
 }
 
 func bySourceScore(a, b *candidate) int {

@@ -41,6 +41,9 @@ func (p *parser) rank(r *appv1.RankSpec, o map[string]*yaml.Node) {
 	r.StaleMicros = cmp.Or(p.duration(o["stale"], "stale", time.Millisecond, MaxStale),
 		EntityOf(p.spec, r.Each).StaleMicros, defaultItemAge.Microseconds())
 	r.Candidates = cmp.Or(uint32(p.number(o["candidates"], "candidates", 1, MaxCandidates, true)), defaultCandidates)
+	if n := o["product"]; n != nil {
+		r.Product = p.itemFeature(r, n, "feature with keys", canCategorize)
+	}
 	for _, n := range p.list(o["from"], "from", MaxSources) {
 		r.Sources = append(r.Sources, p.rankSource(r, n))
 	}
@@ -50,9 +53,6 @@ func (p *parser) rank(r *appv1.RankSpec, o map[string]*yaml.Node) {
 	if n := o["where"]; n != nil {
 		r.Where = p.rankExpression(r, n, "where", typeBool)
 		p.checkNewVisitors(r, n)
-	}
-	if n := o["product"]; n != nil {
-		r.Product = p.itemFeature(r, n, "feature with keys", canCategorize)
 	}
 	p.quotas(r, o["at_most"])
 	p.pin(r, o["pin"])
@@ -87,7 +87,12 @@ func (p *parser) rankSource(r *appv1.RankSpec, n *yaml.Node) *appv1.RankSource {
 	if isCurrentSource(n) {
 		return p.currentSource(r, n)
 	}
-	return p.seededFeature(r, n, "a source")
+	return p.seededFeature(r, n, "a source", r.Product)
+}
+
+// ListsSizes reports whether a source reads the sizes of a product, as in {product.sizes: item.parent}.
+func ListsSizes(r *appv1.RankSpec, s *appv1.RankSource) bool {
+	return r.Product != "" && s.Seeds == r.Product
 }
 
 // exclusion reads KEYS or {ENTITY.FEATURE: KEYS}, and returns it in that form.
@@ -95,7 +100,7 @@ func (p *parser) exclusion(r *appv1.RankSpec, n *yaml.Node) string {
 	if n.Kind != yaml.MappingNode {
 		return p.keysOfRequest(r, n)
 	}
-	return describeSource(cmp.Or(p.seededFeature(r, n, "an exclusion"), &appv1.RankSource{}))
+	return describeSource(cmp.Or(p.seededFeature(r, n, "an exclusion", ""), &appv1.RankSource{}))
 }
 
 // Exclusions returns the entries of exclude, each as the source that has the same keys.
@@ -107,8 +112,8 @@ func Exclusions(r *appv1.RankSpec) (all []*appv1.RankSource) {
 	return all
 }
 
-// seededFeature reads {ENTITY.FEATURE: KEYS}.
-func (p *parser) seededFeature(r *appv1.RankSpec, n *yaml.Node, what string) *appv1.RankSource {
+// seededFeature reads {ENTITY.FEATURE: KEYS}. The keys may also be the item's product, unless that is "".
+func (p *parser) seededFeature(r *appv1.RankSpec, n *yaml.Node, what, product string) *appv1.RankSource {
 	pairs := p.pairs(n, what, 1)
 	if len(pairs) == 0 {
 		p.fail(n, "%s names one feature and the keys to read it for, as in {item.also: visitor.seen}", what)
@@ -125,6 +130,9 @@ func (p *parser) seededFeature(r *appv1.RankSpec, n *yaml.Node, what string) *ap
 	name := pairs[0].key.Value
 	if !slices.Contains(known, name) {
 		p.fail(pairs[0].key, "%s", spelling.Unknown("feature with keys", name, known))
+	}
+	if product != "" && pairs[0].value.Value == product {
+		return &appv1.RankSource{Name: name, Seeds: product}
 	}
 	return &appv1.RankSource{Name: name, Seeds: p.keysOfRequest(r, pairs[0].value)}
 }

@@ -134,7 +134,7 @@ func (p *parser) warnOfLogs(r *appv1.RankSpec, from *yaml.Node) {
 	for _, source := range r.Sources {
 		role, name, _ := strings.Cut(source.Name, ".")
 		f := Find(EntityOf(p.spec, role).GetFeatures(), name)
-		if f.GetN() > 0 && f.By == "" && p.isCatalog(r, f.Event) {
+		if f.GetN() > 0 && f.By == "" && p.isCatalog(r, f.Event) && !ListsSizes(r, source) {
 			p.warn(from, "%s counts %s rows, not items, so the updates of one item push out the others; use a source such "+
 				"as {current: %s.FEATURE}", source.Name, f.Event, r.Each)
 		}

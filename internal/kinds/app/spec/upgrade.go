@@ -137,6 +137,8 @@ func newValue(s *appv1.Spec, m proto.Message) (release, key string) {
 		}
 	case *appv1.RankSpec:
 		switch {
+		case slices.ContainsFunc(m.Sources, func(source *appv1.RankSource) bool { return ListsSizes(m, source) }):
+			return "0.8.0", "the sizes of a product"
 		case takesKeysFromMember(s, m):
 			return "0.7.0", "keys from a list of objects"
 		case slices.ContainsFunc(Exclusions(m), func(e *appv1.RankSource) bool { return e.Seeds != "" }):

@@ -57,6 +57,9 @@ func TestRequires(t *testing.T) {
 			"0.6.0 a label's amount entities.card.features.f"},
 		{[]string{"TOP", ranking + ", score: {a: 1, b: 2}, shares: {b: 0}}}"}, "0.6.0 a share of 0 rank.home"},
 
+		{[]string{"TOP", "rank: {home: {each: item, from: [request, {item.cards: item.last}], product: item.last}}"},
+			"0.8.0 the sizes of a product rank.home"},
+
 		{[]string{"COUNT", "over: 1d, ahead: 0s"}, "0.7.0 ahead entities.card.features.n"},
 		{[]string{"EVENT", "late: {after: pay, wait: 1h, per: card}"}, "0.7.0 after events.late"},
 		{[]string{"FIELD", "parts: [{sku: string}]", "EVENT", "part: {each: pay.parts}"}, "0.7.0 each events.part"},
