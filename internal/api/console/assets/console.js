@@ -709,14 +709,15 @@ lists:
 entities:
   visitor:
     key: visitor
-    features:
-      seen: {last: view.item, n: 8}
-      bought: {last: order.items, n: 100}
-      banned: {last: ban.item, n: 100}
+    features:  # only as a guest, because several accounts may share a browser
+      seen: {last: view.item, n: 8, where: "!has(user)"}
+      bought: {last: order.items, n: 100, where: "!has(user)"}
+      banned: {last: ban.item, n: 100, where: "!has(user)"}
   user:
     key: user
     features:
       cookies: {last: login.visitor, n: 32}
+      seen: {last: view.item, n: 8}
       bought: {last: order.items, n: 100}
       banned: {last: ban.item, n: 100}
   item:
@@ -733,6 +734,10 @@ entities:
       visitors: {distinct: view.visitor, over: 7d}    # popularity, in which a crawler counts once
       also: {together: view.item, by: visitor, n: 64, damped: true}  # what the same visitors viewed
       with: {together: order.items, by: visitor}                     # and ordered
+  product:
+    key: parent
+    features:
+      sizes: {top: catalog.item, n: 32}
   shop:  # one key for the whole catalogue
     key: shop
     stale: 1s
@@ -760,11 +765,13 @@ rank:
     from:
       - request  # the caller's own items
       - {item.also: visitor.seen}
+      - {item.also: user.seen}
       - {item.with: visitor.bought}
       - {item.with: user.bought}
-      - {visitor.seen: user.cookies}  # what the user viewed in other browsers, also as a guest
+      - {visitor.seen: user.cookies}  # what the user viewed as a guest in other browsers
       - {current: item.visitors, match: {item.category: category}}
-    exclude: [visitor.seen, visitor.bought, user.bought, visitor.banned, user.banned,
+      - {product.sizes: item.parent}  # the sizes of a product share their popularity and pairs
+    exclude: [visitor.seen, user.seen, visitor.bought, user.bought, visitor.banned, user.banned,
               {visitor.bought: user.cookies}, {visitor.banned: user.cookies}]
     pin: lists.promoted        # these take their positions
     product: item.parent       # a block or an exclusion covers all sizes
@@ -780,7 +787,7 @@ rank:
     revenue: {orders: order.cents, refunds: refund.cents, by: refund.order}
   similar:
     each: item
-    from: [{item.also: page}, {current: item.visitors}]
+    from: [{item.also: page}, {current: item.visitors}, {product.sizes: item.parent}]
     exclude: [page, visitor.bought, user.bought, visitor.banned, user.banned,
               {visitor.bought: user.cookies}, {visitor.banned: user.cookies}]
     product: item.parent
@@ -788,7 +795,7 @@ rank:
     where: (has(item.catalog_delisted) || has(item.price)) && known && item.stock > 0 && !banned
   cart:
     each: item
-    from: [{item.with: contents}, {current: item.visitors}]
+    from: [{item.with: contents}, {current: item.visitors}, {product.sizes: item.parent}]
     exclude: [contents, visitor.bought, user.bought, visitor.banned, user.banned,
               {visitor.bought: user.cookies}, {visitor.banned: user.cookies}]
     product: item.parent
@@ -889,17 +896,45 @@ tests:  # granary app test app.yaml
   a ban hides an item from that shopper alone:
     - {send: catalog, with: {item: mug-$n, category: kitchen, price: 9, stock: 6}, repeat: 2}
     - {send: ban, with: {visitor: phone, user: ada, item: mug-1}}
-    - {rank: home, with: {visitor: phone}, expect: {items: [mug-2]}}
+    - {send: ban, with: {visitor: tablet, item: mug-1}}
+    - {rank: home, with: {visitor: tablet}, expect: {items: [mug-2]}}
     - {rank: cart, with: {visitor: laptop, user: ada}, expect: {items: [mug-2]}}
-    - {rank: similar, with: {visitor: phone, page: mug-2}, expect: {items: []}}
+    - {rank: similar, with: {visitor: tablet, page: mug-2}, expect: {items: []}}
     - {rank: home, with: {visitor: bob}, expect: {items: [mug-1, mug-2]}}
   a ban covers all sizes:
     - {send: catalog, with: {item: boots-$n, parent: boots, stock: 6}, repeat: 2}
     - {send: ban, with: {visitor: phone, user: ada, item: boots-1}}
     - {send: ban, with: {visitor: bob, item: boots}}
-    - {rank: home, with: {visitor: phone}, expect: {items: []}}
+    - {rank: home, with: {visitor: phone, user: ada}, expect: {items: []}}
     - {rank: cart, with: {visitor: laptop, user: ada}, expect: {items: []}}
     - {rank: similar, with: {visitor: bob, page: tent}, expect: {items: []}}
+  the accounts of a shared browser stay apart:
+    - {send: catalog, with: {item: mug-$n, category: kitchen, price: 9, stock: 6}, repeat: 3}
+    - {send: view, with: {visitor: v$n, item: mug-1}, repeat: 3}
+    - {send: view, with: {visitor: w$n, item: mug-2}, repeat: 2}
+    - {send: login, with: {visitor: family, user: ada}}
+    - {send: view, with: {visitor: family, user: bob, item: mug-3}}
+    - {send: ban, with: {visitor: family, user: bob, item: mug-1}}
+    - {send: order, with: {id: o1, visitor: family, user: bob, items: [mug-2], cents: 900}}
+    - {rank: home, with: {visitor: phone, user: ada}, expect: {items: [mug-1, mug-2, mug-3]}}
+    - {rank: home, with: {visitor: family, user: ada}, expect: {items: [mug-1, mug-2, mug-3]}}
+    - {rank: home, with: {visitor: laptop, user: bob}, expect: {items: []}}
+  the sizes of a product share their popularity:
+    - {send: catalog, with: {item: boots-$n, parent: boots, stock: 6}, repeat: 3}
+    - {send: catalog, with: {item: mug-$n, category: kitchen, stock: 6}, repeat: 2}
+    - {send: view, with: {visitor: v$n, item: boots-$n}, repeat: 3}
+    - {send: view, with: {visitor: w$n, item: mug-1}, repeat: 2}
+    - {send: view, with: {visitor: x$n, item: mug-2}, repeat: 4}
+    - {rank: cart, with: {visitor: ada}, expect: {items: [mug-2, boots-1, mug-1]}}
+  the sizes of a product share what was ordered with them:
+    - {send: catalog, with: {item: boots-$n, parent: boots, stock: 6}, repeat: 2}
+    - {send: catalog, with: {item: wax, category: care, stock: 6}}
+    - {send: catalog, with: {item: mug, category: kitchen, stock: 6}}
+    - {send: view, with: {visitor: v$n, item: mug}, repeat: 3}
+    - {send: order, with: {id: o1, visitor: bob, items: [boots-1, wax], cents: 9900}}
+    - {send: catalog, with: {item: boots-1, stock: 0}}
+    - {rank: cart, with: {visitor: ada, contents: [boots-2]}, expect: {items: [wax, mug]}}
+    - {rank: cart, with: {visitor: ada, contents: [wax]}, expect: {items: [boots-2, mug]}}
   a redelivered order counts once:
     - {send: order, with: '{"id": "o1", "visitor": "ada", "items": ["pan"], "delivery": 1}'}
     - {send: order, with: '{"id": "o1", "visitor": "ada", "items": ["pan"], "delivery": 2}'}
