@@ -45,6 +45,7 @@ func (g *Gateway) Attach(all *grains.Catalog, router routing.Router, cluster Clu
 		broker: broker.New(all, router, shardcall.SystemClock{}), apps: apps.New(all, router, shardcall.SystemClock{})}
 	b.broker.Apps = b.apps.Ingest
 	b.broker.AppSources = b.apps.Sources
+	b.broker.Timers = b.apps.Timers.Counted
 	b.apps.Ingest.Feeds = b.broker.CachedFeeds
 	b.apps.Registry.Now = g.opts.Now
 	b.apps.Registry.StartClock = b.broker.StartClock

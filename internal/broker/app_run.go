@@ -21,6 +21,8 @@ type appMessage struct {
 	invalid error
 	// sent is the message's time: its header, or else the time of its publication.
 	sent int64
+	// claimed is the time in its header, even if that is after its publication.
+	claimed int64
 }
 
 // convert sets the input for a subscription. created is 0 for one whose events have the time of their delivery.
@@ -36,7 +38,8 @@ func (m *appMessage) convert(sink *pb.KindSink, created int64) {
 	if header := m.Headers[EventTimeHeader]; header != "" {
 		t, err := time.Parse(time.RFC3339, header)
 		if err == nil && t.UnixMicro() > 0 {
-			m.sent = min(m.sent, t.UnixMicro())
+			m.claimed = t.UnixMicro()
+			m.sent = min(m.sent, m.claimed)
 		}
 	}
 	if created != 0 {

@@ -19,6 +19,7 @@ import (
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/intake"
 	"github.com/granary-dev/granary/grains"
+	"github.com/granary-dev/granary/internal/apps/ordered"
 	"github.com/granary-dev/granary/internal/base/problem"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/queue"
@@ -48,6 +49,8 @@ type Broker struct {
 	// Apps and AppSources must be set before the first use, unless no subscription delivers to an app.
 	Apps       Apps
 	AppSources AppSources
+	// Timers, if set before the first use, returns the timers that count in the decisions on an app's feeds.
+	Timers func(ctx context.Context, app string, feeds []ordered.Feed) ([]ordered.Timer, error)
 	// Problems is the board for the workers that use this broker. It may be nil.
 	Problems *problem.Board
 	// Now may be replaced by the cluster's clock before the first use. Ages are measured with it.

@@ -25,6 +25,8 @@ const (
 
 // Feeder merges the subscriptions of one app by event time, and delivers their messages in runs. Each round surveys
 // what has been published, reads ahead, and delivers the messages that nothing can precede any more.
+//
+// Invariant: where a feed may lack earlier events, a message waits or its decision is marked, and a timer waits.
 type Feeder struct {
 	Broker        *Broker
 	App, Consumer string
@@ -38,6 +40,7 @@ type Feeder struct {
 	surveyed time.Time
 	// outages keep the shards that are known to be down from slowing each round.
 	outages outages
+	timers  feedTimers
 }
 
 // appFeed is one subscription of a [Feeder]. Its times are the cluster's, in Unix microseconds.
@@ -60,6 +63,17 @@ type appFeed struct {
 	// trail has the last event times that were delivered, and published is when the last of them was published.
 	trail     align.Trail
 	published int64
+	// passed is the latest event time of a message that was merged without a part of this feed, at passedAt.
+	passed, passedAt int64
+
+	// found is when this worker found the feed, and inherited says that another had delivered from it.
+	found     int64
+	inherited bool
+	// heard says that one of the publishers has been active since.
+	heard      bool
+	publishers align.Publishers
+	outage     feedOutage
+	preview    *preview
 }
 
 // AlignsFeeds reports whether every node leaves the subscriptions of apps to a [Feeder].
@@ -162,7 +176,12 @@ func (w *Feeder) round(ctx context.Context) (bool, error) {
 	if err != nil || len(run) == 0 {
 		return false, err
 	}
+	err = w.mark(ctx, run, now)
+	if err != nil {
+		return false, err
+	}
 	err = w.deliver(ctx, run)
+	w.timers.noteStored(now, w.Broker.Now().UnixMicro())
 	return err == nil, err
 }
 
@@ -173,7 +192,7 @@ func (w *Feeder) nextRun(now int64, committed map[uint64]uint64) (run []align.He
 	for _, f := range w.feeds {
 		switch {
 		case f.stuck && (f.buffer == nil || f.paused != ""):
-		case !f.stuck && (f.err != nil || f.upstream != nil), f.extent == partial:
+		case !f.stuck && (f.err != nil || f.upstream != nil || f.awaitsPreview()), f.extent == partial:
 			return nil
 		default:
 			lanes = append(lanes, f.openLanes()...)
@@ -190,7 +209,8 @@ func (w *Feeder) nextRun(now int64, committed map[uint64]uint64) (run []align.He
 		m, f := head.Value, head.Value.feed
 		enough := repeats || len(run) >= appBatch || bytes >= queue.MaxBatchBytes ||
 			f.extent == full && taken[f] > f.messages/4
-		early := m.at.index >= committed[m.at.shard] && m.scans > 0 || f.awaitsBatch(m, now) || f.isStarting(m, now)
+		early := m.at.index >= committed[m.at.shard] && m.scans > 0 || f.awaitsBatch(m, now) || f.isStarting(m, now) ||
+			w.awaitsPublishers(head, now)
 		if f.paused != "" || interrupted == 0 && (enough || early && head.Time >= 0) {
 			break
 		}
@@ -244,11 +264,7 @@ func (w *Feeder) deliver(ctx context.Context, run []align.Head[*buffered]) error
 		}
 		head.Lane.Pop()
 	}
-	var stuck []string
 	for _, f := range w.feeds {
-		if f.stuck {
-			stuck = append(stuck, f.settings.Name)
-		}
 		if len(chosen[f]) == 0 {
 			continue
 		}
@@ -261,7 +277,6 @@ func (w *Feeder) deliver(ctx context.Context, run []align.Head[*buffered]) error
 	var messages []*appMessage
 	for _, m := range all {
 		if m.leased != nil {
-			m.input.Lagging = stuck
 			messages = append(messages, &m.appMessage)
 		}
 	}

@@ -6,13 +6,13 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/gateway/answer"
+	"github.com/granary-dev/granary/internal/broker/align"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 )
 
 const (
-	// promptly is the delay, in microseconds, up to which a feed counts as current. It is also how long a publisher
-	// may pause between the batches of a backlog before its feed counts as empty.
-	promptly = 3e6
+	// promptly is the delay, in microseconds, up to which a feed counts as current.
+	promptly = align.Prompt
 
 	isPaused = "it is paused"
 )
@@ -46,10 +46,8 @@ func (f *appFeed) measure(now int64) FeedProgress {
 	if f.buffer != nil {
 		through, reached = f.frontier(now)
 	}
-	if now-f.published < promptly {
-		through = min(through, f.trail.Reached()-1)
-	}
-	if p.Waiting != "" || f.extent == partial {
+	through = min(through, f.publishedThrough(now), f.earliestUnread()-1)
+	if p.Waiting != "" || f.extent == partial || f.awaitsPreview() || now < f.outage.graceUntil {
 		through = min(through, f.through)
 	}
 	if p.Waiting != "" {
@@ -86,7 +84,11 @@ func (f *appFeed) frontier(now int64) (through, reached int64) {
 		if !ok {
 			continue
 		}
-		through = min(through, earliest-1)
+		for i := range l.Items {
+			if l.Items[i].Time >= 0 {
+				through = min(through, l.Items[i].Due-1)
+			}
+		}
 		if f.extent != complete || now-l.Items[0].Published > promptly {
 			reached = min(reached, max(earliest, l.Trail.Reached()))
 		}

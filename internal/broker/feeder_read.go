@@ -123,8 +123,23 @@ func (f *appFeed) load(ctx context.Context, p *pull) error {
 
 // add appends messages to their lanes.
 func (f *appFeed) add(ctx context.Context, all []*buffered) error {
+	items, err := f.itemsOf(ctx, all)
+	for i, item := range items {
+		l := f.lane(item.Value.lane)
+		l.Items = append(l.Items, item)
+		f.notePublished(&items[i])
+		f.messages++
+		if item.Value.interrupted {
+			f.interrupted++
+		}
+	}
+	return err
+}
+
+// itemsOf converts messages, and finds their event times.
+func (f *appFeed) itemsOf(ctx context.Context, all []*buffered) ([]align.Item[*buffered], error) {
 	if len(all) == 0 {
-		return nil
+		return nil, nil
 	}
 	messages := make([]ordered.Message, len(all))
 	for i, m := range all {
@@ -134,21 +149,19 @@ func (f *appFeed) add(ctx context.Context, all []*buffered) error {
 	}
 	times, err := f.AppSources.Times(ctx, AppOf(f.settings), messages)
 	if err != nil {
-		return err
+		return nil, err
 	}
+	items := make([]align.Item[*buffered], len(all))
 	for i, m := range all {
-		if m.Message == nil || m.invalid != nil {
+		switch {
+		case m.Message == nil || m.invalid != nil:
 			times[i] = -1
+		case times[i] == 0 || times[i] == m.sent:
+			times[i] = max(m.sent, m.claimed)
 		}
-		l := f.lane(m.lane)
-		l.Items = append(l.Items, align.Item[*buffered]{Order: m.orderOf(m.at.item), Time: cmp.Or(times[i], m.sent),
-			Value: m})
-		f.messages++
-		if m.interrupted {
-			f.interrupted++
-		}
+		items[i] = align.Item[*buffered]{Order: m.orderOf(m.at.item), Time: times[i], Value: m}
 	}
-	return nil
+	return items, nil
 }
 
 func (b *buffer) lane(name string) *lane {
@@ -252,7 +265,8 @@ func (f *appFeed) scanShard(ctx context.Context, shard uint64) error {
 	return nil
 }
 
-// tidy restores the order of each producer, whose messages come from several shards, and forgets what is obsolete.
+// tidy restores the order of each producer, whose messages come from several shards, schedules the lanes, and forgets
+// what is obsolete.
 func (b *buffer) tidy() {
 	for name, l := range b.lanes {
 		switch {
@@ -261,6 +275,7 @@ func (b *buffer) tidy() {
 		case len(l.Items) == 0 && len(b.lanes) > maxIdleLanes:
 			delete(b.lanes, name)
 		}
+		l.Schedule()
 	}
 	old := b.Now().Add(-2 * batchTimeout).UnixMicro()
 	maps.DeleteFunc(b.parts, func(published int64, _ uint64) bool { return published < old })

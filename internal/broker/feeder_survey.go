@@ -46,10 +46,14 @@ func (w *Feeder) survey(ctx context.Context, now int64) error {
 	for _, f := range w.feeds {
 		if f.buffer != nil {
 			f.err = cmp.Or(f.fill(ctx, ends), w.Broker.router.CheckNoSplit(f.state.table.Len()))
+			f.err = cmp.Or(f.err, f.extendPreview(ctx, ends))
 			for _, shard := range f.shards {
 				f.err = cmp.Or(f.err, down[shard])
 			}
 		}
+		f.noteOutage(now)
+		f.publishers.Update(now)
+		f.forgetPassed(now)
 		switch {
 		case f.obstacle() == "":
 			f.blockedSince = 0
@@ -86,7 +90,8 @@ func (w *Feeder) list(ctx context.Context, now int64) error {
 	known := w.feeds
 	w.feeds = nil
 	for _, settings := range all {
-		f := &appFeed{settings: settings, current: now}
+		f := &appFeed{settings: settings, current: now, found: now}
+		f.publishers.Silence = silenceOf(settings)
 		if i := slices.IndexFunc(known, func(f *appFeed) bool { return f.settings == settings }); i >= 0 {
 			f = known[i]
 		}
@@ -109,6 +114,7 @@ func (w *Feeder) refresh(ctx context.Context, f *appFeed) error {
 		return err
 	}
 	f.paused = p.state.Paused
+	f.inherited = f.inherited || f.published == 0 && p.state.Acked > 0
 	if changed || f.buffer == nil || f.outdated(p.state) {
 		return f.load(ctx, p)
 	}

@@ -40,6 +40,8 @@ type PartitionProgress struct {
 	BehindSince int64
 	// Stalled means that it is behind and makes no progress.
 	Stalled bool
+	// Unreachable means that Kafka does not answer for it, so its producers cannot write either.
+	Unreachable bool
 }
 
 // report returns the progress of one of this node's workers.

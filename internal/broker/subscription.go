@@ -53,7 +53,7 @@ func (b *Broker) checkSettings(ctx context.Context, s *pb.Subscription) error {
 		checkDuration(invalid, "lease_duration", s.LeaseDuration, minLease, maxHold),
 		checkDuration(invalid, "min_backoff", s.MinBackoff, 0, maxHold),
 		checkDuration(invalid, "max_backoff", s.MaxBackoff, s.MinBackoff.AsDuration(), maxHold),
-		b.checkSink(ctx, s), b.checkAllowedConsumers(s), b.checkFeatures(s),
+		b.checkSink(ctx, s), b.checkAllowedConsumers(s), b.checkFeatures(s), b.checkSilence(s),
 	); {
 	case err != nil:
 		return err
@@ -110,7 +110,7 @@ func (b *Broker) CreateSubscription(
 	result, err := b.call(ctx, registryGrain, event)
 	return &pb.CreateSubscriptionResponse{Subscription: s, Existed: result.GetExisted(),
 		Restricted: len(s.AllowedConsumers) > 0, Paused: req.Paused && !result.GetExisted(), Features: s.Features,
-		Warnings: b.sinkWarnings(ctx, s)}, err
+		MaxSilenceApplies: s.MaxSilence != nil, Warnings: b.sinkWarnings(ctx, s)}, err
 }
 
 // ResolveStart returns the cursors of a starting point.

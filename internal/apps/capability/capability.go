@@ -113,6 +113,12 @@ var (
 // Dismissals close a review case without a label. They are of release 0.8.0.
 var Dismissals = Capability{app.EntityKind, 6, refused}
 
+// Capabilities of feeds, of release 0.8.0.
+var (
+	FeedSilence = Capability{app.EntityKind, 6, refused} // a subscription states how long its publishers may pause
+	TimerMarks  = Capability{app.EntityKind, 6, omitted} // a decision names the timers that it may have missed
+)
+
 // Remedy says how to activate a capability.
 const Remedy = "finish the upgrade first, with granary upgrade finalize if it is held"
 

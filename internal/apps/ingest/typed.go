@@ -46,7 +46,7 @@ func (s *Service) DeliverInOrder(ctx context.Context, name string, events []orde
 	return d.commit(ctx, how)
 }
 
-// TimeOf returns the time in an event's JSON, or 0 if it has none that the app would accept.
+// TimeOf returns the time in an event's JSON, or 0 if it has none. It may be too far in the future to be accepted.
 func (s *Service) TimeOf(a *registry.App, e ordered.Event) (int64, error) {
 	declared := a.Event(e.Type)
 	if declared == nil {
@@ -55,7 +55,7 @@ func (s *Service) TimeOf(a *registry.App, e ordered.Event) (int64, error) {
 	if declared.EventSpec.Time == "" {
 		return 0, nil
 	}
-	return s.ValidTime(declared.ReadTime(e.JSON)), nil
+	return max(0, declared.ReadTime(e.JSON)), nil
 }
 
 // ValidTime returns an event time, or 0 if it is before 1970 or too far in the future.

@@ -7,6 +7,16 @@ import (
 	"github.com/granary-dev/granary/actors"
 )
 
+const (
+	// Grace is the time that callers and publishers get after an outage to send what they have kept.
+	Grace = time.Minute
+	// MinOutage is the longest interruption that does not count as an outage.
+	MinOutage = 5 * time.Second
+
+	// TimerPrefix precedes the name of a timer in [Event.Lagging]. The name of a subscription has no colon.
+	TimerPrefix = "timer:"
+)
+
 // Event is one event of a run.
 type Event struct {
 	// FallbackID deduplicates an event without an id of its own.
@@ -16,7 +26,7 @@ type Event struct {
 	// PredatesFeed says that its message is older than its subscription, which was created at FeedCreated.
 	PredatesFeed bool
 	FeedCreated  int64
-	// Lagging names the subscriptions whose earlier events its decision may miss.
+	// Lagging names the subscriptions and timers whose earlier events its decision may miss.
 	Lagging []string
 	// Unless StoredSince is 0, the event is skipped if it was stored from that journal time on. The shards may have
 	// forgotten its id.
@@ -50,4 +60,15 @@ type Feed struct {
 	Lag time.Duration
 	// Stuck says that the app's other feeds no longer wait for it.
 	Stuck bool
+}
+
+// Timer is a timer whose events count in the decisions on some feeds. Its times are in microseconds.
+type Timer struct {
+	Name string
+	// StartedBy and CountedBy are names of feeds.
+	StartedBy, CountedBy []string
+	// Wait is the event time from a message to the deadline. Delay is how long after a late message the timer is queued.
+	Wait, Delay int64
+	// Deadline is that of the timer which has been in its queue for longest, and Queued is since when, or 0.
+	Deadline, Queued int64
 }

@@ -51,7 +51,7 @@ func open(a *registry.App, m ordered.Message) (opened, error) {
 }
 
 // Times returns the event time of each message: that of its first event with one, or else the message's own, or else 0.
-// A time that the app would refuse counts as none. A message without events gets -1.
+// A message without events gets -1.
 func (s *Service) Times(ctx context.Context, app string, messages []ordered.Message) ([]int64, error) {
 	a, err := s.Apps.Load(ctx, app)
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/granary-dev/granary/internal/apps/ordered"
 	"github.com/granary-dev/granary/internal/apps/registry"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -13,7 +14,7 @@ import (
 
 const (
 	// minOutage is the shortest time between two heartbeats that counts as an outage.
-	minOutage = 5 * time.Second
+	minOutage = ordered.MinOutage
 	// minBeat keeps the two workers of an app from journaling each heartbeat twice.
 	minBeat = 750 * time.Millisecond
 )

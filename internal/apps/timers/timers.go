@@ -23,7 +23,7 @@ import (
 const (
 	// Grace is the time that callers get after an outage to send what they have kept, and an operator after an import to
 	// start the next one.
-	Grace = time.Minute
+	Grace = ordered.Grace
 	// CallDelay lets a call arrive that was made just before a deadline.
 	CallDelay = 500 * time.Millisecond
 )

@@ -30,10 +30,14 @@ type Item[T any] struct {
 	// Time is negative for a message without an event, which waits only for its own lane.
 	Time  int64
 	Value T
-}
 
-// time corrects a timestamp from the future: no event happens after its publication.
-func (i *Item[T]) time() int64 { return min(i.Time, i.Published) }
+	// Due is the time at which it is merged. [Lane.Schedule] sets it, and the fields below.
+	Due int64
+	// Late means that an earlier message of its lane has a later time.
+	Late bool
+	// Guessed means that it is due before its time, because its successors suggest that this time is wrong.
+	Guessed bool
+}
 
 // Trail remembers the last two times of a sequence.
 type Trail [2]int64
@@ -57,59 +61,42 @@ type Lane[T any] struct {
 	OpenSince int64
 	// Trail has the times of the removed messages.
 	Trail Trail
+	// Doubt has the times of the last messages, if they are either late or wait for a timestamp from the future.
+	Doubt Span
+
+	// level is the time of the last removed message that was not late, and late counts those after it.
+	level int64
+	late  int
 }
+
+// maxLateRun is the number of consecutive late messages that show that a lane has gone back in time.
+const maxLateRun = 256
 
 // Pop removes the first message.
 func (l *Lane[T]) Pop() {
-	l.Trail.Add(l.Items[0].time())
-	l.Items[0] = Item[T]{}
+	item := &l.Items[0]
+	l.Trail.Add(item.Due)
+	switch {
+	case item.Time < 0, item.Impossible():
+	case item.Late && l.late < maxLateRun:
+		l.late++
+	default:
+		l.level, l.late = item.Due, 0
+	}
+	*item = Item[T]{}
 	l.Items = l.Items[1:]
-}
-
-// lookAhead is the number of successors that can outvote a timestamp.
-const lookAhead = 16
-
-// due returns the time at which an item is merged. A timestamp that is ahead of its successors would delay them, so
-// such an item takes the time of the first one that is earlier.
-func (l *Lane[T]) due(i int) int64 {
-	item, successors := &l.Items[i], l.Items[i+1:min(i+1+lookAhead, len(l.Items))]
-	own, votes, earlier, first := item.time(), 0, 0, int64(0)
-	for n := range successors {
-		t := successors[n].time()
-		if t < 0 {
-			continue
-		}
-		votes++
-		if t < own {
-			earlier, first = earlier+1, cmp.Or(first, t)
-		}
-		if earlier >= 2 && 2*earlier > votes {
-			return first
-		}
-	}
-	previous := l.Trail[1]
-	if i > 0 {
-		previous = l.Items[i-1].time()
-	}
-	// A single successor may itself be wrong, unless it fits the previous time or this one is impossible.
-	if votes == 1 && earlier == 1 && (previous > 0 && previous <= first || item.Time >= item.Published) {
-		return first
-	}
-	return own
 }
 
 // Head is the next message of a merge.
 type Head[T any] struct {
 	*Item[T]
 	Lane *Lane[T]
-	// Due is the event time, corrected if it is evidently too late.
-	Due int64
 
 	lane, item int
 }
 
 // Merge yields the messages by event time, and those of equal time in the order of their publication. It ends where
-// an open lane may have an earlier message. It removes nothing.
+// an open lane may have an earlier message. It removes nothing. The lanes must be scheduled.
 func Merge[T any](lanes []*Lane[T]) iter.Seq[Head[T]] {
 	return func(yield func(Head[T]) bool) {
 		var all heads[T]
@@ -117,7 +104,7 @@ func Merge[T any](lanes []*Lane[T]) iter.Seq[Head[T]] {
 		var starved []*Lane[T]
 		for i, l := range lanes {
 			if len(l.Items) > 0 {
-				all = append(all, Head[T]{&l.Items[0], l, l.due(0), i, 0})
+				all = append(all, Head[T]{&l.Items[0], l, i, 0})
 			}
 			if l.Open && len(l.Items) < 2 {
 				starved = append(starved, l)
@@ -138,7 +125,7 @@ func Merge[T any](lanes []*Lane[T]) iter.Seq[Head[T]] {
 				heap.Pop(&all)
 				continue
 			}
-			all[0] = Head[T]{&l.Items[next], l, l.due(next), h.lane, next}
+			all[0] = Head[T]{&l.Items[next], l, h.lane, next}
 			heap.Fix(&all, 0)
 		}
 	}
@@ -150,7 +137,7 @@ func (l *Lane[T]) Earliest() (int64, bool) {
 	if i < 0 {
 		return 0, false
 	}
-	return l.due(i), true
+	return l.Items[i].Due, true
 }
 
 type heads[T any] []Head[T]

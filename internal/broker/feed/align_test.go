@@ -117,7 +117,8 @@ func (r *recorder) DeliverInOrder(_ context.Context, _ string, run []ordered.Mes
 
 func request(topic string) *pb.CreateSubscriptionRequest {
 	return &pb.CreateSubscriptionRequest{Start: &pb.Start{Beginning: true}, Subscription: &pb.Subscription{
-		Name: topic, Stream: topic, Push: &pb.Subscription_Kind{Kind: &pb.KindSink{App: "a", Source: "s"}}}}
+		Name: topic, Stream: topic, MaxSilence: durationpb.New(0),
+		Push: &pb.Subscription_Kind{Kind: &pb.KindSink{App: "a", Source: "s"}}}}
 }
 
 func (r *recorder) subscribe(paused bool, topics ...string) {

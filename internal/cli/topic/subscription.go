@@ -160,6 +160,9 @@ JSON output: ` + subscriptionFields + ".",
 				return errors.New("the subscription exists, but the node's release ignores --features: " +
 					"delete it, and create it again once every node is upgraded")
 			}
+			if s.MaxSilence != nil && !r.GetMaxSilenceApplies() {
+				return errors.New("the subscription exists, but --max-silence applies only once every node is upgraded")
+			}
 			for _, warning := range r.GetWarnings() {
 				fmt.Fprintln(a.Err, "warning:", cli.Plain(warning))
 			}
@@ -202,6 +205,8 @@ JSON output: ` + subscriptionFields + ".",
 	f.StringVar(&push.app.App, "app", "", "deliver to the app of this `name`, exactly once")
 	f.StringVar(&push.app.Type, "event", "", "`name` of the app's event that each message becomes")
 	f.StringVar(&push.app.Source, "source", "", "`name` of the app's source that unpacks and routes each message")
+	f.Var(cli.DurationFlag(&s.MaxSilence), "max-silence",
+		"longest pause of the publishers, for which the app's timers and other feeds wait (default: only timers, 15s)")
 	f.BoolVar(&push.paused, "paused", false, "deliver nothing to the app until the subscription is resumed")
 	f.StringVar(&push.webhook.Url, "webhook", "", "post the messages to this `URL`")
 	f.StringVar(&push.webhook.SecretName, "webhook-secret-name", "",
@@ -231,6 +236,8 @@ func (p *pushFlags) apply(cmd *cobra.Command, s *messagingv1.Subscription) error
 		return cli.Usage(cmd, "delivery to an app needs both --app and --event, or --app and --source")
 	case p.paused && !app:
 		return cli.Usage(cmd, "--paused needs --app")
+	case given("max-silence") && !app:
+		return cli.Usage(cmd, "--max-silence needs --app")
 	case !kind && (given("type") || given("key")):
 		return cli.Usage(cmd, "--type and --key need --kind; to select messages, use --filter")
 	case !webhook && given("webhook-secret-name"):

@@ -14,7 +14,7 @@ import (
 )
 
 const subscriptionFields = "name, stream, mode, filter, lease, maxAttempts, deadLetterTopic, push,\n" +
-	"allowedConsumers, features"
+	"allowedConsumers, features, maxSilence"
 
 type subscriptionView struct {
 	Name            string `json:"name"`
@@ -28,6 +28,7 @@ type subscriptionView struct {
 
 	AllowedConsumers []string `json:"allowedConsumers,omitempty"`
 	Features         bool     `json:"features,omitempty"`
+	MaxSilence       string   `json:"maxSilence,omitempty"`
 }
 
 func viewOfSubscription(s *messagingv1.Subscription) subscriptionView {
@@ -45,7 +46,7 @@ func viewOfSubscription(s *messagingv1.Subscription) subscriptionView {
 		Mode:   cli.EnumText(s.GetMode(), cli.SubscriptionModes),
 		Filter: s.GetFilter(), Lease: cli.OptionalDuration(s.GetLeaseDuration()), MaxAttempts: s.GetMaxAttempts(),
 		DeadLetterTopic: s.GetDeadLetterTopic(), Push: push, AllowedConsumers: s.GetAllowedConsumers(),
-		Features: s.GetFeatures()}
+		Features: s.GetFeatures(), MaxSilence: cli.OptionalDuration(s.GetMaxSilence())}
 }
 
 func allowedText(principals []string) string {
@@ -149,7 +150,7 @@ func (v subscriptionStatusView) figures() []cli.Figure {
 		mismatches = cli.Count(v.Mismatches)
 	}
 	all := []cli.Figure{{"name", v.Name}, {"stream", stream}, {"mode", v.Mode}, {"filter", cli.Plain(v.Filter)},
-		{"lease", v.Lease}, {"dead-letter topic", v.DeadLetterTopic}, delivery,
+		{"lease", v.Lease}, {"dead-letter topic", v.DeadLetterTopic}, delivery, {"max silence", v.MaxSilence},
 		{"active consumers", cli.Plain(strings.Join(v.Consumers, ", "))}, {"lag", v.lagText()},
 		{"leased", cli.Count(v.Leased)}, {"acked", cli.Count(v.Acked)}, {"dead", cli.Count(v.DeadLettered)},
 		{"expired", cli.Count(v.Expired)}, {"mismatches", mismatches}, {"last error", cli.Plain(v.errorText())}}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -160,7 +161,10 @@ func (r *router) decide(id string) *pb.Judgment {
 	}
 	r.noteDegraded("lists", listsDegraded)
 	for _, name := range r.event.Event.LaggingFeeds {
-		r.unavailable = append(r.unavailable, "feed:"+name)
+		if !strings.Contains(name, ":") { // a timer comes with its prefix
+			name = "feed:" + name
+		}
+		r.unavailable = append(r.unavailable, name)
 	}
 	in := plan.Input{ID: id, Row: r.row.Values, Precisions: r.row.Precisions, Models: trained,
 		Lists: &r.lists, History: r.event.Event.History, Owner: r.Key()}

@@ -30,6 +30,9 @@ type queue struct {
 	paused bool
 	// highWatermark is that of the last fetch.
 	highWatermark int64
+	// lost is when the partition became unreachable, or zero. passedBy counts the others' records since then.
+	lost     time.Time
+	passedBy int
 }
 
 // fetched returns the offset after the fetched records.
@@ -38,6 +41,17 @@ func (p *partition) fetched() int64 {
 		return p.queue.Items[n-1].Value.Offset + 1
 	}
 	return p.next.Load()
+}
+
+// trackOutage counts a partition as lost until it is reachable, and the records from its outage have been fetched.
+func (p *partition) trackOutage(now time.Time) {
+	q := &p.queue
+	switch unreachable, behind := p.backlog.state(now); {
+	case unreachable && q.lost.IsZero():
+		q.lost, q.passedBy = now, 0
+	case !unreachable && (!behind || len(q.Items) > 0):
+		q.lost, q.passedBy = time.Time{}, 0
+	}
 }
 
 func (r *reader) enqueue(ctx context.Context, p *partition, fetched kgo.FetchPartition) error {
@@ -60,7 +74,8 @@ func (r *reader) enqueue(ctx context.Context, p *partition, fetched kgo.FetchPar
 }
 
 // nextStep removes the earliest records from the queues, and returns them by partition. In a backlog, it stops where a
-// partition may have earlier ones in Kafka, unless that partition is stalled.
+// partition may have earlier ones in Kafka, unless that partition is stalled. The others pass an unreachable partition
+// by little, so that the feeds of apps still find its records.
 func (r *reader) nextStep(partitions []*partition) map[int32][]*kgo.Record {
 	lanes, waiting := make([]*align.Lane[*kgo.Record], len(partitions)), int64(0)
 	for i, p := range partitions {
@@ -69,8 +84,11 @@ func (r *reader) nextStep(partitions []*partition) map[int32][]*kgo.Record {
 		lanes[i].Open = (!known || end > p.fetched()) && idle < r.stallAfter
 		waiting += max(0, end-p.next.Load())
 	}
-	for _, l := range lanes {
-		l.Open = l.Open && waiting > stepRecords
+	for _, p := range partitions {
+		p.trackOutage(time.Now())
+		q := &p.queue
+		q.Open = q.Open && waiting > stepRecords || q.passedBy >= stepRecords && time.Since(q.lost) < r.stallAfter
+		q.Schedule()
 	}
 	step, records, bytes := map[int32][]*kgo.Record{}, 0, int64(0)
 	for head := range align.Merge(lanes) {
@@ -79,6 +97,9 @@ func (r *reader) nextStep(partitions []*partition) map[int32][]*kgo.Record {
 		if records == stepRecords || bytes >= stepBytes {
 			break
 		}
+	}
+	for _, p := range partitions {
+		p.queue.passedBy += records - len(step[p.id])
 	}
 	for id, taken := range step {
 		for _, record := range taken {

@@ -28,6 +28,8 @@ type backlog struct {
 	stable int64
 	// probed is the start of the last successful probe, and moved the time of the last progress.
 	probed, moved time.Time
+	// failed means that the last probe did.
+	failed bool
 }
 
 // end is a high watermark. Its records were not there at the time absent, and have waited from since on.
@@ -67,7 +69,18 @@ func (b *backlog) probe(next, highWatermark int64, start time.Time) {
 	}
 	b.reach(next)
 	b.add(highWatermark, start)
-	b.probed = start
+	b.probed, b.failed = start, false
+}
+
+func (b *backlog) probeFailed() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.failed = true
+}
+
+// unreachable is false for a partition that awaits its first probe.
+func (b *backlog) unreachable(now time.Time) bool {
+	return b.failed || !b.probed.IsZero() && now.Sub(b.probed) > silence
 }
 
 func (b *backlog) fetched(f kgo.FetchPartition, now time.Time) {
@@ -94,17 +107,27 @@ func (b *backlog) readable(now time.Time) (end int64, known bool, idle time.Dura
 	return b.stable, !b.probed.IsZero(), now.Sub(b.moved)
 }
 
+// state reports whether the partition is unreachable, and whether it is known to have records that are not stored.
+func (b *backlog) state(now time.Time) (unreachable, behind bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.unreachable(now), len(b.ends) > 0
+}
+
 // progress converts its times to the cluster's clock, which shows clusterNow at now.
 func (b *backlog) progress(now time.Time, clusterNow int64) broker.PartitionProgress {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	convert := func(t time.Time) int64 { return max(0, clusterNow-now.Sub(t).Microseconds()) }
+	unreachable := b.unreachable(now)
 	if len(b.ends) > 0 {
 		return broker.PartitionProgress{Through: convert(b.ends[0].absent), Behind: true,
-			BehindSince: convert(b.ends[0].since), Stalled: now.Sub(b.moved) > silence}
+			BehindSince: convert(b.ends[0].since), Stalled: unreachable || now.Sub(b.moved) > silence,
+			Unreachable: unreachable}
 	}
-	probed, silent := convert(b.probed), now.Sub(b.probed) > silence
-	return broker.PartitionProgress{Through: probed, Behind: silent, BehindSince: probed, Stalled: silent}
+	probed, silent := convert(b.probed), unreachable || b.probed.IsZero()
+	return broker.PartitionProgress{Through: probed, Behind: silent, BehindSince: probed, Stalled: silent,
+		Unreachable: unreachable}
 }
 
 // report returns the progress of all partitions.

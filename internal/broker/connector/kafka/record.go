@@ -25,6 +25,8 @@ import (
 const (
 	originHeader = "kafka-origin"
 	timeHeader   = "event-time"
+	// invalidTimeHeader has a record's own timeHeader, if that is no time.
+	invalidTimeHeader = "kafka-event-time"
 	// A dead letter must itself be a valid message.
 	maxDeadData   = 1_000_000
 	maxDeadHeader = 16 << 10
@@ -65,9 +67,8 @@ func (r *reader) decode(ctx context.Context, record *kgo.Record) (*pb.TopicMessa
 			addHeader(m.Headers, h)
 		}
 	}
-	if m.Headers[originHeader] = origin(record); m.Headers[timeHeader] == "" {
-		setTime(m.Headers, record)
-	}
+	m.Headers[originHeader] = origin(record)
+	completeTime(m.Headers, record)
 	key, err := r.KeyFormat.Decode(ctx, r.registry, record.Key, keySchema)
 	switch {
 	case err != nil:
@@ -100,6 +101,20 @@ func addHeader(headers map[string]string, h kgo.RecordHeader) {
 		value = earlier + "," + value
 	}
 	headers[name] = value
+}
+
+// completeTime gives a message the record's timestamp, unless it has a valid time. It keeps an invalid one elsewhere.
+func completeTime(headers map[string]string, r *kgo.Record) {
+	given := headers[timeHeader]
+	t, err := time.Parse(time.RFC3339, given)
+	if err == nil && t.UnixMicro() > 0 {
+		return
+	}
+	if given != "" {
+		headers[invalidTimeHeader] = given
+		delete(headers, timeHeader)
+	}
+	setTime(headers, r)
 }
 
 func setTime(headers map[string]string, r *kgo.Record) {

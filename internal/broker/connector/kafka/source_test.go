@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"io"
+	"math"
 	"math/rand/v2"
 	"net"
 	"net/http"
@@ -21,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
+	"github.com/granary-dev/granary/internal/broker/align"
 	"github.com/granary-dev/granary/internal/broker/connector/serde"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
@@ -324,6 +326,47 @@ func TestDecodeConnectRecord(t *testing.T) {
 	if err != nil || m.Key != "7" || !m.Tombstone {
 		t.Errorf("got %v, %v; want a tombstone for key 7", m, err)
 	}
+}
+
+func TestInvalidTimeHeaderKeepsTheRecordsTime(t *testing.T) {
+	const own, valid = "2026-03-01T12:00:00Z", "2026-01-01T00:00:00+01:00"
+	for given, want := range map[string][2]string{valid: {valid, ""}, "1772366400": {own, "1772366400"}, "": {own, ""}} {
+		record := kgo.KeyStringRecord("k", "v")
+		record.Timestamp = must(time.Parse(time.RFC3339, own))
+		record.Headers = []kgo.RecordHeader{{Key: timeHeader, Value: []byte(given)}}
+		m := must((&reader{Cluster: &Cluster{}}).decode(t.Context(), record))
+		if got := [2]string{m.Headers[timeHeader], m.Headers[invalidTimeHeader]}; got != want {
+			t.Errorf("with %q: got %q, want %q", given, got, want)
+		}
+	}
+}
+
+func TestOthersPassALostPartitionByOneStep(t *testing.T) {
+	r := &reader{Cluster: &Cluster{stallAfter: time.Hour}}
+	busy, lost := &partition{id: 0}, &partition{id: 1}
+	fetch := func(p *partition, count int, second int64) {
+		for range count {
+			p.queue.Items = append(p.queue.Items, align.Item[*kgo.Record]{Order: align.Order{Published: math.MaxInt64},
+				Time: second * 1e6, Value: &kgo.Record{Partition: p.id}})
+		}
+	}
+	wantStep := func(ofBusy, ofLost int) {
+		t.Helper()
+		if step := r.nextStep([]*partition{busy, lost}); len(step[0]) != ofBusy || len(step[1]) != ofLost {
+			t.Fatalf("got %d and %d records, want %d and %d", len(step[0]), len(step[1]), ofBusy, ofLost)
+		}
+	}
+	future := time.Now().Add(time.Hour) // so that no probe is overdue
+	busy.backlog.probe(0, 0, future)
+	lost.backlog.probe(0, 0, future)
+	lost.backlog.probeFailed()
+	fetch(busy, 3*stepRecords, 2)
+	wantStep(stepRecords, 0)
+	wantStep(0, 0)
+	lost.backlog.probe(0, 50, future)
+	wantStep(0, 0)
+	fetch(lost, 50, 1)
+	wantStep(stepRecords-50, 50)
 }
 
 func TestDeadLettersHoldTheWholeRecord(t *testing.T) {

@@ -51,6 +51,8 @@ func (r *reader) watch(ctx context.Context) error {
 				stalls[i] = r.inspect(ctx, p, b)
 				if b.err == nil && p.started {
 					p.backlog.probe(max(p.seen, b.start), b.end, asked)
+				} else if b.err != nil {
+					p.backlog.probeFailed()
 				}
 				return nil
 			})

@@ -67,3 +67,10 @@ func (v *Version) Concerns(name, timer string) bool {
 	return v.Causes(name, timer) || slices.ContainsFunc(e.EventSpec.Timer.Unless, cancels) ||
 		e.Decider != nil && v.Feeds(name, e)
 }
+
+// DecisionsCount reports whether a timer counts in the features of the decisions on a type of event or on its lines.
+func (v *Version) DecisionsCount(name, timer string) bool {
+	return slices.ContainsFunc(v.Events, func(e *Event) bool {
+		return e.Decider != nil && (e.Name == name || e.Parent == name && e.Timer == nil) && v.Feeds(timer, e)
+	})
+}
