@@ -101,7 +101,7 @@ func (r *run) checkBlame(edited *model.App, b backtest) {
 		return b.active[p.ID] == b.tested[p.ID]
 	})
 	for _, p := range blamed {
-		direct := r.model.Decide(a, p.Event, nil) != r.model.Decide(edited, p.Event, nil)
+		direct := a.DecideAgain(p, nil) != edited.DecideAgain(p, nil)
 		indirect := slices.ContainsFunc(blamed, func(other *model.Record) bool { return a.Influences(other, p) })
 		r.compare(reader, "whether the edit changes "+p.ID, true, model.Exactly(direct || indirect))
 	}

@@ -38,6 +38,8 @@ type Record struct {
 	// tax is the list's value at the arrival, and supplied has those that a backfill may have given it.
 	tax      int
 	supplied []int
+	// blocked is set if the block list had its town at its time. No entry is as old as imported history.
+	blocked bool
 	// duringEdit is set if a version may have been pending.
 	duringEdit bool
 	// erasedNews were erased with the alias that the event claims.
@@ -115,7 +117,7 @@ func (m *Model) tick() Tick {
 // Store adds an event.
 func (m *Model) Store(a *App, e Event, route Route, d Decision) *Record {
 	r := &Record{Event: e, Route: route, App: a, Arrived: m.tick(), Decision: d, sent: m.Clock, tax: m.Tax,
-		duringEdit: m.Editing}
+		duringEdit: m.Editing, blocked: route != Imported && m.Blocked[e.Town]}
 	if m.Editing {
 		r.supplied = []int{m.Tax}
 	}

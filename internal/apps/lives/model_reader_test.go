@@ -113,9 +113,14 @@ func (m *Model) hasImports() bool {
 }
 
 // Decide returns the outcome of a payment, given its card's Spent, which is nil for a guest.
-func (m *Model) Decide(a *App, p Event, spent any) string {
+func (m *Model) Decide(a *App, p Event, spent any) string { return a.decide(p, m.Blocked[p.Town], spent) }
+
+// DecideAgain is [Model.Decide] for a stored payment, with the block list of its time.
+func (a *App) DecideAgain(p *Record, spent any) string { return a.decide(p.Event, p.blocked, spent) }
+
+func (a *App) decide(p Event, blocked bool, spent any) string {
 	sum, known := spent.(float64)
-	if m.Blocked[p.Town] || p.Cents > a.Limit || a.Budget > 0 && known && int(sum)+p.Cents > a.Budget {
+	if blocked || p.Cents > a.Limit || a.Budget > 0 && known && int(sum)+p.Cents > a.Budget {
 		return "decline"
 	}
 	return "approve"
@@ -126,7 +131,7 @@ func (m *Model) Backtest(a *App, p *Record, outcomes map[string]string) Allowed 
 	return either(func(c *choices) any {
 		v := rowView(p, true, c)
 		v.outcomes = outcomes
-		return m.Decide(a, p.Event, m.value(a.Define(a.Spent()), p.Keys["card"], v))
+		return a.DecideAgain(p, m.value(a.Define(a.Spent()), p.Keys["card"], v))
 	})
 }
 
