@@ -41,7 +41,12 @@ func (p *Process) PrepareStop(ctx context.Context) {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stop := context.AfterFunc(p.failed, cancel)
-	defer stop()
+	go func() {
+		select {
+		case <-p.failed:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
 	p.follower.PrepareStop(ctx)
 }

@@ -82,9 +82,8 @@ type Process struct {
 	done     chan error
 	closed   chan struct{}
 
-	follower  *statefulset.Follower // nil without KubernetesDir
-	failed    context.Context       // done once the node has failed
-	setFailed context.CancelFunc
+	follower *statefulset.Follower // nil without KubernetesDir
+	failed   chan struct{}         // closed once the node has failed
 
 	shutdownDelay time.Duration
 	stopping      atomic.Bool // Shutdown was called
@@ -119,7 +118,7 @@ func Serve(ctx context.Context, o ProcessOptions) (*Process, error) {
 	}
 	p := &Process{listener: listener, served: make(chan error, 1), done: make(chan error, 1)}
 	p.closed = make(chan struct{})
-	p.failed, p.setFailed = context.WithCancel(context.WithoutCancel(ctx))
+	p.failed = make(chan struct{})
 	p.shutdownDelay = o.ShutdownDelay
 	p.setWaiting("opening the store and replaying the journal")
 	notify := o.Waiting
@@ -229,7 +228,7 @@ func (p *Process) watch() {
 
 func (p *Process) fail(err error) {
 	p.ended.Store(true)
-	p.setFailed()
+	close(p.failed)
 	p.done <- err
 }
 
