@@ -113,7 +113,9 @@ func (m *Model) hasImports() bool {
 }
 
 // Decide returns the outcome of a payment, given its card's Spent, which is nil for a guest.
-func (m *Model) Decide(a *App, p Event, spent any) string { return a.decide(p, m.Blocked[p.Town], spent) }
+func (m *Model) Decide(a *App, p Event, spent any) string {
+	return a.decide(p, m.Blocked[p.Town], spent)
+}
 
 // DecideAgain is [Model.Decide] for a stored payment, with the block list of its time.
 func (a *App) DecideAgain(p *Record, spent any) string { return a.decide(p.Event, p.blocked, spent) }

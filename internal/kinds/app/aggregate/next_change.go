@@ -17,7 +17,7 @@ func NextChange(e *pb.Entity, q *pb.Query, at int64) int64 {
 	}
 	next, edges := firstAfter(seriesIn(e, q.SinceSeries), at), []int64{-q.Window, 0, q.Ahead}
 	if q.Session > 0 {
-		edges = append(edges, -q.Session-1, q.Session)
+		edges = append(edges, -q.Session-1, -q.Session, q.Session)
 	}
 	for _, edge := range edges {
 		if t := firstAfter(e.Series[i], at+edge); t != Never {

@@ -71,6 +71,9 @@ func (s *session) add(first, last int64) { s.first, s.last = min(s.first, first)
 // narrowToSession keeps the session around the time of the read. A tile joins as a whole, although it may hide a gap.
 func (w *window) narrowToSession() (precision Precision) {
 	s, tiles := session{w.at, w.at, w.query.Session}, summaries(w.series)
+	if w.atEndOfSession() { // a timer that fires late must not join its session to the next
+		w.end = min(w.end, w.at)
+	}
 	for previous := (session{}); s != previous; {
 		previous = s
 		w.joinSamples(&s)
@@ -83,6 +86,15 @@ func (w *window) narrowToSession() (precision Precision) {
 	}
 	w.start, w.end = max(w.start, s.first-s.gap-1), min(w.end, s.last+s.gap)
 	return precision
+}
+
+// atEndOfSession reports whether the read is exactly a gap after the last event before it.
+func (w *window) atEndOfSession() bool {
+	last := int64(math.MinInt64)
+	if i := after(w.series.Times, w.at); i > 0 {
+		last = w.series.Times[i-1]
+	}
+	return last == w.at-w.query.Session
 }
 
 func (w *window) joinSamples(s *session) {

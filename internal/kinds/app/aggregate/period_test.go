@@ -64,6 +64,19 @@ func TestPeriodsOfABusyKeyAreRightOrMarked(t *testing.T) {
 	}
 }
 
+func TestReadAtTheEndOfASessionLeavesOutTheNext(t *testing.T) {
+	e := &pb.Entity{}
+	for _, at := range []int64{15, 20, 33} {
+		Of(e).Add(1, Sample{Time: at})
+	}
+	q := &pb.Query{Series: 1, Aggregate: appv1.Aggregate_AGGREGATE_COUNT, Session: 10, Ahead: 100}
+	for at, want := range map[int64]int64{20: 2, 29: 3, 30: 2, 31: 1} {
+		if got, _ := Evaluate(e, q, at); got != want {
+			t.Errorf("at %d: got %v, want %d", at, got, want)
+		}
+	}
+}
+
 func TestPeriodChangesOnlyAtNextChange(t *testing.T) {
 	e := &pb.Entity{}
 	for _, at := range []int64{20, 25, 40, 49, 70} {
