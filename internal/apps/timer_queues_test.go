@@ -186,16 +186,17 @@ func TestEventsThatStartNoTimerAreReported(t *testing.T) {
 		r.feed("a", old)
 		wantUnstarted(1, "timers_not_started a app a: events started no timer (1 so far); the latest: unpaid: the event and")
 		r.order("forgotten", 33*86400)
-		wantUnstarted(2, "over 32 days ago")
+		r.order("epoch", r.Now().Unix())
+		wantUnstarted(3, "over 32 days ago")
 		for i := range 65 {
 			r.sendAs("payment", true, fmt.Sprintf(`{"id":"busy","user":"%d","at":%d}`, i, r.Now().Unix()))
 		}
 		r.order("busy", 60)
 		r.must(r.Barrier.AwaitAll(t.Context()))
-		wantUnstarted(3, "too many later events")
+		wantUnstarted(4, "too many later events")
 		r.work(30 * time.Second)
 		r.wantFired("new")
 		r.ahead.Add(int64(10 * time.Minute))
-		wantUnstarted(3, "[]")
+		wantUnstarted(4, "[]")
 	})
 }

@@ -32,7 +32,11 @@ func (b *Batch) noteUnstarted(ctx context.Context) {
 	note := &pb.TimerNote{}
 	for i, r := range b.results {
 		e := b.events[i].Message.(*pb.Event)
-		cause := plan.WhyTooLateForTimers(e, b.events[i].Time/1000, b.started)
+		at := b.events[i].Time / 1000
+		if at == 0 { // the event has no time, or exactly that of the epoch
+			at = b.loaded.Read(e, b.started).Time
+		}
+		cause := plan.WhyTooLateForTimers(e, at, b.started)
 		if cause == "" || r.Outcome != actors.Folded || r.Duplicate {
 			continue
 		}

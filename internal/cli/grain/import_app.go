@@ -28,6 +28,8 @@ type appImport struct {
 	fileOptions []fileOption
 
 	complete, allowUnmatched bool
+	// hasTimers says that the app declares a timer.
+	hasTimers bool
 }
 
 func importAppCommand(a *cli.App) *cobra.Command {

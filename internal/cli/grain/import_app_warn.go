@@ -40,6 +40,7 @@ func (r *appImport) warnBefore(f *appFile, all []importer.File) {
 
 // warnOfTimers says what the import means for the timers that the file's type of event starts.
 func (r *appImport) warnOfTimers(f *appFile, s *appv1.Spec) {
+	r.hasTimers = len(spec.Timers(s)) > 0
 	timers := appcli.TimersAfter(s, f.event)
 	switch names := strings.Join(timers, ", "); {
 	case names == "":
@@ -142,6 +143,9 @@ func (r *appImport) mergedCommand(pairs ...string) string {
 	}
 	if r.options.Source != "" {
 		command += " --source=" + cli.ShellQuote(r.options.Source)
+	}
+	if r.hasTimers && !r.options.History { // history would start none
+		return command
 	}
 	return command + " --history"
 }

@@ -138,12 +138,12 @@ func (s *Stored) queueOf(timer string) string {
 	return s.app.Active.QueueOf(timer)
 }
 
-// WhyTooLateForTimers says why a live event can start no timer, or returns "". An event time of 0 is its arrival.
+// WhyTooLateForTimers says why a live event can start no timer, or returns "".
 func WhyTooLateForTimers(e *pb.Event, at, arrived int64) string {
 	switch {
 	case e.History:
 		return ""
-	case at != 0 && arrived-at >= timer.Memory.Microseconds():
+	case arrived-at >= timer.Memory.Microseconds():
 		return "the event's time is over 32 days ago"
 	case e.PredatesFeed:
 		return "the event and its message are older than their subscription"
