@@ -1,9 +1,11 @@
 # Prints 120 days of synthetic attempts that end at the Unix time now. Thieves open new accounts, spend more, and often
-# share devices. The banks refuse a third of their cards, and the other frauds are disputed after ten days.
+# share devices. The banks refuse a third of their cards, and the other frauds are disputed after 5 to 15 days.
+# It writes those disputes to disputes.csv.
 function random(n) { seed = seed * 16807 % 2147483647; return seed % n }
 BEGIN {
 	seed = 1
-	print "id,at,customer,card,device,cents,currency,card_country,shipping_country,failed,stolen,fraud"
+	print "id,at,customer,card,device,cents,currency,card_country,shipping_country,failed,stolen"
+	print "id,time,value" >"disputes.csv"
 	for (i = 0; i < 3000; i++) {
 		age = (3000 - i) * 3456
 		thief = random(14) == 0
@@ -14,8 +16,10 @@ BEGIN {
 		country = random(thief ? 2 : 15) ? "DE" : "US"
 		failed = random(thief ? 3 : 20) ? "" : 1
 		stolen = thief && failed && i % 4 == 0 ? 1 : ""
-		fraud = thief && !failed && age > 864000 ? 1 : ""
-		printf "p%d,%d,u%d,c%d,%s,%d,eur,%s,DE,%s,%s,%s\n", i, now - age, who, card, device, cents, country,
-			failed, stolen, fraud
+		delay = (5 + i % 11) * 86400
+		if (thief && !failed && age > delay)
+			printf "p%d,%d,true\n", i, now - age + delay >"disputes.csv"
+		printf "p%d,%d,u%d,c%d,%s,%d,eur,%s,DE,%s,%s\n", i, now - age, who, card, device, cents, country,
+			failed, stolen
 	}
 }
