@@ -159,7 +159,7 @@ func checkDocumentedMetrics(t *testing.T, withFeatures string) {
 	}
 }
 
-// TestAutoscaling checks that the manual's examples are valid YAML, scale by load and never scale in.
+// TestAutoscaling checks that the manual's examples are valid YAML, scale by load and scale in one pod at a time.
 func TestAutoscaling(t *testing.T) {
 	_, section, _ := strings.Cut(monitoringPage(t), "\n## Autoscaling\n")
 	var kinds []string
@@ -175,7 +175,8 @@ func TestAutoscaling(t *testing.T) {
 		if example.Metadata.Name == "" || example.Spec["scaleTargetRef"] == nil {
 			t.Errorf("the %s lacks a name or a target", example.Kind)
 		}
-		wantOutput(t, block[1], "granary_load_ratio", "scaleDown: {selectPolicy: Disabled}")
+		wantOutput(t, block[1], "granary_load_ratio",
+			"scaleDown: {stabilizationWindowSeconds: 1800, policies: [{type: Pods, value: 1,")
 	}
 	want := []string{"keda.sh/v1alpha1 ScaledObject", "autoscaling/v2 HorizontalPodAutoscaler"}
 	if !slices.Equal(kinds, want) {

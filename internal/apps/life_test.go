@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/apps/backfill"
 	"github.com/granary-dev/granary/internal/apps/backtest"
@@ -475,7 +477,7 @@ func TestPaymentWithoutARateMakesTheSumIncomplete(t *testing.T) {
 	})
 }
 
-func TestFactHasNoTrainerAndClosesNoReviewUntilAModelLearnsIt(t *testing.T) {
+func TestFactHasNoTrainerAndGivesNoVerdictUntilAModelLearnsIt(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		l := newLife(t, 1, beforeLife)
 		var payments, failures []string
@@ -490,8 +492,8 @@ func TestFactHasNoTrainerAndClosesNoReviewUntilAModelLearnsIt(t *testing.T) {
 		c, r := &pb.Case{}, &pb.Review{}
 		l.must(l.Grains.Get(t.Context(), app.CaseGrain("a/pay/0"), c))
 		l.must(l.Grains.Get(t.Context(), review.Grain(c.Flag.Review), r))
-		if l.exists(app.LearnerKind+"/"+key) || r.Opened == nil || r.Mark != nil {
-			t.Fatalf("the label has a trainer, or has closed the review %v", r)
+		if l.exists(app.LearnerKind+"/"+key) || r.Opened == nil || !proto.Equal(r.Mark, &pb.MarkReview{Failed: true}) {
+			t.Fatalf("the label has a trainer, or the review has not closed as failed: %v", r)
 		}
 
 		l.apply(beforeLife + "models: {fails: {learn: failed, inputs: [cents]}}")
