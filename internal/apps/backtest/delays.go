@@ -18,6 +18,8 @@ const (
 	minDrift = delaySteps / 50
 	// From zDrift standard errors on, a change of the delays is not taken for chance.
 	zDrift = 3
+	// One delay counts as at most zOutlier standard deviations, so that it alone shows no change.
+	zOutlier = 2.5
 )
 
 // recentWindows are the numbers of latest periods in which a change is looked for.
@@ -177,7 +179,8 @@ func (d *delays) drift(v *evidence, wasReviewed bool) (problem string) {
 			// The last term allows for a delay that the sample lacks.
 			spread := max(0, m.squares/m.count-mean*mean) + float64(limit*limit)/(2*(m.count+1))
 			labels += sum.Events
-			excess += sum.Events * (float64(key.Step) - mean)
+			bound := zOutlier * math.Sqrt(spread)
+			excess += sum.Events * min(max(float64(key.Step)-mean, -bound), bound)
 			variance += sum.Events * spread
 			meanError += sum.Events * math.Sqrt(spread/m.count)
 		}

@@ -79,6 +79,17 @@ func TestOnlyObservedAndStableDelaysGiveAnEstimate(t *testing.T) {
 	wantGain(t, steadyShop(65, delayed(2, 18)).backtest(t, 55, 65, 65, "0.9", "0.5"), steadyGain, 30000)
 }
 
+func TestOneEarlyLabelIsNoChangeOfTheDelays(t *testing.T) {
+	s := steadyShop(65, func(s *shop, at int) {
+		if at == 64*day {
+			s.label("fraud", at+1)
+		} else {
+			delayed(8, 10)(s, at)
+		}
+	})
+	wantGain(t, s.backtest(t, 55, 65, 65, "0.9", "0.5"), steadyGain, 60000)
+}
+
 // importedShop was imported on its day 60. Chargebacks take 15 days, and the file has 0 until then.
 func importedShop() *shop {
 	s := steadyShop(60, func(s *shop, at int) {
