@@ -64,7 +64,8 @@ func betweenResets(events, resets []*Record, at time.Duration) []*Record {
 // inSession drops the events that a gap separates from a time.
 func inSession(events []*Record, gap, at time.Duration) []*Record {
 	isInGap := func(r *Record) bool { return r.At > at-gap && r.At <= at }
-	if slices.ContainsFunc(events, func(r *Record) bool { return r.At == at-gap }) && !slices.ContainsFunc(events, isInGap) {
+	startsGap := func(r *Record) bool { return r.At == at-gap }
+	if slices.ContainsFunc(events, startsGap) && !slices.ContainsFunc(events, isInGap) {
 		events = slices.DeleteFunc(events, func(r *Record) bool { return r.At > at }) // the session has ended
 	}
 	first, last := at, at
