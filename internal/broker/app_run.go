@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"math"
 	"slices"
 	"time"
 
@@ -21,7 +22,8 @@ type appMessage struct {
 	invalid error
 	// sent is the message's time: its header, or else the time of its publication.
 	sent int64
-	// claimed is the time in its header, even if that is after its publication.
+	// claimed is the time in its header, even if that is after its publication. An invalid one is merged like
+	// a time from the far future, so it delays no other message and advances no watermark.
 	claimed int64
 }
 
@@ -36,8 +38,8 @@ func (m *appMessage) convert(sink *pb.KindSink, created int64) {
 	m.input.JSON, m.invalid = appEvent(m.Message)
 	m.sent = m.Published
 	if header := m.Headers[EventTimeHeader]; header != "" {
-		t, err := time.Parse(time.RFC3339, header)
-		if err == nil && t.UnixMicro() > 0 {
+		m.claimed = math.MaxInt64
+		if t, ok := ParseEventTime(header); ok && t.UnixMicro() > 0 {
 			m.claimed = t.UnixMicro()
 			m.sent = min(m.sent, m.claimed)
 		}

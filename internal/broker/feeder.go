@@ -74,6 +74,8 @@ type appFeed struct {
 	publishers align.Publishers
 	outage     feedOutage
 	preview    *preview
+
+	invalidTimes invalidTimes
 }
 
 // AlignsFeeds reports whether every node leaves the subscriptions of apps to a [Feeder].
@@ -283,6 +285,11 @@ func (w *Feeder) deliver(ctx context.Context, run []align.Head[*buffered]) error
 	settled, err := w.Broker.commitRun(ctx, w.App, messages)
 	if !settled {
 		w.dropBuffers()
+	}
+	for _, m := range all {
+		if m.invalidTime && err == nil {
+			m.feed.invalidTimes.add(w.Broker.Now().UnixMicro())
+		}
 	}
 	return err
 }

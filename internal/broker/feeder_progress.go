@@ -42,6 +42,7 @@ func aged(all []FeedProgress, age int64) []FeedProgress {
 func (f *appFeed) measure(now int64) FeedProgress {
 	p := progressOf(f.settings)
 	p.Stuck, p.Err, p.Waiting = f.stuck, f.err, answer.Text(f.waiting(), maxReasonBytes)
+	p.InvalidTimes = f.invalidTimes.recent(now)
 	through, reached := now, now
 	if f.buffer != nil {
 		through, reached = f.frontier(now)

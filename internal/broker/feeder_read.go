@@ -48,6 +48,8 @@ type buffered struct {
 	scans int
 	// interrupted means that the message is part of a run that may be partly stored.
 	interrupted bool
+	// invalidTime means that its event has no time field, and its header is no time or one from the future.
+	invalidTime bool
 }
 
 type lane = align.Lane[*buffered]
@@ -158,6 +160,7 @@ func (f *appFeed) itemsOf(ctx context.Context, all []*buffered) ([]align.Item[*b
 			times[i] = -1
 		case times[i] == 0 || times[i] == m.sent:
 			times[i] = max(m.sent, m.claimed)
+			m.invalidTime = m.claimed-promptly > m.Published
 		}
 		items[i] = align.Item[*buffered]{Order: m.orderOf(m.at.item), Time: times[i], Value: m}
 	}

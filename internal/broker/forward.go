@@ -27,8 +27,6 @@ const (
 	feedBatch = 256
 	// deadLetterHops leaves room for the send to the topic within the limit of 64 hops.
 	deadLetterHops = 63
-	// EventTimeHeader sets the event time of a topic message that is delivered to a kind.
-	EventTimeHeader = "event-time"
 )
 
 // forward is a message on its way to a grain.
@@ -154,9 +152,9 @@ func (b *Broker) convert(r *reader, kind *grains.Definition, d delivery) (f forw
 		Grain: kind.Name + "/" + key, Type: typ.Name, Payload: &granaryv1.Event_Protobuf{Protobuf: payload},
 	}
 	if text, ok := d.Headers[EventTimeHeader]; ok {
-		t, err := time.Parse(time.RFC3339, text)
-		if err != nil {
-			return f, fmt.Errorf("header %s: %w", EventTimeHeader, err)
+		t, ok := ParseEventTime(text)
+		if !ok {
+			return f, fmt.Errorf("header %s: %.40q is not a time, such as 2026-03-01T12:00:00Z", EventTimeHeader, text)
 		}
 		event.Time, d.eventTime = timestamppb.New(t), max(1, t.UnixNano())
 	}

@@ -2,6 +2,7 @@ package feed
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/granary-dev/granary/internal/base/problem"
@@ -19,7 +20,8 @@ func (s *Service) feedApp(app string) feed {
 	report := func(feeds []broker.FeedProgress) {
 		current := problemsOf(app, feeds)
 		for _, p := range reported {
-			if !slices.Contains(current, p) {
+			same := func(other problem.Problem) bool { return other.Condition == p.Condition && other.Subject == p.Subject }
+			if !slices.ContainsFunc(current, same) {
 				s.Broker.Problems.Clear(p.Condition, p.Subject)
 			}
 		}
@@ -48,6 +50,17 @@ func problemsOf(app string, feeds []broker.FeedProgress) (all []problem.Problem)
 				Message: "app " + app + " decides without subscription " + f.Name + ", which is stuck: " + f.Waiting,
 				Remedy:  "repair, resume or delete the subscription; until then, decisions are marked and timers wait"})
 		}
+		if f.InvalidTimes > 0 {
+			all = append(all, invalidTimesProblem(app, f))
+		}
 	}
 	return all
+}
+
+func invalidTimesProblem(app string, f broker.FeedProgress) problem.Problem {
+	return problem.Problem{Condition: "feed_times_invalid", Subject: f.Name,
+		Message: fmt.Sprintf("subscription %s gave %d of its recent events the time of their publication, because their "+
+			"event-time header is invalid or in the future; decisions and timers of app %s may miss them",
+			f.Name, f.InvalidTimes, app),
+		Remedy: "publish the header as in 2026-03-01T12:00:00Z, or give the event a time field"}
 }

@@ -1,11 +1,14 @@
 package feed_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/granary-dev/granary/internal/apps/ordered"
+	"github.com/granary-dev/granary/internal/testkit"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
@@ -93,4 +96,16 @@ func TestMaxSilenceIsChecked(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
+}
+
+func TestInvalidTimeHeaderIsAProblem(t *testing.T) {
+	t.Parallel()
+	r := newRecorder(t, "t")
+	r.subscribe(false, "t")
+	r.publish("t", &pb.TopicMessage{Key: "k", Tombstone: true, Headers: map[string]string{"event-time": "noon"}})
+	r.run(nil)
+	reported := func() bool { return strings.Contains(fmt.Sprint(r.broker.Problems.List()), "t gave 1 of its recent") }
+	testkit.Eventually(t, "the problem", reported)
+	r.skew.Add(int64(11 * time.Minute))
+	testkit.Eventually(t, "its end", func() bool { return !reported() })
 }

@@ -83,7 +83,7 @@ func (r *Request) appendMessages(rows []Row, shared Row, record *entry.Record) (
 		row := shared
 		row.Key, row.Type, row.Data, row.Tombstone = []byte(m.Key), m.Type, m.Data, m.Tombstone
 		if text, ok := m.Headers[broker.EventTimeHeader]; ok {
-			if t, err := time.Parse(time.RFC3339, text); err == nil {
+			if t, ok := broker.ParseEventTime(text); ok {
 				// Sub saturates, where UnixNano would wrap around.
 				row.EventTime = min(int64(t.Sub(time.Unix(0, 0))), math.MaxInt64-1)
 			}

@@ -106,8 +106,7 @@ func addHeader(headers map[string]string, h kgo.RecordHeader) {
 // completeTime gives a message the record's timestamp, unless it has a valid time. It keeps an invalid one elsewhere.
 func completeTime(headers map[string]string, r *kgo.Record) {
 	given := headers[timeHeader]
-	t, err := time.Parse(time.RFC3339, given)
-	if err == nil && t.UnixMicro() > 0 {
+	if t, ok := broker.ParseEventTime(given); ok && t.UnixMicro() > 0 {
 		return
 	}
 	if given != "" {

@@ -148,6 +148,9 @@ func ParseTime(text string) (time.Time, bool) {
 	return t, ok && t.Unix() >= 1e8 // a shorter number is more likely a date, such as 20260301
 }
 
+// ParseTimeField reads a text as a field of the type time does.
+func ParseTimeField(text string) (time.Time, bool) { return parseEventTime(text, false) }
+
 func parseEventTime(text string, isNumber bool) (t time.Time, ok bool) {
 	if isNumber {
 		t, ok = unixSeconds(text)
