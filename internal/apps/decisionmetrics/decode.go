@@ -17,6 +17,8 @@ type decision struct {
 	app, event, outcome, rule []byte
 	version                   uint64
 	degraded                  bool
+	// unavailable is the last of the causes for which an app's decision is degraded.
+	unavailable []byte
 }
 
 var (
@@ -64,7 +66,7 @@ func appDecision(r *entry.Record, e *entry.Effect) decision {
 	}
 	d := fieldsOf(encoded)
 	return decision{app: app, event: event, outcome: d[2].bytes, rule: d[3].bytes, version: d[4].varint,
-		degraded: d[10].bytes != nil}
+		degraded: d[10].bytes != nil, unavailable: d[10].bytes}
 }
 
 // fraudDecision reads a granary.account.v1.Decided.

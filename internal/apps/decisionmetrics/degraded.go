@@ -2,6 +2,7 @@ package decisionmetrics
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/granary-dev/granary/internal/base/problem"
 )
@@ -23,6 +24,8 @@ type share struct {
 	all, faulty uint64
 	// raised counts the latest periods with any that were above the limit, and idle those without any since.
 	raised, idle int
+	// unavailable is the cause of the latest degraded decision.
+	unavailable []byte
 }
 
 func (s *share) add(faulty bool) {
@@ -73,10 +76,24 @@ func degradedProblem(app string, s *share) problem.Problem {
 	if app == "" {
 		subject = "the fraud kinds"
 	}
+	cause, remedy := explain(string(s.unavailable))
 	return problem.Problem{Condition: degradedCondition, Subject: app,
-		Message: fmt.Sprintf("%d of the last %d decisions of %s on this node were degraded: they used old or missing "+
-			"features, lists or models", s.faulty, s.all, subject),
-		Remedy: "look for unavailable shards, bad links or overload; each decision names what it could not read"}
+		Message: fmt.Sprintf("%d of the last %d decisions of %s on this node were degraded: the latest %s",
+			s.faulty, s.all, subject, cause),
+		Remedy: remedy + "; each decision names its cause under unavailable"}
+}
+
+// explain describes an entry of a decision's list unavailable.
+func explain(unavailable string) (cause, remedy string) {
+	if name, ok := strings.CutPrefix(unavailable, "feed:"); ok {
+		return "may have missed earlier events of the subscription " + name + ", or seen later ones",
+			"look for a stuck or lagging feed in granary app show, and for wrong timestamps"
+	}
+	if name, ok := strings.CutPrefix(unavailable, "timer:"); ok {
+		return "may have missed an event of the timer " + name + ", which was overdue",
+			"wait for the end of the backlog, or see in granary app show what the timers wait for"
+	}
+	return "used old or missing features, lists or models", "look for unavailable shards, bad links or overload"
 }
 
 func (c *Counter) countShare(d decision) {
@@ -89,4 +106,7 @@ func (c *Counter) countShare(d decision) {
 		c.shares[string(d.app)] = s
 	}
 	s.add(d.degraded)
+	if d.degraded {
+		s.unavailable = append(s.unavailable[:0], d.unavailable...)
+	}
 }

@@ -1,9 +1,12 @@
 package decisionmetrics
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/granary-dev/granary/internal/base/problem"
+	"github.com/granary-dev/granary/persistence/entry"
+	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
 )
 
 func TestLastingShareOfDegradedDecisionsIsAProblem(t *testing.T) {
@@ -34,6 +37,26 @@ func TestLastingShareOfDegradedDecisionsIsAProblem(t *testing.T) {
 		}
 		if got := board.List(); len(got) != phase.want {
 			t.Fatalf("after %s: %v", phase.name, got)
+		}
+	}
+}
+
+func TestProblemNamesTheFeedOrTimer(t *testing.T) {
+	for unavailable, want := range map[string]string{"feed:payouts": "events of the subscription payouts",
+		"timer:unpaid": "the timer unpaid", "user": "old or missing features"} {
+		var c Counter
+		var board problem.Board
+		decided := &appv1.Decided{App: "shop", Decision: &appv1.Decision{Unavailable: []string{unavailable}}}
+		payload, err := decided.MarshalVT()
+		if err != nil {
+			t.Fatal(err)
+		}
+		for range lastingPeriods * periodChecks {
+			c.countShare(appDecision(&entry.Record{}, &entry.Effect{Payload: payload}))
+			c.CheckDegraded(&board)
+		}
+		if got := board.List(); len(got) != 1 || !strings.Contains(got[0].Message, want) {
+			t.Errorf("%s: got %v, want %q", unavailable, got, want)
 		}
 	}
 }

@@ -75,7 +75,8 @@ func printDecisionStats(a *cli.App, d *appv1.DecisionStats, declared *appv1.Deci
 		figures = append(figures, cli.Figure{"held out", hitsText(d.HeldOut) + " passed instead of a model's stop"})
 	}
 	if d.Degraded.Count > 0 {
-		figures = append(figures, cli.Figure{"degraded", hitsText(d.Degraded) + " could not read all their inputs in time"})
+		const causes = " lacked an input, or may have missed events of a feed or timer (SQL names it in _unavailable)"
+		figures = append(figures, cli.Figure{"degraded", hitsText(d.Degraded) + causes})
 	}
 	if err := a.PrintFigures(figures...); err != nil {
 		return err

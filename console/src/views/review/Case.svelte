@@ -42,10 +42,13 @@
   const model = $derived(Number(scores[0]?.training) ? `Model ${scores[0].training}` : 'The starter rules');
 
   function degradedText(names: string[]) {
-    const unread = names.filter((name) => !name.startsWith('feed:'));
-    const feeds = names.filter((name) => !unread.includes(name));
-    const behind = feeds.map((name) => `${name.replace('feed:', 'the subscription ')} was behind`);
-    return [unread.length && `${unread.join(' and ')} could not be read in time`, ...behind].filter(Boolean).join('; ');
+    const named = (prefix: string) => names.filter((n) => n.startsWith(prefix)).map((n) => n.slice(prefix.length));
+    const unread = names.filter((name) => !/^(feed|timer):/.test(name));
+    return [
+      ...(unread.length ? [`${unread.join(' and ')} could not be read in time`] : []),
+      ...named('feed:').map((name) => `events of the subscription ${name} may have been missing or out of order`),
+      ...named('timer:').map((name) => `the timer ${name} may have been overdue`),
+    ].join('; ');
   }
 </script>
 
