@@ -2,6 +2,7 @@ package apps_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -52,5 +53,29 @@ func TestHeaderHasTheFormsOfTimeFields(t *testing.T) {
 		if feeds[0].InvalidTimes != 0 || feeds[1].InvalidTimes != 2 {
 			t.Errorf("got %+v, want 2 invalid times of reset", feeds)
 		}
+	})
+}
+
+func TestDecisionFollowsThePollThatPassesIt(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		r := newFeedRig(newRig(t, 1, headerApp))
+		r.subscribe(0, "pay")
+		r.subscribe(30*time.Second, "reset")
+		r.startWorkers()
+		start := r.Now()
+		time.Sleep(7 * time.Second)
+		r.publish("pay", "p", payAt("6", r.Now()))
+		time.Sleep(13 * time.Second)
+		stats, err := r.broker.FeedStats(t.Context(), "a", func(*pb.Subscription) bool { return true })
+		r.must(err)
+		if !strings.Contains(stats[0].Reason, "waits for the publishers of reset") || stats[1].Reason != "" {
+			t.Errorf("got %v", stats)
+		}
+		for second := range 15 {
+			at := start.Add(time.Duration(second) * time.Second)
+			r.publishAt("reset", at.Format(time.RFC3339Nano), fmt.Sprintf(`{"user":"%d"}`, second))
+		}
+		time.Sleep(5 * time.Second)
+		r.wantRows("SELECT outcome, _unavailable FROM a_pay_decisions", "('decline', '[]')")
 	})
 }

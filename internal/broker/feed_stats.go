@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -26,7 +27,7 @@ func (b *Broker) FeedStats(ctx context.Context, app string, visible func(*pb.Sub
 		stats := &appv1.SubscriptionFeed{Name: f.Name, Event: f.Type, Source: f.Source,
 			State: b.feedState(f, s.Paused != ""), LagSeconds: f.Lag.Seconds(), DeadLettered: s.DeadLettered}
 		if visible(s.Config.Settings) {
-			stats.Stream, stats.Reason = s.Config.Settings.Stream, f.Waiting
+			stats.Stream, stats.Reason = s.Config.Settings.Stream, cmp.Or(f.Waiting, f.Awaits)
 		}
 		all = append(all, stats)
 	}

@@ -41,6 +41,8 @@ type Feeder struct {
 	// outages keep the shards that are known to be down from slowing each round.
 	outages outages
 	timers  feedTimers
+	// awaited is what ended the last run.
+	awaited awaited
 }
 
 // appFeed is one subscription of a [Feeder]. Its times are the cluster's, in Unix microseconds.
@@ -191,12 +193,17 @@ func (w *Feeder) round(ctx context.Context) (bool, error) {
 func (w *Feeder) nextRun(now int64, committed map[uint64]uint64) (run []align.Head[*buffered]) {
 	var lanes []*lane
 	interrupted := 0
+	w.awaited = awaited{}
 	for _, f := range w.feeds {
 		switch {
 		case f.stuck && (f.buffer == nil || f.paused != ""):
 		case !f.stuck && (f.err != nil || f.upstream != nil || f.awaitsPreview()), f.extent == partial:
+			w.awaited = awaited{feed: f}
 			return nil
 		default:
+			if slices.ContainsFunc(f.partitions, isBehind) {
+				w.awaited = awaited{feed: f}
+			}
 			lanes = append(lanes, f.openLanes()...)
 			interrupted += f.interrupted
 		}
@@ -211,9 +218,11 @@ func (w *Feeder) nextRun(now int64, committed map[uint64]uint64) (run []align.He
 		m, f := head.Value, head.Value.feed
 		enough := repeats || len(run) >= appBatch || bytes >= queue.MaxBatchBytes ||
 			f.extent == full && taken[f] > f.messages/4
+		silent := w.awaitedPublishers(head, now)
 		early := m.at.index >= committed[m.at.shard] && m.scans > 0 || f.awaitsBatch(m, now) || f.isStarting(m, now) ||
-			w.awaitsPublishers(head, now)
+			silent != nil
 		if f.paused != "" || interrupted == 0 && (enough || early && head.Time >= 0) {
+			w.awaited = awaited{feed: cmp.Or(silent, f), publishers: silent != nil}
 			break
 		}
 		if m.interrupted {
@@ -224,6 +233,8 @@ func (w *Feeder) nextRun(now int64, committed map[uint64]uint64) (run []align.He
 	}
 	return run
 }
+
+func isBehind(p PartitionProgress) bool { return p.Behind }
 
 // isStarting reports whether a message is in the backlog of a subscription that has only just been created.
 func (f *appFeed) isStarting(m *buffered, now int64) bool {

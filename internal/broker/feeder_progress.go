@@ -22,9 +22,29 @@ func (w *Feeder) publishProgress(now int64) {
 	all := make([]FeedProgress, len(w.feeds))
 	for i, f := range w.feeds {
 		all[i] = f.measure(now)
+		if all[i].Lag > 0 {
+			all[i].Awaits = w.awaited.reasonOf(f)
+		}
 	}
 	w.Broker.reports.Store(FeederName(w.App), report(func(later int64) any { return aged(all, later-now) }))
 	w.Report(all)
+}
+
+// awaited is the feed whose next messages the merge needs. They may be with its publishers.
+type awaited struct {
+	feed       *appFeed
+	publishers bool
+}
+
+// reasonOf returns what a feed that lags waits for, or "".
+func (a awaited) reasonOf(f *appFeed) string {
+	switch {
+	case a.publishers:
+		return "it waits for the publishers of " + a.feed.settings.Name + ", which states its silence"
+	case a.feed != nil && a.feed != f:
+		return "it waits for earlier events of " + a.feed.settings.Name
+	}
+	return ""
 }
 
 // aged returns a copy of a report that is some microseconds old. The feeds of an overdue one have stood still.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/granary-dev/granary/gateway/answer"
@@ -81,22 +80,30 @@ func (f *appFeed) othersReached(m *buffered) int64 {
 	if m.feed == f {
 		return f.publishers.OthersReached(m.publisher())
 	}
-	return f.publishers.Reached()
+	return f.publishers.Latest()
 }
 
-// awaitsPublishers reports whether a feed with a stated silence may yet get an event that precedes a message.
-func (w *Feeder) awaitsPublishers(head align.Head[*buffered], now int64) bool {
-	return slices.ContainsFunc(w.feeds, func(f *appFeed) bool {
-		silence, waited := f.publishers.Silence, now-head.Published
-		if !f.statesSilence() || silence == 0 || f.stuck {
-			return false
+// mayPrecede reports whether the feed states its silence, and may yet get an event that precedes a message.
+func (f *appFeed) mayPrecede(head align.Head[*buffered], now int64) bool {
+	silence, waited := f.publishers.Silence, now-head.Published
+	if !f.statesSilence() || silence == 0 || f.stuck {
+		return false
+	}
+	reached := f.othersReached(head.Value)
+	if reached == align.Idle {
+		return f != head.Value.feed && waited < silence
+	}
+	return head.Due > reached && waited < silence+FeedHold.Microseconds()
+}
+
+// awaitedPublishers returns a feed whose publishers a message waits for, or nil.
+func (w *Feeder) awaitedPublishers(head align.Head[*buffered], now int64) *appFeed {
+	for _, f := range w.feeds {
+		if f.mayPrecede(head, now) {
+			return f
 		}
-		reached := f.othersReached(head.Value)
-		if reached == align.Idle {
-			return f != head.Value.feed && waited < silence
-		}
-		return head.Due > reached && waited < silence+FeedHold.Microseconds()
-	})
+	}
+	return nil
 }
 
 // feedOutage is a feed's last period in which its publishers may have been unable to send.

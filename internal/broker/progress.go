@@ -26,6 +26,8 @@ type FeedProgress struct {
 	Through int64
 	// Waiting is why Through cannot advance, or "".
 	Waiting string
+	// Awaits says which feed or publishers hold back its messages, or is "".
+	Awaits string
 	// InvalidTimes counts the recent events that got the time of their publication, because their header was unusable.
 	InvalidTimes int
 	// Err is the failure to read the subscription, if any. Only the worker's node has it.

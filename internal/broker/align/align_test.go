@@ -143,3 +143,15 @@ func TestFloorIsNeverTooLate(t *testing.T) {
 		t.Errorf("got an event after the end, or %d steps", len(f.steps))
 	}
 }
+
+func TestPollIsTrustedUpToAJump(t *testing.T) {
+	const second, start = 1e6, published
+	p := &Publishers{Silence: 30 * second}
+	for rank, time := range []int64{0, 5, 10, 12, 3600, 3601, 3602, 19} {
+		p.Add("", Order{Published: start + 120*minute, Rank: uint64(rank)}, start+time*second)
+	}
+	p.Update(start + 120*minute)
+	if p.Reached() != start || p.Latest() != start+12*second {
+		t.Errorf("got %d and %d", p.Reached()-start, p.Latest()-start)
+	}
+}

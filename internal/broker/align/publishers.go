@@ -17,6 +17,8 @@ type Publishers struct {
 	recent map[string][]stamp
 	// slowest has the two active publishers that are furthest behind, if there are that many.
 	slowest []progress
+	// surely is the earliest of the cautious estimates of the active publishers.
+	surely int64
 }
 
 type progress struct {
@@ -28,6 +30,8 @@ type stamp struct {
 	Order
 	time int64
 }
+
+func (s stamp) delay() int64 { return s.Published - s.time }
 
 // Add records a message. Messages may be added repeatedly and in any order.
 func (p *Publishers) Add(publisher string, order Order, time int64) {
@@ -45,7 +49,7 @@ func (p *Publishers) Add(publisher string, order Order, time int64) {
 
 // Update forgets the idle publishers, and finds the slowest of the others.
 func (p *Publishers) Update(now int64) {
-	p.slowest = p.slowest[:0]
+	p.slowest, p.surely = p.slowest[:0], Idle
 	for name, stamps := range p.recent {
 		last := stamps[len(stamps)-1].Published
 		if now-last >= p.Silence {
@@ -53,7 +57,9 @@ func (p *Publishers) Update(now int64) {
 			continue
 		}
 		first := slices.IndexFunc(stamps, func(s stamp) bool { return last-s.Published <= p.Silence })
-		p.slowest = append(p.slowest, progress{name, estimate(stamps[first:])})
+		sure := estimate(stamps[first:])
+		p.surely = min(p.surely, sure.time)
+		p.slowest = append(p.slowest, progress{name, p.advance(sure, stamps[first:])})
 		slices.SortFunc(p.slowest, func(a, b progress) int { return cmp.Compare(a.reached, b.reached) })
 		p.slowest = p.slowest[:min(2, len(p.slowest))]
 	}
@@ -62,15 +68,24 @@ func (p *Publishers) Update(now int64) {
 // Idle is the event time of publishers that are all idle.
 const Idle = math.MaxInt64
 
-// Reached returns the event time of the slowest publisher at the last update.
+// Reached returns a cautious estimate of the slowest publisher's event time at the last update. It may be several
+// polls old.
 func (p *Publishers) Reached() int64 {
+	if len(p.slowest) == 0 {
+		return Idle
+	}
+	return p.surely
+}
+
+// Latest returns the event time of the slowest publisher's last messages, as far as that is plausible.
+func (p *Publishers) Latest() int64 {
 	if len(p.slowest) == 0 {
 		return Idle
 	}
 	return p.slowest[0].reached
 }
 
-// OthersReached is [Publishers.Reached] without one publisher.
+// OthersReached is [Publishers.Latest] without one publisher.
 func (p *Publishers) OthersReached(publisher string) int64 {
 	for _, other := range p.slowest {
 		if other.publisher != publisher {
@@ -80,20 +95,32 @@ func (p *Publishers) OthersReached(publisher string) int64 {
 	return Idle
 }
 
-// estimate returns a time that some messages have reached, even if many are from the future. The timestamps of a prompt
-// publisher cannot be far ahead, so the latest counts. For a delayed one, an early one does: with enough messages,
-// not the earliest, which may be late.
-func estimate(stamps []stamp) int64 {
-	times, delayed := make([]int64, len(stamps)), 0
-	for i, s := range stamps {
-		times[i] = s.time
-		if s.Published-s.time > Prompt {
+// advance returns the time of the last two messages that keep pace with a trusted one. The delays of a publisher that
+// polls differ by no more than its silence, so a message with a much shorter one may be from the future.
+func (p *Publishers) advance(trusted stamp, stamps []stamp) int64 {
+	var trail Trail
+	for _, s := range stamps {
+		if s.time >= trusted.time && trusted.delay()-s.delay() <= p.Silence {
+			trail.Add(s.time)
+		}
+	}
+	return max(trusted.time, trail.Reached())
+}
+
+// estimate returns a message whose time the publisher has reached, even if many are from the future. The timestamps of
+// a prompt publisher cannot be far ahead, so the latest counts. For a delayed one, an early one does: with enough
+// messages, not the earliest, which may be late.
+func estimate(stamps []stamp) stamp {
+	delayed := 0
+	for _, s := range stamps {
+		if s.delay() > Prompt {
 			delayed++
 		}
 	}
-	slices.Sort(times)
-	if 4*delayed < len(times) {
-		return times[len(times)-1]
+	byTime := slices.Clone(stamps)
+	slices.SortFunc(byTime, func(a, b stamp) int { return cmp.Compare(a.time, b.time) })
+	if 4*delayed < len(byTime) {
+		return byTime[len(byTime)-1]
 	}
-	return times[max(0, len(times)-recentMessages/2)/2]
+	return byTime[max(0, len(byTime)-recentMessages/2)/2]
 }
