@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/internal/apps/ordered"
+	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
 
 // feedAt gives the app one feed, with a watermark.
@@ -118,4 +119,30 @@ func TestBacklogMarksTheDecisionsThatMissATimer(t *testing.T) {
 			`('1', 'approve', '[]'), ('2', 'approve', '[]'), ('3', 'approve', '["timer:unpaid"]'),
 			('4', 'approve', '["timer:unpaid"]'), ('5', 'prepay', '[]')`)
 	})
+}
+
+func TestNewOrResumedFeedIsActiveForItsSilence(t *testing.T) {
+	for name, pause := range map[string]time.Duration{"new": 0, "resumed": time.Minute} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				r := newTimerRig(t, "20s", "2s")
+				feeds := newFeedRig(r.rig)
+				feeds.subscribe(0, "payment")
+				feeds.startWorkers()
+				if pause > 0 {
+					_, err := feeds.broker.Pause(t.Context(), &pb.PauseRequest{Subscription: "payment"})
+					r.must(err)
+					time.Sleep(pause)
+					_, err = feeds.broker.Resume(t.Context(), &pb.ResumeRequest{Subscription: "payment"})
+					r.must(err)
+				}
+				r.order("x", 0)
+				r.order("y", 0)
+				time.Sleep(12 * time.Second)
+				feeds.publish("payment", "p", r.event("y", 11))
+				time.Sleep(40 * time.Second)
+				r.wantFired("x")
+			})
+		})
+	}
 }

@@ -71,7 +71,8 @@ type appFeed struct {
 	// found is when this worker found the feed, and inherited says that another had delivered from it.
 	found     int64
 	inherited bool
-	// heard says that one of the publishers has been active since.
+	// started is when the feed was found or resumed, and heard says that one of the publishers has been active since.
+	started    int64
 	heard      bool
 	publishers align.Publishers
 	outage     feedOutage

@@ -63,9 +63,9 @@ func (f *appFeed) notePublished(item *align.Item[*buffered]) {
 // publishedThrough returns the event time up to which the publishers have sent everything, if they keep to their
 // silence.
 func (f *appFeed) publishedThrough(now int64) int64 {
-	silence, watched := f.publishers.Silence, now-f.found
+	silence, watched := f.publishers.Silence, now-f.started
 	switch {
-	case watched < silence && (!f.heard || watched < DefaultSilence.Microseconds()): // an earlier worker knew them
+	case watched < silence && (!f.heard || watched < DefaultSilence.Microseconds()): // some may be unknown yet
 		return 0
 	case f.publishers.Reached() != align.Idle:
 		return f.publishers.Reached() - 1

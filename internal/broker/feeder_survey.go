@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/internal/apps/barrier"
+	"github.com/granary-dev/granary/internal/broker/align"
 	brokerv1 "github.com/granary-dev/granary/proto/granary/broker/v1"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 )
@@ -39,7 +40,10 @@ func (w *Feeder) survey(ctx context.Context, now int64) error {
 			f.buffer = nil
 		}
 		f.partitions, f.upstream = w.partitionsOf(ctx, f.settings.Stream)
-		resumed = resumed || wasPaused && f.paused == ""
+		if wasPaused && f.paused == "" {
+			resumed = true
+			f.started, f.heard = now, f.publishers.Reached() != align.Idle
+		}
 	}
 	w.awaitProducers(ctx)
 	ends, down := w.confirmEnds(ctx)
@@ -90,7 +94,7 @@ func (w *Feeder) list(ctx context.Context, now int64) error {
 	known := w.feeds
 	w.feeds = nil
 	for _, settings := range all {
-		f := &appFeed{settings: settings, current: now, found: now}
+		f := &appFeed{settings: settings, current: now, found: now, started: now}
 		f.publishers.Silence = silenceOf(settings)
 		if i := slices.IndexFunc(known, func(f *appFeed) bool { return f.settings == settings }); i >= 0 {
 			f = known[i]
