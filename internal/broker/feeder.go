@@ -67,6 +67,8 @@ type appFeed struct {
 	published int64
 	// passed is the latest event time of a message that was merged without a part of this feed, at passedAt.
 	passed, passedAt int64
+	// earlyUntil is the time of a message that was moved ahead, and may have been punctual. It is 0 once that is passed.
+	earlyUntil int64
 
 	// found is when this worker found the feed, and inherited says that another had delivered from it.
 	found     int64

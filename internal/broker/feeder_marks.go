@@ -67,9 +67,20 @@ func (f *appFeed) markPassing(run []align.Head[*buffered], now int64) {
 			f.passed, f.passedAt = max(f.passed, head.Due), now
 		}
 		inDoubt := func(s align.Span) bool { return head.Due >= s.From && head.Due < s.To }
-		if passes || slices.ContainsFunc(doubts, inDoubt) || m.feed == f && (head.Guessed || head.Due < f.passed) {
+		f.noteEarly(head)
+		unsure := slices.ContainsFunc(doubts, inDoubt) || head.Due < f.earlyUntil
+		if passes || unsure || m.feed == f && (head.Guessed || head.Due < f.passed) {
 			m.input.Lagging = append(m.input.Lagging, f.settings.Name)
 		}
+	}
+}
+
+// noteEarly follows the period in which decisions may see a message of the feed before its time.
+func (f *appFeed) noteEarly(head align.Head[*buffered]) {
+	if head.Doubted && head.Value.feed == f {
+		f.earlyUntil = max(f.earlyUntil, min(head.Time, head.Published))
+	} else if head.Due > f.earlyUntil && !head.Impossible() {
+		f.earlyUntil = 0
 	}
 }
 

@@ -37,6 +37,8 @@ type Item[T any] struct {
 	Late bool
 	// Guessed means that it is due before its time, because its successors suggest that this time is wrong.
 	Guessed bool
+	// Doubted means that those successors are so few that they may instead be late.
+	Doubted bool
 }
 
 // Trail remembers the last two times of a sequence.

@@ -11,6 +11,10 @@ const (
 	Prompt = 3e6
 	// maxLate is the number of consecutive messages that are more likely late than their predecessor is wrong.
 	maxLate = 3
+	// maxDoubted is the number of consecutive messages that may still be late, although that is less likely.
+	maxDoubted = 16
+	// zoneAhead is the distance from which a timestamp more likely has a wrong time zone than a pause before it.
+	zoneAhead = 3600e6
 	// maxStrays is the number of other messages that one which contradicts a timestamp can outweigh.
 	maxStrays = 16
 	// farAhead is the distance from which a timestamp at the end of a lane is suspect.
@@ -38,7 +42,7 @@ func (l *Lane[T]) Schedule() {
 	rising := make([]int, 0, len(l.Items)) // the messages that are in time order so far
 	for i := range l.Items {
 		item := &l.Items[i]
-		item.Due, item.Late, item.Guessed = item.time(), false, false
+		item.Due, item.Late, item.Guessed, item.Doubted = item.time(), false, false, false
 		if item.Time < 0 || item.Impossible() {
 			continue
 		}
@@ -107,10 +111,12 @@ func (l *Lane[T]) staysBefore(end int64, from, needed int) (enough, ended bool) 
 
 // advance makes the messages from an index on due no later than the message next.
 func (l *Lane[T]) advance(from, next int) {
-	due := l.Items[next].Due
+	due, end := l.Items[next].Due, l.Items[from].Due
+	certain, ended := l.staysBefore(end, next, maxDoubted+1)
+	doubted := !certain && (!ended || end-due < zoneAhead)
 	for i := from; i < next; i++ {
 		if item := &l.Items[i]; item.Due > due && !item.Impossible() {
-			item.Due, item.Late, item.Guessed = due, false, true
+			item.Due, item.Late, item.Guessed, item.Doubted = due, false, true, doubted
 		}
 	}
 }

@@ -109,3 +109,31 @@ func TestInvalidTimeHeaderIsAProblem(t *testing.T) {
 	r.skew.Add(int64(11 * time.Minute))
 	testkit.Eventually(t, "its end", func() bool { return !reported() })
 }
+
+func TestDecisionsThatMaySeeAnEventTooEarlyAreMarked(t *testing.T) {
+	t.Parallel()
+	for late, want := range map[int]string{3: "[]", 4: "[400]", 16: "[400]", 40: "[]"} {
+		r := newRecorder(t, "t", "u")
+		lane := []*pb.TopicMessage{event(-1, 100), event(-2, 500)}
+		for i := range late {
+			lane = append(lane, event(-3, 200+i))
+		}
+		lane = append(lane, event(-4, 550))
+		for _, m := range lane {
+			m.Key = "k"
+		}
+		r.publish("t", lane...)
+		r.publish("u", event(150, 150), event(400, 400), event(520, 520))
+		r.subscribe(false, "t", "u")
+		r.run(nil)
+		var marked []int
+		for _, m := range r.await(len(lane) + 3) {
+			if serial, _ := parse(m); serial > 0 && slices.Contains(m.Lagging, "t") {
+				marked = append(marked, serial)
+			}
+		}
+		if fmt.Sprint(marked) != want {
+			t.Errorf("with %d events in the gap, %v are marked, want %s", late, marked, want)
+		}
+	}
+}
