@@ -71,6 +71,33 @@ func TestNodeThatNeverArrivesIsNotAwaitedForLong(t *testing.T) {
 	}
 }
 
+func TestMoveToALostNodeReturnsToItsSource(t *testing.T) {
+	for name, giveUp := range map[string]func(f *fleet, node uint64){
+		"drained":      func(f *fleet, node uint64) { f.do(drain(0, node, metav1.Drain_DRAIN_UNDER_WAY, false)) },
+		"long overdue": func(f *fleet, _ uint64) { f.pass(6 * time.Minute) },
+	} {
+		f := balancedFleet(t, 3)
+		joiner := f.join(0)
+		f.set(joiner, placement.Alive)
+		f.pass(4 * time.Second)
+		if len(f.plan()) == 0 {
+			t.Fatal("no replica moves to the new node")
+		}
+		f.set(joiner, placement.Dead)
+		f.reconcile()
+		giveUp(f, joiner)
+		f.settle(40)
+		for s := range f.table().Shards() {
+			if _, holds := s.Replica(joiner); holds || len(s.Replicas) != 3 {
+				t.Errorf("%s: %s has the replicas %v", name, s.Name(), s.Replicas)
+			}
+		}
+		if pending := placement.Pending(f.view(), f.cfg); strings.Contains(fmt.Sprint(pending), "is moving") {
+			t.Errorf("%s: %v", name, pending)
+		}
+	}
+}
+
 func TestPendingOperationsSayWhy(t *testing.T) {
 	drainSecond := func(f *fleet) { f.do(drain(0, 2, metav1.Drain_DRAIN_UNDER_WAY, false)) }
 	for _, test := range []struct {

@@ -393,6 +393,9 @@ func (p *planner) complete(i int) {
 	}
 	// a set that cannot be had in full is not begun
 	fresh := p.candidates(s)
+	if len(fresh) == 0 && len(spare) == 1 {
+		fresh = p.sourcesOfFailedMove(s, spare[0])
+	}
 	have := len(kept) + len(fresh) + len(spare)
 	for _, r := range learners {
 		if p.node(r.Node).usable {
@@ -468,6 +471,17 @@ func (p *planner) candidates(s *plannedShard) []*plannedNode {
 		}
 	}
 	return c
+}
+
+// sourcesOfFailedMove returns the nodes that were to give up their replica, if its successor was lost before it could
+// vote. Such a node gets a new replica, because the leader may be removing the old one at this moment.
+func (p *planner) sourcesOfFailedMove(s *plannedShard, lost Replica) []*plannedNode {
+	if p.v.node(lost.Node).Liveness == Alive || !slices.Contains(p.newVoters(s), lost.ID()) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(p.targets), func(n *plannedNode) bool {
+		return s.holds(n.ID) || !slices.Contains(s.occupied, n.ID)
+	})
 }
 
 // fill chooses the voters, in the order of what costs least, and those of equal cost by zone, load and chance.

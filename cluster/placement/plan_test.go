@@ -193,11 +193,14 @@ func (f *fleet) check(before, after *placement.Shard, members int, why string) {
 			continue
 		}
 		f.moves++
+		undoesMove := slices.ContainsFunc(before.Replicas, func(r placement.Replica) bool {
+			return f.nodes[r.Node].Liveness != placement.Alive && !slices.Contains(f.confs[after.ID].Voters, r.ID())
+		})
 		if f.nodes[r.Node].Liveness != placement.Alive || !f.table().Node(r.Node).Member() || f.table().Node(r.Node).Draining() && (after.ID != placement.MetaShard || r.Voter) {
 			fail("a replica is given to a node that is not alive, or is drained")
 		}
 		for _, list := range [][]uint64{f.confs[after.ID].Voters, f.confs[after.ID].Learners} {
-			if slices.ContainsFunc(list, func(id uint64) bool { return placement.NodeOf(id) == r.Node }) {
+			if slices.ContainsFunc(list, func(id uint64) bool { return placement.NodeOf(id) == r.Node }) && !undoesMove {
 				fail("a replica is given to a node that has one")
 			}
 		}
