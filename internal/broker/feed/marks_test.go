@@ -102,7 +102,7 @@ func TestInvalidTimeHeaderIsAProblem(t *testing.T) {
 	t.Parallel()
 	r := newRecorder(t, "t")
 	r.subscribe(false, "t")
-	r.publish("t", &pb.TopicMessage{Key: "k", Tombstone: true, Headers: map[string]string{"event-time": "noon"}})
+	r.publish("t", &pb.TopicMessage{Key: "k", Headers: map[string]string{"event-time": "noon"}})
 	r.run(nil)
 	reported := func() bool { return strings.Contains(fmt.Sprint(r.broker.Problems.List()), "t gave 1 of its recent") }
 	testkit.Eventually(t, "the problem", reported)

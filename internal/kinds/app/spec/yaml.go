@@ -70,14 +70,14 @@ func syntaxProblem(source string, err error) *Problem {
 }
 
 // withInvisible adds a character that may have caused the first problem, unless another line has it in quotes.
-func (problems Problems) withInvisible(source string) Problems {
-	c, found := spelling.FindInvisible(source, problems[0].Line)
+func (ps Problems) withInvisible(source string) Problems {
+	c, found := spelling.FindInvisible(source, ps[0].Line)
 	if !found {
-		return problems
+		return ps
 	}
 	before := []rune(strings.Split(source, "\n")[c.Line-1])[:c.Column-1]
-	if c.Line != problems[0].Line && strings.ContainsAny(string(before), `"'`) {
-		return problems
+	if c.Line != ps[0].Line && strings.ContainsAny(string(before), `"'`) {
+		return ps
 	}
-	return append(Problems{{c.Line, c.Column, "this is " + c.String()}}, problems...)
+	return append(Problems{{c.Line, c.Column, "this is " + c.String()}}, ps...)
 }
