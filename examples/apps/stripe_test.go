@@ -75,11 +75,20 @@ func disputeNews(kind, reason, status string) news {
 
 func markNews(report, earlier string) news {
 	n := chargeNews("updated", object{"fraud_details": object{"user_report": report}})
+	n.previous = object{"fraud_details": object{"user_report": nil}}
 	if earlier != "" {
 		n.previous = object{"fraud_details": object{"user_report": earlier}}
 	}
 	return n
 }
+
+// changing returns the news with the earlier value of the one member that it changes.
+func (n news) changing(member string, earlier any) news {
+	n.previous = object{member: earlier}
+	return n
+}
+
+func (n news) ofMetadata() news { return n.changing("metadata", object{"shipped": nil}) }
 
 var (
 	paid       = chargeNews("succeeded", nil)
@@ -102,7 +111,9 @@ func chargeStories() []story {
 		{"marked as fraudulent by mistake", "genuine",
 			[]news{paid, markNews("fraudulent", ""), markNews("safe", "fraudulent")}},
 		{"updated after a dispute, and still marked as safe", "fraud",
-			[]news{paid, markNews("safe", ""), disputeNews("closed", "fraudulent", "lost"), markNews("safe", "")}},
+			[]news{paid, markNews("safe", ""), disputeNews("closed", "fraudulent", "lost"), markNews("safe", "").ofMetadata()}},
+		{"updated after a won dispute, and still marked as fraudulent", "genuine", []news{paid, markNews("fraudulent", ""),
+			disputeNews("closed", "fraudulent", "won"), markNews("fraudulent", "").ofMetadata()}},
 		{"suspected by Stripe", "failed", []news{refusal("rule"),
 			chargeNews("updated", object{"fraud_details": object{"stripe_report": "fraudulent"}})}},
 	}
@@ -132,7 +143,8 @@ func fraudIf(reason string) string {
 }
 
 func refundStories() []story {
-	all := []story{{"refunded for fraud, without refund.created", "refunded fraud", []news{paid,
+	all := []story{{"refunded after a won dispute, and still marked as fraudulent", "refunded genuine", []news{paid,
+		markNews("fraudulent", ""), disputeNews("closed", "fraudulent", "won"),
 		chargeNews("refunded", object{"amount_refunded": 900, "fraud_details": object{"user_report": "fraudulent"}})}}}
 	for _, reason := range append(refundReasons, "") {
 		for _, status := range refundStatuses {
@@ -157,6 +169,13 @@ func disputeStories() []story {
 			disputeNews("updated", "fraudulent", "needs_response")}},
 		{"a late win", "genuine", []news{paid, opened,
 			disputeNews("closed", "fraudulent", "lost"), disputeNews("updated", "fraudulent", "won")}},
+		{"a dispute gets another reason and is won", "genuine", []news{paid, opened,
+			disputeNews("updated", "duplicate", "needs_response").changing("reason", "fraudulent"),
+			disputeNews("closed", "duplicate", "won")}},
+		{"a dispute of fraud becomes unrecognized", "fraud", []news{paid, opened,
+			disputeNews("updated", "unrecognized", "needs_response").changing("reason", "fraudulent")}},
+		{"a dispute is updated after a mark as safe", "genuine", []news{paid, opened, markNews("safe", "fraudulent"),
+			disputeNews("updated", "fraudulent", "needs_response").ofMetadata()}},
 		{"a second dispute is won", "fraud", []news{paid, opened, disputeNews("closed", "duplicate", "won")}},
 	}
 	for _, reason := range disputeReasons {
@@ -195,8 +214,12 @@ func (s *server) tell(id string, all []news, backwards bool) {
 		each = slices.Backward(all)
 	}
 	for i, n := range each {
+		data := object{"object": n.object}
+		if n.previous != nil {
+			data["previous_attributes"] = n.previous
+		}
 		body := must(json.Marshal(object{"id": fmt.Sprint("evt_ID_", i), "type": n.kind, "livemode": true,
-			"created": start.Unix() + 60*int64(i), "data": object{"object": n.object, "previous_attributes": n.previous}}))
+			"created": start.Unix() + 60*int64(i), "data": data}))
 		must(appv1.NewSourceServiceClient(s.conn).SendToSource(s.Context(), &appv1.SendToSourceRequest{App: s.app.App,
 			Source: "stripe", Body: []byte(strings.ReplaceAll(string(body), "ID", id))}))
 	}

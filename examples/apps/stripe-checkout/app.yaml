@@ -5,7 +5,11 @@ edition: 2
 sources:
   stripe:  # POST /apps/checkout/sources/stripe; other types are acknowledged and counted
     verify: stripe
-    where: body.livemode  # remove this line in a copy of the app for test mode
+    # In a copy of the app for test mode, remove "body.livemode &&". An update repeats the whole object,
+    # so one of only metadata or evidence would overturn a later verdict.
+    where: body.livemode && (!body.type.endsWith('.updated') || !has(body.data.previous_attributes) ||
+      has(body.data.previous_attributes.fraud_details) || has(body.data.previous_attributes.reason) ||
+      has(body.data.previous_attributes.status))
     events:
       charge.succeeded: result
       charge.failed: result
@@ -55,7 +59,7 @@ events:
       kind: {type: string, from: type}
       about: {type: string, from: [data.object.charge, data.object.metadata.attempt, data.object.id], required: true}
       reason: {type: string, from: [data.object.reason, data.object.cancellation_reason, data.object.fraud_details.user_report]}
-      earlier: {type: string, from: data.previous_attributes.fraud_details.user_report}
+      earlier: {type: string, from: [data.previous_attributes.reason, data.previous_attributes.fraud_details.user_report]}
       status: {type: string, from: data.object.status}
       captured: {type: bool, from: data.object.captured}
       currency: {type: string, from: data.object.currency}
@@ -80,10 +84,10 @@ labels:
     of: payment
     by: report.about
     where: kind.startsWith('radar.') ||
-      reason == 'fraudulent' && !(has(status) && status == 'warning_closed') ||
+      reason == 'fraudulent' && kind != 'charge.refunded' && !(has(status) && status == 'warning_closed') ||
       reason in ['unrecognized', 'debit_not_authorized'] && status in ['lost', 'won'] ||
-      reason == 'safe' && has(earlier) && earlier == 'fraudulent'
-    value: "!(has(status) && status == 'won' || has(reason) && reason == 'safe')"
+      has(earlier) && earlier == 'fraudulent' && !(reason in ['unrecognized', 'debit_not_authorized'])
+    value: "!(has(status) && status == 'won' || has(earlier) && earlier == 'fraudulent')"
     otherwise: false
     after: 60d
     unless: failed  # a failed payment cannot be disputed, so it does not count as genuine, and its case closes

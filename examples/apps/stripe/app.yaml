@@ -5,13 +5,17 @@ edition: 2
 sources:
   stripe:  # POST /apps/charges/sources/stripe; other types are acknowledged and counted
     verify: stripe
-    where: body.livemode  # remove this line in a copy of the app for test mode
+    # In a copy of the app for test mode, remove "body.livemode &&". An update repeats the whole object,
+    # so one of only metadata or evidence would overturn a later verdict.
+    where: body.livemode && (!body.type.endsWith('.updated') || !has(body.data.previous_attributes) ||
+      has(body.data.previous_attributes.fraud_details) || has(body.data.previous_attributes.reason) ||
+      has(body.data.previous_attributes.status))
     events:
       charge.succeeded: [charge, update]  # an attempt, and the news of its result
       charge.failed: [charge, update]
       charge.captured: update
       charge.expired: update
-      charge.refunded: [update, report]
+      charge.refunded: update
       payment_intent.canceled: [update, report]  # a released authorization
       charge.updated: report  # you have marked the charge as fraudulent or safe
       refund.created: report
@@ -66,7 +70,7 @@ events:
       kind: {type: string, from: type}
       charge: {type: string, from: [data.object.charge, data.object.latest_charge, data.object.id], required: true}
       reason: {type: string, from: [data.object.reason, data.object.cancellation_reason, data.object.fraud_details.user_report]}
-      earlier: {type: string, from: data.previous_attributes.fraud_details.user_report}
+      earlier: {type: string, from: [data.previous_attributes.reason, data.previous_attributes.fraud_details.user_report]}
       status: {type: string, from: data.object.status}
     id: id
     time: at
@@ -116,8 +120,8 @@ labels:
     where: kind.startsWith('radar.') ||
       reason == 'fraudulent' && !(has(status) && status == 'warning_closed') ||
       reason in ['unrecognized', 'debit_not_authorized'] && status in ['lost', 'won'] ||
-      reason == 'safe' && has(earlier) && earlier == 'fraudulent'
-    value: "!(has(status) && status == 'won' || has(reason) && reason == 'safe')"
+      has(earlier) && earlier == 'fraudulent' && !(reason in ['unrecognized', 'debit_not_authorized'])
+    value: "!(has(status) && status == 'won' || has(earlier) && earlier == 'fraudulent')"
     otherwise: false
     unless: unpaid  # such a charge cannot be disputed, so it does not count as genuine, and its case closes
 
