@@ -12,7 +12,7 @@
   function describe({ fault, name }: FaultStats) {
     if (fault === 'FAULT_MISSING_FIELD') return `Field ${name} is missing`;
     if (fault === 'FAULT_FAILED_RULE') return `Rule ${name} fails`;
-    return name ? `Refused because of field ${name}` : 'Refused as invalid';
+    return name ? `Refused, most recently because of field ${name}` : 'Refused as invalid';
   }
 </script>
 
