@@ -115,6 +115,59 @@ func TestCaseFollowsARedefinedFailure(t *testing.T) {
 	d.await("a:open b:failed")
 }
 
+func TestCasesFollowAnEditOfTheirLabel(t *testing.T) {
+	d := start(t)
+	d.Apply(failing)
+	d.Send("payment", payment("dropped", 5, "ada", "x", 100), payment("kept", 4, "ada", "x", 100),
+		payment("marked", 3, "ada", "x", 100), payment("refused", 2, "ada", "x", 100),
+		payment("cleared", 1, "ada", "x", 100))
+	cases := d.await("dropped:open kept:open marked:open refused:open cleared:open")
+	d.Send("fraud_label", `{"id":"cleared","value":false,"at":1000000100}`)
+	for _, id := range []string{"dropped", "kept", "marked", "refused", "cleared"} {
+		d.Send("chargeback", fmt.Sprintf(`{"id":%q,"payment":%[1]q}`, id))
+	}
+	d.answer("refused", 10, false)
+	d.await("dropped:fraud kept:fraud marked:fraud refused:fraud cleared:fraud")
+	d.mark(cases[2], genuine)
+	const before = "dropped:fraud kept:fraud marked:genuine:anonymous refused:fraud cleared:fraud"
+	d.await(before)
+
+	narrow := strings.Replace(failing, "by: chargeback.payment,", "by: chargeback.payment, where: id == 'kept',", 1)
+	for range 2 {
+		d.Apply(narrow)
+		d.AwaitBackfill()
+		d.await("dropped:open kept:fraud marked:genuine:anonymous refused:failed cleared:genuine")
+		d.wantOpenTotal(1)
+		d.Apply(failing)
+		d.AwaitBackfill()
+		d.await(before)
+	}
+}
+
+func TestCaseOpensIfAnEditDropsItsFailure(t *testing.T) {
+	d := start(t)
+	d.Apply(failing)
+	d.Send("payment", payment("a", 1, "ada", "x", 100))
+	d.answer("a", 10, false)
+	for _, edit := range [][2]string{{`value: "!ok"`, `where: "!ok && payment != 'a'"`}, {", unless: failed", ""}} {
+		d.await("a:failed")
+		d.Apply(strings.Replace(failing, edit[0], edit[1], 1))
+		d.AwaitBackfill()
+		d.await("a:open")
+		d.Apply(failing)
+		d.AwaitBackfill()
+	}
+}
+
+func TestFailedCaseCannotBeDismissed(t *testing.T) {
+	d := start(t)
+	d.Apply(failing)
+	d.Send("payment", payment("a", 1, "ada", "x", 100))
+	d.answer("a", 10, false)
+	d.wantRefusal(&pb.MarkCaseRequest{Name: d.await("a:failed")[0].Name, State: dismissed}, "its payment has failed")
+	d.await("a:failed")
+}
+
 func TestDismissalSendsNoLabel(t *testing.T) {
 	d := start(t)
 	d.Apply(failing)

@@ -197,6 +197,9 @@ func (w *worker) addLabels(e *missedEvent, record *eventlog.Event) {
 	}
 	open := &pb.Open{Event: record.Event, Time: stored.Time, Arrived: e.arrived, Owner: record.Owner,
 		Judgment: record.Judgment, Labels: expected, Backfill: true, RowLabels: w.rowLabels(record)}
+	if capability.RedefinedReviews.ActiveIn(w.Grains.Catalog) {
+		open.Flag = app.ReviewDefinitions(w.app.Pending.Event(record.Type))
+	}
 	e.opening = &pb.Opening{Key: plan.CaseKey(w.part.App, record.Type, id), Open: open}
 }
 

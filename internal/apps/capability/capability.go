@@ -113,6 +113,9 @@ var (
 // Dismissals close a review case without a label. They are of release 0.8.0.
 var Dismissals = Capability{app.EntityKind, 6, refused}
 
+// RedefinedReviews follow the labels of a backfill. They are of release 0.8.0.
+var RedefinedReviews = Capability{app.CaseKind, 5, omitted}
+
 // Capabilities of feeds, of release 0.8.0.
 var (
 	FeedSilence = Capability{app.EntityKind, 6, refused} // a subscription states how long its publishers may pause

@@ -83,6 +83,10 @@ func (s Service) markOnce(ctx context.Context, name string, req *reviewv1.MarkCa
 		return answer.InvalidCode(codes.FailedPrecondition, NotMarkable, "state",
 			"the case is already marked as fraud or genuine, which a dismissal cannot take back")
 	}
+	if dismisses(req) && r.Mark.GetFailed() {
+		return answer.InvalidCode(codes.FailedPrecondition, NotMarkable, "state",
+			"the case is already closed because its payment has failed, so it needs no dismissal")
+	}
 	m := s.newMark(r, req, reviewer)
 	if r.Opened.Payment == nil {
 		return s.markEvent(ctx, name, r.Opened, m)

@@ -16,7 +16,7 @@ func borrowingHandlers(onLabel func(*grains.Turn, *pb.Case, *pb.Label) error,
 	onClose func(*grains.Turn, *pb.Case, *pb.Close) error,
 ) grains.Handlers[*pb.Case] {
 	return grains.Handlers[*pb.Case]{
-		grains.OnRead(openLookups, preselect, borrowing(openAndCheck)),
+		grains.OnRead(openLookups, preselect, borrowing(openAndRedefine)),
 		grains.OnRead(fetchLookups, readFetchedOrChecked, borrowing(fetchedOrChecked)),
 		grains.On(finishing(onLabel)), grains.On(finishing(fetchOrCheckDue)), grains.On(finishing(keepCopyForGood)),
 		grains.On(finishing(retractCaseOrWait)), grains.On(finishing(retractLabelOrClaim)),

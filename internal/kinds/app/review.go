@@ -102,10 +102,11 @@ func markReview(t *grains.Turn, f *pb.Flag, l *pb.Label) {
 // followFailure closes the review of a payment that has failed, and opens it again if that is corrected.
 func followFailure(t *grains.Turn, s *pb.Case) {
 	f := s.Flag
-	if f.GetUnless() == 0 || f.Failed == hasFailed(s) {
+	if f.GetUnless() == 0 && !f.GetFailed() {
 		return
 	}
-	if slices.ContainsFunc(s.Verdicts, func(v *pb.Verdict) bool { return resolves(f, v.Latest) }) {
+	failed := currentValue(s, f.Unless, f.UnlessName).GetValue()
+	if f.Failed == failed || currentValue(s, f.Label, f.LabelName) != nil {
 		return
 	}
 	if f.Failed {
@@ -114,18 +115,6 @@ func followFailure(t *grains.Turn, s *pb.Case) {
 	}
 	f.Failed = true
 	t.Send(review.Grain(f.Review), &pb.MarkReview{Failed: true})
-}
-
-// hasFailed takes the latest value of all definitions of the label.
-func hasFailed(s *pb.Case) bool {
-	var latest *pb.Label
-	for _, v := range s.Verdicts {
-		l := v.Latest
-		if l != nil && (l.Id == s.Flag.Unless || l.Name == s.Flag.UnlessName) && plan.Replaces(l, latest) {
-			latest = l
-		}
-	}
-	return latest.GetValue()
 }
 
 // reopenReview replaces the review, because only a new grain is an open one.

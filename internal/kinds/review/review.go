@@ -85,8 +85,8 @@ func open(_ *grains.Turn, s *pb.Review, e *pb.OpenReview) error {
 // HasVerdict reports whether a mark, which may be nil, says fraud or genuine.
 func HasVerdict(m *pb.MarkReview) bool { return m != nil && !m.Dismissed && !m.Failed }
 
-// overturns reports whether a mark is a dismissal that would hide a verdict.
-func overturns(m, last *pb.MarkReview) bool { return m.Dismissed && HasVerdict(last) }
+// overturns reports whether a mark is a dismissal that would hide a verdict or a failure.
+func overturns(m, last *pb.MarkReview) bool { return m.Dismissed && last != nil && !last.Dismissed }
 
 // mark keeps the reviewer when a label agrees, because the reviewer's own label may arrive after the mark. At equal
 // times only a label changes the value, because marks may arrive in another order than their labels.
@@ -110,7 +110,7 @@ func mark(t *grains.Turn, s *pb.Review, e *pb.MarkReview) error {
 }
 
 func remove(t *grains.Turn, s *pb.Review, e *pb.RemoveReview) error {
-	if !e.Reopen || s.Mark == nil || s.Mark.Failed {
+	if !e.Reopen || s.Mark.GetReviewer() == "" {
 		t.Delete()
 	}
 	return nil

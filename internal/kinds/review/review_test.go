@@ -37,6 +37,9 @@ func TestConcurrentMarksAgreeWithTheLastLabel(t *testing.T) {
 func TestReopeningKeepsWhatAReviewerHasDone(t *testing.T) {
 	for _, m := range []*pb.MarkReview{{Time: 5, Reviewer: "ada"}, {Time: 5, Reviewer: "ada", Dismissed: true}} {
 		for i := range 2 {
+			if m.Dismissed && i == 1 { // a failed case cannot be dismissed
+				continue
+			}
 			events := []proto.Message{&pb.OpenReview{}, &pb.MarkReview{Failed: true}, &pb.RemoveReview{Reopen: true},
 				&pb.OpenReview{}}
 			c, grain := grainstest.NewCluster(t, review.Kind.MustDefine()), review.Grain("a")
@@ -48,6 +51,19 @@ func TestReopeningKeepsWhatAReviewerHasDone(t *testing.T) {
 			if got := c.State(grain).(*pb.Review).Mark; !proto.Equal(got, m) {
 				t.Errorf("%v at %d ends with %v", m, 1+i, got)
 			}
+		}
+	}
+}
+
+// The gateway may have read the case just before its payment failed.
+func TestDismissalOfAFailedCaseIsRejected(t *testing.T) {
+	c, grain := grainstest.NewCluster(t, review.Kind.MustDefine()), review.Grain("a")
+	opened := &pb.OpenReview{Event: &pb.Open{}}
+	dismissal := &pb.MarkReview{Time: 5, Reviewer: "ada", Dismissed: true}
+	for i, e := range []proto.Message{opened, &pb.MarkReview{Failed: true}, dismissal, &pb.ResolveReview{Mark: dismissal}} {
+		_, err := c.Publish(grain, grainstest.Event{Message: e})
+		if rejected := err != nil; rejected != (i >= 2) {
+			t.Errorf("%v gets %v", e, err)
 		}
 	}
 }

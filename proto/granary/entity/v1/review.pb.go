@@ -353,7 +353,7 @@ func (x *ResolveReview) GetOwner() string {
 // RemoveReview deletes a review.
 type RemoveReview struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The failure was corrected, and an OpenReview follows. A review with any other mark stays.
+	// A failure or a label no longer holds, and an OpenReview follows. A review with a reviewer's mark stays.
 	Reopen        bool `protobuf:"varint,1,opt,name=reopen,proto3" json:"reopen,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
