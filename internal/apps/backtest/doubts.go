@@ -64,7 +64,10 @@ func (r *reporter) doubtTime(p, all *pricing) {
 	days := func(micros int64) string {
 		return countText(math.Ceil(float64(micros) / float64(duration.Day.Microseconds())))
 	}
-	counted := fmt.Sprintf("%s of the %s days", days(p.active), days(all.active))
+	counted := days(p.active) + " days"
+	if days(p.active) != days(all.active) {
+		counted = fmt.Sprintf("%s of the %s days", days(p.active), days(all.active))
+	}
 	switch {
 	case !p.phase.Young && !p.phase.Untrained:
 		r.doubt("only the mature events since the first training count, %s", counted)

@@ -30,8 +30,9 @@ func (r *reporter) estimate() *estimator {
 		out.EstimatedMoney = append(out.EstimatedMoney, r.estimateMoney(e, m))
 	}
 	_, delays := e.lateLabels()
-	out.Estimate = fmt.Sprintf("events younger than %s may still get a label (%d of those tested), so theirs are "+
-		"estimated from the rates and delays of mature events (%.0f true)", e.maturityText(), out.Tested.Young, delays)
+	out.Estimate = fmt.Sprintf("%s younger than %s may still get a label (%d of those tested), so theirs are "+
+		"estimated from the rates and delays of mature events (%.0f true)", e.eventsThat(true), e.maturityText(),
+		out.Tested.Young, delays)
 	return e
 }
 
@@ -59,18 +60,30 @@ func (v *evidence) awaits(wasReviewed bool) bool {
 	return false
 }
 
+// eventsThat names the young events that are estimated, or the others. Only the reviewed ones may be either.
+func (e *estimator) eventsThat(areEstimated bool) string {
+	passed, reviewed := e.delays[false].problem == "", e.delays[true].problem == ""
+	switch {
+	case passed == reviewed || !e.awaits(true):
+		return "events"
+	case reviewed == areEstimated:
+		return "reviewed events"
+	}
+	return "unreviewed events"
+}
+
 // obstacles says why young events are not estimated.
 func (e *estimator) obstacles(label string) []string {
-	const text = "the labels of %s younger than %s are not estimated, because %s"
+	text := "the labels of " + e.eventsThat(false) + " younger than " + e.maturityText() + " are not estimated, because "
 	switch {
 	case !e.awaits(false) && !e.awaits(true):
 	case e.all.mature.exposure == 0:
 		return []string{fmt.Sprintf("the unlabelled events are too young to count as false, and there are no mature ones "+
 			"to estimate them from; if labels take less than %s, lower labels.%s.after", e.maturityText(), label)}
 	case e.awaits(false) && e.delays[false].problem != "":
-		return []string{fmt.Sprintf(text, "events", e.maturityText(), e.delays[false].problem)}
+		return []string{text + e.delays[false].problem}
 	case e.awaits(true) && e.delays[true].problem != "":
-		return []string{fmt.Sprintf(text, "reviewed events", e.maturityText(), e.delays[true].problem)}
+		return []string{text + e.delays[true].problem}
 	}
 	return nil
 }
