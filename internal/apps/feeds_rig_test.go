@@ -22,6 +22,8 @@ type feedRig struct {
 	sequences map[string]uint64
 	published map[string]uint64
 	stop      func()
+	// startsPaused applies to new subscriptions.
+	startsPaused bool
 
 	mu sync.Mutex
 	// lost is when the second partition of the Kafka source lost its leader, or 0.
@@ -46,7 +48,8 @@ func (r *feedRig) subscribe(silence time.Duration, events ...string) {
 		if silence != 0 {
 			s.MaxSilence = durationpb.New(silence)
 		}
-		_, err = r.broker.CreateSubscription(r.t.Context(), &pb.CreateSubscriptionRequest{Subscription: s})
+		req := &pb.CreateSubscriptionRequest{Subscription: s, Paused: r.startsPaused}
+		_, err = r.broker.CreateSubscription(r.t.Context(), req)
 		r.must(err)
 	}
 }

@@ -127,13 +127,12 @@ func TestNewOrResumedFeedIsActiveForItsSilence(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				r := newTimerRig(t, "20s", "2s")
 				feeds := newFeedRig(r.rig)
+				feeds.startsPaused = pause > 0
 				feeds.subscribe(0, "payment")
 				feeds.startWorkers()
 				if pause > 0 {
-					_, err := feeds.broker.Pause(t.Context(), &pb.PauseRequest{Subscription: "payment"})
-					r.must(err)
 					time.Sleep(pause)
-					_, err = feeds.broker.Resume(t.Context(), &pb.ResumeRequest{Subscription: "payment"})
+					_, err := feeds.broker.Resume(t.Context(), &pb.ResumeRequest{Subscription: "payment"})
 					r.must(err)
 				}
 				r.order("x", 0)
