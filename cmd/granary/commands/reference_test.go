@@ -14,6 +14,7 @@ import (
 
 	"github.com/granary-dev/granary/cmd/granary/config"
 	"github.com/granary-dev/granary/internal/cli"
+	"github.com/granary-dev/granary/internal/cli/datafile"
 )
 
 const regenerate = "go test ./cmd/granary/commands -run Reference -rewrite"
@@ -53,7 +54,9 @@ func reference(root *cobra.Command) string {
 	common := client.PersistentFlags()
 	common.AddFlagSet(root.PersistentFlags())
 	b.WriteString("\n## Common flags\n\nAll commands take `-o`. Those that call a node also take the others.\n")
-	fmt.Fprintf(&b, "\n```text\n%s```\n\n## Exit codes\n\n```text\n%s\n```\n", common.FlagUsages(), exits)
+	fmt.Fprintf(&b, "\n```text\n%s```\n", common.FlagUsages())
+	b.WriteString("\n## File flags\n\nThese describe a [data file](import.md#formats) to the commands that read one.\n")
+	fmt.Fprintf(&b, "\n```text\n%s```\n\n## Exit codes\n\n```text\n%s\n```\n", fileFlags().FlagUsages(), exits)
 	for _, c := range documented(root)[1:] {
 		if c.CommandPath() == "granary backup restore" {
 			b.WriteString("\n### granary backup restore\n\nThe same as [granary restore](#granary-restore).\n")
@@ -64,11 +67,33 @@ func reference(root *cobra.Command) string {
 	return b.String()
 }
 
+func fileFlags() *pflag.FlagSet {
+	reader := &cobra.Command{}
+	new(datafile.Flags).AddFileFlags(reader)
+	return reader.Flags()
+}
+
+// hasAll reports whether a command has every flag of a set, with the same meaning.
+func hasAll(c *cobra.Command, set *pflag.FlagSet) bool {
+	all := true
+	set.VisitAll(func(want *pflag.Flag) {
+		got := c.LocalFlags().Lookup(want.Name)
+		all = all && got != nil && got.Usage == want.Usage
+	})
+	return all
+}
+
 func commandReference(b *strings.Builder, c *cobra.Command, common *pflag.FlagSet) {
 	heading := strings.Repeat("#", len(strings.Fields(c.CommandPath())))
 	fmt.Fprintf(b, "\n%s %s\n\n%s\n", heading, c.CommandPath(), cmp.Or(c.Long, c.Short+"."))
 	if len(documented(c)) > 1 {
 		return
+	}
+	shared := pflag.NewFlagSet("", pflag.ContinueOnError)
+	shared.AddFlagSet(common)
+	if hasAll(c, fileFlags()) {
+		shared.AddFlagSet(fileFlags())
+		b.WriteString("\nIt also takes the [file flags](#file-flags).\n")
 	}
 	var keys []string
 	own := pflag.NewFlagSet("", pflag.ContinueOnError)
@@ -76,7 +101,7 @@ func commandReference(b *strings.Builder, c *cobra.Command, common *pflag.FlagSe
 		isKey := slices.ContainsFunc(config.Keys(), func(k config.Key) bool { return k.Flag == f.Name })
 		if isKey && (c.Name() == "dev" || c.Name() == "start") {
 			keys = append(keys, "`--"+f.Name+"`")
-		} else if common.Lookup(f.Name) == nil {
+		} else if shared.Lookup(f.Name) == nil {
 			own.AddFlag(f)
 		}
 	})
