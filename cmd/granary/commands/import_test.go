@@ -94,3 +94,9 @@ func TestImportAndLoadFiles(t *testing.T) {
 	run("grain get user/bob -o json", "", ExitDone, `"viewCount": "1"`, `"purchaseCount": "2"`)
 	run("load run ratings --from -", clicks, ExitFailed, "line 2 is a view")
 }
+
+func TestZoneColumnIsNotListedAsIgnored(t *testing.T) {
+	run := startLimitApp(t)
+	const file = "id,at,TimeZone,note,card,cents\n1,2024-07-01 12:00:00,PDT,x,c,500\n"
+	run("import app shop pay - --dry-run", file, "ignored columns note rows 1, from 2024-07-01T19:00:00Z")
+}

@@ -83,7 +83,9 @@ func (r *importRun) reportOf(f *importFile) importJSON {
 	if f.onlyDeclared {
 		report.KeptColumns = nil
 		for _, c := range s.Table.Kept {
-			report.IgnoredColumns = append(report.IgnoredColumns, c.Name)
+			if !s.Table.IsZone(c) {
+				report.IgnoredColumns = append(report.IgnoredColumns, c.Name)
+			}
 		}
 	}
 	for _, n := range s.Unpaid {

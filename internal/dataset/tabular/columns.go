@@ -288,8 +288,7 @@ func (t *Table) Ignored() []string {
 	names := []string{}
 	for i, name := range t.Header {
 		c := t.column(i)
-		isZone := func(of *Column) bool { return of.zone != nil && of.zone.column != nil && of.zone.column.Is(c) }
-		used := t.isBound(i) || slices.ContainsFunc(t.Columns, isZone) || t.Where.Reads(c) || t.isKept(c)
+		used := t.isBound(i) || t.IsZone(c) || t.Where.Reads(c) || t.isKept(c)
 		if name != "" && !used && !t.IsComputed(c) {
 			names = append(names, name)
 		}

@@ -210,11 +210,13 @@ func (t *Table) joinsRows(cells []string, firstLine string) bool {
 	return false
 }
 
-// areRows reports whether lines have the header's width. Few cells may do so by chance, and also need a numeric column.
+// areRows reports whether at least half of the lines have the header's width; the rest may be subtotals or bad rows.
+// Few cells may fit by chance, and also need a numeric column.
 func (t *Table) areRows(rows [][]string) bool {
 	const enoughDelimiters = 3
-	width := len(trimEmpty(t.Header))
-	if slices.ContainsFunc(rows, func(row []string) bool { return len(row) < width || len(trimEmpty(row)) > width }) {
+	width, lines := len(trimEmpty(t.Header)), len(rows)
+	rows = slices.DeleteFunc(rows, func(row []string) bool { return len(row) < width || len(trimEmpty(row)) > width })
+	if len(rows) < 2 || 2*len(rows) < lines {
 		return false
 	}
 	for i := range width {

@@ -92,6 +92,7 @@ func TestStrayQuotesDoNotJoinRows(t *testing.T) {
 	for _, file := range []string{
 		"k,v\n1,\"nail\n2,pipe 5\"\n", "k, v\n1, \"nail\n2, pipe 5\"\n", "k;v;w\r\na;\"x;b\r\n\r\nc;y;d\r\ne;z\";f\r\n",
 		"k,v,w\n\"1,5\",\"x,b\n2,y,c\"\n", "k,v,w,x\na,\",b,c\nd,\",e,f\n",
+		"k,v,w\na,\"big,1\nSubtotal,1\nb,32\",2\n", "k,v,w\na,\"big,1\nb,red, blue,2\nc,32\",3\n",
 	} {
 		check(t, file, Options{}, (*Row).Text, "!line 2: a quote is closed only in line")
 	}

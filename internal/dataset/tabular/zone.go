@@ -68,6 +68,13 @@ func (t *Table) title(c *Column) string {
 	return strings.Join(names, "+")
 }
 
+// IsZone reports whether a column gives the zone of a time field.
+func (t *Table) IsZone(c *Column) bool {
+	return slices.ContainsFunc(t.Columns, func(of *Column) bool {
+		return of.zone != nil && of.zone.column != nil && of.zone.column.Is(c)
+	})
+}
+
 func (t *Table) zoneOf(c *Column) *zoneSource {
 	if c.zone != nil {
 		return c.zone
