@@ -91,6 +91,9 @@ func mismatch(how comparison, x, y value) string {
 		return "this compares text that has a leading zero; write two digits, as in '09'"
 	case how == equality && x.choices != nil && y.isWord() && !slices.Contains(x.choices, y.literal):
 		return "the column never has this value; write one of '" + strings.Join(x.choices, "', '") + "'"
+	case how == equality && x.midnightIn != nil && y.isText() && y.affinity:
+		return "date_trunc returns the local midnight in UTC, which differs from a day that is stored without that zone; " +
+			wantLocal
 	}
 	return zoneMismatch(x, y)
 }

@@ -178,7 +178,7 @@ func (c *checker) arithmetic(e *ast.BinaryExpr, x, y value) value {
 		return c.warn(e, "%% drops the fractions of both numbers first; write mod(%v, %v), or CAST them AS INTEGER", e.X, e.Y)
 	}
 	result := value{class: float, constant: x.constant && y.constant}
-	result.fractional = x.fractional || y.fractional
+	result.fractional = x.fractional || y.fractional || e.Op == ast.OpDiv && (x.class == float || y.class == float)
 	isInstant := func(v value) bool { return v.class == unixTime || v.class == julianDay }
 	switch {
 	case x.isInteger() && y.isInteger():

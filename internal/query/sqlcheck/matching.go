@@ -1,6 +1,7 @@
 package sqlcheck
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/sqlc-dev/meyer/ast"
@@ -13,8 +14,17 @@ func (c *checker) matchShared(earlier []relation, r relation) {
 		for i := 0; isShared && i < len(earlier) && c.work <= maxWork; i++ {
 			if left, found := c.find(earlier[i].columns, right.name); found {
 				c.match(left, right)
+				c.compareShared(left, right)
 			}
 		}
+	}
+}
+
+// compareShared gives the warnings of ON, about the expression behind one of the columns.
+func (c *checker) compareShared(a, b column) {
+	origin := cmp.Or(a.origin, b.origin)
+	if origin != nil {
+		c.compare(origin, equality, a.value, b.value)
 	}
 }
 
