@@ -55,6 +55,7 @@ func (r *reporter) doubtLabels(p *pricing) {
 	note(c.stopped, "stopped at the time, so the truth is unknown; a holdout would show it")
 	note(c.unlabelled, "without a label, so the truth is unknown")
 	note(c.estimated, "the truth is estimated from similar events")
+	note(c.rejected, "fraud by a reviewer's verdict; the interval assumes that no genuine payment was rejected")
 	if r.query.Event.Labels[r.out.Label].Unless != "" {
 		note(c.judged, "stopped at the time, and priced by a later label as if the payment would not have failed")
 	}

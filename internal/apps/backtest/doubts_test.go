@@ -172,6 +172,15 @@ func TestReviewIsPricedByItsVerdict(t *testing.T) {
 	}
 }
 
+func TestFraudsThatRestOnVerdictsAreADoubt(t *testing.T) {
+	s := &shop{}
+	for _, verdict := range []bool{true, false} {
+		s.review(0)
+		s.give("fraud", 60, fmt.Sprint(`"value":`, verdict))
+	}
+	wantDoubt(t, s.backtest(t, 0, 1, 60, "90000", "900000"), "1 of the 2 changed events: fraud by a reviewer's verdict")
+}
+
 func TestNewReviewsMissAsManyFraudsAsEarlierOnes(t *testing.T) {
 	s := &shop{}
 	s.pay(0, 50000, "EUR", 0)

@@ -16,6 +16,8 @@ type changes struct {
 	young, stopped, unlabelled float64
 	// judged ones were stopped and got a label, and unreviewed ones have a review that has not taken place.
 	judged, unreviewed float64
+	// rejected ones are frauds by a verdict, which no chargeback can confirm.
+	rejected float64
 }
 
 func (c *changes) add(s stake, known bool, events float64) {
@@ -35,6 +37,9 @@ func (c *changes) add(s stake, known bool, events float64) {
 	}
 	if s.Cohort.Fate == undecided && s.Cohort.Truth != void && (s.From == reviewed || s.To == reviewed) {
 		c.unreviewed += events
+	}
+	if s.Cohort.Fate == rejected && s.Cohort.Truth == positive {
+		c.rejected += events
 	}
 }
 
