@@ -21,6 +21,9 @@ func TestLoadRunActors(t *testing.T) {
     if age < 12:
         reject("too young\x1b[2J")
     return 1 // (age - 99)
+
+def forward(ctx):
+    ctx.call("gate/1", "enter", {"age": 99})
 `},
 	})
 	if err != nil {
@@ -40,6 +43,7 @@ func TestLoadRunActors(t *testing.T) {
 		{run + "--fail-if errors>0", `gate/1 enter {"age": 5}`, 0, `errors>0: passed`},
 		{run + "--fail-if rejections>50%", `gate/1 enter {"age": 5}`, 4, `measured 100%`},
 		{"park --for 1h", `gate/1 enter {"age": 99}`, 1, `every call ended in an error: gate.star:4`},
+		{run, "gate/2 forward", 0, `warning: the actors have dead letters.*ls granary.actor/park/`},
 		{"park --for 1h", `gate/1 entr {"age": 5}`, 2, `did you mean "enter"`},
 		{"park --for 1h", `gate/1 enter {"aeg": 5}`, 2, `unknown argument "aeg"`},
 		{"prak", "gate/1 enter", 1, `load run actors at .*unknown app "prak"`},

@@ -2,6 +2,7 @@ package load
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
@@ -11,11 +12,14 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 
 	"github.com/granary-dev/granary/internal/cli"
 	"github.com/granary-dev/granary/internal/cli/loadcalls"
+	"github.com/granary-dev/granary/internal/kinds/rerun"
 	"github.com/granary-dev/granary/loadtest/driver"
 	appv1 "github.com/granary-dev/granary/proto/granary/app/v1"
+	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
 const (
@@ -73,6 +77,11 @@ retries, methods). A method has name, succeeded, rejected, errors, rejection_rea
 			return prove(cmd.Context(), a, t, s, proof[loadcalls.Call]{
 				what: loadActors, workload: feed.Workload(), calls: feed.Report, stopIfRefused: true,
 				connections: max(4, s.driver.Window/callersPerConnection),
+				after: func(ctx context.Context, conn grpc.ClientConnInterface) {
+					ctx, cancel := context.WithTimeout(ctx, t.Timeout)
+					defer cancel()
+					warnOfDeadLetters(ctx, a, conn, args[0])
+				},
 			})
 		},
 	}
@@ -89,6 +98,16 @@ retries, methods). A method has name, succeeded, rejected, errors, rejection_rea
 	f.DurationVar(&s.driver.WarmUp, "warm-up", 0, "unmeasured load before the run")
 	f.Uint64Var(&o.Seed, "seed", 0, "random `seed`")
 	return cmd
+}
+
+// warnOfDeadLetters points to the failures that no caller sees. It is silent if the role cannot list them.
+func warnOfDeadLetters(ctx context.Context, a *cli.App, conn grpc.ClientConnInterface, app string) {
+	req := &granaryv1.DeadLetterServiceListRequest{Kind: rerun.ActorKind, Prefix: app + "/", PageSize: 1}
+	res, _ := granaryv1.NewDeadLetterServiceClient(conn).List(ctx, req)
+	if len(res.GetDeadLetters()) > 0 {
+		fmt.Fprintf(a.Err, "warning: the actors have dead letters, such as failed timers, which do not count as errors; "+
+			"see: granary deadletter ls %s/%s\n", req.Kind, req.Prefix)
+	}
 }
 
 // digestWithScripts lets a comparison of two runs notice an edited script.

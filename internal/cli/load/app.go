@@ -47,7 +47,8 @@ are ` + strings.Join(defaultGate, ", ") + `. It exits 4 if no rate passes. Neith
 
 JSON output: load, settings and cluster as for "granary load run transactions", features (keys, values, events,
 approximate, wrong, seconds, findings, skipped), traffic (events, catalogue, decisions, degraded, incomplete, untrained,
-unavailable, lists, empty_lists, references, unmatched, left_out) and capacity (events_per_second, limit, trials).`,
+unavailable, lists, empty_lists, references, unmatched, left_out) and capacity (events_per_second, limit, trials,
+decisions_per_second).`,
 		Example: `  granary load run app payments --rate 2000 --reads 0.5
   granary load run app payments --cardinality shop=100 --hot shop=0.5 --late 0.1 --duplicates 0.01
   granary load run app cards --single --rate 500 --mix payment=99,chargeback=1 --fail-if 'degraded>0'

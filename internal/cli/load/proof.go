@@ -39,6 +39,8 @@ type proof[T any] struct {
 	traffic func() *appload.Traffic
 	// calls returns the outcomes of calls to actors. May be nil.
 	calls func() *loadcalls.Report
+	// after runs when the load has ended. May be nil.
+	after func(context.Context, grpc.ClientConnInterface)
 	// connections is their number, if it exceeds that of the streams.
 	connections int
 	// asks beside the load, if their rate is above 0.
@@ -95,6 +97,9 @@ func prove[T any](ctx context.Context, a *cli.App, t *cli.Target, s loadShape, p
 	}
 	if p.recount != nil {
 		report.Recount, checkErr = p.recount(late, conns[0], report.Load)
+	}
+	if p.after != nil {
+		p.after(late, conns[0])
 	}
 	switch {
 	case checkErr != nil:

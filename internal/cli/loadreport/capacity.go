@@ -33,6 +33,8 @@ type Capacity struct {
 	Rate   float64 `json:"events_per_second"`
 	Limit  Limit   `json:"limit"`
 	Trials []Trial `json:"trials"`
+	// Decisions is the part of Rate that is decided or ranked. The rest are labels and other events.
+	Decisions float64 `json:"decisions_per_second"`
 }
 
 // Trial is one run of a search.
@@ -67,6 +69,7 @@ func FindCapacity(rate float64, thresholds []Threshold, run func(rate float64) (
 		switch {
 		case trial.Passed:
 			best, r.Capacity, c.Rate = r, c, rate
+			c.Decisions = math.Round(rate * decidedShare(r))
 		case trial.Generator.Bottleneck:
 			failed, limit = rate, LimitGenerator
 		default:
@@ -78,6 +81,13 @@ func FindCapacity(rate float64, thresholds []Threshold, run func(rate float64) (
 		}
 		rate = min(2*rate, math.Round((c.Rate+failed)/2))
 	}
+}
+
+func decidedShare(r *Result) float64 {
+	if r.Traffic == nil {
+		return 0
+	}
+	return min(1, float64(r.Traffic.Decisions)/float64(r.Load.Acknowledged))
 }
 
 // newTrial also records the checks in the result.
@@ -111,6 +121,9 @@ func (t Trial) Outcome() string {
 // String states the capacity, and what is known about higher rates.
 func (c *Capacity) String() string {
 	rate := number(c.Rate) + " events/s"
+	if 0 < c.Decisions && c.Decisions < c.Rate {
+		rate += " with " + number(c.Decisions) + " decisions/s"
+	}
 	switch {
 	case c.Rate == 0 && c.Limit == LimitGenerator:
 		return "unknown: no rate passed, and the generator was the bottleneck"
@@ -122,8 +135,19 @@ func (c *Capacity) String() string {
 		return "at least " + rate + ": above that, the generator was the bottleneck"
 	case c.Limit == LimitUnfinished:
 		return "at least " + rate + ": the search did not finish"
+	case c.hadStall():
+		return rate + ", or more: a trial was much slower than one at a higher rate, so something stalled it"
 	}
 	return rate
+}
+
+// hadStall reports whether a trial failed with a latency that its rate does not explain.
+func (c *Capacity) hadStall() bool {
+	return slices.ContainsFunc(c.Trials, func(slow Trial) bool {
+		return !slow.Passed && slices.ContainsFunc(c.Trials, func(fast Trial) bool {
+			return fast.Offered > slow.Offered && fast.Completed > slow.Completed && 2*fast.Latency.P99 < slow.Latency.P99
+		})
+	})
 }
 
 // charts plot the trials against the offered load.

@@ -121,6 +121,24 @@ func TestUnfinishedSearchIsALowerBound(t *testing.T) {
 	}
 }
 
+func TestCapacityStatesDecisionsAndStalls(t *testing.T) {
+	for stalledAt, want := range map[float64]string{
+		0:   "300 events/s with 150 decisions/s",
+		300: "288 events/s with 144 decisions/s, or more: a trial was much slower than one at a higher rate",
+	} {
+		r, _ := FindCapacity(100, thresholdsOf(t, "p99>300ms"), func(rate float64) (*Result, error) {
+			load := &driver.Report{Sent: 100, Acknowledged: 100, Rate: rate, Latency: driver.Latency{P99: rate, Max: 1000}}
+			if rate == stalledAt {
+				load.Latency.P99 = 1000
+			}
+			return &Result{Load: load, Traffic: &appload.Traffic{Decisions: 50}}, nil
+		}, func(Trial) {})
+		if got := strings.TrimSuffix(r.Capacity.String(), ", so something stalled it"); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 func TestThresholdsCoverUnsentEventsAndDecisions(t *testing.T) {
 	r := &Result{Load: &driver.Report{Sent: 500, Acknowledged: 500, Unsent: 300},
 		Traffic: &appload.Traffic{Decisions: 200, Degraded: 20, Incomplete: 2}}
