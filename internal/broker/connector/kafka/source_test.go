@@ -330,7 +330,9 @@ func TestDecodeConnectRecord(t *testing.T) {
 
 func TestInvalidTimeHeaderKeepsTheRecordsTime(t *testing.T) {
 	const own, valid = "2026-03-01T12:00:00Z", "2026-01-01T00:00:00+01:00"
-	for given, want := range map[string][2]string{valid: {valid, ""}, "1772366400": {own, "1772366400"}, "": {own, ""}} {
+	for given, want := range map[string][2]string{
+		valid: {valid, ""}, "1767225600": {"1767225600", ""}, "yesterday": {own, "yesterday"}, "": {own, ""},
+	} {
 		record := kgo.KeyStringRecord("k", "v")
 		record.Timestamp = must(time.Parse(time.RFC3339, own))
 		record.Headers = []kgo.RecordHeader{{Key: timeHeader, Value: []byte(given)}}
