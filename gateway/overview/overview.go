@@ -186,7 +186,7 @@ type Replica struct {
 	// Match is the last entry that it is known to have on disk; 0 where only the leader knows. Lag is how many entries it is
 	// behind.
 	Match, Lag uint64
-	// Waits: it has nothing to take over with, as its leader sends it a copy, or will.
+	// Waits is set if it cannot help to commit yet: it does not answer its leader, or needs a Raft snapshot.
 	Waits bool
 	// LastHeard is when the leader last heard of it; zero for the leader itself, and where it is not known.
 	LastHeard time.Time

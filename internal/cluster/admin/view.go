@@ -99,7 +99,8 @@ func reportedReplicas(r directory.Report) (all []overview.Replica) {
 		out := overview.Replica{Node: placement.NodeOf(id), ID: id, Role: role(slices.Contains(voters, id)), Match: r.Last}
 		if p := r.Progress[id]; id != r.Leader {
 			out.Match, out.Lag = p.Match, r.Last-min(p.Match, r.Last)
-			out.Waits = p.Match == 0 || moveProgress(r, id).BytesTotal > 0
+			// Gossip reports a restarted node as up before its leaders reach it, and its old Match still looks good.
+			out.Waits = !p.Active || p.Match == 0 || moveProgress(r, id).BytesTotal > 0
 			if p.Active {
 				out.LastHeard = time.UnixMicro(r.At)
 			}
