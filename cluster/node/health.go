@@ -99,6 +99,9 @@ func (n *Node) checkHealth() {
 	n.meter.SampleFlow(roundTrip)
 }
 
+// label names this member in a message.
+func (n *Node) label() string { return n.cluster.net.Label(n.engine.Node) }
+
 // checkJoin warns while the node still has its data: an empty directory cannot show that it belonged to a cluster.
 func (n *Node) checkJoin() {
 	const condition = "join_missing"
@@ -107,7 +110,7 @@ func (n *Node) checkJoin() {
 		return
 	}
 	n.engine.Problems.Set(problem.Problem{Condition: condition,
-		Message: "node " + n.cluster.net.NodeName + " has no join setting, so a disk loss would start a second cluster",
+		Message: n.label() + " has no join setting, so a disk loss would start a second cluster",
 		Remedy:  "set join to the gossip addresses of the members, and restart the node"})
 }
 
@@ -120,8 +123,8 @@ func (n *Node) checkReplicationFactor() {
 	n.factorReported.Do(func() {
 		factor := table.Cluster.ReplicationFactor
 		p := problem.Problem{Condition: "replication_factor_ignored",
-			Message: fmt.Sprintf("node %s ignores its replication_factor of %d: the cluster's was fixed at %d at bootstrap",
-				n.cluster.net.NodeName, set, factor),
+			Message: fmt.Sprintf("%s ignores its replication_factor of %d: the cluster's was fixed at %d at bootstrap",
+				n.label(), set, factor),
 			Remedy: fmt.Sprintf("set it to %d and restart the node; for a factor of %d, restore a backup as a new cluster",
 				factor, set)}
 		n.opts.Logger.Warn(p.Message, "next", p.Remedy)

@@ -22,7 +22,7 @@ func TestChangedReplicationFactorIsReported(t *testing.T) {
 		n := c.procs[0].node
 		n.checkReplicationFactor()
 		warnings := fmt.Sprint(n.admin.View().Warnings())
-		if strings.Contains(warnings, "ignores its replication_factor") != (factor == 3) {
+		if strings.Contains(warnings, "node 1 (n1) ignores its replication_factor") != (factor == 3) {
 			t.Errorf("set to %d in a cluster with 5: %s", factor, warnings)
 		}
 		c.kill(0)
