@@ -119,7 +119,7 @@ func TestDrainNode(t *testing.T) {
 	draining := func(changed bool) *granaryv1.DrainNodeResponse {
 		warning := &granaryv1.Warning{Condition: "zone_majority", NodeId: 2,
 			Message: "without node 2, the loss of zone z can stop writes",
-			Remedy:  "add a node in another zone, or run granary node drain 2 --cancel"}
+			Remedy:  "add a node in another zone, or run granary node drain id:2 --cancel"}
 		return &granaryv1.DrainNodeResponse{Node: 2, Name: "n2", State: granaryv1.DrainState_DRAIN_STATE_UNDER_WAY,
 			Replicas: 200, Leaders: 1, Changed: changed, Warnings: []*granaryv1.Warning{warning}}
 	}

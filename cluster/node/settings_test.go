@@ -50,6 +50,9 @@ func TestAmbiguousNodeArgumentIsRefused(t *testing.T) {
 		}
 		says(t, err.Error(), `is the id of the node named "1", and the name of node 1: write id:2 or name:2`)
 	}
+	_, err := c.operations(0).CordonNode(t.Context(), &operationsv1.CordonNodeRequest{Node: "id:2"})
+	c.must(err)
+	says(t, c.status(0).String(), "run granary node uncordon id:2")
 	for arg, want := range map[string]uint64{"id:2": 2, "name:2": 1, "3": 3, "id:3": 3, "1": 0, "name:4": 0, "id:x": 0} {
 		r, err := c.operations(0).CordonNode(t.Context(), &operationsv1.CordonNodeRequest{Node: arg, Uncordon: true})
 		if r.GetNode() != want {

@@ -39,7 +39,7 @@ func (v *View) leaderWarnings() (all []*granaryv1.Warning) {
 			message += ", but still leads " + shards(leaders)
 		}
 		all = append(all, &granaryv1.Warning{Condition: "node_cordoned", NodeId: n.ID, Message: message,
-			Remedy: fmt.Sprintf("when it may lead again, run granary node uncordon %d", n.ID)})
+			Remedy: fmt.Sprintf("when it may lead again, run granary node uncordon id:%d", n.ID)})
 	}
 	if outside > 0 {
 		all = append(all, &granaryv1.Warning{Condition: "leaders_outside_zones", NodeId: v.Self,

@@ -137,5 +137,5 @@ func (v *View) crowdingWarnings(node uint64) []*granaryv1.Warning {
 	}
 	return []*granaryv1.Warning{{Condition: zoneMajority, NodeId: node,
 		Message: fmt.Sprintf("without node %d, the loss of zone %s can stop writes", node, strings.Join(crowded, " or ")),
-		Remedy:  fmt.Sprintf("add a node in another zone, or run granary node drain %d --cancel", node)}}
+		Remedy:  fmt.Sprintf("add a node in another zone, or run granary node drain id:%d --cancel", node)}}
 }

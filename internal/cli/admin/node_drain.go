@@ -162,7 +162,7 @@ func awaitDrain(ctx context.Context, a *cli.App, t *cli.Target, conn *cli.Conn, 
 		}
 		live.Show(withReason(ctx, asked.Call("node drain"), drainText(r), r.GetNode(), 0))
 		if !retry.Sleep(ctx, waitPoll) {
-			return cli.Fail("granary node drain "+fmt.Sprint(r.GetNode())+" --cancel stops the drain",
+			return cli.Fail(fmt.Sprintf("granary node drain id:%d --cancel stops the drain", r.GetNode()),
 				"node drain: interrupted; the drain continues in the background")
 		}
 	}
