@@ -423,6 +423,13 @@ next: granary dev --listen 127.0.0.1:0 picks a free port; or stop the process th
 		t.Errorf("died by itself: exit %d, %s", code, r.err.String())
 	}
 
+	r = startDev(n.starter())
+	r.out.await(t, "Ctrl-C")
+	n.done <- errors.New("the cluster rejected this node: start with an empty data directory")
+	if code := wait(t, r.code); code != ExitFailed || strings.Contains(r.err.String(), "same data directory") {
+		t.Errorf("rejected: exit %d, %s", code, r.err.String())
+	}
+
 	n = &devNode{address: "127.0.0.1:1", shutdown: func(context.Context) error { return errors.New("too slow") }}
 	r = startDev(n.starter())
 	r.out.await(t, "Ctrl-C")

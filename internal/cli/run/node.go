@@ -132,8 +132,11 @@ func serveNode(ctx context.Context, a *cli.App, h *Host, n *nodeRun) (err error)
 		if err == nil {
 			err = errors.New("unexpected exit")
 		}
-		return cli.Fail("check the log above, then restart with the same data directory",
-			"%s: the node at %s stopped: %w", n.command, node.Addr(), err)
+		next := "check the log above, then restart with the same data directory"
+		if strings.Contains(err.Error(), "the cluster rejected this node") {
+			next = "fix that cause before a restart, or the cluster will reject the node again"
+		}
+		return cli.Fail(next, "%s: the node at %s stopped: %w", n.command, node.Addr(), err)
 	case <-ctx.Done():
 		return stopNode(ctx, a, n, node)
 	}
