@@ -10,6 +10,7 @@ import (
 
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/cluster/placement"
+	"github.com/granary-dev/granary/internal/testkit"
 	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
@@ -188,4 +189,16 @@ func TestRemovedNodeEnds(t *testing.T) {
 	case <-time.After(time.Minute):
 		t.Error("it runs on")
 	}
+}
+
+func TestDrainIsRefusedBesideASuspectNode(t *testing.T) {
+	t.Parallel()
+	c := newThree(t, 4, 4)
+	c.start(0, 1, 2, 3)
+	c.level(4)
+	c.await("all nodes are up", func(n *Node) bool { return n.admin.View().Health().Up == 4 })
+	c.kill(3)
+	testkit.Eventually(t, "n1 misses n4", func() bool { return c.procs[0].node.admin.View().Health().Up == 3 })
+	_, err := c.cluster(0).DrainNode(t.Context(), &granaryv1.DrainNodeRequest{Node: "n2"})
+	says(t, fmt.Sprint(err), "is down or not responding: 2 nodes would remain")
 }

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"github.com/granary-dev/granary/cluster/membership"
 	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/gateway/overview"
@@ -83,10 +84,14 @@ func drainReason(n *placement.Node, force, cancel bool) string {
 func (c *Cluster) checkSpare(n *placement.Node) error {
 	view := c.net.PlannerInput()
 	left, down, factor := 0, []string(nil), view.Table.Cluster.ReplicationFactor
+	suspect := map[uint64]bool{} // unlike the planner's suspects, without new nodes that gossip has not seen yet
+	for _, m := range c.net.Seen() {
+		suspect[m.Node] = !m.Self && m.Status == membership.Suspect
+	}
 	for m := range view.Table.Members() {
 		switch {
 		case m.ID == n.ID || m.Draining():
-		case view.Nodes[m.ID].Liveness == placement.Dead:
+		case view.Nodes[m.ID].Liveness == placement.Dead || suspect[m.ID]:
 			down = append(down, m.Label())
 		default:
 			left++
@@ -96,7 +101,8 @@ func (c *Cluster) checkSpare(n *placement.Node) error {
 		return nil
 	}
 	return refuse(codes.FailedPrecondition, answer.NodeNeeded,
-		"cannot drain node %d while %s is down: %d nodes would remain for a replication factor of %d; "+
+		"cannot drain node %d while %s is down or not responding: "+
+			"%d nodes would remain for a replication factor of %d; "+
 			"recover or add a node first, or force the drain and accept lower fault tolerance",
 		n.ID, strings.Join(down, ", "), left, factor).With("node", fmt.Sprint(n.ID)).With("left", fmt.Sprint(left))
 }
