@@ -114,6 +114,10 @@ func TestPendingOperationsSayWhy(t *testing.T) {
 			drainSecond(f)
 			f.join(0)
 		}},
+		{"n5 (node 5) has just joined, but is not responding", func(f *fleet) {
+			drainSecond(f)
+			f.set(f.join(0), placement.Suspect)
+		}},
 		{"is draining: shard 1 is moving: n4 (node 4) has not received its Raft snapshot yet", func(f *fleet) {
 			drainSecond(f)
 			f.moveFirstShardTo(4)

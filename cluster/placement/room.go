@@ -60,6 +60,9 @@ func (p *planner) waiting() []string {
 }
 
 func (p *planner) joiningWait() string {
+	if p.v.node(p.joining.ID).Liveness != Alive {
+		return p.joining.Label() + " has just joined, but is not responding"
+	}
 	return p.joining.Label() + " has just joined, and receives replicas in a few seconds"
 }
 
