@@ -119,7 +119,11 @@ func (s *splitter) splitTo(ctx context.Context, count int) error {
 			return err
 		}
 		if len(all) >= count {
-			return s.print(nil, "the cluster has "+cli.Plural(len(all), "shard"))
+			text := "the cluster has " + cli.Plural(len(all), "shard")
+			if len(all) > count {
+				text += fmt.Sprintf(", more than %d: shards cannot be merged", count)
+			}
+			return s.print(nil, text)
 		}
 		shard := nextToSplit(all)
 		done, err := s.split(ctx, shard)

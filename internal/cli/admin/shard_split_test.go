@@ -64,14 +64,15 @@ func TestSplitToTakesTheWidestAndSaysWhatItWaitsFor(t *testing.T) {
 	defer server.Stop()
 
 	var out, progress strings.Builder
-	for range 2 { // the second run has nothing to do
+	for _, to := range []string{"--to=4", "--to=4", "--to=3"} { // only the first run has anything to do
 		cmd := shardCommand(&cli.App{Out: &out, Err: &progress, Screen: cli.Screen{ErrTerminal: true}})
-		cmd.SetArgs([]string{"split", "--to=4", "--timeout=5m", "--target", listener.Addr().String()})
+		cmd.SetArgs([]string{"split", to, "--timeout=5m", "--target", listener.Addr().String()})
 		if err := cmd.ExecuteContext(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	want := "split shard 1: 2\nsplit shard 1: 3\nsplit shard 2: 4\nthe cluster has 4 shards\nthe cluster has 4 shards\n"
+	want := "split shard 1: 2\nsplit shard 1: 3\nsplit shard 2: 4\nthe cluster has 4 shards\nthe cluster has 4 shards\n" +
+		"the cluster has 4 shards, more than 3: shards cannot be merged\n"
 	if got := strings.ReplaceAll(out.String(), "the upper half of its hash range is now shard ", ""); got != want {
 		t.Errorf("got:\n%s", got)
 	}
