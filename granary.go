@@ -132,7 +132,7 @@ func startNode(ctx context.Context, o commands.NodeOptions) (commands.Node, erro
 			DataDir: o.DataDir, Catalog: o.Catalog, Shards: o.Shards, CPUs: o.CPUs, MemoryBudget: o.MemoryBudget,
 			MaxStateBytes: o.MaxStateSize, TurnLimit: o.TurnLimit, Logger: o.Logger, Version: o.Version,
 			CacheBytes: o.Storage.CacheSize, MaxCompactions: o.Storage.MaxCompactions,
-			Archive: archive, Tuning: o.Tuning, HoldUpgrade: o.HoldUpgrade,
+			Archive: archive, Tuning: o.Tuning, HoldUpgrade: o.HoldUpgrade, DefaultShards: o.DefaultShards,
 			RetiredKinds: o.RetiredKinds, RedefinedKinds: o.RedefinedKinds,
 		},
 		Cluster:  cluster,

@@ -94,6 +94,7 @@ func (n *Node) checkHealth() {
 	if c := n.cluster; c != nil {
 		n.checkJoin()
 		n.checkReplicationFactor()
+		n.checkShardCount()
 		roundTrip = c.net.RoundTrip()
 	}
 	n.meter.SampleFlow(roundTrip)
@@ -129,6 +130,21 @@ func (n *Node) checkReplicationFactor() {
 				factor, set)}
 		n.opts.Logger.Warn(p.Message, "next", p.Remedy)
 		n.engine.Problems.Set(p)
+	})
+}
+
+// checkShardCount warns once of a setting that has no effect. A lower one is normal, because splits add shards.
+func (n *Node) checkShardCount() {
+	table := n.dir.Placement()
+	if n.opts.DefaultShards || table == nil || table.Cluster.ID == 0 {
+		return
+	}
+	n.shardsChecked.Do(func() {
+		set, count := n.opts.Shards, n.engine.Table().Len()
+		if set > count {
+			n.opts.Logger.Warn("ignoring the shards setting, which applies only at bootstrap", "configured", set,
+				"cluster", count, "next", fmt.Sprintf("run granary shard split --to %d", set))
+		}
 	})
 }
 

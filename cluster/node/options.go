@@ -31,6 +31,8 @@ type Options struct {
 	Catalog *grains.Catalog
 	// Shards of a store that is made, a power of two; by default four for each core, 8 to 64.
 	Shards int
+	// DefaultShards is set if Shards is only a default, so that a cluster with fewer causes no warning.
+	DefaultShards bool
 	// CPUs is the share of the machine against which the node measures its load and sizes its defaults. By default it
 	// is what the machine and its cgroups allow.
 	CPUs float64
@@ -89,6 +91,7 @@ type TuningOptions = tuning.Options
 func (o *Options) setDefaults() {
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.MemoryBudget = cmp.Or(o.MemoryBudget, 256<<20)
+	o.DefaultShards = o.DefaultShards || o.Shards == 0
 	o.Shards = cmp.Or(o.Shards, defaultShards(resources.Current().WithCPUs(o.CPUs).Cores()))
 	o.TurnLimit = cmp.Or(o.TurnLimit, 10*time.Second)
 	if o.Now == nil {

@@ -2,6 +2,9 @@ package node
 
 import (
 	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -26,6 +29,31 @@ func TestChangedReplicationFactorIsReported(t *testing.T) {
 			t.Errorf("set to %d in a cluster with 5: %s", factor, warnings)
 		}
 		c.kill(0)
+	}
+}
+
+func TestRaisedShardCountIsLogged(t *testing.T) {
+	t.Parallel()
+	c := newThree(t, 1, 2)
+	for _, test := range []struct {
+		shards           int
+		isDefault, warns bool
+	}{{shards: 2}, {shards: 1}, {shards: 0}, {shards: 4, isDefault: true}, {shards: 4, warns: true}} {
+		log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+		c.must(err)
+		c.change = func(_ int, o *ProcessOptions) {
+			o.Cluster.Seeds, o.Shards, o.DefaultShards = nil, test.shards, test.isDefault
+			o.Logger = slog.New(slog.NewTextHandler(log, nil))
+		}
+		c.start(0)
+		c.procs[0].node.checkShardCount()
+		c.kill(0)
+		c.must(log.Close())
+		text, err := os.ReadFile(log.Name())
+		c.must(err)
+		if strings.Contains(string(text), "granary shard split --to") != test.warns {
+			t.Errorf("%+v in a cluster with 2 shards:\n%s", test, text)
+		}
 	}
 }
 

@@ -241,6 +241,8 @@ type NodeOptions struct {
 	Logger *slog.Logger
 	// DefaultReplicationFactor is set if no source names a replication factor, so that any cluster's is expected.
 	DefaultReplicationFactor bool
+	// DefaultShards is the same for the number of shards.
+	DefaultShards bool
 }
 
 // Limit is something that a node lets clients have only so much of.

@@ -398,6 +398,19 @@ func TestDevKeepsAFolderThatIsGiven(t *testing.T) {
 	}
 }
 
+func TestNodeLearnsWhetherShardsAreConfigured(t *testing.T) {
+	for flag, want := range map[string]bool{"--shards=4": false, "--metrics": true} {
+		n := &devNode{address: "127.0.0.1:1"}
+		r := startDev(n.starter(), flag)
+		r.out.await(t, "Ctrl-C")
+		r.signals <- syscall.SIGINT
+		wait(t, r.code)
+		if n.options.DefaultShards != want {
+			t.Errorf("%s: DefaultShards is %t", flag, !want)
+		}
+	}
+}
+
 func TestDevFails(t *testing.T) {
 	inUse := func(context.Context, NodeOptions) (Node, error) {
 		return nil, &net.OpError{Op: "listen", Net: "tcp", Err: os.NewSyscallError("bind", syscall.EADDRINUSE)}

@@ -136,6 +136,9 @@ func (e *Effective) Origin(key string) Origin {
 // SetsReplicationFactor reports whether the replication factor is more than a default.
 func (e *Effective) SetsReplicationFactor() bool { return e.Origin(keyFactor) != byDefault }
 
+// SetsShards reports whether the number of shards is more than a default.
+func (e *Effective) SetsShards() bool { return e.Origin(keyShards) != byDefault }
+
 // Limit is one of the limits that "limits.NAME" sets.
 type Limit struct {
 	// Name, Default value as it is written, and what it is.

@@ -52,6 +52,7 @@ type NodeOptions struct {
 	Logger   *slog.Logger
 
 	DefaultReplicationFactor bool
+	DefaultShards            bool
 }
 
 // Node has the methods of commands.Node.
@@ -100,6 +101,7 @@ func runNode(ctx context.Context, a *cli.App, h *Host, command string, c *config
 	signal.Ignore(syscall.SIGPIPE) // a node goes on when whoever reads its log is gone
 	n := &nodeRun{NodeOptions: NodeOptions{Config: c.Config, Version: h.Version, Catalog: a.Catalog}, command: command}
 	n.DefaultReplicationFactor = !c.SetsReplicationFactor()
+	n.DefaultShards = !c.SetsShards()
 	if n.Supervise && a.Executable != "" && h.Supervised == nil {
 		return superviseNode(ctx, a, h, n)
 	}
