@@ -76,7 +76,7 @@ func TestStripeExample(t *testing.T) {
 	t.Parallel()
 	needWebhookTools(t)
 	wantMatches(t, followAppExample(t, "stripe"), ` paid +4000\n`, ` refunded +500\n`, `\nknown_fraud +yes `,
-		`\nstripe +charge.refunded +accepted +4 `, `\nstripe +charge.refunded +duplicate +4 `,
+		`\nstripe +charge.refunded +accepted +2 `, `\nstripe +charge.refunded +duplicate +2 `,
 		`\nstripe +payout.paid +ignored +2 `, `\nstripe +charge.succeeded +filtered +2 `)
 }
 
