@@ -60,7 +60,8 @@ func TestDismissalOfAFailedCaseIsRejected(t *testing.T) {
 	c, grain := grainstest.NewCluster(t, review.Kind.MustDefine()), review.Grain("a")
 	opened := &pb.OpenReview{Event: &pb.Open{}}
 	dismissal := &pb.MarkReview{Time: 5, Reviewer: "ada", Dismissed: true}
-	for i, e := range []proto.Message{opened, &pb.MarkReview{Failed: true}, dismissal, &pb.ResolveReview{Mark: dismissal}} {
+	events := []proto.Message{opened, &pb.MarkReview{Failed: true}, dismissal, &pb.ResolveReview{Mark: dismissal}}
+	for i, e := range events {
 		_, err := c.Publish(grain, grainstest.Event{Message: e})
 		if rejected := err != nil; rejected != (i >= 2) {
 			t.Errorf("%v gets %v", e, err)
