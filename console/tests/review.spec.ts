@@ -245,6 +245,11 @@ test('a failed payment leaves the queue, and a reviewer dismisses another by its
   await screenshot(page, 'queue-failed');
 
   await page.goto(url('decision', { app: 'bank', event: 'payment', id: 'a' }));
+  await expect(button(page, 'Mark as genuine')).toBeVisible();
+  await expect(button(page, 'Dismiss')).toHaveCount(0);
+
+  await send('payment', { id: 'c', card: 'card-c', cents: 9000, currency: 'eur' });
+  await page.goto(url('decision', { app: 'bank', event: 'payment', id: 'c' }));
   await button(page, 'Dismiss').click();
   await expect(decision(page)).toContainText(/dismissed\s*by anonymous/);
   await screenshot(page, 'decision-dismissed');

@@ -3,7 +3,7 @@
   import Problem from '../../components/Problem.svelte';
   import { Action } from '../../lib/resource.svelte';
   import { may } from '../../lib/roles';
-  import { appOf, type Details, hasVerdict, type Mark, markCase } from '../review/cases';
+  import { appOf, canDismiss, type Details, type Mark, markCase } from '../review/cases';
   import MarkAndBlock from '../review/MarkAndBlock.svelte';
   import { Note } from '../review/note.svelte';
 
@@ -31,7 +31,7 @@
       <button class="bad" onclick={() => (blocking = true)}>Fraud and block…</button>
     {/if}
     <button class="good" aria-disabled={marking.busy} onclick={() => mark('genuine')}>Mark as genuine</button>
-    {#if name && !hasVerdict(details.case)}
+    {#if name && canDismiss(details.case)}
       <button aria-disabled={marking.busy} onclick={() => mark('dismissed')}>Dismiss</button>
     {/if}
     {#if name}

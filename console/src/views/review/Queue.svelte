@@ -255,7 +255,7 @@
         <button
           class="dismiss"
           title="Closes the case without a label"
-          aria-disabled={!chosen.length && (!current || api.hasVerdict(current))}
+          aria-disabled={!chosen.length && (!current || !api.canDismiss(current))}
           aria-keyshortcuts="d"
           onclick={() => mark('dismissed')}
         >

@@ -81,6 +81,8 @@ export const toState = (word: string) => `STATE_${word.toUpperCase()}`;
 export const isOpen = (c: Case) => c.state === toState('open');
 export const hasVerdict = (c: Case) => c.state === toState('fraud') || c.state === toState('genuine');
 
+export const canDismiss = (c: Case) => !hasVerdict(c) && c.state !== toState('failed');
+
 export const listCases = (filter: object, signal: AbortSignal) => callReviews<Page>('ListCases', filter, signal);
 
 type Subject = { name: string } | { decision: { app: string; event: string; id: string } };
