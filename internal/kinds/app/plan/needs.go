@@ -27,8 +27,15 @@ func (d *Decider) awaitsTraining(index int, scores []*appv1.Score) bool {
 }
 
 // Optional reports whether the app provides for the absence of a field: it has a default, or an expression tests for
-// it. A key is not optional if a feature of its entity would miss the event.
+// it. A key is not optional if a feature of its entity would miss the event, unless a feature's condition tests for it.
 func (e *Event) Optional(field int) bool {
+	for _, t := range e.Targets {
+		for _, s := range t.sources {
+			if anyTests(field, s.where) {
+				return true
+			}
+		}
+	}
 	needsKey := func(t *Target) bool { return len(t.sources) > 0 && slices.Contains(t.KeyFields, field) }
 	if slices.ContainsFunc(e.Targets, needsKey) {
 		return false
