@@ -41,7 +41,8 @@ until granary topic create t; do sleep 0.2; done
 granary subscription create s --stream t
 granary view create v "SELECT hex(zeroblob(2000000)) FROM t"
 echo x | granary topic publish t
-echo "{app: a, events: {e: {fields: {k: int, v: int}}, r: {fields: {v: int}}},
+echo "{app: a, events: {e: {fields: {k: int, v: int}}, r: {fields: {v: int}},
+  idle: {after: e, wait: 1h, per: k}},
   entities: {k: {key: k, features: {n: {count: e}}}},
   decide: {e: {otherwise: approve}}, rank: {r: {each: k, from: request}}, sources: {h: {id: n, events: e}},
   actors: {box: {file: box.star}}}" >app.yaml
@@ -58,7 +59,7 @@ echo '{"k": 2, "n": 1}' | granary topic publish hooks`)
 		return !slices.ContainsFunc([]string{"shard_turns_per_second{", `problem{condition="view_failing",subject="v"} 1`,
 			`subscription_lag_messages{subscription="s"} 1`, `worker_failures_total{name="v",type="view"}`,
 			`app_decisions_total{`, `app_fault_ratio{`, `app_source_items_total{`, `app_feed_lag_seconds{`,
-			`app_requests_waiting{`,
+			`app_requests_waiting{`, `app_timers_due{`,
 		}, func(series string) bool { return !strings.Contains(live, "\ngranary_"+series) })
 	})
 	checkDocumentedMetrics(t, live)
