@@ -247,9 +247,7 @@ func TestSQLEqualsDuckDBOnASyncedCopyAfterSplitAndRestore(t *testing.T) {
 	t.Log("that of another is erased by the payment's id")
 	f.run("grain", "delete", "granary.entity/shop/_events/pay/b1", "--yes")
 	f.sync("shop_chargeback", "")
-	if left := f.files("shop_chargeback"); len(left) > 0 {
-		t.Errorf("the copy still has the labels of %v", left)
-	}
+	expectRows(t, f.duck(t, `SELECT count(payment) FROM 'shop_chargeback/*/*.parquet'`), [][]string{{"0"}})
 
 	t.Log("a restore loses a payment, and undoes an erasure")
 	backup := "file://" + t.TempDir()
