@@ -183,8 +183,12 @@ func (r *feedRig) checkTimers(events []untidyEvent) (fired int) {
 // feedCounts sums the punctual decisions and the timers of several seeds.
 type feedCounts struct{ punctual, marked, wrong, fired atomic.Int64 }
 
+func newFeedCounts() map[string]*feedCounts {
+	return map[string]*feedCounts{"backlog": {}, "polling": {}, "outage": {}}
+}
+
 func TestUntidyFeedsDecideAsPromptCalls(t *testing.T) {
-	counts := map[string]*feedCounts{"backlog": {}, "polling": {}, "outage": {}}
+	counts := newFeedCounts()
 	t.Cleanup(func() {
 		bounded := testkit.Seed() == 1 || *feedSeeds >= 100 // another single seed may miss the bound by chance
 		for mode, c := range counts {
@@ -198,27 +202,35 @@ func TestUntidyFeedsDecideAsPromptCalls(t *testing.T) {
 	})
 	for i := range *feedSeeds {
 		seed := testkit.Seed() + i
-		runInBubble(t, fmt.Sprint("seed=", seed), func(t *testing.T) {
-			random := rand.New(rand.NewPCG(seed, 0))
-			prompt := newRig(t, 1, untidyApp)
-			now := prompt.Now().Unix()
-			events := untidyEvents(random, 300, now)
-			for _, e := range events {
-				if e.at < now+300 {
-					prompt.sendAs(e.topic, true, e.json())
-				}
-			}
-			want, _ := prompt.payDecisions()
-			for _, mode := range feedModes {
-				r := newFeedRig(newRig(t, 2, untidyApp))
-				mode.feed(r, random, events)
-				r.awaitDelivery()
-				time.Sleep(35 * time.Second) // for the silence, and for the grace of late timers
-				r.checkDecisions(mode.name, events, want, counts[mode.name])
-				counts[mode.name].fired.Add(int64(r.checkTimers(events)))
-				r.stop()
-			}
-		})
+		runInBubble(t, fmt.Sprint("seed=", seed), func(t *testing.T) { checkUntidyFeeds(t, seed, counts) })
+	}
+}
+
+// In this seed, other lanes pass a payment that waits behind future times, and the doubt ends before its delivery.
+func TestFeedMarksAnEventThatWasPassedInDoubt(t *testing.T) {
+	inBubble(t, func(t *testing.T) { checkUntidyFeeds(t, 9104, newFeedCounts()) })
+}
+
+// checkUntidyFeeds compares each mode of feeding a seed's events with prompt calls.
+func checkUntidyFeeds(t *testing.T, seed uint64, counts map[string]*feedCounts) {
+	random := rand.New(rand.NewPCG(seed, 0))
+	prompt := newRig(t, 1, untidyApp)
+	now := prompt.Now().Unix()
+	events := untidyEvents(random, 300, now)
+	for _, e := range events {
+		if e.at < now+300 {
+			prompt.sendAs(e.topic, true, e.json())
+		}
+	}
+	want, _ := prompt.payDecisions()
+	for _, mode := range feedModes {
+		r := newFeedRig(newRig(t, 2, untidyApp))
+		mode.feed(r, random, events)
+		r.awaitDelivery()
+		time.Sleep(35 * time.Second) // for the silence, and for the grace of late timers
+		r.checkDecisions(mode.name, events, want, counts[mode.name])
+		counts[mode.name].fired.Add(int64(r.checkTimers(events)))
+		r.stop()
 	}
 }
 

@@ -62,14 +62,15 @@ func (f *appFeed) markPassing(run []align.Head[*buffered], now int64) {
 	missing, doubts := f.missingFrom(now), f.doubts()
 	for _, head := range run {
 		m := head.Value
-		passes := head.Due > missing || f.statesSilence() && head.Due > f.othersReached(m)
+		// A doubt may end before the messages that it held up are delivered, so passing it counts too.
+		inDoubt := func(s align.Span) bool { return head.Due >= s.From && head.Due < s.To }
+		passes := head.Due > missing || slices.ContainsFunc(doubts, inDoubt) ||
+			f.statesSilence() && head.Due > f.othersReached(m)
 		if passes && !head.Impossible() {
 			f.passed, f.passedAt = max(f.passed, head.Due), now
 		}
-		inDoubt := func(s align.Span) bool { return head.Due >= s.From && head.Due < s.To }
 		f.noteEarly(head)
-		unsure := slices.ContainsFunc(doubts, inDoubt) || head.Due < f.earlyUntil
-		if passes || unsure || m.feed == f && (head.Guessed || head.Due < f.passed) {
+		if passes || head.Due < f.earlyUntil || m.feed == f && (head.Guessed || head.Due < f.passed) {
 			m.input.Lagging = append(m.input.Lagging, f.settings.Name)
 		}
 	}
