@@ -78,6 +78,17 @@ func TestRunOfFutureTimesDelaysNothing(t *testing.T) {
 	}
 }
 
+func TestSecondFutureTimeLeavesNoDoubtAboutTheFirst(t *testing.T) {
+	times := []int64{1, 50, 2, 40}
+	for i := range int64(20) {
+		times = append(times, 3+i)
+	}
+	l := laneOf("a", times...)
+	if first := l.Items[1]; first.Due != 2*minute || first.Doubted || l.Doubt != (Span{}) {
+		t.Errorf("got %+v and the doubt %+v", first, l.Doubt)
+	}
+}
+
 func TestLaneThatEndsInAGapIsInDoubt(t *testing.T) {
 	if l := laneOf("a", 10, 65, 30); l.Doubt != (Span{30 * minute, 65 * minute}) {
 		t.Errorf("got %+v", l.Doubt)

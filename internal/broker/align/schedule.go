@@ -84,10 +84,11 @@ func (l *Lane[T]) isFromFuture(rising []int, ahead, next int) bool {
 	return enough
 }
 
-// staysBefore reports whether enough messages rise from an index on and stay before a time, or else whether the lane
-// ends before that time. Each return to that time needs more of them, because they may be several late runs.
+// staysBefore reports whether enough messages lie in the gap between the message from and a time, or else whether the
+// lane ends before that time. Each return to that time needs more of them, because they may be several late runs. They
+// need not rise, or one more timestamp from the future would hide all that follow it.
 func (l *Lane[T]) staysBefore(end int64, from, needed int) (enough, ended bool) {
-	count, strays, last, before := 0, 0, int64(0), true
+	count, strays, start, before := 0, 0, l.Items[from].time(), true
 	for i := from; i < len(l.Items); i++ {
 		item := &l.Items[i]
 		if item.Time < 0 || item.Impossible() {
@@ -97,8 +98,8 @@ func (l *Lane[T]) staysBefore(end int64, from, needed int) (enough, ended bool) 
 			needed += maxLate
 		}
 		before = item.time() < end
-		if before && item.time() >= last {
-			count, last = count+1, item.time()
+		if before && item.time() >= start {
+			count++
 		} else {
 			strays++
 		}
