@@ -207,7 +207,7 @@ test('a reviewer sorts the whole queue and marks several cases with a note', asy
 test('a failed payment leaves the queue, and a reviewer dismisses another by its timeline', async ({ page, demo }) => {
   await demo.client.call('app.v1.AppService/ApplyApp', {
     source: source
-      .replace('desk', 'bank')
+      .replace('desk', 'acquirer')
       .replace('cents: int}', 'cents: int, currency: string}')
       .replace('entities:', '  refund: {fields: {id: string, payment: string, cents: int}, id: id}\nentities:')
       .replace(
@@ -218,13 +218,13 @@ test('a failed payment leaves the queue, and a reviewer dismisses another by its
   });
   const send = (event: string, ...events: object[]) =>
     demo.client.call('app.v1.AppService/SendEvents', {
-      app: 'bank',
+      app: 'acquirer',
       event,
       events: events.map((e) => JSON.stringify(e)),
       waitAll: true,
     });
   await send('payment', ...['a', 'b'].map((id) => ({ id, card: `card-${id}`, cents: 9000, currency: 'eur' })));
-  await page.goto(url('review', { source: 'app/bank' }));
+  await page.goto(url('review', { source: 'app/acquirer' }));
   await expect(rows(page)).toHaveCount(2);
   await send('failed_label', { id: 'a' }, { id: 'b', value: false });
   await send('refund', { id: 'r', payment: 'b', cents: 2550 });
@@ -244,12 +244,12 @@ test('a failed payment leaves the queue, and a reviewer dismisses another by its
   await expect(timeline).toHaveText([/payment: review/, /\d\s*failed/]);
   await screenshot(page, 'queue-failed');
 
-  await page.goto(url('decision', { app: 'bank', event: 'payment', id: 'a' }));
+  await page.goto(url('decision', { app: 'acquirer', event: 'payment', id: 'a' }));
   await expect(button(page, 'Mark as genuine')).toBeVisible();
   await expect(button(page, 'Dismiss')).toHaveCount(0);
 
   await send('payment', { id: 'c', card: 'card-c', cents: 9000, currency: 'eur' });
-  await page.goto(url('decision', { app: 'bank', event: 'payment', id: 'c' }));
+  await page.goto(url('decision', { app: 'acquirer', event: 'payment', id: 'c' }));
   await button(page, 'Dismiss').click();
   await expect(decision(page)).toContainText(/dismissed\s*by anonymous/);
   await screenshot(page, 'decision-dismissed');
