@@ -143,7 +143,7 @@ func (s *Shard) load(kind *grains.Definition, key string, shared *persistence.St
 		return nil, failf(Corrupt, "shard %d: %v: %w", s.cfg.Shard, a.name, err)
 	}
 	a.seq, a.last, a.time, a.logic = head.Seq, head.Last, head.Time, s.running(kind).Version
-	if s.stateless(kind) {
+	if kind != nil && kind.Stateless() {
 		a.state = kind.NewState()
 		a.size(s, 0)
 		return a, nil

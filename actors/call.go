@@ -101,9 +101,6 @@ func (p Peeker) Knows(kind, key, source, id string) (bool, error) {
 	return known, err
 }
 
-// Supports reports whether a cluster version is active.
-func (p Peeker) Supports(version uint32) bool { return p.shard.supports(version) }
-
 // RegisterWrite declares a method that is never resent once a shard may have run it. Its response is held until all
 // that it saw and wrote is committed.
 func RegisterWrite(name string, method func(Writer, []byte) []byte) { writeMethods[name] = method }

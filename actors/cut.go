@@ -169,7 +169,7 @@ func (c *cut) above(version uint32) bool { return c.kind != nil && version > c.k
 
 // hasTail tells whether a grain has committed records behind its last snapshot.
 func (s *Shard) hasTail(kind string, g persistence.Listed) (bool, error) {
-	if d, _ := s.cfg.Catalog.Kind(kind); s.stateless(d) {
+	if d, ok := s.cfg.Catalog.Kind(kind); ok && d.Stateless() {
 		return false, nil
 	}
 	s.keyBuf = persistence.AppendGrain(s.keyBuf[:0], "", kind, g.Key)
@@ -271,7 +271,7 @@ func (s *Shard) cutKind(c *cut, fx *Effects) error {
 
 // cutGrain snapshots a grain whose tail is of an earlier version, unless that is done.
 func (s *Shard) cutGrain(a *activation) error {
-	if s.stateless(a.kind) {
+	if a.kind.Stateless() {
 		return nil
 	}
 	for _, c := range s.cuts {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -23,11 +22,8 @@ const (
 // deletePage is how many grains one call examines that deletes many.
 const deletePage = 256
 
-var errDeleteTooEarly = failf(Unrunnable, "deleting a grain needs cluster version %d: upgrade every node first",
-	clusterversion.Storage)
-
 // Delete deletes a grain without loading its state, so it works for suspended grains and unknown kinds. The outcome is
-// NotFound if the grain has no records, and Unrunnable if the cluster version does not allow deletions yet.
+// NotFound if the grain has no records.
 func (w Writer) Delete(kind, key string) Result {
 	result, err := w.delete(kind, key, deletedByRequest)
 	if err != nil {
@@ -38,9 +34,6 @@ func (w Writer) Delete(kind, key string) Result {
 
 func (w Writer) delete(kind, key, reason string) (Result, error) {
 	s := w.shard
-	if !s.supports(clusterversion.Storage) {
-		return Result{}, errDeleteTooEarly
-	}
 	a, err := s.bare(nil, kind, key)
 	if err != nil {
 		return Result{}, err
@@ -243,8 +236,6 @@ func (w Writer) Erase(root uint64, erasures []persistence.Erasure) (gave uint64,
 	switch {
 	case w.Ancestry().Root != root:
 		return 0, nil
-	case !s.supports(clusterversion.Storage):
-		return 0, errDeleteTooEarly
 	case s.gives != nil:
 		return 0, fmt.Errorf("shard %d is being split", s.cfg.Shard)
 	}

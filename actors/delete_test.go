@@ -9,7 +9,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/internal/base/clusterversion"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 )
 
@@ -134,17 +133,6 @@ func TestDeleteSuspendedGrain(t *testing.T) {
 	if r.wantCount("a", 0, 6); r.shard.Suspended() != 0 {
 		t.Error("the grain is still listed as suspended")
 	}
-}
-
-func TestDeleteNeedsTheClusterVersion(t *testing.T) {
-	version := clusterversion.Storage - 1
-	r := newRig(t, cart(1), actors.Config{ClusterVersion: func() uint32 { return version }})
-	r.contains(r.tell(actors.DeadLettered, "a", "delete"), "upgrade every node")
-	r.step(r.deletion("a", actors.Unrunnable))
-	r.wantKeys("a")
-	version++
-	r.step(&actors.Settle{Kind: "cart", Key: "a", Seq: 1, Retry: true})
-	r.wantKeys("witness")
 }
 
 func TestDeleteIdle(t *testing.T) {

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -58,7 +57,7 @@ type floorWork struct {
 
 func (s *Shard) changeManifest(now int64, in ChangeManifest, fx *Effects) {
 	busy := s.gives != nil || s.floor.change > s.Applied()
-	if !s.leading || busy || in.Term != 0 && in.Term != s.term || !s.supports(clusterversion.Storage) {
+	if !s.leading || busy || in.Term != 0 && in.Term != s.term {
 		return
 	}
 	if _, err := s.index.NextManifest(in.Change); err == nil {
@@ -175,7 +174,7 @@ func (s *Shard) cheaperToPin(a *activation, recordSize int) bool {
 }
 
 func (s *Shard) cover(a *activation, fx *Effects) {
-	if state, err := s.encode(a.kind, a.state); err == nil && s.replicable(len(state)) {
+	if state, err := s.encode(a.kind, a.state); err == nil && len(state) <= maxSnapshot {
 		s.room(fx)
 		s.appendSnapshot(a, state, floorMark...)
 	}

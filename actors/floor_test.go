@@ -10,7 +10,6 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/persistence"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 )
@@ -36,14 +35,9 @@ func (r *rig) mustDropLog() {
 	}
 }
 
-func TestFloorWaitsForClusterVersion(t *testing.T) {
-	version := clusterversion.Storage - 1
-	r := newRig(t, cart(1), actors.Config{ClusterVersion: func() uint32 { return version }})
+func TestFloorRaisesTheStoreFormat(t *testing.T) {
+	r := newRig(t, cart(1), actors.Config{})
 	r.tell(actors.Folded, "a", "add 1")
-	if r.dropLog() != 0 || r.w.store.Identity().Format != 1 {
-		t.Fatal("the store changed before every node could read it")
-	}
-	version++
 	if r.mustDropLog(); r.w.store.Identity().Format != 3 {
 		t.Fatal("an earlier release would open the truncated store")
 	}

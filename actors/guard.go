@@ -14,6 +14,8 @@ type Guard interface {
 	// Missing returns the kinds that have grains but are not in this binary. No shard leads then, because it would
 	// dead-letter their sends and reminders, and expire their ids early.
 	Missing() []Lack
+	// Floor returns the oldest version of a kind that may run new turns, or 0 if any may.
+	Floor(kind string) uint32
 	// CheckState returns an error if a decoded state lacks something that was stored.
 	CheckState(kind string, state proto.Message) error
 }
@@ -23,6 +25,13 @@ func (s *Shard) missingKinds() []Lack {
 		return nil
 	}
 	return s.cfg.Guard.Missing()
+}
+
+func (s *Shard) oldestRunnable(kind string) uint32 {
+	if s.cfg.Guard == nil {
+		return 0
+	}
+	return s.cfg.Guard.Floor(kind)
 }
 
 // decodeState reads a stored state.

@@ -1,21 +1,20 @@
 package actors
 
 import (
-	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
 // maxHeadSnapshot is the largest state that is snapshotted into its grain's head. Listing grains reads every head.
 const maxHeadSnapshot = 2 << 10
 
-func (s *Shard) fitsHead(a *activation, size int64) bool {
-	return size <= maxHeadSnapshot && !a.kind.Stateless() && s.supports(clusterversion.HeadSnapshots)
+func (a *activation) fitsHead(size int64) bool {
+	return size <= maxHeadSnapshot && !a.kind.Stateless()
 }
 
 // coversTurn reports whether a snapshot follows the record in s.rec at once, because its grain is about to leave
 // memory. That spares the floor a load, and all replicas their seeks.
 func (s *Shard) coversTurn(a *activation, size int64) bool {
-	if !a.kind.RarelyUsed || !s.fitsHead(a, size) {
+	if !a.kind.RarelyUsed || !a.fitsHead(size) {
 		return false
 	}
 	if a.kind.OneEvent {

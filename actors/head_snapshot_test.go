@@ -7,7 +7,6 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/persistence"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 )
@@ -146,29 +145,21 @@ func TestSendCreatesAnIndexEntry(t *testing.T) {
 	r.wantCount("twice", 0, 2)
 }
 
-func TestHeadSnapshotsWaitForClusterVersion(t *testing.T) {
-	version := clusterversion.HeadSnapshots - 1
+func TestHeadSnapshotReplacesTheKeysOfALargeState(t *testing.T) {
 	kind := rarelyUsed(cart(1))
-	r := newRig(t, kind, actors.Config{ClusterVersion: func() uint32 { return version }})
-	r.tell(actors.Folded, "a", "add 1")
+	r := newRig(t, kind, actors.Config{})
+	r.tell(actors.Folded, "a", "size 3000")
 	r.mustDropLog()
-	r.wantStoredKeys("a", 4)
 	before := r.w.store.Identity().Format
 
-	version++
-	r.tell(actors.Folded, "a", "add 1")
+	r.tell(actors.Folded, "a", "size 1", "add 1")
 	r.mustDropLog()
 	r.wantStoredKeys("a", 1)
 	if after := r.w.store.Identity().Format; before != 3 || after != 5 {
 		t.Fatalf("the store's format went from %d to %d", before, after)
 	}
-
-	version-- // the next leader has not learned of the activation
 	r.restart(kind)
-	r.tell(actors.Folded, "a", "add 1")
-	r.wantStoredKeys("a", 3)
-	r.restart(kind)
-	r.wantCount("a", 0, 3)
+	r.wantCount("a", 0, 1)
 }
 
 func TestCoveredTurnMustLeaveAValidState(t *testing.T) {

@@ -2,16 +2,12 @@ package actors
 
 import (
 	"encoding/binary"
-	"errors"
 	"slices"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
-
-var errForgetTooEarly = errors.New("a turn can forget an id only once every node is upgraded")
 
 // pendingID is an id that an uncommitted record has used or forgotten.
 type pendingID struct {
@@ -51,9 +47,9 @@ func (e *Event) repeats(known persistence.Known) bool {
 	return slices.ContainsFunc(e.Type.Names(), same)
 }
 
-// addFingerprint gives the id of s.rec the long window, once every replica would keep it for that long.
+// addFingerprint gives the id of s.rec the long window.
 func (s *Shard) addFingerprint(e *Event) {
-	if e.Kind.Fingerprint == nil || !s.supports(clusterversion.LongIDs) {
+	if e.Kind.Fingerprint == nil {
 		return
 	}
 	if fingerprint := e.Kind.Fingerprint(e.Message); fingerprint != 0 {

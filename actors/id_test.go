@@ -10,7 +10,6 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/base/clusterversion"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 )
 
@@ -50,12 +49,12 @@ func (r *rig) wantAnswers(want string, commands ...string) {
 	}
 }
 
-func TestLongIDsWaitForClusterVersion(t *testing.T) {
-	version := clusterversion.LongIDs - 1
-	r := newRig(t, fingerprinted(), actors.Config{ClusterVersion: func() uint32 { return version }})
-	r.wantAnswers("new refused refused", "old:add 1", "old:ADD 1", ":forget old")
+// The id "old" has no fingerprint, like those that releases before 0.5.0 stored.
+func TestOnlyIDsWithFingerprintsLastAMonth(t *testing.T) {
+	r := newRig(t, cart(1), actors.Config{})
+	r.wantAnswers("new refused", "old:add 1", "old:ADD 1")
 	r.mustDropLog()
-	version++
+	r.restart(fingerprinted())
 	r.wantAnswers("retry new retry refused", "old:add 1", "x:add 1", "x:ADD 1", "x:add 2")
 	r.w.now += (31 * 24 * time.Hour).Microseconds()
 	r.wantAnswers("new retry", "old:add 1", "x:ADD 1")

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -53,7 +52,7 @@ func (s *Shard) target(kind *grains.Definition, key []byte) (*activation, error)
 		return a, nil
 	}
 	name := grains.Ref{Kind: kind.Name, Key: string(key)}
-	if a != nil || !kind.OneEvent || !kind.RarelyUsed || !s.supports(clusterversion.HeadSnapshots) {
+	if a != nil || !kind.OneEvent || !kind.RarelyUsed {
 		return s.activate(kind, name.Key)
 	}
 	head, _, err := s.stored(name)

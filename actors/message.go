@@ -71,7 +71,7 @@ type Event struct {
 	// Sequence of the producer; 0 outside a producer session.
 	Sequence uint64
 	// Transient is further fields of Message in wire form, which are neither journaled nor compared with those of a
-	// duplicate. Only the lookups and the evaluate function of [grains.OnRead] may use them. It needs cluster version 6.
+	// duplicate. Only the lookups and the evaluate function of [grains.OnRead] may use them.
 	Transient []byte
 }
 

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 
-	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/kinds/rerun"
 	"github.com/granary-dev/granary/internal/kinds/undo"
 )
@@ -22,10 +21,10 @@ type Rebuilt struct {
 	State      []byte
 }
 
-// RequireVersion fails unless the shard runs a version of a kind and can journal state replacements.
+// RequireVersion fails unless the shard runs a version of a kind.
 func (s *Shard) RequireVersion(kindName string, version uint32) error {
 	kind, ok := s.cfg.Catalog.Kind(kindName)
-	if !ok || s.running(kind).Version != version || !s.supports(clusterversion.GrainRepair) {
+	if !ok || s.running(kind).Version != version {
 		return failf(Unavailable, "shard %d does not run version %d of kind %q yet",
 			s.cfg.Shard, version, excerpt(kindName))
 	}

@@ -7,7 +7,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -25,7 +24,7 @@ type Repair struct {
 }
 
 // Repair replaces the state of a suspended grain. It journals the replacement and its snapshot in one entry. The
-// outcome is NotOpen if the grain is not suspended, and Unrunnable if the cluster version does not allow repairs yet.
+// outcome is NotOpen if the grain is not suspended.
 func (w Writer) Repair(kind, key string, r *Repair) Result {
 	s := w.shard
 	fail := func(err error) Result { return Result{Outcome: outcomeOf(err), Reason: err.Error()} }
@@ -50,7 +49,7 @@ func (w Writer) Repair(kind, key string, r *Repair) Result {
 
 func (s *Shard) decodeReplacement(a *activation, data []byte) (proto.Message, error) {
 	state, err := a.kind.DecodeState(data)
-	if err != nil || !s.replicable(len(data)) {
+	if err != nil || len(data) > maxSnapshot {
 		return nil, failf(LogicMissing, "the replacement state of %v (%d bytes) cannot be stored", a.name, len(data))
 	}
 	return state, nil
@@ -75,10 +74,6 @@ func (w Writer) replace(a *activation, state proto.Message, data []byte, reason 
 
 // repairable returns the stateless activation of the suspended grain that a repair names.
 func (s *Shard) repairable(kindName, key string) (*activation, error) {
-	if !s.supports(clusterversion.GrainRepair) {
-		return nil, failf(Unrunnable, "repairing a grain needs cluster version %d: upgrade every node first",
-			clusterversion.GrainRepair)
-	}
 	kind, ok := s.cfg.Catalog.Kind(kindName)
 	if !ok {
 		return nil, failf(LogicMissing, "the leader of the shard has no kind %q", kindName)

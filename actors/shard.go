@@ -45,8 +45,6 @@ type Config struct {
 	Catalog *grains.Catalog
 	// Guard may be nil. A kind that the catalog lacks then counts as retired.
 	Guard Guard
-	// ClusterVersion returns the version that every member supports; nil means the latest.
-	ClusterVersion func() uint32
 	// LeaderTerm returns the term of a shard's latest known leader, or 0. It may be nil.
 	LeaderTerm func(shard uint64) uint64
 	// MaxStateBytes is the largest encoded state that a grain may grow to; 64 MiB by default.
@@ -76,10 +74,6 @@ type Config struct {
 	// BatchSize, if set, returns the current size at which an entry is closed, in place of 64 KiB. It also replaces
 	// Flights, which then falls as the size rises.
 	BatchSize func() int64
-	// Scarce is ignored.
-	//
-	// Deprecated: batching no longer depends on CPU contention.
-	Scarce func() bool
 	// OneLog tells that the entries of all shards that this one sends to stand in one log, in the order in which they are proposed,
 	// and are committed by being written there: on a node without others. Then sends leave with the proposal of their entry and not
 	// after its commit, as long as entries are small (docs/adr/0002).

@@ -50,7 +50,7 @@ func (s *Shard) snapshot(a *activation) error {
 	if err != nil {
 		return err
 	}
-	if !s.replicable(len(state)) {
+	if len(state) > maxSnapshot {
 		return errSnapshotTooLarge
 	}
 	s.appendSnapshot(a, state)
@@ -58,7 +58,7 @@ func (s *Shard) snapshot(a *activation) error {
 }
 
 func (s *Shard) appendSnapshot(a *activation, state []byte, extensions ...entry.Extension) {
-	if s.fitsHead(a, int64(len(state))) {
+	if a.fitsHead(int64(len(state))) {
 		_ = s.place(a) // an ordinary snapshot needs no ordinal
 		if a.placed {
 			extensions = append(slices.Clip(extensions), s.headExtension(a, false))

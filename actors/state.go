@@ -8,7 +8,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -20,10 +19,8 @@ const (
 	largeState      = 1 << 20
 	measureEvery    = 16
 	defaultMaxState = 64 << 20
-	// maxSnapshot is the largest state that one Raft entry carries, and maxLegacySnapshot the largest that is safe to
-	// send to a node of the initial cluster version.
-	maxSnapshot       = 256 << 20
-	maxLegacySnapshot = 15 << 20
+	// maxSnapshot is the largest state that one Raft entry carries.
+	maxSnapshot = 256 << 20
 )
 
 // Encoding a state costs more than most turns, so a shard checks turns from a token bucket of state bytes. Beyond a
@@ -162,14 +159,4 @@ func (s *Shard) encode(kind *grains.Definition, state proto.Message) ([]byte, er
 		s.stateBuf = data
 	}
 	return data, nil
-}
-
-// supports reports whether every member of the cluster supports a cluster version.
-func (s *Shard) supports(version uint32) bool {
-	return s.cfg.ClusterVersion == nil || s.cfg.ClusterVersion() >= version
-}
-
-// replicable reports whether every replica can receive a snapshot of this many bytes.
-func (s *Shard) replicable(size int) bool {
-	return size <= maxLegacySnapshot || size <= maxSnapshot && s.supports(clusterversion.GrainRepair)
 }

@@ -5,14 +5,12 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/persistence"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 )
 
-func TestStatelessKindFromUpgradeToState(t *testing.T) {
-	version := clusterversion.GrainRepair
-	r := newRig(t, cart(1), actors.Config{ClusterVersion: func() uint32 { return version }})
+func TestStatelessKindGainsState(t *testing.T) {
+	r := newRig(t, cart(1), actors.Config{})
 	handle := grains.On(func(t *grains.Turn, _ grains.NoState, _ *probev1.Passed) error {
 		if t.Key() == "broken" {
 			panic("as told")
@@ -20,12 +18,10 @@ func TestStatelessKindFromUpgradeToState(t *testing.T) {
 		return nil
 	})
 	r.restart(grains.Kind[grains.NoState]{Name: "cart", Version: 1, Handlers: grains.Handlers[grains.NoState]{handle}})
-	r.tell(actors.Folded, "a", times(64, "add 1")...)
-	version = clusterversion.StatelessKinds
-	r.tell(actors.Folded, "a", times(200, "add 1")...)
+	r.tell(actors.Folded, "a", times(264, "add 1")...)
 	r.tell(actors.DeadLettered, "broken", "add 5")
-	if n := r.shard.Stats.Snapshots; n != 1 {
-		t.Fatalf("%d snapshots, want only the one from before the upgrade", n)
+	if n := r.shard.Stats.Snapshots; n != 0 {
+		t.Fatalf("%d snapshots, want none", n)
 	}
 	r.must(r.shard.Close())
 	index, err := r.w.store.OpenIndex(1, 1)

@@ -12,7 +12,6 @@ import (
 
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/persistence/entry"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 )
@@ -92,13 +91,10 @@ func TestSuspendedGrainBlocksNoProducerOrReminder(t *testing.T) {
 	r.wantCount("good", 0, 100)
 }
 
-func TestRepairWaitsForClusterVersion(t *testing.T) {
-	version := clusterversion.Initial
-	r := newRig(t, cart(1), actors.Config{ClusterVersion: func() uint32 { return version }})
+func TestRepairHasFeatureLevel2(t *testing.T) {
+	r := newRig(t, cart(1), actors.Config{})
 	r.tell(actors.Folded, "a", "random")
 	r.tell(actors.DeadLettered, "a", "fail")
-	r.repair(actors.Unrunnable, "a", actors.Repair{})
-	version = clusterversion.GrainRepair
 	r.repair(actors.Folded, "a", actors.Repair{Replayed: 1})
 	r.tell(actors.Folded, "a", "add 1")
 	var levels []uint64
@@ -272,15 +268,11 @@ func TestStateLimit(t *testing.T) {
 }
 
 func TestLargeSnapshotsArePostponed(t *testing.T) {
-	version := clusterversion.Initial
-	r := newRig(t, cart(1), actors.Config{ClusterVersion: func() uint32 { return version }})
+	r := newRig(t, cart(1), actors.Config{})
 	r.tell(actors.Folded, "a", append(times(7, "add 1"), "size 17000000")...)
-	if r.shard.Stats.Snapshots != 0 {
-		t.Fatal("a snapshot was journaled that an old follower cannot receive")
-	}
-	version = clusterversion.GrainRepair
+	before := r.shard.Stats.Snapshots
 	r.tell(actors.Folded, "a", times(100, "add 1")...)
-	if n := r.shard.Stats.Snapshots; n != 1 {
+	if n := r.shard.Stats.Snapshots - before; n != 1 {
 		t.Fatalf("%d large snapshots were uncommitted at once, want 1", n)
 	}
 	r.restart(cart(1))

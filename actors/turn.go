@@ -7,7 +7,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/kinds/postpone"
 	"github.com/granary-dev/granary/internal/kinds/rerun"
 	"github.com/granary-dev/granary/persistence/entry"
@@ -91,13 +90,7 @@ func (s *Shard) turn(a *activation, e *grains.EventType, msg proto.Message, send
 		}
 		return 0, errPostponed
 	}
-	if out.Deleted && !s.supports(clusterversion.Storage) {
-		out = grains.Outcome{Err: errDeleteTooEarly}
-	}
-	if out.Forgotten != nil && !s.supports(clusterversion.LongIDs) {
-		out = grains.Outcome{Err: errForgetTooEarly}
-	}
-	if out.Err == nil && !out.Deleted && !s.stateless(a.kind) {
+	if out.Err == nil && !out.Deleted && !a.kind.Stateless() {
 		out.Err = s.checkState(a, e, fx)
 	}
 	if reason, ok := grains.Rejection(out.Err); ok {
@@ -111,7 +104,7 @@ func (s *Shard) turn(a *activation, e *grains.EventType, msg proto.Message, send
 		rec.Type, rec.Reason = entry.DeadLetter, []byte(out.Err.Error())
 		s.Stats.DeadLetters++
 		s.reportPanic(a, e.Name, out.Err, fx)
-		if !unrun(out.Err) && !s.stateless(a.kind) {
+		if !unrun(out.Err) && !a.kind.Stateless() {
 			if err := s.rebuild(a, fx); err != nil {
 				return 0, err
 			}
@@ -186,7 +179,7 @@ func (s *Shard) number(a *activation) (ordinal uint32) {
 	default:
 		rec.Back = s.next - a.last
 	}
-	if s.stateless(a.kind) {
+	if a.kind.Stateless() {
 		s.extend(entry.ExtensionStateless, nil)
 		a.since = 0
 	} else {

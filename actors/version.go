@@ -26,7 +26,7 @@ func (s *Shard) pinVersions() (unfit *Unfit) {
 		if eras := s.index.Eras(kind.Name); len(eras) > 0 {
 			version = max(version, eras[len(eras)-1].Version)
 		}
-		s.pin(kind, kind.AtLeast(version))
+		s.pin(kind, kind.AtLeast(max(version, s.oldestRunnable(kind.Name))))
 		if version != 0 && s.running(kind).Version > version {
 			unfit = &Unfit{Shard: s.cfg.Shard, Lacks: []Lack{{Kind: kind.Name, Version: version, Have: kind.Version}}}
 		}

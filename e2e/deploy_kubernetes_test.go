@@ -13,13 +13,13 @@ import (
 	"testing"
 )
 
-// release070 is the commit of the oldest chart that must upgrade to this one.
-const release070 = "f8b24b2b"
+// previousRelease is the commit of the chart that must upgrade to this one.
+const previousRelease = "88cf37ef"
 
 // TestDeployKubernetes runs the chart against Kubernetes' API server and controllers. Each step needs those before it.
 func TestDeployKubernetes(t *testing.T) {
 	k := newKubelet(t)
-	k.upgradeFrom070()
+	k.upgradeFromPreviousChart()
 	k.checkPermissions()
 	k.validateAutoscaler()
 
@@ -41,8 +41,8 @@ func TestDeployKubernetes(t *testing.T) {
 	k.until("no pods", k.noPods)
 }
 
-func (k *kubelet) upgradeFrom070() {
-	runTool(k.t, "git", "-C", "..", "archive", "--output", k.dir+"/old.tar", release070, "deploy/helm")
+func (k *kubelet) upgradeFromPreviousChart() {
+	runTool(k.t, "git", "-C", "..", "archive", "--output", k.dir+"/old.tar", previousRelease, "deploy/helm")
 	k.run("tar -xf old.tar")
 	for name, files := range chartSecrets {
 		k.api.kubectl("create secret generic " + name + " --from-file=certs/" + strings.Join(files, ",certs/"))

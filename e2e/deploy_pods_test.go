@@ -82,10 +82,9 @@ const (
 	spareIP = "127.0.0.8"
 )
 
-// chartSecrets are the secrets that docs/operations/deployment.md creates. Only the chart of 0.7.0 uses the second.
+// chartSecrets are the secrets that docs/operations/deployment.md creates.
 var chartSecrets = map[string][]string{
-	"granary-tls":   {"ca.crt", "node.crt", "node.key", "gossip.key"},
-	"granary-admin": {"ca.crt", "client.crt", "client.key"},
+	"granary-tls": {"ca.crt", "node.crt", "node.key", "gossip.key"},
 }
 
 func newLocalPods(t *testing.T, values string) *localPods {

@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/granary-dev/granary/gateway/overview"
+	"github.com/granary-dev/granary/internal/api/history"
 	"github.com/granary-dev/granary/internal/broker"
 	pb "github.com/granary-dev/granary/proto/granary/messaging/v1"
 	v1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -43,13 +44,7 @@ type Storage interface {
 }
 
 // Exporter reads this node's replicas for BackupService. Each method passes its responses to send.
-type Exporter interface {
-	// ClusterID is that of the store on a standalone node.
-	ClusterID() string
-	Checkpoint(ctx context.Context, req *v1.ExportCheckpointRequest, send func(any) error) error
-	Journal(ctx context.Context, req *v1.ExportJournalRequest, send func(any) error) error
-	Segment(ctx context.Context, req *v1.ExportSegmentRequest, send func(any) error) error
-}
+type Exporter = history.Exporter
 
 // SetExporter enables BackupService. Call it before [Gateway.Attach].
 func (g *Gateway) SetExporter(e Exporter) { g.exporter = e }

@@ -27,7 +27,6 @@ import (
 	"github.com/granary-dev/granary/internal/api"
 	"github.com/granary-dev/granary/internal/api/grain"
 	"github.com/granary-dev/granary/internal/api/render"
-	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
@@ -126,7 +125,6 @@ func (subs *subscriptions) subscriptionConfig(
 ) (*subscription.Config, *answer.Refusal) {
 	table := subs.shards.Table()
 	cfg := &subscription.Config{Shards: table.Len(), Table: table, Prefix: req.GetKeyPrefix(), UntilLive: req.GetUntilLive()}
-	cfg.Timelines = subs.cluster != nil && subs.cluster.View().ClusterVersion >= clusterversion.Storage
 	var kind *grains.Definition
 	var refusal *answer.Refusal
 	switch from := req.GetSource().(type) {

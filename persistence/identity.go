@@ -56,9 +56,9 @@ type Identity struct {
 	// Restored is set by [Store.Detach], and Replaces is the cluster that the store belonged to until then, if any.
 	Restored bool   `json:"restored,omitempty"`
 	Replaces uint64 `json:"replaces,omitempty"`
-	// Active is set by [Store.SetActiveVersions], and must not be modified. Releases up to 0.5.0 drop it when they start.
+	// Active is set by [Store.SetActiveVersions], and must not be modified. Releases up to 0.5.0 leave it nil.
 	Active *Versions `json:"active,omitempty"`
-	// Kinds is set by [Store.SetKinds], and must not be modified. Releases up to 0.7.0 drop it when they start.
+	// Kinds is set by [Store.SetKinds], and must not be modified. Releases up to 0.7.0 leave it nil.
 	Kinds map[string][]string `json:"kinds,omitempty"`
 	// LastBackup is set by [Store.SetLastBackup].
 	LastBackup int64 `json:"last_backup,omitempty"`

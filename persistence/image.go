@@ -22,8 +22,6 @@ import (
 const (
 	// imageFormat is the version of the chunks. An image of a higher one is refused.
 	imageFormat = 2
-	// wholeLogFormat is written for a log that starts at index 1, so that earlier releases can receive it.
-	wholeLogFormat = 1
 	// imageTable is the size from which on a table of an image is closed and the next one begun.
 	imageTable = 31 << 20
 	// imageRead is how long an image is read through one iterator. That keeps what was in memory when it was made, and Pebble would take and
@@ -228,19 +226,16 @@ type imageWriter struct {
 func (w *imageWriter) write() error {
 	m := w.image
 	w.out = &chunker{image: m, next: w.next}
-	begin := appendUvs([]byte{chunkBegin}, wholeLogFormat, m.to, m.meta.Bytes)
-	if m.at.floor > 0 {
-		start, err := loadTruncated(m.snap, m.shard)
-		if err != nil {
-			return err
-		}
-		begin = start.append(appendUvs([]byte{chunkBegin}, imageFormat, m.to, m.meta.Bytes))
+	start, err := loadTruncated(m.snap, m.shard)
+	if err != nil {
+		return err
 	}
+	begin := start.append(appendUvs([]byte{chunkBegin}, imageFormat, m.to, m.meta.Bytes))
 	if err := w.out.send(append(begin, m.applied...)); err != nil {
 		return err
 	}
 	index := m.at.floor
-	err := w.scan(key(m.shard, keyDescent), logKey(nil, m.shard, m.at.index+1), func(k []byte) error {
+	err = w.scan(key(m.shard, keyDescent), logKey(nil, m.shard, m.at.index+1), func(k []byte) error {
 		if k[8] != keyLog {
 			return nil
 		}

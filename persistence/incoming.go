@@ -160,7 +160,7 @@ func (in *Incoming) begin(body []byte) error {
 		return fmt.Errorf("unknown Raft snapshot format %d: %w", format, entry.ErrTooNew)
 	}
 	var start Boundary
-	if format > wholeLogFormat {
+	if format > 1 { // release 0.8.0 sends format 1 for a log that starts at index 1
 		start = f.boundary()
 	}
 	value := append([]byte(nil), f.buf...)

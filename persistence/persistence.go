@@ -68,6 +68,8 @@ type Options struct {
 	TailBytes int
 	// ReserveBytes of free disk space below which [Store.Full] tells to refuse writes; 256 MiB by default.
 	ReserveBytes uint64
+	// Accept, if set, can refuse an existing store before anything is written to it.
+	Accept func(Identity) error
 	// Logger for what the store reports; silent by default.
 	Logger *slog.Logger
 	// Fatal is called when a write that may have been lost cannot be undone, such as a failed fsync. It must not
@@ -195,6 +197,12 @@ func Open(o Options) (*Store, error) {
 	}
 	if err != nil {
 		return nil, errors.Join(notOpened(o.Dir, err), lock.Close())
+	}
+	if checked.Exists && o.Accept != nil {
+		err = o.Accept((&Recovery{o.directory(), lock}).Identity())
+		if err != nil {
+			return nil, errors.Join(fmt.Errorf("data directory %s: %w", o.Dir, err), lock.Close())
+		}
 	}
 	if !checked.Exists {
 		if err := create(o, lock); err != nil {

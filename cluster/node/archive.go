@@ -3,10 +3,8 @@ package node
 import (
 	"time"
 
-	"github.com/granary-dev/granary/internal/apps/capability"
 	"github.com/granary-dev/granary/internal/archive"
 	"github.com/granary-dev/granary/internal/archive/layout"
-	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/cluster/archiver"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
@@ -27,13 +25,10 @@ func (n *Node) openArchiver(b *broker.Broker) {
 	local := layout.LocalDir(n.opts.FS, n.opts.DataDir)
 	_ = local.RemovePartial(time.Now()) // collection tries again and reports the error
 	cfg := archiver.Config{Policy: n.opts.Archive.Policy, Catalog: n.opts.Catalog, Local: local,
-		Shared: n.opts.Archive.Shared, Enabled: func() bool { return true }}
-	cfg.Columns = &archiver.Columns{Write: columns.Write,
-		Enabled: func() bool { return capability.ColumnCopies.ActiveIn(cfg.Catalog) }}
+		Shared: n.opts.Archive.Shared, WriteColumns: columns.Write, Enabled: func() bool { return true }}
 	if c := n.cluster; c != nil {
 		cfg.Call = c.net.CallArchiver
-		cfg.Enabled = func() bool { return c.versions.Cluster() >= clusterversion.Storage && !c.net.Left.Load() }
-		cfg.Upgraded = func() bool { return c.versions.Cluster() >= clusterversion.RowSegments }
+		cfg.Enabled = func() bool { return !c.net.Left.Load() }
 	}
 	connectRetention(&cfg, b, shardcall.Caller{Router: n.Router()})
 	n.engine.OpenArchiver(cfg)

@@ -70,6 +70,10 @@ func (n *Node) startMember(ctx context.Context, boot bootstrap.Config, peers pee
 	if err := e.Open(c.endpoint, n.opts.Catalog); err != nil {
 		return err
 	}
+	err = c.checkRelease(ctx) // before any shard leads, so that the node can return to its old binary
+	if err != nil {
+		return err
+	}
 	err = n.versions.Open(false)
 	if err != nil {
 		return err
@@ -112,21 +116,29 @@ func (c *cluster) run(e *engine.Engine, initial placement.Versions) <-chan struc
 			c.syncVersions(ctx, e)
 		}
 	})
+	e.Tasks.Go(func(ctx context.Context) { // a new node learns the cluster's versions only now
+		if tasks.Poll(ctx, 20*time.Millisecond, c.versions.Current) {
+			e.Tasks.Fail(c.checkRelease(ctx))
+		}
+	})
 	ready := make(chan struct{})
 	e.Tasks.Go(func(ctx context.Context) {
 		if !c.boot.AwaitReady(ctx, e.Meta.Leading, initial) {
 			return
 		}
-		if !c.syncAtStart(ctx, e) {
-			return
-		}
-		known := c.versions.Infer(ctx)
-		close(ready)
-		for !known && retry.Sleep(ctx, directory.ReportInterval) {
-			known = c.versions.Infer(ctx)
+		if c.syncAtStart(ctx, e) {
+			close(ready)
 		}
 	})
 	return ready
+}
+
+// checkRelease refuses a rolling upgrade of a cluster whose versions are below the floor.
+func (c *cluster) checkRelease(ctx context.Context) error {
+	if !c.versions.BelowFloor() {
+		return nil
+	}
+	return c.boot.CheckSameRelease(ctx)
 }
 
 // syncAtStart checks and announces the node's fields before it serves. Without a quorum, that is left for later.

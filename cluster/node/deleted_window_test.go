@@ -87,7 +87,6 @@ func (c *retaining) firstWindow(table string, steps map[uint64]func()) (texts []
 		Broker:        broker.New(n.opts.Catalog, n.Router(), shardcall.SystemClock{}),
 		CallerCatalog: func(context.Context, string) (*sql.Catalog, error) { return sql.NewCatalog(n.opts.Catalog), nil },
 		Limits:        sql.Limits{Timeout: time.Minute, Memory: 64 << 20},
-		Upgraded:      func() bool { return true },
 	}
 	ctx, cancel := context.WithTimeout(c.t.Context(), 3*time.Minute)
 	defer cancel()

@@ -73,13 +73,18 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	local, err := versions.NewLocal(o.Catalog, store,
+		versions.Settings{Hold: o.HoldUpgrade, Retired: o.RetiredKinds, Redefined: o.RedefinedKinds})
+	if err != nil {
+		return nil, errors.Join(err, store.Close())
+	}
 	var n *Node
 	if peers == nil {
-		n = newNode(o, store)
+		n = newNode(o, store, local)
 		err = n.startStandalone(ctx)
 	} else {
 		o.Now = peers.Clock.Now
-		n = newNode(o, store)
+		n = newNode(o, store, local)
 		err = n.startMember(ctx, boot, *peers)
 	}
 	if err != nil {
@@ -90,11 +95,9 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	return n, nil
 }
 
-func newNode(o Options, store *persistence.Store) *Node {
-	n := &Node{opts: o, store: store, tasks: tasks.NewGroup(), pool: actors.NewPool(o.MemoryBudget)}
+func newNode(o Options, store *persistence.Store, local *versions.Local) *Node {
+	n := &Node{opts: o, store: store, versions: local, tasks: tasks.NewGroup(), pool: actors.NewPool(o.MemoryBudget)}
 	n.dir = directory.New(func() int64 { return o.Now().UnixMicro() })
-	n.versions = versions.NewLocal(o.Catalog, store,
-		versions.Settings{Hold: o.HoldUpgrade, Retired: o.RetiredKinds, Redefined: o.RedefinedKinds})
 	for _, kind := range n.versions.Unrecorded {
 		o.Logger.Warn("too many fields to record; changes to the messages of this kind are not checked", "kind", kind)
 	}
@@ -132,15 +135,10 @@ func (n *Node) machineConfig(index *persistence.Index, shards int) actors.Config
 		Pool:              n.pool,
 		Guard:             n.versions,
 		Observe:           n.observe,
-		CheckpointRecords: cmp.Or(o.CheckpointRecords, min(max(128<<10/shards, 4<<10), 16<<10)),
-		ClusterVersion:    n.versions.Cluster}
+		CheckpointRecords: cmp.Or(o.CheckpointRecords, min(max(128<<10/shards, 4<<10), 16<<10))}
 	n.versions.Observe(index)
 	if n.tuner != nil {
 		cfg.BatchSize = n.engine.BatchSize.Load
-	}
-	if c := n.cluster; c != nil {
-		c.versions.Observe(index)
-		cfg.ClusterVersion = c.versions.Cluster
 	}
 	return cfg
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/bootstrap"
 	"github.com/granary-dev/granary/internal/cluster/peer"
 	"github.com/granary-dev/granary/internal/cluster/tuning"
+	"github.com/granary-dev/granary/internal/cluster/versions"
 	"github.com/granary-dev/granary/persistence"
 )
 
@@ -111,7 +112,8 @@ func (o *Options) setDefaults() {
 func (o *Options) storeOptions() persistence.Options {
 	return persistence.Options{Dir: o.DataDir, FS: o.FS, Shards: o.Shards, ReserveBytes: o.ReserveBytes,
 		CacheBytes: o.CacheBytes, MaxCompactions: o.MaxCompactions,
-		GatherBytes: o.gatherBytes, Logger: o.Logger, Fatal: o.Fatal}
+		GatherBytes: o.gatherBytes, Logger: o.Logger, Fatal: o.Fatal,
+		Accept: func(id persistence.Identity) error { return versions.FloorOf(o.Catalog).CheckHold(id, o.HoldUpgrade) }}
 }
 
 func (o *Options) bootstrapConfig() bootstrap.Config {
@@ -140,8 +142,3 @@ func (o *Options) peerConfig() *peer.Config {
 		Credentials: c.TLS.PeerCredentials(),
 		Advertise:   func(bound string) string { return c.advertised(c.AdvertisePeer, bound) }}
 }
-
-// CalmSysmon does nothing.
-//
-// Deprecated: nodes no longer change the timer slack.
-func CalmSysmon() {}

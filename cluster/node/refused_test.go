@@ -176,9 +176,9 @@ func TestRefusedBinaries(t *testing.T) {
 		{func(o *ProcessOptions) { o.Cluster.goarch = other },
 			[]string{"runs on " + other, "node 1 runs on " + runtime.GOARCH, "run the same build on each"}},
 		{func(o *ProcessOptions) { o.Version = "v0.7.0" },
-			[]string{"runs Granary v0.7.0", "node 1 runs v0.5.2", "upgrade one minor version at a time"}},
+			[]string{"runs Granary v0.7.0", "node 1 runs v0.5.2", "stop all nodes"}},
 		{func(o *ProcessOptions) { o.Version = "v0.3.9" },
-			[]string{"runs Granary v0.3.9", "node 1 runs v0.5.2", "upgrade one minor version at a time"}},
+			[]string{"runs Granary v0.3.9", "node 1 runs v0.5.2", "stop all nodes"}},
 		{func(o *ProcessOptions) { o.Cluster.NodeName, o.Cluster.namePatience = "n1", 500*time.Millisecond },
 			[]string{`the name "n1" belongs to node 1, a current member`, "choose another name, or stop that node"}},
 	}

@@ -5,13 +5,11 @@ import (
 	"testing"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/granary-dev/granary/client"
 	"github.com/granary-dev/granary/cluster/transport"
 	"github.com/granary-dev/granary/gateway/overview"
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/kinds/legacy"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 	probev1 "github.com/granary-dev/granary/proto/granary/probe/v1"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -29,9 +27,8 @@ func dialProcess(t *testing.T, p *Process) *grpc.ClientConn {
 
 func healthOf(n *Node) overview.Health { return n.admin.View().Health() }
 
-// versionedCatalog has a probe kind whose version n adds n per event and signs its query replies with n. Version 2
-// comes with a new kind.
-func versionedCatalog(t *testing.T, version uint32) *grains.Catalog {
+// versionedKind returns a kind whose version n adds n per event and signs its query replies with n.
+func versionedKind(name string, version uint32) *grains.Definition {
 	type state = *probev1.Reply
 	handlers := func(n uint32) grains.Handlers[state] {
 		return grains.Handlers[state]{
@@ -44,13 +41,20 @@ func versionedCatalog(t *testing.T, version uint32) *grains.Catalog {
 			}),
 		}
 	}
-	probe := grains.Kind[state]{Name: "probe", Version: version, Handlers: handlers(version)}
-	var added []*grains.Definition
+	kind := grains.Kind[state]{Name: name, Version: version, Handlers: handlers(version)}
 	if version == 2 {
-		probe.Earlier = []grains.Logic[state]{{Version: 1, Handlers: handlers(1)}}
-		added = append(added, grains.Kind[state]{Name: "added", Version: 1, Handlers: handlers(1)}.MustDefine())
+		kind.Earlier = []grains.Logic[state]{{Version: 1, Handlers: handlers(1)}}
 	}
-	catalog, err := grains.NewCatalog(append(added, probe.MustDefine())...)
+	return kind.MustDefine()
+}
+
+// versionedCatalog has a version of the kind probe. Version 2 comes with a new kind.
+func versionedCatalog(t *testing.T, version uint32) *grains.Catalog {
+	kinds := []*grains.Definition{versionedKind("probe", version)}
+	if version == 2 {
+		kinds = append(kinds, versionedKind("added", 1))
+	}
+	catalog, err := grains.NewCatalog(kinds...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -91,11 +95,6 @@ func TestKindVersionWaitsForEveryMember(t *testing.T) {
 	check("v1 counts 2")
 	says(t, fmt.Sprint(publishAdded()), "becomes active when every node has it")
 	says(t, healthOf(c.procs[0].node).Sentence, "inactive until every node is upgraded: added version 1, probe version 2")
-	var inferred legacy.Versions
-	inferred.Ask(t.Context(), []string{c.procs[0].Addr()}, insecure.NewCredentials())
-	if kinds := versionedCatalog(t, 2).Kinds(); inferred.Version(kinds[0]) != 0 || inferred.Version(kinds[1]) != 1 {
-		t.Error("the kind list shows versions that are not active")
-	}
 
 	c.start(2)
 	c.await("version 2 is active", func(n *Node) bool { return n.admin.View().PendingUpgrade == "" })
@@ -111,5 +110,5 @@ func TestKindVersionWaitsForEveryMember(t *testing.T) {
 	says(t, c.procs[2].node.degraded(), `version 2 of kind "probe"`, "Earlier")
 
 	_, err := c.procs[0].node.cluster.boot.Join(t.Context(), transport.Hello{}, &peerv1.JoinRequest{})
-	says(t, fmt.Sprint(err), "this binary supports up to 1")
+	says(t, fmt.Sprint(err), "this binary supports up to 0")
 }

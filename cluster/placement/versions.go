@@ -5,12 +5,11 @@ import (
 	"math"
 	"slices"
 
-	"github.com/granary-dev/granary/internal/base/clusterversion"
 	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
 )
 
 // Versions are the cluster version and the kind versions that a binary supports, or that a cluster has activated.
-// The zero value stands for a binary that reports none.
+// The zero value stands for a node without a report, and for cluster version 1, which recorded none.
 type Versions struct {
 	Cluster uint32
 	Kinds   map[string]uint32
@@ -18,7 +17,7 @@ type Versions struct {
 	Held bool
 }
 
-// heldKind encodes Held. Earlier releases stop at an unknown field in the meta group, but ignore an unknown kind.
+// heldKind encodes Held.
 const heldKind = "(held)"
 
 // VersionsOf decodes a message, which may be nil.
@@ -35,7 +34,7 @@ func VersionsOf(m *metav1.Versions) Versions {
 	return v
 }
 
-// Message encodes the versions deterministically. The zero value gives nil, so older binaries can read the meta state.
+// Message encodes the versions deterministically. The zero value gives nil.
 func (v Versions) Message() *metav1.Versions {
 	if v.Cluster == 0 {
 		return nil
@@ -51,9 +50,6 @@ func (v Versions) Message() *metav1.Versions {
 	}
 	return m
 }
-
-// ClusterVersion returns the cluster version, which is the initial one for the zero value.
-func (v Versions) ClusterVersion() uint32 { return max(v.Cluster, clusterversion.Initial) }
 
 // NextVersions returns the command that activates what every member supports, or nil if nothing changes. supported
 // returns the zero value for a member without a current report. A kind's version falls only when no member has it.
@@ -92,7 +88,7 @@ func (s *State) setVersions(m *metav1.SetVersions, r *metav1.Result) {
 	switch {
 	case m.GetExpectedTable() != t.Version: // a node may have joined or restarted with another binary
 		r.Outcome, r.Value = metav1.Outcome_OUTCOME_OLD_VERSION, t.Version
-	case m.GetVersions().GetCluster() < t.Active.ClusterVersion():
+	case m.GetVersions().GetCluster() < max(t.Active.Cluster, 1):
 		r.Outcome = metav1.Outcome_OUTCOME_INVALID
 	default:
 		t.Version++

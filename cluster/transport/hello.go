@@ -7,12 +7,18 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/granary-dev/granary/internal/base/version"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 )
 
 // protocol that this package speaks.
 const protocol = 1
+
+// versionPrefix precedes the version in a handshake. Releases up to 0.5.0 send neither it nor their number.
+const versionPrefix = "granary/"
+
+// upgradeSteps is the remedy for releases that cannot run in one cluster.
+const upgradeSteps = "a rolling upgrade works only from the previous release; " +
+	"stop all nodes, and then start each with the newer binary"
 
 // Hello is who a node says it is.
 type Hello struct {
@@ -34,12 +40,12 @@ type Hello struct {
 
 func (h Hello) proto() *peerv1.Hello {
 	return &peerv1.Hello{Protocol: protocol, ClusterId: h.ClusterID, ClusterName: h.ClusterName, Node: h.Node, Epoch: h.Epoch,
-		Nonce: h.Nonce, Goarch: h.GOARCH, Version: version.HandshakePrefix + h.Version}
+		Nonce: h.Nonce, Goarch: h.GOARCH, Version: versionPrefix + h.Version}
 }
 
 func helloOf(m *peerv1.Hello) Hello {
 	return Hello{ClusterID: m.GetClusterId(), ClusterName: m.GetClusterName(), Node: m.GetNode(), Epoch: m.GetEpoch(),
-		Nonce: m.GetNonce(), GOARCH: m.GetGoarch(), Version: strings.TrimPrefix(m.GetVersion(), version.HandshakePrefix)}
+		Nonce: m.GetNonce(), GOARCH: m.GetGoarch(), Version: strings.TrimPrefix(m.GetVersion(), versionPrefix)}
 }
 
 // String names the node as refusals do.
@@ -53,7 +59,6 @@ func (h Hello) String() string {
 // compare tells why two nodes do not go together; nil if they do. A node of no cluster yet goes with any of its name.
 func compare(self Hello, m *peerv1.Hello) error {
 	peer := helloOf(m)
-	numbered := strings.HasPrefix(m.GetVersion(), version.HandshakePrefix) // up to 0.5.0, a binary lacks its number
 	switch {
 	case m.GetProtocol() != protocol:
 		return refuse(codes.FailedPrecondition, OtherProtocol, "%v uses protocol %d, but %v uses protocol %d", peer,
@@ -69,10 +74,12 @@ func compare(self Hello, m *peerv1.Hello) error {
 		return refuse(codes.FailedPrecondition, OtherProcessor,
 			"%v runs on %s, but %v runs on %s: all nodes need the same GOARCH; run the same build on each", peer,
 			peer.GOARCH, self, self.GOARCH)
-	case numbered && !goTogether(peer.Version, self.Version):
-		return refuse(codes.FailedPrecondition, OtherVersion,
-			"%v runs Granary %s, but %v runs %s: nodes may differ by at most one minor version; "+
-				"upgrade one minor version at a time", peer, peer.Version, self, self.Version)
+	case !strings.HasPrefix(m.GetVersion(), versionPrefix):
+		return refuse(codes.FailedPrecondition, OtherVersion, "%v runs Granary 0.5.0 or earlier, but %v runs %s: %s",
+			peer, self, self.Version, upgradeSteps)
+	case !goTogether(peer.Version, self.Version):
+		return refuse(codes.FailedPrecondition, OtherVersion, "%v runs Granary %s, but %v runs %s: %s",
+			peer, peer.Version, self, self.Version, upgradeSteps)
 	}
 	return nil
 }

@@ -41,11 +41,9 @@ func TestRefusals(t *testing.T) {
 			`node 2 runs on arm64, but node 1 runs on amd64: all nodes need the same GOARCH; ` +
 				`run the same build on each`},
 		{"version", func(h *Hello) { h.Version = "v0.5.0" }, nil,
-			`node 2 runs Granary v0.5.0, but node 1 runs v0.3.1: nodes may differ by at most one minor version; ` +
-				`upgrade one minor version at a time`},
+			`node 2 runs Granary v0.5.0, but node 1 runs v0.3.1: ` + upgradeSteps},
 		{"major version", func(h *Hello) { h.Version = "v1.3.1" }, nil,
-			`node 2 runs Granary v1.3.1, but node 1 runs v0.3.1: nodes may differ by at most one minor version; ` +
-				`upgrade one minor version at a time`},
+			`node 2 runs Granary v1.3.1, but node 1 runs v0.3.1: ` + upgradeSteps},
 		{"no cluster", nil, func(o *Options) { o.Self.ClusterID, o.Self.Node = 0, 0 },
 			`a node without an id has not joined a cluster yet, so node 2 cannot connect to it`},
 		{"not a member", nil, func(o *Options) {

@@ -267,11 +267,6 @@ func (t *Transport) Raft(to uint64, messages []RaftMessage) {
 	}
 }
 
-// Patience does nothing.
-//
-// Deprecated: messages are sent as soon as the link is free.
-func (t *Transport) Patience(time.Duration) {}
-
 // Input sends something to a shard's leader on a node. ErrUnlinked, ErrOverloaded and ErrTooLarge say that it was not
 // sent. The data is not to be changed any more.
 func (t *Transport) Input(to, shard uint64, kind uint32, data []byte) error {

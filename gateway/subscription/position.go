@@ -20,7 +20,7 @@ import (
 // one only deceives himself.
 const positionFormat = 1
 
-// stampedFormat adds the stamp, in 4 bytes, after the numbers of each shard.
+// stampedFormat adds the stamp, in 4 bytes, after the numbers of each shard. Format 1 is only read.
 const stampedFormat = 2
 
 // maxPositionBytes is the most that a position of n shards takes before base64.
@@ -31,9 +31,7 @@ var positionText = base64.RawURLEncoding.Strict()
 // position is where the subscription is.
 func (s *Subscription) position() string {
 	points := make([]byte, 0, 160+8*len(s.cursors))
-	if points = append(points, positionFormat); s.cfg.Timelines {
-		points[0] = stampedFormat
-	}
+	points = append(points, stampedFormat)
 	points = appendSource(points, &s.cfg)
 	points = binary.AppendUvarint(points, uint64(len(s.cursors)))
 	var lineage uint64
@@ -47,9 +45,7 @@ func (s *Subscription) position() string {
 			points = binary.AppendUvarint(points, uint64(p.ordinal))
 			points = binary.AppendUvarint(points, uint64(p.effect))
 		}
-		if s.cfg.Timelines {
-			points = binary.LittleEndian.AppendUint32(points, p.stamp)
-		}
+		points = binary.LittleEndian.AppendUint32(points, p.stamp)
 	}
 	return positionText.EncodeToString(binary.LittleEndian.AppendUint32(points, uint32(xxhash.Sum64(points))))
 }
@@ -74,7 +70,7 @@ func badPosition(why string) *answer.Refusal {
 	return answer.Invalid(answer.InvalidPosition, "position", "%s; use a position from a Subscribe response", why)
 }
 
-// parsePosition reads what position wrote for this source. A position with stamps sets c.Timelines.
+// parsePosition reads what position wrote for this source.
 func parsePosition(text string, c *Config) ([]point, *answer.Refusal) {
 	if len(text) > positionText.EncodedLen(maxPositionBytes(2*c.Shards)) {
 		return nil, badPosition("is too long")
@@ -122,7 +118,7 @@ func parsePosition(text string, c *Config) ([]point, *answer.Refusal) {
 			points[i].ordinal, points[i].effect = d.u32(), d.u32()
 		}
 		if b[0] == stampedFormat {
-			points[i].stamp, c.Timelines = d.fixed32(), true
+			points[i].stamp = d.fixed32()
 		}
 		d.bad = d.bad || gap>>1 > index
 	}

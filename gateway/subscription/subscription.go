@@ -52,8 +52,6 @@ type Config struct {
 	// Beginning starts at the oldest entry, Position where that says; otherwise with what is committed from now on.
 	Beginning bool
 	Position  string
-	// Timelines makes positions detect a rollback. Nodes below cluster version 4 cannot read such positions.
-	Timelines bool
 	// Bytes of a response at most; 256 KiB by default.
 	Bytes int
 	// UntilLive ends when all that was committed at the beginning was sent.

@@ -39,7 +39,7 @@ type timeline struct {
 }
 
 func (s *Subscription) queueCheck(shard uint64, c *cursor) {
-	if _, upto := c.stamped(); s.cfg.Timelines && upto > 0 {
+	if _, upto := c.stamped(); upto > 0 {
 		s.timeline.shards = append(s.timeline.shards, shard)
 	}
 }

@@ -1,8 +1,12 @@
 package subscription_test
 
 import (
+	"encoding/base64"
+	"encoding/binary"
 	"slices"
 	"testing"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/persistence/entry"
@@ -27,6 +31,13 @@ func timelineOf(t *testing.T, times ...int64) *world {
 	return w
 }
 
+// withoutStamp returns a position in one shard as release 0.1.0 wrote it.
+func withoutStamp(position string) string {
+	b, _ := base64.RawURLEncoding.DecodeString(position)
+	b[0], b = 1, b[:len(b)-8]
+	return base64.RawURLEncoding.EncodeToString(binary.LittleEndian.AppendUint32(b, uint32(xxhash.Sum64(b))))
+}
+
 func TestPositionFromALostTimelineIsRefused(t *testing.T) {
 	for name, c := range map[string]struct {
 		before, after []int64
@@ -48,11 +59,14 @@ func TestPositionFromALostTimelineIsRefused(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := timelineOf(t, c.before...)
 			cfg := w.config()
-			cfg.Kind, cfg.Bytes, cfg.Beginning, cfg.Timelines = "a", 1, c.read > 0, !c.oldFormat
+			cfg.Kind, cfg.Bytes, cfg.Beginning = "a", 1, c.read > 0
 			r := w.subscribe(cfg)
 			for (!r.opened || len(r.got[0]) < c.read) && r.step() {
 			}
-			cfg.Position, cfg.Beginning, cfg.Timelines = r.position, false, true
+			cfg.Position, cfg.Beginning = r.position, false
+			if c.oldFormat {
+				cfg.Position = withoutStamp(r.position)
+			}
 			for r = timelineOf(t, c.after...).subscribe(cfg); !r.live && r.step(); {
 			}
 			if c.refused != (r.refusal != nil && r.refusal.Reason == answer.PositionOutOfRange) || c.refused == r.opened {
@@ -69,7 +83,7 @@ func TestStampedPositionsResumeAnywhere(t *testing.T) {
 			w.happen(i%shards, 20)
 		}
 		cfg := w.config()
-		cfg.Stream, cfg.Bytes, cfg.Beginning, cfg.Timelines = "s", 100, true, true
+		cfg.Stream, cfg.Bytes, cfg.Beginning = "s", 100, true
 		r := w.subscribe(cfg)
 		for !r.live && r.step() {
 			if r.opened && w.rng.IntN(4) == 0 {

@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/base/paging"
 	"github.com/granary-dev/granary/internal/base/rpcretry"
 	operationsv1 "github.com/granary-dev/granary/proto/granary/operations/v1"
@@ -50,11 +49,8 @@ func (c Cluster) journals(ctx context.Context) (res *granaryv1.ListJournalsRespo
 	return res, err
 }
 
-// Record gives the cluster the time of a complete backup, unless its cluster version cannot store that.
+// Record gives the cluster the time of a complete backup.
 func (c Cluster) Record(ctx context.Context, m *Manifest) error {
-	if m.Version < clusterversion.Operations {
-		return nil
-	}
 	return rpcretry.Call(ctx, c.RetryFor, func() error {
 		ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 		defer cancel()

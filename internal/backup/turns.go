@@ -41,9 +41,9 @@ func (w *restoration) lead(x persistence.Rebuild, kind *grains.Definition, fn fu
 	defer system.Shutdown()
 	l := &leader{now: x.LastTime(), Shard: actors.NewShard(actors.Config{
 		Shard: x.Lineage(), Shards: uint64(w.table.Beginning()), Catalog: catalog, Index: scratch.Index, System: system,
-		CheckpointRecords: math.MaxInt32, ClusterVersion: func() uint32 { return w.target.Version },
-		BatchSize: func() int64 { return math.MaxInt32 }, // a second entry would wait for the commit of the first
-		Route:     func(kind string, key []byte) uint64 { return w.table.ShardOf("", kind, key) },
+		CheckpointRecords: math.MaxInt32,
+		BatchSize:         func() int64 { return math.MaxInt32 }, // a second entry would wait for the commit of the first
+		Route:             func(kind string, key []byte) uint64 { return w.table.ShardOf("", kind, key) },
 	})}
 	defer l.Abandon(&actors.Effects{})
 	first := &raftpb.Entry{Index: new(applied + 1), Term: &term}

@@ -29,7 +29,7 @@ type cluster struct {
 func startCluster(ctx context.Context, h *host, v variant) (*cluster, error) {
 	c := &cluster{v: v, host: h}
 	h.onClose(c.transport.CloseIdleConnections)
-	h.environ = []string{fmt.Sprint("GRANARY_NODES_PER_HOST=", max(v.hostShares, v.nodes))} // older releases ignore it
+	h.environ = []string{fmt.Sprint("GRANARY_NODES_PER_HOST=", max(v.hostShares, v.nodes))}
 	if v.quota > 0 {
 		h.environ = append(h.environ, fmt.Sprint("GOMAXPROCS=", math.Ceil(v.quota))) // Go would use at least two
 	}

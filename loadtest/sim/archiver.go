@@ -38,8 +38,7 @@ func (n *node) startArchiver() {
 			return expiry.Forward(ctx, shards, shard, due)
 		}}
 	cfg.Messaging = n.topicRetention
-	cfg.Columns = &archiver.Columns{Enabled: func() bool { return true }, Write: columns.Write}
-	s.upgrade.configure(&cfg, n.id)
+	cfg.WriteColumns = columns.Write
 	if s.useShared {
 		cfg.Shared = faultyStore{Store: s.shared, node: n, shared: true}
 	}

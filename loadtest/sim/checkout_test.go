@@ -95,8 +95,6 @@ func runCheckout(t *testing.T, script func(*checkout)) {
 func (c *checkout) prepare() {
 	w := c.world
 	w.healed = true
-	clear(w.storage.upgrade.installed)
-	clear(w.storage.upgrade.activated)
 	c.spawn(func() { c.applySource("checkout", checkoutApp) })
 	c.join("the app is not applied")
 	w.until(w.now+5*time.Second, never)

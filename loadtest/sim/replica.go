@@ -69,8 +69,7 @@ func (n *node) openReplicas() (err error) {
 		Machine: func(*persistence.Index, int) actors.Config {
 			return actors.Config{Catalog: w.catalog, System: w.system, Pool: pool,
 				CheckpointRecords: w.checkpoint, CutGrains: w.cutGrains, Flights: w.flights,
-				FloorStepBytes: w.storage.floorStep,
-				ClusterVersion: func() uint32 { return w.storage.upgrade.clusterVersion(n.id) }}
+				FloorStepBytes: w.storage.floorStep}
 		},
 		Attach: func(r *replica.Replica) func() {
 			s := &shard{Replica: r}

@@ -167,9 +167,7 @@ type Report struct {
 	Rivals int
 	// Segments that were committed, Deletions of grains, and ExpiredReads of histories with an expired prefix.
 	Segments, Deletions, ExpiredReads int
-	// OldSegments were written in format 1, before a rolling upgrade.
-	OldSegments int
-	Faults      map[string]int
+	Faults                            map[string]int
 	// Violations found; none in a good run.
 	Violations []string
 	// Story is what clients did with the grain of the first violation, for people.

@@ -226,7 +226,7 @@ func TestSeeds(t *testing.T) {
 	faults := map[string]int{}
 	var totals workload.Totals
 	var crashes, changes, images, rivals, violations int
-	var segments, oldSegments, deletions, expired int
+	var segments, deletions, expired int
 	var went time.Duration
 	all := runs(t)
 	for _, s := range all {
@@ -239,7 +239,6 @@ func TestSeeds(t *testing.T) {
 				t.Fatal(err)
 			}
 			segments, deletions, expired = segments+r.Segments, deletions+r.Deletions, expired+r.ExpiredReads
-			oldSegments += r.OldSegments
 			for fault, n := range r.Faults {
 				faults[fault] += n
 			}
@@ -255,8 +254,7 @@ func TestSeeds(t *testing.T) {
 	}
 	t.Logf("%d seeds from %d, %.1f virtual hours: %d operations judged %+v, %d crashes, %d changes of leaders, %d with two of them, %d images, faults %v, violations %d", len(all), all[len(all)-1].seed+1-uint64(*seeds),
 		went.Hours(), totals.OK+totals.Failed+totals.Unknown, totals, crashes, changes, rivals, images, faults, violations)
-	t.Logf("%d segments, %d written in format 1, %d deletions, %d reads of expired history", segments, oldSegments,
-		deletions, expired)
+	t.Logf("%d segments, %d deletions, %d reads of expired history", segments, deletions, expired)
 }
 
 // hashes of the seeds that TestSeeds ran in this process.
@@ -289,28 +287,4 @@ func firstDifference(a, b []string) string {
 	}
 	around := func(lines []string) string { return strings.Join(lines[max(i-3, 0):min(i+2, len(lines))], "\n") }
 	return fmt.Sprintf("around line %d:\n%s\nand then:\n%s", i, around(a), around(b))
-}
-
-// TestSegmentUpgrade runs worlds until enough have segments of both formats, alone and in a cluster.
-func TestSegmentUpgrade(t *testing.T) {
-	for nodes, known := range map[int][]uint64{1: {6}, 3: {2, 6}} {
-		// The known seeds have both formats. The others follow in case a change to the simulation ends that.
-		for i, wanted := 0, len(known); wanted > 0; i++ {
-			seed := uint64(i + 6)
-			if i < len(known) {
-				seed = known[i]
-			} else if seed > 35 {
-				t.Fatalf("too few worlds of %d nodes have both formats", nodes)
-			}
-			s := run{seed: seed, nodes: nodes}
-			r := Run(t, options(s))
-			if err := r.Problem(again("TestSeeds", s)); err != nil {
-				t.Fatal(err)
-			}
-			if r.OldSegments > 0 && r.Segments > r.OldSegments {
-				t.Logf("seed %v: %d segments, %d written in format 1", s, r.Segments, r.OldSegments)
-				wanted--
-			}
-		}
-	}
 }

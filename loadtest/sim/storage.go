@@ -24,7 +24,6 @@ type storage struct {
 	enabled, useShared bool
 	policy             archiver.Policy
 	floorStep          int
-	upgrade            *upgrade
 	// stallChildren keeps shards made by a split on the inherited segments, which their parents go on to replace.
 	stallChildren bool
 
@@ -40,7 +39,7 @@ func (w *world) newStorage() *storage {
 	s := &storage{world: w, disk: NewDisk(), outage: make([]time.Duration, len(w.nodes)), corrupted: map[string]bool{},
 		enabled:   !w.o.Tables && w.chance(0.9), // a purge would replace the damaged table
 		useShared: w.chance(0.35), floorStep: 4 << 10 << w.rnd.IntN(5), stallChildren: w.chance(0.4)}
-	s.shared, s.upgrade = archive.NewDir(s.disk, ArchiveDir), w.newUpgrade()
+	s.shared = archive.NewDir(s.disk, ArchiveDir)
 	share := func(low, high time.Duration) time.Duration { return w.between(w.o.Virtual/low, w.o.Virtual/high) }
 	s.policy = archiver.Policy{SealBytes: 16 << 10 << w.rnd.IntN(4), SealAge: share(10, 3), EraseDelay: share(10, 2),
 		RewriteInterval: share(5, 2), CollectInterval: share(20, 3), MergeSpan: share(10, 2),
@@ -52,7 +51,6 @@ func (s *storage) trouble(again func(mean time.Duration, do func())) {
 	if !s.enabled {
 		return
 	}
-	s.upgrade.restartNodes()
 	again(s.o.Faults.ArchiveFaults, func() {
 		if s.useShared {
 			s.beginOutage()

@@ -52,7 +52,6 @@ func (s *subscriber) connect() {
 	}
 	cfg := s.source
 	cfg.Shards, cfg.Table, cfg.Beginning, cfg.Position, cfg.UntilLive = n.replicas.Table().Len(), n.replicas.Table(), s.position == "", s.position, s.closing
-	cfg.Timelines = w.storage.enabled
 	cfg.Bytes = 100 + w.rnd.IntN(3000)>>w.rnd.IntN(4) // so small that responses end within entries
 	cfg.Record = func(lineage, index uint64, r *entry.Record) *granaryv1.HistoryRecord {
 		return &granaryv1.HistoryRecord{Seq: r.Seq, Type: r.Event, PayloadProtobuf: bytes.Clone(r.Payload),

@@ -98,7 +98,7 @@ func appendRequest(dst []byte, r *request) []byte {
 		return appendPublish(dst, r.batch)
 	case r.read != nil:
 		return appendMessage(dst, requestRead, wireRead(r.read))
-	case r.settle != nil && r.settle.Call != nil: // a request of its own, so that an older node refuses it
+	case r.settle != nil && r.settle.Call != nil:
 		return appendMessage(dst, requestWrite, wireCall(r.settle.Call))
 	case r.settle != nil:
 		in := r.settle

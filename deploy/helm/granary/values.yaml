@@ -15,8 +15,6 @@ tls:
   secret: ""
   # Holds gossip.key if the secret above does not, as with cert-manager.
   gossipSecret: ""
-  # Deprecated, and without effect: the chart needs no admin certificate.
-  adminSecret: ""
 
 drain:
   # Before each upgrade or rollback, a job waits until the cluster can spare a pod.

@@ -25,7 +25,9 @@ var adminBackup = api.Access{Action: auth.Admin}
 
 // Exporter is gateway.Exporter.
 type Exporter interface {
+	// ClusterID is that of the store on a standalone node.
 	ClusterID() string
+	Kinds() []*v1.RecordedKind
 	Checkpoint(ctx context.Context, req *v1.ExportCheckpointRequest, send func(any) error) error
 	Journal(ctx context.Context, req *v1.ExportJournalRequest, send func(any) error) error
 	Segment(ctx context.Context, req *v1.ExportSegmentRequest, send func(any) error) error
@@ -78,20 +80,17 @@ func (s *Service) listJournals(ctx context.Context, req *v1.ListJournalsRequest)
 			return nil, answer.Outcome(actors.Moved, "this node has not learned of a split yet")
 		}
 	}
-	if x, ok := s.Exporter.(interface{ Kinds() []*v1.RecordedKind }); ok { // gateway.Exporter cannot gain a method
-		out.Kinds = x.Kinds()
-	}
+	out.Kinds = s.Exporter.Kinds()
 	out.Version = s.backupVersion() // after the ends, so that it covers their records
 	return out, nil
 }
 
 // backupVersion follows the active version, so that the previous release can restore a backup of a held upgrade.
-// Releases before HeadSnapshots cannot read what this binary exports.
 func (s *Service) backupVersion() uint32 {
 	if s.Cluster == nil {
 		return clusterversion.Latest
 	}
-	return max(s.Cluster.View().ClusterVersion, clusterversion.HeadSnapshots)
+	return s.Cluster.View().ClusterVersion
 }
 
 func journalOf(s *actors.Shard, _ *v1.ListJournalsRequest) (*v1.ListJournalsResponse, error) {

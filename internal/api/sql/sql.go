@@ -21,7 +21,6 @@ import (
 	"github.com/granary-dev/granary/internal/api/review"
 	"github.com/granary-dev/granary/internal/apps"
 	"github.com/granary-dev/granary/internal/auth"
-	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/base/pace"
 	"github.com/granary-dev/granary/internal/broker"
 	"github.com/granary-dev/granary/internal/query/scan"
@@ -96,10 +95,7 @@ func (s *Service) Methods() []api.Method {
 func (s *Service) Start() {
 	s.tables, s.slots = sql.NewCatalog(s.Catalog, s.systemTables()...), make(chan struct{}, s.Queries)
 	s.Views = &view.Service{Broker: s.Broker, Scanner: s.Scanner, Limits: s.Limits,
-		Catalog: s.fullCatalog, CallerCatalog: s.callerCatalog,
-		Upgraded: func() bool {
-			return s.Admin.Cluster == nil || s.Admin.Cluster.View().ClusterVersion >= clusterversion.RowSegments
-		}}
+		Catalog: s.fullCatalog, CallerCatalog: s.callerCatalog}
 }
 
 // prepareSQL looks up topics and apps only if necessary, so that other tables do not depend on their shards.

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
@@ -32,9 +31,6 @@ func FirstRetraction(ctx context.Context, g *shardcall.Grains, name string) (int
 
 var retractedMethod = shardcall.NewPeek("granary.entity.v1/Retracted",
 	func(p actors.Peeker, req *pb.RetractedRequest) (*pb.RetractedResponse, error) {
-		if !p.Supports(clusterversion.LongIDs) { // an undo could not free its ids
-			return nil, actors.Fail(actors.Unavailable, "retractions need every node to be upgraded")
-		}
 		res := &pb.RetractedResponse{}
 		matches := app.Retracted
 		if req.KeepsId {

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/granary-dev/granary/actors"
-	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/kinds/app"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -24,9 +23,6 @@ var errTooManyValues = errors.New("the prefetched features are too large")
 var prefetchMethod = shardcall.NewPeek("granary.entity.v1/Prefetch", servePrefetch)
 
 func servePrefetch(p actors.Peeker, req *pb.PrefetchRequest) (res *pb.PrefetchResponse, err error) {
-	if !p.Supports(clusterversion.TransientFields) {
-		return nil, actors.Fail(actors.LogicMissing, "an older node would ignore prefetched features")
-	}
 	defer recoverCorruption(&err)
 	res, size := &pb.PrefetchResponse{}, 0
 	for _, k := range req.Keys {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/base/retry"
 	"github.com/granary-dev/granary/internal/cli"
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
@@ -121,7 +120,7 @@ func statusOf(s *granaryv1.StatusResponse) statusJSON {
 		s.GetNodeId(), s.GetNodeName(), s.GetVersion(),
 		s.GetReplicationFactor(), s.GetFailuresSurvived(), s.GetNodes(), s.GetNodesUp(), s.GetShards(), s.GetShardsLed(),
 		s.GetShardsUnderReplicated(), s.GetShardsUnavailable(), s.GetMoves(), s.GetNodesDraining(),
-		max(s.GetClusterVersion(), clusterversion.Initial), s.GetSuspendedGrains(), s.GetJournalAheadSeconds(),
+		s.GetClusterVersion(), s.GetSuspendedGrains(), s.GetJournalAheadSeconds(),
 		s.GetLeaderZones(), cli.JSONTime(s.GetLastBackup()), warningsOf(s.GetWarnings()),
 	}
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/gateway/answer"
-	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/cluster/peer"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
 	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
@@ -62,9 +61,6 @@ func (c *Cluster) RecordBackup(ctx context.Context, at time.Time) error {
 // operate commits a command, and waits until this node has applied it, so that the caller's next request sees it.
 func (c *Cluster) operate(ctx context.Context, what string, cmd *metav1.Command, applied func(*placement.Table) bool,
 ) (*metav1.Result, error) {
-	if c.versions.Cluster() < clusterversion.Operations {
-		return nil, upgradePending(what)
-	}
 	ctx, cancel := context.WithTimeout(ctx, peer.CallTimeout)
 	defer cancel()
 	result, err := c.record(ctx, what, cmd)
@@ -88,9 +84,6 @@ func (*Standalone) SetLeaderZones(context.Context, []string) error { return noOt
 
 // RecordBackup notes the time of a complete backup.
 func (s *Standalone) RecordBackup(_ context.Context, at time.Time) error {
-	if s.versions.Cluster() < clusterversion.Operations {
-		return upgradePending("backup")
-	}
 	if !s.engine.Tasks.Enter() {
 		return answer.Stopping()
 	}
@@ -100,12 +93,6 @@ func (s *Standalone) RecordBackup(_ context.Context, at time.Time) error {
 
 func noOtherLeader() error {
 	return refuse(codes.FailedPrecondition, answer.LastNode, "a standalone node leads every shard: it has no peers")
-}
-
-func upgradePending(what string) error {
-	return refuse(codes.FailedPrecondition, answer.UpgradePending,
-		"cannot record the %s before cluster version %d: upgrade every node, and finalize a held upgrade",
-		what, clusterversion.Operations)
 }
 
 // backupTime maps 0, which stands for no backup, to the zero time.

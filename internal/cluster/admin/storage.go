@@ -25,9 +25,6 @@ func (s storage) Abandon(ctx context.Context, req *granaryv1.AbandonSegmentReque
 	switch {
 	case err == nil:
 		return response, nil
-	case errors.Is(err, archiver.ErrDisabled):
-		return nil, refuse(codes.FailedPrecondition, answer.UpgradePending,
-			"abandoning a segment needs cluster version 5: upgrade every node first")
 	case errors.Is(err, archiver.ErrUnknownSegment):
 		return nil, refuse(codes.NotFound, answer.UnknownSegment, "%v", err)
 	case errors.Is(err, archiver.ErrNotLost):
@@ -38,10 +35,7 @@ func (s storage) Abandon(ctx context.Context, req *granaryv1.AbandonSegmentReque
 
 func (s storage) Compact(ctx context.Context, id uint64) (*granaryv1.CompactStorageResponse, error) {
 	response, err := s.engine.Archiver.Compact(ctx, id)
-	switch {
-	case errors.Is(err, archiver.ErrDisabled):
-		return nil, refuse(codes.FailedPrecondition, answer.UpgradePending, "%v", err)
-	case errors.Is(err, archiver.ErrUnknownCompaction):
+	if errors.Is(err, archiver.ErrUnknownCompaction) {
 		return nil, answer.Invalid(answer.MalformedRequest, "id", "%v", err)
 	}
 	return response, err

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"maps"
 
 	"google.golang.org/grpc/codes"
@@ -10,7 +9,6 @@ import (
 	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/internal/cluster/peer"
-	"github.com/granary-dev/granary/internal/cluster/shardcall"
 	"github.com/granary-dev/granary/internal/cluster/tasks"
 	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
 )
@@ -33,10 +31,6 @@ func (s *Standalone) FinalizeUpgrade(context.Context) (activated []string, _ err
 // HoldUpgrade keeps the active versions, and returns those of this binary that stay inactive.
 func (c *Cluster) HoldUpgrade(ctx context.Context) (inactive []string, _ error) {
 	err := c.setVersions(ctx, "hold", func(t *placement.Table) (*metav1.Command, error) {
-		if t.Active.Cluster == 0 {
-			return nil, refuse(codes.FailedPrecondition, answer.UpgradePending,
-				"cluster version 1 cannot record a hold: start the upgraded nodes with --hold-upgrade")
-		}
 		return c.versions.HoldCommand(t), nil
 	})
 	return c.versions.Inactive(), err
@@ -95,8 +89,7 @@ func (c *Cluster) checkUpgraded(ctx context.Context, m *placement.Node) error {
 	defer cancel()
 	reply := &metav1.Versions{}
 	err := c.RunTask(ctx, m.ID, versionsTask, nil, reply.UnmarshalVT)
-	predatesTasks := errors.Is(err, shardcall.ErrUnknownTask)
-	if err != nil && !predatesTasks {
+	if err != nil {
 		return refuse(codes.FailedPrecondition, answer.UpgradePending,
 			"cannot finalize the upgrade: node %d (%s) does not respond; start or drain it first", m.ID, m.Name)
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/gateway/overview"
-	"github.com/granary-dev/granary/internal/base/version"
 	"github.com/granary-dev/granary/internal/cluster/directory"
 	"github.com/granary-dev/granary/internal/cluster/leadership"
 	"github.com/granary-dev/granary/internal/cluster/multiraft"
@@ -40,8 +39,8 @@ func (c *Cluster) nodes(t *placement.Table) (all []overview.Node) {
 	for m := range t.Members() {
 		n := overview.Node{ID: m.ID, Name: m.Name, API: m.Client, Peer: m.Peer, Gossip: m.Gossip, Zone: m.Zone,
 			GoArch: t.Cluster.GOARCH, Epoch: m.Epoch, Drain: drainState(m.Drain), Cordoned: m.Cordoned,
-			Status: overview.Down, Since: c.net.ClusterTime(c.net.Started), Ails: c.dir.Degraded(m.ID)}
-		n.Version = strings.TrimPrefix(m.Version, version.HandshakePrefix) // a meta leader up to 0.5.0 stores the prefix
+			Status: overview.Down, Since: c.net.ClusterTime(c.net.Started), Ails: c.dir.Degraded(m.ID),
+			Version: m.Version}
 		if g, ok := gossip[m.ID]; ok {
 			if n.Since = c.net.ClusterTime(g.Since); g.Self || g.Status == membership.Alive {
 				n.Status = overview.Up

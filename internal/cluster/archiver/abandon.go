@@ -27,9 +27,6 @@ const abandonTimeout = 5 * time.Second
 // finishes an interrupted call.
 func (a *Archiver) Abandon(ctx context.Context, req *granaryv1.AbandonSegmentRequest,
 ) (*granaryv1.AbandonSegmentResponse, error) {
-	if !a.cfg.Enabled() || a.AwaitsUpgrade() {
-		return nil, ErrDisabled
-	}
 	out := &granaryv1.AbandonSegmentResponse{Abandoned: req.Confirm}
 	for { // a shard that splits meanwhile passes the segment on
 		all := a.census(ctx, []string{req.Segment})

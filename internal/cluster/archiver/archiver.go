@@ -70,15 +70,11 @@ type Config struct {
 	Local, Shared archive.Store
 	// Sealers is how many shards may be sealed at once; 1 by default.
 	Sealers int
-	// Enabled reports whether the cluster version allows segments.
+	// Enabled reports whether the archiver may work. It may not once its node has left the cluster.
 	Enabled func() bool
-	// Upgraded reports whether every member reads the segment format that this binary writes. Nil means yes.
-	Upgraded func() bool
-	// Convert, if set, replaces each new segment. The simulator uses it to act as an earlier release.
-	Convert func([]byte, segment.Info) ([]byte, segment.Info)
-	// Columns may be nil.
-	Columns *Columns
-	Random  func() uint64
+	// WriteColumns returns the columnar copy of a segment. If it is nil, there are no copies.
+	WriteColumns func(context.Context, *segment.Reader) ([]byte, error)
+	Random       func() uint64
 	// Call runs [Archiver.Serve] on another node. It is nil on a standalone node.
 	Call func(ctx context.Context, node uint64, q *peerv1.ArchiveRequest) (*peerv1.ArchiveResponse, error)
 	// WithTimeout is [context.WithTimeout], or nil where time is simulated.
@@ -152,10 +148,6 @@ func (a *Archiver) Tasks() []Task {
 	}
 	return tasks
 }
-
-// AwaitsUpgrade reports whether this node cannot seal or rewrite until a cluster version is active. The unsealed log of
-// the shards that it leads then grows at any rate of ingest.
-func (a *Archiver) AwaitsUpgrade() bool { return a.cfg.Upgraded != nil && !a.cfg.Upgraded() }
 
 func (a *Archiver) now() int64 { return a.cfg.Directory.Now() }
 

@@ -85,7 +85,6 @@ func (c *census) heldElsewhere(name string, self uint64, enough func([]uint64, f
 func (a *Archiver) inventory(q *peerv1.InventoryQuery) *peerv1.Inventory {
 	compaction := a.join(q.Compaction) // first, so that the manifests are no older than the progress
 	out := &peerv1.Inventory{Storage: a.NodeStorage(), Compaction: compaction.joined, Compacted: compaction.finished}
-	a.reportUpgrade(out.Storage)
 	asked := map[string]bool{}
 	for _, name := range q.Names {
 		asked[name] = true

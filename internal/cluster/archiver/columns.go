@@ -16,14 +16,6 @@ import (
 // segment writes its own, and a shard's leader writes those in the shared archive. The collector does both the writing
 // and the deleting, so that it never writes the copy of a segment that it has deleted.
 
-// Columns writes columnar copies.
-type Columns struct {
-	// Enabled reports whether every member deletes a copy with its segment.
-	Enabled func() bool
-	// Write returns the copy of a segment.
-	Write func(context.Context, *segment.Reader) ([]byte, error)
-}
-
 const (
 	// columnsPerStep bounds how many existing copies a step of the collector finds.
 	columnsPerStep = 64
@@ -57,7 +49,7 @@ func (a *Archiver) suspectColumns(name string) {
 
 // pendingColumns returns the segments whose copy this node must find or write, the newest of each shard first.
 func (a *Archiver) pendingColumns() (pending []entry.Segment) {
-	if a.cfg.Columns == nil || !a.cfg.Columns.Enabled() {
+	if a.cfg.WriteColumns == nil {
 		return nil
 	}
 	histories := a.histories()
@@ -115,7 +107,7 @@ func (c *collector) writeCopy(ctx context.Context, s entry.Segment) (size int64,
 	if err != nil {
 		return 0, err
 	}
-	data, err := c.cfg.Columns.Write(ctx, r)
+	data, err := c.cfg.WriteColumns(ctx, r)
 	if err == nil {
 		err = c.prepareCopy(ctx, s, len(data))
 	}

@@ -76,11 +76,7 @@ func (l *leader) write(ctx context.Context, fill func(*segment.Writer) error) (e
 	if err != nil {
 		return entry.Segment{}, err
 	}
-	data := out.data.Bytes()
-	if l.cfg.Convert != nil {
-		data, info = l.cfg.Convert(data, info)
-	}
-	return entry.Segment(info), l.put(ctx, info, bytes.NewReader(data))
+	return entry.Segment(info), l.put(ctx, info, bytes.NewReader(out.data.Bytes()))
 }
 
 type pacedBuffer struct {

@@ -12,11 +12,8 @@ import (
 	granaryv1 "github.com/granary-dev/granary/proto/granary/v1"
 )
 
-// Errors of [Archiver.Compact].
-var (
-	ErrDisabled          = errors.New("compaction needs cluster version 5: upgrade every node first")
-	ErrUnknownCompaction = errors.New("no compaction has this id; use 0 to start one")
-)
+// ErrUnknownCompaction is an error of [Archiver.Compact].
+var ErrUnknownCompaction = errors.New("no compaction has this id; use 0 to start one")
 
 // compaction is a node's part in a forced compaction. There is no coordinator: the id spreads with every census, and
 // a higher one supersedes it.
@@ -31,9 +28,6 @@ type compaction struct {
 
 // Compact starts a compaction if id is 0, and reports its progress.
 func (a *Archiver) Compact(ctx context.Context, id uint64) (*granaryv1.CompactStorageResponse, error) {
-	if !a.cfg.Enabled() || a.AwaitsUpgrade() {
-		return nil, ErrDisabled
-	}
 	newest := uint64(a.now())
 	for _, n := range a.census(ctx, nil).nodes {
 		newest = max(newest, n.GetCompaction())
@@ -53,19 +47,6 @@ func (a *Archiver) Compact(ctx context.Context, id uint64) (*granaryv1.CompactSt
 	}
 	out.Done = len(out.Pending) == 0
 	return out, nil
-}
-
-// reportUpgrade shows that sealing waits for the cluster version. That is normal in a rolling upgrade, so it is a
-// problem only for a compaction, which a node of an earlier release may have started.
-func (a *Archiver) reportUpgrade(out *granaryv1.NodeStorage) {
-	if !a.AwaitsUpgrade() {
-		return
-	}
-	out.Compaction = "not sealing until cluster version 5 is active"
-	blocked := func(h replica.History) bool { return h.Leading && a.forced(h.Shard) != 0 }
-	if out.Problem == "" && slices.ContainsFunc(a.histories(), blocked) {
-		out.Problem = "cannot compact before cluster version 5: upgrade every node first"
-	}
 }
 
 // compacted returns the number of shards that have finished a pass.

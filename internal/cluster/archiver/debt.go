@@ -24,7 +24,7 @@ func (d *Debt) Sample(a *Archiver) float64 {
 			led = append(led, h)
 		}
 	}
-	if !a.cfg.Enabled() || a.AwaitsUpgrade() || a.cfg.Store.Full() || a.sealingFails(led) {
+	if !a.cfg.Enabled() || a.cfg.Store.Full() || a.sealingFails(led) {
 		led = nil
 	}
 	return d.update(led, uint64(a.cfg.SealBytes))

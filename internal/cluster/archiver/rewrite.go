@@ -92,15 +92,6 @@ func (l *leader) maintain(ctx context.Context) error {
 	return nil
 }
 
-// deleteIdle does the part of a pass that writes no segment.
-func (l *leader) deleteIdle(ctx context.Context) (err error) {
-	if l.elapsed(l.maintainedAt, l.cfg.RewriteInterval) {
-		err = l.beginPass(ctx, 0)
-		l.pass, l.maintainedAt = nil, l.now()
-	}
-	return err
-}
-
 // completable returns the due erasures that precede every lost segment.
 func (p *pass) completable() []retention.Erasure {
 	if len(p.lost) == 0 {

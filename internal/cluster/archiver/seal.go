@@ -37,7 +37,7 @@ type leader struct {
 }
 
 func (s *sealer) step(ctx context.Context) (busy bool) {
-	if s.cfg.Call != nil && !s.AwaitsUpgrade() { // other leaders may list segments of format 2 from now on
+	if s.cfg.Call != nil { // other leaders may list segments of format 2
 		s.attempt(ctx, "raise the store format", s.cfg.Store.RequireRowSegments)
 	}
 	for _, r := range s.cfg.Replicas.All() {
@@ -82,10 +82,6 @@ func (l *leader) job(verb string) string { return fmt.Sprintf("%s shard %d", ver
 
 // step keeps one manifest change in flight. Sealing and retention take turns, so that neither starves the other.
 func (l *leader) step(ctx context.Context) (busy bool) {
-	if l.AwaitsUpgrade() {
-		l.attempt(ctx, l.job("apply retention to"), func() error { return l.deleteIdle(ctx) })
-		return false
-	}
 	if !l.sealDue() {
 		l.resolve(l.job("seal"))
 	} else if l.proposal == nil && !l.justSealed {

@@ -100,6 +100,10 @@ func (b *Bootstrapper) tryEnter(ctx context.Context, retryVotes bool) error {
 func (b *Bootstrapper) join(ctx context.Context, addr string) error {
 	ctx, cancel := context.WithTimeout(ctx, peer.CallTimeout)
 	defer cancel()
+	_, err := b.net.Links.Hello(ctx, addr) // releases up to 0.5.0 would admit a node that then refuses them
+	if err != nil {
+		return err
+	}
 	r, err := b.net.Links.Join(ctx, addr,
 		&peerv1.JoinRequest{Store: b.net.StoreID[:], Place: b.net.Place(), ClusterVersion: clusterversion.Latest})
 	if err != nil {
@@ -121,7 +125,7 @@ func (b *Bootstrapper) Join(ctx context.Context, from transport.Hello, r *peerv1
 	if t == nil {
 		return nil, fmt.Errorf("node %q has not joined a cluster yet", b.net.NodeName)
 	}
-	if err := versions.Check(t, max(r.GetClusterVersion(), clusterversion.Initial)); err != nil {
+	if err := versions.Check(t, r.GetClusterVersion()); err != nil {
 		return nil, err
 	}
 	register := &metav1.RegisterNode{Node: nodeInfo(from, r.GetStore(), r.GetPlace())}

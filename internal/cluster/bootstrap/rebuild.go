@@ -167,7 +167,7 @@ func awaitReplaceable(ctx context.Context, o *Config, c *peer.Config, old persis
 	return fmt.Errorf("no rebuild from peers within %v: %w", o.NameTimeout, err)
 }
 
-// askReplaceable uses the client API: it has no side effects, needs no node id, and earlier releases answer it.
+// askReplaceable uses the client API: it has no side effects, and needs no node id.
 func askReplaceable(ctx context.Context, addr string, creds credentials.TransportCredentials,
 	old persistence.Identity,
 ) error {

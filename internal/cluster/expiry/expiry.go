@@ -60,11 +60,9 @@ func Registry(ctx context.Context, c shardcall.Caller, catalog *grains.Catalog) 
 }
 
 type idleRequest struct {
-	Kind, After string
-	// Prefix is unknown to an earlier release, so it needs deleteIdleUnder.
-	Prefix string `json:",omitempty"`
-	TTL    time.Duration
-	// Now is the retention time. An earlier release sends none, and means the leader's clock.
+	Kind, After, Prefix string
+	TTL                 time.Duration
+	// Now is the retention time.
 	Now int64
 }
 
@@ -82,9 +80,7 @@ var (
 )
 
 func deleteIdlePage(w actors.Writer, q idleRequest) (r idleResponse, err error) {
-	if q.Now != 0 {
-		q.TTL += time.Duration(min(max(w.Now()-q.Now, 0), maxLag.Microseconds())) * time.Microsecond
-	}
+	q.TTL += time.Duration(min(max(w.Now()-q.Now, 0), maxLag.Microseconds())) * time.Microsecond
 	r.Deleted, r.Next, err = w.DeleteIdleUnder(q.Kind, q.Prefix, q.After, q.TTL)
 	return r, err
 }

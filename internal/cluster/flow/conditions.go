@@ -44,7 +44,7 @@ type Report struct {
 	Latency time.Duration
 	// Debt is the sealing debt in segments.
 	Debt float64
-	// CallLatency is the tail latency of recent calls. It is 0 without any, and from older releases.
+	// CallLatency is the tail latency of recent calls. It is 0 without any.
 	CallLatency time.Duration
 }
 

@@ -130,7 +130,7 @@ func (l *link) isStalled(now time.Time) bool {
 	return now.Sub(l.began) >= stallTime && max(now.Sub(l.largePassed), now.Sub(l.largeHeard)) >= stallTime
 }
 
-// fail counts a probe without an echo, if the node is alive. A node of an older release never reports.
+// fail counts a probe without an echo, if the node is alive.
 func (l *link) fail(now time.Time) {
 	if now.Sub(l.heard) < aliveFor && now.Sub(l.returned) >= reconnectTime {
 		l.add(now, l.pick(failedScore, busyFailedScore))

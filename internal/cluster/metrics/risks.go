@@ -4,7 +4,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/granary-dev/granary/gateway/overview"
-	"github.com/granary-dev/granary/internal/base/clusterversion"
 )
 
 var (
@@ -26,7 +25,5 @@ func (Risks) Describe(ch chan<- *prometheus.Desc) {
 func (r Risks) Collect(ch chan<- prometheus.Metric) {
 	v := r.View()
 	ch <- prometheus.MustNewConstMetric(zoneCriticalDesc, prometheus.GaugeValue, float64(len(v.CriticalZones())))
-	if v.ClusterVersion >= clusterversion.Operations { // until then, backups are not recorded
-		ch <- prometheus.MustNewConstMetric(lastBackupDesc, prometheus.GaugeValue, float64(max(v.LastBackup.Unix(), 0)))
-	}
+	ch <- prometheus.MustNewConstMetric(lastBackupDesc, prometheus.GaugeValue, float64(max(v.LastBackup.Unix(), 0)))
 }

@@ -6,8 +6,7 @@ import (
 	"github.com/granary-dev/granary/internal/cluster/flow"
 )
 
-// Flow reports travel as inputs for a shard that cannot exist, which older releases drop silently. The values are part
-// of the peer protocol.
+// Flow reports travel as inputs for a shard that cannot exist. The values are part of the peer protocol.
 const (
 	flowShard = 0
 	flowKind  = 8

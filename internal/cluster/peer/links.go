@@ -7,12 +7,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/cluster/linkhealth"
 	peerv1 "github.com/granary-dev/granary/proto/granary/peer/v1"
 )
 
-// probeKind is part of the peer protocol. Like flow reports, probes are inputs that older releases drop.
+// probeKind is part of the peer protocol. Like flow reports, probes travel as inputs.
 const probeKind = 9
 
 // maxNamedLinks bounds the description of a node's bad links.
@@ -79,13 +78,10 @@ func (n *Network) LinkView() linkhealth.View {
 	return monitor.View(time.Now())
 }
 
-// LinkStalled is [linkhealth.Monitor.Stalled], once every member must answer probes. Releases up to 0.5.0 drop them.
+// LinkStalled is [linkhealth.Monitor.Stalled].
 func (n *Network) LinkStalled(node uint64) bool {
 	monitor := n.monitor.Load()
-	if monitor == nil || n.dir.Placement().Active.Cluster < clusterversion.Operations {
-		return false
-	}
-	return monitor.Stalled(time.Now(), node)
+	return monitor != nil && monitor.Stalled(time.Now(), node)
 }
 
 // LinkProblem names the bad links of a node if they keep it from leading, and otherwise returns "".

@@ -4,8 +4,6 @@ import (
 	"context"
 	"strings"
 
-	"google.golang.org/grpc/codes"
-
 	"github.com/granary-dev/granary/actors"
 	"github.com/granary-dev/granary/gateway/answer"
 	"github.com/granary-dev/granary/grains"
@@ -27,8 +25,6 @@ func DeleteIn(w actors.Writer, req *v1.DeleteGrainRequest) (*v1.DeleteGrainRespo
 		return &v1.DeleteGrainResponse{Records: r.Seq - 1, Position: answer.Position(r.Position)}, nil
 	case actors.NotFound:
 		return &v1.DeleteGrainResponse{}, nil
-	case actors.Unrunnable:
-		return nil, &answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.UpgradePending, Message: r.Reason}
 	default:
 		return nil, answer.Outcome(r.Outcome, r.Reason)
 	}

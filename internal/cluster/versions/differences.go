@@ -17,8 +17,9 @@ type differences struct {
 	gates map[string]*fields.Gate
 	// absent kinds are active in the cluster, but not in this binary.
 	absent []string
-	// table is what a member has compared with.
-	table *placement.Table
+	// table is what a member has compared with, and active its versions, raised to the floor.
+	table  *placement.Table
+	active placement.Versions
 }
 
 func (l *Local) compare(v placement.Versions) *differences {
@@ -75,16 +76,20 @@ func (v *Tracker) CheckEvent(kind, event string, payload []byte) ([]byte, error)
 	return v.compare().checkEvent(kind, event, payload)
 }
 
-// compare runs for each event, so it keeps its result until the table changes.
 func (v *Tracker) compare() *differences {
 	t := v.dir.Placement()
 	if t == nil || v.activatesAtOnce(t) {
 		return &noDifferences
 	}
+	return v.compareWith(t)
+}
+
+// compareWith runs for each event, so it keeps its result until the table changes.
+func (v *Tracker) compareWith(t *placement.Table) *differences {
 	d := v.differences.Load()
 	if d == nil || d.table != t {
 		d = v.local.compare(t.Active)
-		d.table = t
+		d.table, d.active = t, v.local.floor.raise(t.Active)
 		d.absent = slices.DeleteFunc(kindsOf(t.Active), func(kind string) bool { return !v.local.lacks(kind) })
 		v.differences.Store(d)
 	}

@@ -10,18 +10,16 @@ import (
 // Held reports whether an upgrade waits to be finalized. With hold_upgrade, that precedes the meta group's record.
 func (v *Tracker) Held() bool {
 	t := v.dir.Placement()
-	return t != nil && (t.Active.Held || v.local.settings.Hold && len(v.local.newerThan(t.Active)) > 0)
+	return t != nil && (t.Active.Held || v.local.settings.Hold && len(v.local.newerThan(v.compareWith(t).active)) > 0)
 }
 
-// Report returns the versions for the meta leader. A node reports none while it knows of a hold, which stops even a
-// leader of a release without holds. Otherwise it reports the hold's kind too, or such a leader would drop a new hold.
+// Report returns the versions for the meta leader. A node reports none while it knows of a hold, because the leader
+// may not know of it yet.
 func (v *Tracker) Report() *metav1.Versions {
 	if v.Held() {
 		return nil
 	}
-	supported := v.local.Supported()
-	supported.Held = true
-	return supported.Message()
+	return v.local.Supported().Message()
 }
 
 // activatesAtOnce reports whether the node runs its newest versions without waiting for the meta group. It also
@@ -34,10 +32,10 @@ func (v *Tracker) inForce(t *placement.Table) placement.Versions {
 	if v.activatesAtOnce(t) {
 		return v.local.Supported()
 	}
-	return t.Active
+	return v.compareWith(t).active
 }
 
-// HoldCommand holds the versions of a table, which must be above the initial cluster version.
+// HoldCommand holds the versions of a table.
 func (v *Tracker) HoldCommand(t *placement.Table) *metav1.Command {
 	held := v.inForce(t)
 	held.Held = true
@@ -63,6 +61,9 @@ func (v *Tracker) current() *placement.Table {
 	return t
 }
 
+// Current reports whether the table has versions and this start of the node.
+func (v *Tracker) Current() bool { return v.current() != nil }
+
 // Conflict returns an error if this binary would misread the fields that the cluster has activated.
 func (v *Tracker) Conflict() error {
 	t := v.current()
@@ -73,7 +74,7 @@ func (v *Tracker) Conflict() error {
 }
 
 // MaySync reports whether [Tracker.Sync] and [Tracker.Conflict] have a table to work with, or no fields to work on.
-func (v *Tracker) MaySync() bool { return len(v.local.fields) == 0 || v.current() != nil }
+func (v *Tracker) MaySync() bool { return len(v.local.fields) == 0 || v.Current() }
 
 // Sync proposes the hold that hold_upgrade asks for. Otherwise it copies the active versions to the data directory,
 // and announces new fields. It runs every second, and waits for a table that has this start of the node.

@@ -23,8 +23,8 @@ type Settings struct {
 	Retired, Redefined []string
 }
 
-// A field is recorded as a kind, "(field) KIND FIELD", because earlier releases ignore unknown kinds. A binary reports
-// its fields as active, so the meta leader activates and drops them like versions.
+// A field is recorded as a kind, "(field) KIND FIELD", and a binary reports its fields as active, so
+// the meta leader activates and drops them like versions.
 const (
 	fieldPrefix               = "(field) "
 	fieldPending, fieldActive = 1, 2

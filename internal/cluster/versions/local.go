@@ -21,6 +21,7 @@ type Local struct {
 	catalog  *grains.Catalog
 	store    *persistence.Store
 	settings Settings
+	floor    Floor
 	fields   map[string]*fields.Kind
 	// Unrecorded are the kinds whose fields are too many to record.
 	Unrecorded []string
@@ -35,15 +36,21 @@ type Local struct {
 }
 
 // NewLocal returns versions that are valid after [Local.Open].
-func NewLocal(catalog *grains.Catalog, store *persistence.Store, settings Settings) *Local {
+func NewLocal(catalog *grains.Catalog, store *persistence.Store, settings Settings) (*Local, error) {
 	l := &Local{catalog: catalog, store: store, settings: settings, journaled: map[string]uint32{},
-		stranded: map[string]bool{}}
+		stranded: map[string]bool{}, floor: FloorOf(catalog)}
 	l.fields, l.Unrecorded = collectFields(catalog)
 	l.active.Store(new(l.Supported()))
 	l.differences.Store(&noDifferences)
 	l.missing.Store(new([]actors.Lack))
-	return l
+	if store.Identity().BootEpoch == 1 { // without versions, a new directory would pass for one below the floor
+		return l, l.setActive(l.Supported())
+	}
+	return l, nil
 }
+
+// Floor implements [actors.Guard].
+func (l *Local) Floor(kind string) uint32 { return l.floor[kind] }
 
 // Supported returns the newest versions in this binary, and its fields.
 func (l *Local) Supported() placement.Versions {
@@ -88,12 +95,8 @@ func (l *Local) Open(standalone bool) error {
 	switch {
 	case id.Active != nil:
 		previous = placement.Versions(*id.Active)
-	case id.BootEpoch == 1 || !l.settings.Hold:
-	case standalone && predatesUnrecorded(id, l.journaled):
-		return fmt.Errorf("cannot hold the upgrade of a single node from a release before %s: "+
-			"upgrade to that release first, or start without hold_upgrade", unrecordedRelease)
-	case !followsUnrecorded(l.journaled):
-		previous = unrecordedVersions(l.journaled)
+	case id.Restored && l.settings.Hold:
+		previous = l.restoredVersions(id.Kinds)
 	}
 	if l.settings.Hold && len(l.newerThan(previous)) > 0 {
 		previous.Held = true
@@ -106,6 +109,29 @@ func (l *Local) Open(standalone bool) error {
 		return l.setActive(next)
 	}
 	return l.record(next)
+}
+
+// restoredVersions infers the active versions of a backup, which records only its kinds and their fields. It needs l.mu.
+func (l *Local) restoredVersions(recorded map[string][]string) placement.Versions {
+	v := placement.Versions{Cluster: clusterversion.Floor, Kinds: map[string]uint32{}}
+	for _, kind := range l.catalog.Kinds() {
+		known, ok := recorded[kind.Name]
+		if ok {
+			v.Kinds[kind.Name] = l.inferred(kind)
+		}
+		for _, field := range known {
+			v.Kinds[fieldKey(kind.Name, field)] = fieldActive
+		}
+	}
+	supported := l.Supported().Kinds
+	maps.DeleteFunc(v.Kinds, func(name string, _ uint32) bool { return supported[name] == 0 }) // removed fields
+	return v
+}
+
+// inferred returns the version of a kind to run if none is recorded: the oldest that is neither below the floor nor
+// below any in the journals. It needs l.mu.
+func (l *Local) inferred(kind *grains.Definition) uint32 {
+	return kind.AtLeast(max(l.floor[kind.Name], l.journaled[kind.Name])).Version
 }
 
 // earlierKinds returns the kinds that ran before this start. After the restore of a backup that does not record
@@ -152,7 +178,7 @@ func (l *Local) Kind(name string) uint32 { return l.Active().Kinds[name] }
 func (l *Local) Inactive() []string { return l.newerThan(l.Active()) }
 
 func (l *Local) newerThan(v placement.Versions) (names []string) {
-	if v.ClusterVersion() < clusterversion.Latest {
+	if v.Cluster < clusterversion.Latest {
 		names = append(names, fmt.Sprintf("cluster version %d", clusterversion.Latest))
 	}
 	for _, kind := range l.catalog.Kinds() {

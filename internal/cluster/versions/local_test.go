@@ -1,58 +1,91 @@
 package versions
 
 import (
-	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/catalog"
 	"github.com/granary-dev/granary/persistence"
 )
 
-// openUnrecorded holds the upgrade of a directory that has journals but no record of its versions.
-func openUnrecorded(t *testing.T, journaled map[string]uint32) (*Local, error) {
-	t.Helper()
-	options := persistence.Options{Dir: "data", FS: vfs.NewMem(), Shards: 1, CacheBytes: 1 << 20, GatherBytes: 1 << 20}
-	earlier, err := persistence.Open(options)
+func must[T any](v T, err error) T {
 	if err != nil {
-		t.Fatal(err)
+		panic(err)
 	}
-	_ = earlier.Close()
-	store, err := persistence.Open(options)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = store.Close() })
-	l := NewLocal(catalog.Builtin(), store, Settings{Hold: true})
-	l.journaled = journaled
-	return l, l.Open(true)
+	return v
 }
 
-func TestUnrecordedDirectoryKeepsTheVersionsOfItsRelease(t *testing.T) {
-	l, err := openUnrecorded(t, map[string]uint32{"granary.entity": 3, "cart": 7, "user": 1})
-	if err != nil || !l.Active().Held {
-		t.Fatalf("versions %v, error %v; want a hold", l.Active(), err)
+// ownKind returns a user's kind with all versions up to one.
+func ownKind(name string, version uint32) *grains.Definition {
+	type state = *wrapperspb.StringValue
+	handlers := grains.Handlers[state]{grains.On(func(*grains.Turn, state, *wrapperspb.BoolValue) error { return nil })}
+	kind := grains.Kind[state]{Name: name, Version: version, Handlers: handlers}
+	for earlier := uint32(1); earlier < version; earlier++ {
+		kind.Earlier = append(kind.Earlier, grains.Logic[state]{Version: earlier, Handlers: handlers})
 	}
-	want := map[string]uint32{"granary.entity": 3, "granary.case": 2, "granary.order": 0, "cart": 7, "user": 1}
-	for kind, version := range want {
-		if got := l.Kind(kind); got != version {
-			t.Errorf("%s has version %d, want %d", kind, got, version)
+	return kind.MustDefine()
+}
+
+func TestUsersKindWithABuiltInNameHasNoFloor(t *testing.T) {
+	if floor := FloorOf(must(grains.NewCatalog(ownKind("user", 3)))); len(floor) > 0 {
+		t.Errorf("got the floor %v", floor)
+	}
+	if got := FloorOf(catalog.Builtin())["user"]; got != floorKinds["user"] {
+		t.Errorf("the built-in user has the floor %d", got)
+	}
+}
+
+func TestWhichDirectoriesCanBeHeld(t *testing.T) {
+	active := func(cluster uint32, kinds map[string]uint32) persistence.Identity {
+		return persistence.Identity{NodeID: 1, Active: &persistence.Versions{Cluster: cluster, Kinds: kinds}}
+	}
+	for name, c := range map[string]struct {
+		id   persistence.Identity
+		want bool
+	}{
+		"at the floor":                {active(7, floorKinds), true},
+		"without a built-in kind":     {active(7, map[string]uint32{"user": 3}), true},
+		"an older kind":               {active(7, map[string]uint32{"user": 2}), false},
+		"an older cluster version":    {active(6, floorKinds), false},
+		"without recorded versions":   {persistence.Identity{NodeID: 1}, false},
+		"waiting to join":             {persistence.Identity{}, true},
+		"restored from 0.8.0":         {persistence.Identity{NodeID: 1, Restored: true, Kinds: map[string][]string{}}, true},
+		"restored from an older copy": {persistence.Identity{NodeID: 1, Restored: true}, false},
+	} {
+		floor := FloorOf(catalog.Builtin())
+		if err := floor.CheckHold(c.id, true); (err == nil) != c.want {
+			t.Errorf("%s: got %v", name, err)
+		}
+		if err := floor.CheckHold(c.id, false); err != nil {
+			t.Errorf("%s, without a hold: %v", name, err)
 		}
 	}
 }
 
-func TestRestoredFinalUpgradeIsNotHeld(t *testing.T) {
-	l, err := openUnrecorded(t, map[string]uint32{"granary.entity": 4})
-	if err != nil || l.Active().Held || len(l.Inactive()) > 0 {
-		t.Errorf("versions %v, error %v; want those of this binary", l.Active(), err)
-	}
-}
+// A backup records no versions, so a hold after a restore must infer them.
+func TestHoldAfterARestore(t *testing.T) {
+	options := persistence.Options{Dir: "data", FS: vfs.NewMem(), Shards: 1, CacheBytes: 1 << 20, GatherBytes: 1 << 20}
+	restored := must(persistence.Open(options))
+	recorded, _ := collectFields(must(grains.NewCatalog(ownKind("cart", 2))))
+	must(0, restored.SetKinds(map[string][]string{"account": nil, "cart": recorded["cart"].Encoded()}))
+	must(0, restored.Detach("0123456789abcdef0123456789abcdef", 1))
+	must(0, restored.Close())
 
-func TestEarlierDirectoryCannotBeHeld(t *testing.T) {
-	_, err := openUnrecorded(t, map[string]uint32{"granary.entity": 2})
-	if !strings.Contains(fmt.Sprint(err), "from a release before 0.5.0") {
-		t.Errorf("got %v, want a refusal", err)
+	store := must(persistence.Open(options))
+	defer store.Close()
+	kinds := append(catalog.Definitions(), ownKind("cart", 3), ownKind("added", 1))
+	l := must(NewLocal(must(grains.NewCatalog(kinds...)), store, Settings{Hold: true}))
+	l.journaled = map[string]uint32{"cart": 2, "account": 3}
+	must(0, l.Open(true))
+	for kind, want := range map[string]uint32{"account": floorKinds["account"], "cart": 2, "added": 0} {
+		if got := l.Kind(kind); got != want || !l.Active().Held {
+			t.Errorf("%s has version %d, want %d; held: %v", kind, got, want, l.Active().Held)
+		}
+	}
+	if gate := l.differences.Load().gates["cart"]; gate != nil {
+		t.Error("the recorded fields of cart are not active")
 	}
 }

@@ -2,7 +2,6 @@
 package versions
 
 import (
-	"context"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -15,17 +14,14 @@ import (
 	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/cluster/directory"
 	"github.com/granary-dev/granary/internal/cluster/peer"
-	"github.com/granary-dev/granary/internal/kinds/legacy"
-	"github.com/granary-dev/granary/persistence"
 	metav1 "github.com/granary-dev/granary/proto/granary/meta/v1"
 )
 
 // Tracker is safe for concurrent use.
 type Tracker struct {
-	local    *Local
-	dir      *directory.Directory
-	net      *peer.Network
-	inferred legacy.Versions
+	local *Local
+	dir   *directory.Directory
+	net   *peer.Network
 
 	differences atomic.Pointer[differences]
 
@@ -50,9 +46,9 @@ func (v *Tracker) Supported() placement.Versions { return v.local.Supported() }
 // Cluster returns the version that every member supports.
 func (v *Tracker) Cluster() uint32 {
 	if t := v.dir.Placement(); t != nil {
-		return t.Active.ClusterVersion()
+		return max(t.Active.Cluster, clusterversion.Floor)
 	}
-	return clusterversion.Initial
+	return clusterversion.Floor
 }
 
 // Kind returns the version of a kind that the cluster runs, or 0 if some member lacks the kind.
@@ -62,9 +58,18 @@ func (v *Tracker) Kind(name string) uint32 {
 	case t != nil && v.activatesAtOnce(t):
 		return kind.Version
 	case t != nil && t.Active.Cluster != 0:
-		return t.Active.Kinds[name]
+		return v.compareWith(t).active.Kinds[name]
 	}
-	return v.inferred.Version(kind)
+	v.local.mu.Lock()
+	defer v.local.mu.Unlock()
+	return v.local.inferred(kind)
+}
+
+// BelowFloor reports whether the meta group has versions below the [Floor]. A starting node's table may be outdated,
+// so until it is current, the data directory must confirm that.
+func (v *Tracker) BelowFloor() bool {
+	t, floor := v.dir.Placement(), v.local.floor
+	return t != nil && floor.exceeds(t.Active) && (v.Current() || floor.exceedsDirectory(v.local.store.Identity()))
 }
 
 // Missing describes a kind, or an active version or field of one, that this binary lacks, or returns "".
@@ -91,39 +96,14 @@ func (v *Tracker) Inactive() []string {
 	return append(v.local.newerThan(active), v.compare().inactive()...)
 }
 
-// Observe records the kind versions that a shard's journal has used.
-func (v *Tracker) Observe(index *persistence.Index) {
-	for _, kind := range index.Kinds() {
-		for _, era := range index.Eras(kind) {
-			v.inferred.Observe(kind, era.Version)
-		}
-	}
-}
-
-// Infer asks the other members which kind versions they run, unless the meta group records them. It reports whether
-// they are known.
-func (v *Tracker) Infer(ctx context.Context) bool {
-	t := v.dir.Placement()
-	if t.Active.Cluster != 0 {
-		return true
-	}
-	var addresses []string
-	for m := range t.Members() {
-		if m.ID != v.net.Self().Node && m.Client != v.net.Gossip.APIAddress {
-			addresses = append(addresses, m.Client)
-		}
-	}
-	return v.inferred.Ask(ctx, addresses, v.net.Credentials)
-}
-
 // Check refuses a binary that cannot read what the cluster writes.
 func Check(t *placement.Table, supported uint32) error {
-	if supported >= t.Active.ClusterVersion() {
+	if supported >= t.Active.Cluster {
 		return nil
 	}
 	return &transport.Refusal{Code: codes.FailedPrecondition, Reason: transport.OtherVersion,
 		Message: fmt.Sprintf("the cluster version is %d and this binary supports up to %d: upgrade it",
-			t.Active.ClusterVersion(), supported)}
+			t.Active.Cluster, supported)}
 }
 
 // Record notes what a member has reported to the meta leader.

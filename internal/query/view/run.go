@@ -275,7 +275,8 @@ func (r *runner) close(w *window) {
 		return
 	}
 	r.bytes -= w.size()
-	if r.windows.closeOldest(r.Upgraded()); r.windows.watermark > 0 {
+	r.windows.closeOldest()
+	if r.windows.watermark > 0 {
 		r.progress.Watermark = timestamppb.New(time.Unix(0, r.windows.watermark))
 	}
 	for len(r.marks) > 0 && r.marks[0].end <= w.end {

@@ -23,9 +23,6 @@ func (s *Service) Skip(ctx context.Context, req *sqlv1.SkipViewRowsRequest) erro
 	d, err := s.Broker.View(ctx, req.View)
 	if err != nil {
 		return err
-	} else if !s.Upgraded() {
-		return &answer.Refusal{Code: codes.FailedPrecondition, Reason: answer.UpgradePending,
-			Message: "views can skip rows when every node supports it; finish the upgrade first"}
 	}
 	for {
 		state, err := s.Broker.ViewState(ctx, d)

@@ -45,8 +45,6 @@ type Service struct {
 	Catalog, CallerCatalog CatalogFunc
 	// Limits apply to each run of a statement.
 	Limits sql.Limits
-	// Upgraded reports whether every node understands closed_ahead and skip in a checkpoint.
-	Upgraded func() bool
 
 	buffered atomic.Int64 // bytes in open windows
 	running  sync.Map     // from view name to *sample

@@ -145,11 +145,11 @@ func (ws *windows) due(now int64, full bool) *window {
 }
 
 // closeOldest makes all later rows of the oldest window late. With mayLag, the watermark stays before an outlier.
-func (ws *windows) closeOldest(mayLag bool) {
+func (ws *windows) closeOldest() {
 	w := ws.open[0]
 	ws.open[0], ws.open = nil, ws.open[1:]
 	outlier := ws.far(w.start-ws.newest, ws.lastArrival-ws.newest)
-	if outlier && mayLag && len(ws.closedAhead) < maxClosedAhead {
+	if outlier && len(ws.closedAhead) < maxClosedAhead {
 		ws.closedAhead = append(ws.closedAhead, w.start)
 		return
 	}

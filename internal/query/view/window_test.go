@@ -55,7 +55,7 @@ func TestWhenWindowsClose(t *testing.T) {
 			var closed []string
 			for w := ws.due(now, c.full); w != nil; w = ws.due(now, c.full) {
 				closed = append(closed, fmt.Sprint(w.start))
-				ws.closeOldest(true)
+				ws.closeOldest()
 			}
 			if got := fmt.Sprint(now, "=", strings.Join(closed, ",")); got != step {
 				t.Errorf("%s: got %s, want %s", name, got, step)

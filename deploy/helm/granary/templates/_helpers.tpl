@@ -48,8 +48,7 @@ replication_factor: {{ .Values.replicationFactor }}
 {{- end }}
 
 {{/*
-Defaults for keys that 0.7.0 lacks. They are variables, because a pod that still runs it rereads the ConfigMap when its
-container restarts. A variable overrides the file, so each is left out if config has the key.
+Defaults that are set as variables. A variable overrides the file, so each is left out if config has the key.
 */}}
 {{- define "granary.defaults" -}}
 {{- $defaults := dict "kubernetes_dir" "/etc/granary/kubernetes" "max_connection_age" "2m" }}
@@ -65,15 +64,12 @@ container restarts. A variable overrides the file, so each is left out if config
 
 {{/*
 The number of pods. An upgrade keeps the current one unless it changes the value replicas, which an annotation records.
-The chart of 0.7.0 left no such record, and its pods cannot drain themselves, so that upgrade never removes any.
 */}}
 {{- define "granary.replicas" -}}
 {{- $replicas := int .Values.replicas }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "granary.name" .) }}
 {{- $recorded := get (.metadata.annotations | default dict) "granary.dev/replicas" }}
-{{- if not $recorded }}
-{{- $replicas = max $replicas .spec.replicas }}
-{{- else if eq (int $recorded) $replicas }}
+{{- if eq (int $recorded) $replicas }}
 {{- $replicas = .spec.replicas }}
 {{- end }}
 {{- end }}
