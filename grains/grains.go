@@ -87,7 +87,7 @@ type Kind[S proto.Message] struct {
 	IDWindow time.Duration
 	// Fingerprint, if set, hashes what makes two events with one id equal, in place of their bytes. Unless it returns 0,
 	// the id and the turn's result are remembered for [LongIDWindow]; a deferred reply is not. It must not panic, and its
-	// results must never change. It takes effect with cluster version 6.
+	// results must never change.
 	Fingerprint func(event proto.Message) uint64
 	// Handlers, one for each type of event or query.
 	Handlers Handlers[S]

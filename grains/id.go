@@ -9,5 +9,5 @@ const LongIDWindow = 32 * 24 * time.Hour
 type EventID struct{ Source, ID string }
 
 // ForgetID ends the deduplication of an earlier event of this grain, so the next event with its source and id is new.
-// It applies to whichever event has the id now. The turn fails unless cluster version 6 is active.
+// It applies to whichever event has the id now.
 func (t *Turn) ForgetID(source, id string) { t.forgotten = append(t.forgotten, EventID{source, id}) }

@@ -18,13 +18,13 @@ import (
 
 func TestAccount(t *testing.T) {
 	grainstest.Check(t, grainstest.Suite{
-		Kind: Kind.MustDefine(), Key: "4711", Generate: generate,
+		Kind: Kind.MustDefine(), Key: "4711", Generate: generate, Scripts: "testdata",
 		Questions: []proto.Message{&accountv1.Profile{Merchant: "a1"}, &accountv1.Profile{Merchant: "\x00"}},
 	})
 }
 
 func TestVersionTwoIsUnchanged(t *testing.T) {
-	grainstest.Check(t, grainstest.Suite{Kind: Kind.MustDefine().AtLeast(2), Key: "4711", Scripts: "testdata"})
+	grainstest.Check(t, grainstest.Suite{Kind: Kind.MustDefine().AtLeast(2), Key: "4711", Scripts: "testdata/v2"})
 }
 
 var (

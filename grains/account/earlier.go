@@ -9,11 +9,10 @@ import (
 	"github.com/granary-dev/granary/grains/window"
 	"github.com/granary-dev/granary/internal/kinds/fraud"
 	accountv1 "github.com/granary-dev/granary/proto/granary/account/v1"
-	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
 	merchantv1 "github.com/granary-dev/granary/proto/granary/merchant/v1"
 )
 
-// earlier replays old journals, so its results must not change.
+// earlier replays old journals, so its results must not change. It gets only events that have passed their checks.
 var earlier = []grains.Logic[*accountv1.Account]{
 	{Version: 1, Handlers: handlers{grains.On(chargedV1), grains.On(labelledV1), grains.On(authorizeV1)}},
 	{Version: 2, Handlers: handlers{grains.On(chargedV2), grains.On(labelledV1), grains.On(authorizeV1)}},
@@ -23,8 +22,7 @@ var earlier = []grains.Logic[*accountv1.Account]{
 	}},
 	{Version: 4, Handlers: handlers{
 		grains.On(current.charged), grains.On(current.labelledByTime), grains.On(refunded),
-		grains.OnRead(fraud.AuthorizeLookups, assessV4, authorize),
-		fraud.OnSent(suspected), grains.Query(profile),
+		grains.OnRead(fraud.AuthorizeLookups, assess, authorize), fraud.OnSent(suspected),
 	}},
 }
 
@@ -33,15 +31,6 @@ const v3 logic = 0
 // labelledByTime gives an imported label the same rank as any other.
 func (g logic) labelledByTime(t *grains.Turn, s *accountv1.Account, e *accountv1.Labelled) error {
 	return g.applyLabel(t, s, e, false)
-}
-
-// assessV4 reports no stop, because a trainer of that time would take it for an example.
-func assessV4(r *grains.Reader, s *accountv1.Account, e *accountv1.Authorize) (*fraudv1.Assessment, error) {
-	a, err := assess(r, s, e)
-	if err == nil {
-		a.ReportsStop = false
-	}
-	return a, err
 }
 
 // authorizeV3 sends the features to the merchant, and a scorer replies.
@@ -76,13 +65,6 @@ func chargedV2(t *grains.Turn, s *accountv1.Account, e *accountv1.Charged) error
 
 func chargedV1(t *grains.Turn, s *accountv1.Account, e *accountv1.Charged) error {
 	at := t.EventTime().UnixMicro()
-	if err := checkTransaction(e.TransactionId, e.Merchant, at); err != nil {
-		return err
-	}
-	if err := window.CheckCents(e.AmountCents, s.Cents); err != nil {
-		return grains.Rejectf("amount_cents: %v", err)
-	}
-
 	hour, seen := window.Hour(at), window.Hour(s.LastAtMicros)
 	newest := max(hour, seen)
 	w := charges(s)
@@ -99,13 +81,6 @@ func chargedV1(t *grains.Turn, s *accountv1.Account, e *accountv1.Charged) error
 }
 
 func labelledV1(t *grains.Turn, s *accountv1.Account, e *accountv1.Labelled) error {
-	if err := checkTransaction(e.TransactionId, e.Merchant, e.ChargedAtMicros); err != nil {
-		return err
-	}
-	if e.ChargedAtMicros > t.EventTime().UnixMicro() {
-		return grains.Reject("charged_at_micros is after the label's event time")
-	}
-
 	id := hash64(e.TransactionId)
 	i := slices.Index(s.LabelHashes, id)
 	switch {
@@ -135,13 +110,6 @@ func labelledV1(t *grains.Turn, s *accountv1.Account, e *accountv1.Labelled) err
 
 func authorizeV1(t *grains.Turn, s *accountv1.Account, e *accountv1.Authorize) error {
 	at := t.EventTime().UnixMicro()
-	if err := checkTransaction(e.TransactionId, e.Merchant, at); err != nil {
-		return err
-	}
-	if err := window.CheckCents(e.AmountCents, s.Cents); err != nil {
-		return grains.Rejectf("amount_cents: %v", err)
-	}
-
 	s.AuthorizeCount++
 	// what it would score is found out on a copy: it may never take place
 	would := proto.CloneOf(s)

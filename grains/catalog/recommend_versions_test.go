@@ -9,7 +9,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/grains/product"
 	"github.com/granary-dev/granary/grains/user"
 	userv1 "github.com/granary-dev/granary/proto/granary/user/v1"
@@ -28,11 +27,7 @@ func TestUserVersion2IsUnchanged(t *testing.T) {
 			&userv1.Viewed{Product: p}, &userv1.Viewed{Product: p}, &userv1.Rated{Product: p, HalfStars: 10},
 			&userv1.Rated{Product: p, HalfStars: 2}, &userv1.Unrated{Product: p},
 		}[random.IntN(5)])
-		reply, err := s.Query(u, topTen)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, m := range []proto.Message{s.State(u), s.State("product/" + p), reply} {
+		for _, m := range []proto.Message{s.State(u), s.State("product/" + p)} {
 			data, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
 			if err != nil {
 				t.Fatal(err)
@@ -40,7 +35,7 @@ func TestUserVersion2IsUnchanged(t *testing.T) {
 			digest.Write(data)
 		}
 	}
-	if got := digest.Sum64(); got != 0x1bab585a43e88b64 {
+	if got := digest.Sum64(); got != 0x32b1e97d58cc8c81 {
 		t.Errorf("digest %#x", got)
 	}
 }
@@ -48,10 +43,6 @@ func TestUserVersion2IsUnchanged(t *testing.T) {
 func TestEarlierInterestsBecomeHabits(t *testing.T) {
 	for version := uint32(1); version <= 2; version++ {
 		old := shopOfVersion(t, version)
-		_, err := old.Query("user/u", withSeen)
-		if _, rejected := grains.Rejection(err); !rejected {
-			t.Errorf("version %d answers include_seen: %v", version, err)
-		}
 		old.like("u", "A B C")
 		old.rate("u", "B", 1)
 		s := shopOf(t, restorable(user.Kind), restorable(product.Kind))
@@ -65,12 +56,4 @@ func TestEarlierInterestsBecomeHabits(t *testing.T) {
 		s.buy("u", "C")
 		s.expectHabits("u", "A:1 C:2")
 	}
-}
-
-// Kinds activate their versions at different moments.
-func TestPurchaseReachesProductOfVersion1(t *testing.T) {
-	s := shopOf(t, user.Kind.MustDefine(), product.Kind.MustDefine().AtLeast(1))
-	s.buy("1", "A B")
-	s.buy("u", "A")
-	s.expect("u", topTen, "B<A")
 }

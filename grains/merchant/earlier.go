@@ -21,13 +21,6 @@ var earlier = []grains.Logic[*merchantv1.Merchant]{{
 
 func seenV1(t *grains.Turn, s *merchantv1.Merchant, e *merchantv1.Seen) error {
 	at := t.EventTime().UnixMicro()
-	if err := checkTransaction(e.TransactionId, e.Account, at); err != nil {
-		return err
-	}
-	if err := window.CheckCents(e.AmountCents, s.Cents); err != nil {
-		return grains.Rejectf("amount_cents: %v", err)
-	}
-
 	newest := advance(s, at)
 	w := charges(s)
 	w.Add(newest, window.Hour(at), e.AmountCents)

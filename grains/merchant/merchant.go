@@ -31,7 +31,7 @@ var Kind = grains.Kind[*merchantv1.Merchant]{
 	Handlers: grains.Handlers[*merchantv1.Merchant]{
 		grains.OnRead(fraud.ChargeLookups, assess, seen).AdminOnly(), grains.On(flagged).AdminOnly(),
 		fraud.OnSent(attempted), fraud.OnSent(verified), fraud.OnSent(refunded),
-		grains.On(vetV2).AdminOnly(), fraud.OnSent(refusedV2), // for requests from before an upgrade
+		grains.On(vetV2).AdminOnly(), fraud.OnSent(refusedV2), // for the pending sends of earlier versions
 	},
 	Earlier:        earlier,
 	Requires:       fraud.Kinds(),

@@ -17,12 +17,12 @@ import (
 )
 
 func TestVersionOneIsUnchanged(t *testing.T) {
-	grainstest.Check(t, grainstest.Suite{Kind: Kind.MustDefine().AtLeast(1), Key: "m1", Scripts: "testdata"})
+	grainstest.Check(t, grainstest.Suite{Kind: Kind.MustDefine().AtLeast(1), Key: "m1", Scripts: "testdata/v1"})
 }
 
 func TestMerchant(t *testing.T) {
 	grainstest.Check(t, grainstest.Suite{
-		Kind: Kind.MustDefine(), Key: "m1", Generate: generate,
+		Kind: Kind.MustDefine(), Key: "m1", Generate: generate, Scripts: "testdata",
 	})
 }
 

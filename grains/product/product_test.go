@@ -18,14 +18,14 @@ import (
 
 func TestProduct(t *testing.T) {
 	grainstest.Check(t, grainstest.Suite{
-		Kind: Kind.MustDefine(), Key: "alien", Generate: generateV2,
+		Kind: Kind.MustDefine(), Key: "alien", Generate: generateV2, Scripts: "testdata",
 		Questions: []proto.Message{&productv1.Similar{Limit: 2}, &productv1.Similar{Limit: 99}},
 	})
 }
 
 // The scripts hold the output of the release that ran version 1.
 func TestVersion1IsUnchanged(t *testing.T) {
-	grainstest.Check(t, grainstest.Suite{Kind: Kind.MustDefine().AtLeast(1), Key: "alien", Scripts: "testdata"})
+	grainstest.Check(t, grainstest.Suite{Kind: Kind.MustDefine().AtLeast(1), Key: "alien", Scripts: "testdata/v1"})
 }
 
 // generateV2 mixes in the events that version 2 added.
@@ -141,17 +141,17 @@ func (h *host) turn(at time.Time, m proto.Message) grains.Outcome {
 // TestRecount holds totals and windows to a recount, after every event.
 func TestRecount(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		h := newHost()
+		h, current := newHost(), &host{def: Kind.MustDefine(), state: &productv1.Product{}}
 		ratings := map[string]rating{}
 		var views []time.Time
 		var newest time.Time
 		var fans uint64
 		var changed uint64
 		for i, e := range generate(rt) {
-			out := h.turn(e.At, e.Message)
-			if _, rejected := grains.Rejection(out.Err); rejected {
-				continue
+			if _, rejected := grains.Rejection(current.turn(e.At, e.Message).Err); rejected {
+				continue // a replay skips it
 			}
+			out := h.turn(e.At, e.Message)
 			sends := 0
 			switch m := e.Message.(type) {
 			case *productv1.Rated:

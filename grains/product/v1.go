@@ -10,7 +10,7 @@ import (
 
 // version1 replays old records, so its states and effects must not change. It has no weights and no trend.
 var version1 = grains.Logic[*productv1.Product]{Version: 1, Handlers: grains.Handlers[*productv1.Product]{
-	grains.On(ratedV1), grains.On(viewedV1), grains.On(interestedV1), grains.On(togetherV1), grains.Query(similar),
+	grains.On(ratedV1), grains.On(viewedV1), grains.On(interestedV1), grains.On(togetherV1),
 }}
 
 func ratedV1(t *grains.Turn, s *productv1.Product, e *productv1.Rated) error {
@@ -22,9 +22,6 @@ func viewedV1(t *grains.Turn, s *productv1.Product, e *productv1.Viewed) error {
 }
 
 func interestedV1(t *grains.Turn, s *productv1.Product, e *productv1.Interested) error {
-	if err := checkInterest(t, e.User, e.Others); err != nil {
-		return err
-	}
 	if !e.Again && s.Fans < math.MaxUint32 {
 		s.Fans++
 		compareAll(s)
@@ -37,9 +34,6 @@ func interestedV1(t *grains.Turn, s *productv1.Product, e *productv1.Interested)
 }
 
 func togetherV1(t *grains.Turn, s *productv1.Product, e *productv1.Together) error {
-	if err := checkPair(t, e); err != nil {
-		return err
-	}
 	learnV1(s, e.Other, e.Fans)
 	if !e.Answer {
 		t.Send("product/"+e.Other, &productv1.Together{Other: t.Key(), Fans: s.Fans, Answer: true})

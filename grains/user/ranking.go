@@ -14,20 +14,12 @@ import (
 	userv1 "github.com/granary-dev/granary/proto/granary/user/v1"
 )
 
-// formula has the parameters that differ between versions. ADR 0022 explains them.
-type formula struct {
-	// interestDecay is the weight of an interest relative to the next newer one.
-	interestDecay float64
-	// freshPairBonus is the share that a product's latest pair gains.
-	freshPairBonus float64
-	// The product with the highest trend gains trending for each unit of the interests' weights, and at least minTrending.
-	trending, minTrending float64
-}
-
-var currentFormula = formula{interestDecay: 0.75, freshPairBonus: affinity.FreshPairBonus, trending: 0.06,
-	minTrending: 0.06}
-
+// ADR 0022 explains the parameters of the formula.
 const (
+	// interestDecay is the weight of an interest relative to the next newer one.
+	interestDecay = 0.75
+	// The product with the highest trend gains trendScore for each unit of the interests' weights, and at least that.
+	trendScore = 0.06
 	// habitScore is what a habit with a count of 1 gains.
 	habitScore = 0.1
 	// viewScore is what the newest habit gains if it is a view. It falls by viewDecay with each older habit.
@@ -39,7 +31,6 @@ const (
 
 // ranking sums the scores of the products suggested for a user.
 type ranking struct {
-	formula
 	user        *userv1.User
 	includeSeen bool
 	exclude     []string // ascending
@@ -63,9 +54,9 @@ type candidate struct {
 // rankings are reused, because they would be half of what a query allocates.
 var rankings = sync.Pool{New: func() any { return new(ranking) }}
 
-func newRanking(f formula, user *userv1.User, q *userv1.Recommend) *ranking {
+func newRanking(user *userv1.User, q *userv1.Recommend) *ranking {
 	r := rankings.Get().(*ranking)
-	r.formula, r.user, r.recency = f, user, 1
+	r.user, r.recency = user, 1
 	r.exclude, r.includeSeen = slices.Sorted(slices.Values(q.Exclude)), q.IncludeSeen
 	return r
 }
@@ -80,13 +71,13 @@ func (r *ranking) release() {
 func (r *ranking) addSimilar(interest string, s *productv1.Product) {
 	scale := affinity.Scale(r.recency, s.Fans)
 	r.weights += r.recency
-	r.recency = float64(r.recency * r.interestDecay)
+	r.recency = float64(r.recency * interestDecay)
 	r.interests = append(r.interests, interest)
 	for i, other := range s.Similar {
 		c := r.candidate(other)
 		score := affinity.Score(scale, recommend.Weight(s, i))
 		if i < len(s.SimilarPairedAt) { // version 1 has none
-			score = affinity.WithBonus(score, r.freshPairBonus, s.PairCount-s.SimilarPairedAt[i])
+			score = affinity.WithBonus(score, s.PairCount-s.SimilarPairedAt[i])
 		}
 		if c.score += score; score > c.best {
 			c.because, c.best = int32(len(r.interests)), score
@@ -96,7 +87,7 @@ func (r *ranking) addSimilar(interest string, s *productv1.Product) {
 
 // addTrending scales with the interests, so that it does not drown out a user who has only one or two.
 func (r *ranking) addTrending(partitions []*productv1.Trending) {
-	scale, highest := max(r.trending*r.weights, r.minTrending), 0.0
+	scale, highest := max(trendScore*r.weights, trendScore), 0.0
 	for _, p := range partitions {
 		if len(p.Trends) > 0 {
 			highest = max(highest, p.Trends[0])

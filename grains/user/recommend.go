@@ -18,18 +18,15 @@ const (
 	recentInterests = 8
 )
 
+// recommendations ranks the products similar to the user's interests together with the trending ones and the user's
+// own.
 func recommendations(v *grains.View, s *userv1.User, q *userv1.Recommend) (*userv1.Recommendations, error) {
-	return recommendBy(currentFormula, v, s, q)
-}
-
-// recommendBy ranks the products similar to the user's interests together with the trending ones and the user's own.
-func recommendBy(f formula, v *grains.View, s *userv1.User, q *userv1.Recommend) (*userv1.Recommendations, error) {
 	if err := checkQuery(q); err != nil {
 		return nil, err
 	}
 	limit := int(cmp.Or(q.Limit, defaultLimit))
 	awaitTrending := recommend.StartTrending(v, q.Category)
-	r := newRanking(f, s, q)
+	r := newRanking(s, q)
 	defer r.release()
 	newestFirst := slices.Clone(s.Interests)
 	slices.Reverse(newestFirst)

@@ -20,14 +20,14 @@ import (
 
 func TestUser(t *testing.T) {
 	grainstest.Check(t, grainstest.Suite{
-		Kind: Kind.MustDefine(), Key: "ada", Generate: generateCurrent,
+		Kind: Kind.MustDefine(), Key: "ada", Generate: generateCurrent, Scripts: "testdata",
 		Questions: []proto.Message{&userv1.Recommend{Limit: 3}, &userv1.Recommend{Limit: 99, IncludeSeen: true}},
 	})
 }
 
 // The scripts hold the output of the release that ran version 1.
 func TestVersion1IsUnchanged(t *testing.T) {
-	grainstest.Check(t, grainstest.Suite{Kind: Kind.MustDefine().AtLeast(1), Key: "ada", Scripts: "testdata"})
+	grainstest.Check(t, grainstest.Suite{Kind: Kind.MustDefine().AtLeast(1), Key: "ada", Scripts: "testdata/v1"})
 }
 
 // generateCurrent mixes in the events that version 1 lacks.

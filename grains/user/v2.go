@@ -8,11 +8,9 @@ import (
 
 // version2 replays old records, so its states and effects must not change. It has no purchases and no habits.
 var version2 = grains.Logic[*userv1.User]{Version: 2, Handlers: grains.Handlers[*userv1.User]{
-	grains.On(ratedV2), grains.On(viewedV2), grains.On(unratedV2), grains.On(suggested).AdminOnly(),
-	grains.On(hidden), grains.On(unhidden), grains.Query(recommendV2).ReadOnly(),
+	grains.On(ratedV2), grains.On(viewedV2), grains.On(unratedV2), grains.On(suggested),
+	grains.On(hidden), grains.On(unhidden),
 }}
-
-var errIncludeSeen = grains.Reject("include_seen needs version 3, which becomes active when every node has it")
 
 func ratedV2(t *grains.Turn, s *userv1.User, e *userv1.Rated) error {
 	return applyRating(t, s, e, recommend.EventTime(t), learn)
@@ -24,11 +22,4 @@ func viewedV2(t *grains.Turn, s *userv1.User, e *userv1.Viewed) error {
 
 func unratedV2(t *grains.Turn, s *userv1.User, e *userv1.Unrated) error {
 	return removeRating(t, s, e, learn)
-}
-
-func recommendV2(v *grains.View, s *userv1.User, q *userv1.Recommend) (*userv1.Recommendations, error) {
-	if q.IncludeSeen {
-		return nil, errIncludeSeen
-	}
-	return recommendBy(formula{interestDecay: 0.8, minTrending: 0.4}, v, s, q)
 }

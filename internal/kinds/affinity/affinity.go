@@ -13,8 +13,8 @@ const (
 	BackwardDivisor = 2
 	// MaxSimilar is the length of a product's list of similar products.
 	MaxSimilar = 64
-	// FreshPairBonus is the share of its score that a product's latest pair gains.
-	FreshPairBonus = 0.5
+	// freshPairBonus is the share of its score that a product's latest pair gains.
+	freshPairBonus = 0.5
 )
 
 // Ages in the list of similar products, counted in pairs learned since an entry's last one.
@@ -53,6 +53,6 @@ func Score(scale float64, weight uint64) float64 {
 }
 
 // WithBonus raises the score of an entry by a share that falls with its age.
-func WithBonus(score, bonus float64, age uint64) float64 {
-	return score + score*bonus*freshPairAge/float64(freshPairAge+age)
+func WithBonus(score float64, age uint64) float64 {
+	return score + score*freshPairBonus*freshPairAge/float64(freshPairAge+age)
 }

@@ -14,11 +14,7 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-const (
-	// rolloutVersion of the trainer keeps recent trainings, assesses each new one, and takes a Withdraw.
-	rolloutVersion = 2
-	assessRetry    = 2 * time.Second
-)
+const assessRetry = 2 * time.Second
 
 func requestAssessment(t learn.Turn, key string) { t.Send(LearnerKind+"/"+key, &pb.Assess{}) }
 

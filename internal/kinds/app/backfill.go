@@ -19,7 +19,7 @@ import (
 // A part's grain moves its cursors and sends the samples in one turn, so each event counts once. The app's grain starts
 // it and deletes it, which also erases its copies of the samples.
 var part = grains.Kind[*pb.Part]{
-	Name: BackfillKind, Version: cutoffsVersion, Doc: "The progress of one part of a backfill.",
+	Name: BackfillKind, Version: 2, Doc: "The progress of one part of a backfill.",
 	Handlers: partHandlers(),
 	Earlier:  []grains.Logic[*pb.Part]{{Version: 1, Handlers: partHandlers()}},
 }

@@ -96,7 +96,7 @@ func noError[T any](value T, err error) T {
 
 func newPipeline(tb testing.TB, source string) *pipeline {
 	p := &pipeline{tb: tb, entities: map[string]*servedEntity{}, now: time.Unix(4e9, 0)}
-	p.kind, _ = entity.MustDefine().At(uint32(closedLoop))
+	p.kind = entity.MustDefine()
 	app := &pb.App{}
 	apply, _ := registry.MustDefine().Event("Apply")
 	out := p.owners.Run(apply, grains.Input{Grain: appRef("checkout"), Seq: 1, Now: 1e15}, app,

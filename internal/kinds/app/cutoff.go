@@ -5,10 +5,6 @@ import (
 	pb "github.com/granary-dev/granary/proto/granary/entity/v1"
 )
 
-// cutoffsVersion is the version of [BackfillKind] from which workers set cutoffs. Earlier records have none, so they
-// replay as before.
-const cutoffsVersion = 2
-
 // CutoffOf returns the event time before which a type of event is skipped, or 0.
 func CutoffOf(cutoffs []*pb.Cutoff, event string) int64 {
 	for _, c := range cutoffs {

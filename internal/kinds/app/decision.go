@@ -21,12 +21,12 @@ import (
 func entityRef(key string) grains.Ref { return grains.Ref{Kind: EntityKind, Key: key} }
 func modelRef(key string) grains.Ref  { return grains.Ref{Kind: ModelKind, Key: key} }
 
-// copyingLookups names what the owner of an Event or a Recheck reads to decide, with the states of the other entities.
+// copyingLookups names what the owner of a Recheck reads to decide, with the states of the other entities.
 func copyingLookups(key string, message, app proto.Message) []grains.Lookup {
 	return decisionLookups(key, message, app.(*pb.App), false)
 }
 
-// callingLookups asks the other entities for their features instead, except for the hot ones.
+// callingLookups is for an Event. It asks the other entities for their features instead, except for the hot ones.
 func callingLookups(key string, message, app proto.Message) []grains.Lookup {
 	return decisionLookups(key, message, app.(*pb.App), true)
 }
@@ -107,9 +107,9 @@ func (r *router) routeCase() {
 		routing.Judgment = r.decide(id)
 		decision := routing.Judgment.Decision
 		// An event that an outdated copy of the app has counted cannot be taken out of its labels' series again.
-		decision.Stopped = decision.Stopped && r.version >= closedLoop && e.Applied == 0
+		decision.Stopped = decision.Stopped && e.Applied == 0
 		if !e.Event.History {
-			routing.Flag = flag(r.Reader, &r.stored, decision, r.version)
+			routing.Flag = flag(r.Reader, &r.stored, decision)
 		}
 		for _, label := range routing.Expected {
 			label.Probability = event.Decider.Probability(decision, label.Label)
@@ -117,12 +117,9 @@ func (r *router) routeCase() {
 		r.index(id)
 	}
 	for _, l := range routing.Labels {
-		l.Label.Imported = l.Label.Imported && r.version >= closedLoop
 		l.Label.Publish = r.publishes(l.Label)
 	}
-	if r.version >= correctable {
-		SetOrigins(routing.Labels, e.Event)
-	}
+	SetOrigins(routing.Labels, e.Event)
 	routing.Id = cmp.Or(id, routing.Id)
 	if routing.Id == "" {
 		routing.Expected = nil
@@ -171,7 +168,7 @@ func (r *router) decide(id string) *pb.Judgment {
 	decision := event.Decider.Decide(in)
 	r.settleDoubts(in, decision)
 	decision.Unavailable = r.unavailable
-	if modelUnread || r.version < correctable { // an unread model may well be trained
+	if modelUnread { // an unread model may well be trained
 		decision.Untrained = nil
 	}
 	values := event.EncodeValues(r.row.Values, r.row.Precisions)
@@ -196,7 +193,7 @@ func (r *router) Read(t *plan.Target, key string, features eval.Row) {
 	r.noteDoubts(t, key)
 	r.takeReplayed(t, key, features)
 	// A Recheck has lost any prefetched features, and runs in no order with the others of its batch.
-	unordered := !r.first && r.event.Event.History && r.version >= closedLoop && len(r.stored.Event.Targets) > 1
+	unordered := !r.first && r.event.Event.History && len(r.stored.Event.Targets) > 1
 	if outdated || unordered {
 		columns(features).markIncomplete()
 	}

@@ -34,53 +34,37 @@ var entity = grains.Kind[*pb.Entity]{
 	Serve: serveFeatures, Fingerprint: fingerprint,
 }
 
-// ownerVersion is a version of the entity kind. Every kind acts on a new field of a value or a send as soon as it is
-// set, which happens only once all nodes know it.
+// ownerVersion is a version of the entity kind. Earlier ones only replay their journaled values, so they differ only in
+// what a turn does with its value.
 type ownerVersion uint32
 
 const (
 	openLoop ownerVersion = 1
-	// closedLoop marks stopped events and imported labels. With it, files may use the keys of release 0.4.0, and
-	// events the forms that [plan.Event.CheckPlain] refuses. It also asks other entities for their features, packs small
-	// states, journals a decision only in the turn's value, and takes a Retract and a Forget.
+	// closedLoop packs small states, journals a decision only in the turn's value, and gives a Recheck its outcome.
 	closedLoop ownerVersion = 2
-	// correctable takes a RetractEvent, a FreeID, a Rebuild and the removals of samples, and gives labels their origins.
+	// correctable counts the units of lists.
 	correctable ownerVersion = 3
-	// reorderable takes samples of the kind [aggregate.Earliest].
+	// reorderable gives a Recheck all that features use of its decision.
 	reorderable ownerVersion = 4
-	// locating gives every case the position of its event, and keeps the false labels of an imported row in its record.
-	locating = reorderable
-	// adjustable lets files use the keys of release 0.6.0.
-	adjustable = reorderable
-	// dating takes the marks with which a stopped event counts only from its first label on.
-	dating ownerVersion = 5
-	// notifying passes events to actors.
+	// dating and notifying differ from it only in their values.
+	dating    ownerVersion = 5
 	notifying ownerVersion = 6
-	// closing tells a case which label closes its review as failed.
-	closing = notifying
 )
 
 func (v ownerVersion) handlers() grains.Handlers[*pb.Entity] {
-	event := grains.OnRead(v.eventLookups, v.routeEvent, v.event)
-	var added grains.Handlers[*pb.Entity]
+	event := grains.OnRead(eventLookups, routeEvent, v.event)
 	if v >= closedLoop {
 		event = event.ReplyWithValue()
-		added = append(added, grains.On(retract), grains.On(forget))
 	}
-	if v >= correctable {
-		added = append(added, grains.OnRead(readApp[*pb.RetractEvent], checkVersion, retractEvent),
-			grains.On(rebuild), grains.On(freeID))
-	}
-	if v >= dating {
-		added = append(added, grains.On(expandLines))
-	}
-	return append(grains.Handlers[*pb.Entity]{
+	return grains.Handlers[*pb.Entity]{
 		event,
-		grains.OnRead(v.recheckLookups, v.routeRecheck, v.recheck),
+		grains.OnRead(recheckLookups, routeRecheck, v.recheck),
 		grains.On(recheckDue), grains.On(returnCase),
 		grains.OnRead(readApp[*pb.Update], layoutOfUpdate, v.update),
 		grains.OnRead(readApp[*pb.Combined], newLayout[*pb.Combined], v.combined),
-	}, added...)
+		grains.OnRead(readApp[*pb.RetractEvent], checkVersion, retractEvent),
+		grains.On(retract), grains.On(forget), grains.On(rebuild), grains.On(freeID), grains.On(expandLines),
+	}
 }
 
 func appRef(key string) grains.Ref {
@@ -97,24 +81,21 @@ func appLookups(then func(key string, event, app proto.Message) []grains.Lookup)
 }
 
 var (
-	onlyApp       = appLookups(nil)
-	appThenMarks  = appLookups(markLookups)
-	appThenCalls  = appLookups(callingLookups)
-	appThenCopies = appLookups(copyingLookups)
+	onlyApp      = appLookups(nil)
+	appThenMarks = appLookups(markLookups)
+	appThenCalls = appLookups(callingLookups)
 )
 
 func readApp[E proto.Message](key string, _ E) []grains.Lookup { return onlyApp(key) }
 
-func (v ownerVersion) eventLookups(key string, e *pb.Event) []grains.Lookup {
+func eventLookups(key string, e *pb.Event) []grains.Lookup {
 	switch {
 	case e.Mark != nil:
 		return appThenMarks(key)
 	case e.ForActors:
 		return requireApp(appThenCalls(key))
-	case v >= closedLoop:
-		return appThenCalls(key)
 	}
-	return appThenCopies(key)
+	return appThenCalls(key)
 }
 
 // eventOf takes an Event or a Recheck.
@@ -126,7 +107,7 @@ func eventOf(message proto.Message) *pb.Event {
 }
 
 // recheckLookups accepts no cached copy: after a clock jump, that may be the one that made the event provisional.
-func (ownerVersion) recheckLookups(key string, e *pb.Recheck) []grains.Lookup {
+func recheckLookups(key string, e *pb.Recheck) []grains.Lookup {
 	lookups := []grains.Lookup{{Grain: appRef(key)}}
 	if e.Undecided {
 		lookups[0].Then = copyingLookups
@@ -222,7 +203,7 @@ func (v ownerVersion) deliver(t *grains.Turn, s *pb.Entity, e *pb.Recheck, routi
 	next := &pb.Recheck{Event: e.Event, Arrived: e.Arrived, Attempts: e.Attempts, Decision: e.Decision,
 		Applied: routing.Applied, Id: routing.Id, Undecided: routing.Undecided,
 		Notified: e.Notified || routing.Notice != nil}
-	if d := DecisionOf(next, routing); v >= adjustable {
+	if d := DecisionOf(next, routing); v >= reorderable {
 		next.Decision, next.Values = plan.ForFeatures(d), ValuesOf(e, routing)
 	} else if d != nil && v >= closedLoop {
 		next.Decision = &appv1.Decision{Outcome: d.Outcome, Matched: d.Matched, Stopped: d.Stopped}

@@ -15,7 +15,7 @@ import (
 // publishes reports whether a label that the event gives belongs in the stream. Its case drops a repeat.
 func (r *router) publishes(l *pb.Label) bool {
 	e := r.event.Event
-	if r.version < closedLoop || e.History || e.Verdict || l.Imported || l.Item != 0 || plan.IsClaim(l) {
+	if e.History || e.Verdict || l.Imported || l.Item != 0 || plan.IsClaim(l) {
 		return false
 	}
 	// While a label is redefined, the event gives it in both versions.

@@ -15,16 +15,14 @@ const (
 )
 
 var lists = grains.Kind[*pb.Lists]{
-	Name: ListsKind, Version: longerBlocksVersion, Doc: "The block, allow and named lists of an app.",
+	Name: ListsKind, Version: 3, Doc: "The block, allow and named lists of an app.",
 	ExpectedStateBytes: boundedStateBytes,
 	Handlers:           listHandlers(changeLists),
 	Earlier: []grains.Logic[*pb.Lists]{
 		{Version: 1, Handlers: grains.Handlers[*pb.Lists]{grains.On(changeListsV1)}},
-		{Version: namedListsVersion, Handlers: listHandlers(changeListsV2)},
+		{Version: 2, Handlers: listHandlers(changeListsV2)},
 	},
 }
-
-const namedListsVersion, longerBlocksVersion = 2, 3
 
 func listHandlers(change func(*grains.Turn, *pb.Lists, *pb.ChangeLists) error) grains.Handlers[*pb.Lists] {
 	return grains.Handlers[*pb.Lists]{grains.On(change), grains.On(editList), grains.On(installList),

@@ -1,8 +1,6 @@
 package app
 
 import (
-	"slices"
-
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/kinds/app/eval"
 	"github.com/granary-dev/granary/internal/kinds/app/plan"
@@ -20,12 +18,6 @@ func canPreselect(e *plan.Event) bool {
 	return 1+len(e.Decider.Models)+len(e.Labels)+len(e.Targets) <= grains.MaxLookups
 }
 
-// expectsLabel reports whether most events like this one are labelled. Earlier versions give their cases a copy.
-func (r *router) expectsLabel() bool {
-	expected := func(l *plan.Label) bool { return !l.OtherwiseFalse || r.event.Event.History }
-	return slices.ContainsFunc(r.stored.Event.Labels, expected)
-}
-
 // isWhole reports whether a Fetch of this record gives a case all that it needs.
 func (r *router) isWhole() bool {
 	size := len(r.routing.Judgment.GetValues()) + r.event.Event.Ranked.SizeVT()
@@ -35,9 +27,6 @@ func (r *router) isWhole() bool {
 // index preselects a decision, and leaves out its copy unless a review or a trainer needs one.
 func (r *router) index(id string) {
 	event, routing := r.stored.Event, r.routing
-	if r.version < closedLoop || r.version < locating && r.expectsLabel() {
-		return
-	}
 	if !r.first || progressOf(routing) != settled || r.plan.Pending != nil || !canPreselect(event) {
 		return
 	}
@@ -71,7 +60,7 @@ func (r *router) holdRowLabels() {
 func (r *router) locate() {
 	routing := r.routing
 	switch {
-	case r.version < locating, routing.Indexed, !opensCase(routing), !r.isWhole():
+	case routing.Indexed, !opensCase(routing), !r.isWhole():
 	case isJudged(routing):
 		routing.Located = true
 	default:

@@ -51,10 +51,10 @@ func TestFirstTurnCallsTheActorsEvenWithAnOutdatedApp(t *testing.T) {
 }
 
 func TestEventForActorsWaitsForAnAppThatHasThem(t *testing.T) {
-	if !notifying.eventLookups("shop/card/a", saleForActors())[0].Required {
+	if !eventLookups("shop/card/a", saleForActors())[0].Required {
 		t.Error("the event does not need a copy of the app")
 	}
-	if notifying.eventLookups("shop/card/a", &pb.Event{Type: "sale"})[0].Required {
+	if eventLookups("shop/card/a", &pb.Event{Type: "sale"})[0].Required {
 		t.Error("other events need a copy of the app")
 	}
 	c := newMemoryCluster(t)

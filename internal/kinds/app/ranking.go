@@ -66,7 +66,7 @@ func (v ownerVersion) countList(t *grains.Turn, e *pb.Event) {
 	if ranking.Fallback {
 		count.Fallbacks = 1
 	}
-	if v >= correctable && e.Ranked.Unit != 0 { // an earlier release would drop it from the tally
+	if v >= correctable && e.Ranked.Unit != 0 {
 		count.Units, count.ListsWithUnit = []uint32{e.Ranked.Unit}, 1
 	}
 	sendListCount(t, count)

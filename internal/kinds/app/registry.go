@@ -18,28 +18,19 @@ import (
 // MaxHistory is how many versions an app lists.
 const MaxHistory = 256
 
-// Version 2 differs only for an Apply with owners, retrains, a rebuild or renamed entities. Gateways send those once it
-// is active. The same holds for version 3 and the hashes of labels' paths.
-// It also takes the stages and the cleared lists of a backfill. Version 4 differs only for an app with actors,
-// and for an Apply that keeps timers.
+// The versions share their handlers, which act on a new field or event only if it is present.
 var registry = grains.Kind[*pb.App]{
 	Name: RegistryKind, Version: 4, Doc: "The versions of an app.",
-	Handlers: stagedHandlers(),
+	Handlers: registryHandlers,
 	Earlier: []grains.Logic[*pb.App]{
-		{Version: 1, Handlers: registryHandlers()},
-		{Version: 2, Handlers: append(registryHandlers(), grains.On(noteSupplied))},
-		{Version: 3, Handlers: stagedHandlers()},
+		{Version: 1, Handlers: registryHandlers}, {Version: 2, Handlers: registryHandlers},
+		{Version: 3, Handlers: registryHandlers},
 	},
 }
 
-func stagedHandlers() grains.Handlers[*pb.App] {
-	return append(registryHandlers(), grains.On(noteSupplied), grains.On(startStage), grains.On(listCleared))
-}
-
-func registryHandlers() grains.Handlers[*pb.App] {
-	return grains.Handlers[*pb.App]{
-		grains.On(apply), grains.On(partFilled), grains.On(reportHot), grains.On(remove), grains.On(removed),
-	}
+var registryHandlers = grains.Handlers[*pb.App]{
+	grains.On(apply), grains.On(partFilled), grains.On(reportHot), grains.On(remove), grains.On(removed),
+	grains.On(noteSupplied), grains.On(startStage), grains.On(listCleared),
 }
 
 // Newest returns an app's pending version, or else its active one, or nil.

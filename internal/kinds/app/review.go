@@ -33,11 +33,11 @@ func needsReview(d *appv1.DecideSpec, outcome string) bool {
 }
 
 // flag returns nil unless a live decision needs a review.
-func flag(r *grains.Reader, stored *plan.Stored, d *appv1.Decision, v ownerVersion) *pb.Flag {
+func flag(r *grains.Reader, stored *plan.Stored, d *appv1.Decision) *pb.Flag {
 	if !needsReview(stored.Event.Decider.DecideSpec, d.Outcome) {
 		return nil
 	}
-	f := &pb.Flag{Publish: v >= closedLoop}
+	f := &pb.Flag{Publish: true}
 	if _, owner, _ := plan.SplitKey(r.Key()); owner != plan.Unowned {
 		f.Entities = []string{r.Key()}
 	}
@@ -55,8 +55,6 @@ func flag(r *grains.Reader, stored *plan.Stored, d *appv1.Decision, v ownerVersi
 	label := ReviewLabel(stored.Event)
 	if label != nil {
 		f.Label, f.LabelName = label.Id, label.Name
-	}
-	if label != nil && v >= closing {
 		f.Unless, f.UnlessName = label.UnlessID, label.Unless
 	}
 	return f

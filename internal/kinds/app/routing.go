@@ -63,8 +63,7 @@ func ValuesOf(e *pb.Recheck, routing *pb.Routing) []byte {
 // router computes the value of an owner's turn.
 type router struct {
 	*grains.Reader
-	version ownerVersion
-	owner   *pb.Entity
+	owner *pb.Entity
 	// event has what earlier turns have done. first is set if there were none.
 	event *pb.Recheck
 	first bool
@@ -104,18 +103,18 @@ func (b *routerBuffers) release() {
 	routerPool.Put(b)
 }
 
-func (v ownerVersion) routeEvent(r *grains.Reader, s *pb.Entity, e *pb.Event) (*pb.Routing, error) {
+func routeEvent(r *grains.Reader, s *pb.Entity, e *pb.Event) (*pb.Routing, error) {
 	b := routerPool.Get().(*routerBuffers)
 	defer b.release()
 	b.firstTurn = pb.Recheck{Event: e, Arrived: r.Now().UnixMicro(), Undecided: e.Mark == nil}
-	b.router = router{Reader: r, version: v, owner: s, event: &b.firstTurn, first: true, routerBuffers: b}
+	b.router = router{Reader: r, owner: s, event: &b.firstTurn, first: true, routerBuffers: b}
 	return b.router.route()
 }
 
-func (v ownerVersion) routeRecheck(r *grains.Reader, s *pb.Entity, e *pb.Recheck) (*pb.Routing, error) {
+func routeRecheck(r *grains.Reader, s *pb.Entity, e *pb.Recheck) (*pb.Routing, error) {
 	b := routerPool.Get().(*routerBuffers)
 	defer b.release()
-	b.router = router{Reader: r, version: v, owner: s, event: e, routerBuffers: b}
+	b.router = router{Reader: r, owner: s, event: e, routerBuffers: b}
 	return b.router.route()
 }
 
@@ -152,7 +151,7 @@ func (r *router) route() (_ *pb.Routing, err error) {
 		return nil, postpone.Err
 	}
 	r.findHolders()
-	r.routeTimers()
+	r.routing.Timers = r.stored.TimerSignals(r.Key(), r.Seq(), e.Applied)
 	if progress != undecided {
 		r.routeCase()
 		r.routePendingCase()
@@ -214,7 +213,7 @@ func (r *router) progress() progress {
 func (r *router) findHolders() {
 	e, event := r.event, r.stored.Event
 	mayBeDecided := e.Undecided && event != nil && (event.Decider != nil || r.routing.Undecided)
-	if !mayBeDecided || e.Applied != 0 || e.Event.Ranked != nil || r.version < closedLoop {
+	if !mayBeDecided || e.Applied != 0 || e.Event.Ranked != nil {
 		return
 	}
 	r.token = tokenOf(r.Key(), e.Event, event.ID(r.stored.Row))
@@ -295,7 +294,7 @@ func (r *router) wayOf(d *pb.Delivery) way {
 	switch {
 	case d.Update.OnlyExisting:
 		return toExisting
-	case r.event.Event.Mark != nil && r.version >= correctable: // its removal would overtake it in a combiner
+	case r.event.Event.Mark != nil: // its removal would overtake it in a combiner
 		return direct
 	case r.isHot(d.Key) && aggregate.Visits(d.Update.Samples) == 0: // visits cannot be merged
 		return toHotKey

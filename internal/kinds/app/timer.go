@@ -11,7 +11,7 @@ import (
 )
 
 // A key's timers share one reminder. When one is due, the grain joins that timer's queue, and package timers fires it.
-// Version 2 also reports the events that come too late to start a timer. Only it gets inputs with a queue or a former.
+// Version 2 also reports the events that come too late to start a timer.
 var timers = grains.Kind[*pb.Timers]{
 	Name: TimerKind, Version: 2, RarelyUsed: true, Doc: "The timers of one key of an app.",
 	Handlers: timerHandlers(signalTimer),
@@ -122,17 +122,6 @@ func wakeBy(t *grains.Turn, s *pb.Timers, at int64) {
 	}
 	s.Wake = at
 	s.Reminder = t.At(time.UnixMicro(at), &pb.TimerWake{})
-}
-
-// routeTimers uses only the shared queue while some node may not read the others.
-func (r *router) routeTimers() {
-	r.routing.Timers = r.stored.TimerSignals(r.Key(), r.Seq(), r.event.Applied)
-	if r.version >= notifying {
-		return
-	}
-	for _, signal := range r.routing.Timers {
-		signal.Input.Queue = ""
-	}
 }
 
 func signalTimers(t *grains.Turn, signals []*pb.TimerSignal) {

@@ -10,15 +10,14 @@ import (
 )
 
 // A queue is the history of a grain, so it stays on disk. Further grains have the state of the app's timer worker.
-// Version 2 takes a TimerNote.
 var timerQueues = grains.Kind[*pb.TimerProgress]{
 	Name: TimerQueueKind, Version: 2, Doc: "The due timers of an app, or how far they have fired.",
-	Handlers: append(timerQueueHandlers(), grains.On(addTimerNote)),
-	Earlier:  []grains.Logic[*pb.TimerProgress]{{Version: 1, Handlers: timerQueueHandlers()}},
+	Handlers: timerQueueHandlers,
+	Earlier:  []grains.Logic[*pb.TimerProgress]{{Version: 1, Handlers: timerQueueHandlers}},
 }
 
-func timerQueueHandlers() grains.Handlers[*pb.TimerProgress] {
-	return grains.Handlers[*pb.TimerProgress]{grains.On(queueTimer), grains.On(noteTimerProgress)}
+var timerQueueHandlers = grains.Handlers[*pb.TimerProgress]{
+	grains.On(queueTimer), grains.On(noteTimerProgress), grains.On(addTimerNote),
 }
 
 // TimerQueueKey returns the key of the grain whose history has the due timers of a queue. The shared one has no name.

@@ -22,36 +22,25 @@ const boundedStateBytes = 16 << 20
 
 // A label has one sample for all its models, so a model that is added later trains at once.
 var trainer = grains.Kind[*pb.Trainer]{
-	Name: LearnerKind, Version: stopsVersion, Doc: "Trains the models of an app's label.", SnapshotEvery: 1024,
+	Name: LearnerKind, Version: 4, Doc: "Trains the models of an app's label.", SnapshotEvery: 1024,
 	ExpectedStateBytes: boundedStateBytes,
-	Handlers:           append(rolloutHandlers(allowForStops), grains.On(supply)),
+	Handlers:           trainingHandlers(allowForStops),
 	Earlier: []grains.Logic[*pb.Trainer]{
 		{Version: 1, Handlers: trainingHandlers(func(*pb.Trainer) {})},
-		{Version: rolloutVersion, Handlers: rolloutHandlers(rollout.Start)},
-		{Version: supplyVersion, Handlers: append(rolloutHandlers(weighYoung), grains.On(supply))},
+		{Version: 2, Handlers: trainingHandlers(rollout.Start)},
+		{Version: 3, Handlers: trainingHandlers(weighYoung)},
 	},
 }
-
-const (
-	// supplyVersion of the trainer weighs young examples, and takes a Supply.
-	supplyVersion = 3
-	// stopsVersion keeps an obeyed model from fading, and samples the stopped events.
-	stopsVersion = 4
-)
 
 func weighYoung(s *pb.Trainer) {
 	rollout.Start(s)
 	s.WeighsYoung = true
 }
 
+// allowForStops keeps an obeyed model from fading, and samples the stopped events.
 func allowForStops(s *pb.Trainer) {
 	weighYoung(s)
 	s.AllowsForStops = true
-}
-
-func rolloutHandlers(prepare func(*pb.Trainer)) grains.Handlers[*pb.Trainer] {
-	return append(trainingHandlers(prepare),
-		grains.OnRead(assessLookups, readAssessment, assess), grains.On(assessDue), grains.On(withdraw))
 }
 
 // trainingHandlers call prepare before each turn that may train. Without a rollout, every training goes live.
@@ -74,7 +63,8 @@ func trainingHandlers(prepare func(*pb.Trainer)) grains.Handlers[*pb.Trainer] {
 			prepare(s)
 			return Learner(t.Key(), s).TrainDue(t, s.Sample, e)
 		}),
-		grains.On(fitDue),
+		grains.OnRead(assessLookups, readAssessment, assess), grains.On(assessDue),
+		grains.On(withdraw), grains.On(supply), grains.On(fitDue),
 		grains.OnRead(noLookups, fitNext, func(t *grains.Turn, s *pb.Trainer, e *pb.Fit, next *pb.Fitted) error {
 			prepare(s)
 			return addFitted(t, s, e, next)

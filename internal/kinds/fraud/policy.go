@@ -10,7 +10,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/grains"
-	"github.com/granary-dev/granary/internal/kinds/fraud/feature"
 	"github.com/granary-dev/granary/internal/kinds/learn"
 	"github.com/granary-dev/granary/internal/kinds/rule"
 	fraudv1 "github.com/granary-dev/granary/proto/granary/fraud/v1"
@@ -37,24 +36,17 @@ var defaultPolicy = &fraudv1.Policy{
 func DefaultRules() []*fraudv1.Rule { return proto.CloneOf(defaultPolicy).Rules }
 
 var policy = grains.Kind[*fraudv1.ActivePolicy]{
-	Name:     policyKind,
-	Version:  3,
-	Doc:      "helper: the thresholds, lists and rules of fraud decisions",
-	Handlers: append(policyHandlers(CompletePolicy), grains.On(replacePolicy)),
-	Earlier: []grains.Logic[*fraudv1.ActivePolicy]{
-		{Version: 1, Handlers: policyHandlers(completeIn(rulesV1))},
-		{Version: 2, Handlers: policyHandlers(bounded(completeIn(rulesV1)))},
+	Name:    policyKind,
+	Version: 3,
+	Doc:     "helper: the thresholds, lists and rules of fraud decisions",
+	Handlers: grains.Handlers[*fraudv1.ActivePolicy]{
+		grains.On(applyPolicy), grains.On(replacePolicy),
+		grains.Query(getPolicy), grains.Query(getPolicyFile), grains.Query(checkPolicyFile),
 	},
-}
-
-var rulesV1 = language(feature.CountV1)
-
-type completion func(*fraudv1.Policy) (*fraudv1.Policy, error)
-
-func policyHandlers(complete completion) grains.Handlers[*fraudv1.ActivePolicy] {
-	return grains.Handlers[*fraudv1.ActivePolicy]{
-		grains.On(complete.apply), grains.Query(getPolicy), grains.Query(getPolicyFile), grains.Query(checkPolicyFile),
-	}
+	Earlier: []grains.Logic[*fraudv1.ActivePolicy]{
+		{Version: 1, Handlers: grains.Handlers[*fraudv1.ActivePolicy]{grains.On(replayPolicy)}},
+		{Version: 2, Handlers: grains.Handlers[*fraudv1.ActivePolicy]{grains.On(replayPolicy)}},
+	},
 }
 
 func policyOf(active *fraudv1.ActivePolicy) *fraudv1.Policy {
@@ -88,69 +80,87 @@ func replacePolicy(t *grains.Turn, s *fraudv1.ActivePolicy, e *fraudv1.ReplacePo
 		return grains.Rejectf("the policy is at version %d, not %d; review that version and apply again",
 			s.Version, e.ExpectedVersion)
 	}
-	return completion(CompletePolicy).apply(t, s, e.Policy)
+	return applyPolicy(t, s, e.Policy)
 }
 
-func (complete completion) apply(t *grains.Turn, s *fraudv1.ActivePolicy, e *fraudv1.Policy) error {
+func applyPolicy(t *grains.Turn, s *fraudv1.ActivePolicy, e *fraudv1.Policy) error {
 	if t.Grain().String() != PolicyGrain {
 		return grains.Rejectf("send the policy to %s", PolicyGrain)
 	}
-	p, err := complete(e)
+	p, err := CompletePolicy(e)
 	if err != nil {
 		return grains.Reject(err.Error())
 	}
-	s.Version, s.Policy = s.Version+1, p
-	t.Send(TrainerGrain, &fraudv1.MaturityChanged{Days: *p.MaturityDays})
-	t.Send(ScorerGrain, &fraudv1.PolicyChanged{Active: s, Token: t.Defer()})
+	storePolicy(t, s, p)
 	return nil
 }
 
+// replayPolicy checks nothing, because earlier versions accepted rules that exceed today's limits.
+func replayPolicy(t *grains.Turn, s *fraudv1.ActivePolicy, e *fraudv1.Policy) error {
+	p := withDefaults(e)
+	sortLists(p)
+	storePolicy(t, s, p)
+	return nil
+}
+
+func storePolicy(t *grains.Turn, s *fraudv1.ActivePolicy, p *fraudv1.Policy) {
+	s.Version, s.Policy = s.Version+1, p
+	t.Send(TrainerGrain, &fraudv1.MaturityChanged{Days: *p.MaturityDays})
+	t.Send(ScorerGrain, &fraudv1.PolicyChanged{Active: s, Token: t.Defer()})
+}
+
 // CompletePolicy checks a policy and returns a copy with defaults filled in and lists sorted.
-func CompletePolicy(e *fraudv1.Policy) (*fraudv1.Policy, error) { return bounded(completeIn(Rules))(e) }
-
-// bounded also limits the rules' nesting and total size.
-func bounded(complete completion) completion {
-	return func(e *fraudv1.Policy) (*fraudv1.Policy, error) {
-		var conditions []string
-		for _, r := range e.GetRules() {
-			conditions = append(conditions, r.GetWhen())
-		}
-		if err := rule.CheckTotal(conditions); err != nil {
-			return nil, err
-		}
-		for i, r := range e.GetRules() {
-			if err := rule.CheckNesting(r.GetWhen()); err != nil {
-				return nil, fmt.Errorf("rule %d (%.64q): %w", i+1, r.GetName(), err)
-			}
-		}
-		return complete(e)
-	}
-}
-
-func completeIn(rules *rule.Language) completion {
-	return func(e *fraudv1.Policy) (*fraudv1.Policy, error) { return completePolicy(rules, e) }
-}
-
-func completePolicy(rules *rule.Language, e *fraudv1.Policy) (*fraudv1.Policy, error) {
-	p := proto.CloneOf(e)
-	p.DeclineThreshold = cmp.Or(p.DeclineThreshold, new(max(*defaultPolicy.DeclineThreshold, e.GetReviewThreshold())))
-	p.ReviewThreshold = cmp.Or(p.ReviewThreshold, new(min(*defaultPolicy.ReviewThreshold, *p.DeclineThreshold)))
-	p.MaturityDays = cmp.Or(p.MaturityDays, new(*defaultPolicy.MaturityDays))
-	if err := checkLimits(p); err != nil {
+func CompletePolicy(e *fraudv1.Policy) (*fraudv1.Policy, error) {
+	if err := checkRuleSizes(e.GetRules()); err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(
-		sortKeys("blocked_accounts", &p.BlockedAccounts), sortKeys("blocked_merchants", &p.BlockedMerchants),
-		sortKeys("allowed_accounts", &p.AllowedAccounts), sortKeys("allowed_merchants", &p.AllowedMerchants),
+	p := withDefaults(e)
+	if err := cmp.Or(checkLimits(p),
+		checkKeys("blocked_accounts", p.BlockedAccounts), checkKeys("blocked_merchants", p.BlockedMerchants),
+		checkKeys("allowed_accounts", p.AllowedAccounts), checkKeys("allowed_merchants", p.AllowedMerchants),
 	); err != nil {
 		return nil, err
 	}
 	for i, r := range p.Rules {
-		if err := checkRule(rules, r, p.Rules[:i]); err != nil {
+		if err := checkRule(r, p.Rules[:i]); err != nil {
 			return nil, fmt.Errorf("rule %d (%.64q): %w", i+1, r.Name, err)
 		}
 	}
+	sortLists(p)
 	return p, nil
+}
+
+func withDefaults(e *fraudv1.Policy) *fraudv1.Policy {
+	p := proto.CloneOf(e)
+	p.DeclineThreshold = cmp.Or(p.DeclineThreshold, new(max(*defaultPolicy.DeclineThreshold, e.GetReviewThreshold())))
+	p.ReviewThreshold = cmp.Or(p.ReviewThreshold, new(min(*defaultPolicy.ReviewThreshold, *p.DeclineThreshold)))
+	p.MaturityDays = cmp.Or(p.MaturityDays, new(*defaultPolicy.MaturityDays))
+	return p
+}
+
+// sortLists prepares the lists for binary search.
+func sortLists(p *fraudv1.Policy) {
+	for _, keys := range []*[]string{&p.BlockedAccounts, &p.BlockedMerchants, &p.AllowedAccounts, &p.AllowedMerchants} {
+		slices.Sort(*keys)
+		*keys = slices.Compact(*keys)
+	}
+}
+
+// checkRuleSizes limits the rules' total size and nesting.
+func checkRuleSizes(rules []*fraudv1.Rule) error {
+	var conditions []string
+	for _, r := range rules {
+		conditions = append(conditions, r.GetWhen())
+	}
+	if err := rule.CheckTotal(conditions); err != nil {
+		return err
+	}
+	for i, r := range rules {
+		if err := rule.CheckNesting(r.GetWhen()); err != nil {
+			return fmt.Errorf("rule %d (%.64q): %w", i+1, r.GetName(), err)
+		}
+	}
+	return nil
 }
 
 func checkLimits(p *fraudv1.Policy) error {
@@ -167,9 +177,8 @@ func checkLimits(p *fraudv1.Policy) error {
 	return nil
 }
 
-// sortKeys checks a list and prepares it for binary search.
-func sortKeys(field string, keys *[]string) error {
-	for i, key := range *keys {
+func checkKeys(field string, keys []string) error {
+	for i, key := range keys {
 		if err := grains.CheckKey(key); err != nil {
 			return fmt.Errorf("%s, entry %d: %w", field, i+1, err)
 		}
@@ -177,12 +186,10 @@ func sortKeys(field string, keys *[]string) error {
 			return fmt.Errorf("%s, entry %d: write the key without the kind: %q", field, i+1, rest)
 		}
 	}
-	slices.Sort(*keys)
-	*keys = slices.Compact(*keys)
 	return nil
 }
 
-func checkRule(rules *rule.Language, r *fraudv1.Rule, earlier []*fraudv1.Rule) error {
+func checkRule(r *fraudv1.Rule, earlier []*fraudv1.Rule) error {
 	switch {
 	case grains.CheckKey(r.Name) != nil:
 		return fmt.Errorf("the name must be 1 to %d bytes without control characters", grains.MaxKeyBytes)
@@ -191,6 +198,6 @@ func checkRule(rules *rule.Language, r *fraudv1.Rule, earlier []*fraudv1.Rule) e
 	case r.Outcome < approve || r.Outcome > decline:
 		return errors.New("the outcome must be approve, review or decline")
 	}
-	_, err := rules.Compile(r.When)
+	_, err := Rules.Compile(r.When)
 	return err
 }

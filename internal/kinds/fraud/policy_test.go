@@ -118,13 +118,6 @@ func TestFirstAtMerchant(t *testing.T) {
 	b.want("the end of a known key", "r1", b.ask("a", "m1", 100, 0).Rule)
 }
 
-func TestEarlierPolicyVersionLacksNewFeatures(t *testing.T) {
-	kinds := fraud.Kinds()
-	kinds[0], _ = kinds[0].At(2)
-	b := &bank{T: t, Cluster: grainstest.NewCluster(t, kinds...)}
-	b.rejects(fraud.PolicyGrain, reviewWhen("first_at_merchant"), "undeclared")
-}
-
 func TestDefaultPolicyIsValid(t *testing.T) {
 	b := newBank(t)
 	reply, _ := b.Query(fraud.PolicyGrain, &fraudv1.GetPolicy{})

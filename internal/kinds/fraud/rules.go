@@ -17,20 +17,18 @@ import (
 )
 
 // Rules is the language of a policy's conditions.
-var Rules = language(feature.Count)
-
-func language(features feature.ID) *rule.Language {
+var Rules = func() *rule.Language {
 	variables := map[string]*cel.Type{
 		"account": cel.StringType, "merchant": cel.StringType, "currency": cel.StringType, "probability": cel.DoubleType,
 	}
 	celTypes := map[feature.Type]*cel.Type{
 		feature.Int: cel.IntType, feature.Double: cel.DoubleType, feature.Bool: cel.BoolType,
 	}
-	for _, f := range feature.All[:features] {
+	for _, f := range feature.All {
 		variables[f.Name] = celTypes[f.Type]
 	}
 	return rule.NewLanguage(variables)
-}
+}()
 
 var featureIDs = func() map[string]feature.ID {
 	ids := map[string]feature.ID{}

@@ -23,7 +23,7 @@ var scorer = grains.Kind[*fraudv1.Scorer]{
 	Handlers: grains.Handlers[*fraudv1.Scorer]{
 		OnSent(adoptModel), OnSent(adoptSampler), OnSent(adoptPolicy), grains.On(policySpread).AdminOnly(),
 		grains.Query(explain).ReadOnly(),
-		OnSent(scoreV1), OnSent(forwardLabelV1), // for transactions from before an upgrade
+		OnSent(scoreV1), OnSent(forwardLabelV1), // for the pending sends of earlier versions
 	},
 	Earlier: earlierScorers,
 }

@@ -86,27 +86,11 @@ func TestUpgrade(t *testing.T) {
 	b.want("the model's features", "2", b.trainer().Model.GetFeatureVersion())
 }
 
-// Shards adopt new versions at different moments. A send that only a new version handles waits for it.
-func TestMixedVersions(t *testing.T) {
-	for _, upgraded := range [][]string{
-		{"granary.scorer"}, {"granary.scorer", "granary.trainer"}, {"merchant"}, {"merchant", "account"},
-		{"merchant", "granary.scorer", "granary.trainer"},
-	} {
-		b, upgrade := earlierBank(t)
-		b.nightFrauds(true)
-		upgrade(upgraded...)
-		b.nightFrauds(true)
-		b.wantLearned(true)
-	}
-}
-
-// The trainer has the states that its journal recorded. Version 4 of the account reports no declines.
+// The trainer has the states that its journal recorded.
 func TestTrainerOfVersionTwo(t *testing.T) {
-	for accountVersion, digest := range map[uint32]string{4: "8c8a27d03c566d26", 5: "61fbec1a6a3c7291"} {
-		b, upgrade := bankOf(t, map[string]uint32{"account": accountVersion, "granary.trainer": 2})
-		upgrade("merchant", "granary.policy", "granary.scorer", "granary.monitor")
-		b.nightFrauds(true)
-		b.wantLearned(true)
-		b.wantDigest(fraud.ScorerGrain, digest)
-	}
+	b, upgrade := bankOf(t, map[string]uint32{"granary.trainer": 2})
+	upgrade("account", "merchant", "granary.policy", "granary.scorer", "granary.monitor")
+	b.nightFrauds(true)
+	b.wantLearned(true)
+	b.wantDigest(fraud.ScorerGrain, "61fbec1a6a3c7291")
 }

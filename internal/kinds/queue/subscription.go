@@ -20,32 +20,20 @@ const MismatchVersion = 5
 var subscriptionKind = grains.Kind[*brokerv1.Subscription]{
 	Name: SubscriptionKind, Version: MismatchVersion, Doc: "the cursors and leases of a durable subscription",
 	SnapshotEvery: 256,
-	Handlers:      subscriptionV4(),
+	Handlers:      subscriptionHandlers(configureV4),
 	Earlier: []grains.Logic[*brokerv1.Subscription]{
-		{Version: 1, Handlers: subscriptionV1(configure)}, {Version: 2, Handlers: subscriptionV2(configure)},
-		{Version: 3, Handlers: subscriptionV3(configure)}, {Version: AlignVersion, Handlers: subscriptionV4()},
+		{Version: 1, Handlers: subscriptionHandlers(configure)}, {Version: 2, Handlers: subscriptionHandlers(configure)},
+		{Version: 3, Handlers: subscriptionHandlers(configure)}, {Version: 4, Handlers: subscriptionHandlers(configureV4)},
 	},
 }
 
 type configurer = func(*grains.Turn, *brokerv1.Subscription, *brokerv1.Configure) error
 
-func subscriptionV4() grains.Handlers[*brokerv1.Subscription] {
-	return append(subscriptionV3(configureV4), on(state.leaseChosen))
-}
-
-func subscriptionV3(c configurer) grains.Handlers[*brokerv1.Subscription] {
-	return append(subscriptionV2(c), on(state.restrict))
-}
-
-func subscriptionV2(c configurer) grains.Handlers[*brokerv1.Subscription] {
-	return append(subscriptionV1(c),
-		on(state.pause), on(state.resume), on(state.expire), on(state.postpone), on(state.gap))
-}
-
-func subscriptionV1(c configurer) grains.Handlers[*brokerv1.Subscription] {
+func subscriptionHandlers(c configurer) grains.Handlers[*brokerv1.Subscription] {
 	return grains.Handlers[*brokerv1.Subscription]{
-		grains.On(c), on(state.seek), on(state.claim), on(state.ack), on(state.nack), on(state.extend),
-		on(state.release), on(state.forward),
+		grains.On(c), on(state.restrict), on(state.seek), on(state.pause), on(state.resume),
+		on(state.claim), on(state.leaseChosen), on(state.ack), on(state.nack), on(state.extend), on(state.release),
+		on(state.forward), on(state.expire), on(state.postpone), on(state.gap),
 	}
 }
 

@@ -142,7 +142,7 @@ func (w *window) together() (any, Precision) {
 	scale := affinity.Scale(1, uint64(s.Rest.GetWholeSum()))
 	for i, key := range s.Texts {
 		score, age := affinity.Score(scale, uint64(s.Values[i])), uint64(lastPair(s)-s.Times[i])
-		all = append(all, scored{key, affinity.WithBonus(score, affinity.FreshPairBonus, age)})
+		all = append(all, scored{key, affinity.WithBonus(score, age)})
 	}
 	slices.SortStableFunc(all, func(a, b scored) int { return cmp.Compare(b.score, a.score) })
 	all = all[:min(len(all), int(q.N))]

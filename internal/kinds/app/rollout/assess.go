@@ -163,7 +163,7 @@ func (a *assessor) lastServing(h *appv1.ModelHistory, before uint32) uint32 {
 // fallback returns the training for the decisions that lack an input of the live one, or 0.
 func (a *assessor) fallback(h *appv1.ModelHistory) uint32 {
 	switch {
-	case h.Live == 0 || !a.Trainer.WeighsYoung: // an earlier release would not know it
+	case h.Live == 0 || !a.Trainer.WeighsYoung: // it has had no training turn since version 2 of its kind
 		return 0
 	case !a.serves(h, h.Live):
 		return a.lastServing(h, h.Live)

@@ -12,8 +12,8 @@ import (
 // migrations keeps each result of migrated for as long as its argument is in memory.
 var migrations sync.Map
 
-// migrated converts the block and allow lists of version 1 of their kind. Decisions read that form during a rolling
-// upgrade, and afterwards until the next change. The result is shared.
+// migrated converts the block and allow lists of version 1 of their kind. Decisions read that form until the next
+// change. The result is shared.
 func migrated(old []*pb.ListedKeys) *pb.Lists {
 	id := weak.Make(old[0]) // each turn of version 1 replaces all elements
 	if s, ok := migrations.Load(id); ok {
