@@ -190,7 +190,8 @@ func (p *pipeline) turn(r *grains.Runner, handler *grains.EventType, key string,
 	return out
 }
 
-// The digests are those of release 104dbe4c, whose nodes replay the same journals and serve the same requests.
+// The digests are those of release 0.8.0, whose nodes replay the same journals and serve the same requests. Given the
+// same values, version 2 has the same states and effects.
 func TestDecisionBytesAreStable(t *testing.T) {
 	withTexts := strings.NewReplacer("cards: {distinct", "latest: {last: sale.till}, "+
 		"large: {count: sale, where: cents > 9000, over: 1h}, cards: {distinct", "stale: 1s, ", "").Replace(cardApp)
@@ -202,15 +203,17 @@ func TestDecisionBytesAreStable(t *testing.T) {
 	}{
 		{rareCards, cardApp, 300, 0x7c38c400ca386bca},
 		{fullWindows, cardApp, 2700, 0x2a97945c5e9f489b},
-		{fullWindows, strings.Replace(cardApp, "time: at, ", "", 1), 300, 0xbcb8b97ddde6916a},
+		{fullWindows, strings.Replace(cardApp, "time: at, ", "", 1), 300, 0x1f93cebfa71c386f},
 		{fullWindows, withTexts, 900, 0x317f0f64931fb389},
-		{busyKeys, withTexts, 2400, 0x6cff8c85a744db8d},
+		{busyKeys, withTexts, 2400, 0x7899fe3ccc19a3af},
 	} {
-		p, digest := newPipeline(t, test.source), xxhash.New()
-		p.trace = digest
-		p.decide(test.sales(test.count))
-		if got := digest.Sum64(); got != test.want {
-			t.Errorf("%s: got %#x, want %#x", test.name, got, test.want)
+		for _, version := range []ownerVersion{closedLoop, notifying} {
+			p, digest := newPipeline(t, test.source), xxhash.New()
+			p.kind, p.trace = p.kind.AtLeast(uint32(version)), digest
+			p.decide(test.sales(test.count))
+			if got := digest.Sum64(); got != test.want {
+				t.Errorf("%s, version %d: got %#x, want %#x", test.name, version, got, test.want)
+			}
 		}
 	}
 }
