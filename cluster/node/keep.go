@@ -62,7 +62,8 @@ func (n *Node) loadRules(ctx context.Context, roots []grains.Lookup) {
 			return
 		}
 		if n.cluster != nil { // a standalone node has no failover to prepare for
-			n.loadingRules.Store(new(fmt.Errorf("%w: waiting for %s", errLoadingRules, unread[0])))
+			// Anyone can read /readyz, and the key would name an app.
+			n.loadingRules.Store(new(fmt.Errorf("%w: waiting for a grain of %s", errLoadingRules, unread[0].Kind)))
 		}
 		if !retry.Sleep(ctx, loadPoll) {
 			return

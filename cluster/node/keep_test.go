@@ -175,6 +175,8 @@ func TestNodeThatCannotLoadBlocksRefusesToDecide(t *testing.T) {
 			testkit.Eventually(t, "the node leads", func() bool { return leadsItsShare(n) })
 			if err := n.Ready(); err == nil || !strings.Contains(err.Error(), "loading the rules") {
 				t.Errorf("readiness without %s: %v", grain, err)
+			} else if strings.Contains(err.Error(), listsGrain.Key) {
+				t.Errorf("readiness, which needs no credential, names an app: %v", err)
 			}
 			got := c.decisions(node)
 			for i, result := range got {

@@ -29,7 +29,7 @@ var credentialReasons = map[error]string{
 }
 
 // Guard is the access control of a gateway with TLS. Without TLS it is nil; then Recheck, Authorize, AuthorizeEvents,
-// MayPublish and IsAdmin permit everything, and Visible hides only the hidden kinds.
+// MayPublish, MayMonitor and IsAdmin permit everything, and Visible hides only the hidden kinds.
 type Guard struct {
 	*auth.Authenticator
 	Audit *auth.Audit
@@ -100,6 +100,11 @@ func (g *Guard) Recheck(ctx context.Context, f auth.Fallback) error {
 // IsAdmin reports whether the caller has the unscoped admin role.
 func (g *Guard) IsAdmin(ctx context.Context) bool {
 	return g == nil || CallerOf(ctx).Principal.Roles.Allow(auth.Role{Action: auth.Admin})
+}
+
+// MayMonitor reports whether the caller may see the status of the whole cluster, which names every app.
+func (g *Guard) MayMonitor(ctx context.Context) bool {
+	return g == nil || CallerOf(ctx).Principal.Roles.Allow(auth.Role{Action: auth.Monitor})
 }
 
 // AuthDisabled refuses a call that manages credentials.

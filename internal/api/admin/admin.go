@@ -133,7 +133,7 @@ func (s *Service) clusterStatus(context.Context, *v1.StatusRequest) (*v1.StatusR
 }
 
 // ListNodes is ClusterService.ListNodes.
-func (s *Service) ListNodes(context.Context, *v1.ListNodesRequest) (*v1.ListNodesResponse, error) {
+func (s *Service) ListNodes(ctx context.Context, _ *v1.ListNodesRequest) (*v1.ListNodesResponse, error) {
 	v := s.Cluster.View()
 	held, led := map[uint64]uint32{}, map[uint64]uint32{}
 	for _, s := range v.Shards {
@@ -148,7 +148,7 @@ func (s *Service) ListNodes(context.Context, *v1.ListNodesRequest) (*v1.ListNode
 			Id: n.ID, Name: n.Name, ApiAddress: n.API, PeerAddress: n.Peer, GossipAddress: n.Gossip, Zone: n.Zone,
 			Version: n.Version, Goarch: n.GoArch,
 			Status: v1.NodeStatus(n.Status), Since: timeOf(n.Since), BootEpoch: n.Epoch, ShardsHeld: held[n.ID],
-			ShardsLed: led[n.ID], Drain: v1.DrainState(n.Drain), Load: n.Load.Message(), Cordoned: n.Cordoned,
+			ShardsLed: led[n.ID], Drain: v1.DrainState(n.Drain), Load: s.visibleLoad(ctx, n.Load), Cordoned: n.Cordoned,
 		}
 		out.Nodes = append(out.Nodes, node)
 	}

@@ -45,7 +45,7 @@ func (s *Service) mayConsume(ctx context.Context, sub *pb.Subscription) error {
 		err = s.authorizeFeatures(ctx, sub)
 	}
 	if err != nil {
-		return err
+		return s.withoutOtherApps(ctx, sub, err)
 	}
 	if sub.Push == nil {
 		return s.authorizeConsumer(ctx, sub)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/semaphore"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/granary-dev/granary/gateway/answer"
@@ -122,10 +123,26 @@ func (s *Service) authorizeNamed(ctx context.Context, action auth.Action, name s
 		return err
 	}
 	err = s.authorizeSubscription(ctx, action, sub.Stream, sub)
+	if err != nil {
+		return s.withoutOtherApps(ctx, sub, err)
+	}
 	for i := 0; i < len(checks) && err == nil; i++ {
 		err = checks[i](ctx, sub)
 	}
 	return err
+}
+
+// withoutOtherApps replaces the denial of a stored subscription if that reads from or delivers to an app on which the
+// caller has no role, because the missing role would name the app.
+func (s *Service) withoutOtherApps(ctx context.Context, sub *pb.Subscription, denial error) error {
+	source, _, _ := strings.Cut(targetOf(sub.Stream).Prefix, "/")
+	for _, app := range []string{source, broker.AppOf(sub)} {
+		if t := (api.Target{App: app}); app != "" && !s.Guard.Visible(ctx, t) && !s.Guard.MayPublish(ctx, t) {
+			return &answer.Refusal{Code: codes.PermissionDenied, Reason: answer.PermissionDenied,
+				Message: fmt.Sprintf("%s lacks a role for the subscription %q", api.CallerOf(ctx).Principal, sub.Name)}
+		}
+	}
+	return denial
 }
 
 // authorizeSubscription reserves push subscriptions for administrators: they act with the cluster's own authority, and
