@@ -70,7 +70,7 @@ func (s *Store) NewIncoming(shard uint64) (*Incoming, error) {
 	}
 	in := &Incoming{store: s, shard: shard, Rest: func() error { return nil }}
 	in.dir = s.fs.PathJoin(s.dir, incomingDir, fmt.Sprintf("%d-%d", shard, s.incoming.Add(1)))
-	if err := s.fs.MkdirAll(in.dir, 0o755); err != nil {
+	if err := s.fs.MkdirAll(in.dir, 0o700); err != nil {
 		return nil, fmt.Errorf("shard %d: cannot create a directory for the Raft snapshot: %w", shard, err)
 	}
 	return in, nil

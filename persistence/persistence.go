@@ -20,6 +20,7 @@ import (
 
 	"github.com/granary-dev/granary/internal/base/fdlimit"
 	"github.com/granary-dev/granary/internal/storage/datadir"
+	"github.com/granary-dev/granary/internal/storage/private"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -146,7 +147,7 @@ func (l logger) Fatalf(format string, args ...any) {
 func Open(o Options) (*Store, error) {
 	onDisk := o.FS == nil
 	if onDisk {
-		o.FS = preallocatingFS{vfs.Default}
+		o.FS = preallocatingFS{private.FS}
 	}
 	if o.Shards == 0 {
 		o.Shards = 64
@@ -181,7 +182,7 @@ func Open(o Options) (*Store, error) {
 	if o.Fatal == nil {
 		o.Fatal = func(msg string) { panic("storage: " + msg) }
 	}
-	if err := o.FS.MkdirAll(o.Dir, 0o755); err != nil {
+	if err := o.FS.MkdirAll(o.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("data directory %s cannot be created: %w", o.Dir, err)
 	}
 	lock, err := pebble.LockDirectory(o.Dir, o.FS)
@@ -190,6 +191,12 @@ func Open(o Options) (*Store, error) {
 			return nil, fmt.Errorf("data directory %s is not writable: %w", o.Dir, err)
 		}
 		return nil, fmt.Errorf("data directory %s is in use by another process: %w", o.Dir, err)
+	}
+	if onDisk {
+		if err := private.Restrict(o.Dir, datadir.Owns); err != nil {
+			o.Logger.Warn("cannot make the data directory private; other users may be able to read it", "error", err,
+				"next", "make this user the owner of the files in "+o.Dir)
+		}
 	}
 	checked, err := datadir.Check(context.Background(), o.directory())
 	if err == nil && len(checked.Problems) > 0 {

@@ -46,7 +46,7 @@ func (s *Store) replaceManifest(ctx context.Context) error {
 // addAndRemoveTables uses tables that hold only a deletion, so that a crash in between leaves no key.
 func (s *Store) addAndRemoveTables(ctx context.Context, tables, keyPadding int) (err error) {
 	dir := s.fs.PathJoin(s.dir, incomingDir, "filler")
-	if err := s.fs.MkdirAll(dir, 0o755); err != nil {
+	if err := s.fs.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, s.fs.RemoveAll(dir)) }()

@@ -11,9 +11,9 @@ import (
 	"log/slog"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/granary-dev/granary/internal/storage/datadir"
+	"github.com/granary-dev/granary/internal/storage/private"
 	"github.com/granary-dev/granary/persistence/entry"
 )
 
@@ -56,7 +56,7 @@ func (s *Store) copyIdentity(id Identity) error {
 
 func (o *Options) directory() datadir.Dir {
 	if o.FS == nil {
-		return datadir.Dir{FS: vfs.Default, Path: o.Dir}
+		return datadir.Dir{FS: private.FS, Path: o.Dir}
 	}
 	return datadir.Dir{FS: o.FS, Path: o.Dir}
 }

@@ -93,7 +93,7 @@ type Death struct {
 // process left, counted. The error says why there is no file; then a node does without.
 func Open(dir string, shards int, now time.Time) (*File, []Death, error) {
 	want := int64(1+shards+deaths) * size
-	f, err := os.OpenFile(dir+string(os.PathSeparator)+name, os.O_RDWR|os.O_CREATE, 0o644)
+	f, err := os.OpenFile(dir+string(os.PathSeparator)+name, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, nil, err
 	}

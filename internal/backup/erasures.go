@@ -10,11 +10,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/archive"
 	"github.com/granary-dev/granary/internal/kinds/app"
+	"github.com/granary-dev/granary/internal/storage/private"
 )
 
 // erasuresFile in a restored directory has one [Erasure] on each line, as JSON.
@@ -90,8 +89,8 @@ func (w *restoration) writeErasures(ctx context.Context) error {
 			return err
 		}
 	}
-	w.result.ErasuresFile = vfs.Default.PathJoin(w.result.Dir, erasuresFile)
-	return archive.PutBytes(ctx, archive.NewDir(vfs.Default, w.result.Dir), erasuresFile, lines.Bytes())
+	w.result.ErasuresFile = private.FS.PathJoin(w.result.Dir, erasuresFile)
+	return archive.PutBytes(ctx, archive.NewDir(private.FS, w.result.Dir), erasuresFile, lines.Bytes())
 }
 
 // ParseErasures decodes the file that a restore has written, and that the user may have edited.

@@ -11,8 +11,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/grains"
 	"github.com/granary-dev/granary/internal/archive"
@@ -21,6 +19,7 @@ import (
 	"github.com/granary-dev/granary/internal/base/clusterversion"
 	"github.com/granary-dev/granary/internal/segment"
 	"github.com/granary-dev/granary/internal/storage/datadir"
+	"github.com/granary-dev/granary/internal/storage/private"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -63,7 +62,7 @@ type Restored struct {
 
 // Restore creates the data directory of a new cluster's first node. No node starts on it before it is complete.
 func (r *Repository) Restore(ctx context.Context, o RestoreOptions) (*Restored, error) {
-	dir := datadir.Dir{FS: vfs.Default, Path: o.Dir}
+	dir := datadir.Dir{FS: private.FS, Path: o.Dir}
 	if _, err := leftovers(dir); err != nil {
 		return nil, err
 	}
@@ -118,7 +117,7 @@ func leftovers(dir datadir.Dir) ([]string, error) {
 }
 
 func prepare(dir datadir.Dir) error {
-	if err := dir.FS.MkdirAll(dir.Path, 0o755); err != nil {
+	if err := dir.FS.MkdirAll(dir.Path, 0o700); err != nil {
 		return err
 	}
 	lock, err := dir.FS.Lock(dir.Join("LOCK"))

@@ -47,6 +47,7 @@ import (
 	"github.com/granary-dev/granary/internal/archive"
 	"github.com/granary-dev/granary/internal/archive/layout"
 	"github.com/granary-dev/granary/internal/storage/datadir"
+	"github.com/granary-dev/granary/internal/storage/private"
 )
 
 // Options of a run. The zero value of a field means its default.
@@ -73,7 +74,7 @@ type Options struct {
 func Run(ctx context.Context, o Options) (*Report, error) {
 	began := time.Now()
 	if o.FS == nil {
-		o.FS = vfs.Default
+		o.FS = private.FS
 	}
 	if o.MaxFindings == 0 {
 		o.MaxFindings = 100

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/granary-dev/granary/internal/archive"
+	"github.com/granary-dev/granary/internal/storage/private"
 )
 
 // Local is the namespace of the segments in data directories. Every other one is a cluster's part of a shared archive.
@@ -58,7 +59,7 @@ func IsLocal(name string) bool { return strings.HasPrefix(name, Local+"/") }
 // LocalDir returns the store in a data directory. A nil fs is the operating system's.
 func LocalDir(fs vfs.FS, dataDir string) *archive.Dir {
 	if fs == nil {
-		fs = vfs.Default
+		fs = private.FS
 	}
 	return archive.NewDir(fs, fs.PathJoin(dataDir, "segments"))
 }

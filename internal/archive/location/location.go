@@ -15,6 +15,7 @@ import (
 	"github.com/granary-dev/granary/internal/archive"
 	"github.com/granary-dev/granary/internal/archive/s3"
 	"github.com/granary-dev/granary/internal/base/userpath"
+	"github.com/granary-dev/granary/internal/storage/private"
 )
 
 // mistypedURL matches what must not become a local directory by accident: gs://b, s3:/b, host:path and b/p?region=r.
@@ -23,13 +24,19 @@ var mistypedURL = regexp.MustCompile(`^[^/]*:|\?`)
 var errInvalid = errors.New("invalid storage URL or path: use /path, ./path, file:///path or s3://bucket/prefix")
 
 // Open returns the store at a path, or a file or s3 URL, without contacting it. It is for commands, and retries
-// through an outage of up to a minute. Errors never quote the location, which may hold a secret by mistake.
-func Open(location string) (archive.Store, error) { return open(location, time.Minute) }
+// through an outage of up to a minute. Errors never quote the location, which may hold a secret by mistake. In a
+// directory, only the owner can access what the store creates.
+func Open(location string) (archive.Store, error) { return open(location, private.FS, time.Minute) }
+
+// OpenForExport is [Open] for files that are meant for other programs, so the umask decides who can read them.
+func OpenForExport(location string) (archive.Store, error) {
+	return open(location, vfs.Default, time.Minute)
+}
 
 // OpenForNode is [Open] with only a few retries, because a node repeats its work and a client may be waiting.
-func OpenForNode(location string) (archive.Store, error) { return open(location, 0) }
+func OpenForNode(location string) (archive.Store, error) { return open(location, private.FS, 0) }
 
-func open(location string, retryFor time.Duration) (archive.Store, error) {
+func open(location string, files vfs.FS, retryFor time.Duration) (archive.Store, error) {
 	if strings.HasPrefix(location, "s3://") {
 		return s3.Open(location, os.Getenv, retryFor)
 	}
@@ -37,7 +44,7 @@ func open(location string, retryFor time.Duration) (archive.Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	return archive.NewDir(vfs.Default, path), nil
+	return archive.NewDir(files, path), nil
 }
 
 func directory(location string) (string, error) {

@@ -1,8 +1,13 @@
 package location
 
 import (
+	"io/fs"
+	"os"
 	"strings"
+	"syscall"
 	"testing"
+
+	"github.com/granary-dev/granary/internal/archive"
 )
 
 func TestDirectories(t *testing.T) {
@@ -23,6 +28,26 @@ func TestDirectories(t *testing.T) {
 	} {
 		if s, err := Open(location); err == nil || strings.Contains(err.Error(), "secret") {
 			t.Errorf("Open(%q) = %v, %v", location, s, err)
+		}
+	}
+}
+
+func TestOnlyExportsFollowTheUmask(t *testing.T) {
+	defer syscall.Umask(syscall.Umask(0o022))
+	for _, c := range []struct {
+		open func(string) (archive.Store, error)
+		want fs.FileMode
+	}{{Open, 0o600}, {OpenForNode, 0o600}, {OpenForExport, 0o644}} {
+		dir := t.TempDir()
+		s, err := c.open(dir)
+		if err == nil {
+			err = archive.PutBytes(t.Context(), s, "object", nil)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if info, err := os.Stat(dir + "/object"); err != nil || info.Mode() != c.want {
+			t.Errorf("got %v, %v; want the mode %v", info, err, c.want)
 		}
 	}
 }

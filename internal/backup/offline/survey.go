@@ -7,14 +7,13 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/granary-dev/granary/cluster/placement"
 	"github.com/granary-dev/granary/cluster/routing"
 	"github.com/granary-dev/granary/internal/archive"
 	"github.com/granary-dev/granary/internal/archive/layout"
 	"github.com/granary-dev/granary/internal/storage/datadir"
 	"github.com/granary-dev/granary/internal/storage/journal"
+	"github.com/granary-dev/granary/internal/storage/private"
 	"github.com/granary-dev/granary/persistence"
 	"github.com/granary-dev/granary/persistence/entry"
 )
@@ -27,7 +26,7 @@ type survivor struct {
 }
 
 func openSurvivor(path string) (*survivor, error) {
-	names, err := vfs.Default.List(path)
+	names, err := private.FS.List(path)
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +34,7 @@ func openSurvivor(path string) (*survivor, error) {
 		return nil, fmt.Errorf("%s holds no store", path)
 	}
 	store, err := persistence.Open(persistence.Options{Dir: path})
-	return &survivor{datadir.Dir{FS: vfs.Default, Path: path}, store, layout.LocalDir(vfs.Default, path)}, err
+	return &survivor{datadir.Dir{FS: private.FS, Path: path}, store, layout.LocalDir(private.FS, path)}, err
 }
 
 // cluster returns the id of the cluster to recover, which an interrupted run may already have detached from.

@@ -20,7 +20,7 @@ func (e *exportFlags) byDay() bool {
 }
 
 func (c *sqlClient) exportDays(ctx context.Context, request *sqlv1.StreamQueryRequest, e *exportFlags) error {
-	store, err := location.Open(e.path)
+	store, err := location.OpenForExport(e.path)
 	if err == nil {
 		err = export.CheckUnsynced(ctx, store) // a wrong bucket or credential also fails before the query
 	}

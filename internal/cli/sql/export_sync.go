@@ -33,7 +33,7 @@ func (e *exportFlags) checkSync(cmd *cobra.Command, args []string) error {
 }
 
 func (c *sqlClient) syncTable(ctx context.Context, table string, e *exportFlags) error {
-	store, err := location.Open(e.path)
+	store, err := location.OpenForExport(e.path)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/granary-dev/granary/cluster/membership"
+	"github.com/granary-dev/granary/internal/storage/private"
 )
 
 // A first node has no join addresses, so after losing its disk it bootstraps a duplicate of its own cluster. It finds
@@ -84,7 +85,7 @@ func checkDuplicateMarker(o *Config) error {
 }
 
 func markerPath(o *Config) (vfs.FS, string) {
-	fs := cmp.Or(o.FS, vfs.Default)
+	fs := cmp.Or(o.FS, private.FS)
 	return fs, fs.PathJoin(o.DataDir, duplicateMarker)
 }
 

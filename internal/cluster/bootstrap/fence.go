@@ -7,11 +7,11 @@ import (
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/granary-dev/granary/cluster/membership"
 	"github.com/granary-dev/granary/internal/cluster/peer"
 	"github.com/granary-dev/granary/internal/storage/datadir"
+	"github.com/granary-dev/granary/internal/storage/private"
 )
 
 // randomBits of a recovered cluster's id are random. The others are derived from the id of the cluster that it
@@ -45,5 +45,5 @@ func (b *Bootstrapper) Fence() error {
 }
 
 func (c *Config) directory() datadir.Dir {
-	return datadir.Dir{FS: cmp.Or(c.FS, vfs.Default), Path: c.DataDir}
+	return datadir.Dir{FS: cmp.Or(c.FS, private.FS), Path: c.DataDir}
 }

@@ -2,6 +2,7 @@ package datadir
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +13,15 @@ const (
 	manifestMarker = "marker.manifest."
 	formatMarker   = "marker.format-version."
 )
+
+// ownName matches what any release has created in a data directory.
+var ownName = regexp.MustCompile(`^(` +
+	`\d{6,}\.(log|sst|blob)|(MANIFEST|OPTIONS)-\d+|marker\.(manifest|format-version)\..+|temporary\.\d+\.dbtmp|LOCK|` +
+	`WATERMARK|IDENTITY|REJOIN|RESTORING|RECOVERING|RECOVERED|FENCED|DUPLICATE-CLUSTER|tmp-.+\.new|` +
+	`segments|incoming|turns|damaged-\d+|tmp-later|erasures\.jsonl)$`)
+
+// Owns reports whether an entry of a data directory is Granary's. The directory may also hold the user's files.
+func Owns(name string) bool { return ownName.MatchString(name) }
 
 // fileKind is the name pattern of one kind of Pebble's numbered files.
 type fileKind struct{ prefix, suffix string }

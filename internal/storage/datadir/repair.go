@@ -16,7 +16,7 @@ func (d Dir) newAside(names []string) (Dir, error) {
 	for i := 1; ; i++ {
 		if name := fmt.Sprint("damaged-", i); !slices.Contains(names, name) {
 			aside := Dir{d.FS, d.Join(name)}
-			return aside, errors.Join(d.FS.MkdirAll(aside.Path, 0o755), d.sync())
+			return aside, errors.Join(d.FS.MkdirAll(aside.Path, 0o700), d.sync())
 		}
 	}
 }
