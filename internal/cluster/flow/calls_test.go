@@ -22,6 +22,8 @@ type caller struct {
 	stall time.Duration
 	// work replaces callWork.
 	work int
+	// refusedForFree replaces refusalWork with 0.
+	refusedForFree bool
 
 	offered, answered, refused, refusedKey, late int
 	longest                                      time.Duration
@@ -43,13 +45,15 @@ type gateway struct {
 	granted []*attempt
 	queue   []*attempt
 	work    int
+	// speed multiplies the capacity.
+	speed int
 	// paused stops the service. deepest is the longest queue for the CPU.
 	paused  bool
 	deepest int
 }
 
 func newGateway() *gateway {
-	g := &gateway{now: time.Unix(1e9, 0), due: map[time.Time][]func(){}}
+	g := &gateway{now: time.Unix(1e9, 0), due: map[time.Time][]func(){}, speed: 1}
 	g.Controller = New(func(after time.Duration) { g.wakeAt = g.now.Add(after) })
 	return g
 }
@@ -103,7 +107,9 @@ func (g *gateway) retry(a *attempt, delay time.Duration) {
 func (g *gateway) start(a *attempt) {
 	switch c := a.caller; {
 	case a.Refusal != nil:
-		g.work -= refusalWork
+		if !c.refusedForFree {
+			g.work -= refusalWork
+		}
 		a.ended = true
 		c.refused++
 		if a.Refusal.Key != nil {
@@ -160,7 +166,7 @@ func (g *gateway) serve() {
 		g.start(a)
 	}
 	g.granted, g.deepest = nil, max(g.deepest, len(g.queue))
-	g.work += workPerMilli
+	g.work += g.speed * workPerMilli
 	for ; len(g.queue) > 0 && g.work > 0 && !g.paused; g.queue = g.queue[1:] {
 		g.work -= max(callWork, g.queue[0].caller.work)
 		g.answer(g.queue[0])
@@ -199,11 +205,24 @@ func TestOverloadHasAPlateau(t *testing.T) {
 			t.Errorf("%s: %.2f of the capacity at first, with up to %d calls running; then %.2f, in up to %v", name, onset,
 				deepest, lasting, c.longest)
 		}
+		if used := c.answered*callWork + c.refused*refusalWork; used < 2000*workPerMilli*99/100 {
+			t.Errorf("%s: %d answers and %d refusals leave over 1%% of the CPU time idle or wasted", name, c.answered, c.refused)
+		}
 		g.run(2*time.Second, calm) // the last retries
 		g.run(time.Second, calm)
 		if calm.refused > 0 || calm.longest > 5*time.Millisecond {
 			t.Errorf("%s: afterwards %+v", name, calm)
 		}
+	}
+}
+
+// Refusals are free here, so the gateway must refuse exactly the calls that it cannot serve.
+func TestWritesBeyondCapacityAreRefused(t *testing.T) {
+	g, c := newGateway(), &caller{perSecond: times(2), refusedForFree: true}
+	g.run(5*time.Second, c)
+	g.run(5*time.Second, c)
+	if c.refused < 9900 || c.refused > 10_100 || c.longest > 2*usualDelay {
+		t.Errorf("%d of 20,000 were refused, and the others took up to %v", c.refused, c.longest)
 	}
 }
 
@@ -275,18 +294,24 @@ func TestOverloadEndsForCallersThatTakeTurns(t *testing.T) {
 }
 
 func TestBurstIsNotRefused(t *testing.T) {
-	g := newGateway()
-	burst := &caller{perSecond: 20_000_000}
-	g.run(time.Millisecond, burst)
-	g.run(15*time.Second, &caller{perSecond: times(0.1)})
-	if burst.answered != 20_000 || g.Refused.Load() > 0 {
-		t.Errorf("%d calls were refused, and the burst has got %+v", g.Refused.Load(), burst)
+	for _, earlierLoad := range []float64{0, 2} {
+		g, burst := newGateway(), &caller{perSecond: 50_000_000}
+		g.run(10*time.Second, &caller{perSecond: times(earlierLoad)})
+		g.run(3*time.Second, &caller{perSecond: times(earlierLoad / 4)})
+		g.Refused.Store(0)
+		g.run(time.Millisecond, burst)
+		g.run(30*time.Second, &caller{perSecond: times(0.1)})
+		if burst.answered != 50_000 || g.Refused.Load() > 0 {
+			t.Errorf("after a load of %v, %d calls were refused, and the burst has got %+v", earlierLoad, g.Refused.Load(),
+				burst)
+		}
 	}
 }
 
 func TestOneStallRefusesNoWrite(t *testing.T) {
 	for _, key := range []string{"", "one"} {
-		g, c := newGateway(), &caller{perSecond: times(0.2), key: key}
+		g, c := newGateway(), &caller{perSecond: times(0.6), key: key}
+		g.speed = 3
 		for i := range 5 {
 			g.paused = false
 			g.run(2*time.Second, c)
@@ -348,6 +373,17 @@ func TestUnavailableShardsAreNoSurge(t *testing.T) {
 	}
 }
 
+func TestUnavailableShardsAreNoSurgeBesideAStandingQueue(t *testing.T) {
+	g, others := newGateway(), &caller{perSecond: times(1)}
+	g.paused = true
+	g.run(100*time.Millisecond, others)
+	g.paused = false
+	g.run(5*time.Second, others, &caller{perSecond: times(1), stall: time.Hour})
+	if g.Refused.Load() > 0 {
+		t.Errorf("%d calls were refused, and the others have got %+v", g.Refused.Load(), others)
+	}
+}
+
 func TestStalledWritesDoNotHoldTheLimit(t *testing.T) {
 	g := newGateway()
 	g.run(5*time.Second, &caller{perSecond: times(2)})
@@ -358,10 +394,18 @@ func TestStalledWritesDoNotHoldTheLimit(t *testing.T) {
 	if calm.refused > 0 || calm.longest > 10*time.Millisecond {
 		t.Errorf("got %+v", calm)
 	}
+	g.speed = 25
+	busy := &caller{perSecond: times(25)}
+	g.run(time.Second, busy)
+	if busy.refused > 0 {
+		t.Errorf("at 50 times the rate, got %+v", busy)
+	}
 }
 
 func TestOnlyACallThatHasWaitedIsRefusedForItsDeadline(t *testing.T) {
 	g, loop := newGateway(), &caller{}
+	g.run(5*time.Second, &caller{perSecond: times(2)})
+	g.run(3*time.Second, &caller{perSecond: times(0.5)}) // the overload ends
 	hurried := &Ticket{Deadline: g.now.Add(time.Microsecond)}
 	if g.Admit(g.now, hurried) || hurried.Refusal != nil {
 		t.Fatal("an idle gateway has not started the call")

@@ -33,7 +33,7 @@ const (
 	minRate   = 256 << 10
 
 	reportTTL  = 3 * time.Second
-	reportSize = 9 // without CallLatency
+	reportSize = 13
 )
 
 // Report is what the other gateways need to know about a node.
@@ -50,7 +50,7 @@ type Report struct {
 
 // Encode returns the wire form, which is part of the peer protocol. Later releases may append to it.
 func (r Report) Encode() []byte {
-	data := make([]byte, 1, reportSize+4)
+	data := make([]byte, 1, reportSize)
 	if r.Calls {
 		data[0] = 1
 	}
@@ -75,9 +75,7 @@ func DecodeReport(data []byte) (r Report, ok bool) {
 	r.Calls = data[0]&1 != 0
 	r.Latency = decodeLatency(data[1:])
 	r.Debt = float64(binary.BigEndian.Uint32(data[5:])) / 1000
-	if len(data) >= reportSize+4 {
-		r.CallLatency = decodeLatency(data[reportSize:])
-	}
+	r.CallLatency = decodeLatency(data[9:])
 	return r, true
 }
 

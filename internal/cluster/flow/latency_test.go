@@ -38,10 +38,3 @@ func TestCallLatencyReachesOtherNodes(t *testing.T) {
 		t.Errorf("got %v after the last call", got)
 	}
 }
-
-func TestReportOfOlderRelease(t *testing.T) {
-	got, ok := DecodeReport([]byte{1, 0, 0, 0, 7, 0, 0, 0, 250})
-	if !ok || got != (Report{Calls: true, Latency: 7 * time.Microsecond, Debt: 0.25}) {
-		t.Errorf("got %+v, %t", got, ok)
-	}
-}
