@@ -72,9 +72,12 @@ func (s *shop) backtest(t *testing.T, from, to, now int, edit ...string) *appv1.
 	return report(t, q, known.events)
 }
 
-// randomShop has 49 days. A third of its payments are suspect, and frauds are twice as large.
+// randomShop has 49 days. A third of its payments are suspect, and frauds are twice as large. Amounts and delays are
+// random, but each week has its exact share of frauds. If those were drawn too, some weeks would have so few that a
+// correct interval includes 0.
 func randomShop(seed uint64, minDelay, maxDelay int, lastWeek float64) *shop {
 	s, random := &shop{}, rand.New(rand.NewPCG(seed, 1))
+	due := map[float64]float64{} // frauds, by score
 	for at := 0; at < 49*day; at += 8 {
 		score, rate, cents := 0.01, 0.01, 1000+random.IntN(4000)
 		if random.IntN(3) == 0 {
@@ -83,10 +86,12 @@ func randomShop(seed uint64, minDelay, maxDelay int, lastWeek float64) *shop {
 		if score == 0.6 && at >= 42*day {
 			rate = lastWeek
 		}
-		if random.Float64() >= rate {
+		due[score] += rate
+		if due[score] < 1 {
 			s.pay(at, cents, "EUR", score)
 			continue
 		}
+		due[score]--
 		s.pay(at, 2*cents, "EUR", score)
 		s.label("fraud", at+minDelay*day+random.IntN((maxDelay-minDelay)*day))
 	}
@@ -94,10 +99,14 @@ func randomShop(seed uint64, minDelay, maxDelay int, lastWeek float64) *shop {
 }
 
 func TestEstimateOfTheLastWeekAgreesWithLaterLabels(t *testing.T) {
-	for name, s := range map[string]*shop{
-		"quick labels": randomShop(1, 0, 2, 0.2),
-		"no label yet": randomShop(2, 8, 20, 0.2),
-		"a new attack": randomShop(3, 0, 10, 0.7),
+	for name, s := range map[string]struct {
+		*shop
+		// wider bounds what the missing labels add to the interval, as a factor.
+		wider float64
+	}{
+		"quick labels": {randomShop(1, 0, 2, 0.2), 1.15},
+		"no label yet": {randomShop(2, 8, 20, 0.2), 1.65},
+		"a new attack": {randomShop(3, 0, 10, 0.7), 1.65},
 	} {
 		early, late := s.backtest(t, 42, 49, 49, "0.9", "0.5"), s.backtest(t, 42, 49, 80, "0.9", "0.5")
 		got, want := early.Rules[0].Tested, late.Rules[0].Tested
@@ -111,12 +120,24 @@ func TestEstimateOfTheLastWeekAgreesWithLaterLabels(t *testing.T) {
 				t.Errorf("%s: estimated %s as %.0f, want about %.0f", name, what, pair[0], pair[1])
 			}
 		}
-		if g, later := early.Gains[0], late.Gains[0].Gain; later < g.Low || later > g.High || g.High-g.Low > 2.5*g.Gain {
+		if g, later := early.Gains[0], late.Gains[0].Gain; later < g.Low || later > g.High || g.Low < 0 {
 			t.Errorf("%s: estimated %v, and later got %.0f", name, g, later)
+		}
+		if g, later := early.Gains[0], late.Gains[0]; g.High-g.Low > s.wider*(later.High-later.Low) {
+			t.Errorf("%s: the interval of %v is too wide beside the later %v", name, g, later)
 		}
 		if got.Negative != 0 || !strings.Contains(fmt.Sprint(early.Doubts), "estimated") || late.Estimate != "" {
 			t.Errorf("%s: got %v and %q, and later %q", name, got, early.Summary, late.Estimate)
 		}
+	}
+}
+
+func TestIntervalOfKnownLabelsIsAsWideAsChance(t *testing.T) {
+	// A week has 420 suspect payments. Declining a fraud saves 7,500 ± 2,309, and declining another loses 900 ± 346.
+	want := 1.96 * math.Sqrt(420*(0.2*(7500*7500+2309*2309)+0.8*(900*900+346*346))) * 30 / 7
+	g := randomShop(1, 0, 2, 0.2).backtest(t, 42, 49, 80, "0.9", "0.5").Gains[0]
+	if got := (g.High - g.Low) / 2; math.Abs(got/want-1) > 0.1 {
+		t.Errorf("got %v, want a margin of about %.0f", g, want)
 	}
 }
 
@@ -148,6 +169,10 @@ func TestSummaryOfCosts(t *testing.T) {
 			t.Errorf("%q: got %q, want %q", edit, got, want)
 		}
 	}
+}
+
+func TestUnknownTruthIsCounted(t *testing.T) {
+	wantDoubt(t, smallShop().backtest(t, 0, 31, 60, "0.9", "0.99"), "1 of the 1 changed events: stopped at the time")
 }
 
 func TestNothingIsEstimatedWithoutMatureEvents(t *testing.T) {
