@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/granary-dev/granary/internal/apps/apptest"
+	model "github.com/granary-dev/granary/internal/apps/lives"
 	"github.com/granary-dev/granary/internal/kinds/app/spec"
 )
 
@@ -14,13 +15,17 @@ func (r *run) checkAppTest() {
 		return r.app().Scripts()[path], nil
 	})
 	succeed(err)
+	steps := 0
 	for _, e := range must(spec.Examples(tests, file)) {
 		for _, d := range must(apptest.Run(r.ctx, file, nil, e)).Differences {
-			steps := strings.Split(tests, "\n")[e.Line:d.Line]
-			diverge("app test", "%s is %s, but the model has %s, after\n%s", d.Name, d.Got, d.Want, strings.Join(steps, "\n"))
+			lines := strings.Split(tests, "\n")[e.Line:d.Line]
+			diverge("app test", "%s is %s, but the model has %s, after\n%s", d.Name, d.Got, d.Want, strings.Join(lines, "\n"))
 		}
 		for _, s := range e.Steps {
 			r.counts["app test of "+e.Name] += len(s.Expect)
+			steps += min(1, len(s.Expect))
 		}
 	}
+	written := strings.Count(tests, "expect: {") - strings.Count(tests, "expect: {features: {}}")
+	r.compare("app test", "the number of steps with expectations", steps, model.Exactly(written))
 }

@@ -50,10 +50,9 @@ func (r *run) checkBacktestFeatures() {
 	rows, b := r.trainingSet(), r.backtest(r.app().File(rules...), nil)
 	r.compare(reader, "the number of events", int(b.Tested.GetEvents()), model.Exactly(len(rows)))
 	r.compare(reader, "what shadow rules change", fmt.Sprint(b.EditChanges), model.Exactly("[]"))
-	for _, rule := range b.Rules {
-		if !rule.Shadow {
-			continue
-		}
+	shadows := slices.DeleteFunc(b.Rules, func(rule *appv1.BacktestRule) bool { return !rule.Shadow })
+	r.compare(reader, "the number of shadow rules", len(shadows), model.Exactly(len(rules)))
+	for _, rule := range shadows {
 		odd := 0
 		for _, row := range rows {
 			value, _ := row.get(rule.Name).Value.(float64)
@@ -69,14 +68,21 @@ func (r *run) checkBacktestOfEdit(limit int, from time.Duration) {
 	edited.Limit = limit
 	b := r.backtest(edited.File(), nil)
 	r.checkBlame(&edited, b)
-	warned := strings.Contains(fmt.Sprint(b.Warnings), "of the live events arrived late")
-	r.checkOutcomes("the active outcome of ", r.app(), b.active, warned)
-	r.checkOutcomes("the file's outcome of ", &edited, b.tested, warned)
+	r.checkBothOutcomes(&edited, b)
 	ranged := r.backtest(edited.File(), timestamp(from))
 	for _, p := range r.paymentsFrom(from) {
 		r.compare("ranged backtest", "the active outcome of "+p.ID, ranged.active[p.ID], model.Exactly(b.active[p.ID]))
 		r.compare("ranged backtest", "the file's outcome of "+p.ID, ranged.tested[p.ID], model.Exactly(b.tested[p.ID]))
 	}
+}
+
+func (r *run) checkBothOutcomes(edited *model.App, b backtest) {
+	warned := strings.Contains(fmt.Sprint(b.Warnings), "of the live events arrived late")
+	if !r.model.HasLateArrivals() {
+		r.compare("backtest", "whether it warns of late events", warned, model.Exactly(false))
+	}
+	r.checkOutcomes("the active outcome of ", r.app(), b.active, warned)
+	r.checkOutcomes("the file's outcome of ", edited, b.tested, warned)
 }
 
 // checkOutcomes checks that each outcome follows from the others.

@@ -54,7 +54,8 @@ func (r *run) checkDecision(reader string, a *model.App, p model.Event, route mo
 			r.counts["left out as incomplete in a late decision: "+string(route)]++
 			continue
 		}
-		r.compareFeature(reader, name+" of "+p.ID, column.Definition, d.Saw[column], r.model.Decision(column, p, route))
+		r.compareFeature(reader, name+" of "+p.ID, column.Definition, p.Keys[column.KeyField], d.Saw[column],
+			r.model.Decision(column, p, route))
 	}
 	spent := d.Saw[a.Column(a.Spent())].Value
 	r.compare(reader, "the outcome of "+p.ID, d.Outcome, model.Exactly(r.model.Decide(a, p, spent)))
@@ -63,7 +64,7 @@ func (r *run) checkDecision(reader string, a *model.App, p model.Event, route mo
 func (r *run) checkPreview(p model.Event) {
 	p.At = min(p.At, r.clock().Truncate(time.Second))
 	res := must(r.apps().PreviewEvent(r.ctx, &appv1.PreviewEventRequest{App: "a", Event: "pay", Json: p.JSON()}))
-	a := r.versions[res.Version]
+	a := r.version(res.Version)
 	r.checkDecision("preview", a, p, model.Live, decisionOf(a, res.Decision.Outcome, readingsOf(res.Features, res.Row)))
 }
 
@@ -96,7 +97,7 @@ func (r *run) checkKey(reader, entity string, key int, at time.Duration, row rea
 	for _, name := range a.FeaturesOf(entity) {
 		d := a.Define(a.Features[name])
 		what := fmt.Sprintf("%s of %s %d at %s", name, entity, key, at)
-		r.compareFeature(reader, what, d, row.get(name), r.model.Read(d, key, at))
+		r.compareFeature(reader, what, d, key, row.get(name), r.model.Read(d, key, at))
 	}
 }
 

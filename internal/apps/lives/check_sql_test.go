@@ -91,9 +91,26 @@ func (r *run) checkEntityTables() {
 		if len(r.app().FeaturesOf(entity)) == 0 {
 			continue
 		}
+		listed := map[int]bool{}
 		for _, row := range r.query(selectAll+"a_%s WHERE _at = '%s'", r.app().Name(entity), sqlTime(at)) {
 			key := 1 + slices.Index(r.keys(entity), fmt.Sprint(row.get("key").Value))
+			listed[key] = true
 			r.checkKey("entity table", entity, key, at, row)
+		}
+		for key := 1; key <= keyCounts[entity]; key++ {
+			if !listed[key] {
+				r.checkUnlisted(entity, key, at)
+			}
+		}
+	}
+}
+
+// checkUnlisted checks that a key without a row has counted nothing.
+func (r *run) checkUnlisted(entity string, key int, at time.Duration) {
+	a := r.app()
+	for _, name := range a.FeaturesOf(entity) {
+		if d := a.Define(a.Features[name]); d.Aggregate == "count" {
+			r.compare("entity table", fmt.Sprintf("%s of the unlisted %s %d", name, entity, key), 0.0, r.model.Read(d, key, at))
 		}
 	}
 }
@@ -144,7 +161,9 @@ func (r *run) checkDecisionLabels(payments []*model.Record) {
 	want := r.match(reader, r.query("SELECT %s FROM a_pay_features", trained), payments)
 	all := r.query("SELECT %s FROM a_pay_decisions", decided)
 	r.match(reader, all, payments)
-	recent := r.query("SELECT %s FROM a_pay_decisions WHERE event_time >= '%s'", decided, sqlTime(r.model.Latest()/2))
+	from := (r.model.Latest() / 2).Truncate(time.Second)
+	recent := r.query("SELECT %s FROM a_pay_decisions WHERE event_time >= '%s'", decided, sqlTime(from))
+	r.match(reader, recent, r.paymentsFrom(from))
 	for _, row := range slices.Concat(all, recent) {
 		id := fmt.Sprint(row.get("id").Value)
 		for name, got := range sorted(row) {

@@ -29,11 +29,13 @@ func (r *run) checkTrainingRow(p *model.Record, row readings) {
 			r.counts["left out as incomplete in a late decision's row"]++
 			continue
 		}
-		r.compareFeature(reader, name+" of "+p.ID, column.Definition, got, r.model.Row(column, p))
+		r.compareFeature(reader, name+" of "+p.ID, column.Definition, p.Keys[column.KeyField], got, r.model.Row(column, p))
 	}
-	if count, ok := row.get(a.Name("device") + "_devicepays").Value.(float64); ok {
-		r.compare(reader, "more of "+p.ID, row.get("more").Value, model.Exactly(count+float64(p.Cents)))
+	more := row.get(a.Name("device") + "_devicepays").Value
+	if count, ok := more.(float64); ok {
+		more = count + float64(p.Cents)
 	}
+	r.compare(reader, "more of "+p.ID, row.get("more").Value, model.Exactly(more))
 	for _, label := range a.Labels() {
 		r.compare("training label", label+" of "+p.ID, row.get(label).Value, r.model.Label(a, label, p))
 	}
@@ -45,11 +47,13 @@ func (r *run) checkRangedExport(from time.Duration) {
 	const reader = "ranged export"
 	whole := r.trainingSet()
 	rows := r.query(selectAll+"a_pay_features WHERE event_time >= '%s'", sqlTime(from))
-	for id, row := range sorted(r.match(reader, rows, r.paymentsFrom(from))) {
+	byID := r.match(reader, rows, r.paymentsFrom(from))
+	for _, p := range r.paymentsFrom(from) {
+		id, row := p.ID, byID[p.ID]
 		for name, column := range sorted(r.app().Columns()) {
 			got, want := row.get(sqlName(name)), whole[id].get(sqlName(name))
 			got.Approximate = got.Approximate || want.Approximate
-			r.compareFeature(reader, name+" of "+id, column.Definition, got, model.Exactly(want.Value))
+			r.compareFeature(reader, name+" of "+id, column.Definition, p.Keys[column.KeyField], got, model.Exactly(want.Value))
 		}
 		for _, label := range append(r.app().Labels(), "fraud_mature") {
 			r.compare(reader, label+" of "+id, row.get(label).Value, model.Exactly(whole[id].get(label).Value))

@@ -48,8 +48,8 @@ func (c *choices) advance() bool {
 }
 
 // either computes a value for each combination of answers.
-func either(compute func(*choices) any) Allowed {
-	return func(yield func(any) bool) {
+func either[T any](compute func(*choices) T) iter.Seq[T] {
+	return func(yield func(T) bool) {
 		c := &choices{}
 		for more := true; more; more = c.advance() {
 			if !yield(compute(c)) {

@@ -1,20 +1,36 @@
 package lives
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // exactEvents is the number of a key's events up to which its features are exact.
 const exactEvents = 1024
 
 // Excuses reports whether the manual has a reason for the marks of an inexact value. Any other value must be right.
-func (m *Model) Excuses(d Definition, got Reading) bool {
-	if len(m.Records) > exactEvents || d.Source == "line" && len(m.StoredLines()) > exactEvents {
-		return got.Approximate || got.Incomplete
+func (m *Model) Excuses(d Definition, key int, got Reading) bool {
+	if !got.Approximate && !got.Incomplete {
+		return false
+	}
+	if d.mayReach(key, m.Records) > exactEvents || d.Source == "line" && d.mayReach(key, m.StoredLines()) > exactEvents {
+		return true
 	}
 	if d.Source == "line" && m.LackedLines {
 		return got.Incomplete
 	}
 	keepsOneValue := d.Aggregate == "first" || d.Aggregate == "last" && d.Over == 0
 	return got.Incomplete && (keepsOneValue && len(m.deletions) > 0 || d.OfDecisions() && m.Editing)
+}
+
+// mayReach counts the records that name a key, and all news.
+func (d Definition) mayReach(key int, records []*Record) (n int) {
+	for _, r := range records {
+		if r.Pay != "" || r.Keys[d.Entity] == key || d.roles && r.Keys["recipient"] == key {
+			n++
+		}
+	}
+	return n
 }
 
 // TooLate reports whether a payment follows events that may make a column of its decision incomplete: any later one if
@@ -30,6 +46,17 @@ func (m *Model) TooLate(column Column, p Event, route Route) bool {
 			news = append(news, m.newsOf(column.netOf, r, func(*Record) bool { return true })...)
 		}
 		return column.selects(r, p.Keys[column.KeyField]) && slices.ContainsFunc(news, isLater)
+	})
+}
+
+// HasLateArrivals reports whether a live payment may have arrived after the time of a later one that is not live. Only
+// then may a backtest warn of the fault in [Model.TestedTooEarly].
+func (m *Model) HasLateArrivals() bool {
+	payments := m.Stored("pay")
+	return slices.ContainsFunc(payments, func(p *Record) bool {
+		return p.Route != Live && slices.ContainsFunc(payments, func(r *Record) bool {
+			return r.Route != Imported && r != p && r.At <= p.At && r.sent+time.Minute >= p.At
+		})
 	})
 }
 

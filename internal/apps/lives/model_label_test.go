@@ -62,6 +62,8 @@ type verdict struct {
 	at           time.Duration
 	// void says that the payment has failed, which keeps it from counting as false.
 	void bool
+	// fromColumn says that the value is from the label column of a file.
+	fromColumn bool
 }
 
 // verdict applies the news of a payment that a reader knows, in order of time and then of arrival.
@@ -85,7 +87,7 @@ func (m *Model) verdict(l label, p *Record, knows func(*Record) bool) (v verdict
 		case n.At == v.at:
 			amount = max(amount, v.amount)
 		}
-		v = verdict{known: true, value: value, amount: amount, at: n.At}
+		v = verdict{known: true, value: value, amount: amount, at: n.At, fromColumn: n.FromColumn}
 	}
 	v.void = l.unlessFailed && m.verdict(label{name: "failed", final: l.final, aliased: l.aliased}, p, knows).value
 	return v

@@ -126,7 +126,7 @@ func (r *run) store(events []model.Event, route model.Route, res *appv1.SendEven
 		a, decision := r.app(), model.Decision{}
 		if e.Type == "pay" {
 			d := res.Decisions[i]
-			a = r.versions[d.Version]
+			a = r.version(d.Version)
 			decision = decisionOf(a, d.Outcome, readingsOf(d.Features, d.Row))
 			if isSampled(i, len(events)) {
 				r.checkDecision("decision", a, e, route, decision)

@@ -19,6 +19,7 @@ import (
 const (
 	stepTimeout = 10 * time.Minute // simulated
 	hangTimeout = 5 * time.Minute  // real
+	tolerance   = 1e-6
 )
 
 // divergence is the first difference between the node and the model. It ends a life, as a panic.
@@ -104,6 +105,13 @@ func (r *run) apps() appv1.AppServiceClient { return appv1.NewAppServiceClient(r
 // app returns the newest version.
 func (r *run) app() *model.App { return r.versions[r.newest] }
 
+// version returns the one that has made a decision.
+func (r *run) version(number uint32) *model.App {
+	r.compare("version", fmt.Sprintf("whether version %d may be active", number), true,
+		model.Exactly(r.settled <= number && number <= r.newest))
+	return r.versions[number]
+}
+
 func diverge(reader, format string, args ...any) {
 	panic(divergence{reader: reader, detail: fmt.Sprintf(format, args...)})
 }
@@ -148,19 +156,19 @@ func (r *run) compare(reader, what string, got any, allowed model.Allowed) {
 	diverge(reader, "%s is %v, but the model allows %v", what, got, wanted)
 }
 
-func (r *run) compareFeature(reader, what string, d model.Definition, got model.Reading, allowed model.Allowed) {
-	if r.model.Excuses(d, got) {
+func (r *run) compareFeature(reader, what string, d model.Definition, key int, got model.Reading, want model.Allowed) {
+	if r.model.Excuses(d, key, got) {
 		r.counts["left out as inexact"]++
 		return
 	}
 	if got.Incomplete || got.Approximate {
 		what += " (marked as inexact)"
 	}
-	r.compare(reader, what, got.Value, allowed)
+	r.compare(reader, what, got.Value, want)
 }
 
 func equal(a, b any) bool {
 	x, isNumber := a.(float64)
 	y, isAlsoNumber := b.(float64)
-	return a == b || isNumber && isAlsoNumber && math.Abs(x-y) < 1e-6
+	return a == b || isNumber && isAlsoNumber && math.Abs(x-y) < tolerance
 }
