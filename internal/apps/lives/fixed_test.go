@@ -22,9 +22,10 @@ var fixedLives = []struct {
 	{"a backfill waits for its new list", 41, "time/,checkout/,amounts/,actors/", 0x8d72d5c2},
 	{"a retraction outlives an owner that is also a payee", 10002, "time/,checkout/,amounts/,actors/", 0x405a1446},
 	{"erasing a remnant's device keeps later news", 10219, "time/,checkout/,amounts/,actors/", 0xd994ecdb},
-	{"a pending timer outlives a rebuild", 30010, "amounts/,actors/", 0xa87fda6},
+	{"a pending timer outlives a rebuild", 30010, "amounts/,actors/", 0xe452cd8f},
 	{"erasing an undone payment's card keeps the news of its correction", 70164, "actors/", 0x10e6405},
-	{"an app whose actor takes events has a backtest", 20, "", 0x43d48901},
+	{"an app whose actor takes events has a backtest", 20, "", 0x20c2f9a0},
+	{"a gain has its known labels, and leaves out stopped payments", 12, "time/,actors/", 0xbe923ae2},
 }
 
 func checksumOf(story []step) uint32 { return crc32.ChecksumIEEE([]byte(format(story))) }
