@@ -179,7 +179,7 @@ func (s *Shard) number(a *activation) (ordinal uint32) {
 	default:
 		rec.Back = s.next - a.last
 	}
-	if a.kind.Stateless() {
+	if a.kind != nil && a.kind.Stateless() { // a dead letter may be for an unknown kind
 		s.extend(entry.ExtensionStateless, nil)
 		a.since = 0
 	} else {
